@@ -74,7 +74,7 @@ export function evaluateGoals(measurements: readonly Measurement[]): GoalRow[] {
       atMost: P999_RATIO_MAX,
     }),
     ...CPU_GOALS.map(([nodes, clients, atMost]) => {
-      const what = `processor time per put, ${nodes === 1 ? '1 node' : `${nodes} nodes`}, ${clients.toLocaleString('en')} clients`;
+      const what = `CPU time per put, ${nodes === 1 ? '1 node' : `${nodes} nodes`}, ${clients.toLocaleString('en')} clients`;
       const filter = { work: 'put', nodes, clients, valueBytes: 256 };
       return evaluateRatioGoal(measurements, what, filter, 'cpuSecondsPer10k', { atMost });
     }),

@@ -25,7 +25,7 @@ const PUT_WORKLOAD = { work: 'put', valueBytes: 256 };
 const CHART_SPECS: readonly GrowthChartSpec[] = [
   {
     name: 'put-clients',
-    title: 'Puts over clients, 1 node',
+    title: 'Puts by clients, 1 node',
     axis: 'clients',
     xLabel: 'clients',
     yLabel: 'puts/s',
@@ -34,7 +34,7 @@ const CHART_SPECS: readonly GrowthChartSpec[] = [
   },
   {
     name: 'put-clients-3',
-    title: 'Puts over clients, 3 nodes',
+    title: 'Puts by clients, 3 nodes',
     axis: 'clients',
     xLabel: 'clients',
     yLabel: 'puts/s',
@@ -43,7 +43,7 @@ const CHART_SPECS: readonly GrowthChartSpec[] = [
   },
   {
     name: 'put-nodes',
-    title: 'Puts over nodes, 100 clients',
+    title: 'Puts by nodes, 100 clients',
     axis: 'nodes',
     xLabel: 'nodes',
     yLabel: 'puts/s',
@@ -52,7 +52,7 @@ const CHART_SPECS: readonly GrowthChartSpec[] = [
   },
   {
     name: 'put-values',
-    title: 'Puts over size of value, 100 clients',
+    title: 'Puts by value size, 100 clients',
     axis: 'valueBytes',
     xLabel: 'bytes',
     yLabel: 'puts/s',
@@ -61,7 +61,7 @@ const CHART_SPECS: readonly GrowthChartSpec[] = [
   },
   {
     name: 'range-keys',
-    title: 'Keys read over keys in one range',
+    title: 'Keys read by range size',
     axis: 'keys',
     xLabel: 'keys in a range',
     yLabel: 'keys/s',
@@ -71,7 +71,7 @@ const CHART_SPECS: readonly GrowthChartSpec[] = [
   },
   {
     name: 'watch-watchers',
-    title: 'Events delivered over watchers of one key',
+    title: 'Events delivered by watchers per key',
     axis: 'watchers',
     xLabel: 'watchers',
     yLabel: 'events/s',
@@ -80,7 +80,7 @@ const CHART_SPECS: readonly GrowthChartSpec[] = [
   },
   {
     name: 'memory-keys',
-    title: 'Resident memory over keys of 256 B',
+    title: 'Resident memory by key count, 256 B values',
     axis: 'keys',
     xLabel: 'keys',
     yLabel: 'MiB',
@@ -90,7 +90,7 @@ const CHART_SPECS: readonly GrowthChartSpec[] = [
   },
   {
     name: 'disk-keys',
-    title: 'Data directory over keys of 256 B',
+    title: 'Data directory by key count, 256 B values',
     axis: 'keys',
     xLabel: 'keys',
     yLabel: 'MiB',
@@ -100,7 +100,7 @@ const CHART_SPECS: readonly GrowthChartSpec[] = [
   },
   {
     name: 'start-keys',
-    title: 'Start-up over keys of 256 B',
+    title: 'Start-up by key count, 256 B values',
     axis: 'keys',
     xLabel: 'keys',
     yLabel: 'seconds',

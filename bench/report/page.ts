@@ -71,21 +71,21 @@ export function formatFullReport(results: Results): string {
   const failed = listFailures(measurements);
   const plots = [...renderGrowthCharts(measurements)].map(([name, { title }]) => `![${title}](plots/${name}.svg)`);
   const parts = [
-    `${results.quick ? 'One run' : 'The last full run'}: ${describeMachine(results)}. Figures are medians over the rounds, ratios the medians of each round's ratio.`,
+    `${results.quick ? 'One run' : 'Latest full run'}: ${describeMachine(results)}. Each figure is the median across rounds, and each ratio is the median of the per-round ratios.`,
     '### Goals',
     formatGoalTable(measurements),
     '### Throughput and latency',
-    'Cells with two numbers show etcd / Roster. CPU is the processor time of all members. The last column is the share of one core that the load generator used.',
+    "Cells with two numbers show etcd / Roster. CPU time covers all members. The last column is the load generator's utilization of one core.",
     formatThroughputTable(measurements),
     '### Stores with many keys',
     formatSizeTable(measurements),
-    '### Small puts beside large operations',
-    "Ten clients make 500 small puts per second in an open loop. Turns are those of Roster's event loop.",
+    '### Small puts during large operations',
+    "Ten clients make 500 small puts per second in an open loop. The last two columns show the duration of Roster's event loop turns.",
     formatInterferenceTable(measurements),
-    '### The load generator alone',
-    'Against a server that answers every call with the same bytes:',
+    '### Load generator baseline',
+    'Against a server that returns the same bytes for every call:',
     formatGeneratorTable(measurements),
-    '### Growth',
+    '### Scaling',
     plots.join('\n'),
   ];
   if (failed.length > 0) parts.push('### Failures', failed.map((line) => `- ${line}`).join('\n'));

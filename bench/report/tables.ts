@@ -30,7 +30,7 @@ export function formatNumber(value: number | undefined): string {
 
 export function formatGoalTable(measurements: readonly Measurement[]): string {
   const rows = evaluateGoals(measurements).map((row) => [row.what, formatBound(row), formatResult(row), row.verdict]);
-  return formatTable(['work', 'goal', 'reached (single rounds)', 'verdict'], rows, [1]);
+  return formatTable(['workload', 'goal', 'result (range of rounds)', 'verdict'], rows, [1]);
 }
 
 /** Tabulates throughput for the workloads that have a goal. */
@@ -82,10 +82,10 @@ export function formatThroughputTable(measurements: readonly Measurement[]): str
       formatMetric('p99Ms'),
       formatMetric('p999Ms'),
       formatMetric('cpuSecondsPer10k'),
-      generator === undefined ? NONE : `${Math.round(generator * 100)} %`,
+      generator === undefined ? NONE : `${Math.round(generator * 100)}%`,
     ];
   });
-  const head = ['work', 'per second', 'ratio', 'p50 ms', 'p99 ms', 'p99.9 ms', 'CPU s per 10,000', 'generator'];
+  const head = ['workload', 'per second', 'ratio', 'p50 ms', 'p99 ms', 'p99.9 ms', 'CPU s per 10,000', 'generator'];
   return formatTable(head, rows, [1, 2, 3, 4, 5, 6, 7]);
 }
 
@@ -100,7 +100,7 @@ export function formatSizeTable(measurements: readonly Measurement[]): string {
     const cells = [mib('residentBytes'), mib('peakBytes'), mib('diskBytes')];
     return [keys.toLocaleString('en'), ...cells, `${formatNumber(start.etcd)} / ${formatNumber(start.roster)}`];
   });
-  const head = ['keys', 'resident MiB', 'peak MiB', 'on disk MiB', 'start s'];
+  const head = ['keys', 'resident MiB', 'peak MiB', 'on disk MiB', 'startup s'];
   return formatTable(head, rows, [0, 1, 2, 3, 4]);
 }
 
@@ -116,15 +116,7 @@ export function formatInterferenceTable(measurements: readonly Measurement[]): s
     const latencies = [formatMetric('p50Ms'), formatMetric('p99Ms'), formatMetric('maxMs')];
     return [work.work, ...latencies, formatMetric('tookSeconds'), loop('loopP999Ms'), loop('loopMaxMs')];
   });
-  const head = [
-    'small puts beside',
-    'p50 ms',
-    'p99 ms',
-    'longest ms',
-    'duration s',
-    'turn p99.9 ms',
-    'longest turn ms',
-  ];
+  const head = ['concurrent operation', 'p50 ms', 'p99 ms', 'max ms', 'duration s', 'turn p99.9 ms', 'max turn ms'];
   return formatTable(
     head,
     rows.map(([what, ...cells]) => [what!.slice(SMALL_PUTS_PREFIX.length), ...cells]),
@@ -146,10 +138,10 @@ export function formatGeneratorTable(measurements: readonly Measurement[]): stri
       `${work.clients.toLocaleString('en')}`,
       formatNumber(figures?.perSecond),
       formatNumber(figures?.p99Ms),
-      cpuFraction === undefined ? NONE : `${Math.round(cpuFraction * 100)} %`,
+      cpuFraction === undefined ? NONE : `${Math.round(cpuFraction * 100)}%`,
     ];
   });
-  return formatTable(['clients', 'calls/s', 'p99 ms', 'generator, share of a core'], rows, [0, 1, 2, 3]);
+  return formatTable(['clients', 'calls/s', 'p99 ms', 'generator CPU'], rows, [0, 1, 2, 3]);
 }
 
 export function listFailures(measurements: readonly Measurement[]): string[] {

@@ -50,10 +50,10 @@ describe('goals', () => {
     const used = (p999Ms: number, cpuSecondsPer10k: number): Metrics[] => [{ p999Ms, cpuSecondsPer10k }];
     const better = buildMeasurements('put', put100, used(10, 4), used(10, 1));
     expect(findGoalRow(better, 'p99.9 of put, 1 node, 100').verdict).toBe('met');
-    expect(findGoalRow(better, 'processor time per put, 1 node, 100').verdict).toBe('met');
+    expect(findGoalRow(better, 'CPU time per put, 1 node, 100').verdict).toBe('met');
     const worse = buildMeasurements('put', put100, used(10, 4), used(10.1, 1.1));
     expect(findGoalRow(worse, 'p99.9 of put, 1 node, 100').verdict).toBe('missed');
-    expect(findGoalRow(worse, 'processor time per put, 1 node, 100').verdict).toBe('missed');
+    expect(findGoalRow(worse, 'CPU time per put, 1 node, 100').verdict).toBe('missed');
   });
 
   it('distinguish failed measurements from missing ones', () => {
