@@ -253,7 +253,10 @@ export class CatalogFeed {
     const { reader, skipped, onLost } = this.#deps;
     const isReset = reader.beginList(revision, cause === 'start', cause === 'reset');
     // Revisions cannot be compared across a restore.
-    if (isReset) for (const { tombstones } of this.#layouts) tombstones.clear();
+    for (const other of isReset ? this.#layouts : []) {
+      other.tombstones.clear();
+      if (other.access === 'revoked') this.#setBlindSpot(other, 0);
+    }
     layout.access = 'listed';
     this.#setBlindSpot(layout, undefined);
     cancelRereads(layout);

@@ -398,7 +398,7 @@ describe('an agent that restarts with a saved catalog', () => {
     const first = startCatalog(client, storage);
     await first.waitForInitialSync();
     const consul = serveConsul(first, client);
-    const filters = ['Service.Meta.zone==a', 'blue in Service.Tags', 'Node.Node==h1', 'Service.Weights.Passing==5'];
+    const filters = ['Service.Meta.zone==a', 'blue in Service.Tags', 'Node.Node==h1', 'Service["Weights"].Passing==5'];
     const statuses = ['', '?tag=blue', '?node-meta=a:b', ...filters.map((filter) => `?filter=${filter}`)].map(
       async (query) => (await consul.request(`/v1/health/service/${name}${query}`)).status,
     );
@@ -444,6 +444,33 @@ describe('an agent that restarts with a saved catalog', () => {
     const denied = startCatalog(client, storage);
     await denied.waitForInitialSync();
     expect(denied.hidesDetails(name)).toBe(true);
+  });
+
+  it('does not compare revisions with those of a revocation before a restore', async () => {
+    await register('a');
+    const client = await connectWith(ADDRESS, JSON_LAYOUT);
+    let isRestored = false;
+    // Makes the reader see its next list as that of an older store.
+    const range: Client['range'] = async (request, options) => {
+      const response = await client.range(request, options);
+      return isRestored ? { ...response, kvs: response.kvs.map((kv) => ({ ...kv, mod_revision: 1 })) } : response;
+    };
+    let restore = () => {};
+    const restored = new Promise<void>((resolve) => (restore = resolve));
+    async function* watch(...[key, options]: Parameters<Client['watch']>): AsyncGenerator<WatchItem> {
+      if (isRestored || !String(key).startsWith(ADDRESS)) return yield* client.watch(key, options);
+      await restored;
+      yield { kind: 'compacted', compactRevision: 1, reset: true };
+    }
+    const catalog = startCatalog({ range, watch, closed: client.closed } as unknown as KeyCalls, storage);
+    await catalog.listed();
+    await revoke(JSON_LAYOUT);
+    await poll(() => catalog.freshness).toMatchObject(REJECTED);
+    await register('b');
+    isRestored = true;
+    restore();
+    await poll(() => catalog.instancesOf(name)).toHaveLength(2);
+    expect(catalog.hidesDetails(name)).toBe(true);
   });
 
   it('holds nothing if it cannot read the hold markers, which may have been deleted', async () => {

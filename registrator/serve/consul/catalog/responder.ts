@@ -134,7 +134,7 @@ export class Responder {
 /** An instance with hidden details also has no node, which matters only for single-service queries. */
 function filtersByDetails({ req }: Context, service: string | undefined): boolean {
   const filter = req.query('filter') ?? '';
-  if (req.query('tag') !== undefined || /Tags|Service\.?(?:Meta|Weights)/.test(filter)) return true;
+  if (req.query('tag') !== undefined || /Tags|Service\W*(?:Meta|Weights)/.test(filter)) return true;
   return service !== undefined && (req.query('node-meta') !== undefined || /\bNode/.test(filter));
 }
 
