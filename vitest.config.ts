@@ -21,7 +21,7 @@ const timeouts = (ms: number) => {
 export default defineConfig({
   plugins: [trackAwaits()],
   test: {
-    globalSetup: './test/support/runner/temp-folder.ts',
+    globalSetup: './test/support/runner/temp-directory.ts',
     projects: [
       {
         extends: true,

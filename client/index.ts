@@ -30,8 +30,8 @@ export type { ConfigTree } from '../model/config/tree.ts';
 export type { Change, Changes, ChangesOptions } from './app/changes.ts';
 export { readPasswordFile, readTlsFiles } from './app/credential-files.ts';
 export type { Entry } from './app/entry.ts';
+export type { EntryOptions, GetOptions, HistoryOptions, PastChange } from './app/history.ts';
 export type { Listing, ListOptions, Page } from './app/listing.ts';
-export type { EntryOptions, GetOptions, HistoryOptions, PastChange } from './app/past.ts';
 export { type ConnectTarget, connect, RosterClient } from './app/roster-client.ts';
 export {
   type Condition,

@@ -3,15 +3,15 @@ import { effect, signal } from '@preact/signals';
 import type { ComponentType, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { focusSearch, isHelpOpen, isTyping, openHelp, TopBar } from './bar.tsx';
-import { problemSummary } from './fleet/trouble.ts';
+import { Lazy } from './components/lazy.tsx';
+import { problemSummary } from './fleet/problem-summary.ts';
 import { focusOn, keepFocus } from './keep-focus.ts';
-import { useScrollRestoration } from './keep-place.ts';
-import { Lazy } from './parts/later.tsx';
 import { buildHref, navigate, route } from './routing/route.ts';
 import { findScreen, SCREENS, type ScreenEntry } from './screens.ts';
+import { useScrollRestoration } from './scroll-restoration.ts';
 import { toDisplayText } from './store/bytes.ts';
+import { displayName } from './store/display-name.ts';
 import { startLive } from './store/live.ts';
-import { displayName } from './store/own-name.ts';
 import { loadSession, mayChange, offline, session } from './store/session.ts';
 import { getStoreName } from './store/store-name.ts';
 import { t } from './text/text.ts';
@@ -49,7 +49,7 @@ export function App(): JSX.Element {
       </button>
       <TopBar screen={screen} />
       <Notice />
-      {needsName ? <Lazy load={async () => (await import('./name-question.tsx')).NamePrompt} /> : null}
+      {needsName ? <Lazy load={async () => (await import('./name-prompt.tsx')).NamePrompt} /> : null}
       <div data-screen={screen.name} key={screen.name}>
         <CurrentScreen screen={screen} />
       </div>

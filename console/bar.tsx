@@ -2,18 +2,18 @@
 import { signal } from '@preact/signals';
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
-import { problemSummary } from './fleet/trouble.ts';
-import { Lazy } from './parts/later.tsx';
-import { Menu } from './parts/menu.tsx';
+import { Lazy } from './components/lazy.tsx';
+import { Menu } from './components/menu.tsx';
+import { problemSummary } from './fleet/problem-summary.ts';
+import { trackProblems } from './problem-indicator.ts';
 import { buildHref, navigate } from './routing/route.ts';
 import { SCREENS, type ScreenEntry } from './screens.ts';
+import { displayName } from './store/display-name.ts';
 import { lastCurrentAt, state } from './store/live.ts';
-import { displayName } from './store/own-name.ts';
 import { session } from './store/session.ts';
 import { getStoreName } from './store/store-name.ts';
 import { logout } from './store/user.ts';
 import { formatTime, pluralize, t } from './text/text.ts';
-import { trackProblems } from './trouble.ts';
 
 export function TopBar({ screen }: { screen: ScreenEntry }): JSX.Element {
   useEffect(trackProblems, []);

@@ -1,7 +1,7 @@
 /** The login screen. Names the cluster and, after a session expires, explains why and which drafts were preserved. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { ErrorMessage } from './parts/wrong.tsx';
+import { ErrorMessage } from './components/error-message.tsx';
 import { toDisplayText } from './store/bytes.ts';
 import { session } from './store/session.ts';
 import { getStoreName } from './store/store-name.ts';

@@ -1,7 +1,7 @@
 import { render } from 'preact';
 import { DEMO_MEMBER } from '../model/demo.ts';
 import { App } from './app.tsx';
-import { displayName } from './store/own-name.ts';
+import { displayName } from './store/display-name.ts';
 import { loadSession, session } from './store/session.ts';
 import { trackUser } from './store/user.ts';
 import { loadLanguage } from './text/text.ts';

@@ -1,7 +1,7 @@
 /** The first line of the user menu: the user's name and permissions. */
 import type { JSX } from 'preact';
 import { toDisplayText } from './store/bytes.ts';
-import { displayName } from './store/own-name.ts';
+import { displayName } from './store/display-name.ts';
 import { isRoot, type KeyRange, readable, writable } from './store/permissions.ts';
 import { session } from './store/session.ts';
 import { formatList, t } from './text/text.ts';

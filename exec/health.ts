@@ -31,7 +31,7 @@ export function observeChecks(checks: readonly Check[], report: (isHealthy: bool
 export async function findListeningHost(hosts: readonly string[], port: number): Promise<string | undefined> {
   // Loaded lazily, so that a command without a port starts faster.
   const [{ resolveAnyAddress: anyAddress }, { tcpProbe }] = await Promise.all([
-    import('../health-checks/forbidden.ts'),
+    import('../health-checks/resolver.ts'),
     import('../health-checks/probes.ts'),
   ]);
   const probes = hosts.map((host) => tcpProbe({ host, port, tls: false, skipVerify: false }, anyAddress));
@@ -71,7 +71,7 @@ async function runChecks(
   const [{ makeCheck }, { createGuardedResolver: guardedResolver }, { Heartbeats }, { RunningCheck }] =
     await Promise.all([
       import('../health-checks/definition.ts'),
-      import('../health-checks/forbidden.ts'),
+      import('../health-checks/resolver.ts'),
       import('../health-checks/heartbeats.ts'),
       import('../health-checks/running-check.ts'),
     ]);

@@ -1,9 +1,9 @@
 /** Creates runnable checks from their definitions in files and container settings. */
 import { formatEndpoint } from '../model/services/instance.ts';
 import { CHECK_DEFAULTS, type Check, type Probe } from './check.ts';
-import type { Resolver } from './forbidden.ts';
 import type { Heartbeats } from './heartbeats.ts';
 import { commandProbe, grpcProbe, httpProbe, tcpProbe } from './probes.ts';
+import type { Resolver } from './resolver.ts';
 import { STATUSES_DEFAULT, type StatusRanges } from './statuses.ts';
 
 /**

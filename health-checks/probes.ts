@@ -7,7 +7,7 @@ import { Channel } from '../client/transport/grpc/channel.ts';
 import { toErrorMessage } from '../lib/host/log.ts';
 import { runCommand } from '../lib/process/command.ts';
 import { CheckWarning, type Probe } from './check.ts';
-import type { Resolver } from './forbidden.ts';
+import type { Resolver } from './resolver.ts';
 import { formatStatuses, STATUSES_DEFAULT, type StatusRanges } from './statuses.ts';
 
 export interface ProbeTlsOptions {

@@ -77,7 +77,7 @@ const commands: Readonly<Record<string, Command>> = {
     // Otherwise a service that the renderer runs or reloads, such as HAProxy, would report its own state to the service
     // manager as the renderer's.
     for (const name of ['NOTIFY_SOCKET', 'WATCHDOG_USEC', 'WATCHDOG_PID']) delete process.env[name];
-    const { runConfd } = await import('../confd/program/cli.ts');
+    const { runConfd } = await import('../confd/cli/cli.ts');
     (await import('./programs/v8-settings.ts')).tuneV8ForRenderer();
     const onReload = (reload: () => Promise<void>) => onHangup(manager, reload);
     return runConfd(args, signal, { onReady, openLog: createLogger, onReload });

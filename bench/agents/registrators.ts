@@ -11,7 +11,7 @@ import { readCpuSeconds, readMemory } from '../support/proc.ts';
 import { type Program, startProgram, startRoster } from '../support/programs.ts';
 import { startServers } from '../support/servers.ts';
 import { Containers } from './containers.ts';
-import { waitUntil } from './until.ts';
+import { waitUntil } from './wait-until.ts';
 
 const help = `npm run bench -- registrators --docker SOCKET [options]
   --docker SOCKET      path of the socket of an engine on this machine, without other containers

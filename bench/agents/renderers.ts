@@ -16,8 +16,8 @@ import {
   createRosterTarget,
   type KeyStore,
   type RendererTarget,
-} from './renderer-sides.ts';
-import { WAIT_TIMEOUT_MS, waitUntil } from './until.ts';
+} from './renderer-targets.ts';
+import { WAIT_TIMEOUT_MS, waitUntil } from './wait-until.ts';
 
 const help = `npm run bench -- renderers [options]
   --confd PATH             also measure this confd, on the same store

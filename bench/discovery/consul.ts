@@ -5,7 +5,7 @@
 import { setMaxListeners } from 'node:events';
 import { Agent, request } from 'node:http';
 import { parseArgs } from 'node:util';
-import { type ConsulTarget, startAgent, startConsul } from '../support/consul-sides.ts';
+import { type ConsulTarget, startAgent, startConsul } from '../support/consul-targets.ts';
 import { Histogram } from '../support/histogram.ts';
 import { readCpuSeconds, readMemory } from '../support/proc.ts';
 

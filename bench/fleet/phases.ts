@@ -5,7 +5,7 @@ import { formatNumber } from '../report/tables.ts';
 import { Histogram } from '../support/histogram.ts';
 import { hashPassword, LOCAL_ENDPOINTS, withPartition } from './cluster.ts';
 import { TTL_SECONDS } from './plan.ts';
-import type { PhaseMetrics, Testbed } from './site.ts';
+import type { PhaseMetrics, Testbed } from './testbed.ts';
 import { withCpuLimit } from './throttle.ts';
 
 export interface Outcome extends PhaseMetrics {

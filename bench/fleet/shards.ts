@@ -2,7 +2,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
-import { WAIT_TIMEOUT_MS } from '../agents/until.ts';
+import { WAIT_TIMEOUT_MS } from '../agents/wait-until.ts';
 import { readProfilingFlags } from '../support/programs.ts';
 import type { Plan } from './plan.ts';
 import type { Commands } from './shard-main.ts';

@@ -1,7 +1,7 @@
 /** Runs the phases for one fleet, inside the namespaces that `command.ts` creates. Prints the outcomes as JSON. */
 import { type Outcome, PHASES } from './phases.ts';
 import type { Plan } from './plan.ts';
-import { Testbed } from './site.ts';
+import { Testbed } from './testbed.ts';
 
 export interface Job {
   readonly plan: Plan;

@@ -16,8 +16,8 @@ import {
 import { createWorkload, type Measurement, type Results, readMachineInfo } from '../support/measurement.ts';
 import { RESULTS_DIRECTORY, saveResults } from '../support/results.ts';
 import { type ServerName, serverNames } from '../support/servers.ts';
-import { interferenceSection } from '../workloads/calm.ts';
 import { generatorSection } from '../workloads/generator.ts';
+import { interferenceSection } from '../workloads/interference.ts';
 import { leaseSection } from '../workloads/lease.ts';
 import { putSections } from '../workloads/put.ts';
 import { rangeSections } from '../workloads/range.ts';

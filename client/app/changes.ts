@@ -10,7 +10,7 @@ import { fetchAuthors } from '../history/authors.ts';
 import { checkCallOptions, createOptionNameCheck } from '../kv/call-options.ts';
 import { keyBytes, resolveWatchRange } from '../kv/key.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
-import { retryTransient } from '../kv/until-answered.ts';
+import { retryTransient } from '../kv/retry-transient.ts';
 import { type Freshness, FreshnessTracker } from '../mirror/freshness.ts';
 import { type MirrorUpdate, mirror } from '../mirror/mirror.ts';
 import type { Author } from '../options/authorship.ts';

@@ -3,7 +3,7 @@ import { conflictingOptionsError } from '../kv/call-options.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import type { PageOptions } from '../kv/pages.ts';
 import type { Entry } from './entry.ts';
-import { buildEntries, type EntryOptions, resolveRevisionAt } from './past.ts';
+import { buildEntries, type EntryOptions, resolveRevisionAt } from './history.ts';
 
 export type ListOptions = Omit<PageOptions, 'keysOnly'> & EntryOptions;
 

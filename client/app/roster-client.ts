@@ -22,7 +22,6 @@ import type { KeepOptions } from '../presence/kept-keys.ts';
 import type { RegisterOptions, Registration } from '../registration/registration.ts';
 import { Changes, type ChangesOptions } from './changes.ts';
 import type { Entry } from './entry.ts';
-import { Listing, type ListOptions } from './listing.ts';
 import {
   buildEntries,
   type EntryOptions,
@@ -31,7 +30,8 @@ import {
   type PastChange,
   readHistory,
   resolveRevisionAt,
-} from './past.ts';
+} from './history.ts';
+import { Listing, type ListOptions } from './listing.ts';
 import { type Operation, runTransaction, type Transaction, type TransactionResult } from './transaction.ts';
 import { type DeleteOptions, deleteText, type PutOptions, putText } from './writes.ts';
 

@@ -291,7 +291,7 @@ export class Config<T = ConfigTree> extends Live<T> {
   async #decrypt(layers: Snapshot['layers']): Promise<Snapshot['layers'] | undefined> {
     if (this.#secretKeyFile === undefined) return undefined;
     // Imported lazily, since most applications do not need it.
-    const { decryptLayers: openLayers } = await import('../secrets/open-layers.ts');
+    const { decryptLayers: openLayers } = await import('../secrets/decrypt-layers.ts');
     return openLayers(layers, this.#secretKeyFile);
   }
 

@@ -7,10 +7,10 @@
 import type { AnyClient, CallOptions, CallTarget, EtcdClient, KeptLease } from '../kv/api.ts';
 import { CALL_OPTION_NAMES, checkCallOptionNames, createOptionNameCheck, invalidOption } from '../kv/call-options.ts';
 import { prefixRange } from '../kv/key.ts';
+import { retryTransient, toAbortError } from '../kv/retry-transient.ts';
 import { absent, put } from '../kv/txn.ts';
-import { retryTransient, toAbortError } from '../kv/until-answered.ts';
 import { toEtcdClient, toRecipeName } from './any-client.ts';
-import { waitForDeletion, waitOnLease } from './line.ts';
+import { waitForDeletion, waitOnLease } from './wait-queue.ts';
 
 /** A barrier that is closed while its key exists. */
 export class Gate {

@@ -14,10 +14,10 @@ import {
 } from '../kv/call-options.ts';
 import { combineWithLostSignal } from '../kv/checked-signal.ts';
 import { encodeValue } from '../kv/key.ts';
+import { retryTransient, toAbortError } from '../kv/retry-transient.ts';
 import { created, put } from '../kv/txn.ts';
-import { retryTransient, toAbortError } from '../kv/until-answered.ts';
 import { toEtcdClient, toRecipeName } from './any-client.ts';
-import { joinQueue, readQueueHead, waitOnLease, waitUntilFirst } from './line.ts';
+import { joinQueue, readQueueHead, waitOnLease, waitUntilFirst } from './wait-queue.ts';
 
 export interface CampaignOptions extends CallOptions {
   /** The next candidate takes over after this many seconds without a lease renewal. Default 10. */

@@ -7,9 +7,16 @@
 import type { AnyClient, CallOptions, CallTarget, KeptLease } from '../kv/api.ts';
 import { CALL_OPTION_NAMES, checkWork, createOptionNameCheck } from '../kv/call-options.ts';
 import { combineWithLostSignal } from '../kv/checked-signal.ts';
-import { retryTransient } from '../kv/until-answered.ts';
+import { retryTransient } from '../kv/retry-transient.ts';
 import { toEtcdClient, toRecipeName } from './any-client.ts';
-import { createLeaseSignal, joinQueue, type QueueEntry, readQueueHead, waitOnLease, waitUntilFirst } from './line.ts';
+import {
+  createLeaseSignal,
+  joinQueue,
+  type QueueEntry,
+  readQueueHead,
+  waitOnLease,
+  waitUntilFirst,
+} from './wait-queue.ts';
 
 export interface LockOptions extends CallOptions {
   /** The lock passes to the next waiter after this many seconds without a lease renewal. Default 10. */

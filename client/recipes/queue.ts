@@ -7,8 +7,8 @@ import { EventType, type KeyValue } from '../../core/wire/messages.ts';
 import type { AnyClient, CallOptions, EtcdClient } from '../kv/api.ts';
 import { checkCallOptionNames } from '../kv/call-options.ts';
 import { encodeValue, prefixRange } from '../kv/key.ts';
+import { retryTransient, runWithDeadline, toAbortError } from '../kv/retry-transient.ts';
 import { absent, del, put, unchanged } from '../kv/txn.ts';
-import { retryTransient, runWithDeadline, toAbortError } from '../kv/until-answered.ts';
 import { toEtcdClient, toRecipeName } from './any-client.ts';
 
 /** Width of the zero-padded revision in a key, enough for 2^63. */

@@ -9,8 +9,8 @@ import { Backoff, sleep } from '../../lib/host/wait.ts';
 import type { AnyClient, CallOptions, CallTarget, EtcdClient, Key } from '../kv/api.ts';
 import { CALL_OPTION_NAMES, checkWork, createOptionNameCheck } from '../kv/call-options.ts';
 import { encodeValue, keyBytes } from '../kv/key.ts';
+import { toAbortError } from '../kv/retry-transient.ts';
 import { del, put, unchanged } from '../kv/txn.ts';
-import { toAbortError } from '../kv/until-answered.ts';
 import { toEtcdClient } from './any-client.ts';
 
 /** The read/write interface passed to the `atomically` callback. */

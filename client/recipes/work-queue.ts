@@ -12,11 +12,11 @@ import { EventType, type KeyValue } from '../../core/wire/messages.ts';
 import type { AnyClient, CallOptions, CallTarget, EtcdClient, KeptLease, WatchEvent } from '../kv/api.ts';
 import { CALL_OPTION_NAMES, checkCallOptionNames, createOptionNameCheck } from '../kv/call-options.ts';
 import { prefixRange } from '../kv/key.ts';
+import { retryTransient, toAbortError } from '../kv/retry-transient.ts';
 import { absent, created, del, get, keyValueAt, put, unchanged } from '../kv/txn.ts';
-import { retryTransient, toAbortError } from '../kv/until-answered.ts';
 import { toEtcdClient, toRecipeName } from './any-client.ts';
-import { createLeaseSignal } from './line.ts';
 import { appendItem } from './queue.ts';
+import { createLeaseSignal } from './wait-queue.ts';
 
 export interface WorkQueueOptions {
   /** A worker's items become available to other workers after this many seconds without a lease renewal. Default 10. */

@@ -4,7 +4,7 @@
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
-import { ENCRYPTED_PATTERN, SEALED_PATTERN } from '../../model/config/sealed-text.ts';
+import { ENCRYPTED_PATTERN, SEALED_PATTERN } from '../../model/config/encrypted-value.ts';
 import { SpringCipher } from './spring-cipher.ts';
 
 const NONCE_BYTES = 12;

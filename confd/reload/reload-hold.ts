@@ -1,6 +1,6 @@
 /** Delays the next reload for files that remain on disk but that the running service has failed to load. */
 import { sleep } from '../../lib/host/wait.ts';
-import { createRejection, isBackingOff, type ReloadRejection } from './refusals.ts';
+import { createRejection, isBackingOff, type ReloadRejection } from './rejections.ts';
 import { HarmfulReloadError } from './reload.ts';
 
 /** Interval for checking whether the service was restarted externally, which ends the hold. */

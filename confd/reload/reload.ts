@@ -6,8 +6,8 @@ import { type Command, describeCommandFailure, formatCommand, runCommand } from 
 import type { RendererHooks } from '../events.ts';
 import type { Confirmation } from './confirmation.ts';
 import type { Verdict } from './observe/observation.ts';
+import { type RedactionPolicy, redactResult } from './redact-output.ts';
 import type { ReloadAction } from './reload-action.ts';
-import { type RedactionPolicy, redactResult } from './shown-output.ts';
 
 /** The steps to run after a file changes. */
 export interface ReloadSteps {

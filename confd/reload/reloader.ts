@@ -6,10 +6,10 @@ import type { Logger } from '../../lib/host/log.ts';
 import type { RendererHooks } from '../events.ts';
 import { observeReload } from './confirmation.ts';
 import type { Verdict } from './observe/observation.ts';
+import type { RedactionPolicy } from './redact-output.ts';
 import { type ReloadSteps, reload } from './reload.ts';
 import { describeAction, type ReloadAction, runAction } from './reload-action.ts';
 import { ReloadHold } from './reload-hold.ts';
-import type { RedactionPolicy } from './shown-output.ts';
 import type { SupervisedChild } from './supervised-child.ts';
 import type { SupervisedChildren } from './supervised-children.ts';
 

@@ -29,7 +29,7 @@ import {
   resolveResourceDir,
   resolveTemplateDir,
   watchDirectories,
-} from '../resources/conf-folder.ts';
+} from '../resources/conf-directory.ts';
 import { findUnpacedEdit } from '../resources/paced-edits.ts';
 import type { Resource } from '../resources/template-resource.ts';
 import { ServiceCatalog, type ServiceOrigin } from '../services/service-catalog.ts';

@@ -12,8 +12,8 @@ import type { FileContent } from '../targets/target-file.ts';
 import { NameCache } from '../templates/name-lookups.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
 import type { ServiceLists } from './applied-services.ts';
+import { DecryptingRender } from './decrypting-render.ts';
 import { FailureState } from './failure-state.ts';
-import { DecryptingRender } from './opening-render.ts';
 import type { UnitSettings } from './unit-types.ts';
 
 /** Wraps a broken template's error to note that the last accepted version is still in use. */

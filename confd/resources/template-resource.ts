@@ -1,8 +1,8 @@
 /** Parses the resource files `conf.d/*.toml`. Every error names the file and the field. */
 import { join, resolve } from 'node:path';
 import type { z } from 'zod';
+import { detectFormat, type Format } from '../../lib/formats/detect-format.ts';
 import { FormatError } from '../../lib/formats/format-error.ts';
-import { detectFormat, type Format } from '../../lib/formats/format-of.ts';
 import { parseToml } from '../../lib/formats/toml.ts';
 import type { Command } from '../../lib/process/command.ts';
 import { listSelectedVariables } from '../keys/backends/environment.ts';

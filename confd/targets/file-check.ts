@@ -1,13 +1,14 @@
 /** Validates template output: checks its format and runs `check_cmd` on the staged file. */
+
+import type { Format } from '../../lib/formats/detect-format.ts';
 import { FormatError } from '../../lib/formats/format-error.ts';
-import type { Format } from '../../lib/formats/format-of.ts';
 import { parseJson } from '../../lib/formats/json.ts';
 import { parseToml } from '../../lib/formats/toml.ts';
 import { parseYaml } from '../../lib/formats/yaml.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { describeCommandFailure, formatCommand, runCommand } from '../../lib/process/command.ts';
 import { fillCommand } from '../reload/placeholders.ts';
-import { type RedactionPolicy, redactResult } from '../reload/shown-output.ts';
+import { type RedactionPolicy, redactResult } from '../reload/redact-output.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 
 export class CheckError extends Error {}

@@ -5,7 +5,7 @@
 import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
-import type { RedactionPolicy } from '../reload/shown-output.ts';
+import type { RedactionPolicy } from '../reload/redact-output.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import { isRecordedAsConfirmed, recordConfirmed } from './confirmed.ts';
 import { checkFile, checkFormat } from './file-check.ts';

@@ -1,6 +1,6 @@
 /** The change that caused a failure. A cause is reported only if the revision history proves it. */
 import { FAILURES_PREFIX } from '../../model/services/failure.ts';
-import { createLookup } from '../parts/lookup.ts';
+import { createLookup } from '../components/lookup.ts';
 import { fromText, toLossyText } from '../store/bytes.ts';
 import { t } from '../text/text.ts';
 import { readChangesBetween } from './change-details.ts';

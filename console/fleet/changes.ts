@@ -9,8 +9,8 @@ import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from '../../model/releases/pre
 import { type Bytes, prefixEnd } from '../store/bytes.ts';
 import { revision, watch } from '../store/live.ts';
 import { listReadable } from '../store/permissions.ts';
+import { withRefCount } from '../store/ref-count.ts';
 import { rpc } from '../store/session.ts';
-import { withRefCount } from '../store/shared.ts';
 
 export interface Change {
   readonly type: 'put' | 'delete';

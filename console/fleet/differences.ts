@@ -1,7 +1,7 @@
 /** A brief summary of how a change affected its value. Values are read lazily on first use. */
 import type { InvalidRecord } from '../../model/invalid-record.ts';
 import { OVERRIDES_PREFIX, type Override, readOverride } from '../../model/services/override.ts';
-import { createLookup } from '../parts/lookup.ts';
+import { createLookup } from '../components/lookup.ts';
 import { toLossyText } from '../store/bytes.ts';
 import { readChangeValues } from './change-details.ts';
 import type { Change } from './changes.ts';

@@ -1,7 +1,7 @@
 /** The files that a change provably updated or broke. */
 import { isReloadConfirmed, type PublishedTemplate } from '../../model/renderer-report.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
-import { createLookup } from '../parts/lookup.ts';
+import { createLookup } from '../components/lookup.ts';
 import { toLossyText } from '../store/bytes.ts';
 import { readEffectiveOverride } from '../store/overrides.ts';
 import { readChangeValues } from './change-details.ts';

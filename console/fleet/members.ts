@@ -2,7 +2,7 @@
 import { computed, effect, signal, untracked } from '@preact/signals';
 import { type Cluster, readCluster } from '../store/cluster.ts';
 import { membersVersion } from '../store/live.ts';
-import { withRefCount } from '../store/shared.ts';
+import { withRefCount } from '../store/ref-count.ts';
 
 export type { Member, Quorum } from '../store/cluster.ts';
 

@@ -5,13 +5,12 @@ import type { NodeStatus } from '../../model/fleet/node-status.ts';
 import { hasOnlyZeroWeights } from '../../model/fleet/service-status.ts';
 import { type Bytes, fromText } from '../store/bytes.ts';
 import type { Cluster, Member } from '../store/cluster.ts';
-import { withRefCount } from '../store/shared.ts';
+import { withRefCount } from '../store/ref-count.ts';
 import { formatList, pluralize, t } from '../text/text.ts';
 import { watchChanges } from './changes.ts';
 import { files, followFiles, getFileName, type RenderedFile } from './files.ts';
 import { cluster, watchMembers } from './members.ts';
 import { buildPhrase, formatMoment, type Phrase, toPlainText, type Values } from './phrase.ts';
-import { describeError, describeFailedCheck, describeFileFailure, describeStaleness } from './said.ts';
 import {
   countByState,
   countUnreachable,
@@ -21,6 +20,7 @@ import {
   services,
   watchServices,
 } from './services.ts';
+import { describeError, describeFailedCheck, describeFileFailure, describeStaleness } from './summaries.ts';
 
 export type ProblemKind = 'store' | 'node' | 'service' | 'rollout' | 'file';
 

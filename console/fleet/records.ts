@@ -9,7 +9,7 @@ import { MARKERS_PREFIX } from '../../model/services/hold-marker.ts';
 import { READS_PREFIX } from '../../model/services/reads.ts';
 import { fromText } from '../store/bytes.ts';
 import { Mirror } from '../store/mirror.ts';
-import { withRefCount } from '../store/shared.ts';
+import { withRefCount } from '../store/ref-count.ts';
 
 /** Key-value pairs per request. */
 export const PAGE_SIZE = 2000;

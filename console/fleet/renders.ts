@@ -4,7 +4,7 @@
  */
 import { DEFAULT_ROOTS } from '../../model/fleet/records.ts';
 import { type PublishedTemplate, readPublished } from '../../model/renderer-report.ts';
-import { createLookup } from '../parts/lookup.ts';
+import { createLookup } from '../components/lookup.ts';
 import { fromText, toLossyText } from '../store/bytes.ts';
 import { readKey } from '../store/keys.ts';
 import { readChangesBetween } from './change-details.ts';

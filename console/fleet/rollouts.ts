@@ -7,8 +7,8 @@ import { type GroupProgress, summarizeRollouts } from '../../model/rollouts/prog
 import { fromText } from '../store/bytes.ts';
 import { readAll, readKey, readPrefix } from '../store/keys.ts';
 import { mayRead, mayReadKey } from '../store/permissions.ts';
+import { withRefCount } from '../store/ref-count.ts';
 import { StoreError } from '../store/session.ts';
-import { withRefCount } from '../store/shared.ts';
 import { PAGE_SIZE, subscribers } from './records.ts';
 
 /** A halt can end without its record changing, if no instance is running to remove the record. */

@@ -18,7 +18,7 @@ import type { Pair } from '../store/keys.ts';
 import type { Change } from '../store/live.ts';
 import { Mirror } from '../store/mirror.ts';
 import { mirror as overrides, readEffectiveOverride, watchOverrides } from '../store/overrides.ts';
-import { withRefCount } from '../store/shared.ts';
+import { withRefCount } from '../store/ref-count.ts';
 import { templates } from '../store/templates.ts';
 import { failures, markers, nodeRecords, PAGE_SIZE, watchRecords } from './records.ts';
 

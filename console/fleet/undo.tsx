@@ -1,15 +1,15 @@
 /** Reverts a single change: shows both values and writes the previous value, unless the key has changed since. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { Confirm } from '../parts/confirm.tsx';
-import { DiffView, useDifference } from '../parts/diff-view.tsx';
-import { ErrorMessage } from '../parts/wrong.tsx';
+import { Confirm } from '../components/confirm.tsx';
+import { DiffView, useDifference } from '../components/diff-view.tsx';
+import { ErrorMessage } from '../components/error-message.tsx';
 import { type Bytes, toDisplayText, toText } from '../store/bytes.ts';
 import { deleteCommands, saveCommands } from '../store/commands.ts';
 import { deleteKey, saveKey } from '../store/save-key.ts';
 import { StoreError } from '../store/session.ts';
+import { formatDayAndTime } from '../text/relative-time.ts';
 import { t } from '../text/text.ts';
-import { formatDayAndTime } from '../text/when.ts';
 import { readChangeValues } from './change-details.ts';
 import type { Change } from './changes.ts';
 import { formatAuthorName } from './problems.ts';

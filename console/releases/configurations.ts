@@ -19,7 +19,7 @@ import { type Bytes, toText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
 import { Mirror } from '../store/mirror.ts';
 import { listReadable } from '../store/permissions.ts';
-import { withRefCount } from '../store/shared.ts';
+import { withRefCount } from '../store/ref-count.ts';
 import { mirror as templatesMirror, watchTemplates } from '../store/templates.ts';
 
 /** Key-value pairs per request. */

@@ -1,6 +1,6 @@
 /** The console's release actions. Each applies to the configuration as the user saw it, so none is retried. */
 
-import { extractSchemaPrefix } from '../../lib/formats/schema/refusal.ts';
+import { extractSchemaPrefix } from '../../lib/formats/schema/rejection.ts';
 import { type CanarySelector, selectCanaries } from '../../model/releases/canary.ts';
 import {
   type Change,
@@ -23,8 +23,8 @@ import { type Release, type ReleaseRecord, wasEverStable } from '../../model/rel
 import { type CanaryState, getNextRelease } from '../../model/releases/state.ts';
 import { LAYERS_KEYWORD } from '../../model/schemas/release-check.ts';
 import { formatSchemaKey } from '../../model/schemas/schema.ts';
+import { displayName } from '../store/display-name.ts';
 import { ConsoleStore } from '../store/model-store.ts';
-import { displayName } from '../store/own-name.ts';
 import { StoreError, session } from '../store/session.ts';
 import { t } from '../text/text.ts';
 import { findSubscribers } from './configurations.ts';

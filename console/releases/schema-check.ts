@@ -1,5 +1,5 @@
 /** Validates a release as a whole. The checker is downloaded only if a schema applies. */
-import { CHECK_MS_MAX, computeParseBudgetMs, VALIDATION_TIMEOUT_MESSAGE } from '../../lib/formats/schema/refusal.ts';
+import { CHECK_MS_MAX, computeParseBudgetMs, VALIDATION_TIMEOUT_MESSAGE } from '../../lib/formats/schema/rejection.ts';
 import { applyChanges, type Change } from '../../model/releases/plan.ts';
 import type { Configuration } from '../../model/releases/reader.ts';
 import { findSchemaViolation, type SchemaSubject } from '../../model/schemas/release-check.ts';

@@ -3,7 +3,7 @@ import { InvalidRecord } from '../../model/invalid-record.ts';
 import { OVERRIDES_PREFIX, type Override, readOverride } from '../../model/services/override.ts';
 import { type Bytes, toLossyText } from './bytes.ts';
 import { Mirror } from './mirror.ts';
-import { withRefCount } from './shared.ts';
+import { withRefCount } from './ref-count.ts';
 
 /** Keys per request. */
 const PAGE_SIZE = 1000;

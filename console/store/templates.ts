@@ -4,7 +4,7 @@ import { decodeName, PUBLISHED_PREFIX, type PublishedTemplate, readPublished } f
 import { type Bytes, fromText, toText } from './bytes.ts';
 import type { Pair } from './keys.ts';
 import { Mirror } from './mirror.ts';
-import { withRefCount } from './shared.ts';
+import { withRefCount } from './ref-count.ts';
 
 export interface Template {
   /** The template's key without the common prefix. */

@@ -5,8 +5,8 @@
  */
 
 import { AuthStore } from '../auth/auth-store.ts';
+import { authorizeEntry } from '../auth/authorization.ts';
 import { LEGACY_TOKEN_LIMITS, TOKEN_LIMITS, TOKEN_LIMITS_SINCE } from '../auth/login-tokens.ts';
-import { authorizeEntry } from '../auth/needs.ts';
 import { RosterError, rosterError } from '../errors.ts';
 import type { Lessor } from '../lease/lessor.ts';
 import type {
@@ -19,7 +19,7 @@ import type {
   StateWriter,
 } from '../machine/machine.ts';
 import { Membership } from '../membership/membership.ts';
-import { compareRosterVersions, minRosterVersion, parseRosterVersion } from '../membership/releases.ts';
+import { compareRosterVersions, minRosterVersion, parseRosterVersion } from '../membership/roster-versions.ts';
 import { checkMemberChange, type MembershipLimits } from '../membership/rules.ts';
 import type { Backend } from '../mvcc/backend.ts';
 import type { StoreSource } from '../mvcc/held-store.ts';
@@ -68,7 +68,7 @@ import { applyAuthRequest } from './auth-requests.ts';
 import { resolveAuthor } from './author.ts';
 import { deleteRangeOp, putOp } from './changes.ts';
 import { ChildrenReader, type ChildrenRequest } from './children-reader.ts';
-import { CompactionPacer } from './compaction-pace.ts';
+import { CompactionPacer } from './compaction-pacer.ts';
 import { Hashes } from './hashes.ts';
 import { createHeader } from './header.ts';
 import {

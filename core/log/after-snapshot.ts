@@ -4,11 +4,11 @@
  * here. A log that contradicts the state is corrupt, with or without the mark.
  */
 import type { HardState } from '../wire/stored.ts';
+import { createLogDamage, type LogDamage } from './damage.ts';
 import type { LogDisk } from './disk.ts';
 import { formatSegmentName, SEGMENT_HEADER_BYTES } from './format.ts';
 import { openWal } from './open.ts';
 import { type EmptyLog, type Recovered, type RecoverOptions, type RecoverProgress, recover } from './recover.ts';
-import { createLogDamage, type LogDamage } from './verdict.ts';
 import type { Wal, WalOptions } from './wal.ts';
 
 /** The last entry included in a snapshot. */

@@ -5,6 +5,7 @@
  */
 import { AssertionError } from '../util/assert.ts';
 import type { Entry, HardState } from '../wire/stored.ts';
+import { createLogDamage, type LogDamage } from './damage.ts';
 import type { LogDisk } from './disk.ts';
 import {
   computeFrameSeed,
@@ -31,7 +32,6 @@ import {
   type VerifiedFrame,
 } from './scan.ts';
 import type { Segment } from './segments.ts';
-import { createLogDamage, type LogDamage } from './verdict.ts';
 
 export interface RecoverOptions {
   /** The expected cluster ID. */

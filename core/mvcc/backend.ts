@@ -3,8 +3,9 @@
  * by `commit`. There are two implementations (server/storage/memory/memory-backend.ts,
  * server/storage/disk/lmdb-backend.ts) and one conformance suite (test/conformance/backend.ts).
  */
+
+import type { BorrowedRow } from '../util/borrowed-row.ts';
 import type { ByteString } from '../util/bytes.ts';
-import type { BorrowedRow } from '../util/lent-row.ts';
 
 /** The names of etcd's buckets. */
 export const BUCKETS = [

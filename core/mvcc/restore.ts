@@ -1,7 +1,7 @@
 /** Rebuilds the index from the backend's rows at startup, in slices. Rejects a store with inconsistent rows. */
 import { GrpcStatus, otherError, RosterError } from '../errors.ts';
+import type { BorrowedRow } from '../util/borrowed-row.ts';
 import { type ByteString, toByteString } from '../util/bytes.ts';
-import type { BorrowedRow } from '../util/lent-row.ts';
 import type { Backend } from './backend.ts';
 import type { KeyIndex } from './key-index.ts';
 import type { KeySpace } from './key-space.ts';

@@ -5,9 +5,9 @@
 import { measureEntry } from '../raft/log.ts';
 import type { Raft } from '../raft/raft.ts';
 import { assert } from '../util/assert.ts';
+import type { NodeDeps, NodeLimits } from './deps.ts';
 import { toBackendError } from './failures.ts';
-import type { NodeLifecycle } from './life.ts';
-import type { NodeDeps, NodeLimits } from './world.ts';
+import type { NodeLifecycle } from './lifecycle.ts';
 
 /**
  * While requests are being served, a commit for background work is delayed by `factor` times the duration of the last

@@ -1,6 +1,6 @@
 /** Fatal errors that stop a node. */
 import { GrpcStatus, otherError, type RosterError } from '../errors.ts';
-import type { Inconsistency } from '../raft/contradiction.ts';
+import type { Inconsistency } from '../raft/inconsistency.ts';
 
 function isDiskFull(error: Error): boolean {
   const { code } = error as Error & { code?: unknown };

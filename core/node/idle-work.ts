@@ -1,7 +1,7 @@
 /** Runs the state machine's background work in slices when there are no requests to handle. */
 import type { BackendCommits } from './backend-commits.ts';
-import type { NodeLifecycle } from './life.ts';
-import type { NodeDeps } from './world.ts';
+import type { NodeDeps } from './deps.ts';
+import type { NodeLifecycle } from './lifecycle.ts';
 
 export class IdleWork {
   readonly #lifecycle: NodeLifecycle;

@@ -1,10 +1,10 @@
 /** Notifies the node's components and the server when the node gains or loses leadership. */
 import { NO_NODE } from '../raft/config.ts';
 import type { Raft } from '../raft/raft.ts';
-import type { LeaseMaintenance } from './lease-duties.ts';
+import type { NodeDeps } from './deps.ts';
+import type { LeaseMaintenance } from './lease-maintenance.ts';
 import type { Reads } from './reads.ts';
-import type { SnapshotTransfers } from './snapshot-traffic.ts';
-import type { NodeDeps } from './world.ts';
+import type { SnapshotTransfers } from './snapshot-transfers.ts';
 
 export interface LeaderRoleDeps {
   readonly world: Pick<NodeDeps, 'machine' | 'onLeader'>;

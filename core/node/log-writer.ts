@@ -7,8 +7,8 @@ import type { StatePoint, StateWriter } from '../machine/machine.ts';
 import type { Ready } from '../raft/ready.ts';
 import { assert } from '../util/assert.ts';
 import type { HardState } from '../wire/stored.ts';
+import type { NodeDeps } from './deps.ts';
 import { toBackendError, toWalError } from './failures.ts';
-import type { NodeDeps } from './world.ts';
 
 export interface LogWriterEvents {
   /** Called when write `sequence` and all earlier writes are durable. */

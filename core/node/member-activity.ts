@@ -6,7 +6,7 @@
 import type { ClusterView } from '../machine/machine.ts';
 import type { Raft } from '../raft/raft.ts';
 import { NO_INCARNATION } from '../raft/refill.ts';
-import type { NodeConfig } from './world.ts';
+import type { NodeConfig } from './deps.ts';
 
 export class MemberActivity implements ClusterView {
   readonly #id: bigint;

@@ -9,15 +9,15 @@ import type { ProposedRequest, ResultOf } from '../machine/machine.ts';
 import { NO_NODE } from '../raft/config.ts';
 import { assert } from '../util/assert.ts';
 import type { MemberChange } from '../wire/stored.ts';
+import { createNodeComponents, type NodeComponents } from './components.ts';
+import type { NodeConfig, NodeDeps, RecoveredLog } from './deps.ts';
 import { toInconsistencyError } from './failures.ts';
 import type { TransferDone } from './leadership-transfers.ts';
-import { forwardIfNotLeader, type RenewDone, type TimeToLiveDone } from './lease-calls.ts';
-import { createNodeComponents, type NodeComponents } from './parts.ts';
+import { forwardIfNotLeader, type RenewDone, type TimeToLiveDone } from './lease-operations.ts';
 import type { PeerMessage } from './peer-message.ts';
 import type { ProposalDone } from './proposals.ts';
 import type { ReadDone } from './reads.ts';
-import type { SnapshotCounts } from './snapshot-traffic.ts';
-import type { NodeConfig, NodeDeps, RecoveredLog } from './world.ts';
+import type { SnapshotCounts } from './snapshot-transfers.ts';
 
 export interface NodeStatus {
   id: bigint;

@@ -7,7 +7,7 @@ import { type RosterError, rosterError } from '../errors.ts';
 import type { ApplyResult } from '../machine/machine.ts';
 import { assert } from '../util/assert.ts';
 import type { InternalRequest, MemberChange } from '../wire/stored.ts';
-import type { NodeLimits } from './world.ts';
+import type { NodeLimits } from './deps.ts';
 
 /** The deadline for requests forwarded by another member, which enforces its own deadline. */
 export const NO_DEADLINE_TICK: number = Number.MAX_SAFE_INTEGER;

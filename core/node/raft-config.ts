@@ -1,6 +1,6 @@
 /** Builds a node's Raft configuration. */
 import type { RaftConfig, RaftPrng } from '../raft/config.ts';
-import type { NodeConfig } from './world.ts';
+import type { NodeConfig } from './deps.ts';
 
 /**
  * Per-follower flow control, as in etcd: 1 MiB per message and up to 512 unacknowledged messages, capped at 64 MiB in

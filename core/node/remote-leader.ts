@@ -5,17 +5,17 @@
 import { RosterError, rosterError } from '../errors.ts';
 import { NO_NODE } from '../raft/config.ts';
 import type { Raft } from '../raft/raft.ts';
+import type { NodeLimits } from './deps.ts';
 import { FORWARD_BYTES_MAX, Forwards } from './forwards.ts';
 import type { IdGenerator } from './id-generator.ts';
-import { LeaderQueries } from './leader-questions.ts';
-import type { RenewDone, TimeToLiveDone } from './lease-calls.ts';
-import type { NodeLifecycle } from './life.ts';
+import { LeaderQueries } from './leader-queries.ts';
+import type { RenewDone, TimeToLiveDone } from './lease-operations.ts';
+import type { NodeLifecycle } from './lifecycle.ts';
 import type { MemberChanges } from './member-changes.ts';
+import type { Outbox } from './outbox.ts';
 import type { Forward, LeaderQuery, PeerMessage } from './peer-message.ts';
-import type { Outbox } from './post.ts';
 import type { Proposals } from './proposals.ts';
 import type { Reads } from './reads.ts';
-import type { NodeLimits } from './world.ts';
 
 /** A sentinel that matches no term, so that term-bound requests are never forwarded. */
 const NO_TERM = -1;

@@ -5,14 +5,14 @@ import type { Raft } from '../raft/raft.ts';
 import { encode } from '../wire/binary.ts';
 import { InternalRequest, type MemberChange } from '../wire/stored.ts';
 import type { BackendCommits } from './backend-commits.ts';
+import type { NodeLimits } from './deps.ts';
 import { TIME_PLACEHOLDER } from './entry-time.ts';
 import type { IdGenerator } from './id-generator.ts';
-import type { NodeLifecycle } from './life.ts';
+import type { NodeLifecycle } from './lifecycle.ts';
 import { type MemberChanges, validateChangeShape } from './member-changes.ts';
 import type { ProposalDone, Proposals } from './proposals.ts';
 import type { ReadDone, Reads } from './reads.ts';
-import type { TurnScheduler } from './turns.ts';
-import type { NodeLimits } from './world.ts';
+import type { TurnScheduler } from './turn-scheduler.ts';
 
 export interface RequestsDeps {
   readonly limits: NodeLimits;

@@ -6,9 +6,9 @@ import type { RosterError } from '../errors.ts';
 import type { StateWriter } from '../machine/machine.ts';
 import type { Message } from '../raft/messages.ts';
 import type { Crc32 } from '../util/crc32.ts';
+import type { SnapshotPhase } from './deps.ts';
 import type { Chunk, ChunkRequest, PeerMessage } from './peer-message.ts';
 import { CHUNKS_PER_REQUEST, type TransferCounts } from './snapshot-sender.ts';
-import type { SnapshotPhase } from './world.ts';
 
 /** Ticks without a chunk before the request is resent. */
 const RESEND_TICKS = 3;

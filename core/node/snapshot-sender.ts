@@ -7,8 +7,8 @@
 import type { StateReader } from '../machine/machine.ts';
 import type { Message } from '../raft/messages.ts';
 import type { Crc32 } from '../util/crc32.ts';
+import type { NodeLimits, SnapshotPhase } from './deps.ts';
 import type { Chunk, ChunkRequest, PeerMessage } from './peer-message.ts';
-import type { NodeLimits, SnapshotPhase } from './world.ts';
 
 /** Chunks sent in response to one request. */
 export const CHUNKS_PER_REQUEST = 16;

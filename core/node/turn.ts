@@ -6,20 +6,20 @@ import type { Raft } from '../raft/raft.ts';
 import type { Entry } from '../wire/stored.ts';
 import type { Applier } from './applier.ts';
 import type { BackendCommits } from './backend-commits.ts';
-import type { MessageDispatcher } from './delivery.ts';
-import type { NodeShutdown } from './ending.ts';
+import type { NodeDeps } from './deps.ts';
 import type { FollowerRequests } from './follower-requests.ts';
 import type { IdleWork } from './idle-work.ts';
 import type { LeaderRole } from './leader-role.ts';
 import type { LeadershipTransfers } from './leadership-transfers.ts';
-import type { NodeLifecycle } from './life.ts';
+import type { NodeLifecycle } from './lifecycle.ts';
 import type { LogWriter } from './log-writer.ts';
-import type { Proposer } from './own-log.ts';
+import type { MessageDispatcher } from './message-dispatcher.ts';
+import type { Proposer } from './proposer.ts';
 import type { Reads } from './reads.ts';
 import type { RemoteLeader } from './remote-leader.ts';
-import type { SnapshotTransfers } from './snapshot-traffic.ts';
-import type { TurnScheduler, TurnWork } from './turns.ts';
-import type { NodeDeps } from './world.ts';
+import type { NodeShutdown } from './shutdown.ts';
+import type { SnapshotTransfers } from './snapshot-transfers.ts';
+import type { TurnScheduler, TurnWork } from './turn-scheduler.ts';
 
 export interface TurnDeps {
   readonly world: NodeDeps;

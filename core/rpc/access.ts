@@ -10,7 +10,7 @@ import {
   type LeaseKeys,
   requireRoot,
   type V2ReadTarget,
-} from '../auth/needs.ts';
+} from '../auth/authorization.ts';
 import type { Permit } from '../auth/permit.ts';
 import { type ByteString, prefixEnd } from '../util/bytes.ts';
 import type { LeaseLeasesResponse, WatchRequest } from '../wire/messages.ts';

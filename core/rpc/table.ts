@@ -13,7 +13,7 @@ import {
   authorizeTxn,
   denyUnless,
   requireRoot,
-} from '../auth/needs.ts';
+} from '../auth/authorization.ts';
 import * as h from '../wire/history.ts';
 import * as m from '../wire/messages.ts';
 import {

@@ -11,7 +11,7 @@
 import type { KvStore, RevisionEvents } from '../mvcc/kv-store.ts';
 import { assert } from '../util/assert.ts';
 import { type ByteString, toExclusiveEnd } from '../util/bytes.ts';
-import { EventFanout } from './delivery.ts';
+import { EventFanout } from './event-fanout.ts';
 import type { WatchLimits } from './limits.ts';
 import { measureEvent } from './responses.ts';
 import type { Watcher, WatcherStream } from './watcher.ts';

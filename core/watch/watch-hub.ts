@@ -8,7 +8,7 @@ import type { RevisionEvents } from '../mvcc/kv-store.ts';
 import { assert } from '../util/assert.ts';
 import type { Event } from '../wire/messages.ts';
 import { CatchUp, type History } from './catch-up.ts';
-import { EventFanout } from './delivery.ts';
+import { EventFanout } from './event-fanout.ts';
 import { WATCH_LIMITS, type WatchLimits } from './limits.ts';
 import { type StreamHub, type WatchSink, WatchStream } from './watch-stream.ts';
 import type { Watcher, WatcherStream } from './watcher.ts';

@@ -5,7 +5,7 @@
  */
 import { GrpcStatus, otherError, type RosterError } from '../errors.ts';
 import { type ByteString, fromBase64, fromByteString, toBase64, toByteString } from '../util/bytes.ts';
-import { scanScalar, scanValue, skipSpace } from './json-text.ts';
+import { scanScalar, scanValue, skipSpace } from './json-scanner.ts';
 import { type FieldPlan, type MessageRecord, type Plan, resolveNestedPlan, resolvePlan } from './plan.ts';
 import type { EnumType, Kind, MessageType } from './schema.ts';
 

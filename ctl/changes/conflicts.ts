@@ -1,6 +1,6 @@
 /** Conflicts: changes that a command skips because they would overwrite another client's changes. */
 import type { Context } from '../context/context.ts';
-import { formatChangeLines } from './change-text.ts';
+import { formatChangeLines } from './change-format.ts';
 import type { Change } from './changes.ts';
 import { getTerminalWidth, pluralize, type ShowFlags } from './plan.ts';
 

@@ -5,7 +5,7 @@
 import { CommandError, type Context } from '../context/context.ts';
 import { confirm } from '../input/prompt.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
-import { formatChangeLines, formatDisplayKey } from './change-text.ts';
+import { formatChangeLines, formatDisplayKey } from './change-format.ts';
 import { ChangeWriter, type Steps } from './change-writer.ts';
 import type { Change, Step } from './changes.ts';
 import { warnIfDenied } from './preview.ts';

@@ -7,7 +7,7 @@ import { CommandError, Exit, type Io } from '../context/context.ts';
 import { resolveAbbreviation } from '../input/arguments.ts';
 import { listCommandNames, ROSTER_GROUPS, V2_GROUPS, V3_GROUPS } from './catalog.ts';
 import type { ApiSelection, ApiVersion, CommandGroup } from './command-group.ts';
-import { formatUnknownName } from './unknown.ts';
+import { formatUnknownName } from './usage-errors.ts';
 
 const GROUPS: Readonly<Record<ApiVersion, readonly CommandGroup[]>> = {
   2: V2_GROUPS,

@@ -8,7 +8,7 @@ import { CommandError, Context, Exit, type Io, PlainError } from '../context/con
 import { selectApi } from './api-version.ts';
 import type { ApiSelection, ApiVersion } from './command-group.ts';
 import { buildProgram, findCommandGroup, type Program } from './program.ts';
-import { formatUsageError } from './unknown.ts';
+import { formatUsageError } from './usage-errors.ts';
 
 /** Runs one command line. `args` excludes the node executable and script path. */
 export async function run(args: readonly string[], io: Io): Promise<number> {

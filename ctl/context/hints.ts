@@ -2,7 +2,7 @@
 
 import { type ErrorCode, GrpcStatus, type RosterError } from '../../core/errors.ts';
 import { shell } from '../../core/util/shell-words.ts';
-import { extractSchemaPrefix } from '../../lib/formats/schema/refusal.ts';
+import { extractSchemaPrefix } from '../../lib/formats/schema/rejection.ts';
 
 const HINTS: Partial<Record<ErrorCode, string>> = {
   NoSpace:

@@ -1,9 +1,9 @@
 /** Builds a wrapped command's environment from its configuration. Error messages never include values. */
 
 import type { Environment } from '../../lib/flags/environment.ts';
+import { containsCiphertext } from '../../model/config/encrypted-value.ts';
 import { EnvironmentError, toEnvironment } from '../../model/config/environment.ts';
 import type { ConfigLayer } from '../../model/config/layers.ts';
-import { containsCiphertext } from '../../model/config/sealed-text.ts';
 
 /** Linux's size limit for one `NAME=VALUE` string, including the NUL terminator. */
 const VARIABLE_BYTES_MAX = 128 * 1024;

@@ -6,7 +6,7 @@ import { decodeText } from '../../core/util/decode-text.ts';
 import { toErrorMessage } from '../host/log.ts';
 import { decodeValue, type KeyValueText } from '../text/byte-text.ts';
 import { formatPlain } from '../text/format-float.ts';
-import { detectFormat } from './format-of.ts';
+import { detectFormat } from './detect-format.ts';
 import { parseJson } from './json.ts';
 import { parseToml, TomlDate } from './toml.ts';
 import { parseYaml, type YamlOptions } from './yaml.ts';

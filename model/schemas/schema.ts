@@ -1,7 +1,7 @@
 /** Where per-prefix schemas are stored, and which schema applies to a key. */
 
+import { ENCRYPTED_PATTERN } from '../config/encrypted-value.ts';
 import { parseKey } from '../config/key-path.ts';
-import { ENCRYPTED_PATTERN } from '../config/sealed-text.ts';
 import { isListIndex, type Marker } from '../config/tree.ts';
 import { append } from '../grouping.ts';
 import { findReservedPrefix } from '../prefixes.ts';

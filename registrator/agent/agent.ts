@@ -6,8 +6,8 @@
 import type { NodeReporter } from '../../client/presence/node-reporter.ts';
 import type { MarkerClient } from '../../client/registration/marker-writer.ts';
 import type { CheckContext } from '../../health-checks/definition.ts';
-import { createGuardedResolver, resolveAnyAddress } from '../../health-checks/forbidden.ts';
 import { Heartbeats } from '../../health-checks/heartbeats.ts';
+import { createGuardedResolver, resolveAnyAddress } from '../../health-checks/resolver.ts';
 import { parseEngineAddress } from '../../lib/host/docker/engine.ts';
 import { type Logger, silentLogger } from '../../lib/host/log.ts';
 import type { Pem } from '../../lib/host/pem.ts';
@@ -27,7 +27,7 @@ import { WithdrawalGuard } from '../health/withdrawal-guard.ts';
 import { buildEntries, createFaultReporter } from '../layouts/entries.ts';
 import type { Layout } from '../layouts/layout.ts';
 import { parseLayout } from '../layouts/layouts.ts';
-import { sanitizeText } from '../service/safe-text.ts';
+import { sanitizeText } from '../service/sanitize-text.ts';
 import type { Service, ServiceChange } from '../service/service.ts';
 import type { Sink } from '../service/sink.ts';
 import { type ApiSources, createApiSources } from '../sources/api/sources.ts';

@@ -9,7 +9,7 @@ import {
 } from '../../model/services/failure.ts';
 import { formatEndpoint } from '../../model/services/instance.ts';
 import { READS_MAX, READS_PREFIX, type ReadsRecord } from '../../model/services/reads.ts';
-import { sanitizeText } from '../service/safe-text.ts';
+import { sanitizeText } from '../service/sanitize-text.ts';
 import { fullName, type Service } from '../service/service.ts';
 import type { RecordSource } from '../write/records.ts';
 

@@ -4,7 +4,7 @@ import { UsageError } from '../../core/util/usage-error.ts';
 import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 import type { Layout } from '../layouts/layout.ts';
 import { fullName, type Service } from '../service/service.ts';
-import { NO_ADDRESS_MESSAGE } from '../sources/docker/mistakes.ts';
+import { NO_ADDRESS_MESSAGE } from '../sources/docker/skipped-ports.ts';
 
 /**
  * Returns the reason that the service file directory is unreadable, or undefined if it is readable.

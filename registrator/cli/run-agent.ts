@@ -27,7 +27,7 @@ import type { Service } from '../service/service.ts';
 import { type ContainerFilter, parseFilter } from '../sources/docker/filter.ts';
 import { DIALECTS, type Dialect } from '../sources/files/dialect.ts';
 import { withPermittedLayouts } from '../write/permissions/permitted-layouts.ts';
-import { describeStoreError } from '../write/refusal.ts';
+import { describeStoreError } from '../write/store-errors.ts';
 import type { AgentCliContext } from './context.ts';
 import { previewWrites } from './dry-run.ts';
 import { type ApiFlags, addApiFlags, createApiSourcesFromFlags } from './flags/api-flags.ts';

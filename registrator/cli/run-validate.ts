@@ -9,7 +9,7 @@ import type { CliContext } from '../../lib/cli/context.ts';
 import { toErrorMessage } from '../../lib/host/log.ts';
 import { ANY_HOST, type ConsulFile, type FileProblem, mergeFiles } from '../definitions/consul/config-file.ts';
 import { listOmissions } from '../definitions/consul/schema.ts';
-import { sanitizeText } from '../service/safe-text.ts';
+import { sanitizeText } from '../service/sanitize-text.ts';
 import { HOST_CHECKS_MAX } from '../sources/api/host-checks.ts';
 import { type Dialect, inferDefaultDialect } from '../sources/files/dialect.ts';
 import { EMPTY_FILE, isDefinitionFile, isEmpty, parseDefinitions } from '../sources/files/format.ts';

@@ -1,7 +1,7 @@
 /** Fencing: makes the store reject a deposed leader's writes, including those already in flight. */
 import type { Client } from '../../client/etcd/client.ts';
 import { created } from '../../client/kv/txn.ts';
-import type { QueueEntry } from '../../client/recipes/line.ts';
+import type { QueueEntry } from '../../client/recipes/wait-queue.ts';
 import type { MarkerClient } from '../../client/registration/marker-writer.ts';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import type { StoreClient } from '../write/registries/etcd-registry.ts';

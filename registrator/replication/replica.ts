@@ -21,8 +21,8 @@ import { formatKubernetesElection } from '../../model/fleet/kubernetes-record.ts
 import { formatNodePrefix } from '../../model/fleet/node-record.ts';
 import type { KubernetesSource } from '../sources/kubernetes/source.ts';
 import type { Reconciler } from '../write/reconcile.ts';
-import { describeStoreError } from '../write/refusal.ts';
 import { EtcdRegistry } from '../write/registries/etcd-registry.ts';
+import { describeStoreError } from '../write/store-errors.ts';
 import type { Writer, WriteStatus, WriteTarget } from '../write/writer.ts';
 import { Coverage } from './coverage.ts';
 import { type FencedClient, fenceClient } from './fence.ts';

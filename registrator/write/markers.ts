@@ -15,7 +15,7 @@ import { HOLDS_PREFIX } from '../../model/services/hold-marker.ts';
 import type { Entry } from '../layouts/entries.ts';
 import { fullName, type Service } from '../service/service.ts';
 import type { StoredPair } from './plan.ts';
-import { describeStoreError } from './refusal.ts';
+import { describeStoreError } from './store-errors.ts';
 
 type DesiredEntries = ReadonlyMap<string, Entry>;
 type StoredEntries = ReadonlyMap<string, StoredPair>;

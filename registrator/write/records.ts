@@ -10,8 +10,8 @@ import { FAILURES_PREFIX } from '../../model/services/failure.ts';
 import { READS_PREFIX } from '../../model/services/reads.ts';
 import type { Leases } from './leases.ts';
 import { planWrites, type StoredPair, toBatches } from './plan.ts';
-import { describeStoreError } from './refusal.ts';
 import type { Registry } from './registries/registry.ts';
+import { describeStoreError } from './store-errors.ts';
 import { StoredKeys } from './stored-keys.ts';
 import { Transactions } from './transactions.ts';
 

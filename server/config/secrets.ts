@@ -3,7 +3,7 @@
  * endpoint.
  */
 import type { ArgumentKind } from '../../lib/flags/table.ts';
-import { legacyFlags } from './older-flags.ts';
+import { legacyFlags } from './legacy-flags.ts';
 import { serveFlags } from './serve-flags.ts';
 
 const REDACTED = '(hidden)';

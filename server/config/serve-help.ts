@@ -2,7 +2,7 @@
 import { describeFlag, VALUES_HELP, wrapWords } from '../../lib/flags/help.ts';
 import type { FlagTable } from '../../lib/flags/table.ts';
 import { ignoredFlags } from './ignored-flags.ts';
-import { legacyFlags } from './older-flags.ts';
+import { legacyFlags } from './legacy-flags.ts';
 import { serveFlags } from './serve-flags.ts';
 
 /** A flag belongs to the first group whose pattern matches its name. Unmatched flags go in the Member group. */

@@ -18,7 +18,7 @@ import {
 } from '../../lib/flags/table.ts';
 import { type FileSetting, parseConfigFile } from './config-file.ts';
 import { parseEnvironmentFile } from './environment-file.ts';
-import type { LegacyFlag } from './older-flags.ts';
+import type { LegacyFlag } from './legacy-flags.ts';
 
 /** All known flag names, in lookup order. */
 export interface FlagNames<Table extends FlagTable> {

@@ -8,11 +8,11 @@ import { rpcs } from '../../core/rpc/table.ts';
 import { type ByteString, prefixEnd, toByteString } from '../../core/util/bytes.ts';
 import { createDefaultMessage } from '../../core/wire/binary.ts';
 import * as m from '../../core/wire/messages.ts';
-import type { LocalRpcClient } from '../../lib/grpc/call/own-rpcs.ts';
+import type { LocalRpcClient } from '../../lib/grpc/call/local-rpc-client.ts';
 import type { Responder, StreamMethod } from '../../lib/grpc/call/service.ts';
 import { HttpCall } from '../api/http/http-call.ts';
-import { StreamingBody } from '../api/http/text-body.ts';
-import { type Matcher, type MatchSpan, RegexSearchPool } from './expressions.ts';
+import { StreamingBody } from '../api/http/streaming-body.ts';
+import { type Matcher, type MatchSpan, RegexSearchPool } from './regex-search.ts';
 
 /** The search stops after this many matches. */
 export const MATCHES_MAX = 500;

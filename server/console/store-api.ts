@@ -7,7 +7,7 @@ import type { Hono } from 'hono';
 import { errorFromText, GrpcStatus, type RosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { AUTHOR_HEADER, REASON_HEADER } from '../../core/wire/history.ts';
-import { LocalRpcClient } from '../../lib/grpc/call/own-rpcs.ts';
+import { LocalRpcClient } from '../../lib/grpc/call/local-rpc-client.ts';
 import type { Method } from '../../lib/grpc/call/service.ts';
 import { mountGateway } from '../api/gateway/gateway.ts';
 import { createApp } from '../api/http/app.ts';

@@ -12,7 +12,7 @@ import { flag, literal } from '../../lib/flags/values.ts';
 import { stageRootPassword } from '../api/security/root-password-reset.ts';
 import { createLogger } from '../config/log.ts';
 import { openStorage } from '../member/start/open-storage.ts';
-import { fromCallback } from '../storage/disk/called-back.ts';
+import { fromCallback } from '../storage/disk/from-callback.ts';
 import { MARKER } from '../storage/disk/marker.ts';
 import { readNewPassword } from './new-password.ts';
 

@@ -33,7 +33,7 @@ const LAYERS: Record<string, readonly string[]> = {
     'app browser flags',
     'index.ts',
   ],
-  ctl: ['context', 'input', 'connection output', 'changes', 'reading', 'etcdctl', 'commands', 'cli', 'main.ts'],
+  ctl: ['context', 'input', 'connection output', 'changes', 'queries', 'etcdctl', 'commands', 'cli', 'main.ts'],
 };
 
 /** Cross-cutting suites in `test/`. Every other test directory mirrors the path of the code it tests. */
@@ -177,7 +177,7 @@ const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'lib/host',
     'core',
   ],
-  'server/member/upkeep': ['server/storage/disk', 'server/config', 'lib/host', 'core'],
+  'server/member/maintenance': ['server/storage/disk', 'server/config', 'lib/host', 'core'],
 
   'server/api/threads': [],
   'server/api/security': [
@@ -194,7 +194,7 @@ const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'lib/grpc/call',
     'server/api/schemas',
     'server/api/security',
-    'server/member/upkeep',
+    'server/member/maintenance',
     'server/storage/snapshot',
     'server/config',
     'core',
@@ -453,7 +453,7 @@ const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'lib/host',
     'lib/process',
   ],
-  'confd/program': [
+  'confd/cli': [
     'confd',
     'model',
     'client',

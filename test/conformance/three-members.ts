@@ -1,8 +1,8 @@
 import { afterAll, beforeAll } from 'vitest';
 import { type Cluster, withLatency, wrapClusterAsStore } from '../support/stores.ts';
-import { clusterFaultsSuite } from './broken-cluster.ts';
-import { connectionFaultsSuite } from './broken-lines.ts';
 import { clientSuite } from './client.ts';
+import { clusterFaultsSuite } from './cluster-faults.ts';
+import { connectionFaultsSuite } from './connection-faults.ts';
 import { textClientSuite } from './text-client.ts';
 
 /**

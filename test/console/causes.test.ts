@@ -5,7 +5,7 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../client/etcd/client.ts';
 import { formatPublishedKey, readPublished } from '../../model/renderer-report.ts';
-import { TestProcess } from '../e2e/discovery/stage.ts';
+import { TestProcess } from '../e2e/discovery/harness.ts';
 import { TestMember } from '../server/api/security/member.ts';
 import { findPeer } from '../support/peers.ts';
 import { rosterMain } from '../support/roster.ts';

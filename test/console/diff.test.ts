@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { computeDiff, merge } from '../../console/parts/diff.ts';
+import { computeDiff, merge } from '../../console/components/diff.ts';
 
 it('merge() handles very large changes', () => {
   const many = 'line\n'.repeat(200_000);

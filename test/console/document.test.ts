@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { parseSettings } from '../../console/parts/document.ts';
-import type { Format } from '../../console/parts/format.ts';
+import { parseSettings } from '../../console/components/document.ts';
+import type { Format } from '../../console/components/format.ts';
 
 const read = (text: string, format: Format) => {
   const found = parseSettings(text, format);

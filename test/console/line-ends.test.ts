@@ -2,7 +2,7 @@ import { history, insertNewlineAndIndent, undo } from '@codemirror/commands';
 import { EditorState, type StateCommand, type Transaction } from '@codemirror/state';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { detectLineEnding, lineEnds } from '../../console/parts/line-ends.ts';
+import { detectLineEnding, lineEnds } from '../../console/components/line-ends.ts';
 
 /** Simulates a user editing text in the editor. */
 class TestEditor {

@@ -5,7 +5,7 @@ import { findPeer } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningCluster, startCluster } from '../support/roster.ts';
 import { openTab, startChromium, type Tab } from './chromium.ts';
-import { type FleetFixture, LISTEN_KEY, startFleet } from './fleet-stage.ts';
+import { type FleetFixture, LISTEN_KEY, startFleet } from './fleet-fixture.ts';
 
 /** Tests the overview headline while real services, files and members fail. */
 

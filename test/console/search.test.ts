@@ -1,9 +1,9 @@
 import { Hono } from 'hono';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { rpcs } from '../../core/rpc/table.ts';
-import { LocalRpcClient } from '../../lib/grpc/call/own-rpcs.ts';
+import { LocalRpcClient } from '../../lib/grpc/call/local-rpc-client.ts';
 import { stream } from '../../lib/grpc/call/service.ts';
-import { EXPRESSION_SEARCHES_MAX } from '../../server/console/expressions.ts';
+import { EXPRESSION_SEARCHES_MAX } from '../../server/console/regex-search.ts';
 import { mountSearch } from '../../server/console/search.ts';
 import { send } from '../server/api/kv/http-requests.ts';
 import { TestMember } from '../server/api/security/member.ts';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { TestProcess } from '../e2e/discovery/stage.ts';
+import { TestProcess } from '../e2e/discovery/harness.ts';
 import { findPeer } from '../support/peers.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
 import { openTab, startChromium, type Tab } from './chromium.ts';

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { ROSTER_VERSION } from '../../server/config/version.ts';
 import { findPeer } from '../support/peers.ts';
 import { openTab, startChromium, type Tab } from './chromium.ts';
-import { type ConsoleFixture, startConsoleFixture } from './stage.ts';
+import { type ConsoleFixture, startConsoleFixture } from './console-fixture.ts';
 
 /** End-to-end walkthrough of the console, with a real cluster, its agents and a real browser. */
 

@@ -7,7 +7,7 @@ import { parse as parseYaml } from 'yaml';
 import { z } from 'zod';
 import { connect } from '../../client/index.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
-import { TestProcess } from '../e2e/discovery/stage.ts';
+import { TestProcess } from '../e2e/discovery/harness.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
 
 type Keys = Readonly<Record<string, string>>;

@@ -2,9 +2,9 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../client/index.ts';
-import { runConfd } from '../../confd/program/cli.ts';
+import { runConfd } from '../../confd/cli/cli.ts';
 import type { Subscriber } from '../../model/releases/subscribers.ts';
-import { RendererFixture } from '../confd/workshop.ts';
+import { RendererFixture } from '../confd/renderer-fixture.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 
 const P = '/config/web/';

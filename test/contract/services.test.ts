@@ -3,7 +3,7 @@ import { Resolver } from 'node:dns/promises';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { Client, connect } from '../../client/index.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
-import { TestProcess } from '../e2e/discovery/stage.ts';
+import { TestProcess } from '../e2e/discovery/harness.ts';
 import { AdsClient, ENDPOINTS, formatEndpointsByService } from '../registrator/serve/xds/ads.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';

@@ -10,7 +10,7 @@ import { eventually } from '../registrator/wait.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
 import { scaleRuns } from '../support/tier.ts';
-import { TestProcess } from './discovery/stage.ts';
+import { TestProcess } from './discovery/harness.ts';
 
 const KILLS = scaleRuns(3);
 const READERS = 10;

@@ -3,11 +3,11 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { addSecretKey, readSecretKeys } from '../../client/secrets/key-file.ts';
-import { createTempDirFactory } from '../ctl/folders.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
+import { createTempDirFactory } from '../ctl/temp-dirs.ts';
 import { requirePeers } from '../support/peers.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
-import { TestProcess } from './discovery/stage.ts';
+import { TestProcess } from './discovery/harness.ts';
 
 const PREFIX = '/config/web/';
 const SECRET = 'correct-horse';

@@ -7,12 +7,12 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, type RosterClient } from '../../client/index.ts';
 import { Browser } from '../console/browser.ts';
-import { createTempDirFactory, writeFiles } from '../ctl/folders.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
+import { createTempDirFactory, writeFiles } from '../ctl/temp-dirs.ts';
+import { type FaultProxy, startFaultProxy } from '../support/fault-proxy.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
-import { type FaultProxy, startFaultProxy } from '../support/slow-line.ts';
-import { TestProcess } from './discovery/stage.ts';
+import { TestProcess } from './discovery/harness.ts';
 
 const SECRET = 'correct-horse-battery-staple';
 const PLAIN = 'anyone-may-read-this-value';

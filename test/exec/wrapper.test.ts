@@ -7,8 +7,8 @@ import { afterAll, beforeAll, describe, expect, it, type TestContext } from 'vit
 import { Client } from '../../client/index.ts';
 import { sendSignal } from '../../lib/process/process-group.ts';
 import { listProcesses, readArguments, readProcess } from '../../lib/process/process-table.ts';
-import { createTempDirFactory, writeFiles } from '../ctl/folders.ts';
-import { TestProcess } from '../e2e/discovery/stage.ts';
+import { createTempDirFactory, writeFiles } from '../ctl/temp-dirs.ts';
+import { TestProcess } from '../e2e/discovery/harness.ts';
 import { EventLog } from '../lib/process/event-log.ts';
 import { startWrapper } from '../lib/process/supervisors.ts';
 import { readContents } from '../registrator/store.ts';

@@ -15,10 +15,10 @@ import { crc32 } from '../../core/util/crc32.ts';
 import { isFormat1, SnapshotDecoder, SnapshotFacts } from '../../server/storage/snapshot/format.ts';
 import { readEtcdFacts, readEtcdRows } from '../../server/storage/snapshot/from-etcd.ts';
 import { readSnapshotStatus } from '../../server/storage/snapshot/status.ts';
-import { append, createEmptyLog, entries, makeHardState, runToCompletion } from '../core/log/rig.ts';
+import { append, createEmptyLog, entries, makeHardState, runToCompletion } from '../core/log/harness.ts';
 import { buildDatabaseFile, createBufferReader } from '../server/storage/bbolt/database.ts';
 import { buildFormat1File } from '../server/storage/snapshot/format-1.ts';
-import type { InputGenerator } from './chance.ts';
+import type { InputGenerator } from './generator.ts';
 import type { Target } from './runner.ts';
 import { assertThat } from './wire-targets.ts';
 

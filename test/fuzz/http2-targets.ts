@@ -12,8 +12,8 @@ import type { Http2Stream } from '../../lib/grpc/http2/stream.ts';
 import { createGrpcHandler } from '../../lib/grpc/server/server.ts';
 import { mountGateway } from '../../server/api/gateway/gateway.ts';
 import { Client, POST, REQUEST, type RecordedStream, record, settings, settle } from '../lib/grpc/http2/support.ts';
-import { RpcHarness } from '../server/api/rpc/rig.ts';
-import type { InputGenerator } from './chance.ts';
+import { RpcHarness } from '../server/api/rpc/harness.ts';
+import type { InputGenerator } from './generator.ts';
 import type { Target } from './runner.ts';
 import { assertThat } from './wire-targets.ts';
 

@@ -11,11 +11,11 @@ import { BUCKETS } from '../../core/mvcc/backend.ts';
 import { createDefaultMessage } from '../../core/wire/binary.ts';
 import { AlarmType } from '../../core/wire/messages.ts';
 import { SnapshotFacts } from '../../server/storage/snapshot/format.ts';
-import { RpcHarness } from '../server/api/rpc/rig.ts';
+import { RpcHarness } from '../server/api/rpc/harness.ts';
 import { buildDatabaseFile } from '../server/storage/bbolt/database.ts';
 import { buildFormat1File } from '../server/storage/snapshot/format-1.ts';
-import { openRestored, restoreInto } from '../server/storage/snapshot/restored.ts';
-import type { InputGenerator } from './chance.ts';
+import { openRestored, restoreInto } from '../server/storage/snapshot/restore-helpers.ts';
+import type { InputGenerator } from './generator.ts';
 import type { Target } from './runner.ts';
 import { assertThat } from './wire-targets.ts';
 

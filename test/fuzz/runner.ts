@@ -3,7 +3,7 @@
  * execution never returns, a watchdog thread prints the seed and kills the process.
  */
 import { Worker } from 'node:worker_threads';
-import { InputGenerator } from './chance.ts';
+import { InputGenerator } from './generator.ts';
 
 export interface Target {
   readonly name: string;

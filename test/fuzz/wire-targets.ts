@@ -9,7 +9,7 @@ import { RequestOp, TxnRequest } from '../../core/wire/messages.ts';
 import { JsonSequence } from '../../server/api/gateway/json-sequence.ts';
 import { decodeFrame, encodeFrame, isUrgent } from '../../server/member/peer/peer-frame.ts';
 import { type AnyType, allTypes } from '../core/wire/oracle.ts';
-import type { InputGenerator } from './chance.ts';
+import type { InputGenerator } from './generator.ts';
 import type { Target } from './runner.ts';
 
 const LIMITS = { maxTxnOps: 128, depthMax: TXN_DEPTH_MAX };

@@ -6,7 +6,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
-import { TestProcess } from '../e2e/discovery/stage.ts';
+import { TestProcess } from '../e2e/discovery/harness.ts';
 
 /** The glibc libraries and the three GCC runtime libraries. */
 const LIBRARIES = /^(?:ld-linux-.*|lib(?:c|m|dl|pthread|stdc\+\+|gcc_s|atomic))\.so/;

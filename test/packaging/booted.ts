@@ -6,7 +6,7 @@ import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { findChildPid } from '../e2e/discovery/stage.ts';
+import { findChildPid } from '../e2e/discovery/harness.ts';
 
 const CGROUPS = '/sys/fs/cgroup';
 const SYSTEMD = '/lib/systemd/systemd';

@@ -7,12 +7,12 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Browser } from '../console/browser.ts';
-import { TestProcess } from '../e2e/discovery/stage.ts';
+import { TestProcess } from '../e2e/discovery/harness.ts';
 import { findExecutable, releaseDir } from '../support/executable.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { BareRoot } from './bare-root.ts';
-import { fetchStatus } from './program.ts';
+import { fetchStatus } from './roster-command.ts';
 import { formatLicenseTitle, formatPackageName, readLicenseTitles, readSbom } from './sbom.ts';
 
 const POLL_OPTIONS = { timeout: 60_000 };

@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { runInit } from '../../server/programs/init/command.ts';
-import type { TestProcess } from '../e2e/discovery/stage.ts';
+import type { TestProcess } from '../e2e/discovery/harness.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { rosterMain } from '../support/roster.ts';
-import { fetchStatus, startRosterCommand } from './program.ts';
+import { fetchStatus, startRosterCommand } from './roster-command.ts';
 
 const POLL_OPTIONS = { timeout: 60_000 };
 

@@ -8,11 +8,11 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { Client } from '../../client/etcd/client.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
-import { TestProcess } from '../e2e/discovery/stage.ts';
+import { TestProcess } from '../e2e/discovery/harness.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { type Container, findManifest, KUBERNETES_DIRECTORY, readManifests } from './manifests.ts';
-import { fetchStatus, startRosterCommand } from './program.ts';
+import { fetchStatus, startRosterCommand } from './roster-command.ts';
 
 const POLL_OPTIONS = { timeout: 60_000 };
 const MODULES = fileURLToPath(new URL('../../node_modules', import.meta.url));

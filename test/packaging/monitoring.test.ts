@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { parse } from 'yaml';
-import type { TestProcess } from '../e2e/discovery/stage.ts';
+import type { TestProcess } from '../e2e/discovery/harness.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
-import { startRosterCommand } from './program.ts';
+import { startRosterCommand } from './roster-command.ts';
 
 const MONITORING_DIRECTORY = fileURLToPath(new URL('../../packaging/monitoring/', import.meta.url));
 const POLL_OPTIONS = { timeout: 60_000 };

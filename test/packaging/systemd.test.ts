@@ -3,10 +3,10 @@ import { chmodSync, cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeF
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { TestProcess } from '../e2e/discovery/stage.ts';
+import type { TestProcess } from '../e2e/discovery/harness.ts';
 import { requirePeers } from '../support/peers.ts';
-import { PortMap } from './places.ts';
-import { fetchStatus, startRosterCommand } from './program.ts';
+import { PortMap } from './port-map.ts';
+import { fetchStatus, startRosterCommand } from './roster-command.ts';
 import { readUnitCommand, SYSTEMD_DIRECTORY, UNITS } from './units.ts';
 
 const POLL_OPTIONS = { timeout: 60_000 };

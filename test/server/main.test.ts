@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../client/etcd/client.ts';
-import { TestProcess } from '../e2e/discovery/stage.ts';
+import { TestProcess } from '../e2e/discovery/harness.ts';
 import { freePort } from '../support/ports.ts';
 import { rosterMain, startRoster } from '../support/roster.ts';
 

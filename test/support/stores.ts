@@ -1,6 +1,6 @@
 /** Adapts stores to the interface that the client test suites expect. */
 import { listEndpoints, type Store } from '../conformance/client.ts';
-import { startFaultProxies } from './slow-line.ts';
+import { startFaultProxies } from './fault-proxy.ts';
 
 /** The subset of a Roster or etcd cluster that client tests need. */
 export interface Cluster {

@@ -1,9 +1,9 @@
 /** The access control screen: authentication status, users, roles and a permission checker. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { FormDialog } from '../../parts/form-dialog.tsx';
-import { Path } from '../../parts/name.tsx';
-import { ErrorMessage } from '../../parts/wrong.tsx';
+import { ErrorMessage } from '../../components/error-message.tsx';
+import { FormDialog } from '../../components/form-dialog.tsx';
+import { Path } from '../../components/name.tsx';
 import { type Access, findGrantingRole, type Permission } from '../../store/access.ts';
 import { fromText } from '../../store/bytes.ts';
 import { joinCallCommands } from '../../store/call-commands.ts';

@@ -1,8 +1,8 @@
 /** The form for a role and the keys that it can read and write. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { FormDialog } from '../../parts/form-dialog.tsx';
-import { Path } from '../../parts/name.tsx';
+import { FormDialog } from '../../components/form-dialog.tsx';
+import { Path } from '../../components/name.tsx';
 import { keyRange, type Permission, type PermissionType, prefixRange } from '../../store/access.ts';
 import { joinCallCommands } from '../../store/call-commands.ts';
 import { t } from '../../text/text.ts';

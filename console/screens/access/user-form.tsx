@@ -1,8 +1,8 @@
 /** The form for a user's password and roles. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { Confirm } from '../../parts/confirm.tsx';
-import { FormDialog } from '../../parts/form-dialog.tsx';
+import { Confirm } from '../../components/confirm.tsx';
+import { FormDialog } from '../../components/form-dialog.tsx';
 import { callCommands, joinCallCommands } from '../../store/call-commands.ts';
 import { t } from '../../text/text.ts';
 import {

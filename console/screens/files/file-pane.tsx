@@ -1,17 +1,17 @@
 /** The detail pane for a rendered file: its problem, content, pending changes and source. */
 import type { JSX } from 'preact';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
+import { CopyAs } from '../../components/copy-as.tsx';
+import { DiffView, formatDiffStats, useDifference } from '../../components/diff-view.tsx';
+import { Editor } from '../../components/editor.tsx';
+import { detectFormat } from '../../components/format.ts';
+import { Icon } from '../../components/icon.tsx';
 import { getFileName, type RenderedFile, readsService } from '../../fleet/files.ts';
-import { ProblemBanner } from '../../fleet/lede.tsx';
 import { formatMoment } from '../../fleet/phrase.ts';
+import { ProblemBanner } from '../../fleet/problem-banner.tsx';
 import { problems } from '../../fleet/problems.ts';
 import { services } from '../../fleet/services.ts';
 import { explainUnknownFiles } from '../../fleet/unknown.ts';
-import { CopyAs } from '../../parts/copy-as.tsx';
-import { DiffView, formatDiffStats, useDifference } from '../../parts/diff-view.tsx';
-import { Editor } from '../../parts/editor.tsx';
-import { detectFormat } from '../../parts/format.ts';
-import { Icon } from '../../parts/icon.tsx';
 import { buildHref } from '../../routing/route.ts';
 import { type Bytes, fromText, toDisplayText, toText } from '../../store/bytes.ts';
 import { readCommands } from '../../store/commands.ts';

@@ -1,8 +1,8 @@
 /** Displays a file's state on disk and the reason for any failure. */
 import type { JSX } from 'preact';
+import { Icon, type Shape } from '../../components/icon.tsx';
 import type { RenderedFile } from '../../fleet/files.ts';
 import { formatMoment } from '../../fleet/phrase.ts';
-import { Icon, type Shape } from '../../parts/icon.tsx';
 import { t } from '../../text/text.ts';
 
 /** The labels here are translated by passing their values to `t`. */

@@ -3,11 +3,11 @@
  * both.
  */
 import type { JSX } from 'preact';
+import { type Step, Trail } from '../../components/trail.tsx';
 import { findCause, findFailedService } from '../../fleet/causes.ts';
 import { getFileName, type RenderedFile } from '../../fleet/files.ts';
 import { formatMoment } from '../../fleet/phrase.ts';
 import { formatAuthorName, type Problem, problems } from '../../fleet/problems.ts';
-import { type Step, Trail } from '../../parts/trail.tsx';
 import { toDisplayText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
 

@@ -2,19 +2,19 @@
 import { signal } from '@preact/signals';
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
+import { ErrorMessage } from '../../components/error-message.tsx';
+import { IncrementalList } from '../../components/incremental-list.tsx';
+import { usePanes } from '../../components/panes.ts';
 import { describeLastReload, files, filesMirror, getFileName, type RenderedFile } from '../../fleet/files.ts';
 import { watchFleet } from '../../fleet/problems.ts';
-import { describeFileFailure } from '../../fleet/said.ts';
+import { describeFileFailure } from '../../fleet/summaries.ts';
 import { explainUnknownFiles } from '../../fleet/unknown.ts';
-import { IncrementalList } from '../../parts/growing.tsx';
-import { usePanes } from '../../parts/panes.ts';
-import { ErrorMessage } from '../../parts/wrong.tsx';
 import { buildHref, route } from '../../routing/route.ts';
 import type { Bytes } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
 import { FilePane } from './file-pane.tsx';
 import { describeActiveVersion, FileState } from './file-state.tsx';
-import '../../parts/opened.css';
+import '../../components/opened.css';
 import './files.css';
 
 const searchText = signal('');

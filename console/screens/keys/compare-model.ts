@@ -1,6 +1,6 @@
 /** Compares a value with other values: setting by setting if all are structured documents, otherwise line by line. */
-import { parseSettings } from '../../parts/document.ts';
-import type { Format } from '../../parts/format.ts';
+import { parseSettings } from '../../components/document.ts';
+import type { Format } from '../../components/format.ts';
 import { type Bytes, CONTROL, toText } from '../../store/bytes.ts';
 
 export interface SettingRow {

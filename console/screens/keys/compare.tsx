@@ -1,19 +1,19 @@
 /** Compares a value with an earlier version and with the same key under another prefix. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { DiffView, formatDiffStats, useDifference } from '../../parts/diff-view.tsx';
-import { readField } from '../../parts/field-of.ts';
-import { type Format, findCommonFormat, toEditor } from '../../parts/format.ts';
-import { Menu } from '../../parts/menu.tsx';
+import { DiffView, formatDiffStats, useDifference } from '../../components/diff-view.tsx';
+import { readField } from '../../components/form-fields.ts';
+import { type Format, findCommonFormat, toEditor } from '../../components/format.ts';
+import { Menu } from '../../components/menu.tsx';
 import { buildHref, navigate } from '../../routing/route.ts';
 import { type Bytes, fromText, toDisplayText } from '../../store/bytes.ts';
 import { setDraft } from '../../store/drafts.ts';
 import { type Pair, readKey } from '../../store/keys.ts';
-import { readAt } from '../../store/past.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
+import { readAt } from '../../store/point-in-time.ts';
 import { findSiblings, type Sibling } from '../../store/siblings.ts';
+import { formatDayAndTime } from '../../text/relative-time.ts';
 import { t } from '../../text/text.ts';
-import { formatDayAndTime } from '../../text/when.ts';
 import { buildSettingTable, type SettingTable } from './compare-model.ts';
 import type { OpenKey, Version } from './open-key.ts';
 import { TimeField } from './time-field.tsx';

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
-import { merge } from '../../parts/diff.ts';
-import { DiffView, formatDiffStats, useDifference } from '../../parts/diff-view.tsx';
-import { type Format, findCommonFormat, fromEditor, toEditor } from '../../parts/format.ts';
+import { merge } from '../../components/diff.ts';
+import { DiffView, formatDiffStats, useDifference } from '../../components/diff-view.tsx';
+import { type Format, findCommonFormat, fromEditor, toEditor } from '../../components/format.ts';
 import type { Draft } from '../../store/drafts.ts';
 import type { Pair } from '../../store/keys.ts';
 import { t } from '../../text/text.ts';

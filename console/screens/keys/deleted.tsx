@@ -3,14 +3,14 @@
  */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { ErrorMessage } from '../../components/error-message.tsx';
+import { KeyName } from '../../components/name.tsx';
 import { type Change, readChanges } from '../../fleet/changes.ts';
 import { formatAuthorName } from '../../fleet/problems.ts';
-import { KeyName } from '../../parts/name.tsx';
-import { ErrorMessage } from '../../parts/wrong.tsx';
 import type { Bytes } from '../../store/bytes.ts';
 import { readable } from '../../store/permissions.ts';
+import { formatDayAndTime } from '../../text/relative-time.ts';
 import { pluralize, t } from '../../text/text.ts';
-import { formatDayAndTime } from '../../text/when.ts';
 import { buildKeyUrl } from './tree-model.ts';
 
 /** Page size, maximum number of changes searched, and maximum number of deleted keys shown. */

@@ -1,12 +1,12 @@
 /** A key's version history: author, time, reason and change summary. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
+import { type Format, fromEditor } from '../../components/format.ts';
 import { compareValues } from '../../fleet/compare-values.ts';
 import { formatAuthorName } from '../../fleet/problems.ts';
-import { type Format, fromEditor } from '../../parts/format.ts';
 import type { Bytes } from '../../store/bytes.ts';
+import { formatDayAndTime } from '../../text/relative-time.ts';
 import { pluralize, t } from '../../text/text.ts';
-import { formatDayAndTime } from '../../text/when.ts';
 import { findVersionAt, type OpenKey, type Version } from './open-key.ts';
 import { buildKeyUrl } from './tree-model.ts';
 

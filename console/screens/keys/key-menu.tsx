@@ -1,19 +1,19 @@
 /** A key's secondary actions and rarely needed metadata. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { Confirm } from '../../components/confirm.tsx';
+import { CopyItems } from '../../components/copy-as.tsx';
+import { ErrorMessage } from '../../components/error-message.tsx';
+import { type Format, fromEditor } from '../../components/format.ts';
+import { Menu } from '../../components/menu.tsx';
 import type { Change } from '../../fleet/changes.ts';
-import { Confirm } from '../../parts/confirm.tsx';
-import { CopyItems } from '../../parts/copy-as.tsx';
-import { type Format, fromEditor } from '../../parts/format.ts';
-import { Menu } from '../../parts/menu.tsx';
-import { ErrorMessage } from '../../parts/wrong.tsx';
 import { toDisplayText } from '../../store/bytes.ts';
 import { type Commands, deleteCommands, readCommands, saveCommands } from '../../store/commands.ts';
 import type { Pair } from '../../store/keys.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
 import { deleteKey } from '../../store/save-key.ts';
+import { formatDayAndTime } from '../../text/relative-time.ts';
 import { formatNumber, formatSize, t } from '../../text/text.ts';
-import { formatDayAndTime } from '../../text/when.ts';
 import { findVersionAt, type OpenKey } from './open-key.ts';
 
 /** `revision` is the past revision being shown, or 0 for the current value. */

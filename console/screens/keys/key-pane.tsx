@@ -1,14 +1,14 @@
 /** The detail pane for a key: its latest change, value and comparisons, with its history and readers alongside. */
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
-import { Icon } from '../../parts/icon.tsx';
-import { ErrorMessage } from '../../parts/wrong.tsx';
+import { ErrorMessage } from '../../components/error-message.tsx';
+import { Icon } from '../../components/icon.tsx';
 import { route } from '../../routing/route.ts';
 import { type Bytes, toDisplayText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
-import { LatestChange } from './after-save.tsx';
 import { History } from './history.tsx';
 import { KeyMenu } from './key-menu.tsx';
+import { LatestChange } from './latest-change.tsx';
 import { OldVersion } from './old-version.tsx';
 import { OpenKey } from './open-key.ts';
 import { ReadBy } from './read-by.tsx';

@@ -1,19 +1,19 @@
 /** The Keys screen: the key tree or search results on one side, and the selected key on the other. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { readField } from '../../parts/field-of.ts';
-import { Menu } from '../../parts/menu.tsx';
-import { ErrorMessage } from '../../parts/wrong.tsx';
+import { ErrorMessage } from '../../components/error-message.tsx';
+import { readField } from '../../components/form-fields.ts';
+import { Menu } from '../../components/menu.tsx';
 import { buildHref, navigate, route } from '../../routing/route.ts';
 import { type Bytes, fromText, toText } from '../../store/bytes.ts';
-import { readRevisionAt } from '../../store/past.ts';
 import { mayWrite, writable } from '../../store/permissions.ts';
+import { readRevisionAt } from '../../store/point-in-time.ts';
+import { formatDayAndTime } from '../../text/relative-time.ts';
 import { t } from '../../text/text.ts';
-import { formatDayAndTime } from '../../text/when.ts';
-import { SelectionToolbar, selection } from './chosen.tsx';
 import { DeletedKeys } from './deleted.tsx';
 import { KeyPane } from './key-pane.tsx';
 import { query, SearchField, SearchResults } from './search.tsx';
+import { SelectionToolbar, selection } from './selection.tsx';
 import { TimeField } from './time-field.tsx';
 import { Tree } from './tree.tsx';
 import { pointInTime, pointInTimeError, separator, setSeparator, showsDeleted } from './tree-model.ts';

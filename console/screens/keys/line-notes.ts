@@ -1,10 +1,10 @@
 import { useEffect, useState } from 'preact/hooks';
+import { blameLines } from '../../components/blame.ts';
+import { type Format, findCommonFormat, toEditor } from '../../components/format.ts';
+import type { Note, Notes } from '../../components/line-notes.ts';
 import { formatAuthorName } from '../../fleet/problems.ts';
-import { type Format, findCommonFormat, toEditor } from '../../parts/format.ts';
-import type { Note, Notes } from '../../parts/line-notes.ts';
-import { blameLines } from '../../parts/line-writers.ts';
+import { formatDayOrTime } from '../../text/relative-time.ts';
 import { t } from '../../text/text.ts';
-import { formatDayOrTime } from '../../text/when.ts';
 import type { OpenKey, Version } from './open-key.ts';
 
 /** Debounce delay before blame is recomputed while typing. */

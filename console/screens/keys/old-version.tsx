@@ -1,16 +1,16 @@
 /** Shows an earlier version: its value, the changes since then, and a restore button. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { DiffView, formatDiffStats, useDifference } from '../../components/diff-view.tsx';
+import { Editor } from '../../components/editor.tsx';
+import { ErrorMessage } from '../../components/error-message.tsx';
+import { detectFormat, findCommonFormat, toEditor } from '../../components/format.ts';
 import { formatAuthorName } from '../../fleet/problems.ts';
-import { DiffView, formatDiffStats, useDifference } from '../../parts/diff-view.tsx';
-import { Editor } from '../../parts/editor.tsx';
-import { detectFormat, findCommonFormat, toEditor } from '../../parts/format.ts';
-import { ErrorMessage } from '../../parts/wrong.tsx';
 import { buildHref } from '../../routing/route.ts';
 import { type Pair, readKey } from '../../store/keys.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
+import { formatDayAndTime } from '../../text/relative-time.ts';
 import { t } from '../../text/text.ts';
-import { formatDayAndTime } from '../../text/when.ts';
 import { restoreVersion } from './compare.tsx';
 import { findVersionAt, type OpenKey } from './open-key.ts';
 

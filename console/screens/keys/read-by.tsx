@@ -3,7 +3,7 @@ import { getFileName } from '../../fleet/files.ts';
 import { buildHref } from '../../routing/route.ts';
 import { type Bytes, fromText } from '../../store/bytes.ts';
 import { pluralize, t } from '../../text/text.ts';
-import { useDependentFiles, useDependentServices } from './files-of-key.ts';
+import { useDependentFiles, useDependentServices } from './key-readers.ts';
 
 /** Lists the rendered files that use this key and the services that read it directly. */
 export function ReadBy({ name }: { name: Bytes }): JSX.Element | null {

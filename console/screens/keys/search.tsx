@@ -2,9 +2,9 @@
 import { signal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
-import { KeyName } from '../../parts/name.tsx';
-import { Rows, useRowHeight } from '../../parts/rows.tsx';
-import { ErrorMessage } from '../../parts/wrong.tsx';
+import { ErrorMessage } from '../../components/error-message.tsx';
+import { KeyName } from '../../components/name.tsx';
+import { Rows, useRowHeight } from '../../components/rows.tsx';
 import { buildHref } from '../../routing/route.ts';
 import { type Bytes, fromText, toText } from '../../store/bytes.ts';
 import { mayRead, readable } from '../../store/permissions.ts';

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { readField } from '../../parts/field-of.ts';
+import { readField } from '../../components/form-fields.ts';
 import { t } from '../../text/text.ts';
 
 export interface TimeFieldProps {

@@ -5,8 +5,8 @@ import { buildHref, route } from '../../routing/route.ts';
 import { type Bytes, fromText } from '../../store/bytes.ts';
 import { type Child, readChildren } from '../../store/children.ts';
 import { readPrefix } from '../../store/keys.ts';
-import { readRevisionAt } from '../../store/past.ts';
 import { type KeyRange, mayRead, readable } from '../../store/permissions.ts';
+import { readRevisionAt } from '../../store/point-in-time.ts';
 
 export interface Level {
   readonly children: readonly Child[];

@@ -2,16 +2,16 @@
 import { useSignal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
-import { TruncatedName } from '../../parts/name.tsx';
-import { Rows, scrollRowIntoView, useRowHeight } from '../../parts/rows.tsx';
+import { TruncatedName } from '../../components/name.tsx';
+import { Rows, scrollRowIntoView, useRowHeight } from '../../components/rows.tsx';
 import { navigate } from '../../routing/route.ts';
 import { type Bytes, fromText, toDisplayText } from '../../store/bytes.ts';
 import { drafts } from '../../store/drafts.ts';
 import { revision } from '../../store/live.ts';
 import { readable } from '../../store/permissions.ts';
 import { formatNumber, t } from '../../text/text.ts';
-import { selection, toggleSelection } from './chosen.tsx';
 import { searchUnderPrefix } from './search.tsx';
+import { selection, toggleSelection } from './selection.tsx';
 import {
   buildKeyUrl,
   buildRows,

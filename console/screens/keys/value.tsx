@@ -1,8 +1,9 @@
 /** The value editor, with line authorship, a diff of unsaved changes, and both sides of a conflict. */
 import type { JSX } from 'preact';
 import { useMemo, useRef, useState } from 'preact/hooks';
-import { Confirm } from '../../parts/confirm.tsx';
-import { Editor, type EditorControl } from '../../parts/editor.tsx';
+import { Confirm } from '../../components/confirm.tsx';
+import { Editor, type EditorControl } from '../../components/editor.tsx';
+import { ErrorMessage } from '../../components/error-message.tsx';
 import {
   detectFormat,
   type Format,
@@ -10,19 +11,18 @@ import {
   findJsonError,
   fromEditor,
   toEditor,
-} from '../../parts/format.ts';
-import { ErrorMessage } from '../../parts/wrong.tsx';
+} from '../../components/format.ts';
 import { saveCommands } from '../../store/commands.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
 import { saveKey } from '../../store/save-key.ts';
 import { t } from '../../text/text.ts';
-import { type Audience, saveAsRelease, useAudience } from './as-release.tsx';
-import { ReviewChanges } from './before-save.tsx';
+import { type Audience, saveAsRelease, useAudience } from './audience-picker.tsx';
 import { Compare } from './compare.tsx';
 import { Conflict } from './conflict.tsx';
 import { useLineNotes } from './line-notes.ts';
 import type { OpenKey } from './open-key.ts';
-import { ValueStatusBar } from './value-facts.tsx';
+import { ReviewChanges } from './review-changes.tsx';
+import { ValueStatusBar } from './value-status-bar.tsx';
 
 export function Value({ open }: { open: OpenKey }): JSX.Element {
   const pair = open.pair.value;

@@ -2,11 +2,11 @@
 import { signal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { Confirm } from '../../parts/confirm.tsx';
-import { Icon } from '../../parts/icon.tsx';
-import { KeyName } from '../../parts/name.tsx';
-import { Countdown, formatTimeLeft, isLow, type TimeLeft } from '../../parts/time-left.tsx';
-import { ErrorMessage } from '../../parts/wrong.tsx';
+import { Confirm } from '../../components/confirm.tsx';
+import { ErrorMessage } from '../../components/error-message.tsx';
+import { Icon } from '../../components/icon.tsx';
+import { KeyName } from '../../components/name.tsx';
+import { Countdown, formatTimeLeft, isLow, type TimeLeft } from '../../components/time-left.tsx';
 import { buildHref, navigate, route } from '../../routing/route.ts';
 import { type Bytes, toDisplayText } from '../../store/bytes.ts';
 import { callCommands } from '../../store/call-commands.ts';

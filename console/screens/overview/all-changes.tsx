@@ -1,10 +1,10 @@
 /** The latest changes to all keys, including automated changes. Excludes agent and renderer reports. */
 import type { JSX } from 'preact';
+import { Icon } from '../../components/icon.tsx';
+import { KeyName } from '../../components/name.tsx';
 import { type Change, changes, changesState } from '../../fleet/changes.ts';
+import { usePausedChanges } from '../../fleet/paused-changes.ts';
 import { formatMoment } from '../../fleet/phrase.ts';
-import { usePausedChanges } from '../../fleet/waiting.ts';
-import { Icon } from '../../parts/icon.tsx';
-import { KeyName } from '../../parts/name.tsx';
 import { buildHref } from '../../routing/route.ts';
 import { formatNumber, pluralize, t } from '../../text/text.ts';
 import './store-page.css';

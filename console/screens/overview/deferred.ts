@@ -1,3 +1,3 @@
 /** The parts of the overview that load as a single chunk after the first paint. */
-export { RecentActivity } from './people.tsx';
-export { Topology } from './road.tsx';
+export { RecentActivity } from './recent-activity.tsx';
+export { Topology } from './topology.tsx';

@@ -1,13 +1,13 @@
 /** Right side of the topology diagram: each host's files and the application that reads them. */
 import type { JSX } from 'preact';
+import { Icon } from '../../components/icon.tsx';
 import { describeLastReload, getFileName, type RenderedFile, readsService } from '../../fleet/files.ts';
 import { formatMoment } from '../../fleet/phrase.ts';
 import { explainUnknownFiles } from '../../fleet/unknown.ts';
-import { Icon } from '../../parts/icon.tsx';
 import { buildHref } from '../../routing/route.ts';
 import { pluralize, t } from '../../text/text.ts';
+import { createHoverProps, hovered } from './hover.ts';
 import type { FileRow, HostRow, Layout } from './layout.ts';
-import { createHoverProps, hovered } from './pointed.ts';
 
 export function Hosts({ layout: { hosts, moreHosts } }: { layout: Layout }): JSX.Element {
   if (hosts.length === 0) {

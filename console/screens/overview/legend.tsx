@@ -1,6 +1,6 @@
 /** Explains the diagram on the overview. */
 import type { JSX } from 'preact';
-import { Ticks } from '../../parts/ticks.tsx';
+import { Ticks } from '../../components/ticks.tsx';
 import { t } from '../../text/text.ts';
 import './legend.css';
 

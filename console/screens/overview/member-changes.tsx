@@ -1,9 +1,9 @@
 /** Controls for adding and removing members, promoting learners, and transferring leadership. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { Confirm } from '../../parts/confirm.tsx';
-import { CopyAs } from '../../parts/copy-as.tsx';
-import { ErrorMessage } from '../../parts/wrong.tsx';
+import { Confirm } from '../../components/confirm.tsx';
+import { CopyAs } from '../../components/copy-as.tsx';
+import { ErrorMessage } from '../../components/error-message.tsx';
 import { type Call, callCommands } from '../../store/call-commands.ts';
 import type { Member } from '../../store/cluster.ts';
 import { rpc, session } from '../../store/session.ts';

@@ -1,13 +1,13 @@
 /** The landing screen: current problems, the topology from services to proxies, and recent user activity. */
 import type { ComponentType, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { ErrorMessage } from '../../components/error-message.tsx';
 import { blindSpots, isHealthUnknown, isLoading } from '../../fleet/coverage.ts';
 import { files } from '../../fleet/files.ts';
-import { ProblemBanner } from '../../fleet/lede.tsx';
 import { cluster, clusterError } from '../../fleet/members.ts';
+import { ProblemBanner } from '../../fleet/problem-banner.tsx';
 import { problems, watchFleet } from '../../fleet/problems.ts';
 import { nodes, services } from '../../fleet/services.ts';
-import { ErrorMessage } from '../../parts/wrong.tsx';
 import { buildHref, route } from '../../routing/route.ts';
 import { pluralize, t } from '../../text/text.ts';
 import './overview.css';

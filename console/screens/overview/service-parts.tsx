@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
+import { Ticks } from '../../components/ticks.tsx';
 import { countTicks, type Service } from '../../fleet/services.ts';
-import { Ticks } from '../../parts/ticks.tsx';
 import { buildHref } from '../../routing/route.ts';
 import { fromText } from '../../store/bytes.ts';
 

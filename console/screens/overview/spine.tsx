@@ -8,8 +8,8 @@ import { readsService } from '../../fleet/files.ts';
 import { cluster, type Member } from '../../fleet/members.ts';
 import { formatClockTime } from '../../fleet/phrase.ts';
 import { t } from '../../text/text.ts';
+import { hovered } from './hover.ts';
 import { type FileRow, getHostWireY, isBand, type Layout, type ServiceRow } from './layout.ts';
-import { hovered } from './pointed.ts';
 
 const WIDTH = 64;
 /** Spacing between member lines, and the width allotted to each line when the lines are labeled. */

@@ -1,10 +1,10 @@
 /** The store page: member metrics, the load on the connected member, and storage usage. */
 import { signal } from '@preact/signals';
 import type { JSX } from 'preact';
-import { PhraseText } from '../../fleet/lede.tsx';
+import { Icon } from '../../components/icon.tsx';
 import { cluster, refreshCluster } from '../../fleet/members.ts';
+import { PhraseText } from '../../fleet/problem-banner.tsx';
 import { problems } from '../../fleet/problems.ts';
-import { Icon } from '../../parts/icon.tsx';
 import { buildHref } from '../../routing/route.ts';
 import type { Cluster, Member } from '../../store/cluster.ts';
 import { mayChange } from '../../store/session.ts';

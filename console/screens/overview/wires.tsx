@@ -5,8 +5,8 @@ import type { Problem } from '../../fleet/problems.ts';
 import type { Service } from '../../fleet/services.ts';
 import { buildHref } from '../../routing/route.ts';
 import { pluralize, t } from '../../text/text.ts';
+import { createHoverProps } from './hover.ts';
 import { type Band, isBand, type Layout, type ServiceRow } from './layout.ts';
-import { createHoverProps } from './pointed.ts';
 import { buildServiceUrl, InstanceTicks } from './service-parts.tsx';
 
 export function Wires({ layout: { services, moreBroken } }: { layout: Layout }): JSX.Element {
@@ -49,8 +49,8 @@ function Wire({ row: { service, problem } }: { row: ServiceRow }): JSX.Element {
 
 /** Loaded lazily because few clusters have enough services to need it. */
 function LazyThinWires({ band }: { band: Band }): JSX.Element {
-  const [loaded, setLoaded] = useState<typeof import('./thin.tsx')>();
-  useEffect(() => void import('./thin.tsx').then(setLoaded), []);
+  const [loaded, setLoaded] = useState<typeof import('./thin-wires.tsx')>();
+  useEffect(() => void import('./thin-wires.tsx').then(setLoaded), []);
   return loaded === undefined ? (
     <li class="thin" style={{ height: `${band.height}px` }} />
   ) : (

@@ -2,8 +2,8 @@
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import type { Values } from '../../../model/releases/values.ts';
-import { computeDiff } from '../../parts/diff.ts';
-import { DiffLine } from '../../parts/diff-view.tsx';
+import { computeDiff } from '../../components/diff.ts';
+import { DiffLine } from '../../components/diff-view.tsx';
 import { type Bytes, toDisplayText, toText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
 

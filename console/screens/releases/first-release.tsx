@@ -1,8 +1,8 @@
 /** Dialog for publishing the first release of a prefix. */
 import type { JSX } from 'preact';
 import { findReservedPrefix } from '../../../model/prefixes.ts';
-import { readFormText } from '../../parts/field-of.ts';
-import { FormDialog } from '../../parts/form-dialog.tsx';
+import { FormDialog } from '../../components/form-dialog.tsx';
+import { readFormText } from '../../components/form-fields.ts';
 import { buildPublishCommands, ONLY_ROSTERCTL } from '../../releases/commands.ts';
 import { preconditionFailed } from '../../releases/errors.ts';
 import { publishEdits } from '../../releases/publish.ts';
@@ -10,7 +10,7 @@ import { loadConfiguration } from '../../releases/reader.ts';
 import { buildHref, navigate } from '../../routing/route.ts';
 import { type Bytes, fromText, toDisplayText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
-import { REASON_MAX } from './ask.tsx';
+import { REASON_MAX } from './action-dialog.tsx';
 
 /** Returns the prefix with a trailing slash. */
 const readPrefixField = (form: FormData): Bytes => fromText(readFormText(form, 'prefix').replace(/\/*$/, '/'));

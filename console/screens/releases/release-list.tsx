@@ -7,9 +7,9 @@ import { formatAuthor, formatEditors } from '../../releases/format.ts';
 import type { PastRelease } from '../../releases/reader.ts';
 import { buildHref } from '../../routing/route.ts';
 import { mayWrite } from '../../store/permissions.ts';
+import { formatDayAndTime } from '../../text/relative-time.ts';
 import { formatNumber, t } from '../../text/text.ts';
-import { formatDayAndTime } from '../../text/when.ts';
-import type { ReleaseActionRequest } from './ask.tsx';
+import type { ReleaseActionRequest } from './action-dialog.tsx';
 
 export interface ReleaseListProps {
   readonly state: ReleasedState;

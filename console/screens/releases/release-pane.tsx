@@ -6,13 +6,13 @@ import type { Configuration } from '../../../model/releases/reader.ts';
 import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import { decodeValues, diffKeys } from '../../../model/releases/values.ts';
-import { Menu } from '../../parts/menu.tsx';
+import { Menu } from '../../components/menu.tsx';
 import { formatAuthor, formatKeys } from '../../releases/format.ts';
 import type { PastRelease } from '../../releases/reader.ts';
 import { buildHref, route } from '../../routing/route.ts';
 import { readChangeAuthors } from '../../store/author.ts';
+import { formatDayAndTime } from '../../text/relative-time.ts';
 import { formatTime, t } from '../../text/text.ts';
-import { formatDayAndTime } from '../../text/when.ts';
 import { Differences } from './differences.tsx';
 import { formatNames } from './summary.ts';
 

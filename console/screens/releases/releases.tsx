@@ -4,9 +4,9 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import { findDrift } from '../../../model/releases/plan.ts';
 import { CONFIGURATIONS_PREFIX } from '../../../model/releases/prefixes.ts';
 import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
-import { PhraseText } from '../../fleet/lede.tsx';
-import { Menu } from '../../parts/menu.tsx';
-import { ErrorMessage } from '../../parts/wrong.tsx';
+import { ErrorMessage } from '../../components/error-message.tsx';
+import { Menu } from '../../components/menu.tsx';
+import { PhraseText } from '../../fleet/problem-banner.tsx';
 import {
   configurations,
   configurationsMirror,
@@ -20,12 +20,12 @@ import { buildHref, route } from '../../routing/route.ts';
 import { type Bytes, toDisplayText } from '../../store/bytes.ts';
 import { listReadable, mayWrite, writable } from '../../store/permissions.ts';
 import { t } from '../../text/text.ts';
-import { ActionDialog, type ReleaseActionRequest } from './ask.tsx';
+import { ActionDialog, type ReleaseActionRequest } from './action-dialog.tsx';
 import { FirstRelease } from './first-release.tsx';
+import { InstancesByRelease } from './instances-by-release.tsx';
 import { ReleaseList } from './release-list.tsx';
 import { ReleasePane } from './release-pane.tsx';
 import { Rollouts } from './rollouts.tsx';
-import { InstancesByRelease } from './runs.tsx';
 import { groupSubscribers, isCanaryRejected, summarize } from './summary.ts';
 import { type LoadedReleases, useEntries, useOrphans, useReleases } from './use-releases.ts';
 import './releases.css';

@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { countUpdated, type GroupProgress, isRollingOut } from '../../../model/rollouts/progress.ts';
 import type { MemberState } from '../../../model/rollouts/records.ts';
-import { PhraseText } from '../../fleet/lede.tsx';
+import { PhraseText } from '../../fleet/problem-banner.tsx';
 import { describeHalt, describeHaltedRollout } from '../../fleet/rollout-text.ts';
 import { rollouts } from '../../fleet/rollouts.ts';
 import { buildResumeCommands } from '../../releases/commands.ts';

@@ -2,8 +2,8 @@
 import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
 import { findCanaryFailure, type Subscriber } from '../../../model/releases/subscribers.ts';
 import { buildPhrase, type Phrase } from '../../fleet/phrase.ts';
+import { formatDayAndTime } from '../../text/relative-time.ts';
 import { formatList, t } from '../../text/text.ts';
-import { formatDayAndTime } from '../../text/when.ts';
 
 /** In display order. */
 const KINDS = ['canary', 'stable', 'outdated', 'rejected'] as const;

@@ -1,7 +1,7 @@
 /** Shortens the output of failing checks for display in lists. */
 import type { FailedCheck } from '../../../model/services/failure.ts';
-import { parseRefusedPort } from '../../fleet/said.ts';
 import type { Instance } from '../../fleet/services.ts';
+import { parseRefusedPort } from '../../fleet/summaries.ts';
 import { t } from '../../text/text.ts';
 
 export function summarizeCheck({ output }: FailedCheck): string {

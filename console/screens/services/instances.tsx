@@ -1,21 +1,21 @@
 /** A service's instance table: where each instance runs, its recent health, and the available actions. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { Icon } from '../../components/icon.tsx';
+import { IncrementalList } from '../../components/incremental-list.tsx';
 import { formatMoment } from '../../fleet/phrase.ts';
 import { formatAuthorName } from '../../fleet/problems.ts';
-import { describeError } from '../../fleet/said.ts';
 import type { Instance } from '../../fleet/services.ts';
-import { IncrementalList } from '../../parts/growing.tsx';
-import { Icon } from '../../parts/icon.tsx';
+import { describeError } from '../../fleet/summaries.ts';
 import { buildHref } from '../../routing/route.ts';
 import { fromText } from '../../store/bytes.ts';
 import { formatList, formatNumber, formatTime, t } from '../../text/text.ts';
 import { summarizeCheck } from './check-summary.ts';
-import { getInstanceLabel, type OverrideRequest } from './decide.tsx';
-import type { ServiceHistory } from './past.ts';
+import { getInstanceVersion } from './outliers.ts';
+import { getInstanceLabel, type OverrideRequest } from './override-dialog.tsx';
+import type { ServiceHistory } from './service-history.ts';
 import { buildTimeline, type HealthTimeline } from './spans.ts';
-import { StateBadge } from './state-word.tsx';
-import { getInstanceVersion } from './unlike.ts';
+import { StateBadge } from './state-badge.tsx';
 
 /** Time window covered by the timelines. */
 const TIMELINE_MS = 15 * 60_000;

@@ -2,17 +2,17 @@
 import { signal } from '@preact/signals';
 import type { ComponentChildren, JSX } from 'preact';
 import { useLayoutEffect, useMemo } from 'preact/hooks';
-import { PhraseText } from '../../fleet/lede.tsx';
+import { Icon } from '../../components/icon.tsx';
+import { IncrementalList } from '../../components/incremental-list.tsx';
+import { Ticks } from '../../components/ticks.tsx';
+import { PhraseText } from '../../fleet/problem-banner.tsx';
 import { countTicks, type Service, services } from '../../fleet/services.ts';
-import { IncrementalList } from '../../parts/growing.tsx';
-import { Icon } from '../../parts/icon.tsx';
-import { Ticks } from '../../parts/ticks.tsx';
 import { buildHref, route } from '../../routing/route.ts';
 import { fromText } from '../../store/bytes.ts';
 import { overrideAuthors } from '../../store/override-authors.ts';
 import { formatNumber, pluralize, t } from '../../text/text.ts';
 import { type ServiceMatch, searchServices } from './find.ts';
-import { classifiedServices, describeOutlier, isHealthy, listCommonTraits, type Outlier } from './unlike.ts';
+import { classifiedServices, describeOutlier, isHealthy, listCommonTraits, type Outlier } from './outliers.ts';
 
 const searchQuery = signal('');
 /** Number of rows, and of names in the compact columns, rendered per batch. */

@@ -1,19 +1,19 @@
 /** The services screen: the service list on one side and the selected service's details on the other. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { ErrorMessage } from '../../components/error-message.tsx';
+import { usePanes } from '../../components/panes.ts';
 import { watchFleet } from '../../fleet/problems.ts';
 import { isFleetLoading, mirror, prefixes, services, setPrefixes } from '../../fleet/services.ts';
 import { explainUnknownServices } from '../../fleet/unknown.ts';
-import { usePanes } from '../../parts/panes.ts';
-import { ErrorMessage } from '../../parts/wrong.tsx';
 import { route } from '../../routing/route.ts';
 import { toText } from '../../store/bytes.ts';
 import { watchOverrideAuthors } from '../../store/override-authors.ts';
 import { t } from '../../text/text.ts';
+import { classifiedServices } from './outliers.ts';
 import { ServiceList } from './service-list.tsx';
 import { ServicePane } from './service-pane.tsx';
-import { classifiedServices } from './unlike.ts';
-import '../../parts/opened.css';
+import '../../components/opened.css';
 import './services.css';
 
 export function Screen(): JSX.Element {

@@ -1,8 +1,8 @@
 /** Converts an instance's recent health history into time spans for drawing. */
 import type { Instance } from '../../fleet/services.ts';
 import type { Bytes } from '../../store/bytes.ts';
-import type { ServiceHistory } from './past.ts';
 import { parseInstanceId } from './recoveries.ts';
+import type { ServiceHistory } from './service-history.ts';
 
 export interface Span {
   readonly kind: 'ok' | 'bad' | 'off';

@@ -1,7 +1,7 @@
 /** Lists the rendered files that depend on a service. Files that failed to update come first. */
 import type { JSX } from 'preact';
 import { files, getFileName, type RenderedFile, readsService } from '../../fleet/files.ts';
-import { describeFileFailure } from '../../fleet/said.ts';
+import { describeFileFailure } from '../../fleet/summaries.ts';
 import { buildHref } from '../../routing/route.ts';
 import { pluralize, t } from '../../text/text.ts';
 import { describeActiveVersion, FileState } from '../files/file-state.tsx';

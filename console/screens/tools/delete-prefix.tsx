@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { Confirm } from '../../parts/confirm.tsx';
+import { Confirm } from '../../components/confirm.tsx';
 import { type Bytes, fromText, prefixEnd } from '../../store/bytes.ts';
 import { deleteRangeCommands } from '../../store/commands.ts';
 import { readPrefix } from '../../store/keys.ts';

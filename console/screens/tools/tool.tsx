@@ -1,7 +1,7 @@
 /** Common layout for a tool: description, controls, progress, and result. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { ErrorMessage } from '../../parts/wrong.tsx';
+import { ErrorMessage } from '../../components/error-message.tsx';
 import { t } from '../../text/text.ts';
 
 /** Maximum reason length in characters, chosen to stay within the store's byte limit. */

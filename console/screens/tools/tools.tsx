@@ -1,8 +1,8 @@
 /** Store-wide tools: export, import, prefix deletion, transactions, snapshots, and compaction. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { Confirm } from '../../parts/confirm.tsx';
-import { CopyAs } from '../../parts/copy-as.tsx';
+import { Confirm } from '../../components/confirm.tsx';
+import { CopyAs } from '../../components/copy-as.tsx';
 import { fromText, toDisplayText } from '../../store/bytes.ts';
 import { type Call, callCommands, joinCallCommands } from '../../store/call-commands.ts';
 import { exportCommands } from '../../store/commands.ts';

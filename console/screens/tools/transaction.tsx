@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { CopyAs } from '../../parts/copy-as.tsx';
+import { CopyAs } from '../../components/copy-as.tsx';
 import { fromText, toDisplayText } from '../../store/bytes.ts';
 import { callCommands } from '../../store/call-commands.ts';
 import { decodeKeyValue, type WirePair } from '../../store/keys.ts';

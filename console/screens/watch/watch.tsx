@@ -2,9 +2,9 @@
 import { signal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
-import { CopyAs } from '../../parts/copy-as.tsx';
-import { KeyName } from '../../parts/name.tsx';
-import { Rows, useRowHeight } from '../../parts/rows.tsx';
+import { CopyAs } from '../../components/copy-as.tsx';
+import { KeyName } from '../../components/name.tsx';
+import { Rows, useRowHeight } from '../../components/rows.tsx';
 import { buildHref, navigate, route } from '../../routing/route.ts';
 import { fromText, toDisplayText, toText } from '../../store/bytes.ts';
 import { watchCommands } from '../../store/commands.ts';

@@ -12,7 +12,7 @@ import { type ByteString, fromByteString, toByteString } from '../../../core/uti
 import { createConflictTest } from '../../../model/config/document.ts';
 import { APPLY_PREFIX } from '../../../model/prefixes.ts';
 import { applyChanges, EMPTY_PLAN, findDrift, needsRelease } from '../../../model/releases/plan.ts';
-import { formatDisplayKey } from '../../changes/change-text.ts';
+import { formatDisplayKey } from '../../changes/change-format.ts';
 import { ChangeWriter } from '../../changes/change-writer.ts';
 import type { Change, DesiredEntry } from '../../changes/changes.ts';
 import { EXIT_HAS_CHANGES, pluralize, type ShowFlags, writeChanges } from '../../changes/plan.ts';
@@ -21,7 +21,7 @@ import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { createIntegerParser } from '../../input/numbers.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
-import { ensureTrailingSeparator } from '../../reading/children.ts';
+import { ensureTrailingSeparator } from '../../queries/children.ts';
 import { type AutoPromoteFlags, addAutoPromoteFlags, autoPromote, readPromoteAfter } from '../releases/auto-promote.ts';
 import { rethrowForUser } from '../releases/errors.ts';
 import type { Outcome } from '../releases/outcome.ts';

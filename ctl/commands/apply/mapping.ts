@@ -1,12 +1,11 @@
 /** Flags that control how files map to keys. Parsers are loaded on demand. */
 import { type Command, Option } from 'commander';
 import { type ByteString, byteStringToUtf8, utf8ToByteString } from '../../../core/util/bytes.ts';
+import { detectFormat } from '../../../lib/formats/detect-format.ts';
 import { DOCUMENT_SUFFIX, detectDocumentFormat } from '../../../lib/formats/documents/format.ts';
-import { detectFormat } from '../../../lib/formats/format-of.ts';
 import type { DesiredEntry } from '../../changes/changes.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
-import type { Warn } from './documents.ts';
 import {
   addDirectoryFlags,
   type DirectoryFlags,
@@ -14,7 +13,8 @@ import {
   listFiles,
   type SourceFile,
   trimTrailingNewline,
-} from './folder.ts';
+} from './directory-reader.ts';
+import type { Warn } from './documents.ts';
 
 const WARNINGS_SHOWN_MAX = 50;
 

@@ -1,7 +1,7 @@
 /** Output for `rosterctl apply`: the plan followed by the result as text, or both as a single line of JSON. */
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
-import { changeToJson, formatDisplayKey } from '../../changes/change-text.ts';
+import { changeToJson, formatDisplayKey } from '../../changes/change-format.ts';
 import { showConflicts } from '../../changes/conflicts.ts';
 import { pluralize, type ShowFlags, showPlan } from '../../changes/plan.ts';
 import type { Context } from '../../context/context.ts';

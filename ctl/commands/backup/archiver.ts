@@ -12,7 +12,11 @@ import { RosterError } from '../../../core/errors.ts';
 import { CHANGES_MAX } from '../../../core/wire/history.ts';
 import type { KeyValue } from '../../../core/wire/messages.ts';
 import { sleep } from '../../../lib/host/wait.ts';
-import { formatBackupPath, listBackupFiles, setAsideBackups } from '../../../server/storage/snapshot/backup-folder.ts';
+import {
+  formatBackupPath,
+  listBackupFiles,
+  setAsideBackups,
+} from '../../../server/storage/snapshot/backup-directory.ts';
 import {
   type ArchivedChanges,
   encodeArchiveRecord,

@@ -11,7 +11,7 @@ import { type ByteString, byteStringToUtf8, fromByteString } from '../../../core
 import { formatKey, parseKey } from '../../../model/config/key-path.ts';
 import { isOption, resolveSteps, sortMarkersFirst, writeEntry } from '../../../model/config/layers.ts';
 import { type Directory, findNode, isDirectory, listValues } from '../../../model/config/tree.ts';
-import { formatDisplayKey, formatValuePreview } from '../../changes/change-text.ts';
+import { formatDisplayKey, formatValuePreview } from '../../changes/change-format.ts';
 import { getTerminalWidth } from '../../changes/plan.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { isExportFormat } from '../../context/format.ts';
@@ -19,16 +19,16 @@ import { createIntegerParser } from '../../input/numbers.ts';
 import { formatFieldLine, formatQuotedField } from '../../output/fields.ts';
 import { printListing } from '../../output/print.ts';
 import { toJsonValue } from '../../output/text.ts';
-import { AT_DESCRIPTION, resolveRevision } from '../../reading/at.ts';
-import { ensureTrailingSeparator } from '../../reading/children.ts';
+import { AT_DESCRIPTION, resolveRevision } from '../../queries/at.ts';
+import { ensureTrailingSeparator } from '../../queries/children.ts';
 import { addPublishCommand } from '../releases/publish-command.ts';
 import { type ResolvedRelease, releaseToPairs, resolveRelease } from '../releases/releases.ts';
 import { addResumeCommand } from '../releases/resume.ts';
 import { addStatusCommand } from '../releases/status.ts';
 import { addTransitionCommands } from '../releases/transition-commands.ts';
 import { addSchemaCommand } from '../schema/schema.ts';
+import { addEncryptionCommands } from './encrypt.ts';
 import { exportConfiguration } from './export.ts';
-import { addEncryptionCommands } from './seal.ts';
 
 interface Option {
   /** The key relative to its layer's prefix. */

@@ -11,7 +11,7 @@ import { mergeLayers } from '../../../model/config/layers.ts';
 import { splitKey, toPlain } from '../../../model/config/tree.ts';
 import { writeJson, writeProperties, writeYaml } from '../../../model/config/writers.ts';
 import { KEY_SYNTAX, listSchemaLayers } from '../../../model/schemas/schema.ts';
-import { formatDisplayKey } from '../../changes/change-text.ts';
+import { formatDisplayKey } from '../../changes/change-format.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 
 export interface MergedConfiguration {

@@ -2,7 +2,7 @@
 import type { SecretKeys } from '../../../client/secrets/secret-keys.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import type { ByteText } from '../../../model/byte-text.ts';
-import { SEALED_PATTERN } from '../../../model/config/sealed-text.ts';
+import { SEALED_PATTERN } from '../../../model/config/encrypted-value.ts';
 import { splitEvery } from '../../../model/nested-writes.ts';
 import { findReservedPrefix } from '../../../model/prefixes.ts';
 import { loadManagedPredicate } from '../../../model/releases/applied.ts';
@@ -16,13 +16,13 @@ import {
   validatePublication,
 } from '../../../model/releases/publication.ts';
 import { type Entry, readIfPermitted } from '../../../model/store.ts';
-import { formatDisplayKey } from '../../changes/change-text.ts';
+import { formatDisplayKey } from '../../changes/change-format.ts';
 import { EXIT_HAS_CHANGES, pluralize } from '../../changes/plan.ts';
 import { warnIfDenied } from '../../changes/preview.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
 import { encodeJsonKey } from '../../output/text.ts';
-import { ensureTrailingSeparator } from '../../reading/children.ts';
+import { ensureTrailingSeparator } from '../../queries/children.ts';
 import { rethrowForUser } from '../releases/errors.ts';
 import { getAuthor } from '../releases/publish.ts';
 import { loadConfiguration, openReader, openStore } from '../releases/releases.ts';

@@ -13,10 +13,10 @@ import { unsupportedFormatError } from '../../output/print.ts';
 import { wrapText } from '../../output/wrap.ts';
 import { checkUpgradeReadiness, type Note } from './before-upgrade.ts';
 import { type ClusterReport, collectFindings, type EndpointReport } from './findings.ts';
-import { examineNodes } from './fleet-trouble.ts';
+import { examineNodes } from './node-checks.ts';
 import { isRoster, parseMemberReadiness, readProblems, readProductionSettings } from './problems.ts';
 import { checkProduction, formatChecklist } from './production.ts';
-import { examineRollouts } from './rollout-trouble.ts';
+import { examineRollouts } from './rollout-checks.ts';
 
 interface DoctorFlags {
   readonly beforeUpgrade?: boolean;

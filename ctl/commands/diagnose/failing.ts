@@ -16,15 +16,15 @@ import { FAILURES_PREFIX, readFailure } from '../../../model/services/failure.ts
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
-import { warnPartialResult } from '../../reading/own-permissions.ts';
-import { readRecords } from '../../reading/read-records.ts';
-import { describeHalt, describeMember, suggestResume } from '../rollouts/wording.ts';
+import { warnPartialResult } from '../../queries/own-permissions.ts';
+import { readRecords } from '../../queries/read-records.ts';
+import { describeHalt, describeMember, suggestResume } from '../rollouts/format.ts';
+import { listNames, quote } from '../services/format.ts';
 import { readFleet, type View, warnIfFilesUnreadable, warnPermissionDenied, wasRead } from '../services/read-fleet.ts';
 import { STATUS_SOURCES } from '../services/show.ts';
 import { describeUnreachable, measureUnreachable } from '../services/unreachable.ts';
-import { listNames, quote } from '../services/wording.ts';
-import { readNodes } from './fleet-trouble.ts';
-import { readRollouts } from './rollout-trouble.ts';
+import { readNodes } from './node-checks.ts';
+import { readRollouts } from './rollout-checks.ts';
 
 /** A failure on a specific host. */
 interface Issue {

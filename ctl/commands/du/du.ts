@@ -10,8 +10,8 @@ import { createIntegerParser } from '../../input/numbers.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { printListing } from '../../output/print.ts';
 import { encodeJsonKey, humanizeBytes } from '../../output/text.ts';
-import { AT_DESCRIPTION, resolveRevision } from '../../reading/at.ts';
-import { ensureTrailingSeparator } from '../../reading/children.ts';
+import { AT_DESCRIPTION, resolveRevision } from '../../queries/at.ts';
+import { ensureTrailingSeparator } from '../../queries/children.ts';
 
 export function addDuCommand(program: Command, context: Context): void {
   allowBinaryArgs(program.command('du [args...]'))

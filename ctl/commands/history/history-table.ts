@@ -3,7 +3,7 @@
  * the change.
  */
 
-import { formatDisplayKey, formatValuePreview } from '../../changes/change-text.ts';
+import { formatDisplayKey, formatValuePreview } from '../../changes/change-format.ts';
 import { formatAuthor } from '../../output/author.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { formatShortTime } from '../../output/time.ts';

@@ -12,7 +12,7 @@ import { listEditors } from '../../../model/releases/editors.ts';
 import { findDrift } from '../../../model/releases/plan.ts';
 import type { ReleaseReader, StoredRelease } from '../../../model/releases/reader.ts';
 import { getCanaryRelease, getStableRelease } from '../../../model/releases/state.ts';
-import { formatDisplayKey, shellQuoteKey } from '../../changes/change-text.ts';
+import { formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
 import { getTerminalWidth } from '../../changes/plan.ts';
 import type { Context } from '../../context/context.ts';
 import { formatAuthor } from '../../output/author.ts';

@@ -4,7 +4,7 @@ import type { PastChange } from '../../../client/history/past-change.ts';
 import type { KeyValue } from '../../../client/index.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { CommandError, type Context } from '../../context/context.ts';
-import { fetchCompactRevision } from '../../reading/past-pages.ts';
+import { fetchCompactRevision } from '../../queries/historical-reads.ts';
 
 const READ_CONCURRENCY = 16;
 /** Maximum total size of the values held in memory. */

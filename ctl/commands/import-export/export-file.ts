@@ -7,7 +7,7 @@ import type { DesiredEntry } from '../../changes/changes.ts';
 import { parseInteger } from '../../input/go-text.ts';
 import { BASE64_KEY_PREFIX } from '../../output/text.ts';
 import { VERSION } from './export-text.ts';
-import { JsonTokenizer, type SourcePosition, type Token } from './json-tokens.ts';
+import { JsonTokenizer, type SourcePosition, type Token } from './json-tokenizer.ts';
 import { readTextChunks } from './text-source.ts';
 
 const ENTRIES_PER_BATCH = 500;

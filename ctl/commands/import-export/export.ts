@@ -13,7 +13,7 @@ import { toPrefixRange } from '../../input/key-range.ts';
 import { createIntegerParser, expectArguments } from '../../input/numbers.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
-import { AT_DESCRIPTION, resolveRevision } from '../../reading/at.ts';
+import { AT_DESCRIPTION, resolveRevision } from '../../queries/at.ts';
 import { EXPORT_FOOTER, formatExportEntry, formatExportHeader } from './export-text.ts';
 
 interface ExportFlags {

@@ -18,8 +18,8 @@ import { executePlan, type PlanFlags } from '../../changes/plan.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { createIntegerParser } from '../../input/numbers.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
-import { type ValidatedFile, validateExportFile } from './checked-file.ts';
 import type { Entry } from './export-file.ts';
+import { type ValidatedFile, validateExportFile } from './validated-file.ts';
 
 interface ImportFlags extends PlanFlags {
   prune?: boolean;

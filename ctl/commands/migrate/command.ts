@@ -12,14 +12,14 @@ import { createIntegerParser } from '../../input/numbers.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
 import { copyAll } from './copy.ts';
-import { type ReplicationResult, replicate } from './follow.ts';
 import { LeaseMirror } from './leases.ts';
-import { formatSourceId, ProgressRecord } from './mark.ts';
 import { formatCount, type Migration } from './migration.ts';
+import { formatSourceId, ProgressRecord } from './progress-record.ts';
+import { type ReplicationResult, replicate } from './replicate.ts';
 import { withRetries } from './retry.ts';
 import { addSideFlags, connectSide, readSideStatus, type SideFlags } from './side.ts';
 import { copyUsers, readSourceAuth } from './users.ts';
-import { verifyMigration } from './verdict.ts';
+import { verifyMigration } from './verify.ts';
 
 interface MigrateFlags {
   prefix?: string;

@@ -3,7 +3,7 @@ import type { FreshnessTracker } from '../../../client/mirror/freshness.ts';
 import type { Context } from '../../context/context.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import type { LeaseMirror } from './leases.ts';
-import type { ProgressRecord } from './mark.ts';
+import type { ProgressRecord } from './progress-record.ts';
 import type { MigrationSide } from './side.ts';
 
 export interface Migration {

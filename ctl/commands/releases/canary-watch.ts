@@ -10,9 +10,9 @@ import type { CanaryState } from '../../../model/releases/state.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import type { MemberState } from '../../../model/rollouts/records.ts';
 import { readIfPermitted } from '../../../model/store.ts';
-import { formatDisplayKey } from '../../changes/change-text.ts';
+import { formatDisplayKey } from '../../changes/change-format.ts';
 import { CommandError, type Context } from '../../context/context.ts';
-import { Liveness, ServiceHealth } from './canary-evidence.ts';
+import { Liveness, ServiceHealth } from './canary-signals.ts';
 import { openReader, openStore } from './releases.ts';
 
 const POLL_MS = 500;

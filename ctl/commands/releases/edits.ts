@@ -3,7 +3,7 @@ import type { ByteString } from '../../../core/util/bytes.ts';
 import { byteStringToText, textToByteString } from '../../../lib/text/byte-text.ts';
 import { type Edits, getCurrentValues } from '../../../model/releases/plan.ts';
 import { decodeValues } from '../../../model/releases/values.ts';
-import { formatDisplayKey } from '../../changes/change-text.ts';
+import { formatDisplayKey } from '../../changes/change-format.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { rethrowForUser } from './errors.ts';
 import { type ConfigRef, openReader, parseConfigRef, requireRelease } from './releases.ts';

@@ -1,6 +1,6 @@
 /** Translates the model's release errors into rosterctl messages. */
 import { ReleaseError } from '../../../model/releases/errors.ts';
-import { formatDisplayKey, shellQuoteKey } from '../../changes/change-text.ts';
+import { formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
 import { pluralize } from '../../changes/plan.ts';
 import { CommandError, Exit } from '../../context/context.ts';
 import { humanizeBytes } from '../../output/text.ts';

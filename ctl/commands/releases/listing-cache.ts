@@ -1,7 +1,7 @@
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { SUBSCRIBERS_PREFIX } from '../../../model/releases/report.ts';
 import type { Entry, ListOptions } from '../../../model/store.ts';
-import { ReadableStore } from '../../reading/readable-store.ts';
+import { ReadableStore } from '../../queries/readable-store.ts';
 
 /**
  * Caches the listing of the prefix that reports and rollout records share. This halves the load and ensures that both

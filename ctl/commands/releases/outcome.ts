@@ -5,7 +5,7 @@ import type { CanarySelection } from '../../../model/releases/canary.ts';
 import type { Change, Plan } from '../../../model/releases/plan.ts';
 import type { Release } from '../../../model/releases/release.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
-import { changeToJson, formatChangeLines, formatDisplayKey, shellQuoteKey } from '../../changes/change-text.ts';
+import { changeToJson, formatChangeLines, formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
 import type { Change as PairChange } from '../../changes/changes.ts';
 import { showConflicts } from '../../changes/conflicts.ts';
 import { EXIT_HAS_CHANGES, getTerminalWidth, pluralize } from '../../changes/plan.ts';

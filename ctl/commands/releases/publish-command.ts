@@ -5,13 +5,13 @@
 import type { Command } from 'commander';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { findReservedPrefix } from '../../../model/prefixes.ts';
-import { formatDisplayKey } from '../../changes/change-text.ts';
+import { formatDisplayKey } from '../../changes/change-format.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
 import { type AutoPromoteFlags, addAutoPromoteFlags, autoPromote, readPromoteAfter } from './auto-promote.ts';
 import { type EditFlags, readEdits } from './edits.ts';
-import { rejectMistypedPrefix } from './mistyped.ts';
+import { rejectMistypedPrefix } from './prefix-typos.ts';
 import { type PublishFlags, publish } from './publish.ts';
 import { parseConfigRef } from './releases.ts';
 import { addWaitFlags, type WaitFlags, waitForRollout } from './wait.ts';

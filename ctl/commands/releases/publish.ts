@@ -34,7 +34,7 @@ import {
   type ReleaseState,
 } from '../../../model/releases/state.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
-import { formatDisplayKey, shellQuoteKey } from '../../changes/change-text.ts';
+import { formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
 import { pluralize } from '../../changes/plan.ts';
 import { warnIfDenied } from '../../changes/preview.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';

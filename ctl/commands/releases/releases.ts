@@ -10,12 +10,12 @@ import { type Release, type ReleaseRecord, wasEverStable } from '../../../model/
 import { getCanaryRelease, getStableRelease } from '../../../model/releases/state.ts';
 import { decodeValues } from '../../../model/releases/values.ts';
 import type { Store } from '../../../model/store.ts';
-import { formatDisplayKey, shellQuoteKey } from '../../changes/change-text.ts';
+import { formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { ensureTrailingSeparator } from '../../reading/children.ts';
-import { warnInvalidRecord } from '../../reading/read-records.ts';
+import { ensureTrailingSeparator } from '../../queries/children.ts';
+import { warnInvalidRecord } from '../../queries/read-records.ts';
 import { rethrowForUser } from './errors.ts';
-import { rejectMistypedRelease } from './mistyped.ts';
+import { rejectMistypedRelease } from './prefix-typos.ts';
 
 export const openStore = ({ client, call }: Context): Store => new ClientStore(client, call);
 

@@ -2,14 +2,14 @@
 import type { Command } from 'commander';
 import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
-import { formatDisplayKey } from '../../changes/change-text.ts';
+import { formatDisplayKey } from '../../changes/change-format.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
 import { encodeJsonKey } from '../../output/text.ts';
-import { suggestResume } from '../rollouts/wording.ts';
-import { rejectMistypedPrefix } from './mistyped.ts';
+import { suggestResume } from '../rollouts/format.ts';
+import { rejectMistypedPrefix } from './prefix-typos.ts';
 import { parseConfigRef } from './releases.ts';
 import { addWaitFlags, type WaitFlags, waitForRollout } from './wait.ts';
 

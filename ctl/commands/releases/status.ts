@@ -10,17 +10,17 @@ import { getCanaryRelease, getStableRelease } from '../../../model/releases/stat
 import { isInSync, type Subscriber } from '../../../model/releases/subscribers.ts';
 import { type GroupProgress, isRollingOut, listUncoordinated } from '../../../model/rollouts/progress.ts';
 import { readIfPermitted } from '../../../model/store.ts';
-import { formatDisplayKey } from '../../changes/change-text.ts';
+import { formatDisplayKey } from '../../changes/change-format.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
 import { encodeJsonKey } from '../../output/text.ts';
-import { warnPartialResult } from '../../reading/own-permissions.ts';
-import { describeGroup, toGroupJson } from '../rollouts/wording.ts';
-import { listNames } from '../services/wording.ts';
+import { warnPartialResult } from '../../queries/own-permissions.ts';
+import { describeGroup, toGroupJson } from '../rollouts/format.ts';
+import { listNames } from '../services/format.ts';
 import { ListingCache } from './listing-cache.ts';
-import { rejectMistypedPrefix } from './mistyped.ts';
+import { rejectMistypedPrefix } from './prefix-typos.ts';
 import { loadConfiguration, openReader, parseConfigRef } from './releases.ts';
 
 /** Exit code when an instance is out of sync. */

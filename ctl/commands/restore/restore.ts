@@ -6,7 +6,7 @@ import type { Command } from 'commander';
 import type { KeyValue } from '../../../client/index.ts';
 import type { KeyRange } from '../../../client/kv/key.ts';
 import { textToByteString } from '../../../lib/text/byte-text.ts';
-import { formatDisplayKey } from '../../changes/change-text.ts';
+import { formatDisplayKey } from '../../changes/change-format.ts';
 import { computeChanges, type DesiredEntry } from '../../changes/changes.ts';
 import { executePlan, type PlanFlags } from '../../changes/plan.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
@@ -14,8 +14,8 @@ import { toPrefixRange } from '../../input/key-range.ts';
 import { createIntegerParser } from '../../input/numbers.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
-import { AT_HELP, resolveRevision } from '../../reading/at.ts';
-import { explainRevisionError, readPagesAtRevision } from '../../reading/past-pages.ts';
+import { AT_HELP, resolveRevision } from '../../queries/at.ts';
+import { explainRevisionError, readPagesAtRevision } from '../../queries/historical-reads.ts';
 
 interface RestoreFlags extends PlanFlags {
   prefix?: string;

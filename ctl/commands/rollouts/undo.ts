@@ -3,7 +3,7 @@ import { byteStringToUtf8, utf8ToByteString } from '../../../core/util/bytes.ts'
 import type { ReleaseState } from '../../../model/releases/state.ts';
 import { matchesStamps } from '../../../model/rollouts/change.ts';
 import type { Turn } from '../../../model/rollouts/records.ts';
-import { formatDisplayKey, shellQuoteKey } from '../../changes/change-text.ts';
+import { formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
 
 /** `turn` is the failed turn. It records what has changed, under any prefix, since the last known good values. */
 export function suggestUndo(state: ReleaseState, turn?: Pick<Turn, 'change' | 'previous'>): string[] {

@@ -11,13 +11,13 @@ import {
   computeParseBudgetMs,
   formatSchemaRejection,
   VALIDATION_TIMEOUT_MESSAGE,
-} from '../../../lib/formats/schema/refusal.ts';
+} from '../../../lib/formats/schema/rejection.ts';
 import { Schema, SchemaError } from '../../../lib/formats/schema/schema.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import type { Values } from '../../../model/releases/values.ts';
 import { findSchemaViolation, LAYERS_KEYWORD, listSchemaPrefixes } from '../../../model/schemas/release-check.ts';
 import { formatSchemaKey, groupBySchema, KEY_SYNTAX, sliceSchemaName } from '../../../model/schemas/schema.ts';
-import { formatDisplayKey, shellQuoteKey } from '../../changes/change-text.ts';
+import { formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
 import type { Change } from '../../changes/changes.ts';
 import { pluralize } from '../../changes/plan.ts';
 import { CommandError, type Context } from '../../context/context.ts';

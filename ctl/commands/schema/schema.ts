@@ -18,7 +18,7 @@ import {
 } from '../../../model/schemas/schema.ts';
 import { DEFAULT_PREFIXES } from '../../../model/services/layout.ts';
 import { listEntries } from '../../../model/store.ts';
-import { formatDisplayKey } from '../../changes/change-text.ts';
+import { formatDisplayKey } from '../../changes/change-format.ts';
 import { EXIT_HAS_CHANGES, pluralize } from '../../changes/plan.ts';
 import { warnIfDenied } from '../../changes/preview.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
@@ -26,9 +26,9 @@ import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { encodeJsonKey } from '../../output/text.ts';
-import { ensureTrailingSeparator } from '../../reading/children.ts';
-import { warnPartialResult } from '../../reading/own-permissions.ts';
-import { ReadableStore } from '../../reading/readable-store.ts';
+import { ensureTrailingSeparator } from '../../queries/children.ts';
+import { warnPartialResult } from '../../queries/own-permissions.ts';
+import { ReadableStore } from '../../queries/readable-store.ts';
 import { readStoredSchema, SchemaViolations } from './schema-check.ts';
 import { readSchemaFile } from './schema-file.ts';
 

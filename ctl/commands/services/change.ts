@@ -12,6 +12,7 @@ import {
 } from '../../../model/services/instance.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { printText, sanitizeForTerminal } from '../../output/columns.ts';
+import { listNames } from './format.ts';
 import type { Scope, View } from './read-fleet.ts';
 import { checkRemaining, type RemainingFlags } from './remaining.ts';
 import {
@@ -23,7 +24,6 @@ import {
   type RenderedFile,
 } from './rendered-files.ts';
 import { WAIT_TIMEOUT_MS, waitUntil } from './wait-until.ts';
-import { listNames } from './wording.ts';
 import { type Edit, type OverrideResult, writeOverrides } from './write-overrides.ts';
 
 /** Above this many services, a single watch on all services is cheaper. */

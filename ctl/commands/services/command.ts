@@ -26,6 +26,7 @@ import {
   UNCONFIRMED_HELP,
 } from './flags.ts';
 import { forgetService } from './forget.ts';
+import { isJson, listNames, quote } from './format.ts';
 import type { PrefixFlags } from './read-fleet.ts';
 import { warnIfLastHealthy } from './remaining.ts';
 import { type SelectFlags, selectInstances } from './select.ts';
@@ -33,7 +34,6 @@ import { getService, listServices, type ShowFlags } from './show.ts';
 import { type WaitFlags, waitForService } from './wait.ts';
 import { createTimeoutOption } from './wait-until.ts';
 import { watchService } from './watch.ts';
-import { isJson, listNames, quote } from './wording.ts';
 
 type Flags = SelectFlags & ChangeFlags;
 

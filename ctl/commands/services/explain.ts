@@ -5,12 +5,12 @@ import { summarizeService } from '../../../model/fleet/service-status.ts';
 import { PUBLISHED_PREFIX } from '../../../model/renderer-report.ts';
 import type { Context } from '../../context/context.ts';
 import { printText } from '../../output/columns.ts';
+import { isJson, listNames } from './format.ts';
 import { addHistory } from './history.ts';
 import { findService, type PrefixFlags, readFleet, warnIfFilesUnreadable, wasRead } from './read-fleet.ts';
 import { describeFile, listRenderedFiles, type RenderedFile, summarizeFiles } from './rendered-files.ts';
 import { findInstance } from './select.ts';
 import { buildServiceScope, describeLost, describeMissing, instanceToJson, serviceToJson } from './show.ts';
-import { isJson, listNames } from './wording.ts';
 
 export async function explainService(
   context: Context,

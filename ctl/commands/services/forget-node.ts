@@ -12,10 +12,10 @@ import { readNodeFromId } from '../../../model/services/instance.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { printText } from '../../output/columns.ts';
-import { readRecords } from '../../reading/read-records.ts';
+import { readRecords } from '../../queries/read-records.ts';
+import { formatQuantity, isJson, quote } from './format.ts';
 import { findNode } from './nodes.ts';
 import { readFleet, type View } from './read-fleet.ts';
-import { formatQuantity, isJson, quote } from './wording.ts';
 
 export async function forgetNode(context: Context, name: string): Promise<void> {
   const json = isJson(context);

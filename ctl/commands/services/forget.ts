@@ -1,7 +1,7 @@
 /** The `service forget` command: releases held instances. */
 import { forgetInstances } from '../../../client/registration/forget.ts';
 import { CommandError, type Context } from '../../context/context.ts';
-import { checkNames, isJson, quote } from './wording.ts';
+import { checkNames, isJson, quote } from './format.ts';
 
 export async function forgetService(context: Context, name: string, id: string | undefined): Promise<void> {
   const json = isJson(context);

@@ -6,13 +6,13 @@ import { parseObjectOrEmpty } from '../../../model/json.ts';
 import { DRAINS_PREFIX } from '../../../model/services/drain-record.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { type Column, printColumns, printText } from '../../output/columns.ts';
-import { readRecords } from '../../reading/read-records.ts';
+import { readRecords } from '../../queries/read-records.ts';
 import { applyChange, type ChangeFlags, drainNode, RESUME_NODE, type Target } from './change.ts';
+import { createNotFoundError, formatQuantity, isJson, listNames, quote } from './format.ts';
 import { type PrefixFlags, readFleet, resolveLayoutRoots, type View } from './read-fleet.ts';
 import { warnIfLastHealthy } from './remaining.ts';
 import { selectOnNode } from './select.ts';
 import { describeUnreachable, measureUnreachable } from './unreachable.ts';
-import { createNotFoundError, formatQuantity, isJson, listNames, quote } from './wording.ts';
 
 export async function listNodes(context: Context, { prefix }: PrefixFlags): Promise<void> {
   const json = isJson(context);

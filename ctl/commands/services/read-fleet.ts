@@ -15,9 +15,9 @@ import { MARKERS_PREFIX } from '../../../model/services/hold-marker.ts';
 import { normalizePrefix } from '../../../model/services/layout.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { CommandError, type Context } from '../../context/context.ts';
-import { listReadable, warnPartialResult } from '../../reading/own-permissions.ts';
-import { warnInvalidRecord } from '../../reading/read-records.ts';
-import { createNotFoundError, listNames, quote } from './wording.ts';
+import { listReadable, warnPartialResult } from '../../queries/own-permissions.ts';
+import { warnInvalidRecord } from '../../queries/read-records.ts';
+import { createNotFoundError, listNames, quote } from './format.ts';
 
 export interface PrefixFlags {
   /** Layout prefixes to use instead of the defaults. */

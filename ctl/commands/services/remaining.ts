@@ -12,8 +12,8 @@ import { FAILURES_PREFIX } from '../../../model/services/failure.ts';
 import type { InstanceName } from '../../../model/services/instance.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { CommandError, type Context } from '../../context/context.ts';
+import { formatQuantity, listNames, quote } from './format.ts';
 import { buildView, type PrefixFlags, readSources, type Scope, wasRead } from './read-fleet.ts';
-import { formatQuantity, listNames, quote } from './wording.ts';
 
 /** Above this many services, the conditions cover all services so that they fit in one transaction. */
 const SERVICES_MAX = 8;

@@ -10,9 +10,9 @@ import { groupBy } from '../../../model/grouping.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { formatPublishedKey, isReloadConfirmed } from '../../../model/renderer-report.ts';
 import type { InstanceRecord } from '../../../model/services/layout.ts';
+import { listNames } from './format.ts';
 import { type View, wasRead } from './read-fleet.ts';
 import type { Verdict } from './wait-until.ts';
-import { listNames } from './wording.ts';
 
 export interface RenderedFile {
   readonly node: string;

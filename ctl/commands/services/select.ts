@@ -3,8 +3,8 @@ import { shell } from '../../../core/util/shell-words.ts';
 import type { InstanceStatus } from '../../../model/fleet/instance-status.ts';
 import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
+import { checkNames, createNotFoundError, listNames, quote } from './format.ts';
 import { findService, type PrefixFlags, readFleet } from './read-fleet.ts';
-import { checkNames, createNotFoundError, listNames, quote } from './wording.ts';
 
 export interface SelectFlags extends PrefixFlags {
   readonly node?: string;

@@ -8,9 +8,9 @@ import {
 } from '../../../model/fleet/service-status.ts';
 import type { Context } from '../../context/context.ts';
 import { type Column, printColumns, printText } from '../../output/columns.ts';
+import { checkNames, formatAge, formatQuantity, isJson, listNames, quote } from './format.ts';
 import { addHistory } from './history.ts';
 import { findService, type PrefixFlags, readFleet, resolveLayoutRoots, type Scope, wasRead } from './read-fleet.ts';
-import { checkNames, formatAge, formatQuantity, isJson, listNames, quote } from './wording.ts';
 
 export interface ShowFlags extends PrefixFlags {
   readonly tag?: string;

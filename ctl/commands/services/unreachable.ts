@@ -3,7 +3,7 @@ import { RosterError } from '../../../core/errors.ts';
 import { computeMinUnreachableSeconds, NODE_RECORD_TTL_SECONDS } from '../../../model/fleet/node-record.ts';
 import type { NodeStatus } from '../../../model/fleet/node-status.ts';
 import type { Context } from '../../context/context.ts';
-import { formatAge, formatQuantity } from './wording.ts';
+import { formatAge, formatQuantity } from './format.ts';
 
 const PARALLEL_CALLS_MAX = 32;
 

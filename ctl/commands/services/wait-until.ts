@@ -3,8 +3,8 @@ import { InvalidArgumentError, Option } from 'commander';
 import { formatDuration, parseDuration } from '../../../lib/flags/duration.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
-import { watchFleet } from './follow-fleet.ts';
 import { readFleet, type Scope, type View } from './read-fleet.ts';
+import { watchFleet } from './watch-fleet.ts';
 
 export const WAIT_TIMEOUT_MS = 120_000;
 const TIMEOUT_MS_MAX = 24 * 3_600_000;

@@ -2,10 +2,10 @@
 import { hasOnlyZeroWeights } from '../../../model/fleet/service-status.ts';
 import type { Context } from '../../context/context.ts';
 import { printText } from '../../output/columns.ts';
+import { checkNames, formatQuantity, isJson } from './format.ts';
 import type { PrefixFlags, Scope } from './read-fleet.ts';
 import { describeApplied, evaluateFiles, filesToJson, listRenderedFiles } from './rendered-files.ts';
 import { WAIT_TIMEOUT_MS, waitUntil } from './wait-until.ts';
-import { checkNames, formatQuantity, isJson } from './wording.ts';
 
 export interface WaitFlags extends PrefixFlags {
   readonly healthy: number;

@@ -3,10 +3,10 @@ import { type InstanceStatus, STATE_LABELS } from '../../../model/fleet/instance
 import type { Context } from '../../context/context.ts';
 import { printText } from '../../output/columns.ts';
 import { formatShortTime } from '../../output/time.ts';
-import { watchFleet } from './follow-fleet.ts';
+import { isJson, quote } from './format.ts';
 import { type PrefixFlags, readFleet, type View } from './read-fleet.ts';
 import { buildServiceScope, instanceToJson } from './show.ts';
-import { isJson, quote } from './wording.ts';
+import { watchFleet } from './watch-fleet.ts';
 
 export async function watchService(context: Context, name: string, flags: PrefixFlags): Promise<void> {
   const json = isJson(context);

@@ -10,7 +10,7 @@ import { formatFieldLine, formatHeaderFields, formatQuotedField } from '../../ou
 import { toGoJson, toGoJsonString } from '../../output/go-json.ts';
 import { printListing } from '../../output/print.ts';
 import { formatShortHexId, humanizeBytes } from '../../output/text.ts';
-import { explainHashMismatch, fetchMemberVersion } from './hash-notes.ts';
+import { explainHashMismatch, fetchMemberVersion } from './hash-mismatch.ts';
 
 export function addEndpointCommands(program: Command, context: Context): void {
   const endpoint = program.command('endpoint').description('Checks the status, health and KV hash of endpoints');

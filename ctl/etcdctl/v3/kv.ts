@@ -12,9 +12,9 @@ import { sleep } from '../../../lib/host/wait.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { goQuote } from '../../input/go-text.ts';
 import { createIntegerParser } from '../../input/numbers.ts';
-import { AT_DESCRIPTION, resolveRevision } from '../../reading/at.ts';
-import { printChildren } from '../../reading/children.ts';
-import { printDelete, printPut, printRange } from './kv-answers.ts';
+import { AT_DESCRIPTION, resolveRevision } from '../../queries/at.ts';
+import { printChildren } from '../../queries/children.ts';
+import { printDelete, printPut, printRange } from './kv-output.ts';
 import {
   addDelFlags,
   addGetFlags,

@@ -14,7 +14,7 @@ import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { createIntegerParser } from '../../input/numbers.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { runCommand } from '../child.ts';
-import { printRange } from './kv-answers.ts';
+import { printRange } from './kv-output.ts';
 
 const SESSION_TTL_SECONDS = 60;
 /** Timeout for releasing the lock after an interrupt, which aborts all other calls. */

@@ -9,7 +9,7 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import { type AuthUserAddRequest, type Permission, PermissionType } from '../../../core/wire/messages.ts';
 import type { Grant } from '../../../model/access/presets.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { applyChange } from '../../output/confirmed-change.ts';
+import { applyChange } from '../../output/apply-change.ts';
 import type { ScopedPreset } from './preset-flags.ts';
 
 const { READ, WRITE, READWRITE } = PermissionType.values;

@@ -8,7 +8,7 @@ import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { goQuote } from '../../input/go-text.ts';
 import { expectArguments } from '../../input/numbers.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
-import { applyChange } from '../../output/confirmed-change.ts';
+import { applyChange } from '../../output/apply-change.ts';
 import { formatFieldLine, formatHeaderFields, formatKeyField } from '../../output/fields.ts';
 import { printResponse } from '../../output/print.ts';
 

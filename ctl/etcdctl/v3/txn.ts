@@ -11,7 +11,7 @@ import { normalizeArgs } from '../../input/arguments.ts';
 import { argify, goQuote, goUnquote, parseInteger } from '../../input/go-text.ts';
 import { createLineReader, type LineSource } from '../../input/lines.ts';
 import { clampToSafeInteger } from '../../input/numbers.ts';
-import { printTxn } from './kv-answers.ts';
+import { printTxn } from './kv-output.ts';
 import {
   addDelFlags,
   addGetFlags,

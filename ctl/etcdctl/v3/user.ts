@@ -9,7 +9,7 @@ import { createLineReader } from '../../input/lines.ts';
 import { expectArguments } from '../../input/numbers.ts';
 import { askNewPassword } from '../../input/prompt.ts';
 import { expectText } from '../../input/raw-input.ts';
-import { applyChange } from '../../output/confirmed-change.ts';
+import { applyChange } from '../../output/apply-change.ts';
 import { formatFieldLine, formatHeaderFields } from '../../output/fields.ts';
 import { printResponse } from '../../output/print.ts';
 import { addPresetFlags, type PresetFlags, parsePresetFlags } from './preset-flags.ts';

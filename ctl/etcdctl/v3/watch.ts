@@ -11,7 +11,7 @@ import { parseKeyRange } from '../../input/key-range.ts';
 import { createLineReader } from '../../input/lines.ts';
 import { createIntegerParser } from '../../input/numbers.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
-import { runWatch, type WatchSpec } from './follow.ts';
+import { runWatch, type WatchSpec } from './watch-loop.ts';
 
 interface WatchFlags {
   interactive?: boolean;

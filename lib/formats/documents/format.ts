@@ -1,5 +1,5 @@
 /** Detects a configuration file's format from its name, without loading a parser. */
-import { detectFormat, type Format } from '../format-of.ts';
+import { detectFormat, type Format } from '../detect-format.ts';
 
 export type DocumentFormat = Format | 'properties' | 'env';
 

@@ -5,7 +5,6 @@
  */
 import { findSimilarNames } from '../../../core/util/similar-names.ts';
 import { isObject } from '../json.ts';
-import type { Keywords, Rules, Type } from './keywords.ts';
 import {
   coerceValue,
   getDeclaredTypes,
@@ -14,10 +13,11 @@ import {
   readAdditionalDocuments,
   type StoredValue,
   TYPE_DESCRIPTIONS,
-} from './readings.ts';
+} from './coercion.ts';
+import type { Keywords, Rules, Type } from './keywords.ts';
+import { findRelaxedMatches, foldName } from './relaxed-binding.ts';
 import { validateCount, validateNumber, validateString } from './scalars.ts';
 import type { Schema } from './schema.ts';
-import { findRelaxedMatches, foldName } from './spellings.ts';
 import { isViolation, prependPath, requireAll, requireAny, typeMismatch, type Verdict, violation } from './verdict.ts';
 
 /** All keys in a directory. */

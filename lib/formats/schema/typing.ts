@@ -2,12 +2,13 @@
  * Converts configuration values to the types that their schemas declare. A value that cannot be converted remains a
  * string.
  */
+
+import { getDeclaredTypes, getJsonType, readTyped } from './coercion.ts';
 import { getItemRules } from './evaluate.ts';
 import type { KeySyntax } from './key-syntax.ts';
 import type { Keywords, Rules, Type } from './keywords.ts';
-import { getDeclaredTypes, getJsonType, readTyped } from './readings.ts';
+import { foldName } from './relaxed-binding.ts';
 import { Schema, SchemaError } from './schema.ts';
-import { foldName } from './spellings.ts';
 
 type Tree = Map<string, unknown> & { marker?: string | undefined };
 

@@ -5,7 +5,7 @@
 import type { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import type { ProposedRequest, ResultOf } from '../../../core/machine/machine.ts';
 import type { Rpc } from '../../../core/rpc/rpc.ts';
-import type { FanOutResponse } from './copies.ts';
+import type { FanOutResponse } from './fan-out-response.ts';
 import type { RequestGate } from './request-gate.ts';
 
 /** The context of one call. */
@@ -37,7 +37,7 @@ export interface CallContext {
    * this hook is absent, the response is released soon after `done` returns.
    */
   readonly whenSent?: ((free: () => void) => void) | undefined;
-  /** Whether a unary method may respond with a PiecedReply (pieced-reply.ts). */
+  /** Whether a unary method may respond with a PiecedReply (chunked-reply.ts). */
   readonly takesPieces?: boolean;
   /**
    * Applies backpressure to a client that streams requests faster than they are handled. Absent for single-request
@@ -104,7 +104,7 @@ export interface Responder<Res extends object> {
    * more.
    */
   send(response: Res | FanOutResponse<Res>): boolean;
-  /** Whether `send` accepts Copies (copies.ts). Otherwise each response must be sent separately. */
+  /** Whether `send` accepts Copies (fan-out-response.ts). Otherwise each response must be sent separately. */
   readonly takesCopies?: boolean;
   /** Called when the queue is empty after a `send` that returned false. */
   onDrain: (() => void) | undefined;

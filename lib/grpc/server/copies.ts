@@ -4,7 +4,7 @@
 
 import type { MessageType } from '../../../core/wire/schema.ts';
 import { Stencil } from '../../../core/wire/stencil.ts';
-import type { FanOutResponse } from '../call/copies.ts';
+import type { FanOutResponse } from '../call/fan-out-response.ts';
 import { PREFIX_BYTES, writePrefix } from '../framing/prefix.ts';
 
 const stencil: unique symbol = Symbol('stencil');

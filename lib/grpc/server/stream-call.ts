@@ -6,7 +6,7 @@ import type { RosterError } from '../../../core/errors.ts';
 import { GrpcStatus } from '../../../core/errors.ts';
 import { allocateBytes } from '../../../core/util/bytes.ts';
 import { encodeBorrowed } from '../../../core/wire/binary.ts';
-import { FanOutResponse } from '../call/copies.ts';
+import { FanOutResponse } from '../call/fan-out-response.ts';
 import { RequestGate } from '../call/request-gate.ts';
 import type { Responder, StreamHandler, StreamMethod } from '../call/service.ts';
 import { PREFIX_BYTES, writePrefix } from '../framing/prefix.ts';

@@ -2,7 +2,7 @@
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { encode } from '../../../core/wire/binary.ts';
-import { type ChunkedReply, isChunkedReply } from '../call/pieced-reply.ts';
+import { type ChunkedReply, isChunkedReply } from '../call/chunked-reply.ts';
 import type { UnaryMethod } from '../call/service.ts';
 import { PREFIX_BYTES, writePrefix } from '../framing/prefix.ts';
 import type { Http2Stream } from '../http2/stream.ts';

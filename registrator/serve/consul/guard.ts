@@ -13,7 +13,7 @@ import { type Access, prefixAccess } from './access/caller.ts';
 import type { Callers } from './access/callers.ts';
 import { listLayoutAccesses, listServiceAccesses } from './access/service-keys.ts';
 import { LocalServices } from './agent/local-services.ts';
-import { toErrorResponse } from './kv/parts.ts';
+import { toErrorResponse } from './kv/route-helpers.ts';
 
 /** Checking a write permission costs a Raft entry, so heartbeats reuse a grant for Consul's default token TTL. */
 const HEARTBEAT_GRANT_MS = 30_000;

@@ -8,7 +8,7 @@ import { RequestError } from '../../request-error.ts';
 import type { ApiSources } from '../../sources/api/sources.ts';
 import { createCheckRoutes } from './agent/check-routes.ts';
 import { LocalServices } from './agent/local-services.ts';
-import type { AgentRouteDeps } from './agent/parts.ts';
+import type { AgentRouteDeps } from './agent/route-helpers.ts';
 import { createSelfRoutes } from './agent/self-routes.ts';
 import { createAgentServiceRoutes } from './agent/service-routes.ts';
 

@@ -7,7 +7,7 @@ import { findLocalError } from '../../../lib/host/local-errors.ts';
 import { toErrorMessage } from '../../../lib/host/log.ts';
 import type { CheckResult, CheckStatus } from '../../../model/services/check-result.ts';
 import type { RegisteredCheck } from '../../definitions/native/registration.ts';
-import { sanitizeText } from '../../service/safe-text.ts';
+import { sanitizeText } from '../../service/sanitize-text.ts';
 import { fullName, type Service } from '../../service/service.ts';
 
 /** A TTL probe only reads memory, so a short interval costs little. */

@@ -8,7 +8,7 @@ import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import { Backoff, sleep } from '../../../lib/host/wait.ts';
 import type { ServiceState } from '../../../model/services/instance.ts';
 import type { Service } from '../../service/service.ts';
-import { findNetworkPeer } from './reach.ts';
+import { findNetworkPeer } from './ports.ts';
 import { deriveContainerState, getContainerName } from './services.ts';
 
 /** How long a container that ignores its stop signal is considered draining. */

@@ -8,7 +8,7 @@ import type { ContainerInspect } from '../../../lib/host/docker/engine.ts';
 import { formatEndpoint, type ServiceState } from '../../../model/services/instance.ts';
 import { findReadKeyError, READS_MAX } from '../../../model/services/reads.ts';
 import type { HostAddress } from '../../address/host.ts';
-import { explainMissingAddress, filterNamedRules } from '../../address/no-place.ts';
+import { explainMissingAddress, filterNamedRules } from '../../address/rule-diagnostics.ts';
 import {
   type AddressRule,
   formatAddressRule,
@@ -25,7 +25,7 @@ import { readPortSettings, type Setting, type Settings, splitList } from '../../
 import { parseImageName, type Service } from '../../service/service.ts';
 import { ISOLATED_AGENT_MESSAGE, runsOnlyAgent } from './agent-container.ts';
 import { type ContainerFilter, findExclusionReason } from './filter.ts';
-import { type ContainerPort, listContainerPorts } from './reach.ts';
+import { type ContainerPort, listContainerPorts } from './ports.ts';
 
 export interface ContainerOptions {
   hostname: string;

@@ -22,9 +22,9 @@ import type { Sink } from '../../service/sink.ts';
 import type { Source } from '../source.ts';
 import { isInContainerNetwork } from './agent-container.ts';
 import { parseSignal, STOP_DRAIN_TIMEOUT_MS, TrackedContainer } from './container.ts';
-import { SkippedPortLogger } from './mistakes.ts';
 import { createScriptProbe } from './script.ts';
 import { type ContainerOptions, describeContainer } from './services.ts';
+import { SkippedPortLogger } from './skipped-ports.ts';
 
 /** Docker reports container removal as `destroy`, Podman as `remove`. */
 const CONTAINER_EVENTS = [

@@ -18,8 +18,8 @@ import { Backoff, sleep } from '../../../lib/host/wait.ts';
 import type { Sink } from '../../service/sink.ts';
 import type { Source } from '../source.ts';
 import { isInContainerNetwork } from './agent-container.ts';
-import { SkippedPortLogger } from './mistakes.ts';
 import { type ContainerOptions, describeContainer } from './services.ts';
+import { SkippedPortLogger } from './skipped-ports.ts';
 
 /** Polling is needed because the engine sends no events for tasks on other nodes. */
 const POLL_MS = 5_000;

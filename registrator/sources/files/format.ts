@@ -2,8 +2,8 @@
 
 import { checkHoldAttribute } from '../../../client/registration/hold-attribute.ts';
 import { findSimilarNames } from '../../../core/util/similar-names.ts';
+import { detectFormat, SUFFIXES } from '../../../lib/formats/detect-format.ts';
 import { FormatError } from '../../../lib/formats/format-error.ts';
-import { detectFormat, SUFFIXES } from '../../../lib/formats/format-of.ts';
 import { parseHcl } from '../../../lib/formats/hcl.ts';
 import { parseJson } from '../../../lib/formats/json.ts';
 import { parseToml } from '../../../lib/formats/toml.ts';

@@ -8,7 +8,7 @@ import { readdir, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { type FSWatcher, watch } from 'chokidar';
 import { type CheckContext, makeCheck } from '../../../health-checks/definition.ts';
-import { detectFormat } from '../../../lib/formats/format-of.ts';
+import { detectFormat } from '../../../lib/formats/detect-format.ts';
 import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import { ScheduledTask } from '../../../lib/host/scheduled-task.ts';
 import type { ReportedProblem } from '../../../model/fleet/node-record.ts';

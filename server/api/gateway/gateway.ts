@@ -10,19 +10,19 @@ import { AssertionError } from '../../../core/util/assert.ts';
 import { encode } from '../../../core/wire/binary.ts';
 import { fromJson, toJson } from '../../../core/wire/json.ts';
 import type { MessageType } from '../../../core/wire/schema.ts';
-import { isChunkedReply } from '../../../lib/grpc/call/pieced-reply.ts';
+import { isChunkedReply } from '../../../lib/grpc/call/chunked-reply.ts';
 import type { RequestGate } from '../../../lib/grpc/call/request-gate.ts';
 import type { Method, StreamMethod, UnaryMethod } from '../../../lib/grpc/call/service.ts';
 import { messageTooLargeError } from '../../../lib/grpc/framing/message-reader.ts';
-import { createBufferedBody } from '../http/held-body.ts';
+import { createBufferedBody } from '../http/buffered-body.ts';
 import { HttpCall } from '../http/http-call.ts';
 import { BodyTooLarge, readBody } from '../http/request-body.ts';
 import { GRPC_OVERHEAD_BYTES } from '../rpc/context.ts';
+import { streamChunkedJson } from './chunked-json.ts';
 import { toErrorBody, toHttpStatus } from './grpc-status.ts';
 import { JsonSequence } from './json-sequence.ts';
-import { JSON_HEADERS, LineResponder } from './line-answer.ts';
-import { isLegacyPath } from './old-prefix.ts';
-import { streamChunkedJson } from './pieced-answer.ts';
+import { isLegacyPath } from './legacy-prefix.ts';
+import { JSON_HEADERS, LineResponder } from './line-responder.ts';
 
 /** A JSON body is larger than the message it encodes, because of base64 and field names. */
 const JSON_OVERHEAD = 2;

@@ -4,7 +4,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
-import { scanScalar } from '../../../core/wire/json-text.ts';
+import { scanScalar } from '../../../core/wire/json-scanner.ts';
 
 const OPEN = 0x7b;
 const CLOSE = 0x7d;

@@ -5,7 +5,7 @@
 
 import { type Context, Hono } from 'hono';
 import { RosterError } from '../../../core/errors.ts';
-import { LocalRpcClient } from '../../../lib/grpc/call/own-rpcs.ts';
+import { LocalRpcClient } from '../../../lib/grpc/call/local-rpc-client.ts';
 import type { Method } from '../../../lib/grpc/call/service.ts';
 import type { HttpEnvironment } from '../http/access-control.ts';
 import type { RpcContext } from '../rpc/context.ts';
@@ -23,7 +23,7 @@ import { readKey } from './read-key.ts';
 import { parseTarget, readKeyTarget, type Target } from './target.ts';
 import { TtlLeases } from './ttl-leases.ts';
 import { Watches } from './watch.ts';
-import { WATCH_TIMINGS, type WatchTimings } from './watch-answer.ts';
+import { WATCH_TIMINGS, type WatchTimings } from './watch-responder.ts';
 
 export interface KvAppOptions extends OpenApiOptions {
   readonly context: RpcContext;

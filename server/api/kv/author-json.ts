@@ -2,11 +2,11 @@
 import { rpcs } from '../../../core/rpc/table.ts';
 import { type Author, AuthorKind } from '../../../core/wire/history.ts';
 import { EventType } from '../../../core/wire/messages.ts';
-import type { LocalRpcClient } from '../../../lib/grpc/call/own-rpcs.ts';
+import type { LocalRpcClient } from '../../../lib/grpc/call/local-rpc-client.ts';
 import { badRequest, HttpError } from './errors.ts';
+import { encodeKeyField } from './key-value-json.ts';
 import type { KvCall } from './kv-call.ts';
 import { type AuthorField, type ListRequest, prefixRange } from './list.ts';
-import { encodeKeyField } from './pair-json.ts';
 
 export const NO_AUTHORS: AuthorField = () => ({});
 

@@ -2,7 +2,7 @@
 import type { Context } from 'hono';
 import { type ErrorCode, RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
-import type { LocalRpcClient } from '../../../lib/grpc/call/own-rpcs.ts';
+import type { LocalRpcClient } from '../../../lib/grpc/call/local-rpc-client.ts';
 import { BasicLogins } from './basic-logins.ts';
 import { type Credentials, KvCall, readCredentials } from './kv-call.ts';
 

@@ -3,7 +3,7 @@
  * result in chunks with backpressure. Not exposed over gRPC.
  */
 import type { ChildrenReader } from '../../../core/apply/children-reader.ts';
-import { authorizeRange } from '../../../core/auth/needs.ts';
+import { authorizeRange } from '../../../core/auth/authorization.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { rpc } from '../../../core/rpc/rpc.ts';
 import { prefixEnd } from '../../../core/util/bytes.ts';

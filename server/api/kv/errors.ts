@@ -5,7 +5,7 @@
 
 import { errorFromText, GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import { shell } from '../../../core/util/shell-words.ts';
-import { extractSchemaPrefix } from '../../../lib/formats/schema/refusal.ts';
+import { extractSchemaPrefix } from '../../../lib/formats/schema/rejection.ts';
 import { GO_STATUS_NAMES } from '../../../lib/grpc/call/go-status.ts';
 import { toHttpStatus } from '../gateway/grpc-status.ts';
 

@@ -8,8 +8,8 @@ import { type ByteString, prefixEnd } from '../../../core/util/bytes.ts';
 import { createDefaultMessage, decode } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
 import type { MessageType } from '../../../core/wire/schema.ts';
-import type { LocalRpcClient } from '../../../lib/grpc/call/own-rpcs.ts';
-import { type ChunkedReply, isChunkedReply } from '../../../lib/grpc/call/pieced-reply.ts';
+import { type ChunkedReply, isChunkedReply } from '../../../lib/grpc/call/chunked-reply.ts';
+import type { LocalRpcClient } from '../../../lib/grpc/call/local-rpc-client.ts';
 import type { StreamMethod } from '../../../lib/grpc/call/service.ts';
 import {
   buildChildrenRequest,
@@ -19,9 +19,9 @@ import {
 } from './children-call.ts';
 import { encodeCursor, parsePageStart } from './cursor.ts';
 import { badRequest } from './errors.ts';
+import { encodeKeyField, toKeyValueJson } from './key-value-json.ts';
 import type { KvCall } from './kv-call.ts';
-import { ListResponder } from './list-answer.ts';
-import { encodeKeyField, toKeyValueJson } from './pair-json.ts';
+import { ListResponder } from './list-responder.ts';
 import type { Parameters } from './parameters.ts';
 import { encodeKeyPath } from './target.ts';
 

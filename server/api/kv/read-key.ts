@@ -4,12 +4,12 @@ import { isUtf8 } from 'node:buffer';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import type { KeyValue } from '../../../core/wire/messages.ts';
-import type { LocalRpcClient } from '../../../lib/grpc/call/own-rpcs.ts';
+import type { LocalRpcClient } from '../../../lib/grpc/call/local-rpc-client.ts';
 import { type Conditions, formatEtag, matches } from './conditions.ts';
 import { HttpError } from './errors.ts';
+import { formatLeaseId, toKeyValueJson } from './key-value-json.ts';
 import type { KvCall } from './kv-call.ts';
 import type { AuthorField } from './list.ts';
-import { formatLeaseId, toKeyValueJson } from './pair-json.ts';
 import type { Parameters } from './parameters.ts';
 
 export interface ReadRequest {

@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import type { LocalRpcClient } from '../../../lib/grpc/call/own-rpcs.ts';
+import type { LocalRpcClient } from '../../../lib/grpc/call/local-rpc-client.ts';
 import type { KvCall } from './kv-call.ts';
 
 /** The upper 16 bits of each ID, chosen so that IDs are positive. */

@@ -3,8 +3,8 @@
  * resumes after the last revision it saw gets no gaps or duplicates.
  */
 import { type Event, EventType } from '../../../core/wire/messages.ts';
+import { encodeKeyField, toKeyValueJson } from './key-value-json.ts';
 import type { AuthorField } from './list.ts';
-import { encodeKeyField, toKeyValueJson } from './pair-json.ts';
 
 /** `seen` is the revision up to which all changes have been sent, if known. */
 export type WatchFormatter = (message: WatchMessage, seen: number | undefined) => string;

@@ -5,13 +5,13 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
-import type { LocalRpcClient } from '../../../lib/grpc/call/own-rpcs.ts';
+import type { LocalRpcClient } from '../../../lib/grpc/call/local-rpc-client.ts';
 import { badRequest } from './errors.ts';
 import type { KvCall } from './kv-call.ts';
 import { type AuthorField, prefixRange } from './list.ts';
 import type { Parameters } from './parameters.ts';
-import { WatchResponder, type WatchTimings } from './watch-answer.ts';
 import { formatJsonLine, formatServerSentEvent } from './watch-lines.ts';
+import { WatchResponder, type WatchTimings } from './watch-responder.ts';
 
 export interface WatchRequest {
   readonly call: KvCall;

@@ -23,7 +23,7 @@ import type { ServeFlags } from '../../config/serve-flags.ts';
 import { isSecureUrl } from '../../config/socket-address.ts';
 import { createListener, type Listener } from '../../transport/listen/http2-listener.ts';
 import { ListenerGroup } from '../../transport/listen/listen.ts';
-import { RejectionLog } from '../../transport/tls/refusals.ts';
+import { RejectionLog } from '../../transport/tls/rejection-log.ts';
 import type { Tls } from '../../transport/tls/tls.ts';
 import { computeJsonLimit } from '../gateway/gateway.ts';
 import { GRPC_OVERHEAD_BYTES } from '../rpc/context.ts';

@@ -7,7 +7,7 @@
 import { type IncomingMessage, type RequestListener, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { type RawData, type WebSocket, WebSocketServer } from 'ws';
-import { normalizeGatewayPath } from '../gateway/old-prefix.ts';
+import { normalizeGatewayPath } from '../gateway/legacy-prefix.ts';
 
 export interface WebSocketLimits {
   /** Maximum number of open sockets. Additional upgrade requests get a 503. */

@@ -5,7 +5,7 @@
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import type { Streaming } from '../../../core/rpc/rpc.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
-import { FanOutResponse } from '../../../lib/grpc/call/copies.ts';
+import { FanOutResponse } from '../../../lib/grpc/call/fan-out-response.ts';
 import { GO_STATUS_NAMES } from '../../../lib/grpc/call/go-status.ts';
 import type { CallContext, Method, StreamMethod, UnaryMethod } from '../../../lib/grpc/call/service.ts';
 import type { DurationHistogram } from '../../member/measurements/duration-histogram.ts';

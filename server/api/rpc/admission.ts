@@ -3,7 +3,7 @@
  * This member's state may be stale, so a denial can be confirmed with a ReadIndex. Per-RPC requirements are listed in
  * core/rpc/table.ts.
  */
-import { authorizeEntry } from '../../../core/auth/needs.ts';
+import { authorizeEntry } from '../../../core/auth/authorization.ts';
 import type { Permit } from '../../../core/auth/permit.ts';
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
 import type { ProposedRequest, ResultOf } from '../../../core/machine/machine.ts';

@@ -8,12 +8,12 @@ import { RosterError, rosterError } from '../../../core/errors.ts';
 import { decodePair } from '../../../core/mvcc/pairs.ts';
 import { encode } from '../../../core/wire/binary.ts';
 import { type KeyValue, type RangeRequest, RangeResponse, SortTarget } from '../../../core/wire/messages.ts';
-import type { ChunkedReply, ChunkSink } from '../../../lib/grpc/call/pieced-reply.ts';
+import type { ChunkedReply, ChunkSink } from '../../../lib/grpc/call/chunked-reply.ts';
 import type { CallContext } from '../../../lib/grpc/call/service.ts';
 import { completeResponse, createResponseHeader, type RpcContext } from './context.ts';
 import { computeFieldBytes, EncodedPairs } from './encoded-pairs.ts';
-import { CHUNK_LIMITS, ReadPacer } from './paced-reading.ts';
 import { type Reservation, readTooLargeError, reserveForOpenRead, SMALL_READ_BYTES } from './read-budget.ts';
+import { CHUNK_LIMITS, ReadPacer } from './read-pacer.ts';
 import { runInSlices } from './slice-pause.ts';
 
 /** Upper bound on the encoded size of a key-value pair, excluding the key and value. */

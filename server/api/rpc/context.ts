@@ -12,7 +12,7 @@ import { RequestQueue } from '../../../lib/grpc/call/request-queue.ts';
 import type { CallContext, CheckDone, UnaryDone } from '../../../lib/grpc/call/service.ts';
 import type { AuditSink } from '../../config/audit-log.ts';
 import type { Identity } from '../../config/identity.ts';
-import type { SpaceQuota } from '../../member/upkeep/quota.ts';
+import type { SpaceQuota } from '../../member/maintenance/quota.ts';
 import { Schemas } from '../schemas/schemas.ts';
 import { Security } from '../security/security.ts';
 import { parseSignature } from './author.ts';

@@ -5,7 +5,11 @@
  */
 
 import { GrpcStatus, otherError, type RosterError, rosterError } from '../../../core/errors.ts';
-import { compareRosterVersions, FIRST_ROSTER_VERSION, parseRosterVersion } from '../../../core/membership/releases.ts';
+import {
+  compareRosterVersions,
+  FIRST_ROSTER_VERSION,
+  parseRosterVersion,
+} from '../../../core/membership/roster-versions.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import * as m from '../../../core/wire/messages.ts';
 import { type Method, type UnaryDone, unary } from '../../../lib/grpc/call/service.ts';

@@ -7,7 +7,7 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
-import { LocalRpcClient } from '../../../lib/grpc/call/own-rpcs.ts';
+import { LocalRpcClient } from '../../../lib/grpc/call/local-rpc-client.ts';
 import type {
   CallContext,
   Method,

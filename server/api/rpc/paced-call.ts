@@ -6,8 +6,8 @@ import { RosterError } from '../../../core/errors.ts';
 import type { HeldStore } from '../../../core/mvcc/held-store.ts';
 import type { CallContext, Responder, StreamHandler } from '../../../lib/grpc/call/service.ts';
 import { checkPermission, type RpcContext } from './context.ts';
-import { ReadPacer } from './paced-reading.ts';
 import { PACED_READ_BYTES, reserveForOpenRead } from './read-budget.ts';
+import { ReadPacer } from './read-pacer.ts';
 
 /** A response that is read one chunk at a time. */
 export interface ChunkSource<Res extends object> {

@@ -12,11 +12,11 @@ import { encode } from '../../../core/wire/binary.ts';
 import { withEncoded } from '../../../core/wire/encoded.ts';
 import * as m from '../../../core/wire/messages.ts';
 import { type StreamMethod, stream } from '../../../lib/grpc/call/service.ts';
+import { returnsFullPairs } from './chunked-range.ts';
 import { createResponseHeader, type RpcContext } from './context.ts';
 import { EncodedPairs } from './encoded-pairs.ts';
 import { type ChunkSource, PacedCall } from './paced-call.ts';
-import { CHUNK_LIMITS } from './paced-reading.ts';
-import { returnsFullPairs } from './pieced-range.ts';
+import { CHUNK_LIMITS } from './read-pacer.ts';
 
 /** Number of key-value pairs in the first chunk, as in etcd. The limit doubles with each subsequent chunk. */
 const FIRST_CHUNK_PAIRS = 10;

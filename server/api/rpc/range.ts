@@ -6,9 +6,9 @@ import { computeReadLimit, isStreamable } from '../../../core/apply/range.ts';
 import { RosterError, rosterError } from '../../../core/errors.ts';
 import type { RangeRequest, RangeResponse } from '../../../core/wire/messages.ts';
 import type { CallContext, UnaryDone } from '../../../lib/grpc/call/service.ts';
+import { measureRange, returnsFullPairs } from './chunked-range.ts';
 import { collectRange } from './collected-range.ts';
 import { checkPermission, completeResponse, queueLinearizableRead, type RpcContext } from './context.ts';
-import { measureRange, returnsFullPairs } from './pieced-range.ts';
 import { PACED_READ_BYTES, reserveForOpenRead, SMALL_READ_BYTES } from './read-budget.ts';
 
 /** Ranges with more keys than this are read in slices. */

@@ -8,7 +8,7 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import type { WatchSink, WatchStream } from '../../../core/watch/watch-stream.ts';
 import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
-import { FanOutResponse } from '../../../lib/grpc/call/copies.ts';
+import { FanOutResponse } from '../../../lib/grpc/call/fan-out-response.ts';
 import { formatGoStatus } from '../../../lib/grpc/call/go-status.ts';
 import type { Hold } from '../../../lib/grpc/call/request-gate.ts';
 import {

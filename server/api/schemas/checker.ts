@@ -5,7 +5,11 @@
  */
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { CHECK_MS_MAX, computeParseBudgetMs, VALIDATION_TIMEOUT_MESSAGE } from '../../../lib/formats/schema/refusal.ts';
+import {
+  CHECK_MS_MAX,
+  computeParseBudgetMs,
+  VALIDATION_TIMEOUT_MESSAGE,
+} from '../../../lib/formats/schema/rejection.ts';
 import { readBundleSource } from '../../config/package-files.ts';
 import { JobThreads, JobTimeoutError, type Task } from '../threads/job-threads.ts';
 import type { Finding, Job } from './thread.ts';

@@ -6,7 +6,7 @@ import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import type { ProposedRequest } from '../../../core/machine/machine.ts';
 import { type ByteString, toByteString } from '../../../core/util/bytes.ts';
-import { formatSchemaRejection, VALIDATION_TIMEOUT_MESSAGE } from '../../../lib/formats/schema/refusal.ts';
+import { formatSchemaRejection, VALIDATION_TIMEOUT_MESSAGE } from '../../../lib/formats/schema/rejection.ts';
 import {
   findSchemaPrefix,
   groupBySchema,

@@ -5,17 +5,17 @@
  */
 import { type Context, Hono } from 'hono';
 import { RosterError, rosterError } from '../../../core/errors.ts';
-import { LocalRpcClient } from '../../../lib/grpc/call/own-rpcs.ts';
+import { LocalRpcClient } from '../../../lib/grpc/call/local-rpc-client.ts';
 import type { Method } from '../../../lib/grpc/call/service.ts';
-import { createBufferedBody } from '../http/held-body.ts';
+import { createBufferedBody } from '../http/buffered-body.ts';
 import { Callers } from '../kv/callers.ts';
 import { badRequest, HttpError, toErrorResponse } from '../kv/errors.ts';
 import { type KvCall, readCredentials } from '../kv/kv-call.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import { parseAddress } from './address.ts';
-import { ENVIRONMENT_MEDIA_TYPE } from './answer.ts';
 import { authorize } from './permission.ts';
 import type { Queues, Rendering } from './rendering.ts';
+import { ENVIRONMENT_MEDIA_TYPE } from './response.ts';
 import { Snapshots } from './snapshots.ts';
 import { listPrefixes } from './sources.ts';
 import { WorkQueue } from './work-queue.ts';

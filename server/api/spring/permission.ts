@@ -3,7 +3,7 @@
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { shell } from '../../../core/util/shell-words.ts';
-import type { LocalRpcClient } from '../../../lib/grpc/call/own-rpcs.ts';
+import type { LocalRpcClient } from '../../../lib/grpc/call/local-rpc-client.ts';
 import { HttpError } from '../kv/errors.ts';
 import type { KvCall } from '../kv/kv-call.ts';
 import { buildPrefixRange } from './sources.ts';

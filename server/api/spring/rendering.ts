@@ -7,7 +7,7 @@ import {
   SMALL_READ_BYTES,
   tooManyReadsError,
 } from '../rpc/read-budget.ts';
-import type { ConfigResponse } from './answer.ts';
+import type { ConfigResponse } from './response.ts';
 import type { Work, WorkQueue } from './work-queue.ts';
 
 /** Small configurations have their own queue so that they do not wait behind large ones. */

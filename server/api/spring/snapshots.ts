@@ -5,9 +5,9 @@
  */
 import type { RpcContext } from '../rpc/context.ts';
 import type { Address } from './address.ts';
-import { type ConfigResponse, type RenderOptions, renderResponse } from './answer.ts';
-import { ChangeWatch } from './change.ts';
+import { ChangeWatch } from './change-watch.ts';
 import { type Queues, Rendering } from './rendering.ts';
+import { type ConfigResponse, type RenderOptions, renderResponse } from './response.ts';
 import { estimateBytes, listPrefixes, readSources } from './sources.ts';
 import type { Work } from './work-queue.ts';
 

@@ -8,7 +8,7 @@ import { RangeRequest, TxnRequest } from '../../../core/wire/messages.ts';
 import { listSchemaLayers } from '../../../model/schemas/schema.ts';
 import { badRequest, HttpError } from '../kv/errors.ts';
 import type { RpcContext } from '../rpc/context.ts';
-import { CHUNK_LIMITS } from '../rpc/paced-reading.ts';
+import { CHUNK_LIMITS } from '../rpc/read-pacer.ts';
 import type { Address } from './address.ts';
 import type { Work } from './work-queue.ts';
 

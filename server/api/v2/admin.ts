@@ -5,7 +5,7 @@
 import type { Context } from 'hono';
 import { RosterError } from '../../../core/errors.ts';
 import type { Rpc } from '../../../core/rpc/rpc.ts';
-import { LocalRpcClient } from '../../../lib/grpc/call/own-rpcs.ts';
+import { LocalRpcClient } from '../../../lib/grpc/call/local-rpc-client.ts';
 import type { Method } from '../../../lib/grpc/call/service.ts';
 import { BodyTooLarge, readBody } from '../http/request-body.ts';
 import type { RpcContext } from '../rpc/context.ts';

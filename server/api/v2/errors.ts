@@ -2,7 +2,7 @@
 import { RosterError } from '../../../core/errors.ts';
 import { type ByteString, byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import type { V2StoreError } from '../../../core/v2/errors.ts';
-import { extractSchemaPrefix } from '../../../lib/formats/schema/refusal.ts';
+import { extractSchemaPrefix } from '../../../lib/formats/schema/rejection.ts';
 
 export const V2ErrorCode = {
   UNAUTHORIZED: 110,

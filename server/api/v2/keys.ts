@@ -6,7 +6,7 @@ import { V2StoreError } from '../../../core/v2/errors.ts';
 import type { V2Node } from '../../../core/v2/node.ts';
 import { cleanPath } from '../../../core/v2/paths.ts';
 import { V2Op } from '../../../core/wire/stored.ts';
-import { createBufferedBody } from '../http/held-body.ts';
+import { createBufferedBody } from '../http/buffered-body.ts';
 import { BodyTooLarge, readBody } from '../http/request-body.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import { parseRequestTarget, V2Call } from './call.ts';

@@ -3,7 +3,7 @@
  * independent of HTTP and are not exposed over gRPC.
  */
 
-import { authorizeV2Read } from '../../../core/auth/needs.ts';
+import { authorizeV2Read } from '../../../core/auth/authorization.ts';
 import { RosterError, rosterError } from '../../../core/errors.ts';
 import { type Access, authorizeV2Request, ROOT, USER } from '../../../core/rpc/access.ts';
 import { estimateV2Cost } from '../../../core/rpc/cost.ts';

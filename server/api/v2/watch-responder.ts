@@ -4,8 +4,8 @@
  */
 import type { RosterError } from '../../../core/errors.ts';
 import type { Responder } from '../../../lib/grpc/call/service.ts';
-import { DeliveryCache } from '../http/per-delivery.ts';
-import { StreamingBody, UNBUFFERED_HEADERS } from '../http/text-body.ts';
+import { DeliveryCache } from '../http/delivery-cache.ts';
+import { StreamingBody, UNBUFFERED_HEADERS } from '../http/streaming-body.ts';
 import { V2Error, V2ErrorCode } from './errors.ts';
 import { type Clock, formatResult } from './json.ts';
 import type { V2WatchMessage } from './watch.ts';

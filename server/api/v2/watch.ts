@@ -9,7 +9,7 @@ import type { WatchStream } from '../../../core/watch/watch-stream.ts';
 import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { type Event, WatchCreateRequest, type WatchResponse } from '../../../core/wire/messages.ts';
 import type { CallContext, Responder, StreamHandler } from '../../../lib/grpc/call/service.ts';
-import { DeliveryCache } from '../http/per-delivery.ts';
+import { DeliveryCache } from '../http/delivery-cache.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import type { KeyWatch } from './key-request.ts';
 

@@ -2,7 +2,7 @@
  * Collects this member's metrics: disk latency, request stages and event loop lag. Stores plain numbers for /metrics to
  * read.
  */
-import type { NodeDeps, NodeObserver, NodeWal, SnapshotPhase } from '../../../core/node/world.ts';
+import type { NodeDeps, NodeObserver, NodeWal, SnapshotPhase } from '../../../core/node/deps.ts';
 import { DurationHistogram } from './duration-histogram.ts';
 import { SnapshotTransfers, type TransferDirection } from './snapshot-transfers.ts';
 

@@ -1,5 +1,5 @@
 /** Counts the snapshots sent to and received from each member, and how long they took, for /metrics. */
-import type { SnapshotPhase } from '../../../core/node/world.ts';
+import type { SnapshotPhase } from '../../../core/node/deps.ts';
 import { DurationHistogram } from './duration-histogram.ts';
 
 export type TransferDirection = 'send' | 'receive';

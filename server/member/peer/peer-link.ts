@@ -4,7 +4,7 @@
  */
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
-import type { SendUrgency } from '../../../core/node/world.ts';
+import type { SendUrgency } from '../../../core/node/deps.ts';
 import type { Identity } from '../../config/identity.ts';
 import type { Logger } from '../../config/log.ts';
 import type { Tls } from '../../transport/tls/tls.ts';

@@ -8,7 +8,7 @@ import type { Duplex } from 'node:stream';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import type { Logger } from '../../config/log.ts';
 import { isSecureUrl } from '../../config/socket-address.ts';
-import { RejectionLog } from '../../transport/tls/refusals.ts';
+import { RejectionLog } from '../../transport/tls/rejection-log.ts';
 import { Tls } from '../../transport/tls/tls.ts';
 import { createTlsServer } from '../../transport/tls/tls-server.ts';
 import type { PeerLimits } from './limits.ts';

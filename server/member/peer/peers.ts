@@ -4,9 +4,9 @@
  */
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { RosterError } from '../../../core/errors.ts';
+import type { SendUrgency, Transport } from '../../../core/node/deps.ts';
 import type { Node } from '../../../core/node/node.ts';
 import type { PeerMessage } from '../../../core/node/peer-message.ts';
-import type { SendUrgency, Transport } from '../../../core/node/world.ts';
 import type { Identity } from '../../config/identity.ts';
 import type { Logger } from '../../config/log.ts';
 import { DEFAULT_PEER_URL, type ServeFlags } from '../../config/serve-flags.ts';

@@ -2,8 +2,9 @@
  * The sending side of peer traffic: two connections to each member, one for snapshot data and one for everything else.
  * Messages to unknown members are dropped. server.ts is the receiving side.
  */
+
+import type { SendUrgency, Transport } from '../../../core/node/deps.ts';
 import { type PeerMessage, selectLane } from '../../../core/node/peer-message.ts';
-import type { SendUrgency, Transport } from '../../../core/node/world.ts';
 import { assert } from '../../../core/util/assert.ts';
 import type { Identity } from '../../config/identity.ts';
 import type { Logger } from '../../config/log.ts';

@@ -6,7 +6,7 @@
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
-import type { NodeWal, RecoveredLog } from '../../../core/node/world.ts';
+import type { NodeWal, RecoveredLog } from '../../../core/node/deps.ts';
 import {
   applyConfEntry,
   ConfChange,
@@ -20,7 +20,7 @@ import { encode } from '../../../core/wire/binary.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import { type Entry, EntryType, type HardState, MemberChange } from '../../../core/wire/stored.ts';
 import type { Logger } from '../../config/log.ts';
-import { fromCallback } from '../../storage/disk/called-back.ts';
+import { fromCallback } from '../../storage/disk/from-callback.ts';
 
 /**
  * Marker file kept in the data directory while the flag stays set, so that a restart does not remove newly added

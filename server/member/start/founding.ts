@@ -7,7 +7,7 @@ import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import type { Backend } from '../../../core/mvcc/backend.ts';
 import { createConfState } from '../../../core/raft/conf-change.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { fromCallback } from '../../storage/disk/called-back.ts';
+import { fromCallback } from '../../storage/disk/from-callback.ts';
 import type { Bootstrap } from './bootstrap.ts';
 
 /**

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { createStateMachine } from '../../../core/apply/create.ts';
 import { createWal } from '../../../core/log/open.ts';
 import type { Wal } from '../../../core/log/wal.ts';
-import { fromCallback } from '../../storage/disk/called-back.ts';
+import { fromCallback } from '../../storage/disk/from-callback.ts';
 import { MemoryBackend } from '../../storage/memory/memory-backend.ts';
 import { MemoryLog } from '../../storage/memory/memory-log.ts';
 import { MemoryLocation, MemoryStaging } from '../../storage/memory/memory-staging.ts';

@@ -6,7 +6,7 @@
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
-import type { Inconsistency } from '../../../core/raft/contradiction.ts';
+import type { Inconsistency } from '../../../core/raft/inconsistency.ts';
 import { shell } from '../../../core/util/shell-words.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';

@@ -7,7 +7,7 @@ import { readFile } from 'node:fs/promises';
 import { formatAgentAuthor } from '../../../client/etcd/author-name.ts';
 import { Client } from '../../../client/etcd/client.ts';
 import { NodeReporter } from '../../../client/presence/node-reporter.ts';
-import { Publisher } from '../../../confd/program/publisher.ts';
+import { Publisher } from '../../../confd/cli/publisher.ts';
 import { Renderer } from '../../../confd/render/renderer.ts';
 import { tryPort } from '../../../lib/host/free-port.ts';
 import { silentLogger } from '../../../lib/host/log.ts';

@@ -5,7 +5,7 @@ import { memberFlags } from '../setup/member-setup.ts';
 import { serviceFlags } from '../setup/services.ts';
 import { clientFlags, initClient } from './client.ts';
 import { initMember } from './member.ts';
-import { initStandaloneUnit, type Prompt, standaloneUnitFlags } from './own-unit.ts';
+import { initStandaloneUnit, type Prompt, standaloneUnitFlags } from './standalone-unit.ts';
 
 const HELP = `usage: roster init member [flags]
        roster init agent --endpoints LIST [flags]

@@ -8,8 +8,8 @@ import { shell } from '../../../core/util/shell-words.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { Environment } from '../../../lib/flags/environment.ts';
 import { toErrorMessage } from '../../../lib/host/log.ts';
-import { fromCallback } from '../../storage/disk/called-back.ts';
 import { openDataDir } from '../../storage/disk/data-dir.ts';
+import { fromCallback } from '../../storage/disk/from-callback.ts';
 import { setupError } from '../setup/files.ts';
 
 /** Only names are compared, because addresses may change. */

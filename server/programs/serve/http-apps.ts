@@ -3,7 +3,7 @@ import type { Hono } from 'hono';
 import { getPath } from 'hono/utils/url';
 import type { Method } from '../../../lib/grpc/call/service.ts';
 import { mountGateway } from '../../api/gateway/gateway.ts';
-import { normalizeGatewayPath } from '../../api/gateway/old-prefix.ts';
+import { normalizeGatewayPath } from '../../api/gateway/legacy-prefix.ts';
 import { type AccessControl, accessControl, rejectCommonNames } from '../../api/http/access-control.ts';
 import { createApp, type Feature } from '../../api/http/app.ts';
 import { createKvApp } from '../../api/kv/app.ts';

@@ -1,13 +1,13 @@
 /** Creates a member's Raft node, with limits taken from the flags and access to the host's disk, clock, and CPU. */
 import { randomBytes } from 'node:crypto';
 import zlib from 'node:zlib';
+import { createNodeConfig, NODE_LIMITS, type NodeDeps } from '../../../core/node/deps.ts';
 import { Node } from '../../../core/node/node.ts';
-import { createNodeConfig, NODE_LIMITS, type NodeDeps } from '../../../core/node/world.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
+import { IdleScheduler } from '../../member/maintenance/idle.ts';
 import type { Measurements } from '../../member/measurements/measurements.ts';
 import type { Storage } from '../../member/start/storage.ts';
-import { IdleScheduler } from '../../member/upkeep/idle.ts';
 
 export interface RaftNodeDeps
   extends Required<Pick<NodeDeps, 'transport' | 'schedule' | 'onFatal' | 'onRemoved' | 'onLeader'>> {

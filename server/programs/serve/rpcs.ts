@@ -9,9 +9,9 @@ import type { AuditSink } from '../../config/audit-log.ts';
 import type { Logger } from '../../config/log.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
 import { Traffic } from '../../console/traffic.ts';
+import type { Quota } from '../../member/maintenance/quota.ts';
 import type { Measurements } from '../../member/measurements/measurements.ts';
 import type { Storage } from '../../member/start/storage.ts';
-import type { Quota } from '../../member/upkeep/quota.ts';
 
 export interface RpcDeps {
   readonly flags: ServeFlags;

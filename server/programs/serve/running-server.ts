@@ -1,7 +1,7 @@
 /** The handle to a running member, held by `roster serve`, `roster dev`, or a test. */
 import type { AuditSink } from '../../config/audit-log.ts';
 import type { AuthBootstrapOptions } from '../../config/image-variables.ts';
-import type { ShutdownReason } from './ending.ts';
+import type { ShutdownReason } from './shutdown.ts';
 
 export interface RunningServer {
   /** The client URLs, with the ports that were actually bound. Empty if the member never started serving. */

@@ -9,17 +9,25 @@ import type { Member } from '../../../core/wire/messages.ts';
 import type { ClientListeners } from '../../api/listeners/client-listeners.ts';
 import { findUnhealthyReason } from '../../api/monitoring/probes.ts';
 import type { Schemas } from '../../api/schemas/schemas.ts';
+import { prepareAuthBootstrap, warnOfIgnoredPassword } from '../../api/security/auth-bootstrap.ts';
 import { checkSecretStrength, readAuthToken } from '../../api/security/auth-token.ts';
-import { prepareAuthBootstrap, warnOfIgnoredPassword } from '../../api/security/first-access.ts';
 import { commitRootPassword } from '../../api/security/root-password-reset.ts';
 import { Security } from '../../api/security/security.ts';
 import type { Logger } from '../../config/log.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
 import { buildVersions, ETCD_VERSION, ROSTER_VERSION } from '../../config/version.ts';
 import { buildLocalStatus } from '../../console/cluster.ts';
+import { monitorClusterVersion } from '../../member/maintenance/cluster-version.ts';
+import {
+  type CorruptionCheckDeps,
+  checkBeforeStart,
+  computeMemberHash,
+  monitorCorruption,
+} from '../../member/maintenance/corruption-check.ts';
+import { TurnScheduler } from '../../member/maintenance/turn-scheduler.ts';
 import { describeRole, LeaderChanges } from '../../member/measurements/leader-changes.ts';
 import type { Measurements } from '../../member/measurements/measurements.ts';
-import { DeferredTransport } from '../../member/peer/outgoing.ts';
+import { DeferredTransport } from '../../member/peer/deferred-transport.ts';
 import { Peers } from '../../member/peer/peers.ts';
 import { type ListenerTls, listCertificateValidities } from '../../member/problems/certificates.ts';
 import type { Problem } from '../../member/problems/problem.ts';
@@ -38,20 +46,12 @@ import {
   warnIfPeerUrlsDiffer,
 } from '../../member/start/start-warnings.ts';
 import type { Storage } from '../../member/start/storage.ts';
-import { monitorClusterVersion } from '../../member/upkeep/cluster-version.ts';
-import {
-  type CorruptionCheckDeps,
-  checkBeforeStart,
-  computeMemberHash,
-  monitorCorruption,
-} from '../../member/upkeep/corruption-check.ts';
-import { TurnScheduler } from '../../member/upkeep/turn-scheduler.ts';
 import type { MemberTls } from '../../transport/tls/member-tls.ts';
 import { createClientApi } from './client-api.ts';
-import { Shutdown, type ShutdownReason } from './ending.ts';
 import { createRaftNode } from './raft-node.ts';
 import { createRpcs } from './rpcs.ts';
 import type { RunningServer, ServeOptions } from './running-server.ts';
+import { Shutdown, type ShutdownReason } from './shutdown.ts';
 import { Upkeep } from './upkeep.ts';
 
 export interface ServerDeps {

@@ -3,9 +3,9 @@ import type { Node } from '../../../core/node/node.ts';
 import type { Logger } from '../../config/log.ts';
 import { parseRetention } from '../../config/retention.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
+import { AutoCompaction } from '../../member/maintenance/auto-compaction.ts';
+import { Quota } from '../../member/maintenance/quota.ts';
 import type { Storage } from '../../member/start/storage.ts';
-import { AutoCompaction } from '../../member/upkeep/auto-compaction.ts';
-import { Quota } from '../../member/upkeep/quota.ts';
 
 const INTERVAL_MS = 250;
 

@@ -4,8 +4,8 @@
  * twice: first to measure, then to write. Keeps one leaf and one branch per level in memory.
  */
 import { assert } from '../../../core/util/assert.ts';
+import { type BorrowedRow, toBorrowedRow } from '../../../core/util/borrowed-row.ts';
 import { type ByteString, toByteString } from '../../../core/util/bytes.ts';
-import { type BorrowedRow, toBorrowedRow } from '../../../core/util/lent-row.ts';
 import {
   BUCKET_FLAG,
   BUCKET_HEADER_BYTES,

@@ -5,14 +5,14 @@
 import { randomBytes } from 'node:crypto';
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { RosterError } from '../../../core/errors.ts';
+import { isRefillable, type LogDamage, toDamageError } from '../../../core/log/damage.ts';
 import type { LogDisk } from '../../../core/log/disk.ts';
 import { readIdentity, setAside } from '../../../core/log/set-aside.ts';
-import { isRefillable, type LogDamage, toDamageError } from '../../../core/log/verdict.ts';
 import { canRefill } from '../../../core/raft/refill.ts';
 import type { Identity } from '../../config/identity.ts';
 import { computeClusterId } from '../../config/identity.ts';
 import type { Logger } from '../../config/log.ts';
-import { fromCallback } from './called-back.ts';
+import { fromCallback } from './from-callback.ts';
 
 export interface DamagedLogOptions {
   readonly disk: LogDisk;

@@ -8,10 +8,10 @@ import { dirname, join, resolve } from 'node:path';
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import { quoteShellWord } from '../../../core/util/shell-words.ts';
 import { findDurabilityWarning, requireSupportedPlatform } from '../../../lib/host/platform.ts';
-import { DbDirectory } from './db-folder.ts';
+import { DbDirectory } from './db-directory.ts';
+import { type DirectoryLock, isDirectoryLockName, type LockOptions, lockDirectory } from './directory-lock.ts';
 import { diskError, getErrorCode } from './disk-error.ts';
 import { checkRemoteFileSystem } from './file-system.ts';
-import { type DirectoryLock, isDirectoryLockName, type LockOptions, lockDirectory } from './folder-lock.ts';
 import { DATA_FORMAT, MARKER, type Marker, readMarker, syncDirectory, writeMarker } from './marker.ts';
 import { inheritOwner } from './ownership.ts';
 

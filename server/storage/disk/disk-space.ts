@@ -4,8 +4,8 @@
  */
 import type { Wal } from '../../../core/log/wal.ts';
 import type { Logger } from '../../config/log.ts';
+import { type DiskCapacity, NO_LIMIT, readDiskCapacity } from './free-space.ts';
 import type { LmdbStaging } from './lmdb-staging.ts';
-import { type DiskCapacity, NO_LIMIT, readDiskCapacity } from './room.ts';
 
 const MIB = 1024 * 1024;
 /** Fraction of the database's disk reserved for commits, capped at RESERVE_BYTES_MAX. */

@@ -8,10 +8,11 @@ import { open, type RootDatabase } from 'lmdb';
 import { type Backend, type BackendSize, type BackendView, BUCKETS, type Bucket } from '../../../core/mvcc/backend.ts';
 import { type Generation, Overlay } from '../../../core/mvcc/overlay.ts';
 import { assert } from '../../../core/util/assert.ts';
+import { type BorrowedRow, toBorrowedRow } from '../../../core/util/borrowed-row.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { type BorrowedRow, toBorrowedRow } from '../../../core/util/lent-row.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import { diskError, isDiskFullError } from './disk-error.ts';
+import { reserveUpTo } from './free-space.ts';
 import { LargeValuePool } from './large-values.ts';
 import { checkStoreDirectory, DATA_FILE, openError } from './lmdb-check.ts';
 import { RowWriter } from './lmdb-rows.ts';
@@ -24,7 +25,6 @@ import {
   type Table,
   TableCursor,
 } from './lmdb-table.ts';
-import { reserveUpTo } from './room.ts';
 
 /** Initially reserved address space (etcd's initial mmap); LMDB maps more when the file outgrows it. */
 export const MAP_BYTES_INITIAL = 10 * 2 ** 30;

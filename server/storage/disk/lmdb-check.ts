@@ -5,7 +5,7 @@
 import { accessSync, closeSync, constants, mkdirSync, openSync, readSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
-import { requireFreeSpaceSync } from './room.ts';
+import { requireFreeSpaceSync } from './free-space.ts';
 
 /**
  * LMDB's two headers occupy the first two pages. Each starts with a page header of this size, followed by the magic

@@ -6,9 +6,9 @@ import fs from 'node:fs';
 import type { Backend } from '../../../core/mvcc/backend.ts';
 import type { Staging } from '../../../core/mvcc/staging.ts';
 import { assert } from '../../../core/util/assert.ts';
-import { fromCallback } from './called-back.ts';
-import type { DbDirectory } from './db-folder.ts';
+import type { DbDirectory } from './db-directory.ts';
 import { diskError } from './disk-error.ts';
+import { fromCallback } from './from-callback.ts';
 import { LmdbBackend } from './lmdb-backend.ts';
 
 export interface LmdbStagingOptions {

@@ -3,8 +3,8 @@ import type { Database, RangeOptions, Transaction } from 'lmdb';
 import type { BackendView, Bucket } from '../../../core/mvcc/backend.ts';
 import type { Row, RowSource } from '../../../core/mvcc/overlay.ts';
 import { assert } from '../../../core/util/assert.ts';
+import type { BorrowedRow } from '../../../core/util/borrowed-row.ts';
 import { type ByteString, EMPTY_BYTES, toByteString } from '../../../core/util/bytes.ts';
-import type { BorrowedRow } from '../../../core/util/lent-row.ts';
 
 /** A row in LMDB's own buffers. */
 export class LmdbRow implements BorrowedRow {

@@ -19,10 +19,10 @@ import type { Done, LogDisk, RoomBytes, WriteHint } from '../../../core/log/disk
 import { parseSegmentNumber } from '../../../core/log/format.ts';
 import type { Crc32 } from '../../../core/util/crc32.ts';
 import { diskError, getErrorCode } from './disk-error.ts';
+import { requireFreeSpace } from './free-space.ts';
 import { InlineGuard } from './inline-guard.ts';
 import { writeNewLogFile } from './new-log-file.ts';
 import { OpenLogFile, readInode } from './open-log-file.ts';
-import { requireFreeSpace } from './room.ts';
 
 /**
  * The log alternates between two files. An additional file is created only if the same amount of space remains free

@@ -6,7 +6,7 @@ import fs from 'node:fs';
 import { join } from 'node:path';
 import { MARKER, syncDirectory } from '../disk/marker.ts';
 import { inheritOwner } from '../disk/ownership.ts';
-import { conversionError } from './refusal.ts';
+import { conversionError } from './conversion-error.ts';
 
 /** The directory that holds etcd's files after the swap. */
 export const PRESERVED_DIR = 'member.etcd';

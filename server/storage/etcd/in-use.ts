@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { getErrorCode } from '../disk/disk-error.ts';
-import { conversionError } from './refusal.ts';
+import { conversionError } from './conversion-error.ts';
 
 /** These values are the same on Linux, macOS, and the BSDs. */
 const LOCK_SH = 1;

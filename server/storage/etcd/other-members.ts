@@ -2,7 +2,7 @@
 import { connect } from 'node:net';
 import type { Member } from '../../../core/wire/messages.ts';
 import { getErrorCode } from '../disk/disk-error.ts';
-import { conversionError } from './refusal.ts';
+import { conversionError } from './conversion-error.ts';
 
 const CONNECT_TIMEOUT_MS = 3000;
 

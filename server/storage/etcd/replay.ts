@@ -10,11 +10,11 @@ import { RosterError } from '../../../core/errors.ts';
 import { decode } from '../../../core/wire/binary.ts';
 import type { AuthRoleGrantPermissionRequest, RequestOp } from '../../../core/wire/messages.ts';
 import type { Requester } from '../../../core/wire/stored.ts';
-import { fromCallback } from '../disk/called-back.ts';
+import { fromCallback } from '../disk/from-callback.ts';
 import type { EtcdAlarms } from './alarms.ts';
+import { APPLY_IN_ETCD_ADVICE, conversionError } from './conversion-error.ts';
 import { EntryType, RaftRequest, type WalEntry } from './messages.ts';
 import { isPermitted } from './permissions.ts';
-import { APPLY_IN_ETCD_ADVICE, conversionError } from './refusal.ts';
 import { changesState, decodeClusterRequest, decodeV2Request, toRosterRequest } from './requests.ts';
 import type { EtcdVersion, Rule } from './version.ts';
 

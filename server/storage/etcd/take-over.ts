@@ -5,9 +5,10 @@
 import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
+import { lockDirectory } from '../disk/directory-lock.ts';
 import { getErrorCode } from '../disk/disk-error.ts';
-import { lockDirectory } from '../disk/folder-lock.ts';
 import { type BuildOptions, type BuildResult, buildFromEtcd } from './build.ts';
+import { conversionError } from './conversion-error.ts';
 import {
   assertNoPreservedDir,
   exchange,
@@ -20,7 +21,6 @@ import {
 } from './exchange.ts';
 import { etcdStillRunningError, fingerprintFiles, lockDatabase } from './in-use.ts';
 import { checkOtherMembers, type NewClusterOptions } from './other-members.ts';
-import { conversionError } from './refusal.ts';
 
 export interface TakeOverOptions extends NewClusterOptions, Omit<BuildOptions, 'source' | 'check'> {
   readonly dataDir: string;

@@ -10,7 +10,7 @@ import { hasDescendants, readLatestPair } from '../../../core/v2/tree.ts';
 import { createDefaultMessage, encode } from '../../../core/wire/binary.ts';
 import { KeyValue } from '../../../core/wire/messages.ts';
 import { InternalRequest, V2Op, V2Request } from '../../../core/wire/stored.ts';
-import { conversionError } from './refusal.ts';
+import { conversionError } from './conversion-error.ts';
 import { commitOrYield, INTERNAL_REQUESTER } from './replay.ts';
 import type { V2Leaf, V2Store } from './v2-store.ts';
 

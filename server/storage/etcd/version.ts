@@ -2,7 +2,7 @@
  * Behavior that changed between etcd versions. etcd logs a request before validating it, so the log alone does not show
  * whether the request was accepted. A data directory records the minor version but not the patch version.
  */
-import { conversionError } from './refusal.ts';
+import { conversionError } from './conversion-error.ts';
 
 const NEVER = Number.POSITIVE_INFINITY;
 const OLDEST_MINOR = 4;

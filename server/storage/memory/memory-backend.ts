@@ -6,9 +6,9 @@
 import { type Backend, type BackendSize, type BackendView, BUCKETS, type Bucket } from '../../../core/mvcc/backend.ts';
 import { type Generation, Overlay, type Row } from '../../../core/mvcc/overlay.ts';
 import { assert } from '../../../core/util/assert.ts';
+import { type BorrowedRow, toBorrowedRow } from '../../../core/util/borrowed-row.ts';
 import { BTree } from '../../../core/util/btree.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { type BorrowedRow, toBorrowedRow } from '../../../core/util/lent-row.ts';
 
 /** The committed data. */
 export class MemoryDisk {

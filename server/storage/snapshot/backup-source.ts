@@ -1,6 +1,6 @@
 /** Selects what to restore from a `rosterctl backup` directory: a snapshot and the changes after it. */
 import { stat } from 'node:fs/promises';
-import { findLatestValidSnapshot, listBackupFiles } from './backup-folder.ts';
+import { findLatestValidSnapshot, listBackupFiles } from './backup-directory.ts';
 import { readArchivedChanges } from './change-archive.ts';
 import type { RestoreOptions } from './restore.ts';
 

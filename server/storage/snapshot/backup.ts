@@ -7,7 +7,7 @@ import fs from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { openDataDir } from '../disk/data-dir.ts';
-import { isDirectoryLockName } from '../disk/folder-lock.ts';
+import { isDirectoryLockName } from '../disk/directory-lock.ts';
 import { inheritOwner } from '../disk/ownership.ts';
 
 /** Copies `from` to `to`, which must be missing or empty. Rejects with a RosterError if the copy cannot be made. */

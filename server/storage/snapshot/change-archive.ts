@@ -9,7 +9,7 @@ import { decode, encode } from '../../../core/wire/binary.ts';
 import { Author } from '../../../core/wire/history.ts';
 import { Event } from '../../../core/wire/messages.ts';
 import { counter, type Decoded, message, repeated, revision, sub } from '../../../core/wire/schema.ts';
-import { listBackupFiles } from './backup-folder.ts';
+import { listBackupFiles } from './backup-directory.ts';
 
 /**
  * All changes in one revision. A record without events confirms that there were no other changes up to that revision.

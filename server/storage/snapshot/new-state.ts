@@ -12,7 +12,7 @@ import { parseRevision, tryDecodeRevision } from '../../../core/mvcc/revision.ts
 import { assert } from '../../../core/util/assert.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import type { Identity } from '../../config/identity.ts';
-import { fromCallback } from '../disk/called-back.ts';
+import { fromCallback } from '../disk/from-callback.ts';
 import { LogFiles } from '../disk/log-files.ts';
 import type { SnapshotFile } from './file.ts';
 

@@ -9,7 +9,7 @@ import type { TLSSocket } from 'node:tls';
 import { ignoreCommonName } from '../../../lib/grpc/http2/common-name.ts';
 import { type ConnectionEnd, Http2Connection, type Http2Options } from '../../../lib/grpc/http2/connection.ts';
 import { CLIENT_PREFACE } from '../../../lib/grpc/http2/frames.ts';
-import type { ConnectionRejection } from '../tls/refusals.ts';
+import type { ConnectionRejection } from '../tls/rejection-log.ts';
 import type { Tls } from '../tls/tls.ts';
 import { createTlsServer } from '../tls/tls-server.ts';
 import { HandshakeQueue, type RequestBacklog } from './handshake-queue.ts';

@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 import { createServer, type Server, type TLSSocket } from 'node:tls';
 import { checkPeerAddress } from './address-check.ts';
 import { checkClientCertificate, readClientCertificate } from './certificate-check.ts';
-import type { ConnectionRejection } from './refusals.ts';
+import type { ConnectionRejection } from './rejection-log.ts';
 import type { Tls } from './tls.ts';
 
 export interface HandshakeLimits {

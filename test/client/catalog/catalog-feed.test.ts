@@ -22,7 +22,7 @@ import { Catalog } from '../../../registrator/catalog/catalog.ts';
 import { NodeDirectory } from '../../../registrator/catalog/nodes.ts';
 import { createDefaultLayouts } from '../../../registrator/layouts/layouts.ts';
 import { createCatalogRoutes } from '../../../registrator/serve/consul/catalog/routes.ts';
-import { BlockingQueryLimiter } from '../../../registrator/serve/consul/protocol/waits.ts';
+import { BlockingQueryLimiter } from '../../../registrator/serve/consul/protocol/blocking-query-limiter.ts';
 import { Zone } from '../../../registrator/serve/dns/zone.ts';
 import { prometheusRoutes } from '../../../registrator/serve/prometheus/targets.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
@@ -463,7 +463,7 @@ describe('an agent that restarts with a saved catalog', () => {
       yield { kind: 'compacted', compactRevision: 1, reset: true };
     }
     const catalog = startCatalog({ range, watch, closed: client.closed } as unknown as KeyCalls, storage);
-    await catalog.listed();
+    await catalog.waitForInitialSync();
     await revoke(JSON_LAYOUT);
     await poll(() => catalog.freshness).toMatchObject(REJECTED);
     await register('b');

@@ -5,8 +5,8 @@ import { acquireLock, Client, campaign } from '../../../client/index.ts';
 import { combineWithLostSignal } from '../../../client/kv/checked-signal.ts';
 import { EndpointSet } from '../../../client/transport/endpoint-set.ts';
 import { SleepAwareClock } from '../../../lib/host/sleep-aware-clock.ts';
+import { type FaultProxy, startFaultProxy } from '../../support/fault-proxy.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
-import { type FaultProxy, startFaultProxy } from '../../support/slow-line.ts';
 
 let store: RunningRoster;
 const clients: Client[] = [];

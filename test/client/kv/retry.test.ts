@@ -1,7 +1,7 @@
 import { pino } from 'pino';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { retryTransient } from '../../../client/kv/until-answered.ts';
-import { retryUntilAvailable } from '../../../confd/program/persist.ts';
+import { retryTransient } from '../../../client/kv/retry-transient.ts';
+import { retryUntilAvailable } from '../../../confd/cli/retry-keys.ts';
 import { rosterError } from '../../../core/errors.ts';
 import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { KeyValue } from '../../../core/wire/messages.ts';

@@ -5,9 +5,9 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { parse } from 'yaml';
 import { Client } from '../../../client/etcd/client.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
-import { listBackupFiles } from '../../../server/storage/snapshot/backup-folder.ts';
+import { listBackupFiles } from '../../../server/storage/snapshot/backup-directory.ts';
+import { type FaultProxy, startFaultProxy } from '../../support/fault-proxy.ts';
 import { type RunningCluster, rosterMain, startCluster } from '../../support/roster.ts';
-import { type FaultProxy, startFaultProxy } from '../../support/slow-line.ts';
 import {
   PASSWORD,
   PROCESS_READERS,

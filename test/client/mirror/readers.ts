@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { expect, vi } from 'vitest';
 import { connect, type Freshness } from '../../../client/index.ts';
 import { isReport } from '../../../model/records/system-keys.ts';
-import { listBackupFiles } from '../../../server/storage/snapshot/backup-folder.ts';
+import { listBackupFiles } from '../../../server/storage/snapshot/backup-directory.ts';
 import { readArchivedChanges } from '../../../server/storage/snapshot/change-archive.ts';
-import { TestProcess } from '../../e2e/discovery/stage.ts';
+import { TestProcess } from '../../e2e/discovery/harness.ts';
 import { freePort } from '../../support/ports.ts';
 import { rosterctlMain, rosterMain, startRoster } from '../../support/roster.ts';
 

@@ -4,10 +4,10 @@ import { readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
-import { listBackupFiles } from '../../../server/storage/snapshot/backup-folder.ts';
+import { listBackupFiles } from '../../../server/storage/snapshot/backup-directory.ts';
+import { startFaultProxy } from '../../support/fault-proxy.ts';
 import { readMetric } from '../../support/metrics.ts';
 import { rosterctlMain, startRoster } from '../../support/roster.ts';
-import { startFaultProxy } from '../../support/slow-line.ts';
 import { recordWithValue, startReaders } from './readers.ts';
 
 const [A, B, C, D] = [1, 2, 3, 4].map((host) => `10.0.0.${host}:80`) as [string, string, string, string];

@@ -13,14 +13,14 @@ import { prefixRange } from '../../../client/kv/key.ts';
 import type { KeyCalls } from '../../../client/kv/key-calls.ts';
 import { FreshnessTracker } from '../../../client/mirror/freshness.ts';
 import { mirror } from '../../../client/mirror/mirror.ts';
-import { TestProcess } from '../../e2e/discovery/stage.ts';
+import { TestProcess } from '../../e2e/discovery/harness.ts';
 import { startTestProxy } from '../../server/programs/grpc-proxy/start.ts';
 import { startEtcd } from '../../support/etcd.ts';
+import { startFaultProxy } from '../../support/fault-proxy.ts';
 import { readMetric } from '../../support/metrics.ts';
 import { findPeer } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 import { rosterctlMain, startRoster } from '../../support/roster.ts';
-import { startFaultProxy } from '../../support/slow-line.ts';
 
 function open(endpoint: string): Client {
   const client = new Client({ endpoints: [endpoint] });

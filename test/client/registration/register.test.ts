@@ -3,8 +3,8 @@ import { type ClientOptions, connect, type RegisterOptions, type RosterClient } 
 import { type InstanceRecord, readInstance } from '../../../model/services/layout.ts';
 import { parseLayout } from '../../../registrator/layouts/layouts.ts';
 import { type EmbeddedNode, startNode } from '../../../server/programs/embedded/embedded.ts';
+import { type FaultProxy, startFaultProxy } from '../../support/fault-proxy.ts';
 import { freePort } from '../../support/ports.ts';
-import { type FaultProxy, startFaultProxy } from '../../support/slow-line.ts';
 
 let store: EmbeddedNode;
 const clients: RosterClient[] = [];

@@ -9,7 +9,7 @@ import { ENDPOINTS_MAX, EndpointSet } from '../../../client/transport/endpoint-s
 import { WATCHES_MAX } from '../../../client/watch/watch-hub.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { Backoff, sleep } from '../../../lib/host/wait.ts';
-import { startFaultProxy } from '../../support/slow-line.ts';
+import { startFaultProxy } from '../../support/fault-proxy.ts';
 
 const identity = (bytes: Buffer): Buffer => bytes;
 const unary = (path: string) => ({

@@ -14,8 +14,8 @@ import { MessageStream } from '../../../client/transport/grpc/message-stream.ts'
 import { findProxy } from '../../../client/transport/grpc/proxy.ts';
 import { MessageReader } from '../../../lib/grpc/framing/message-reader.ts';
 import { addPrefix } from '../../../lib/grpc/framing/prefix.ts';
+import { startFaultProxy } from '../../support/fault-proxy.ts';
 import { freePort } from '../../support/ports.ts';
-import { startFaultProxy } from '../../support/slow-line.ts';
 
 const cleanups: (() => unknown)[] = [];
 

@@ -5,8 +5,8 @@ import { eventually } from '../../registrator/wait.ts';
 import { readEnvInteger } from '../../support/tier.ts';
 import { type Datacenter, NODES, type NodeName } from './datacenter.ts';
 import { DIFFERENCES, type Mismatch } from './differences.ts';
+import { type Fields, identify, isObject, NormalizingClient, type Request } from './normalizing-client.ts';
 import { NAMES, type State } from './requests.ts';
-import { type Fields, identify, isObject, NormalizingClient, type Request } from './side.ts';
 
 const CONVERGENCE_MS = 1_000 * readEnvInteger('ROSTER_CONSUL_WAIT', 40);
 const CONCURRENT_READS = 16;

@@ -2,7 +2,7 @@
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { TestProcess } from '../../e2e/discovery/stage.ts';
+import { TestProcess } from '../../e2e/discovery/harness.ts';
 import { eventually } from '../../registrator/wait.ts';
 import { freePort } from '../../support/ports.ts';
 import { rosterMain } from '../../support/roster.ts';

@@ -1,8 +1,8 @@
 /** Every known difference from Consul 1.7.3. */
 import { isDeepStrictEqual } from 'node:util';
 import { ADDRESSES, DATACENTER } from './datacenter.ts';
+import { type Fields, isObject, type NormalizedResponse, type Request } from './normalizing-client.ts';
 import { EXTERNAL_NODES } from './requests.ts';
-import { type Fields, isObject, type NormalizedResponse, type Request } from './side.ts';
 
 /** A part of a response on which the two sides disagree. */
 export interface Mismatch {

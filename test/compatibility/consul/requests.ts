@@ -2,7 +2,7 @@
 import { crc32 } from '../../../core/util/crc32.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import { ADDRESSES, DATACENTER, NODES, type NodeName } from './datacenter.ts';
-import { type Fields, isObject, type Request } from './side.ts';
+import { type Fields, isObject, type Request } from './normalizing-client.ts';
 
 export const NAMES = ['web', 'order_db', 'order-db', 'Billing'];
 const IDS = ['web1', 'scope/member', 'h2:pay:80', 'A b%2F?', 'größe.1', 'web:blue'];

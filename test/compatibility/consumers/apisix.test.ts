@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { base64, fromBase64, type Json, rangeEnd, type Stream } from './http.ts';
-import { describeEachServer, normalize } from './sides.ts';
+import { describeEachServer, normalize } from './servers.ts';
 
 /**
  * Replays the requests that APISIX sends through lua-resty-etcd (lib/resty/etcd/v3.lua): camel-case transactions,

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { base64, fromBase64, type Json, rangeEnd } from './http.ts';
-import { describeEachServer, normalize } from './sides.ts';
+import { describeEachServer, normalize } from './servers.ts';
 
 /**
  * Replays the requests that OpenStack's etcd3gw (etcd3gw/client.py, lease.py, lock.py, watch.py) sends when used by

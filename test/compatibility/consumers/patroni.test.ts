@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { base64, fromBase64, type Json, rangeEnd, type Stream } from './http.ts';
-import { describeEachServer, normalize } from './sides.ts';
+import { describeEachServer, normalize } from './servers.ts';
 
 /**
  * Replays the requests of Patroni's etcd3 client (patroni/dcs/etcd3.py) in HA loop order, and checks the response

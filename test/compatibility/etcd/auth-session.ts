@@ -5,7 +5,7 @@
 import type * as m from '../../../core/wire/messages.ts';
 import { lookupMethod } from './auth-methods.ts';
 import type { Caller, UnaryOperation } from './operations.ts';
-import type { RpcResult, ServerClient } from './side.ts';
+import type { RpcResult, ServerClient } from './server-client.ts';
 
 /** The administrator's password equals the username. */
 const ADMINISTRATOR = 'root';

@@ -5,7 +5,7 @@
  */
 import type * as m from '../../../core/wire/messages.ts';
 import { SortTarget } from '../../../core/wire/messages.ts';
-import type { ServerClient } from './side.ts';
+import type { ServerClient } from './server-client.ts';
 
 const { KEY, VERSION, CREATE, MOD, VALUE } = SortTarget.values;
 

@@ -7,7 +7,7 @@ import type * as m from '../../../core/wire/messages.ts';
 import { normalizeLeases, normalizeTies, normalizeTimeToLive, normalizeTxn, toPlainData } from './canonical.ts';
 import { type Difference, differences, type PlainEvent, type PlainResponse } from './differences.ts';
 import type { Caller, Operation } from './operations.ts';
-import type { RpcResult, ServerClient } from './side.ts';
+import type { RpcResult, ServerClient } from './server-client.ts';
 import type { Watch } from './watch-log.ts';
 
 export interface CallContext {

@@ -7,7 +7,7 @@ import { differences } from './differences.ts';
 import { Differential } from './differential.ts';
 import { largeResponses, operation, unaryOperation } from './generators.ts';
 import type { Operation } from './operations.ts';
-import type { Transport } from './side.ts';
+import type { Transport } from './server-client.ts';
 
 /**
  * Sends the same operations to a real etcd and to Roster. `ROSTER_DIFF_OPS` sets the approximate number of operations,

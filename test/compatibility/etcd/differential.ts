@@ -12,7 +12,6 @@ import { AuthSession } from './auth-session.ts';
 import { toPlainData } from './canonical.ts';
 import { Comparison } from './comparison.ts';
 import { type Difference, differences } from './differences.ts';
-import { resolveSymbolic } from './names.ts';
 import {
   type Caller,
   LEASE_IDS,
@@ -22,7 +21,14 @@ import {
   TXN_OPS_MAX,
   type UnaryOperation,
 } from './operations.ts';
-import { RESPONSE_TIMEOUT_MS, type RpcResult, ServerClient, type Transport, type WatchRecorder } from './side.ts';
+import { resolveSymbolic } from './resolve-symbolic.ts';
+import {
+  RESPONSE_TIMEOUT_MS,
+  type RpcResult,
+  ServerClient,
+  type Transport,
+  type WatchRecorder,
+} from './server-client.ts';
 import { StreamPair } from './stream-pair.ts';
 import { buildTraces, buildWatch, findLastExpectedRevision, type ObservedEvent } from './watch-log.ts';
 

@@ -1,6 +1,6 @@
 /** A pair of watch streams, one per server. Tracks their watches and waits for conditions on both. */
 import type * as m from '../../../core/wire/messages.ts';
-import type { ServerClient, WatchRecorder } from './side.ts';
+import type { ServerClient, WatchRecorder } from './server-client.ts';
 import type { Watch } from './watch-log.ts';
 
 export class StreamPair {

@@ -3,7 +3,7 @@
  * events are split across responses depends on timing, so buildTraces() only checks that each split is legal.
  */
 import type * as m from '../../../core/wire/messages.ts';
-import type { WatchRecorder } from './side.ts';
+import type { WatchRecorder } from './server-client.ts';
 
 /** An event received by the all-keys watch. */
 export interface ObservedEvent {

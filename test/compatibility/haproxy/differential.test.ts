@@ -5,7 +5,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { planChanges } from '../../../confd/reload/haproxy/changes.ts';
 import { HaproxyRuntime } from '../../../confd/reload/haproxy/runtime.ts';
 import { Prng } from '../../../core/util/prng.ts';
-import { hasOpenssl, TestCa, TlsDirectory } from '../../server/transport/tls/authority.ts';
+import { hasOpenssl, TestCa, TlsDirectory } from '../../server/transport/tls/certificate-authority.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 import { byTier, readEnvInteger, scaleRuns } from '../../support/tier.ts';

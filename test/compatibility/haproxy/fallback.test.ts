@@ -1,7 +1,7 @@
 /** Once an update or a reload has failed, the previous file no longer describes the running HAProxy. */
 import { rm, writeFile } from 'node:fs/promises';
 import { expect, it } from 'vitest';
-import { RendererFixture } from '../../confd/workshop.ts';
+import { RendererFixture } from '../../confd/renderer-fixture.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { GLOBAL, Haproxy } from './process.ts';
 

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { Agent, createServer, get, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { describe, expect, it } from 'vitest';
-import { RendererFixture } from '../../confd/workshop.ts';
+import { RendererFixture } from '../../confd/renderer-fixture.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 

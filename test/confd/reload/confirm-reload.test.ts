@@ -1,12 +1,12 @@
 import { appendFile, writeFile } from 'node:fs/promises';
 import { describe, expect, it } from 'vitest';
-import { formatStatusTable } from '../../../confd/program/status-command.ts';
+import { formatStatusTable } from '../../../confd/cli/status-command.ts';
 import { listLogFiles } from '../../../confd/reload/nginx/log.ts';
 import { READ_BYTES_MAX, tailFile } from '../../../confd/reload/observe/log-tail.ts';
 import { LoggedErrors, QUOTED_LINE_LENGTH_MAX, QUOTED_LINES_MAX } from '../../../confd/reload/observe/observation.ts';
 import { parseResources } from '../../../confd/resources/template-resource.ts';
 import { isReloadConfirmed } from '../../../model/renderer-report.ts';
-import { RendererFixture } from '../workshop.ts';
+import { RendererFixture } from '../renderer-fixture.ts';
 
 const fixture = new RendererFixture();
 

@@ -5,9 +5,9 @@ import { createServer } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { describe, expect, it, vi } from 'vitest';
-import { hasOpenssl, TestCa } from '../../server/transport/tls/authority.ts';
+import { hasOpenssl, TestCa } from '../../server/transport/tls/certificate-authority.ts';
 import { freePort } from '../../support/ports.ts';
-import { RendererFixture } from '../workshop.ts';
+import { RendererFixture } from '../renderer-fixture.ts';
 
 describe('a service is reloaded', () => {
   const fixture = new RendererFixture();

@@ -3,7 +3,7 @@ import {
   REJECTION_BACKOFF_MS_MAX,
   REJECTION_BACKOFF_MS_MIN,
   RejectionTracker,
-} from '../../../confd/reload/refusals.ts';
+} from '../../../confd/reload/rejections.ts';
 import { type Phase, type Reload, type ReloadEvent, ReloadState } from '../../../confd/reload/reload-state.ts';
 
 /** Event sequences that lead to each phase, including variants with a pending reload where possible. */

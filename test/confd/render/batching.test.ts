@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Timing } from '../../../confd/render/reload-group.ts';
 import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { PutRequest } from '../../../core/wire/messages.ts';
-import { RendererFixture } from '../workshop.ts';
+import { RendererFixture } from '../renderer-fixture.ts';
 
 const FOREVER = { waitMinMs: 3_600_000, waitMaxMs: 3_600_000 };
 

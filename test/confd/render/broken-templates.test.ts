@@ -6,7 +6,7 @@ import { AcceptedTemplates } from '../../../confd/render/accepted-templates.ts';
 import type { Logger } from '../../../lib/host/log.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
-import { RendererFixture } from '../workshop.ts';
+import { RendererFixture } from '../renderer-fixture.ts';
 
 const LIST = '{{range gets "/up/*"}}server {{.Value}};\n{{end}}';
 const LIST_HBS = '{{#gets "/up/*"}}server {{value}};\n{{/gets}}';

@@ -1,11 +1,11 @@
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { runConfd } from '../../../confd/program/cli.ts';
+import { runConfd } from '../../../confd/cli/cli.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import { PUBLISHED_PREFIX, type PublishedTemplate } from '../../../model/renderer-report.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
-import { RendererFixture } from '../workshop.ts';
+import { RendererFixture } from '../renderer-fixture.ts';
 
 const PREFIX = '/config/web/';
 

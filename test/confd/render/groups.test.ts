@@ -2,7 +2,7 @@ import { lstatSync, readlinkSync } from 'node:fs';
 import { mkdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { RendererFixture } from '../workshop.ts';
+import { RendererFixture } from '../renderer-fixture.ts';
 
 describe('a group of files', () => {
   const fixture = new RendererFixture();

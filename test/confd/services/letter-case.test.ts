@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { listNamedServices } from '../../../model/fleet/named-services.ts';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
-import { RendererFixture } from '../workshop.ts';
+import { RendererFixture } from '../renderer-fixture.ts';
 
 const fixture = new RendererFixture();
 const register = (path: string, ...tags: string[]) =>

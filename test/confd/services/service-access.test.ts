@@ -1,14 +1,14 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
-import { runConfd } from '../../../confd/program/cli.ts';
+import { runConfd } from '../../../confd/cli/cli.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
 import { startEtcd } from '../../support/etcd.ts';
+import { startFaultProxy } from '../../support/fault-proxy.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 import { startRoster } from '../../support/roster.ts';
-import { startFaultProxy } from '../../support/slow-line.ts';
-import { RendererFixture } from '../workshop.ts';
+import { RendererFixture } from '../renderer-fixture.ts';
 
 const fixture = new RendererFixture();
 const closers: (() => unknown)[] = [];

@@ -11,7 +11,7 @@ import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { PUBLISHED_SERVICES_MAX, type PublishedTemplate, readPublished } from '../../../model/renderer-report.ts';
 import { MARKERS_PREFIX, writeMarker } from '../../../model/services/hold-marker.ts';
 import { readInstance } from '../../../model/services/layout.ts';
-import { RendererFixture } from '../workshop.ts';
+import { RendererFixture } from '../renderer-fixture.ts';
 
 const fixture = new RendererFixture();
 const IDS_TEMPLATE = '{{range service "web"}}{{.ID}}{{if .Held}}*{{end}} {{end}}';

@@ -4,12 +4,12 @@ import { lstat, mkdir, mkdtemp, readdir, readFile, rm, symlink, utimes, writeFil
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { readSettings } from '../../../confd/cli/settings.ts';
+import { formatUsage } from '../../../confd/cli/settings-table.ts';
 import { KeyTree } from '../../../confd/keys/key-tree.ts';
 import { Reader } from '../../../confd/keys/reader.ts';
-import { readSettings } from '../../../confd/program/settings.ts';
-import { formatUsage } from '../../../confd/program/settings-table.ts';
 import { Slots } from '../../../confd/render/slots.ts';
-import { loadResources } from '../../../confd/resources/conf-folder.ts';
+import { loadResources } from '../../../confd/resources/conf-directory.ts';
 import { parseResources, ResourceError } from '../../../confd/resources/template-resource.ts';
 import { unifiedDiff } from '../../../confd/targets/diff.ts';
 import { STALE_STAGE_MS, StaleStages } from '../../../confd/targets/stale-stages.ts';

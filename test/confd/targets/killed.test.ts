@@ -1,8 +1,8 @@
 import { rm, writeFile } from 'node:fs/promises';
 import { describe, expect, it } from 'vitest';
-import { TestProcess } from '../../e2e/discovery/stage.ts';
+import { TestProcess } from '../../e2e/discovery/harness.ts';
 import { rosterMain } from '../../support/roster.ts';
-import { RendererFixture } from '../workshop.ts';
+import { RendererFixture } from '../renderer-fixture.ts';
 
 describe('a killed renderer', () => {
   const fixture = new RendererFixture();

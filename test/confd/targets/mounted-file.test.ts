@@ -1,10 +1,10 @@
 /** Tests a bind-mounted destination, as Docker creates for single files. */
 import { chmodSync, chownSync, statSync, writeFileSync } from 'node:fs';
 import { expect, it, onTestFinished } from 'vitest';
-import { TestProcess } from '../../e2e/discovery/stage.ts';
+import { TestProcess } from '../../e2e/discovery/harness.ts';
 import { requireNamespaces } from '../../support/namespaces.ts';
 import { rosterMain } from '../../support/roster.ts';
-import { RendererFixture } from '../workshop.ts';
+import { RendererFixture } from '../renderer-fixture.ts';
 
 const fixture = new RendererFixture();
 const WARNING = /cannot change the mode or owner/g;

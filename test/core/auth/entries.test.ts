@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { getEntryKind } from '../../../core/auth/needs.ts';
+import { getEntryKind } from '../../../core/auth/authorization.ts';
 import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import type * as m from '../../../core/wire/messages.ts';
 import { InternalRequest, V2Op, V2Request } from '../../../core/wire/stored.ts';

@@ -5,7 +5,7 @@ import {
   recoverForState,
   type SnapshotPosition,
 } from '../../../core/log/after-snapshot.ts';
-import type { DamageReason } from '../../../core/log/verdict.ts';
+import type { DamageReason } from '../../../core/log/damage.ts';
 import { checkRestored } from '../../../core/raft/config.ts';
 import type { MemoryDisk } from '../../support/memory-disk.ts';
 import {
@@ -21,7 +21,7 @@ import {
   NONE_SURVIVE,
   runToCompletion,
   SMALL_SEGMENTS,
-} from './rig.ts';
+} from './harness.ts';
 
 /** Creates a log with entries 1 to 9 in term 2, committed up to index 4. */
 function createShortLog(): MemoryDisk {

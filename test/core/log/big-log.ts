@@ -16,7 +16,7 @@ import { loadSegment, readFrame } from '../../../core/log/scan.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import type { Entry } from '../../../core/wire/stored.ts';
 import { MemoryDisk } from '../../support/memory-disk.ts';
-import { append, close, entry, open, runToCompletion } from './rig.ts';
+import { append, close, entry, open, runToCompletion } from './harness.ts';
 
 export const SEGMENT_BYTES = 32 * 1024;
 const SEGMENTS = 8;

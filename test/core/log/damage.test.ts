@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { Entry } from '../../../core/wire/stored.ts';
 import { MemoryDisk } from '../../support/memory-disk.ts';
 import { byTier } from '../../support/tier.ts';
-import { append, close, entry, open, runRecovery } from './rig.ts';
+import { append, close, entry, open, runRecovery } from './harness.ts';
 
 /** Corrupts every bit and every sector of a small log, one at a time. */
 

@@ -8,7 +8,7 @@ import type { Wal } from '../../../core/log/wal.ts';
 import type { Prng } from '../../../core/util/prng.ts';
 import type { Entry, HardState } from '../../../core/wire/stored.ts';
 import type { MemoryDisk } from '../../support/memory-disk.ts';
-import { entry, expectRecovered, formatEntries, makeHardState, open } from './rig.ts';
+import { entry, expectRecovered, formatEntries, makeHardState, open } from './harness.ts';
 
 interface State {
   readonly baseIndex: number;

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { toDamageError } from '../../../core/log/damage.ts';
 import {
   computeFrameSeed,
   encodeSegmentHeader,
@@ -12,7 +13,6 @@ import {
 import { Frame } from '../../../core/log/frame.ts';
 import { openWal } from '../../../core/log/open.ts';
 import { recover } from '../../../core/log/recover.ts';
-import { toDamageError } from '../../../core/log/verdict.ts';
 import type { Wal } from '../../../core/log/wal.ts';
 import { crc32 } from '../../../core/util/crc32.ts';
 import type { Entry, HardState } from '../../../core/wire/stored.ts';
@@ -34,7 +34,7 @@ import {
   runRecovery,
   runToCompletion,
   SMALL_SEGMENTS,
-} from './rig.ts';
+} from './harness.ts';
 
 const FIRST = formatSegmentName(1);
 const FRAME_BYTES = 120; // one entry of 20 bytes: 72 + 24 + 20, aligned

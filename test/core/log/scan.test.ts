@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { LogDisk } from '../../../core/log/disk.ts';
 import { FRAME_BYTES_MIN, formatSegmentName, SEGMENT_HEADER_BYTES } from '../../../core/log/format.ts';
 import { loadSegment, SCAN_SLICE_BYTES, scanRemainder } from '../../../core/log/scan.ts';
-import { runToCompletion } from './rig.ts';
+import { runToCompletion } from './harness.ts';
 
 /** Creates a disk of zero-filled files, with the bytes in `marks` set at their offsets. */
 function createDisk(...files: { sizeBytes: number; marks: Record<number, number> }[]): LogDisk {

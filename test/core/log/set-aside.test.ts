@@ -3,9 +3,9 @@
  * until the refill completes.
  */
 import { describe, expect, it } from 'vitest';
+import { isRefillable } from '../../../core/log/damage.ts';
 import { FrameKind, formatSegmentName, SEGMENT_HEADER_BYTES } from '../../../core/log/format.ts';
 import { DAMAGED_LOGS_MAX, type NewLog, readIdentity, setAside } from '../../../core/log/set-aside.ts';
-import { isRefillable } from '../../../core/log/verdict.ts';
 import { MessageType, newMessage } from '../../../core/raft/messages.ts';
 import { Raft } from '../../../core/raft/raft.ts';
 import type { Entry } from '../../../core/wire/stored.ts';
@@ -26,7 +26,7 @@ import {
   open,
   runRecovery,
   SMALL_SEGMENTS,
-} from './rig.ts';
+} from './harness.ts';
 
 const REFILL_ID = 0x1234n;
 const NEW_LOG: NewLog = { identity: { ...IDENTITY, nonce: REFILL_ID }, index: 7, term: 3 };

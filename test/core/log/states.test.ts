@@ -12,8 +12,8 @@ import { Prng } from '../../../core/util/prng.ts';
 import { type DiskOperation, MemoryDisk } from '../../support/memory-disk.ts';
 import { readEnvInteger, TIER } from '../../support/tier.ts';
 import { DRAWS, enumerateCrashStates, type StaleBytesReader } from './crash-states.ts';
+import { append, close, entry, expectRecovered, NONE_SURVIVE } from './harness.ts';
 import { Driver } from './model.ts';
-import { append, close, entry, expectRecovered, NONE_SURVIVE } from './rig.ts';
 
 const FULL = TIER === 'soak' || process.env.LOG_STATES === 'full';
 const SEEDS = readEnvInteger('LOG_SEEDS', FULL ? 12 : 1);

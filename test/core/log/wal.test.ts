@@ -14,7 +14,7 @@ import {
   open,
   runRecovery,
   SMALL_SEGMENTS,
-} from './rig.ts';
+} from './harness.ts';
 
 describe('append', () => {
   it('makes entries and hard state available after a restart', () => {

@@ -1,6 +1,6 @@
 /** Tests when a node commits its backend and releases the committed part of the log. */
 import { describe, expect, it } from 'vitest';
-import { Bench, member, put } from './world.ts';
+import { Bench, member, put } from './harness.ts';
 
 describe('the backend', () => {
   it('commits on a tick if there are changes, one commit at a time', () => {

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { MessageType } from '../../../core/raft/messages.ts';
 import { Cluster } from './cluster.ts';
-import type { Bench } from './world.ts';
+import type { Bench } from './harness.ts';
 
 describe('three members', () => {
   it('a write is applied by all members, and only one state machine acts as leader', () => {

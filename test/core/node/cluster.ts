@@ -5,7 +5,7 @@
 import { type PeerMessage, PeerMessage as PeerMessageFormat } from '../../../core/node/peer-message.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { decode, encode } from '../../../core/wire/binary.ts';
-import { Bench, type BenchOptions } from './world.ts';
+import { Bench, type BenchOptions } from './harness.ts';
 
 export type MessageFilter = (message: PeerMessage) => boolean;
 /** Returns the messages to deliver in place of `message`, or `undefined` if the rule does not apply. */

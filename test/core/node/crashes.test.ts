@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { scaleRuns } from '../../support/tier.ts';
-import { Bench } from './world.ts';
+import { Bench } from './harness.ts';
 
 type Action =
   | { do: 'put' }

@@ -9,7 +9,7 @@ import type { Forward, PeerMessage } from '../../../core/node/peer-message.ts';
 import { ENTRY_OVERHEAD_BYTES } from '../../../core/raft/log.ts';
 import { MessageType, newMessage } from '../../../core/raft/messages.ts';
 import { Cluster, hasField } from './cluster.ts';
-import { type Bench, put } from './world.ts';
+import { type Bench, put } from './harness.ts';
 
 const { APPEND, APPEND_RESPONSE, HEARTBEAT } = MessageType.values;
 

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { GrpcStatus, type RosterError } from '../../../core/errors.ts';
 import { MessageType } from '../../../core/raft/messages.ts';
 import { Cluster, hasField } from './cluster.ts';
-import { type Bench, type BenchOptions, member, toOutcome } from './world.ts';
+import { type Bench, type BenchOptions, member, toOutcome } from './harness.ts';
 
 const { APPEND, HEARTBEAT, TIMEOUT_NOW } = MessageType.values;
 

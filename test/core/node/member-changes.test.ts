@@ -9,7 +9,7 @@ import { MEMBER_CHANGES_WAITING_MAX } from '../../../core/node/member-changes.ts
 import { MessageType, newMessage } from '../../../core/raft/messages.ts';
 import type { MemberChange } from '../../../core/wire/stored.ts';
 import { Cluster, hasField } from './cluster.ts';
-import { type Bench, type BenchOptions, member, toOutcome } from './world.ts';
+import { type Bench, type BenchOptions, member, toOutcome } from './harness.ts';
 
 const { APPEND, APPEND_RESPONSE, HEARTBEAT, TIMEOUT_NOW } = MessageType.values;
 

@@ -1,10 +1,10 @@
 /** Tests a single node, with disk operations that the test completes manually. */
 import { describe, expect, it } from 'vitest';
+import { NODE_LIMITS } from '../../../core/node/deps.ts';
 import { IdGenerator } from '../../../core/node/id-generator.ts';
-import { NODE_LIMITS } from '../../../core/node/world.ts';
 import { measureEntry } from '../../../core/raft/log.ts';
+import { Bench, FakeWal, put } from './harness.ts';
 import { ListMachine } from './list-machine.ts';
-import { Bench, FakeWal, put } from './world.ts';
 
 describe('startup', () => {
   it("a sole voter elects itself, and its state machine becomes leader after applying the term's first entry", () => {

@@ -1,8 +1,8 @@
 /** Tests pending-request bookkeeping for cases that are hard to reach through a full node. */
 import { describe, expect, it } from 'vitest';
+import { NODE_LIMITS } from '../../../core/node/deps.ts';
 import { type Proposal, Proposals } from '../../../core/node/proposals.ts';
-import { NODE_LIMITS } from '../../../core/node/world.ts';
-import { put } from './world.ts';
+import { put } from './harness.ts';
 
 const TERM = 1;
 const BYTES = 1024;

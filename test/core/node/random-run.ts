@@ -4,10 +4,10 @@
  */
 import fc from 'fast-check';
 import { expect } from 'vitest';
+import type { NodeLimits } from '../../../core/node/deps.ts';
 import { SNAPSHOT_IDLE_TICKS } from '../../../core/node/snapshot-sender.ts';
-import type { NodeLimits } from '../../../core/node/world.ts';
 import { Cluster, type HeldMessages } from './cluster.ts';
-import { type Bench, put, toOutcome } from './world.ts';
+import { type Bench, put, toOutcome } from './harness.ts';
 
 const IDS = [1, 2, 3] as const;
 /** Maximum number of in-flight messages. The oldest are dropped beyond this limit. */

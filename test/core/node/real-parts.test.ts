@@ -9,8 +9,8 @@ import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { createWal, openWal } from '../../../core/log/open.ts';
 import { recover } from '../../../core/log/recover.ts';
 import type { Wal } from '../../../core/log/wal.ts';
+import { createNodeConfig, NODE_LIMITS, type RecoveredLog } from '../../../core/node/deps.ts';
 import { Node } from '../../../core/node/node.ts';
-import { createNodeConfig, NODE_LIMITS, type RecoveredLog } from '../../../core/node/world.ts';
 import { createConfState } from '../../../core/raft/conf-change.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { crc32 } from '../../../core/util/crc32.ts';
@@ -19,7 +19,7 @@ import type { PutResponse } from '../../../core/wire/messages.ts';
 import { MemoryDisk as BackendDisk, MemoryBackend } from '../../../server/storage/memory/memory-backend.ts';
 import { MemoryDisk as LogDisk } from '../../support/memory-disk.ts';
 import { readEnvInteger, scaleRuns } from '../../support/tier.ts';
-import { member, put } from './world.ts';
+import { member, put } from './harness.ts';
 
 const SEEDS = readEnvInteger('NODE_SEEDS', scaleRuns(60));
 const FIRST_SEED = readEnvInteger('NODE_FROM', 1);

@@ -1,6 +1,7 @@
 /** Snapshots for a follower that is far behind, including network and disk failures. */
 import { describe, expect, it } from 'vitest';
 import type { StateReader } from '../../../core/machine/machine.ts';
+import { NODE_LIMITS } from '../../../core/node/deps.ts';
 import type { ChunkRequest, PeerMessage } from '../../../core/node/peer-message.ts';
 import { SNAPSHOT_RECEIVE_TIMEOUT_TICKS, SnapshotReceiver } from '../../../core/node/snapshot-receiver.ts';
 import {
@@ -9,13 +10,12 @@ import {
   SNAPSHOT_IDLE_TICKS,
   SnapshotSender,
 } from '../../../core/node/snapshot-sender.ts';
-import { NODE_LIMITS } from '../../../core/node/world.ts';
 import { type Message, MessageType, newMessage } from '../../../core/raft/messages.ts';
 import { crc32 } from '../../../core/util/crc32.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import { Cluster, hasField, type MessageFilter } from './cluster.ts';
+import type { Bench } from './harness.ts';
 import { ListMachine, type ListWriter } from './list-machine.ts';
-import type { Bench } from './world.ts';
 
 const { APPEND, APPEND_RESPONSE, HEARTBEAT, SNAPSHOT } = MessageType.values;
 

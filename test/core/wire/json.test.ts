@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import { createDefaultMessage, encode } from '../../../core/wire/binary.ts';
 import { fromJson, toJson } from '../../../core/wire/json.ts';
-import { JSON_DEPTH_MAX, scanValue } from '../../../core/wire/json-text.ts';
+import { JSON_DEPTH_MAX, scanValue } from '../../../core/wire/json-scanner.ts';
 import {
   Compare,
   Event,

@@ -15,8 +15,8 @@ import { renderUnit } from '../../../server/programs/init/unit.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
 import { scaleRuns } from '../../support/tier.ts';
-import { createTempDirFactory } from '../folders.ts';
 import { rosterctl } from '../run-ctl.ts';
+import { createTempDirFactory } from '../temp-dirs.ts';
 
 const SHELL_SYNTAX = [...'\'"`\\$!#&;|<>(){}[]*?~=- ', '$(echo x)', '$HOME', 'a', 'é'];
 const INVISIBLE_CHARS = ['\n', '\r', '\t', '\x1b', '\x7f', '\u0085', '\u00a0', '\u202e', '\u{e0001}'];

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { hasOpenssl, type Leaf, TestCa, TlsDirectory } from '../../server/transport/tls/authority.ts';
+import { hasOpenssl, type Leaf, TestCa, TlsDirectory } from '../../server/transport/tls/certificate-authority.ts';
 import { startTlsServer } from '../../server/transport/tls/server.ts';
 import { rosterctl } from '../run-ctl.ts';
 

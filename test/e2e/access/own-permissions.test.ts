@@ -2,9 +2,9 @@
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { stores } from '../../ctl/stores.ts';
-import { hasOpenssl, TestCa, TlsDirectory } from '../../server/transport/tls/authority.ts';
+import { hasOpenssl, TestCa, TlsDirectory } from '../../server/transport/tls/certificate-authority.ts';
 import { startTlsServer } from '../../server/transport/tls/server.ts';
-import { TestDeployment } from '../fleet/site.ts';
+import { TestDeployment } from '../fleet/deployment.ts';
 
 async function addViewer(fixture: TestDeployment, flags: readonly string[] = []): Promise<void> {
   const grants = ['read /services/api/', 'read /services/web', 'readwrite /services/web/', 'write /services/db/'];

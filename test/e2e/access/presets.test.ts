@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { connect } from '../../../client/index.ts';
 import { freePort } from '../../support/ports.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
-import { TestDeployment } from '../fleet/site.ts';
+import { TestDeployment } from '../fleet/deployment.ts';
 
 const POLL_OPTIONS = { timeout: 60_000 };
 const USERS = {

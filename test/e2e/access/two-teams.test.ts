@@ -8,7 +8,7 @@ import { connect } from '../../../client/index.ts';
 import { openTab, startChromium } from '../../console/chromium.ts';
 import { findPeer } from '../../support/peers.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
-import { TestDeployment } from '../fleet/site.ts';
+import { TestDeployment } from '../fleet/deployment.ts';
 import { startTeams, USERS } from './two-teams.ts';
 
 const chromium = findPeer('chromium');

@@ -2,7 +2,7 @@
 import { expect } from 'vitest';
 import { PRESETS, type Preset } from '../../../model/access/presets.ts';
 import { freePort } from '../../support/ports.ts';
-import type { TestDeployment } from '../fleet/site.ts';
+import type { TestDeployment } from '../fleet/deployment.ts';
 
 type Team = 'web' | 'pay';
 

@@ -19,7 +19,7 @@ import { freePort } from '../../support/ports.ts';
 import { type RunningRoster, rosterctlMain, rosterMain, startRoster } from '../../support/roster.ts';
 import { TIER } from '../../support/tier.ts';
 import { buildRelease, hasRelease } from '../cluster/releases.ts';
-import { TestProcess } from './stage.ts';
+import { TestProcess } from './harness.ts';
 
 const VERSION_0_2 = '799d9692';
 const VERSION_0_3 = '0057cb10';

@@ -7,8 +7,8 @@ import { Client } from '../../../client/index.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../../support/roster.ts';
 import { readEnvInteger, scaleRuns } from '../../support/tier.ts';
+import { type NginxFixture, startNginx, stopNginx, TestProcess } from './harness.ts';
 import { fetchRoot, LoadGenerator } from './requests.ts';
-import { type NginxFixture, startNginx, stopNginx, TestProcess } from './stage.ts';
 
 /**
  * Each component between the services and nginx fails in turn while clients send requests. With `min_keys`, no request

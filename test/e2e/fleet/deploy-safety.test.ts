@@ -6,7 +6,7 @@ import { instanceKeys, type Keys, processKeys } from '../../model/fleet/keys.ts'
 import { eventually } from '../../registrator/wait.ts';
 import { freePort } from '../../support/ports.ts';
 import { startRoster } from '../../support/roster.ts';
-import { TestDeployment } from './site.ts';
+import { TestDeployment } from './deployment.ts';
 
 async function withDeployment(run: (deployment: TestDeployment) => Promise<void>): Promise<void> {
   const store = await startRoster();

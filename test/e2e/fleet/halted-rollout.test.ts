@@ -3,8 +3,8 @@ import { existsSync } from 'node:fs';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
 import { nested, put } from '../../../client/kv/txn.ts';
-import { runConfd } from '../../../confd/program/cli.ts';
-import { runStatus } from '../../../confd/program/status-command.ts';
+import { runConfd } from '../../../confd/cli/cli.ts';
+import { runStatus } from '../../../confd/cli/status-command.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { nestWrites, splitEvery } from '../../../model/nested-writes.ts';
 import { formatSubscriberKey } from '../../../model/releases/report.ts';
@@ -12,8 +12,8 @@ import { RANGE_KEYS_MAX } from '../../../server/api/monitoring/halted-rollouts.t
 import type { Keys } from '../../model/fleet/keys.ts';
 import { freePort } from '../../support/ports.ts';
 import { startRoster } from '../../support/roster.ts';
+import { TestDeployment } from './deployment.ts';
 import { buildChange, haltKeys, memberKeys, turnKeys } from './rollout-records.ts';
-import { TestDeployment } from './site.ts';
 
 const POLL_OPTIONS = { timeout: 30_000 };
 const WEB = { prefix: '/config/web/', group: 'web' };

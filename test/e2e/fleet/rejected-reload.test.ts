@@ -4,7 +4,7 @@ import { fetchBody, Proxies } from '../../confd/reload/proxies.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
-import { TestDeployment } from './site.ts';
+import { TestDeployment } from './deployment.ts';
 
 const proxies = new Proxies();
 let store: RunningRoster;

@@ -9,7 +9,7 @@ import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 import { rosterctlMain, startRoster } from '../../support/roster.ts';
 import { TIER } from '../../support/tier.ts';
-import { TestDeployment } from './site.ts';
+import { TestDeployment } from './deployment.ts';
 
 const INSTANCES = 20;
 /** Each node takes two seconds, because a renderer publishes at most once a second. */

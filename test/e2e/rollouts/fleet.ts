@@ -11,7 +11,7 @@ import { type Outcome, rosterctl } from '../../ctl/run-ctl.ts';
 import { freePort } from '../../support/ports.ts';
 import { rosterMain, startRoster } from '../../support/roster.ts';
 import { byTier } from '../../support/tier.ts';
-import { TestProcess } from '../discovery/stage.ts';
+import { TestProcess } from '../discovery/harness.ts';
 
 export const PREFIX = '/config/web/';
 export const SUPERVISOR_KINDS = ['registrator exec', 'roster exec', 'exec_cmd', 'reload_cmd'] as const;

@@ -2,8 +2,8 @@
 import { Command } from 'commander';
 import { describe, expect, it } from 'vitest';
 import { resolveStoreSettings } from '../../../client/flags/store-flags.ts';
-import { openBackends } from '../../../confd/program/open-keys.ts';
-import { readSettings } from '../../../confd/program/settings.ts';
+import { openBackends } from '../../../confd/cli/open-backends.ts';
+import { readSettings } from '../../../confd/cli/settings.ts';
 import { createGlobalOptions, readGlobals } from '../../../ctl/cli/globals.ts';
 import { normalizeArgs } from '../../../ctl/input/arguments.ts';
 import { parseDurationFlag } from '../../../lib/cli/values.ts';

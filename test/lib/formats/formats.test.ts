@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { DEPTH_MAX, TOO_DEEP } from '../../../lib/formats/depth.ts';
+import { detectFormat } from '../../../lib/formats/detect-format.ts';
 import { FormatError } from '../../../lib/formats/format-error.ts';
-import { detectFormat } from '../../../lib/formats/format-of.ts';
 import { parseJson } from '../../../lib/formats/json.ts';
 import { parseToml } from '../../../lib/formats/toml.ts';
 import { parseYaml } from '../../../lib/formats/yaml.ts';

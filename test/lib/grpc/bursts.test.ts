@@ -7,7 +7,7 @@ import * as m from '../../../core/wire/messages.ts';
 import type { MessageType } from '../../../core/wire/schema.ts';
 import { startTestProxy, type TestProxy } from '../../server/programs/grpc-proxy/start.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
-import { addLengthPrefix } from './rig.ts';
+import { addLengthPrefix } from './harness.ts';
 
 /** Tests clients that pipeline many requests on one stream before reading the first response. */
 

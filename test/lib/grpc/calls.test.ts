@@ -7,7 +7,6 @@ import { RangeResponse } from '../../../core/wire/messages.ts';
 import { FrameType, Setting } from '../../../lib/grpc/http2/frames.ts';
 import { RequestHeaders } from '../../../lib/grpc/http2/header-list.ts';
 import { createGrpcHandler, isGrpc } from '../../../lib/grpc/server/server.ts';
-import { data, destroyClients, headers, open, rst, settings, settle, windowUpdate } from './http2/support.ts';
 import {
   addLengthPrefix,
   beginCall,
@@ -21,7 +20,8 @@ import {
   putResponse,
   rangeRequest,
   WATCH,
-} from './rig.ts';
+} from './harness.ts';
+import { data, destroyClients, headers, open, rst, settings, settle, windowUpdate } from './http2/support.ts';
 
 afterEach(destroyClients);
 

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { AssemblyMemory, MessageReader } from '../../../lib/grpc/framing/message-reader.ts';
 import { chooseDecompressor } from '../../../lib/grpc/server/decompress.ts';
 import { scaleRuns } from '../../support/tier.ts';
-import { addLengthPrefix } from './rig.ts';
+import { addLengthPrefix } from './harness.ts';
 
 const BYTES_MAX = 100_000;
 

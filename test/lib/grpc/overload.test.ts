@@ -9,8 +9,8 @@ import {
   SLICE_MS,
   UNTIMED_REQUESTS,
 } from '../../../lib/grpc/call/request-queue.ts';
+import { addLengthPrefix, beginCall, createHarness, put, rangeRequest, WATCH } from './harness.ts';
 import { data, destroyClients, rst } from './http2/support.ts';
-import { addLengthPrefix, beginCall, createHarness, put, rangeRequest, WATCH } from './rig.ts';
 
 afterEach(destroyClients);
 

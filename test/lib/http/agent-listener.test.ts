@@ -5,7 +5,7 @@ import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Hono } from 'hono';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { Monitor } from '../../../confd/program/monitor.ts';
+import { Monitor } from '../../../confd/cli/monitor.ts';
 import { parseListenAddress } from '../../../lib/http/address.ts';
 import type { Listener } from '../../../lib/http/listener.ts';
 import { serveApp } from '../../../registrator/serve/http/listen.ts';

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
 import { listProcesses, readProcess } from '../../../lib/process/process-table.ts';
-import { createTempDirFactory, writeFiles } from '../../ctl/folders.ts';
+import { createTempDirFactory, writeFiles } from '../../ctl/temp-dirs.ts';
 import { fetchRoot, LoadGenerator } from '../../e2e/discovery/requests.ts';
 import { eventually } from '../../registrator/wait.ts';
 import { requirePeers } from '../../support/peers.ts';

@@ -6,7 +6,7 @@ import { silentLogger } from '../../../lib/host/log.ts';
 import { signalToExitCode } from '../../../lib/host/stop-requests.ts';
 import { listProcesses, readArguments } from '../../../lib/process/process-table.ts';
 import { Program, type ProgramOptions } from '../../../lib/process/program.ts';
-import { createTempDirFactory, writeFiles } from '../../ctl/folders.ts';
+import { createTempDirFactory, writeFiles } from '../../ctl/temp-dirs.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { EventLog } from './event-log.ts';
 

@@ -1,8 +1,8 @@
 /** A common interface to the supervisors that can run a command. Each supervisor runs as a real process. */
 import { basename, join } from 'node:path';
 import type { Client } from '../../../client/index.ts';
-import { writeFiles } from '../../ctl/folders.ts';
-import { TestProcess } from '../../e2e/discovery/stage.ts';
+import { writeFiles } from '../../ctl/temp-dirs.ts';
+import { TestProcess } from '../../e2e/discovery/harness.ts';
 import { rosterMain } from '../../support/roster.ts';
 
 export interface SupervisorFixture {

@@ -2,9 +2,9 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { encodeUtf8 } from '../../../model/byte-text.ts';
 import { parseReport } from '../../../model/releases/subscribers.ts';
-import { InstanceTracker } from '../../../model/rollouts/attendance.ts';
 import { matchesStamps, type Stamps } from '../../../model/rollouts/change.ts';
 import type { Tally } from '../../../model/rollouts/completion.ts';
+import { InstanceTracker } from '../../../model/rollouts/instance-tracker.ts';
 import { countAllowedTurns, parseParallelism } from '../../../model/rollouts/policy.ts';
 import { summarizeRollouts } from '../../../model/rollouts/progress.ts';
 import {

@@ -10,7 +10,7 @@ import { parseLayout } from '../../../registrator/layouts/layouts.ts';
 import type { Service } from '../../../registrator/service/service.ts';
 import type { Sink } from '../../../registrator/service/sink.ts';
 import type { Source } from '../../../registrator/sources/source.ts';
-import { startFaultProxy } from '../../support/slow-line.ts';
+import { startFaultProxy } from '../../support/fault-proxy.ts';
 import {
   createCountingClient,
   createRecordingLog,

@@ -14,7 +14,7 @@ import {
 import { type AgentOptions, type RunningAgent, startAgent } from '../../../registrator/agent/agent.ts';
 import { Reports } from '../../../registrator/agent/reports.ts';
 import { LAYOUT_NAMES, parseLayout } from '../../../registrator/layouts/layouts.ts';
-import { sanitizeText } from '../../../registrator/service/safe-text.ts';
+import { sanitizeText } from '../../../registrator/service/sanitize-text.ts';
 import type { Service } from '../../../registrator/service/service.ts';
 import type { Sink } from '../../../registrator/service/sink.ts';
 import type { Source } from '../../../registrator/sources/source.ts';

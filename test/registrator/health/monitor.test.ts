@@ -1,8 +1,8 @@
 import { type AddressInfo, createServer } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { CHECK_DEFAULTS, type Check } from '../../../health-checks/check.ts';
-import { resolveAnyAddress } from '../../../health-checks/forbidden.ts';
 import { tcpProbe } from '../../../health-checks/probes.ts';
+import { resolveAnyAddress } from '../../../health-checks/resolver.ts';
 import { DesiredState } from '../../../registrator/agent/desired/desired.ts';
 import { HealthMonitor } from '../../../registrator/health/monitor.ts';
 import type { Service } from '../../../registrator/service/service.ts';

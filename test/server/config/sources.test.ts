@@ -5,7 +5,7 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { toEnvVarName } from '../../../lib/flags/environment.ts';
 import { ignoredFlags } from '../../../server/config/ignored-flags.ts';
-import { legacyFlags, unsupportedFlags } from '../../../server/config/older-flags.ts';
+import { legacyFlags, unsupportedFlags } from '../../../server/config/legacy-flags.ts';
 import { readServeConfiguration, serveFlags } from '../../../server/config/serve-flags.ts';
 import { formatServeHelp } from '../../../server/config/serve-help.ts';
 

@@ -3,9 +3,9 @@
  * between the code under test and its environment; patch-loader.ts plants bugs in the code itself.
  */
 import type { Machine } from '../../../core/machine/machine.ts';
+import type { NodeWal } from '../../../core/node/deps.ts';
 import type { Node } from '../../../core/node/node.ts';
 import type { PeerMessage } from '../../../core/node/peer-message.ts';
-import type { NodeWal } from '../../../core/node/world.ts';
 import { type Message, MessageType } from '../../../core/raft/messages.ts';
 import type { WatchResponse } from '../../../core/wire/messages.ts';
 import type { Member } from './member.ts';

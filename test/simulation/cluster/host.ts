@@ -3,7 +3,7 @@ import type { PeerMessage } from '../../../core/node/peer-message.ts';
 import type { ConfState } from '../../../core/raft/messages.ts';
 import type { Bug } from './bugs.ts';
 import type { Member } from './member.ts';
-import type { PeerDirectory } from './places.ts';
+import type { PeerDirectory } from './peer-directory.ts';
 import type { RaftCheck } from './raft-check.ts';
 import type { Settings } from './settings.ts';
 import type { StateCheck } from './state-check.ts';

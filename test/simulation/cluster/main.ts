@@ -4,8 +4,8 @@
  */
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
-import { findPlantedBug, PLANTED_BUGS } from './canaries.ts';
-import { searchForBug } from './canary-search.ts';
+import { searchForBug } from './bug-search.ts';
+import { findPlantedBug, PLANTED_BUGS } from './planted-bugs.ts';
 import { type Outcome, runSeed, type Task } from './seed-run.ts';
 import { deriveSettings, type Settings } from './settings.ts';
 import { Sweep } from './sweep.ts';

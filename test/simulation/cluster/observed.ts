@@ -9,7 +9,7 @@ import type {
   StateReader,
   StateWriter,
 } from '../../../core/machine/machine.ts';
-import type { NodeWal } from '../../../core/node/world.ts';
+import type { NodeWal } from '../../../core/node/deps.ts';
 import type { ConfChange } from '../../../core/raft/conf-change.ts';
 import type { ConfState } from '../../../core/raft/messages.ts';
 import { decode } from '../../../core/wire/binary.ts';

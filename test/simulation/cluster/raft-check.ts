@@ -2,8 +2,9 @@
  * Checks the properties in figure 3 of the Raft paper by observing what members write, send, apply and report. Also
  * checks that votes and acknowledgments are durable before they are sent, and that durable data survives a restart.
  */
+
+import type { RecoveredLog } from '../../../core/node/deps.ts';
 import type { NodeStatus } from '../../../core/node/node.ts';
-import type { RecoveredLog } from '../../../core/node/world.ts';
 import { type Message, MessageType } from '../../../core/raft/messages.ts';
 import { crc32 } from '../../../core/util/crc32.ts';
 import { type Entry, EntryType, type HardState } from '../../../core/wire/stored.ts';

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { byTier } from '../../support/tier.ts';
 import { BUGS } from './bugs.ts';
-import { type CompiledSimulator, compile } from './compiled.ts';
+import { type CompiledSimulator, compile } from './compile.ts';
 import { runSeed, type Task } from './seed-run.ts';
 import { deriveSettings, FAULTS } from './settings.ts';
 import { SHRINK_RUNS_MAX, shrink } from './shrink.ts';

@@ -3,7 +3,7 @@
  * before loading the code.
  */
 import { register } from 'node:module';
-import { findPlantedBug } from './canaries.ts';
+import { findPlantedBug } from './planted-bugs.ts';
 import type { Task } from './seed-run.ts';
 
 const name = process.argv[2];

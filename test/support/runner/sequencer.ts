@@ -2,7 +2,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /** Files that take a minute or more in CI, or account for much of `npm test`. */
 const LONG_RUNNING_FILES =
-  /\/(?:upgrade|install|chaos|sim|canaries|three-members-of-roster|grpc-proxy\/client|client\/etcd\/(?:roster|etcd)|broken-lines|startup-errors|read-memory|(?:like-)?etcdctl|v2-like-etcdctl|logins|process\/users|template-limits)\.test\.ts$/;
+  /\/(?:upgrade|install|chaos|sim|planted-bugs|three-members-of-roster|grpc-proxy\/client|client\/etcd\/(?:roster|etcd)|connection-faults|startup-errors|read-memory|(?:like-)?etcdctl|v2-like-etcdctl|session-expiry|process\/callers|template-limits)\.test\.ts$/;
 /** Number of other files scheduled between long ones, so that the long files do not all compete for CPU at once. */
 const GAP = 4;
 

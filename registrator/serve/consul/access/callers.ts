@@ -5,7 +5,7 @@
 import type { Context } from 'hono';
 import { isAuthEnabled } from '../../../../client/etcd/auth-status.ts';
 import type { Client } from '../../../../client/etcd/client.ts';
-import { retryTransient } from '../../../../client/kv/until-answered.ts';
+import { retryTransient } from '../../../../client/kv/retry-transient.ts';
 import type { Credentials } from '../../../../client/transport/login.ts';
 import { isTransient, RosterError } from '../../../../core/errors.ts';
 import { RequestError } from '../../../request-error.ts';

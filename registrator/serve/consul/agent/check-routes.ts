@@ -16,7 +16,7 @@ import { OUTPUT_CHARS_MAX } from '../../api/routes.ts';
 import { readJson } from '../../http/body.ts';
 import { CHECK_FIELDS } from '../filter/fields.ts';
 import { consulJson, toHostCheckView } from '../protocol/views.ts';
-import { type AgentRouteDeps, filterEntries } from './parts.ts';
+import { type AgentRouteDeps, filterEntries } from './route-helpers.ts';
 import { toCheckViews } from './views.ts';
 
 const STATUS_BY_VERB = { pass: 'passing', warn: 'warning', fail: 'critical' } as const;

@@ -10,7 +10,7 @@ import type { CatalogNode } from '../../../catalog/node.ts';
 import { getDatacenter } from '../protocol/datacenter.ts';
 import { rejectOtherDatacenter } from '../protocol/query.ts';
 import { consulJson, deriveNodeId } from '../protocol/views.ts';
-import { type AgentRouteDeps, type DnsAddress, readEnableParam, readReason } from './parts.ts';
+import { type AgentRouteDeps, type DnsAddress, readEnableParam, readReason } from './route-helpers.ts';
 
 /** Clients use this version for feature detection. */
 const CONSUL_VERSION = '1.20.0';

@@ -11,11 +11,11 @@ import { fullName } from '../../../service/service.ts';
 import { assertNotDenied, deregister } from '../../api/routes.ts';
 import { readJson } from '../../http/body.ts';
 import { SERVICE_FIELDS } from '../filter/fields.ts';
+import { createDisconnectSignal } from '../protocol/blocking-query-limiter.ts';
 import { getDatacenter } from '../protocol/datacenter.ts';
 import { readBlockingParams, readFlag } from '../protocol/query.ts';
 import { consulJson, toHostCheckView } from '../protocol/views.ts';
-import { createDisconnectSignal } from '../protocol/waits.ts';
-import { type AgentRouteDeps, filterEntries, readEnableParam, readReason } from './parts.ts';
+import { type AgentRouteDeps, filterEntries, readEnableParam, readReason } from './route-helpers.ts';
 import { aggregateStatus, type LocalService, toAgentServiceView, toCheckViews } from './views.ts';
 
 /** How often a blocking query rechecks a service's content hash. */

@@ -5,6 +5,7 @@ import { DETAILS_DENIED } from '../../../catalog/catalog.ts';
 import { SERVER_SERVICE } from '../../../catalog/consul-entries.ts';
 import { RequestError } from '../../../request-error.ts';
 import { SerialQueue } from '../../http/pacer.ts';
+import { type BlockingQueryLimiter, isClientGone, onClientGone } from '../protocol/blocking-query-limiter.ts';
 import { getDatacenter } from '../protocol/datacenter.ts';
 import {
   type BlockingParams,
@@ -15,11 +16,10 @@ import {
   rejectConflictingModes,
   rejectOtherDatacenter,
 } from '../protocol/query.ts';
-import { type BlockingQueryLimiter, isClientGone, onClientGone } from '../protocol/waits.ts';
 import { type AccessDeps, listReadableSpellings } from './access.ts';
-import { ResponseCache } from './answer-cache.ts';
 import { Indexes } from './indexes.ts';
 import type { Endpoint, Query } from './queries.ts';
+import { ResponseCache } from './response-cache.ts';
 import { SendBudget } from './send-budget.ts';
 import { serialize } from './serialize.ts';
 import { findTopics, isWide, type Topic } from './topics.ts';

@@ -9,7 +9,7 @@
  */
 import { z } from 'zod';
 import type { KeyValue } from '../../../../core/wire/messages.ts';
-import { type OnDamaged, parseRecord } from './damaged.ts';
+import { type OnDamaged, parseRecord } from './invalid-records.ts';
 
 export const ROOT = '/_roster/consul';
 export const LOCKS_ROOT = `${ROOT}/locks`;

@@ -13,7 +13,7 @@ import {
   setIndex,
   validateReadParams,
   waitIfBlocking,
-} from './parts.ts';
+} from './route-helpers.ts';
 import { checkLockSessions } from './session-access.ts';
 
 const UINT64_LIMIT = 2n ** 64n;

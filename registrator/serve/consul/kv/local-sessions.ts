@@ -7,8 +7,8 @@ import { isPermanent, RosterError } from '../../../../core/errors.ts';
 import { Backoff, sleep, waitForAbort } from '../../../../lib/host/wait.ts';
 import { RequestError } from '../../../request-error.ts';
 import type { LocalChecks } from '../agent/local-checks.ts';
-import type { OnDamaged } from './damaged.ts';
 import { sessionKey } from './entry.ts';
+import type { OnDamaged } from './invalid-records.ts';
 import { listLocalCheckIds, type NewSession, readTtlMs, type Session } from './session.ts';
 
 /** Maximum number of sessions per node. */

@@ -12,7 +12,7 @@ import {
   setIndex,
   validateReadParams,
   waitIfBlocking,
-} from './parts.ts';
+} from './route-helpers.ts';
 import { type Session, toSessionView } from './session.ts';
 import { checkSession, filterVisibleSessions } from './session-access.ts';
 

@@ -6,8 +6,8 @@ import { parseGoDuration } from '../../../../lib/flags/duration.ts';
 import { normalizeFieldNames } from '../../../definitions/consul/schema.ts';
 import { RequestError } from '../../../request-error.ts';
 import { rejectOtherTenantFields } from '../protocol/tenancy.ts';
-import { type OnDamaged, parseRecord } from './damaged.ts';
 import { LOCK_DELAY_SECONDS_MAX, sessionKey } from './entry.ts';
+import { type OnDamaged, parseRecord } from './invalid-records.ts';
 
 const NS_PER_MS = 1e6;
 const TTL_MS_MIN = 10_000;

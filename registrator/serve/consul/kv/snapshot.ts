@@ -6,8 +6,8 @@ import { get } from '../../../../client/kv/txn.ts';
 import { byteStringToUtf8 } from '../../../../core/util/bytes.ts';
 import type { KeyValue, RequestOp, ResponseOp } from '../../../../core/wire/messages.ts';
 import { packOps, unpackResponses } from '../access/transactions.ts';
-import type { OnDamaged } from './damaged.ts';
 import { decodeEntry, delayKey, type Entry, lockKey, NO_STATE, readState, sessionKey, stateKey } from './entry.ts';
+import type { OnDamaged } from './invalid-records.ts';
 import type { Operation, StoreView } from './operations.ts';
 import { readSession, type Session } from './session.ts';
 

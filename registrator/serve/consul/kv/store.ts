@@ -10,9 +10,9 @@ import { Backoff, sleep } from '../../../../lib/host/wait.ts';
 import { RequestError } from '../../../request-error.ts';
 import { packOps } from '../access/transactions.ts';
 import { buildCommit } from './commit.ts';
-import type { OnDamaged } from './damaged.ts';
 import { type KeyListing, listDirectory } from './directory.ts';
 import { delayKey, type Entry, encodeKeyState, LOCK_DELAY_SECONDS_MAX, lockKey, readState, stateKey } from './entry.ts';
+import type { OnDamaged } from './invalid-records.ts';
 import { evaluate, type Failure, type Operation, type Result } from './operations.ts';
 import { joinEntries, readSnapshot, type Snapshot } from './snapshot.ts';
 

@@ -5,7 +5,7 @@ import { RequestError } from '../../../request-error.ts';
 import { rejectOtherTenantFields } from '../protocol/tenancy.ts';
 import { LargeInteger, parseLosslessJson, sendKvJson, toEntryView } from './json.ts';
 import { isWrite, type Operation } from './operations.ts';
-import { createKvErrorHandler, type KvRouteDeps, limitValues } from './parts.ts';
+import { createKvErrorHandler, type KvRouteDeps, limitValues } from './route-helpers.ts';
 import { checkLockSessions } from './session-access.ts';
 
 /** Consul's limit since version 1.15 (previously 64). */

@@ -1,6 +1,6 @@
 /** The requests that api.test.ts sends, in order. */
 import { expect } from 'vitest';
-import type { Differences, NormalizedResponse } from './answers.ts';
+import type { Differences, NormalizedResponse } from './responses.ts';
 
 export interface Step {
   readonly method: string;

@@ -3,9 +3,9 @@
  */
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { findPeer } from '../../../support/peers.ts';
-import { fetchNormalized } from './answers.ts';
 import { STEPS } from './api-steps.ts';
 import { type ConsulPair, startConsulPair } from './pair.ts';
+import { fetchNormalized } from './responses.ts';
 
 const consulBinary = findPeer('consul');
 

@@ -6,7 +6,7 @@ import { ListedKeys } from '../../../../confd/keys/backends/listed-keys.ts';
 import { MergedKeys } from '../../../../confd/keys/backends/merged-keys.ts';
 import { keySourceConformance } from '../../../conformance/key-source.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
-import { createFileFixture, createRedisFixture, createStoreFixture } from './places.ts';
+import { createFileFixture, createRedisFixture, createStoreFixture } from './source-fixtures.ts';
 
 const createEnvironmentFixture = async () => {
   const environment: NodeJS.ProcessEnv = {};

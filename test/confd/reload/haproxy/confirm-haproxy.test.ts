@@ -6,11 +6,11 @@ import { text } from 'node:stream/consumers';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { observeReload } from '../../../../confd/reload/confirmation.ts';
 import { waitForWorker } from '../../../../confd/reload/haproxy/worker.ts';
-import { REJECTION_BACKOFF_MS_MIN } from '../../../../confd/reload/refusals.ts';
+import { REJECTION_BACKOFF_MS_MIN } from '../../../../confd/reload/rejections.ts';
 import type { Renderer } from '../../../../confd/render/renderer.ts';
 import { requirePeers } from '../../../support/peers.ts';
 import { freePort } from '../../../support/ports.ts';
-import { RendererFixture } from '../../workshop.ts';
+import { RendererFixture } from '../../renderer-fixture.ts';
 import { fetchBody, haproxyTemplate, Proxies } from '../proxies.ts';
 
 const POLL_OPTIONS = { timeout: 30_000 };

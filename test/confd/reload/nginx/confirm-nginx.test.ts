@@ -13,7 +13,7 @@ import { sleep } from '../../../../lib/host/wait.ts';
 import { findDockerSkipReason, startDocker } from '../../../support/docker.ts';
 import { requirePeers } from '../../../support/peers.ts';
 import { freePort } from '../../../support/ports.ts';
-import { RendererFixture } from '../../workshop.ts';
+import { RendererFixture } from '../../renderer-fixture.ts';
 import { fetchBody, nginxTemplate, Proxies } from '../proxies.ts';
 
 const POLL_OPTIONS = { timeout: 30_000 };

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/index.ts';
 import { startRoster } from '../../../support/roster.ts';
-import { createTempDirFactory, writeFiles } from '../../folders.ts';
 import { rosterctl } from '../../run-ctl.ts';
 import { type Store, stores } from '../../stores.ts';
+import { createTempDirFactory, writeFiles } from '../../temp-dirs.ts';
 
 /** Tests rosterctl apply against Roster and etcd. */
 describe.each(stores)('apply on %s', (_name, start) => {

@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/index.ts';
-import { putMany } from '../../fill.ts';
-import { createTempDirFactory } from '../../folders.ts';
+import { putMany } from '../../put-many.ts';
 import { rosterctl } from '../../run-ctl.ts';
 import { type Store, stores } from '../../stores.ts';
+import { createTempDirFactory } from '../../temp-dirs.ts';
 
 /** Tests rosterctl diff and config show against Roster and etcd. */
 describe.each(stores)('comparing configurations on %s', (_name, start) => {

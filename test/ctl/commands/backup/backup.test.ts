@@ -3,12 +3,12 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/index.ts';
-import { listBackupFiles } from '../../../../server/storage/snapshot/backup-folder.ts';
+import { listBackupFiles } from '../../../../server/storage/snapshot/backup-directory.ts';
 import { readArchiveFile } from '../../../../server/storage/snapshot/change-archive.ts';
 import { startRoster } from '../../../support/roster.ts';
-import { createTempDirFactory } from '../../folders.ts';
 import { rosterctl } from '../../run-ctl.ts';
 import { type Store, stores } from '../../stores.ts';
+import { createTempDirFactory } from '../../temp-dirs.ts';
 
 const makeTempDir = createTempDirFactory();
 

@@ -2,8 +2,8 @@ import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { SPRING } from '../../../support/spring-values.ts';
-import { createTempDirFactory } from '../../folders.ts';
 import { rosterctl } from '../../run-ctl.ts';
+import { createTempDirFactory } from '../../temp-dirs.ts';
 
 const makeTempDir = createTempDirFactory();
 

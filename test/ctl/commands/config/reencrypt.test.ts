@@ -4,9 +4,9 @@ import { connect, type RosterClient } from '../../../../client/index.ts';
 import { ClientStore } from '../../../../client/kv/model-store.ts';
 import { addSecretKey, readSecretKeys } from '../../../../client/secrets/key-file.ts';
 import { SecretKeys } from '../../../../client/secrets/secret-keys.ts';
-import { createTempDirFactory } from '../../folders.ts';
 import { rosterctl } from '../../run-ctl.ts';
 import { type Store, stores } from '../../stores.ts';
+import { createTempDirFactory } from '../../temp-dirs.ts';
 
 const encryptWithForeignKey = (name: string) =>
   SecretKeys.parse(SecretKeys.generateKeyLine(name), 'other.key').encrypt('theirs');

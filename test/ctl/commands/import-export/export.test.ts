@@ -6,18 +6,18 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client, type KeyValue } from '../../../../client/index.ts';
 import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import { KeyValue as KeyValueType } from '../../../../core/wire/messages.ts';
-import { validateExportFile } from '../../../../ctl/commands/import-export/checked-file.ts';
 import type { Entry } from '../../../../ctl/commands/import-export/export-file.ts';
 import {
   EXPORT_FOOTER,
   formatExportEntry,
   formatExportHeader,
 } from '../../../../ctl/commands/import-export/export-text.ts';
+import { validateExportFile } from '../../../../ctl/commands/import-export/validated-file.ts';
 import { startEtcd } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { startRoster } from '../../../support/roster.ts';
 import { scaleRuns } from '../../../support/tier.ts';
-import { putMany } from '../../fill.ts';
+import { putMany } from '../../put-many.ts';
 import { type RunOptions, rosterctl } from '../../run-ctl.ts';
 
 let dir: string;

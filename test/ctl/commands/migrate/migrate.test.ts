@@ -7,12 +7,12 @@ import { PutRequest } from '../../../../core/wire/messages.ts';
 import { LeaseMirror } from '../../../../ctl/commands/migrate/leases.ts';
 import type { Migration } from '../../../../ctl/commands/migrate/migration.ts';
 import type { MigrationSide } from '../../../../ctl/commands/migrate/side.ts';
-import { verifyMigration } from '../../../../ctl/commands/migrate/verdict.ts';
+import { verifyMigration } from '../../../../ctl/commands/migrate/verify.ts';
 import type { Context } from '../../../../ctl/context/context.ts';
 import { type RunningEtcd, startEtcd } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
-import { putMany } from '../../fill.ts';
+import { putMany } from '../../put-many.ts';
 import { type RunOptions, rosterctl } from '../../run-ctl.ts';
 
 /** Tests rosterctl migrate between real servers. */

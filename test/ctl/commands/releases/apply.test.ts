@@ -2,8 +2,8 @@
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { formatSubscriberKey } from '../../../../model/releases/report.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
-import { createTempDirFactory } from '../../folders.ts';
 import { type Outcome, rosterctl } from '../../run-ctl.ts';
+import { createTempDirFactory } from '../../temp-dirs.ts';
 
 const PREFIX = '/config/web/';
 const makeTempDir = createTempDirFactory();

@@ -1,9 +1,9 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { type Config, connect, type RosterClient } from '../../../../client/index.ts';
-import { createTempDirFactory } from '../../folders.ts';
 import { rosterctl } from '../../run-ctl.ts';
 import { type Store, stores } from '../../stores.ts';
+import { createTempDirFactory } from '../../temp-dirs.ts';
 
 const PREFIX = '/config/web/';
 const schema = z.object({ port: z.string(), pool: z.coerce.number<string>().max(40) });

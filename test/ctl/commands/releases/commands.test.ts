@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { z } from 'zod';
 import { Client, connect } from '../../../../client/index.ts';
 import { formatSubscriberKey } from '../../../../model/releases/report.ts';
-import { TestDeployment } from '../../../e2e/fleet/site.ts';
+import { TestDeployment } from '../../../e2e/fleet/deployment.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
 
 let store: RunningRoster;

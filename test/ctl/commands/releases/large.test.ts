@@ -3,9 +3,9 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest
 import { Client } from '../../../../client/index.ts';
 import { ClientStore } from '../../../../client/kv/model-store.ts';
 import { formatSubscriberKey } from '../../../../model/releases/report.ts';
-import { createTempDirFactory, writeFiles } from '../../folders.ts';
 import { rosterctl } from '../../run-ctl.ts';
 import { type Store, stores } from '../../stores.ts';
+import { createTempDirFactory, writeFiles } from '../../temp-dirs.ts';
 
 const PREFIX = '/config/web/';
 const buildSettings = (value: string, length = 1_000) => Array.from({ length }, (_, i) => `k${i}=${value}`);

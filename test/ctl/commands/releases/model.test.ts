@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, type RosterClient } from '../../../../client/index.ts';
-import { TestDeployment } from '../../../e2e/fleet/site.ts';
+import { TestDeployment } from '../../../e2e/fleet/deployment.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
 import { scaleRuns } from '../../../support/tier.ts';
 

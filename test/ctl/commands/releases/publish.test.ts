@@ -1,8 +1,8 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/index.ts';
-import { createTempDirFactory } from '../../folders.ts';
 import { type Outcome, rosterctl } from '../../run-ctl.ts';
 import { type Store, stores } from '../../stores.ts';
+import { createTempDirFactory } from '../../temp-dirs.ts';
 
 /** Tests configuration releases against Roster and etcd. */
 describe.each(stores)('config publish on %s', (_name, start) => {

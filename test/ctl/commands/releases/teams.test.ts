@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { connect, type RosterClient } from '../../../../client/index.ts';
 import { listGrants } from '../../../../model/access/presets.ts';
-import { TestDeployment } from '../../../e2e/fleet/site.ts';
+import { TestDeployment } from '../../../e2e/fleet/deployment.ts';
 import { type Store, stores } from '../../stores.ts';
 
 const ROOT = 'root:pw';

@@ -3,7 +3,7 @@ import { Client } from '../../../../client/index.ts';
 import { startEtcd } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { startRoster } from '../../../support/roster.ts';
-import { putMany } from '../../fill.ts';
+import { putMany } from '../../put-many.ts';
 import { type RunOptions, rosterctl } from '../../run-ctl.ts';
 
 /** Tests rosterctl restore against Roster and etcd. */

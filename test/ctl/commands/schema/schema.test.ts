@@ -1,9 +1,9 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { connect } from '../../../../client/app/roster-client.ts';
-import { createTempDirFactory } from '../../folders.ts';
 import { rosterctl } from '../../run-ctl.ts';
 import { type Store, stores } from '../../stores.ts';
+import { createTempDirFactory } from '../../temp-dirs.ts';
 
 const PORT_SCHEMA = '{"properties": {"port": {"type": "integer", "maximum": 65535}}}';
 const makeTempDir = createTempDirFactory();

@@ -6,7 +6,7 @@
 import { createServer } from 'node:net';
 import { describe, type ExpectStatic, it } from 'vitest';
 import { listGrants, type Preset } from '../../../../model/access/presets.ts';
-import { TestDeployment } from '../../../e2e/fleet/site.ts';
+import { TestDeployment } from '../../../e2e/fleet/deployment.ts';
 import { processKeys } from '../../../model/fleet/keys.ts';
 import { eventually } from '../../../registrator/wait.ts';
 import { freePort } from '../../../support/ports.ts';

@@ -1,7 +1,7 @@
 /** Removing the last healthy instance from rotation prints a warning, and `--min-remaining` prevents it. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/etcd/client.ts';
-import { TestDeployment } from '../../../e2e/fleet/site.ts';
+import { TestDeployment } from '../../../e2e/fleet/deployment.ts';
 import { instanceKeys, type Keys } from '../../../model/fleet/keys.ts';
 import { type Store, stores } from '../../stores.ts';
 

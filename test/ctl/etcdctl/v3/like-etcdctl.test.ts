@@ -7,7 +7,7 @@ import { startRoster } from '../../../support/roster.ts';
 import { expectSameCommands } from '../../../support/transcripts.ts';
 import { rosterctlRun } from '../../run-ctl.ts';
 import { differences, stripToolSpecificLines } from './etcdctl-differences.ts';
-import { invalidCommandsScript } from './mistakes-script.ts';
+import { invalidCommandsScript } from './invalid-commands-script.ts';
 
 /**
  * Runs the same commands with rosterctl and Debian's etcdctl, each against its own server, and compares output and exit

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { utf8ToByteString } from '../../../../core/util/bytes.ts';
 import { findViolation } from '../../../../lib/formats/schema/check.ts';
-import { extractSchemaPrefix, formatSchemaRejection } from '../../../../lib/formats/schema/refusal.ts';
+import { extractSchemaPrefix, formatSchemaRejection } from '../../../../lib/formats/schema/rejection.ts';
 import { Schema } from '../../../../lib/formats/schema/schema.ts';
 import { findSchemaPrefix, KEY_SYNTAX } from '../../../../model/schemas/schema.ts';
 import { scaleRuns } from '../../../support/tier.ts';

@@ -15,8 +15,8 @@ import { createCatalogRoutes } from '../../../../registrator/serve/consul/catalo
 import { createExternalRoutes } from '../../../../registrator/serve/consul/external/routes.ts';
 import { createRouteGuard } from '../../../../registrator/serve/consul/guard.ts';
 import { openKv } from '../../../../registrator/serve/consul/kv/open.ts';
+import { BlockingQueryLimiter } from '../../../../registrator/serve/consul/protocol/blocking-query-limiter.ts';
 import { createLeaderCheck } from '../../../../registrator/serve/consul/protocol/quorum.ts';
-import { BlockingQueryLimiter } from '../../../../registrator/serve/consul/protocol/waits.ts';
 import { createApiSources } from '../../../../registrator/sources/api/sources.ts';
 import { createRecordingLog } from '../../store.ts';
 

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { resolveAnyAddress } from '../../../../health-checks/forbidden.ts';
 import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
+import { resolveAnyAddress } from '../../../../health-checks/resolver.ts';
 import { silentLogger } from '../../../../lib/host/log.ts';
 import { consulForm } from '../../../../registrator/definitions/consul/form.ts';
 import { nativeForm } from '../../../../registrator/definitions/native/registration.ts';

@@ -10,7 +10,7 @@ import { rpcs } from '../../../../core/rpc/table.ts';
 import { parseLayout } from '../../../../registrator/layouts/layouts.ts';
 import { deriveIdentity } from '../../../../registrator/serve/consul/access/token.ts';
 import { rosterctl } from '../../../ctl/run-ctl.ts';
-import { TestProcess } from '../../../e2e/discovery/stage.ts';
+import { TestProcess } from '../../../e2e/discovery/harness.ts';
 import { freePort } from '../../../support/ports.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../../../support/roster.ts';
 import { startRelay } from '../../store.ts';

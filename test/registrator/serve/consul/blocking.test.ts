@@ -7,7 +7,7 @@ import {
   CACHED_BYTES_MAX,
   CACHED_RESPONSES_MAX,
   ResponseCache,
-} from '../../../../registrator/serve/consul/catalog/answer-cache.ts';
+} from '../../../../registrator/serve/consul/catalog/response-cache.ts';
 import { BATCH_ROWS } from '../../../../registrator/serve/consul/catalog/serialize.ts';
 import { compileFilter, FILTER_BUDGET_MS } from '../../../../registrator/serve/consul/filter/filter.ts';
 import { Pacer, QUEUED_MAX, SerialQueue } from '../../../../registrator/serve/http/pacer.ts';

@@ -10,7 +10,7 @@ import { silentLogger } from '../../../../lib/host/log.ts';
 import { sleep, waitForAbort } from '../../../../lib/host/wait.ts';
 import { CHANGES_MAX, ChangeTracker } from '../../../../registrator/serve/consul/kv/changes.ts';
 import { CONFIRM_INTERVAL_MS, UNCONFIRMED_MS_MAX } from '../../../../registrator/serve/consul/kv/watchdog.ts';
-import { BlockingQueryLimiter } from '../../../../registrator/serve/consul/protocol/waits.ts';
+import { BlockingQueryLimiter } from '../../../../registrator/serve/consul/protocol/blocking-query-limiter.ts';
 import { advanceTime } from '../../../support/advance-time.ts';
 
 it('returns immediately for an index older than the retained history', async () => {

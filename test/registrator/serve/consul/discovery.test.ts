@@ -3,8 +3,8 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Catalog } from '../../../../registrator/catalog/catalog.ts';
 import { NodeDirectory } from '../../../../registrator/catalog/nodes.ts';
 import { createCatalogRoutes } from '../../../../registrator/serve/consul/catalog/routes.ts';
-import { BlockingQueryLimiter } from '../../../../registrator/serve/consul/protocol/waits.ts';
-import { json, startMutableCatalog } from '../dns/names.ts';
+import { BlockingQueryLimiter } from '../../../../registrator/serve/consul/protocol/blocking-query-limiter.ts';
+import { json, startMutableCatalog } from '../dns/fake-catalog.ts';
 
 describe('Consul discovery API', () => {
   let catalog: Catalog;

@@ -13,7 +13,7 @@ import { Catalog } from '../../../../registrator/catalog/catalog.ts';
 import { LocalNode } from '../../../../registrator/catalog/local-node.ts';
 import { NodeDirectory } from '../../../../registrator/catalog/nodes.ts';
 import { createCatalogRoutes } from '../../../../registrator/serve/consul/catalog/routes.ts';
-import { BlockingQueryLimiter } from '../../../../registrator/serve/consul/protocol/waits.ts';
+import { BlockingQueryLimiter } from '../../../../registrator/serve/consul/protocol/blocking-query-limiter.ts';
 
 export const LEASE = 7n;
 /** Omitting the value deletes the key. */

@@ -1,7 +1,7 @@
 import { it, type TestContext } from 'vitest';
 import { parseLayout } from '../../../../registrator/layouts/layouts.ts';
+import { startFaultProxy } from '../../../support/fault-proxy.ts';
 import { startCluster, startRoster } from '../../../support/roster.ts';
-import { startFaultProxy } from '../../../support/slow-line.ts';
 import { startApiAgent } from '../api/agent.ts';
 
 /**

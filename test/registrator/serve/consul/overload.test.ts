@@ -5,7 +5,7 @@ import { isAuthEnabled } from '../../../../client/etcd/auth-status.ts';
 import type { Client } from '../../../../client/etcd/client.ts';
 import { type ErrorCode, rosterError } from '../../../../core/errors.ts';
 import { Callers } from '../../../../registrator/serve/consul/access/callers.ts';
-import { toErrorResponse } from '../../../../registrator/serve/consul/kv/parts.ts';
+import { toErrorResponse } from '../../../../registrator/serve/consul/kv/route-helpers.ts';
 
 /** Returns a function that sends a request with a token while the store responds with `code`. */
 function createSender(): (code?: ErrorCode) => Promise<number> {

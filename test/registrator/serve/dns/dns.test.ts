@@ -20,7 +20,7 @@ import {
   PUBLIC_BYTES_MAX,
 } from '../../../../registrator/serve/dns/udp-size.ts';
 import { Zone } from '../../../../registrator/serve/dns/zone.ts';
-import { json, ROOT, startFixedCatalog } from './names.ts';
+import { json, ROOT, startFixedCatalog } from './fake-catalog.ts';
 
 /** More instances than fit in one UDP response. */
 const LARGE_INSTANCE_COUNT = 200;

@@ -4,7 +4,7 @@ import { LocalNode } from '../../../../registrator/catalog/local-node.ts';
 import { NodeDirectory } from '../../../../registrator/catalog/nodes.ts';
 import { type Query, readQuery, TCP_BYTES_MAX, writeReply } from '../../../../registrator/serve/dns/message.ts';
 import { Zone } from '../../../../registrator/serve/dns/zone.ts';
-import { json, startFixedCatalog } from './names.ts';
+import { json, startFixedCatalog } from './fake-catalog.ts';
 
 const check = <Status>(status: Status) => ({ id: 'c', name: 'c', status, notes: '', output: '', type: 'ttl' });
 

@@ -11,7 +11,7 @@ import { freePort } from '../../../support/ports.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
 import { createRecordingLog } from '../../store.ts';
 import { eventually } from '../../wait.ts';
-import { json } from '../dns/names.ts';
+import { json } from '../dns/fake-catalog.ts';
 import { AdsClient, ENDPOINTS, formatEndpointsByService } from './ads.ts';
 import { type Greeter, startCaller, startGreeter } from './greeters.ts';
 

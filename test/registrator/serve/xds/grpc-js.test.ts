@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { silentLogger } from '../../../../lib/host/log.ts';
 import { serveXds, type XdsServer } from '../../../../registrator/serve/xds/server.ts';
 import { eventually } from '../../wait.ts';
-import { json, startMutableCatalog } from '../dns/names.ts';
+import { json, startMutableCatalog } from '../dns/fake-catalog.ts';
 import { type Caller, type Greeter, startCaller, startGreeter } from './greeters.ts';
 
 describe('an @grpc/grpc-js-xds client', () => {

@@ -9,7 +9,7 @@ import { toTypeUrl } from '../../../../registrator/serve/xds/resources.ts';
 import { serveXds, type XdsServer } from '../../../../registrator/serve/xds/server.ts';
 import { XdsUsage } from '../../../../registrator/serve/xds/usage.ts';
 import { eventually } from '../../wait.ts';
-import { json, startMutableCatalog } from '../dns/names.ts';
+import { json, startMutableCatalog } from '../dns/fake-catalog.ts';
 import { AdsClient, decodeResources, ENDPOINTS, formatEndpointsByService } from './ads.ts';
 
 describe('the xDS server', () => {

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { resolveAnyAddress } from '../../../../health-checks/forbidden.ts';
 import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
+import { resolveAnyAddress } from '../../../../health-checks/resolver.ts';
 import { type ContainerInspect, negotiateApiVersion, parseEngineAddress } from '../../../../lib/host/docker/engine.ts';
 import { formatEndpoint } from '../../../../model/services/instance.ts';
 import { parseAddressRules } from '../../../../registrator/address/rules.ts';

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { resolveAnyAddress } from '../../../../health-checks/forbidden.ts';
 import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
+import { resolveAnyAddress } from '../../../../health-checks/resolver.ts';
 import { BODY_BYTES_MAX, EVENT_CHARS_MAX, INSPECTIONS_MAX } from '../../../../lib/host/docker/engine.ts';
 import type { Service } from '../../../../registrator/service/service.ts';
 import {

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { resolveAnyAddress } from '../../../../health-checks/forbidden.ts';
 import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
+import { resolveAnyAddress } from '../../../../health-checks/resolver.ts';
 import type { SwarmService } from '../../../../lib/host/docker/engine.ts';
 import { formatEndpoint } from '../../../../model/services/instance.ts';
 import type { Service } from '../../../../registrator/service/service.ts';

@@ -10,8 +10,8 @@ import { runRegistrator } from '../../../../registrator/cli/cli.ts';
 import { API_LIMITS, ApiClient } from '../../../../registrator/sources/kubernetes/api/client.ts';
 import { Credentials } from '../../../../registrator/sources/kubernetes/api/credentials.ts';
 import { findAccess } from '../../../../registrator/sources/kubernetes/api/kubeconfig.ts';
-import { hasOpenssl, TestCa, TlsDirectory } from '../../../server/transport/tls/authority.ts';
-import { startFaultProxy } from '../../../support/slow-line.ts';
+import { hasOpenssl, TestCa, TlsDirectory } from '../../../server/transport/tls/certificate-authority.ts';
+import { startFaultProxy } from '../../../support/fault-proxy.ts';
 
 const { signal } = new AbortController();
 const base64 = (text: string): string => Buffer.from(text).toString('base64');

@@ -7,10 +7,10 @@ import { join } from 'node:path';
 import type { PodList } from 'kubernetes-types/core/v1.js';
 import { expect, type TestContext } from 'vitest';
 import { readPage } from '../../../docs/pages.ts';
-import { TestProcess } from '../../../e2e/discovery/stage.ts';
+import { TestProcess } from '../../../e2e/discovery/harness.ts';
 import { requirePeers } from '../../../support/peers.ts';
 import { freePort } from '../../../support/ports.ts';
-import { CORE_API_PATH, type KubernetesFixture } from './site.ts';
+import { CORE_API_PATH, type KubernetesFixture } from './fixture.ts';
 
 export function readGuideBlock(language: string): string {
   return new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'ms').exec(readPage('docs/kubernetes.md'))![1]!;

@@ -6,7 +6,7 @@ import { get } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { pipeline } from 'node:stream';
 import { onTestFinished } from 'vitest';
-import type { KubernetesFixture } from './site.ts';
+import type { KubernetesFixture } from './fixture.ts';
 
 export async function startExpiringProxy({ plane, token }: KubernetesFixture) {
   const options = { ca: readFileSync(plane.caFile), headers: { authorization: `Bearer ${token}` }, agent: false };

@@ -6,7 +6,7 @@ import { API_LIMITS, ApiClient } from '../../../../registrator/sources/kubernete
 import { Credentials } from '../../../../registrator/sources/kubernetes/api/credentials.ts';
 import { Reflector } from '../../../../registrator/sources/kubernetes/api/reflector.ts';
 import { NODES } from '../../../../registrator/sources/kubernetes/api/resources.ts';
-import { createTempDirFactory } from '../../../ctl/folders.ts';
+import { createTempDirFactory } from '../../../ctl/temp-dirs.ts';
 
 type Responder = (response: ServerResponse) => void;
 

@@ -1,6 +1,6 @@
 import { connect, type Socket } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { normalizeGatewayPath } from '../../../../server/api/gateway/old-prefix.ts';
+import { normalizeGatewayPath } from '../../../../server/api/gateway/legacy-prefix.ts';
 import { byTier } from '../../../support/tier.ts';
 import { METHODS, TestMember } from '../security/member.ts';
 

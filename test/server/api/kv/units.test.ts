@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type ErrorCode, rosterError } from '../../../../core/errors.ts';
 import { rpcs } from '../../../../core/rpc/table.ts';
-import { LocalRpcClient } from '../../../../lib/grpc/call/own-rpcs.ts';
+import { LocalRpcClient } from '../../../../lib/grpc/call/local-rpc-client.ts';
 import { unary } from '../../../../lib/grpc/call/service.ts';
 import { BasicLogins } from '../../../../server/api/kv/basic-logins.ts';
 import type { KvCall } from '../../../../server/api/kv/kv-call.ts';

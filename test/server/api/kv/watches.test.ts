@@ -6,8 +6,8 @@ import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import * as m from '../../../../core/wire/messages.ts';
 import type { StreamMethod } from '../../../../lib/grpc/call/service.ts';
 import type { KvCall } from '../../../../server/api/kv/kv-call.ts';
-import { WatchResponder, type WatchTimings } from '../../../../server/api/kv/watch-answer.ts';
 import { formatJsonLine, formatServerSentEvent } from '../../../../server/api/kv/watch-lines.ts';
+import { WatchResponder, type WatchTimings } from '../../../../server/api/kv/watch-responder.ts';
 import { TestMember } from '../security/member.ts';
 import { LineStream, send } from './http-requests.ts';
 

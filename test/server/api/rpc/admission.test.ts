@@ -6,7 +6,7 @@ import { type CallContext, unary } from '../../../../lib/grpc/call/service.ts';
 import { withGuards } from '../../../../server/api/rpc/guard.ts';
 import type { Tokens } from '../../../../server/api/security/tokens.ts';
 import { bytes, putRequest, rangeRequest, toResultCode } from '../../../core/apply/harness.ts';
-import { RpcHarness } from './rig.ts';
+import { RpcHarness } from './harness.ts';
 
 /** Tests calls that are in flight during an auth change. The token `u` identifies user u. */
 const KV = '/etcdserverpb.KV/';

@@ -3,7 +3,7 @@ import { rosterError } from '../../../../core/errors.ts';
 import { PENDING_REQUESTS_HIGH_WATER_MARK, RequestGate } from '../../../../lib/grpc/call/request-gate.ts';
 import type { CheckDone } from '../../../../lib/grpc/call/service.ts';
 import { CheckedStream, PENDING_CHECKS_MAX } from '../../../../server/api/rpc/checked-stream.ts';
-import { Stream } from './rig.ts';
+import { Stream } from './harness.ts';
 
 function open(requests?: RequestGate) {
   const seen: unknown[] = [];

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type * as m from '../../../../core/wire/messages.ts';
-import { RpcHarness } from './rig.ts';
+import { RpcHarness } from './harness.ts';
 
 const path = (method: string) => `/etcdserverpb.Cluster/${method}`;
 const NOW_MS = 1_700_000_123_456;

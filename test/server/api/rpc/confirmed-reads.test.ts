@@ -3,7 +3,7 @@ import { get } from '../../../../client/kv/txn.ts';
 import { RosterError } from '../../../../core/errors.ts';
 import { rpcs } from '../../../../core/rpc/table.ts';
 import { QUEUED_BYTES_MAX, SLICE_MS, UNTIMED_REQUESTS } from '../../../../lib/grpc/call/request-queue.ts';
-import { PendingCall, RpcHarness } from './rig.ts';
+import { PendingCall, RpcHarness } from './harness.ts';
 
 it.each([
   [rpcs.range.path, { key: 'a' }],

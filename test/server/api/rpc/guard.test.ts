@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import * as m from '../../../../core/wire/messages.ts';
 import { LEADERLESS_ELECTIONS_MAX } from '../../../../server/api/rpc/guard.ts';
-import { RpcHarness } from './rig.ts';
+import { RpcHarness } from './harness.ts';
 
 const RANGE = '/etcdserverpb.KV/Range';
 const STATUS = '/etcdserverpb.Maintenance/Status';

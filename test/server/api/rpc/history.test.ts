@@ -13,7 +13,7 @@ import {
 import type { Admission, CallContext } from '../../../../lib/grpc/call/service.ts';
 import { parseSignature } from '../../../../server/api/rpc/author.ts';
 import { deleteRequest, put, putRequest, txnRequest } from '../../../core/apply/harness.ts';
-import { RpcHarness } from './rig.ts';
+import { RpcHarness } from './harness.ts';
 
 const { UNKNOWN, CLAIMED, LEASE } = AuthorKind.values;
 const KV = '/etcdserverpb.KV';

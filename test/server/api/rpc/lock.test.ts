@@ -4,7 +4,7 @@ import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import * as m from '../../../../core/wire/messages.ts';
 import type { UnaryMethod } from '../../../../lib/grpc/call/service.ts';
 import { createAllMethods } from '../../../../server/api/rpc/methods.ts';
-import { PendingCall, RpcHarness } from './rig.ts';
+import { PendingCall, RpcHarness } from './harness.ts';
 
 const LOCK = '/v3lockpb.Lock/Lock';
 const UNLOCK = '/v3lockpb.Lock/Unlock';

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import * as m from '../../../../core/wire/messages.ts';
 import { ROSTER_VERSION } from '../../../../server/config/version.ts';
-import { RpcHarness } from './rig.ts';
+import { RpcHarness } from './harness.ts';
 
 const path = (method: string) => `/etcdserverpb.Maintenance/${method}`;
 const put = (r: RpcHarness, key: string) => r.ok('/etcdserverpb.KV/Put', { key, value: Buffer.from('v') });

@@ -6,8 +6,8 @@ import * as m from '../../../../core/wire/messages.ts';
 import type { CallContext } from '../../../../lib/grpc/call/service.ts';
 import { createKvMethods } from '../../../../server/api/rpc/kv.ts';
 import { withQuota } from '../../../../server/api/rpc/quota.ts';
-import { DEFAULT_QUOTA_BYTES, Quota, type QuotaOptions } from '../../../../server/member/upkeep/quota.ts';
-import { RpcHarness } from './rig.ts';
+import { DEFAULT_QUOTA_BYTES, Quota, type QuotaOptions } from '../../../../server/member/maintenance/quota.ts';
+import { RpcHarness } from './harness.ts';
 
 const { NOSPACE } = m.AlarmType.values;
 const KV = '/etcdserverpb.KV';

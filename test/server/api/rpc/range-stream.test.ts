@@ -3,10 +3,10 @@ import { describe, expect, it } from 'vitest';
 import { RosterError } from '../../../../core/errors.ts';
 import { createDefaultMessage, decode, encode } from '../../../../core/wire/binary.ts';
 import * as m from '../../../../core/wire/messages.ts';
-import { CHUNK_LIMITS } from '../../../../server/api/rpc/paced-reading.ts';
 import { RANGE_TURN_PAIRS_MAX } from '../../../../server/api/rpc/range.ts';
+import { CHUNK_LIMITS } from '../../../../server/api/rpc/read-pacer.ts';
 import { scaleRuns } from '../../../support/tier.ts';
-import { RpcHarness, type Stream } from './rig.ts';
+import { RpcHarness, type Stream } from './harness.ts';
 
 const KV = '/etcdserverpb.KV';
 const ALL = { key: '\0', range_end: '\0' };

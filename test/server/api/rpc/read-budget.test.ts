@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest';
 import type { RosterError } from '../../../../core/errors.ts';
 import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import * as m from '../../../../core/wire/messages.ts';
-import type { ChunkedReply } from '../../../../lib/grpc/call/pieced-reply.ts';
+import type { ChunkedReply } from '../../../../lib/grpc/call/chunked-reply.ts';
 import { PACED_READ_BYTES, ReadBudget, Reservation, SMALL_READ_BYTES } from '../../../../server/api/rpc/read-budget.ts';
-import { PendingCall, RpcHarness } from './rig.ts';
+import { PendingCall, RpcHarness } from './harness.ts';
 
 const MiB = 2 ** 20;
 const uncanceledCaller = { cancelled: false, onCancel: () => {} };

@@ -11,7 +11,7 @@ import type { Method } from '../../../../lib/grpc/call/service.ts';
 import { readServeFlags } from '../../../../server/config/serve-flags.ts';
 import { type RunningServer, startServer } from '../../../../server/programs/serve/serve.ts';
 import { freePort } from '../../../support/ports.ts';
-import { RpcHarness } from '../rpc/rig.ts';
+import { RpcHarness } from '../rpc/harness.ts';
 
 export const METHODS: ReadonlyMap<string, Method> = new Map(
   new RpcHarness().methods.map((method) => [method.path, method]),

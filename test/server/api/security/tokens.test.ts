@@ -10,7 +10,7 @@ import { type JwtOptions, JwtTokens, VERIFIED_MAX } from '../../../../server/api
 import { SimpleTokens, TOKENS_PER_ENTRY_MAX } from '../../../../server/api/security/simple-tokens.ts';
 import type { KnownUser, Tokens } from '../../../../server/api/security/tokens.ts';
 import { bytes } from '../../../core/apply/harness.ts';
-import { RpcHarness } from '../rpc/rig.ts';
+import { RpcHarness } from '../rpc/harness.ts';
 
 const TTL_SECONDS = 300;
 

@@ -19,7 +19,7 @@ import { buildTree, CONTAINERS_MAX } from '../../../../server/api/spring/propert
 import { KEYS_MAX } from '../../../../server/api/spring/sources.ts';
 import { type Work, WorkQueue } from '../../../../server/api/spring/work-queue.ts';
 import { mountV2, type V2Options } from '../../../../server/api/v2/mount.ts';
-import { RpcHarness } from '../rpc/rig.ts';
+import { RpcHarness } from '../rpc/harness.ts';
 
 const MIB = 2 ** 20;
 

@@ -2,7 +2,7 @@
  * Requests for the v2 differential tests against etcd: every kind of read and write on every kind of node, invalid
  * requests, and watches. `@` in a path is replaced with the test case's directory.
  */
-import type { Step } from './side.ts';
+import type { Step } from './v2-client.ts';
 
 export interface Case {
   readonly name: string;

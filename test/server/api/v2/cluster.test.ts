@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/index.ts';
 import { type RunningCluster, type RunningMember, startCluster } from '../../../support/roster.ts';
-import { type Json, V2TestClient } from './side.ts';
+import { type Json, V2TestClient } from './v2-client.ts';
 
 let cluster: RunningCluster;
 let client: Client;

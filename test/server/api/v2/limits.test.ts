@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { RosterError } from '../../../../core/errors.ts';
 import type { V2Result } from '../../../../core/v2/node.ts';
 import { V2Action } from '../../../../core/wire/stored.ts';
-import { BODY_BYTES_MAX, BODY_CHUNKS_MAX } from '../../../../server/api/http/text-body.ts';
+import { BODY_BYTES_MAX, BODY_CHUNKS_MAX } from '../../../../server/api/http/streaming-body.ts';
 import { CACHED_CREDENTIALS_MAX, CredentialVerifier, parseBasicAuth } from '../../../../server/api/v2/credentials.ts';
 import { FormError, readForm } from '../../../../server/api/v2/form.ts';
 import { formatReadChunks, JSON_CHUNK_CHARS, quoteJson } from '../../../../server/api/v2/json.ts';

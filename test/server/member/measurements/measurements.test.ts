@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import type { NodeDeps } from '../../../../core/node/world.ts';
+import type { NodeDeps } from '../../../../core/node/deps.ts';
 import type { Entry } from '../../../../core/wire/stored.ts';
 import { DurationHistogram } from '../../../../server/member/measurements/duration-histogram.ts';
 import {

@@ -13,7 +13,7 @@ import {
   startMember,
   startRawMember,
   waitForConnection,
-} from './rig.ts';
+} from './harness.ts';
 
 afterEach(closeAll);
 

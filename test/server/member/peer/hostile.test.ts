@@ -22,7 +22,7 @@ import {
   raftMessage,
   sendFrame,
   startMember,
-} from './rig.ts';
+} from './harness.ts';
 
 afterEach(closeAll);
 

@@ -4,7 +4,7 @@ import { buildVersions } from '../../../../server/config/version.ts';
 import { LANE_PATHS } from '../../../../server/member/peer/handshake.ts';
 import { PEER_DEFAULTS } from '../../../../server/member/peer/limits.ts';
 import { fetchHash, fetchMembers, fetchVersion } from '../../../../server/member/peer/peer-client.ts';
-import { CLUSTER, closeAll, startMember, startTcp } from './rig.ts';
+import { CLUSTER, closeAll, startMember, startTcp } from './harness.ts';
 
 afterEach(closeAll);
 

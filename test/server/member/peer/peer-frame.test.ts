@@ -14,7 +14,7 @@ import { MessageType } from '../../../../core/raft/messages.ts';
 import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import { decodeFrame, encodeFrame, isUrgent } from '../../../../server/member/peer/peer-frame.ts';
 import { scaleRuns } from '../../../support/tier.ts';
-import { append, chunk, heartbeat, raftMessage } from './rig.ts';
+import { append, chunk, heartbeat, raftMessage } from './harness.ts';
 
 describe('frames', () => {
   it('can be concatenated into one frame that contains all their messages', () => {

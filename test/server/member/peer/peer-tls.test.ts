@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { startCluster } from '../../../support/roster.ts';
-import { hasOpenssl, TestCa } from '../../transport/tls/authority.ts';
+import { hasOpenssl, TestCa } from '../../transport/tls/certificate-authority.ts';
 import { pem } from './certificates.ts';
 
 /** Peer TLS between real members, configured with flags. */

@@ -4,7 +4,7 @@ import { fetchMembers } from '../../../../server/member/peer/peer-client.ts';
 import type { TlsPolicy } from '../../../../server/transport/tls/policy.ts';
 import { Tls } from '../../../../server/transport/tls/tls.ts';
 import { pem } from './certificates.ts';
-import { append, chunk, closeAll, heartbeat, pollUntil, startMember, waitForConnection } from './rig.ts';
+import { append, chunk, closeAll, heartbeat, pollUntil, startMember, waitForConnection } from './harness.ts';
 
 afterEach(closeAll);
 

@@ -18,7 +18,7 @@ import {
   startRawMember,
   startTcp,
   waitForConnection,
-} from './rig.ts';
+} from './harness.ts';
 
 afterEach(closeAll);
 

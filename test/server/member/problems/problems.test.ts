@@ -9,7 +9,7 @@ import {
 import { collectProblems, logNewProblems, type ProblemSources } from '../../../../server/member/problems/sources.ts';
 import type { TlsPolicy } from '../../../../server/transport/tls/policy.ts';
 import { Tls } from '../../../../server/transport/tls/tls.ts';
-import { hasOpenssl, TestCa } from '../../transport/tls/authority.ts';
+import { hasOpenssl, TestCa } from '../../transport/tls/certificate-authority.ts';
 import { createRecordingLog } from '../../transport/tls/server.ts';
 
 const DAY_MS = 24 * 60 * 60 * 1000;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { RosterError } from '../../../../core/errors.ts';
-import type { RecoveredLog } from '../../../../core/node/world.ts';
+import type { RecoveredLog } from '../../../../core/node/deps.ts';
 import {
   applyConfEntry,
   ConfChange,

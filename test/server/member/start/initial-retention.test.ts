@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../../../client/etcd/client.ts';
-import { TestProcess } from '../../../e2e/discovery/stage.ts';
+import { TestProcess } from '../../../e2e/discovery/harness.ts';
 import { freePort } from '../../../support/ports.ts';
 import { rosterMain } from '../../../support/roster.ts';
 

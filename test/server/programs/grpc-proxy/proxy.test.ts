@@ -15,7 +15,7 @@ import { Upstream } from '../../../../server/transport/upstream/upstream.ts';
 import { createRecordingLog } from '../../../registrator/store.ts';
 import { startDns } from '../../../support/dns.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
-import { hasOpenssl, TestCa, TlsDirectory } from '../../transport/tls/authority.ts';
+import { hasOpenssl, TestCa, TlsDirectory } from '../../transport/tls/certificate-authority.ts';
 import { startTestProxy, type TestProxy } from './start.ts';
 
 const TIMEOUT_MS = 120_000;

@@ -6,7 +6,7 @@ import { runJoin } from '../../../../server/programs/join/command.ts';
 import { findLongest } from '../../../../server/programs/join/retention.ts';
 import { SettingsFile } from '../../../../server/programs/setup/settings-file.ts';
 import { rosterctl } from '../../../ctl/run-ctl.ts';
-import { startRosterCommand } from '../../../packaging/program.ts';
+import { startRosterCommand } from '../../../packaging/roster-command.ts';
 import { freePort } from '../../../support/ports.ts';
 import { startCluster } from '../../../support/roster.ts';
 import { createDirectory, createPki } from '../setup/directory.ts';

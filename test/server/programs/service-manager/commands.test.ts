@@ -2,11 +2,11 @@ import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { TestProcess } from '../../../e2e/discovery/stage.ts';
+import { TestProcess } from '../../../e2e/discovery/harness.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { freePort } from '../../../support/ports.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../../../support/roster.ts';
-import { FakeNotifySocket } from './notified.ts';
+import { FakeNotifySocket } from './notify-socket.ts';
 
 const python = findPeer('python3');
 const POLL_OPTIONS = { timeout: 30_000 };

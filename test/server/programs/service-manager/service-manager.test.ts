@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { ServiceManager } from '../../../../server/programs/service-manager/service-manager.ts';
 import { findPeer } from '../../../support/peers.ts';
-import { FakeNotifySocket } from './notified.ts';
+import { FakeNotifySocket } from './notify-socket.ts';
 
 const python = findPeer('python3');
 

@@ -13,7 +13,7 @@ import type { Gateway } from '../../../../server/programs/tcp-gateway/gateway.ts
 import { Remotes } from '../../../../server/programs/tcp-gateway/remotes.ts';
 import { startDns } from '../../../support/dns.ts';
 import { freePort } from '../../../support/ports.ts';
-import { hasOpenssl, TestCa, TlsDirectory } from '../../transport/tls/authority.ts';
+import { hasOpenssl, TestCa, TlsDirectory } from '../../transport/tls/certificate-authority.ts';
 
 const log = createLogger({ level: 'fatal', format: 'json' });
 const cleanups: (() => unknown)[] = [];

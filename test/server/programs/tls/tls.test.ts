@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { cpSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { readCertificate, readCertificates, readHolder } from '../../../../server/programs/setup/bundle.ts';
-import { hasOpenssl } from '../../transport/tls/authority.ts';
+import { hasOpenssl } from '../../transport/tls/certificate-authority.ts';
 import { createDirectory, createPki } from '../setup/directory.ts';
 
 const isValidFor = (ca: string, cert: string, purpose: string) =>

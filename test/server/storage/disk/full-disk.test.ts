@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Backend } from '../../../../core/mvcc/backend.ts';
-import { DbDirectory } from '../../../../server/storage/disk/db-folder.ts';
+import { DbDirectory } from '../../../../server/storage/disk/db-directory.ts';
 import { LmdbBackend } from '../../../../server/storage/disk/lmdb-backend.ts';
 import { LmdbStaging } from '../../../../server/storage/disk/lmdb-staging.ts';
 import { requireNamespaces, SmallDisk } from '../../../support/namespaces.ts';

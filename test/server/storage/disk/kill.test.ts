@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { recover } from '../../../../core/log/recover.ts';
 import { LogFiles } from '../../../../server/storage/disk/log-files.ts';
-import { entry, formatEntries, runToCompletion } from '../../../core/log/rig.ts';
+import { entry, formatEntries, runToCompletion } from '../../../core/log/harness.ts';
 import { scaleRuns } from '../../../support/tier.ts';
 
 /** Repeatedly kills a process while it is appending. `npm run test:slow` builds the code that the process runs. */

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { RosterError } from '../../../../core/errors.ts';
 import type { Backend } from '../../../../core/mvcc/backend.ts';
 import { AssertionError } from '../../../../core/util/assert.ts';
-import { DbDirectory } from '../../../../server/storage/disk/db-folder.ts';
+import { DbDirectory } from '../../../../server/storage/disk/db-directory.ts';
 import { LmdbStaging } from '../../../../server/storage/disk/lmdb-staging.ts';
 
 let memberDir: string;

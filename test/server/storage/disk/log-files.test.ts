@@ -10,7 +10,7 @@ import type { Wal, WalOptions } from '../../../../core/log/wal.ts';
 import { crc32 } from '../../../../core/util/crc32.ts';
 import { diskError } from '../../../../server/storage/disk/disk-error.ts';
 import { LogFiles } from '../../../../server/storage/disk/log-files.ts';
-import { entries, entry, formatEntries, IDENTITY, makeHardState, runToCompletion } from '../../../core/log/rig.ts';
+import { entries, entry, formatEntries, IDENTITY, makeHardState, runToCompletion } from '../../../core/log/harness.ts';
 
 let directory: string;
 beforeEach(() => {

@@ -2,7 +2,7 @@ import { appendFile, mkdtemp, rm, stat, truncate, writeFile } from 'node:fs/prom
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { formatBackupPath, listBackupFiles } from '../../../../server/storage/snapshot/backup-folder.ts';
+import { formatBackupPath, listBackupFiles } from '../../../../server/storage/snapshot/backup-directory.ts';
 import { encodeArchiveRecord, readArchivedChanges } from '../../../../server/storage/snapshot/change-archive.ts';
 
 describe('archived changes', () => {

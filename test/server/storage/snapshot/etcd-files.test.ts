@@ -10,8 +10,8 @@ import { startEtcd } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { rosterMain, startRoster } from '../../../support/roster.ts';
 import { scaleRuns } from '../../../support/tier.ts';
-import { RpcHarness } from '../../api/rpc/rig.ts';
-import { downloadSnapshot } from './saved.ts';
+import { RpcHarness } from '../../api/rpc/harness.ts';
+import { downloadSnapshot } from './save-helpers.ts';
 
 /** Exchanges snapshots between Debian's etcd and Roster, in both directions. */
 const etcd = findPeer('etcd') ?? '';

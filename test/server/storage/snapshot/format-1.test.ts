@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { RosterError } from '../../../../core/errors.ts';
 import { readSnapshotStatus } from '../../../../server/storage/snapshot/status.ts';
-import { openRestored, readKeyValues, restoreInto } from './restored.ts';
+import { openRestored, readKeyValues, restoreInto } from './restore-helpers.ts';
 
 /**
  * Snapshots in the Roster 0.1 format must always remain restorable. The fixture was saved by that version. It contains

@@ -14,10 +14,10 @@ import { runSnapshotCommand } from '../../../../server/programs/snapshot/snapsho
 import { type RestoreOptions, restoreSnapshot } from '../../../../server/storage/snapshot/restore.ts';
 import { BLOB_BYTES } from '../../../../server/storage/snapshot/sender.ts';
 import { readSnapshotStatus } from '../../../../server/storage/snapshot/status.ts';
-import { RpcHarness } from '../../api/rpc/rig.ts';
+import { RpcHarness } from '../../api/rpc/harness.ts';
 import { buildDatabaseFile } from '../bbolt/database.ts';
-import { computeKvHash, openRestored } from './restored.ts';
-import { downloadSnapshot, receiveSnapshot } from './saved.ts';
+import { computeKvHash, openRestored } from './restore-helpers.ts';
+import { downloadSnapshot, receiveSnapshot } from './save-helpers.ts';
 
 const URLS = ['http://127.0.0.1:2390', 'http://127.0.0.1:2391', 'http://127.0.0.1:2392'];
 

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { TestProcess } from '../../../e2e/discovery/stage.ts';
+import { TestProcess } from '../../../e2e/discovery/harness.ts';
 import { freePort } from '../../../support/ports.ts';
 import { rosterMain } from '../../../support/roster.ts';
 

@@ -19,7 +19,7 @@ import {
   PAIRS_MAX,
   REPEAT_INTERVAL_MS,
   RejectionLog,
-} from '../../../../server/transport/tls/refusals.ts';
+} from '../../../../server/transport/tls/rejection-log.ts';
 import { Tls } from '../../../../server/transport/tls/tls.ts';
 import { createTlsServer, type HandshakeLimits } from '../../../../server/transport/tls/tls-server.ts';
 import { CERTIFICATE, PRIVATE_KEY } from '../../../lib/grpc/http2/certificate.ts';

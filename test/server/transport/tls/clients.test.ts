@@ -7,7 +7,7 @@ import { readCommonName } from '../../../../lib/grpc/http2/common-name.ts';
 import { createListener } from '../../../../server/transport/listen/http2-listener.ts';
 import { Tls } from '../../../../server/transport/tls/tls.ts';
 import { respondOk } from '../../../lib/grpc/http2/support.ts';
-import { hasOpenssl, TestCa, TlsDirectory } from './authority.ts';
+import { hasOpenssl, TestCa, TlsDirectory } from './certificate-authority.ts';
 import { get, handshake, startTlsServer, waitUntil } from './server.ts';
 
 /** Tests client connections to a full member: certificate rejection and live certificate rotation. */

@@ -1,8 +1,8 @@
 import { rmSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { openTlsFiles, type TlsFiles } from '../../../../server/transport/tls/files.ts';
-import { closeAll, pollUntil as settled, startMember } from '../../member/peer/rig.ts';
-import { hasOpenssl, type Leaf, TestCa, TlsDirectory } from './authority.ts';
+import { closeAll, pollUntil as settled, startMember } from '../../member/peer/harness.ts';
+import { hasOpenssl, type Leaf, TestCa, TlsDirectory } from './certificate-authority.ts';
 import { createRecordingLog, waitUntil } from './server.ts';
 
 /** Tests changing TLS files while they are in use. */

@@ -6,8 +6,8 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { readServeFlags } from '../../../../server/config/serve-flags.ts';
 import { openMemberTls } from '../../../../server/transport/tls/member-tls.ts';
 import { createSelfSigned, ensureSelfSignedFiles } from '../../../../server/transport/tls/self-signed.ts';
-import { closeAll, startMember, waitForConnection } from '../../member/peer/rig.ts';
-import { hasOpenssl, TlsDirectory } from './authority.ts';
+import { closeAll, startMember, waitForConnection } from '../../member/peer/harness.ts';
+import { hasOpenssl, TlsDirectory } from './certificate-authority.ts';
 import { createRecordingLog, get, handshake, startTlsServer } from './server.ts';
 
 const DAY_MS = 86_400_000;

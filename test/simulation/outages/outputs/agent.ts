@@ -8,7 +8,7 @@ import { OnDemandCatalog } from '../../../../registrator/catalog/on-demand.ts';
 import type { ServiceLookup } from '../../../../registrator/catalog/service-lookup.ts';
 import { createDefaultLayouts } from '../../../../registrator/layouts/layouts.ts';
 import { createCatalogRoutes } from '../../../../registrator/serve/consul/catalog/routes.ts';
-import { BlockingQueryLimiter } from '../../../../registrator/serve/consul/protocol/waits.ts';
+import { BlockingQueryLimiter } from '../../../../registrator/serve/consul/protocol/blocking-query-limiter.ts';
 import { Zone } from '../../../../registrator/serve/dns/zone.ts';
 import { prometheusRoutes } from '../../../../registrator/serve/prometheus/targets.ts';
 import { Assignments } from '../../../../registrator/serve/xds/assignments.ts';

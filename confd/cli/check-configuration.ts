@@ -1,0 +1,57 @@
+/**
+ * `--check-config`: loads all resources and templates as a normal run would, and prints errors and warnings. Does not
+ * contact any backend.
+ */
+
+import { readSecretKeys } from '../../client/secrets/key-file.ts';
+import { toErrorMessage } from '../../lib/host/log.ts';
+import { describeLiteralOutsideKeys } from '../render/outside-keys.ts';
+import { findPacingConflict } from '../render/pacing.ts';
+import { loadResources, resolveTemplateDir } from '../resources/conf-directory.ts';
+import { TemplateCache } from '../templates/template-cache.ts';
+import type { Settings } from './settings.ts';
+
+/** Returns false if there are errors. */
+export async function checkConfiguration(
+  settings: Settings,
+  variables: NodeJS.ProcessEnv,
+  print: (text: string) => void,
+): Promise<boolean> {
+  const problems: string[] = [];
+  const notes: string[] = [...settings.warnings];
+  const templates = new TemplateCache(resolveTemplateDir(settings.confDir));
+  const environment = settings.backends.includes('env') ? variables : undefined;
+  let count = 0;
+  try {
+    const { resources, errors, warnings: skipped } = await loadResources({ ...settings, environment, preview: true });
+    notes.push(...skipped.map(({ file, message }) => `${file}: ${message}`));
+    problems.push(...errors.map(({ message }) => message));
+    for (const resource of resources) {
+      const { file, warnings, templates: all } = resource;
+      notes.push(...warnings.map((warning) => `${file}: ${warning}`));
+      for (const template of all) {
+        const { src, engine } = template;
+        count++;
+        try {
+          const { warning } = await templates.load(src, engine);
+          if (warning !== undefined) notes.push(`${src}: ${warning}`);
+          const outside = describeLiteralOutsideKeys(template, templates.listSources(src));
+          if (outside !== undefined) notes.push(`${file}: ${outside}`);
+        } catch (error) {
+          problems.push(`${file}: ${toErrorMessage(error)}`);
+        }
+      }
+      const conflict = findPacingConflict(resource, templates);
+      if (conflict !== undefined) problems.push(`${file}: ${conflict}`);
+    }
+  } catch (error) {
+    problems.push(toErrorMessage(error));
+  }
+  if (settings.secretKeyFile !== undefined) {
+    await readSecretKeys(settings.secretKeyFile).catch((error: unknown) => problems.push(toErrorMessage(error)));
+  }
+  for (const note of notes) print(`warning: ${note}\n`);
+  for (const problem of problems) print(`error: ${problem}\n`);
+  if (problems.length === 0) print(`${count} ${count === 1 ? 'template' : 'templates'}: no errors found\n`);
+  return problems.length === 0;
+}

@@ -1,0 +1,299 @@
+/**
+ * The `roster confd` command: reads the settings, opens the backends, runs the renderer and returns the exit code.
+ * Restarts the renderer when the settings are reloaded. The caller handles signals.
+ */
+import { resolveSrv } from 'node:dns/promises';
+import { resolve } from 'node:path';
+import { Client } from '../../client/etcd/client.ts';
+import type { EtcdClient } from '../../client/kv/api.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import { type Logger, silentLogger, toErrorMessage } from '../../lib/host/log.ts';
+import type { RendererHooks } from '../events.ts';
+import { BackendError } from '../keys/backends/backend.ts';
+import { SecretKeyFile } from '../keys/secret-key-file.ts';
+import { SupervisedChildren } from '../reload/supervised-children.ts';
+import { AcceptedTemplates } from '../render/accepted-templates.ts';
+import { Renderer } from '../render/renderer.ts';
+import { checkConfiguration } from './check-configuration.ts';
+import type { Monitor } from './monitor.ts';
+import { type BackendDeps, type OpenedBackends, openBackends } from './open-backends.ts';
+import type { Publisher } from './publisher.ts';
+import { MissingKeysError, requireKeys, retryUntilAvailable } from './retry-keys.ts';
+import { readSettings, type Settings } from './settings.ts';
+import { formatUsage } from './settings-table.ts';
+
+/** The command's input and output. Every field has a default. */
+export interface ConfdIo {
+  environment?: NodeJS.ProcessEnv;
+  /** Writes help, reports and the --noop diff to stdout. */
+  print?: (text: string) => void;
+  /** Writes the files rendered by --stdout to stdout. */
+  printBytes?: (bytes: Uint8Array) => void;
+  /** Writes fatal errors to stderr. */
+  complain?: (text: string) => void;
+  /** Opens the log with the configured level and format. If absent, nothing is logged. */
+  openLog?: (options: { level: Settings['logLevel']; format: Settings['logFormat'] }) => Logger;
+  /** Overrides `openLog`. */
+  log?: Logger;
+  /** Overrides the client created from --node. The caller must close it. */
+  client?: EtcdClient;
+  /** Overrides the system DNS resolver. */
+  resolveSrv?: BackendDeps['resolveSrv'];
+  hooks?: RendererHooks;
+  /** Called when every file has been rendered once or has failed. */
+  onReady?: () => void;
+  /** Called with a function that reloads all settings. */
+  onReload?: (reload: () => Promise<void>) => void;
+}
+
+const EXIT_FAILED = 1;
+const EXIT_USAGE = 2;
+const EXIT_MISSING_KEYS = 3;
+
+/** Validated settings, with their open backends and logger. */
+interface Session {
+  settings: Settings;
+  opened: OpenedBackends;
+  keyFile: SecretKeyFile | undefined;
+  log: Logger;
+}
+
+/**
+ * Runs the command and returns the exit code: 0 for success, 1 for a failure, 2 for invalid settings, 3 if required
+ * keys did not appear in time. When `signal` fires, a running reload completes first.
+ */
+export async function runConfd(argv: readonly string[], signal: AbortSignal, io: ConfdIo = {}): Promise<number> {
+  const print = io.print ?? ((text: string) => void process.stdout.write(text));
+  const printError = io.complain ?? ((text: string) => void process.stderr.write(text));
+  const environment = io.environment ?? process.env;
+  const children = new SupervisedChildren();
+  try {
+    if (argv[0] === 'status') {
+      const { runStatus } = await import('./status-command.ts');
+      return await runStatus(argv.slice(1), environment, print, printError);
+    }
+    const settings = await readSettings(argv, environment);
+    if (settings === undefined) {
+      print(formatUsage());
+      return 0;
+    }
+    if (settings.checkConfig) return (await checkConfiguration(settings, environment, print)) ? 0 : EXIT_FAILED;
+    // In daemon mode, wait indefinitely for DNS.
+    const limitMs = settings.onetime ? settings.timeoutMs : Number.POSITIVE_INFINITY;
+    return await runSessions(await openSession(settings, limitMs, signal, io), argv, signal, io, children);
+  } catch (error) {
+    if (error instanceof UsageError) {
+      printError(`roster confd: ${error.message}\nRun roster confd --help for a list of flags.\n`);
+      return EXIT_USAGE;
+    }
+    if (!(error instanceof BackendError)) throw error;
+    printError(`roster confd: ${error.message}\n`);
+    return EXIT_FAILED;
+  } finally {
+    await children.stopOrphans();
+  }
+}
+
+/**
+ * Opens the log and the backends, retrying transient failures for up to `limitMs`. Rejects with a {@link UsageError} or
+ * a {@link BackendError}.
+ */
+async function openSession(settings: Settings, limitMs: number, signal: AbortSignal, io: ConfdIo): Promise<Session> {
+  const { logLevel: level, logFormat: format } = settings;
+  const log = io.log ?? io.openLog?.({ level, format }) ?? silentLogger;
+  const deps = {
+    environment: io.environment ?? process.env,
+    client: io.client,
+    resolveSrv: io.resolveSrv ?? resolveSrv,
+  };
+  const keyFile = await readKeyFile(settings, log);
+  const opened = await retryUntilAvailable(() => openBackends(settings, deps, log), limitMs, signal, log);
+  for (const warning of settings.warnings) log.warn({}, warning);
+  return { settings, opened, keyFile, log };
+}
+
+async function readKeyFile({ secretKeyFile }: Settings, log: Logger): Promise<SecretKeyFile | undefined> {
+  if (secretKeyFile === undefined) return undefined;
+  return SecretKeyFile.read(secretKeyFile, log).catch((error: unknown) => {
+    throw new UsageError(toErrorMessage(error));
+  });
+}
+
+/** Runs sessions in sequence. Reloading the settings ends the current session and starts the next. */
+async function runSessions(
+  first: Session,
+  argv: readonly string[],
+  signal: AbortSignal,
+  io: ConfdIo,
+  children: SupervisedChildren,
+): Promise<number> {
+  let session = first;
+  let next: Session | undefined;
+  let restart = new AbortController();
+  const reload = async (): Promise<void> => {
+    const { log } = session;
+    try {
+      const settings = (await readSettings(argv, io.environment ?? process.env))!;
+      const fresh = await openSession({ ...settings, onetime: false }, settings.timeoutMs, signal, io);
+      next?.opened.close();
+      next = fresh;
+      log.info(
+        {},
+        'config file and certificates reloaded; changes to flags or environment variables require a restart',
+      );
+      restart.abort();
+    } catch (error) {
+      log.error({ error: toErrorMessage(error) }, 'cannot reload the configuration; keeping the previous settings');
+    }
+  };
+  let reloads = Promise.resolve();
+  io.onReload?.(() => {
+    if (!session.settings.onetime) reloads = reloads.then(reload);
+    return reloads;
+  });
+  let monitor: Monitor | undefined;
+  const accepted = new AcceptedTemplates();
+  for (;;) {
+    const publisher = await openPublisher(session);
+    try {
+      // Loaded on demand, because importing the metrics library takes longer than a small render.
+      if (session.settings.listen !== undefined) monitor ??= new (await import('./monitor.ts')).Monitor();
+      const running = { ...session, children, accepted, stopping: signal, publisher };
+      const code = await runSession(running, AbortSignal.any([signal, restart.signal]), io, monitor);
+      if (signal.aborted || next === undefined) return code;
+    } finally {
+      if (next !== undefined && !isSameReporter(session.settings, next.settings)) await publisher?.reporter?.close();
+      // Leave the published keys in place if another session will replace them.
+      await publisher?.close(next !== undefined && !signal.aborted);
+      session.opened.close();
+    }
+    restart = new AbortController();
+    session = next;
+    next = undefined;
+  }
+}
+
+interface RunningSession extends Session {
+  /** Child processes outlive the session. */
+  children: SupervisedChildren;
+  accepted: AcceptedTemplates;
+  stopping: AbortSignal;
+  publisher: Publisher | undefined;
+}
+
+async function openPublisher({ settings, opened, log }: Session): Promise<Publisher | undefined> {
+  const { publish, onetime, nodeName } = settings;
+  if (publish === 'none' || onetime || opened.store === undefined) return undefined;
+  const { Publisher } = await import('./publisher.ts');
+  const { NodeReporter } = await import('../../client/presence/node-reporter.ts');
+  const identity = resolve(settings.confDir);
+  const reporter =
+    opened.store instanceof Client
+      ? new NodeReporter(opened.store, { node: nodeName, role: 'renderer', identity, log })
+      : undefined;
+  return new Publisher(opened.store, {
+    node: nodeName,
+    labels: settings.labels,
+    identity,
+    withOutput: publish === 'output',
+    reporter,
+    log,
+  });
+}
+
+/**
+ * Whether the next session takes over the node record. If not, the record must be removed, or the renderer would be
+ * listed as unreachable.
+ */
+function isSameReporter(before: Settings, after: Settings): boolean {
+  return after.publish !== 'none' && before.nodeName === after.nodeName && before.confDir === after.confDir;
+}
+
+async function runSession(
+  session: RunningSession,
+  signal: AbortSignal,
+  io: ConfdIo,
+  monitor: Monitor | undefined,
+): Promise<number> {
+  const { settings } = session;
+  // A preview must not listen, because the renderer being previewed may already own the address.
+  const isPreview = settings.onetime && (settings.noop || settings.stdout);
+  const address = isPreview ? undefined : settings.listen;
+  const listener = address === undefined ? undefined : await monitor?.listen(address, settings.allowedHosts);
+  try {
+    if (settings.onetime) return await renderOnce(session, signal, io, monitor);
+    const mode = settings.watch ? 'watch' : 'poll';
+    await createRenderer(session, io, monitor).run({ mode, intervalMs: settings.intervalMs }, signal);
+    return 0;
+  } finally {
+    await listener?.close();
+  }
+}
+
+async function renderOnce(
+  session: RunningSession,
+  signal: AbortSignal,
+  io: ConfdIo,
+  monitor: Monitor | undefined,
+): Promise<number> {
+  const { settings, opened, log } = session;
+  const outputs = new Map<string, Uint8Array>();
+  const show = settings.stdout ? (dest: string, content: Uint8Array) => void outputs.set(dest, content) : undefined;
+  const attempt = async () => {
+    await requireKeys(opened.open, settings.require, signal, log);
+    return createRenderer(session, io, monitor, show).once(signal);
+  };
+  try {
+    const failed = await retryUntilAvailable(attempt, settings.timeoutMs, signal, log);
+    printFiles(outputs, io.printBytes ?? ((bytes) => void process.stdout.write(bytes)));
+    if (failed > 0) log.error({ failed }, 'some files could not be rendered');
+    return failed > 0 ? EXIT_FAILED : 0;
+  } catch (error) {
+    log.error({ error: toErrorMessage(error) }, 'rendering failed');
+    return error instanceof MissingKeysError ? EXIT_MISSING_KEYS : EXIT_FAILED;
+  }
+}
+
+/** Prints a single file verbatim, or several files with `head`-style headers. */
+function printFiles(files: ReadonlyMap<string, Uint8Array>, print: (bytes: Uint8Array) => void): void {
+  for (const [dest, content] of [...files].sort(([a], [b]) => (a < b ? -1 : 1))) {
+    if (files.size > 1) print(Buffer.from(`==> ${dest} <==\n`));
+    print(content);
+  }
+}
+
+function createRenderer(
+  { settings, opened, keyFile, log, children, accepted, stopping, publisher }: RunningSession,
+  io: ConfdIo,
+  monitor: Monitor | undefined,
+  show?: (dest: string, content: Uint8Array) => void,
+): Renderer {
+  const renderer = new Renderer(opened.open, {
+    confDir: settings.confDir,
+    prefix: settings.prefix,
+    prefixMode: settings.prefixMode,
+    noop: settings.noop || settings.stdout,
+    syncOnly: settings.syncOnly,
+    keepStageFile: settings.keepStageFile,
+    keyFile,
+    services: opened.services,
+    rolloutStore: opened.store && !settings.onetime ? { client: opened.store, node: settings.nodeName } : undefined,
+    timing: settings.wait ? { waitMinMs: settings.wait.minMs, waitMaxMs: settings.wait.maxMs, leadingEdge: false } : {},
+    children,
+    accepted,
+    stopping,
+    log,
+    print: io.print ?? ((text) => void process.stdout.write(text)),
+    hooks: monitor?.createHooks(io.hooks) ?? io.hooks ?? {},
+    ...(settings.backends.includes('env') ? { environment: io.environment ?? process.env } : {}),
+    ...(show === undefined ? {} : { show }),
+    ...(publisher === undefined ? {} : { publisher }),
+    ...(io.onReady === undefined ? {} : { onReady: io.onReady }),
+  });
+  monitor?.watch(renderer);
+  publisher?.reporter?.addSources({
+    readers: () => ({ renderer: renderer.freshness }),
+    holds: () => renderer.holds ?? [],
+  });
+  return renderer;
+}

@@ -1,0 +1,137 @@
+/**
+ * Renders templates against one snapshot of the keys, decrypting any encrypted values that they read.
+ *
+ * A template can transform a secret arbitrarily, so searching the output or an error for it is unreliable. A template
+ * that reads a secret is therefore rendered a second time, against the ciphertext. Users see only what that second run
+ * also produces.
+ */
+import type { SecretKeys } from '../../client/secrets/secret-keys.ts';
+import { toErrorMessage } from '../../lib/host/log.ts';
+import { containsCiphertext } from '../../model/config/encrypted-value.ts';
+import type { KeyTree } from '../keys/key-tree.ts';
+import { Reader, type Reads } from '../keys/reader.ts';
+import { listReadableScopes, type TemplateResource } from '../resources/template-resource.ts';
+import type { ServiceCatalog } from '../services/service-catalog.ts';
+import { ServiceReader } from '../services/service-reader.ts';
+import type { FileContent } from '../targets/target-file.ts';
+import { TemplateError } from '../templates/handlebars.ts';
+import type { NameCache } from '../templates/name-lookups.ts';
+import type { RenderInputs } from '../templates/render-inputs.ts';
+import type { CompiledTemplate } from '../templates/template-engine.ts';
+import { describeOutsideKeys } from './outside-keys.ts';
+
+const HIDDEN_OUTPUT = Buffer.from('(hidden: the template cannot be rendered without decrypting its secrets)\n');
+const SECRET_PATH_WARNING =
+  'the template reads a path that is not listed in "keys"; the path is hidden because it may contain a secret';
+
+export class DecryptingRender {
+  readonly services: ServiceReader;
+  readonly #catalog: ServiceCatalog | undefined;
+  readonly #resource: TemplateResource;
+  readonly #tree: KeyTree;
+  readonly #keys: SecretKeys | undefined;
+  readonly #item: string | undefined;
+  readonly #reader: Reader;
+  /** Reader for the second run. Undefined until a secret has been decrypted. */
+  #ciphertextReader: Reader | undefined;
+  #encryptedKey: string | undefined;
+  /** Why the current run could not decrypt a value. */
+  #decryptError: Error | undefined;
+
+  /** With `for_each`, `item` is this file's key as the template sees it. */
+  constructor(
+    resource: TemplateResource,
+    tree: KeyTree,
+    catalog: ServiceCatalog | undefined,
+    keys: SecretKeys | undefined,
+    item: string | undefined,
+  ) {
+    this.#resource = resource;
+    this.#tree = tree;
+    this.#keys = keys;
+    this.#item = item;
+    this.#reader = new Reader(tree, resource.prefix, listReadableScopes(resource), (key, value) =>
+      this.#decrypt(key, value),
+    ).withHeld(resource.holds);
+    this.#catalog = catalog;
+    this.services = new ServiceReader(catalog, this.#reader, resource.holds);
+  }
+
+  /** Everything read so far, including by failed runs. */
+  get reads(): Reads {
+    return this.#reader.reads;
+  }
+
+  /** Whether a path in {@link reads} may be derived from a secret. */
+  get hasSecretReads(): boolean {
+    const sealed = this.#ciphertextReader?.reads;
+    if (sealed === undefined) return false;
+    return (['keys', 'names', 'globs'] as const).some((kind) =>
+      [...this.reads[kind].keys()].some((path) => !sealed[kind].has(path)),
+    );
+  }
+
+  /** The first key read that has an encrypted value. */
+  get sealedKey(): string | undefined {
+    return this.#encryptedKey;
+  }
+
+  /** Warning about reads that returned nothing because the resource does not request those keys. */
+  get outside(): string | undefined {
+    const outside = describeOutsideKeys(this.#resource, this.#reader);
+    if (outside === undefined || this.#ciphertextReader === undefined) return outside;
+    return outside === describeOutsideKeys(this.#resource, this.#ciphertextReader) ? outside : SECRET_PATH_WARNING;
+  }
+
+  /** Throws if the template fails or reads a value that cannot be decrypted. */
+  run(template: CompiledTemplate, names: NameCache, now: Date): FileContent {
+    this.#decryptError = undefined;
+    const content = this.#tryRender(template, this.#reader, { names, now, services: this.services });
+    const reader = this.#ciphertextReader;
+    const services = reader && new ServiceReader(this.#catalog, reader, this.#resource.holds, false);
+    const sealed = reader && this.#tryRender(template, reader, { names: names.known, now, services });
+    if (content instanceof Error) throw this.#redactError(content, sealed);
+    return {
+      content,
+      sealed: sealed instanceof Error ? HIDDEN_OUTPUT : sealed,
+      readsSealed: this.#encryptedKey !== undefined,
+      outside: this.outside,
+    };
+  }
+
+  #tryRender(template: CompiledTemplate, reader: Reader, moment: RenderInputs): Buffer | Error {
+    const key = this.#item;
+    try {
+      const item = key === undefined ? undefined : { key, value: reader.value(key) ?? '' };
+      return template.render(reader, { ...moment, item });
+    } catch (error) {
+      return error instanceof Error ? error : new Error(String(error));
+    }
+  }
+
+  #redactError(error: Error, sealed: Buffer | Error | undefined): Error {
+    if (this.#decryptError !== undefined) return this.#decryptError;
+    if (sealed === undefined) return error;
+    if (sealed instanceof Error && sealed.message === error.message) return sealed;
+    const location = (error instanceof TemplateError ? error.place : undefined) ?? this.#resource.src;
+    return new Error(`${location}: error details are hidden because they may contain a secret`);
+  }
+
+  #decrypt(key: string, value: string): string {
+    if (!containsCiphertext(value)) return value;
+    this.#encryptedKey ??= key;
+    try {
+      const onDecrypted = () => {
+        this.#ciphertextReader ??= new Reader(
+          this.#tree,
+          this.#resource.prefix,
+          listReadableScopes(this.#resource),
+        ).withHeld(this.#resource.holds);
+      };
+      return this.#keys?.decrypt(value, onDecrypted) ?? value;
+    } catch (error) {
+      this.#decryptError = new Error(`${key}: ${toErrorMessage(error)}`);
+      throw this.#decryptError;
+    }
+  }
+}

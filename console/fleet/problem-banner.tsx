@@ -1,0 +1,85 @@
+/** A screen's headline: the problem, when it began, its cause, and the relevant actions. */
+import type { ComponentChildren, JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { buildHref } from '../routing/route.ts';
+import { mayWriteKey } from '../store/permissions.ts';
+import { t } from '../text/text.ts';
+import { findCauseLazily } from './lazy-causes.ts';
+import { LazyUndo } from './lazy-undo.tsx';
+import type { Phrase } from './phrase.ts';
+import { formatAuthorName, formatMoreProblems, type Problem } from './problems.ts';
+
+export function PhraseText({ phrase }: { phrase: Phrase }): JSX.Element {
+  return (
+    <>
+      {phrase.map(({ text, marked }) =>
+        marked ? (
+          <em class="bad" key={text}>
+            {text}
+          </em>
+        ) : (
+          text
+        ),
+      )}
+    </>
+  );
+}
+
+export interface ProblemBannerProps {
+  readonly problem: Problem;
+  /** Additional problems, shown as links below the headline. */
+  readonly others?: readonly Problem[];
+  /** A warning that the problem list may be incomplete. */
+  readonly note?: string;
+  /** Whether the screen already shows the problem's subject, so no link to it is needed. */
+  readonly isOpen?: boolean;
+  /** Additional buttons. */
+  readonly children?: ComponentChildren;
+}
+
+/** Maximum number of additional problems listed individually. */
+const OTHERS_MAX = 3;
+
+export function ProblemBanner({ problem, others = [], note = '', isOpen, children }: ProblemBannerProps): JSX.Element {
+  const { why, link, kind, subject } = problem;
+  const cause = findCauseLazily(problem);
+  const undo = cause?.canUndo === true ? cause.change : undefined;
+  const sentence = problem.sentence.toSpliced(-1, 0, ...(cause?.clause ?? []));
+  const [isConfirming, setIsConfirming] = useState(false);
+  const linkLabel = kind === 'store' ? t('View cluster') : t('View {name}', { name: subject });
+  return (
+    <section class="lede" aria-label={t('Status')}>
+      <h1>
+        <PhraseText phrase={sentence} />
+      </h1>
+      {why === '' ? null : <p>{why}</p>}
+      {others.length === 0 ? null : (
+        <ul class="others">
+          {others.slice(0, OTHERS_MAX).map((other) => (
+            <li key={other.title + other.subject}>
+              <a href={buildHref(...other.link)}>
+                <PhraseText phrase={other.sentence} />
+              </a>
+            </li>
+          ))}
+          {others.length <= OTHERS_MAX ? null : <li class="soft">{formatMoreProblems(others.length - OTHERS_MAX)}</li>}
+        </ul>
+      )}
+      {note === '' ? null : <p class="warn">{note}</p>}
+      <div class="acts">
+        {undo === undefined || !mayWriteKey(undo.key) ? null : (
+          <button type="button" class="btn main" onClick={() => setIsConfirming(true)}>
+            {t('Undo {name}’s change…', { name: formatAuthorName(undo.author) })}
+          </button>
+        )}
+        {isOpen === true ? null : (
+          <a class="btn" href={buildHref(...link)}>
+            {linkLabel}
+          </a>
+        )}
+        {children}
+      </div>
+      {isConfirming && undo !== undefined ? <LazyUndo change={undo} onClose={() => setIsConfirming(false)} /> : null}
+    </section>
+  );
+}

@@ -1,0 +1,28 @@
+/** Keeps the top bar's problem summary (problem-summary.ts) up to date. */
+import { effect } from '@preact/signals';
+import { groupBy } from '../../model/grouping.ts';
+import { watchDeferredProblems } from './deferred-problems.ts';
+import { quorum } from './members.ts';
+import { formatMoment } from './phrase.ts';
+import { problemSummary } from './problem-summary.ts';
+import { problems, watchFleet } from './problems.ts';
+
+export function feedProblemSummary(): () => void {
+  const stops = [watchFleet(), watchDeferredProblems(), effect(summarize)];
+  return () => {
+    for (const stop of stops.toReversed()) stop();
+  };
+}
+
+function summarize(): void {
+  const [worst] = problems.value;
+  const accepts = quorum.value?.accepts !== false;
+  problemSummary.value = {
+    counts: Object.fromEntries(
+      [...groupBy(problems.value, ({ kind }) => kind)].map(([kind, all]) => [kind, all.length]),
+    ),
+    title: worst?.level === 'bad' ? worst.title : '',
+    accepts,
+    since: accepts || worst?.since === undefined ? '' : formatMoment(worst.since),
+  };
+}

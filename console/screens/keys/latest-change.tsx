@@ -1,0 +1,104 @@
+/** Shows the effects of a key's latest change, with an undo button. */
+import type { JSX } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import { readTime } from '../../../model/fleet/instance-status.ts';
+import { Icon } from '../../components/icon.tsx';
+import { type Step, Trail } from '../../components/trail.tsx';
+import { findCause } from '../../fleet/causes.ts';
+import type { Change } from '../../fleet/changes.ts';
+import { type Effect, type Effects, findEffects, isConfirmed, isReloaded } from '../../fleet/effects.ts';
+import { followFiles, getFileName } from '../../fleet/files.ts';
+import { LazyUndo } from '../../fleet/lazy-undo.tsx';
+import { formatAuthorName, problems } from '../../fleet/problems.ts';
+import type { Service } from '../../fleet/services.ts';
+import { mayWriteKey } from '../../store/permissions.ts';
+import { formatDayAndTime } from '../../text/relative-time.ts';
+import { formatTime as clock, t } from '../../text/text.ts';
+import { formatUniqueList, useDependentServices } from './key-readers.ts';
+import type { OpenKey } from './open-key.ts';
+
+export function LatestChange({ open }: { open: OpenKey }): JSX.Element | null {
+  const [isConfirming, setIsConfirming] = useState(false);
+  useEffect(followFiles, []);
+  const services = useDependentServices(open.key);
+  const change = open.versions.value[0]?.change;
+  // Reserve space for the trail, so that the value does not shift when it appears.
+  if (change === undefined) return open.pair.value === undefined ? null : <div class="after" />;
+  return (
+    <section class="after" aria-label={t('Latest change')}>
+      <Trail steps={buildSteps(change, services)} />
+      {mayWriteKey(open.key) && open.draft.value === undefined ? (
+        <button type="button" class="btn" onClick={() => setIsConfirming(true)}>
+          <Icon shape="undo" /> {t('Undo…')}
+        </button>
+      ) : null}
+      {isConfirming ? <LazyUndo change={change} onClose={() => setIsConfirming(false)} /> : null}
+    </section>
+  );
+}
+
+function buildSteps(change: Change, services: readonly Service[]): Step[] {
+  const { author, time, type, revision } = change;
+  const authorName = formatAuthorName(author);
+  const saved =
+    type === 'delete'
+      ? authorName === ''
+        ? t('Deleted')
+        : t('Deleted by {name}', { name: authorName })
+      : authorName === ''
+        ? t('Saved')
+        : t('Saved by {name}', { name: authorName });
+  if (time === undefined) return [{ title: saved, detail: t('revision {n}', { n: revision }) }];
+  return [
+    { title: saved, detail: formatStepTime(time) },
+    ...buildFileSteps(findEffects(change)),
+    ...services.flatMap((service) => buildServiceSteps(service, change)),
+  ];
+}
+
+/** Includes seconds, because the steps happen in quick succession. */
+function formatStepTime(ms: number): string {
+  return new Date(ms).toDateString() === new Date().toDateString() ? clock(ms) : formatDayAndTime(ms);
+}
+
+function buildFileSteps({ failed, written }: Effects): Step[] {
+  const reloaded = written.filter(isReloaded);
+  const last = (effects: readonly Effect[], field: 'writtenAt' | 'reloadedAt') =>
+    formatStepTime(Math.max(...effects.map(({ report }) => readTime(report[field]) ?? 0)));
+  const hosts = (effects: readonly Effect[]) => formatUniqueList(effects.map(({ file }) => file.host));
+  const names = (effects: readonly Effect[]) => formatUniqueList(effects.map(({ file }) => getFileName(file)));
+  const steps: Step[] = [];
+  if (written.length > 0) {
+    steps.push({
+      title: t('{file} updated', { file: names(written) }),
+      detail: t('{hosts} at {time}', { hosts: hosts(written), time: last(written, 'writtenAt') }),
+    });
+  }
+  if (reloaded.length > 0) {
+    const programs = formatUniqueList(reloaded.map(({ file }) => file.program ?? file.host));
+    steps.push({
+      title: reloaded.every(isConfirmed)
+        ? t('{programs} reloaded', { programs })
+        : t('Reload sent to {programs}, not confirmed', { programs }),
+      detail: last(reloaded, 'reloadedAt'),
+    });
+  }
+  if (failed.length > 0) {
+    const [first] = failed;
+    steps.push({
+      title: t('{file} failed to update', { file: names(failed) }),
+      detail: t('{hosts}: {reason}', { hosts: hosts(failed), reason: first!.file.refused?.message ?? '' }),
+      state: 'bad',
+    });
+  }
+  return steps;
+}
+
+/** Omits a service that is unhealthy for an unrelated reason. */
+function buildServiceSteps({ name, healthy, total }: Service, { revision }: Change): Step[] {
+  const detail = t('{n} of {all}', { n: healthy, all: total });
+  if (healthy === total && healthy > 0) return [{ title: t('{name} is healthy', { name }), detail }];
+  const problem = problems.value.find(({ kind, subject }) => kind === 'service' && subject === name);
+  const isCause = problem !== undefined && findCause(problem)?.change.revision === revision;
+  return isCause ? [{ title: problem.title, detail, state: 'bad' }] : [];
+}

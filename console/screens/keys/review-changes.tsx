@@ -1,0 +1,103 @@
+/** The review step before a save: the diff, the affected files and the reason for the change. */
+import type { JSX, RefObject } from 'preact';
+import { DiffView, formatDiffStats, useDifference } from '../../components/diff-view.tsx';
+import { getFileName, type RenderedFile } from '../../fleet/files.ts';
+import type { Draft } from '../../store/drafts.ts';
+import { formatTime as clock, t } from '../../text/text.ts';
+import { type Audience, AudiencePicker } from './audience-picker.tsx';
+import { formatUniqueList, useDependentFiles } from './key-readers.ts';
+import { findVersionAt, type OpenKey } from './open-key.ts';
+
+export interface ReviewChangesProps {
+  readonly open: OpenKey;
+  readonly draft: Draft;
+  readonly before: string;
+  /** The reason field, which receives focus from the editor. */
+  readonly why: RefObject<HTMLInputElement | null>;
+  /** The audience of the release that the save publishes, or '' for no release. */
+  readonly audience: Audience;
+  readonly onAudience: (audience: Audience) => void;
+  readonly isValid: boolean;
+  readonly onSave: () => void;
+  readonly onDiscard: () => void;
+}
+
+/** In characters, chosen so that the reason never exceeds the store's byte limit. */
+const REASON_MAX = 170;
+
+export function ReviewChanges(props: ReviewChangesProps): JSX.Element {
+  const { open, draft, before, why, audience, onAudience, isValid, onSave, onDiscard } = props;
+  const change = useDifference(before, draft.text);
+  const pair = open.pair.value;
+  const since = findVersionAt(open, 0)?.change.time;
+  return (
+    <section class="part before" aria-label={t('Review changes')}>
+      <h2>
+        {t('Review changes')} {change === undefined ? null : <small>{formatDiffStats(change)}</small>}
+      </h2>
+      <DiffView change={change} label={t('Changes')} />
+      <AffectedFiles open={open} />
+      <form
+        class="acts"
+        onSubmit={(event) => {
+          event.preventDefault();
+          if (isValid) onSave();
+        }}
+        onKeyDown={(event) => {
+          if (event.key !== 's' || !(event.ctrlKey || event.metaKey)) return;
+          event.preventDefault();
+          event.currentTarget.requestSubmit();
+        }}
+      >
+        <input
+          ref={why}
+          class="field why"
+          placeholder={t('Reason')}
+          aria-label={t('Reason')}
+          maxLength={REASON_MAX}
+          required={audience !== ''}
+          value={draft.why}
+          onInput={(event) => open.setDraft({ ...draft, why: event.currentTarget.value })}
+        />
+        <button type="submit" class="btn main" disabled={!isValid}>
+          {audience !== '' ? t('Publish') : pair === undefined ? t('Create') : t('Save')}
+        </button>
+        <button type="button" class="btn" onClick={onDiscard}>
+          {t('Discard')}
+        </button>
+        <AudiencePicker name={open.key} audience={audience} onChange={onAudience} />
+      </form>
+      <p class="foot soft">
+        {pair === undefined
+          ? t('The key is created only if it does not already exist.')
+          : since === undefined
+            ? t('The value is saved only if the key is still at revision {n}.', { n: pair.modRevision })
+            : t('The value is saved only if the key has not changed since {time}.', { time: clock(since) })}
+      </p>
+    </section>
+  );
+}
+
+/**
+ * Summarizes the affected files: `This change updates payments.env on web-1 and web-2, then reloads nginx and HAProxy.`
+ */
+function AffectedFiles({ open }: { open: OpenKey }): JSX.Element | null {
+  const files = useDependentFiles(open.key);
+  if (files.length === 0) return null;
+  const byName = new Map<string, RenderedFile[]>();
+  for (const file of files) byName.set(getFileName(file), [...(byName.get(getFileName(file)) ?? []), file]);
+  const written = [...byName].map(([name, group]) =>
+    t('{file} on {hosts}', { file: name, hosts: formatUniqueList(group.map(({ host }) => host)) }),
+  );
+  const programs = files.flatMap(({ program }) => program ?? []);
+  return (
+    <p class="then">
+      {programs.length === 0
+        ? t('This change updates {files}.', { files: formatUniqueList(written) })
+        : t('This change updates {files}, then reloads {programs}.', {
+            files: formatUniqueList(written),
+            programs: formatUniqueList(programs),
+          })}
+    </p>
+  );
+}

@@ -1,0 +1,220 @@
+/** Confirmation dialog for a release action, with a preview of its changes. */
+import type { JSX } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import {
+  applyChanges,
+  type Change,
+  getCurrentValues,
+  type Plan,
+  planPromotion,
+  planRollback,
+} from '../../../model/releases/plan.ts';
+import type { Configuration } from '../../../model/releases/reader.ts';
+import { type Release, type ReleaseRecord, wasEverStable } from '../../../model/releases/release.ts';
+import { getStableRelease } from '../../../model/releases/state.ts';
+import { decodeValues, diffKeys } from '../../../model/releases/values.ts';
+import { ErrorMessage } from '../../components/error-message.tsx';
+import { FormDialog } from '../../components/form-dialog.tsx';
+import { readFormText } from '../../components/form-fields.ts';
+import {
+  buildAbortCommands,
+  buildPromoteCommands,
+  buildPublishCommands,
+  buildRepublishCommands,
+  buildRollbackCommands,
+  ONLY_ROSTERCTL,
+} from '../../releases/commands.ts';
+import { preconditionFailed } from '../../releases/errors.ts';
+import { formatKeys } from '../../releases/format.ts';
+import { abortCanary, type Progress, promoteCanary, publishEdits, rollBack } from '../../releases/publish.ts';
+import { loadConfiguration, reader } from '../../releases/reader.ts';
+import { describeSchemaViolation } from '../../releases/schema-check.ts';
+import type { Bytes } from '../../store/bytes.ts';
+import type { Commands } from '../../store/commands.ts';
+import { t } from '../../text/text.ts';
+import { Differences } from './differences.tsx';
+
+/** Maximum reason length in characters, chosen to stay within the store's byte limit. */
+export const REASON_MAX = 170;
+
+export type ReleaseActionRequest =
+  | { readonly kind: 'promote' | 'abort' | 'rollback'; readonly release: number }
+  /** Publishes the current keys. */
+  | { readonly kind: 'record' };
+
+export interface ActionDialogProps {
+  readonly prefix: Bytes;
+  readonly question: ReleaseActionRequest;
+  readonly onClose: () => void;
+}
+
+/** A requested action, together with the records that it applies to. */
+type Action = { readonly configuration: Configuration } & (
+  | { readonly kind: 'record' }
+  | { readonly kind: 'abort'; readonly release: number; readonly record: ReleaseRecord | undefined }
+  | Transition
+);
+
+interface Transition {
+  readonly kind: 'promote' | 'rollback';
+  readonly configuration: Configuration;
+  readonly target: Release;
+  /** Explains why a rollback might not match the schema. */
+  readonly warning?: string | undefined;
+}
+
+/** If the plan has conflicts, the user can proceed only by forcing it, so `changes` comes from the forced plan. */
+function planAction({ kind, configuration, target }: Transition): { plan: Plan; changes: readonly Change[] } {
+  const planChanges = kind === 'promote' ? planPromotion : planRollback;
+  const plan = planChanges(configuration, target.record);
+  const { changes } = plan.conflicts.length === 0 ? plan : planChanges(configuration, target.record, { force: true });
+  return { plan, changes };
+}
+
+async function loadAction(prefix: Bytes, request: ReleaseActionRequest): Promise<Action> {
+  const configuration = await loadConfiguration(prefix);
+  if (request.kind === 'record') return { kind: 'record', configuration };
+  const { kind, release } = request;
+  const record = await reader.readRelease(prefix, release);
+  if (kind === 'abort') return { kind, configuration, release, record };
+  if (record === undefined) throw preconditionFailed(t('Release {n} is missing or damaged.', { n: release }));
+  const action = { kind, configuration, target: { number: release, record } };
+  if (kind === 'promote' || !wasEverStable(record)) return action;
+  // Nothing may block a rollback, not even an error during validation.
+  const warning = await describeSchemaViolation(configuration, planAction(action).changes).catch(
+    (error: Error) => error.message,
+  );
+  return { ...action, warning };
+}
+
+function getCommands(
+  prefix: Bytes,
+  request: ReleaseActionRequest,
+  action: Action | undefined,
+  form: FormData,
+): Commands {
+  const force = form.get('force') === 'on';
+  switch (request.kind) {
+    case 'record':
+      return buildPublishCommands(prefix, readFormText(form, 'why'));
+    case 'abort':
+      return buildAbortCommands(prefix);
+    case 'promote':
+      return buildPromoteCommands(prefix, force);
+    case 'rollback': {
+      const isCopy = action?.kind === 'rollback' && !wasEverStable(action.target.record);
+      return (isCopy ? buildRepublishCommands : buildRollbackCommands)(
+        prefix,
+        request.release,
+        readFormText(form, 'why'),
+        force,
+      );
+    }
+  }
+}
+
+function runAction(action: Action, form: FormData, onProgress: (progress: Progress) => void): Promise<void> {
+  const { configuration } = action;
+  switch (action.kind) {
+    case 'record':
+      return publishEdits(configuration, new Map(), readFormText(form, 'why'));
+    case 'abort':
+      return abortCanary(configuration, action.release, action.record);
+    case 'promote':
+      return promoteCanary(configuration, action.target, form.get('force') === 'on');
+    case 'rollback':
+      return rollBack(configuration, action.target, readFormText(form, 'why'), form.get('force') === 'on', onProgress);
+  }
+}
+
+export function ActionDialog({ prefix, question, onClose }: ActionDialogProps): JSX.Element {
+  const [action, setAction] = useState<Action>();
+  const [error, setError] = useState<unknown>();
+  const [progress, setProgress] = useState<Progress>();
+  const load = () => loadAction(prefix, question).then(setAction, setError);
+  useEffect(() => void load(), []);
+  const submit = async (form: FormData) => {
+    try {
+      if (action !== undefined) await runAction(action, form, setProgress);
+    } catch (reason) {
+      // Refresh the preview for the next attempt, which resumes an interrupted rollback.
+      await load();
+      throw reason;
+    } finally {
+      setProgress(undefined);
+    }
+  };
+  const { kind } = question;
+  const release = kind === 'record' ? 0 : question.release;
+  const titles = {
+    promote: t('Promote release {n} to all instances?', { n: release }),
+    abort: t('Abort the canary of release {n}?', { n: release }),
+    rollback: t('Roll back to release {n}?', { n: release }),
+    record: t('Publish the current values as a new release?'),
+  };
+  const buttons = { promote: t('Promote'), abort: t('Abort canary'), rollback: t('Roll back'), record: t('Publish') };
+  return (
+    <FormDialog
+      title={titles[kind]}
+      button={buttons[kind]}
+      waits={action === undefined}
+      languages={ONLY_ROSTERCTL}
+      commands={(form) => getCommands(prefix, question, action, form)}
+      onSubmit={submit}
+      onClose={onClose}
+    >
+      {error === undefined ? null : <ErrorMessage what={t('Failed to load the release.')} error={error} />}
+      {/* Changing the key resets the checkbox, so that it never applies to drift that the user has not seen. */}
+      {action === undefined ? null : <Preview key={action.configuration.revision} action={action} />}
+      {kind === 'rollback' || kind === 'record' ? (
+        <label>
+          {t('Reason')}
+          <input class="field" name="why" maxLength={REASON_MAX} required={kind === 'record'} placeholder=" " />
+        </label>
+      ) : null}
+      {progress === undefined ? null : (
+        <p class="rollback-progress" role="status">
+          {t('Rolling back: {n} of {total} keys. Keep this page open.', { n: progress.written, total: progress.total })}
+          <progress value={progress.written} max={progress.total} aria-hidden="true" />
+        </p>
+      )}
+    </FormDialog>
+  );
+}
+
+function Preview({ action }: { action: Action }): JSX.Element {
+  const { configuration } = action;
+  const { prefix } = configuration;
+  if (action.kind === 'abort') {
+    return <p>{t('All instances will run release {n}.', { n: getStableRelease(configuration) })}</p>;
+  }
+  const current = getCurrentValues(configuration);
+  if (action.kind === 'record') {
+    const stable = decodeValues(configuration.stable, prefix);
+    return <Differences before={stable} after={current} prefix={prefix} keys={diffKeys(stable, current)} />;
+  }
+  const { record } = action.target;
+  const { plan, changes } = planAction(action);
+  const after = applyChanges(configuration, changes);
+  const keys = changes.map(({ key }) => key);
+  const planned = new Set(plan.changes.map(({ key }) => key));
+  const overwritten = keys.filter((key) => !planned.has(key));
+  const kept = diffKeys(after, decodeValues(record, prefix));
+  return (
+    <>
+      <Differences before={current} after={after} prefix={prefix} keys={keys} />
+      {kept.length === 0 ? null : <p>{t('The drift in {keys} is kept.', { keys: formatKeys(kept, prefix) })}</p>}
+      {action.warning === undefined ? null : (
+        <p class="warn" role="alert">
+          {t('Warning: {why}', { why: action.warning })}
+        </p>
+      )}
+      {plan.conflicts.length === 0 ? null : (
+        <label class="tick">
+          <input type="checkbox" name="force" required />
+          {t('Also overwrite drifted keys: {keys}', { keys: formatKeys(overwritten, prefix) })}
+        </label>
+      )}
+    </>
+  );
+}

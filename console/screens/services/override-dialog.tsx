@@ -1,0 +1,136 @@
+/** Dialog for draining, resuming, or reweighting instances. Prompts for a reason, which is recorded in the history. */
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { removesLastHealthy } from '../../../model/fleet/capacity.ts';
+import { OVERRIDE_WEIGHT_MAX, type Override, type OverrideState } from '../../../model/services/override.ts';
+import { Confirm } from '../../components/confirm.tsx';
+import type { Instance } from '../../fleet/services.ts';
+import { applyOverrideStep, planOverride, stepCommands } from '../../store/override-steps.ts';
+import { t } from '../../text/text.ts';
+
+export interface OverrideRequest {
+  readonly kind: 'stop' | 'use' | 'weight';
+  /** For `stop`, the option that is initially selected. */
+  readonly state?: OverrideState;
+  /** The affected instances, all from the same service. */
+  readonly instances: readonly Instance[];
+}
+
+export interface OverrideDialogProps {
+  /** Service name. */
+  readonly name: string;
+  readonly question: OverrideRequest;
+  /** All instances of the service. */
+  readonly all: readonly Instance[];
+  readonly onError: (error: unknown) => void;
+  readonly onClose: () => void;
+}
+
+/** Returns the node name, falling back to the address and then the ID. */
+export const getInstanceLabel = ({ node, address, id }: Instance): string => node ?? address ?? id;
+
+export function OverrideDialog({ name, question, all, onError, onClose }: OverrideDialogProps): JSX.Element {
+  const { kind, instances } = question;
+  const [decision, setDecision] = useState(question.state ?? 'draining');
+  const [weight, setWeight] = useState(String(instances[0]!.override.weight ?? instances[0]!.weight ?? 1));
+  const [reason, setReason] = useState('');
+  const buildOverride = (): Override => {
+    if (kind === 'weight') return { weight: weight.trim() === '' ? undefined : Number(weight) };
+    return { state: kind === 'use' ? undefined : decision };
+  };
+  const stopsTraffic = kind === 'stop' || buildOverride().weight === 0;
+  const planSteps = () => instances.map(({ id }) => planOverride(`${name}/${id}`, buildOverride()));
+  const run = async () => {
+    for (const step of planSteps()) await applyOverrideStep(step, reason.trim());
+  };
+  return (
+    <Confirm
+      {...getDialogLabels(question, name, decision)}
+      harmless={kind !== 'stop'}
+      commands={() => {
+        const commands = planSteps().map((step) => stepCommands(step, reason.trim()));
+        const join = (pick: 'rosterctl' | 'curl' | 'TypeScript') => commands.map((each) => each[pick]).join('\n');
+        return { rosterctl: join('rosterctl'), curl: join('curl'), TypeScript: join('TypeScript') };
+      }}
+      onConfirm={() => void run().then(() => onError(undefined), onError)}
+      onClose={onClose}
+    >
+      {kind === 'stop' ? <StopModePicker decision={decision} onChoose={setDecision} /> : null}
+      {kind === 'use' ? (
+        <p class="soft named">{t('A resumed instance receives traffic as soon as it is healthy.')}</p>
+      ) : null}
+      {kind === 'weight' ? (
+        <label class="typed">
+          {t('Weight (leave blank for the default)')}
+          <input
+            class="field"
+            type="number"
+            min={0}
+            max={OVERRIDE_WEIGHT_MAX}
+            value={weight}
+            autofocus
+            onInput={(event) => setWeight(event.currentTarget.value)}
+          />
+        </label>
+      ) : null}
+      {stopsTraffic && removesLastHealthy(all, instances) ? (
+        <p class="warn named" role="alert">
+          {t('No healthy instance of {name} will remain in use.', { name })}
+        </p>
+      ) : null}
+      <label class="typed">
+        {t('Reason')}
+        <input
+          class="field"
+          value={reason}
+          maxLength={REASON_MAX}
+          autofocus={kind !== 'weight'}
+          onInput={(event) => setReason(event.currentTarget.value)}
+        />
+      </label>
+    </Confirm>
+  );
+}
+
+/** Maximum reason length in characters, chosen to stay within the store's byte limit. */
+const REASON_MAX = 120;
+
+function StopModePicker({
+  decision,
+  onChoose,
+}: {
+  decision: OverrideState;
+  onChoose: (decision: OverrideState) => void;
+}): JSX.Element {
+  const choice = (value: OverrideState, text: string) => (
+    <label>
+      <input type="radio" name="how" checked={decision === value} onChange={() => onChoose(value)} /> {text}
+    </label>
+  );
+  return (
+    <fieldset class="how">
+      <legend class="soft">{t('Instances receive no new traffic until you resume them.')}</legend>
+      {choice('draining', t('Drain: let in-flight requests finish'))}
+      {choice('maintenance', t('Maintenance: mark as out of service for planned work'))}
+    </fieldset>
+  );
+}
+
+function getDialogLabels(
+  { kind, instances }: OverrideRequest,
+  name: string,
+  decision: OverrideState,
+): { title: string; button: string } {
+  const [first] = instances;
+  const values = { name, place: getInstanceLabel(first!), n: instances.length };
+  const isOne = instances.length === 1;
+  if (kind === 'weight') return { title: t('Set the weight of {name} on {place}', values), button: t('Save') };
+  if (kind === 'use') {
+    const title = isOne ? t('Resume {name} on {place}?', values) : t('Resume {n} instances of {name}?', values);
+    return { title, button: t('Resume') };
+  }
+  const title = isOne
+    ? t('Stop traffic to {name} on {place}?', values)
+    : t('Stop traffic to all {n} instances of {name}?', values);
+  return { title, button: decision === 'draining' ? t('Drain') : t('Start maintenance') };
+}

@@ -1,0 +1,19 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { expect, it } from 'vitest';
+import { TurnScheduler } from '../../../../server/member/maintenance/turn-scheduler.ts';
+
+it('runs a task scheduled by a frame right after that frame, and defers other tasks to the event loop', async () => {
+  const { schedule, withTurn } = new TurnScheduler();
+  const ran: string[] = [];
+  withTurn(() => {
+    schedule(() => {
+      ran.push('turn');
+      schedule(() => ran.push('next turn'));
+    });
+    ran.push('frame');
+  });
+  withTurn(() => ran.push('second frame'));
+  expect(ran).toEqual(['frame', 'turn', 'second frame']);
+  await nextTurn();
+  expect(ran.slice(3)).toEqual(['next turn']);
+});

@@ -1,0 +1,34 @@
+/**
+ * Planted bugs that surface when members are replaced while others are offline, applied as patches to
+ * server/member/peer and core/raft.
+ */
+import type { PlantedBug } from './planted-bug.ts';
+
+/** The only fault: a member stays offline while every peer it knows about is replaced. */
+export const TURNOVER_SETTINGS = {
+  turnover: true,
+  memberChangeMs: 250,
+  faults: [],
+  members: 3,
+  loss: 0,
+  faultMs: 25_000,
+  staysDead: 0,
+  watchers: 0,
+  keepers: 0,
+} as const;
+
+export const MEMBERSHIP_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'a member that answers only those whom its own log names',
+    patches: [
+      {
+        file: 'server/member/peer/address-book',
+        find: 'this.#announced.set(id, { urls: [...urls], heardMs: nowMs });',
+        replace: '',
+      },
+    ],
+    settings: TURNOVER_SETTINGS,
+    checkers: ['liveness'],
+    schedulesMax: 10,
+  },
+];
