@@ -10,7 +10,7 @@ export const NAME_CHARS_MAX = 255;
 export function trimAndUnquote(text: string): string {
   const inner = text.trim();
   const quoted = /^(["'])(.*)\1$/s.exec(inner);
-  return quoted === null ? inner : quoted[2]!.trim();
+  return quoted?.[2]?.trim() ?? inner;
 }
 
 /** Returns the reason that `text` cannot be a key segment, or undefined if it is valid. */

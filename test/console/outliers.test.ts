@@ -9,17 +9,17 @@ const loadStore = (name: string) => import(`../../console/store/${name}.ts`);
 const [
   { toPlainText: plain },
   { failures, markers, nodeRecords },
-  { summarizeError: gistOf },
+  { summarizeError },
   { mirror, services },
   { mirror: overrides },
   { searchServices: find },
   unlike,
 ] = await Promise.all([
-  ...['phrase', 'records', 'said', 'services'].map(loadFleet),
+  ...['phrase', 'records', 'summaries', 'services'].map(loadFleet),
   loadStore('overrides'),
-  ...['find', 'unlike'].map(loadScreen),
+  ...['find', 'outliers'].map(loadScreen),
 ]);
-const { listCommonTraits: commonOf, describeOutlier: sentenceOf, classifyServices: sorted } = unlike;
+const { listCommonTraits, describeOutlier, classifyServices: sorted } = unlike;
 
 interface ServiceEntry {
   readonly service: { readonly name: string };
@@ -53,7 +53,7 @@ const register = (...parts: readonly object[]) => {
 const typicalServices = [service('x1', 2), service('x2', 2), service('x3', 4)];
 const describeOutliers = (overrideAuthors = new Map()) =>
   sorted(services.value).unlike.map(
-    (entry: ServiceEntry) => `${entry.service.name}: ${plain(sentenceOf(entry, overrideAuthors))}`,
+    (entry: ServiceEntry) => `${entry.service.name}: ${plain(describeOutlier(entry, overrideAuthors))}`,
   );
 
 beforeEach(() => {
@@ -88,7 +88,7 @@ describe('outlier services', () => {
       'narrow: All 2 instances are in zone a',
       'single: Only one instance',
     ]);
-    expect(commonOf(sorted(services.value).alike)).toEqual(['each in at least 2 zones', 'weight 10']);
+    expect(listCommonTraits(sorted(services.value).alike)).toEqual(['each in at least 2 zones', 'weight 10']);
   });
 
   it('exclude services whose traits are shared by most others', () => {
@@ -135,5 +135,5 @@ it.each([
   ],
   ['no such file', 'no such file'],
 ])('shortens %j', (message, gist) => {
-  expect(gistOf(message)).toBe(gist);
+  expect(summarizeError(message)).toBe(gist);
 });

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 
 /** Browser modules are imported dynamically because their types are not available to the tests. */
 const loadScreen = (name: string) => import(`../../console/screens/services/${name}.ts`);
-const { buildTimeline: courseOf } = await loadScreen('spans');
+const { buildTimeline } = await loadScreen('spans');
 
 const [ADDRESS, JSON_KEY] = ['/services/web/a', '/catalog/web/a'];
 const create = (key: string, time: number) => ({ key, type: 'put', created: true, time });
@@ -13,7 +13,7 @@ const remove = (key: string, time: number) => ({ key, type: 'delete', created: f
 /** `changes` are ordered oldest first. The timeline covers times 100 to 200. */
 function describeTimeline(changes: readonly object[], completeSince = 0): [string, number | undefined] {
   const history = { registered: changes.toReversed(), failures: [], decided: [], completeSince };
-  const { spans, since } = courseOf({ id: 'a', state: 'up' }, history, 100, 200);
+  const { spans, since } = buildTimeline({ id: 'a', state: 'up' }, history, 100, 200);
   return [spans.map(({ kind, from, to }: Record<string, unknown>) => `${kind} ${from}-${to}`).join(', '), since];
 }
 

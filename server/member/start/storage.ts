@@ -2,7 +2,7 @@ import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import type { Wal } from '../../../core/log/wal.ts';
 import type { RecoveredLog } from '../../../core/node/deps.ts';
 import type { Identity } from '../../config/identity.ts';
-import { DiskSpace } from '../../storage/disk/disk-space.ts';
+import type { DiskSpace } from '../../storage/disk/disk-space.ts';
 
 export interface Storage {
   machine: StateMachine;

@@ -186,7 +186,7 @@ class WatchHarness {
 
   constructor(times: Partial<WatchTimings>, { start = 0, sse = false } = {}) {
     this.answer = new WatchResponder({
-      call: { onCancel: () => {}, over: () => {} } as unknown as KvCall,
+      call: { onCancel: () => {}, finish: () => {} } as unknown as KvCall,
       create: { ...createDefaultMessage(m.WatchCreateRequest), key: 'k', start_revision: start },
       authors: () => ({}),
       format: sse ? formatServerSentEvent : formatJsonLine,

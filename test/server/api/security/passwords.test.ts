@@ -198,7 +198,7 @@ describe('passwords', () => {
 
   it('are never hashed on the main thread', () => {
     const source = readFileSync(new URL('../../../../server/api/security/passwords.ts', import.meta.url), 'utf8');
-    const outside = source.replace(/const THREAD = `[\s\S]*?`;/, '');
+    const outside = source.replace(/const THREAD_CODE = `[\s\S]*?`;/, '');
     expect(outside).not.toMatch(/hashSync|compareSync/);
   });
 });
