@@ -60,7 +60,7 @@ export function App(): JSX.Element {
 
 /** The open item comes first because browsers truncate tab titles, followed by the most severe problem. */
 function formatTabTitle(): string {
-  const { screen, chosen = '' } = route.value;
+  const { screen, selected: chosen = '' } = route.value;
   const { name, title } = findScreen(screen);
   const open = toDisplayText(chosen.slice(chosen.lastIndexOf('/', chosen.length - 2) + 1));
   const { title: problemTitle } = problemSummary.value;

@@ -27,7 +27,7 @@ export function TopBar({ screen }: { screen: ScreenEntry }): JSX.Element {
       </a>
       <nav class="nav" aria-label={t('Main navigation')}>
         {allowedScreens.filter(({ first }) => first).map(link)}
-        <Menu title={t('More')} look="" current={!screen.first}>
+        <Menu title={t('More')} buttonClass="" current={!screen.first}>
           {allowedScreens.filter(({ first }) => !first).map(link)}
         </Menu>
       </nav>
@@ -81,7 +81,7 @@ function UserMenu(): JSX.Element {
   const user = session.value?.user ?? undefined;
   const name = user ?? (displayName.value || t('Settings'));
   return (
-    <Menu title={<span class="clip">{name}</span>} look="me">
+    <Menu title={<span class="clip">{name}</span>} buttonClass="me">
       <Lazy load={async () => (await import('./user-summary.tsx')).UserSummary} />
       <button type="button" onClick={openHelp}>
         {t('Settings and shortcuts')}

@@ -8,7 +8,7 @@ import { route } from './routing/route.ts';
 const narrow = matchMedia('(max-width: 820px)');
 
 export function useScrollRestoration(): void {
-  const { screen, chosen } = route.value;
+  const { screen, selected: chosen } = route.value;
   const isList = chosen === undefined;
   /** Scroll position of each list. */
   const positions = useRef(new Map<string, number>());

@@ -81,12 +81,12 @@ export class Supervisor {
         if (this.#interruptedMs !== undefined && !isRestart) return status;
         const drained = registration?.drain();
         if (!isRestart && !(await updater.recover(status, isFirst))) return status;
-        await Promise.all([drained, this.#program?.gone]);
+        await Promise.all([drained, this.#program?.allExited]);
         await relay.settled;
         if (this.#stopSignal !== undefined) return status;
       }
     } finally {
-      await Promise.all([updater?.close(), registration?.close(), this.#program?.gone]);
+      await Promise.all([updater?.close(), registration?.close(), this.#program?.allExited]);
       relay.close();
       this.#terminal?.close();
       stopReaping();

@@ -124,7 +124,7 @@ export class HealthTracker {
   }
 
   /** Records a result. Returns true if it changed or confirmed the health. */
-  count(passed: boolean, isReported = false): boolean {
+  record(passed: boolean, isReported = false): boolean {
     if (this.#isUnconfirmed || (isReported && !passed && this.health === 'up')) {
       this.#streak = 0;
       this.restore(passed ? 'up' : 'failing');

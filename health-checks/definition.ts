@@ -95,7 +95,16 @@ function createProbe(definition: CheckDefinition, target: CheckTarget, context: 
     const accepts = customStatuses ?? (warns ? CONSUL_STATUSES : STATUSES_DEFAULT);
     const redirectsMax = warns && !disableRedirects ? CONSUL_REDIRECTS_MAX : 0;
     return httpProbe(
-      { url, method, headers, body: definition.body, ...tlsOptions, accepts, warns, redirectsMax },
+      {
+        url,
+        method,
+        headers,
+        body: definition.body,
+        ...tlsOptions,
+        acceptedStatuses: accepts,
+        warnOn429: warns,
+        redirectsMax,
+      },
       context.resolve,
     );
   }

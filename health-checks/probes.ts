@@ -22,9 +22,9 @@ export interface HttpTarget extends ProbeTlsOptions {
   readonly method: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: string | undefined;
-  readonly accepts: StatusRanges;
+  readonly acceptedStatuses: StatusRanges;
   /** Treat status 429 as a warning. */
-  readonly warns?: boolean;
+  readonly warnOn429?: boolean;
   /** Maximum number of redirects to follow. Defaults to 0. */
   readonly redirectsMax?: number;
 }
@@ -90,7 +90,7 @@ export function tcpProbe(target: PortTarget, resolve: Resolver): Probe {
  * resolver, so a redirect cannot reach a forbidden address.
  */
 export function httpProbe(target: HttpTarget, resolve: Resolver): Probe {
-  const { url, method, accepts, warns = false, redirectsMax = 0 } = target;
+  const { url, method, acceptedStatuses: accepts, warnOn429: warns = false, redirectsMax = 0 } = target;
   const statuses = accepts === STATUSES_DEFAULT ? '' : ` for status ${formatStatuses(accepts)}`;
   return {
     text: `${method} ${url}${describeTlsOptions(target)}${statuses}`,

@@ -47,11 +47,11 @@ export class RunningCheck {
   /** No probe has passed since {@link recheck}. */
   #isRechecking = false;
   readonly #closing = new AbortController();
-  /** Number of probes after which {@link decided} resolves. */
+  /** Number of probes after which {@link initialResult} resolves. */
   #probesNeeded: number;
   readonly #unsubscribe: (() => void) | undefined;
   /** Resolves after enough probes for a healthy service to become `up`, or when the check is closed. */
-  readonly decided = new Promise<void>((resolve) => {
+  readonly initialResult = new Promise<void>((resolve) => {
     this.#resolveDecided = resolve;
   });
 
@@ -173,7 +173,7 @@ export class RunningCheck {
     if (reason === '') this.#isRechecking = false;
     this.#reason = reason;
     const shouldCount = this.#hasPassed || performance.now() - this.#startedMs >= graceMs;
-    if (shouldCount && this.#verdict.count(reason === '', isReported)) {
+    if (shouldCount && this.#verdict.record(reason === '', isReported)) {
       const check = probe.title ?? probe.text;
       this.#failure = reason === '' ? undefined : { check, sinceMs: Date.now(), output: reason };
       this.#onChange();

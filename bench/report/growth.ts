@@ -13,9 +13,9 @@ interface GrowthChartSpec {
   readonly xLabel: string;
   readonly yLabel: string;
   readonly wanted: Partial<Workload>;
-  readonly figure: keyof Metrics;
+  readonly metric: keyof Metrics;
   /** Converts the metric to the plotted value. */
-  readonly draw?: (value: number, work: Workload) => number;
+  readonly transform?: (value: number, work: Workload) => number;
 }
 
 const MIB = 1024 * 1024;
@@ -30,7 +30,7 @@ const CHART_SPECS: readonly GrowthChartSpec[] = [
     xLabel: 'clients',
     yLabel: 'puts/s',
     wanted: { ...PUT_WORKLOAD, nodes: 1 },
-    figure: 'perSecond',
+    metric: 'perSecond',
   },
   {
     name: 'put-clients-3',
@@ -39,7 +39,7 @@ const CHART_SPECS: readonly GrowthChartSpec[] = [
     xLabel: 'clients',
     yLabel: 'puts/s',
     wanted: { ...PUT_WORKLOAD, nodes: 3 },
-    figure: 'perSecond',
+    metric: 'perSecond',
   },
   {
     name: 'put-nodes',
@@ -48,7 +48,7 @@ const CHART_SPECS: readonly GrowthChartSpec[] = [
     xLabel: 'nodes',
     yLabel: 'puts/s',
     wanted: { ...PUT_WORKLOAD, clients: 100 },
-    figure: 'perSecond',
+    metric: 'perSecond',
   },
   {
     name: 'put-values',
@@ -57,7 +57,7 @@ const CHART_SPECS: readonly GrowthChartSpec[] = [
     xLabel: 'bytes',
     yLabel: 'puts/s',
     wanted: { work: 'put', nodes: 1, clients: 100 },
-    figure: 'perSecond',
+    metric: 'perSecond',
   },
   {
     name: 'range-keys',
@@ -66,8 +66,8 @@ const CHART_SPECS: readonly GrowthChartSpec[] = [
     xLabel: 'keys in a range',
     yLabel: 'keys/s',
     wanted: { work: 'linearizable range', nodes: 1 },
-    figure: 'perSecond',
-    draw: (perSecond, { keys }) => perSecond * keys,
+    metric: 'perSecond',
+    transform: (perSecond, { keys }) => perSecond * keys,
   },
   {
     name: 'watch-watchers',
@@ -76,7 +76,7 @@ const CHART_SPECS: readonly GrowthChartSpec[] = [
     xLabel: 'watchers',
     yLabel: 'events/s',
     wanted: { work: 'watch fan-out', keys: 1 },
-    figure: 'perSecond',
+    metric: 'perSecond',
   },
   {
     name: 'memory-keys',
@@ -85,8 +85,8 @@ const CHART_SPECS: readonly GrowthChartSpec[] = [
     xLabel: 'keys',
     yLabel: 'MiB',
     wanted: { work: 'stored keys' },
-    figure: 'residentBytes',
-    draw: toMib,
+    metric: 'residentBytes',
+    transform: toMib,
   },
   {
     name: 'disk-keys',
@@ -95,8 +95,8 @@ const CHART_SPECS: readonly GrowthChartSpec[] = [
     xLabel: 'keys',
     yLabel: 'MiB',
     wanted: { work: 'stored keys' },
-    figure: 'diskBytes',
-    draw: toMib,
+    metric: 'diskBytes',
+    transform: toMib,
   },
   {
     name: 'start-keys',
@@ -105,7 +105,7 @@ const CHART_SPECS: readonly GrowthChartSpec[] = [
     xLabel: 'keys',
     yLabel: 'seconds',
     wanted: { work: 'start-up' },
-    figure: 'startSeconds',
+    metric: 'startSeconds',
   },
 ];
 
@@ -121,7 +121,7 @@ export function renderGrowthCharts(measurements: readonly Measurement[]): Map<st
 }
 
 function buildChart(spec: GrowthChartSpec, measurements: readonly Measurement[]): Chart {
-  const { title, xLabel, yLabel, wanted, figure, axis, draw = (value) => value } = spec;
+  const { title, xLabel, yLabel, wanted, metric: figure, axis, transform: draw = (value) => value } = spec;
   const fields = Object.entries(wanted) as [keyof Workload, Workload[keyof Workload]][];
   const workloads = listWorkloads(measurements).filter((work) => fields.every(([name, value]) => work[name] === value));
   const series = (['etcd', 'roster'] as const).map((server) => {

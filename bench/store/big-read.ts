@@ -45,9 +45,9 @@ export interface PutLatencies {
   readonly closed: LoadResult;
   readonly open: LoadResult;
   /** Undefined in the idle phase. */
-  readonly listed: ListerReport | undefined;
+  readonly listerReport: ListerReport | undefined;
   /** Roster's event loop delay. Undefined for etcd. */
-  readonly loop: LoopDelay | undefined;
+  readonly loopDelay: LoopDelay | undefined;
   /** The server's peak memory usage so far. */
   readonly peakBytes: number;
 }
@@ -136,7 +136,7 @@ export async function measurePutLatencies(
       const before = lister?.lists ?? 0;
       const shouldContinue = (): boolean => {
         const elapsedMs = performance.now() - startMs;
-        if (lister?.failed !== undefined) throw lister.failed;
+        if (lister?.failure !== undefined) throw lister.failure;
         const complete = lister === undefined || lister.lists - before >= lists || elapsedMs > PHASE_MS_MAX;
         return elapsedMs < seconds * 1000 || !complete;
       };
@@ -148,7 +148,7 @@ export async function measurePutLatencies(
     const open = await measure(rate);
     const loop = await member.stopLoopMonitor();
     const listed = await lister?.stop();
-    return { closed, open, listed, loop, peakBytes: (await readMemory(member.pid)).peakBytes };
+    return { closed, open, listerReport: listed, loopDelay: loop, peakBytes: (await readMemory(member.pid)).peakBytes };
   } finally {
     load.close();
     await lister?.stop();
@@ -168,13 +168,13 @@ function printPhase(name: ServerName, phase: string, current: PutLatencies, idle
       `peak memory ${(current.peakBytes / MIB).toFixed(0)} MiB`,
   );
   const indent = ''.padEnd(22);
-  if (current.loop !== undefined)
+  if (current.loopDelay !== undefined)
     console.log(
-      `${indent} turns of the event loop: p99.9 ${current.loop.p999Ms.toFixed(1)} ms, longest ${current.loop.maxMs.toFixed(0)} ms; ` +
-        `${current.loop.fullCollections} garbage collections of the whole heap`,
+      `${indent} turns of the event loop: p99.9 ${current.loopDelay.p999Ms.toFixed(1)} ms, longest ${current.loopDelay.maxMs.toFixed(0)} ms; ` +
+        `${current.loopDelay.fullCollections} garbage collections of the whole heap`,
     );
-  if (current.listed === undefined) return;
-  const { lists, bytes, seconds, longestSeconds } = current.listed;
+  if (current.listerReport === undefined) return;
+  const { lists, bytes, seconds, longestSeconds } = current.listerReport;
   console.log(
     `${indent} ${lists} complete lists, ${(bytes / 1e6 / seconds).toFixed(0)} MB/s, the longest took ${longestSeconds.toFixed(1)} s`,
   );

@@ -134,7 +134,7 @@ export async function measureOverwrites(
       calls = callCount;
       return callCount < writes;
     };
-    result = await load.run(shouldContinue, { endsAt: (status) => status === GrpcStatus.RESOURCE_EXHAUSTED });
+    result = await load.run(shouldContinue, { isStopError: (status) => status === GrpcStatus.RESOURCE_EXHAUSTED });
   } finally {
     isDone = true;
     await sampling;

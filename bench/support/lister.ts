@@ -37,14 +37,14 @@ export class Lister {
   #report: Promise<ListerReport> | undefined;
   lists = 0;
   /** The error that stopped the lister, if any. */
-  failed: Error | undefined;
+  failure: Error | undefined;
 
   /** A list response smaller than `bytesMin` is treated as an error. */
   constructor(port: number, method: ListMethod, bytesMin: number) {
     const config: ListerConfig = { port, method, bytesMin };
     this.#worker = new Worker(new URL(import.meta.url), { workerData: config });
     this.#worker.on('error', (error) => {
-      this.failed = error instanceof Error ? error : new Error(String(error));
+      this.failure = error instanceof Error ? error : new Error(String(error));
     });
     this.#worker.on('message', ({ bytes, seconds }: ListResult) => {
       this.lists++;

@@ -38,7 +38,7 @@ export interface RunOptions {
   /** The run fails if no response arrives for this long. Default: one minute. */
   readonly stallMs?: number;
   /** Returns true if the error should end the run normally. Any other error fails the run. */
-  readonly endsAt?: (status: number, text: string) => boolean;
+  readonly isStopError?: (status: number, text: string) => boolean;
 }
 
 export interface LoadResult {
@@ -46,7 +46,7 @@ export interface LoadResult {
   latencyMs: Histogram;
   /** Fraction of one core that this process used. */
   generatorCpuPart: number;
-  /** The error that ended the run, if `endsAt` accepted one. */
+  /** The error that ended the run, if `isStopError` accepted one. */
   ended?: { readonly status: number; readonly text: string };
 }
 
@@ -131,7 +131,7 @@ export class Load {
           }
         },
         fail: (error, status, text = '') => {
-          if (status === undefined || options.endsAt?.(status, text) !== true) reject(error);
+          if (status === undefined || options.isStopError?.(status, text) !== true) reject(error);
           else ended ??= { status, text };
         },
         finish: () => {

@@ -23,7 +23,7 @@ export interface Comparison {
   readonly what: Workload;
   prepare(cluster: ClusterUnderTest): Promise<PreparedLoad>;
   /** Whether a run consumes the prepared state. Such a run ends on its own and has no warm-up. */
-  readonly once?: boolean;
+  readonly singleUse?: boolean;
 }
 
 /** Grace period for calls that are still in flight when a run ends. */
@@ -35,7 +35,7 @@ export async function compare(
   comparison: Comparison,
 ): Promise<void> {
   run.progress(describeWorkload(comparison.what));
-  if (comparison.once === true) await compareWithFreshLoads(run, clusters, comparison);
+  if (comparison.singleUse === true) await compareWithFreshLoads(run, clusters, comparison);
   else await compareWithReusedLoads(run, clusters, comparison);
 }
 

@@ -148,7 +148,7 @@ async function listAllKeys({ port }: MemberUnderTest, keys: number): Promise<voi
   const lister = new Lister(port, 'Range', keys * BIG_VALUE_BYTES);
   try {
     while (lister.lists === 0) {
-      if (lister.failed !== undefined) throw lister.failed;
+      if (lister.failure !== undefined) throw lister.failure;
       await sleep(20);
     }
   } finally {

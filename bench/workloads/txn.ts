@@ -135,7 +135,11 @@ function createComparisons(scale: Scale): Comparison[] {
       what: createWorkload('mixed load', parameters),
       prepare: (cluster) => prepareUnaryLoad(cluster, CLIENTS, createMixedCalls()),
     },
-    { what: createWorkload('delete', parameters), prepare: (cluster) => prepareDeletes(cluster, deleted), once: true },
+    {
+      what: createWorkload('delete', parameters),
+      prepare: (cluster) => prepareDeletes(cluster, deleted),
+      singleUse: true,
+    },
   ];
 }
 

@@ -69,7 +69,7 @@ export interface FeedDeps {
    */
   readonly onDenied?: ((directory: string) => void) | undefined;
   /** When feeds overlap, returns whether `feed` is the sole source for the service. */
-  supplies?(feed: CatalogFeed, name: string): boolean;
+  isSoleSource?(feed: CatalogFeed, name: string): boolean;
   /** Called for each instance that is missing from the first list after a restore or rebuild. */
   onLost?(tracked: TrackedInstance): void;
 }
@@ -133,7 +133,7 @@ export class CatalogFeed {
    */
   hidesDetails({ instances }: InstanceList): boolean {
     return this.#layouts.some((layout) => {
-      const readUntil = this.#deps.reader.blindSpots.get(this.#formatDirectory(layout));
+      const readUntil = this.#deps.reader.deniedDirectories.get(this.#formatDirectory(layout));
       if (readUntil === undefined) return false;
       for (const { isMissing, record } of instances.values()) {
         const isBare = record.layout === 'address' && record.prefix !== layout.root;
@@ -159,7 +159,7 @@ export class CatalogFeed {
   /** Stops the feed when its service is no longer needed. */
   close(): void {
     this.#stop.abort();
-    for (const layout of this.#layouts) this.#setBlindSpot(layout, undefined);
+    for (const layout of this.#layouts) this.#setReadUntil(layout, undefined);
   }
 
   async #watchLayout(layout: LayoutState, signal: AbortSignal, onResponse?: () => void): Promise<void> {
@@ -208,7 +208,7 @@ export class CatalogFeed {
   #deny(layout: LayoutState, access: 'denied' | 'revoked'): void {
     const { reader, onDenied } = this.#deps;
     layout.access = access;
-    if (access === 'revoked') this.#setBlindSpot(layout, layout.revision);
+    if (access === 'revoked') this.#setReadUntil(layout, layout.revision);
     cancelRereads(layout);
     for (const [key, { records, instance }] of this.#listInstances(layout)) {
       // The record that another layout deleted may have been recreated. In that case, keep this record for its details.
@@ -228,7 +228,7 @@ export class CatalogFeed {
     if (this.#layouts.some(({ access, isOptional }) => !isOptional && access !== 'listed')) return;
     for (const layout of this.#layouts.filter(({ access }) => access === 'denied')) {
       for (const [key] of this.#listInstances(layout)) this.#deps.reader.state.delete(key);
-      this.#setBlindSpot(layout, 0);
+      this.#setReadUntil(layout, 0);
     }
   }
 
@@ -255,10 +255,10 @@ export class CatalogFeed {
     // Revisions cannot be compared across a restore.
     for (const other of isReset ? this.#layouts : []) {
       other.tombstones.clear();
-      if (other.access === 'revoked') this.#setBlindSpot(other, 0);
+      if (other.access === 'revoked') this.#setReadUntil(other, 0);
     }
     layout.access = 'listed';
-    this.#setBlindSpot(layout, undefined);
+    this.#setReadUntil(layout, undefined);
     cancelRereads(layout);
     for (const kv of kvs) {
       const key = this.#readKey(layout, kv, false);
@@ -343,12 +343,12 @@ export class CatalogFeed {
     return formatDirectory(root, this.name);
   }
 
-  #setBlindSpot(layout: FeedLayout, readUntil: number | undefined): void {
-    this.#deps.reader.setBlindSpot(this.#formatDirectory(layout), readUntil);
+  #setReadUntil(layout: FeedLayout, readUntil: number | undefined): void {
+    this.#deps.reader.setDeniedDirectory(this.#formatDirectory(layout), readUntil);
   }
 
   #supplies(name: string): boolean {
-    return this.#deps.supplies?.(this, name) ?? true;
+    return this.#deps.isSoleSource?.(this, name) ?? true;
   }
 
   #findRecord(key: InstanceKey): Registration | undefined {

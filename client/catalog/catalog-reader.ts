@@ -81,7 +81,7 @@ export class CatalogReader {
   readonly #leased = new Set<string>();
   readonly #demanded = new WeakSet<InstanceList>();
   readonly #announced = new Set<string>();
-  #blindSpots = new Map<string, number>();
+  #deniedDirectories = new Map<string, number>();
   #demandsAll = false;
   #saved: Pick<SavedCatalog, 'revision' | 'confirmedMs'> | undefined;
   #firstListMs: number | undefined;
@@ -117,14 +117,14 @@ export class CatalogReader {
   }
 
   /** Maps each denied directory to the revision up to which the catalog has its records, or to 0 if it has none. */
-  get blindSpots(): ReadonlyMap<string, number> {
-    return this.#blindSpots;
+  get deniedDirectories(): ReadonlyMap<string, number> {
+    return this.#deniedDirectories;
   }
 
-  setBlindSpot(directory: string, readUntil: number | undefined): void {
-    if (this.#blindSpots.get(directory) === readUntil) return;
-    if (readUntil === undefined) this.#blindSpots.delete(directory);
-    else this.#blindSpots.set(directory, readUntil);
+  setDeniedDirectory(directory: string, readUntil: number | undefined): void {
+    if (this.#deniedDirectories.get(directory) === readUntil) return;
+    if (readUntil === undefined) this.#deniedDirectories.delete(directory);
+    else this.#deniedDirectories.set(directory, readUntil);
     this.#saver?.markChanged();
   }
 
@@ -138,7 +138,7 @@ export class CatalogReader {
   restore(saved: SavedCatalog, isRead: (key: InstanceKey) => boolean): void {
     const { revision, confirmedMs } = saved;
     this.#saved = { revision, confirmedMs };
-    this.#blindSpots = new Map(Object.entries(saved.blindSpots ?? {}));
+    this.#deniedDirectories = new Map(Object.entries(saved.deniedDirectories ?? {}));
     this.#revision = revision;
     this.#deps.tracker.resumeFrom(confirmedMs);
     this.#mirrors.resumeFrom(confirmedMs);
@@ -147,7 +147,9 @@ export class CatalogReader {
 
   save(): SavedCatalog {
     const saved = saveCatalog(this.state, this.#revision, this.#deps.tracker.freshness.confirmedAt?.getTime() ?? 0);
-    return this.#blindSpots.size === 0 ? saved : { ...saved, blindSpots: Object.fromEntries(this.#blindSpots) };
+    return this.#deniedDirectories.size === 0
+      ? saved
+      : { ...saved, deniedDirectories: Object.fromEntries(this.#deniedDirectories) };
   }
 
   /** Must be called before the keys of a list are stored. Returns whether the store was restored or rebuilt. */

@@ -93,7 +93,7 @@ async function readAllChanges(
 async function collectEvents(
   client: KeyCalls,
   range: Range,
-  { from, end, last }: { from: number; end: number; last: number },
+  { from, end, last: currentRevision }: { from: number; end: number; last: number },
   { signal }: CallTarget,
 ): Promise<PastChange[] | number> {
   const changes: PastChange[] = [];
@@ -109,13 +109,13 @@ async function collectEvents(
       if (item.kind === 'compacted') return item.compactRevision;
       if (item.kind === 'events') {
         quietSince = performance.now();
-        if (item.revision > last) break;
+        if (item.revision > currentRevision) break;
         for (const { type, kv } of item.events) {
           changes.push(toPastChange(type === EventType.values.DELETE ? 'delete' : 'put', kv));
         }
         if (changes.length > 2 * REPLAYED_CHANGES_MAX) changes.splice(0, changes.length - REPLAYED_CHANGES_MAX);
         if (item.revision >= end) break;
-      } else if (item.revision >= last && performance.now() - quietSince >= QUIET_MS) break;
+      } else if (item.revision >= currentRevision && performance.now() - quietSince >= QUIET_MS) break;
     }
   } finally {
     clearInterval(timer);

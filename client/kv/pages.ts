@@ -27,7 +27,7 @@ export interface RangePage {
   /** The revision at which every page is read. A watch can resume at the next revision. */
   readonly revision: number;
   /** The number of keys on this and all later pages. */
-  readonly left: number;
+  readonly remaining: number;
 }
 
 /**
@@ -58,7 +58,7 @@ export async function* readPages(
     const { kvs } = page;
     // Capture the last key before yielding, because consumers may mutate the entries.
     const last = kvs.at(-1)?.key;
-    yield { kvs, revision, left: page.count };
+    yield { kvs, revision, remaining: page.count };
     if (!page.more || last === undefined) return;
     from = `${last}\0`;
     if (pageSize !== undefined) continue;

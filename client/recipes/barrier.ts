@@ -94,18 +94,20 @@ export async function meet(
 
 async function waitForParticipants(
   client: EtcdClient,
-  { waiting, full, size }: { waiting: string; full: string; size: number },
+  { waiting: waitingPrefix, full: fullKey, size }: { waiting: string; full: string; size: number },
   signal: AbortSignal,
 ): Promise<void> {
-  const { kvs: present } = await retryTransient(signal, () => client.getPrefix(waiting, { signal }));
+  const { kvs: present } = await retryTransient(signal, () => client.getPrefix(waitingPrefix, { signal }));
   // The last participant to arrive marks the meeting as full, in case others only check after someone has left.
   if (present.length >= size) {
-    await retryTransient(signal, () => client.put(full, '', { signal }));
+    await retryTransient(signal, () => client.put(fullKey, '', { signal }));
     return;
   }
-  const { kvs, header } = await retryTransient(signal, () => client.range({ key: prefixRange(full).key }, { signal }));
+  const { kvs, header } = await retryTransient(signal, () =>
+    client.range({ key: prefixRange(fullKey).key }, { signal }),
+  );
   if (kvs.length > 0) return;
-  for await (const item of client.watch(full, { start_revision: header!.revision + 1, signal })) {
+  for await (const item of client.watch(fullKey, { start_revision: header!.revision + 1, signal })) {
     if (item.kind !== 'progress') return;
   }
   throw toAbortError(signal);

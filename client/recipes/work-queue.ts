@@ -92,7 +92,7 @@ export class WorkQueue implements AsyncDisposable {
     for (;;) {
       if (signal.aborted) throw toAbortError(signal);
       const lease = await retryTransient(signal, () => this.#ensureLease(options));
-      const { free, revision } = await retryTransient(signal, () => this.#listUnclaimed(options));
+      const { unclaimed: free, revision } = await retryTransient(signal, () => this.#listUnclaimed(options));
       if (free.length === 0) await this.#waitForItem(revision + 1, signal);
       for (let next = 0; free.length > 0 && !lease.lost.aborted; next = Math.floor(Math.random() * free.length)) {
         const [item] = free.splice(next, 1);
@@ -135,14 +135,14 @@ export class WorkQueue implements AsyncDisposable {
     }
   }
 
-  async #listUnclaimed(options: CallOptions): Promise<{ free: KeyValue[]; revision: number }> {
+  async #listUnclaimed(options: CallOptions): Promise<{ unclaimed: KeyValue[]; revision: number }> {
     const claims = await this.#client.getPrefix(this.#claimsPrefix, options);
     const taken = new Set(claims.kvs.map((kv) => this.#parseItemId(kv)));
     const { kvs } = await this.#client.range(
       { ...prefixRange(this.#itemsPrefix), limit: taken.size + CANDIDATES_MAX },
       options,
     );
-    return { free: kvs.filter((kv) => !taken.has(this.#parseItemId(kv))), revision: claims.revision };
+    return { unclaimed: kvs.filter((kv) => !taken.has(this.#parseItemId(kv))), revision: claims.revision };
   }
 
   async #claim(item: KeyValue, lease: KeptLease, signal: AbortSignal): Promise<Job | undefined> {

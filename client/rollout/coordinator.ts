@@ -93,7 +93,7 @@ export class Coordinator {
     const { turn } = abandoned;
     if (
       turn !== undefined &&
-      !group.resumed?.includes(turn.id) &&
+      !group.resumedHaltIds?.includes(turn.id) &&
       (await this.#needsHalt(turn.change, group, options))
     ) {
       await this.#store.putHalt({ ...turn, reason: ABANDONED_REASON }, group, options);
@@ -128,7 +128,7 @@ export class Coordinator {
       this.#editedHalt = halt.id;
       return true;
     }
-    return group.resumed?.includes(halt.id) || isSuperseded(this.#client, halt.change, options);
+    return group.resumedHaltIds?.includes(halt.id) || isSuperseded(this.#client, halt.change, options);
   }
 
   /** A host that has received a template fix need not wait for the other hosts to receive it. */
@@ -147,7 +147,7 @@ export class Coordinator {
   async #keepHalt(group: GroupSnapshot, options: CallOptions): Promise<boolean> {
     const state = this.#instance.getState();
     const { change } = state.wanted;
-    this.#stopped = trackBlockingHalt(this.#stopped, state, group, group.resumed);
+    this.#stopped = trackBlockingHalt(this.#stopped, state, group, group.resumedHaltIds);
     if (this.#stopped === undefined || change === undefined) return false;
     if (!(await this.#needsHalt(change, group, options))) return false;
     await this.#store.putHalt({ ...this.#stopped.halt, change }, group, options);

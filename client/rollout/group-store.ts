@@ -33,7 +33,7 @@ import { del, get, present, put, unchanged, unchangedSince } from '../kv/txn.ts'
 export interface GroupSnapshot extends Group {
   readonly revision: number;
   /** The IDs of the halts that an operator has lifted. Undefined if the user lacks permission to read them. */
-  readonly resumed: readonly string[] | undefined;
+  readonly resumedHaltIds: readonly string[] | undefined;
   /** Whether a held turn has lost its marker. */
   readonly hasAbandonedTurns: boolean;
   /** This instance's own records, as currently stored. */
@@ -117,7 +117,7 @@ export class GroupStore {
         return halt?.change.track === parseRecordName(stored) ? { ...halt, revision: stored.mod_revision } : [];
       }),
       baselines: new Map(baselines.flatMap(toBaselineEntry)),
-      resumed:
+      resumedHaltIds:
         this.#resumeKey === undefined ? undefined : resume.flatMap(({ value }) => parseResumed(decodeText(value))),
       ticket: ticket[0],
       isTurnStored: ownHeld.length > 0,

@@ -35,7 +35,7 @@ export interface HeartbeatHost {
   readonly revision: number;
   readonly isAwaitingAnswer: boolean;
   /** The number of responses so far. */
-  readonly responses: number;
+  readonly responseCount: number;
   /** Resolves when the stream responds to a request for `key`, or when `signal` aborts. */
   probe(key: ByteString, signal: AbortSignal): Promise<void>;
   /** Replaces the stream. */
@@ -178,13 +178,13 @@ export class Heartbeat {
 
   /** Any response counts, because the probe response may be queued behind many events. */
   async #isResponsive(key: ByteString, timeoutMs: number): Promise<boolean> {
-    const before = this.#host.responses;
+    const before = this.#host.responseCount;
     await withChildSignal(this.#signal, (until) =>
       Promise.race([this.#host.probe(key, until), sleep(timeoutMs, until)]),
     );
     // After a process stall, timers run before sockets are read, so give a pending response a chance to arrive.
     await nextTurn();
-    return this.#host.responses > before;
+    return this.#host.responseCount > before;
   }
 
   #restart(reason: string): RosterError {

@@ -38,17 +38,17 @@ const PERMANENT_STATUSES: ReadonlySet<number> = new Set([
 
 /** The state of one open stream. */
 interface Session {
-  readonly life: AbortController;
+  readonly abortController: AbortController;
   readonly heartbeat: Heartbeat;
   /** Watches queued for verification. */
   readonly unverified: Watch[];
-  verifying: number;
+  verifyingCount: number;
 }
 
 export class WatchHub implements WatchHost, HeartbeatHost {
   readonly readRevision: HeartbeatHost['readRevision'];
   revision = 0;
-  responses = 0;
+  responseCount = 0;
   readonly #stream: PersistentStream<WatchRequest, WatchResponse>;
   readonly #watches = new Set<Watch>();
   /**
@@ -101,7 +101,7 @@ export class WatchHub implements WatchHost, HeartbeatHost {
     if (session === undefined) return;
     if (watch.mustVerify) {
       session.unverified.push(watch);
-      if (session.verifying < VERIFYING_MAX) void this.#verify(session);
+      if (session.verifyingCount < VERIFYING_MAX) void this.#verify(session);
       return;
     }
     if (watch.heartbeat !== undefined) session.heartbeat.add(watch);
@@ -147,8 +147,8 @@ export class WatchHub implements WatchHost, HeartbeatHost {
   }
 
   async #verify(session: Session): Promise<void> {
-    const { signal } = session.life;
-    session.verifying++;
+    const { signal } = session.abortController;
+    session.verifyingCount++;
     try {
       for (let watch = session.unverified.shift(); watch && !signal.aborted; watch = session.unverified.shift()) {
         if (this.#watches.has(watch)) await watch.verify(signal);
@@ -158,19 +158,24 @@ export class WatchHub implements WatchHost, HeartbeatHost {
       if (!(error instanceof RosterError)) throw error;
       if (!signal.aborted) this.#stream.restart(error);
     } finally {
-      session.verifying--;
+      session.verifyingCount--;
     }
   }
 
   #onOpen(): void {
     this.#resetSession();
     const life = new AbortController();
-    this.#session = { life, heartbeat: new Heartbeat(this, life.signal), unverified: [], verifying: 0 };
+    this.#session = {
+      abortController: life,
+      heartbeat: new Heartbeat(this, life.signal),
+      unverified: [],
+      verifyingCount: 0,
+    };
     for (const watch of this.#watches) if (!watch.released) this.create(watch);
   }
 
   #onResponse(response: WatchResponse): void {
-    this.responses++;
+    this.responseCount++;
     // etcd's gRPC proxy synthesizes some headers, which have no cluster ID.
     if (response.header?.cluster_id) this.revision = Math.max(this.revision, response.header.revision);
     if (response.created) {
@@ -223,7 +228,7 @@ export class WatchHub implements WatchHost, HeartbeatHost {
   }
 
   #resetSession(): void {
-    this.#session?.life.abort();
+    this.#session?.abortController.abort();
     this.#session = undefined;
     this.revision = 0;
     this.#creating = [];

@@ -53,7 +53,7 @@ const EXIT_MISSING_KEYS = 3;
 /** Validated settings, with their open backends and logger. */
 interface Session {
   settings: Settings;
-  opened: OpenedBackends;
+  backends: OpenedBackends;
   keyFile: SecretKeyFile | undefined;
   log: Logger;
 }
@@ -109,7 +109,7 @@ async function openSession(settings: Settings, limitMs: number, signal: AbortSig
   const keyFile = await readKeyFile(settings, log);
   const opened = await retryUntilAvailable(() => openBackends(settings, deps, log), limitMs, signal, log);
   for (const warning of settings.warnings) log.warn({}, warning);
-  return { settings, opened, keyFile, log };
+  return { settings, backends: opened, keyFile, log };
 }
 
 async function readKeyFile({ secretKeyFile }: Settings, log: Logger): Promise<SecretKeyFile | undefined> {
@@ -135,7 +135,7 @@ async function runSessions(
     try {
       const settings = (await readSettings(argv, io.environment ?? process.env))!;
       const fresh = await openSession({ ...settings, onetime: false }, settings.timeoutMs, signal, io);
-      next?.opened.close();
+      next?.backends.close();
       next = fresh;
       log.info(
         {},
@@ -165,7 +165,7 @@ async function runSessions(
       if (next !== undefined && !isSameReporter(session.settings, next.settings)) await publisher?.reporter?.close();
       // Leave the published keys in place if another session will replace them.
       await publisher?.close(next !== undefined && !signal.aborted);
-      session.opened.close();
+      session.backends.close();
     }
     restart = new AbortController();
     session = next;
@@ -181,7 +181,7 @@ interface RunningSession extends Session {
   publisher: Publisher | undefined;
 }
 
-async function openPublisher({ settings, opened, log }: Session): Promise<Publisher | undefined> {
+async function openPublisher({ settings, backends: opened, log }: Session): Promise<Publisher | undefined> {
   const { publish, onetime, nodeName } = settings;
   if (publish === 'none' || onetime || opened.store === undefined) return undefined;
   const { Publisher } = await import('./publisher.ts');
@@ -236,7 +236,7 @@ async function renderOnce(
   io: ConfdIo,
   monitor: Monitor | undefined,
 ): Promise<number> {
-  const { settings, opened, log } = session;
+  const { settings, backends: opened, log } = session;
   const outputs = new Map<string, Uint8Array>();
   const show = settings.stdout ? (dest: string, content: Uint8Array) => void outputs.set(dest, content) : undefined;
   const attempt = async () => {
@@ -263,7 +263,7 @@ function printFiles(files: ReadonlyMap<string, Uint8Array>, print: (bytes: Uint8
 }
 
 function createRenderer(
-  { settings, opened, keyFile, log, children, accepted, stopping, publisher }: RunningSession,
+  { settings, backends: opened, keyFile, log, children, accepted, stopping, publisher }: RunningSession,
   io: ConfdIo,
   monitor: Monitor | undefined,
   show?: (dest: string, content: Uint8Array) => void,
@@ -286,7 +286,7 @@ function createRenderer(
     print: io.print ?? ((text) => void process.stdout.write(text)),
     hooks: monitor?.createHooks(io.hooks) ?? io.hooks ?? {},
     ...(settings.backends.includes('env') ? { environment: io.environment ?? process.env } : {}),
-    ...(show === undefined ? {} : { show }),
+    ...(show === undefined ? {} : { onOutput: show }),
     ...(publisher === undefined ? {} : { publisher }),
     ...(io.onReady === undefined ? {} : { onReady: io.onReady }),
   });

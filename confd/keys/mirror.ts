@@ -80,7 +80,7 @@ export interface MirrorOptions {
   /** Load and watch ranges automatically. Otherwise, call {@link Mirror.refresh} to list them. */
   readonly watch: boolean;
   /** Log a warning for any range with more keys than this. */
-  readonly manyKeys?: number;
+  readonly keyWarningThreshold?: number;
   readonly retainMs?: number;
   readonly hold?: HoldOptions | undefined;
 }
@@ -105,7 +105,7 @@ export class Mirror implements KeySource {
   readonly #directoryScopes = new Set<string>();
 
   constructor(client: ListingClient, log: Logger, options: MirrorOptions) {
-    this.#manyKeys = options.manyKeys ?? KEY_COUNT_WARNING_THRESHOLD;
+    this.#manyKeys = options.keyWarningThreshold ?? KEY_COUNT_WARNING_THRESHOLD;
     this.#client = client;
     this.#log = log;
     this.tracker = trackFreshness('renderer', log);

@@ -67,7 +67,7 @@ export class Reader {
   }
 
   /** Number of keys and directories visited by globs, as a measure of their cost. */
-  get visited(): number {
+  get visitedCount(): number {
     return this.#visited;
   }
 

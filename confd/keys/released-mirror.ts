@@ -39,7 +39,7 @@ class ReleasedMirror extends Mirror implements KeySource {
     use: (tree: KeyTree, revision: number) => T,
   ): Promise<T> {
     if (!this.releases.isKnown)
-      await withChildSignal(signal, (until) => Promise.race([this.releases.known, waitForAbort(until)]));
+      await withChildSignal(signal, (until) => Promise.race([this.releases.ready, waitForAbort(until)]));
     return super.snapshot(scopes, signal, use);
   }
 

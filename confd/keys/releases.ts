@@ -79,14 +79,14 @@ export class CanaryOverlay {
   #wasDenied = false;
   readonly #deniedBackoff = new Backoff(RETRY_MIN_MS, DENIED_RETRY_MS);
   /** Resolves once the assignments are known, or the store has denied access to them. */
-  readonly known: Promise<void>;
+  readonly ready: Promise<void>;
 
   constructor(client: EtcdClient, keys: ReplaceableKeys, instance: Instance, log: Logger) {
     this.#client = client;
     this.#keys = keys;
     this.#instance = instance;
     this.#log = log;
-    this.known = new Promise((resolve) => {
+    this.ready = new Promise((resolve) => {
       this.#markKnown = () => {
         this.#isKnown = true;
         resolve();

@@ -36,7 +36,7 @@ export type ReloadEvent = 'want' | 'stage' | 'drop' | 'write' | 'match' | 'begin
 
 interface Transition {
   /** The event applies only in these reload states. */
-  readonly only?: readonly Reload[];
+  readonly allowedStates?: readonly Reload[];
   /** Phases that are not listed are unchanged. */
   readonly phase: Readonly<Partial<Record<Phase, Phase>>>;
   readonly reload?: Reload;
@@ -57,13 +57,13 @@ const TRANSITIONS: Readonly<Record<ReloadEvent, Transition>> = {
   /** The version is on disk, and no reload is needed. */
   match: { phase: fromAny('loaded'), reload: 'none' },
   /** A reload starts. If the file is rewritten before it finishes, the new version needs another reload. */
-  begin: { only: ['due'], phase: {}, reload: 'running' },
+  begin: { allowedStates: ['due'], phase: {}, reload: 'running' },
   /** The reload has succeeded. */
-  load: { only: ['running'], phase: { written: 'loaded', restored: 'refused' }, reload: 'none' },
+  load: { allowedStates: ['running'], phase: { written: 'loaded', restored: 'refused' }, reload: 'none' },
   /** The reload failed. If it also fails with the previous file, the version is not at fault and is retried. */
-  fail: { only: ['running'], phase: { restored: 'wanted' }, reload: 'due' },
+  fail: { allowedStates: ['running'], phase: { restored: 'wanted' }, reload: 'due' },
   /** The previous file has been restored after a failed reload. */
-  restore: { only: ['due'], phase: { written: 'restored' } },
+  restore: { allowedStates: ['due'], phase: { written: 'restored' } },
 };
 
 export class ReloadState {
@@ -102,7 +102,7 @@ export class ReloadState {
   }
 
   step(event: ReloadEvent): void {
-    const { only, phase, reload } = TRANSITIONS[event];
+    const { allowedStates: only, phase, reload } = TRANSITIONS[event];
     if (only !== undefined && !only.includes(this.#reload)) return;
     this.#phase = phase[this.#phase] ?? this.#phase;
     this.#reload = reload ?? this.#reload;

@@ -91,7 +91,7 @@ export class Reloader {
     this.#members = members;
     this.#onDue = onDue;
     if (action?.kind !== 'child') return;
-    this.#child = settings.children.take(action, settings.log);
+    this.#child = settings.children.acquire(action, settings.log);
     this.#child.onCrash = (outcome, isEarly) => {
       this.#exit = new Error(`exec_cmd exited: ${outcome}`);
       settings.onCrash(members, outcome, isEarly);

@@ -81,7 +81,7 @@ export class SupervisedChild {
     this.#shouldRun = false;
     this.#restart.abort();
     this.#program?.stop('SIGTERM', STOP_TIMEOUT_MS);
-    await this.#program?.gone;
+    await this.#program?.allExited;
   }
 
   #start(): Program {
@@ -111,7 +111,7 @@ export class SupervisedChild {
     const isReload = performance.now() - this.#signaledMs < SIGNAL_EXIT_MS;
     this.#signaledMs = Number.NEGATIVE_INFINITY;
     if (!isReload) this.onCrash(outcome, ranMs <= RESTART_MAX_MS);
-    await Promise.all([sleep(pauseMs, signal), previous.gone]);
+    await Promise.all([sleep(pauseMs, signal), previous.allExited]);
     if (signal.aborted) return;
     const program = this.#start();
     const hasEnded = await withTimeout(program.ended, RESTART_MAX_MS, signal);

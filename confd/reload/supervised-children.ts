@@ -13,7 +13,7 @@ export class SupervisedChildren {
   readonly #new = new Set<SupervisedChild>();
 
   /** Returns the child for a command, which may already be running. */
-  take({ command, signal, scope }: ChildSpec, log: Logger): SupervisedChild {
+  acquire({ command, signal, scope }: ChildSpec, log: Logger): SupervisedChild {
     const id = JSON.stringify([command, signal]);
     const child = this.#children.get(id) ?? new SupervisedChild(command, signal);
     if (!this.#children.has(id)) this.#new.add(child);

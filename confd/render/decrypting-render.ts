@@ -89,7 +89,7 @@ export class DecryptingRender {
     const content = this.#tryRender(template, this.#reader, { names, now, services: this.services });
     const reader = this.#ciphertextReader;
     const services = reader && new ServiceReader(this.#catalog, reader, this.#resource.holds, false);
-    const sealed = reader && this.#tryRender(template, reader, { names: names.known, now, services });
+    const sealed = reader && this.#tryRender(template, reader, { names: names.cached, now, services });
     if (content instanceof Error) throw this.#redactError(content, sealed);
     return {
       content,

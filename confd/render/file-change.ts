@@ -28,7 +28,7 @@ export async function changeFiles(units: readonly RenderUnit[], options: ChangeO
   const isRejected = error instanceof CheckError && others.every((other) => other instanceof CheckError);
   if (isRejected && fallBackToAccepted(units, 'check', error) && (await tryChange(units, options)) === undefined)
     return;
-  for (const unit of units) unit.giveUp(errors.get(unit));
+  for (const unit of units) unit.discardOutput(errors.get(unit));
 }
 
 /**

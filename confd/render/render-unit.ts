@@ -139,7 +139,7 @@ export class RenderUnit implements KeyReader {
     if (phase === 'written') state = 'reload pending';
     if (error !== undefined) state = 'failed';
     const status = { resource: file, dest, state, revision: this.#revision, error };
-    return state === 'in sync' && this.#requirements.reloads
+    return state === 'in sync' && this.#requirements.needsReload
       ? { ...status, reloadConfirmed: this.isConfirmed }
       : status;
   }
@@ -184,7 +184,7 @@ export class RenderUnit implements KeyReader {
     const { output } = this.wanted;
     if (output === undefined) return undefined;
     this.#revision = output.revision;
-    const { show } = this.#settings;
+    const { onOutput: show } = this.#settings;
     if (show !== undefined) {
       if (output.content !== undefined) show(this.resource.dest, output.sealed ?? output.content);
       this.#finish(output);
@@ -246,18 +246,18 @@ export class RenderUnit implements KeyReader {
    * Discards the latest output, which cannot be used now and will be re-rendered later. Pass `error` if this file
    * caused the failure.
    */
-  giveUp(error?: unknown): void {
+  discardOutput(error?: unknown): void {
     const { output } = this.wanted;
     if (output !== undefined) {
       this.#recordHistory(output.insteadOf?.output ?? output);
       this.#mustCompare = true;
-      this.wanted.renderAgain();
+      this.wanted.invalidate();
     }
     if (error !== undefined) this.fail(classifyFailure(error), error);
   }
 
   fail(stage: FailureStage, error: unknown): void {
-    if (stage !== 'reload') this.wanted.renderAgain();
+    if (stage !== 'reload') this.wanted.invalidate();
     this.#failures.fail(stage, error);
   }
 

@@ -89,7 +89,7 @@ export interface RendererOptions {
   /** Prints the noop diff. If unset, the diff is discarded. */
   print?: (text: string) => void;
   /** If set, receives each target's content, and nothing is compared, written or run. */
-  show?: (dest: string, content: Buffer) => void;
+  onOutput?: (dest: string, content: Buffer) => void;
 }
 
 /** Receives the status of the renderer's templates. Implemented in publisher.ts. */
@@ -508,7 +508,14 @@ export class Renderer {
   }
 
   #buildGroupSettings(mirror: KeySource): GroupSettings {
-    const { noop = false, syncOnly = false, keepStageFile = false, hooks = {}, print = () => {}, show } = this.#options;
+    const {
+      noop = false,
+      syncOnly = false,
+      keepStageFile = false,
+      hooks = {},
+      print = () => {},
+      onOutput: show,
+    } = this.#options;
     return {
       noop,
       syncOnly,
@@ -521,7 +528,7 @@ export class Renderer {
       staleStages: this.#staleStages,
       hooks,
       print,
-      ...(show === undefined ? {} : { show }),
+      ...(show === undefined ? {} : { onOutput: show }),
       log: this.#log,
       mirror,
       index: this.#index,

@@ -54,9 +54,9 @@ export class ResourceSet implements Reloadable {
     const runsCommands = !settings.syncOnly && !settings.noop;
     const reloads = runsCommands && resource.reload.action !== undefined;
     const duties = {
-      reloads,
+      needsReload: reloads,
       // For HAProxy, the previous configuration also shows which servers have changed.
-      restores:
+      needsBackup:
         runsCommands &&
         (resource.reload.rollback ||
           resource.checkCommand !== undefined ||

@@ -116,7 +116,7 @@ export class TemplateRun {
   captureServices(): ServiceLists | undefined {
     if (this.#last === undefined) return undefined;
     if (this.hasSecretReads) return new Map();
-    const { used, respelled } = this.#last.services;
+    const { used, caseVariantNames: respelled } = this.#last.services;
     return this.#settings.appliedServices?.capture(
       this.#resource,
       this.#last.reads,

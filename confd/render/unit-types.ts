@@ -26,7 +26,7 @@ export interface UnitSettings extends FileSettings {
   appliedServices: AppliedServices | undefined;
   hooks: RendererHooks;
   /** If set, receives each target's content, and nothing is compared, written or run. */
-  show?: (dest: string, content: Buffer) => void;
+  onOutput?: (dest: string, content: Buffer) => void;
 }
 
 export interface UnitRequirements extends FileRequirements {

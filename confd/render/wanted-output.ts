@@ -55,7 +55,7 @@ export class DesiredOutput {
   }
 
   /** Drops the last output, if it is not in use yet. The target is rendered again in the next pass. */
-  renderAgain(): void {
+  invalidate(): void {
     if (this.#output !== undefined) this.#changedKeys.add(this.#output);
     this.#output = undefined;
     this.isStale = true;

@@ -89,7 +89,7 @@ export class ServiceCatalog {
       mirrorOptions: { tracker, onError, isGrouped: true },
       reader: this.#reader,
       skipped: new SkippedKeys((skipped) => log.warn(skipped, 'invalid service record skipped')),
-      supplies: (feed, name) => (this.#feeds.get(name) ?? this.#feeds.get(ALL_SERVICES)) === feed,
+      isSoleSource: (feed, name) => (this.#feeds.get(name) ?? this.#feeds.get(ALL_SERVICES)) === feed,
       onUpdate: (feed) => this.#update(feed),
       // The templates that request the service report it.
       onDenied: () => {},

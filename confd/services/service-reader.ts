@@ -25,7 +25,7 @@ export class ServiceReader implements ServiceSource {
   /** IDs of the held instances returned to the render, keyed by service. Filters may exclude other held instances. */
   readonly held = new Map<string, Set<string>>();
   /** The names in {@link used} whose instances were found under a case variant. */
-  readonly respelled = new Set<string>();
+  readonly caseVariantNames = new Set<string>();
   readonly #listed = new Set<string>();
   readonly #catalog: ServiceCatalog | undefined;
   readonly #keys: Reader;
@@ -61,7 +61,7 @@ export class ServiceReader implements ServiceSource {
       catalog.watchVariants();
       return this.#select(catalog, query);
     }
-    for (const each of [name, ...variants]) if (!found.includes(each)) this.respelled.add(each);
+    for (const each of [name, ...variants]) if (!found.includes(each)) this.caseVariantNames.add(each);
     return found
       .flatMap((other) => this.#select(catalog, { ...query, name: other }))
       .sort((a, b) => compareText(a.id, b.id));

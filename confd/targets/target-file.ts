@@ -61,9 +61,9 @@ export interface FileSettings extends RedactionPolicy {
 /** Follow-up steps required after the target changes. */
 export interface FileRequirements {
   /** The service needs a reload. */
-  readonly reloads: boolean;
+  readonly needsReload: boolean;
   /** The replaced content may have to be restored. */
-  readonly restores: boolean;
+  readonly needsBackup: boolean;
 }
 
 /** A version that has passed its own checks and only has to be written. */
@@ -128,9 +128,9 @@ export class TargetFile {
     const [current, hadPrevious] = await Promise.all([this.#inspect(place, content), hasPrevious(place.dest)]);
     const shown = { before: this.#redactContent(current, wanted), after: sealed ?? content };
     this.#history.recordComparison({ ...current, content: shown.before });
-    const keepsPrevious = this.#requirements.restores || (isRisky && this.#requirements.reloads);
+    const keepsPrevious = this.#requirements.needsBackup || (isRisky && this.#requirements.needsReload);
     let unproven = hadPrevious;
-    if (unproven && this.#requirements.reloads && !current.reloadPending) {
+    if (unproven && this.#requirements.needsReload && !current.reloadPending) {
       // Left behind by version 0.1.0, which does not remove it after a reload. It may be much older than the current
       // file.
       await dropPrevious(place.dest);
@@ -167,7 +167,7 @@ export class TargetFile {
   async write({ content, place, current, path, keepsPrevious }: StagedFile): Promise<void> {
     const { dest } = place;
     if (current.inSync || this.#settings.noop) return;
-    const { reloads } = this.#requirements;
+    const { needsReload: reloads } = this.#requirements;
     // A backup must not stay readable when the mode of its target is tightened.
     const backup = this.#settings.hasSecrets ? { ...current, mode: OWNER_ONLY } : current;
     await createBackup(dest, backup, this.#resource.backups);
@@ -187,7 +187,7 @@ export class TargetFile {
       this.#settings.print(previewOf(dest, shown.before, shown.after));
     }
     // The marker file indicates a pending reload, possibly from before a restart.
-    if (this.#requirements.reloads && (!current.inSync || current.reloadPending)) return true;
+    if (this.#requirements.needsReload && (!current.inSync || current.reloadPending)) return true;
     const needsCleanup = current.reloadPending || unproven || (keepsPrevious && !current.inSync);
     if (needsCleanup && !this.#settings.noop) await this.accept();
     return false;

@@ -48,7 +48,7 @@ interface RenderState extends RenderInputs {
   /** Values that `set` stores for `var`. */
   readonly variables: Map<string, unknown>;
   /** Length of the output so far. */
-  written: number;
+  outputLength: number;
 }
 
 /** The current render. Renders are synchronous, so there is at most one. */
@@ -62,10 +62,10 @@ function requireActiveRender(name: string): RenderState {
 /** Reads keys and charges the cost to the render budget. */
 function read<T>(name: string, run: (keys: Reader) => T): T {
   const { keys } = requireActiveRender(name);
-  const before = keys.visited;
+  const before = keys.visitedCount;
   const result = run(keys);
   // The reader counts a key that matches a pattern twice.
-  const visited = Math.ceil((keys.visited - before) / 2);
+  const visited = Math.ceil((keys.visitedCount - before) / 2);
   renderBudget().spend(Math.max(visited, Array.isArray(result) ? result.length : 0));
   return result;
 }
@@ -241,8 +241,8 @@ function wrapServicesHelper(helper: Handlebars.HelperDelegate): Handlebars.Helpe
 /** Charges text to the budget before it is added to the output. */
 function write(length: number): void {
   const render = requireActiveRender('template');
-  render.written += length;
-  renderBudget().chargeString(render.written, length);
+  render.outputLength += length;
+  renderBudget().chargeString(render.outputLength, length);
 }
 
 /** Charges one program execution to the budget: a loop iteration, a branch or a partial. */
@@ -362,7 +362,7 @@ export class Template {
 
   /** Returns the output. Throws {@link TemplateError} for a missing key or name, or an invalid function call. */
   render(keys: Reader, inputs: RenderInputs): string {
-    active = { ...inputs, keys, variables: new Map(), written: 0 };
+    active = { ...inputs, keys, variables: new Map(), outputLength: 0 };
     const context = inputs.item === undefined ? createBareRecord([]) : toPairRecord(inputs.item);
     const options = { ...RUNTIME_OPTIONS, partials: this.#partials };
     try {

@@ -38,7 +38,7 @@ async function awaitAnswer<T>(query: Promise<readonly T[]>): Promise<readonly T[
 interface Entry {
   ask(): Promise<readonly unknown[]>;
   /** undefined until the lookup has completed. */
-  answer: readonly unknown[] | undefined;
+  result: readonly unknown[] | undefined;
   /** Whether the name has been used since the last full refresh. */
   wanted: boolean;
 }
@@ -54,7 +54,7 @@ export class NameCache implements NameLookups {
 
   /** Whether any name in use is still unresolved. */
   get unresolved(): boolean {
-    return [...this.#entries.values()].some((entry) => entry.answer === undefined);
+    return [...this.#entries.values()].some((entry) => entry.result === undefined);
   }
 
   addresses(name: string): readonly string[] {
@@ -66,8 +66,8 @@ export class NameCache implements NameLookups {
   }
 
   /** The cached results, for a render that must not trigger lookups. */
-  get known(): NameLookups {
-    const answer = (id: string) => this.#entries.get(id)?.answer ?? [];
+  get cached(): NameLookups {
+    const answer = (id: string) => this.#entries.get(id)?.result ?? [];
     return {
       addresses: (name) => answer(`address ${name}`) as readonly string[],
       services: (name) => answer(`service ${name}`) as readonly ServiceRecord[],
@@ -79,11 +79,11 @@ export class NameCache implements NameLookups {
     const lookups: Promise<void>[] = [];
     for (const [id, entry] of this.#entries) {
       if (which === 'all' && !entry.wanted) this.#entries.delete(id);
-      else if (which === 'all' || entry.answer === undefined) {
+      else if (which === 'all' || entry.result === undefined) {
         if (which === 'all') entry.wanted = false;
         lookups.push(
           awaitAnswer(entry.ask()).then((answer) => {
-            entry.answer = answer;
+            entry.result = answer;
           }),
         );
       }
@@ -92,9 +92,9 @@ export class NameCache implements NameLookups {
   }
 
   #getAnswer(id: string, query: Entry['ask']): readonly unknown[] {
-    const entry = this.#entries.get(id) ?? { ask: query, answer: undefined, wanted: true };
+    const entry = this.#entries.get(id) ?? { ask: query, result: undefined, wanted: true };
     this.#entries.set(id, entry);
     entry.wanted = true;
-    return entry.answer ?? [];
+    return entry.result ?? [];
   }
 }

@@ -8,7 +8,7 @@ export interface CopyAsProps {
   /** `form` contains the current values of the enclosing form. */
   readonly commands: (form: FormData) => Commands;
   /** Shows the menu only once the form's fields are filled in, because there is nothing to copy before then. */
-  readonly filled?: boolean;
+  readonly requiresInput?: boolean;
   /** Defaults to all languages. */
   readonly languages?: readonly (keyof Commands)[] | undefined;
 }
@@ -16,11 +16,11 @@ export interface CopyAsProps {
 const ALL_LANGUAGES = ['rosterctl', 'curl', 'TypeScript'] as const;
 
 /** Copies a screen's action as a shell command or code snippet. */
-export function CopyAs({ commands, filled = false, languages }: CopyAsProps): JSX.Element {
+export function CopyAs({ commands, requiresInput: filled = false, languages }: CopyAsProps): JSX.Element {
   const [result, setResult] = useState<string>();
   return (
     <span class={filled ? 'copy filled' : 'copy'}>
-      <Menu title={result ?? t('Copy as')} look="btn">
+      <Menu title={result ?? t('Copy as')} buttonClass="btn">
         <CopyItems commands={commands} languages={languages} onDone={setResult} />
       </Menu>
     </span>

@@ -10,7 +10,7 @@ export interface FormDialogProps {
   readonly title: string;
   readonly button: string;
   /** Whether the action is destructive. */
-  readonly harmful?: boolean;
+  readonly isDestructive?: boolean;
   /** The equivalent commands for the "Copy as" menu. */
   readonly commands: (form: FormData) => Commands;
   readonly languages?: readonly (keyof Commands)[];
@@ -23,7 +23,17 @@ export interface FormDialogProps {
 }
 
 export function FormDialog(props: FormDialogProps): JSX.Element {
-  const { title, button, harmful = false, waits = false, commands, languages, children, onSubmit, onClose } = props;
+  const {
+    title,
+    button,
+    isDestructive: harmful = false,
+    waits = false,
+    commands,
+    languages,
+    children,
+    onSubmit,
+    onClose,
+  } = props;
   const dialog = useRef<HTMLDialogElement>(null);
   const [error, setError] = useState<unknown>();
   const [busy, setBusy] = useState(false);
@@ -48,7 +58,7 @@ export function FormDialog(props: FormDialogProps): JSX.Element {
           <button type="button" class="btn" onClick={() => dialog.current!.close()}>
             {t('Cancel')}
           </button>
-          <CopyAs filled commands={commands} languages={languages} />
+          <CopyAs requiresInput commands={commands} languages={languages} />
         </div>
       </form>
     </dialog>

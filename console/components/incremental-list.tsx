@@ -6,12 +6,17 @@ export interface IncrementalListProps<T> {
   readonly all: readonly T[];
   /** Items per batch. */
   readonly size: number;
-  readonly piece: (entries: readonly T[], at: number) => ComponentChildren;
+  readonly renderChunk: (entries: readonly T[], at: number) => ComponentChildren;
   /** Tag of the end-of-list sentinel. Inside a table, it must be a table section. */
   readonly end?: 'div' | 'tbody';
 }
 
-export function IncrementalList<T>({ all, size, piece, end: End = 'div' }: IncrementalListProps<T>): JSX.Element {
+export function IncrementalList<T>({
+  all,
+  size,
+  renderChunk: piece,
+  end: End = 'div',
+}: IncrementalListProps<T>): JSX.Element {
   const [batchCount, setBatchCount] = useState(1);
   const end = useRef<HTMLElement>(null);
   const isComplete = batchCount * size >= all.length;

@@ -12,7 +12,7 @@ export interface MenuProps {
   /** Accessible name, if the button's text is not descriptive. */
   readonly label?: string;
   /** CSS classes for the button. */
-  readonly look: string;
+  readonly buttonClass: string;
   /** CSS classes in addition to `menu`. */
   readonly kind?: string;
   readonly current?: boolean;
@@ -23,7 +23,7 @@ export interface MenuProps {
 const GAP = 4;
 const WINDOW_MARGIN = 8;
 
-export function Menu({ title, label, look, kind, current = false, children }: MenuProps): JSX.Element {
+export function Menu({ title, label, buttonClass: look, kind, current = false, children }: MenuProps): JSX.Element {
   const id = useId();
   const button = useRef<HTMLButtonElement>(null);
   const menu = useRef<HTMLDivElement>(null);

@@ -3,10 +3,10 @@ import { useState } from 'preact/hooks';
 import type { Change } from './changes.ts';
 
 export interface PausedChanges {
-  readonly shown: readonly Change[];
+  readonly visible: readonly Change[];
   /** Number of newer changes not yet shown. */
-  readonly newer: number;
-  readonly show: () => void;
+  readonly newerCount: number;
+  readonly showNewer: () => void;
   /** Event handlers for the list element. */
   readonly hold: { readonly onMouseEnter: () => void; readonly onMouseLeave: () => void };
 }
@@ -18,9 +18,9 @@ export function usePausedChanges(all: readonly Change[]): PausedChanges {
   const [held, setHeld] = useState<number>();
   const shown = held === undefined ? all : all.filter(({ revision }) => revision <= held);
   return {
-    shown,
-    newer: all.length - shown.length,
-    show: () => setHeld(latest),
+    visible: shown,
+    newerCount: all.length - shown.length,
+    showNewer: () => setHeld(latest),
     hold: { onMouseEnter: () => setHeld(latest), onMouseLeave: () => setHeld(undefined) },
   };
 }

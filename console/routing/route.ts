@@ -5,7 +5,7 @@ import { type Bytes, fromPath, toPath } from '../store/bytes.ts';
 export interface Route {
   readonly screen: string;
   /** The selected item, such as a key, or undefined if nothing is selected. */
-  readonly chosen: Bytes | undefined;
+  readonly selected: Bytes | undefined;
   readonly query: URLSearchParams;
 }
 
@@ -23,7 +23,7 @@ function parse(): Route {
   const screen = slash < 0 ? path : path.slice(0, slash);
   return {
     screen: SCREEN_ALIASES[screen] ?? screen,
-    chosen: slash < 0 ? undefined : fromPath(path.slice(slash + 1)),
+    selected: slash < 0 ? undefined : fromPath(path.slice(slash + 1)),
     query: new URLSearchParams(query),
   };
 }

@@ -119,7 +119,7 @@ export class RangeReader {
     const error = this.#step(limits, (store, ...args) => {
       const slice = store.slice(...args);
       for (const kv of slice.kvs) kvs.push(kv);
-      return { given: slice.kvs.length, seen: slice.seen, next: slice.next };
+      return { emitted: slice.kvs.length, seen: slice.seen, next: slice.next };
     });
     return error ?? kvs;
   }
@@ -138,7 +138,7 @@ export class RangeReader {
     if (replaced !== undefined || this.done) return replaced;
     const pairs = this.#wantsPairs ? Math.min(limits.pairs, this.#limit - this.#returned) : 0;
     const sliceLimits = { pairs, bytes: limits.bytes, looks: STEP_SCAN_KEYS_MAX };
-    const { given, seen, next } = read(held.store, this.#from!, this.#to, held.revision, sliceLimits);
+    const { emitted: given, seen, next } = read(held.store, this.#from!, this.#to, held.revision, sliceLimits);
     this.#from = next;
     this.#seen += seen;
     this.#returned += given;

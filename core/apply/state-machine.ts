@@ -143,7 +143,7 @@ export class StateMachine implements Machine {
   /** The index recorded by the last commit. */
   #recordedIndex = 0;
   /** Background tasks. {@link work} runs them round-robin so that no task starves the others. */
-  readonly #background: readonly { waiting(): boolean; work(): void }[];
+  readonly #background: readonly { hasWork(): boolean; work(): void }[];
   #taskIndex = 0;
   readonly #source: StoreSource = { store: () => this.store, hold: () => this.#compaction.hold() };
 
@@ -164,11 +164,11 @@ export class StateMachine implements Machine {
       onWork: () => this.onWork?.(),
     });
     this.#background = [
-      { waiting: () => this.#snapshots.hasWork, work: () => this.#snapshots.work() },
-      { waiting: () => this.#compaction.hasWork, work: () => this.#compaction.work() },
-      { waiting: () => this.hub.hasPendingWork, work: () => void this.hub.work() },
-      { waiting: () => this.#hashes.hasWork, work: () => this.#hashes.work(this.#state) },
-      { waiting: () => this.store.authors.hasPendingWork, work: () => this.store.authors.work() },
+      { hasWork: () => this.#snapshots.hasWork, work: () => this.#snapshots.work() },
+      { hasWork: () => this.#compaction.hasWork, work: () => this.#compaction.work() },
+      { hasWork: () => this.hub.hasPendingWork, work: () => void this.hub.work() },
+      { hasWork: () => this.#hashes.hasWork, work: () => this.#hashes.work(this.#state) },
+      { hasWork: () => this.store.authors.hasPendingWork, work: () => this.store.authors.work() },
     ];
   }
 
@@ -221,7 +221,7 @@ export class StateMachine implements Machine {
   }
 
   /** The minimum version across all members, as agreed in the log. Empty while any member is older than 0.2.0. */
-  get agreedRelease(): string {
+  get agreedVersion(): string {
     return this.#applied.release;
   }
 
@@ -323,11 +323,11 @@ export class StateMachine implements Machine {
     for (let tried = 0; tried < tasks.length; tried++) {
       this.#taskIndex = (this.#taskIndex + 1) % tasks.length;
       const task = tasks[this.#taskIndex]!;
-      if (!task.waiting()) continue;
+      if (!task.hasWork()) continue;
       task.work();
       break;
     }
-    return tasks.some((task) => task.waiting());
+    return tasks.some((task) => task.hasWork());
   }
 
   read(): ViewReader {

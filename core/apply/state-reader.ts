@@ -58,7 +58,7 @@ export class ViewReader implements StateReader {
   }
 
   /** Visits the rows of one bucket: see {@link BackendView.scanBorrowed}. */
-  scanLent(...args: Parameters<BackendView['scanBorrowed']>): void {
+  scanBorrowed(...args: Parameters<BackendView['scanBorrowed']>): void {
     assert(!this.#closed, 'the state reader is closed');
     this.#view.scanBorrowed(...args);
   }

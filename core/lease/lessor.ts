@@ -159,7 +159,7 @@ export class Lessor implements KeyLeases {
     if (lease === undefined) return undefined;
     const now = this.#clock.nowMs();
     if (this.#expiryMs(lease) <= now) return undefined;
-    if (lease.isInherited) this.#grace.noteFirstRenewal(now);
+    if (lease.isInherited) this.#grace.recordFirstRenewal(now);
     lease.isInherited = false;
     lease.expiresAtMs = now + lease.ttlSeconds * 1000;
     // Usually leave the lease's queue position alone: checking it early is cheaper than moving it on every renewal.

@@ -22,7 +22,7 @@ export class ReconnectGrace {
   #sinceMs = Number.NEGATIVE_INFINITY;
   #untilMs = Number.NEGATIVE_INFINITY;
 
-  noteFirstRenewal(nowMs: number): void {
+  recordFirstRenewal(nowMs: number): void {
     if (++this.#renewals <= RENEWALS_WITHOUT_GRACE) return;
     // Renewals arrive in bursts, so the first period starts with the maximum credit.
     const creditMs = this.#renewals === RENEWALS_WITHOUT_GRACE + 1 ? GRACE_LEAD_MS_MAX : GRACE_MS_PER_RENEWAL;

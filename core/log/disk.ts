@@ -12,7 +12,7 @@ export interface WriteHint {
    * True if the write has a single entry and nothing is queued behind it. Latency then matters more than keeping the
    * thread free, so the implementation can write on the calling thread if the disk has been fast recently.
    */
-  readonly alone: boolean;
+  readonly isSingleEntry: boolean;
 }
 
 /**

@@ -119,7 +119,7 @@ function rewriteSpareHeader(disk: LogDisk, { spare, identity }: Recovered, next:
     return;
   }
   const header = encodeSegmentHeader({ version: FORMAT_VERSION, ...spare, identity }, disk.crc32);
-  disk.write(formatSegmentName(spare.number), 0, header, { alone: false }, next);
+  disk.write(formatSegmentName(spare.number), 0, header, { isSingleEntry: false }, next);
 }
 
 function alignToPage(offset: number): number {
@@ -194,7 +194,7 @@ function rewriteTail(disk: LogDisk, recovered: Recovered, done: Done): void {
   }
   let at = SEGMENT_HEADER_BYTES;
   const writes = slices.map((slice) => (next: Done) => {
-    disk.write(name, at, slice, { alone: false }, next);
+    disk.write(name, at, slice, { isSingleEntry: false }, next);
     at += slice.length;
   });
   runInOrder(writes, done);

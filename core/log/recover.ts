@@ -314,7 +314,7 @@ class Recovery {
     this.#reusable = this.#last;
     this.#last = segment;
     this.#lastRun = run;
-    this.#blank = rest.zero;
+    this.#blank = rest.isAllZeros;
     this.#torn = rest.used;
   }
 

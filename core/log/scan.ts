@@ -123,7 +123,7 @@ export interface Remainder {
   /** A frame that an ordinary crash cannot explain, which means that the log is corrupt before it. */
   readonly contradiction: { readonly offset: number; readonly sequence: number } | undefined;
   /** Whether the remainder is all zeros. */
-  readonly zero: boolean;
+  readonly isAllZeros: boolean;
   /**
    * Whether the next frame or a later one is present, in which case the file must not be reused as if it were empty.
    */
@@ -171,12 +171,12 @@ export function* scanRemainder(
     if (header !== undefined && header.segment === segment.number && header.sequence >= sequence && !isMatchingSeal) {
       used = true;
       if (header.sequence !== sequence || at !== torn) {
-        return { contradiction: { offset: at, sequence: header.sequence }, zero, used };
+        return { contradiction: { offset: at, sequence: header.sequence }, isAllZeros: zero, used };
       }
     }
     at += FRAME_ALIGNMENT_BYTES;
   }
-  return { contradiction: undefined, zero, used };
+  return { contradiction: undefined, isAllZeros: zero, used };
 }
 
 /**

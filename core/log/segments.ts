@@ -244,7 +244,7 @@ export class Segments {
     const name = formatSegmentName(number);
     this.#disk.rename(formatSegmentName(oldest.number), name, (renameError) => {
       if (renameError !== undefined) return done(renameError);
-      this.#disk.write(name, 0, this.#encodeHeader(number, oldest.sizeBytes), { alone: false }, (error) => {
+      this.#disk.write(name, 0, this.#encodeHeader(number, oldest.sizeBytes), { isSingleEntry: false }, (error) => {
         if (error === undefined) this.#adopt({ number, sizeBytes: oldest.sizeBytes });
         done(error);
       });

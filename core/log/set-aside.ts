@@ -35,7 +35,7 @@ export interface NewLog {
   readonly index: number;
   readonly term: number;
   /** Set for a sole voter, whose log starts empty because no other member can refill it. */
-  readonly alone?: boolean;
+  readonly isSoleVoter?: boolean;
 }
 
 /** The identity in the first readable header; `undefined` if there is none. */
@@ -87,7 +87,7 @@ function parseGeneration(name: string): number {
 }
 
 function* generateFirstSegment(disk: LogDisk, log: NewLog, number: number, sizeBytes: number): Generator<Uint8Array> {
-  const { identity, index, term, alone = false } = log;
+  const { identity, index, term, isSoleVoter: alone = false } = log;
   yield encodeSegmentHeader({ version: FORMAT_VERSION, number, sizeBytes, identity }, disk.crc32);
   const hardState: HardState = { term, vote: 0n, commit: index };
   if (!alone) hardState.refilling = identity.nonce;

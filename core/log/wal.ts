@@ -296,7 +296,7 @@ export class Wal {
       this.#sequence++;
       this.#chain = crc;
     }
-    this.#disk.write(formatSegmentName(activeNumber), offset, bytes, { alone }, done);
+    this.#disk.write(formatSegmentName(activeNumber), offset, bytes, { isSingleEntry: alone }, done);
   }
 
   #finishFrame(frame: Frame): { bytes: Uint8Array; crc: number } {
@@ -357,6 +357,13 @@ export class Wal {
     const { activeNumber, activeBytes, offset } = this.#segments;
     const at = getWitnessOffset(activeBytes);
     if (at < offset + FRAME_BYTES_MIN) done();
-    else this.#disk.write(formatSegmentName(activeNumber), at, this.#finishFrame(seal).bytes, { alone: false }, done);
+    else
+      this.#disk.write(
+        formatSegmentName(activeNumber),
+        at,
+        this.#finishFrame(seal).bytes,
+        { isSingleEntry: false },
+        done,
+      );
   }
 }

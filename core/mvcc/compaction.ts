@@ -43,7 +43,7 @@ interface KeyCursor {
   /** Generations before this one are complete. */
   generation: number;
   /** The number of revisions recorded from the start of that generation. */
-  noted: number;
+  recordedCount: number;
 }
 
 export class Compaction {
@@ -108,7 +108,7 @@ export class Compaction {
     if (pass.keysLeft === 0) return undefined;
     pass.keysLeft--;
     const next = pass.keys.next();
-    return next.done === true ? undefined : { entry: next.value, generation: 0, noted: 0 };
+    return next.done === true ? undefined : { entry: next.value, generation: 0, recordedCount: 0 };
   }
 
   /** Continues compacting one key and returns the number of steps used. */
@@ -119,14 +119,14 @@ export class Compaction {
       const generation = entry.generation(cursor.generation);
       const target = generation.countSuperseded(revision);
       if (target === 0) break;
-      while (cursor.noted < target) {
+      while (cursor.recordedCount < target) {
         if (left === 0) return budget;
-        this.#recordRow(rows, generation, cursor.noted++);
+        this.#recordRow(rows, generation, cursor.recordedCount++);
         left--;
       }
       if (target < generation.length) break;
       cursor.generation++;
-      cursor.noted = 0;
+      cursor.recordedCount = 0;
     }
     this.#finishKey(cursor, revision);
     return budget - left + 1;
@@ -144,7 +144,7 @@ export class Compaction {
     if (cursor.generation === entry.generations) this.#space.remove(entry, revision);
     else {
       entry.dropGenerations(cursor.generation);
-      entry.generation(0).dropFirst(cursor.noted);
+      entry.generation(0).dropFirst(cursor.recordedCount);
       if (!entry.hasHistory) this.#space.removeFromHistory(entry);
     }
     this.#cursor = undefined;

@@ -169,11 +169,11 @@ export class KeyIndex extends Generation {
   }
 
   /** Whether the key is in the set of compaction candidates. */
-  get listed(): boolean {
+  get isCompactionCandidate(): boolean {
     return (this.flags & Flag.LISTED) !== 0;
   }
 
-  set listed(value: boolean) {
+  set isCompactionCandidate(value: boolean) {
     this.setFlag(Flag.LISTED, value);
   }
 

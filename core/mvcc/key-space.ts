@@ -80,7 +80,7 @@ export class KeySpace {
       this.#supersede(generation);
       generation.append(main, sub);
       generation.version++;
-      if (!entry.listed) this.#addToHistory(entry);
+      if (!entry.isCompactionCandidate) this.#addToHistory(entry);
       return entry;
     }
     this.#liveness.recordCreate(main, key);
@@ -136,7 +136,7 @@ export class KeySpace {
 
   /** Removes a key from {@link history}. */
   removeFromHistory(entry: KeyIndex): void {
-    entry.listed = false;
+    entry.isCompactionCandidate = false;
     this.history.delete(entry);
   }
 
@@ -284,8 +284,8 @@ export class KeySpace {
   }
 
   #addToHistory(entry: KeyIndex): void {
-    if (entry.listed) return;
-    entry.listed = true;
+    if (entry.isCompactionCandidate) return;
+    entry.isCompactionCandidate = true;
     this.history.add(entry);
   }
 }

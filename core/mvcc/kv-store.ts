@@ -52,7 +52,7 @@ export interface RangeSlice {
 /** The result of streaming part of a range to a callback as encoded key-value pairs. */
 export interface EncodedSlice {
   /** The number of pairs passed to the callback. */
-  given: number;
+  emitted: number;
   /** See {@link RangeSlice}. */
   seen: number;
   next: ByteString | undefined;

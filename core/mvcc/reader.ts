@@ -115,7 +115,7 @@ function walkSlice(
     given++;
     return given < limits.pairs && bytesLeft > 0;
   });
-  return { given, seen, next };
+  return { emitted: given, seen, next };
 }
 
 /** See KvStore.measure. */

@@ -20,7 +20,7 @@ interface Completion {
 /** The result of one applied batch. */
 export interface AppliedBatch {
   /** Invokes all waiting callbacks, so that their responses are sent together. */
-  answer(): void;
+  respond(): void;
   /** Members removed by a configuration change in this batch. */
   readonly removed: readonly bigint[];
   /** Set if this version cannot decode an entry. No later entries were applied. */
@@ -62,7 +62,7 @@ export class Applier {
     const respondAll = () => {
       for (const { proposal, result } of completions) completeProposal(proposal, result);
     };
-    return { answer: respondAll, removed, failure };
+    return { respond: respondAll, removed, failure };
   }
 
   #applyRequest(entry: Entry, localProposal: Proposal | undefined, completions: Completion[]): RosterError | undefined {

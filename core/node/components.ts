@@ -47,7 +47,7 @@ export interface NodeComponents {
   readonly snapshots: SnapshotTransfers;
   readonly commits: BackendCommits;
   readonly idleWork: IdleWork;
-  readonly ending: NodeShutdown;
+  readonly shutdown: NodeShutdown;
 }
 
 export const INTERNAL_REQUESTER = { user: '', auth_revision: 0, internal: true } as const;
@@ -58,20 +58,20 @@ export function createNodeComponents(config: NodeConfig, world: NodeDeps, recove
   const state = createStateComponents(config, world, queues);
   const components = createForwarding(config, world, state);
   const writer = createWriter(world, recovered, components);
-  const ending = new NodeShutdown({ ...components, world, writer });
+  const ending = new NodeShutdown({ ...components, nodeDeps: world, writer });
   const { life, turns, raft, proposals, commits } = components;
   life.onFailed = (error, contradiction) => ending.onFailure(error, contradiction);
   commits.onDone = () => ending.advance();
   turns.work = new Turn({
     ...components,
-    world,
+    nodeDeps: world,
     writer,
-    ending,
-    ownLog: new Proposer({ ...components, world, limits: config.limits, writer }),
-    delivery: new MessageDispatcher({ ...components, transport: world.transport }),
+    shutdown: ending,
+    proposer: new Proposer({ ...components, nodeDeps: world, limits: config.limits, writer }),
+    dispatcher: new MessageDispatcher({ ...components, transport: world.transport }),
     applier: new Applier(world.machine, raft, proposals, components.leader.forwards),
   });
-  return { ...components, ending };
+  return { ...components, shutdown: ending };
 }
 
 /** Creates the Raft instance and the queues that feed it. */
@@ -135,7 +135,7 @@ function createForwarding(
   world: NodeDeps,
   state: ReturnType<typeof createStateComponents>,
 ) {
-  const role = new LeaderRole({ ...state, world });
+  const role = new LeaderRole({ ...state, nodeDeps: world });
   const leases = new LeaseOperations({
     machine: world.machine,
     linearizableRead: (done) => state.requests.linearizableRead(done),

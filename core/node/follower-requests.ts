@@ -61,7 +61,7 @@ export class FollowerRequests {
    * Removes and returns the members that may have requests among the entries up to `committed`. This is only a hint for
    * notifying them early.
    */
-  takeAwaited(committed: number): bigint[] {
+  takeWaitingMembers(committed: number): bigint[] {
     const found: bigint[] = [];
     for (const [id, index] of this.#awaited) {
       if (index > committed) continue;

@@ -22,7 +22,7 @@ interface Batch {
   readonly term: number;
   readonly proposals: readonly Proposal[];
   /** The number of requests not yet applied. */
-  left: number;
+  remaining: number;
   /** The leader has the batch in its log, or soon will. */
   accepted: boolean;
   sentTick: number;
@@ -55,7 +55,7 @@ export class Forwards {
 
   /** Takes ownership of `proposals` and returns the message to send to the leader of `term`. `id` must be unique. */
   begin(proposals: readonly Proposal[], id: bigint, term: number, tick: number): Forward {
-    const batch: Batch = { id, term, proposals, left: proposals.length, accepted: false, sentTick: tick };
+    const batch: Batch = { id, term, proposals, remaining: proposals.length, accepted: false, sentTick: tick };
     this.#batches.push(batch);
     this.#unacked++;
     for (const proposal of proposals) this.#byRequest.add({ id: proposal.id, batch, proposal });
@@ -106,7 +106,7 @@ export class Forwards {
     const found = this.#byRequest.get(request);
     if (found === undefined) return undefined;
     this.#byRequest.delete(request);
-    if (--found.batch.left === 0) this.#removeBatch(found.batch);
+    if (--found.batch.remaining === 0) this.#removeBatch(found.batch);
     this.#proposals.markSettled(found.proposal);
     return found.proposal;
   }

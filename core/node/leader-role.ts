@@ -7,7 +7,7 @@ import type { Reads } from './reads.ts';
 import type { SnapshotTransfers } from './snapshot-transfers.ts';
 
 export interface LeaderRoleDeps {
-  readonly world: Pick<NodeDeps, 'machine' | 'onLeader'>;
+  readonly nodeDeps: Pick<NodeDeps, 'machine' | 'onLeader'>;
   readonly raft: Raft;
   readonly reads: Reads;
   readonly snapshots: SnapshotTransfers;
@@ -35,7 +35,7 @@ export class LeaderRole {
 
   /** Must be called whenever Raft's role or the applied index may have changed. */
   refresh(): void {
-    const { world, raft, reads, snapshots, duties } = this.#deps;
+    const { nodeDeps: world, raft, reads, snapshots, duties } = this.#deps;
     const { machine } = world;
     const isLeader = raft.role === 'leader';
     const roleTerm = isLeader ? raft.term : 0;

@@ -30,7 +30,7 @@ export class MessageDispatcher {
     const urgent: PeerMessage[] = [];
     const normal: PeerMessage[] = [];
     const deferred: PeerMessage[] = [];
-    const awaited = own.role === 'leader' ? followerRequests.takeAwaited(committed) : [];
+    const awaited = own.role === 'leader' ? followerRequests.takeWaitingMembers(committed) : [];
     for (const raft of messages) {
       if (raft.type === MessageType.values.SNAPSHOT) snapshots.offer(raft);
       else {

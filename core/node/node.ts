@@ -225,7 +225,7 @@ export class Node {
     turns.now();
     if (life.isHalted) return;
     for (const queue of [proposals, changes, reads]) queue.expire(life.tick);
-    const { role, duties, commits, idleWork, ending } = this.#components;
+    const { role, duties, commits, idleWork, shutdown: ending } = this.#components;
     if (role.isLeader && life.isRunning) duties.tick();
     commits.tick();
     idleWork.request();
@@ -241,7 +241,7 @@ export class Node {
 
   /** Fails all pending requests with Stopped. As after a timeout, a write may still be applied. */
   abandonRequests(): void {
-    this.#components.ending.abandonRequests();
+    this.#components.shutdown.abandonRequests();
   }
 
   /**
@@ -249,6 +249,6 @@ export class Node {
    * and closes the log, then calls `done`. An error means that closing failed; no acknowledged write is lost.
    */
   stop(done: (error?: Error) => void): void {
-    this.#components.ending.begin(done);
+    this.#components.shutdown.begin(done);
   }
 }

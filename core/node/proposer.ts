@@ -10,7 +10,7 @@ import type { Proposals } from './proposals.ts';
 import type { Reads } from './reads.ts';
 
 export interface ProposerDeps {
-  readonly world: Pick<NodeDeps, 'machine' | 'clock'>;
+  readonly nodeDeps: Pick<NodeDeps, 'machine' | 'clock'>;
   readonly limits: NodeLimits;
   readonly raft: Raft;
   readonly proposals: Proposals;
@@ -28,7 +28,7 @@ export class Proposer {
   }
 
   flush(): void {
-    const { world, raft, changes, reads, activity } = this.#deps;
+    const { nodeDeps: world, raft, changes, reads, activity } = this.#deps;
     this.#propose();
     changes.append(raft, world.machine, activity);
     const context = reads.beginRound();
@@ -41,7 +41,7 @@ export class Proposer {
    * leadership transfer, and while too much data is uncommitted.
    */
   #propose(): void {
-    const { world, limits, raft, proposals, writer } = this.#deps;
+    const { nodeDeps: world, limits, raft, proposals, writer } = this.#deps;
     if (!proposals.hasWaiting || writer.inFlight > 0 || raft.transferee !== NO_NODE) return;
     const batch = proposals.takeBatch(raft.term, limits.batchBytesMax);
     if (batch.length === 0) return;

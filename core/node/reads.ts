@@ -29,7 +29,7 @@ export class Reads {
    * failure.
    */
   #queuedRemote: IndexDone[] = [];
-  #round: { context: bigint; groups: ReadGroup[]; forOthers: IndexDone[] } | undefined;
+  #round: { context: bigint; groups: ReadGroup[]; remoteReads: IndexDone[] } | undefined;
   /** In index order. */
   #confirmed: { index: number; groups: ReadGroup[] }[] = [];
   #lastContext = 0n;
@@ -81,7 +81,7 @@ export class Reads {
   /** Starts a round with all queued reads, unless a round is already open. Returns the round's unique context. */
   beginRound(): bigint | undefined {
     if (!this.needsRound) return undefined;
-    this.#round = { context: ++this.#lastContext, groups: this.#queued, forOthers: this.#queuedRemote };
+    this.#round = { context: ++this.#lastContext, groups: this.#queued, remoteReads: this.#queuedRemote };
     this.#queued = [];
     this.#queuedRemote = [];
     return this.#round.context;
@@ -90,7 +90,7 @@ export class Reads {
   /** Confirms the open round. Its reads complete once `index` is applied. */
   confirmRound(context: bigint, index: number): void {
     if (this.#round?.context !== context) return;
-    const { groups, forOthers } = this.#round;
+    const { groups, remoteReads: forOthers } = this.#round;
     this.#round = undefined;
     if (groups.length > 0) this.#confirmed.push({ index, groups });
     for (const done of forOthers) done(index);

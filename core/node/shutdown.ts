@@ -15,7 +15,7 @@ import type { SnapshotTransfers } from './snapshot-transfers.ts';
 import type { TurnScheduler } from './turn-scheduler.ts';
 
 export interface NodeShutdownDeps {
-  readonly world: Pick<NodeDeps, 'wal' | 'onFatal'>;
+  readonly nodeDeps: Pick<NodeDeps, 'wal' | 'onFatal'>;
   readonly life: NodeLifecycle;
   readonly turns: TurnScheduler;
   readonly proposals: Proposals;
@@ -71,7 +71,7 @@ export class NodeShutdown {
   }
 
   onFailure(error: RosterError, contradiction: Inconsistency | undefined): void {
-    const { world, snapshots } = this.#deps;
+    const { nodeDeps: world, snapshots } = this.#deps;
     this.abandonRequests();
     snapshots.close();
     world.onFatal(error, contradiction);
@@ -91,7 +91,7 @@ export class NodeShutdown {
   #closeLog(): void {
     if (this.#isClosing) return;
     this.#isClosing = true;
-    const { world, life } = this.#deps;
+    const { nodeDeps: world, life } = this.#deps;
     world.wal.close((error) => {
       life.phase = 'stopped';
       for (const done of this.#callbacks.splice(0)) done(error);

@@ -22,15 +22,15 @@ import type { SnapshotTransfers } from './snapshot-transfers.ts';
 import type { TurnScheduler, TurnWork } from './turn-scheduler.ts';
 
 export interface TurnDeps {
-  readonly world: NodeDeps;
+  readonly nodeDeps: NodeDeps;
   readonly life: NodeLifecycle;
   readonly turns: TurnScheduler;
   readonly raft: Raft;
   readonly reads: Reads;
-  readonly ownLog: Proposer;
+  readonly proposer: Proposer;
   readonly leader: RemoteLeader;
   readonly followerRequests: FollowerRequests;
-  readonly delivery: MessageDispatcher;
+  readonly dispatcher: MessageDispatcher;
   readonly writer: LogWriter;
   readonly applier: Applier;
   readonly snapshots: SnapshotTransfers;
@@ -38,7 +38,7 @@ export interface TurnDeps {
   readonly idleWork: IdleWork;
   readonly role: LeaderRole;
   readonly transfers: LeadershipTransfers;
-  readonly ending: NodeShutdown;
+  readonly shutdown: NodeShutdown;
 }
 
 export class Turn implements TurnWork {
@@ -49,7 +49,7 @@ export class Turn implements TurnWork {
   }
 
   run(): void {
-    const { world, life, raft, reads, ownLog, leader, followerRequests, role } = this.#deps;
+    const { nodeDeps: world, life, raft, reads, proposer: ownLog, leader, followerRequests, role } = this.#deps;
     role.refresh();
     if (raft.role === 'leader') ownLog.flush();
     else leader.flush();
@@ -59,7 +59,7 @@ export class Turn implements TurnWork {
   }
 
   afterRun(): void {
-    const { life, turns, raft, reads, role, transfers, ending } = this.#deps;
+    const { life, turns, raft, reads, role, transfers, shutdown: ending } = this.#deps;
     role.refresh();
     transfers.poll(life.tick);
     if (raft.hasReady() || (raft.role === 'leader' && reads.needsRound)) turns.schedule();
@@ -71,7 +71,7 @@ export class Turn implements TurnWork {
    * this one (dissertation 10.2.1). Returns true if it applied entries.
    */
   #processReady(): boolean {
-    const { raft, reads, delivery, writer, snapshots } = this.#deps;
+    const { raft, reads, dispatcher: delivery, writer, snapshots } = this.#deps;
     const ready = raft.ready();
     if (ready.messages.length > 0) delivery.send(ready.messages, ready.committedEntries.at(-1)?.index ?? 0);
     if (ready.sequence > 0) {
@@ -84,14 +84,14 @@ export class Turn implements TurnWork {
   }
 
   #apply(entries: readonly Entry[]): void {
-    const { world, life, raft, applier, commits, idleWork, role } = this.#deps;
+    const { nodeDeps: world, life, raft, applier, commits, idleWork, role } = this.#deps;
     const { observer } = world;
     observer?.applying(entries.at(-1)!.index);
     const batch = applier.applyBatch(entries);
     observer?.applied();
     // Callbacks may call into the state machine synchronously, so its leadership state must be up to date first.
     role.refresh();
-    batch.answer();
+    batch.respond();
     observer?.responded();
     if (batch.failure !== undefined) life.fail(batch.failure);
     else {

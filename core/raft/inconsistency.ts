@@ -28,15 +28,15 @@ const T = MessageType.values;
 export function findInconsistency(
   message: Message,
   log: Pick<RaftLog, 'committed' | 'lastIndex' | 'term'>,
-  { leads, refills }: { readonly leads: boolean; readonly refills: boolean },
+  { leads: isLeader, refills: isRefilling }: { readonly leads: boolean; readonly refills: boolean },
 ): Inconsistency | undefined {
   const { type, from: leader, commit } = message;
   const { lastIndex } = log;
   if (type !== T.APPEND && type !== T.HEARTBEAT && type !== T.SNAPSHOT) return undefined;
-  if (leads) return { kind: 'twoLeaders', leader, index: lastIndex, lastIndex };
+  if (isLeader) return { kind: 'twoLeaders', leader, index: lastIndex, lastIndex };
   if (type === T.HEARTBEAT) {
     // A leader never sends a commit index beyond what this member has acknowledged.
-    return refills || commit <= lastIndex ? undefined : { kind: 'logWentBack', leader, index: commit, lastIndex };
+    return isRefilling || commit <= lastIndex ? undefined : { kind: 'logWentBack', leader, index: commit, lastIndex };
   }
   const index = type === T.APPEND ? findCommittedConflict(message, log) : undefined;
   return index === undefined ? undefined : { kind: 'unknownToLeader', leader, index, lastIndex };

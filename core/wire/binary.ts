@@ -152,7 +152,7 @@ function readMessage(reader: Reader, plan: Plan, message: MessageRecord, depthLe
     else if (field.repeated) readElement(reader, field, tag, message[field.name] as unknown[], depthLeft);
     else if (tag !== field.tag) reader.skip(tag & 7);
     else {
-      if (field.rivals.length > 0) {
+      if (field.oneofSiblings.length > 0) {
         if (mayHaveOneofSet) clearOneofSiblings(field, message);
         mayHaveOneofSet = true;
       }
@@ -166,8 +166,8 @@ function readMessage(reader: Reader, plan: Plan, message: MessageRecord, depthLe
 
 /** If several members of a oneof were sent, the last one wins. */
 function clearOneofSiblings(field: FieldPlan, message: MessageRecord): void {
-  for (let i = 0; i < field.rivals.length; i++) {
-    const sibling = field.rivals[i]!;
+  for (let i = 0; i < field.oneofSiblings.length; i++) {
+    const sibling = field.oneofSiblings[i]!;
     if (message[sibling] !== undefined) message[sibling] = undefined;
   }
 }

@@ -141,7 +141,7 @@ class Reader {
         this.#readScalar();
         continue;
       }
-      if (field.rivals.some((sibling) => message[sibling] !== undefined)) {
+      if (field.oneofSiblings.some((sibling) => message[sibling] !== undefined)) {
         const oneof = `${plan.name}.${field.oneof}`;
         throw this.#errorAt(nameAt, `error parsing ${raw}, oneof ${oneof} is already set`);
       }

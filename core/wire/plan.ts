@@ -36,7 +36,7 @@ export interface FieldPlan {
   readonly optional: boolean;
   readonly oneof: string | undefined;
   /** Names of the other members of the same oneof. */
-  readonly rivals: readonly string[];
+  readonly oneofSiblings: readonly string[];
   readonly enumType: EnumType | undefined;
   readonly type: (() => MessageType<object>) | undefined;
   /** Tag for a single value: field number and wire type. */
@@ -144,7 +144,7 @@ function buildPlan(type: MessageType<object>): Plan {
       repeated: field.repeated,
       optional: field.optional,
       oneof: field.oneof,
-      rivals: siblings.map(([other]) => other),
+      oneofSiblings: siblings.map(([other]) => other),
       enumType: field.enumType,
       type: field.type,
       tag: field.number * 8 + (delimited ? WireType.LENGTH : WireType.VARINT),
@@ -159,7 +159,7 @@ function buildPlan(type: MessageType<object>): Plan {
   for (const field of fields) {
     assert(byNumber[field.number] === undefined, `${type.name}: field number ${field.number} is used twice`);
     byNumber[field.number] = field;
-    if (field.rivals.length < SHAPED_ONEOF_MAX) {
+    if (field.oneofSiblings.length < SHAPED_ONEOF_MAX) {
       template[field.name] = field.repeated || field.optional ? undefined : getDefaultValue(field.kind);
     }
     if (field.repeated) lists.push(field.name);
@@ -167,8 +167,8 @@ function buildPlan(type: MessageType<object>): Plan {
   const depthMax = MESSAGE_DEPTH_MAX + (type.name.startsWith('roster.') ? ENVELOPE_DEPTH : 0);
   const inOrder = [...fields].sort((a, b) => a.number - b.number);
   const wide = fields
-    .filter(({ rivals }) => rivals.length >= SHAPED_ONEOF_MAX)
-    .map(({ name, rivals }) => [name, inOrder.filter((field) => !rivals.includes(field.name))] as const);
+    .filter(({ oneofSiblings: rivals }) => rivals.length >= SHAPED_ONEOF_MAX)
+    .map(({ name, oneofSiblings: rivals }) => [name, inOrder.filter((field) => !rivals.includes(field.name))] as const);
   const fieldsWith = wide.length === 0 ? undefined : new Map(wide);
   const plan = {
     name: type.name,

@@ -38,7 +38,7 @@ const CACHED_BYTES_MAX = 16 * 1024 * 1024;
 
 interface Totals {
   /** All changes, or undefined if they exceed the cache limit. */
-  kept: Change[] | undefined;
+  cachedChanges: Change[] | undefined;
   created: number;
   changed: number;
   deleted: number;
@@ -63,7 +63,7 @@ export async function executePlan(context: Context, plan: Plan, flags: PlanFlags
     context.print('Nothing to change.');
     return;
   }
-  const steps = (): Steps => (totals.kept === undefined ? plan.steps() : [{ changes: totals.kept }]);
+  const steps = (): Steps => (totals.cachedChanges === undefined ? plan.steps() : [{ changes: totals.cachedChanges }]);
   const writer = new ChangeWriter(context.client, context.call, flags.maxTxnOps);
   if (flags.plan === true || flags.dryRun === true) await warnIfDenied(context, writer.validate(steps()));
   if (flags.plan === true) {
@@ -104,7 +104,7 @@ export const getTerminalWidth = ({ io }: Context): number =>
 export async function showPlan(context: Context, plan: Plan, { all, keysOnly }: ShowFlags): Promise<Totals> {
   const width = getTerminalWidth(context);
   const bar = new ProgressBar(context.io.stderr, 'comparing');
-  const totals: Totals = { kept: [], created: 0, changed: 0, deleted: 0, unchanged: 0 };
+  const totals: Totals = { cachedChanges: [], created: 0, changed: 0, deleted: 0, unchanged: 0 };
   let shown = 0;
   let seen = 0;
   let bytes = 0;
@@ -112,8 +112,8 @@ export async function showPlan(context: Context, plan: Plan, { all, keysOnly }: 
     totals.unchanged += unchanged;
     if (changes.length > 0) bar.end();
     bytes += changes.reduce((sum, change) => sum + estimateSize(change), 0);
-    if (bytes > CACHED_BYTES_MAX) totals.kept = undefined;
-    totals.kept?.push(...changes);
+    if (bytes > CACHED_BYTES_MAX) totals.cachedChanges = undefined;
+    totals.cachedChanges?.push(...changes);
     for (const change of changes) {
       if (change.before === undefined) totals.created++;
       else if (change.after === undefined) totals.deleted++;

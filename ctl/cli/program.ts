@@ -12,7 +12,7 @@ import { createGlobalOptions, readGlobals } from './globals.ts';
 export interface Program {
   program: Command;
   /** The normalized arguments to pass to commander. */
-  parsable: string[];
+  normalizedArgs: string[];
 }
 
 export async function buildProgram(choice: ApiSelection, context: Context): Promise<Program> {
@@ -24,7 +24,7 @@ export async function buildProgram(choice: ApiSelection, context: Context): Prom
     if (other === group) (await other.load())(program, context);
     else for (const [name, text] of Object.entries(other.commands)) program.command(name).description(text);
   }
-  return { program, parsable: normalizeArgs(program, choice.args) };
+  return { program, normalizedArgs: normalizeArgs(program, choice.args) };
 }
 
 /** Returns the selected command's group, or undefined if no command was given. */

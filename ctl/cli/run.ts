@@ -19,7 +19,7 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
   try {
     choice = selectApi(args, io.env);
     built = await buildProgram(choice, context);
-    await built.program.parseAsync(built.parsable, { from: 'user' });
+    await built.program.parseAsync(built.normalizedArgs, { from: 'user' });
     return context.exitCode ?? (io.signal.aborted && choice.generation === 3 ? Exit.INTERRUPTED : Exit.OK);
   } catch (error) {
     const code =
@@ -33,7 +33,11 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
   }
 }
 
-function handleUsageError(error: CommanderError, context: Context, { program, parsable }: Program): number {
+function handleUsageError(
+  error: CommanderError,
+  context: Context,
+  { program, normalizedArgs: parsable }: Program,
+): number {
   // A command group invoked without a subcommand prints its help.
   if (error.code === 'commander.help' || error.exitCode === 0) return Exit.OK;
   context.warn(`Error: ${formatUsageError(error, program, parsable)}`);

@@ -92,7 +92,7 @@ const REASON_LENGTH_MAX = 128;
 export class Context {
   readonly io: Io;
   /** Arguments after `--`; undefined when there is no `--`. */
-  readonly afterDashes: readonly string[] | undefined;
+  readonly argsAfterDashes: readonly string[] | undefined;
   /**
    * Explicit exit code for a command that returns normally. Takes precedence even if the user interrupted the command.
    */
@@ -105,7 +105,7 @@ export class Context {
 
   constructor(io: Io, afterDashes?: readonly string[]) {
     this.io = io;
-    this.afterDashes = afterDashes;
+    this.argsAfterDashes = afterDashes;
   }
 
   get globals(): Globals {

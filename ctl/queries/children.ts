@@ -20,7 +20,7 @@ export interface ChildQuery {
 export interface Child {
   /** The full key, or a branch's common prefix including the trailing separator. */
   key: ByteString;
-  branch: boolean;
+  isBranch: boolean;
 }
 
 /** Yields the children in key order, all at the same revision. */
@@ -40,7 +40,7 @@ export async function* listChildren(context: Context, query: ChildQuery): AsyncG
     const end = separator === '' ? -1 : found.indexOf(separator, prefix.length);
     const branch = end !== -1;
     const child = branch ? found.slice(0, end + separator.length) : found;
-    yield { key: child, branch, revision };
+    yield { key: child, isBranch: branch, revision };
     from = branch ? prefixEnd(child) : `${found}\0`;
     // This was the last possible key.
     if (from === '\0') return;
@@ -57,7 +57,7 @@ export async function printChildren(context: Context, query: ChildQuery): Promis
   if (format !== 'simple' && format !== 'json') throw unsupportedFormatError(format);
   const children: { key: string; branch: boolean }[] = [];
   let listedRevision = query.revision;
-  for await (const { key, branch, revision } of listChildren(context, query)) {
+  for await (const { key, isBranch: branch, revision } of listChildren(context, query)) {
     listedRevision = revision;
     if (format === 'simple') context.print(Buffer.from(key, 'latin1'));
     else children.push({ key: encodeJsonKey(byteStringToText(key)), branch });

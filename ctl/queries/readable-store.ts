@@ -8,7 +8,7 @@ import { listReadable } from './own-permissions.ts';
 /** Lists the readable part of a prefix. Fails only if no part is readable. */
 export class ReadableStore extends ClientStore {
   /** Prefixes that were only partially listed. */
-  readonly narrowed = new Set<ByteString>();
+  readonly partialPrefixes = new Set<ByteString>();
   readonly #context: Context;
 
   constructor(context: Context) {
@@ -22,7 +22,7 @@ export class ReadableStore extends ClientStore {
     } catch (error) {
       const parts = isDenial(error) ? await listReadable(this.#context, prefix) : [];
       if (parts.length === 0) throw error;
-      this.narrowed.add(prefix);
+      this.partialPrefixes.add(prefix);
       for (const part of parts) yield* super.list(part, options);
     }
   }

@@ -13,7 +13,7 @@ import { textFunctions } from './text-functions.ts';
 
 const functions: ReadonlyMap<string, GoFunction> = new Map(Object.entries({ ...builtins, ...textFunctions }));
 const noKeys: KeySource = {
-  visited: 0,
+  visitedCount: 0,
   value: () => undefined,
   glob: () => [],
   list: () => [],
@@ -28,7 +28,7 @@ const noNames: NameLookups = { addresses: () => [], services: () => [] };
 export function compileDataTemplate(name: string, text: string): (data: object) => string {
   const source = utf8ToByteString(text);
   const missingFunction = (functionName: string): string | undefined => (functions.has(functionName) ? undefined : '');
-  const templates = parseTemplates(source, { file: name, name: 'text', missingFunction });
+  const templates = parseTemplates(source, { file: name, name: 'text', describeMissingFunction: missingFunction });
   return (data) => {
     const budget = new Budget();
     const executor = new Executor(

@@ -10,7 +10,7 @@ export type Parameter = 'string' | 'int' | 'time.Duration' | 'any' | 'value' | '
 /** The keys that a render can read. Strings use the encoding in byte-text.ts. */
 export interface KeySource {
   /** Number of keys and directories visited so far. Used to meter the cost of calls. */
-  readonly visited: number;
+  readonly visitedCount: number;
   value(key: string): string | undefined;
   glob(pattern: string): readonly { key: string; value: string }[];
   /** Returns the names under a path. With `self`, also includes the path's own name if it is a key. */

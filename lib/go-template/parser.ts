@@ -20,7 +20,7 @@ export interface ParserOptions {
   /** The name by which `{{template}}` can invoke the file itself. */
   readonly name: ByteString;
   /** Returns undefined if the function exists. Otherwise returns a suffix for the error message, which may be empty. */
-  missingFunction(name: string): string | undefined;
+  describeMissingFunction(name: string): string | undefined;
 }
 
 const OPERANDS: ReadonlySet<TokenKind> = new Set([
@@ -262,7 +262,7 @@ class Parser {
 
   #parsePipeline(context: string, end: 'close' | 'right paren'): Pipeline {
     const { at } = this.#skipSpace();
-    const { variables, assigns } = this.#parseDeclarations(context);
+    const { variables, isAssignment: assigns } = this.#parseDeclarations(context);
     const commands: Command[] = [];
     for (;;) {
       const token = this.#skipSpace();
@@ -281,7 +281,7 @@ class Parser {
   }
 
   /** Parses `$x :=`, `$x =` or, in a range, `$i, $x :=`. */
-  #parseDeclarations(context: string): { variables: ByteString[]; assigns: boolean } {
+  #parseDeclarations(context: string): { variables: ByteString[]; isAssignment: boolean } {
     const variables: ByteString[] = [];
     for (;;) {
       const start = this.#next;
@@ -289,19 +289,19 @@ class Parser {
       if (variable.kind !== 'variable') {
         if (variables.length > 0 && variable.kind !== 'close' && variable.kind !== 'right paren')
           this.#fail(`expected a variable after the comma in ${context}`);
-        return { variables, assigns: false };
+        return { variables, isAssignment: false };
       }
       this.#take();
       const operator = this.#skipSpace();
       const comma = operator.kind === 'sign' && operator.text === ',';
       if (!comma && operator.kind !== 'declare' && operator.kind !== 'assign') {
         this.#next = start;
-        return { variables, assigns: false };
+        return { variables, isAssignment: false };
       }
       this.#take();
       variables.push(variable.text);
       this.#variables.push(variable.text);
-      if (!comma) return { variables, assigns: operator.kind === 'assign' };
+      if (!comma) return { variables, isAssignment: operator.kind === 'assign' };
       if (context !== '{{range}}' || variables.length > 1) this.#fail(`too many variables in ${context}`);
     }
   }
@@ -346,7 +346,7 @@ class Parser {
     const { kind, text, at } = this.#take();
     switch (kind) {
       case 'identifier': {
-        const missing = this.#options.missingFunction(text);
+        const missing = this.#options.describeMissingFunction(text);
         if (missing !== undefined) this.#fail(`function "${excerpt(text)}" not defined${missing}`, at);
         return { kind: 'function', at, name: text };
       }

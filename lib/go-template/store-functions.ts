@@ -21,13 +21,13 @@ export function missingKeyError(key: ByteString): GoCallError {
 
 function globPairs(pattern: ByteString, { keys, budget }: RenderContext): { key: ByteString; value: ByteString }[] {
   let found: ReturnType<KeySource['glob']>;
-  const visitedBefore = keys.visited;
+  const visitedBefore = keys.visitedCount;
   try {
     found = keys.glob(byteStringToText(pattern));
   } catch (error) {
     throw error instanceof BadPatternError ? new GoCallError(error.message) : error;
   }
-  budget.spend(keys.visited - visitedBefore);
+  budget.spend(keys.visitedCount - visitedBefore);
   return found.map(({ key, value }) => ({ key: textToByteString(key), value: textToByteString(value) }));
 }
 

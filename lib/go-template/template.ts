@@ -38,7 +38,7 @@ export class GoTemplate {
       called.add(functionName);
       return describeMissingFunction(functionName);
     };
-    const templates = parseTemplates(source, { file, name, missingFunction: recordCall });
+    const templates = parseTemplates(source, { file, name, describeMissingFunction: recordCall });
     this.#template = { file, name, source, templates, functions: chooseFunctions(file, called) };
     this.#includes = includes;
   }

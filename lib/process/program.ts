@@ -34,7 +34,7 @@ export class Program {
   /** Resolves when the command has exited, along with every process that was handling a stop signal. */
   readonly ended: Promise<Exit>;
   /** Resolves when no process of the group is left. */
-  readonly gone: Promise<void>;
+  readonly allExited: Promise<void>;
   readonly #command: string;
   readonly #options: ProgramOptions;
   readonly #group: ProcessGroup;
@@ -50,7 +50,7 @@ export class Program {
     this.#options = options;
     this.#group = new ProcessGroup(command, options);
     this.ended = this.#waitForEnd();
-    this.gone = this.ended.then(() => this.#stopLeftovers());
+    this.allExited = this.ended.then(() => this.#stopLeftovers());
   }
 
   /** The command's PID. Undefined if it could not be started. */

@@ -22,7 +22,7 @@ export interface Scope {
   readonly prefix?: readonly string[];
   /** Default: all. */
   readonly service?: readonly string[];
-  /** Default: all, but see `quotesValues`. */
+  /** Default: all, but see `mayContainValues`. */
   readonly node?: readonly string[];
 }
 
@@ -37,7 +37,7 @@ export interface Rule {
   /** The part of the scope that is appended to each prefix. */
   readonly per?: keyof Scope;
   /** These keys may quote values from any prefix, so a team may read them only for the nodes named in its scope. */
-  readonly quotesValues?: true;
+  readonly mayContainValues?: true;
   readonly read?: readonly Preset[];
   readonly readwrite?: readonly Preset[];
 }
@@ -60,7 +60,7 @@ export const RULES: readonly Rule[] = [
   // Lets an agent lift the node drain from an instance that has moved.
   { prefixes: [OVERRIDES_PREFIX, DRAINS_PREFIX], per: 'service', readwrite: ['agent'] },
   { prefixes: [NODES_PREFIX], per: 'node', readwrite: ['agent', 'renderer'] },
-  { prefixes: [PUBLISHED_PREFIX], per: 'node', quotesValues: true, read: ['viewer'], readwrite: ['renderer'] },
+  { prefixes: [PUBLISHED_PREFIX], per: 'node', mayContainValues: true, read: ['viewer'], readwrite: ['renderer'] },
   { prefixes: [NODES_PREFIX, DRAINS_PREFIX, NAME_KEY], read: ['viewer'] },
   { prefixes: [BACKUPS_PREFIX], readwrite: ['backup'] },
   { prefixes: [''], read: ['backup'] },
@@ -75,7 +75,7 @@ export function listGrants(preset: Preset, scope: Scope = {}): Grant[] {
   const mayReadQuotes = scope.node !== undefined || (suffixes.prefix.length === 0 && scope.service === undefined);
   return RULES.flatMap((rule) => {
     const full = findAccess(rule, preset);
-    const access = rule.quotesValues && !mayReadQuotes ? withoutRead(full) : full;
+    const access = rule.mayContainValues && !mayReadQuotes ? withoutRead(full) : full;
     if (access === undefined) return [];
     const endings = rule.per === undefined ? [''] : suffixes[rule.per];
     return rule.prefixes.flatMap((prefix) => endings.map((ending) => ({ prefix: prefix + ending, access })));

@@ -143,7 +143,7 @@ export class CatalogState {
     const list = this.findList({ prefix: record.prefix, name: record.instance.name });
     const tracked = list?.instances.get(record.instance.id);
     if (list === undefined || tracked === undefined) return;
-    tracked.skipTo(record);
+    tracked.skipToRegistration(record);
     this.#markDirty(list, tracked);
   }
 

@@ -54,7 +54,7 @@ export interface SavedCatalog {
    * For each denied directory, the revision up to which the lists contain its records. Version 0.3.0 ignores this
    * field.
    */
-  readonly blindSpots?: Readonly<Record<string, number>>;
+  readonly deniedDirectories?: Readonly<Record<string, number>>;
 }
 
 export function saveCatalog(state: CatalogState, revision: number, confirmedMs: number): SavedCatalog {
@@ -114,7 +114,7 @@ export function readSavedCatalog(json: unknown): SavedCatalog | InvalidRecord {
     isCount(json.revision) &&
     isCount(json.confirmedMs) &&
     isListOf(json.lists, isSavedList) &&
-    isOptional(json.blindSpots, (spots) => Object.values(spots).every(isCount));
+    isOptional(json.deniedDirectories, (revisions) => Object.values(revisions).every(isCount));
   return isValid ? (json as unknown as SavedCatalog) : new InvalidRecord('the content is damaged');
 }
 

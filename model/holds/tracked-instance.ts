@@ -197,7 +197,7 @@ export class TrackedInstance {
   }
 
   /** Adopts the lease of a later registration that has also ended, so that its marker applies. */
-  skipTo(record: Registration): void {
+  skipToRegistration(record: Registration): void {
     const isSame = isUsable(record.instance) && formatEndpoint(record.instance) === formatEndpoint(this.instance);
     if (isSame && this.#records.length === 0) this.#lastRecords = [record];
   }

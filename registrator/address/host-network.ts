@@ -63,7 +63,7 @@ export class HostNetwork {
   }
 
   /** Addresses that the host has lost but that remain listed because there is no replacement. */
-  get departed(): readonly string[] {
+  get removedAddresses(): readonly string[] {
     return this.#departed;
   }
 

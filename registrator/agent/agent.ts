@@ -257,7 +257,7 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
         log,
         desired: (permitted) => buildEntries(state.services().values(), permitted, onFault),
         remoteInput: () => overrideSource,
-        complete: () => isReady && state.complete,
+        isComplete: () => isReady && state.complete,
         onChange: options.onChange,
         records: withRecords ? new Reports(options.hostname, () => permittedServices().values(), log) : undefined,
         markers: target.markerClient && {
@@ -299,7 +299,7 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
       isReady = true;
       return writer.written();
     }),
-    loaded: Promise.race([collector.reported, gatherTimeout]).then(async () => {
+    loaded: Promise.race([collector.sourcesReported, gatherTimeout]).then(async () => {
       await Promise.all([options.api?.registrations.idle(), options.api?.hostChecks.registrations.idle()]);
     }),
     services: () => state.services(),
@@ -354,7 +354,7 @@ export interface ServiceCollector {
   readonly state: DesiredState;
   readonly heartbeats: Heartbeats;
   /** Resolves when every source has reported. */
-  readonly reported: Promise<unknown>;
+  readonly sourcesReported: Promise<unknown>;
   /** Resolves when every source has reported and every check has had enough probes to pass. */
   readonly ready: Promise<void>;
   /** Reloads all definition files. */
@@ -418,7 +418,7 @@ export function gatherServices(
           names.check(services);
           monitor.set(group, services.map(withNode), complete);
         };
-        source.start({ set, setHostChecks: (found) => state.checkHost(found), ready: () => resolve() }, context);
+        source.start({ set, setHostChecks: (found) => state.setHostChecks(found), ready: () => resolve() }, context);
       }),
   );
   // Clear the definitions saved by a previous process that had a definitions directory.
@@ -441,7 +441,7 @@ export function gatherServices(
   return {
     state,
     heartbeats,
-    reported,
+    sourcesReported: reported,
     // Until its checks report, a running service is absent from the desired state, so its key from the previous run
     // would be deleted.
     ready: reported.then(() => {
@@ -473,7 +473,7 @@ export function gatherServices(
 }
 
 function findDepartedAddresses(state: DesiredState): ReportedProblem[] {
-  return hostNetwork.departed.flatMap((gone) => {
+  return hostNetwork.removedAddresses.flatMap((gone) => {
     const services = [...state.services().values()].filter(({ ip }) => ip === gone).map(({ name }) => name);
     const reason = 'the host no longer has this address, and has no other reachable address';
     return services.length === 0 ? [] : { subject: `address ${gone}`, reason, services };

@@ -28,7 +28,7 @@ export class Reports implements RecordSource {
     this.#log = log;
   }
 
-  restorable(): string[] {
+  listRestorableKeys(): string[] {
     return [...this.#services()].map((service) => `${FAILURES_PREFIX}${fullName(service)}`);
   }
 

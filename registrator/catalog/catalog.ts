@@ -136,7 +136,7 @@ export class Catalog implements ServiceLookup {
 
   /** If `name` is omitted, checks every service. */
   hidesDetails(name?: string): boolean {
-    if (this.#reader.blindSpots.size === 0) return false;
+    if (this.#reader.deniedDirectories.size === 0) return false;
     const lists = name === undefined ? this.#reader.state.lists() : this.#findLists(name);
     return lists.some((list) => this.#feed.hidesDetails(list));
   }
@@ -187,7 +187,7 @@ export class Catalog implements ServiceLookup {
    * Must be called when a client queries a service, or all services. If it returns a promise, await it before
    * responding.
    */
-  demand(name?: string): Promise<void> | undefined {
+  ensureLoaded(name?: string): Promise<void> | undefined {
     return this.#reader.demand(name === undefined ? undefined : this.#findLists(name));
   }
 

@@ -95,7 +95,7 @@ export class OnDemandCatalog implements ServiceLookup {
     return this.#watched.get(name)?.catalog.hidesDetails(name) ?? false;
   }
 
-  demand(name: string): Promise<void> | undefined {
+  ensureLoaded(name: string): Promise<void> | undefined {
     const starting = this.#use(name)?.starting;
     if (starting === undefined || this.#waiting >= WAITING_MAX) return undefined;
     this.#waiting++;
@@ -169,7 +169,7 @@ export class OnDemandCatalog implements ServiceLookup {
     });
     catalog.start();
     const starting = catalog.waitPastRevision(0, INITIAL_SYNC_TIMEOUT_MS).then(async () => {
-      await catalog.demand();
+      await catalog.ensureLoaded();
       watched.starting = undefined;
     });
     const watched: WatchedService = { catalog, file, starting, usedMs: 0 };

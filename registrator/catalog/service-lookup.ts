@@ -14,7 +14,7 @@ export interface ServiceLookup {
   /** Whether missing permissions hide the service's tags, in which case a filter could miss instances. */
   hidesDetails(name: string): boolean;
   /** Must be called when a client queries a service. If it returns a promise, await it before responding. */
-  demand(name: string): Promise<void> | undefined;
+  ensureLoaded(name: string): Promise<void> | undefined;
   /** Calls `listener` when the service is first loaded or may have changed. Returns an unsubscribe function. */
   subscribe(name: string, listener: () => void): () => void;
   /** Returns the instances of all services whose names match `name` under DNS comparison rules. */

@@ -64,7 +64,7 @@ async function validate(files: readonly string[], dialect: Dialect): Promise<Fin
       if (isEmpty(text)) warnings.push({ file, reason: EMPTY_FILE });
       const found = parseDefinitions(file, text, dialect);
       services += resolveDefinitions(found.services, file, ANY_HOST).length;
-      errors.push(...found.faults.map((reason) => ({ file, reason })));
+      errors.push(...found.errors.map((reason) => ({ file, reason })));
       warnings.push(...found.warnings.map((reason) => ({ file, reason })));
       if (found.consul !== undefined) consulFiles.set(file, found.consul);
       else if (found.isAmbiguous) {

@@ -92,7 +92,7 @@ export class HealthMonitor {
   /** Resolves when every running check has had enough probes to pass. */
   async waitForInitialResults(): Promise<void> {
     const checks = [...this.#groups.values()].flatMap((group) => [...group.checks.values()]);
-    await Promise.all(checks.map((check) => check.decided));
+    await Promise.all(checks.map((check) => check.initialResult));
   }
 
   /** One problem for each error that prevents checks from running. */
@@ -134,7 +134,7 @@ export class HealthMonitor {
       onNews: () => this.#memory?.noteHeartbeat(),
       onLocalError: (code) => this.#logLocalError(code),
     });
-    void running.decided.then(() => {
+    void running.initialResult.then(() => {
       // The first result confirms a restored state.
       if (saved !== undefined) this.#memory?.noteChange();
       const { health, reason } = running;

@@ -136,7 +136,7 @@ export class Markers {
   /**
    * Switches to a new lease, because a marker that can no longer be deleted would block updates to the other markers.
    */
-  startOver(): void {
+  rotateLease(): void {
     this.#writer.close();
     this.#writer = this.#createWriter();
     this.#isRejected = false;

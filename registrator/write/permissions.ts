@@ -42,7 +42,7 @@ export class Permissions {
   }
 
   /** Excludes at least one more service, layout or key. Resolves to false if none of them explains the denial. */
-  async narrow(denial: RosterError, options: CallOptions): Promise<boolean> {
+  async handleDenial(denial: RosterError, options: CallOptions): Promise<boolean> {
     const { current } = this.layouts;
     return (
       (await this.#dropServices(withoutImplicit(current), options)) ||
@@ -84,7 +84,7 @@ export class Permissions {
 
   #forget(keys: ReadonlySet<string>, serviceNames: readonly string[]): void {
     const leases = this.#deps.stored.forget((key) => keys.has(key));
-    if ([...leases].some((lease) => this.#deps.leases.isOwn(lease))) this.#deps.markers?.startOver();
+    if ([...leases].some((lease) => this.#deps.leases.isOwn(lease))) this.#deps.markers?.rotateLease();
     this.#abandon(leases);
     for (const name of serviceNames) this.#abandon(this.#deps.records?.forget(name) ?? []);
   }

@@ -60,7 +60,7 @@ export interface ReconcilerDeps {
   desired: (layouts: readonly Layout[]) => ReadonlyMap<string, Entry>;
   remoteInput?: () => RemoteInput | undefined;
   /** Whether all of this host's services are known, so that obsolete keys from a previous run can be removed. */
-  complete: () => boolean;
+  isComplete: () => boolean;
   onChange?: ((change: ServiceChange) => void) | undefined;
   /** Additional records to write about the services. */
   records?: RecordSource | undefined;
@@ -177,7 +177,7 @@ export class Reconciler implements Writer {
     return {
       trouble: this.#lastError,
       denials: this.#permissions.services.denials,
-      contested: this.#rivals.contested,
+      contested: this.#rivals.contestedServices,
       transactions: this.#transactions.count,
       keys,
       leases: this.#leases.live.length,
@@ -355,14 +355,14 @@ export class Reconciler implements Writer {
     while (input?.isComplete() === false) await input.refresh(this.#callOptions());
     const desired = this.#permissions.listEntries();
     this.#watches.update(desired);
-    return { isComplete: this.#deps.complete(), desired };
+    return { isComplete: this.#deps.isComplete(), desired };
   }
 
   async #runPassSkippingDenied(isVerifying: boolean): Promise<void> {
     try {
       await this.#runPass(isVerifying);
     } catch (error) {
-      if (!isDenial(error) || !(await this.#permissions.narrow(error, this.#callOptions()))) throw error;
+      if (!isDenial(error) || !(await this.#permissions.handleDenial(error, this.#callOptions()))) throw error;
       await this.#runPassSkippingDenied(isVerifying);
     }
   }
@@ -442,7 +442,7 @@ export class Reconciler implements Writer {
   async #sweep(desired: ReadonlyMap<string, Entry>): Promise<void> {
     const writes = await this.#previousRun.planSweep(this.#permissions.layouts.current, desired, this.#callOptions());
     // Keep the failure records of current instances.
-    const continued = new Set(this.#deps.records?.restorable());
+    const continued = new Set(this.#deps.records?.listRestorableKeys());
     const records = writes.filter(({ key }) => isRecordKey(key) && !continued.has(key));
     // Instance keys and records need different permissions, so they are removed separately. Keys that the user cannot
     // remove expire with their lease.

@@ -20,7 +20,7 @@ export const isRecordKey = (key: string): boolean => key.startsWith(FAILURES_PRE
 /** Supplies the records to publish. */
 export interface RecordSource {
   /** Keys to read once at startup, because a previous run may have written them. */
-  restorable(): string[];
+  listRestorableKeys(): string[];
   /** Called once with the restorable keys that were found and their values. */
   restore(found: ReadonlyMap<string, string>): void;
   /** Returns the desired records, keyed by store key. */
@@ -101,7 +101,7 @@ export class Records {
     const options: CallOptions = { signal: this.#signal, timeoutMs: this.#options.callTimeoutMs };
     if (!this.#isRestored) {
       const values = new Map<string, string>();
-      for (const batch of toBatches(this.#source.restorable())) {
+      for (const batch of toBatches(this.#source.listRestorableKeys())) {
         for (const found of await this.#registry.read(batch, options)) if (found) values.set(found.key, found.value);
       }
       this.#source.restore(values);
@@ -113,7 +113,7 @@ export class Records {
     this.#verifyDue = false;
     this.#stored.forgetForeign(desired);
     const isWritten = await this.#transactions.write(planWrites(desired, this.pairs, this.#leases));
-    // Another agent is writing the same keys. The next verification yields them to it.
+    // Another agent is writing the same keys. The next verification cedes them to that agent.
     if (!isWritten) this.#verifyDue = true;
   }
 

@@ -42,7 +42,7 @@ export class RivalDetector {
   }
 
   /** The names of the services that another running agent has registered under this node ID. */
-  get contested(): string[] {
+  get contestedServices(): string[] {
     return [...new Set([...this.#leases.values()].flatMap(({ isAlive, services }) => (isAlive ? [...services] : [])))];
   }
 

@@ -39,7 +39,7 @@ export function parseInitialCluster(value: string): Map<string, string[]> {
  * Returns the initial members and this member's entry. Throws a UsageError with etcd's message (config.ServerConfig,
  * VerifyBootstrap) if this member's name is missing, a URL is duplicated, or the advertised URLs do not match.
  */
-export function resolveInitialMembers(flags: InitialFlags): { members: InitialMember[]; own: InitialMember } {
+export function resolveInitialMembers(flags: InitialFlags): { members: InitialMember[]; self: InitialMember } {
   const token = flags['initial-cluster-token'];
   const members = [...parseInitialCluster(flags['initial-cluster'])].map(([name, urls]) => {
     const peerUrls = urls.sort();
@@ -56,7 +56,7 @@ export function resolveInitialMembers(flags: InitialFlags): { members: InitialMe
     throw new UsageError(`initial cluster ${flags['initial-cluster']} has duplicate url`);
   }
   checkAdvertised(flags, own);
-  return { members, own };
+  return { members, self: own };
 }
 
 function checkAdvertised(flags: InitialFlags, own: InitialMember): void {

@@ -22,7 +22,7 @@ export interface ClusterOptions {
   readonly context: RpcContext;
   readonly traffic: Traffic;
   /** Whether a member is currently reachable. */
-  readonly reaches: (id: bigint) => boolean;
+  readonly isReachable: (id: bigint) => boolean;
   /** Requests another member's status through its peer URLs. */
   readonly ask: (peerUrls: readonly string[], timeoutMs: number) => Promise<MemberStatus>;
 }
@@ -49,11 +49,11 @@ export class ClusterState {
 
   constructor(options: ClusterOptions) {
     this.#options = options;
-    const { context, reaches } = options;
+    const { context, isReachable: reaches } = options;
     this.presence = new Presence({
       ownId: context.identity.memberId,
       members: () => context.members(),
-      reaches,
+      isReachable: reaches,
       leader: () => context.node.status().leader,
       stopping: context.stopping,
     });

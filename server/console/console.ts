@@ -38,7 +38,7 @@ import { StoreApi, type StoreApiOptions } from './store-api.ts';
 export interface ConsoleOptions extends StoreApiOptions {
   readonly mode: ConsoleMode;
   /** Allowed Host header values; see listKnownHosts. */
-  readonly names: ReadonlySet<string>;
+  readonly allowedHosts: ReadonlySet<string>;
   /** Called when a request is rejected because of its Host header. */
   readonly onRefused: (host: string) => void;
 }
@@ -64,7 +64,7 @@ export function mountConsole(app: Hono, options: ConsoleOptions): void {
   app.get('/', (c, next) => (c.req.header('accept')?.includes('text/html') ? c.redirect(ROOT.slice(1)) : next()));
   app.get('/console', (c) => c.redirect(ROOT.slice(1)));
   app.use(`${ROOT}*`, guard);
-  app.get(`${API}/session`, (c) => console.session(c));
+  app.get(`${API}/session`, (c) => console.serveSession(c));
   app.get(`${API}/answering`, (c) => console.serveReachability(c));
   app.post(`${API}/login`, (c) => console.login(c));
   app.post(`${API}/logout`, (c) => console.logout(c));
@@ -103,7 +103,7 @@ class Console {
   }
 
   /** Returns the current user and their permissions. */
-  async session(c: Context): Promise<Response> {
+  async serveSession(c: Context): Promise<Response> {
     const { context, mode } = this.#options;
     const { enabled } = context.machine.auth;
     const existing = readSession(c, this.#cookie);
@@ -193,7 +193,7 @@ class Console {
   }
 
   #checkOrigin(c: Context): Response | undefined {
-    const { names, onRefused } = this.#options;
+    const { allowedHosts: names, onRefused } = this.#options;
     if (!isKnownHost(c, names)) {
       const host = parseRequestHost(c);
       onRefused(host);

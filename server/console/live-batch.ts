@@ -25,7 +25,7 @@ class LatestEvents {
   #bytes = 0;
   #skipped = 0;
 
-  constructor(first: WatchResponse, { newest, keeps }: EventLimit) {
+  constructor(first: WatchResponse, { maxEvents: newest, keepFilter: keeps }: EventLimit) {
     this.#newest = newest;
     this.#keepFilter = keeps;
     this.#last = first;
@@ -87,8 +87,8 @@ function measureEvents(events: readonly Event[]): number {
 }
 
 interface EventLimit {
-  readonly newest: number;
-  readonly keeps: KeepFilter | undefined;
+  readonly maxEvents: number;
+  readonly keepFilter: KeepFilter | undefined;
 }
 
 export class LiveBatch {
@@ -115,7 +115,7 @@ export class LiveBatch {
    * `newest` older events are also included if `keeps` selects them.
    */
   limit(watch: bigint, newest: number, keeps?: KeepFilter): void {
-    this.#limits.set(watch, { newest, keeps });
+    this.#limits.set(watch, { maxEvents: newest, keepFilter: keeps });
   }
 
   add(response: WatchResponse): void {

@@ -10,7 +10,7 @@ export interface PresenceOptions {
   readonly ownId: bigint;
   readonly members: () => readonly Member[];
   /** Whether a member is currently reachable. */
-  readonly reaches: (id: bigint) => boolean;
+  readonly isReachable: (id: bigint) => boolean;
   /** The leader's ID, or 0n if no leader is known. */
   readonly leader: () => bigint;
   readonly stopping?: AbortSignal | undefined;
@@ -50,7 +50,7 @@ export class Presence {
   }
 
   isReachable(id: bigint): boolean {
-    return id === this.#options.ownId || this.#options.reaches(id);
+    return id === this.#options.ownId || this.#options.isReachable(id);
   }
 
   /**

@@ -75,7 +75,7 @@ export async function runConvertCommand(args: readonly string[], onNote: (line: 
   }
   const converted = (await takeOver(options)) ?? throwNotEtcd();
   return `${summarizeConversion(converted, options)}Start the member with: roster serve --data-dir ${quoteShellWord(dataDir)}
-The original etcd files are preserved in ${converted.kept}. Remove them when you no longer need them.
+The original etcd files are preserved in ${converted.backupDir}. Remove them when you no longer need them.
 `;
 }
 
@@ -88,7 +88,7 @@ function summarizeConversion(built: BuildResult, { warn, dropV2Auth }: TakeOverO
   if (built.isCorrupt) warn('etcd has raised the CORRUPT alarm for this member; use another member or a backup');
   return `member     ${identity.memberId.toString(16)} of cluster ${identity.clusterId.toString(16)}
 revision   ${built.revision}
-log        ${built.unapplied} entries not yet in the database
+log        ${built.unappliedEntries} entries not yet in the database
 last entry ${member.index} of term ${member.term}
 requests   ${built.replayed} replayed, ${built.rejected} of them rejected by etcd
 keys       ${built.keys} v3, ${built.v2Keys} v2

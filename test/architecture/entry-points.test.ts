@@ -86,7 +86,7 @@ describe('when the read budget is exhausted, an RPC waits, is rejected or sends 
     };
     const handler = method.open(new PendingCall({}), responder);
     handler.message(buildLargestRequest(method));
-    await r.rest();
+    await r.settleAsync();
     expect(bytes).toBeLessThan(4 * SMALL_READ_BYTES);
     handler.cancel();
   });
@@ -94,7 +94,7 @@ describe('when the read budget is exhausted, an RPC waits, is rejected or sends 
   it.each(sortReadsFirst(unary))('%s', async (path, method) => {
     const call = Object.assign(new PendingCall({}), { takesPieces: true });
     method.handle(call, buildLargestRequest(method), (result) => call.recordResult(result));
-    await r.rest();
+    await r.settleAsync();
     const { result } = call;
     if (result !== undefined && !(result instanceof RosterError)) {
       expect(isChunkedReply(result), `${path} sends a long response without a share`).toBe(false);
@@ -161,7 +161,7 @@ describe('member HTTP routes', () => {
       const target = toUrl(path, query).replace(/\/x(\?|$)/, '/$1');
       const controller = new AbortController();
       const pending = Promise.resolve(app.fetch(new Request(target, { signal: controller.signal }), {}));
-      const response = await Promise.race([pending, r.rest().then(() => undefined)]);
+      const response = await Promise.race([pending, r.settleAsync().then(() => undefined)]);
       if (response === undefined) blockedRequests++;
       else expect((await response.arrayBuffer()).byteLength).toBeLessThan(2 * SMALL_READ_BYTES);
       controller.abort();
@@ -171,7 +171,10 @@ describe('member HTTP routes', () => {
   it.each(['/default', '-default.json', '/default/1?useDefaultLabel'])(
     '/config/APP%s is subject to the read budget',
     async (form) => {
-      const [response] = await Promise.all([app.fetch(new Request(toUrl(`/config/${APP}${form}`)), {}), r.rest()]);
+      const [response] = await Promise.all([
+        app.fetch(new Request(toUrl(`/config/${APP}${form}`)), {}),
+        r.settleAsync(),
+      ]);
       expect(response.status).toBe(429);
       expect(await response.text()).toContain('needs more than 1 MiB of memory');
     },

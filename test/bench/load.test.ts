@@ -80,7 +80,7 @@ describe('load generator', () => {
     let calls = 0;
     const port = await serve((stream) => reply(stream, ++calls > 10 ? 8 : 0, 'no%20space'));
     const options = { ports: [port], clients: 2, connections: 1, kinds: [kind] as const, seconds: 60 };
-    const result = await runLoad({ ...options, endsAt: (status) => status === 8 });
+    const result = await runLoad({ ...options, isStopError: (status) => status === 8 });
     expect(result.ended).toEqual({ status: 8, text: 'no space' });
     expect(result.latencyMs.count).toBe(10);
     await expect(runLoad(options)).rejects.toThrow('/a.B/C answered gRPC status 8: no space');

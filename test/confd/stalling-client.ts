@@ -8,7 +8,7 @@ export interface StallingClient extends EtcdClient {
   release(): void;
   /** Makes the next `count` range calls fail. */
   failRanges(count: number): void;
-  readonly ranges: number;
+  readonly rangeCalls: number;
 }
 
 export function createStallingClient(client: EtcdClient): StallingClient {
@@ -39,7 +39,7 @@ export function createStallingClient(client: EtcdClient): StallingClient {
     failRanges(count) {
       failures = count;
     },
-    get ranges() {
+    get rangeCalls() {
       return ranges;
     },
     range(request, options) {

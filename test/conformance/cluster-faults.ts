@@ -46,7 +46,7 @@ class Workload {
   #watching: Promise<void> | undefined;
   #writing: Promise<unknown> | undefined;
   #attempts = 0;
-  readonly confirmed: Write[] = [];
+  readonly acknowledgedWrites: Write[] = [];
   readonly seen: Write[] = [];
   readonly problems: string[] = [];
   readonly leases: KeptLease[] = [];
@@ -93,7 +93,7 @@ class Workload {
       const value = String(this.#attempts++);
       try {
         const revision = await this.#client.put(this.#key, value, { timeoutMs: WRITE_TIMEOUT_MS });
-        this.confirmed.push({ revision, value });
+        this.acknowledgedWrites.push({ revision, value });
       } catch (error) {
         // The write may or may not have been applied.
         if (!(error instanceof RosterError) || error.kind !== 'unreachable') throw error;
@@ -109,9 +109,9 @@ class Workload {
 
   /** Waits until more writes have been acknowledged and more changes observed. */
   async waitForProgress(): Promise<void> {
-    const [confirmed, seen] = [this.confirmed.length, this.seen.length];
+    const [confirmed, seen] = [this.acknowledgedWrites.length, this.seen.length];
     const measureProgress = () =>
-      this.problems.length > 0 || Math.min(this.confirmed.length - confirmed, this.seen.length - seen);
+      this.problems.length > 0 || Math.min(this.acknowledgedWrites.length - confirmed, this.seen.length - seen);
     await expect.poll(measureProgress, { message: this.#fault }).toSatisfy((n) => n === true || n >= WRITES_PER_STEP);
     expect(this.problems).toEqual([]);
   }
@@ -127,7 +127,7 @@ class Workload {
     const revisions = new Map(history.map(({ revision, value }) => [value, revision]));
     // No write was applied twice, and each acknowledged write has the revision that the client reported.
     expect(revisions.size).toBe(history.length);
-    expect(this.confirmed.filter(({ revision, value }) => revisions.get(value) !== revision)).toEqual([]);
+    expect(this.acknowledgedWrites.filter(({ revision, value }) => revisions.get(value) !== revision)).toEqual([]);
     await this.#checkLeases();
   }
 

@@ -9,7 +9,7 @@ export async function startChromium(executablePath: string): Promise<Browser> {
 export interface Tab {
   readonly page: Page;
   /** Console errors and warnings, uncaught page errors and unexpected dialogs. */
-  readonly faults: string[];
+  readonly errors: string[];
 }
 
 export async function openTab(browser: Browser, url: string, options: BrowserContextOptions = {}): Promise<Tab> {
@@ -26,5 +26,5 @@ export async function openTab(browser: Browser, url: string, options: BrowserCon
     void dialog.dismiss();
   });
   await page.goto(url);
-  return { page, faults };
+  return { page, errors: faults };
 }

@@ -45,7 +45,7 @@ describe.skipIf(chromiumPath === undefined)('the Keys screen', () => {
     page = tab.page;
     await button('Skip').click();
   });
-  beforeEach(() => void tab.faults.splice(0));
+  beforeEach(() => void tab.errors.splice(0));
   afterAll(async () => {
     await browser?.close();
     await store?.stop();
@@ -144,7 +144,7 @@ describe.skipIf(chromiumPath === undefined)('the Keys screen', () => {
     await button('Undo…').click();
     await page.getByRole('dialog').getByRole('button', { name: 'Undo', exact: true }).click();
     await expect.poll(() => get('/config/prod/app.json')).toContain('"port": 80');
-    expect(tab.faults).toEqual([]);
+    expect(tab.errors).toEqual([]);
   });
 
   it('compares settings with an earlier version and a sibling directory, and previews a copy before saving', async () => {
@@ -226,8 +226,8 @@ describe.skipIf(chromiumPath === undefined)('the Keys screen', () => {
   });
 
   it.each([
-    ['on a screen that has no search', '/8080'],
-    ['on the screen Keys, which is just being opened', '3/8080'],
+    ['on a page without a search box', '/8080'],
+    ['while the Keys page is still opening', '3/8080'],
   ])('keeps text typed right after pressing / %s', async (_where, typed) => {
     const { page: fresh } = await openTab(browser, url('leases'));
     let releaseScript = () => {};

@@ -64,7 +64,7 @@ describe.skipIf(chromium === undefined || nginx === undefined || haproxy === und
     await page.getByRole('dialog').getByRole('button', { name: 'Undo', exact: true }).click();
     await heading().getByText('All services healthy').waitFor();
     await expect.poll(() => fleet.fetchBody()).toBe('web');
-    expect(tab.faults).toEqual([]);
+    expect(tab.errors).toEqual([]);
   });
 
   it('reports loss of quorum when two of three members are down', async () => {

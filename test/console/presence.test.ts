@@ -15,7 +15,7 @@ function createPresence(voters: number, learners = 0) {
   const presence = new Presence({
     ownId: 1n,
     members: () => members,
-    reaches: (id) => reached.has(id),
+    isReachable: (id) => reached.has(id),
     leader: () => state.leader,
     stopping: AbortSignal.abort(),
   });
@@ -57,7 +57,7 @@ it('allows a grace period for leader election', () => {
 
 it('shows no last-seen time for a member never reached', () => {
   const members = [1n, 2n].map((ID) => ({ ID, name: '', peerURLs: [], clientURLs: [], isLearner: false }));
-  const presence = new Presence({ ownId: 1n, members: () => members, reaches: () => false, leader: () => 0n });
+  const presence = new Presence({ ownId: 1n, members: () => members, isReachable: () => false, leader: () => 0n });
   expect(presence.unreachableSince(2n)).toBeNull();
   expect(presence.quorum).toMatchObject({ accepts: false, answering: 1, needed: 2 });
 });

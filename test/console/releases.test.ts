@@ -59,7 +59,7 @@ describe.skipIf(chromiumPath === undefined)('the Releases screen', () => {
     await page.getByLabel('Display name').fill('ann');
     await page.keyboard.press('Enter');
   });
-  beforeEach(() => void tab.faults.splice(0));
+  beforeEach(() => void tab.errors.splice(0));
   afterAll(async () => {
     client?.close();
     await browser?.close();
@@ -187,7 +187,7 @@ describe.skipIf(chromiumPath === undefined)('the Releases screen', () => {
   });
 
   it('renders in Chinese, fits a phone screen, and has no accessibility violations', async () => {
-    expect(tab.faults).toEqual([]);
+    expect(tab.errors).toEqual([]);
     const phone = await openTab(browser, url('releases'), { viewport: { width: 390, height: 844 }, locale: 'zh-CN' });
     await phone.page.getByRole('heading', { level: 1, name: '版本 6 已全量发布，3/3 个实例正在运行。' }).waitFor();
     await phone.page.getByRole('link', { name: 'By hand' }).waitFor();

@@ -110,6 +110,6 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
     expect(await warning.count()).toBe(0);
     await client.put('/_roster/overrides/shop/app-2:shop:80', '{"state":"draining"}');
     await warning.waitFor();
-    expect(tab.faults).toEqual([]);
+    expect(tab.errors).toEqual([]);
   });
 });

@@ -231,7 +231,7 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
     await page.getByText(/^Last updated on web-1 at \d\d:\d\d:\d\d\.$/).waitFor();
     await page.locator('.cm-content').getByText('10.0.0.7:80').first().waitFor();
     expect([existsSync(join(directory, 'good.cfg')), existsSync(join(directory, 'never.cfg'))]).toEqual([true, false]);
-    expect(tab.faults).toEqual([]);
+    expect(tab.errors).toEqual([]);
   });
 });
 

@@ -126,7 +126,7 @@ it('expires a session unless the user is active on the page', () => {
   change({ auth_user_add: { name: 'root', password_hash: new Uint8Array(1), no_password: false } });
   change({ auth_user_grant_role: { user: 'root', role: 'root' } });
   change({ auth_enable: {} });
-  const clock = { nowMs: () => harness.ms };
+  const clock = { nowMs: () => harness.nowMs };
   const tokens = new SimpleTokens({ node, machine: context.machine, ttlSeconds: 300, clock });
   Object.assign(context.security, { tokens });
   let token: unknown;
@@ -142,10 +142,10 @@ it('expires a session unless the user is active on the page', () => {
   watch.open(call, { send: () => true, onDrain: undefined, end: (error) => errors.push(error?.message) });
   for (const used of [true, true, true, false, false]) {
     expect(errors).toEqual([]);
-    harness.ms += 200_000;
+    harness.nowMs += 200_000;
     if (used) logins.renew(call);
     // Any change to users or roles makes the member recheck all sessions.
-    change({ auth_role_add: { name: String(harness.ms) } });
+    change({ auth_role_add: { name: String(harness.nowMs) } });
   }
   expect(errors).toEqual(['etcdserver: invalid auth token']);
 });

@@ -65,7 +65,7 @@ describe.skipIf(chromiumPath === undefined)('the console in Chromium', () => {
     page = tab.page;
     await page.getByRole('link', { name: 'Keys' }).waitFor();
   });
-  beforeEach(() => void tab.faults.splice(0));
+  beforeEach(() => void tab.errors.splice(0));
   afterAll(async () => {
     await browser?.close();
     await fixture?.stop();
@@ -120,7 +120,7 @@ describe.skipIf(chromiumPath === undefined)('the console in Chromium', () => {
       await page.keyboard.press('Enter');
       await reviewPane.waitFor({ state: 'detached' });
       expect(await get('/config/app/limits.json')).toContain('900');
-      expect(tab.faults).toEqual([]);
+      expect(tab.errors).toEqual([]);
     });
 
     it('creates a key', async () => {
@@ -262,7 +262,7 @@ describe.skipIf(chromiumPath === undefined)('the console in Chromium', () => {
       await open(hash);
       await putUntilVisible(XSS_PAYLOAD, XSS_PAYLOAD, page.getByText(XSS_PAYLOAD).or(page.getByTitle(XSS_PAYLOAD)));
     }
-    expect(tab.faults).toEqual([]);
+    expect(tab.errors).toEqual([]);
   });
 
   it('pauses recent changes on hover, but not after returning from another screen', async () => {

@@ -16,7 +16,7 @@ interface Case {
   readonly title: string;
   /** The keys of the lower layer. */
   readonly shared?: Keys;
-  readonly own: Keys;
+  readonly ownKeys: Keys;
   /** The keys that remain after the merge. Default: `own`. */
   readonly effective?: Keys;
   /** The expected result of both `client.config` with `schema` and `/config/APP-PROFILE.json`. */
@@ -41,45 +41,45 @@ const CASES: readonly Case[] = [
   {
     title: 'the later layer wins',
     shared: { 'db/host': 'a', 'db/port': '1' },
-    own: { 'db/host': 'b' },
+    ownKeys: { 'db/host': 'b' },
     effective: { 'db/host': 'b', 'db/port': '1' },
     document: { db: { host: 'b', port: '1' } },
     schema: z.object({ db: z.object({ host: text, port: text }) }),
   },
   {
     title: 'a list',
-    own: { 'hosts/0': 'a', 'hosts/1': 'b' },
+    ownKeys: { 'hosts/0': 'a', 'hosts/1': 'b' },
     document: { hosts: ['a', 'b'] },
     schema: z.object({ hosts: list }),
   },
   {
     title: 'a list of more than ten items',
-    own: Object.fromEntries([...'abcdefghijkl'].map((item, i) => [`hosts/${i}`, item])),
+    ownKeys: Object.fromEntries([...'abcdefghijkl'].map((item, i) => [`hosts/${i}`, item])),
     document: { hosts: [...'abcdefghijkl'] },
     schema: z.object({ hosts: list.optional() }),
   },
   {
     title: 'nested lists',
-    own: { 'pools/0/hosts/0': 'a', 'pools/1/hosts/0': 'b', 'grid/0/0': 'c' },
+    ownKeys: { 'pools/0/hosts/0': 'a', 'pools/1/hosts/0': 'b', 'grid/0/0': 'c' },
     document: { pools: [{ hosts: ['a'] }, { hosts: ['b'] }], grid: [['c']] },
     schema: z.object({ pools: z.array(z.object({ hosts: list })), grid: z.array(list) }),
   },
   {
     title: 'a list in a union',
-    own: { 'cache/hosts/0': 'a' },
+    ownKeys: { 'cache/hosts/0': 'a' },
     document: { cache: { hosts: ['a'] } },
     schema: z.object({ cache: z.union([z.literal('off'), z.object({ hosts: list })]) }),
   },
   {
     title: 'a record with numeric names',
-    own: { 'shards/0': 'a', 'shards/1': 'b', 'hosts/0': 'c' },
+    ownKeys: { 'shards/0': 'a', 'shards/1': 'b', 'hosts/0': 'c' },
     document: { shards: { 0: 'a', 1: 'b' }, hosts: ['c'] },
     schema: z.object({ shards: z.record(text, text), hosts: list }),
     json: { shards: ['a', 'b'], hosts: ['c'] },
   },
   {
     title: 'a gap in a list',
-    own: { 'hosts/0': 'a', 'hosts/2': 'c' },
+    ownKeys: { 'hosts/0': 'a', 'hosts/2': 'c' },
     document: { hosts: { 0: 'a', 2: 'c' } },
     schema: z.object({ hosts: list }),
     error: 'with no gaps',
@@ -87,7 +87,7 @@ const CASES: readonly Case[] = [
   {
     title: 'lists in two layers',
     shared: { 'hosts/0': 'a', 'hosts/1': 'b' },
-    own: { 'hosts/0': 'c' },
+    ownKeys: { 'hosts/0': 'c' },
     effective: { 'hosts/0': 'c', 'hosts/1': 'b' },
     document: { hosts: ['c', 'b'] },
     schema: z.object({ hosts: list }),
@@ -96,7 +96,7 @@ const CASES: readonly Case[] = [
   {
     title: 'a value over a directory',
     shared: { 'db/host': 'a' },
-    own: { db: 'off' },
+    ownKeys: { db: 'off' },
     document: { db: 'off' },
     schema: z.object({ db: text }),
     spring: { yaml: { db: { host: 'a' } }, properties: { db: 'off', 'db/host': 'a' } },
@@ -104,14 +104,14 @@ const CASES: readonly Case[] = [
   {
     title: 'a directory over a value',
     shared: { db: 'off' },
-    own: { 'db/host': 'a' },
+    ownKeys: { 'db/host': 'a' },
     document: { db: { host: 'a' } },
     schema: z.object({ db: z.object({ host: text }) }),
     spring: { yaml: { db: { host: 'a' } }, properties: { db: 'off', 'db/host': 'a' } },
   },
   {
     title: 'a value and a directory in one layer',
-    own: { db: 'off', 'db/host': 'a' },
+    ownKeys: { db: 'off', 'db/host': 'a' },
     effective: { 'db/host': 'a' },
     document: { db: { host: 'a' } },
     schema: z.object({ db: z.union([text, z.object({ host: text })]) }),
@@ -119,13 +119,13 @@ const CASES: readonly Case[] = [
   },
   {
     title: 'a field that the schema does not name',
-    own: { port: '80', 'extra/name': 'x' },
+    ownKeys: { port: '80', 'extra/name': 'x' },
     document: { port: '80', extra: { name: 'x' } },
     schema: z.looseObject({ port: text }),
   },
   {
     title: 'a dot in a name',
-    own: { 'db.host': 'a' },
+    ownKeys: { 'db.host': 'a' },
     document: { 'db.host': 'a' },
     schema: z.object({ 'db.host': text }),
     json: { db: { host: 'a' } },
@@ -177,7 +177,7 @@ beforeAll(async () => {
   const levels = ['/*', '/*/*', '/*/*/*', '/*/*/*/*'];
   const template = levels.map((level) => `{{range gets "${level}"}}{{slice .Key 1}}: {{.Value}}\n{{end}}`);
   await writeFile(join(directory, 'templates/keys'), template.join(''));
-  for (const [i, { shared = {}, own, schema }] of CASES.entries()) {
+  for (const [i, { shared = {}, ownKeys: own, schema }] of CASES.entries()) {
     await setSchema(`/config/app${i},prod/`, schema);
     for (const [key, value] of Object.entries(shared)) await client.put(`/config/app${i}/${key}`, value);
     for (const [key, value] of Object.entries(own)) await client.put(`/config/app${i},prod/${key}`, value);
@@ -195,7 +195,7 @@ afterAll(async () => {
 });
 
 describe.for(CASES.map((row, i) => [row.title, row, `app${i}`] as const))('%s', ([, row, app]) => {
-  const { shared, own, effective = own, document, schema, error, json = document, spring } = row;
+  const { shared, ownKeys: own, effective = own, document, schema, error, json = document, spring } = row;
   const prefixes = [`/config/${app}/`, `/config/${app},prod/`];
 
   it('client.config without a schema returns lists as objects', async () => {

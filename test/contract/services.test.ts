@@ -183,7 +183,7 @@ const READERS: Record<Reader, (name: string, agent: Agent) => Promise<string[]>>
     const ads = new AdsClient(xdsPort);
     try {
       ads.send({ type_url: ENDPOINTS, resource_names: [name] });
-      const localities = formatEndpointsByService(await ads.answer(1))[name] ?? [];
+      const localities = formatEndpointsByService(await ads.waitForResponse(1))[name] ?? [];
       return [...localities.join(' ').matchAll(/(127[\d.]+|::1):(\d+)/g)].map(([, ip, port]) =>
         joinHostPort(ip!, Number(port)),
       );

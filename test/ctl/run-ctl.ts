@@ -40,7 +40,7 @@ export interface RunOptions {
   /** Keeps stdin open after `stdin` has been written. */
   stdinOpen?: boolean;
   /** Text written to stdin every 100 ms until the command exits. */
-  keepTyping?: string;
+  repeatedInput?: string;
   env?: Record<string, string>;
   signal?: AbortSignal;
   /** Called after each write with all of stdout so far. */
@@ -62,7 +62,7 @@ export async function rosterctl(args: readonly string[], options: RunOptions = {
   stdin.write(options.stdin ?? '');
   if (options.stdinOpen !== true && options.answer === undefined) stdin.end();
   const typing = setInterval(() => {
-    if (options.keepTyping !== undefined) stdin.write(options.keepTyping);
+    if (options.repeatedInput !== undefined) stdin.write(options.repeatedInput);
   }, 100);
   const code = await run(args, {
     stdin,

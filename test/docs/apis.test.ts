@@ -14,13 +14,13 @@ it('the JSON gateway and v2 API examples write, list and watch keys', async (con
       replace: { '127.0.0.1:2379': store.endpoint },
       steps: {
         'curl -d': {
-          forever: { 'curl -N': v3Change },
-          prints:
+          background: { 'curl -N': v3Change },
+          expectedOutput:
             /^\{"header":\{.*"revision":"2".*\n?\{"result":\{.*"created":true\}\}\n.*"events":\[\{"kv":\{"key":"Zm9v"/,
         },
         'curl -X PUT': {
-          forever: { "curl 'http://127.0.0.1:2379/v2/keys/app?wait": v2Change },
-          prints:
+          background: { "curl 'http://127.0.0.1:2379/v2/keys/app?wait": v2Change },
+          expectedOutput:
             /^\{"action":"set".*"ttl":60.*\n\{"action":"get".*"nodes":\[.*"value":"8080".*\n\{"action":"set".*"9090"/,
         },
       },

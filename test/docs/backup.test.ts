@@ -20,17 +20,21 @@ it('the commands on the backup page work as written', async () => {
         '2026-01-31T12:34:56Z': '$(cat moment)',
       },
       steps: {
-        'rosterctl backup backups': { prints: /^saved snapshot-.*\nrestored backups\/snapshot-.* into restored: / },
+        'rosterctl backup backups': {
+          expectedOutput: /^saved snapshot-.*\nrestored backups\/snapshot-.* into restored: /,
+        },
         'rosterctl backup /backups --every': {
-          forever: { 'rosterctl backup': 'ls /backups/snapshot-*.db' },
+          background: { 'rosterctl backup': 'ls /backups/snapshot-*.db' },
           after: `${waitPastSnapshotTime}; ${putAndAwaitArchive('green')}; date -u +%FT%T.%3NZ > moment; ${putAndAwaitArchive('blue')}; finish`,
-          prints: /^saved snapshot-.*: revision 0,/,
+          expectedOutput: /^saved snapshot-.*: revision 0,/,
         },
         'rosterctl snapshot restore /backups/snapshot-': {
           after: 'rm -r /var/lib/roster',
-          prints: /^restored \S+ .* into member: member \w+ of cluster \w+, revision 1\n$/,
+          expectedOutput: /^restored \S+ .* into member: member \w+ of cluster \w+, revision 1\n$/,
         },
-        'rosterctl snapshot restore /backups --until': { prints: /^replayed 1 archived revision, .*, revision 2\n$/s },
+        'rosterctl snapshot restore /backups --until': {
+          expectedOutput: /^replayed 1 archived revision, .*, revision 2\n$/s,
+        },
       },
     });
   } finally {

@@ -24,15 +24,15 @@ describe('the renderer manual', () => {
           'roster confd --watch --node 10.0.0.1:2379 --confdir': {
             before: UPSTREAMS,
             // Add a key after the renderer exits, so that --noop has a change to show.
-            forever: {
+            background: {
               'roster confd --watch':
                 'grep "server 10.0.0.7:80;" web.conf && finish && rosterctl put /services/web/b 10.0.0.8:80',
             },
-            prints: /^-server 10\.0\.0\.7:80;\n\+server 10\.0\.0\.7:80;server 10\.0\.0\.8:80;$/m,
+            expectedOutput: /^-server 10\.0\.0\.7:80;\n\+server 10\.0\.0\.7:80;server 10\.0\.0\.8:80;$/m,
           },
           'roster confd --watch --publish state': {
-            forever: { 'roster confd': 'rosterctl get --prefix /_roster/renderers/ | grep \'"state":"ok"\'' },
-            prints: /^\/_roster\/renderers\/[^/]+\/web\.toml\n\{.*"state":"ok".*\}\n$/,
+            background: { 'roster confd': 'rosterctl get --prefix /_roster/renderers/ | grep \'"state":"ok"\'' },
+            expectedOutput: /^\/_roster\/renderers\/[^/]+\/web\.toml\n\{.*"state":"ok".*\}\n$/,
           },
         },
       });

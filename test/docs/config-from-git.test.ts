@@ -13,7 +13,7 @@ it('the config-from-git page shows the actual output of its commands', async () 
         'rosterctl apply config/prod --prefix /config/prod/ --plan       ': {
           before: `printf me > ${dir}/owner; set +e`,
           after: `set -e; rm ${dir}/owner; rosterctl apply ${dir} --prefix /config/prod/ --prune | tail -n 1`,
-          prints:
+          expectedOutput:
             /^\+ .*owner.*\n\n1 to create.*\nPlan only.*\n\+ .*owner.*\n(?:.*\n)*Changed 1 key .*\n0 to create, 0 to change, 0 to delete, 3 unchanged\n(?:.*\n)*Changed 1 key/,
         },
       },

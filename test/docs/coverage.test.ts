@@ -13,7 +13,7 @@ const pages = execFileSync('git', ['ls-files', '--cached', '--others', '--exclud
   .trim()
   .split('\n');
 const isSkipped = (page: string, commands: string) =>
-  SKIPPED_BLOCKS.some((block) => block.page === page && commands.startsWith(block.begins));
+  SKIPPED_BLOCKS.some((block) => block.page === page && commands.startsWith(block.startsWith));
 
 /** Patterns for the pages that the tests execute. A template variable in a path matches any name. */
 const testedPagePatterns = readdirSync(join(ROOT, 'test/docs'))
@@ -35,7 +35,7 @@ describe('the commands in the documentation', () => {
   });
 
   it('are skipped only with a reason, one block per entry', () => {
-    for (const { page, begins, reason } of SKIPPED_BLOCKS) {
+    for (const { page, startsWith: begins, reason } of SKIPPED_BLOCKS) {
       const blocks = parseCommandBlocks(readPage(page)).filter(({ commands }) => commands.startsWith(begins));
       expect(blocks, `${page}: ${begins}`).toHaveLength(1);
       expect(reason).not.toBe('');

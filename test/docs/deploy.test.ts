@@ -36,10 +36,10 @@ it('the service commands on the deployment page work', async (context) => {
       steps: {
         'files=': {
           before: `cd ${ROOT}`,
-          prints: /ExecStart=.* serve[\s\S]*ExecStart=.* registrator[\s\S]*ExecStart=.* confd/,
+          expectedOutput: /ExecStart=.* serve[\s\S]*ExecStart=.* registrator[\s\S]*ExecStart=.* confd/,
         },
-        'docker compose': { prints: /^services:$/m },
-        'kubectl apply': { prints: /^kind: Kustomization$/m },
+        'docker compose': { expectedOutput: /^services:$/m },
+        'kubectl apply': { expectedOutput: /^kind: Kustomization$/m },
       },
     });
   } finally {

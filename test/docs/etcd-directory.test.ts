@@ -5,7 +5,7 @@ import { followPage, readPage, waitFor } from './pages.ts';
 
 const CTL_FIRST_MEMBER = 'rosterctl --endpoints 10.0.0.1:2379';
 
-it('the data directory page converts etcd to Roster', async (context) => {
+it('the commands in etcd-directory.md convert an etcd data directory', async (context) => {
   requirePeers(context, 'etcd', 'etcdctl');
   const [, settings] = /^```conf\n(.*?)^```$/ms.exec(readPage('docs/etcd-directory.md'))!;
   // Each machine is simulated by a directory, which the shell changes into before running that machine's commands.
@@ -36,9 +36,9 @@ systemctl() { ${stop(1)}; }
 ${startMachine(1, 'db1=http://10.0.0.1:2380')}
 ${put('color')}
 cd machine1`,
-        forever: { 'roster serve': `${CTL_FIRST_MEMBER} endpoint health` },
+        background: { 'roster serve': `${CTL_FIRST_MEMBER} endpoint health` },
         after: `${CTL_FIRST_MEMBER} get color --print-value-only`,
-        prints: /^keys +1 v3, 0 v2\n[\s\S]*^Dry run: .*\nblue\n$/m,
+        expectedOutput: /^keys +1 v3, 0 v2\n[\s\S]*^Dry run: .*\nblue\n$/m,
       },
       'rm -r /var/lib/etcd/default/member.etcd': {},
       'roster convert': {
@@ -50,14 +50,14 @@ ${put('shape')}
 ${stop(1)}; ${stop(2)}; ${stop(3)}
 cd machine1
 ! roster convert /var/lib/etcd/default 2>&1`,
-        forever: { 'roster serve': `${CTL_FIRST_MEMBER} endpoint health` },
+        background: { 'roster serve': `${CTL_FIRST_MEMBER} endpoint health` },
         after: `${CTL_FIRST_MEMBER} get shape --print-value-only`,
-        prints: /member db1, one of 3 members [\s\S]*its last entry is \d+ of term \d+[\s\S]*\nblue\n$/,
+        expectedOutput: /member db1, one of 3 members [\s\S]*its last entry is \d+ of term \d+[\s\S]*\nblue\n$/,
       },
-      'rosterctl --endpoints 10.0.0.1:2379 member add': { prints: /ETCD_INITIAL_CLUSTER=/ },
+      'rosterctl --endpoints 10.0.0.1:2379 member add': { expectedOutput: /ETCD_INITIAL_CLUSTER=/ },
       'mv /var/lib/etcd/default': {
         before: 'cd ../machine2',
-        forever: { 'roster serve': 'rosterctl --endpoints 10.0.0.2:2379 endpoint health' },
+        background: { 'roster serve': 'rosterctl --endpoints 10.0.0.2:2379 endpoint health' },
         after: `rosterctl --endpoints 10.0.0.2:2379 get shape --print-value-only
 cd ../machine3
 ${CTL_FIRST_MEMBER} member add db3 --peer-urls http://10.0.0.3:2380 > /dev/null
@@ -67,7 +67,7 @@ third=$!
 ${waitFor('rosterctl --endpoints 10.0.0.3:2379 endpoint health')}
 rosterctl --endpoints 10.0.0.3:2379 get shape --print-value-only
 kill $third; wait $third || true`,
-        prints: 'blue\nblue\n',
+        expectedOutput: 'blue\nblue\n',
       },
     },
   });

@@ -26,7 +26,7 @@ it('an unmodified gliderlabs/registrator registers with the agent, as the migrat
           before: REGISTRATOR,
           until: { 'roster registrator': 'curl -sf http://127.0.0.1:8500/ready' },
           after: 'rosterctl get --prefix /catalog/shop/',
-          prints: /^\/catalog\/shop\/vm:web-1:80\n.*"ip":"10\.0\.0\.7","port":8080/,
+          expectedOutput: /^\/catalog\/shop\/vm:web-1:80\n.*"ip":"10\.0\.0\.7","port":8080/,
         },
       },
     });

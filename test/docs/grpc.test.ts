@@ -25,11 +25,11 @@ it('the gRPC clients page shows the actual output of its commands', async () => 
         'GRPC_XDS_BOOTSTRAP=xds.json node client.mjs': {
           // The service is registered shortly after it starts.
           before: waitFor('GRPC_XDS_BOOTSTRAP=xds.json node client.mjs | grep -q hello'),
-          prints: `hello Ada, from port ${service}\n`,
+          expectedOutput: `hello Ada, from port ${service}\n`,
         },
         'roster registrator --no-docker --layout json --xds-listen 0.0.0.0:8502': {
           before: 'echo "$OWN_CERT" > agent.pem; echo "$OWN_KEY" > agent-key.pem; echo "$CA" > ca.pem',
-          forever: { 'roster registrator': `true < /dev/tcp/127.0.0.1/${xdsTls}` },
+          background: { 'roster registrator': `true < /dev/tcp/127.0.0.1/${xdsTls}` },
         },
       },
     });

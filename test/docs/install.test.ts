@@ -42,10 +42,10 @@ it('every command on the install page works', { timeout: 3 * TIMEOUT_MS + TIMEOU
     isBare: true,
     timeoutMs: 3 * TIMEOUT_MS,
     steps: {
-      'git clone': { prints: /^rosterd-\d+\.\d+\.\d+\.tgz$/m },
-      'npm install --global': { prints: /^roster \d[\s\S]*^rosterctl /m },
-      'mkdir shop': { prints: /^roster \d/m },
-      'mkdir from-git': { prints: /^roster \d/m },
+      'git clone': { expectedOutput: /^rosterd-\d+\.\d+\.\d+\.tgz$/m },
+      'npm install --global': { expectedOutput: /^roster \d[\s\S]*^rosterctl /m },
+      'mkdir shop': { expectedOutput: /^roster \d/m },
+      'mkdir from-git': { expectedOutput: /^roster \d/m },
     },
   });
 });
@@ -71,13 +71,13 @@ it('every command in the README works in a fresh clone', {
       'npm ci\nnpm start': {
         // Copy an up-to-date `dist` to avoid recompiling.
         before: `${buildCloneScript('clone')}; cd clone; cp -r ${ROOT}dist .`,
-        forever: { 'npm start': "grep '# web-1' $out" },
+        background: { 'npm start': "grep '# web-1' $out" },
         after: `finish; ${waitFor('! kill -0 -- -$!')}; ls -d roster-dev-* 2> /dev/null || echo nothing left`,
-        prints: /server 127\.0\.0\.1:\d+; # web-1[\s\S]*\nnothing left\n$/,
+        expectedOutput: /server 127\.0\.0\.1:\d+; # web-1[\s\S]*\nnothing left\n$/,
       },
       'npm pack': {
         after: `cd ..; echo commands: $(ls ${prefix}/bin); ls ${prefix}/share/man/man1; ${prefix}/bin/roster version`,
-        prints: /^commands: roster rosterctl$[\s\S]*^roster-serve\.1$[\s\S]*^roster \d/m,
+        expectedOutput: /^commands: roster rosterctl$[\s\S]*^roster-serve\.1$[\s\S]*^roster \d/m,
       },
       'roster serve': {
         before: `cat > server.js <<'END'
@@ -86,14 +86,14 @@ require('http').createServer().listen(process.env.PORT);
 const parent = process.ppid;
 setInterval(() => process.ppid === parent || process.exit(), 500);
 END`,
-        forever: {
+        background: {
           'roster serve': 'rosterctl endpoint health',
           'roster registrator exec': 'rosterctl get --prefix /services/web/ | grep 10.0.0.7',
         },
       },
       'mkdir conf.d': {
         after: 'finish',
-        prints: parseCommandBlocks(readPage('README.md')).at(-1)!.printed!.replace('8080', String(port)),
+        expectedOutput: parseCommandBlocks(readPage('README.md')).at(-1)!.printed!.replace('8080', String(port)),
       },
     },
   });

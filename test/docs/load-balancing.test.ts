@@ -126,7 +126,7 @@ done
 roster confd --watch --publish state --log-level warn --confdir ${fixture.directory} &
 ${waitFor('rosterctl service wait web --healthy 3 --rendered')}
 ssh() { echo "restarting $1 beside $(cat ${fixture.outPath('web')})"; }`,
-        prints: /app-1 beside app-2 app-3 $.*app-2 beside app-1 app-3 $.*app-3 beside app-1 app-2 $/ms,
+        expectedOutput: /app-1 beside app-2 app-3 $.*app-2 beside app-1 app-3 $.*app-3 beside app-1 app-2 $/ms,
       },
     },
   });

@@ -39,38 +39,38 @@ ${startEtcd('/var/lib/etcd/default')}
       '10.0.0.1:4380': `127.0.0.1:${await freePort()}`,
     },
     steps: {
-      'roster config check': { before: start, prints: /^--name +db1 +ETCD_NAME/ },
+      'roster config check': { before: start, expectedOutput: /^--name +db1 +ETCD_NAME/ },
       'roster serve --env-file /etc/default/etcd --data-dir /var/lib/roster \\': {
-        forever: { 'roster serve': `${CTL_SECONDARY} endpoint health` },
+        background: { 'roster serve': `${CTL_SECONDARY} endpoint health` },
       },
       'rosterctl migrate --from 10.0.0.1:2379 --to 10.0.0.1:4379\n': {
         after: `${CTL_SECONDARY} get color --print-value-only`,
-        prints: /\nCopied 1 user and \d roles?\.\nEQUAL: [\s\S]*\ngreen\n$/,
+        expectedOutput: /\nCopied 1 user and \d roles?\.\nEQUAL: [\s\S]*\ngreen\n$/,
       },
       'rosterctl migrate --from 10.0.0.1:2379 --to 10.0.0.1:4379 --follow': {
         before: `stop_others; rm -r /var/lib/roster; ${serveSecondary} &\n${waitFor(`${CTL_SECONDARY} endpoint health`)}`,
-        forever: {
+        background: {
           'rosterctl migrate': `grep EQUAL $out && ${CTL_PRIMARY} put color blue && ${CTL_SECONDARY} get color | grep blue`,
         },
         after: 'stop_others; rm -r /var/lib/roster',
-        prints: /EQUAL/,
+        expectedOutput: /EQUAL/,
       },
       'rosterctl --endpoints 10.0.0.1:2379 snapshot save etcd.db\nroster snapshot restore': {
         after: `${CTL_PRIMARY} put color red; ${serveSecondary} &
 ${waitFor(`${CTL_SECONDARY} endpoint health`)}
 rosterctl migrate --from 10.0.0.1:2379 --to 10.0.0.1:4379 --overwrite
 ${CTL_SECONDARY} get color --print-value-only; stop_others`,
-        prints: /\nMigration complete\.[\s\S]*\nred\n$/,
+        expectedOutput: /\nMigration complete\.[\s\S]*\nred\n$/,
       },
       'systemctl disable --now etcd': {
-        forever: { 'roster serve': `${CTL_PRIMARY} endpoint health` },
+        background: { 'roster serve': `${CTL_PRIMARY} endpoint health` },
         after: `${CTL_PRIMARY} get color --print-value-only`,
-        prints: 'red\n',
+        expectedOutput: 'red\n',
       },
       'etcd --name db1': {
-        forever: { 'etcd --name': `${CTL_SECONDARY} endpoint health` },
+        background: { 'etcd --name': `${CTL_SECONDARY} endpoint health` },
         after: `${CTL_SECONDARY} get color --print-value-only`,
-        prints: /\nMigration complete\.[\s\S]*\nred\n$/,
+        expectedOutput: /\nMigration complete\.[\s\S]*\nred\n$/,
       },
       'rosterctl --endpoints 10.0.0.1:4379 user passwd': {
         answers: {
@@ -80,18 +80,18 @@ ${CTL_SECONDARY} get color --print-value-only; stop_others`,
           },
         },
         after: `${CTL_SECONDARY} --user root:new get color --print-value-only`,
-        prints: /Authentication Enabled\nred\n$/,
+        expectedOutput: /Authentication Enabled\nred\n$/,
       },
       'rosterctl --endpoints 10.0.0.1:2379 snapshot save roster.db': {
         before: 'kill $!; wait $! || true; rm -r /var/lib/etcd/new',
         after: `etcd=; stop_others; ${startEtcd('/var/lib/etcd/new')}; ${CTL_PRIMARY} get color --print-value-only`,
-        prints: /\nred\n$/,
+        expectedOutput: /\nred\n$/,
       },
       'rosterctl --endpoints 10.0.0.1:2379 snapshot save etcd.db\nroster snapshot status': {
         before: 'rm -r /var/lib/roster',
-        forever: { 'roster serve': `${CTL_PRIMARY} endpoint health` },
+        background: { 'roster serve': `${CTL_PRIMARY} endpoint health` },
         after: `${CTL_PRIMARY} get color --print-value-only`,
-        prints: /\nred\n$/,
+        expectedOutput: /\nred\n$/,
       },
     },
   });

@@ -28,31 +28,31 @@ it('the operations page starts a member, a cluster, a learner, and a cluster boo
       },
       steps: {
         'roster serve --name a --data-dir /var/lib/roster \\\n  --listen-client-urls': {
-          forever: { 'roster serve': 'rosterctl --endpoints 127.0.0.1:2379 put a 1' },
+          background: { 'roster serve': 'rosterctl --endpoints 127.0.0.1:2379 put a 1' },
           after: 'rosterctl --endpoints 10.0.0.1:2379 get a; finish; rm -r /var/lib/roster',
-          prints: 'a\n1\n',
+          expectedOutput: 'a\n1\n',
         },
         'roster serve --name a --data-dir /var/lib/roster \\\n  --listen-peer-urls': {
           before: startOtherMembers(INITIAL_CLUSTER),
-          forever: { 'roster serve': ALL_HEALTHY },
+          background: { 'roster serve': ALL_HEALTHY },
         },
         'roster serve --listen-client-urls unix:': {
           before: 'unset ETCDCTL_ENDPOINTS',
-          forever: { 'roster serve': 'rosterctl --endpoints 127.0.0.1:2379 put a 1' },
-          prints: /^a\n1\n\{"health":"true"/,
+          background: { 'roster serve': 'rosterctl --endpoints 127.0.0.1:2379 put a 1' },
+          expectedOutput: /^a\n1\n\{"health":"true"/,
         },
         'roster join': {
           // Environment variables would override the config file.
           before: `export ETCDCTL_ENDPOINTS=10.0.0.1:2379; export -n ${Object.keys(env).join(' ')}; mkdir d; cd d`,
-          forever: { 'roster serve': 'rosterctl member list | grep "started, d, .*false"' },
+          background: { 'roster serve': 'rosterctl member list | grep "started, d, .*false"' },
           after: `export ${Object.keys(env).join(' ')}; cd ..; finish`,
-          prints: /^added d as a learner/,
+          expectedOutput: /^added d as a learner/,
         },
         etcdctl: {
           // etcdctl rejects a flag if the corresponding environment variable is also set.
           before: `unset ETCDCTL_ENDPOINTS; rm -r /var/lib/roster member-*\n${startOtherMembers(DISCOVERY)}`,
-          forever: { 'roster serve': ALL_HEALTHY },
-          prints: 'OK\n',
+          background: { 'roster serve': ALL_HEALTHY },
+          expectedOutput: 'OK\n',
         },
       },
     });

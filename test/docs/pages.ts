@@ -20,20 +20,20 @@ export interface CommandBlock {
 }
 
 /** Blocks that {@link followPage} skips, identified by their leading text. */
-export const SKIPPED_BLOCKS: readonly { page: string; begins: string; reason: string }[] = [
-  { page: 'README.md', begins: 'npm test', reason: 'runs this test' },
-  { page: 'CONTRIBUTING.md', begins: 'npm ci\nnpm test', reason: 'runs this test' },
-  { page: 'README.md', begins: 'npm run package', reason: '.ci/run runs it' },
-  { page: 'docs/install.md', begins: 'npm run package', reason: '.ci/run runs it' },
+export const SKIPPED_BLOCKS: readonly { page: string; startsWith: string; reason: string }[] = [
+  { page: 'README.md', startsWith: 'npm test', reason: 'runs this test' },
+  { page: 'CONTRIBUTING.md', startsWith: 'npm ci\nnpm test', reason: 'runs this test' },
+  { page: 'README.md', startsWith: 'npm run package', reason: '.ci/run runs it' },
+  { page: 'docs/install.md', startsWith: 'npm run package', reason: '.ci/run runs it' },
   {
     page: 'docs/install.md',
-    begins: 'apt-get install ./roster',
+    startsWith: 'apt-get install ./roster',
     reason: 'test/packaging/debian.test.ts installs the package',
   },
-  { page: 'docs/deploy.md', begins: 'npm run package', reason: '.ci/run runs it' },
-  { page: 'docs/deploy.md', begins: 'docker build', reason: 'test/packaging/containers.test.ts runs it' },
-  { page: 'docs/from-consul.md', begins: 'cat > web.tmpl', reason: 'Debian has no consul-template' },
-  { page: 'docs/start.md', begins: 'mkdir ~/shop', reason: 'test/e2e/install.test.ts runs it' },
+  { page: 'docs/deploy.md', startsWith: 'npm run package', reason: '.ci/run runs it' },
+  { page: 'docs/deploy.md', startsWith: 'docker build', reason: 'test/packaging/containers.test.ts runs it' },
+  { page: 'docs/from-consul.md', startsWith: 'cat > web.tmpl', reason: 'Debian has no consul-template' },
+  { page: 'docs/start.md', startsWith: 'mkdir ~/shop', reason: 'test/e2e/install.test.ts runs it' },
 ];
 
 /** Test-only additions to a block on a page. All commands are shell code and use the page's addresses. */
@@ -44,7 +44,7 @@ export interface Step {
    * Long-running commands in the block, keyed by their leading text. Each runs in the background, and the block
    * continues once its condition holds. `finish` stops them all, as does the end of the page.
    */
-  readonly forever?: Readonly<Record<string, string>>;
+  readonly background?: Readonly<Record<string, string>>;
   /** Conditions to wait for after specific commands in the block, keyed by each command's leading text. */
   readonly until?: Readonly<Record<string, string>>;
   /** Commands to run after the block to show its effect. */
@@ -52,7 +52,7 @@ export interface Step {
   /** Terminal input to type, keyed by command and then by prompt. */
   readonly answers?: Readonly<Record<string, Readonly<Record<string, string>>>>;
   /** Expected output of the block and its additions, if it differs from the output shown on the page. */
-  readonly prints?: string | RegExp;
+  readonly expectedOutput?: string | RegExp;
 }
 
 export interface PageTest extends PageOptions {
@@ -89,7 +89,7 @@ export async function followPage(
 ) {
   const skipped = SKIPPED_BLOCKS.filter((block) => block.page === page);
   const blocks = parseCommandBlocks(readPage(page)).filter(
-    ({ commands }) => !skipped.some(({ begins }) => commands.startsWith(begins)),
+    ({ commands }) => !skipped.some(({ startsWith: begins }) => commands.startsWith(begins)),
   );
   const stepKeys = blocks.map(({ commands }) => Object.keys(steps).find((begins) => commands.startsWith(begins)));
   const scripts = blocks.map(({ commands }, i) => applyStep(commands, steps[stepKeys[i]!] ?? {}));
@@ -107,7 +107,7 @@ export async function followPage(
   for (const { commands } of adapted) expect(commands).not.toMatch(/:23(?:79|80)\b/);
   const printed = await runPage(adapted, endpoint, options);
   for (const [i, { commands, printed: documented = '' }] of blocks.entries()) {
-    const { prints = documented } = steps[stepKeys[i]!] ?? {};
+    const { expectedOutput: prints = documented } = steps[stepKeys[i]!] ?? {};
     if (typeof prints === 'string') expect(printed[i], commands).toBe(prints);
     else expect(printed[i], commands).toMatch(prints);
   }
@@ -122,7 +122,7 @@ function applyStep(commands: string, step: Step): string {
     const [command] = /^(?:.*\\\n)*.*/.exec(block.slice(offset))!;
     block = block.slice(0, offset) + change(command) + block.slice(offset + command.length);
   };
-  for (const [begins, condition] of Object.entries(step.forever ?? {})) {
+  for (const [begins, condition] of Object.entries(step.background ?? {})) {
     changeCommand(begins, (command) => `${command.replace(/\s+# .*$/, '')} &\n${waitFor(condition, 'kill -0 $!')}`);
   }
   for (const [begins, condition] of Object.entries(step.until ?? {})) {

@@ -15,14 +15,14 @@ it('the proxy page reaches a cluster through both the gateway and the gRPC proxy
       },
       steps: {
         'roster gateway start': {
-          forever: { 'roster gateway': `${THROUGH_PROXY} put a 1` },
+          background: { 'roster gateway': `${THROUGH_PROXY} put a 1` },
           after: `${THROUGH_PROXY} get a; kill $!; wait $!`,
-          prints: 'a\n1\n',
+          expectedOutput: 'a\n1\n',
         },
         'roster grpc-proxy start': {
-          forever: { 'roster grpc-proxy': `${THROUGH_PROXY} put a 2` },
+          background: { 'roster grpc-proxy': `${THROUGH_PROXY} put a 2` },
           after: `${THROUGH_PROXY} get a; kill $!; wait $!`,
-          prints: 'a\n2\n',
+          expectedOutput: 'a\n2\n',
         },
       },
     });

@@ -13,7 +13,7 @@ it('the getting started page shows the actual output of its commands', async () 
       'roster serve': { after: waitFor('rosterctl endpoint health') },
       'cat > hello.mjs': { after: waitFor('rosterctl get --prefix /services/hello/ | grep 127.0.0.1') },
       'mkdir -p conf': { after: waitForServers(1) },
-      'cat hello.conf': { prints: /^upstream hello \{\n {2}server 127\.0\.0\.1:\d+( down)?;\n\}\n$/ },
+      'cat hello.conf': { expectedOutput: /^upstream hello \{\n {2}server 127\.0\.0\.1:\d+( down)?;\n\}\n$/ },
       'roster registrator exec': { after: waitForServers(2) },
       'kill %2 %4': { after: waitFor('grep down hello.conf') },
     },

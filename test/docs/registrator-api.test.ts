@@ -28,10 +28,10 @@ it('the agent API page shows the actual output of its commands', async (context)
           },
         },
         'roster registrator --no-docker --api /run/roster/api.sock': {
-          forever: {
+          background: {
             'roster registrator': 'curl -sf --unix-socket /run/roster/api.sock http://localhost/ready',
           },
-          prints: '[]',
+          expectedOutput: '[]',
         },
       },
     });

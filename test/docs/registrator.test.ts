@@ -14,7 +14,7 @@ it('the agent manual shows the actual output of its examples', async (context) =
   try {
     await engine.start('web-1', {
       command: buildHttpServerCommand(80, 'hello'),
-      publish: ['80/tcp', '443/tcp'],
+      publishedPorts: ['80/tcp', '443/tcp'],
       hostIp: '0.0.0.0',
       env: ['SERVICE_NAME=shop', 'SERVICE_443_IGNORE=true'],
     });
@@ -33,18 +33,18 @@ it('the agent manual shows the actual output of its examples', async (context) =
       },
       steps: {
         'roster registrator --docker': {
-          forever: { 'roster registrator': 'rosterctl get --prefix /services | grep :web-1:80' },
+          background: { 'roster registrator': 'rosterctl get --prefix /services | grep :web-1:80' },
           after: `rosterctl get --prefix /services --print-value-only | grep ${port}; finish`,
-          prints: `10.0.0.7:${port}\n`,
+          expectedOutput: `10.0.0.7:${port}\n`,
         },
         'roster registrator explain': {
-          prints: explainBlock.printed!.replaceAll('32768', String(port)).replaceAll('host1', hostname()),
+          expectedOutput: explainBlock.printed!.replaceAll('32768', String(port)).replaceAll('host1', hostname()),
         },
         'roster registrator exec': {
           before: `echo '{"scripts": {"start": "node server.cjs"}}' > package.json; echo "${SERVER_SCRIPT}" > server.cjs`,
-          forever: { 'roster registrator exec': 'rosterctl get --prefix /services/web/ | grep 10.0.0.7' },
+          background: { 'roster registrator exec': 'rosterctl get --prefix /services/web/ | grep 10.0.0.7' },
           after: 'finish; rosterctl get --prefix /services/web/',
-          prints: /^(?!.*10\.0\.0\.7)/s,
+          expectedOutput: /^(?!.*10\.0\.0\.7)/s,
         },
       },
     });

@@ -12,10 +12,10 @@ it('the rollouts page shows the actual output of its commands', async () => {
           after: waitFor("rosterctl config status /config/shop/ | grep '^Release 1: running on 3 of 3'"),
         },
         'rosterctl config publish /config/shop/ pool=20': {
-          prints: /^Rolled out to \/config\/shop\/: 3 of 3 instances updated \(\d+s\)\.\n$/,
+          expectedOutput: /^Rolled out to \/config\/shop\/: 3 of 3 instances updated \(\d+s\)\.\n$/,
         },
         'rosterctl config publish /config/shop/ pool=50': {
-          prints:
+          expectedOutput:
             /^Error: the rollout halted after 0 of 3 instances: shop-\d exited with status 1 and returned to its previous values\.\n {2}To undo: {6}rosterctl config rollback \/config\/shop\/\n {2}To continue: {2}rosterctl config resume \/config\/shop\/\n$/,
         },
       },

@@ -17,18 +17,18 @@ it('the examples on the rosterctl page read, restore, export, import and watch k
       },
       steps: {
         'rosterctl put /app/port 8080': {
-          prints: /^OK\n\/app\/port\n8080\n(?:.*\n){3}(?:\| 127.*\n){3}\+.*\n8080\n.*3 members/,
+          expectedOutput: /^OK\n\/app\/port\n8080\n(?:.*\n){3}(?:\| 127.*\n){3}\+.*\n8080\n.*3 members/,
         },
         'rosterctl service list': {
           before: `mkdir services.d
 printf '[[service]]\\nname = "web"\\nport = 8080\\n' > services.d/web.toml
 roster registrator --log-level warn --no-docker --files services.d --hostname app-2 --ip 10.0.0.2 &
 rosterctl service wait web > /dev/null`,
-          prints:
+          expectedOutput:
             /^SERVICE .*\nweb +1\/1 +healthy\nDraining app-2:web:8080.\nID .*\napp-2:web:8080 .* draining .*kernel upgrade\n$/,
         },
         'rosterctl put /app/port 9090': {
-          prints:
+          expectedOutput:
             /^OK\nREVISION .*\n.* \(unverified\) {2}~ \/app\/port {2}"9090"\n +the proxy expects it\n(?:.*"8080"\n)+$/,
         },
         'rosterctl restore': {
@@ -39,18 +39,18 @@ sleep 0.01
 rosterctl put /app/port 1 > /dev/null`,
           answers: { 'rosterctl restore': CONFIRM_APPLY },
           after: 'rosterctl get /app/port --print-value-only',
-          prints: /1 to change, 0 to delete[\s\S]*\n8080\n$/,
+          expectedOutput: /1 to change, 0 to delete[\s\S]*\n8080\n$/,
         },
         'rosterctl export': {
           until: { 'rosterctl export': 'rosterctl put /app/port 1 && rosterctl put /app/test 1' },
           answers: { 'rosterctl import app.json --prune': CONFIRM_APPLY },
           after: 'rosterctl get --prefix /app/',
-          prints: /1 to change[\s\S]*1 to change, 1 to delete[\s\S]*\n\/app\/port\n8080\n$/,
+          expectedOutput: /1 to change[\s\S]*1 to change, 1 to delete[\s\S]*\n\/app\/port\n8080\n$/,
         },
         'rosterctl watch': {
-          forever: { 'rosterctl watch': `rosterctl put /app/port 9090 > /dev/null; grep 'is "9090"' $out` },
+          background: { 'rosterctl watch': `rosterctl put /app/port 9090 > /dev/null; grep 'is "9090"' $out` },
           after: 'finish',
-          prints: /^PUT\n\/app\/port\n9090\n"\/app\/port" is "9090"\n/,
+          expectedOutput: /^PUT\n\/app\/port\n9090\n"\/app\/port" is "9090"\n/,
         },
       },
     });

@@ -14,7 +14,7 @@ rm web.conf
 echo 'secret_key_file = "team.key"' > confd.toml
 roster confd --onetime --confdir .
 cat web.conf`,
-          prints: 'k2\npassword=s3cret\n',
+          expectedOutput: 'k2\npassword=s3cret\n',
         },
       },
     });

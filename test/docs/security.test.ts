@@ -13,14 +13,14 @@ it('the security page starts a server with a root password, and enables authenti
       replace: { '/var/lib/roster': 'member' },
       steps: {
         'ETCD_ROOT_PASSWORD=': {
-          forever: { ETCD_ROOT_PASSWORD: asRoot },
+          background: { ETCD_ROOT_PASSWORD: asRoot },
           after: `${asRoot}; rosterctl --endpoints ${endpoint} put a 1 2>&1 || true`,
-          prints: /^OK\n.*user name is empty/,
+          expectedOutput: /^OK\n.*user name is empty/,
         },
         'rosterctl user add root': {
           answers: { 'rosterctl user add root': { 'Password of root': 'secret', 'again for confirmation': 'secret' } },
           after: 'rosterctl put a 1 2>&1 || true; rosterctl --user root:secret put a 1',
-          prints: /User root created[\s\S]*Authentication Enabled\n.*user name is empty[\s\S]*\nOK\n$/,
+          expectedOutput: /User root created[\s\S]*Authentication Enabled\n.*user name is empty[\s\S]*\nOK\n$/,
         },
       },
     });

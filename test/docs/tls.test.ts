@@ -19,15 +19,15 @@ it('the commands on the TLS page set up a member that accepts only its own clien
     timeoutMs: 200_000,
     replace: { '127.0.0.1:2379': `127.0.0.1:${await freePort()}`, '127.0.0.1:2380': `127.0.0.1:${await freePort()}` },
     steps: {
-      'roster tls ca': { prints: /^wrote tls\/root, valid until/m },
+      'roster tls ca': { expectedOutput: /^wrote tls\/root, valid until/m },
       'export ETCDCTL_ENDPOINTS': {
         after: PEER_PORT_CHECK_SCRIPT,
-        prints: 'OK\nhello\na/peer- accepted\nroot/ rejected\na/ rejected\n',
+        expectedOutput: 'OK\nhello\na/peer- accepted\nroot/ rejected\na/ rejected\n',
       },
       // The renderer uses the environment variables exported by the previous block.
       'ETCDCTL_CERT= ETCDCTL_KEY= ': {
         after: RENDER_SCRIPT,
-        prints: 'the server requires a client certificate\na=1\n',
+        expectedOutput: 'the server requires a client certificate\na=1\n',
       },
     },
   });

@@ -35,7 +35,7 @@ afterAll(() => server.stop());
 async function write(client: Client, key: string, ledger: Ledger, stop: AbortSignal): Promise<void> {
   for (let n = 0; !stop.aborted; n++) {
     const value = `${key}#${n}`;
-    ledger.attempt(key, value);
+    ledger.recordAttempt(key, value);
     try {
       const { header } = await client.put(key, value, { timeoutMs: 2000 });
       ledger.acknowledge(key, value, header!.revision);
@@ -47,7 +47,7 @@ async function write(client: Client, key: string, ledger: Ledger, stop: AbortSig
 
 async function recordEvents(client: Client, record: WatchRecord, stop: AbortSignal): Promise<void> {
   for await (const item of client.watch('/crash/', { prefix: true, start_revision: 1, signal: stop })) {
-    if (item.kind === 'events') record.take(item.events);
+    if (item.kind === 'events') record.recordEvents(item.events);
     else if (item.kind === 'compacted') record.problems.push('compacted');
   }
 }

@@ -99,7 +99,7 @@ it.skipIf(chromium === undefined)(
     const { child, gone, says } = startDemo();
     try {
       const [, url] = await says(READY);
-      const { page, faults } = await openTab(browser, url!);
+      const { page, errors: faults } = await openTab(browser, url!);
       await page.getByRole('heading', { name: 'All services healthy' }).waitFor();
       for (const name of ['Services 24', 'Rendered files 3']) await page.getByRole('heading', { name }).waitFor();
       await page.getByRole('list', { name: 'Legend' }).waitFor();
@@ -126,8 +126,8 @@ it.skipIf(chromium === undefined)(
 
 it.each([
   ['its terminal is closed', ['SIGKILL']],
-  ['a signal comes twice', ['SIGTERM', 'SIGTERM']],
-  ['SIGHUP comes twice', ['SIGHUP', 'SIGHUP']],
+  ['it receives a signal twice', ['SIGTERM', 'SIGTERM']],
+  ['it receives SIGHUP twice', ['SIGHUP', 'SIGHUP']],
 ] as const)('roster dev removes its files when %s', async (_, signals) => {
   const directory = mkdtempSync(join(tmpdir(), 'roster-dev-test-'));
   const isTerminal = signals[0] === 'SIGKILL';

@@ -187,8 +187,8 @@ it('does not report a signaled release as running until the command restarts', a
 });
 
 it.each([
-  ['at once', ALL_PARALLEL],
-  ['in turn', ['--min-healthy', '100ms', '--healthy-deadline', '5s']],
+  ['immediately', ALL_PARALLEL],
+  ['during a rollout', ['--min-healthy', '100ms', '--healthy-deadline', '5s']],
 ])('drains a registered command when restarting %s, and health-checks the new process', async (_name, pacing) => {
   await publish('status=200', 'port=1');
   const server = `const { STATUS, PORT } = process.env;

@@ -56,7 +56,7 @@ function start(...namespaces: Namespace[]): NamespacedProcess {
 async function write(client: Client, key: string, ledger: Ledger, stop: AbortSignal): Promise<void> {
   for (let n = 0; !stop.aborted; n++) {
     const value = `${key}#${n}`;
-    ledger.attempt(key, value);
+    ledger.recordAttempt(key, value);
     try {
       const { header } = await client.put(key, value, { timeoutMs: 2000 });
       ledger.acknowledge(key, value, header!.revision);

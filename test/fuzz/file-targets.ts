@@ -26,20 +26,20 @@ import { assertThat } from './wire-targets.ts';
  * Generates a snapshot without its trailing hash. Pieces may be mutated before they are checksummed, so that only the
  * row decoder can detect the corruption.
  */
-function generateSnapshot(gen: InputGenerator): { bytes: Buffer; pieces: Uint8Array[]; isWhole: boolean } {
+function generateSnapshot(gen: InputGenerator): { bytes: Buffer; pieces: Uint8Array[]; isIntact: boolean } {
   const isIntact = gen.oneIn(2);
   const pieces = Array.from({ length: gen.int(4) }, () => {
     const rows = Array.from({ length: 1 + gen.int(4) }, () => gen.message(StateRow));
     const piece = encodeRows(rows);
     return isIntact ? piece : gen.mutate(piece);
   }).filter((piece) => piece.length > 0);
-  return { bytes: buildFormat1File(gen.message(SnapshotFacts), pieces), pieces, isWhole: isIntact };
+  return { bytes: buildFormat1File(gen.message(SnapshotFacts), pieces), pieces, isIntact: isIntact };
 }
 
 const snapshots: Target = {
   name: 'snapshots',
   executions: 2000,
-  share: 1,
+  weight: 1,
   async run(gen) {
     const { bytes: valid, pieces } = generateSnapshot(gen);
     const isUnmodified = gen.oneIn(2);
@@ -95,7 +95,7 @@ function generateDatabase(gen: InputGenerator): Buffer {
 const bbolt: Target = {
   name: 'bbolt',
   executions: 300,
-  share: 0.3,
+  weight: 0.3,
   run(gen) {
     const valid = generateDatabase(gen);
     const bytes = gen.oneIn(10) ? valid : gen.mutate(valid);
@@ -134,7 +134,7 @@ let log: Map<string, Uint8Array> | undefined;
 const wal: Target = {
   name: 'wal',
   executions: 1000,
-  share: 0.3,
+  weight: 0.3,
   run(gen) {
     log ??= buildSampleLog();
     const files = new Map(log);

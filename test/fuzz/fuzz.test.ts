@@ -19,7 +19,7 @@ const targets = [...wireTargets, ...http2Targets, ...fileTargets, restoreTarget]
 describe('parsers and servers with mutated input', () => {
   for (const target of targets) {
     const executions =
-      LONG_RUN_EXECUTIONS > 0 ? Math.ceil(LONG_RUN_EXECUTIONS * target.share) : scaleRuns(target.executions);
+      LONG_RUN_EXECUTIONS > 0 ? Math.ceil(LONG_RUN_EXECUTIONS * target.weight) : scaleRuns(target.executions);
     it.skipIf(REPLAY !== '' && REPLAY !== target.name)(
       `neither crash nor hang: ${target.name}`,
       LONG_RUN_EXECUTIONS > 0 ? { timeout: 0 } : {},

@@ -48,7 +48,7 @@ function generateHeaders(gen: InputGenerator): HeaderField[] {
 const hpack: Target = {
   name: 'hpack',
   executions: 4000,
-  share: 1,
+  weight: 1,
   run(gen) {
     const encoder = new HpackEncoder();
     const decoder = new HpackDecoder(LIST_BYTES_MAX);
@@ -171,7 +171,7 @@ async function fuzzConnection(
 const http2: Target = {
   name: 'http2',
   executions: 800,
-  share: 0.5,
+  weight: 0.5,
   async run(gen) {
     const seen: RecordedStream[] = [];
     const serve = (stream: Http2Stream) => {
@@ -217,7 +217,7 @@ function generateGrpcCall(harness: RpcHarness, gen: InputGenerator): [HeaderFiel
 const grpc: Target = {
   name: 'grpc',
   executions: 150,
-  share: 0.05,
+  weight: 0.05,
   async run(gen) {
     const harness = new RpcHarness();
     const bugs: unknown[] = [];
@@ -239,7 +239,7 @@ const grpc: Target = {
 const gateway: Target = {
   name: 'gateway',
   executions: 60,
-  share: 0.02,
+  weight: 0.02,
   async run(gen) {
     const harness = new RpcHarness();
     const bugs: unknown[] = [];

@@ -89,7 +89,7 @@ let state: StateRow[] | undefined;
 export const restoreTarget: Target = {
   name: 'restore',
   executions: 4,
-  share: 0.0005,
+  weight: 0.0005,
   async run(gen) {
     state ??= buildSampleRows();
     const rows = mutateRows(gen, state);

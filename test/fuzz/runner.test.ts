@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { fuzz, type Target } from './runner.ts';
 
 /** Creates a target with a planted bug, for testing the runner itself. */
-const createTarget = (run: Target['run']): Target => ({ name: 'planted', executions: 1, share: 1, run });
+const createTarget = (run: Target['run']): Target => ({ name: 'planted', executions: 1, weight: 1, run });
 
 describe('the fuzz runner', () => {
   it('reports seeds only for errors, rejections and hangs', async () => {

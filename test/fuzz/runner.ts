@@ -10,7 +10,7 @@ export interface Target {
   /** Number of executions in a short run. */
   readonly executions: number;
   /** Number of executions in a long run, relative to the other targets. */
-  readonly share: number;
+  readonly weight: number;
   /** Throws or rejects if the code under test misbehaves. */
   run(gen: InputGenerator): void | Promise<void>;
 }

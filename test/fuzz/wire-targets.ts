@@ -64,7 +64,7 @@ function checkProtobufRoundTrip(type: AnyType, bytes: Uint8Array): void {
 const protobuf: Target = {
   name: 'protobuf',
   executions: 6000,
-  share: 1,
+  weight: 1,
   run(gen) {
     if (gen.oneIn(40)) {
       const core = encode(TxnRequest, gen.message(TxnRequest, 2));
@@ -96,7 +96,7 @@ function checkJsonRoundTrip(type: AnyType, text: string): void {
 const json: Target = {
   name: 'json',
   executions: 4000,
-  share: 1,
+  weight: 1,
   run(gen) {
     const type = gen.oneIn(4) ? (TxnRequest as AnyType) : gen.pick(allTypes);
     if (gen.oneIn(40)) {
@@ -147,7 +147,7 @@ function checkJsonSequence(gen: InputGenerator, text: string): void {
 const peerFrames: Target = {
   name: 'peer-frames',
   executions: 3000,
-  share: 0.5,
+  weight: 0.5,
   run(gen) {
     const frames = Array.from({ length: 1 + gen.int(4) }, () => encodeFrame(gen.message(PeerMessage)));
     const bytes = gen.oneIn(8) ? Buffer.concat(frames) : gen.mutate(Buffer.concat(frames));

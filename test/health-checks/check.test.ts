@@ -46,7 +46,7 @@ describe('HealthTracker', () => {
             const needed = up ? fall : rise;
             const lastFew = results.slice(Math.max(0, i + 1 - needed), i + 1);
             if (lastFew.length === needed && lastFew.every((result) => result !== up)) up = !up;
-            verdict.count(results[i]!);
+            verdict.record(results[i]!);
             expect(verdict.health === 'up').toBe(up);
           }
         },
@@ -57,7 +57,7 @@ describe('HealthTracker', () => {
   it('reports a service as starting until enough consecutive checks pass or fail', () => {
     const verdict = new HealthTracker({ rise: 2, fall: 2, initiallyUp: false });
     const states = [false, true, false, false, true, true].map((passed) => {
-      verdict.count(passed);
+      verdict.record(passed);
       return verdict.health;
     });
     expect(states).toEqual(['starting', 'starting', 'starting', 'failing', 'failing', 'up']);
@@ -209,7 +209,7 @@ describe('probes', () => {
     await expect(runProbe({ command, consul: true })).rejects.toThrow(new CheckWarning('status 1: nearly full'));
     await expect(runProbe({ command: ['sh', '-c', 'exit 2'], consul: true })).rejects.not.toThrow(CheckWarning);
     const running = new RunningCheck(createCheck({ command, consul: true, grace: 0 }), () => {});
-    await running.decided;
+    await running.initialResult;
     expect([running.health, running.reason]).toEqual(['up', '']);
     running.close();
   });
@@ -334,7 +334,7 @@ describe('RunningCheck', () => {
     const running = new RunningCheck(createCheck({ tcp: true, ...fastTiming }, port), () =>
       states.push(running.health),
     );
-    await running.decided;
+    await running.initialResult;
     expect(states).toEqual(['up']);
     await new Promise((resolve) => server.close(resolve));
     await eventually('failing', () => states.length === 2);
@@ -347,12 +347,12 @@ describe('RunningCheck', () => {
 
   it('resolves `decided` after enough failures or on close', async () => {
     const failing = new RunningCheck(createCheck({ command: ['false'], ...fastTiming }), () => {});
-    await failing.decided;
+    await failing.initialResult;
     expect(failing.health).not.toBe('up');
     failing.close();
     const closed = new RunningCheck(createCheck({ command: ['false'], ...fastTiming }), () => {});
     closed.close();
-    await closed.decided;
+    await closed.initialResult;
   });
 
   it('never misses a heartbeat that arrives during a probe', async () => {

@@ -120,7 +120,7 @@ it('the agent serves DNS, xDS, Prometheus and the Consul API', async () => {
   const ads = new AdsClient(xds);
   try {
     ads.send({ type_url: ENDPOINTS, resource_names: ['shop'] });
-    expect(formatEndpointsByService(await ads.answer(1)).shop!.join()).toContain('127.0.0.10:81');
+    expect(formatEndpointsByService(await ads.waitForResponse(1)).shop!.join()).toContain('127.0.0.10:81');
   } finally {
     ads.close();
   }
@@ -231,7 +231,7 @@ it('the console renders every page', async (context) => {
   const browser = await startChromium(requirePeers(context, 'chromium').chromium);
   try {
     const url = (hash: string) => `http://${store.endpoint}/console/#/${hash}`;
-    const { page, faults } = await openTab(browser, url('overview'));
+    const { page, errors: faults } = await openTab(browser, url('overview'));
     const visit = async (hash: string, text: string) => {
       await page.goto(url(hash));
       await expect

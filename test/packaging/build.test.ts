@@ -76,7 +76,7 @@ beforeEach(() => {
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 it.each<[string, () => void, string[]]>([
-  ['a new file time', () => utimesSync(resolvePath('core/a.ts'), 2e9, 2e9), []],
+  ['an mtime change', () => utimesSync(resolvePath('core/a.ts'), 2e9, 2e9), []],
   ['a new test', () => write('test/a.test.ts', ''), []],
   ['removing the development tools', () => remove('node_modules'), []],
   ['an edit', () => write('core/a.ts', 'edited'), PROGRAM_STEPS],
@@ -87,7 +87,7 @@ it.each<[string, () => void, string[]]>([
   ['a commit', commit, ['bundle', 'manuals']],
   ['a new compiler setting', () => write('tsconfig.json', '{}'), ALL_STEPS],
   [
-    'installing another version',
+    'installing a different compiler version',
     () => write('node_modules/typescript/package.json', '{"version": "2.0.0"}'),
     ALL_STEPS,
   ],

@@ -140,7 +140,7 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('container imag
 
     await engine.start('shop', {
       command: buildHttpServerCommand(8080, 'hello'),
-      publish: ['8080/tcp'],
+      publishedPorts: ['8080/tcp'],
       env: ['SERVICE_NAME=web'],
       network: NETWORK,
     });

@@ -20,7 +20,7 @@ export interface RunningDns extends DnsTable {
   /** `127.0.0.1:port` */
   readonly address: string;
   /** The names queried so far. */
-  readonly asked: string[];
+  readonly queriedNames: string[];
   stop(): Promise<void>;
 }
 
@@ -43,7 +43,7 @@ export async function startDns(): Promise<RunningDns> {
   });
   return {
     ...table,
-    asked,
+    queriedNames: asked,
     address: `127.0.0.1:${socket.address().port}`,
     stop: () => new Promise((resolve) => void socket.close(() => resolve())),
   };

@@ -20,14 +20,14 @@ export interface DockerOptions {
   /** The container's `CMD`. The image contains only `/bin/busybox` and `/bin/sh`. */
   command: string[];
   /** Ports such as `8080/tcp` to publish on 127.0.0.1. The engine chooses the host ports. */
-  publish?: string[];
+  publishedPorts?: string[];
   /** Host address for published ports. Default: 127.0.0.1. */
   hostIp?: string;
   env?: string[];
   labels?: Record<string, string>;
   /** A network name, `host` or `container:<id>`. Default: the network created at startup. */
   network?: string;
-  exposed?: string[];
+  exposedPorts?: string[];
   stopSignal?: string;
   /** Host directories to mount at the same paths. */
   mounts?: string[];
@@ -200,8 +200,8 @@ export function buildHttpServerCommand(port: number, body: string): string[] {
 type Api = Engine['api'];
 
 async function startContainer(api: Api, name: string, options: DockerOptions): Promise<string> {
-  const publish = options.publish ?? [];
-  const exposed = [...publish, ...(options.exposed ?? [])];
+  const publish = options.publishedPorts ?? [];
+  const exposed = [...publish, ...(options.exposedPorts ?? [])];
   const { Id } = (await api('POST', `/containers/create?name=${name}`, {
     Image: 'busybox',
     Cmd: options.command,

@@ -18,7 +18,7 @@ export class Ledger {
   readonly #latest = new Map<string, AcknowledgedWrite>();
   revisionMax = 0;
 
-  attempt(key: string, value: string): void {
+  recordAttempt(key: string, value: string): void {
     const values = this.attempted.get(key);
     if (values === undefined) this.attempted.set(key, new Set([value]));
     else values.add(value);
@@ -58,7 +58,7 @@ export class WatchRecord {
   readonly seen = new Map<number, string>();
   #last = 0;
 
-  take(events: readonly Event[]): void {
+  recordEvents(events: readonly Event[]): void {
     for (const { kv } of events) {
       const revision = kv!.mod_revision;
       if (revision <= this.#last) this.problems.push(`revision ${revision} after ${this.#last}`);

@@ -38,7 +38,7 @@ export interface MemoryDiskOptions {
 /** A file's cached content, which reads see, and its durable content, which survives a power loss. */
 interface MemoryFile {
   cache: Uint8Array;
-  medium: Uint8Array;
+  persisted: Uint8Array;
 }
 
 interface PendingOperation {
@@ -157,7 +157,7 @@ export class MemoryDisk implements LogDisk {
 
   /** Flips the `mask` bits in one byte. */
   corrupt(name: string, offset: number, mask: number): void {
-    const { cache, medium } = this.#requireFile(name);
+    const { cache, persisted: medium } = this.#requireFile(name);
     cache[offset]! ^= mask;
     medium[offset]! ^= mask;
   }
@@ -171,9 +171,9 @@ export class MemoryDisk implements LogDisk {
   resize(name: string, sizeBytes: number): void {
     const file = this.#requireFile(name);
     const bytes = new Uint8Array(sizeBytes);
-    bytes.set(file.medium.subarray(0, sizeBytes));
+    bytes.set(file.persisted.subarray(0, sizeBytes));
     file.cache = bytes;
-    file.medium = bytes.slice();
+    file.persisted = bytes.slice();
   }
 
   /**
@@ -181,7 +181,7 @@ export class MemoryDisk implements LogDisk {
    * that `survives` selects. Does not modify this disk.
    */
   afterPowerLoss(survives: SurvivalPredicate): MemoryDisk {
-    const next = this.#copy(this.#durableNames, this.#durableNames, (file) => file.medium);
+    const next = this.#copy(this.#durableNames, this.#durableNames, (file) => file.persisted);
     for (const operation of this.pending) next.#apply(operation, survives, true);
     return next;
   }
@@ -209,7 +209,7 @@ export class MemoryDisk implements LogDisk {
       [durableNames, next.#durableNames],
     ] as const) {
       for (const [name, file] of from) {
-        const copy = copies.get(file) ?? { cache: selectCache(file).slice(), medium: file.medium.slice() };
+        const copy = copies.get(file) ?? { cache: selectCache(file).slice(), persisted: file.persisted.slice() };
         copies.set(file, copy);
         to.set(name, copy);
       }
@@ -266,7 +266,7 @@ export class MemoryDisk implements LogDisk {
     }
     if (!survives(operation, 0)) return;
     if (operation.kind === 'create') {
-      this.#files.set(operation.name, { cache: operation.bytes.slice(), medium: operation.bytes.slice() });
+      this.#files.set(operation.name, { cache: operation.bytes.slice(), persisted: operation.bytes.slice() });
     } else if (operation.kind !== 'sync') {
       const file = this.#requireFile(operation.name);
       this.#files.delete(operation.name);
@@ -295,7 +295,7 @@ export class MemoryDisk implements LogDisk {
       const end = Math.min(bytes.length, (sector + 1) * this.sectorBytes - offset);
       if (survives(operation, sector - firstSector)) {
         file.cache.set(bytes.subarray(at, end), offset + at);
-        if (durable) file.medium.set(bytes.subarray(at, end), offset + at);
+        if (durable) file.persisted.set(bytes.subarray(at, end), offset + at);
       }
       at = end;
     }

@@ -6,7 +6,7 @@ export interface StoreState {
   /** Each change since the last compaction, formatted as `revision type key=value lease`. */
   readonly changes: readonly string[];
   /** Each key-value pair with its revisions, version and lease. */
-  readonly pairs: readonly string[];
+  readonly keyValues: readonly string[];
   readonly leases: Readonly<Record<string, unknown>>;
   readonly users: Readonly<Record<string, unknown>>;
   readonly roles: Readonly<Record<string, unknown>>;
@@ -29,7 +29,7 @@ export async function readStoreState(client: Client, endpoint: string, credentia
   return {
     revision,
     changes: await readChangesUpTo(client, revision),
-    pairs,
+    keyValues: pairs,
     leases,
     users: await readAuthEntities(callAuth, 'user', 'name'),
     roles: await readAuthEntities(callAuth, 'role', 'role'),

@@ -15,7 +15,7 @@ export interface CallOptions {
   readonly sendBytesMax: number;
   readonly receiveBytesMax: number;
   /** Returns why the call's connection was lost, or undefined while it is open. */
-  readonly connectionLost: () => string | undefined;
+  readonly getDisconnectReason: () => string | undefined;
 }
 
 export interface CallEvents {
@@ -135,7 +135,7 @@ export class Call {
   /** Returns the error for a stream that closed prematurely. */
   #createStreamLostError(): GrpcError {
     const { rstCode, id } = this.#stream;
-    const reason = this.#options.connectionLost();
+    const reason = this.#options.getDisconnectReason();
     if (reason === undefined) return streamResetError(rstCode);
     // A stream without an ID was never sent.
     const unhandled = id === undefined || rstCode === constants.NGHTTP2_REFUSED_STREAM;

@@ -113,7 +113,7 @@ export class Channel {
     const limits = { deadline, sendBytesMax, receiveBytesMax };
     const call = new Call(
       stream,
-      { ...limits, connectionLost: () => connection.lost },
+      { ...limits, getDisconnectReason: () => connection.disconnectReason },
       {
         ...events,
         ended: (error) => {

@@ -80,7 +80,7 @@ export class Connection {
   }
 
   /** Why the connection is unusable, or undefined while it is usable. */
-  get lost(): string | undefined {
+  get disconnectReason(): string | undefined {
     return this.#lost ?? (this.#session.closed || this.#session.destroyed ? 'the connection was lost' : undefined);
   }
 

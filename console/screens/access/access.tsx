@@ -133,7 +133,7 @@ function EnableAuthDialog({ access: known, onClose }: { access: Access; onClose:
 function DisableAuthDialog({ onClose }: { onClose: () => void }): JSX.Element {
   return (
     <FormDialog
-      harmful
+      isDestructive
       title={t('Disable authentication?')}
       button={t('Disable authentication')}
       commands={() => joinCallCommands([DISABLE_AUTH_CALL])}

@@ -25,7 +25,7 @@ const HOST_BATCH_SIZE = 20;
 export function Screen(): JSX.Element {
   useEffect(watchFleet, []);
   const all = files.value;
-  const { chosen } = route.value;
+  const { selected: chosen } = route.value;
   const main = usePanes(chosen);
   const first = useDefaultFile(all);
   const open = chosen ?? first;
@@ -93,7 +93,7 @@ function List({ all, open }: ListProps): JSX.Element {
           <IncrementalList
             all={failing}
             size={FILE_BATCH_SIZE}
-            piece={(some, at) => (
+            renderChunk={(some, at) => (
               <ul class="uses" key={at}>
                 {some.map((file) => (
                   <Row key={file.id} file={file} isOpen={file.id === open} place={file.host}>
@@ -133,7 +133,7 @@ function Hosts({ all, open }: ListProps): JSX.Element {
     <IncrementalList
       all={[...hosts]}
       size={HOST_BATCH_SIZE}
-      piece={(some) =>
+      renderChunk={(some) =>
         some.map(([host, own]) => (
           <section class="part" key={host}>
             <h2>

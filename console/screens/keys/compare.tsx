@@ -24,7 +24,7 @@ interface ComparisonTarget {
   readonly pair: Pair | undefined;
   readonly action: string;
   /** Undefined if the user lacks permission. */
-  readonly act: (() => void) | undefined;
+  readonly onAction: (() => void) | undefined;
 }
 
 export interface CompareProps {
@@ -49,7 +49,7 @@ export function Compare({ open, pair, format }: CompareProps): JSX.Element {
       title: formatColumnTitle(own, activePast.title),
       pair: activePast.pair,
       action: t('Restore this version…'),
-      act: mayWriteKey(open.key) ? restore : undefined,
+      onAction: mayWriteKey(open.key) ? restore : undefined,
     });
   }
   if (activeSibling !== undefined && siblingPair !== 'reading') {
@@ -60,14 +60,14 @@ export function Compare({ open, pair, format }: CompareProps): JSX.Element {
       title: formatColumnTitle(activeSibling.folder, t('now')),
       pair: siblingPair,
       action,
-      act: mayWriteKey(activeSibling.key) ? copy : undefined,
+      onAction: mayWriteKey(activeSibling.key) ? copy : undefined,
     });
   }
   const pickers = [
     <VersionPicker key="time" open={open} title={others[0]?.title} onPick={setPast} />,
     <KeyPicker
       key="key"
-      own={open.key}
+      currentKey={open.key}
       siblings={siblings}
       title={activeSibling && formatColumnTitle(activeSibling.folder, t('now'))}
       onPick={setSibling}
@@ -92,9 +92,9 @@ export function Compare({ open, pair, format }: CompareProps): JSX.Element {
         )}
       </h2>
       {table !== undefined ? (
-        <Table table={table} own={formatColumnTitle(own, t('now'))} others={others} heads={heads} />
+        <Table table={table} own={formatColumnTitle(own, t('now'))} others={others} headers={heads} />
       ) : (
-        <LineComparison own={pair} others={others} heads={heads} format={format} />
+        <LineComparison own={pair} others={others} headers={heads} format={format} />
       )}
     </section>
   );
@@ -177,7 +177,7 @@ function VersionPicker(props: {
   const { open, title, onPick } = props;
   const versions = open.versions.value.filter(({ pair }, i) => i > 0 && pair !== undefined);
   return (
-    <Menu title={title ?? t('Select a version')} look="pick" kind="picker">
+    <Menu title={title ?? t('Select a version')} buttonClass="pick" kind="picker">
       {versions.map((version) => {
         const past = toPastValue(version);
         return (
@@ -197,15 +197,15 @@ function VersionPicker(props: {
 }
 
 interface KeyPickerProps {
-  readonly own: Bytes;
+  readonly currentKey: Bytes;
   readonly siblings: readonly Sibling[];
   readonly title: string | undefined;
   readonly onPick: (sibling: Sibling) => void;
 }
 
-function KeyPicker({ own, siblings, title, onPick }: KeyPickerProps): JSX.Element {
+function KeyPicker({ currentKey: own, siblings, title, onPick }: KeyPickerProps): JSX.Element {
   return (
-    <Menu title={title ?? t('Select a key')} look="pick" kind="picker">
+    <Menu title={title ?? t('Select a key')} buttonClass="pick" kind="picker">
       {siblings.map((sibling) => (
         <button key={sibling.key} type="button" onClick={() => onPick(sibling)}>
           {sibling.folder} {sibling.exists ? null : <small>{t('key not found')}</small>}
@@ -234,10 +234,15 @@ function KeyPicker({ own, siblings, title, onPick }: KeyPickerProps): JSX.Elemen
 
 interface ComparisonProps {
   readonly others: readonly ComparisonTarget[];
-  readonly heads: readonly ComponentChildren[];
+  readonly headers: readonly ComponentChildren[];
 }
 
-function Table({ table, own, others, heads }: ComparisonProps & { table: SettingTable; own: string }): JSX.Element {
+function Table({
+  table,
+  own,
+  others,
+  headers: heads,
+}: ComparisonProps & { table: SettingTable; own: string }): JSX.Element {
   const isNamed = table.rows.some(({ name }) => name !== '');
   return (
     <table class="cmp">
@@ -265,7 +270,7 @@ function Table({ table, own, others, heads }: ComparisonProps & { table: Setting
           </tr>
         ))}
       </tbody>
-      {others.some(({ act }) => act !== undefined) ? (
+      {others.some(({ onAction: act }) => act !== undefined) ? (
         <tfoot>
           <tr>
             <td colSpan={2} />
@@ -288,14 +293,19 @@ function Cell({ text, own }: { text: string | undefined; own?: { text: string | 
 }
 
 function ActionButton({ other }: { other: ComparisonTarget }): JSX.Element | null {
-  return other.act === undefined ? null : (
-    <button type="button" class="link" onClick={other.act}>
+  return other.onAction === undefined ? null : (
+    <button type="button" class="link" onClick={other.onAction}>
       {other.action}
     </button>
   );
 }
 
-function LineComparison({ own, others, heads, format }: ComparisonProps & { own: Pair; format: Format }): JSX.Element {
+function LineComparison({
+  own,
+  others,
+  headers: heads,
+  format,
+}: ComparisonProps & { own: Pair; format: Format }): JSX.Element {
   return (
     <>
       {heads.map((head, i) => (

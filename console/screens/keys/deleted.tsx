@@ -18,7 +18,7 @@ const PAGE_SIZE = 1000;
 const SEARCHED_MAX = 20_000;
 const SHOWN_MAX = 200;
 
-export function DeletedKeys({ chosen }: { chosen: Bytes | undefined }): JSX.Element {
+export function DeletedKeys({ chosen: selected }: { chosen: Bytes | undefined }): JSX.Element {
   const [deleted, setDeleted] = useState<readonly Change[]>();
   const [error, setError] = useState<unknown>();
   const [includeAutomated, setIncludeAutomated] = useState(false);
@@ -49,7 +49,7 @@ export function DeletedKeys({ chosen }: { chosen: Bytes | undefined }): JSX.Elem
           key={change.key}
           class="match"
           href={buildKeyUrl(change.key, { rev: change.revision })}
-          aria-current={change.key === chosen ? 'true' : undefined}
+          aria-current={change.key === selected ? 'true' : undefined}
         >
           <span class="mono">
             <KeyName name={change.key} />

@@ -13,12 +13,12 @@ import { buildKeyUrl } from './tree-model.ts';
 /** Values above this size are not compared in the list. */
 const COMPARED_MAX = 50_000;
 
-export function History({ open, shown }: { open: OpenKey; shown: number }): JSX.Element {
+export function History({ open, shown: revision }: { open: OpenKey; shown: number }): JSX.Element {
   const versions = open.versions.value;
   const end = open.end.value;
   const draft = open.draft.value;
-  const isDraft = shown === 0 && draft !== undefined;
-  const current = isDraft ? undefined : findVersionAt(open, shown);
+  const isDraft = revision === 0 && draft !== undefined;
+  const current = isDraft ? undefined : findVersionAt(open, revision);
   return (
     <>
       <h2>{t('History')}</h2>

@@ -37,7 +37,7 @@ export function KeyMenu({ open, revision }: { open: OpenKey; revision: number })
   };
   return (
     <>
-      <Menu title={copyStatus ?? t('More')} look="btn small" kind="about">
+      <Menu title={copyStatus ?? t('More')} buttonClass="btn small" kind="about">
         {pair === undefined ? null : <KeyMetadata pair={pair} change={version?.change} />}
         <CopyItems
           verb={t('Copy as')}

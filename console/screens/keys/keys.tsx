@@ -20,7 +20,7 @@ import { pointInTime, pointInTimeError, separator, setSeparator, showsDeleted } 
 import './keys.css';
 
 export function Screen(): JSX.Element {
-  const { chosen } = route.value;
+  const { selected: chosen } = route.value;
   return (
     <main id="main" class={chosen === undefined ? 'split keys' : 'split keys chosen'}>
       <section class="master side" aria-label={t('All keys')}>
@@ -60,7 +60,7 @@ function EmptyPane(): JSX.Element {
 
 /** Switches to the tree and enters selection mode, which shows checkboxes. */
 function startSelection(): void {
-  if (showsDeleted.value) navigate(buildHref('keys', route.value.chosen));
+  if (showsDeleted.value) navigate(buildHref('keys', route.value.selected));
   query.value = '';
   selection.value = new Map();
 }
@@ -69,10 +69,10 @@ function ViewMenu(): JSX.Element {
   const show = async (time: Date) => {
     // If the store has no revision for that time, this throws and the menu stays open with the error.
     await readRevisionAt(time);
-    navigate(buildHref('keys', route.value.chosen, { at: time.toISOString() }));
+    navigate(buildHref('keys', route.value.selected, { at: time.toISOString() }));
   };
   return (
-    <Menu title={t('View')} look="pick" kind="picker">
+    <Menu title={t('View')} buttonClass="pick" kind="picker">
       {writable.value.length > 0 && pointInTime.value === '' ? (
         <button type="button" onClick={startSelection}>
           {t('Select keys…')}
@@ -108,7 +108,7 @@ function ViewBanner(): JSX.Element | null {
   return (
     <div class="options">
       <b>{showsDeleted.value ? t('Deleted keys') : at}</b>
-      <a href={buildHref('keys', route.value.chosen)}>{t('Back to latest')}</a>
+      <a href={buildHref('keys', route.value.selected)}>{t('Back to latest')}</a>
       {pointInTimeError.value === undefined ? null : (
         <ErrorMessage what={t('Failed to load the keys for that time.')} error={pointInTimeError.value} />
       )}
@@ -117,7 +117,7 @@ function ViewBanner(): JSX.Element | null {
 }
 
 /** Navigates to a key that does not exist yet, whose pane then offers to create it. */
-function NewKey({ beside }: { beside: Bytes | undefined }): JSX.Element {
+function NewKey({ beside: selectedKey }: { beside: Bytes | undefined }): JSX.Element {
   const [isOpen, setOpen] = useState(false);
   if (!isOpen) {
     return (
@@ -126,7 +126,7 @@ function NewKey({ beside }: { beside: Bytes | undefined }): JSX.Element {
       </button>
     );
   }
-  const currentDirectory = (beside ?? '').replace(/[^/]*$/, '');
+  const currentDirectory = (selectedKey ?? '').replace(/[^/]*$/, '');
   const directory = toText(mayWrite(currentDirectory) ? currentDirectory : (writable.value[0]?.prefix ?? '')) ?? '';
   return (
     <form

@@ -60,7 +60,7 @@ export function SearchField(): JSX.Element {
   );
 }
 
-export function SearchResults({ chosen }: { chosen: Bytes | undefined }): JSX.Element {
+export function SearchResults({ chosen: selected }: { chosen: Bytes | undefined }): JSX.Element {
   const scroller = useRef<HTMLDivElement>(null);
   const height = useRowHeight(ROW_HEIGHT, 56);
   const [text, scope, expression, prefix] = [query.value, searchScope.value, isRegex.value, searchPrefix.value];
@@ -115,7 +115,7 @@ export function SearchResults({ chosen }: { chosen: Bytes | undefined }): JSX.El
           scroller={scroller}
           count={found.length}
           height={height}
-          row={(i) => <Match key={found[i]!.key} found={found[i]!} chosen={found[i]!.key === chosen} />}
+          row={(i) => <Match key={found[i]!.key} found={found[i]!} chosen={found[i]!.key === selected} />}
         />
         <p class="soft state" role="status">
           {state}
@@ -157,10 +157,10 @@ async function runSearch(signal: AbortSignal): Promise<void> {
   }
 }
 
-function Match({ found, chosen }: { found: SearchMatch; chosen: boolean }): JSX.Element {
-  const { key, value } = found;
+function Match({ found: match, chosen: isSelected }: { found: SearchMatch; chosen: boolean }): JSX.Element {
+  const { key, value } = match;
   return (
-    <a class="match" href={buildHref('keys', key)} aria-current={chosen ? 'true' : undefined}>
+    <a class="match" href={buildHref('keys', key)} aria-current={isSelected ? 'true' : undefined}>
       <span class="mono">
         <KeyName name={key} />
       </span>

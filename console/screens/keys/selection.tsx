@@ -55,17 +55,17 @@ export function SelectionToolbar(): JSX.Element {
         {t('Done')}
       </button>
       {openDialog === 'copy' ? (
-        <CopyKeys all={all} onClose={() => setOpenDialog(undefined)} onDone={exitSelection} />
+        <CopyKeys items={all} onClose={() => setOpenDialog(undefined)} onDone={exitSelection} />
       ) : null}
       {openDialog === 'delete' ? (
-        <DeleteKeys all={all} onClose={() => setOpenDialog(undefined)} onDone={exitSelection} />
+        <DeleteKeys items={all} onClose={() => setOpenDialog(undefined)} onDone={exitSelection} />
       ) : null}
     </div>
   );
 }
 
 interface DialogProps {
-  readonly all: readonly SelectionItem[];
+  readonly items: readonly SelectionItem[];
   readonly onClose: () => void;
   readonly onDone: () => void;
 }
@@ -89,7 +89,7 @@ function useSelectedPairs(all: readonly SelectionItem[]): {
   return { pairs, error };
 }
 
-function CopyKeys({ all, onClose, onDone }: DialogProps): JSX.Element {
+function CopyKeys({ items: all, onClose, onDone }: DialogProps): JSX.Element {
   const from = findCommonPrefix(all);
   const { pairs, error } = useSelectedPairs(all);
   const [to, setTo] = useState('');
@@ -174,7 +174,7 @@ function formatKeyNames(keys: readonly Bytes[]): string {
   return [...keys.slice(0, NAMES_MAX).map(toDisplayText), ...(more > 0 ? [t('{n} more', { n: more })] : [])].join(', ');
 }
 
-function DeleteKeys({ all, onClose, onDone }: DialogProps): JSX.Element {
+function DeleteKeys({ items: all, onClose, onDone }: DialogProps): JSX.Element {
   const { pairs, error } = useSelectedPairs(all);
   // Deleting a prefix requires typing its name.
   const directory = all.find(({ isFolder }) => isFolder);
@@ -182,7 +182,7 @@ function DeleteKeys({ all, onClose, onDone }: DialogProps): JSX.Element {
   const name = directory === undefined ? '' : toDisplayText(directory.at);
   return (
     <FormDialog
-      harmful
+      isDestructive
       title={pairs === undefined ? t('Delete') : pluralize(pairs.length, 'Delete {n} key?', 'Delete {n} keys?')}
       button={t('Delete')}
       waits={pairs === undefined || typed !== name}

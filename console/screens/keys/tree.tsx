@@ -27,7 +27,7 @@ import {
 
 const ROW_HEIGHT = 26;
 
-export function Tree({ chosen }: { chosen: Bytes | undefined }): JSX.Element {
+export function Tree({ chosen: selected }: { chosen: Bytes | undefined }): JSX.Element {
   const scroller = useRef<HTMLDivElement>(null);
   const active = useSignal(0);
   const height = useRowHeight(ROW_HEIGHT);
@@ -42,14 +42,15 @@ export function Tree({ chosen }: { chosen: Bytes | undefined }): JSX.Element {
   }, []);
   useEffect(scheduleRefresh, [revision.value]);
   useEffect(() => {
-    if (chosen !== undefined) expandToKey(chosen);
-  }, [chosen]);
-  const chosenRow = chosen === undefined ? -1 : rows.findIndex((row) => row.kind === 'key' && row.child.at === chosen);
+    if (selected !== undefined) expandToKey(selected);
+  }, [selected]);
+  const chosenRow =
+    selected === undefined ? -1 : rows.findIndex((row) => row.kind === 'key' && row.child.at === selected);
   useEffect(() => {
     if (chosenRow < 0) return;
     active.value = chosenRow;
     scrollRowIntoView(scroller.current!, chosenRow, height);
-  }, [chosen, chosenRow >= 0]);
+  }, [selected, chosenRow >= 0]);
 
   const mark = (row: Row) => {
     if (row.kind === 'key' || row.kind === 'group')
@@ -113,7 +114,7 @@ export function Tree({ chosen }: { chosen: Bytes | undefined }): JSX.Element {
             row={rows[i]!}
             index={i}
             active={i === active.value}
-            chosen={i === chosenRow}
+            isSelected={i === chosenRow}
             onClick={(event) => {
               active.value = i;
               // Clicking a group's name expands it; clicking its checkbox selects it.
@@ -131,11 +132,11 @@ interface TreeRowProps {
   readonly row: Row;
   readonly index: number;
   readonly active: boolean;
-  readonly chosen: boolean;
+  readonly isSelected: boolean;
   readonly onClick: (event: MouseEvent) => void;
 }
 
-function TreeRow({ row, index, active, chosen, onClick }: TreeRowProps): JSX.Element {
+function TreeRow({ row, index, active, isSelected: chosen, onClick }: TreeRowProps): JSX.Element {
   const isGroup = row.kind === 'group';
   const isMarked = 'child' in row && selection.value?.has(row.child.at) === true;
   const states = [`row d${Math.min(row.depth, 9)}`, row.kind, active ? 'active' : ''];

@@ -38,7 +38,7 @@ async function refresh(): Promise<void> {
   if (document.hidden) return;
   try {
     const all = await readLeaseIds();
-    const { chosen } = route.value;
+    const { selected: chosen } = route.value;
     const read = new Set([...all.slice(0, SHOWN_MAX), ...all.filter((id) => formatLeaseId(id) === chosen)]);
     const known = await Promise.all([...read].map(async (id) => [id, await readLease(id)] as const));
     ids.value = all;
@@ -55,7 +55,7 @@ export function Screen(): JSX.Element {
     const timer = setInterval(() => void refresh(), REFRESH_MS);
     return () => clearInterval(timer);
   }, []);
-  const { chosen } = route.value;
+  const { selected: chosen } = route.value;
   const lease = [...leases.value.values()].find(({ id }) => formatLeaseId(id) === chosen);
   return (
     <main id="main" class={chosen === undefined ? 'split leases' : 'split leases chosen'}>
@@ -117,7 +117,7 @@ const toTimeLeft = ({ left, granted, at }: Lease): TimeLeft => ({ seconds: left,
 /** Leases without keys are ignored. */
 const isExpiring = (lease: Lease): boolean => lease.keys.length > 0 && isLow(toTimeLeft(lease));
 
-function List({ chosen }: { chosen: string | undefined }): JSX.Element | null {
+function List({ chosen: selected }: { chosen: string | undefined }): JSX.Element | null {
   const all = ids.value;
   const loaded = [...leases.value.values()];
   if (all === undefined || all.length === 0) return null;
@@ -140,7 +140,7 @@ function List({ chosen }: { chosen: string | undefined }): JSX.Element | null {
         </thead>
         <tbody>
           {[...loaded.filter(isExpiring), ...loaded.filter((lease) => !isExpiring(lease))].map((lease) => (
-            <Row key={lease.id} lease={lease} chosen={formatLeaseId(lease.id) === chosen} />
+            <Row key={lease.id} lease={lease} chosen={formatLeaseId(lease.id) === selected} />
           ))}
         </tbody>
       </table>
@@ -153,10 +153,10 @@ function List({ chosen }: { chosen: string | undefined }): JSX.Element | null {
   );
 }
 
-function Row({ lease, chosen }: { lease: Lease; chosen: boolean }): JSX.Element {
+function Row({ lease, chosen: isSelected }: { lease: Lease; chosen: boolean }): JSX.Element {
   const { id, keys, granted } = lease;
   return (
-    <tr aria-selected={chosen}>
+    <tr aria-selected={isSelected}>
       <td>
         <a class="row mono" href={buildHref('leases', formatLeaseId(id))} title={formatLeaseId(id)}>
           {keys[0] === undefined ? <span class="soft">{formatLeaseId(id)}</span> : <KeyName name={keys[0]} />}
@@ -240,7 +240,7 @@ function LeasePane({ name, lease }: { name: string; lease: Lease | undefined }):
 }
 
 /** The lock holder or election leader, followed by the waiters. */
-function Queue({ prefix, own }: { prefix: Bytes; own: string }): JSX.Element {
+function Queue({ prefix, own: leaseId }: { prefix: Bytes; own: string }): JSX.Element {
   const [pairs, setPairs] = useState<readonly Pair[]>([]);
   useEffect(() => {
     const read = () => void readQueue(prefix).then(setPairs, () => setPairs([]));
@@ -259,7 +259,7 @@ function Queue({ prefix, own }: { prefix: Bytes; own: string }): JSX.Element {
             <a
               class="mono"
               href={buildHref('leases', formatLeaseId(lease))}
-              aria-current={formatLeaseId(lease) === own ? 'true' : undefined}
+              aria-current={formatLeaseId(lease) === leaseId ? 'true' : undefined}
             >
               {formatLeaseId(lease)}
             </a>

@@ -24,7 +24,7 @@ const getSortRank = (node: NodeStatus): number =>
 
 export function Screen(): JSX.Element {
   useEffect(watchFleet, []);
-  const chosen = toLossyText(route.value.chosen ?? '');
+  const chosen = toLossyText(route.value.selected ?? '');
   const [query, setQuery] = useState(chosen);
   useEffect(() => setQuery(chosen), [chosen]);
   const all = isLoading.value ? undefined : nodes.value;
@@ -57,22 +57,22 @@ function ReadError(): JSX.Element | null {
   );
 }
 
-function NodeTable({ all, query }: { all: readonly NodeStatus[]; query: string }): JSX.Element | null {
+function NodeTable({ all: nodes, query }: { all: readonly NodeStatus[]; query: string }): JSX.Element | null {
   const found = useMemo(() => {
     const words = query.toLowerCase().split(/\s+/);
-    const matches = all.filter(({ name, versions }) => {
+    const matches = nodes.filter(({ name, versions }) => {
       const text = `${name} ${versions.join(' ')}`.toLowerCase();
       return words.every((word) => text.includes(word));
     });
     return matches.sort((a, b) => getSortRank(a) - getSortRank(b));
-  }, [all, query]);
-  if (all.length === 0) {
+  }, [nodes, query]);
+  if (nodes.length === 0) {
     if (nodeRecords.state.value === 'failed') return null;
     return <p class="part soft">{t('No nodes yet. Agents, and renderers that run with --publish, appear here.')}</p>;
   }
   return (
     <>
-      <p class="summary soft">{summarize(all)}</p>
+      <p class="summary soft">{summarize(nodes)}</p>
       {found.length === 0 ? (
         <p class="soft">{t('No matching nodes.')}</p>
       ) : (
@@ -90,7 +90,7 @@ function NodeTable({ all, query }: { all: readonly NodeStatus[]; query: string }
             all={found}
             size={ROWS_PER_BATCH}
             end="tbody"
-            piece={(piece, start) => (
+            renderChunk={(piece, start) => (
               <tbody key={start}>
                 {piece.map((node) => (
                   <Row key={node.name} node={node} />

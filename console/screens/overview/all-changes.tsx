@@ -10,7 +10,7 @@ import { formatNumber, pluralize, t } from '../../text/text.ts';
 import './store-page.css';
 
 export function Page(): JSX.Element {
-  const { shown, newer, show, hold } = usePausedChanges(changes.value);
+  const { visible: shown, newerCount: newer, showNewer: show, hold } = usePausedChanges(changes.value);
   return (
     <main id="main" class="pad under">
       <a class="up" href={buildHref('overview')}>

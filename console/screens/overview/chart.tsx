@@ -16,12 +16,12 @@ export interface ChartProps {
   readonly title: string;
   readonly unit: string;
   /** Lower bound for the top of the y-axis, so that small differences look small. */
-  readonly least: number;
+  readonly minAxisTop: number;
   readonly one: Series;
   readonly two: Series;
 }
 
-export function Chart({ title, unit, least, one, two }: ChartProps): JSX.Element {
+export function Chart({ title, unit, minAxisTop: least, one, two }: ChartProps): JSX.Element {
   const top = roundUp(Math.max(least, ...[...one.values, ...two.values].map((value) => value ?? 0)));
   const now = Date.now();
   const times = [SAMPLES, (SAMPLES * 2) / 3, SAMPLES / 3, 0].map((ago) =>

@@ -83,7 +83,7 @@ export function MemberChanges({ members, onChanged }: MemberChangesProps): JSX.E
         <button type="submit" class="btn">
           {t('Add learner')}
         </button>
-        <CopyAs filled commands={(form) => callCommands(buildAddMemberCall(form.get('url') as string))} />
+        <CopyAs requiresInput commands={(form) => callCommands(buildAddMemberCall(form.get('url') as string))} />
       </form>
       <p class="soft">
         {t('After adding a learner, start it with --initial-cluster-state existing, then promote it to a voter.')}

@@ -20,7 +20,7 @@ const PAGES: Readonly<Record<string, () => Promise<{ Page: ComponentType }>>> = 
 
 export function Screen(): JSX.Element {
   useEffect(watchFleet, []);
-  const { chosen = '' } = route.value;
+  const { selected: chosen = '' } = route.value;
   const load = Object.hasOwn(PAGES, chosen) ? PAGES[chosen] : undefined;
   return load === undefined ? <Overview /> : <Subpage key={chosen} load={load} />;
 }

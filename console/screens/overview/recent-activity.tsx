@@ -27,7 +27,7 @@ const SHOWN_MAX = 20;
 
 export function RecentActivity(): JSX.Element {
   const [changeToUndo, setChangeToUndo] = useState<Change>();
-  const { shown, newer, show, hold } = usePausedChanges(userChanges.value);
+  const { visible: shown, newerCount: newer, showNewer: show, hold } = usePausedChanges(userChanges.value);
   const all = shown.slice(0, SHOWN_MAX);
   const days = new Map<string, Change[]>();
   for (const change of all) {

@@ -61,14 +61,14 @@ function ClusterDetails({ cluster: { members, store, samples } }: { cluster: Clu
         <Chart
           title={t('Requests')}
           unit={t('per second')}
-          least={10}
+          minAxisTop={10}
           one={{ name: t('reads'), values: samples.map(({ reads }) => reads) }}
           two={{ name: t('writes'), values: samples.map(({ writes }) => writes) }}
         />
         <Chart
           title={t('Latency')}
           unit={t('milliseconds')}
-          least={2}
+          minAxisTop={2}
           one={{ name: 'p99', values: samples.map(({ p99 }) => p99) }}
           two={{ name: 'p50', values: samples.map(({ p50 }) => p50) }}
         />

@@ -45,15 +45,21 @@ export function Topology(): JSX.Element {
   );
 }
 
-function ServiceHeadings({ all, since }: { all: readonly Service[]; since: number | null | undefined }): JSX.Element {
-  const total = all.reduce((sum, service) => sum + service.total, 0);
-  const passing = all.reduce((sum, service) => sum + service.healthy, 0);
+function ServiceHeadings({
+  all: services,
+  since,
+}: {
+  all: readonly Service[];
+  since: number | null | undefined;
+}): JSX.Element {
+  const total = services.reduce((sum, service) => sum + service.total, 0);
+  const passing = services.reduce((sum, service) => sum + service.healthy, 0);
   const broken = problems.value.filter(({ kind }) => kind === 'service').length;
-  const isKnown = all.length > 0 || explainUnknownServices() === undefined;
+  const isKnown = services.length > 0 || explainUnknownServices() === undefined;
   return (
     <div class="heads">
       <h2 id="road-services">
-        {t('Services')} {isKnown ? <small>{formatFraction(all.length - broken, all.length)}</small> : null}
+        {t('Services')} {isKnown ? <small>{formatFraction(services.length - broken, services.length)}</small> : null}
       </h2>
       <h2>
         {t('Instances')}{' '}

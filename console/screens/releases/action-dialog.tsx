@@ -44,7 +44,7 @@ export type ReleaseActionRequest =
 
 export interface ActionDialogProps {
   readonly prefix: Bytes;
-  readonly question: ReleaseActionRequest;
+  readonly request: ReleaseActionRequest;
   readonly onClose: () => void;
 }
 
@@ -127,7 +127,7 @@ function runAction(action: Action, form: FormData, onProgress: (progress: Progre
   }
 }
 
-export function ActionDialog({ prefix, question, onClose }: ActionDialogProps): JSX.Element {
+export function ActionDialog({ prefix, request: question, onClose }: ActionDialogProps): JSX.Element {
   const [action, setAction] = useState<Action>();
   const [error, setError] = useState<unknown>();
   const [progress, setProgress] = useState<Progress>();

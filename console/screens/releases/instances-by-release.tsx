@@ -37,8 +37,8 @@ function formatTitle({ kind, release, subscribers }: Group): string {
 /** Instances of one service usually reject a release for the same reason. */
 const REASONS_MAX = 3;
 
-function Details({ group: { kind, subscribers }, all }: { group: Group; all: number }): JSX.Element {
-  if (kind === 'stable') return <p>{t('{n} of {all}', { n: subscribers.length, all })}</p>;
+function Details({ group: { kind, subscribers }, all: total }: { group: Group; all: number }): JSX.Element {
+  if (kind === 'stable') return <p>{t('{n} of {all}', { n: subscribers.length, all: total })}</p>;
   if (kind !== 'rejected') return <p>{formatNames(subscribers)}</p>;
   const byReason = new Map<string, Subscriber[]>();
   for (const subscriber of subscribers) {
@@ -56,11 +56,11 @@ function Details({ group: { kind, subscribers }, all }: { group: Group; all: num
   );
 }
 
-function Marks({ n, look }: { n: number; look: string }): JSX.Element {
+function Marks({ n, look: markClass }: { n: number; look: string }): JSX.Element {
   const width = n * PITCH - 3;
   const path = Array.from({ length: n }, (_, i) => `M${i * PITCH + 6} 0v22`).join('');
   return (
-    <svg class={`many ${look}`} viewBox={`0 0 ${width} 22`} width={width} height="22" aria-hidden="true">
+    <svg class={`many ${markClass}`} viewBox={`0 0 ${width} 22`} width={width} height="22" aria-hidden="true">
       <path d={path} />
     </svg>
   );

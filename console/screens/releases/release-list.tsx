@@ -15,11 +15,11 @@ export interface ReleaseListProps {
   readonly state: ReleasedState;
   readonly releases: readonly PastRelease[];
   readonly subscribers: readonly Subscriber[];
-  readonly chosen: number;
+  readonly selected: number;
   readonly ask: (question: ReleaseActionRequest) => void;
 }
 
-export function ReleaseList({ state, releases, subscribers, chosen, ask }: ReleaseListProps): JSX.Element {
+export function ReleaseList({ state, releases, subscribers, selected: chosen, ask }: ReleaseListProps): JSX.Element {
   const { prefix, record } = state;
   const running = new Map<number, number>();
   for (const { runs } of subscribers) running.set(runs, (running.get(runs) ?? 0) + 1);

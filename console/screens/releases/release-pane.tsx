@@ -20,12 +20,18 @@ export interface ReleasePaneProps {
   readonly state: ReleasedState;
   readonly releases: readonly PastRelease[];
   readonly subscribers: readonly Subscriber[];
-  readonly chosen: number;
+  readonly selected: number;
   /** The live keys; undefined until they are loaded. */
   readonly entries: Configuration['entries'] | undefined;
 }
 
-export function ReleasePane({ state, releases, subscribers, chosen, entries }: ReleasePaneProps): JSX.Element {
+export function ReleasePane({
+  state,
+  releases,
+  subscribers,
+  selected: chosen,
+  entries,
+}: ReleasePaneProps): JSX.Element {
   const { prefix } = state;
   const release = releases.find(({ number }) => number === chosen);
   if (release === undefined) return <section class="pad" />;
@@ -89,7 +95,7 @@ function Comparison(props: ComparisonProps): JSX.Element {
                   ? t('Compare with release {n}', { n: other?.number ?? 0 })
                   : t('Compare with the current values')
               }
-              look="pick"
+              buttonClass="pick"
               kind="versions"
             >
               {others.map(({ number, record }) => (

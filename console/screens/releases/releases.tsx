@@ -35,7 +35,7 @@ export function Screen(): JSX.Element {
   useEffect(watchReports, []);
   const isListed = useOrphans() && configurationsMirror.state.value !== 'reading';
   const all = configurations.value;
-  const prefix = route.value.chosen ?? (all.find(({ kind }) => kind === 'canary') ?? all[0])?.prefix;
+  const prefix = route.value.selected ?? (all.find(({ kind }) => kind === 'canary') ?? all[0])?.prefix;
   if (prefix !== undefined) return <PrefixReleases key={prefix} prefix={prefix} />;
   return (
     <Frame>
@@ -77,7 +77,7 @@ function PrefixReleases({ prefix }: { prefix: Bytes }): JSX.Element {
 /** Empty state: there are no releases at all, or none for the prefix in the URL. */
 function EmptyState(): JSX.Element {
   const [isDialogOpen, setDialogOpen] = useState(false);
-  const { chosen } = route.value;
+  const { selected: chosen } = route.value;
   const { state, error } = configurationsMirror;
   if (state.value === 'failed') return <ErrorMessage what={t('Failed to load releases.')} error={error.value} />;
   if (listReadable(CONFIGURATIONS_PREFIX).length === 0) {
@@ -114,7 +114,7 @@ function EmptyState(): JSX.Element {
 
 function PrefixMenu({ name, onNew }: { name: string; onNew: () => void }): JSX.Element {
   return (
-    <Menu title={name} look="pick mono" kind="prefixes">
+    <Menu title={name} buttonClass="pick mono" kind="prefixes">
       {configurations.value.map(({ prefix }) => (
         <a key={prefix} class="mono" href={buildHref('releases', prefix)} aria-current={toDisplayText(prefix) === name}>
           {toDisplayText(prefix)}
@@ -187,12 +187,12 @@ function Configuration({
       <InstancesByRelease groups={groupSubscribers(state, subscribers)} />
       <div class="two rel">
         <section class="pad" aria-label={t('Releases')}>
-          <ReleaseList state={state} releases={releases} subscribers={subscribers} chosen={chosen} ask={setRequest} />
+          <ReleaseList state={state} releases={releases} subscribers={subscribers} selected={chosen} ask={setRequest} />
         </section>
-        <ReleasePane state={state} entries={entries} releases={releases} subscribers={subscribers} chosen={chosen} />
+        <ReleasePane state={state} entries={entries} releases={releases} subscribers={subscribers} selected={chosen} />
       </div>
       {request === undefined ? null : (
-        <ActionDialog prefix={prefix} question={request} onClose={() => setRequest(undefined)} />
+        <ActionDialog prefix={prefix} request={request} onClose={() => setRequest(undefined)} />
       )}
       {isNew ? <FirstRelease onClose={() => setNew(false)} /> : null}
     </Frame>

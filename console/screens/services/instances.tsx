@@ -28,14 +28,14 @@ const COLUMNS_MAX = 8;
 
 export interface InstancesProps {
   readonly instances: readonly Instance[];
-  readonly past: ServiceHistory;
+  readonly history: ServiceHistory;
   /** Undefined if the user lacks permission to set overrides. */
   readonly onAsk: ((question: OverrideRequest) => void) | undefined;
   /** True while the store cannot accept overrides. */
   readonly isOff: boolean;
 }
 
-export function Instances({ instances, past, onAsk, isOff }: InstancesProps): JSX.Element {
+export function Instances({ instances, history: past, onAsk, isOff }: InstancesProps): JSX.Element {
   const now = useNow();
   const from = now - TIMELINE_MS;
   const change = past.reads.find(({ byProgram, time: at }) => !byProgram && at !== undefined && at > from);
@@ -76,7 +76,7 @@ export function Instances({ instances, past, onAsk, isOff }: InstancesProps): JS
         all={instances}
         size={ROWS_PER_BATCH}
         end="tbody"
-        piece={(some, start) => (
+        renderChunk={(some, start) => (
           <tbody key={start}>
             {some.map((instance) => (
               <Row

@@ -12,7 +12,7 @@ import type { ServiceHistory } from './service-history.ts';
 const SHOWN_MAX = 10;
 const SUMMARIES_MAX = 3;
 
-export function KeysUsed({ past: { reads, readsMore } }: { past: ServiceHistory }): JSX.Element | null {
+export function KeysUsed({ history: { reads, readsMore } }: { history: ServiceHistory }): JSX.Element | null {
   if (reads.length === 0) return null;
   return (
     <section class="part">

@@ -19,9 +19,9 @@ export interface OverrideRequest {
 export interface OverrideDialogProps {
   /** Service name. */
   readonly name: string;
-  readonly question: OverrideRequest;
+  readonly request: OverrideRequest;
   /** All instances of the service. */
-  readonly all: readonly Instance[];
+  readonly instances: readonly Instance[];
   readonly onError: (error: unknown) => void;
   readonly onClose: () => void;
 }
@@ -29,7 +29,13 @@ export interface OverrideDialogProps {
 /** Returns the node name, falling back to the address and then the ID. */
 export const getInstanceLabel = ({ node, address, id }: Instance): string => node ?? address ?? id;
 
-export function OverrideDialog({ name, question, all, onError, onClose }: OverrideDialogProps): JSX.Element {
+export function OverrideDialog({
+  name,
+  request: question,
+  instances: all,
+  onError,
+  onClose,
+}: OverrideDialogProps): JSX.Element {
   const { kind, instances } = question;
   const [decision, setDecision] = useState(question.state ?? 'draining');
   const [weight, setWeight] = useState(String(instances[0]!.override.weight ?? instances[0]!.weight ?? 1));

@@ -28,12 +28,12 @@ const SHOWN_MAX = 12;
 /** Health transitions within this window of each other are grouped into one event. */
 const GROUPING_WINDOW_MS = 10_000;
 
-export function ServiceEvents({ name, past }: { name: string; past: ServiceHistory }): JSX.Element | null {
+export function ServiceEvents({ name, past: history }: { name: string; past: ServiceHistory }): JSX.Element | null {
   const events = [
-    ...listHealthEvents(name, past),
+    ...listHealthEvents(name, history),
     ...listFileFailureEvents(name),
-    ...listEditEvents(past),
-    ...past.decided.flatMap(toOverrideEvents),
+    ...listEditEvents(history),
+    ...history.decided.flatMap(toOverrideEvents),
   ]
     .sort((a, b) => b.time - a.time)
     .slice(0, SHOWN_MAX);

@@ -19,7 +19,7 @@ const searchQuery = signal('');
 const ROWS_PER_BATCH = 50;
 const NAMES_PER_BATCH = 300;
 
-export function ServiceList({ chosen }: { chosen: string | undefined }): JSX.Element {
+export function ServiceList({ chosen: selected }: { chosen: string | undefined }): JSX.Element {
   const all = services.value;
   const linked = route.value.query.get('find');
   useLayoutEffect(() => {
@@ -41,9 +41,9 @@ export function ServiceList({ chosen }: { chosen: string | undefined }): JSX.Ele
         />
       </div>
       {searchQuery.value.trim() === '' ? (
-        <GroupedServices all={all} chosen={chosen} />
+        <GroupedServices all={all} selected={selected} />
       ) : (
-        <Results all={all} wanted={searchQuery.value} chosen={chosen} />
+        <Results all={all} wanted={searchQuery.value} selected={selected} />
       )}
     </>
   );
@@ -51,15 +51,19 @@ export function ServiceList({ chosen }: { chosen: string | undefined }): JSX.Ele
 
 interface ListProps {
   readonly all: readonly Service[];
-  readonly chosen: string | undefined;
+  readonly selected: string | undefined;
 }
 
-function GroupedServices({ all, chosen }: ListProps): JSX.Element {
+function GroupedServices({ all, selected: chosen }: ListProps): JSX.Element {
   const { unlike, alike } = classifiedServices.value;
   return (
     <>
-      <Group title={t('Needs attention')} entries={unlike.filter((entry) => !isHealthy(entry))} {...{ all, chosen }} />
-      <Group title={t('Healthy, with differences')} entries={unlike.filter(isHealthy)} {...{ all, chosen }} />
+      <Group
+        title={t('Needs attention')}
+        entries={unlike.filter((entry) => !isHealthy(entry))}
+        {...{ all, selected: chosen }}
+      />
+      <Group title={t('Healthy, with differences')} entries={unlike.filter(isHealthy)} {...{ all, selected: chosen }} />
       {alike.length === 0 ? null : (
         <section class="part">
           <h2>
@@ -71,7 +75,7 @@ function GroupedServices({ all, chosen }: ListProps): JSX.Element {
           <IncrementalList
             all={alike}
             size={NAMES_PER_BATCH}
-            piece={(entries, at) => (
+            renderChunk={(entries, at) => (
               <ul class="healthy" key={at}>
                 {entries.map(({ name, instances }) => (
                   <li key={name} class={name === chosen ? 'on' : undefined}>
@@ -102,7 +106,7 @@ function Group({
   title,
   entries,
   all,
-  chosen,
+  selected: chosen,
 }: ListProps & { title: string; entries: readonly Outlier[] }): JSX.Element | null {
   if (entries.length === 0) return null;
   return (
@@ -113,7 +117,7 @@ function Group({
       <IncrementalList
         all={entries}
         size={ROWS_PER_BATCH}
-        piece={(piece, at) => (
+        renderChunk={(piece, at) => (
           <ul class="odd" key={at}>
             {piece.map((entry) => (
               <OutlierRow key={entry.service.name} entry={entry} isOpen={entry.service.name === chosen} />
@@ -160,7 +164,7 @@ function Row({ service, isOpen, isBroken = false, children }: RowProps): JSX.Ele
   );
 }
 
-function Results({ all, chosen, wanted: text }: ListProps & { wanted: string }): JSX.Element {
+function Results({ all, selected: chosen, wanted: text }: ListProps & { wanted: string }): JSX.Element {
   const found = useMemo(() => searchServices(all, text), [all, text]);
   return (
     <section class="part">
@@ -171,11 +175,11 @@ function Results({ all, chosen, wanted: text }: ListProps & { wanted: string }):
       <IncrementalList
         all={found}
         size={ROWS_PER_BATCH}
-        piece={(entries, at) => (
+        renderChunk={(entries, at) => (
           <ul class="odd" key={at}>
             {entries.map((entry) => (
               <Row key={entry.service.name} service={entry.service} isOpen={entry.service.name === chosen}>
-                <MatchSummary found={entry} />
+                <MatchSummary match={entry} />
               </Row>
             ))}
           </ul>
@@ -186,7 +190,7 @@ function Results({ all, chosen, wanted: text }: ListProps & { wanted: string }):
 }
 
 /** Shows the matching instances, or the instance count if the service itself matched. */
-function MatchSummary({ found: { service, instances } }: { found: ServiceMatch }): JSX.Element {
+function MatchSummary({ match: { service, instances } }: { match: ServiceMatch }): JSX.Element {
   const [first] = instances;
   if (first === undefined) return <>{pluralize(service.instances.length, '{n} instance', '{n} instances')}</>;
   return (

@@ -50,19 +50,19 @@ export function ServicePane({ name, service }: { name: string; service: Service 
           {isOff && onAsk !== undefined ? (
             <p class="warn">{t('Instances cannot be changed while the cluster has no quorum.')}</p>
           ) : null}
-          <Instances {...{ instances, past, onAsk, isOff }} />
+          <Instances {...{ instances, history: past, onAsk, isOff }} />
         </section>
       )}
       <div class="half">
         <UsedBy name={name} />
-        <KeysUsed past={past} />
+        <KeysUsed history={past} />
       </div>
       <ServiceEvents name={name} past={past} />
       {service === undefined ? null : <ServiceAttributes service={service} />}
       {request === undefined ? null : (
         <OverrideDialog
-          {...{ name, question: request }}
-          all={instances}
+          {...{ name, request: request }}
+          instances={instances}
           onError={setError}
           onClose={() => setRequest(undefined)}
         />

@@ -19,7 +19,7 @@ import './services.css';
 export function Screen(): JSX.Element {
   useEffect(watchOverrideAuthors, []);
   useEffect(watchFleet, []);
-  const { chosen } = route.value;
+  const { selected: chosen } = route.value;
   const main = usePanes(chosen);
   const first = useDefaultService();
   const name = chosen === undefined ? first : toText(chosen);

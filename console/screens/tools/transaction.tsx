@@ -57,7 +57,7 @@ export function Transaction(): JSX.Element {
           <button type="submit" class="btn" disabled={work.busy}>
             {t('Run')}
           </button>
-          <CopyAs filled commands={() => callCommands({ path: 'kv/txn', request: parseTransaction(text) })} />
+          <CopyAs requiresInput commands={() => callCommands({ path: 'kv/txn', request: parseTransaction(text) })} />
         </div>
       </form>
     </Tool>

@@ -46,7 +46,7 @@ export function Screen(): JSX.Element {
     [events.value, filterText],
   );
   // The watch starts when the screen opens, using the URL's parameters, and keeps running while another screen is open.
-  const { chosen, query } = route.value;
+  const { selected: chosen, query } = route.value;
   const first = Number(query.get('from') ?? 0) || undefined;
   useEffect(() => {
     const isNew = !running.value && total.value === 0 && note.value === undefined;

@@ -228,7 +228,15 @@ async function planApply(
   const unowned = [...present.values()].filter(({ key }) => !owned.has(key));
   for (const [key, record] of await pruned.findRestored(unowned.map(toEntry), revision)) owned.set(key, record);
   const isPruned = !flags.prune && isLossless(flags) ? createConflictTest(desired) : () => flags.prune === true;
-  return decide({ wanted: desired, present, owned, ownership, isPruned, contradicts, force: flags.force === true });
+  return decide({
+    wanted: desired,
+    current: present,
+    owned,
+    ownership,
+    isPruned,
+    contradicts,
+    force: flags.force === true,
+  });
 }
 
 function* splitIntoSteps(changes: readonly Change[]): Generator<{ changes: readonly Change[] }, void> {

@@ -17,15 +17,15 @@ export interface Decision {
   pruned: ByteString[];
   unchanged: number;
   /** Number of previously applied keys that are no longer in the directory but are not being pruned. */
-  left: number;
+  unpruned: number;
   /** Number of keys that are no longer in the directory and were never written by `apply`. */
-  foreign: number;
+  unmanaged: number;
 }
 
 export interface DecisionInput {
   wanted: readonly DesiredEntry[];
   /** Current key-value pairs for the keys in `wanted` or `owned`, plus any that contradict them. */
-  present: ReadonlyMap<ByteString, KeyValue>;
+  current: ReadonlyMap<ByteString, KeyValue>;
   owned: ReadonlyMap<ByteString, OwnershipRecord>;
   ownership: Ownership;
   /** Whether to delete a key that is no longer in the directory. */
@@ -36,8 +36,24 @@ export interface DecisionInput {
   force: boolean;
 }
 
-export function decide({ wanted, present, owned, ownership, isPruned, contradicts, force }: DecisionInput): Decision {
-  const decision: Decision = { changes: [], conflicts: [], records: [], pruned: [], unchanged: 0, left: 0, foreign: 0 };
+export function decide({
+  wanted,
+  current: present,
+  owned,
+  ownership,
+  isPruned,
+  contradicts,
+  force,
+}: DecisionInput): Decision {
+  const decision: Decision = {
+    changes: [],
+    conflicts: [],
+    records: [],
+    pruned: [],
+    unchanged: 0,
+    unpruned: 0,
+    unmanaged: 0,
+  };
   const add = (change: Change, conflictReason: string | undefined) => {
     if (conflictReason === undefined || force) decision.changes.push(change);
     else decision.conflicts.push({ change, why: conflictReason });
@@ -65,7 +81,7 @@ export function decide({ wanted, present, owned, ownership, isPruned, contradict
     if (desiredKeys.has(key) || contradicting.has(key)) continue;
     const before = present.get(key);
     if (before !== undefined && !isPruned(before)) {
-      decision.left++;
+      decision.unpruned++;
       if (record.pair === undefined) decision.records.push(ownership.buildRecordChange(key, record, record.hash));
       continue;
     }
@@ -73,7 +89,7 @@ export function decide({ wanted, present, owned, ownership, isPruned, contradict
     if (before !== undefined && record.written) {
       add({ key, before, after: undefined }, findConflictReason(before, record));
     } else {
-      if (before !== undefined) decision.foreign++;
+      if (before !== undefined) decision.unmanaged++;
       decision.records.push(ownership.buildRecordChange(key, record, undefined));
     }
   }

@@ -132,11 +132,21 @@ const toDirectoryPrefix = (prefix: string): ByteString => ensureTrailingSeparato
 async function* readStorePairs(
   context: Context,
   prefix: ByteString,
-  { at, now, cut, own }: { at: number; now: number; cut: number; own: boolean },
+  {
+    at: revision,
+    now: currentRevision,
+    cut: stripBytes,
+    own: includeInternal,
+  }: { at: number; now: number; cut: number; own: boolean },
 ): AsyncGenerator<KeyValue[], void> {
-  for await (const { kvs } of readPagesAtRevision(context, prefixRange(fromByteString(prefix)), at, now)) {
-    const included = own ? kvs : kvs.filter(({ key }) => !isInternalRecord(key));
-    yield included.map((pair) => ({ ...pair, key: pair.key.slice(cut) }));
+  for await (const { kvs } of readPagesAtRevision(
+    context,
+    prefixRange(fromByteString(prefix)),
+    revision,
+    currentRevision,
+  )) {
+    const included = includeInternal ? kvs : kvs.filter(({ key }) => !isInternalRecord(key));
+    yield included.map((pair) => ({ ...pair, key: pair.key.slice(stripBytes) }));
   }
 }
 

@@ -25,7 +25,7 @@ export class ApplyOutput {
   }
 
   async showPlan(isAtomic: boolean): Promise<void> {
-    const { changes, conflicts, unchanged, left, foreign } = this.#decision;
+    const { changes, conflicts, unchanged, unpruned: left, unmanaged: foreign } = this.#decision;
     const notes = [
       left > 0 &&
         `No longer in the directory: ${pluralize(left, 'key')}. Use --prune to delete previously applied keys.`,

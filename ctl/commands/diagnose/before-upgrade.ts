@@ -33,7 +33,7 @@ interface Voter {
 
 function listVoters({ members, examined }: ClusterReport): Voter[] {
   const newest = Math.max(0, ...examined.map(({ status }) => status?.raftIndex ?? 0));
-  const isHealthy = ({ status, readProblem }: EndpointReport) =>
+  const isHealthy = ({ status, readError: readProblem }: EndpointReport) =>
     readProblem === undefined && status?.leader !== 0n && newest - (status?.raftAppliedIndex ?? 0) <= LAG_MAX;
   const findHealthyEndpoint = (member: Member) =>
     examined.find((one) => one.status?.header?.member_id === member.ID && isHealthy(one)) ?? undefined;
@@ -68,7 +68,7 @@ function checkQuorum(voters: readonly Voter[]): Note[] {
 
 function checkPeerConnectivity(voters: readonly Voter[]): Note[] {
   return voters.flatMap(({ name, working }) => {
-    const connected = working?.reserves?.connected;
+    const connected = working?.readiness?.connected;
     // Connectivity is unknown without metrics.
     if (connected === undefined || connected.size === 0) return [];
     const missing = voters.filter(
@@ -82,7 +82,7 @@ function checkPeerConnectivity(voters: readonly Voter[]): Note[] {
 
 /** A member that falls too far behind receives a full snapshot, which must fit on disk next to its current database. */
 function checkDiskSpace(examined: readonly EndpointReport[]): Note[] {
-  return examined.flatMap(({ endpoint, reserves }) => {
+  return examined.flatMap(({ endpoint, readiness: reserves }) => {
     const { diskFreeBytes, databaseBytes = 0 } = reserves ?? {};
     if (diskFreeBytes === undefined || diskFreeBytes > databaseBytes) return [];
     const text = `${endpoint} has ${humanizeBytes(diskFreeBytes)} of free disk space, less than its database size (${humanizeBytes(databaseBytes)})`;
@@ -92,7 +92,9 @@ function checkDiskSpace(examined: readonly EndpointReport[]): Note[] {
 }
 
 function checkSnapshotAge(examined: readonly EndpointReport[], nowMs: number): Note[] {
-  const times = examined.flatMap(({ reserves }) => [reserves?.snapshotAtMs ?? [], reserves?.backupAtMs ?? []].flat());
+  const times = examined.flatMap(({ readiness: reserves }) =>
+    [reserves?.snapshotAtMs ?? [], reserves?.backupAtMs ?? []].flat(),
+  );
   const newest = Math.max(0, ...times);
   const remedy = 'Run rosterctl snapshot save FILE.';
   if (times.length === 0)

@@ -57,7 +57,7 @@ async function doctor(context: Context, { beforeUpgrade: upgrade, production }: 
   const examination = { members, examined, given: endpoints, certificate: inspectClientCertificate(context) };
   const found: Note[] = [...collectFindings(examination), ...(upgrade ? checkUpgradeReadiness(examination) : [])];
   // If no member is readable, the findings above already explain the problem.
-  if (examined.some(({ status, readProblem }) => status !== undefined && readProblem === undefined)) {
+  if (examined.some(({ status, readError: readProblem }) => status !== undefined && readProblem === undefined)) {
     found.push(...(await examineNodes(context)), ...(await examineRollouts(context)));
   }
   const hasErrors = found.some(({ severity }) => severity === 'wrong');
@@ -82,7 +82,7 @@ async function doctor(context: Context, { beforeUpgrade: upgrade, production }: 
  * outcome, keeps the last one that served metrics, which is an advertised URL rather than a load balancer.
  */
 function dropAliases(examined: readonly EndpointReport[]): EndpointReport[] {
-  const identify = ({ endpoint, status, readProblem }: EndpointReport) =>
+  const identify = ({ endpoint, status, readError: readProblem }: EndpointReport) =>
     status?.header ? [status.header.cluster_id, status.header.member_id, readProblem === undefined].join() : endpoint;
   const withMetrics = examined.filter(({ problems }) => problems !== undefined);
   return [...new Map([...examined, ...withMetrics].map((one) => [identify(one), one])).values()];
@@ -116,7 +116,7 @@ async function examine(context: Context, endpoint: string): Promise<EndpointRepo
     examined.status = await context.client.status(endpoint, context.call);
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
-    examined.problem = error;
+    examined.error = error;
     return examined;
   }
   try {
@@ -129,7 +129,7 @@ async function examine(context: Context, endpoint: string): Promise<EndpointRepo
     examined.readMs = Math.min(...times);
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
-    if (error.code !== 'PermissionDenied') examined.readProblem = error;
+    if (error.code !== 'PermissionDenied') examined.readError = error;
   }
   try {
     examined.alarms = (await context.client.call(rpcs.alarm, {}, target)).alarms;
@@ -140,7 +140,7 @@ async function examine(context: Context, endpoint: string): Promise<EndpointRepo
   const { roster } = examined.status;
   examined.problems = readProblems(metrics);
   examined.settings = readProductionSettings(metrics);
-  examined.reserves = parseMemberReadiness(metrics);
+  examined.readiness = parseMemberReadiness(metrics);
   if (roster !== undefined) examined.release = `Roster ${roster.release}`;
   else if (isRoster(metrics)) examined.release = 'Roster 0.1.0';
   examined.clockSkewMs = await measureClockSkew(context, endpoint);

@@ -12,9 +12,9 @@ export interface EndpointReport {
   endpoint: string;
   status?: StatusResponse;
   /** Set if the endpoint was unreachable. */
-  problem?: RosterError;
+  error?: RosterError;
   /** Set if a linearizable read failed. */
-  readProblem?: RosterError;
+  readError?: RosterError;
   /** The duration of the fastest read. */
   readMs?: number;
   alarms: readonly AlarmMember[];
@@ -25,7 +25,7 @@ export interface EndpointReport {
   /** Problems that the member reports about itself. `older` or undefined if it does not support reporting. */
   problems?: readonly MemberProblem[] | 'older' | undefined;
   settings?: Partial<ProductionSettings>;
-  reserves?: MemberReadiness | undefined;
+  readiness?: MemberReadiness | undefined;
 }
 
 export interface ClusterReport {
@@ -93,7 +93,7 @@ const listReachable = ({ examined }: ClusterReport) =>
   examined.flatMap(({ status, ...rest }) => (status === undefined ? [] : [{ ...rest, status }]));
 
 function checkReachability({ members, examined }: ClusterReport): Finding[] {
-  const found = examined.flatMap(({ endpoint, problem }) => {
+  const found = examined.flatMap(({ endpoint, error: problem }) => {
     if (problem === undefined) return [];
     const hint = findErrorHint(problem) ?? 'check that the server is running';
     return [
@@ -229,7 +229,7 @@ function checkCertificate({ certificate: given }: ClusterReport): Finding[] {
 }
 
 function checkReads({ examined }: ClusterReport): Finding[] {
-  return examined.flatMap(({ endpoint, readProblem, readMs, status }) => {
+  return examined.flatMap(({ endpoint, readError: readProblem, readMs, status }) => {
     if (readProblem !== undefined && status?.leader !== 0n && !status?.isLearner) {
       const hint = findErrorHint(readProblem) ?? "Check the member's log.";
       return [errorFinding(`${endpoint} cannot serve reads: ${readProblem.message}`, toSentence(hint))];

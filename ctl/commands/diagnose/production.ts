@@ -77,7 +77,7 @@ function checkSetting({ members, examined }: ClusterReport, setting: keyof Produ
 }
 
 function checkBackup({ examined }: ClusterReport, nowMs: number): Verdict {
-  const times = examined.flatMap(({ reserves }) => reserves?.backupAtMs ?? []);
+  const times = examined.flatMap(({ readiness: reserves }) => reserves?.backupAtMs ?? []);
   if (times.length === 0) return UNKNOWN;
   const savedMs = Math.max(...times);
   if (savedMs === 0) return { result: 'fail', detail: 'none has been reported' };

@@ -19,7 +19,7 @@ export async function readRollouts(context: Context): Promise<Rollouts> {
   const store = new ReadableStore(context);
   const groups = await readIfPermitted(store, new ProgressReader(context.client, context.call, store).read(''));
   if (groups === undefined) return { groups: [], coverage: 'none' };
-  return { groups, coverage: store.narrowed.size > 0 ? 'some' : 'all' };
+  return { groups, coverage: store.partialPrefixes.size > 0 ? 'some' : 'all' };
 }
 
 /** Reports rollout problems as warnings, because they do not affect the cluster itself. */

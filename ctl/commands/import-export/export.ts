@@ -57,7 +57,10 @@ async function exportKeys(context: Context, args: readonly string[], flags: Expo
   let leased = 0;
   let expired = 0;
   try {
-    for await (const { kvs, left } of readPages(context.client, toPrefixRange(prefix), { ...context.call, revision })) {
+    for await (const { kvs, remaining: left } of readPages(context.client, toPrefixRange(prefix), {
+      ...context.call,
+      revision,
+    })) {
       // Write the header only after the first page arrives, so that an early error leaves no partial file.
       if (written + expired === 0) await write(formatExportHeader(textToByteString(prefix)));
       if (flags.leases === true) await ttls.load(kvs);

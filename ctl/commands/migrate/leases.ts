@@ -18,7 +18,7 @@ const SCAN_INTERVAL_MS = 200;
 interface MirroredLease {
   ttlSeconds: number;
   /** When the lease would expire on the target, in performance.now() time. */
-  endsAt: number;
+  expiresAt: number;
   dueAt: number;
 }
 
@@ -113,7 +113,7 @@ export class LeaseMirror {
       return;
     }
     const now = performance.now();
-    if (now + onSource.TTL * 1_000 <= lease.endsAt) {
+    if (now + onSource.TTL * 1_000 <= lease.expiresAt) {
       lease.dueAt = computeNextCheck(onSource.TTL);
       return;
     }
@@ -134,7 +134,7 @@ const computeNextCheck = (seconds: number): number =>
 
 const createMirroredLease = (ttlSeconds: number): MirroredLease => ({
   ttlSeconds,
-  endsAt: performance.now() + ttlSeconds * 1_000,
+  expiresAt: performance.now() + ttlSeconds * 1_000,
   dueAt: computeNextCheck(ttlSeconds),
 });
 

@@ -44,7 +44,7 @@ async function showStatus(context: Context, args: readonly string[], all: boolea
   const store = new ListingCache(context);
   const reader = openReader(context, store);
   const prefixes = isOverview ? await reader.listConfigurations() : [parseConfigRef(name).prefix];
-  if (store.narrowed.has(CONFIGURATIONS_PREFIX)) warnPartialResult(context, 'configurations');
+  if (store.partialPrefixes.has(CONFIGURATIONS_PREFIX)) warnPartialResult(context, 'configurations');
   const rows: object[] = [];
   let findSubscribers: Awaited<ReturnType<typeof reader.readReports>> | undefined;
   const progress = new ProgressReader(context.client, context.call, store);

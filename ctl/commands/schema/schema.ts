@@ -89,7 +89,7 @@ async function listSchemas(context: Context): Promise<void> {
   const store = new ReadableStore(context);
   const entries = await listEntries(store, SCHEMAS_PREFIX, { keysOnly: true });
   const prefixes = new Set(entries.flatMap(({ key }) => readSchemaKey(key) ?? []));
-  if (store.narrowed.size > 0) warnPartialResult(context, 'schemas');
+  if (store.partialPrefixes.size > 0) warnPartialResult(context, 'schemas');
   if (context.globals.format === 'json') return context.print(JSON.stringify([...prefixes].map(toJsonKey)));
   if (prefixes.size === 0) context.warn('no schemas found');
   for (const prefix of prefixes) context.print(formatDisplayKey(prefix));
@@ -183,7 +183,7 @@ async function checkValues(context: Context, prefix: ByteString, schema: Schema,
       result.values += covered.length;
       result.revision ||= page.revision;
       result.leased ??= covered.find(({ lease }) => lease !== 0n)?.key;
-      bar.show(read + page.kvs.length, read + page.left, (keys) => pluralize(keys, 'key'));
+      bar.show(read + page.kvs.length, read + page.remaining, (keys) => pluralize(keys, 'key'));
       read += page.kvs.length;
     }
   } finally {

@@ -59,7 +59,7 @@ interface ReadResult extends Pick<View, 'records' | 'prefixes'> {
   /** Prefixes that could not be read at all. */
   readonly denied: readonly string[];
   /** Prefixes that could be read only in part. */
-  readonly narrowed: readonly string[];
+  readonly partiallyRead: readonly string[];
   readonly revision: number;
 }
 
@@ -114,7 +114,7 @@ export async function readFleet(context: Context, scope: Scope): Promise<View> {
  * Node records also list the services that each renderer uses, so only commands that show files warn about unreadable
  * file records.
  */
-function warnIfIncomplete(context: Context, { denied, narrowed }: ReadResult): void {
+function warnIfIncomplete(context: Context, { denied, partiallyRead: narrowed }: ReadResult): void {
   const isRelevant = (prefix: string): boolean => prefix !== PUBLISHED_PREFIX;
   if (denied.some(isRelevant)) warnPermissionDenied(context, denied.filter(isRelevant));
   if (narrowed.some(isRelevant)) warnPartialResult(context, 'services');
@@ -170,7 +170,7 @@ export async function readSources(context: Context, scope: Scope): Promise<ReadR
       throw new CommandError(`permission denied: the user needs read permission on ${listNames(sourcePrefixes)}`);
     }
   }
-  return { records, prefixes, denied, narrowed, revision };
+  return { records, prefixes, denied, partiallyRead: narrowed, revision };
 }
 
 /** Excludes invalid instance records, which are reported in the instance's status instead. */

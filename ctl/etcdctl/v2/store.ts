@@ -32,7 +32,7 @@ export interface V2Request {
   /** Sent as JSON. */
   body?: unknown;
   /** Set for watches, which have no timeout. */
-  patient?: boolean;
+  noTimeout?: boolean;
 }
 
 export interface V2Response {
@@ -149,7 +149,7 @@ export class V2Client {
     const body = encodeBody(call);
     const request = url.protocol === 'https:' ? secureRequest : plainRequest;
     const signals = [this.#context.io.signal];
-    if (!call.patient) {
+    if (!call.noTimeout) {
       const remainingMs = Math.max(Math.min(this.settings.timeoutMs, this.#deadline - Date.now()), 1);
       signals.push(AbortSignal.timeout(remainingMs));
     }

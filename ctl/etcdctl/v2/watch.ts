@@ -59,7 +59,7 @@ async function* watchChanges(context: Context, key: string, flags: WatchFlags): 
       recursive: String(flags.recursive === true),
       ...(next > 0 && { waitIndex: String(next) }),
     };
-    const reply = await getStore(context).call({ method: 'GET', path: keyPath(key), query, patient: true });
+    const reply = await getStore(context).call({ method: 'GET', path: keyPath(key), query, noTimeout: true });
     if (reply.status !== 200) throw toKeyError(reply);
     if (reply.text.trim() === '') {
       // The server closed the long poll. Pin the index so that no change is missed before the next request.

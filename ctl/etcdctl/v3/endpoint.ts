@@ -62,7 +62,7 @@ async function queryEndpoints<T>(
   cluster: boolean,
   label: string,
   query: (endpoint: string) => Promise<T>,
-): Promise<{ answers: EndpointResult<T>[]; failed: Error | undefined }> {
+): Promise<{ answers: EndpointResult<T>[]; lastError: Error | undefined }> {
   const endpoints = await resolveEndpoints(context, cluster);
   const settled = await Promise.allSettled(endpoints.map(query));
   const answers: EndpointResult<T>[] = [];
@@ -75,11 +75,11 @@ async function queryEndpoints<T>(
       context.warn(`Failed to get the ${label} of endpoint ${endpoint} (${failed.message})`);
     }
   }
-  return { answers, failed };
+  return { answers, lastError: failed };
 }
 
 async function showStatus(context: Context, cluster: boolean): Promise<void> {
-  const { answers, failed } = await queryEndpoints(context, cluster, 'status', (endpoint) =>
+  const { answers, lastError: failed } = await queryEndpoints(context, cluster, 'status', (endpoint) =>
     context.client.status(endpoint, context.call),
   );
   printListing(context, {
@@ -176,7 +176,7 @@ function formatVersionFields({ roster }: StatusResponse): string[] {
 }
 
 async function showKvHashes(context: Context, cluster: boolean, revision: number): Promise<void> {
-  const { answers, failed } = await queryEndpoints(context, cluster, 'hash', (endpoint) =>
+  const { answers, lastError: failed } = await queryEndpoints(context, cluster, 'hash', (endpoint) =>
     context.client.call(rpcs.hashKv, { revision }, { endpoint, ...context.call }),
   );
   printListing(context, {

@@ -40,7 +40,7 @@ export function addWatchCommand(program: Command, context: Context): void {
     .description('Watches keys or prefixes and prints their events')
     .addHelpText('after', HELP)
     .action((args: string[], flags: WatchFlags) => {
-      const { afterDashes } = context;
+      const { argsAfterDashes: afterDashes } = context;
       const keys = afterDashes === undefined ? args : args.slice(0, args.length - afterDashes.length);
       const [key, end] = [context.io.env.ETCDCTL_WATCH_KEY ?? '', context.io.env.ETCDCTL_WATCH_RANGE_END ?? ''];
       if (key === '' && end !== '') {

@@ -203,15 +203,15 @@ export class Http2Connection {
    */
   #sendFinalGoaway(): void {
     const { streams } = this.#receiver;
-    if (streams.servedId !== STREAM_ID_MAX || this.#ended) return;
-    streams.servedId = streams.lastId;
+    if (streams.maxServedId !== STREAM_ID_MAX || this.#ended) return;
+    streams.maxServedId = streams.lastId;
     this.#sendGoaway(streams.lastId, ErrorCode.NO_ERROR, 'server is shutting down');
     this.#endIfDone();
   }
 
   #endIfDone(): void {
     const { streams } = this.#receiver;
-    if (this.#ended || streams.size > 0 || !(this.#goawayReceived || streams.servedId !== STREAM_ID_MAX)) return;
+    if (this.#ended || streams.size > 0 || !(this.#goawayReceived || streams.maxServedId !== STREAM_ID_MAX)) return;
     this.#close();
   }
 

@@ -92,7 +92,7 @@ class Exchange implements StreamEvents {
           this.#body = controller;
         },
         pull: () => {
-          for (const bytes of this.#unread.splice(0)) this.#stream.consumed(bytes);
+          for (const bytes of this.#unread.splice(0)) this.#stream.markConsumed(bytes);
         },
         cancel: () => {
           this.#body = undefined;
@@ -111,11 +111,11 @@ class Exchange implements StreamEvents {
       if (this.#stream.headersSent) this.#stream.reset(ErrorCode.CANCEL);
       else sendStatus(this.#stream, 413);
     } else if (this.#body === undefined)
-      this.#stream.consumed(size); // the handler does not read the body
+      this.#stream.markConsumed(size); // the handler does not read the body
     else {
       this.#body.enqueue(bytes.subarray(start, end));
       if ((this.#body.desiredSize ?? 0) < 0) this.#unread.push(size);
-      else this.#stream.consumed(size);
+      else this.#stream.markConsumed(size);
     }
   }
 

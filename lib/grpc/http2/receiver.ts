@@ -231,7 +231,7 @@ export class Receiver implements FrameSink, StreamOwner {
     }
     const stream = this.streams.get(streamId);
     if (stream === undefined) {
-      if (!this.streams.mayLinger(streamId) && !this.streams.endedRecently(streamId)) {
+      if (!this.streams.mayReceiveLateFrames(streamId) && !this.streams.endedRecently(streamId)) {
         throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'stream ids must increase');
       }
       this.#onClosedStream(streamId, 'HEADERS');
@@ -253,7 +253,7 @@ export class Receiver implements FrameSink, StreamOwner {
   /** Opens a stream for a new request (RFC 9113 section 5.1.1). */
   #open(streamId: number, list: HeaderList, endStream: boolean, selfDependent: boolean): void {
     this.streams.lastId = streamId;
-    if (streamId > this.streams.servedId) {
+    if (streamId > this.streams.maxServedId) {
       this.guard.chargeControl(1); // the GOAWAY already told the peer that this stream is ignored
       return;
     }
@@ -397,7 +397,7 @@ export class Receiver implements FrameSink, StreamOwner {
    */
   #onClosedStream(streamId: number, frameName: string): void {
     this.#assertNotIdle(streamId, frameName);
-    if (!this.streams.mayLinger(streamId)) {
+    if (!this.streams.mayReceiveLateFrames(streamId)) {
       throw new ConnectionError(ErrorCode.STREAM_CLOSED, `${frameName} on a closed stream`);
     }
   }

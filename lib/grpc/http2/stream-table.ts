@@ -18,7 +18,7 @@ export class StreamTable {
   /** Highest stream id that the peer has used. */
   lastId = 0;
   /** Streams above this id are ignored, as announced by a GOAWAY. */
-  servedId = STREAM_ID_MAX;
+  maxServedId = STREAM_ID_MAX;
 
   constructor(totals?: ConnectionTotals) {
     this.#totals = totals;
@@ -73,8 +73,8 @@ export class StreamTable {
   }
 
   /** True for a closed stream that may still receive frames: we have reset it, or a GOAWAY has excluded it. */
-  mayLinger(id: number): boolean {
-    return this.#reset.has(id) || id > this.servedId;
+  mayReceiveLateFrames(id: number): boolean {
+    return this.#reset.has(id) || id > this.maxServedId;
   }
 
   /** True if the stream ended recently, other than by our reset. */

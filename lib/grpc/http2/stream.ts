@@ -20,7 +20,7 @@ export interface CloseReason {
 export interface StreamEvents {
   /**
    * Part of the request body: `bytes[start..end]`, which is never overwritten. Return its flow control credit with
-   * `consumed`.
+   * `markConsumed`.
    */
   data(bytes: Buffer, start: number, end: number): void;
   /** The request is complete. */
@@ -128,7 +128,7 @@ export class Http2Stream {
   // ---- called by the handler
 
   /** Returns flow control credit for body bytes delivered by `data`, so that the peer may send that many more. */
-  consumed(bytes: number): void {
+  markConsumed(bytes: number): void {
     assert(bytes <= this.#unconsumedBytes, 'consumed: more bytes than were delivered');
     if (this.closed) return; // its credit was returned when the stream closed
     this.#unconsumedBytes -= bytes;

@@ -76,7 +76,7 @@ export abstract class Call extends DeadlineEntry implements StreamEvents, CallCo
   // ---- StreamEvents
 
   data(bytes: Buffer, start: number, end: number): void {
-    this.stream.consumed(end - start);
+    this.stream.markConsumed(end - start);
     this.environment.traffic.received += end - start;
     if (!this.finished) this.read(bytes, start, end);
   }

@@ -81,7 +81,7 @@ export class StreamCall extends Call {
   override data(bytes: Buffer, start: number, end: number): void {
     this.environment.traffic.received += end - start;
     if (this.finished) {
-      this.stream.consumed(end - start);
+      this.stream.markConsumed(end - start);
       return;
     }
     this.#messagesThisTurn = 0;
@@ -120,7 +120,7 @@ export class StreamCall extends Call {
     this.#reading = true;
     const at = this.read(bytes, start, end);
     this.#reading = false;
-    this.stream.consumed(at - start);
+    this.stream.markConsumed(at - start);
     return at;
   }
 

@@ -98,7 +98,7 @@ export class DesiredState {
   }
 
   /** Sets the host-level checks, which apply to all current and future services. */
-  checkHost(checks: readonly HostCheck[]): void {
+  setHostChecks(checks: readonly HostCheck[]): void {
     const host = new HostState(checks);
     if (this.#host.isInMaintenance && !host.isInMaintenance) this.onResume(() => true);
     this.#host = host;

@@ -222,7 +222,7 @@ function openKvIfEnabled(
   return openKv(store, {
     prefix,
     node,
-    anyoneWrites,
+    allowAnonymousWrites: anyoneWrites,
     callers,
     log,
     waits,

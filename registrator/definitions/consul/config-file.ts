@@ -59,7 +59,7 @@ export function splitDocument(data: unknown): {
 }
 
 /** An invalid definition does not affect the others. */
-export function readConsulFile(data: unknown): { consul: ConsulFile; faults: string[] } {
+export function readConsulFile(data: unknown): { consul: ConsulFile; errors: string[] } {
   const document = splitDocument(data);
   const faults: string[] = [];
   const readEach = <T>(kind: string, items: readonly unknown[], read: (item: unknown) => T): T[] =>
@@ -89,7 +89,7 @@ export function readConsulFile(data: unknown): { consul: ConsulFile; faults: str
     .filter(isObject)
     .map(({ serviceid }) => serviceid)
     .filter(isString);
-  return { consul: { services, checks, unchecked, settings: document.settings }, faults };
+  return { consul: { services, checks, unchecked, settings: document.settings }, errors: faults };
 }
 
 /** As in Consul, a check may belong to a service in another file, and the last definition of an ID wins. */

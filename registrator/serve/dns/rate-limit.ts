@@ -11,7 +11,7 @@ export const CLIENT_RATE = 1_000;
 export const CLIENTS_MAX = 10_000;
 
 interface TokenBucket {
-  left: number;
+  tokens: number;
   atMs: number;
 }
 
@@ -31,13 +31,13 @@ export class RateLimiter {
     if (bucket === undefined) {
       const [oldest] = this.#clients.keys();
       if (this.#clients.size >= CLIENTS_MAX) this.#clients.delete(oldest!);
-      bucket = { left: CLIENT_RATE, atMs };
+      bucket = { tokens: CLIENT_RATE, atMs };
       this.#clients.set(address, bucket);
     }
-    bucket.left = Math.min(CLIENT_RATE, bucket.left + ((atMs - bucket.atMs) / 1_000) * CLIENT_RATE);
+    bucket.tokens = Math.min(CLIENT_RATE, bucket.tokens + ((atMs - bucket.atMs) / 1_000) * CLIENT_RATE);
     bucket.atMs = atMs;
-    if (bucket.left < 1) return false;
-    bucket.left--;
+    if (bucket.tokens < 1) return false;
+    bucket.tokens--;
     return true;
   }
 
@@ -46,6 +46,6 @@ export class RateLimiter {
    */
   charge(address: string, bytes: number): void {
     const bucket = this.#clients.get(address);
-    if (bucket !== undefined) bucket.left -= Math.ceil(bytes / PUBLIC_BYTES_MAX) - 1;
+    if (bucket !== undefined) bucket.tokens -= Math.ceil(bytes / PUBLIC_BYTES_MAX) - 1;
   }
 }

@@ -63,7 +63,7 @@ export class Zone {
   /** Returns a promise if the answer for this name should wait, because the service has not been listed or probed yet. */
   prepare(name: string): Promise<void> | undefined {
     const parsed = this.#parse(name);
-    return parsed?.kind === 'service' ? this.#catalog.demand(parsed.name) : undefined;
+    return parsed?.kind === 'service' ? this.#catalog.ensureLoaded(parsed.name) : undefined;
   }
 
   /** Responds with REFUSED to names outside the domain, except for reverse lookups of service and node addresses. */

@@ -16,7 +16,7 @@ export function prometheusRoutes(catalog: Catalog): Hono {
     // Prometheus keeps its current targets on a non-200 response.
     if (catalog.revision === 0) return context.text('the cluster is unreachable\n', 503);
     const { service, tag } = context.req.query();
-    await catalog.demand(service);
+    await catalog.ensureLoaded(service);
     if (tag !== undefined && catalog.hidesDetails(service)) return context.text(`${DETAILS_DENIED}\n`, 503);
     const found = catalog.listAll(
       ({ name, port, protocol, tags, consul }) =>

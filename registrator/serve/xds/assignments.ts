@@ -101,7 +101,7 @@ export class Assignments {
     if (!this.#catalog.isKnown(name)) return false;
     const { encoded } = assignment;
     // gRPC clients connect before sending a request, so the response need not wait for the probes.
-    void this.#catalog.demand(name);
+    void this.#catalog.ensureLoaded(name);
     const usable = this.#catalog
       .listGuarded(name, ({ protocol, port }) => protocol === 'tcp' && port !== 0)
       .filter(({ weight }) => weight > 0);

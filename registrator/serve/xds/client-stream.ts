@@ -38,7 +38,7 @@ interface Subscription {
   readonly due: Set<string>;
   nonce: string;
   /** Whether the last response is still unacknowledged. */
-  unanswered: boolean;
+  awaitingAck: boolean;
   /** The reason that the client gave for rejecting the last response. */
   refusal: string;
 }
@@ -102,7 +102,7 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
     // Stale nonce: the client sent this request before it received the last response, and will repeat the names in its
     // ACK.
     if (nonce !== subscription.nonce) return;
-    subscription.unanswered = false;
+    subscription.awaitingAck = false;
     this.#recordNack(subscription, error_detail?.message);
     if (this.#updateSubscription(subscription, names)) this.#respond(subscription);
   }
@@ -152,7 +152,7 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
         requested: [],
         due: new Set(),
         nonce: '',
-        unanswered: false,
+        awaitingAck: false,
         refusal: '',
       };
       this.#subscriptions.set(type, subscription);
@@ -189,13 +189,13 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
   /** Sends any pending resources. */
   #respond(subscription: Subscription): void {
     const { type, names, due } = subscription;
-    if (subscription.unanswered || due.size === 0) return;
+    if (subscription.awaitingAck || due.size === 0) return;
     const make = STATIC_RESOURCES.get(type);
     const resources = make === undefined ? this.#takePendingEndpoints(due) : [...names].map(make);
     if (make !== undefined) due.clear();
     if (resources.length === 0) return;
     subscription.nonce = String(++this.#responseCount);
-    subscription.unanswered = true;
+    subscription.awaitingAck = true;
     this.#options.usage.responses++;
     // Clients treat omitted listeners and clusters as deleted, so the full set is always sent.
     const version_info = make === undefined ? this.#options.version() : '1';

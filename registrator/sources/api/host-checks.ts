@@ -30,7 +30,10 @@ export class HostChecks implements Source {
   #reported = '[]';
 
   constructor(options: Pick<RegistrationsOptions, 'state' | 'allowCommands'>) {
-    this.registrations = new Registrations({ ...options, forms: { [HOST]: consulForm, [FILE_FORM]: consulFileForm } });
+    this.registrations = new Registrations({
+      ...options,
+      parsers: { [HOST]: consulForm, [FILE_FORM]: consulFileForm },
+    });
   }
 
   start(sink: Sink, context: SourceContext): void {

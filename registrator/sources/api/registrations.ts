@@ -38,12 +38,12 @@ interface Entry extends RegisteredService {
   /** The result of {@link formatPassingTtls} when the registration was last saved. */
   saved?: string;
   /** Stops listening for heartbeats. */
-  forget?: () => void;
+  unsubscribe?: () => void;
 }
 
 export interface RegistrationsOptions {
   /** Request body parsers, keyed by format name. */
-  readonly forms: Readonly<Record<string, RegistrationForm>>;
+  readonly parsers: Readonly<Record<string, RegistrationForm>>;
   /** Where registrations with `keep` are saved. */
   readonly state?: StateDirectory | undefined;
   /** Whether a service may have a check that runs a command on this host. */
@@ -92,7 +92,7 @@ export class Registrations implements Source {
       const ip = this.address;
       if (ip === undefined) return;
       const context = { ...this.#context!, ownAddress: () => ip };
-      const { forms, state } = this.#options;
+      const { parsers: forms, state } = this.#options;
       for (const entry of [...this.#entries.values()]) {
         const { request, service } = entry;
         if (service.ip === ip) continue;
@@ -156,7 +156,7 @@ export class Registrations implements Source {
 
   /** Parses a request without registering it. @throws Refusal */
   parse(form: string, body: unknown): Registration {
-    const { forms, state } = this.#options;
+    const { parsers: forms, state } = this.#options;
     return forms[form]!(body, this.#context!, state !== undefined);
   }
 
@@ -326,7 +326,7 @@ export class Registrations implements Source {
     for (const listener of this.#listeners) listener();
   }
 
-  #drop({ service, checks, forget }: Entry, next: Entry | undefined): void {
+  #drop({ service, checks, unsubscribe: forget }: Entry, next: Entry | undefined): void {
     const name = fullName(service);
     forget?.();
     this.#hostnames!.delete(service);
@@ -345,7 +345,7 @@ export class Registrations implements Source {
     this.#entries.set(name, entry);
     if (service.consul !== undefined) this.#byAlias.set(service.consul.id, entry);
     for (const { id } of checks) this.#byCheck.set(id, entry);
-    entry.forget = this.#context!.checks.heartbeats.listen(name, (failure) =>
+    entry.unsubscribe = this.#context!.checks.heartbeats.listen(name, (failure) =>
       this.report(name, failure === '' ? 'passing' : 'critical', failure),
     );
     this.#publish(entry);
@@ -358,7 +358,7 @@ export class Registrations implements Source {
   }
 
   async #restore(log: Logger): Promise<void> {
-    const { state, forms } = this.#options;
+    const { state, parsers: forms } = this.#options;
     let files: readonly SavedFile[] = [];
     try {
       files = (await state?.load()) ?? [];

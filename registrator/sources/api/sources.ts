@@ -18,7 +18,7 @@ export function createApiSources(stateDir: string | undefined, allowCommands: bo
   const openDirectory = (...path: string[]) =>
     stateDir === undefined ? undefined : new StateDirectory(join(stateDir, ...path));
   const forms = { api: nativeForm, consul: consulForm, [FILE_FORM]: consulFileForm };
-  const registrations = new Registrations({ forms, state: openDirectory(), allowCommands });
+  const registrations = new Registrations({ parsers: forms, state: openDirectory(), allowCommands });
   const hostChecks = new HostChecks({ state: openDirectory('host'), allowCommands });
   return { registrations, hostChecks, files: new FileDefinitions(registrations, hostChecks) };
 }

@@ -167,7 +167,7 @@ export class TrackedCheck {
   #record(result: CheckStatus, output: string, isReported = false): void {
     const [status, publishedOutput] = [this.status, this.#publishedOutput];
     const hasFailed = result === 'critical';
-    if (this.#verdict.count(!hasFailed, isReported) && hasFailed) this.#criticalSinceMs = performance.now();
+    if (this.#verdict.record(!hasFailed, isReported) && hasFailed) this.#criticalSinceMs = performance.now();
     if (!hasFailed) this.#isWarning = result === 'warning';
     this.#failures = hasFailed ? this.#failures + 1 : 0;
     this.#resultCount++;

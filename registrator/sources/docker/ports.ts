@@ -9,7 +9,7 @@ export interface ContainerPort {
   /** The port inside the container. Service names, IDs and settings refer to this port. */
   readonly port: number;
   readonly protocol: Protocol;
-  readonly reach: PortBindings;
+  readonly bindings: PortBindings;
 }
 
 /** Returns the id or name of the container whose network this one shares (`--network container:<id or name>`). */
@@ -46,7 +46,7 @@ export function listContainerPorts(container: ContainerInspect, peer: ContainerI
       .filter(({ HostPort }) => Number(HostPort) > 0)
       .map(({ HostIp, HostPort }) => ({ ip: HostIp ?? '', port: Number(HostPort) }));
     const reach = { published: usesHostNetwork ? [{ ip: '', port }] : bindings, own, port };
-    ports.push({ port, protocol: protocol as Protocol, reach });
+    ports.push({ port, protocol: protocol as Protocol, bindings: reach });
   }
   return ports.sort((a, b) => a.port - b.port || a.protocol.localeCompare(b.protocol));
 }

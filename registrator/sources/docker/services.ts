@@ -149,20 +149,20 @@ function evaluatePort(
   try {
     const { allowLoopback } = options;
     const visible = options.hostAddresses();
-    const hosts = isAgentIsolated ? visible.filter(({ ip }) => listensAt(port.reach, ip)) : visible;
+    const hosts = isAgentIsolated ? visible.filter(({ ip }) => listensAt(port.bindings, ip)) : visible;
     const context = { hosts, labels, allowLoopback };
     const rules = resolveAddressRules(settings, options);
-    const chosen = selectAddresses(port.reach, rules, context);
+    const chosen = selectAddresses(port.bindings, rules, context);
     if (chosen !== undefined) {
       const places = options.allAddresses ? chosen.places : chosen.places.slice(0, 1);
-      const addresses = selectTaggedAddresses(port.reach, resolveTaggedRules(settings, options), context);
+      const addresses = selectTaggedAddresses(port.bindings, resolveTaggedRules(settings, options), context);
       return { ...port, settings, places, addresses, rule: formatAddressRule(chosen.rule) };
     }
     // A published port that other hosts cannot reach is probably misconfigured, so it is logged as an error.
-    const mistake = port.reach.published.length > 0;
+    const mistake = port.bindings.published.length > 0;
     const unplaced = !mistake && filterNamedRules(rules).length > 0;
-    const lacksHost = selectAddresses(port.reach, rules, { ...context, hosts: visible }) !== undefined;
-    const reason = lacksHost ? ISOLATED_AGENT_MESSAGE : explainMissingAddress(port.reach, rules, hosts);
+    const lacksHost = selectAddresses(port.bindings, rules, { ...context, hosts: visible }) !== undefined;
+    const reason = lacksHost ? ISOLATED_AGENT_MESSAGE : explainMissingAddress(port.bindings, rules, hosts);
     return { port: formatPort(port), settings, services: [], reason, mistake, unplaced };
   } catch (error) {
     return buildErrorReport(port, settings, error);

@@ -40,7 +40,7 @@ export interface Definitions {
   /** The raw definition of each entry in `services`. */
   readonly written: readonly unknown[];
   /** One error message for each invalid service that was skipped. */
-  readonly faults: readonly string[];
+  readonly errors: readonly string[];
 }
 
 /**
@@ -54,7 +54,7 @@ export function parseDefinitions(fileName: string, text: string, fallback: Diale
   const isCleared = hasOnlyComments(text) || documents.some(hasEmptyList);
   if ((detected ?? fallback) === 'native')
     return { ...readNative(documents), isAmbiguous: detected === undefined, isCleared };
-  const { consul, faults } = readConsulFile(data);
+  const { consul, errors: faults } = readConsulFile(data);
   checkCount(consul.services);
   const warnings = consul.services.flatMap(({ id, meta }) => checkAttributes(`service ${JSON.stringify(id)}`, meta));
   return {
@@ -62,7 +62,7 @@ export function parseDefinitions(fileName: string, text: string, fallback: Diale
     written: [],
     consul,
     isCleared,
-    faults: [...faults, ...findMisspelledBlocks(consul.settings)],
+    errors: [...faults, ...findMisspelledBlocks(consul.settings)],
     warnings: [...describeSettings(consul.settings), ...warnings],
   };
 }
@@ -119,7 +119,7 @@ export function readNative(documents: readonly unknown[]): Definitions {
       faults.push(error.message);
     }
   }
-  return { services, written, faults, warnings };
+  return { services, written, errors: faults, warnings };
 }
 
 /** Returns the documents of a file. YAML may have several, and an empty file has none. */

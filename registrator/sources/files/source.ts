@@ -69,9 +69,9 @@ interface KnownFile {
   /** The raw definition of each entry in `services`. */
   written: readonly unknown[];
   consul?: ConsulFile | undefined;
-  faults: readonly string[];
+  errors: readonly string[];
   /** A warning, set if the file looks truncated and its previous services are unknown. */
-  suspicion?: string | undefined;
+  truncationWarning?: string | undefined;
   goneSinceMs: number | undefined;
 }
 
@@ -113,7 +113,7 @@ export class FileSource implements Source {
   }
 
   get errors(): string[] {
-    return this.#listProblems(({ faults }) => faults).map(({ subject, reason }) => `${subject}: ${reason}`);
+    return this.#listProblems(({ errors: faults }) => faults).map(({ subject, reason }) => `${subject}: ${reason}`);
   }
 
   /**
@@ -121,7 +121,9 @@ export class FileSource implements Source {
    * have registered services from them.
    */
   get problems(): ReportedProblem[] {
-    return this.#listProblems((file) => (file.suspicion === undefined ? file.faults : [file.suspicion]));
+    return this.#listProblems((file) =>
+      file.truncationWarning === undefined ? file.errors : [file.truncationWarning],
+    );
   }
 
   #listProblems(getReasons: (file: KnownFile) => readonly string[]): ReportedProblem[] {
@@ -329,18 +331,19 @@ export class FileSource implements Source {
       text = await readDefinitionText(path);
       if (mayGrow && (isEmpty(text) || looksCutOff(name, text))) return false;
       const found = parseDefinitions(name, text, this.#options.dialect ?? inferDefaultDialect(this.#options.folder));
-      if (mayGrow && (found.faults.length > 0 || (countDefinitions(found) === 0 && countDefinitions(file) > 0)))
+      if (mayGrow && (found.errors.length > 0 || (countDefinitions(found) === 0 && countDefinitions(file) > 0)))
         return false;
-      if (found.faults.length > 0) await this.#restore(path, file);
-      const isBlank = countDefinitions(found) + found.faults.length === 0 && !found.isCleared;
+      if (found.errors.length > 0) await this.#restore(path, file);
+      const isBlank = countDefinitions(found) + found.errors.length === 0 && !found.isCleared;
       const reason = isEmpty(text) ? EMPTY_FILE : NO_DEFINITIONS;
       if (isBlank && (await this.#hadDefinitions(path, file))) throw new DefinitionError(reason);
       if (!this.#scans.isClosed) this.#adopt(name, file, found);
       // A Consul file may legitimately contain only settings.
       const looksTruncated = isEmpty(text) || (isBlank && found.consul === undefined);
       if (looksTruncated) this.#log.warn({ file: path }, 'service file is empty');
-      const hasUnknownPast = this.#options.stateDir === undefined && (!this.#ready || file.suspicion !== undefined);
-      file.suspicion = looksTruncated && hasUnknownPast ? MAY_BE_TRUNCATED : undefined;
+      const hasUnknownPast =
+        this.#options.stateDir === undefined && (!this.#ready || file.truncationWarning !== undefined);
+      file.truncationWarning = looksTruncated && hasUnknownPast ? MAY_BE_TRUNCATED : undefined;
       file.stamp = stamp;
     } catch (error) {
       if (mayGrow) return false;
@@ -353,7 +356,7 @@ export class FileSource implements Source {
   /** Keeps the previous services of an unusable file, and makes the next scan reread it. */
   async #keepPreviousServices(name: string, file: KnownFile, reason: string, text = ''): Promise<void> {
     const path = join(this.#options.folder, name);
-    const isRepeated = file.stamp === this.#unreadStamp && file.faults[0] === reason;
+    const isRepeated = file.stamp === this.#unreadStamp && file.errors[0] === reason;
     this.#files.set(name, file);
     file.stamp = this.#unreadStamp;
     file.goneSinceMs = undefined;
@@ -361,8 +364,8 @@ export class FileSource implements Source {
     await this.#restore(path, file);
     file.consul ??= salvage(text);
     this.#isDirty ||= file.consul !== undefined;
-    file.faults = [reason];
-    file.suspicion = undefined;
+    file.errors = [reason];
+    file.truncationWarning = undefined;
     this.#log.error(
       { file: path, reason, kept: countDefinitions(file) },
       'invalid service file; keeping its existing registrations',
@@ -419,11 +422,11 @@ export class FileSource implements Source {
   /** Replaces a file's services. If the file has errors, its previously defined services are kept. */
   #adopt(name: string, file: KnownFile, found: Definitions): void {
     const path = join(this.#options.folder, name);
-    const { consul, faults, warnings } = found;
+    const { consul, errors: faults, warnings } = found;
     const services = this.#resolve(found, path);
     this.#isDirty ||= (consul ?? file.consul) !== undefined;
     file.consul = faults.length === 0 ? consul : keepPrevious(file.consul, consul);
-    file.faults = faults;
+    file.errors = faults;
     for (const reason of warnings) this.#log.warn({ file: path, reason }, 'part of a service file has no effect');
     const defined = new Set(services.map(fullName));
     const isKept = file.services.map((old) => faults.length > 0 && !defined.has(fullName(old)));
@@ -447,7 +450,7 @@ export class FileSource implements Source {
   }
 }
 
-const createKnownFile = (): KnownFile => ({ stamp: '', services: [], written: [], faults: [], goneSinceMs: undefined });
+const createKnownFile = (): KnownFile => ({ stamp: '', services: [], written: [], errors: [], goneSinceMs: undefined });
 
 /** System errors such as EMFILE or EACCES can clear up without the file changing. */
 const isSystemError = (error: unknown): boolean => error instanceof Error && 'syscall' in error;

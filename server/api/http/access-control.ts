@@ -25,7 +25,7 @@ export interface AccessControl {
   /** Called when a request is rejected because of its Host header. */
   readonly onRefused?: (host: string) => void;
   /** Whether to reject cross-site requests. Takes precedence over {@link cors}. */
-  readonly refusesOtherSites?: () => boolean;
+  readonly rejectsCrossSite?: () => boolean;
   readonly onOtherSite?: (origin: string) => void;
 }
 
@@ -40,7 +40,7 @@ const COMMON_NAME_IGNORED =
 
 /** Rejects unknown hosts, responds to OPTIONS and adds the CORS headers (etcd: embed.accessController). */
 export function accessControl(control: AccessControl): MiddlewareHandler {
-  const { cors, hostWhitelist, onRefused, refusesOtherSites, onOtherSite } = control;
+  const { cors, hostWhitelist, onRefused, rejectsCrossSite: refusesOtherSites, onOtherSite } = control;
   const matchOrigin = (sent: string | undefined) => {
     if (cors.includes('*')) return '*';
     const origin = sent === undefined ? undefined : parseOrigin(sent);

@@ -31,7 +31,7 @@ export interface KvAppOptions extends OpenApiOptions {
   readonly methods: readonly Method[];
   /** Maximum value size. */
   readonly maxRequestBytes: number;
-  readonly watchTimes?: WatchTimings;
+  readonly watchTimings?: WatchTimings;
 }
 
 const METHODS = 'GET, HEAD, PUT, DELETE';
@@ -66,7 +66,7 @@ class KvHandler {
     this.#callers = new Callers(this.#rpcs, () => context.machine.auth.enabled);
     this.#children = createChildrenMethod(context);
     this.#leases = new TtlLeases(this.#rpcs, () => context.machine.lessor);
-    const times = options.watchTimes ?? WATCH_TIMINGS;
+    const times = options.watchTimings ?? WATCH_TIMINGS;
     this.#watches = new Watches(this.#rpcs, times, () => this.#compactRevision, context.stopping);
   }
 

@@ -77,7 +77,7 @@ async function putOnce(
 ): Promise<Response> {
   const prev_kv = request.parameters.flag('prev');
   const { header, prev_kv: prev } = await applyConditionally(localRpcs, request, {
-    plain: () => localRpcs.call(rpcs.put, request.call, { ...put, prev_kv }),
+    applyUnconditionally: () => localRpcs.call(rpcs.put, request.call, { ...put, prev_kv }),
     op: { request_put: { ...put, prev_kv } },
     answer: ({ response_put }) => response_put!,
   });
@@ -98,7 +98,7 @@ export function deleteKey(localRpcs: LocalRpcClient, leases: TtlLeases, request:
   const deletion = { ...createDefaultMessage(m.DeleteRangeRequest), key, prev_kv };
   return leases.withLeaseCleanup(call, key, async () => {
     const { header, deleted, prev_kvs } = await applyConditionally(localRpcs, request, {
-      plain: () => localRpcs.call(rpcs.deleteRange, call, deletion),
+      applyUnconditionally: () => localRpcs.call(rpcs.deleteRange, call, deletion),
       op: { request_delete_range: deletion },
       answer: ({ response_delete_range }) => response_delete_range!,
     });
@@ -132,7 +132,7 @@ export async function deletePrefix(
 }
 
 interface Change<Res> {
-  plain(): Promise<Res>;
+  applyUnconditionally(): Promise<Res>;
   op: m.RequestOp;
   answer(response: m.ResponseOp): Res;
 }
@@ -141,7 +141,7 @@ interface Change<Res> {
 async function applyConditionally<Res extends { header?: m.ResponseHeader | undefined }>(
   localRpcs: LocalRpcClient,
   { call, key, conditions }: ChangeRequest,
-  { plain, op, answer }: Change<Res>,
+  { applyUnconditionally: plain, op, answer }: Change<Res>,
 ): Promise<Res> {
   const compare = buildCompares(key, conditions);
   if (compare.length === 0) return plain();

@@ -20,11 +20,11 @@ export interface HttpErrorInfo {
 
 /** An error that only the plain HTTP API reports. */
 export class HttpError extends RosterError {
-  readonly parts: HttpErrorInfo;
+  readonly info: HttpErrorInfo;
 
   constructor(text: string, parts: HttpErrorInfo, options?: ErrorOptions) {
     super('Other', GrpcStatus.UNKNOWN, text, options);
-    this.parts = parts;
+    this.info = parts;
   }
 }
 
@@ -71,7 +71,7 @@ export interface ErrorResponseParts {
 export function describeHttpError(error: RosterError, compactRevision: number): ErrorResponseParts {
   const { message } = error;
   if (error instanceof HttpError) {
-    const { status, code, hint, details, headers } = error.parts;
+    const { status, code, hint, details, headers } = error.info;
     return { status, body: { error: message, code, hint, ...details }, headers: { ...headers } };
   }
   const schema = extractSchemaPrefix(message);

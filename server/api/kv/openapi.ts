@@ -330,10 +330,10 @@ export interface OpenApiOptions {
   /** Whether the JSON gateway is enabled. */
   readonly gateway: boolean;
   /** Paths that other features have added to the client port. */
-  readonly morePaths?: Readonly<Json>;
+  readonly extraPaths?: Readonly<Json>;
 }
 
-export function buildOpenApiDocument({ gateway, morePaths = {} }: OpenApiOptions): Json {
+export function buildOpenApiDocument({ gateway, extraPaths: morePaths = {} }: OpenApiOptions): Json {
   return {
     openapi: '3.1.0',
     info: {

@@ -30,7 +30,7 @@ export interface WatchResponderOptions {
   readonly authors: AuthorField;
   readonly format: WatchFormatter;
   readonly contentType: string;
-  readonly times: WatchTimings;
+  readonly timings: WatchTimings;
   /** Returns this member's current compact revision. */
   readonly compactRevision: () => number;
   /** Closes the connection of a stalled client. */
@@ -94,7 +94,7 @@ export class WatchResponder implements Responder<m.WatchResponse> {
   // ---- internal
 
   #onCreated(revision: number): void {
-    const { create, contentType, settle, times } = this.#options;
+    const { create, contentType, settle, timings: times } = this.#options;
     const body = new StreamingBody();
     body.onDrain = () => this.#onDrained();
     body.onDisconnect = () => this.#onDisconnect();
@@ -130,7 +130,7 @@ export class WatchResponder implements Responder<m.WatchResponse> {
     assert(body !== undefined, 'a message was sent before the watch was created');
     this.#hasSentSinceTick = true;
     if (body.write(text) || this.#stallTimer !== undefined) return;
-    const { stallMs } = this.#options.times;
+    const { stallMs } = this.#options.timings;
     this.#stallTimer = setTimeout(() => this.#onStalled(), stallMs);
     this.#stallTimer.unref();
   }
@@ -165,7 +165,7 @@ export class WatchResponder implements Responder<m.WatchResponse> {
   }
 
   #onStalled(): void {
-    const { cut, times } = this.#options;
+    const { cut, timings: times } = this.#options;
     const seconds = Math.round(times.stallMs / 1000);
     const error = otherError(GrpcStatus.RESOURCE_EXHAUSTED, `the client has not read any data for ${seconds} seconds`);
     const body = this.#body!;

@@ -66,7 +66,7 @@ export class Watches {
         authors,
         format: sse ? formatServerSentEvent : formatJsonLine,
         contentType: sse ? 'text/event-stream' : 'application/x-ndjson',
-        times: this.#times,
+        timings: this.#times,
         compactRevision: this.#compactRevision,
         settle: { resolve, reject },
         onOver: () => this.#open.delete(responder),

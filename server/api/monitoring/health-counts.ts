@@ -6,7 +6,7 @@ export interface CheckCount {
   success: number;
   error: number;
   /** Result of the last check. */
-  well: boolean;
+  isHealthy: boolean;
 }
 
 export class HealthCounts {
@@ -30,10 +30,10 @@ export class HealthCounts {
     const key = `${type}/${name}`;
     let count = this.#checks.get(key);
     if (count === undefined) {
-      count = { type, name, success: 0, error: 0, well };
+      count = { type, name, success: 0, error: 0, isHealthy: well };
       this.#checks.set(key, count);
     }
-    count.well = well;
+    count.isHealthy = well;
     if (well) count.success++;
     else count.error++;
   }

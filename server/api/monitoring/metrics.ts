@@ -42,7 +42,7 @@ export interface MetricsSources {
   readonly clients: ClientRequests;
   readonly calls: RpcCounts;
   readonly peers: PeerTraffic;
-  readonly leaders: { readonly count: number };
+  readonly leaderChanges: { readonly count: number };
   readonly health: HealthCounts;
   readonly measurements: Measurements;
   /** This member's active problems. */
@@ -59,7 +59,7 @@ export interface MetricsSources {
   /** See --metrics. */
   readonly extensive: boolean;
   /** See --feature-gates. */
-  readonly gates: ReadonlyMap<string, boolean>;
+  readonly featureGates: ReadonlyMap<string, boolean>;
 }
 
 export function createMetrics(context: RpcContext, sources: MetricsSources): Metrics {
@@ -72,7 +72,7 @@ export function createMetrics(context: RpcContext, sources: MetricsSources): Met
     compactedAtMs: () => measurements.compactedAtMs,
     diskFreeBytes: sources.diskFreeBytes,
   });
-  registerIdentityMetrics(registry, context, sources.gates);
+  registerIdentityMetrics(registry, context, sources.featureGates);
   registerPeerMetrics(registry, context, peers);
   registerSnapshotMetrics(registry, measurements.stages.snapshots);
   registerV2Metrics(registry, context.machine.v2Counts);
@@ -95,7 +95,7 @@ export function createMetrics(context: RpcContext, sources: MetricsSources): Met
 const RANGE_DURATION_HELP = 'The latency distributions of txn.Range';
 
 function registerServerMetrics(registry: Registry, context: RpcContext, sources: MetricsSources): void {
-  const { calls, leaders, measurements, clientBytes, grpcBytes } = sources;
+  const { calls, leaderChanges: leaders, measurements, clientBytes, grpcBytes } = sources;
   const { gauge, counter } = createPlainMetrics(registry);
   const { node } = context;
   gauge('etcd_server_has_leader', 'Whether or not a leader exists. 1 is existence, 0 is not.', () =>
@@ -208,7 +208,7 @@ function registerHealthMetrics(registry: Registry, health: HealthCounts): void {
   counter('etcd_server_health_success', 'The total number of successful health checks', () => health.successes);
   counter('etcd_server_health_failures', 'The total number of failed health checks', () => health.failures);
   gauge('etcd_server_healthcheck', 'The result of each kind of healthcheck.', () =>
-    [...health.checks].map(({ type, name, well }) => ({ labels: { type, name }, value: well ? 1 : 0 })),
+    [...health.checks].map(({ type, name, isHealthy: well }) => ({ labels: { type, name }, value: well ? 1 : 0 })),
   );
   counter('etcd_server_healthchecks_total', 'The total number of each kind of healthcheck.', () =>
     [...health.checks].flatMap(({ type, name, success, error }) => [

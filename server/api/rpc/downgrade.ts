@@ -86,7 +86,7 @@ function propose(context: RpcContext, version: string, done: UnaryDone<m.Downgra
  * cluster version.
  */
 function buildResponse(context: RpcContext, target = context.machine.membership.downgradeTarget): m.DowngradeResponse {
-  const { membership, agreedRelease, store } = context.machine;
+  const { membership, agreedVersion: agreedRelease, store } = context.machine;
   const version =
     parseRosterVersion(target) === undefined
       ? membership.clusterVersion.replace(/\.\d+$/, '')

@@ -39,7 +39,7 @@ export function createElectionMethods(inner: InnerMethods): Method[] {
 
 async function campaign(calls: InnerCalls, request: m.CampaignRequest): Promise<m.CampaignResponse> {
   const { name, value } = request;
-  const { lease, own } = await ensureLease(calls, request.lease);
+  const { lease, isOwned: own } = await ensureLease(calls, request.lease);
   const prefix = `${name}/`;
   const key = buildClaimKey(prefix, lease);
   const revoke = () => (own ? calls.revoke(lease) : Promise.resolve());

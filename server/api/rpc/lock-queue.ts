@@ -28,9 +28,9 @@ export interface Claim {
  * Returns the caller's lease, or grants one if `lease` is 0. A newly granted lease is marked `own` and must be revoked
  * if the call fails.
  */
-export async function ensureLease(calls: InnerCalls, lease: bigint): Promise<{ lease: bigint; own: boolean }> {
-  if (lease !== 0n) return { lease, own: false };
-  return { lease: (await calls.grant(SESSION_TTL_SECONDS)).ID, own: true };
+export async function ensureLease(calls: InnerCalls, lease: bigint): Promise<{ lease: bigint; isOwned: boolean }> {
+  if (lease !== 0n) return { lease, isOwned: false };
+  return { lease: (await calls.grant(SESSION_TTL_SECONDS)).ID, isOwned: true };
 }
 
 /** Returns `<prefix><lease in hex>`, with the lease formatted as a signed number, as in Go. */

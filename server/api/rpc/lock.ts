@@ -34,7 +34,7 @@ async function unlock(calls: InnerCalls, { key }: m.UnlockRequest): Promise<m.Un
 }
 
 async function lock(calls: InnerCalls, { name, lease: requestedLease }: m.LockRequest): Promise<m.LockResponse> {
-  const { lease, own } = await ensureLease(calls, requestedLease);
+  const { lease, isOwned: own } = await ensureLease(calls, requestedLease);
   const prefix = `${name}/`;
   const key = buildClaimKey(prefix, lease);
   const revoke = () => (own ? calls.revoke(lease) : Promise.resolve());

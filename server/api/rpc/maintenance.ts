@@ -48,7 +48,7 @@ function buildStatusResponse(context: RpcContext): m.StatusResponse {
     storageVersion: STORAGE_VERSION,
     dbSizeQuota: context.quota?.bytesMax ?? 0,
     downgradeInfo: { enabled: downgradeTarget !== '', targetVersion: downgradeTarget },
-    roster: { release: ROSTER_VERSION, commit: ROSTER_COMMIT, clusterRelease: context.machine.agreedRelease },
+    roster: { release: ROSTER_VERSION, commit: ROSTER_COMMIT, clusterRelease: context.machine.agreedVersion },
   };
 }
 

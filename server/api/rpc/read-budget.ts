@@ -76,7 +76,7 @@ export class ReadBudget {
   }
 
   /** Bytes currently reserved. */
-  get taken(): number {
+  get reservedBytes(): number {
     return this.#reservedBytes;
   }
 

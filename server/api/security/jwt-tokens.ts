@@ -23,7 +23,7 @@ interface VerifiedToken {
   /** Undefined if the token was revoked on this member. */
   readonly identity: KnownUser | undefined;
   /** Unix time in seconds, or Infinity if the token never expires. */
-  readonly expires: number;
+  readonly expiresAt: number;
 }
 
 export class JwtTokens implements Tokens {
@@ -38,7 +38,7 @@ export class JwtTokens implements Tokens {
   identify(token: string, done: (identity: KnownUser | undefined) => void): void {
     const cached = this.#verified.get(token);
     if (cached !== undefined) {
-      const valid = cached.expires > nowSeconds();
+      const valid = cached.expiresAt > nowSeconds();
       if (!valid) this.#verified.delete(token);
       done(valid ? cached.identity : undefined);
       return;
@@ -95,7 +95,7 @@ export class JwtTokens implements Tokens {
         break;
       }
     }
-    this.#verified.set(token, { identity, expires: exp ?? Number.POSITIVE_INFINITY });
+    this.#verified.set(token, { identity, expiresAt: exp ?? Number.POSITIVE_INFINITY });
     return identity;
   }
 }

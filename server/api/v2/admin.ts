@@ -46,14 +46,14 @@ export class Admin {
   readonly context: RpcContext;
   readonly v2: V2Methods;
   readonly clusterId: Readonly<Record<string, string>>;
-  readonly own: LocalRpcClient;
+  readonly localRpcs: LocalRpcClient;
   readonly #credentials: CredentialVerifier;
 
   constructor({ context, methods, v2, credentials }: AdminOptions) {
     this.context = context;
     this.v2 = v2;
     this.clusterId = { 'X-Etcd-Cluster-Id': context.identity.clusterId.toString(16) };
-    this.own = new LocalRpcClient([...methods, ...Object.values(v2)]);
+    this.localRpcs = new LocalRpcClient([...methods, ...Object.values(v2)]);
     this.#credentials = credentials;
   }
 
@@ -96,7 +96,7 @@ export class AdminRequest {
     rpc: Rpc<Req, Res>,
     request: Partial<Req> = {},
   ): Promise<Res | RosterError> {
-    return this.#admin.own.tryCall(rpc, this.call, request);
+    return this.#admin.localRpcs.tryCall(rpc, this.call, request);
   }
 
   /** Returns the body if it is a JSON object of at most --max-request-bytes, otherwise undefined. */
@@ -130,7 +130,7 @@ export class AdminRequest {
   }
 
   /** Creates the empty response for a successful change. */
-  done(): Response {
+  emptySuccess(): Response {
     return new Response('', { headers: { 'Content-Type': 'application/json', ...this.#admin.clusterId } });
   }
 

@@ -60,7 +60,7 @@ async function enable(
 ): Promise<Response | AdminError | RosterError> {
   if (enabled) return new AdminError(409, 'auth: already enabled');
   const result = await request.rpc(rpcs.authEnable);
-  if (!(result instanceof RosterError)) return request.done();
+  if (!(result instanceof RosterError)) return request.emptySuccess();
   return result.code === 'RootUserNotExist' || result.code === 'RootRoleNotExist'
     ? new AdminError(409, 'auth: No root user available, please create one')
     : result;
@@ -72,5 +72,5 @@ async function disable(
 ): Promise<Response | AdminError | RosterError> {
   if (!enabled) return new AdminError(409, 'auth: already disabled');
   const result = await request.rpc(rpcs.authDisable);
-  return result instanceof RosterError ? result : request.done();
+  return result instanceof RosterError ? result : request.emptySuccess();
 }

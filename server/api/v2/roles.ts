@@ -137,7 +137,7 @@ async function remove(request: AdminRequest, role: string, existing: Patterns | 
   if (role === ROOT_ROLE) return rootRoleImmutableError();
   if (existing === undefined) return new AdminError(404, `auth: Role ${role} doesn't exist.`);
   const result = await request.rpc(rpcs.roleDelete, { role });
-  return result instanceof RosterError ? result : request.done();
+  return result instanceof RosterError ? result : request.emptySuccess();
 }
 
 function merge(existing: readonly string[], grant: readonly string[], revoke: readonly string[]): string[] {

@@ -120,7 +120,7 @@ async function remove(
   if (result instanceof RosterError && result.code === 'InvalidAuthMgmt') {
     return new AdminError(403, 'auth: Cannot delete root user while auth is enabled.');
   }
-  return result instanceof RosterError ? result : request.done();
+  return result instanceof RosterError ? result : request.emptySuccess();
 }
 
 /**

@@ -27,7 +27,7 @@ export interface Schedule {
   /** Polled frequently. Returns the revision to compact now, if any. Only the leader (`isLeader`) compacts. */
   due(nowMs: number, revision: number, isLeader: boolean): number | undefined;
   /** Called once the returned `revision` has been compacted. */
-  done(nowMs: number, revision: number): void;
+  markCompacted(nowMs: number, revision: number): void;
 }
 
 /** Samples the current revision and compacts up to the sample taken one period ago (etcd: v3compactor.Periodic). */
@@ -64,7 +64,7 @@ export class PeriodicSchedule implements Schedule {
     return oldest === this.#lastRevision ? undefined : oldest;
   }
 
-  done(nowMs: number, revision: number): void {
+  markCompacted(nowMs: number, revision: number): void {
     this.#first = false;
     this.#lastDoneMs = nowMs;
     this.#lastRevision = revision;
@@ -89,7 +89,7 @@ export class RevisionSchedule implements Schedule {
     return isLeader && target > 0 && target !== this.#last ? target : undefined;
   }
 
-  done(_nowMs: number, revision: number): void {
+  markCompacted(_nowMs: number, revision: number): void {
     this.#last = revision;
   }
 }
@@ -129,7 +129,8 @@ export class AutoCompaction {
     const isLeader = node.status().isLeader;
     const due = this.#schedule.due(clock.nowMs(), machine.store.revision, isLeader);
     if (!isLeader || this.#busy) return;
-    if (due !== undefined) this.#compact(due, 'auto-compaction', () => this.#schedule.done(clock.nowMs(), due));
+    if (due !== undefined)
+      this.#compact(due, 'auto-compaction', () => this.#schedule.markCompacted(clock.nowMs(), due));
     else {
       const early = this.#findEarlyTarget();
       if (early !== undefined) this.#compact(early, 'early auto-compaction (the storage quota is nearly full)');

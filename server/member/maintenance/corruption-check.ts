@@ -28,7 +28,7 @@ export interface CorruptionCheckDeps {
   readonly node: Pick<Node, 'propose' | 'status' | 'linearizableRead'>;
   readonly machine: Pick<StateMachine, 'hashKeys' | 'membership' | 'store' | 'alarms'>;
   /** Fetches the hash at `revision` from a peer URL. Rejects if the hash is unavailable. */
-  askHash(peerUrl: string, revision: number, timeoutMs: number): Promise<MemberHash>;
+  fetchHash(peerUrl: string, revision: number, timeoutMs: number): Promise<MemberHash>;
   readonly log: Pick<Logger, 'error' | 'info' | 'warn'>;
 }
 
@@ -147,7 +147,7 @@ async function fetchPeerHash(
   revision: number,
 ): Promise<MemberHash | undefined> {
   try {
-    return await Promise.any(peerURLs.map((url) => deps.askHash(url, revision, FETCH_TIMEOUT_MS)));
+    return await Promise.any(peerURLs.map((url) => deps.fetchHash(url, revision, FETCH_TIMEOUT_MS)));
   } catch (error) {
     const { errors } = error as AggregateError;
     deps.log.warn({ member: ID.toString(16), error: errors[0] }, "cannot fetch a member's data hash");

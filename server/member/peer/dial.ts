@@ -36,7 +36,7 @@ export interface DialedConnection {
 export interface DialFailure {
   readonly text: string;
   /** Set if the peer reports that this member must stop. */
-  readonly verdict: ExclusionReason | undefined;
+  readonly exclusionReason: ExclusionReason | undefined;
 }
 
 /** The dialed member sends only pongs and a close frame. */
@@ -71,7 +71,7 @@ export function dial(
   };
   let socket: WebSocket | undefined;
   const fail = (text: string, verdict?: ExclusionReason): void => {
-    settle({ text, verdict });
+    settle({ text, exclusionReason: verdict });
     socket?.terminate();
   };
   const timer = setTimeout(() => fail(`no response within ${limits.dialTimeoutMs} ms`), limits.dialTimeoutMs);

@@ -110,7 +110,7 @@ export interface HandshakeState {
   /** See {@link Introduction}. */
   readonly origin?: string | undefined;
   /** Whether this member is the leader or is in contact with the leader. */
-  readonly followsLiveLeader?: boolean;
+  readonly hasLiveLeader?: boolean;
 }
 
 /** Decides whether member `identity` accepts a connection to `path` with `headers`. */
@@ -118,7 +118,7 @@ export function checkHandshake(
   path: string | undefined,
   headers: IncomingHttpHeaders,
   identity: Identity,
-  { isRemoved, origin, followsLiveLeader = false }: HandshakeState,
+  { isRemoved, origin, hasLiveLeader: followsLiveLeader = false }: HandshakeState,
 ): AcceptedHandshake | RejectedHandshake {
   const lane = (Object.keys(LANE_PATHS) as Lane[]).find((name) => LANE_PATHS[name] === path);
   if (lane === undefined) return { status: 404, text: 'unknown peer connection path' };

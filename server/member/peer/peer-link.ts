@@ -199,7 +199,7 @@ export class PeerLink {
     const discarded = this.#queue.clear();
     if (discarded > 0) this.#recordLoss(discarded);
     this.#scheduleRedial(false);
-    if (failure.verdict !== undefined) onVerdict(failure.verdict);
+    if (failure.exclusionReason !== undefined) onVerdict(failure.exclusionReason);
   }
 
   #onOpen({ socket, raw }: DialedConnection): void {

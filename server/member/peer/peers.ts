@@ -29,7 +29,7 @@ export interface PeersOptions extends PeerHandlers {
   readonly node: Pick<Node, 'step' | 'reportUnreachable' | 'hasLiveLeader'>;
   readonly log: Logger;
   /** Wraps `deliver`, which passes one frame's messages to the node. */
-  readonly aroundFrame: (deliver: () => void) => void;
+  readonly wrapFrameDelivery: (deliver: () => void) => void;
   /** Called when the other members report that this one has been removed. */
   readonly onRemoved: () => void;
   /** Called when the other members report that this member's data does not belong to their cluster. */
@@ -56,7 +56,7 @@ export class Peers implements Transport {
       tls: this.#tls,
       log,
       introduction: () => ({ peerUrls: this.#ownUrls, origin: this.#origin }),
-      followsLiveLeader: () => node.hasLiveLeader,
+      hasLiveLeader: () => node.hasLiveLeader,
       onForeign: () => options.onForeign(),
       onUnreachable: (id) => node.reportUnreachable(id),
       onRemoved: () => options.onRemoved(),
@@ -66,11 +66,11 @@ export class Peers implements Transport {
       tls: this.#tls,
       log,
       onMessages: (messages) =>
-        options.aroundFrame(() => {
+        options.wrapFrameDelivery(() => {
           for (const message of messages) node.step(message);
         }),
       origin: () => this.#origin,
-      followsLiveLeader: () => node.hasLiveLeader,
+      hasLiveLeader: () => node.hasLiveLeader,
       onAddress: (id, urls) => {
         if (this.#addresses.recordAnnouncement(id, urls, performance.now())) this.#connect();
       },

@@ -41,7 +41,7 @@ export interface PeerServerOptions extends PeerHandlers {
   readonly onAddress?: (id: bigint, peerUrls: readonly string[]) => void;
   /** Members with a different origin are rejected (see handshake.ts). */
   readonly origin?: () => string | undefined;
-  readonly followsLiveLeader?: () => boolean;
+  readonly hasLiveLeader?: () => boolean;
   readonly limits?: Partial<PeerLimits>;
 }
 
@@ -176,11 +176,11 @@ export class PeerServer {
   #check(request: IncomingMessage): AcceptedHandshake | RejectedHandshake {
     if (this.#closing !== undefined) return { status: 503, text: 'this member is stopping' };
     const { url, headers } = request;
-    const { identity, origin, followsLiveLeader } = this.#options;
+    const { identity, origin, hasLiveLeader: followsLiveLeader } = this.#options;
     const result = checkHandshake(url, headers, identity, {
       isRemoved: (id) => this.#removed.has(id),
       origin: origin?.(),
-      followsLiveLeader: followsLiveLeader?.() ?? false,
+      hasLiveLeader: followsLiveLeader?.() ?? false,
     });
     if (!('from' in result) || this.#members.has(result.from)) return result;
     const unknownPeers = [...this.#connections.values()].filter(({ from }) => !this.#members.has(from));

@@ -37,7 +37,7 @@ export interface PeerTransportOptions {
    * Whether this member is the leader or is in contact with the leader. While true, reports that this member is removed
    * or foreign are ignored, because they come from a member that was started with --force-new-cluster.
    */
-  readonly followsLiveLeader?: () => boolean;
+  readonly hasLiveLeader?: () => boolean;
   readonly limits?: Partial<PeerLimits>;
 }
 
@@ -177,7 +177,7 @@ export class PeerTransport implements Transport {
 
   #onExcluded(reason: ExclusionReason, reporter: bigint): void {
     if (this.#excluded || this.#closed) return;
-    const { identity, log, followsLiveLeader, onRemoved, onForeign } = this.#options;
+    const { identity, log, hasLiveLeader: followsLiveLeader, onRemoved, onForeign } = this.#options;
     if (followsLiveLeader?.() === true) {
       const nowMs = performance.now();
       this.#conflictSinceMs ??= nowMs;

@@ -15,7 +15,7 @@ export interface ProblemSources {
   readonly isDiskFull: () => boolean;
   readonly members: () => readonly Member[];
   /** Returns the URL of the open connection to a peer, if any. */
-  readonly urlOf: (id: bigint) => string | undefined;
+  readonly findConnectedUrl: (id: bigint) => string | undefined;
   readonly isAuditFailing: () => boolean;
   /** Warnings about settings, each with its remedy. */
   readonly settings: () => readonly string[];
@@ -53,7 +53,7 @@ export function collectProblems(sources: ProblemSources, nowMs: number = Date.no
  * A member restarted at a new address announces it to the peers that it reaches, but the cluster does not persist the
  * address. If those peers stop, or the member becomes the leader, it can no longer be found.
  */
-function findMovedMembers({ members, urlOf }: ProblemSources): Problem[] {
+function findMovedMembers({ members, findConnectedUrl: urlOf }: ProblemSources): Problem[] {
   return members().flatMap(({ ID, name, peerURLs }) => {
     const url = urlOf(ID);
     if (url === undefined || peerURLs.includes(url)) return [];

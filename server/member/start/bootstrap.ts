@@ -47,7 +47,7 @@ export interface BootstrapFlags extends InitialFlags {
  * match the flags.
  */
 export async function bootstrap(flags: BootstrapFlags, fetchCluster: FetchCluster, log: Logger): Promise<Bootstrap> {
-  const { members, own } = resolveInitialMembers(flags);
+  const { members, self: own } = resolveInitialMembers(flags);
   return flags['initial-cluster-state'] === 'new'
     ? bootstrapNewCluster(flags, members, own, fetchCluster, log)
     : joinExistingCluster(members, own, fetchCluster, log);
@@ -62,7 +62,7 @@ export function findFounders(identity: Identity, flags: InitialFlags): Bootstrap
     const peerUrls = flags['initial-advertise-peer-urls'];
     return buildFounderBootstrap(identity, [{ id: identity.memberId, name: flags.name, peerUrls }]);
   }
-  const { members, own } = resolveInitialMembers(flags);
+  const { members, self: own } = resolveInitialMembers(flags);
   const isOurs = own.id === identity.memberId && computeClusterId(members.map(({ id }) => id)) === identity.clusterId;
   return isOurs ? buildFounderBootstrap(identity, members) : undefined;
 }

@@ -37,7 +37,7 @@ export interface ForceOptions {
   readonly directory: string;
   readonly log: Logger;
   /** Returns a known peer that still belongs to a healthy cluster, if there is one. */
-  readonly findWorking: () => Promise<Member | undefined>;
+  readonly findHealthyPeer: () => Promise<Member | undefined>;
 }
 
 /**
@@ -56,7 +56,7 @@ export async function forceNewCluster(options: ForceOptions): Promise<RecoveredL
   const { entries, hardState } = forced ?? { entries: [], hardState: recovered.hardState };
   if (forced === undefined) log.warn('--force-new-cluster: this member is already the only member of its cluster');
   else {
-    const healthyPeer = await options.findWorking();
+    const healthyPeer = await options.findHealthyPeer();
     if (healthyPeer !== undefined) throw clusterStillHealthyError(healthyPeer);
     const removed = forced.removed.map((id) => id.toString(16));
     log.warn({ removed }, 'FORCING A NEW CLUSTER: all other members are permanently removed and must not be restarted');

@@ -41,7 +41,7 @@ export async function openMemoryStorage({
     hasInitialRetention: initial.voters.length > 0,
     recovered: { hardState: undefined, prevIndex: 0, prevTerm: 0, entries: [] },
     space: { availableBytes: Number.POSITIVE_INFINITY, isFull: false, fits: () => true, refresh: async () => {} },
-    stopWaitingForRoom() {},
+    stopWaitingForSpace() {},
     async close() {},
   };
 }

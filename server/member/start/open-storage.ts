@@ -113,7 +113,7 @@ export async function openStorage(options: StorageOptions): Promise<Storage> {
         wal: opened.wal,
         log,
       }),
-      stopWaitingForRoom: () => backends.stopWaitingForRoom(),
+      stopWaitingForSpace: () => backends.stopWaitingForRoom(),
       recovered: await applyForceNewCluster(opened, machine, dataDir.path, options),
       async close() {
         if (disk.lostFile?.startsWith(dataDir.walPath)) await flushAfterLogLoss(machine, dataDir, log);
@@ -227,7 +227,7 @@ async function applyForceNewCluster(
     const healthy = await Promise.all(others.map(({ peerURLs }) => isHealthy(peerURLs)));
     return others.find((_, i) => healthy[i]);
   };
-  return forceNewCluster({ wal, recovered, applied, self, directory, log, findWorking });
+  return forceNewCluster({ wal, recovered, applied, self, directory, log, findHealthyPeer: findWorking });
 }
 
 /** Runs a generator to completion without blocking the event loop. */

@@ -16,7 +16,7 @@ export interface Storage {
   hasInitialRetention: boolean;
   space: Pick<DiskSpace, 'availableBytes' | 'fits' | 'isFull' | 'refresh'>;
   /** Called before the node is stopped, so that a full disk cannot delay it. */
-  stopWaitingForRoom(): void;
+  stopWaitingForSpace(): void;
   /** Called after the node has stopped: closes the backend and releases the lock. */
   close(): Promise<void>;
 }

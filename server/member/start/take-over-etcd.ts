@@ -27,7 +27,7 @@ export async function takeOverEtcd(options: TakeOverEtcdOptions): Promise<void> 
     },
   });
   if (converted === undefined) return;
-  const { revision, unapplied, kept } = converted;
+  const { revision, unappliedEntries: unapplied, backupDir: kept } = converted;
   log.warn(
     { revision, replayed: unapplied },
     `converted the etcd data directory. The original files are preserved in ${kept}; remove them when you no longer need them`,

@@ -27,7 +27,7 @@ const RENEWAL_RETRY_WINDOW_MS = 5000;
 
 export interface LeaseCounts {
   /** Renewals requested by clients, and renewals sent to the store. */
-  asked: number;
+  requested: number;
   sent: number;
 }
 
@@ -114,7 +114,7 @@ class Renewals {
   }
 
   renew(ID: bigint, done: UnaryDone<m.LeaseKeepAliveResponse>): void {
-    this.#deps.leases.asked++;
+    this.#deps.leases.requested++;
     if (this.#waiting >= RENEWALS_MAX) {
       done(proxyLimitError('pending lease renewals', RENEWALS_MAX));
       return;

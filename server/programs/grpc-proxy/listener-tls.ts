@@ -19,8 +19,8 @@ export async function openListenerTls(flags: ProxyFlags, host: string, log: Logg
       flags['self-signed-cert-validity'],
       Date.now(),
     );
-    if (generated.madeUntil !== undefined) {
-      log.warn({ file: generated.certFile, 'valid-to': generated.madeUntil }, 'created a self-signed certificate');
+    if (generated.expiresAt !== undefined) {
+      log.warn({ file: generated.certFile, 'valid-to': generated.expiresAt }, 'created a self-signed certificate');
     }
     keyPair = { certFile: generated.certFile, keyFile: generated.keyFile };
   }

@@ -38,7 +38,7 @@ export function createProxyMetrics({ cache, watches, leases, calls, clientBytes 
     'Watches that the proxy has open on the cluster.',
     () => watches.broadcasts,
   );
-  counter('roster_grpc_proxy_lease_renewals_total', 'Lease renewals requested by clients.', () => leases.asked);
+  counter('roster_grpc_proxy_lease_renewals_total', 'Lease renewals requested by clients.', () => leases.requested);
   counter('roster_grpc_proxy_upstream_lease_renewals_total', 'Lease renewals sent to the cluster.', () => leases.sent);
   counter(
     'etcd_network_client_grpc_received_bytes_total',

@@ -69,7 +69,7 @@ export async function startProxy(flags: ProxyFlags, log: Logger): Promise<Runnin
   const registration = createRegistration(flags, client, log);
   const stopping = new AbortController();
   const watches: WatchCounts = { receivers: 0, broadcasts: 0, created: 0, eventsShared: 0 };
-  const leases: LeaseCounts = { asked: 0, sent: 0 };
+  const leases: LeaseCounts = { requested: 0, sent: 0 };
   const deps = createKvDeps(flags, upstream);
   const basic: Method[] = [
     ...createKvProxyMethods(deps),

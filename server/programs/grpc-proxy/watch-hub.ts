@@ -43,7 +43,7 @@ export interface WatchCounts {
 
 /** The hub's view of a client's stream. */
 export interface HubMember {
-  readonly wantsLeader: boolean;
+  readonly requiresLeader: boolean;
   /**
    * Whether the client must be notified of every interruption, because the store may have been restored in the
    * meantime.
@@ -259,7 +259,7 @@ export class WatchHub {
     const isPermanent = PERMANENT_STATUSES.has(error.status);
     const leaderless = error.code === 'NoLeader';
     for (const member of [...this.members]) {
-      if (isPermanent || member.verifiesHistory || (leaderless && member.wantsLeader)) member.fail(error);
+      if (isPermanent || member.verifiesHistory || (leaderless && member.requiresLeader)) member.fail(error);
     }
   }
 

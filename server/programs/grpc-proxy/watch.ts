@@ -53,7 +53,7 @@ export function createWatchProxyMethods(deps: WatchProxyDeps): Method[] {
 }
 
 class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
-  readonly wantsLeader: boolean;
+  readonly requiresLeader: boolean;
   readonly verifiesHistory: boolean;
   blocked = false;
   readonly #deps: WatchProxyDeps;
@@ -83,7 +83,7 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
     this.#responder = responder;
     this.#onEnd = onEnd;
     this.#hold = call.requests?.hold();
-    this.wantsLeader = wantsLeader(call);
+    this.requiresLeader = wantsLeader(call);
     this.verifiesHistory = verifiesHistory(call);
     hub.members.add(this);
     responder.onDrain = () => this.#onDrain();

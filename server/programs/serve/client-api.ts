@@ -26,14 +26,14 @@ export interface ClientApiDeps {
   readonly space: Storage['space'];
   readonly rpcs: Rpcs;
   readonly peers: Peers;
-  readonly leaders: LeaderChanges;
+  readonly leaderChanges: LeaderChanges;
   readonly measurements: Measurements;
   readonly problems: () => readonly Problem[];
   readonly certificates: () => readonly CertificateValidity[];
 }
 
 export function createClientApi(deps: ClientApiDeps): ClientListeners {
-  const { flags, tls, log, space, rpcs, peers, leaders, measurements } = deps;
+  const { flags, tls, log, space, rpcs, peers, leaderChanges: leaders, measurements } = deps;
   const { context, methods, traffic } = rpcs;
   const { machine } = context;
   const listeners = new ClientListeners({ flags, tls, methods, log });
@@ -42,7 +42,7 @@ export function createClientApi(deps: ClientApiDeps): ClientListeners {
     calls: rpcs.counts,
     clients: rpcs.clients,
     peers,
-    leaders,
+    leaderChanges: leaders,
     health,
     clientBytes: () => listeners.bytes,
     grpcBytes: () => listeners.grpcBytes,
@@ -53,12 +53,12 @@ export function createClientApi(deps: ClientApiDeps): ClientListeners {
     certificates: deps.certificates,
     diskFreeBytes: () => space.availableBytes,
     extensive: flags.metrics === 'extensive',
-    gates: flags['feature-gates'],
+    featureGates: flags['feature-gates'],
   });
   const cluster = new ClusterState({
     context,
     traffic,
-    reaches: (id) => peers.isReachable(id),
+    isReachable: (id) => peers.isReachable(id),
     ask: (peerUrls, timeoutMs) => peers.status(peerUrls, timeoutMs),
   });
   const onBug = (error: Error) => log.error({ error }, 'request failed with an unexpected error');
@@ -73,7 +73,7 @@ export function createClientApi(deps: ClientApiDeps): ClientListeners {
       hostWhitelist: flags['host-whitelist'],
       onRefused: (host) => log.warn({ host }, 'rejected an HTTP request to prevent DNS rebinding (--host-whitelist)'),
       // Other hosts cannot reach a loopback-only store, but any web page open in a local browser could.
-      refusesOtherSites: () => flags.cors === DEFAULT_CORS_ORIGINS && isLocal && !machine.auth.enabled,
+      rejectsCrossSite: () => flags.cors === DEFAULT_CORS_ORIGINS && isLocal && !machine.auth.enabled,
       onOtherSite: (origin) =>
         log.warn(
           { origin },

@@ -61,7 +61,7 @@ export function createClientApp(options: ClientAppOptions): Hono {
     (app) => app.use(accessControl(options.access)),
     createMonitoringFeature(options),
     (app) =>
-      app.get('/version', (c) => c.json(buildVersions(machine.membership.clusterVersion, machine.agreedRelease))),
+      app.get('/version', (c) => c.json(buildVersions(machine.membership.clusterVersion, machine.agreedVersion))),
     (app) => mountDebug(app, context, options.pprof),
     (app) =>
       app.use(
@@ -69,7 +69,7 @@ export function createClientApp(options: ClientAppOptions): Hono {
         rejectCommonNames(() => machine.auth.enabled),
       ),
     (app) => app.route('/', createConfigApp(options)),
-    (app) => app.route('/', createKvApp({ ...options, morePaths })),
+    (app) => app.route('/', createKvApp({ ...options, extraPaths: morePaths })),
   ];
   if (options.gateway) features.push((app) => mountGateway(app, methods, maxRequestBytes, context.stopping));
   if (v2 !== undefined) features.push((app) => mountV2(app, { context, methods, stats: v2 }));
@@ -84,7 +84,8 @@ function createConsoleFeature({ console, access, ...options }: ClientAppOptions)
   const { mode, cluster, urls } = console;
   if (mode === 'off') return () => {};
   const names = listKnownHosts(urls, access.hostWhitelist);
-  return (app) => mountConsole(app, { ...options, mode, cluster, names, onRefused: access.onRefused ?? (() => {}) });
+  return (app) =>
+    mountConsole(app, { ...options, mode, cluster, allowedHosts: names, onRefused: access.onRefused ?? (() => {}) });
 }
 
 /** Creates the app served on --listen-metrics-urls, which has only probes and metrics. */

@@ -155,11 +155,11 @@ export class Server implements RunningServer {
       machine,
       node,
       log,
-      aroundFrame: withTurn,
+      wrapFrameDelivery: withTurn,
       onRemoved: () => shutdown.onRemoved(),
       onForeign: () => shutdown.onForeignData(),
       members: () => machine.membership.members,
-      version: () => buildVersions(machine.membership.clusterVersion, machine.agreedRelease),
+      version: () => buildVersions(machine.membership.clusterVersion, machine.agreedVersion),
       health: () => findUnhealthyReason({ node, machine }, false),
       hashKv: (revision) => computeMemberHash(machine, revision),
       status: () => buildLocalStatus(rpcs.context, rpcs.traffic),
@@ -170,7 +170,7 @@ export class Server implements RunningServer {
       selfId: identity.memberId,
       node,
       machine,
-      askHash: (url, revision, timeoutMs) => peers.hash(url, revision, timeoutMs),
+      fetchHash: (url, revision, timeoutMs) => peers.hash(url, revision, timeoutMs),
       log,
     };
     this.#listeners = createClientApi({
@@ -180,7 +180,7 @@ export class Server implements RunningServer {
       space: storage.space,
       rpcs,
       peers,
-      leaders: this.#leaders,
+      leaderChanges: this.#leaders,
       measurements,
       problems: this.#problems,
       certificates: () => this.#tlsConfigs.flatMap(listCertificateValidities),
@@ -199,7 +199,7 @@ export class Server implements RunningServer {
       tls: this.#tlsConfigs,
       isDiskFull: () => this.#upkeep.quota.isDiskFull,
       members: () => this.#storage.machine.membership.members,
-      urlOf: (id) => this.#peers.findConnectedUrl(id),
+      findConnectedUrl: (id) => this.#peers.findConnectedUrl(id),
       isAuditFailing: () => this.#options.audit?.isFailing === true,
       settings: () => [...this.#directoryWarnings, ...this.#flagWarnings, ...this.#accessWarnings],
     });
@@ -271,7 +271,7 @@ export class Server implements RunningServer {
     });
     await this.#listeners.close();
     await Promise.all([this.#security.close(), this.#schemas.close()]);
-    this.#storage.stopWaitingForRoom();
+    this.#storage.stopWaitingForSpace();
     await new Promise<void>((resolve) => {
       this.#node.stop((error) => {
         if (error !== undefined) this.#log.error({ error }, 'the write-ahead log did not close cleanly');
@@ -310,7 +310,7 @@ export class Server implements RunningServer {
         selfId: identity.memberId,
         own: { etcdserver: ETCD_VERSION, release: ROSTER_VERSION },
         membership: () => machine.membership,
-        agreedRelease: () => machine.agreedRelease,
+        agreedRelease: () => machine.agreedVersion,
         askVersion: (url, timeoutMs) => this.#peers.version(url, timeoutMs),
       },
       shutdownSignal,

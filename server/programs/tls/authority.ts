@@ -26,7 +26,7 @@ export class CertificateAuthority {
   }
 
   /** The trusted certificates, formatted as the contents of a trust file. */
-  get trusted(): string {
+  get trustedPem(): string {
     return readCertificates(this.certFile).join('');
   }
 
@@ -57,7 +57,7 @@ export class CertificateAuthority {
 
   /** Does nothing during a rotation. */
   async startRotation(days: number): Promise<void> {
-    if (!this.#readSigner().hasPredecessor) await this.create(days, this.trusted);
+    if (!this.#readSigner().hasPredecessor) await this.create(days, this.trustedPem);
   }
 
   finishRotation(): Promise<void> {

@@ -73,7 +73,7 @@ export class Pki {
           ...selectCertificateProfile(holder, prefix),
         });
         const files = resolveBundleFiles(this.resolveBundlePath(holder.name), prefix);
-        await writePrivate(files.ca, authority.trusted);
+        await writePrivate(files.ca, authority.trustedPem);
         await writePrivate(files.key, key);
         await writePrivate(files.cert, cert);
       }
@@ -104,7 +104,7 @@ export class Pki {
       for (const prefix of listTlsPrefixes(kind)) {
         await writePrivate(
           resolveBundleFiles(this.resolveBundlePath(name), prefix).ca,
-          this.#openAuthority(prefix).trusted,
+          this.#openAuthority(prefix).trustedPem,
         );
       }
     }

@@ -69,7 +69,9 @@ function replaceLog(
   alone: boolean,
 ): Promise<string> {
   const nonce = randomBytes(8).readBigUInt64BE() | 1n;
-  return fromCallback((done) => setAside(disk, { identity: { ...identity, nonce }, ...position, alone }, {}, done));
+  return fromCallback((done) =>
+    setAside(disk, { identity: { ...identity, nonce }, ...position, isSoleVoter: alone }, {}, done),
+  );
 }
 
 /** Infers the identity of a sole member, assuming that it bootstrapped its cluster alone, as is usually the case. */

@@ -36,7 +36,7 @@ export interface LmdbBackendOptions {
   /** Called after each commit with its duration. */
   onCommit?: (ms: number) => void;
   /** Whether a commit waits for disk space instead of failing. */
-  waitsForRoom?: boolean;
+  waitForSpace?: boolean;
 }
 
 /** Polling interval for free space. */
@@ -77,7 +77,12 @@ export class LmdbBackend implements Backend {
   #onClosed: ((error?: Error) => void) | undefined;
 
   /** Opens or creates the environment. Throws a RosterError that describes what is wrong with the directory. */
-  constructor({ directory, mapBytesInitial = MAP_BYTES_INITIAL, onCommit, waitsForRoom }: LmdbBackendOptions) {
+  constructor({
+    directory,
+    mapBytesInitial = MAP_BYTES_INITIAL,
+    onCommit,
+    waitForSpace: waitsForRoom,
+  }: LmdbBackendOptions) {
     checkStoreDirectory(directory);
     try {
       this.#root = open<Buffer, ByteString>({

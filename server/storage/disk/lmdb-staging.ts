@@ -121,7 +121,7 @@ export class LmdbStaging implements Staging {
   #openIn(path: string): Backend {
     const lmdb = new LmdbBackend({
       directory: path,
-      waitsForRoom: true,
+      waitForSpace: true,
       ...(this.#onCommit === undefined ? {} : { onCommit: this.#onCommit }),
     });
     this.#open.set(lmdb, { path, lmdb });

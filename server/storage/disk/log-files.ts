@@ -133,7 +133,7 @@ export class LogFiles implements LogDisk {
 
   write(name: string, offset: number, bytes: Uint8Array, hint: WriteHint, done: Done): void {
     const finish = this.#begin('write', name, done);
-    if (hint.alone && this.#inline && this.#guard.allows(bytes.length)) {
+    if (hint.isSingleEntry && this.#inline && this.#guard.allows(bytes.length)) {
       // Deferred until this turn's messages have been sent, so that the other members can write in parallel.
       process.nextTick(() => finish(this.#writeInline(name, offset, bytes)));
       return;

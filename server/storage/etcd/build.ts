@@ -44,7 +44,7 @@ export interface BuildResult extends StateSummary {
   readonly member: EtcdMember;
   readonly identity: Identity;
   /** Number of log entries that the database did not include. */
-  readonly unapplied: number;
+  readonly unappliedEntries: number;
 }
 
 interface StateSummary extends AddedV2Keys, ReplayCounts {
@@ -127,7 +127,7 @@ async function build(path: string, file: SnapshotFile, head: LogHead, options: B
     }
     const { index, ...rest } = added;
     await createLog(dataDir.walPath, identity, { index, term: Math.max(member.term, head.highestTerm) });
-    return { member, identity, unapplied: Math.max(0, log.last.index - file.facts.index), ...rest };
+    return { member, identity, unappliedEntries: Math.max(0, log.last.index - file.facts.index), ...rest };
   } finally {
     dataDir.close();
   }
@@ -154,7 +154,7 @@ async function addState(
   checkRoles(machine);
   const counts = collectCounts(machine);
   // v2 clients remember indexes, which are revisions from now on.
-  if (v2.used && v2.index > machine.store.revision) {
+  if (v2.hasClientWrites && v2.index > machine.store.revision) {
     await fromCallback((done) => machine.commit(done));
     raiseRevision(backend, v2.index);
     machine = await restoreMachine(backend);

@@ -33,7 +33,7 @@ export interface TakeOverOptions extends NewClusterOptions, Omit<BuildOptions, '
 
 export interface TakeOverResult extends BuildResult {
   /** The directory that holds etcd's original files. */
-  readonly kept: string;
+  readonly backupDir: string;
 }
 
 /**
@@ -86,7 +86,7 @@ async function convert(root: string, options: TakeOverOptions): Promise<TakeOver
   removeLeftovers(root);
   try {
     const built = await buildLocked(root, join(root, UNFINISHED_DIR), options, () => exchange(root));
-    return { ...built, kept: join(root, PRESERVED_DIR) };
+    return { ...built, backupDir: join(root, PRESERVED_DIR) };
   } catch (error) {
     fs.rmSync(join(root, UNFINISHED_DIR), { recursive: true, force: true });
     throw error;

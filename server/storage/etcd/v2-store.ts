@@ -55,7 +55,7 @@ export class V2Store {
   /** etcd's index: the number of writes so far. */
   index = 0;
   /** Whether clients have written keys, and so may have saved an index. */
-  used = false;
+  hasClientWrites = false;
   /** The first entry whose outcome depends on bytes that were lost in the snapshot. */
   uncertainEntry: number | undefined;
   readonly #version: EtcdVersion;
@@ -78,7 +78,8 @@ export class V2Store {
       this.index = store.CurrentIndex;
       this.#snapshotIndex = this.index;
       const events = store.WatcherHub?.EventHistory?.Queue?.Events ?? [];
-      this.used = this.list(KEYS_DIR).size > 0 || events.some((event) => event?.node?.key?.startsWith(`/${KEYS_DIR}/`));
+      this.hasClientWrites =
+        this.list(KEYS_DIR).size > 0 || events.some((event) => event?.node?.key?.startsWith(`/${KEYS_DIR}/`));
     } catch (error) {
       if (!(error instanceof SyntaxError || error instanceof TypeError || error instanceof RangeError)) throw error;
       throw corruptLogError(path, `its v2 store cannot be read: ${error.message}`);
@@ -104,7 +105,7 @@ export class V2Store {
     else accepted = found === undefined && this.#create(parts, request.value, request);
     if (!accepted) return false;
     this.index++;
-    this.used ||= parts[0] === KEYS_DIR;
+    this.hasClientWrites ||= parts[0] === KEYS_DIR;
     return true;
   }
 

@@ -128,7 +128,7 @@ function* scanBorrowedRows(
     let remainingBytes = SLICE_BYTES;
     const begin: ByteString = next;
     next = undefined;
-    state.scanLent(bucket, begin, last === undefined ? undefined : `${last}\0`, (row) => {
+    state.scanBorrowed(bucket, begin, last === undefined ? undefined : `${last}\0`, (row) => {
       if (remainingBytes <= 0) {
         next = readRowKey(row);
         return false;

@@ -18,7 +18,7 @@ export interface SelfSignedFiles {
   readonly certFile: string;
   readonly keyFile: string;
   /** Expiration date of the new certificate, or undefined if an existing certificate was reused. */
-  readonly madeUntil?: Date;
+  readonly expiresAt?: Date;
 }
 
 /** Creates a certificate for these DNS names and IP addresses, usable by servers and clients. */
@@ -50,7 +50,7 @@ export async function ensureSelfSignedFiles(
     const { cert, key } = await createSelfSigned(hosts, validityYears, nowMs);
     replaceFileSync(keyFile, key, 0o600);
     replaceFileSync(certFile, cert, 0o600);
-    return { certFile, keyFile, madeUntil: new Date(new X509Certificate(cert).validTo) };
+    return { certFile, keyFile, expiresAt: new Date(new X509Certificate(cert).validTo) };
   } catch (error) {
     const text = `cannot create a self-signed certificate in ${directory}: ${(error as Error).message}`;
     throw otherError(GrpcStatus.FAILED_PRECONDITION, text, { cause: error });

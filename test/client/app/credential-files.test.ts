@@ -75,10 +75,10 @@ it("reloads Docker's certificates", () => {
 });
 
 it.each([
-  ['no line break', ' pä ss#'],
+  ['no trailing newline', ' pä ss#'],
   ['LF', ' pä ss#\n'],
   ['CRLF and a byte-order mark', '\ufeff pä ss#\r\n'],
-  ['a blank last line', ' pä ss#\n\n'],
+  ['a trailing blank line', ' pä ss#\n\n'],
   ['UTF-16', Buffer.from('\ufeff pä ss#\r\n', 'utf16le')],
 ])('reads a password file with %s', (_, content) => {
   expect(readPasswordFile(write('password', content))()).toBe(' pä ss#');

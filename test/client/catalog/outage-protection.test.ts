@@ -106,7 +106,7 @@ describe.each([
     mirror.setScopes([scope]);
     const service = await app.resolve(name, { snapshot: join(directory, 'app') });
     await Promise.all([catalog.waitForInitialSync(), mirror.snapshot([scope], new AbortController().signal, () => {})]);
-    await catalog.demand(name);
+    await catalog.ensureLoaded(name);
     const close = async () => {
       app.close();
       await Promise.all([catalog.close(), mirror.close()]);

@@ -68,7 +68,7 @@ describe('every long-running reader', () => {
       end: () => Object.assign(proxy, { refuses: false }),
     },
     {
-      fault: 'is silent',
+      fault: 'is unresponsive',
       cause: 'unreachable',
       begin: () => cluster.members[0]!.pause(),
       end: () => cluster.members[0]!.resume(),

@@ -38,7 +38,7 @@ function startReader(count: number, isGrouped: boolean) {
         return store.revision;
       },
       isAwaitingAnswer: false,
-      responses: 0,
+      responseCount: 0,
       probe: () => expect.unreachable(),
       restart: () => expect.unreachable(),
     },

@@ -60,7 +60,7 @@ export class Comparison {
       registered: Object.keys(Object(tagsByName)),
       services: { h1: h1!.services, h2: h2!.services },
       checks: { h1: h1!.checks, h2: h2!.checks },
-      renamed: (await Promise.all(NAMES.map((name) => this.#findRenamedServices(name)))).flat(),
+      renamedServices: (await Promise.all(NAMES.map((name) => this.#findRenamedServices(name)))).flat(),
       sessions: (await this.#list('h1', 'session/list')).map(({ ID }) => String(ID)),
     };
   }

@@ -39,7 +39,7 @@ export interface State {
   /** The names of all services. */
   readonly registered: readonly string[];
   /** The old and new names of renamed services whose checks Consul still lists under the old name. */
-  readonly renamed: readonly string[];
+  readonly renamedServices: readonly string[];
 }
 
 type Change = Omit<Request, 'node'>;
@@ -59,7 +59,7 @@ export const STATE_READS = forAllNodes('GET', [
   ...NAMES.map((name) => `health/service/${name}`),
 ]);
 
-export function listReads({ services, sessions, registered, renamed }: State): Request[] {
+export function listReads({ services, sessions, registered, renamedServices: renamed }: State): Request[] {
   const names = [...NAMES, 'WEB', 'none'];
   const nodes = [...NODES, ...Object.keys(EXTERNAL_NODES), 'H1', 'none'];
   const queries = ['', '?tag=primary', '?tag=v1&tag=Primary', '?node-meta=Rack:h2'];

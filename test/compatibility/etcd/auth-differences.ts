@@ -30,9 +30,9 @@ export const authDifferences: readonly Difference[] = [
   {
     name: 'token while auth is disabled',
     reason: '3.4 refuses an unknown token; later releases ignore it',
-    shows: [{ op: 'put', request: { key: 'a' }, by: { raw: 'x' } }],
-    redo: 'etcd',
-    answer: ({ op, auth, by, etcd, roster }) =>
+    reproSteps: [{ op: 'put', request: { key: 'a' }, by: { raw: 'x' } }],
+    retryOn: 'etcd',
+    explainsResponse: ({ op, auth, by, etcd, roster }) =>
       !auth &&
       by !== undefined &&
       (op === 'watch'
@@ -44,38 +44,38 @@ export const authDifferences: readonly Difference[] = [
   {
     name: 'lease grant without a user',
     reason: '3.4 requires no authentication (CVE-2026-33413)',
-    shows: [...authSetup, { op: 'leaseGrant', slot: 0, ttlSeconds: 600n, by: 'nobody' }],
-    redo: 'roster',
-    answer: (found) => found.op === 'leaseGrant' && found.auth && getRosterError(found) === EMPTY_USER,
+    reproSteps: [...authSetup, { op: 'leaseGrant', slot: 0, ttlSeconds: 600n, by: 'nobody' }],
+    retryOn: 'roster',
+    explainsResponse: (found) => found.op === 'leaseGrant' && found.auth && getRosterError(found) === EMPTY_USER,
   },
   {
     name: 'compaction without permission',
     reason: '3.4 requires no permission (CVE-2026-33413)',
-    shows: [
+    reproSteps: [
       ...authSetup,
       { op: 'put', request: { key: 'a' } },
       { op: 'compact', request: { revision: { revisionOf: 'current', plus: 0 } }, by: u1 },
     ],
-    redo: 'roster',
-    answer: (found) => found.op === 'compact' && isDeniedByRoster(found),
+    retryOn: 'roster',
+    explainsResponse: (found) => found.op === 'compact' && isDeniedByRoster(found),
   },
   {
     name: 'login with a token',
     reason: '3.4 refuses a login with an unknown token; later releases ignore the token',
-    shows: [...authSetup, { op: 'authenticate', request: { name: 'u1', password: 'u1' }, by: { raw: 'x' } }],
-    redo: 'etcd',
-    answer: ({ op, auth, etcd }) =>
+    reproSteps: [...authSetup, { op: 'authenticate', request: { name: 'u1', password: 'u1' }, by: { raw: 'x' } }],
+    retryOn: 'etcd',
+    explainsResponse: ({ op, auth, etcd }) =>
       op === 'authenticate' && auth && 'refusal' in etcd && etcd.refusal.text === INVALID_TOKEN,
   },
   {
     name: 'login of a user without a password',
     reason: 'etcd reports that the user has no password; Roster returns the same error as for any failed login',
-    shows: [
+    reproSteps: [
       ...authSetup,
       { op: 'userAdd', request: { name: 'u4', options: { no_password: true } } },
       { op: 'authenticate', request: { name: 'u4', password: 'u4' } },
     ],
-    answer: (found) =>
+    explainsResponse: (found) =>
       found.op === 'authenticate' &&
       'refusal' in found.etcd &&
       found.etcd.refusal.text.endsWith('authentication failed, password was given for no password user') &&
@@ -84,7 +84,7 @@ export const authDifferences: readonly Difference[] = [
   {
     name: 'too many failed logins',
     reason: 'Roster allows ten failed logins in a row, and then one a second',
-    shows: [
+    reproSteps: [
       ...authSetup,
       ...Array.from(
         { length: 12 },
@@ -94,13 +94,14 @@ export const authDifferences: readonly Difference[] = [
         }),
       ),
     ],
-    answer: (found) => found.op === 'authenticate' && getRosterError(found) === 'etcdserver: too many requests',
+    explainsResponse: (found) =>
+      found.op === 'authenticate' && getRosterError(found) === 'etcdserver: too many requests',
   },
   {
     name: 'watch of an open-ended range',
     reason: '3.4 requires read permission only for the first key (GHSA-xg4h-6gfc-h4m8)',
-    shows: [...authSetup, { op: 'watch', stream: 0, request: { key: 'a', range_end: '\0' }, by: u1 }],
-    answer: ({ op, auth, request, etcd, roster }) =>
+    reproSteps: [...authSetup, { op: 'watch', stream: 0, request: { key: 'a', range_end: '\0' }, by: u1 }],
+    explainsResponse: ({ op, auth, request, etcd, roster }) =>
       op === 'watch' &&
       auth &&
       request.range_end === '\0' &&
@@ -112,33 +113,33 @@ export const authDifferences: readonly Difference[] = [
   {
     name: 'lease revocation without a user',
     reason: '3.4 checks only permissions for the keys of the lease; later releases require a user first',
-    shows: [...authSetup, { op: 'leaseRevoke', request: { ID: 99n }, by: 'nobody' }],
-    redo: 'roster',
-    answer: (found) => found.op === 'leaseRevoke' && found.auth && getRosterError(found) === EMPTY_USER,
+    reproSteps: [...authSetup, { op: 'leaseRevoke', request: { ID: 99n }, by: 'nobody' }],
+    retryOn: 'roster',
+    explainsResponse: (found) => found.op === 'leaseRevoke' && found.auth && getRosterError(found) === EMPTY_USER,
   },
   {
     name: 'lease renewal',
     reason: '3.4 requires no permission; later releases require write permission for all keys of the lease',
-    shows: [...leaseSetup, { op: 'leaseKeepAlive', request: { ID: { leaseIn: 0 } }, by: u1 }],
-    answer: (found) => found.op === 'leaseKeepAlive' && isAcceptedByEtcd(found) && isDeniedByRoster(found),
+    reproSteps: [...leaseSetup, { op: 'leaseKeepAlive', request: { ID: { leaseIn: 0 } }, by: u1 }],
+    explainsResponse: (found) => found.op === 'leaseKeepAlive' && isAcceptedByEtcd(found) && isDeniedByRoster(found),
   },
   {
     name: 'keys of a lease',
     reason: '3.4 requires no permission; later releases require read permission for all of them',
-    shows: [...leaseSetup, { op: 'leaseTimeToLive', request: { ID: { leaseIn: 0 }, keys: true }, by: u1 }],
-    answer: (found) => found.op === 'leaseTimeToLive' && isAcceptedByEtcd(found) && isDeniedByRoster(found),
+    reproSteps: [...leaseSetup, { op: 'leaseTimeToLive', request: { ID: { leaseIn: 0 }, keys: true }, by: u1 }],
+    explainsResponse: (found) => found.op === 'leaseTimeToLive' && isAcceptedByEtcd(found) && isDeniedByRoster(found),
   },
   {
     name: 'list of leases',
     reason: '3.4 requires no permission; later releases require read permission for all their keys',
-    shows: [...leaseSetup, { op: 'leaseLeases', by: u1 }],
-    answer: (found) => found.op === 'leaseLeases' && isAcceptedByEtcd(found) && isDeniedByRoster(found),
+    reproSteps: [...leaseSetup, { op: 'leaseLeases', by: u1 }],
+    explainsResponse: (found) => found.op === 'leaseLeases' && isAcceptedByEtcd(found) && isDeniedByRoster(found),
   },
   {
     name: 'empty transaction',
     reason: 'etcd checks permissions for each operation, so anybody may run it; Roster requires a user',
-    shows: [...authSetup, { op: 'txn', request: { compare: [], success: [], failure: [] }, by: 'nobody' }],
-    answer: (found) =>
+    reproSteps: [...authSetup, { op: 'txn', request: { compare: [], success: [], failure: [] }, by: 'nobody' }],
+    explainsResponse: (found) =>
       found.op === 'txn' &&
       isAcceptedByEtcd(found) &&
       isDeniedByRoster(found) &&
@@ -147,19 +148,19 @@ export const authDifferences: readonly Difference[] = [
   {
     name: 'nested transaction',
     reason: '3.4 checks no permissions for its operations (CVE-2026-33343)',
-    shows: [
+    reproSteps: [
       ...authSetup,
       { op: 'txn', request: { success: [{ request_txn: { success: [{ request_put: { key: 'd' } }] } }] }, by: u1 },
     ],
-    redo: 'roster',
-    answer: (found) =>
+    retryOn: 'roster',
+    explainsResponse: (found) =>
       found.op === 'txn' && isDeniedByRoster(found) && JSON.stringify(found.request).includes('"request_txn"'),
   },
   {
     name: 'put in a transaction',
     reason:
       '3.4 requires only write permission for the key, not read permission for prev_kv, nor permission for the other keys of its lease (CVE-2026-44283)',
-    shows: [
+    reproSteps: [
       ...authSetup,
       {
         op: 'txn',
@@ -167,8 +168,8 @@ export const authDifferences: readonly Difference[] = [
         by: { user: 'u3', token: 'last' },
       },
     ],
-    redo: 'roster',
-    answer: (found) =>
+    retryOn: 'roster',
+    explainsResponse: (found) =>
       found.op === 'txn' &&
       found.auth &&
       getRosterError(found) === DENIED &&
@@ -178,8 +179,8 @@ export const authDifferences: readonly Difference[] = [
     name: 'order of size and permission checks',
     reason:
       'etcd checks the size first, and permissions when it applies the entry; Roster writes no refused request to its log',
-    shows: [...authSetup, { op: 'put', request: { key: 'a', value: { fill: 1_572_864 } }, by: 'nobody' }],
-    answer: (found) =>
+    reproSteps: [...authSetup, { op: 'put', request: { key: 'a', value: { fill: 1_572_864 } }, by: 'nobody' }],
+    explainsResponse: (found) =>
       isDeniedByRoster(found) &&
       'refusal' in found.etcd &&
       found.etcd.refusal.text === 'etcdserver: request is too large',
@@ -187,14 +188,18 @@ export const authDifferences: readonly Difference[] = [
   {
     name: 'UserGet without a name',
     reason: '3.4 treats a caller without a user as the user without a name, and reports that it does not exist',
-    shows: [...authSetup, { op: 'userGet', request: { name: '' }, by: 'nobody' }],
-    answer: (found) => found.op === 'userGet' && isDeniedByRoster(found) && found.request.name === '',
+    reproSteps: [...authSetup, { op: 'userGet', request: { name: '' }, by: 'nobody' }],
+    explainsResponse: (found) => found.op === 'userGet' && isDeniedByRoster(found) && found.request.name === '',
   },
   {
     name: 'role root',
     reason: '3.4 returns the permissions granted to it; later releases return its actual permission, for all keys',
-    shows: [...authSetup, { op: 'roleAdd', request: { name: 'root' } }, { op: 'roleGet', request: { role: 'root' } }],
-    answer: ({ op, request, etcd, roster }) =>
+    reproSteps: [
+      ...authSetup,
+      { op: 'roleAdd', request: { name: 'root' } },
+      { op: 'roleGet', request: { role: 'root' } },
+    ],
+    explainsResponse: ({ op, request, etcd, roster }) =>
       op === 'roleGet' &&
       request.role === 'root' &&
       'message' in etcd &&
@@ -206,14 +211,14 @@ export const authDifferences: readonly Difference[] = [
     name: 'empty range',
     reason:
       'the range ends before it begins: which grants etcd finds for it depends on the shape of its tree; Roster requires one for its first key',
-    shows: [
+    reproSteps: [
       ...authSetup,
       ...(['r2', 'r3'] as const).map((role): Operation => ({ op: 'userGrantRole', request: { user: 'u1', role } })),
       { op: 'roleGrantPermission', request: { name: 'r3', perm: { permType: 0, key: 'c', range_end: '\0' } } },
       { op: 'range', request: { key: '\xff', range_end: 'a' }, by: u1 },
     ],
-    redo: 'denied',
-    answer({ request, auth, etcd, roster }) {
+    retryOn: 'denied',
+    explainsResponse({ request, auth, etcd, roster }) {
       if (!auth || !hasEmptyRange(request)) return false;
       const denials = [etcd, roster].map((response) =>
         'refusal' in response ? response.refusal.text === DENIED : isDeniedWatch(response.message),

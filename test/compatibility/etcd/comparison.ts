@@ -15,7 +15,7 @@ export interface CallContext {
   /** Whether auth is enabled. */
   auth: boolean;
   /** The request sent to etcd, if it differs from the one sent to Roster. */
-  forEtcd?: object;
+  etcdRequest?: object;
 }
 
 export class Comparison {
@@ -38,7 +38,7 @@ export class Comparison {
     request: object,
     etcd: RpcResult,
     roster: RpcResult,
-    { by, auth, forEtcd = request }: CallContext,
+    { by, auth, etcdRequest: forEtcd = request }: CallContext,
   ): Difference | undefined {
     const found = {
       op,
@@ -49,7 +49,7 @@ export class Comparison {
       roster: canonicalize(this.#roster, op, request, roster),
     };
     if (isDeepStrictEqual(found.etcd, found.roster)) return undefined;
-    const difference = differences.find((entry) => entry.answer?.(found));
+    const difference = differences.find((entry) => entry.explainsResponse?.(found));
     if (difference === undefined) {
       const callerPrefix = by === undefined ? '' : `${JSON.stringify(by)}: `;
       throw new Error(

@@ -1,6 +1,6 @@
 /**
  * Every difference between etcd 3.4.23 (Debian's version) and 3.7, whose behavior Roster implements. Each entry gives a
- * reason and suppresses only that difference; everything else must be equal. `shows` is a sequence that reproduces the
+ * reason and suppresses only that difference; everything else must be equal. `reproSteps` is a sequence that reproduces the
  * difference, so an obsolete entry fails its test.
  */
 import { isDeepStrictEqual } from 'node:util';
@@ -47,16 +47,16 @@ export interface Difference {
   name: string;
   reason: string;
   /** Operations that reproduce the difference and leave no state behind. */
-  shows: readonly Operation[];
+  reproSteps: readonly Operation[];
   /** The transport that reproduces the difference. Defaults to gRPC. */
   transport?: 'json';
   /**
    * The server that rejected an operation that the other accepted. The operation is retried there as the administrator,
    * and that response is compared instead.
    */
-  redo?: 'etcd' | 'roster' | 'denied';
+  retryOn?: 'etcd' | 'roster' | 'denied';
   /** Whether this entry fully explains the difference between two responses. */
-  answer?(found: ResponseMismatch): boolean;
+  explainsResponse?(found: ResponseMismatch): boolean;
   /** Whether this entry fully explains the difference between two event sequences. */
   watch?(found: WatchMismatch): boolean;
   /** Whether etcd 3.4 responds to a progress request that 3.7 ignores. */
@@ -86,8 +86,8 @@ export const differences: readonly Difference[] = [
   {
     name: 'unknown sort order',
     reason: '3.4 ignores an unknown order (and panics on an unknown target)',
-    shows: [{ op: 'range', request: { key: 'a', sort_order: 3 } }],
-    answer: ({ op, request, etcd, roster }) =>
+    reproSteps: [{ op: 'range', request: { key: 'a', sort_order: 3 } }],
+    explainsResponse: ({ op, request, etcd, roster }) =>
       op === 'range' &&
       ![0, 1, 2].includes(request.sort_order as number) &&
       ('message' in etcd || [...RANGE_ERRORS, ...AUTH_ERRORS].includes(etcd.refusal.text)) &&
@@ -97,7 +97,7 @@ export const differences: readonly Difference[] = [
   {
     name: 'order of checks in a transaction',
     reason: '3.4 checks all puts of a transaction before its ranges; 3.7 checks the operations in their order',
-    shows: [
+    reproSteps: [
       {
         op: 'txn',
         request: {
@@ -108,7 +108,7 @@ export const differences: readonly Difference[] = [
         },
       },
     ],
-    answer: ({ op, etcd, roster }) =>
+    explainsResponse: ({ op, etcd, roster }) =>
       op === 'txn' &&
       'refusal' in etcd &&
       'refusal' in roster &&
@@ -118,8 +118,8 @@ export const differences: readonly Difference[] = [
   {
     name: 'watch from a negative revision',
     reason: '3.4 starts it (and ends it as compacted after a compaction); later releases refuse it',
-    shows: [{ op: 'watch', stream: 0, request: { key: 'a', start_revision: -1 } }],
-    answer: ({ op, request, etcd, roster }) =>
+    reproSteps: [{ op: 'watch', stream: 0, request: { key: 'a', start_revision: -1 } }],
+    explainsResponse: ({ op, request, etcd, roster }) =>
       op === 'watch' &&
       (request.start_revision as number) < 0 &&
       'message' in etcd &&
@@ -134,12 +134,12 @@ export const differences: readonly Difference[] = [
   {
     name: 'HTTP status of FAILED_PRECONDITION',
     reason: 'grpc-gateway v1 (etcd up to 3.5) maps it to 412, v2 to 400',
-    shows: [
+    reproSteps: [
       { op: 'leaseGrant', slot: 0, ttlSeconds: 600n },
       { op: 'leaseGrant', slot: 0, ttlSeconds: 600n },
     ],
     transport: 'json',
-    answer: ({ etcd, roster }) =>
+    explainsResponse: ({ etcd, roster }) =>
       'refusal' in etcd &&
       'refusal' in roster &&
       etcd.refusal.code === FAILED_PRECONDITION &&
@@ -150,7 +150,7 @@ export const differences: readonly Difference[] = [
     name: 'tombstone at the compact revision',
     reason:
       'since 3.4.34 and 3.5.16 a compaction keeps tombstones of exactly its revision, so a watch from there receives them',
-    shows: [
+    reproSteps: [
       put('a'),
       { op: 'deleteRange', request: { key: 'a' } },
       { op: 'compact', request: { revision: { revisionOf: 'current', plus: 0 }, physical: true } },
@@ -172,7 +172,7 @@ export const differences: readonly Difference[] = [
   {
     name: 'progress of a stream with unsynced watches',
     reason: '3.4 before 3.4.25 answers every progress request at once; later releases only when all watches are synced',
-    shows: [{ op: 'progress', stream: 0 }],
+    reproSteps: [{ op: 'progress', stream: 0 }],
     progress: ({ watches, future }) => watches === 0 || future > 0,
   },
   ...authDifferences,

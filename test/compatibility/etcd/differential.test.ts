@@ -210,7 +210,7 @@ describe('differences from etcd 3.4', () => {
     await servers.json.close();
   });
 
-  it.skipIf(etcd === '').each(differences)('$name', async ({ name, shows, transport }) => {
+  it.skipIf(etcd === '').each(differences)('$name', async ({ name, reproSteps: shows, transport }) => {
     const pair = servers[transport ?? 'grpc'];
     const before = pair.countExplained(name);
     await pair.run(shows);

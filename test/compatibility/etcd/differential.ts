@@ -213,7 +213,7 @@ export class Differential {
     if (WATCH_CLOSING_OPS.has(op)) await this.#settle();
     let [etcd, roster] = await Promise.all([send(this.etcd, by), send(this.roster, by)]);
     if ('message' in etcd && 'message' in roster) onAccepted(etcd.message, roster.message);
-    const redo = this.#compareResponses(op, requests[1], etcd, roster, { by, forEtcd: requests[0] })?.redo;
+    const redo = this.#compareResponses(op, requests[1], etcd, roster, { by, forEtcd: requests[0] })?.retryOn;
     if (redo !== undefined) {
       // One server applied the operation, so the other must apply it too.
       if (redo === 'etcd' || (redo === 'denied' && isDenied(etcd))) etcd = await send(this.etcd, undefined);
@@ -277,11 +277,15 @@ export class Differential {
     request: object,
     etcd: RpcResult,
     roster: RpcResult,
-    { by, forEtcd = request }: { by?: Caller | undefined; forEtcd?: object } = {},
+    { by, forEtcd: etcdRequest = request }: { by?: Caller | undefined; forEtcd?: object } = {},
   ): Difference | undefined {
     const { header } = ('message' in etcd ? etcd.message : {}) as { header?: m.ResponseHeader };
     this.#revision = Math.max(this.#revision, header?.revision ?? 0);
-    return this.#comparison.compareResponses(op, request, etcd, roster, { by, auth: this.#auth.isEnabled, forEtcd });
+    return this.#comparison.compareResponses(op, request, etcd, roster, {
+      by,
+      auth: this.#auth.isEnabled,
+      etcdRequest,
+    });
   }
 
   // Watches.
@@ -319,7 +323,7 @@ export class Differential {
     stream.all.push(watch);
     stream.live.set(watch.id, watch);
     if (watch.start <= this.#revision) this.#isLagging = true;
-    if (!watch.overtaken) return true;
+    if (!watch.isStartCompacted) return true;
     await stream.sendAndWait(`the end of watch ${watch.id}`, undefined, (r) => r.ended > ended);
     return true;
   }
@@ -373,7 +377,7 @@ export class Differential {
   async #requestProgress(stream: StreamPair): Promise<void> {
     await this.#waitForCatchUp();
     await this.#settle();
-    const watches = [...stream.live.values()].filter(({ overtaken }) => !overtaken);
+    const watches = [...stream.live.values()].filter(({ isStartCompacted: overtaken }) => !overtaken);
     const found = {
       watches: watches.length,
       future: watches.filter(({ future, start }) => future && start > this.#revision).length,
@@ -405,15 +409,15 @@ export class Differential {
    */
   async #settle(): Promise<void> {
     await this.#observer.sendAndWait(`the events up to revision ${this.#revision}`, undefined, (recorder) => {
-      return (recorder.lastEvent.get(0n) ?? this.#observedFrom) >= this.#revision;
+      return (recorder.lastEventRevisions.get(0n) ?? this.#observedFrom) >= this.#revision;
     });
     this.#compareObserver();
     for (const stream of [...this.#streams.values(), ...this.#halfClosed]) {
       for (const watch of stream.live.values()) {
         const what = `the events for watch ${watch.id}`;
         await stream.sendAndWait(what, undefined, (recorder) => {
-          const due = findLastExpectedRevision(watch, this.#history, recorder.side === 'roster');
-          return (recorder.lastEvent.get(watch.id) ?? 0) >= due;
+          const due = findLastExpectedRevision(watch, this.#history, recorder.serverName === 'roster');
+          return (recorder.lastEventRevisions.get(watch.id) ?? 0) >= due;
         });
       }
     }
@@ -431,7 +435,7 @@ export class Differential {
     await stream.sendAndWait(
       'an event that has just happened',
       { create_request: { key: '\0', range_end: '\0', start_revision } as m.WatchCreateRequest },
-      (recorder) => recorder.lastEvent.get(0n) === start_revision,
+      (recorder) => recorder.lastEventRevisions.get(0n) === start_revision,
     );
     stream.close();
     this.#isLagging = false;
@@ -461,7 +465,7 @@ export class Differential {
 
   #compareStream(stream: StreamPair): void {
     for (const recorder of [stream.etcd, stream.roster]) {
-      if (recorder.failure !== undefined) throw new Error(`${recorder.side}: ${recorder.failure.message}`);
+      if (recorder.failure !== undefined) throw new Error(`${recorder.serverName}: ${recorder.failure.message}`);
     }
     if (stream.progress === 0 && stream.roster.progress > 0)
       throw new Error('roster reported progress before all watches were synced');

@@ -268,10 +268,10 @@ class LeaseStream {
 
 /** Records the responses of one watch stream, and waits for conditions on them. */
 export class WatchRecorder {
-  readonly side: string;
+  readonly serverName: string;
   readonly responses: m.WatchResponse[] = [];
   /** The revision of each watch's last event since it was created. */
-  readonly lastEvent = new Map<bigint, number>();
+  readonly lastEventRevisions = new Map<bigint, number>();
   /** Number of responses to create requests. */
   created = 0;
   /** Number of responses to progress requests. */
@@ -283,7 +283,7 @@ export class WatchRecorder {
   #check: (() => void) | undefined;
 
   constructor(side: string, stream: grpc.ClientDuplexStream<m.WatchRequest, m.WatchResponse>) {
-    this.side = side;
+    this.serverName = side;
     this.#stream = stream;
     stream.on('data', (response: m.WatchResponse) => this.#record(response));
     stream.on('error', (error: Error) => {
@@ -327,11 +327,11 @@ export class WatchRecorder {
     const { watch_id: id, created, canceled, events } = response;
     if (created) {
       this.created++;
-      this.lastEvent.delete(id);
+      this.lastEventRevisions.delete(id);
     }
     if (canceled && !created) this.ended++;
     if (!created && !canceled && events.length === 0) this.progress++;
-    if (events.length > 0 && !response.fragment) this.lastEvent.set(id, events.at(-1)!.kv!.mod_revision);
+    if (events.length > 0 && !response.fragment) this.lastEventRevisions.set(id, events.at(-1)!.kv!.mod_revision);
     this.#check?.();
   }
 }

@@ -32,7 +32,7 @@ export class StreamPair {
     const arrivals = this.recorders.map(async (recorder) => {
       if (message !== undefined) recorder.send(message);
       if (await recorder.waitUntil(() => condition(recorder))) return;
-      throw new Error(`${recorder.side} has not sent ${description}: ${recorder.failure?.message ?? 'silence'}`);
+      throw new Error(`${recorder.serverName} has not sent ${description}: ${recorder.failure?.message ?? 'silence'}`);
     });
     await Promise.all(arrivals);
   }

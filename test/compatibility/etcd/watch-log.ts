@@ -24,7 +24,7 @@ export interface Watch {
   /** The compact revision when the watch was created. */
   compacted: number;
   /** Whether the start revision was compacted. Such a watch is canceled right after its first response. */
-  overtaken: boolean;
+  isStartCompacted: boolean;
   noPut: boolean;
   noDelete: boolean;
 }
@@ -41,7 +41,7 @@ export function buildWatch(request: Partial<m.WatchCreateRequest>, revision: num
     start: start === 0 ? revision + 1 : start,
     future: start > revision,
     compacted,
-    overtaken: start > 0 && start <= revision && start < compacted,
+    isStartCompacted: start > 0 && start <= revision && start < compacted,
     noPut: filters.includes(0),
     noDelete: filters.includes(1),
   };
@@ -53,7 +53,7 @@ export function findLastExpectedRevision(
   history: readonly ObservedEvent[],
   tombstonesKept: boolean,
 ): number {
-  if (watch.overtaken) return 0;
+  if (watch.isStartCompacted) return 0;
   for (let i = history.length - 1; i >= 0 && history[i]!.revision >= watch.start; i--) {
     const { revision, type, key } = history[i]!;
     const inRange = watch.rangeEnd === '' ? key === watch.key : key >= watch.key;
@@ -95,18 +95,19 @@ export function buildTraces(recorder: WatchRecorder): WatchTrace[] {
       continue;
     }
     const activeTrace = current.get(id);
-    if (activeTrace === undefined) throw new Error(`${recorder.side} sent a response for the unknown watch ${id}`);
+    if (activeTrace === undefined)
+      throw new Error(`${recorder.serverName} sent a response for the unknown watch ${id}`);
     if (canceled) {
       activeTrace.answers.push(response);
-      if (events.length > 0) throw new Error(`${recorder.side} sent events with the end of watch ${id}`);
+      if (events.length > 0) throw new Error(`${recorder.serverName} sent events with the end of watch ${id}`);
       continue;
     }
-    checkOrder(recorder.side, activeTrace, response, partial.has(id));
+    checkOrder(recorder.serverName, activeTrace, response, partial.has(id));
     activeTrace.events.push(...events);
     if (fragment) partial.add(id);
     else partial.delete(id);
   }
-  if (partial.size > 0) throw new Error(`${recorder.side} has not finished a fragmented response`);
+  if (partial.size > 0) throw new Error(`${recorder.serverName} has not finished a fragmented response`);
   return traces;
 }
 

@@ -57,9 +57,9 @@ async function createFixture(): Promise<Fixture> {
 
 /** Returns the backend's state and behavior, and whether all of its checks have run. */
 async function observe(haproxy: Haproxy, config: RandomConfig, upstreams: Upstreams) {
-  const states = await haproxy.table('show servers state web');
-  const statistics = await haproxy.table('show stat web 6 -1', ',');
-  const pools = await haproxy.table('show servers conn web');
+  const states = await haproxy.queryTable('show servers state web');
+  const statistics = await haproxy.queryTable('show stat web 6 -1', ',');
+  const pools = await haproxy.queryTable('show servers conn web');
   const servers: Record<string, object> = {};
   let isChecked = true;
   for (const state of states) {

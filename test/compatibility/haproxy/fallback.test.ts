@@ -24,7 +24,7 @@ reload_cmd = "test ! -e OUT/broken && cp OUT/haproxy.cfg OUT/loaded"`,
   await fixture.put({ '/servers/b': '127.0.0.1:2', '/servers/c': '127.0.0.1:3 rise never' });
   fixture.start();
   await expect.poll(() => fixture.failures.length).toBeGreaterThan(0);
-  expect(await haproxy.table('show servers state web')).toMatchObject([{ srv_name: 'a' }, { srv_name: 'b' }]);
+  expect(await haproxy.queryTable('show servers state web')).toMatchObject([{ srv_name: 'a' }, { srv_name: 'b' }]);
 
   if (mode === 'restarts') await fixture.stop();
   for (const name of ['b', 'c']) await fixture.client.delete(`/servers/${name}`);

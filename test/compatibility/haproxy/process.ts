@@ -61,7 +61,7 @@ export class Haproxy {
   }
 
   /** Parses a response whose header line starts with `# `. */
-  async table(command: string, separator = ' '): Promise<Row[]> {
+  async queryTable(command: string, separator = ' '): Promise<Row[]> {
     const response = await this.runCommand(command);
     const lines = response.slice(response.indexOf('# ') + 2).split('\n');
     const [header, ...rows] = lines.filter((line) => line !== '').map((line) => line.split(separator));

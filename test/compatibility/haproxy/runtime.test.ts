@@ -43,7 +43,7 @@ listen web\n ${BIND}\n balance ${balance}\n http-send-name-header x-name\n`;
     current = `${head}${lines}\n`;
     return runtime.apply(plan(before, current));
   };
-  const listServers = async () => (await haproxy.table('show servers state web')).map((row) => row.srv_name);
+  const listServers = async () => (await haproxy.queryTable('show servers state web')).map((row) => row.srv_name);
   return { haproxy, change, listServers };
 }
 
@@ -88,7 +88,9 @@ it('changes the address of a server that has only idle connections', async (cont
   const agent = new Agent({ keepAlive: true });
   onTestFinished(() => agent.destroy());
   await haproxy.request('/', {}, agent);
-  await expect.poll(() => haproxy.table('show servers conn web')).toMatchObject([{ used_cur: '0', idle_cur: '1' }]);
+  await expect
+    .poll(() => haproxy.queryTable('show servers conn web'))
+    .toMatchObject([{ used_cur: '0', idle_cur: '1' }]);
   await change(`server a ${other.address}`);
   await haproxy.open('/hold', {}, agent);
   expect([old.held.length, other.held.length]).toEqual([0, 1]);
@@ -128,7 +130,7 @@ it('marks a moved server down again after one failed check, as a reload would', 
   const { address } = await startUpstream();
   const options = 'check inter 1h rise 2 fall 5';
   const { haproxy, change } = await start(context, `server a 127.0.0.1:1 ${options}`);
-  const readState = async () => (await haproxy.table('show servers state web'))[0]!;
+  const readState = async () => (await haproxy.queryTable('show servers state web'))[0]!;
   await expect.poll(readState).toMatchObject({ srv_op_state: '0' });
   await change(`server a ${address} ${options}`);
   // A server is down once its health falls below `rise`.

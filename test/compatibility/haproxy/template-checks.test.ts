@@ -28,7 +28,7 @@ async function start(context: TestContext) {
   const haproxy = await Haproxy.start(requirePeers(context, 'haproxy').haproxy, empty);
   const changes = planChanges(empty, `${empty}  server a 127.0.0.1:${port} check inter 1h\n`);
   await new HaproxyRuntime(haproxy.socket).apply(changes as ServerChange[]);
-  const readRow = async () => (await haproxy.table('show stat web 4 -1', ','))[0]!;
+  const readRow = async () => (await haproxy.queryTable('show stat web 4 -1', ','))[0]!;
   await expect.poll(readRow).toMatchObject({ check_status: 'L4OK' });
   const send = async (count: number) => {
     for (let i = 0; i < count; i++) await haproxy.request('/');

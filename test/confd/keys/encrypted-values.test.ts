@@ -180,7 +180,7 @@ describe('a renderer with encrypted values', () => {
 
   it.each([
     ['check_cmd', 'check_cmd = "base64 {{src}}; false"', ''],
-    ['a common check_cmd', '', 'check_cmd = "cat OUT/x >&2; false"'],
+    ['a shared check_cmd', '', 'check_cmd = "cat OUT/x >&2; false"'],
     ['reload_cmd', '', 'reload_cmd = "cat OUT/x; false"'],
     ['probe_cmd', '', 'reload_cmd = "true"\nprobe_cmd = "cat OUT/x; false"\nprobe_cmd_timeout = "500ms"'],
     ['output_format', 'output_format = "json"', ''],

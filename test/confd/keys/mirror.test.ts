@@ -80,7 +80,7 @@ describe('Mirror with a real store', () => {
     };
     await mirror.refresh(neverAborted);
     expect(readContent()).toEqual(Object.fromEntries(keys.map((key) => [key, 'old'])));
-    expect(network.ranges).toBe(reads);
+    expect(network.rangeCalls).toBe(reads);
   });
 
   it('ignores keys that merely share a string prefix with the scope', async () => {
@@ -216,11 +216,11 @@ describe('Mirror with a real store', () => {
   it('sends no additional requests for a single range', async () => {
     startMirror(['/a']);
     await awaitSnapshot(['/a']);
-    const before = network.ranges;
+    const before = network.rangeCalls;
     for (let i = 0; i < 5; i++) await client.put('/a/n', `${i}`);
     await expect.poll(readContent).toEqual({ '/a/n': '4' });
     await awaitSnapshot(['/a']);
-    expect(network.ranges).toBe(before);
+    expect(network.rangeCalls).toBe(before);
   });
 
   it('adds and removes scopes at runtime', async () => {
@@ -257,7 +257,7 @@ describe('Mirror with a real store', () => {
     network = createStallingClient(client);
     const warnings: string[] = [];
     const log = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
-    mirror = new Mirror(network, log, { watch: false, manyKeys: 1 });
+    mirror = new Mirror(network, log, { watch: false, keyWarningThreshold: 1 });
     mirror.setScopes(['/few', '/many']);
     await mirror.refresh(neverAborted);
     await mirror.refresh(neverAborted);

@@ -16,7 +16,7 @@ interface Case {
   good: Readonly<Record<string, string>>;
   /** New content for one of the templates, or undefined to delete the file. */
   broken: readonly [name: string, text: string | undefined];
-  says: RegExp;
+  expectedError: RegExp;
 }
 
 const goTemplates = { main: LIST };
@@ -24,22 +24,38 @@ const withInclude = { main: `{{include "part"}}${LIST}`, part: '# by hand\n' };
 const withPartial = { main: `{{> part}}${LIST_HBS}`, part: '# by hand\n' };
 
 const CASES: Readonly<Record<string, Case>> = {
-  'a missing end': { good: goTemplates, broken: ['main', '{{range gets "/up/*"}}server {{.Value}};'], says: /main:1/ },
-  'an unclosed block of Handlebars': { good: { main: LIST_HBS }, broken: ['main', '{{#gets "/up/*"}}'], says: /main/ },
-  'an unknown function': { good: goTemplates, broken: ['main', `{{if plugin "x"}}{{end}}${LIST}`], says: /plugin/ },
+  'a missing end': {
+    good: goTemplates,
+    broken: ['main', '{{range gets "/up/*"}}server {{.Value}};'],
+    expectedError: /main:1/,
+  },
+  'an unclosed block of Handlebars': {
+    good: { main: LIST_HBS },
+    broken: ['main', '{{#gets "/up/*"}}'],
+    expectedError: /main/,
+  },
+  'an unknown function': {
+    good: goTemplates,
+    broken: ['main', `{{if plugin "x"}}{{end}}${LIST}`],
+    expectedError: /plugin/,
+  },
   'a key that does not exist': {
     good: goTemplates,
     broken: ['main', `{{getv "/up/typo"}}${LIST}`],
-    says: /\/up\/typo/,
+    expectedError: /\/up\/typo/,
   },
-  'UTF-16 text': { good: goTemplates, broken: ['main', '{\0{\0x\0}\0}\0'], says: /UTF-16/ },
-  'a deleted file': { good: goTemplates, broken: ['main', undefined], says: /ENOENT/ },
-  'a file without content': { good: goTemplates, broken: ['main', ''], says: /main: the file is now empty/ },
-  'a broken included file': { good: withInclude, broken: ['part', '{{end}}'], says: /part:1/ },
-  'a deleted included file': { good: withInclude, broken: ['part', undefined], says: /file "part" not found/ },
-  'an included file without content': { good: withInclude, broken: ['part', ''], says: /part: the file is now empty/ },
-  'a broken partial': { good: withPartial, broken: ['part', '{{#if}}'], says: /part/ },
-  'a deleted partial': { good: withPartial, broken: ['part', undefined], says: /partial part not found/ },
+  'UTF-16 text': { good: goTemplates, broken: ['main', '{\0{\0x\0}\0}\0'], expectedError: /UTF-16/ },
+  'a deleted file': { good: goTemplates, broken: ['main', undefined], expectedError: /ENOENT/ },
+  'a file without content': { good: goTemplates, broken: ['main', ''], expectedError: /main: the file is now empty/ },
+  'a broken included file': { good: withInclude, broken: ['part', '{{end}}'], expectedError: /part:1/ },
+  'a deleted included file': { good: withInclude, broken: ['part', undefined], expectedError: /file "part" not found/ },
+  'an included file without content': {
+    good: withInclude,
+    broken: ['part', ''],
+    expectedError: /part: the file is now empty/,
+  },
+  'a broken partial': { good: withPartial, broken: ['part', '{{#if}}'], expectedError: /part/ },
+  'a deleted partial': { good: withPartial, broken: ['part', undefined], expectedError: /partial part not found/ },
 };
 
 describe('a template that breaks', () => {
@@ -53,27 +69,30 @@ describe('a template that breaks', () => {
     fixture.writeResource('r', `[template]\nsrc = "main"\ndest = "OUT/f"\nkeys = ["/up"]\n${extraFields}`);
   const readServers = (name = 'f') => fixture.readLines(name).filter((line) => line.startsWith('server'));
 
-  it.each(Object.entries(CASES))('keeps its last good version: %s', async (_name, { good, broken, says }) => {
-    await fixture.put({ '/up/a': '1', '/up/b': '2' });
-    for (const [name, text] of Object.entries(good)) await write(name, text);
-    await defineResource();
-    const renderer = fixture.start();
-    await expect.poll(() => readServers()).toEqual(['server 1;', 'server 2;']);
-    const [name, text] = broken;
-    await write(name, text);
-    await expect.poll(() => renderer.status()[0]?.error?.message).toMatch(says);
-    expect(renderer.status()[0]?.error?.message).toContain('still using the last working version');
-    expect(renderer.status()[0]?.state).toBe('failed');
-    await fixture.client.delete('/up/b');
-    await expect.poll(() => readServers()).toEqual(['server 1;']);
-    await fixture.put({ '/up/c': '3' });
-    await expect.poll(() => readServers()).toEqual(['server 1;', 'server 3;']);
-    await write(name, `${good[name]}# mended\n`);
-    await expect.poll(() => fixture.read('f')).toContain('# mended');
-    await expect
-      .poll(() => renderer.status().map(({ state, error }) => ({ state, error })))
-      .toEqual([{ state: 'in sync', error: undefined }]);
-  });
+  it.each(Object.entries(CASES))(
+    'keeps its last good version: %s',
+    async (_name, { good, broken, expectedError: says }) => {
+      await fixture.put({ '/up/a': '1', '/up/b': '2' });
+      for (const [name, text] of Object.entries(good)) await write(name, text);
+      await defineResource();
+      const renderer = fixture.start();
+      await expect.poll(() => readServers()).toEqual(['server 1;', 'server 2;']);
+      const [name, text] = broken;
+      await write(name, text);
+      await expect.poll(() => renderer.status()[0]?.error?.message).toMatch(says);
+      expect(renderer.status()[0]?.error?.message).toContain('still using the last working version');
+      expect(renderer.status()[0]?.state).toBe('failed');
+      await fixture.client.delete('/up/b');
+      await expect.poll(() => readServers()).toEqual(['server 1;']);
+      await fixture.put({ '/up/c': '3' });
+      await expect.poll(() => readServers()).toEqual(['server 1;', 'server 3;']);
+      await write(name, `${good[name]}# mended\n`);
+      await expect.poll(() => fixture.read('f')).toContain('# mended');
+      await expect
+        .poll(() => renderer.status().map(({ state, error }) => ({ state, error })))
+        .toEqual([{ state: 'in sync', error: undefined }]);
+    },
+  );
 
   it('keeps its last good version while its output fails the check', async () => {
     const errors: string[] = [];
@@ -216,8 +235,8 @@ describe('a template that breaks', () => {
   });
 
   it.each([
-    ['the common check', 'check_cmd = "! cat OUT/main OUT/other | grep bad"\nreload_cmd = "true"\n', ''],
-    ['its own check', 'reload_cmd = "true"\n', 'check_cmd = "! grep bad {{src}}"\n'],
+    ['the shared check', 'check_cmd = "! cat OUT/main OUT/other | grep bad"\nreload_cmd = "true"\n', ''],
+    ['a per-file check', 'reload_cmd = "true"\n', 'check_cmd = "! grep bad {{src}}"\n'],
     ['the reload', 'reload_cmd = "! cat OUT/main OUT/other | grep bad"\n', ''],
   ])('keeps the last good versions of all files in a group if %s fails', async (_name, common, own) => {
     await fixture.put({ '/up/a': '1' });

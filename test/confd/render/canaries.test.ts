@@ -78,9 +78,9 @@ describe('a canary release on renderers', () => {
 
   it.each([
     ['a check', 'check_cmd = "! grep 99 {{src}}"\n', /^x\.toml: check: ! grep 99/],
-    ['its child', `exec_cmd = "! grep 99 DEST && exec sleep 60"\n`, /^x\.toml: exec_cmd exited: exit status 1/],
+    ['the child process', `exec_cmd = "! grep 99 DEST && exec sleep 60"\n`, /^x\.toml: exec_cmd exited: exit status 1/],
     ['the reload', 'reload_cmd = "! grep 99 {{dest}}"\n', /^x\.toml: reload: /],
-    ['the reload, with a rollback', 'reload_cmd = "! grep 99 {{dest}}"\nrollback = true\n', /^x\.toml: reload: /],
+    ['the reload (with rollback)', 'reload_cmd = "! grep 99 {{dest}}"\nrollback = true\n', /^x\.toml: reload: /],
   ])('is reverted on a host where %s rejects it', async (_name, extraFields, reason) => {
     await publish(PREFIX, 'port=1', 'pool=1', '-m', 'First');
     const stop = await run(extraFields);

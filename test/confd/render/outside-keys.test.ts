@@ -45,9 +45,9 @@ describe('a template that reads keys outside `keys`', () => {
   const readOutput = () => readFile(join(directory, 'out'), 'utf8');
 
   it.each([
-    ['no keys', ''],
-    ['other keys', 'keys = ["/app"]'],
-    ['a sibling', 'keys = ["/services/web-admin"]'],
+    ['no keys declared', ''],
+    ['unrelated keys declared', 'keys = ["/app"]'],
+    ['a sibling prefix declared', 'keys = ["/services/web-admin"]'],
   ])('does not empty a file: %s', async (_, fields) => {
     await defineResource('{{range gets "/services/web/*"}}server {{.Value}};\n{{end}}', fields);
     expect((await render()).code).toBe(1);

@@ -7,10 +7,10 @@ const mask = (onDisk: string, decrypted: string, encrypted: string) =>
 
 describe('a masked file', () => {
   it.each([
-    ['an unchanged secret as sealed', 'ä\nold\np=1\n', 'ä\nnew\np=1\n', 'ä\nnew\np=S\n', 'ä\n(hidden)\np=S\n'],
-    ['which of two secrets changes', 'p=1\nq=2', 'p=3\nq=2', 'p=S\nq=T', '(hidden)\nq=T'],
-    ['a secret of several lines as one', 'a\n1\n2\nb\n', 'a\n1\n2\nb\nc\n', 'a\nS\nb\nc\n', 'a\nS\nb\n'],
-    ['no secret that the template has dropped', 'a\np=1\n', 'a\n', 'a\n', 'a\n(hidden)\n'],
+    ['an unchanged secret in encrypted form', 'ä\nold\np=1\n', 'ä\nnew\np=1\n', 'ä\nnew\np=S\n', 'ä\n(hidden)\np=S\n'],
+    ['which of two secrets changed', 'p=1\nq=2', 'p=3\nq=2', 'p=S\nq=T', '(hidden)\nq=T'],
+    ['a multiline secret as a single value', 'a\n1\n2\nb\n', 'a\n1\n2\nb\nc\n', 'a\nS\nb\nc\n', 'a\nS\nb\n'],
+    ['a placeholder for a secret removed from the template', 'a\np=1\n', 'a\n', 'a\n', 'a\n(hidden)\n'],
   ])('shows %s', (_name, onDisk, decrypted, encrypted, expected) => {
     expect(mask(onDisk, decrypted, encrypted)).toBe(expected);
   });

@@ -351,6 +351,6 @@ describe('the agreed cluster version', () => {
     h.settle();
     const { machine } = h.reopen();
     expect(machine.confState).toEqual(h.machine.confState);
-    expect(machine.agreedRelease).toBe('');
+    expect(machine.agreedVersion).toBe('');
   });
 });

@@ -6,7 +6,7 @@ import type * as m from '../../../core/wire/messages.ts';
  */
 export class Model {
   revision = 1;
-  compacted = -1;
+  compactRevision = -1;
   readonly states = new Map<number, Map<string, m.KeyValue>>([[1, new Map()]]);
   readonly leases = new Set<bigint>();
 
@@ -43,7 +43,7 @@ export class Model {
 
   range(request: m.RangeRequest): object {
     if (request.revision > this.revision) return errorResult('FutureRev');
-    if (request.revision > 0 && request.revision < this.compacted) return errorResult('Compacted');
+    if (request.revision > 0 && request.revision < this.compactRevision) return errorResult('Compacted');
     return buildRangeResponse(
       request,
       this.states.get(request.revision > 0 ? request.revision : this.revision)!,
@@ -52,9 +52,9 @@ export class Model {
   }
 
   compact(revision: number): object {
-    if (revision <= this.compacted) return errorResult('Compacted');
+    if (revision <= this.compactRevision) return errorResult('Compacted');
     if (revision > this.revision) return errorResult('FutureRev');
-    this.compacted = revision;
+    this.compactRevision = revision;
     return { header: header(this.revision) };
   }
 
@@ -71,7 +71,7 @@ export class Model {
       const { request_range: range, request_put: put, request_delete_range: remove, request_txn: inner } = op;
       if (range !== undefined && range.revision !== 0) {
         if (range.revision > this.revision) return 'FutureRev';
-        if (range.revision < this.compacted) return 'Compacted';
+        if (range.revision < this.compactRevision) return 'Compacted';
       }
       if (remove !== undefined) deleted.push(...[...before.keys()].filter((key) => inRange(key, remove)));
       if (put !== undefined) {

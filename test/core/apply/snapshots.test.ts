@@ -244,12 +244,12 @@ describe('the snapshot writer', () => {
 
   it.each<[string, Uint8Array]>([
     ['garbage', bytes('\xff\xff\xff')],
-    ['a row of an unknown bucket', encodeRows([row(BUCKETS.length, 'k')])],
+    ['a row from an unknown bucket', encodeRows([row(BUCKETS.length, 'k')])],
     ['a row without a key', encodeRows([row(0, '')])],
     ['a key that is too long', encodeRows([row(0, 'x'.repeat(BACKEND_KEY_BYTES_MAX + 1))])],
-    ['the same row twice', encodeRows([row(0, 'k'), row(0, 'k')])],
-    ['rows out of order', encodeRows([row(1, 'a'), row(0, 'b')])],
-    ['the snapshot mark of another member', encodeRows([row(1, 'snapshotPending')])],
+    ['a duplicate row', encodeRows([row(0, 'k'), row(0, 'k')])],
+    ['out-of-order rows', encodeRows([row(1, 'a'), row(0, 'b')])],
+    ["another member's snapshot marker", encodeRows([row(1, 'snapshotPending')])],
   ])('rejects %s and everything after it', (_what, piece) => {
     const h = new Harness();
     const writer = h.machine.receive();

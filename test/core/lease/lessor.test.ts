@@ -283,7 +283,7 @@ it('random operations never expire a lease early or miss an expiration', () => {
   fc.assert(
     fc.property(fc.array(op, { minLength: 10, maxLength: 120 }), (ops) => {
       const f = createLeader({ expiredRetryIntervalMs: 500 });
-      const deadline = new Map<bigint, { at: number; ttl: number; named: number }>();
+      const deadline = new Map<bigint, { at: number; ttl: number; reportedAt: number }>();
       let isLeader = true;
       for (const { do: action, id: number, ttl, wait } of ops) {
         f.now += wait;
@@ -292,7 +292,7 @@ it('random operations never expire a lease early or miss an expiration', () => {
         if (action === 'grant' && known === undefined) {
           const seconds = Math.max(ttl, 2);
           f.lessor.grant(id, BigInt(ttl));
-          deadline.set(id, { at: f.now + seconds * 1000, ttl: seconds, named: Number.NEGATIVE_INFINITY });
+          deadline.set(id, { at: f.now + seconds * 1000, ttl: seconds, reportedAt: Number.NEGATIVE_INFINITY });
         } else if (action === 'renew' && isLeader) {
           const alive = known !== undefined && known.at > f.now;
           expect(f.lessor.renew(id)).toBe(alive ? known.ttl : undefined);
@@ -305,13 +305,13 @@ it('random operations never expire a lease early or miss an expiration', () => {
           f.lessor.setPrimary(isLeader, 700);
           for (const lease of deadline.values()) {
             lease.at = f.now + lease.ttl * 1000 + 700;
-            lease.named = Number.NEGATIVE_INFINITY;
+            lease.reportedAt = Number.NEGATIVE_INFINITY;
           }
         }
-        const due = [...deadline].filter(([, l]) => isLeader && l.at <= f.now && l.named + 500 <= f.now);
+        const due = [...deadline].filter(([, l]) => isLeader && l.at <= f.now && l.reportedAt + 500 <= f.now);
         const reported = f.lessor.expired(100);
         expect([...reported].sort()).toEqual(due.map(([dueId]) => dueId).sort());
-        for (const [, lease] of due) lease.named = f.now;
+        for (const [, lease] of due) lease.reportedAt = f.now;
         expiries += reported.length;
       }
     }),

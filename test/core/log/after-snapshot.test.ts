@@ -57,8 +57,8 @@ function start(disk: MemoryDisk, mark: SnapshotPosition | undefined, appliedInde
 describe('startup with a state installed from a snapshot', () => {
   it.each<[string, SnapshotPosition]>([
     ['ends before the state', { index: 20, term: 3 }],
-    ['has another entry at its index', { index: 9, term: 3 }],
-    ['has other entries at its index and after it', { index: 6, term: 3 }],
+    ["has a conflicting entry at the state's index", { index: 9, term: 3 }],
+    ["has conflicting entries at and after the state's index", { index: 6, term: 3 }],
   ])('discards a log that %s, and continues after the state', (_how, mark) => {
     const disk = createShortLog();
     const { wal, start: log } = start(disk, mark);

@@ -84,7 +84,7 @@ function changesBytes(disk: MemoryDisk, { operation, from, to }: Piece): boolean
 
 function fill(image: MemoryDisk, { operation, from, to }: Piece, bytes: Uint8Array): void {
   if (!image.list().includes(operation.name)) return;
-  image.write(operation.name, from, bytes.subarray(0, to - from), { alone: false }, () => {});
+  image.write(operation.name, from, bytes.subarray(0, to - from), { isSingleEntry: false }, () => {});
   image.settle();
 }
 

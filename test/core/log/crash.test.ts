@@ -46,7 +46,7 @@ describe('crashes', () => {
         const random = new Prng(seed);
         const driver = new Driver(new MemoryDisk({ sectorBytes, crc32 }), 4096, random);
         for (let step = 0; step < 100; step++) {
-          driver.act();
+          driver.randomStep();
           while (random.int(3) !== 0 && driver.disk.pending.length > 0) {
             for (const survives of enumerateOutcomes(driver.disk, random)) {
               driver.check(driver.disk.afterPowerLoss(survives));
@@ -70,7 +70,7 @@ describe('crashes', () => {
         const survivesRandomly: SurvivalPredicate = () => random.int(2) === 0;
         for (let life = 0; life < 12; life++) {
           for (let step = random.int(40); step > 0; step--) {
-            driver.act();
+            driver.randomStep();
             for (let i = random.int(4); i > 0; i--) driver.disk.step(random.int(driver.disk.pending.length + 1));
           }
           const exitMode = random.int(5);
@@ -83,7 +83,7 @@ describe('crashes', () => {
             if (exitMode === 2) {
               driver.failing = true;
               driver.disk.failNext('write', new Error('input/output error'), random.int(4));
-              for (let i = 0; i < 5; i++) driver.act();
+              for (let i = 0; i < 5; i++) driver.randomStep();
               driver.disk.settle();
             }
             if (exitMode === 3) {

@@ -53,7 +53,7 @@ export class Driver {
   }
 
   /** Makes one random call to the log. */
-  act(): void {
+  randomStep(): void {
     const roll = this.#random.int(20);
     if (roll < 12) this.#append(this.lastIndex + 1);
     else if (roll < 14) this.#overwrite();

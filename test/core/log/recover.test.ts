@@ -147,7 +147,7 @@ describe('end-of-log detection', () => {
   it('reports damage if a zeroed record is followed by another record', () => {
     const { disk } = writeLog(5);
     const bytes = new Uint8Array(FRAME_BYTES);
-    disk.write(FIRST, frameOffset(3), bytes, { alone: false }, () => {});
+    disk.write(FIRST, frameOffset(3), bytes, { isSingleEntry: false }, () => {});
     disk.settle();
     expect(expectDamaged(disk)).toMatchObject({ reason: 'damaged-record', offset: frameOffset(3) });
   });
@@ -333,13 +333,13 @@ describe('segment files', () => {
       const { disk, wal } = createEmptyLog();
       while (wal.segmentCount < 2) append(disk, wal, [entry(wal.lastIndex + 1, 1)]);
       append(disk, wal, [entry(wal.lastIndex + 1, 1)]);
-      disk.write(formatSegmentName(2), 0, new Uint8Array(512).fill(content), { alone: false }, () => {});
+      disk.write(formatSegmentName(2), 0, new Uint8Array(512).fill(content), { isSingleEntry: false }, () => {});
       disk.settle();
       expect(expectDamaged(disk)).toMatchObject({ reason: 'damaged-header', file: formatSegmentName(2), offset: 0 });
       // The same holds when the page is a copy of another segment's first page.
       const first = new Uint8Array(512);
       disk.read(FIRST, 0, first);
-      disk.write(formatSegmentName(2), 0, first, { alone: false }, () => {});
+      disk.write(formatSegmentName(2), 0, first, { isSingleEntry: false }, () => {});
       disk.settle();
       expect(expectDamaged(disk)).toMatchObject({ reason: 'damaged-header', file: formatSegmentName(2), offset: 0 });
     }
@@ -354,7 +354,7 @@ describe('segment files', () => {
       const name = formatSegmentName(segments.at(-1)!.number);
       const page = tail.offset - (tail.offset % 512);
       expect(tail.offset - FRAME_BYTES).toBeGreaterThanOrEqual(page);
-      disk.write(name, page, new Uint8Array(512), { alone: false }, () => {});
+      disk.write(name, page, new Uint8Array(512), { isSingleEntry: false }, () => {});
       disk.settle();
       expect(expectDamaged(disk)).toMatchObject({ reason: 'damaged-record', file: name });
     }
@@ -414,7 +414,7 @@ describe('segment files', () => {
     const header = { version: FORMAT_VERSION, number: 9, sizeBytes: 4096, identity: IDENTITY };
     stale.rename(FIRST, formatSegmentName(9), () => {});
     stale.settle();
-    stale.write(formatSegmentName(9), 0, encodeSegmentHeader(header, crc32), { alone: false }, () => {});
+    stale.write(formatSegmentName(9), 0, encodeSegmentHeader(header, crc32), { isSingleEntry: false }, () => {});
     stale.settle();
     expect(expectDamaged(stale)).toMatchObject({ reason: 'damaged-record', file: formatSegmentName(9), offset: 64 });
   });
@@ -497,7 +497,7 @@ describe('segment files', () => {
       { version: FORMAT_VERSION, number: 2, sizeBytes: 4096, identity: { ...IDENTITY, nonce: 5n } },
       crc32,
     );
-    disk.write(formatSegmentName(2), 0, other, { alone: false }, () => {});
+    disk.write(formatSegmentName(2), 0, other, { isSingleEntry: false }, () => {});
     disk.settle();
     expect(expectDamaged(disk)).toMatchObject({ reason: 'foreign', file: formatSegmentName(2) });
   });
@@ -505,7 +505,7 @@ describe('segment files', () => {
   it('segments with a newer format version are rejected', () => {
     const { disk } = writeLog(1);
     const header = { version: FORMAT_VERSION + 1, number: 1, sizeBytes: 4096, identity: IDENTITY };
-    disk.write(FIRST, 0, encodeSegmentHeader(header, crc32), { alone: false }, () => {});
+    disk.write(FIRST, 0, encodeSegmentHeader(header, crc32), { isSingleEntry: false }, () => {});
     disk.settle();
     expect(expectDamaged(disk)).toMatchObject({ reason: 'newer-version' });
     expect(expectDamaged(disk).message).toContain('format version 2');

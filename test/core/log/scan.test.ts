@@ -68,7 +68,7 @@ describe('loading a segment', () => {
     const disk = createDisk(...files, { sizeBytes: 2 * MIB + 5, marks: { 0: 1, [from - 1]: 1 } });
     const zero = [1, 2, 3, 4, 5].map((number) => {
       const segment = runToCompletion(loadSegment(disk, number));
-      return runToCompletion(scanRemainder(disk, segment, from, 0, 1, from)).zero;
+      return runToCompletion(scanRemainder(disk, segment, from, 0, 1, from)).isAllZeros;
     });
     expect(zero).toEqual([false, false, false, false, true]);
   });

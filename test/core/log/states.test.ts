@@ -26,9 +26,9 @@ class Run {
   readonly #pageBytes: number;
   readonly #segmentBytes: number;
   readonly #random: Prng;
-  readonly seen = new Set<DiskOperation['kind']>();
+  readonly seenKinds = new Set<DiskOperation['kind']>();
   states = 0;
-  opened = 0;
+  reopenCount = 0;
   /** The contents of a segment before it was recycled or removed. */
   #recycledBytes: Uint8Array | undefined;
 
@@ -48,7 +48,7 @@ class Run {
   #crash(): void {
     const { disk } = this.driver;
     for (const operation of disk.pending) {
-      this.seen.add(operation.kind);
+      this.seenKinds.add(operation.kind);
       if (operation.kind !== 'rename' && operation.kind !== 'remove') continue;
       this.#recycledBytes = new Uint8Array(disk.size(operation.name));
       disk.read(operation.name, 0, this.#recycledBytes);
@@ -62,7 +62,7 @@ class Run {
 
   /** Reopens `image` as a restarted process would, injecting a crash at each step. */
   #open(image: MemoryDisk, position: number): void {
-    this.opened++;
+    this.reopenCount++;
     let wal: Wal | undefined;
     openWal(image, expectRecovered(image), { segmentBytes: this.#segmentBytes }, (error, result) => {
       if (error !== undefined) throw error;
@@ -97,7 +97,7 @@ class Run {
     const { driver } = this;
     const acts = FULL ? 150 : this.#pageBytes === 512 ? 60 : 20;
     for (let act = 1; act <= acts; act++) {
-      driver.act();
+      driver.randomStep();
       while (this.#random.int(3) !== 0 && driver.disk.pending.length > 0) this.#step();
       if (act % 20 > 0) continue;
       driver.wal.close((error) => expect(error).toBeUndefined());
@@ -119,9 +119,9 @@ describe('a crash after any disk operation', () => {
         for (let seed = 1; seed <= SEEDS; seed++) {
           const run = new Run(seed, pageBytes);
           run.run();
-          for (const kind of run.seen) seen.add(kind);
+          for (const kind of run.seenKinds) seen.add(kind);
           states += run.states;
-          opened += run.opened;
+          opened += run.reopenCount;
         }
         if (FULL) console.log(`${states} states with pages of ${pageBytes} bytes; ${opened} of them opened again`);
         expect(states).toBeGreaterThan(500 * SEEDS);

@@ -76,7 +76,7 @@ describe('append', () => {
     const hints: boolean[] = [];
     class RecordingDisk extends MemoryDisk {
       override write(...args: Parameters<MemoryDisk['write']>): void {
-        hints.push(args[3].alone);
+        hints.push(args[3].isSingleEntry);
         super.write(...args);
       }
     }

@@ -48,13 +48,13 @@ const LAX = { strictReconfigCheck: false };
 describe('adding a member', () => {
   it.each([
     ['a voter to one', 'V', 'ok'],
-    ['a voter to one that has not started', 'v', 'MemberNotEnoughStarted'],
+    ['a voter to a cluster whose only voter has not started', 'v', 'MemberNotEnoughStarted'],
     ['a voter to two', 'VV', 'ok'],
-    ['a voter to two of which one has not started', 'Vv', 'MemberNotEnoughStarted'],
+    ['a voter to a two-voter cluster with one unstarted voter', 'Vv', 'MemberNotEnoughStarted'],
     ['a voter to three', 'VVV', 'ok'],
-    ['a voter to three of which one has not started', 'VVv', 'MemberNotEnoughStarted'],
-    ['a voter to four of which one has not started', 'VVVv', 'ok'],
-    ['a voter beside a learner, which does not count', 'VVL', 'ok'],
+    ['a voter to a three-voter cluster with one unstarted voter', 'VVv', 'MemberNotEnoughStarted'],
+    ['a voter to a four-voter cluster with one unstarted voter', 'VVVv', 'ok'],
+    ['a voter to a cluster with a learner, which is not counted', 'VVL', 'ok'],
   ])('checks for enough started members when adding %s', (_what, kinds, expected) => {
     expect(check(members(kinds), add(9n))).toBe(expected);
     if (expected === 'ok') return;

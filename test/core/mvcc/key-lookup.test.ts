@@ -29,8 +29,8 @@ describe('KeyLookup', () => {
   });
 
   it.each([
-    ['a number at the end', (i: number) => `fill-${String(i).padStart(8, '0')}`],
-    ['a number before a common end', (i: number) => `/services/${i}/config`],
+    ['a numeric suffix', (i: number) => `fill-${String(i).padStart(8, '0')}`],
+    ['a number before a common suffix', (i: number) => `/services/${i}/config`],
     [
       'a number in the middle of a long key',
       (i: number) => `/registry/pods/namespace-${i * 7}/the-name-of-a-pod-that-is-long`,

@@ -14,7 +14,7 @@ interface Change {
 
 /** Tracks key leases in a plain map, for comparison in tests. */
 export class LeaseMap implements KeyLeases {
-  readonly of = new Map<ByteString, bigint>();
+  readonly byKey = new Map<ByteString, bigint>();
   /** Leases that do not exist. */
   readonly missing = new Set<bigint>();
   has(lease: bigint): boolean {
@@ -22,24 +22,24 @@ export class LeaseMap implements KeyLeases {
   }
   attach(lease: bigint, key: ByteString): void {
     if (lease === 0n) throw new Error('lease 0 cannot be attached');
-    this.of.set(key, lease);
+    this.byKey.set(key, lease);
   }
   detach(key: ByteString): void {
-    this.of.delete(key);
+    this.byKey.delete(key);
   }
 }
 
 /** Models the store as a list of all changes. Slow, but simple enough to be obviously correct. */
 export class Model {
   changes: Change[] = [];
-  current = 1;
-  compacted = -1;
+  currentRevision = 1;
+  compactRevision = -1;
 
   clone(): Model {
     const copy = new Model();
     copy.changes = [...this.changes];
-    copy.current = this.current;
-    copy.compacted = this.compacted;
+    copy.currentRevision = this.currentRevision;
+    copy.compactRevision = this.compactRevision;
     return copy;
   }
 
@@ -76,28 +76,28 @@ export class Model {
   }
 
   range(key: ByteString, rangeEnd: ByteString, options: RangeOptions = {}): RangeResult | ReadErrorCode {
-    const revision = (options.revision ?? 0) <= 0 ? this.current : options.revision!;
-    if (revision > this.current) return 'FutureRev';
-    if (revision < this.compacted) return 'Compacted';
+    const revision = (options.revision ?? 0) <= 0 ? this.currentRevision : options.revision!;
+    if (revision > this.currentRevision) return 'FutureRev';
+    if (revision < this.compactRevision) return 'Compacted';
     const all = [...this.stateAt(revision).values()].filter((pair) => inRange(pair.key, key, rangeEnd));
     const limit = (options.limit ?? 0) > 0 ? options.limit! : all.length;
-    return { kvs: options.countOnly ? [] : all.slice(0, limit), count: all.length, revision: this.current };
+    return { kvs: options.countOnly ? [] : all.slice(0, limit), count: all.length, revision: this.currentRevision };
   }
 
   meta(key: ByteString): KeyMeta | undefined {
-    const pair = this.stateAt(this.current).get(key);
+    const pair = this.stateAt(this.currentRevision).get(key);
     if (pair === undefined) return undefined;
     return { create_revision: pair.create_revision, mod_revision: pair.mod_revision, version: pair.version };
   }
 
   at(key: ByteString, revision: number): KeyValue | undefined {
-    return revision < this.compacted ? undefined : this.stateAt(revision).get(key);
+    return revision < this.compactRevision ? undefined : this.stateAt(revision).get(key);
   }
 
   compact(revision: number): ReadErrorCode | undefined {
-    if (revision <= this.compacted) return 'Compacted';
-    if (revision > this.current) return 'FutureRev';
-    this.compacted = revision;
+    if (revision <= this.compactRevision) return 'Compacted';
+    if (revision > this.currentRevision) return 'FutureRev';
+    this.compactRevision = revision;
     return undefined;
   }
 
@@ -118,7 +118,7 @@ export class Model {
   }
 
   leases(): Map<ByteString, bigint> {
-    const pairs = [...this.stateAt(this.current).values()].filter((pair) => pair.lease !== 0n);
+    const pairs = [...this.stateAt(this.currentRevision).values()].filter((pair) => pair.lease !== 0n);
     return new Map(pairs.map((pair) => [pair.key, pair.lease]));
   }
 
@@ -128,9 +128,9 @@ export class Model {
    */
   listRetainedRows(): ByteString[] {
     const newest = new Map<ByteString, Change>();
-    for (const change of this.changes) if (change.main <= this.compacted) newest.set(change.key, change);
+    for (const change of this.changes) if (change.main <= this.compactRevision) newest.set(change.key, change);
     const kept = this.changes.filter((change) => {
-      return change.main >= this.compacted || (newest.get(change.key) === change && change.pair !== undefined);
+      return change.main >= this.compactRevision || (newest.get(change.key) === change && change.pair !== undefined);
     });
     return kept.map(({ main, sub, pair }) => (pair === undefined ? tombstoneKey(main, sub) : revisionKey(main, sub)));
   }
@@ -138,7 +138,7 @@ export class Model {
   #add(main: number, key: ByteString, pair: KeyValue | undefined): void {
     const sub = this.changes.filter((change) => change.main === main).length;
     this.changes.push({ main, sub, key, pair });
-    this.current = main;
+    this.currentRevision = main;
   }
 }
 

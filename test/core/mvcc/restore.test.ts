@@ -90,7 +90,7 @@ describe('an etcd database is accepted', () => {
     leases.missing.add(7n);
     backend.put('key', revisionKey(2, 0), pair('a', 2, { lease: 7n }));
     expect(restoreStore().keyCount).toBe(1);
-    expect(leases.of.get('a')).toBeUndefined();
+    expect(leases.byKey.get('a')).toBeUndefined();
   });
 
   it('when an empty row has bumped its revision, and reads ignore that row', () => {

@@ -68,7 +68,7 @@ class Run {
   take(step: Step): void {
     if (step.op === 'txn') this.#transaction(step.writes);
     else if (step.op === 'compact') {
-      const revision = this.model.current - step.back;
+      const revision = this.model.currentRevision - step.back;
       expect(this.store.compact(revision)).toBe(this.model.compact(revision));
     } else if (step.op === 'slice') this.store.compactSlice(step.budget);
     else if (step.op === 'commit') {
@@ -89,8 +89,8 @@ class Run {
   }
 
   #transaction(writes: readonly Write[]): void {
-    const main = this.model.current + 1;
-    const before = this.model.current;
+    const main = this.model.currentRevision + 1;
+    const before = this.model.currentRevision;
     const writer = this.store.write();
     this.published = [];
     for (const w of writes) {
@@ -102,7 +102,7 @@ class Run {
       } else if (w.op === 'delete') {
         expect(writer.deleteRange(w.key, w.end)).toBe(this.model.deleteRange(main, w.key, w.end));
       } else {
-        const revision = this.model.current - w.back;
+        const revision = this.model.currentRevision - w.back;
         for (const options of [{}, { revision }]) {
           expect(normalize(writer.range(w.key, w.end, options))).toEqual(
             normalize(this.model.range(w.key, w.end, options)),
@@ -112,18 +112,18 @@ class Run {
       }
       expect(this.store.revision).toBe(before);
     }
-    expect(writer.changed).toBe(this.model.current === main);
-    expect(writer.end()).toBe(this.model.current);
+    expect(writer.changed).toBe(this.model.currentRevision === main);
+    expect(writer.end()).toBe(this.model.currentRevision);
     const events = this.model.events(main, () => true).get(main);
     expect(normalize(this.published)).toEqual(normalize(events === undefined ? [] : [{ revision: main, events }]));
   }
 
   check(): void {
     const { store, model } = this;
-    expect(store.revision).toBe(model.current);
-    expect(store.compactRevision).toBe(model.compacted);
-    expect(store.keyCount).toBe(model.stateAt(model.current).size);
-    expect(new Map([...this.leases.of].sort())).toEqual(new Map([...model.leases()].sort()));
+    expect(store.revision).toBe(model.currentRevision);
+    expect(store.compactRevision).toBe(model.compactRevision);
+    expect(store.keyCount).toBe(model.stateAt(model.currentRevision).size);
+    expect(new Map([...this.leases.byKey].sort())).toEqual(new Map([...model.leases()].sort()));
     for (const k of KEYS) expect(store.meta(k)).toEqual(model.meta(k));
   }
 
@@ -139,7 +139,7 @@ class Run {
         expect(Buffer.compare(getCachedEncoding(pair)!, encode(KeyValue, fresh))).toBe(0);
       }
     }
-    if (revision > 0 && revision <= model.current) {
+    if (revision > 0 && revision <= model.currentRevision) {
       expect(normalize(store.at(from, revision))).toEqual(normalize(model.at(from, revision)));
     }
   }
@@ -147,7 +147,7 @@ class Run {
   checkEvents(from: number, revisionsMax: number, matches: (key: ByteString) => boolean): void {
     const expected = this.model.events(from, matches);
     const seen: RevisionEvents[] = [];
-    for (let next = from; next <= this.model.current; ) {
+    for (let next = from; next <= this.model.currentRevision; ) {
       const slice = this.store.events(next, revisionsMax, matches);
       expect(slice.next).toBeGreaterThan(next);
       expect(slice.batches.length).toBeLessThanOrEqual(revisionsMax);
@@ -190,15 +190,17 @@ describe('MvccStore against the model', () => {
             run.take(nextStep);
             run.check();
             const read = reads[i % reads.length]!;
-            run.checkReads(run.model.current - read.back, read.key, read.end, read.limit);
+            run.checkReads(run.model.currentRevision - read.back, read.key, read.end, read.limit);
           }
-          for (const read of reads) run.checkReads(run.model.current - read.back, read.key, read.end, read.limit);
-          const first = Math.max(1, run.model.compacted);
+          for (const read of reads)
+            run.checkReads(run.model.currentRevision - read.back, read.key, read.end, read.limit);
+          const first = Math.max(1, run.model.compactRevision);
           run.checkEvents(first, 1, () => true);
           run.checkEvents(first, 3, (k) => k < 'c');
           run.checkRows();
-          for (const read of reads) run.checkReads(run.model.current - read.back, read.key, read.end, read.limit);
-          run.checkEvents(Math.max(1, run.model.compacted), 2, () => true);
+          for (const read of reads)
+            run.checkReads(run.model.currentRevision - read.back, read.key, read.end, read.limit);
+          run.checkEvents(Math.max(1, run.model.compactRevision), 2, () => true);
         },
       ),
       { numRuns: scaleRuns(400) },
@@ -219,8 +221,9 @@ describe('MvccStore against the model', () => {
         }
         run.crash();
         run.check();
-        for (let revision = 1; revision <= run.model.current; revision++) run.checkReads(revision, 'a', '\0', 0);
-        run.checkEvents(Math.max(1, run.model.compacted), 5, () => true);
+        for (let revision = 1; revision <= run.model.currentRevision; revision++)
+          run.checkReads(revision, 'a', '\0', 0);
+        run.checkEvents(Math.max(1, run.model.compactRevision), 5, () => true);
         run.checkRows();
       }),
       { numRuns: scaleRuns(150) },

@@ -90,15 +90,15 @@ describe('the backend', () => {
         bench.machine.finishCommit();
         // The state machine still requests a commit, so another one follows.
         expect(bench.machine.commits).toHaveLength(1);
-        expect(bench.delayed).toEqual([]);
+        expect(bench.delayedTasks).toEqual([]);
       }
     });
 
     it('pauses between commits under write load, and pauses longer on a slow disk', () => {
       const bench = startBackgroundWork('due', true);
       const pauses = [20, 5000, -60_000, 0].map((tookMs) => {
-        expect([bench.machine.commits.length, bench.delayed.length]).toEqual([0, 1]);
-        const { run, delayMs } = bench.delayed.shift()!;
+        expect([bench.machine.commits.length, bench.delayedTasks.length]).toEqual([0, 1]);
+        const { run, delayMs } = bench.delayedTasks.shift()!;
         bench.machine.pendingRemovals = 5;
         run();
         bench.elapsedMs += tookMs;

@@ -77,8 +77,8 @@ describe('three members', () => {
 
   it.each([
     ['the catch-up entries', {}, false, 2],
-    ['fewer when they are large', { catchupBytesMax: 0 }, false, 0],
-    ['none while the disk has no space for more log', {}, true, 0],
+    ['fewer entries when they are large', { catchupBytesMax: 0 }, false, 0],
+    ['none while the disk has no space for the log', {}, true, 0],
   ])('the leader retains entries for followers: %s', (_, limits, isOutOfSpace, kept) => {
     const cluster = new Cluster({ limits: { catchupEntries: 2, commitTicks: 1, ...limits } });
     const leader = cluster.elect();

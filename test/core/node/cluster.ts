@@ -156,7 +156,7 @@ export class Cluster {
   #runRound(): boolean {
     let moved = false;
     for (const bench of this.benches) {
-      moved ||= bench.turns.length > 0 || bench.wal.writes.length > 0 || bench.idle.length > 0;
+      moved ||= bench.turns.length > 0 || bench.wal.writes.length > 0 || bench.idleTasks.length > 0;
       bench.settle();
       bench.rest();
       if (!this.autoCompletesIo(bench)) continue;

@@ -160,7 +160,7 @@ export interface BenchOptions {
 /** Test bench for a single node with fake dependencies. */
 export class Bench {
   /** Delayed idle tasks, which the test runs manually. */
-  readonly delayed: { run: () => void; delayMs: number }[] = [];
+  readonly delayedTasks: { run: () => void; delayMs: number }[] = [];
   elapsedMs = 0;
   readonly wal: FakeWal;
   readonly machine: ListMachine;
@@ -173,7 +173,7 @@ export class Bench {
   /** Disk events for the log and the state machine, in order. */
   readonly events: string[] = [];
   turns: (() => void)[] = [];
-  idle: (() => void)[] = [];
+  idleTasks: (() => void)[] = [];
 
   constructor(options: BenchOptions = {}) {
     const { id = 1n, voters = [id], limits, config, seed = 1, nowMs = 1_700_000_000_000 } = options;
@@ -190,7 +190,7 @@ export class Bench {
       transport: { send: (messages) => void this.sent.push(...messages) },
       schedule: (run) => void this.turns.push(run),
       scheduleIdle: (run, delayMs) =>
-        void (delayMs === undefined ? this.idle.push(run) : this.delayed.push({ run, delayMs })),
+        void (delayMs === undefined ? this.idleTasks.push(run) : this.delayedTasks.push({ run, delayMs })),
       crc32,
       clock: { nowMs: () => nowMs + this.elapsedMs },
       prng: new Prng(seed),
@@ -218,7 +218,7 @@ export class Bench {
 
   /** Runs the pending idle tasks. */
   rest(): void {
-    for (const run of this.idle.splice(0)) run();
+    for (const run of this.idleTasks.splice(0)) run();
   }
 
   /** Runs turns and finishes writes until nothing is left to do. */

@@ -331,12 +331,12 @@ describe('expired leases', () => {
 describe('background work', () => {
   it('runs in slices while the node is idle, until it is done', () => {
     const bench = new Bench().startAsLeader();
-    for (const run of bench.idle.splice(0)) run();
+    for (const run of bench.idleTasks.splice(0)) run();
     bench.machine.workLeft = 3;
     bench.node.requestWork();
     bench.node.requestWork();
     let slices = 0;
-    for (; bench.idle.length > 0; slices++) bench.idle.shift()!();
+    for (; bench.idleTasks.length > 0; slices++) bench.idleTasks.shift()!();
     expect({ slices, workLeft: bench.machine.workLeft }).toEqual({ slices: 3, workLeft: 0 });
   });
 });

@@ -141,11 +141,11 @@ describe('a follower that needs entries the leader has released', () => {
 
 describe('a transfer succeeds even if', () => {
   it.each<[string, MessageFilter]>([
-    ['the offer', isOffer],
+    ['the snapshot offer', isOffer],
     ['the first request', isRequest],
     ['a chunk', isChunk],
-    ['the notice that all has arrived', ({ chunk_request }) => chunk_request?.complete === true],
-    ['the acknowledgement', ({ raft, from }) => raft?.type === APPEND_RESPONSE && from !== 0n && raft.index > 5],
+    ['the completion notice', ({ chunk_request }) => chunk_request?.complete === true],
+    ['the acknowledgment', ({ raft, from }) => raft?.type === APPEND_RESPONSE && from !== 0n && raft.index > 5],
   ])('%s is lost', (_, matches) => {
     const fixture = startWithLaggingFollower();
     const { cluster, follower } = fixture;

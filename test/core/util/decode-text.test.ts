@@ -8,7 +8,7 @@ describe('decodeText()', () => {
   it.each([
     ['UTF-8', Buffer.from(text)],
     ['UTF-8 with a byte-order mark', Buffer.from(`\uFEFF${text}`)],
-    ['UTF-16 as Windows writes it', Buffer.from(`\uFEFF${text}`, 'utf16le')],
+    ['UTF-16 as written by Windows', Buffer.from(`\uFEFF${text}`, 'utf16le')],
     ['UTF-16 without a byte-order mark', Buffer.from(text, 'utf16le')],
     ['big-endian UTF-16', utf16be(`\uFEFF${text}`)],
     ['big-endian UTF-16 without a byte-order mark', utf16be(text)],

@@ -228,22 +228,22 @@ describe('decode', () => {
   });
 
   it.each([
-    ['a tag cut short', '80'],
-    ['an integer cut short', '18ff'],
+    ['a truncated tag', '80'],
+    ['a truncated integer', '18ff'],
     ['a missing integer', '18'],
-    ['an integer of eleven bytes', '1880808080808080808080 01'],
-    ['an integer of 65 bits', '18ffffffffffffffffff02'],
-    ['a length past the end', '0a0261'],
-    ['a length of 4 GiB and more', '0a8180808010 61'],
+    ['an 11-byte integer', '1880808080808080808080 01'],
+    ['a 65-bit integer', '18ffffffffffffffffff02'],
+    ['a length past the end of the input', '0a0261'],
+    ['a length of 4 GiB or more', '0a8180808010 61'],
     ['field number 0', '0001'],
-    ['field number 0 as a length', '02016b'],
-    ['a field number of 33 bits', '8880808080 01 01'],
+    ['a length-delimited field with number 0', '02016b'],
+    ['a 33-bit field number', '8880808080 01 01'],
     ['a group', '0b 0c'],
-    ['the end of a group', '0c'],
+    ['an end-group tag', '0c'],
     ['wire type 6', '0e'],
     ['wire type 7', '0f'],
-    ['a fixed64 cut short', '7101020304050607'],
-    ['a fixed32 cut short', '75010203'],
+    ['a truncated fixed64', '7101020304050607'],
+    ['a truncated fixed32', '75010203'],
   ])('rejects %s', (_, text) => {
     const error = catchRosterError(() => decode(RangeRequest, fromHex(text)));
     expect(error.status).toBe(GrpcStatus.INTERNAL);

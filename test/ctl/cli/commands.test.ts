@@ -301,7 +301,7 @@ describe('rosterctl against a running server', () => {
       stdin: 'watch p/none\n',
       stdinOpen: true,
       signal: AbortSignal.any([interrupt.signal, AbortSignal.timeout(20_000)]),
-      keepTyping: 'progress\n',
+      repeatedInput: 'progress\n',
       onStdout: (text) => {
         if (text.includes('progress notify')) interrupt.abort();
       },

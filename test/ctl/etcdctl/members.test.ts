@@ -32,11 +32,11 @@ async function check(members: readonly ListedMember[], name: string, url: string
 
 describe('a new member', () => {
   it.each([
-    ['on the machine of a member alone', loopbackCluster, 'http://127.0.0.1:2381'],
-    ['on that machine, through a socket', loopbackCluster, 'unix:///run/b.sock'],
+    ['on the same host as a single-member cluster', loopbackCluster, 'http://127.0.0.1:2381'],
+    ['on the same host, over a Unix socket', loopbackCluster, 'unix:///run/b.sock'],
     ['on another machine', multiHostCluster, 'http://10.0.0.3:2380'],
-    ['on another machine, with IPv6', multiHostCluster, 'http://[fd00::3]:2380'],
-    ['whose URL the server refuses', loopbackCluster, '10.0.0.2:2380'],
+    ['on another host, over IPv6', multiHostCluster, 'http://[fd00::3]:2380'],
+    ['with a URL that the server will reject', loopbackCluster, '10.0.0.2:2380'],
   ])('is accepted %s', async (_where, members, url) => {
     expect(await check(members, 'c', url)).toEqual({ reached: true, text: '' });
   });

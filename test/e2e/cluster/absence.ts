@@ -112,7 +112,7 @@ async function waitUntilListening(member: Member): Promise<number> {
 async function runWriter(client: Client, key: string, ledger: Ledger, stop: AbortSignal): Promise<void> {
   for (let n = 0; !stop.aborted; n++) {
     const value = `${key}#${n}`;
-    ledger.attempt(key, value);
+    ledger.recordAttempt(key, value);
     try {
       const { header } = await client.put(key, value, { timeoutMs: WRITE_TIMEOUT_MS });
       ledger.acknowledge(key, value, header!.revision);

@@ -41,7 +41,7 @@ function buildChaosOptions(size: number): ChaosOptions {
     kills: computeFaultCount('KILLS', 2),
     pauses: computeFaultCount('PAUSES', 1),
     partitions: computeFaultCount('PARTITIONS', 2),
-    others: {
+    otherFaults: {
       terminate: otherFaultCount,
       'replace member': otherFaultCount,
       'full disk': otherFaultCount,
@@ -59,12 +59,12 @@ function recordReport(report: ChaosReport, size: number): void {
   const percentile = (p: number) =>
     (recovery[Math.min(recovery.length - 1, Math.floor(recovery.length * p))] ?? 0).toFixed(0);
   reportLines.push(
-    `${size} members of ${kind}, ${report.seconds.toFixed(0)} s: ${tally.kills} kills, ${tally.pauses} pauses, ${tally.partitions} partitions (${kinds}); the one with a disk of its own gave up ${tally.gaveUp} times`,
-    `  ${report.acknowledged} writes acknowledged, ${report.problems.length} problems; ${report.operations} operations, an order searched for on ${report.keysSearched} keys (${report.undecided} given up)`,
+    `${size} members of ${kind}, ${report.seconds.toFixed(0)} s: ${tally.kills} kills, ${tally.pauses} pauses, ${tally.partitions} partitions (${kinds}); the one with a disk of its own gave up ${tally.unpromptedExits} times`,
+    `  ${report.acknowledged} writes acknowledged, ${report.problems.length} problems; ${report.operations} operations, an order searched for on ${report.keysSearched} keys (${report.undecidedKeys} given up)`,
     `  ${report.revisions} revisions received by each watcher over ${report.watchStreams} streams in all; ${report.compactions} compactions`,
     `  writes through every member again after p50 ${percentile(0.5)} ms, longest ${percentile(1)} ms`,
   );
-  if (report.noDisk !== undefined) reportLines.push(`  no full and no slow disk: ${report.noDisk}`);
+  if (report.diskSkipReason !== undefined) reportLines.push(`  no full and no slow disk: ${report.diskSkipReason}`);
 }
 
 for (const size of sizes) {
@@ -76,7 +76,7 @@ for (const size of sizes) {
       const report = await runChaos(buildChaosOptions(size));
       recordReport(report, size);
       expect(report.problems.slice(0, 20)).toEqual([]);
-      expect(report.undecided).toBe(0);
+      expect(report.undecidedKeys).toBe(0);
       expect(report.acknowledged).toBeGreaterThan(100);
       expect(report.keysSearched).toBeGreaterThan(3);
     },

@@ -25,7 +25,7 @@ export interface ChaosOptions {
   pauses: number;
   partitions: number;
   /** Number of times to inject each fault other than kills, pauses and partitions. */
-  others: Readonly<Partial<Record<FaultKind, number>>>;
+  otherFaults: Readonly<Partial<Record<FaultKind, number>>>;
   /** Time budget for all faults. The run fails if it is exceeded. */
   secondsMax: number;
   /** Called with a progress line after each round of faults. */
@@ -38,7 +38,7 @@ export interface ChaosReport {
   readonly acknowledged: number;
   readonly operations: number;
   readonly keysSearched: number;
-  readonly undecided: number;
+  readonly undecidedKeys: number;
   readonly revisions: number;
   readonly watchStreams: number;
   readonly compactions: number;
@@ -46,7 +46,7 @@ export interface ChaosReport {
   readonly recoveryMs: readonly number[];
   readonly seconds: number;
   /** The reason the full-disk and slow-disk faults were skipped, if they were. */
-  readonly noDisk: string | undefined;
+  readonly diskSkipReason: string | undefined;
 }
 
 const DISK_MEGABYTES = 600;
@@ -82,12 +82,18 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosReport> {
     cluster = await Cluster.start({
       kind: options.kind,
       size: options.size,
-      links: true,
+      proxyPeers: true,
       flags: [...timingFlags, ...flags[options.kind]],
       ...(disk === undefined ? {} : { firstDataDir: `${disk.mountPoint}/data` }),
     });
     const pauseMsMax = byTier({ ci: 100, soak: 20 });
-    const load = new Workload(cluster, { seed: options.seed, writers: 8, sharers: 8, watchers: 3, pauseMsMax });
+    const load = new Workload(cluster, {
+      seed: options.seed,
+      writers: 8,
+      sharedKeyClients: 8,
+      watchers: 3,
+      pauseMsMax,
+    });
     workload = load;
     workload.start();
     const faults = new FaultInjector(cluster, prng, disk, (signal) => load.writeBulk(signal));
@@ -102,13 +108,13 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosReport> {
       acknowledged: workload.acknowledged,
       operations: workload.history.operations.length,
       keysSearched: verdict.keys,
-      undecided: verdict.undecided,
+      undecidedKeys: verdict.undecided,
       revisions: workload.timeline.size,
       watchStreams: workload.streams,
       compactions: workload.compactions,
       recoveryMs,
       seconds: (performance.now() - started) / 1000,
-      noDisk: testDisk.unavailableReason,
+      diskSkipReason: testDisk.unavailableReason,
     };
   } finally {
     shutdown.abort();
@@ -168,7 +174,7 @@ function listDueFaults(options: ChaosOptions, tally: Tally, hasDisk: boolean): F
   if (tally.kills < options.kills) due.push(...killKinds);
   if (tally.pauses < options.pauses) due.push(...pauseKinds);
   if (tally.partitions < options.partitions) due.push(...partitionKinds);
-  for (const [kind, times] of Object.entries(options.others) as [FaultKind, number][]) {
+  for (const [kind, times] of Object.entries(options.otherFaults) as [FaultKind, number][]) {
     if (kind.endsWith('disk') && !hasDisk) continue;
     if ((tally.byKind.get(kind) ?? 0) < times) due.push(kind);
   }

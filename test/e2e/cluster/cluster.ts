@@ -23,7 +23,7 @@ export interface ClusterOptions {
   /** Flags passed to every member. */
   flags?: readonly string[];
   /** Puts a proxy in front of the peer port of each member. */
-  links?: boolean;
+  proxyPeers?: boolean;
   /** Overrides the first member's data directory, which defaults to a subdirectory of the cluster's directory. */
   firstDataDir?: string;
   /** See {@link Launch.main}. */
@@ -47,7 +47,7 @@ export class Cluster {
     this.directory = dir;
     this.#flags = options.flags ?? [];
     this.#unregisterCleanup = atExit(() => rmSync(dir, { recursive: true, force: true }));
-    this.links = options.links ? new Links(() => this.#collectPids()) : undefined;
+    this.links = options.proxyPeers ? new Links(() => this.#collectPids()) : undefined;
   }
 
   /** Starts a cluster and waits until every member is healthy. Cleans up if startup fails. */

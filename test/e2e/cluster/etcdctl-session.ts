@@ -14,7 +14,7 @@ const RETRY_TIMEOUT_MS = 30_000;
 
 interface CommandOptions {
   /** Retries the command while its output matches, and records only the final output. */
-  while?: RegExp;
+  retryWhile?: RegExp;
   /** The members to connect to. Defaults to the first member. */
   endpoints?: readonly Member[];
 }
@@ -66,7 +66,7 @@ class Session {
     const deadline = Date.now() + RETRY_TIMEOUT_MS;
     for (;;) {
       const output = await this.#execute(args, options.endpoints ?? this.cluster.members.slice(0, 1));
-      if (options.while?.test(output) && Date.now() < deadline) {
+      if (options.retryWhile?.test(output) && Date.now() < deadline) {
         await sleep(200);
         continue;
       }
@@ -244,14 +244,14 @@ async function addVoter(session: Session): Promise<Member> {
   await session.run('member add');
   await session.run('member add m3');
   await session.run('member add m3 --peer-urls=nonsense');
-  await session.run(`member add m3 --peer-urls=${cluster.members[0]!.peerUrl}`, { while: /unhealthy cluster/ });
-  const output = await session.run(`member add m3 --peer-urls=${peerUrl}`, { while: /unhealthy cluster/ });
+  await session.run(`member add m3 --peer-urls=${cluster.members[0]!.peerUrl}`, { retryWhile: /unhealthy cluster/ });
+  const output = await session.run(`member add m3 --peer-urls=${peerUrl}`, { retryWhile: /unhealthy cluster/ });
   await session.refreshMemberIds();
   await session.run('member list');
   const member = await startAddedMember(session, place, output);
   await member.waitUntilHealthy();
   await session.ensureLeader('m0');
-  await session.run('endpoint status --cluster', { while: /Failed to get/ });
+  await session.run('endpoint status --cluster', { retryWhile: /Failed to get/ });
   await session.run('endpoint health --cluster');
   await session.run('endpoint hashkv --cluster');
   await session.run('get /b', { endpoints: [member] });
@@ -271,19 +271,21 @@ async function addLearner(session: Session): Promise<Member> {
   const place = await cluster.allocateMember();
   const peerUrl = `http://127.0.0.1:${place.advertisedPeerPort}`;
   session.registerAddresses(new Member(place, { flags: [] }));
-  const output = await session.run(`member add m4 --learner --peer-urls=${peerUrl}`, { while: /unhealthy cluster/ });
+  const output = await session.run(`member add m4 --learner --peer-urls=${peerUrl}`, {
+    retryWhile: /unhealthy cluster/,
+  });
   await session.refreshMemberIds();
   await session.run('member promote $m4');
-  await session.run('member add m5 --learner --peer-urls=http://127.0.0.1:9', { while: /unhealthy cluster/ });
+  await session.run('member add m5 --learner --peer-urls=http://127.0.0.1:9', { retryWhile: /unhealthy cluster/ });
   const member = await startAddedMember(session, place, output);
-  await session.run('member list', { while: /unstarted/ });
+  await session.run('member list', { retryWhile: /unstarted/ });
   await session.run('member list -w json');
   await session.ensureLeader('m0');
   await session.run('endpoint status --cluster');
   await session.run('get /b', { endpoints: [member] });
   await session.run('put /b 4', { endpoints: [member] });
   await session.run('move-leader $m4');
-  await session.run('member promote $m4', { while: /in sync with leader/ });
+  await session.run('member promote $m4', { retryWhile: /in sync with leader/ });
   await member.waitUntilHealthy();
   await session.run('member promote $m4');
   await session.run('member promote $m0');
@@ -297,7 +299,7 @@ async function addLearner(session: Session): Promise<Member> {
 }
 
 async function removeVoter(session: Session, voter: Member): Promise<void> {
-  await session.run('member remove $m3', { while: /unhealthy cluster/ });
+  await session.run('member remove $m3', { retryWhile: /unhealthy cluster/ });
   const code = await voter.exited;
   session.transcript.push(`${voter.name} ends by itself, ${code === null ? 'by a signal' : 'with an exit code'}`);
   await session.run('member remove $m3');
@@ -321,7 +323,7 @@ async function exerciseUnhealthyCluster(session: Session, victim: Member): Promi
   await session.cluster.members[2]!.kill();
   // Until the other members detect the failure, they reject this change for a different reason.
   const usedPeerUrl = session.cluster.members[0]!.peerUrl;
-  await session.run(`member add m6 --peer-urls=${usedPeerUrl}`, { while: /already exists/ });
+  await session.run(`member add m6 --peer-urls=${usedPeerUrl}`, { retryWhile: /already exists/ });
   await session.run('member add m6 --peer-urls=http://127.0.0.1:9');
   await session.run('member remove $m1');
   await session.run('member list');

@@ -32,11 +32,11 @@ export interface Tally {
   pauses: number;
   partitions: number;
   /** Number of times the member on the small disk exited on its own. */
-  gaveUp: number;
+  unpromptedExits: number;
 }
 
 export function createTally(): Tally {
-  return { byKind: new Map(), kills: 0, pauses: 0, partitions: 0, gaveUp: 0 };
+  return { byKind: new Map(), kills: 0, pauses: 0, partitions: 0, unpromptedExits: 0 };
 }
 
 const PAUSE_MIN_MS = 100;
@@ -106,7 +106,7 @@ export class FaultInjector {
     while (!signal.aborted) {
       await sleep(SUPERVISE_INTERVAL_MS, signal);
       if (member.running || this.#busy.has(member) || signal.aborted) continue;
-      this.tally.gaveUp++;
+      this.tally.unpromptedExits++;
       member.start();
     }
   }

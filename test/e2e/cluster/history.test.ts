@@ -31,7 +31,7 @@ const read: Request = { kind: 'read', local: false };
 
 function buildTimeline(...events: readonly Event[]): Timeline {
   const timeline = new Timeline();
-  new WatchCursor('w', timeline).take(events);
+  new WatchCursor('w', timeline).recordEvents(events);
   return timeline;
 }
 
@@ -48,11 +48,11 @@ describe('History.check()', () => {
       checkCalls(
         timeline,
         ['k', put('a'), { revision: 2 }],
-        ['k', read, { revision: 2, seen: 'a' }],
-        ['k', cas('a', 'b'), { revision: 3, done: true }],
-        ['k', cas('a', 'c'), { revision: 3, done: false, seen: 'b' }],
-        ['k', { kind: 'delete', value: 'm' }, { revision: 4, done: true }],
-        ['k', { kind: 'read', local: true }, { revision: 3, seen: 'b' }],
+        ['k', read, { revision: 2, observedValue: 'a' }],
+        ['k', cas('a', 'b'), { revision: 3, succeeded: true }],
+        ['k', cas('a', 'c'), { revision: 3, succeeded: false, observedValue: 'b' }],
+        ['k', { kind: 'delete', value: 'm' }, { revision: 4, succeeded: true }],
+        ['k', { kind: 'read', local: true }, { revision: 3, observedValue: 'b' }],
         ['k', put('d')],
         ['k', put('e')],
       ),
@@ -61,7 +61,11 @@ describe('History.check()', () => {
 
   it('reports a lost acknowledged write in both checks', () => {
     expect(
-      checkCalls(buildTimeline(), ['k', put('a'), { revision: 2 }], ['k', read, { revision: 2, seen: undefined }]),
+      checkCalls(
+        buildTimeline(),
+        ['k', put('a'), { revision: 2 }],
+        ['k', read, { revision: 2, observedValue: undefined }],
+      ),
     ).toEqual([expect.stringContaining('acknowledged at 2, and lost'), expect.stringContaining('no order explains')]);
   });
 
@@ -72,7 +76,7 @@ describe('History.check()', () => {
         timeline,
         ['k', put('a'), { revision: 2 }],
         ['k', put('b'), { revision: 3 }],
-        ['k', read, { revision: 2, seen: 'a' }],
+        ['k', read, { revision: 2, observedValue: 'a' }],
       ),
     ).toEqual([expect.stringContaining('answered at 2, 3 was known before'), expect.stringContaining('no order')]);
   });
@@ -80,7 +84,12 @@ describe('History.check()', () => {
   it('reports a read of a value that was never committed', () => {
     const timeline = buildTimeline(event(2, 'k', 'a'));
     expect(
-      checkCalls(timeline, ['k', put('a'), { revision: 2 }], ['k', put('b')], ['k', read, { revision: 3, seen: 'b' }]),
+      checkCalls(
+        timeline,
+        ['k', put('a'), { revision: 2 }],
+        ['k', put('b')],
+        ['k', read, { revision: 3, observedValue: 'b' }],
+      ),
     ).toEqual([expect.stringContaining('saw b, at revision 3 there is a'), expect.stringContaining('no order')]);
   });
 
@@ -91,7 +100,7 @@ describe('History.check()', () => {
         timeline,
         ['k', put('a'), { revision: 2 }],
         ['k', put('b'), { revision: 3 }],
-        ['k', cas('a', 'c'), { revision: 4, done: true }],
+        ['k', cas('a', 'c'), { revision: 4, succeeded: true }],
       ),
     ).toEqual([expect.stringContaining('saw a, at revision 3 there is b'), expect.stringContaining('no order')]);
   });
@@ -109,10 +118,10 @@ describe('Timeline', () => {
   it('reports duplicate events, and events at or before an earlier progress notification', () => {
     const timeline = new Timeline();
     const watcher = new WatchCursor('one', timeline);
-    watcher.take([event(2, 'k', 'a')]);
-    watcher.take([event(2, 'l', 'b')]);
+    watcher.recordEvents([event(2, 'k', 'a')]);
+    watcher.recordEvents([event(2, 'l', 'b')]);
     watcher.recordProgress(5);
-    watcher.take([event(5, 'k', 'c')]);
+    watcher.recordEvents([event(5, 'k', 'c')]);
     expect(timeline.problems).toEqual([
       'one received revision 2 after 2',
       'revision 2 is "k=a", but one received "l=b"',
@@ -122,15 +131,15 @@ describe('Timeline', () => {
 
   it('reports a revision that one watcher missed', () => {
     const timeline = new Timeline();
-    new WatchCursor('one', timeline).take([event(2, 'k', 'a'), event(4, 'k', 'c')]);
-    new WatchCursor('two', timeline).take([event(2, 'k', 'a'), event(3, 'k', 'b'), event(4, 'k', 'c')]);
+    new WatchCursor('one', timeline).recordEvents([event(2, 'k', 'a'), event(4, 'k', 'c')]);
+    new WatchCursor('two', timeline).recordEvents([event(2, 'k', 'a'), event(3, 'k', 'b'), event(4, 'k', 'c')]);
     expect(timeline.problems).toEqual(['the first watcher to report revision 4 has missed 3']);
   });
 
   it('reports a transaction that a watcher received only partially', () => {
     const timeline = new Timeline();
-    new WatchCursor('one', timeline).take([event(2, 'k', 'a'), event(2, 'l', 'b')]);
-    new WatchCursor('two', timeline).take([event(2, 'k', 'a')]);
+    new WatchCursor('one', timeline).recordEvents([event(2, 'k', 'a'), event(2, 'l', 'b')]);
+    new WatchCursor('two', timeline).recordEvents([event(2, 'k', 'a')]);
     expect(timeline.problems).toEqual(['revision 2 is "k=a l=b", but two received "k=a"']);
   });
 });

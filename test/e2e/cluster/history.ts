@@ -17,9 +17,9 @@ export interface Reply {
   /** The revision in the response header. */
   readonly revision: number;
   /** The value returned by a read or by a failed `cas`. */
-  readonly seen?: string | undefined;
+  readonly observedValue?: string | undefined;
   /** For `cas`, whether it wrote; for `delete`, whether the key existed. */
-  readonly done?: boolean;
+  readonly succeeded?: boolean;
 }
 
 export interface Operation {
@@ -28,7 +28,7 @@ export interface Operation {
   /** A logical timestamp that counts calls and returns, not wall-clock time. */
   readonly calledAt: number;
   /** The highest revision that any client had seen before the call. */
-  readonly floor: number;
+  readonly minRevision: number;
   returnedAt: number;
   /** Undefined while the outcome is unknown: the operation may take effect at any time after the call. */
   reply: Reply | undefined;
@@ -53,7 +53,7 @@ export class History {
       key,
       request,
       calledAt,
-      floor: this.#floor,
+      minRevision: this.#floor,
       returnedAt: Number.POSITIVE_INFINITY,
       reply: undefined,
     };
@@ -105,25 +105,25 @@ export class History {
 
 /** Compares a response with the recorded events. Returns the contradiction, if any. */
 function findContradiction(operation: Operation, timeline: Timeline): string | undefined {
-  const { key, request, reply, floor } = operation;
+  const { key, request, reply, minRevision: floor } = operation;
   if (request.kind === 'read') {
     if (reply === undefined) return undefined;
     if (!request.local && reply.revision < floor) return `answered at ${reply.revision}, ${floor} was known before`;
-    return describeMismatch(reply.seen, timeline, key, reply.revision);
+    return describeMismatch(reply.observedValue, timeline, key, reply.revision);
   }
   const wroteAt = timeline.revisionOf(request.value);
   if (wroteAt !== undefined && wroteAt <= floor) return `took effect at ${wroteAt}, ${floor} was known before`;
   if (reply === undefined) return undefined;
-  if (request.kind === 'cas' && reply.done === false) {
+  if (request.kind === 'cas' && reply.succeeded === false) {
     if (wroteAt !== undefined) return `was refused, and took effect at ${wroteAt}`;
     if (reply.revision < floor) return `refused at ${reply.revision}, ${floor} was known before`;
-    return describeMismatch(reply.seen, timeline, key, reply.revision);
+    return describeMismatch(reply.observedValue, timeline, key, reply.revision);
   }
   if (wroteAt === undefined) return `acknowledged at ${reply.revision}, and lost`;
   if (wroteAt !== reply.revision) return `acknowledged at ${reply.revision}, took effect at ${wroteAt}`;
   if (request.kind === 'cas') return describeMismatch(request.expected, timeline, key, wroteAt - 1);
-  if (request.kind === 'delete' && reply.done !== (timeline.at(key, wroteAt - 1)?.value !== undefined)) {
-    return `says ${reply.done ? 'there was something' : 'there was nothing'} to delete`;
+  if (request.kind === 'delete' && reply.succeeded !== (timeline.at(key, wroteAt - 1)?.value !== undefined)) {
+    return `says ${reply.succeeded ? 'there was something' : 'there was nothing'} to delete`;
   }
   return undefined;
 }
@@ -146,16 +146,16 @@ function toStep(operation: Operation, timeline: Timeline): Step | undefined {
   const { key, request, reply, calledAt, returnedAt } = operation;
   const step = (action: Step['action']): Step => ({ calledAt, returnedAt, action });
   if (request.kind === 'read') {
-    return reply === undefined || request.local ? undefined : step({ kind: 'read', value: reply.seen });
+    return reply === undefined || request.local ? undefined : step({ kind: 'read', value: reply.observedValue });
   }
   const wroteAt = timeline.revisionOf(request.value);
   if (reply === undefined && wroteAt === undefined) return undefined;
   if (request.kind === 'put') return step({ kind: 'put', value: request.value });
   if (request.kind === 'cas') {
-    if (reply?.done === false) return step({ kind: 'read', value: reply.seen });
+    if (reply?.succeeded === false) return step({ kind: 'read', value: reply.observedValue });
     return step({ kind: 'cas', expected: request.expected, value: request.value, swapped: true });
   }
-  const found = reply === undefined ? timeline.at(key, wroteAt! - 1)?.value !== undefined : reply.done === true;
+  const found = reply === undefined ? timeline.at(key, wroteAt! - 1)?.value !== undefined : reply.succeeded === true;
   return step({ kind: 'delete', found });
 }
 

@@ -30,7 +30,7 @@ afterEach(() => {
   for (const socket of sockets.splice(0)) socket.destroy();
 });
 
-async function dial(): Promise<{ socket: Socket; said: () => string; closed: Promise<unknown> }> {
+async function dial(): Promise<{ socket: Socket; received: () => string; closed: Promise<unknown> }> {
   const socket = connect(port, '127.0.0.1');
   sockets.push(socket);
   let text = '';
@@ -40,17 +40,17 @@ async function dial(): Promise<{ socket: Socket; said: () => string; closed: Pro
   socket.on('error', () => {});
   const closed = new Promise((resolve) => socket.once('close', resolve));
   await once(socket, 'connect');
-  return { socket, said: () => text, closed };
+  return { socket, received: () => text, closed };
 }
 
 it('forwards bytes in both directions', async () => {
-  const { socket, said } = await dial();
+  const { socket, received: said } = await dial();
   socket.write('hello');
   await expect.poll(said).toBe('hello');
 });
 
 it('stalls one direction without losing bytes or closing the connection', async () => {
-  const { socket, said } = await dial();
+  const { socket, received: said } = await dial();
   socket.write('before ');
   await expect.poll(said).toBe('before ');
   links.set('you', 'me', { kind: 'stalled' });
@@ -86,13 +86,13 @@ it('drops connections and rejects new ones until the link is restored', async ()
   const rejected = await dial();
   await rejected.closed;
   links.restore('me', 'you');
-  const { socket, said } = await dial();
+  const { socket, received: said } = await dial();
   socket.write('again');
   await expect.poll(said).toBe('again');
 });
 
 it('delays bytes on a slow link', async () => {
-  const { socket, said } = await dial();
+  const { socket, received: said } = await dial();
   links.set('me', 'you', { kind: 'slow', delayMs: 100, bytesPerSecond: 1_000_000 });
   const started = performance.now();
   socket.write('slowly');

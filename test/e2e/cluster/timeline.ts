@@ -79,7 +79,7 @@ export class Timeline {
   }
 }
 
-/** Tracks one watcher's position, so that its next stream can resume from `next`. */
+/** Tracks one watcher's position, so that its next stream can resume from `nextRevision`. */
 export class WatchCursor {
   readonly name: string;
   readonly #timeline: Timeline;
@@ -92,7 +92,7 @@ export class WatchCursor {
     this.#timeline = timeline;
   }
 
-  get next(): number {
+  get nextRevision(): number {
     return this.#last + 1;
   }
 
@@ -102,7 +102,7 @@ export class WatchCursor {
   }
 
   /** Records the events from one response. Their revisions must be newer than all previously received revisions. */
-  take(events: readonly Event[]): void {
+  recordEvents(events: readonly Event[]): void {
     for (let from = 0; from < events.length; ) {
       const revision = events[from]!.kv!.mod_revision;
       let to = from;

@@ -175,7 +175,7 @@ for (const { commit, version, program } of VERSIONS) {
         workload = new Workload(cluster, {
           seed: 1,
           writers: 3,
-          sharers: 3,
+          sharedKeyClients: 3,
           watchers: 2,
           pauseMsMax: byTier({ ci: 150, soak: 30 }),
         });

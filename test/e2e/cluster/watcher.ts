@@ -27,7 +27,7 @@ export interface WatcherOptions {
   onStream: () => void;
   onRevision: (revision: number) => void;
   /** Whether to request progress notifications periodically and check later events against them. */
-  progress: boolean;
+  requestProgress: boolean;
   token: string | undefined;
   signal: AbortSignal;
 }
@@ -68,7 +68,7 @@ function readStream(endpoint: Endpoint, options: WatcherOptions, durationMs: num
     const stop = (): void => end();
     const timer = setTimeout(stop, durationMs);
     const progressTimer = setInterval(
-      () => options.progress && stream.write({ progress_request: {} }),
+      () => options.requestProgress && stream.write({ progress_request: {} }),
       PROGRESS_INTERVAL_MS,
     );
     signal.addEventListener('abort', stop);
@@ -78,18 +78,18 @@ function readStream(endpoint: Endpoint, options: WatcherOptions, durationMs: num
       // Ignore responses that arrive after cancellation. The next stream redelivers their events.
       if (finished) return;
       const { events, header } = response;
-      if (response.compact_revision > 0) end(new Error(`${place.name} at ${place.next}: compacted`));
+      if (response.compact_revision > 0) end(new Error(`${place.name} at ${place.nextRevision}: compacted`));
       else if (response.canceled) end();
       else if (events.length > 0) {
-        place.take(events);
+        place.recordEvents(events);
         options.onRevision(place.last);
-      } else if (!response.created && options.progress) place.recordProgress(header!.revision);
+      } else if (!response.created && options.requestProgress) place.recordProgress(header!.revision);
     });
     stream.write({
       create_request: {
         ...createDefaultMessage(WatchCreateRequest),
         ...prefixRange(prefix),
-        start_revision: place.next,
+        start_revision: place.nextRevision,
       },
     });
     if (signal.aborted) end();

@@ -31,7 +31,7 @@ export interface WorkloadOptions {
   /** Clients that write their own keys. */
   writers: number;
   /** Clients that read and write shared keys. */
-  sharers: number;
+  sharedKeyClients: number;
   watchers: number;
   /** Maximum delay between a client's consecutive calls. */
   pauseMsMax: number;
@@ -90,7 +90,7 @@ export class Workload {
   }
 
   start(): void {
-    const { writers, sharers } = this.#options;
+    const { writers, sharedKeyClients: sharers } = this.#options;
     const run = (work: Promise<unknown>): Promise<void> =>
       work.then(
         () => {},
@@ -235,7 +235,7 @@ export class Workload {
     for (let n = 0; !this.#writing.signal.aborted; n++) {
       const key = `${PREFIX}own/${clientIndex}/${n % KEYS_PER_WRITER}`;
       const value = `own${clientIndex}#${n}`;
-      this.ledger.attempt(key, value);
+      this.ledger.recordAttempt(key, value);
       const operation = this.history.call(key, { kind: 'put', value });
       await this.#attempt(operation, async () => {
         const { header } = await client.put(key, value, this.#pickTarget());
@@ -272,7 +272,7 @@ export class Workload {
         const { header, kvs } = await client.range({ key, serializable: local }, target);
         const seen = decodeText(kvs[0]?.value);
         lastSeen.set(key, seen);
-        return { revision: header!.revision, seen };
+        return { revision: header!.revision, observedValue: seen };
       });
     } else if (roll < 60) {
       await this.#attempt(this.history.call(key, { kind: 'put', value }), async () => {
@@ -284,7 +284,7 @@ export class Workload {
       const expected = lastSeen.get(key);
       await this.#attempt(this.history.call(key, { kind: 'cas', expected, value }), async () => {
         const reply = toCasReply(await compareAndPut(client, key, expected, value, target));
-        lastSeen.set(key, reply.done ? value : reply.seen);
+        lastSeen.set(key, reply.succeeded ? value : reply.observedValue);
         return reply;
       });
     } else {
@@ -296,7 +296,7 @@ export class Workload {
         ];
         const { header, responses } = await client.txn({ success }, target);
         lastSeen.set(key, undefined);
-        return { revision: header!.revision, done: responses[0]!.response_delete_range!.deleted > 0 };
+        return { revision: header!.revision, succeeded: responses[0]!.response_delete_range!.deleted > 0 };
       });
     }
   }
@@ -312,7 +312,7 @@ export class Workload {
       },
       onRevision: (revision) => this.history.observe(revision),
       // etcd 3.4.23 may send a progress notification before the events it covers (etcd issue 15220).
-      progress: this.#cluster.kind === 'roster',
+      requestProgress: this.#cluster.kind === 'roster',
       token: this.#cluster.token,
       signal: this.#watching.signal,
     });
@@ -360,7 +360,7 @@ function compareAndPut(
 }
 
 function toCasReply({ header, succeeded, responses }: TxnResponse): Reply {
-  if (succeeded) return { revision: header!.revision, done: true };
+  if (succeeded) return { revision: header!.revision, succeeded: true };
   const seen = decodeText(responses[0]!.response_range!.kvs[0]?.value);
-  return { revision: header!.revision, done: false, seen };
+  return { revision: header!.revision, succeeded: false, observedValue: seen };
 }

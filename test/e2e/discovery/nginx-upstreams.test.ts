@@ -84,7 +84,7 @@ describe.skipIf(missing.length > 0)(
     const runContainer = async (name: string) => {
       await docker.start(name, {
         command: buildHttpServerCommand(8080, name),
-        publish: ['8080/tcp'],
+        publishedPorts: ['8080/tcp'],
         labels: { SERVICE_NAME: 'web' },
       });
       live.add(name);

@@ -72,7 +72,7 @@ async function write(client: Client, ledger: Ledger, writer: number, killed: Abo
   const random = new Prng(writer + 1);
   const options = { timeoutMs: 5000 };
   const put = async (key: string, value: string, lease = 0n) => {
-    ledger.attempt(key, value);
+    ledger.recordAttempt(key, value);
     const { header } = await client.put(key, value, { ...options, lease });
     ledger.acknowledge(key, value, header!.revision);
   };
@@ -112,7 +112,7 @@ describe.skipIf(binary === undefined)('Roster on the data directory of a killed 
     const watched = new WatchRecord();
     const watching = (async () => {
       for await (const item of client.watch('live/', { prefix: true, signal: stop.signal })) {
-        if (item.kind === 'events') watched.take(item.events);
+        if (item.kind === 'events') watched.recordEvents(item.events);
       }
     })().catch((error) => watched.problems.push(String(error)));
     const ledger = new Ledger();

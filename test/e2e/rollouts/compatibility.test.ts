@@ -61,7 +61,7 @@ describe.skipIf(!hasRelease(VERSION_0_3))('with 0.3.0', CONCURRENT, () => {
     fleet.setFault('20', 'none');
     expect(await fleet.ctlOk(`config resume ${PREFIX} --wait`)).toContain('2 of 2 instances updated');
     expect(await fleet.readServed()).toEqual(['20', '20']);
-    for (const { actor } of fleet.instances) expect(actor.stderr).not.toMatch(/permission|coordinat/);
+    for (const { process: actor } of fleet.instances) expect(actor.stderr).not.toMatch(/permission|coordinat/);
   });
 
   it('a team that shares the first prefix neither halts nor delays a rollout', async (context) => {
@@ -110,11 +110,11 @@ describe.skipIf(!hasRelease(VERSION_0_3))('with 0.3.0', CONCURRENT, () => {
       await fleet.publish(pool);
     }
     await fleet.waitUntilServing('40');
-    for (const { actor } of fleet.instances)
+    for (const { process: actor } of fleet.instances)
       expect(actor.stderr.match(/restarting without coordination/g)).toHaveLength(1);
     fleet.setFault('50', 'crashing');
     await fleet.publish('50');
-    for (const { actor } of fleet.instances.slice(0, 2)) expect(await actor.exited).toBe(3);
+    for (const { process: actor } of fleet.instances.slice(0, 2)) expect(await actor.exited).toBe(3);
   });
 
   it('its rosterctl ignores rollout records, and its instances restart immediately', async (context) => {
@@ -132,7 +132,7 @@ describe.skipIf(!hasRelease(VERSION_0_3))('with 0.3.0', CONCURRENT, () => {
     expect((await fleet.publish('20', '--wait')).stdout).toContain('Not coordinated: 1 instance');
     expect(await runOld(`config status ${PREFIX}`)).toBe('Release 2: running on 3 of 3 instances.\n');
 
-    await fleet.instances.pop()!.actor.kill('SIGTERM');
+    await fleet.instances.pop()!.process.kill('SIGTERM');
     fleet.setFault('30', 'crashing');
     expect((await fleet.publish('30', '--wait')).stderr).toContain('halted');
     await fleet.waitUntilServing('20');

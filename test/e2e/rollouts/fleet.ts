@@ -42,7 +42,7 @@ export interface InstanceOptions {
 export interface Instance {
   readonly name: string;
   readonly port: number;
-  actor: TestProcess;
+  process: TestProcess;
 }
 
 interface Store {
@@ -71,7 +71,7 @@ export class Fleet {
     const fleet = new Fleet(store.endpoint);
     context.onTestFinished(async ({ task }) => {
       if (task.result?.state === 'fail')
-        for (const { name, actor } of fleet.instances) console.log(`${task.name}: ${name}:\n${actor.stderr}`);
+        for (const { name, process: actor } of fleet.instances) console.log(`${task.name}: ${name}:\n${actor.stderr}`);
       await fleet.#close();
       await store.stop();
     });
@@ -161,13 +161,13 @@ export class Fleet {
       const args = kind.endsWith('_cmd')
         ? this.#prepareRenderer(kind, { name, port, program }, options)
         : this.#listExecArgs(kind, { name, port, program }, options);
-      this.instances.push({ name, port, actor: this.spawn(process.execPath, [options.main ?? rosterMain, ...args]) });
+      this.instances.push({ name, port, process: this.spawn(process.execPath, [options.main ?? rosterMain, ...args]) });
     }
   }
 
   async restart(instance: Instance): Promise<void> {
-    await instance.actor.kill('SIGTERM');
-    instance.actor = this.spawn(process.execPath, instance.actor.child.spawnargs.slice(1));
+    await instance.process.kill('SIGTERM');
+    instance.process = this.spawn(process.execPath, instance.process.child.spawnargs.slice(1));
   }
 
   #listExecArgs(kind: SupervisorKind, { name, port, program }: InstanceSpec, options: InstanceOptions): string[] {

@@ -78,7 +78,7 @@ describe('a renderer', CONCURRENT, () => {
     const [first] = fleet.listInstancesByEvent('20');
     const waiting = fleet.instances.find(({ name }) => name !== first)!;
     await fleet.restart(waiting);
-    await waiting.actor.waitForLog("the files will be updated in this host's turn");
+    await waiting.process.waitForLog("the files will be updated in this host's turn");
     await waitUntil(async () => expect(await fleet.status()).toContain(`${waiting.name} has no release loaded`));
     expect(fleet.read(`${waiting.name}/pool`)).toBe('10');
 
@@ -117,7 +117,7 @@ describe('a renderer', CONCURRENT, () => {
     const { length } = fleet.events;
     const resource = `${first.name}/conf.d/web.toml`;
     fleet.write(resource, fleet.read(resource).replace('exec_cmd = "', 'exec_cmd = "false && '));
-    await first.actor.waitForLog('restart the renderers one at a time');
+    await first.process.waitForLog('restart the renderers one at a time');
     expect([await fleet.readServed(), fleet.events.length]).toEqual([['10-good', '10-good'], length]);
   });
 
@@ -128,7 +128,7 @@ describe('a renderer', CONCURRENT, () => {
     await fleet.waitUntilServing('10');
     fleet.write('web-1/templates/pool.tmpl', `{{range ${call}}}{{end}}11`);
     await fleet.restart(fleet.instances[0]!);
-    await fleet.instances[0]!.actor.waitForLog('max_parallel cannot be used with a template that lists services');
+    await fleet.instances[0]!.process.waitForLog('max_parallel cannot be used with a template that lists services');
     expect(fleet.read('web-1/pool')).toBe('10');
   });
 

@@ -8,14 +8,14 @@ const read = (text: string, options?: YamlOptions): unknown[] => [...parseYaml(t
 /** Generators for documents nested `levels` deep, one for each form of nesting in YAML. */
 const nestingForms: [string, (levels: number) => string][] = [
   ['flow lists', (levels) => '['.repeat(levels) + ']'.repeat(levels)],
-  ['flow lists that never end', (levels) => '['.repeat(levels)],
+  ['unterminated flow lists', (levels) => '['.repeat(levels)],
   ['flow maps', (levels) => '{a: '.repeat(levels) + '}'.repeat(levels)],
   ['flow maps without values', (levels) => '{? '.repeat(levels) + '}'.repeat(levels)],
   ['pairs in flow lists', (levels) => '[a: '.repeat(levels / 2) + ']'.repeat(levels / 2) + (levels % 2 ? '[' : '')],
   ['indented maps', (levels) => Array.from({ length: levels }, (_, i) => `${' '.repeat(i)}a:\n`).join('')],
   ['indented lists', (levels) => Array.from({ length: levels }, (_, i) => `${' '.repeat(i)}-\n`).join('')],
   ['lists on one line', (levels) => '- '.repeat(levels)],
-  ['maps as names', (levels) => '? '.repeat(levels)],
+  ['maps as keys', (levels) => '? '.repeat(levels)],
   [
     'aliases',
     (levels) =>

@@ -22,7 +22,7 @@ describe('gRPC calls to a member', () => {
   ];
 
   it.each(STREAMS)('%s rejects a call without a message', async (path) => {
-    const stream = member.duplex(path);
+    const stream = member.openDuplex(path);
     stream.halfClose();
     expect(await stream.next()).toEqual({
       code: 13,
@@ -33,7 +33,7 @@ describe('gRPC calls to a member', () => {
   it.each(['/v3electionpb.Election/Observe', '/grpc.health.v1.Health/Watch'])(
     '%s rejects a second message',
     async (path) => {
-      const stream = member.duplex(path);
+      const stream = member.openDuplex(path);
       stream.send({});
       stream.send({});
       let outcome = await stream.next();
@@ -53,7 +53,7 @@ describe('gRPC calls to a member', () => {
 
   it('rejects an oversized message as grpc-go does, and an oversized request as etcd does', async () => {
     const put = (bytes: number) =>
-      member.grpc('/etcdserverpb.KV/Put', {
+      member.callGrpc('/etcdserverpb.KV/Put', {
         ...createDefaultMessage(m.PutRequest),
         key: 'k',
         value: new Uint8Array(bytes),

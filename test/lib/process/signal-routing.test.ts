@@ -15,7 +15,7 @@ let program: Program | undefined;
 
 afterEach(async () => {
   program?.kill();
-  await program?.gone;
+  await program?.allExited;
 });
 
 /** Starts `script` in a shell. In the script, SERVER runs a pre-forking server and `note WORD` records a word. */
@@ -82,7 +82,7 @@ it.for([
     await log.waitFor('SIGHUP', count);
   }
   program.stop('SIGTERM', undefined);
-  await program.gone;
+  await program.allExited;
   expect(log.events.filter((event) => event !== 'SIGTERM')).toEqual(['start', 'SIGHUP', 'SIGHUP', 'exit']);
   expect(log.running).toEqual([]);
 });

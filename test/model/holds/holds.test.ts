@@ -73,10 +73,10 @@ class Reader {
 
   mark(id: string, { lease = id, fixedMs, writtenMs = this.now }: InstanceOptions = {}) {
     const leases = Object.fromEntries(LAYOUTS.map((prefix) => [prefix, lease]));
-    return this.record(id, writeMarker({ leases, fixedMs, writer: id, writtenMs }));
+    return this.setRecord(id, writeMarker({ leases, fixedMs, writer: id, writtenMs }));
   }
 
-  record(id: string, value: string | undefined) {
+  setRecord(id: string, value: string | undefined) {
     this.state.setRecord(MARKERS_PREFIX, `${MARKERS_PREFIX}web/${id}`, value);
     return this.wait(0);
   }
@@ -96,7 +96,7 @@ class Reader {
   }
 
   remove(ids: string) {
-    for (const id of ids) this.record(id, undefined).expire(id);
+    for (const id of ids) this.setRecord(id, undefined).expire(id);
     return this;
   }
 
@@ -126,7 +126,7 @@ class Reader {
     return formatIds(this.state.lists('web').flatMap((list) => list.select(({ attrs }) => attrs.zone === name)));
   }
 
-  guarded() {
+  listGuarded() {
     return formatIds(this.state.lists('web').flatMap((list) => list.selectGuarded()));
   }
 }
@@ -259,7 +259,7 @@ describe('expired instances', () => {
   });
 
   it('are released when drained, when their marker is deleted, or when their address is reused', () => {
-    const reader = new Reader('abcd').expire('abcd').record('a', undefined);
+    const reader = new Reader('abcd').expire('abcd').setRecord('a', undefined);
     reader.state.setRecord(OVERRIDES_PREFIX, `${OVERRIDES_PREFIX}web/b`, '{"state":"draining"}');
     expect(reader.put('/services/', 'x', { name: 'db', port: derivePort('c') }).list()).toBe('d*');
   });
@@ -268,12 +268,12 @@ describe('expired instances', () => {
     const port = derivePort('a');
     const registerBoth = (a?: InstanceOptions) => new Reader().register('a', a).register('b', { port }).wait(600_000);
     const drain = (reader: Reader) =>
-      reader.record('b', undefined).put('/catalog/', 'b', { port, state: 'draining' }).delete('/services/', 'b');
+      reader.setRecord('b', undefined).put('/catalog/', 'b', { port, state: 'draining' }).delete('/services/', 'b');
 
     it('do not undo the drain or removal of that instance', () => {
-      expect(drain(registerBoth().expire('a')).probe('a', 'open').guarded()).toBe('');
-      expect(drain(registerBoth()).expire('a').probe('a', 'open').guarded()).toBe('');
-      expect(registerBoth().expire('a').remove('b').probe('a', 'open').guarded()).toBe('');
+      expect(drain(registerBoth().expire('a')).probe('a', 'open').listGuarded()).toBe('');
+      expect(drain(registerBoth()).expire('a').probe('a', 'open').listGuarded()).toBe('');
+      expect(registerBoth().expire('a').remove('b').probe('a', 'open').listGuarded()).toBe('');
     });
 
     it('leave the address listed if both expire', () => {
@@ -294,9 +294,9 @@ describe('expired instances', () => {
         new Reader('a')
           .put('/catalog/', 'b', { ...failing, isReset: true })
           .expire('a')
-          .guarded(),
+          .listGuarded(),
       ).toBe('a*');
-      expect(new Reader().put('/catalog/', 'b', failing).register('a').expire('a').guarded()).toBe('a*');
+      expect(new Reader().put('/catalog/', 'b', failing).register('a').expire('a').listGuarded()).toBe('a*');
     });
   });
 
@@ -305,7 +305,7 @@ describe('expired instances', () => {
       ['true', 'false', 'flase', '90s', '5m', '1h30m', '1d', '1.5ms'].map((hold) => readHoldAttribute({ hold })),
     ).toEqual([undefined, 0, 0, 90_000, 300_000, 5_400_000, 86_400_000, 2]);
     const reader = new Reader().register('a', { fixedMs: 0 }).register('b', { fixedMs: 5_000 }).expire('ab');
-    expect([reader.guarded(), reader.wait(5_000).guarded()]).toEqual(['b*', '']);
+    expect([reader.listGuarded(), reader.wait(5_000).listGuarded()]).toEqual(['b*', '']);
   });
 
   it('are not held by a reader that cannot read the markers', () => {
@@ -372,11 +372,11 @@ describe('a minority of expired instances', () => {
 
 describe('an instance that did not expire under its marker', () => {
   it('is removed immediately if it was deregistered, even if it is the last instance', () => {
-    expect(new Reader('abc').remove('abc').guarded()).toBe('');
+    expect(new Reader('abc').remove('abc').listGuarded()).toBe('');
   });
 
   it('is not guarded if its marker was created and deleted before its own events arrived', () => {
-    expect(new Reader().mark('a').record('a', undefined).registerUnmarked('a').expire('a').guarded()).toBe('');
+    expect(new Reader().mark('a').setRecord('a', undefined).registerUnmarked('a').expire('a').listGuarded()).toBe('');
   });
 
   it('does not inherit the marker of an earlier registration', () => {
@@ -384,7 +384,7 @@ describe('an instance that did not expire under its marker', () => {
   });
 
   it('is not held if it was unhealthy', () => {
-    expect(new Reader('a').put('/catalog/', 'a', { state: 'failing' }).expire('a').guarded()).toBe('');
+    expect(new Reader('a').put('/catalog/', 'a', { state: 'failing' }).expire('a').listGuarded()).toBe('');
   });
 });
 
@@ -394,16 +394,16 @@ describe('the guard for unmarked instances', () => {
 
   it('keeps an expired majority until the guard times out or the instances return', () => {
     const reader = createUnmarkedReader('abcd');
-    expect(reader.expire('ab').guarded()).toBe('c d');
-    expect([reader.wait(30_000).expire('c').guarded(), reader.list()]).toEqual(['a* b* c* d', 'd']);
-    expect(reader.registerUnmarked('a').guarded()).toBe('a d');
-    expect(reader.wait(1_000).expire('ad').guarded()).toBe('a* b* c* d*');
-    expect([reader.wait(29_000).guarded(), reader.wait(31_000).guarded()]).toEqual(['a* c* d*', '']);
+    expect(reader.expire('ab').listGuarded()).toBe('c d');
+    expect([reader.wait(30_000).expire('c').listGuarded(), reader.list()]).toEqual(['a* b* c* d', 'd']);
+    expect(reader.registerUnmarked('a').listGuarded()).toBe('a d');
+    expect(reader.wait(1_000).expire('ad').listGuarded()).toBe('a* b* c* d*');
+    expect([reader.wait(29_000).listGuarded(), reader.wait(31_000).listGuarded()]).toEqual(['a* c* d*', '']);
   });
 
   it('releases one or two instances when a new instance registers', () => {
     const reader = createUnmarkedReader('ab').expire('ab');
-    expect([reader.guarded(), reader.registerUnmarked('x').guarded()]).toEqual(['a* b*', 'x']);
+    expect([reader.listGuarded(), reader.registerUnmarked('x').listGuarded()]).toEqual(['a* b*', 'x']);
   });
 });
 
@@ -413,9 +413,9 @@ describe('after a restore or rebuild', () => {
   });
 
   it('held instances are released by a marker that turns out to be deleted, or by a later `forget`', () => {
-    const reader = new Reader('ab').record('', '2026-01-01').rebuild('ab');
+    const reader = new Reader('ab').setRecord('', '2026-01-01').rebuild('ab');
     reader.state.retract(reader.lost[0]!);
-    expect([reader.record('', '2026-01-01').list(), reader.record('', '2026-01-02').list()]).toEqual(['b*', '']);
+    expect([reader.setRecord('', '2026-01-01').list(), reader.setRecord('', '2026-01-02').list()]).toEqual(['b*', '']);
   });
 
   it('a rewritten marker cannot be retracted as lost', () => {
@@ -425,8 +425,8 @@ describe('after a restore or rebuild', () => {
   });
 
   it('a `forget` from the backup releases nothing', () => {
-    const reader = new Reader().record('', '2026-01-02').record('', undefined).register('a');
-    expect(reader.rebuild('a').record('', '2026-01-01').list()).toBe('a*');
+    const reader = new Reader().setRecord('', '2026-01-02').setRecord('', undefined).register('a');
+    expect(reader.rebuild('a').setRecord('', '2026-01-01').list()).toBe('a*');
   });
 
   it("a marker counts as deleted only if its writer's record is from the same period", () => {

@@ -31,7 +31,7 @@ function parseState(text: string): NetworkState {
 const INITIAL_STEP = ['eth0=10.0.0.2 via eth0', '10.0.0.2'];
 
 it.each<[string, string[][]]>([
-  ['follows a new address', [INITIAL_STEP, ['eth0=10.0.0.3 via eth0', '10.0.0.3']]],
+  ['follows an address change', [INITIAL_STEP, ['eth0=10.0.0.3 via eth0', '10.0.0.3']]],
   [
     'ignores a VPN',
     [
@@ -41,7 +41,7 @@ it.each<[string, string[][]]>([
     ],
   ],
   [
-    'stays while it is on the host',
+    'is kept while it is still assigned to the host',
     [
       ['eth0=fd00::2 via eth0/6', 'fd00::2'],
       ['eth0=fd00::3,fd00::2 via eth0/6', 'fd00::2'],
@@ -58,7 +58,7 @@ it.each<[string, string[][]]>([
     ],
   ],
   [
-    'moves to another interface, and back',
+    'moves to another interface and back',
     [
       INITIAL_STEP,
       ['wlan0=10.1.0.2 via wlan0', '10.1.0.2'],
@@ -67,7 +67,7 @@ it.each<[string, string[][]]>([
     ],
   ],
   [
-    'improves while the host boots',
+    'switches to better candidates as the host boots',
     [
       ['docker0=172.17.0.1', '172.17.0.1'],
       ['docker0=172.17.0.1 eth0=fd00::2 via eth0/6', 'fd00::2'],
@@ -80,7 +80,7 @@ it.each<[string, string[][]]>([
   const chosen = steps.map(([next]) => {
     state = next!;
     const { ip } = network.addresses()[0]!;
-    return network.departed.includes(ip) ? `${ip} departed` : ip;
+    return network.removedAddresses.includes(ip) ? `${ip} departed` : ip;
   });
   expect(chosen).toEqual(steps.map(([, expected]) => expected));
 });

@@ -19,7 +19,7 @@ async function startAndOverwrite(verifyMs: number) {
   const timing = { ttlSeconds: 6_000, coalesceMs: 0, verifyMs, callTimeoutMs: 60_000 };
   const reconciler = new Reconciler(
     { ...timing, layouts: [parseLayout('address')], hostname: 'h1', sweepUnleased: false },
-    { registry, log: silentLogger, desired: (layouts) => buildEntries(services, layouts), complete: () => true },
+    { registry, log: silentLogger, desired: (layouts) => buildEntries(services, layouts), isComplete: () => true },
   );
   onTestFinished(async () => {
     await reconciler.close();

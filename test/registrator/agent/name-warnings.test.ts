@@ -42,9 +42,9 @@ describe('a service whose name or ID a proxy would reject', () => {
   it.each([
     ['a space', 'my shop', 'the id "my shop" contains special characters'],
     ['a quote', 'my"shop', 'the id "my\\"shop" contains special characters'],
-    ['a shell character', 'shop$(id)', 'the id "shop$(id)" contains special characters'],
+    ['a shell metacharacter', 'shop$(id)', 'the id "shop$(id)" contains special characters'],
     ['a semicolon', 'shop;id', 'the id "shop;id" contains special characters'],
-    ['a letter outside ASCII', 'caf\u00e9', 'the id "caf\u00e9" contains special characters'],
+    ['a non-ASCII letter', 'caf\u00e9', 'the id "caf\u00e9" contains special characters'],
     ['an invisible character', 'shop\u200b', 'the id "shop\u200b" contains a zero-width space (U+200B)'],
   ])('is registered with one warning if it has %s', async (_what, id, reason) => {
     expect(await register(service('shop', id))).toEqual({ registered: 1, warnings: 1, reasons: [reason] });

@@ -59,7 +59,7 @@ it.each([
   [`reads = [${'"/a",'.repeat(READS_MAX + 1)}]`, `service[0].reads: too many keys; the limit is ${READS_MAX}`],
 ])('reports a validation error for %.12s in a service file', (line, fault) => {
   const text = `[[service]]\nname = "shop"\nport = 80\n${line}\n`;
-  expect(parseDefinitions('a.toml', text).faults).toEqual([fault]);
+  expect(parseDefinitions('a.toml', text).errors).toEqual([fault]);
 });
 
 describe('the client library', () => {

@@ -34,7 +34,7 @@ describe('keys and values', () => {
     ['nginx:1.27', 'nginx'],
     ['registry:5000/team/nginx:1', 'nginx'],
     ['team/nginx@sha256:0123', 'nginx'],
-  ])('map image %s to service name %s', (image, name) => {
+  ])('parseImageName() maps image %s to service name %s', (image, name) => {
     expect(parseImageName(image)).toBe(name);
   });
 
@@ -47,7 +47,7 @@ describe('keys and values', () => {
     ['h:a:b:80', false],
     ['h:web:80@[2001:db8::7]:8080', true],
     ['custom', false],
-  ])('report whether ID %s belongs to host h: %s', (id, expected) => {
+  ])('isGeneratedByHost() for ID %s and host h returns %s', (id, expected) => {
     expect(isGeneratedByHost(id, 'h')).toBe(expected);
   });
 });

@@ -58,7 +58,7 @@ describe('--once exit status', () => {
   it.each([
     ['a definition is invalid', '[[service]]\nname = "a"\nport = 1\n[[service]]\nname = "b"\nport = "two"\n'],
     ['a file cannot be parsed', '[[service\n'],
-    ['two services have one id', '[[service]]\nname = "a"\nport = 1\nid = "x"\n'],
+    ['two services have the same ID', '[[service]]\nname = "a"\nport = 1\nid = "x"\n'],
   ])('is 1 if %s', async (_, text) => {
     await writeFile(join(directory, 'a.toml'), text);
     await writeFile(join(directory, 'b.toml'), '[[service]]\nname = "a"\nport = 2\nid = "x"\n');

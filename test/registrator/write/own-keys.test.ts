@@ -114,9 +114,9 @@ it("never reads other hosts' keys, at startup or later", async () => {
 
 it.each([
   ['a small store', 0, {}, false, []],
-  ['a large store in which a wanted key has no lease', SCANNED_KEYS_MAX, {}, true, []],
+  ['a large store in which a desired key has no lease', SCANNED_KEYS_MAX, {}, true, []],
   ['a large store with --cleanup', SCANNED_KEYS_MAX, { scansAll: true }, false, []],
-  ['no other large store', SCANNED_KEYS_MAX, {}, false, ['/services/stale/h1:stale:80']],
+  ['a large store only in those cases', SCANNED_KEYS_MAX, {}, false, ['/services/stale/h1:stale:80']],
 ])('finds stale keys without a lease in %s', async (_, others, options, isMigrating, remaining) => {
   await putForeignKeys('/services/', others, '10.0.0.2:80');
   await client.put('/services/stale/h1:stale:80', '10.0.0.1:81');
@@ -246,10 +246,10 @@ describe('a restart with a state directory', () => {
 
   it.each([
     ['removes an explicit ID on a lease that was handed over', 'h1', true, [], 0],
-    ['removes an explicit ID next to a wanted default ID', 'h1', false, [service('web')], 0],
+    ['removes an explicit ID when the default ID is desired', 'h1', false, [service('web')], 0],
     ['keeps an explicit ID on an unknown lease', 'h1', false, [{ ...service('web'), id: 'moved' }], 1],
     ['keeps the keys of the node whose directory was copied', 'h2', true, [], 1],
-    ['keeps the keys of a node that used an ID of this host', 'h2', false, [service('web')], 1],
+    ["keeps the keys of a node that used one of this host's IDs", 'h2', false, [service('web')], 1],
   ])('%s', async (_, hostname, isHandedOver, kept, remaining) => {
     await (await start([...kept, { ...service('db'), id: 'main' }], { stateDir, hostname })).stop({ kind: 'restart' });
     await client.put(`${FAILURES_PREFIX}db/main`, '{}', { lease: (await read())[0]!.lease });
@@ -262,9 +262,9 @@ describe('a restart with a state directory', () => {
     ['the TTL has changed', { ttlSeconds: 500 }, () => {}],
     ['a layout was removed', { layouts: createDefaultLayouts().slice(0, 1) }, () => {}],
     ['the lease has expired', {}, (lease) => client.leaseRevoke(lease)],
-    ['an instance is gone', {}, (lease) => client.put('/services/db/h1:db:80', '10.0.0.1:81', { lease })],
-    ['the file is damaged', {}, () => writeFile(join(stateDir, HANDOVER_FILE), '\0\nffffffffffffffff\n0\n')],
-    ['another process has resumed the old one', {}, () => start([service('web')], { stateDir })],
+    ['an instance no longer exists', {}, (lease) => client.put('/services/db/h1:db:80', '10.0.0.1:81', { lease })],
+    ['the file is corrupt', {}, () => writeFile(join(stateDir, HANDOVER_FILE), '\0\nffffffffffffffff\n0\n')],
+    ['another process has resumed the old lease', {}, () => start([service('web')], { stateDir })],
   ])('acquires a new lease if %s', async (_, options, interfere) => {
     await (await start([service('web')], { stateDir })).stop({ kind: 'restart' });
     const { lease } = (await read())[0]!;

@@ -77,7 +77,7 @@ function startReconciler(
       registry: new EtcdRegistry(storeClient),
       log,
       desired: () => buildEntries(services, options.layouts ?? layouts),
-      complete: () => complete,
+      isComplete: () => complete,
       onChange: ({ kind, service: { name }, value, previous }: ServiceChange) =>
         void changes.push([kind, name, ...(previous === undefined ? [] : [previous]), value].join(' ')),
     },
@@ -106,7 +106,7 @@ function createClient(endpoint = store.endpoint): Client {
 }
 
 /** Wraps `watch` so that `active` returns the number of established watches that are still open. */
-function trackWatches(tracked: Client): { client: Client; active: () => number } {
+function trackWatches(tracked: Client): { client: Client; activeCount: () => number } {
   const created = new Set<object>();
   const watch = tracked.watch.bind(tracked);
   tracked.watch = async function* (key, options?: WatchOptions) {
@@ -117,7 +117,7 @@ function trackWatches(tracked: Client): { client: Client; active: () => number }
       created.delete(id);
     }
   };
-  return { client: tracked, active: () => created.size };
+  return { client: tracked, activeCount: () => created.size };
 }
 
 describe('Reconciler', () => {
@@ -235,13 +235,13 @@ describe('Reconciler', () => {
     ['overwritten', (key: string) => client.put(key, 'nonsense')],
     ['detached from its lease', (key: string) => client.put(key, '10.0.0.1:1')],
     [
-      'overwritten on its lease',
+      'overwritten with the same lease',
       (key: string) => client.putRequest({ key: utf8ToByteString(key), value: Buffer.from('x'), ignore_lease: true }),
     ],
   ])('repairs a key that was %s, without waiting for a periodic check', async (_, damage) => {
     const relay = await startRelay(store.endpoint);
     cleanups.push(() => relay.close());
-    const { client: own, active } = trackWatches(createClient(relay.endpoint));
+    const { client: own, activeCount: active } = trackWatches(createClient(relay.endpoint));
     const { setDesired: want } = startReconciler({ verifyMs: 3_600_000 }, own);
     await want(service('a', 1), service('b', 2));
     const { pairs, leases } = await readContents(client, prefix);
@@ -259,7 +259,7 @@ describe('Reconciler', () => {
   });
 
   it('periodically repairs keys beyond the watch limit', async () => {
-    const { client: own, active } = trackWatches(createClient());
+    const { client: own, activeCount: active } = trackWatches(createClient());
     const { setDesired: want } = startReconciler({ verifyMs: 200 }, own);
     await want(...Array.from({ length: WATCHED_KEYS_MAX + 1 }, (_, i) => service(`s${i}`, 1)));
     await expect.poll(active).toBe(WATCHED_KEYS_MAX);
@@ -271,7 +271,7 @@ describe('Reconciler', () => {
   });
 
   it('rate-limits repairs while another client keeps deleting a key', async () => {
-    const { client: own, active } = trackWatches(createClient());
+    const { client: own, activeCount: active } = trackWatches(createClient());
     const { setDesired: want } = startReconciler({}, own);
     await want(service('a', 1));
     await expect.poll(active).toBe(1);

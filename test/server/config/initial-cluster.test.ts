@@ -17,7 +17,7 @@ describe('parseInitialCluster()', () => {
 
 describe('resolveInitialMembers()', () => {
   it('returns only this member by default', () => {
-    const { members, own } = read();
+    const { members, self: own } = read();
     expect(members).toEqual([own]);
     expect(own).toEqual({ id: 0x8e9e05c52164694dn, name: 'default', peerUrls: ['http://localhost:2380'] });
   });
@@ -27,8 +27,8 @@ describe('resolveInitialMembers()', () => {
     const a = read('--name', 'a', '--initial-advertise-peer-urls', 'http://a:1', ...cluster);
     const b = read('--name', 'b', '--initial-advertise-peer-urls', 'http://b:1,http://b:2', ...cluster);
     expect(a.members).toEqual(b.members);
-    expect({ aOwnName: a.own.name, bOwnName: b.own.name }).toEqual({ aOwnName: 'a', bOwnName: 'b' });
-    expect(b.own.id).toBe(computeMemberId(['http://b:1', 'http://b:2'], 't'));
+    expect({ aOwnName: a.self.name, bOwnName: b.self.name }).toEqual({ aOwnName: 'a', bOwnName: 'b' });
+    expect(b.self.id).toBe(computeMemberId(['http://b:1', 'http://b:2'], 't'));
   });
 
   it.each([

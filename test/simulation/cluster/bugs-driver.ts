@@ -28,7 +28,7 @@ const FORWARDING_SETTINGS = {
 
 export const DRIVER_BUGS: readonly PlantedBug[] = [
   {
-    name: 'a forwarded batch that is taken every time it arrives',
+    name: 'forwarded batches are not deduplicated',
     patches: [
       {
         file: 'core/node/forward-inbox',
@@ -41,7 +41,7 @@ export const DRIVER_BUGS: readonly PlantedBug[] = [
     schedulesMax: 10,
   },
   {
-    name: 'a forwarded batch that is sent again to another leader',
+    name: 'a forwarded batch is resent to a different leader',
     patches: [
       {
         file: 'core/node/forwards',
@@ -54,14 +54,14 @@ export const DRIVER_BUGS: readonly PlantedBug[] = [
     schedulesMax: 50,
   },
   {
-    name: 'a forwarded batch given up while its term may go on',
+    name: 'a forwarded batch is abandoned before its term has ended',
     patches: [{ file: 'core/node/forwards', find: 'if (batch.term < term)', replace: 'if (batch.term <= term)' }],
     settings: FORWARDING_SETTINGS,
     checkers: ['state', 'replay', 'assert'],
     schedulesMax: 20,
   },
   {
-    name: 'a snapshot after which unknown requests are asked for again',
+    name: 'requests with an unknown outcome are retried after a snapshot',
     patches: [
       {
         file: 'core/node/forwards',
@@ -74,7 +74,7 @@ export const DRIVER_BUGS: readonly PlantedBug[] = [
     schedulesMax: 100,
   },
   {
-    name: 'a lease renewed by a leader that has been replaced (#12528)',
+    name: 'a deposed leader renews a lease (#12528)',
     patches: [
       {
         file: 'core/node/lease-operations',
@@ -96,7 +96,7 @@ export const DRIVER_BUGS: readonly PlantedBug[] = [
     schedulesMax: 100,
   },
   {
-    name: 'reads that wait for the index and not for its entries',
+    name: 'reads wait for the read index but not for its entries to be applied',
     patches: [
       {
         file: 'core/node/reads',
@@ -109,7 +109,7 @@ export const DRIVER_BUGS: readonly PlantedBug[] = [
     schedulesMax: 20,
   },
   {
-    name: 'a log that is cut before the state is durable (reliability rule 6)',
+    name: 'the log is trimmed before the state is durable (reliability rule 6)',
     patches: [
       {
         file: 'core/node/backend-commits',
@@ -129,7 +129,7 @@ export const DRIVER_BUGS: readonly PlantedBug[] = [
     schedulesMax: 20,
   },
   {
-    name: 'a log that is reset before the snapshot is installed',
+    name: 'the log is reset before the snapshot is installed',
     patches: [
       {
         file: 'core/node/log-writer',
@@ -143,7 +143,7 @@ export const DRIVER_BUGS: readonly PlantedBug[] = [
     schedulesMax: 50,
   },
   {
-    name: 'a vote that a snapshot makes a member forget',
+    name: "installing a snapshot erases the member's vote",
     patches: [
       {
         file: 'core/node/log-writer',
@@ -156,7 +156,7 @@ export const DRIVER_BUGS: readonly PlantedBug[] = [
     schedulesMax: 20,
   },
   {
-    name: 'a start after a snapshot whose log has not followed (#13766)',
+    name: 'startup does not reset a log that lags behind the snapshot (#13766)',
     patches: [
       {
         file: 'core/log/after-snapshot',
@@ -169,7 +169,7 @@ export const DRIVER_BUGS: readonly PlantedBug[] = [
     schedulesMax: 100,
   },
   {
-    name: 'a chunk of a snapshot that is taken twice',
+    name: 'a duplicate snapshot chunk is accepted',
     patches: [
       {
         file: 'core/node/snapshot-receiver',
@@ -187,14 +187,14 @@ export const DRIVER_BUGS: readonly PlantedBug[] = [
     schedulesMax: 100,
   },
   {
-    name: 'ids of requests that begin anew with every start',
+    name: 'request IDs are reused after a restart',
     patches: [{ file: 'core/node/id-generator', find: 'BigInt(Math.floor(nowMs)) << COUNT_BITS', replace: '1n' }],
     settings: { faults: ['kill', 'crashAll'], strokeMs: 1_000 },
     checkers: ['state', 'replay', 'assert'],
     schedulesMax: 10,
   },
   {
-    name: 'a new leader that lets leases run out before it has applied what came before',
+    name: 'a new leader expires leases before applying earlier entries',
     patches: [
       {
         file: 'core/lease/lessor',

@@ -19,7 +19,7 @@ export const TURNOVER_SETTINGS = {
 
 export const MEMBERSHIP_BUGS: readonly PlantedBug[] = [
   {
-    name: 'a member that answers only those whom its own log names',
+    name: 'a member responds only to peers listed in its own log',
     patches: [
       {
         file: 'server/member/peer/address-book',

@@ -20,7 +20,7 @@ const MEMBERSHIP_CHURN = {
 
 export const RAFT_BUGS: readonly PlantedBug[] = [
   {
-    name: 'a leader that counts what its own disk does not have yet (#14370)',
+    name: 'the leader counts its own unsynced entries toward quorum (#14370)',
     patches: [
       {
         file: 'core/raft/leadership',
@@ -34,7 +34,7 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
     schedulesMax: 100,
   },
   {
-    name: 'entries of earlier terms committed by counting (paper figure 8)',
+    name: 'entries from earlier terms are committed by counting replicas (paper figure 8)',
     patches: [
       {
         file: 'core/raft/leadership',
@@ -68,7 +68,7 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
     schedulesMax: 300,
   },
   {
-    name: 'votes for candidates whose log is behind (paper 5.4.1)',
+    name: 'votes are granted to candidates with outdated logs (paper 5.4.1)',
     patches: [
       { file: 'core/raft/election', find: ' && this.#log.isUpToDate(message.index, message.log_term)', replace: '' },
     ],
@@ -77,7 +77,7 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
     schedulesMax: 50,
   },
   {
-    name: 'two votes in one term',
+    name: 'a member votes twice in one term',
     patches: [
       {
         file: 'core/raft/election',
@@ -90,7 +90,7 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
     schedulesMax: 100,
   },
   {
-    name: 'a vote that leaves before it is durable',
+    name: 'a vote is sent before it is durable',
     patches: [
       {
         file: 'core/raft/outbox',
@@ -102,7 +102,7 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
     schedulesMax: 5,
   },
   {
-    name: 'an old APPEND that cuts the log (paper figure 2, AppendEntries 3)',
+    name: 'a stale APPEND truncates the log (paper figure 2, AppendEntries 3)',
     patches: [
       {
         file: 'core/raft/log',
@@ -116,7 +116,7 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
     schedulesMax: 200,
   },
   {
-    name: 'entries taken without looking at the one before (paper figure 2, AppendEntries 2)',
+    name: 'entries are appended without checking the previous entry (paper figure 2, AppendEntries 2)',
     patches: [
       {
         file: 'core/raft/log',
@@ -129,7 +129,7 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
     schedulesMax: 50,
   },
   {
-    name: 'a heartbeat that commits what its receiver may not have',
+    name: 'a heartbeat commits entries that the follower may not have',
     patches: [
       {
         file: 'core/raft/replication',
@@ -147,7 +147,7 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
     schedulesMax: 100,
   },
   {
-    name: 'a ReadIndex round that is used twice (#20418)',
+    name: 'a ReadIndex round is reused (#20418)',
     patches: [
       {
         file: 'core/raft/read-only',
@@ -165,7 +165,7 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
     schedulesMax: 50,
   },
   {
-    name: 'a ReadIndex before the first commit of the term (PR 12762)',
+    name: "ReadIndex is served before the term's first commit (PR 12762)",
     patches: [
       {
         file: 'core/raft/leadership',
@@ -178,7 +178,7 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
     schedulesMax: 200,
   },
   {
-    name: 'a change of members before the first commit of the term (Ongaro 2015)',
+    name: "a membership change is accepted before the term's first commit (Ongaro 2015)",
     patches: [
       {
         file: 'core/raft/leadership',
@@ -212,7 +212,7 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
     schedulesMax: 1_000,
   },
   {
-    name: 'several changes of members at a time',
+    name: 'concurrent membership changes are allowed',
     patches: [
       {
         file: 'core/raft/leadership',
@@ -230,7 +230,7 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
     schedulesMax: 300,
   },
   {
-    name: 'learners whose logs count for commits',
+    name: 'learners count toward the commit quorum',
     patches: [
       {
         file: 'core/raft/tracker',
@@ -259,7 +259,7 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
     schedulesMax: 300,
   },
   {
-    name: 'a removed member that still counts (raft#300)',
+    name: 'a removed member still counts toward quorum (raft#300)',
     patches: [
       {
         file: 'core/raft/conf-change',
@@ -272,14 +272,14 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
     schedulesMax: 50,
   },
   {
-    name: 'a snapshot whose configuration is not taken over (raft@e515a67)',
+    name: "a snapshot's configuration is not applied (raft@e515a67)",
     patches: [{ file: 'core/raft/follower', find: 'this.#tracker.switchTo(conf, index);', replace: '' }],
     settings: MEMBERSHIP_CHURN,
     checkers: ['liveness', 'assert', 'state', 'start'],
     schedulesMax: 50,
   },
   {
-    name: 'a follower whose term is ahead and whom nobody hears (#8501)',
+    name: 'a follower with a higher term never notifies the leader (#8501)',
     patches: [
       {
         file: 'core/raft/election',
@@ -298,7 +298,7 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
     schedulesMax: 200,
   },
   {
-    name: 'a candidate of an old term whom nobody answers (#9586)',
+    name: 'vote requests with a stale term get no response (#9586)',
     patches: [
       {
         file: 'core/raft/election',
@@ -324,7 +324,7 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
     schedulesMax: 300,
   },
   {
-    name: 'acknowledgements that free nothing in flight (raft#54)',
+    name: 'acknowledgments do not free in-flight slots (raft#54)',
     patches: [{ file: 'core/raft/replication', find: 'peer.inflights.freeUpTo(message.index);', replace: ';' }],
     settings: { faultMs: 25_000, faults: [], loss: 0, thinkMs: 10, clients: 5, jitterMs: 0, spike: 0 },
     checkers: ['liveness'],

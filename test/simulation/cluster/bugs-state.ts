@@ -13,20 +13,20 @@ const COMPACTION_SETTINGS = { compactions: 0.1, keys: 2, watchers: 3 } as const;
 
 export const STATE_BUGS: readonly PlantedBug[] = [
   {
-    name: 'authors that are not stored with their changes',
+    name: 'authors are not stored with their changes',
     patches: [{ file: 'core/apply/state-machine', find: 'this.store.authors.flush();', replace: '' }],
     settings: { faults: ['kill', 'crashAll'], strokeMs: 1_000 },
     checkers: ['state'],
     schedulesMax: 10,
   },
   {
-    name: 'a time that only the leader knows',
+    name: 'entry timestamps are not replicated to followers',
     patches: [{ file: 'core/node/entry-time', find: 'stamped[at] = rest;', replace: '' }],
     checkers: ['state', 'assert'],
     schedulesMax: 10,
   },
   {
-    name: 'an applied index stored ahead of its entry (#13766)',
+    name: 'the applied index is persisted ahead of its entry (#13766)',
     patches: [
       {
         file: 'core/apply/state-machine',
@@ -38,7 +38,7 @@ export const STATE_BUGS: readonly PlantedBug[] = [
     schedulesMax: 10,
   },
   {
-    name: 'an applied index that is stored without its effects',
+    name: "the applied index is persisted without the entry's effects",
     patches: [
       {
         file: 'server/storage/memory/memory-backend',
@@ -52,7 +52,7 @@ export const STATE_BUGS: readonly PlantedBug[] = [
     schedulesMax: 10,
   },
   {
-    name: 'a configuration that is not stored when it changes (#19557)',
+    name: 'configuration changes are not persisted (#19557)',
     patches: [
       {
         file: 'core/apply/applied',
@@ -65,7 +65,7 @@ export const STATE_BUGS: readonly PlantedBug[] = [
     schedulesMax: 50,
   },
   {
-    name: 'members that a snapshot does not bring (#14571)',
+    name: 'membership is not restored from a snapshot (#14571)',
     patches: [
       {
         file: 'core/apply/state-machine',
@@ -78,7 +78,7 @@ export const STATE_BUGS: readonly PlantedBug[] = [
     schedulesMax: 50,
   },
   {
-    name: 'a snapshot adopted before it is durable',
+    name: 'a snapshot is installed before it is durable',
     patches: [
       {
         file: 'core/apply/state-writer',
@@ -91,7 +91,7 @@ export const STATE_BUGS: readonly PlantedBug[] = [
     schedulesMax: 50,
   },
   {
-    name: 'a snapshot that leaves a bucket out',
+    name: 'a snapshot omits a bucket',
     patches: [
       {
         file: 'core/apply/state-reader',
@@ -104,14 +104,14 @@ export const STATE_BUGS: readonly PlantedBug[] = [
     schedulesMax: 50,
   },
   {
-    name: 'watchers that a snapshot leaves where they were (#15271)',
+    name: 'watchers do not catch up after a snapshot (#15271)',
     patches: [{ file: 'core/watch/watch-hub', find: 'if (from <= store.revision)', replace: 'if (from < 0)' }],
     settings: { ...SNAPSHOT_SETTINGS, watchers: 3 },
     checkers: ['watch'],
     schedulesMax: 100,
   },
   {
-    name: 'watchers that a snapshot sends back in time (#15271)',
+    name: 'watchers are rewound after a snapshot (#15271)',
     patches: [
       {
         file: 'core/watch/watch-hub',
@@ -124,14 +124,14 @@ export const STATE_BUGS: readonly PlantedBug[] = [
     schedulesMax: 100,
   },
   {
-    name: 'progress that overtakes events (#15220)',
+    name: 'a progress notification overtakes events (#15220)',
     patches: [{ file: 'core/watch/watch-stream', find: 'this.unsynced.size > 0 ||', replace: '' }],
     settings: { watchers: 3, slowReader: 0.2, thinkMs: 10 },
     checkers: ['watch'],
     schedulesMax: 50,
   },
   {
-    name: 'events that a slow watcher gets twice (#17247)',
+    name: 'a slow watcher receives duplicate events (#17247)',
     patches: [
       {
         file: 'core/watch/catch-up',
@@ -144,7 +144,7 @@ export const STATE_BUGS: readonly PlantedBug[] = [
     schedulesMax: 100,
   },
   {
-    name: 'a compaction at a delete that drops it (#18089)',
+    name: "compacting at a delete's revision drops the tombstone (#18089)",
     patches: [
       {
         file: 'core/mvcc/key-index',
@@ -157,7 +157,7 @@ export const STATE_BUGS: readonly PlantedBug[] = [
     schedulesMax: 200,
   },
   {
-    name: 'a compaction that takes what can still be read',
+    name: 'compaction removes revisions that are still readable',
     patches: [
       {
         file: 'core/mvcc/key-index',
@@ -170,7 +170,7 @@ export const STATE_BUGS: readonly PlantedBug[] = [
     schedulesMax: 20,
   },
   {
-    name: 'a transaction whose answer depends on how far a compaction has come (#18667)',
+    name: "a transaction's result depends on compaction progress (#18667)",
     patches: [
       { file: 'core/apply/txn', find: 'revision < this.#store.compactRevision', replace: 'revision < 0' },
       { file: 'core/mvcc/reader', find: 'if (revision < view.compacted)', replace: 'if (revision < 0)' },
@@ -180,7 +180,7 @@ export const STATE_BUGS: readonly PlantedBug[] = [
     schedulesMax: 50,
   },
   {
-    name: 'a renewal that leaves its checkpoint in the log (PR 13508)',
+    name: 'a renewal leaves a stale checkpoint in the log (PR 13508)',
     patches: [
       {
         file: 'core/lease/checkpoints',
@@ -203,7 +203,7 @@ export const STATE_BUGS: readonly PlantedBug[] = [
     schedulesMax: 300,
   },
   {
-    name: 'a lease that can be renewed after its time (PR 20615)',
+    name: 'an expired lease can be renewed (PR 20615)',
     patches: [
       { file: 'core/lease/lessor', find: 'if (this.#expiryMs(lease) <= now)', replace: 'if (lease.expiresAtMs < 0)' },
     ],
@@ -212,14 +212,14 @@ export const STATE_BUGS: readonly PlantedBug[] = [
     schedulesMax: 200,
   },
   {
-    name: 'keys that a restart takes off their lease',
+    name: 'a restart detaches keys from their lease',
     patches: [{ file: 'core/mvcc/restore', find: 'leases.attach(lease, key);', replace: ';' }],
     settings: { leases: 0.5, faults: ['kill', 'crashAll'], strokeMs: 1_000 },
     checkers: ANY_CHECKER,
     schedulesMax: 20,
   },
   {
-    name: 'an update of a member that makes a learner a voter (#21694)',
+    name: 'a member update promotes a learner to voter (#21694)',
     patches: [
       {
         file: 'core/membership/membership',

@@ -20,20 +20,20 @@ export interface Bug {
   /** Replaces the barrier that a client's linearizable read waits on. */
   read?: Node['linearizableRead'];
   /** Number of times a client proposes each request. */
-  proposals?: number;
+  proposalsPerRequest?: number;
   /** Converts true time to the member's clock time, in milliseconds. */
   clock?: (ms: number) => number;
   /**
    * Disables the check that votes and acknowledgments are durable before they are sent, so that the bug can be detected
    * only by its effects.
    */
-  unwatchedDisk?: boolean;
+  skipsDurabilityCheck?: boolean;
   /** A power loss discards writes acknowledged within this many milliseconds before it. */
   lyingDiskMs?: number;
   /** Decides whether a watch response is delivered to its client. */
   watchResponse?: (response: WatchResponse) => boolean;
   /** Added to the revision from which a watch resumes. */
-  resumeSkips?: number;
+  resumeRevisionOffset?: number;
   /** Whether backend commits omit key rows. */
   commitLosesKeys?: boolean;
 }
@@ -99,9 +99,9 @@ function dropEveryNthResponse(n: number): NonNullable<Bug['watchResponse']> {
 /** Bug factories. Each run gets a new instance. */
 export const BUGS = {
   hastyLog: () => ({ wal: withEarlyAck }),
-  hastyLogUnwatched: () => ({ wal: withEarlyAck, unwatchedDisk: true }),
-  lyingDisk: () => ({ lyingDiskMs: 300, unwatchedDisk: true }),
-  votelessLog: () => ({ wal: withoutPersistedVote, unwatchedDisk: true }),
+  hastyLogUnwatched: () => ({ wal: withEarlyAck, skipsDurabilityCheck: true }),
+  lyingDisk: () => ({ lyingDiskMs: 300, skipsDurabilityCheck: true }),
+  votelessLog: () => ({ wal: withoutPersistedVote, skipsDurabilityCheck: true }),
   boastfulCandidate: () => ({
     message: rewriteRaftMessages((message) => {
       const candidate = message.type === VOTE || message.type === PRE_VOTE;
@@ -123,9 +123,9 @@ export const BUGS = {
   skippingMachine: () => ({ machine: createSkippingMachine() }),
   commitLosesKeys: () => ({ commitLosesKeys: true }),
   localReads: () => ({ read: (done: () => void) => done() }),
-  proposedTwice: () => ({ proposals: 2 }),
+  proposedTwice: () => ({ proposalsPerRequest: 2 }),
   fastClock: () => ({ clock: (ms: number) => ms * 2 }),
   lossyWatch: () => ({ watchResponse: dropEveryNthResponse(40) }),
-  resumedLate: () => ({ resumeSkips: 1 }),
+  resumedLate: () => ({ resumeRevisionOffset: 1 }),
 } as const satisfies Record<string, () => Bug>;
 export type BugName = keyof typeof BUGS;

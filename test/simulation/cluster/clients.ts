@@ -24,7 +24,7 @@ const INDETERMINATE_ERRORS: readonly string[] = ['Timeout', 'Stopped'];
 export interface OperationHistory {
   readonly operations: Operation[];
   /** A logical clock that orders calls and returns. */
-  moment: number;
+  logicalTime: number;
 }
 
 /** An operation to perform: either a replicated request or a read. */
@@ -75,7 +75,7 @@ export class Client {
   }
 
   start(): void {
-    this.#host.time.after(this.#prng.float() * this.#host.settings.thinkMs, () => this.#startNextOperation());
+    this.#host.time.schedule(this.#prng.float() * this.#host.settings.thinkMs, () => this.#startNextOperation());
   }
 
   #startNextOperation(): void {
@@ -86,7 +86,7 @@ export class Client {
       id: this.#history.operations.length,
       client: this.#number,
       what: spec.what,
-      calledAt: ++this.#history.moment,
+      calledAt: ++this.#history.logicalTime,
       returnedAt: Number.POSITIVE_INFINITY,
       calledMs: this.#host.time.nowMs,
       request: spec.request,
@@ -98,7 +98,7 @@ export class Client {
     };
     if (spec.lease === undefined) this.#history.operations.push(operation);
     const generation = ++this.#generation;
-    this.#host.time.after(this.#host.settings.clientTimeoutMs, () => {
+    this.#host.time.schedule(this.#host.settings.clientTimeoutMs, () => {
       if (generation === this.#generation) this.#finish('clientTimeout');
     });
     this.#attempt(operation, spec, generation);
@@ -153,18 +153,18 @@ export class Client {
 
   #attempt(operation: Operation, spec: OperationSpec, generation: number): void {
     const member = this.#target;
-    this.#host.time.after(NETWORK_DELAY_MS, () => {
+    this.#host.time.schedule(NETWORK_DELAY_MS, () => {
       if (generation !== this.#generation) return;
       // A learner serves only local reads; etcd clients get an error for anything else.
       const canServe = member.node !== undefined && (operation.local || !member.node.status().isLearner);
       if (!member.alive || !canServe) this.#retryOnAnotherMember(operation, spec, generation);
-      else member.enter(() => this.#execute(member, operation, spec, generation));
+      else member.dispatch(() => this.#execute(member, operation, spec, generation));
     });
   }
 
   #retryOnAnotherMember(operation: Operation, spec: OperationSpec, generation: number): void {
     this.#target = this.#pickMember();
-    this.#host.time.after(RETRY_MS, () => {
+    this.#host.time.schedule(RETRY_MS, () => {
       if (generation === this.#generation) this.#attempt(operation, spec, generation);
     });
   }
@@ -184,7 +184,7 @@ export class Client {
   }
 
   #write(member: Member, operation: Operation, request: ProposedRequest, reply: Reply): void {
-    for (let copy = 0; copy < (this.#host.bug.proposals ?? 1); copy++) {
+    for (let copy = 0; copy < (this.#host.bug.proposalsPerRequest ?? 1); copy++) {
       const signature = {
         name: `client ${this.#number}`,
         verified: false,
@@ -246,14 +246,14 @@ export class Client {
     }
     operation.seen = seen;
     operation.revision = revision;
-    operation.returnedAt = ++this.#history.moment;
+    operation.returnedAt = ++this.#history.logicalTime;
     this.#newestRevision = Math.max(this.#newestRevision, revision);
     this.#finish(operation.local ? 'localRead' : 'read');
   }
 
   #recordWrite(operation: Operation, result: string): void {
     operation.result = result;
-    operation.returnedAt = ++this.#history.moment;
+    operation.returnedAt = ++this.#history.logicalTime;
     const response = JSON.parse(result) as { header?: { revision: number }; refused?: string };
     operation.revision = response.header?.revision ?? 0;
     this.#newestRevision = Math.max(this.#newestRevision, operation.revision);

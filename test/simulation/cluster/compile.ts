@@ -21,7 +21,7 @@ export interface CommandResult {
 export interface CompiledSimulator {
   readonly folder: string;
   /** Runs `npm run sim -- ARGS`. */
-  sim(...args: string[]): Promise<CommandResult>;
+  runSimulator(...args: string[]): Promise<CommandResult>;
   remove(): Promise<void>;
 }
 
@@ -35,7 +35,7 @@ export async function compile(): Promise<CompiledSimulator> {
   await copyFile(join(ROOT, 'package.json'), join(directory, 'package.json'));
   return {
     folder: directory,
-    async sim(...args) {
+    async runSimulator(...args) {
       const main = join(directory, 'test', 'simulation', 'cluster', 'main.js');
       try {
         const { stdout, stderr } = await run(process.execPath, [main, ...args], { maxBuffer: OUTPUT_BYTES_MAX });

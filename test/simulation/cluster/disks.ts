@@ -75,7 +75,7 @@ export class Disks {
     this.#log.capacityBytes = this.#log.list().reduce((bytes, name) => bytes + this.#log.size(name), 0);
   }
 
-  free(): void {
+  freeSpace(): void {
     this.#log.capacityBytes = Number.POSITIVE_INFINITY;
     this.#stalledUntilMs = 0;
   }

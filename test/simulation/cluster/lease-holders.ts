@@ -45,9 +45,12 @@ export class LeaseHolder {
 
   #scheduleNextCall(delayMs: number): void {
     const generation = ++this.#generation;
-    this.#host.time.after(delayMs, () => {
+    this.#host.time.schedule(delayMs, () => {
       if (this.stopped || generation !== this.#generation) return;
-      this.#host.time.after(TIMEOUT_MS, () => generation === this.#generation && this.#handleFailure('keeperTimeout'));
+      this.#host.time.schedule(
+        TIMEOUT_MS,
+        () => generation === this.#generation && this.#handleFailure('keeperTimeout'),
+      );
       if (this.#lease === undefined) this.#grant(generation);
       else this.#renew(generation, this.#lease);
     });
@@ -60,8 +63,8 @@ export class LeaseHolder {
     onResult: (result: T) => void,
   ): void {
     const member = this.#member;
-    this.#host.time.after(NETWORK_DELAY_MS, () => {
-      member.enter(() => {
+    this.#host.time.schedule(NETWORK_DELAY_MS, () => {
+      member.dispatch(() => {
         if (member.node === undefined || member.node.status().isLearner) return;
         invoke(member, (result) =>
           member.schedule(NETWORK_DELAY_MS, () => generation === this.#generation && onResult(result)),

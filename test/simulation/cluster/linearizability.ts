@@ -46,16 +46,16 @@ function apply(action: KeyAction, value: Value): { value: Value } | false {
 
 /** Builds a chronological linked list of all calls and returns, and returns its head. */
 function buildEventList(steps: readonly Step[]): HistoryEvent {
-  const times: { at: number; order: number; moment: HistoryEvent }[] = [];
+  const times: { at: number; order: number; event: HistoryEvent }[] = [];
   for (const [step, { calledAt, returnedAt }] of steps.entries()) {
     const end: HistoryEvent = { step, end: undefined, before: undefined, after: undefined };
-    times.push({ at: calledAt, order: 0, moment: { step, end, before: undefined, after: undefined } });
-    times.push({ at: returnedAt, order: 1, moment: end });
+    times.push({ at: calledAt, order: 0, event: { step, end, before: undefined, after: undefined } });
+    times.push({ at: returnedAt, order: 1, event: end });
   }
   times.sort((a, b) => (a.at === b.at ? a.order - b.order : a.at - b.at));
   const head: HistoryEvent = { step: -1, end: undefined, before: undefined, after: undefined };
   let last = head;
-  for (const { moment } of times) {
+  for (const { event: moment } of times) {
     last.after = moment;
     moment.before = last;
     last = moment;
@@ -79,7 +79,7 @@ interface Choice {
   readonly value: Value;
   readonly candidates: readonly HistoryEvent[];
   /** The index of the chosen candidate. */
-  taken: number;
+  chosenIndex: number;
 }
 
 class Search {
@@ -112,7 +112,7 @@ class Search {
       if (last === undefined) return false;
       this.#undo(last);
       candidates = last.candidates;
-      next = last.taken + 1;
+      next = last.chosenIndex + 1;
     }
     return true;
   }
@@ -136,7 +136,7 @@ class Search {
       if (next === false) continue;
       const done = this.#done | (1n << BigInt(event.step));
       if (this.#deadEnds.size > 0 && this.#deadEnds.has(this.#toCacheKey(done, next.value))) continue;
-      this.#path.push({ value: this.#value, candidates, taken: at });
+      this.#path.push({ value: this.#value, candidates, chosenIndex: at });
       this.#done = done;
       this.#value = next.value;
       unlink(event);
@@ -146,7 +146,7 @@ class Search {
     return candidates.length;
   }
 
-  #undo({ value, candidates, taken }: Choice): void {
+  #undo({ value, candidates, chosenIndex: taken }: Choice): void {
     const event = candidates[taken]!;
     relink(event.end!);
     relink(event);

@@ -47,7 +47,7 @@ async function runSweep(): Promise<boolean> {
     from: readNumberFlag('from'),
     settings: JSON.parse(values.settings) as Partial<Settings>,
     workers: readNumberFlag('workers'),
-    shrinks: !values['no-shrink'],
+    shouldShrink: !values['no-shrink'],
     print: console.log,
   });
   return sweep.run();

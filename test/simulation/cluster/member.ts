@@ -1,6 +1,6 @@
 /**
  * A simulated member, assembled from production components just as the server does it, but with in-memory disks and its
- * own clock. This module owns starting, crashing and pausing. All input goes through `enter`, so a dead member receives
+ * own clock. This module owns starting, crashing and pausing. All input goes through `dispatch`, so a dead member receives
  * nothing and a paused member receives it after resuming.
  */
 import { createStateMachine } from '../../../core/apply/create.ts';
@@ -108,13 +108,13 @@ export class Member {
   /** Runs `task` on this member after `delayMs`, unless it has crashed by then. */
   schedule(delayMs: number, task: () => void): void {
     const incarnation = this.#incarnation;
-    this.#host.time.after(delayMs, () => {
-      if (incarnation === this.#incarnation) this.enter(task);
+    this.#host.time.schedule(delayMs, () => {
+      if (incarnation === this.#incarnation) this.dispatch(task);
     });
   }
 
   /** Runs `task` on this member immediately, or on resume if it is paused. Drops the task if the member is dead. */
-  enter(task: () => void): void {
+  dispatch(task: () => void): void {
     if (!this.alive) return;
     if (this.paused) {
       this.#backlog.push({ run: this.#incarnation, task });
@@ -152,7 +152,7 @@ export class Member {
   resume(): void {
     this.#host.tally.note(this.#host.time.nowMs, Number(this.id), 'resumed');
     this.paused = false;
-    for (const { run, task } of this.#backlog.splice(0)) if (run === this.#incarnation) this.enter(task);
+    for (const { run, task } of this.#backlog.splice(0)) if (run === this.#incarnation) this.dispatch(task);
   }
 
   failSync(): boolean {
@@ -170,7 +170,7 @@ export class Member {
   clearFaults(): void {
     this.#armedCrashPoints.clear();
     this.#shouldFailCommit = false;
-    this.disks.free();
+    this.disks.freeSpace();
     if (this.paused) this.resume();
   }
 
@@ -194,7 +194,7 @@ export class Member {
 
   /** Shuts down gracefully, as on SIGTERM: transfers leadership, completes pending requests and closes the log. */
   stop(): void {
-    this.enter(() => {
+    this.dispatch(() => {
       const { node } = this;
       node?.transferToSuccessor(() =>
         node.stop((error) => {
@@ -322,7 +322,7 @@ export class Member {
       peerURLs: [buildPeerUrl(ID)],
     }));
     // A joining member gets the member list from an existing member.
-    const members = founders.length > 0 ? founders : this.#host.places.latest;
+    const members = founders.length > 0 ? founders : this.#host.places.latestMembers;
     machine.bootstrap(members, createConfState(this.#founders));
     machine.commit((failure) => {
       if (failure !== undefined) return this.#exitWithError(failure);
@@ -437,11 +437,11 @@ export class Member {
   /** Ticks do not accumulate while the process is paused: only one stays pending. */
   #scheduleTick(delayMs: number): void {
     const incarnation = this.#incarnation;
-    this.#host.time.after(delayMs / this.#clockRate, () => {
+    this.#host.time.schedule(delayMs / this.#clockRate, () => {
       if (incarnation !== this.#incarnation) return;
       if (this.paused) this.#host.tally.count('tickInPause');
       else {
-        this.enter(() => this.node?.tick());
+        this.dispatch(() => this.node?.tick());
         for (const id of this.#urls.keys()) if (id !== this.id) this.#host.announce(this, id);
         if (this.#addresses.expire(this.#host.time.nowMs)) this.#refreshPeerUrls();
       }

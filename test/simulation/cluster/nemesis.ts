@@ -62,7 +62,7 @@ export class Nemesis {
   start(): void {
     const { faults, strokeMs } = this.#host.settings;
     if (faults.length === 0) return;
-    this.#host.time.after(this.#prng.float() * 2 * strokeMs, () => {
+    this.#host.time.schedule(this.#prng.float() * 2 * strokeMs, () => {
       if (this.#isStopped) return;
       this.#inject(faults[this.#prng.int(faults.length)]!);
       this.start();
@@ -92,7 +92,7 @@ export class Nemesis {
   /** Restarts a crashed member after a random delay. */
   scheduleRestart(member: Member): void {
     if (this.staysDead.has(member)) return;
-    this.#host.time.after(this.#prng.float() * RESTART_MS, () => {
+    this.#host.time.schedule(this.#prng.float() * RESTART_MS, () => {
       if (!this.staysDead.has(member)) member.start();
     });
   }
@@ -132,7 +132,7 @@ export class Nemesis {
   /** Heals a fault after a random delay, or when the fault phase ends. */
   #healLater(heal: () => void): void {
     this.#healers.push(heal);
-    this.#host.time.after(this.#pickDurationMs(), heal);
+    this.#host.time.schedule(this.#pickDurationMs(), heal);
   }
 
   #cut(from: readonly Member[], to: readonly Member[], direction: 'there' | 'back' | 'both'): boolean {
@@ -166,7 +166,7 @@ export class Nemesis {
 
   #fillDisk(member: Member): boolean {
     member.disks.fill();
-    this.#healLater(() => member.disks.free());
+    this.#healLater(() => member.disks.freeSpace());
     return true;
   }
 
@@ -206,7 +206,7 @@ export class Nemesis {
     if (member.node === undefined || member.paused) return false;
     member.stop();
     const { incarnation: run } = member;
-    this.#host.time.after(STOP_MS_MAX, () => member.incarnation === run && member.crash(false));
+    this.#host.time.schedule(STOP_MS_MAX, () => member.incarnation === run && member.crash(false));
     return true;
   }
 
@@ -214,7 +214,7 @@ export class Nemesis {
     const to = this.#pickMember();
     const leader = this.#members.find((member) => member.isLeader);
     if (leader === undefined || leader === to) return false;
-    leader.enter(() =>
+    leader.dispatch(() =>
       leader.moveLeader(to.id, (error) => this.#host.tally.count(error ? 'transferFailed' : 'transferred')),
     );
     return true;

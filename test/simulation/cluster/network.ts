@@ -24,7 +24,7 @@ export class Network {
   onUnreachable: (from: bigint, to: bigint) => void = () => {};
   /** When set, messages are only delayed: no loss, duplication or jitter. */
   reliable = false;
-  delivered = 0;
+  deliveredCount = 0;
 
   constructor(settings: Settings, time: Timeline, tally: Tally, prng: Prng, deliver: (message: PeerMessage) => void) {
     this.#settings = settings;
@@ -60,12 +60,12 @@ export class Network {
       this.#tally.count('messageLate');
       delay += this.#prng.float() * spikeMs;
     }
-    this.#time.after(delay, () => {
+    this.#time.schedule(delay, () => {
       const message = decode(PeerMessage, bytes);
       // In-flight messages are lost when the link is cut.
       if (this.isCut(message.from, message.to)) this.#tally.count('messageCut');
       else {
-        this.delivered++;
+        this.deliveredCount++;
         this.#deliver(message);
       }
     });

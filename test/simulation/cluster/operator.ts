@@ -68,12 +68,12 @@ export class Operator {
   }
 
   /** Stops the remaining processes of removed members. */
-  rest(): void {
+  stopRemovedMembers(): void {
     for (const ghost of this.#ghosts) this.#host.discard(ghost);
   }
 
   #scheduleNextChange(): void {
-    this.#host.time.after(this.#prng.float() * 2 * this.#host.settings.memberChangeMs, () => {
+    this.#host.time.schedule(this.#prng.float() * 2 * this.#host.settings.memberChangeMs, () => {
       if (this.#isStopped) return;
       if (this.#changesInFlight < CHANGES_MAX) this.#requestChange();
       this.#scheduleNextChange();
@@ -81,7 +81,7 @@ export class Operator {
   }
 
   #scheduleReconcile(): void {
-    this.#host.time.after(POLL_INTERVAL_MS, () => {
+    this.#host.time.schedule(POLL_INTERVAL_MS, () => {
       this.#reconcileProcesses();
       this.#scheduleReconcile();
     });
@@ -103,7 +103,7 @@ export class Operator {
       if (!isRemoved || this.#ghosts.has(member)) continue;
       this.#ghosts.add(member);
       if (this.#isStopped) continue;
-      this.#host.time.after(this.#prng.float() * GHOST_MS_MAX, () => this.#host.discard(member));
+      this.#host.time.schedule(this.#prng.float() * GHOST_MS_MAX, () => this.#host.discard(member));
     }
   }
 
@@ -124,7 +124,7 @@ export class Operator {
   #requestChange(): void {
     const via = this.#pick(this.#host.members.filter(({ node }) => node !== undefined));
     if (via === undefined) return;
-    via.enter(() => {
+    via.dispatch(() => {
       const { node, machine } = via;
       if (node === undefined || machine === undefined) return;
       const { voters, learners } = machine.confState;
@@ -150,7 +150,7 @@ export class Operator {
         if (via.incarnation !== run) {
           if (isWaiting) this.#forgetLater(change);
           finish();
-        } else if (isWaiting) this.#host.time.after(POLL_INTERVAL_MS, poll);
+        } else if (isWaiting) this.#host.time.schedule(POLL_INTERVAL_MS, poll);
       };
       poll();
     });
@@ -182,7 +182,7 @@ export class Operator {
       if (mayStillApply(result)) return;
       const urlsToClose = result instanceof Error ? [url] : oldUrls;
       const delayMs = result instanceof Error ? 0 : this.#prng.float() * MOVE_MS_MAX;
-      time.after(delayMs, () => {
+      time.schedule(delayMs, () => {
         for (const urlToClose of urlsToClose) places.close(id, urlToClose);
         this.#moving.delete(id);
       });
@@ -199,7 +199,7 @@ export class Operator {
   }
 
   #forgetLater(change: Omit<MemberChange, 'id'>): void {
-    this.#host.time.after(PENDING_CHANGE_MS, () => this.pendingChanges.delete(change));
+    this.#host.time.schedule(PENDING_CHANGE_MS, () => this.pendingChanges.delete(change));
   }
 
   /**

@@ -40,7 +40,7 @@ export class PeerDirectory {
     this.#latestIndex = appliedIndex;
   }
 
-  get latest(): readonly MemberRow[] {
+  get latestMembers(): readonly MemberRow[] {
     return this.#latest;
   }
 }

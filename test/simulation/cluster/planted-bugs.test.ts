@@ -33,7 +33,7 @@ describe('planted bugs', () => {
 
   const selected = PLANTED_BUGS.filter(({ schedulesMax }) => schedulesMax <= SCHEDULES_MAX);
   it.each(selected)('$name', async ({ name }) => {
-    const { code, output } = await compiled.sim('--canaries', '--only', name, '--workers', '1');
+    const { code, output } = await compiled.runSimulator('--canaries', '--only', name, '--workers', '1');
     console.log(output.trimEnd());
     expect(output).toMatch(/^([1-9]) of \1 found/m);
     expect(code).toBe(0);

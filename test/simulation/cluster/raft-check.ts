@@ -25,7 +25,7 @@ class LogView {
   /** Writes that are not yet durable, oldest first. */
   writes: { lastIndex: number; hardState: HardState | undefined; reset: boolean }[] = [];
   /** The index of the last installed snapshot. The log may not have been reset to it yet. */
-  adoptedIndex = -1;
+  snapshotIndex = -1;
   /** Reset when the member restarts. */
   commitIndex = 0;
   leaderTerm = 0;
@@ -112,7 +112,7 @@ export class RaftCheck {
       CHECKER_NAME,
       () => `${id} forgot term ${term} and its vote for ${vote}`,
     );
-    if (previous.writes.some((write) => write.reset) || current.prevIndex === previous.adoptedIndex) return;
+    if (previous.writes.some((write) => write.reset) || current.prevIndex === previous.snapshotIndex) return;
     for (let index = Math.max(previous.prevIndex, current.prevIndex) + 1; index <= previous.durableIndex; index++) {
       check(
         current.term(index) === previous.term(index),
@@ -163,7 +163,7 @@ export class RaftCheck {
 
   /** Records that the member installed a snapshot. A log reset follows. */
   onSnapshotAdopted(id: bigint, index: number): void {
-    this.#requireLog(id).adoptedIndex = index;
+    this.#requireLog(id).snapshotIndex = index;
   }
 
   /**

@@ -40,7 +40,7 @@ export class Replay {
   }
 
   /** A snapshot's content must match the state produced by replaying the log. */
-  #checkInstalled({ id, index, revision, pairs, leases }: InstalledState): void {
+  #checkInstalled({ id, index, revision, keyValues: pairs, leases }: InstalledState): void {
     const expected = [...this.model.now.values()].sort((a, b) => (a.key < b.key ? -1 : 1)).map(formatKeyValue);
     const where = `the snapshot at ${index} that ${id} installed`;
     check(

@@ -18,7 +18,7 @@ afterAll(() => compiled.remove());
 
 describe('a simulated cluster running production code', () => {
   it(`upholds every invariant across ${SEED_COUNT} seeds`, { timeout: SEED_COUNT * SEED_TIMEOUT_MS }, async () => {
-    const { code, output } = await compiled.sim('--seeds', `${SEED_COUNT}`, '--no-shrink');
+    const { code, output } = await compiled.runSimulator('--seeds', `${SEED_COUNT}`, '--no-shrink');
     console.log(output);
     expect(output).toMatch(new RegExp(`^${SEED_COUNT} of ${SEED_COUNT} seeds, 0 failed; \\d+ a minute`, 'm'));
     expect(code).toBe(0);
@@ -31,7 +31,7 @@ describe('a simulated cluster running production code', () => {
 
   it('is deterministic for a given seed across processes', async () => {
     for (const seed of [3, 4]) {
-      const { output } = await compiled.sim('--seed', `${seed}`);
+      const { output } = await compiled.runSimulator('--seed', `${seed}`);
       expect(JSON.parse(output)).toEqual(runSeed({ seed }));
     }
     expect(runSeed({ seed: 3 })).not.toEqual(runSeed({ seed: 4 }));
@@ -53,10 +53,10 @@ describe('a failing run', () => {
 
   it('can be replayed with --seed and --settings', async () => {
     const changes = JSON.stringify({ faultMs: 100, clients: 0, watchers: 0, loss: 1, staysDead: 0 });
-    const { code, output } = await compiled.sim('--seed', '1', '--settings', changes);
+    const { code, output } = await compiled.runSimulator('--seed', '1', '--settings', changes);
     expect(output).toContain('"ok":true');
     expect(code).toBe(0);
-    expect(await compiled.sim('--seeds', 'many')).toMatchObject({ code: 2 });
-    expect((await compiled.sim('--help')).output).toContain('--settings JSON');
+    expect(await compiled.runSimulator('--seeds', 'many')).toMatchObject({ code: 2 });
+    expect((await compiled.runSimulator('--help')).output).toContain('--settings JSON');
   });
 });

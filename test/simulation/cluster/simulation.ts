@@ -84,7 +84,7 @@ export class Simulation implements Host {
   readonly #network: Network;
   readonly #nemesis: Nemesis;
   readonly #operator: Operator;
-  readonly #history: OperationHistory = { operations: [], moment: 0 };
+  readonly #history: OperationHistory = { operations: [], logicalTime: 0 };
   readonly #leases: LeaseCheck;
   readonly #clients: Client[];
   readonly #leaseHolders: LeaseHolder[];
@@ -93,7 +93,7 @@ export class Simulation implements Host {
   constructor(seed: number, { bug = {}, settings = {}, print }: SimulationOptions = {}) {
     this.settings = { ...deriveSettings(seed), ...settings };
     this.bug = bug;
-    this.raft = new RaftCheck(bug.unwatchedDisk !== true);
+    this.raft = new RaftCheck(bug.skipsDurabilityCheck !== true);
     this.tally = new Tally(print);
     const { members, clients, keepers, watchers, drift } = this.settings;
     const createPrng = (stream: number) => new Prng(seed * 64 + 32 + stream);
@@ -162,7 +162,7 @@ export class Simulation implements Host {
     const summary = raft === undefined ? describeMessage(message) : `${raft.type} ${raft.term} ${raft.index}`;
     this.tally.note(this.time.nowMs, Number(to), `<${from} ${summary}`);
     const member = this.members.find(({ id }) => id === to);
-    member?.enter(() => member.receive(message));
+    member?.dispatch(() => member.receive(message));
   }
 
   // ---- Run phases
@@ -210,7 +210,7 @@ export class Simulation implements Host {
           read ||= error === undefined;
         });
       }
-      this.time.after(PROBE_MS, probe);
+      this.time.schedule(PROBE_MS, probe);
     };
     probe();
     const limitMs = LIVENESS_TICKS * TICK_MS + LIVENESS_COMMITS * this.settings.commitMs;
@@ -264,7 +264,7 @@ export class Simulation implements Host {
     for (const member of this.members) member.start();
     this.time.runUntil(this.time.nowMs + FAULT_FREE_MS);
     for (const client of [...this.#clients, ...this.#leaseHolders]) client.stopped = true;
-    this.#operator.rest();
+    this.#operator.stopRemovedMembers();
     const limitMs = this.time.nowMs + QUIESCE_TIMEOUT_MS;
     let quiescentTicks = 0;
     while (this.time.nowMs < limitMs && quiescentTicks < 10) {
@@ -307,7 +307,7 @@ export class Simulation implements Host {
     this.#checkReads();
     this.state.checkConverged(machines);
     this.#checkHashes(machines);
-    const { entries, byRequest, installs } = this.state;
+    const { entries, byRequest, installedStates: installs } = this.state;
     const replay = new Replay(entries, byRequest, installs);
     replay.check(this.#history.operations);
     this.#checkLinearizable(replay);
@@ -327,7 +327,7 @@ export class Simulation implements Host {
   #checkReads(): void {
     const waiting = new Set(this.#listActiveMembers());
     for (const member of waiting) {
-      member.enter(() => member.node?.linearizableRead((error) => error === undefined && waiting.delete(member)));
+      member.dispatch(() => member.node?.linearizableRead((error) => error === undefined && waiting.delete(member)));
     }
     this.time.runUntil(this.time.nowMs + READ_MS);
     check(waiting.size === 0, 'liveness', () => `${[...waiting].map(({ id }) => id)} do not answer reads`);

@@ -31,7 +31,7 @@ export interface InstalledState {
   readonly index: number;
   readonly revision: number;
   /** Formatted as `key mod_revision version lease value`, in key order. */
-  readonly pairs: readonly string[];
+  readonly keyValues: readonly string[];
   readonly leases: readonly bigint[];
 }
 
@@ -39,7 +39,7 @@ export class StateCheck {
   /** Indexed by log index. There is no entry 0. */
   readonly entries: AppliedEntry[] = [];
   readonly byRequest = new Map<bigint, AppliedEntry>();
-  readonly installs: InstalledState[] = [];
+  readonly installedStates: InstalledState[] = [];
   /** The configuration as of the highest entry applied by any member. */
   conf: ConfState | undefined;
   confIndex = 0;
@@ -111,11 +111,11 @@ export class StateCheck {
     const all = machine.store.range('\0', '\0');
     if (typeof all === 'string') throw new Error('the latest revision can always be read');
     const { revision } = machine.store;
-    this.installs.push({
+    this.installedStates.push({
       id,
       index,
       revision,
-      pairs: all.kvs.map(formatKeyValue),
+      keyValues: all.kvs.map(formatKeyValue),
       leases: machine.lessor.list().sort(compareIds),
     });
   }

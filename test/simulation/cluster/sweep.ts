@@ -14,7 +14,7 @@ export interface SweepOptions {
   /** Overrides the settings derived from each seed. */
   settings: Partial<Settings>;
   workers: number;
-  shrinks: boolean;
+  shouldShrink: boolean;
   print(line: string): void;
 }
 
@@ -94,7 +94,7 @@ export class Sweep {
   }
 
   async #shrinkFailures(workers: WorkerPool): Promise<void> {
-    const { print, shrinks } = this.#options;
+    const { print, shouldShrink: shrinks } = this.#options;
     for (const failure of this.failures.slice(0, shrinks ? SHRINKS_MAX : 0)) {
       const { seed } = failure;
       print(`seed ${seed}: looking for a smaller run that fails in the same way`);

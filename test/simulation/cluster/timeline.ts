@@ -16,7 +16,7 @@ export class Timeline {
   #order = 0;
 
   /** Schedules `run` after `delayMs`. Tasks due at the same time run in FIFO order. */
-  after(delayMs: number, run: () => void): void {
+  schedule(delayMs: number, run: () => void): void {
     this.#queue.push({ atMs: this.nowMs + delayMs, order: this.#order++, run, heapIndex: NOT_IN_HEAP });
   }
 

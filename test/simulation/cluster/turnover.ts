@@ -29,7 +29,7 @@ export class Turnover {
   }
 
   start(): void {
-    this.#host.time.after(POLL_INTERVAL_MS, () => {
+    this.#host.time.schedule(POLL_INTERVAL_MS, () => {
       if (this.#isStopped) return;
       if (this.#offline.length === 0) this.#takeOffline();
       else if (this.#host.time.nowMs >= this.#returnMs || this.#hasUnknownLeader) this.#bringOnline();

@@ -35,7 +35,7 @@ export class WatchClient {
   }
 
   start(): void {
-    this.#host.time.after(this.#prng.float() * POLL_INTERVAL_MS, () => {
+    this.#host.time.schedule(this.#prng.float() * POLL_INTERVAL_MS, () => {
       this.#poll();
       this.start();
     });
@@ -56,20 +56,20 @@ export class WatchClient {
     if (isDisconnected || (!this.faultsDisabled && this.#prng.int(30) === 0)) {
       this.#host.tally.count('watchResumed');
       this.#reconnect();
-    } else if (this.#prng.int(4) === 0) this.#member?.enter(() => this.#stream?.requestProgress());
+    } else if (this.#prng.int(4) === 0) this.#member?.dispatch(() => this.#stream?.requestProgress());
   }
 
   #reconnect(): void {
     const session = ++this.#session;
     const { log } = this;
     const [stream, old] = [this.#stream, this.#member];
-    if (stream !== undefined) old?.enter(() => stream.close());
+    if (stream !== undefined) old?.dispatch(() => stream.close());
     this.#stream = undefined;
     const members = this.#allowedMembers ?? this.#host.members;
     const member = members[this.#prng.int(members.length)]!;
     this.#member = member;
     this.#node = member.node;
-    member.enter(() => {
+    member.dispatch(() => {
       if (member.machine === undefined || session !== this.#session) return;
       let isCreated = false;
       const opened = member.machine.hub.openStream({
@@ -83,7 +83,7 @@ export class WatchClient {
         },
       });
       this.#stream = opened;
-      const start_revision = log.next + (this.#host.bug.resumeSkips ?? 0);
+      const start_revision = log.next + (this.#host.bug.resumeRevisionOffset ?? 0);
       opened.create({
         ...createDefaultMessage(WatchCreateRequest),
         key: log.key,

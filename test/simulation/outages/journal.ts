@@ -12,7 +12,7 @@ export class Journal {
     this.lines.push(`${formatTime(nowMs()).padStart(10)}  ${actor.padEnd(9)} ${text}`);
   }
 
-  logger(actor: string): Logger {
+  createLogger(actor: string): Logger {
     const write = (fields: object, message: string) => this.note(actor, `log: ${message} ${JSON.stringify(fields)}`);
     return { debug() {}, info: write, warn: write, error: write };
   }

@@ -63,7 +63,7 @@ export async function run(prng: Prng, { faults }: Task, journal: Journal): Promi
   await Promise.all(running);
   context.note('all faults have ended');
   await sleep(SETTLE_MS);
-  checker.checkEnd();
+  checker.checkFinalState();
 }
 
 /** Each seed uses a subset of the faults so that rare combinations recur within a run. */

@@ -44,7 +44,7 @@ export class Indexes {
   }
 
   /** Ensures that the next change exceeds an index that a client obtained from another agent or before a restart. */
-  witness(index: number, revision: number): void {
+  observeClientIndex(index: number, revision: number): void {
     if (index <= revision + DRIFT_MAX) this.#latest = Math.max(this.#latest, index);
   }
 

@@ -63,7 +63,7 @@ export class Responder {
     const indexes = this.#indexes ?? (await this.#start());
     const service = endpoint.subject === 'service name' ? subject : undefined;
     const topic = endpoint.topic(subject);
-    await catalog.demand(service);
+    await catalog.ensureLoaded(service);
     if (blocking.index >= indexes.get(topic)) await waits.run(() => this.#block(context, indexes, topic, blocking));
 
     const hidesDetails = catalog.hidesDetails(service);
@@ -108,7 +108,7 @@ export class Responder {
     const { catalog, nodes } = this.#deps;
     // The client's revision may not have changed any service, in which case the catalog would never observe it.
     if (index > Math.max(indexes.get(topic), nodes.revision)) catalog.requestProgress();
-    indexes.witness(index, nodes.revision);
+    indexes.observeClientIndex(index, nodes.revision);
     return indexes.wait(topic, index, waitMs, (cancel) => onClientGone(context, cancel));
   }
 

@@ -65,7 +65,7 @@ export function buildCommit(draft: Draft, snapshot: Snapshot): Commit {
   return { compare: buildConditions(draft, snapshot), writes };
 }
 
-function buildConditions({ changed, seen }: Draft, snapshot: Snapshot): Compare[] {
+function buildConditions({ changed, readSet: seen }: Draft, snapshot: Snapshot): Compare[] {
   const compare: Compare[] = [];
   const keys = new Set([...changed.keys(), ...seen.keys]);
   /** A range comparison does not detect deletions, which matter if the state holds a lock or a result depends on it. */

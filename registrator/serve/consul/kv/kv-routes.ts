@@ -36,7 +36,7 @@ interface ReadResult {
   readonly body: Uint8Array<ArrayBuffer> | undefined;
   readonly revision: number;
   /** The modify index, for single-key reads. */
-  readonly modified?: number | undefined;
+  readonly modifyIndex?: number | undefined;
 }
 
 export function createKvRoutes(deps: KvRouteDeps): Hono {
@@ -65,9 +65,13 @@ async function read(context: Context, deps: KvRouteDeps, shared: SharedReads): P
   await access.check(context, [{ span, writes: false }]);
   const wait = await waitIfBlocking(context, span, changes, waits);
   // The permission may have been revoked during the wait.
-  if (wait.changed !== undefined) await access.check(context, [{ span, writes: false }]);
+  if (wait.changeRevision !== undefined) await access.check(context, [{ span, writes: false }]);
   const query: Query = { form, name, separator: params.separator ?? '', isPretty: 'pretty' in params };
-  const { body, revision, modified } = await shared.read(JSON.stringify(query), wait, () => runQuery(query, deps));
+  const {
+    body,
+    revision,
+    modifyIndex: modified,
+  } = await shared.read(JSON.stringify(query), wait, () => runQuery(query, deps));
   await waits.pacer.waitForTurn();
   setIndex(context, modified ?? revision, modified === undefined ? wait.index : 0);
   if (body === undefined) return context.body(null, 404);
@@ -88,7 +92,7 @@ async function runQuery({ form, name, separator, isPretty }: Query, { root, stor
   }
   const { entry, revision } = await store.read(root + name);
   const body = entry && (form === 'raw' ? new Uint8Array(entry.value) : encode([toEntryView(name, entry, revision)]));
-  return { revision, body, modified: entry?.modified };
+  return { revision, body, modifyIndex: entry?.modified };
 }
 
 async function write(context: Context, deps: KvRouteDeps): Promise<Response> {

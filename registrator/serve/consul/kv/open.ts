@@ -26,7 +26,7 @@ export interface KvOptions {
   readonly waits: BlockingQueryLimiter;
   readonly callers: Callers;
   /** Whether requests without a token can write. */
-  readonly anyoneWrites: boolean;
+  readonly allowAnonymousWrites: boolean;
   /** If omitted, sessions can depend only on `serfHealth`. */
   readonly checks?: LocalChecks | undefined;
 }
@@ -38,7 +38,7 @@ export interface OpenedKv {
 }
 
 export function openKv(client: Client, options: KvOptions): OpenedKv {
-  const { prefix, node, log, waits, callers, anyoneWrites, checks } = options;
+  const { prefix, node, log, waits, callers, allowAnonymousWrites: anyoneWrites, checks } = options;
   const root = `${normalizePrefix(prefix)}/`;
   const onDamaged = createDamageReporter(log);
   const store = new KvStore(client, onDamaged);

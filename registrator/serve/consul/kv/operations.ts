@@ -65,7 +65,7 @@ export class Draft {
   /** Prefixes that were deleted recursively. Entries in `changed` apply on top of these deletions. */
   readonly cleared: string[] = [];
   /** Keys, prefixes and sessions on which the results depend. */
-  readonly seen = { keys: new Set<string>(), trees: new Set<string>(), sessions: new Set<string>() };
+  readonly readSet = { keys: new Set<string>(), trees: new Set<string>(), sessions: new Set<string>() };
   readonly #base: StoreView;
 
   constructor(base: StoreView) {
@@ -84,12 +84,12 @@ export class Draft {
   }
 
   get(key: string): Entry | undefined {
-    this.seen.keys.add(key);
+    this.readSet.keys.add(key);
     return this.peek(key);
   }
 
   listTree(prefix: string): [string, Entry][] {
-    this.seen.trees.add(prefix);
+    this.readSet.trees.add(prefix);
     const found = new Set(this.#base.listTree(prefix).map(([key]) => key));
     for (const key of this.changed.keys()) if (key.startsWith(prefix)) found.add(key);
     const entries = [...found].map((key): [string, Entry | undefined] => [key, this.peek(key)]);
@@ -139,7 +139,7 @@ export class Draft {
     }
     const session = this.#base.session(id);
     if (session === undefined) throw new OperationError(`invalid session ${JSON.stringify(id)}`, true);
-    this.seen.sessions.add(id);
+    this.readSet.sessions.add(id);
     return session;
   }
 }

@@ -40,7 +40,7 @@ export interface WaitResult {
   /** The request's index if nothing has changed since, and 0 otherwise. */
   readonly index: number;
   /** The revision of the change that ended the wait. */
-  readonly changed: number | undefined;
+  readonly changeRevision: number | undefined;
 }
 
 /** For a blocking query, waits until the span changes. */
@@ -51,17 +51,17 @@ export async function waitIfBlocking(
   waits: BlockingQueryLimiter,
 ): Promise<WaitResult> {
   const { index, waitMs } = readBlockingParams(context);
-  if (index === 0) return { index, changed: undefined };
+  if (index === 0) return { index, changeRevision: undefined };
   const signal = createDisconnectSignal(context);
   const changed = await waits.run(() => changes.waitForChange(span, index, waitMs, signal));
-  return { index: changed === undefined ? index : 0, changed };
+  return { index: changed === undefined ? index : 0, changeRevision: changed };
 }
 
 /** Lets identical queries woken by the same change share one read. */
 export class SharedReads {
   readonly #running = new Map<string, Promise<unknown>>();
 
-  read<T>(query: string, { changed }: WaitResult, read: () => Promise<T>): Promise<T> {
+  read<T>(query: string, { changeRevision: changed }: WaitResult, read: () => Promise<T>): Promise<T> {
     if (changed === undefined) return read();
     const name = `${changed} ${query}`;
     const running = this.#running.get(name) ?? read().finally(() => this.#running.delete(name));

@@ -22,7 +22,7 @@ export async function checkSession(
 ): Promise<void> {
   if (caller === undefined || caller.id === session.owner) return;
   const writes = mode === 'write';
-  const locked = await sessions.lockedKeys(session);
+  const locked = await sessions.listLockedKeys(session);
   // Sessions from version 0.2.0 agents have no owner, and their creators must be able to renew them while waiting for a
   // lock.
   const isDecidedByLocks = locked.length > 0 || session.owner === undefined;

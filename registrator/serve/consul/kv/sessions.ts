@@ -105,7 +105,7 @@ export class Sessions {
   }
 
   /** Returns the keys whose locks the session holds. */
-  async lockedKeys({ lease }: LeasedSession): Promise<string[]> {
+  async listLockedKeys({ lease }: LeasedSession): Promise<string[]> {
     const { keys } = await this.#client.leaseTimeToLive(lease, { keys: true });
     return toLockedKeys(keys);
   }
@@ -118,7 +118,7 @@ export class Sessions {
   }
 
   async destroy(session: LeasedSession, options?: DelegatedCall): Promise<void> {
-    const keys = await this.lockedKeys(session);
+    const keys = await this.listLockedKeys(session);
     try {
       await this.#client.leaseRevoke(session.lease, options);
     } catch (error) {

@@ -7,12 +7,12 @@ export interface Step {
   readonly path: string;
   readonly body?: string | object | undefined;
   /** Response fields to exclude from the comparison, each with a reason. */
-  readonly without?: Differences;
+  readonly ignoredFields?: Differences;
   /** The agent's expected response when it differs from Consul's, and the reason. */
   readonly differs?: Partial<NormalizedResponse> & { readonly why: string };
 }
 
-const get = (path: string, without: Differences = {}): Step => ({ method: 'GET', path, without });
+const get = (path: string, without: Differences = {}): Step => ({ method: 'GET', path, ignoredFields: without });
 const put = (path: string, body?: string | object): Step => ({ method: 'PUT', path, body });
 const register = (fields: object): Step => put('agent/service/register', fields);
 const withDifference = (step: Step, why: string, expected: Partial<NormalizedResponse>): Step => ({

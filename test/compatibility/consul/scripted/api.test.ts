@@ -17,22 +17,25 @@ describe.skipIf(consulBinary === undefined)("Consul's API", () => {
   }, 120_000);
   afterAll(() => pair?.stop());
 
-  it.for(STEPS)('$method $path $body', async ({ method, path, body, without, differs: { why, ...own } = {} }) => {
-    const request = {
-      method,
-      ...(body !== undefined && { body: typeof body === 'string' ? body : JSON.stringify(body) }),
-    };
-    const compare = async (): Promise<void> => {
-      const consulResponse = await fetchNormalized(pair.consul, path, request, without);
-      const expected = { ...consulResponse, ...own };
-      expect(await fetchNormalized(pair.agent, path, request, without)).toEqual(expected);
-      // Fail if a documented difference no longer exists.
-      if (why !== undefined) expect(consulResponse).not.toEqual(expected);
-    };
-    // On both sides, a change takes a moment to become visible to other agents.
-    if (method === 'GET') await vi.waitFor(compare, { timeout: 30_000 });
-    else await compare();
-  });
+  it.for(STEPS)(
+    '$method $path $body',
+    async ({ method, path, body, ignoredFields: without, differs: { why, ...own } = {} }) => {
+      const request = {
+        method,
+        ...(body !== undefined && { body: typeof body === 'string' ? body : JSON.stringify(body) }),
+      };
+      const compare = async (): Promise<void> => {
+        const consulResponse = await fetchNormalized(pair.consul, path, request, without);
+        const expected = { ...consulResponse, ...own };
+        expect(await fetchNormalized(pair.agent, path, request, without)).toEqual(expected);
+        // Fail if a documented difference no longer exists.
+        if (why !== undefined) expect(consulResponse).not.toEqual(expected);
+      };
+      // On both sides, a change takes a moment to become visible to other agents.
+      if (method === 'GET') await vi.waitFor(compare, { timeout: 30_000 });
+      else await compare();
+    },
+  );
 
   it('blocks a service query until the content hash changes', async () => {
     const send = (url: string, path: string, request: RequestInit = {}) =>

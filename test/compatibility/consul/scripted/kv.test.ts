@@ -21,7 +21,7 @@ class ScriptClient {
     this.#url = url;
   }
 
-  async answer({ method, path, body, session, until }: Step): Promise<object> {
+  async runStep({ method, path, body, session, until }: Step): Promise<object> {
     for (;;) {
       const response = await fetch(`${this.#url}/v1/${this.#expandSessionIds(path)}`, {
         method,
@@ -80,7 +80,7 @@ describe.skipIf(consulBinary === undefined).each([
     const [ours, theirs] = [new ScriptClient(pair.agent), new ScriptClient(pair.consul)];
     for (const step of SCRIPTS[title]!) {
       const description = `${step.method} ${step.path} ${step.body ?? ''}`;
-      const [actual, expected] = [await ours.answer(step), await theirs.answer(step)];
+      const [actual, expected] = [await ours.runStep(step), await theirs.runStep(step)];
       expect({ about: description, ...actual }).toEqual({ about: description, ...expected, ...step.differs });
     }
   });

@@ -31,24 +31,24 @@ describe('an HAProxy configuration change', () => {
   it.each([
     ['named defaults', 'defaults x\ndefault-server rise 5\ndefaults y\nbackend web from x', '', 'rise 5 weight 1'],
     [
-      'a chain',
+      'follows chained defaults',
       'defaults x\ndefault-server rise 5\ndefaults from x\ndefault-server fall 4\nlisten web',
       '',
       'rise 5 fall 4 weight 1',
     ],
-    ['no earlier defaults', 'defaults\ndefault-server rise 5\ndefaults\nbackend web', '', 'weight 1'],
-    ['no other backend', 'defaults\nbackend db\ndefault-server rise 5\nbackend web', '', 'weight 1'],
-    ['the last weight', `${WEB}default-server weight 9`, 'weight 2 weight 3', 'weight 3'],
+    ['ignores earlier defaults sections', 'defaults\ndefault-server rise 5\ndefaults\nbackend web', '', 'weight 1'],
+    ['ignores other backends', 'defaults\nbackend db\ndefault-server rise 5\nbackend web', '', 'weight 1'],
+    ['uses the last weight', `${WEB}default-server weight 9`, 'weight 2 weight 3', 'weight 3'],
     ['overrides', `${WEB}default-server check ssl backup`, 'no-check no-ssl no-backup', 'weight 1'],
     [
-      'the transport for checks',
+      'applies transport options to checks',
       WEB,
       'ssl send-proxy check',
       'ssl send-proxy check weight 1 check-ssl check-send-proxy',
     ],
-    ['no transport for a check port', WEB, 'ssl check port 81', 'ssl check port 81 weight 1'],
-    ['a fixed connection limit', WEB, 'maxconn 9', 'maxconn 9 weight 1 minconn 9'],
-    ['no resolver', `${WEB}default-server resolvers dns init-addr none`, '', 'weight 1'],
+    ['omits check transport options if a check port is set', WEB, 'ssl check port 81', 'ssl check port 81 weight 1'],
+    ['uses a fixed connection limit', WEB, 'maxconn 9', 'maxconn 9 weight 1 minconn 9'],
+    ['omits resolver options', `${WEB}default-server resolvers dns init-addr none`, '', 'weight 1'],
   ])('derives the options of an added server: %s', (_what, head, options, expected) => {
     expect(formatAddedServer(head, options)).toBe(expected);
   });
@@ -61,22 +61,22 @@ describe('an HAProxy configuration change', () => {
   it.each([
     ['a conditional', 'global\n.if defined(X)\n.endif\nbackend web'],
     ['a quoted keyword', `${WEB}"backend" db`],
-    ['a variable name', 'global\nbackend "$NAME"'],
+    ['a variable as a section name', 'global\nbackend "$NAME"'],
     ['an unknown section', `${WEB}novel section`],
     ['an unknown inherited directive', 'defaults\nnovel on\nbackend web'],
     ['an unknown option', `${WEB}option novel`],
-    ['a section with other servers', 'global\npeers mesh'],
+    ['a section with non-backend servers', 'global\npeers mesh'],
     ['defaults in another file', 'backend web'],
     ['unknown named defaults', 'defaults\nbackend web from x'],
-    ['late TLS defaults', 'defaults\nglobal\nssl-default-server-ciphers AES\nbackend web'],
+    ['TLS defaults after a defaults section', 'defaults\nglobal\nssl-default-server-ciphers AES\nbackend web'],
     ['a variable in default-server', `${WEB}default-server maxconn "$MAX"`],
     ['a state file', 'defaults\nload-server-state-from-file global\nbackend web'],
     ['a server template', `${WEB}server-template t 3 web.example:80`],
     ['dynamic cookies', `${WEB}dynamic-cookie-key secret`],
-    ['persistence in maintenance', `${WEB}option persist`],
+    ['option persist', `${WEB}option persist`],
     ['consistent hashing', `${WEB}balance source\nhash-type consistent`],
-    ['an ordered algorithm', 'defaults\nbalance first\nbackend web'],
-    ['rules on numeric IDs', `${WEB}http-response deny if { srv_id 1 }`],
+    ['an order-dependent algorithm', 'defaults\nbalance first\nbackend web'],
+    ['rules that use numeric IDs', `${WEB}http-response deny if { srv_id 1 }`],
   ])('requires a reload if the file has %s', (_what, head) => {
     expect(plan(head, A, `${A}\n${B}`)).toEqual(RELOAD);
   });
@@ -84,7 +84,7 @@ describe('an HAProxy configuration change', () => {
   it.each([
     ['a new directive', A, `${A}\noption httpchk`],
     ['a new option', A, `${A} ssl`],
-    ['a server that passes default-server', `${A}\ndefault-server check`, `default-server check\n${A}`],
+    ['a server moved past a default-server line', `${A}\ndefault-server check`, `default-server check\n${A}`],
     ['a duplicate name', A, `${A}\n${A}`],
     ['a host name', '', 'server a web.example:80'],
     ['a host name for checks', '', `${A} check addr web.example`],
@@ -97,19 +97,23 @@ describe('an HAProxy configuration change', () => {
       `${A} ${option}`,
     ]),
     ['a removal that would close connections', `${A} on-marked-down shutdown-sessions`, ''],
-    ['a new weight under an agent', `${A} agent-check`, `${A} agent-check weight 2`],
-    ['a move under an agent', `${A} agent-check`, 'server a 10.0.0.9:80 agent-check'],
-    ['weight 0 under leastconn', 'balance leastconn', `balance leastconn\n${A} weight 0`],
-    ['a second ranked backup', `${B} backup`, `${A} backup\n${B} backup`],
+    ['a weight change with agent-check enabled', `${A} agent-check`, `${A} agent-check weight 2`],
+    ['an address change with agent-check enabled', `${A} agent-check`, 'server a 10.0.0.9:80 agent-check'],
+    ['weight 0 with leastconn', 'balance leastconn', `balance leastconn\n${A} weight 0`],
+    ['a second backup server when order matters', `${B} backup`, `${A} backup\n${B} backup`],
     ['reordered backups', `${A} backup\n${B} backup`, `${B} backup\n${A} backup`],
-    ['a backup before an unsupported one', 'server z z:80 backup', `${A} backup\nserver z z:80 backup`],
+    [
+      'a backup server inserted before an unsupported server',
+      'server z z:80 backup',
+      `${A} backup\nserver z z:80 backup`,
+    ],
   ])('requires a reload for %s', (_what, before, after) => {
     expect(plan(WEB, before, after)).toEqual(RELOAD);
   });
 
   it.each([
-    ['equal backups', 'option allbackups', `${B} backup`, `${A} backup\n${B} backup`, 'add web/a'],
-    ['ranked backups', '', `${A} backup\n${B} backup\n${C} backup`, `${A} backup\n${C} backup`, 'remove web/b'],
+    ['backup servers with allbackups', 'option allbackups', `${B} backup`, `${A} backup\n${B} backup`, 'add web/a'],
+    ['ordered backup servers', '', `${A} backup\n${B} backup\n${C} backup`, `${A} backup\n${C} backup`, 'remove web/b'],
     ['cookies', 'cookie id insert', `${A} cookie a`, '', 'remove web/a'],
     ['an unsupported server', 'server z z.example:80 disabled', '', A, 'add web/a'],
     ['an unsupported backend', 'balance first\nbackend db', '', A, 'add db/a'],

@@ -22,7 +22,7 @@ async function fetchWriteTime(client: Client, key: string, revision: number): Pr
 async function restoreAndRead(
   source: string,
   ...flags: string[]
-): Promise<{ stdout: string; pairs: Record<string, string>; times: Record<string, number> }> {
+): Promise<{ stdout: string; pairs: Record<string, string>; writeTimes: Record<string, number> }> {
   const tempDir = await mkdtemp(join(tmpdir(), 'roster-restored-'));
   const dataDir = join(tempDir, 'data');
   try {
@@ -35,7 +35,7 @@ async function restoreAndRead(
       const pairs = Object.fromEntries(kvs.map(({ key, value }) => [key, Buffer.from(value).toString()]));
       const times: Record<string, number> = {};
       for (const { key, mod_revision } of kvs) times[key] = await fetchWriteTime(client, key, mod_revision);
-      return { stdout, pairs, times };
+      return { stdout, pairs, writeTimes: times };
     } finally {
       client.close();
       await store.stop();
@@ -167,9 +167,9 @@ describe.each(stores)('backup of %s', (name, start) => {
     const before = await restoreAndRead(path, '--until', new Date(deleteAt).toISOString());
     expect(before.pairs).toEqual({ '/before': '1', '/port': '81', '/x': '1', '/y': '1' });
     // Write times are restored from both the snapshot and the archive.
-    expect(before.times['/port']! > 0).toBe(name === 'Roster');
-    expect(before.times['/before']).toBe(await fetchWriteTime(client, '/before', oldest));
-    expect(before.times['/port']).toBe(await fetchWriteTime(client, '/port', good));
+    expect(before.writeTimes['/port']! > 0).toBe(name === 'Roster');
+    expect(before.writeTimes['/before']).toBe(await fetchWriteTime(client, '/before', oldest));
+    expect(before.writeTimes['/port']).toBe(await fetchWriteTime(client, '/port', good));
     expect(before.stdout).toMatch(/^replayed 3 archived revisions, up to .*\nrestored /);
     const first = await restoreAndRead(path, '--until', new Date(firstAt).toISOString());
     expect(first.stdout).toMatch(/^replayed 1 archived revision, up to /);

@@ -33,7 +33,7 @@ const buildExamined = (id: number, overrides: Partial<EndpointReport> = {}): End
   alarms: [],
   status: buildStatus(id),
   release: 'Roster 0.2.0',
-  reserves,
+  readiness: reserves,
   ...overrides,
 });
 
@@ -69,18 +69,18 @@ describe('doctor --before-upgrade', () => {
       { status: buildStatus(3, { raftAppliedIndex: 3_999 }) },
       ['wrong: restarting another member would lose quorum (unavailable: m3)'],
     ],
-    ['one of five that is down, which leaves a majority', 5, { status: undefined as never }, []],
-    ['a cluster of two', 2, {}, ['warning: a 2-member cluster cannot accept writes while a member restarts']],
+    ['one of five members down, which preserves quorum', 5, { status: undefined as never }, []],
+    ['a two-member cluster', 2, {}, ['warning: a 2-member cluster cannot accept writes while a member restarts']],
     [
-      'a member without a connection to another one',
+      'a member that is disconnected from a peer',
       3,
-      { reserves: { ...reserves, connected: new Set(['1']) } },
+      { readiness: { ...reserves, connected: new Set(['1']) } },
       ['wrong: m3 is not connected to m2'],
     ],
     [
-      'a disk without room for a second database',
+      'a disk without space for a second database',
       3,
-      { reserves: { ...reserves, diskFreeBytes: 500_000 } },
+      { readiness: { ...reserves, diskFreeBytes: 500_000 } },
       ['wrong: m3:1 has 500 kB of free disk space, less than its database size (1.0 MB)'],
     ],
   ])('evaluates %s', (_, size, changed, expected) => {
@@ -92,7 +92,7 @@ describe('doctor --before-upgrade', () => {
     [0, 'no snapshot has been saved since the members started'],
     [NOW_MS - 25 * HOUR_MS, 'the last snapshot was saved 25 h ago'],
   ])('recommends a snapshot when the last snapshot time is %s', (snapshotAtMs, text) => {
-    const member = buildExamined(1, { reserves: { ...reserves, snapshotAtMs } });
+    const member = buildExamined(1, { readiness: { ...reserves, snapshotAtMs } });
     const notes = checkUpgradeReadiness({ members: buildMembers(1), examined: [member], given: [] }, NOW_MS);
     const remedy = 'Run rosterctl snapshot save FILE.';
     expect(notes).toContainEqual({ severity: 'warning', text, remedy });

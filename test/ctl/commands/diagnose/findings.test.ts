@@ -53,26 +53,26 @@ describe('doctor', () => {
 
   const cases: [string, EndpointReport[], string, RegExp][] = [
     [
-      'an endpoint that does not answer',
-      [{ endpoint: 'a:1', alarms: [], problem: otherError(GrpcStatus.UNAVAILABLE, 'a:1: connect ECONNREFUSED') }],
+      'an unreachable endpoint',
+      [{ endpoint: 'a:1', alarms: [], error: otherError(GrpcStatus.UNAVAILABLE, 'a:1: connect ECONNREFUSED') }],
       'wrong',
       /^a:1 is unreachable: connect ECONNREFUSED Nothing is listening at that address/,
     ],
     [
       'a TLS error',
-      [{ endpoint: 'a:1', alarms: [], problem: otherError(GrpcStatus.UNAVAILABLE, 'a:1: self-signed certificate') }],
+      [{ endpoint: 'a:1', alarms: [], error: otherError(GrpcStatus.UNAVAILABLE, 'a:1: self-signed certificate') }],
       'wrong',
       /self-signed certificate Check --cacert, --cert and --key/,
     ],
     ['no leader', [buildExamined({ status: buildStatus({ leader: 0n }) })], 'wrong', /^a:1 has no leader.*majority/],
     [
-      'members with different leaders',
+      'members that disagree on the leader',
       [buildExamined(), buildExamined({ endpoint: 'b:1', status: buildStatus({ leader: 2n }, 2n) })],
       'warning',
       /^members disagree on the leader: m1 \(1\) and 2 An election/,
     ],
     [
-      'members of different clusters',
+      'members from different clusters',
       [
         buildExamined(),
         buildExamined({
@@ -84,44 +84,44 @@ describe('doctor', () => {
       /2 different clusters/,
     ],
     [
-      'the alarm NOSPACE',
+      'a NOSPACE alarm',
       [buildExamined({ alarms: [{ memberID: 1n, alarm: AlarmType.values.NOSPACE }] })],
       'wrong',
       /^member m1 \(1\) is out of space.*rosterctl compaction/,
     ],
     [
-      'the alarm CORRUPT',
+      'a CORRUPT alarm',
       [buildExamined({ alarms: [{ memberID: 1n, alarm: AlarmType.values.CORRUPT }] })],
       'wrong',
       /has inconsistent data/,
     ],
     ['a slow read', [buildExamined({ readMs: 101 })], 'warning', /^reads from a:1 take 101 ms/],
     [
-      'a read that fails',
-      [buildExamined({ readProblem: rosterError('Timeout') })],
+      'a failed read',
+      [buildExamined({ readError: rosterError('Timeout') })],
       'wrong',
       /^a:1 cannot serve reads: etcdserver: request timed out The cluster did not reach consensus/,
     ],
     [
-      'a quota that is nearly used up',
+      'a nearly exhausted quota',
       [buildExamined({ status: buildStatus({ dbSizeInUse: 800_001 }) })],
       'warning',
       /^a:1 is using 80% of its 1\.0 MB quota/,
     ],
     [
-      'much unused space in the database',
+      'excessive unused space in the database',
       [buildExamined({ status: buildStatus({ dbSize: 400_000_000, dbSizeQuota: 0 }) })],
       'warning',
       /^the database at a:1 is using only 900 B of its allocated 400 MB.*defrag/,
     ],
     [
-      'members of different versions',
+      'members running different versions',
       [buildExamined(), buildExamined({ endpoint: 'b:1', status: buildStatus({ version: '3.6.0' }, 2n) })],
       'warning',
       /3\.7\.1 \(a:1\), 3\.6\.0 \(b:1\)/,
     ],
     [
-      'members of different releases, which have one version of the API',
+      'members running different Roster versions with the same API version',
       [
         buildExamined({ release: 'Roster 0.2.0' }),
         buildExamined({ endpoint: 'b:1', release: 'Roster 0.1.0', status: buildStatus({}, 2n) }),
@@ -136,7 +136,7 @@ describe('doctor', () => {
       /^a downgrade to 3\.6 is in progress/,
     ],
     [
-      'a learner that lags behind',
+      'a lagging learner',
       [
         buildExamined({ status: buildStatus({ raftIndex: 5_000, raftAppliedIndex: 5_000 }) }),
         buildExamined({ endpoint: 'b:1', status: buildStatus({ isLearner: true }, 2n) }),
@@ -151,19 +151,19 @@ describe('doctor', () => {
       /Promote it to a voter: rosterctl member promote ab$/,
     ],
     [
-      'a clock that differs',
+      'clock skew',
       [buildExamined({ clockSkewMs: -61_000 })],
       'warning',
       /^the clock on a:1 is 61 s behind the local clock/,
     ],
     [
-      'entries that wait to be applied',
+      'a backlog of unapplied entries',
       [buildExamined({ status: buildStatus({ raftIndex: 2_101 }) })],
       'warning',
       /^a:1 has a backlog of 2001 unapplied entries/,
     ],
     [
-      'an error that a member reports itself',
+      'an error reported by a member',
       [buildExamined({ status: buildStatus({ errors: ['disk on fire'] }) })],
       'warning',
       /^a:1 reports: disk on fire/,

@@ -12,11 +12,11 @@ const lookUpVersion = async (endpoint: string) => versionsByEndpoint[endpoint]!;
 
 it.each([
   ['are equal', 'old', {}, undefined],
-  ['differ in one release, which is an error of a member', 'newer', { hash: 2 }, undefined],
-  ['are those of different revisions', 'newer', { hash: 2, hash_revision: 8 }, '--rev=8 to compare'],
-  ['differ while a compaction is under way', 'newer', { hash: 2, compact_revision: 6 }, 'try again'],
+  ['differ within the same version, which indicates a faulty member', 'newer', { hash: 2 }, undefined],
+  ['are for different revisions', 'newer', { hash: 2, hash_revision: 8 }, '--rev=8 to compare'],
+  ['differ while a compaction is in progress', 'newer', { hash: 2, compact_revision: 6 }, 'try again'],
   [
-    'differ between releases',
+    'differ between versions',
     'old',
     { hash: 2 },
     'compare hashes only within each group: new (Roster 0.2.0); old (3.7.1)',

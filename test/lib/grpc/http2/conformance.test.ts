@@ -486,7 +486,7 @@ async function runCase(testCase: Case, splitOffsets: readonly number[] | 'bytes'
     keepaliveIdleMinTimeMs: 0,
     onStream: (stream) => {
       stream.events = {
-        data: (_bytes, from, to) => stream.consumed(to - from),
+        data: (_bytes, from, to) => stream.markConsumed(to - from),
         end: () => {
           if (stream.headers.path !== '/hold') stream.sendHeaders([[':status', '200']], true);
         },

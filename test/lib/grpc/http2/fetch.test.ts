@@ -108,7 +108,7 @@ describe('serveFetch', () => {
     await client.send(open(1), data(1, Buffer.alloc(900)));
     await flushAsync();
     const stream = client.streams[0]!;
-    expect(() => stream.consumed(901)).toThrow();
+    expect(() => stream.markConsumed(901)).toThrow();
     await client.send(data(1, '', true));
     expect((await read!()).length).toBe(900);
     await flushAsync();

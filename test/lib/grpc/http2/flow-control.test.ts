@@ -347,17 +347,17 @@ describe('receiving', () => {
     });
     await client.send(open(1), ...[1, 2, 3, 4].map(() => data(1, Buffer.alloc(16_384))));
     const stream = client.streams[0]!;
-    stream.consumed(39_999);
+    stream.markConsumed(39_999);
     await settle();
     expect(listWindowUpdates(client, 1)).toEqual([]);
-    stream.consumed(1);
+    stream.markConsumed(1);
     await settle();
     expect(listWindowUpdates(client, 1)).toEqual([40_000]);
     expect(listWindowUpdates(client, 0)).toEqual([]);
-    stream.consumed(10_000);
+    stream.markConsumed(10_000);
     await settle();
     expect(listWindowUpdates(client, 0)).toEqual([50_000]);
-    expect(() => stream.consumed(65_536 - 50_000 + 1)).toThrow('more bytes than were delivered');
+    expect(() => stream.markConsumed(65_536 - 50_000 + 1)).toThrow('more bytes than were delivered');
     client.destroy();
   });
 
@@ -370,7 +370,7 @@ describe('receiving', () => {
     expect(listWindowUpdates(client, 0)).toEqual([]);
     await client.send(rst(1));
     expect(listWindowUpdates(client, 0)).toEqual([3 * 16_384]);
-    client.streams[0]!.consumed(100); // too late, and harmless
+    client.streams[0]!.markConsumed(100); // too late, and harmless
     client.destroy();
   });
 

@@ -207,14 +207,14 @@ describe('header blocks', () => {
 describe('the control frame budget', () => {
   const floods: [string, Buffer][] = [
     ['SETTINGS', settings([])],
-    ['SETTINGS acknowledgements', encodeFrame(FrameType.SETTINGS, Flag.ACK, 0, hex(''))],
+    ['SETTINGS acknowledgments', encodeFrame(FrameType.SETTINGS, Flag.ACK, 0, hex(''))],
     ['PING', ping()],
-    ['PING acknowledgements', ping('abcdefgh', Flag.ACK)],
+    ['PING acknowledgments', ping('abcdefgh', Flag.ACK)],
     ['PRIORITY', encodeFrame(FrameType.PRIORITY, 0, 9, hex('0000000000'))],
     ['WINDOW_UPDATE', windowUpdate(0, 1)],
     ['WINDOW_UPDATE on a stream', windowUpdate(1, 1)],
     ['empty DATA', data(1, '')],
-    ['RST_STREAM of a stream that is over', rst(3)],
+    ['RST_STREAM on a closed stream', rst(3)],
     ['unknown frames', encodeFrame(0x42, 0, 0, hex('00'))],
     ['GOAWAY', encodeFrame(FrameType.GOAWAY, 0, 0, Buffer.alloc(8))],
   ];

@@ -219,7 +219,7 @@ export function record(stream: Http2Stream, overrides: Partial<StreamEvents> = {
   stream.events = {
     data: (bytes, start, end) => {
       seen.body.push(Buffer.from(bytes.subarray(start, end)));
-      if (overrides.data === undefined) stream.consumed(end - start);
+      if (overrides.data === undefined) stream.markConsumed(end - start);
       else overrides.data(bytes, start, end);
     },
     end: () => {

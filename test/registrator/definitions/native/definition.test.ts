@@ -3,7 +3,7 @@ import { FILE_SERVICES_MAX, parseDefinitions as parse } from '../../../../regist
 
 /** Returns the services, or throws an error that lists every problem in the file. */
 function parseDefinitions(name: string, text: string) {
-  const { services, faults } = parse(name, text);
+  const { services, errors: faults } = parse(name, text);
   if (faults.length > 0) throw new Error(faults.join('\n'));
   return services;
 }
@@ -60,7 +60,7 @@ service:
   const buildDefinition = (fields: object): string => JSON.stringify({ service: [{ name: 'a', port: 1, ...fields }] });
   it.each([
     ['a missing port', JSON.stringify({ service: [{ name: 'a' }] }), /^service\[0\]\.port: /],
-    ['a port out of range', buildDefinition({ port: 65536 }), /^service\[0\]\.port: /],
+    ['an out-of-range port', buildDefinition({ port: 65536 }), /^service\[0\]\.port: /],
     [
       'a name with a slash',
       buildDefinition({ name: 'a/b' }),
@@ -77,14 +77,14 @@ service:
       buildDefinition({ ip: '::1', address: '::1' }),
       /^service\[0\]: "address" and another field both set "ip"/,
     ],
-    ['a misspelt field', buildDefinition({ chekc: {} }), /^service\[0\]: .*chekc/],
+    ['a misspelled field', buildDefinition({ chekc: {} }), /^service\[0\]: .*chekc/],
     [
-      'a check without a kind',
+      'a check without a type',
       buildDefinition({ check: { interval: '1s' } }),
       /^service\[0\]\.check: expected exactly one/,
     ],
     [
-      'a check with two kinds',
+      'a check with two types',
       buildDefinition({ check: { tcp: true, http: '/' } }),
       /^service\[0\]\.check: expected exactly one/,
     ],

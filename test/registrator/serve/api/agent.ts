@@ -79,7 +79,15 @@ export async function startApiAgent(options: ApiAgentOptions) {
   const kv =
     prefix === undefined
       ? undefined
-      : openKv(client, { prefix, node, anyoneWrites, callers, log, waits, checks: createLocalChecks(sources) });
+      : openKv(client, {
+          prefix,
+          node,
+          allowAnonymousWrites: anyoneWrites,
+          callers,
+          log,
+          waits,
+          checks: createLocalChecks(sources),
+        });
   const extraRoutes = new Hono();
   const parts = catalog && nodes && { catalog, nodes, waits, callers };
   const listMembers = parts && createMemberLister(parts);

@@ -22,7 +22,7 @@ describe('registrations', () => {
 
   beforeEach(() => {
     groups = new Map();
-    source = new Registrations({ forms: { api: nativeForm, consul: consulForm }, allowCommands: true });
+    source = new Registrations({ parsers: { api: nativeForm, consul: consulForm }, allowCommands: true });
     source.start(
       { set: (group, services) => void groups.set(group, services), setHostChecks() {}, ready() {} },
       context,

@@ -29,12 +29,16 @@ export const liveness = (node: string, isAlive: boolean): Write => [
 ];
 
 export interface FleetOptions {
-  readonly mayReadNodes?: boolean;
+  readonly canReadNodes?: boolean;
   readonly isReachable?: boolean;
   readonly storage?: CatalogStorage;
 }
 
-export async function startFakeFleet({ mayReadNodes = true, isReachable = true, storage }: FleetOptions = {}) {
+export async function startFakeFleet({
+  canReadNodes: mayReadNodes = true,
+  isReachable = true,
+  storage,
+}: FleetOptions = {}) {
   let revision = 1;
   const watches = new Map<string, (item?: WatchItem) => void>();
   const client: MirrorClient = {

@@ -16,8 +16,8 @@ it('wakes readers after the store is restored from a backup with lower revisions
 
 it("advances past another agent's index on the next change, unless that index is implausible", () => {
   const indexes = new Indexes(5, () => true);
-  indexes.witness(9, 5);
-  indexes.witness(6 + DRIFT_MAX, 5);
+  indexes.observeClientIndex(9, 5);
+  indexes.observeClientIndex(6 + DRIFT_MAX, 5);
   expect(indexes.get(WEB)).toBe(5);
   indexes.advance([WEB], 6);
   expect(indexes.get(WEB)).toBe(10);

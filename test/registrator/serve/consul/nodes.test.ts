@@ -42,7 +42,7 @@ it('keeps a lost node passing while its instances are held', async () => {
 });
 
 it("lists its own node and its instances' nodes without permission to read node records", async () => {
-  const { read, write, catalog } = await start({ mayReadNodes: false });
+  const { read, write, catalog } = await start({ canReadNodes: false });
   await write(...H2, WEB);
   expect(await read('catalog/nodes')).toMatchObject([{ Address: '172.17.0.2' }, { Meta: { rack: 'a' } }]);
   expect(await read('catalog/services')).toEqual({ consul: [], web: [] });

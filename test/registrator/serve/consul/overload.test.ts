@@ -29,7 +29,7 @@ function createSender(): (code?: ErrorCode) => Promise<number> {
 
 it.each<[string, (ErrorCode | undefined)[], number]>([
   ['returns a retryable status for a new token', [], 500],
-  ['keeps a grant', [undefined], 200],
+  ['keeps allowing a previously accepted token', [undefined], 200],
   ['keeps rejecting a wrong password', ['AuthFailed'], 403],
   ['forgets a rejection once the store has accepted the token', ['AuthFailed', 'PermissionDenied'], 500],
 ])('%s', async (_name, earlier, status) => {

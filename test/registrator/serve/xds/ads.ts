@@ -45,7 +45,7 @@ export class AdsClient {
   }
 
   /** Resolves with the response at the given 1-based position. */
-  answer(position: number): Promise<DiscoveryResponse> {
+  waitForResponse(position: number): Promise<DiscoveryResponse> {
     return eventually(`answer ${position}`, () => this.responses[position - 1]);
   }
 

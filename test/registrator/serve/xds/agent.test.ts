@@ -57,7 +57,7 @@ describe('an agent with --xds-listen', () => {
     await startAgent();
     const caller = startCaller('greeter', { server: `127.0.0.1:${port}` });
     const waitForCallsToBoth = () =>
-      eventually('a call to each', async () => Object.keys(await caller.spread(20)).length === 2);
+      eventually('a call to each', async () => Object.keys(await caller.countByInstance(20)).length === 2);
     try {
       await waitForCallsToBoth();
       await store.kill();
@@ -91,7 +91,7 @@ describe('an agent with --xds-listen', () => {
         credentials.createSsl(ca, Buffer.from(pem.guest.key), Buffer.from(pem.guest.cert)),
       );
       trustedClient.send({ type_url: ENDPOINTS, resource_names: ['web'] });
-      expect(formatEndpointsByService(await trustedClient.answer(1))).toEqual({ web: [] });
+      expect(formatEndpointsByService(await trustedClient.waitForResponse(1))).toEqual({ web: [] });
       trustedClient.close();
       for (const security of [credentials.createSsl(ca), credentials.createInsecure()]) {
         const untrustedClient = new AdsClient(port, security);

@@ -57,7 +57,7 @@ export interface Caller {
   /** Resolves with the name of the instance that responded. */
   greet(): Promise<string>;
   /** Makes `calls` calls and counts them by instance. */
-  spread(calls: number): Promise<Record<string, number>>;
+  countByInstance(calls: number): Promise<Record<string, number>>;
   close(): void;
 }
 
@@ -93,7 +93,7 @@ export function startCaller(name: string, options: CallerOptions): Caller {
     });
   return {
     greet,
-    async spread(calls) {
+    async countByInstance(calls) {
       const counts: Record<string, number> = {};
       for (let i = 0; i < calls; i++) {
         const name = await greet();

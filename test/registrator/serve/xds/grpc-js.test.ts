@@ -32,8 +32,8 @@ describe('an @grpc/grpc-js-xds client', () => {
 
   it('distributes calls by weight within its zone', async () => {
     // Wait until the client has connected to both instances.
-    await eventually('a call to each', async () => Object.keys(await caller.spread(20)).length === 2);
-    const { a = 0, b = 0, far = 0 } = await caller.spread(400);
+    await eventually('a call to each', async () => Object.keys(await caller.countByInstance(20)).length === 2);
+    const { a = 0, b = 0, far = 0 } = await caller.countByInstance(400);
     expect(far).toBe(0);
     // Selection is random: expect 300 of 400, with a standard deviation of 9.
     expect(a).toBeGreaterThan(240);
@@ -45,16 +45,16 @@ describe('an @grpc/grpc-js-xds client', () => {
     store.change(entry('c', 'eu'));
     await eventually('a call to the new one', async () => (await caller.greet()) === 'c');
     for (const id of ['a', 'b']) store.change(entry(id, 'eu', { state: 'draining' }));
-    await eventually('calls to the new one only', async () => (await caller.spread(20)).c === 20);
+    await eventually('calls to the new one only', async () => (await caller.countByInstance(20)).c === 20);
     store.change(entry('c', 'eu', { state: 'draining' }));
     await eventually('calls to the other zone', async () => (await caller.greet()) === 'far');
     expect(reasons).toEqual([]);
   });
 
   it('keeps working while the agent is down', async () => {
-    await eventually('a call to each', async () => Object.keys(await caller.spread(20)).length === 2);
+    await eventually('a call to each', async () => Object.keys(await caller.countByInstance(20)).length === 2);
     await server.close();
-    expect((await caller.spread(100)).far).toBeUndefined();
+    expect((await caller.countByInstance(100)).far).toBeUndefined();
     server = await serveXds({ host: '127.0.0.1', port: server.port }, { catalog: store.catalog, log });
     store.change(entry('c', 'eu'));
     await eventually('a call to the new one', async () => (await caller.greet()) === 'c');

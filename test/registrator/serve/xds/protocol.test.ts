@@ -55,20 +55,20 @@ describe('the xDS server', () => {
       resource_names: [`probe-${before}`],
       response_nonce: findLastClusterNonce(),
     });
-    await client.answer(before + 1);
+    await client.waitForResponse(before + 1);
   };
   const findLastClusterNonce = () =>
     client.responses.findLast(({ type_url }) => type_url === toTypeUrl(Cluster))?.nonce ?? '';
 
   it('serves a listener, a cluster and the usable endpoints for each name', async () => {
     client.send({ type_url: toTypeUrl(Listener), resource_names: ['web'] });
-    const [listener] = decodeResources(Listener, await client.answer(1));
+    const [listener] = decodeResources(Listener, await client.waitForResponse(1));
     expect(listener!.name).toBe('web');
     client.send({ type_url: toTypeUrl(Cluster), resource_names: ['web'] });
-    const [cluster] = decodeResources(Cluster, await client.answer(2));
+    const [cluster] = decodeResources(Cluster, await client.waitForResponse(2));
     expect(cluster).toMatchObject({ name: 'web', type: 3, eds_cluster_config: { eds_config: { ads: {} } } });
     subscribe('web', 'none');
-    const response = await client.answer(3);
+    const response = await client.waitForResponse(3);
     expect(response).toMatchObject({ type_url: ENDPOINTS, version_info: '7' });
     expect(formatEndpointsByService(response)).toEqual({
       web: ['0 us 1: 10.0.0.2:80', '1 eu 1: 10.0.0.1:80'],
@@ -78,7 +78,7 @@ describe('the xDS server', () => {
 
   it('responds again only when the names or endpoints change', async () => {
     subscribe('web');
-    await client.answer(1);
+    await client.waitForResponse(1);
     client.acknowledge('web');
     // Tags are irrelevant to gRPC.
     store.change(json('web', 'a', { ip: '10.0.0.1', attrs: { zone: 'eu' }, tags: ['new'] }));
@@ -91,16 +91,18 @@ describe('the xDS server', () => {
     // The nonce is stale, which means that the client has not seen the last response yet.
     expect(client.responses).toHaveLength(3);
     client.send({ type_url: ENDPOINTS, resource_names: ['web', 'api'], response_nonce: client.responses[0]!.nonce });
-    expect(formatEndpointsByService(await client.answer(4))).toEqual({ api: ['0 - 2: 10.0.1.1:80 10.0.1.2:80'] });
+    expect(formatEndpointsByService(await client.waitForResponse(4))).toEqual({
+      api: ['0 - 2: 10.0.1.1:80 10.0.1.2:80'],
+    });
   });
 
   it('sends a change immediately, and batches later changes until the client acknowledges it', async () => {
     subscribe('web', 'api');
-    await client.answer(1);
+    await client.waitForResponse(1);
     client.acknowledge('web', 'api');
     await flushRequests();
     store.change(json('api', 'a', { ip: '10.0.1.1', state: 'draining' }));
-    expect(formatEndpointsByService(await client.answer(3))).toEqual({ api: [] });
+    expect(formatEndpointsByService(await client.waitForResponse(3))).toEqual({ api: [] });
     store.change(json('api', 'b', { ip: '10.0.1.2' }));
     store.change(json('api', 'c', { ip: '10.0.1.3' }));
     store.change(json('web', 'a', { ip: '10.0.0.1', state: 'failing' }));
@@ -108,7 +110,7 @@ describe('the xDS server', () => {
     await flushRequests();
     expect(client.responses).toHaveLength(4);
     client.send({ type_url: ENDPOINTS, resource_names: ['web', 'api'], response_nonce: client.responses[2]!.nonce });
-    expect(formatEndpointsByService(await client.answer(5))).toEqual({
+    expect(formatEndpointsByService(await client.waitForResponse(5))).toEqual({
       api: ['0 - 2: 10.0.1.2:80 10.0.1.3:80'],
       web: ['0 us 1: 10.0.0.2:80'],
     });
@@ -116,7 +118,7 @@ describe('the xDS server', () => {
 
   it('logs each distinct reason for which a client rejects a response once', async () => {
     subscribe('web');
-    const { nonce } = await client.answer(1);
+    const { nonce } = await client.waitForResponse(1);
     const nack = { type_url: ENDPOINTS, response_nonce: nonce, error_detail: { code: 3, message: 'bad endpoint' } };
     client.send({ ...nack, resource_names: ['web'] });
     client.send({ ...nack, resource_names: ['web'] });
@@ -124,14 +126,14 @@ describe('the xDS server', () => {
     expect(reasons.filter((reason) => reason === 'bad endpoint')).toHaveLength(1);
     expect(client.responses).toHaveLength(1);
     store.change(json('web', 'b', { ip: '10.0.0.9', attrs: { zone: 'us' } }));
-    expect(formatEndpointsByService(await client.answer(2)).web).toContain('0 us 1: 10.0.0.9:80');
+    expect(formatEndpointsByService(await client.waitForResponse(2)).web).toContain('0 us 1: 10.0.0.9:80');
   });
 
   it('temporarily keeps instances that all disappear at once, as when their agents lose their store connection', async () => {
     store.change(json('api', 'b', { ip: '10.0.1.2' }));
     await eventually('a second instance', () => store.catalog.revision === 8);
     subscribe('api');
-    await client.answer(1);
+    await client.waitForResponse(1);
     client.acknowledge('api');
     for (const id of ['a', 'b']) store.remove(json('api', id));
     await eventually('both changes', () => store.catalog.revision === 10);
@@ -142,9 +144,9 @@ describe('the xDS server', () => {
   it("keeps the stream open if a gRPC client's first request for a type has no names", async () => {
     client.send({ type_url: toTypeUrl(Listener) });
     subscribe('api');
-    expect(formatEndpointsByService(await client.answer(1))).toEqual({ api: ['0 - 1: 10.0.1.1:80'] });
+    expect(formatEndpointsByService(await client.waitForResponse(1))).toEqual({ api: ['0 - 1: 10.0.1.1:80'] });
     client.send({ type_url: toTypeUrl(Listener), resource_names: ['web'] });
-    expect(decodeResources(Listener, await client.answer(2))).toMatchObject([{ name: 'web' }]);
+    expect(decodeResources(Listener, await client.waitForResponse(2))).toMatchObject([{ name: 'web' }]);
   });
 
   it('accepts more than 1,000 connections, because grpc-go opens one per service', async () => {
@@ -158,7 +160,7 @@ describe('the xDS server', () => {
       client.close();
       client = new AdsClient(server.port);
       subscribe('api');
-      expect(formatEndpointsByService(await client.answer(1))).toHaveProperty('api');
+      expect(formatEndpointsByService(await client.waitForResponse(1))).toHaveProperty('api');
     } finally {
       for (const socket of sockets) socket.destroy();
     }
@@ -166,7 +168,7 @@ describe('the xDS server', () => {
 
   it('rejects too many names and wildcard subscriptions', async () => {
     subscribe(...Array.from({ length: NAMES_MAX }, (_, i) => `s${i}`));
-    await client.answer(1);
+    await client.waitForResponse(1);
     client.acknowledge(...Array.from({ length: NAMES_MAX + 1 }, (_, i) => `s${i}`));
     const end = await eventually('the end', () => client.finalStatus);
     expect(end).toEqual({

@@ -96,7 +96,7 @@ describe.skipIf(shouldSkip)('the agent with a real Docker engine', () => {
   it('registers a published port with its labels, tracks stops and starts, and deregisters it when the container is removed', async () => {
     await docker.start('web-1', {
       command: buildHttpServerCommand(8080, 'one'),
-      publish: ['8080/tcp'],
+      publishedPorts: ['8080/tcp'],
       env: ['SERVICE_NAME=env', 'SERVICE_ZONE=a'],
       labels: { SERVICE_NAME: 'web', SERVICE_TAGS: 'x,y' },
     });
@@ -129,7 +129,7 @@ describe.skipIf(shouldSkip)('the agent with a real Docker engine', () => {
 
   it('deregisters a container while it is still handling its stop signal', async () => {
     const script = `trap 'stopping=1' TERM; while [ ! -e /done ]; do /bin/busybox sleep 0.05; done`;
-    await docker.start('slow', { command: ['/bin/sh', '-c', script], publish: ['80/tcp'] });
+    await docker.start('slow', { command: ['/bin/sh', '-c', script], publishedPorts: ['80/tcp'] });
     await eventually('registered', async () => Object.keys(await readPairs()).length === 1);
     const stopped = docker.api('POST', '/containers/slow/stop?t=30');
     await waitForPairs({});
@@ -142,7 +142,7 @@ describe.skipIf(shouldSkip)('the agent with a real Docker engine', () => {
   it('tracks HEALTHCHECK status, pauses and renames', async () => {
     await docker.start('sick', {
       command: ['/bin/sh', '-c', '/bin/busybox mkdir -p /tmp; while true; do /bin/busybox sleep 1; done'],
-      publish: ['80/tcp'],
+      publishedPorts: ['80/tcp'],
       health: 'test -e /tmp/ok || { echo file is missing; exit 1; }',
     });
     const value = `127.0.0.1:${await docker.findHostPort('sick', '80/tcp')}`;
@@ -174,7 +174,7 @@ describe.skipIf(shouldSkip)('the agent with a real Docker engine', () => {
     await docker.start('host', {
       command: ['/bin/busybox', 'sleep', '1000'],
       network: 'host',
-      exposed: ['9001/tcp', '9001/udp'],
+      exposedPorts: ['9001/tcp', '9001/udp'],
       labels: { SERVICE_NAME: 'h', SERVICE_9001_UDP_NAME: 'hu' },
     });
     const main = await docker.start('main', { command: ['/bin/busybox', 'sleep', '1000'] });
@@ -190,7 +190,7 @@ describe.skipIf(shouldSkip)('the agent with a real Docker engine', () => {
   });
 
   it('registers the published port after ten quick restarts', { timeout: 60_000 }, async () => {
-    await docker.start('fast', { command: ['/bin/busybox', 'sleep', '1000'], publish: ['80/tcp'] });
+    await docker.start('fast', { command: ['/bin/busybox', 'sleep', '1000'], publishedPorts: ['80/tcp'] });
     for (let i = 0; i < 10; i++) await docker.api('POST', '/containers/fast/restart?t=0');
     await waitForPairs({ '/services/busybox/h1:fast:80': `127.0.0.1:${await docker.findHostPort('fast', '80/tcp')}` });
   });
@@ -200,7 +200,7 @@ describe.skipIf(shouldSkip)('the agent with a real Docker engine', () => {
     for (let i = 0; i < 10; i++) {
       relay.cut();
       const name = `c${i}`;
-      await docker.start(name, { command: ['/bin/busybox', 'sleep', '1000'], publish: ['80/tcp'] });
+      await docker.start(name, { command: ['/bin/busybox', 'sleep', '1000'], publishedPorts: ['80/tcp'] });
       expected[`/services/busybox/h1:${name}:80`] = `127.0.0.1:${await docker.findHostPort(name, '80/tcp')}`;
     }
     await waitForPairs(expected);
@@ -208,13 +208,13 @@ describe.skipIf(shouldSkip)('the agent with a real Docker engine', () => {
 
   it('registers the new port of a container that crashed and restarted', async () => {
     const script = `trap 'exit 3' USR1; while true; do /bin/busybox sleep 0.1; done`;
-    await docker.start('crash', { command: ['/bin/sh', '-c', script], publish: ['80/tcp'] });
+    await docker.start('crash', { command: ['/bin/sh', '-c', script], publishedPorts: ['80/tcp'] });
     const first = `127.0.0.1:${await docker.findHostPort('crash', '80/tcp')}`;
     await waitForPairs({ '/services/busybox/h1:crash:80': first });
     await docker.api('POST', '/containers/crash/kill?signal=USR1');
     await docker.api('POST', '/containers/crash/wait');
     // Occupy the old port, so that the engine has to choose a different one.
-    await docker.start('thief', { command: ['/bin/busybox', 'sleep', '1000'], publish: ['80/tcp'] });
+    await docker.start('thief', { command: ['/bin/busybox', 'sleep', '1000'], publishedPorts: ['80/tcp'] });
     await docker.api('POST', '/containers/crash/start');
     await waitForPairs({
       '/services/busybox/h1:crash:80': `127.0.0.1:${await docker.findHostPort('crash', '80/tcp')}`,
@@ -225,7 +225,7 @@ describe.skipIf(shouldSkip)('the agent with a real Docker engine', () => {
   it('runs a script check inside the container', async () => {
     await docker.start('checked', {
       command: ['/bin/sh', '-c', '/bin/busybox mkdir -p /tmp; while true; do /bin/busybox sleep 1; done'],
-      publish: ['80/tcp'],
+      publishedPorts: ['80/tcp'],
       labels: {
         'roster.check.script': 'test -e /tmp/ok && test "$SERVICE_IP" = 127.0.0.1',
         'roster.check.interval': '200ms',
@@ -245,7 +245,7 @@ describe.skipIf(shouldSkip)('the agent with a real Docker engine', () => {
   });
 
   it('removes its keys when it stops', async () => {
-    await docker.start('last', { command: ['/bin/busybox', 'sleep', '1000'], publish: ['80/tcp'] });
+    await docker.start('last', { command: ['/bin/busybox', 'sleep', '1000'], publishedPorts: ['80/tcp'] });
     await eventually('registered', async () => Object.keys(await readPairs()).length === 1);
     await agent.close();
     expect(await readPairs()).toEqual({});

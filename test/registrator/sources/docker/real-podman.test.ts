@@ -49,7 +49,7 @@ describe.skipIf(shouldSkip)('the agent with a real Podman engine', () => {
     });
 
   it('registers a published port and deregisters it when the container is removed', async () => {
-    await podman.start('web', { command: ['/bin/busybox', 'sleep', '1000'], publish: ['80/tcp'] });
+    await podman.start('web', { command: ['/bin/busybox', 'sleep', '1000'], publishedPorts: ['80/tcp'] });
     await waitForPairs({ '/services/busybox/h1:web:80': `127.0.0.1:${await podman.findHostPort('web', '80/tcp')}` });
     await podman.api('DELETE', '/containers/web?force=1');
     await waitForPairs({});
@@ -57,7 +57,7 @@ describe.skipIf(shouldSkip)('the agent with a real Podman engine', () => {
 
   it('deregisters a container while it is still handling its stop signal', async () => {
     const script = `trap 'stopping=1' TERM; while [ ! -e /done ]; do /bin/busybox sleep 0.05; done`;
-    await podman.start('slow', { command: ['/bin/sh', '-c', script], publish: ['80/tcp'] });
+    await podman.start('slow', { command: ['/bin/sh', '-c', script], publishedPorts: ['80/tcp'] });
     await waitForPairs({ '/services/busybox/h1:slow:80': `127.0.0.1:${await podman.findHostPort('slow', '80/tcp')}` });
     const stopped = podman.api('POST', '/containers/slow/stop?t=600');
     await waitForPairs({});

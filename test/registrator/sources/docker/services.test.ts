@@ -407,7 +407,7 @@ describe('pod infra containers', () => {
   };
   it.each([
     ['Podman', { Name: '/0a1b2c3d4e5f-infra' }],
-    ['Podman, with a name', { Config: { Image: 'localhost/podman-pause:4.3.1-0' } }],
+    ['Podman, with a named image', { Config: { Image: 'localhost/podman-pause:4.3.1-0' } }],
     ['Kubernetes', { Config: kubernetesConfig }],
   ])('are not registered for %s', (_, overrides) => {
     expect(describeWithOptions(container(overrides))).toEqual({

@@ -27,7 +27,7 @@ describe.skipIf(!hasOpenssl)('the Kubernetes client', () => {
     ca = new TestCa('kubernetes');
     directory = new TlsDirectory();
     directory.write('ca.crt', ca.cert);
-    const tls = { ...ca.issue('api', { names: 'IP:127.0.0.1' }), ca: ca.cert };
+    const tls = { ...ca.issue('api', { altNames: 'IP:127.0.0.1' }), ca: ca.cert };
     server = createServer({ ...tls, requestCert: true, rejectUnauthorized: false }, (...call) => respond(...call));
     await once(server.listen(0, '127.0.0.1'), 'listening');
     endpoint = `127.0.0.1:${(server.address() as AddressInfo).port}`;

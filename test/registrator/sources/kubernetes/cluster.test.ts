@@ -75,7 +75,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     await fixture.addService('web', { 'roster.register': undefined });
     await fixture.addPod('web', 1);
     await followPage('docs/kubernetes.md', {
-      env: { KUBECONFIG: fixture.plane.adminConfig, KUBECACHEDIR: join(fixture.directory, 'cache') },
+      env: { KUBECONFIG: fixture.controlPlane.adminConfig, KUBECACHEDIR: join(fixture.directory, 'cache') },
       replace: {
         'packaging/kubernetes/': KUBERNETES_DIRECTORY,
         // The namespace already exists. This label makes kubectl warn about insecure pods.
@@ -86,7 +86,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
         'kubectl create': {
           before: 'roster tls ca && roster tls client agent',
           after: `for name in $(grep -o '[a-z]*\\.pem' packaging/kubernetes/agent/kustomization.yaml); do test -f tls/agent/$name; done`,
-          prints: /deployment.apps\/roster-agent created/,
+          expectedOutput: /deployment.apps\/roster-agent created/,
         },
         'kubectl annotate': {
           before: `unset ETCDCTL_ENDPOINTS; ${waitFor('kubectl get endpointslices | grep 10.244.0.1')}`,
@@ -100,7 +100,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     await fixture.addPod('shop', 1);
     await fixture.addPod('shop', 2, 'n2');
     const agent = await fixture.startAgent();
-    await fixture.lists('shop', formatHealthyPods(1, 2));
+    await fixture.waitForInstances('shop', formatHealthyPods(1, 2));
     expect((await fixture.instances('shop'))[1]).toMatchObject({
       id: 'east:default.shop.shop-2:80',
       node: 'n2',
@@ -122,16 +122,16 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     expect(await fixture.listRevisions()).toEqual(valid);
     await expect.poll(() => fixture.ctl('failing')).toMatchObject({ code: 0 });
     expect(await fixture.ctl('service', 'drain', 'shop', '--node', 'n2')).toMatchObject({ code: 0 });
-    await fixture.lists('shop', [...formatHealthyPods(1), '10.244.0.2:8080 draining']);
+    await fixture.waitForInstances('shop', [...formatHealthyPods(1), '10.244.0.2:8080 draining']);
     await fixture.ctl('service', 'resume', 'shop', '--node', 'n2');
     await fixture.setPodStatus('shop-2', '10.244.0.2', false);
-    await fixture.plane.request('DELETE', `${CORE_API_PATH}/pods/shop-1`);
-    await fixture.lists('shop', ['10.244.0.1:8080 draining', '10.244.0.2:8080 failing']);
+    await fixture.controlPlane.request('DELETE', `${CORE_API_PATH}/pods/shop-1`);
+    await fixture.waitForInstances('shop', ['10.244.0.1:8080 draining', '10.244.0.2:8080 failing']);
     await expect.poll(async () => (await fixture.ctl('failing', 'shop')).stdout).toMatch(/on n2.*not ready/s);
     expect((await fetch(`${agent.url}/services/shop/x/maintenance`, { method: 'PUT' })).status).toBe(409);
     await fixture.kubectl('annotate', 'service', 'shop', 'roster.register-');
-    await fixture.lists('shop', []);
-    expect(agent.actor.stderr).not.toMatch(/permission denied|forbidden/);
+    await fixture.waitForInstances('shop', []);
+    expect(agent.process.stderr).not.toMatch(/permission denied|forbidden/);
   });
 
   it('stays ready if its user lacks permission for a Service', async () => {
@@ -139,15 +139,15 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     await deploy('ours', 1);
     await deploy('theirs', 2);
     await expect.poll(() => explainAs('scoped', 'ours')).toMatch(/^1 .*no agent is the leader of cluster "east"/s);
-    await (await fixture.startAgent('--ttl=600')).actor.kill('SIGTERM');
+    await (await fixture.startAgent('--ttl=600')).process.kill('SIGTERM');
     const agent = await fixture.startAgent('--user=scoped:secret', '--ttl=600');
     const warning = /^ready\nwarning: permission denied for service theirs/;
     await expect.poll(() => agent.get('/ready')).toMatch(warning);
     expect(await explainAs('scoped', 'ours')).toMatch(/^0 .*is registered as ours/s);
     expect(await explainAs('scoped', 'theirs')).toMatch(/^1 .*permission denied for service theirs/s);
     await fixture.removePod('ours-1');
-    await fixture.lists('ours', []);
-    await agent.actor.kill('SIGTERM');
+    await fixture.waitForInstances('ours', []);
+    await agent.process.kill('SIGTERM');
     expect(await (await fixture.startAgent('--user=scoped:secret')).get('/ready')).toMatch(warning);
   });
 
@@ -155,23 +155,23 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     await deploy('blog', 1);
     await fixture.addPod('blog', 2, 'n2');
     const east = await fixture.startAgent('--ttl=3');
-    await fixture.lists('blog', formatHealthyPods(1, 2));
+    await fixture.waitForInstances('blog', formatHealthyPods(1, 2));
     const select = async (...command: string[]) =>
       JSON.parse((await fixture.ctl(...command, '-w', 'json')).stdout).instances.map(({ id }: { id: string }) => id);
     expect(await select('node', 'drain', 'east')).toHaveLength(2);
     const west = await fixture.startAgent('--kubernetes-cluster=west');
-    await expect.poll(() => west.actor.stderr).toContain('this cluster was registered under another name');
-    expect(east.actor.stderr).not.toContain('another name');
+    await expect.poll(() => west.process.stderr).toContain('this cluster was registered under another name');
+    expect(east.process.stderr).not.toContain('another name');
     expect((await fixture.ctl('node', 'drain', 'n1')).stderr).toContain('specify one of east/n1 and west/n1');
     expect(await select('node', 'resume', 'east')).toHaveLength(2);
     await expect.poll(async () => (await fixture.client.getPrefix(MARKERS_PREFIX)).kvs).toHaveLength(4);
-    await east.actor.kill('SIGKILL');
-    await fixture.lists('blog', formatHealthyPods(1, 2));
+    await east.process.kill('SIGKILL');
+    await fixture.waitForInstances('blog', formatHealthyPods(1, 2));
     expect(await select('service', 'drain', 'blog', '--node', 'east/n2')).toEqual(['east:default.blog.blog-2:80']);
 
     const ports = [80, 9100].map((port) => ({ name: `p${port}`, port, targetPort: port + 8_000 }));
-    await fixture.plane.request('PATCH', `${CORE_API_PATH}/services/blog`, { spec: { ports } });
-    await expect.poll(() => west.actor.stderr).toContain('now registered under other names');
+    await fixture.controlPlane.request('PATCH', `${CORE_API_PATH}/services/blog`, { spec: { ports } });
+    await expect.poll(() => west.process.stderr).toContain('now registered under other names');
   });
 
   it('forgets a dead replica that has been replaced', async () => {
@@ -179,7 +179,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     const [first] = [await start(), await start(), await start()];
     const readNodes = async () => JSON.parse((await fixture.ctl('node', 'list', '-w', 'json')).stdout);
     await expect.poll(readNodes).toMatchObject([{ processes: [{}, {}, {}] }]);
-    await first.actor.kill('SIGKILL');
+    await first.process.kill('SIGKILL');
     await expect.poll(readNodes, { interval: 500 }).toMatchObject([{ state: 'alive', processes: [{}, {}] }]);
   });
 
@@ -191,14 +191,16 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     await fixture.addService('edge', { 'roster.443.address': 'load-balancer' }, { type: 'LoadBalancer', ports });
     for (const n of [1, 2]) await fixture.addPod('edge', n, 'n2');
     await fixture.startAgent('--kubernetes-address=node-port');
-    await fixture.lists('edge-80', ['10.0.1.2:30080 up']);
+    await fixture.waitForInstances('edge-80', ['10.0.1.2:30080 up']);
     expect(await explain('edge')).toContain('443/tcp is not registered: its load balancer has no address yet');
     const status = { loadBalancer: { ingress: [{ ip: '10.0.2.1' }] } };
-    await fixture.plane.request('PATCH', `${CORE_API_PATH}/services/edge/status`, { status });
-    await fixture.lists('edge-443', ['10.0.2.1:443 up']);
+    await fixture.controlPlane.request('PATCH', `${CORE_API_PATH}/services/edge/status`, { status });
+    await fixture.waitForInstances('edge-443', ['10.0.2.1:443 up']);
     expect(await explain('default/kubernetes')).toMatch(/^1 .* lacks the annotation roster.register/);
     expect(await explain('other/edge')).toBe('2 error: Service "other/edge" not found\n');
-    expect(await explain('edge', fixture.plane.writeKubeconfig({ token: 'wrong' }))).toMatch(/^2 .*401 Unauthorized/);
+    expect(await explain('edge', fixture.controlPlane.writeKubeconfig({ token: 'wrong' }))).toMatch(
+      /^2 .*401 Unauthorized/,
+    );
   });
 
   it("runs the Deployment's command with a service account whose token is rotated", async (context) => {
@@ -206,7 +208,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     const run = mkdtempSync(join(fixture.directory, 'run-'));
     const account = join(run, 'secrets/kubernetes.io/serviceaccount');
     mkdirSync(account, { recursive: true });
-    copyFileSync(fixture.plane.caFile, join(account, 'ca.crt'));
+    copyFileSync(fixture.controlPlane.caFile, join(account, 'ca.crt'));
     writeFileSync(join(account, 'token'), 'expired');
     const listen = `127.0.0.1:${await freePort()}`;
     const [container] = findManifest(readManifests('agent/deployment.yaml'), 'Deployment', 'roster-agent').spec.template
@@ -216,11 +218,11 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     const actor = new TestProcess('unshare', [...mounted, process.execPath, rosterMain, ...args], {
       KUBECONFIG: '',
       KUBERNETES_SERVICE_HOST: '127.0.0.1',
-      KUBERNETES_SERVICE_PORT: String(fixture.plane.port),
+      KUBERNETES_SERVICE_PORT: String(fixture.controlPlane.port),
       ETCDCTL_ENDPOINTS: fixture.store.endpoint,
       ETCDCTL_USER: 'agent:secret',
     });
-    fixture.actors.push(actor);
+    fixture.processes.push(actor);
     const agent = new AgentProcess(actor, `http://${listen}`);
     await expect.poll(() => agent.get('/ready')).toMatch(/^no replica can lead.*401 Unauthorized/);
     writeFileSync(join(account, 'token'), fixture.token);
@@ -230,10 +232,10 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
   it('keeps instances across a restart, and neither keeps nor holds deleted pods (consul-k8s#280, #319, #4714)', async () => {
     await deploy('cart', 1, 2, 3);
     const agent = await fixture.startAgent('--ttl=600');
-    await fixture.lists('cart', formatHealthyPods(1, 2, 3));
+    await fixture.waitForInstances('cart', formatHealthyPods(1, 2, 3));
     const kept = (await fixture.listRevisions()).filter((key) => key.includes('cart-1'));
-    await agent.actor.kill('SIGTERM');
-    expect(await agent.actor.exited).toBe(0);
+    await agent.process.kill('SIGTERM');
+    expect(await agent.process.exited).toBe(0);
     for (const name of ['cart-2', 'cart-3']) await fixture.removePod(name);
     await expect.poll(() => explain('cart')).not.toMatch(/cart-[23]/);
     const { revision } = await fixture.client.getPrefix('/catalog/');
@@ -254,27 +256,27 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     const agent = await fixture.startAgent('--ttl=3', `--kubeconfig=${proxy.kubeconfig}`);
     proxy.blockLists();
     await fixture.addPod('mail', 2);
-    await fixture.lists('mail', formatHealthyPods(1, 2));
-    await agent.actor.kill('SIGKILL');
-    await fixture.lists('mail', []);
+    await fixture.waitForInstances('mail', formatHealthyPods(1, 2));
+    await agent.process.kill('SIGKILL');
+    await fixture.waitForInstances('mail', []);
   });
 
   it('replaces a frozen leader, which changes nothing when it resumes (consul-k8s#1815)', async () => {
     await deploy('auth', 1, 2);
     const first = await fixture.startAgent();
     const second = await fixture.startAgent();
-    await fixture.lists('auth', formatHealthyPods(1, 2));
-    first.actor.child.kill('SIGSTOP');
+    await fixture.waitForInstances('auth', formatHealthyPods(1, 2));
+    first.process.child.kill('SIGSTOP');
     await fixture.removePod('auth-2');
     await fixture.addPod('auth', 3);
-    await fixture.lists('auth', formatHealthyPods(1, 3));
+    await fixture.waitForInstances('auth', formatHealthyPods(1, 3));
     const revisions = await fixture.listRevisions();
-    first.actor.child.kill('SIGCONT');
+    first.process.child.kill('SIGCONT');
     await first.waitForLeadership(false);
-    await second.actor.kill('SIGTERM');
+    await second.process.kill('SIGTERM');
     await first.waitForLeadership();
     await fixture.addPod('auth', 4);
-    await fixture.lists('auth', formatHealthyPods(1, 3, 4));
+    await fixture.waitForInstances('auth', formatHealthyPods(1, 3, 4));
     expect(await fixture.listRevisions()).toEqual(expect.arrayContaining(revisions));
   });
 
@@ -282,10 +284,10 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     timeout: LONG_TIMEOUT_MS,
   }, async () => {
     await deploy('pay', 1);
-    const proxy = await startFaultProxy(`127.0.0.1:${fixture.plane.port}`);
+    const proxy = await startFaultProxy(`127.0.0.1:${fixture.controlPlane.port}`);
     onTestFinished(() => proxy.close());
     const first = await fixture.startAgent(
-      `--kubeconfig=${fixture.plane.writeKubeconfig({ token: fixture.token }, proxy.endpoint)}`,
+      `--kubeconfig=${fixture.controlPlane.writeKubeconfig({ token: fixture.token }, proxy.endpoint)}`,
     );
     const second = await fixture.startAgent();
     const restore = await fixture.backUp();
@@ -305,7 +307,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
       .poll(async () => (await fixture.ctl('node', 'list')).stdout, { interval: 500 })
       .toContain('kubernetes stale');
     const revisions = await fixture.listRevisions();
-    await second.actor.kill('SIGTERM');
+    await second.process.kill('SIGTERM');
     await fixture.waitForLeaseExpiry();
     expect(await fixture.listRevisions(), 'the outdated replica must not resume').toEqual(revisions);
     expect(await first.get('/ready')).toContain('no replica can lead');
@@ -320,40 +322,40 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
   it('restores and drains instances after losing the store during an API server outage', async () => {
     await deploy('feed', 1);
     const [api, store] = [
-      await startFaultProxy(`127.0.0.1:${fixture.plane.port}`),
+      await startFaultProxy(`127.0.0.1:${fixture.controlPlane.port}`),
       await startFaultProxy(fixture.store.endpoint),
     ];
     for (const proxy of [api, store]) onTestFinished(() => proxy.close());
-    const kubeconfig = fixture.plane.writeKubeconfig({ token: fixture.token }, api.endpoint);
+    const kubeconfig = fixture.controlPlane.writeKubeconfig({ token: fixture.token }, api.endpoint);
     const agent = await fixture.startAgent(`--kubeconfig=${kubeconfig}`, `--endpoints=${store.endpoint}`);
-    await fixture.lists('feed', formatHealthyPods(1));
+    await fixture.waitForInstances('feed', formatHealthyPods(1));
     api.silent = true;
     store.silent = true;
-    await fixture.lists('feed', []);
+    await fixture.waitForInstances('feed', []);
     await agent.waitForLeadership(false);
     store.silent = false;
     store.cut();
-    await fixture.lists('feed', formatHealthyPods(1));
+    await fixture.waitForInstances('feed', formatHealthyPods(1));
     expect(await fixture.ctl('service', 'drain', 'feed', '--node', 'n1')).toMatchObject({ code: 0 });
-    await fixture.lists('feed', ['10.244.0.1:8080 draining']);
+    await fixture.waitForInstances('feed', ['10.244.0.1:8080 draining']);
     expect(await agent.get('/health')).toContain('kubernetes is stale');
   });
 
   it('fails over and repairs a restored store during an API server outage', { timeout: LONG_TIMEOUT_MS }, async () => {
     await deploy('chat', 1, 2);
-    const api = await startFaultProxy(`127.0.0.1:${fixture.plane.port}`);
+    const api = await startFaultProxy(`127.0.0.1:${fixture.controlPlane.port}`);
     onTestFinished(() => api.close());
-    const kubeconfig = `--kubeconfig=${fixture.plane.writeKubeconfig({ token: fixture.token }, api.endpoint)}`;
+    const kubeconfig = `--kubeconfig=${fixture.controlPlane.writeKubeconfig({ token: fixture.token }, api.endpoint)}`;
     const first = await fixture.startAgent(kubeconfig);
-    await fixture.lists('chat', formatHealthyPods(1, 2));
+    await fixture.waitForInstances('chat', formatHealthyPods(1, 2));
     const restore = await fixture.backUp();
     await fixture.removePod('chat-2');
-    await fixture.lists('chat', formatHealthyPods(1));
+    await fixture.waitForInstances('chat', formatHealthyPods(1));
     const second = await fixture.startAgent(kubeconfig);
     await api.close();
-    await first.actor.kill('SIGKILL');
+    await first.process.kill('SIGKILL');
     await restore();
-    await fixture.lists('chat', formatHealthyPods(1));
+    await fixture.waitForInstances('chat', formatHealthyPods(1));
     expect(await fixture.ctl('service', 'drain', 'chat', '--node', 'n1')).toMatchObject({ code: 0 });
     expect(await second.get('/health')).toContain('kubernetes is stale');
   });
@@ -377,16 +379,16 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     await deploy('api', 1);
     startVm('api');
     const east = await fixture.startAgent('--ttl=600');
-    await fixture.lists('api', [...formatHealthyPods(1), '10.0.0.7:80 up']);
+    await fixture.waitForInstances('api', [...formatHealthyPods(1), '10.0.0.7:80 up']);
     const revisions = await fixture.listRevisions();
-    await east.actor.kill('SIGTERM');
+    await east.process.kill('SIGTERM');
     const sameNameAgent = await fixture.launch(`--kubeconfig=${other.adminConfig}`);
     await expect
       .poll(() => sameNameAgent.get('/ready'))
       .toContain('another Kubernetes cluster is registered as "east"');
     expect(await explainAs('agent', 'api', other.adminConfig)).toMatch(/^1 .*another Kubernetes cluster/s);
     await fixture.startAgent(`--kubeconfig=${other.adminConfig}`, '--kubernetes-cluster=west');
-    await fixture.lists('api', [...formatHealthyPods(1), '10.0.0.7:80 up', ...formatHealthyPods(9)]);
+    await fixture.waitForInstances('api', [...formatHealthyPods(1), '10.0.0.7:80 up', ...formatHealthyPods(9)]);
     await other.request('DELETE', `${CORE_API_PATH}/services/api`);
     await expect.poll(() => fixture.listRevisions()).toEqual(revisions);
   });
@@ -404,7 +406,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
         .replace(':53 {', `:${port} {\nbind 127.0.0.1`)
         .replace('10.0.0.4:8600', `127.0.0.1:${agentPort}`),
     );
-    fixture.actors.push(new TestProcess(coredns, ['-conf', corefile]));
+    fixture.processes.push(new TestProcess(coredns, ['-conf', corefile]));
     const resolver = new Resolver();
     resolver.setServers([`127.0.0.1:${port}`]);
     await expect
@@ -424,7 +426,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     const rollOut = async (method: string, path: string, image: string): Promise<void> => {
       const template = { metadata: { labels }, spec: { nodeName: 'n1', containers: [{ name: 'app', image }] } };
       const spec = { replicas: 20, selector: { matchLabels: labels }, template };
-      await fixture.plane.request(method, path, { metadata: { name: 'front' }, spec });
+      await fixture.controlPlane.request(method, path, { metadata: { name: 'front' }, spec });
       await expect
         .poll(() => edge.syncPods('front'), { interval: 200, timeout: 120_000 })
         .toEqual(Array(20).fill(image));
@@ -442,37 +444,37 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     const snapshot = async () => [edge.generation, await fixture.listRevisions()];
     const before = await snapshot();
 
-    await first.actor.kill('SIGTERM');
+    await first.process.kill('SIGTERM');
     await second.waitForLeadership();
     const third = await fixture.startAgent();
-    await second.actor.kill('SIGKILL');
+    await second.process.kill('SIGKILL');
     await third.waitForLeadership();
     expect(await snapshot(), 'after two failovers').toEqual(before);
 
-    await fixture.plane.stop();
+    await fixture.controlPlane.stop();
     await expect.poll(() => third.get('/health')).toContain('kubernetes is stale');
     const proxy = await startExpiringProxy(fixture);
     const fourth = await fixture.launch(`--kubeconfig=${proxy.kubeconfig}`, '--log-level=debug');
     await expect.poll(() => fourth.get('/ready')).toContain('kubernetes is stale');
-    third.actor.child.kill('SIGSTOP');
+    third.process.child.kill('SIGSTOP');
     await fixture.waitForLeaseExpiry();
     expect(await snapshot(), 'with only a replica that has never reached the API server').toEqual(before);
-    third.actor.child.kill('SIGCONT');
-    await fixture.startPlane();
+    third.process.child.kill('SIGCONT');
+    await fixture.startControlPlane();
     await expect.poll(() => third.get('/health')).toBe('ok\n');
-    await third.actor.kill('SIGTERM');
+    await third.process.kill('SIGTERM');
     await fourth.waitForLeadership();
     expect(await snapshot(), 'after an API server restart').toEqual(before);
 
     proxy.expireWatch();
-    await expect.poll(() => fourth.actor.stderr).toContain('410 too old resource version');
+    await expect.poll(() => fourth.process.stderr).toContain('410 too old resource version');
     expect(await snapshot(), 'after an expired watch').toEqual(before);
     await Promise.all([
       rollOut('PUT', `${deployments}/front`, 'v3'),
       expect
         .poll(snapshot)
         .not.toEqual(before)
-        .then(() => fourth.actor.kill('SIGTERM'))
+        .then(() => fourth.process.kill('SIGTERM'))
         .then(() => fixture.startAgent()),
     ]);
 

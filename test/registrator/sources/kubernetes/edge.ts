@@ -99,7 +99,7 @@ export class EdgeProxy {
    */
   async syncPods(app: string): Promise<string[]> {
     const { items }: PodList = JSON.parse(
-      await this.#fixture.plane.request('GET', `${CORE_API_PATH}/pods?labelSelector=app=${app}`),
+      await this.#fixture.controlPlane.request('GET', `${CORE_API_PATH}/pods?labelSelector=app=${app}`),
     );
     const upstreams = await this.listUpstreams();
     for (const { metadata } of items) {

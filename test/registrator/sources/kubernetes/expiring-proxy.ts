@@ -8,7 +8,7 @@ import { pipeline } from 'node:stream';
 import { onTestFinished } from 'vitest';
 import type { KubernetesFixture } from './fixture.ts';
 
-export async function startExpiringProxy({ plane, token }: KubernetesFixture) {
+export async function startExpiringProxy({ controlPlane: plane, token }: KubernetesFixture) {
   const options = { ca: readFileSync(plane.caFile), headers: { authorization: `Bearer ${token}` }, agent: false };
   let isExpiring = false;
   let areListsBlocked = false;

@@ -23,11 +23,11 @@ export const CORE_API_PATH = '/api/v1/namespaces/default';
 export const TTL_SECONDS = 10;
 
 export class AgentProcess {
-  readonly actor: TestProcess;
+  readonly process: TestProcess;
   readonly url: string;
 
   constructor(actor: TestProcess, url: string) {
-    this.actor = actor;
+    this.process = actor;
     this.url = url;
   }
 
@@ -40,7 +40,7 @@ export class AgentProcess {
   }
 
   async ready(): Promise<this> {
-    await expect.poll(async () => `${await this.get('/ready')}${this.actor.stderr}`).toMatch(/^ready/);
+    await expect.poll(async () => `${await this.get('/ready')}${this.process.stderr}`).toMatch(/^ready/);
     return this;
   }
 
@@ -53,33 +53,33 @@ export class AgentProcess {
 
 export class KubernetesFixture {
   readonly directory = mkdtempSync(join(tmpdir(), 'roster-kubernetes-'));
-  readonly actors: TestProcess[] = [];
+  readonly processes: TestProcess[] = [];
   backend!: RunningRoster;
   store!: RunningRoster;
-  plane!: ControlPlane;
+  controlPlane!: ControlPlane;
   client!: Client;
   token = '';
   kubeconfig = '';
 
   async start(): Promise<void> {
     this.backend = await startRoster();
-    this.plane = await ControlPlane.create(this.directory, this.backend.endpoint);
-    await Promise.all([this.startPlane(), this.#startStore()]);
+    this.controlPlane = await ControlPlane.create(this.directory, this.backend.endpoint);
+    await Promise.all([this.startControlPlane(), this.#startStore()]);
     await this.kubectl('create', 'namespace', 'roster');
     await this.kubectl('apply', '--filename', `${KUBERNETES_DIRECTORY}agent/rbac.yaml`);
     this.token = await this.kubectl('create', 'token', 'roster-agent', '--namespace', 'roster');
-    this.kubeconfig = this.plane.writeKubeconfig({ token: this.token });
+    this.kubeconfig = this.controlPlane.writeKubeconfig({ token: this.token });
     for (const n of [1, 2]) {
-      await this.plane.request('POST', '/api/v1/nodes', {
+      await this.controlPlane.request('POST', '/api/v1/nodes', {
         metadata: { name: `n${n}`, labels: { 'topology.kubernetes.io/zone': `z${n}` } },
         status: { addresses: [{ type: 'InternalIP', address: `10.0.1.${n}` }] },
       });
     }
   }
 
-  async startPlane(): Promise<void> {
-    await this.plane.start();
-    await this.plane.startControllers(['endpointslice', 'deployment', 'replicaset']);
+  async startControlPlane(): Promise<void> {
+    await this.controlPlane.start();
+    await this.controlPlane.startControllers(['endpointslice', 'deployment', 'replicaset']);
   }
 
   async #startStore(): Promise<void> {
@@ -99,19 +99,19 @@ export class KubernetesFixture {
 
   /** Stops all processes that a test started, and clears the store. */
   async reset(): Promise<void> {
-    await Promise.all(this.actors.splice(0).map((actor) => actor.kill('SIGKILL')));
-    await this.plane.request('DELETE', `${CORE_API_PATH}/services?labelSelector=app`);
+    await Promise.all(this.processes.splice(0).map((actor) => actor.kill('SIGKILL')));
+    await this.controlPlane.request('DELETE', `${CORE_API_PATH}/services?labelSelector=app`);
     await this.ctl('del', '--prefix', '/');
   }
 
   async stop(): Promise<void> {
     this.client?.close();
-    await Promise.all([this.plane?.stop(), this.store?.stop(), this.backend?.stop()]);
+    await Promise.all([this.controlPlane?.stop(), this.store?.stop(), this.backend?.stop()]);
     rmSync(this.directory, { recursive: true, force: true });
   }
 
   async kubectl(...args: string[]): Promise<string> {
-    const flags = ['--kubeconfig', this.plane.adminConfig, '--cache-dir', join(this.directory, 'cache')];
+    const flags = ['--kubeconfig', this.controlPlane.adminConfig, '--cache-dir', join(this.directory, 'cache')];
     return (await promisify(execFile)('kubectl', [...flags, ...args])).stdout.trim();
   }
 
@@ -121,7 +121,7 @@ export class KubernetesFixture {
 
   run(user: 'agent' | 'renderer', args: readonly string[]): TestProcess {
     const actor = startRosterCommand(args, { ETCDCTL_ENDPOINTS: this.store.endpoint, ETCDCTL_USER: `${user}:secret` });
-    this.actors.push(actor);
+    this.processes.push(actor);
     return actor;
   }
 
@@ -138,7 +138,7 @@ export class KubernetesFixture {
   }
 
   async addService(name: string, annotations: object = {}, spec: object = {}): Promise<void> {
-    await this.plane.request('POST', `${CORE_API_PATH}/services`, {
+    await this.controlPlane.request('POST', `${CORE_API_PATH}/services`, {
       metadata: { name, labels: { app: name }, annotations: { 'roster.register': 'true', ...annotations } },
       spec: { selector: { app: name }, ports: [{ port: 80, targetPort: 8080 }], ...spec },
     });
@@ -146,7 +146,7 @@ export class KubernetesFixture {
 
   /** Adds the pod `<app>-<n>` at `10.244.0.<n>`. */
   async addPod(app: string, n: number, nodeName = 'n1'): Promise<void> {
-    await this.plane.request('POST', `${CORE_API_PATH}/pods`, {
+    await this.controlPlane.request('POST', `${CORE_API_PATH}/pods`, {
       metadata: { name: `${app}-${n}`, labels: { app } },
       spec: { nodeName, containers: [{ name: 'app', image: 'none' }] },
     });
@@ -156,11 +156,11 @@ export class KubernetesFixture {
   async setPodStatus(name: string, ip: string, isReady: boolean): Promise<void> {
     const conditions = [{ type: 'Ready', status: isReady ? 'True' : 'False' }];
     const status = { phase: 'Running', podIP: ip, podIPs: [{ ip }], conditions };
-    await this.plane.request('PATCH', `${CORE_API_PATH}/pods/${name}/status`, { status });
+    await this.controlPlane.request('PATCH', `${CORE_API_PATH}/pods/${name}/status`, { status });
   }
 
   async removePod(name: string): Promise<void> {
-    await this.plane.request('DELETE', `${CORE_API_PATH}/pods/${name}?gracePeriodSeconds=0`);
+    await this.controlPlane.request('DELETE', `${CORE_API_PATH}/pods/${name}?gracePeriodSeconds=0`);
   }
 
   async instances(service: string): Promise<Instance[]> {
@@ -168,7 +168,7 @@ export class KubernetesFixture {
   }
 
   /** Waits until the service has exactly the expected instances, each formatted as `ip:port state`. */
-  async lists(service: string, expected: readonly string[]): Promise<void> {
+  async waitForInstances(service: string, expected: readonly string[]): Promise<void> {
     const read = async () => (await this.instances(service)).map(({ ip, port, state }) => `${ip}:${port} ${state}`);
     await expect.poll(read).toEqual(expected);
   }

@@ -145,14 +145,14 @@ class SourceHarness {
   );
   readonly #objects = new Map<string, Change>();
   readonly #groups = new Map<string, readonly Service[]>();
-  reports = 0;
+  reportCount = 0;
   instancesAtReady: string[] | undefined;
 
   constructor(initial: readonly Change[]) {
     for (const step of initial) this.apply(step);
     this.source.start({
       set: (group, services) => {
-        this.reports++;
+        this.reportCount++;
         this.#groups.set(group, services);
       },
       ready: () => {
@@ -216,9 +216,9 @@ it('is complete when ready, converges after any changes and faults, and reports 
         await harness.play(steps);
         if (harness.actual.join() !== before.lines) expect(harness.source.digest).not.toBe(before.digest);
         expect(harness.actual).toEqual(harness.expected);
-        const { reports } = harness;
+        const { reportCount: reports } = harness;
         await harness.play(faults);
-        expect([harness.reports, harness.source.freshness.state]).toEqual([reports, 'current']);
+        expect([harness.reportCount, harness.source.freshness.state]).toEqual([reports, 'current']);
       } finally {
         await harness.source.close();
       }

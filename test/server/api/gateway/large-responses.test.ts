@@ -31,10 +31,10 @@ it.each([
   ['in key order', {}],
   ['with a limit', { limit: 1200 }],
   ['sorted', { sort_target: MOD, sort_order: m.SortOrder.values.DESCEND }],
-  ['sorted with a limit', { sort_target: VALUE, limit: 1100 }],
-  ['of keys only', { keys_only: true }],
-  ['that is empty', { min_mod_revision: 1_000_000 }],
-  ['that only counts, at an earlier revision', { count_only: true, revision: 3 }],
+  ['with sorting and a limit', { sort_target: VALUE, limit: 1100 }],
+  ['with keys only', { keys_only: true }],
+  ['with no results', { min_mod_revision: 1_000_000 }],
+  ['with only a count, at an earlier revision', { count_only: true, revision: 3 }],
 ])('returns the same JSON as the unstreamed message for a range %s', async (_, overrides) => {
   const request = { ...createDefaultMessage(m.RangeRequest), ...ALL, ...overrides };
   const whole = await member.ok<m.RangeResponse>(RANGE, request);

@@ -67,6 +67,8 @@ it('accepts a 40 KB token', async () => {
   const token = 'x'.repeat(40_000);
   const open = await TestMember.start();
   expect(await put({ authorization: token }, open)).toBe(200);
-  expect(await open.grpc('/etcdserverpb.KV/Range', { key: 'k' }, { token })).toMatchObject({ message: { count: 1 } });
+  expect(await open.callGrpc('/etcdserverpb.KV/Range', { key: 'k' }, { token })).toMatchObject({
+    message: { count: 1 },
+  });
   await open.stop();
 });

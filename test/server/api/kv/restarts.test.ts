@@ -43,7 +43,7 @@ abstract class Watcher {
 
   abstract connect(): void;
 
-  protected take(message: Message): void {
+  protected handleMessage(message: Message): void {
     if (message.type === 'watching') {
       this.from ??= message.from!;
       this.last ??= message.from! - 1;
@@ -103,7 +103,7 @@ abstract class HttpWatcher extends Watcher {
 
 class NdjsonWatcher extends HttpWatcher {
   connect(): void {
-    this.open(this.path, {}, (line) => this.take(JSON.parse(line) as Message));
+    this.open(this.path, {}, (line) => this.handleMessage(JSON.parse(line) as Message));
   }
 }
 
@@ -126,7 +126,7 @@ class SseWatcher extends HttpWatcher {
       else if (line.startsWith('data: ')) data = line.slice(6);
       else if (line === '' && data !== '') {
         if (id !== '') this.#lastEventId = id;
-        this.take({ type: event === '' ? 'events' : event, ...(JSON.parse(data) as Message) });
+        this.handleMessage({ type: event === '' ? 'events' : event, ...(JSON.parse(data) as Message) });
         [event, id, data] = ['', '', ''];
       }
     });
@@ -139,7 +139,7 @@ class SocketWatcher extends Watcher {
   connect(): void {
     if (this.closed) return;
     const socket = new WebSocket(`ws://${server.endpoint}${this.path}`);
-    socket.on('message', (data: Buffer) => this.take(JSON.parse(data.toString()) as Message));
+    socket.on('message', (data: Buffer) => this.handleMessage(JSON.parse(data.toString()) as Message));
     socket.on('error', () => {});
     socket.on('close', () => this.reconnect());
     this.#socket = socket;

@@ -29,7 +29,7 @@ function watch(path: string, headers: Record<string, string> = {}): LineStream {
 
 class SocketStream {
   readonly messages: Record<string, unknown>[] = [];
-  closed: number | undefined;
+  closeCode: number | undefined;
   readonly #socket: WebSocket;
 
   constructor(path: string, headers: Record<string, string> = {}) {
@@ -39,7 +39,7 @@ class SocketStream {
     );
     this.#socket.on('error', () => {});
     this.#socket.on('close', (code) => {
-      this.closed = code;
+      this.closeCode = code;
     });
     readers.push(this);
   }
@@ -119,7 +119,7 @@ describe('GET ?watch', () => {
     await expect.poll(() => socket.messages).toHaveLength(3);
     expect(socket.messages).toMatchObject([{ type: 'watching' }, { revision: first }, { revision: first + 1 }]);
     const other = new SocketStream('/kv/w/a');
-    await expect.poll(() => other.closed).toBe(1000);
+    await expect.poll(() => other.closeCode).toBe(1000);
     expect(other.messages).toMatchObject([{ code: 'BadParameter' }]);
     socket.disconnect();
     await expect.poll(countOpenWatches).toBe('0');
@@ -133,7 +133,7 @@ describe('GET ?watch', () => {
     const lines = watch(`/kv/z/a?watch&rev=${first}`);
     const socket = new SocketStream(`/kv/z/a?watch&rev=${first}`);
     const sse = watch(`/kv/z/a?watch&rev=${first}`, { Accept: 'text/event-stream' });
-    await expect.poll(() => lines.ended && sse.ended && socket.closed).toBe(1000);
+    await expect.poll(() => lines.ended && sse.ended && socket.closeCode).toBe(1000);
     for (const messages of [lines.messages, socket.messages]) {
       expect(messages).toMatchObject([
         { type: 'watching', from: first },
@@ -178,7 +178,7 @@ describe('GET ?watch', () => {
 class WatchHarness {
   readonly requests: m.WatchRequest[] = [];
   cancelled = 0;
-  disconnects = 0;
+  disconnectCount = 0;
   endCount = 0;
   response: Response | undefined;
   rejection: Error | undefined;
@@ -191,9 +191,9 @@ class WatchHarness {
       authors: () => ({}),
       format: sse ? formatServerSentEvent : formatJsonLine,
       contentType: 'x',
-      times: { keepAliveMs: 1e6, stallMs: 1e6, cutMs: 1e6, ...times },
+      timings: { keepAliveMs: 1e6, stallMs: 1e6, cutMs: 1e6, ...times },
       compactRevision: () => -1,
-      cut: () => this.disconnects++,
+      cut: () => this.disconnectCount++,
       settle: {
         resolve: (response) => {
           this.response = response;
@@ -217,7 +217,7 @@ class WatchHarness {
     return this.answer.send({ ...createDefaultMessage(m.WatchResponse), header, ...parts });
   }
 
-  event(revision: number, key: string, bytes = 0): m.Event {
+  createEvent(revision: number, key: string, bytes = 0): m.Event {
     const kv = {
       ...createDefaultMessage(m.KeyValue),
       key,
@@ -237,7 +237,7 @@ describe('WatchResponder', () => {
   it('splits a response into one message per revision', async () => {
     const harness = new WatchHarness({});
     harness.send({ created: true });
-    harness.send({ events: [harness.event(6, 'a'), harness.event(6, 'b'), harness.event(7, 'a')] });
+    harness.send({ events: [harness.createEvent(6, 'a'), harness.createEvent(6, 'b'), harness.createEvent(7, 'a')] });
     harness.answer.stop(rosterError('Stopped'));
     const lines = (await harness.response!.text()).trim().split('\n');
     const messages = lines.map((line) => JSON.parse(line) as { revision: number; events?: unknown[] });
@@ -279,10 +279,10 @@ describe('WatchResponder', () => {
     const harness = new WatchHarness({ stallMs: 30, cutMs: 30 });
     expect(harness.send({ created: true })).toBe(true);
     let accepted = 0;
-    while (harness.send({ events: [harness.event(6 + accepted, 'k', 100_000)] })) accepted++;
+    while (harness.send({ events: [harness.createEvent(6 + accepted, 'k', 100_000)] })) accepted++;
     expect(accepted).toBeGreaterThan(5);
     expect(accepted).toBeLessThan(12);
-    await expect.poll(() => harness.disconnects).toBe(1);
+    await expect.poll(() => harness.disconnectCount).toBe(1);
     expect(harness.cancelled).toBe(1);
     const lines = (await harness.response!.text()).trim().split('\n');
     expect(JSON.parse(lines.at(-1)!)).toMatchObject({
@@ -296,19 +296,19 @@ describe('WatchResponder', () => {
     useFakeTimeouts();
     const harness = new WatchHarness({ stallMs: 30, cutMs: 300 });
     harness.send({ created: true });
-    while (harness.send({ events: [harness.event(6, 'k', 300_000)] }));
+    while (harness.send({ events: [harness.createEvent(6, 'k', 300_000)] }));
     vi.advanceTimersByTime(30 + 299);
     expect(harness.endCount).toBe(1);
     expect((await harness.response!.text()).trim().split('\n').at(-1)).toContain('has not read any data');
     vi.runAllTimers();
-    expect(harness.disconnects).toBe(0);
+    expect(harness.disconnectCount).toBe(0);
   });
 
   it('keeps the watch when the client resumes reading in time', async () => {
     useFakeTimeouts();
     const harness = new WatchHarness({ stallMs: 200 });
     harness.send({ created: true });
-    while (harness.send({ events: [harness.event(6, 'k', 300_000)] }));
+    while (harness.send({ events: [harness.createEvent(6, 'k', 300_000)] }));
     let drained = 0;
     harness.answer.onDrain = () => drained++;
     vi.advanceTimersByTime(199);
@@ -317,7 +317,7 @@ describe('WatchResponder', () => {
     await setImmediate();
     expect(drained).toBe(1);
     vi.runAllTimers();
-    expect({ cuts: harness.disconnects, over: harness.endCount }).toEqual({ cuts: 0, over: 0 });
+    expect({ cuts: harness.disconnectCount, over: harness.endCount }).toEqual({ cuts: 0, over: 0 });
     await reader.cancel();
     expect({ cancelled: harness.cancelled, over: harness.endCount }).toEqual({ cancelled: 1, over: 1 });
   });

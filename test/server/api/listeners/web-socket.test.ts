@@ -9,7 +9,7 @@ const base64 = (text: string) => Buffer.from(text).toString('base64');
 
 class Client {
   readonly messages: { result?: Record<string, unknown>; error?: object; code?: number; message?: string }[] = [];
-  closed: { code: number; reason: string } | undefined;
+  closeEvent: { code: number; reason: string } | undefined;
   rejectedStatus: number | undefined;
   readonly socket: WebSocket;
   readonly opened: Promise<void>;
@@ -27,7 +27,7 @@ class Client {
     this.socket.on('error', () => {});
     this.socket.on('message', (data: Buffer) => this.messages.push(JSON.parse(data.toString()) as object));
     this.socket.on('close', (code, reason) => {
-      this.closed = { code, reason: reason.toString() };
+      this.closeEvent = { code, reason: reason.toString() };
     });
   }
 
@@ -91,19 +91,19 @@ describe('a WebSocket connection to a member', () => {
     const keepAlive = await open('/v3beta/lease/keepalive').send({ ID: '5' }, { ID: '6' });
     await expect.poll(() => keepAlive.messages).toMatchObject([{ result: { ID: '5' } }, { result: { ID: '6' } }]);
     const range = await open('/v3/kv/range').send({ key: base64('zz') }, { key: base64('ignored') });
-    await expect.poll(() => range.closed).toEqual({ code: 1000, reason: '' });
+    await expect.poll(() => range.closeEvent).toEqual({ code: 1000, reason: '' });
     expect(range.messages).toMatchObject([{ header: {} }]);
   });
 
   it('reports an error and closes', async () => {
     const bad = await open('/v3/watch').send('[');
-    await expect.poll(() => bad.closed?.code).toBe(1000);
+    await expect.poll(() => bad.closeEvent?.code).toBe(1000);
     expect(bad.messages).toMatchObject([{ error: { code: 3 } }]);
     const none = await open('/v3/nothing').send({});
-    await expect.poll(() => none.closed?.code).toBe(1000);
+    await expect.poll(() => none.closeEvent?.code).toBe(1000);
     expect(none.messages).toEqual([{ code: 5, message: 'Not Found' }]);
     const large = await open('/v3/kv/put').send({ key: base64('k'.repeat(2 * (10_000 + 512 * 1024))) });
-    await expect.poll(() => large.closed?.code).toBe(1009);
+    await expect.poll(() => large.closeEvent?.code).toBe(1009);
   });
 
   it('upgrades only on gateway paths and responds normally to other upgrade requests', async () => {
@@ -154,8 +154,8 @@ describe('a WebSocket connection to a member', () => {
     await client.send({ create_request: { key: base64('a') } });
     await expect.poll(() => client.messages.length).toBe(1);
     await stopping.stop();
-    await expect.poll(() => client.closed).toBeDefined();
-    expect([1000, 1001]).toContain(client.closed!.code);
+    await expect.poll(() => client.closeEvent).toBeDefined();
+    expect([1000, 1001]).toContain(client.closeEvent!.code);
   });
 });
 
@@ -214,7 +214,7 @@ describe('WebSockets', () => {
     const atLimit = await open().send('x'.repeat(100));
     await expect.poll(() => atLimit.messages).toEqual([{ result: { bytes: 101 } }]);
     const oversized = await open().send('x'.repeat(101));
-    await expect.poll(() => oversized.closed?.code).toBe(1009);
+    await expect.poll(() => oversized.closeEvent?.code).toBe(1009);
   });
 
   it('applies backpressure while the gateway is busy and preserves request order', async () => {
@@ -236,7 +236,7 @@ describe('WebSockets', () => {
     );
     const client = await open().send(...Array.from({ length: 2000 }, (_, i) => `${i}-${'x'.repeat(1000)}`));
     release();
-    await expect.poll(() => client.closed?.code).toBe(1000);
+    await expect.poll(() => client.closeEvent?.code).toBe(1000);
     expect(seen.map((text) => Number.parseInt(text, 10))).toEqual(Array.from({ length: 2000 }, (_, i) => i));
   });
 
@@ -283,7 +283,7 @@ describe('WebSockets', () => {
     await Promise.all([alive.opened, dead.opened]);
     dead.socket.pause();
     await expect.poll(() => sockets.size).toBe(1);
-    expect(alive.closed).toBeUndefined();
+    expect(alive.closeEvent).toBeUndefined();
   });
 
   it('sends a close reason on shutdown and terminates unresponsive clients', async () => {
@@ -294,7 +294,7 @@ describe('WebSockets', () => {
     unresponsive.socket.pause();
     await sockets.close();
     await expect.poll(() => sockets.size).toBe(0);
-    await expect.poll(() => responsive.closed).toEqual({ code: 1001, reason: 'server is shutting down' });
+    await expect.poll(() => responsive.closeEvent).toEqual({ code: 1001, reason: 'server is shutting down' });
     const late = open();
     await late.opened;
     expect(late.rejectedStatus).toBe(503);
@@ -303,7 +303,7 @@ describe('WebSockets', () => {
   it('closes the socket with 1011 when the gateway fails', async () => {
     const open = await serve(() => Promise.reject(new Error('bug')), {});
     const client = open();
-    await expect.poll(() => client.closed?.code).toBe(1011);
+    await expect.poll(() => client.closeEvent?.code).toBe(1011);
     expect(bugs.splice(0)).toMatchObject([{ message: 'bug' }]);
   });
 

@@ -88,7 +88,7 @@ describe('hasleader', () => {
 
   const createFollower = () => {
     const r = new RpcHarness({ id: 1n, voters: [1n, 2n] });
-    r.heartbeatFrom(2n);
+    r.deliverHeartbeat(2n);
     return r;
   };
   const create = { create_request: { ...createDefaultMessage(m.WatchCreateRequest), key: 'a' } };
@@ -101,7 +101,7 @@ describe('hasleader', () => {
     expect(r.code(RANGE, read, { hasleader: 'false' })).toBe('ok');
     expect(r.open(WATCH, REQUIRE_LEADER).ended).toBe('NoLeader');
     expect(r.open(WATCH).ended).toBeUndefined();
-    r.heartbeatFrom(2n);
+    r.deliverHeartbeat(2n);
     expect(r.code(RANGE, read, REQUIRE_LEADER)).toBe('ok');
     expect(r.open(WATCH, REQUIRE_LEADER).ended).toBeUndefined();
     expect(vi.getTimerCount()).toBe(1);
@@ -139,7 +139,7 @@ describe('hasleader', () => {
     const guardedStream = r.open(WATCH, REQUIRE_LEADER);
     r.tick(30);
     vi.advanceTimersByTime((LEADERLESS_ELECTIONS_MAX - 1) * ELECTION_MS);
-    r.heartbeatFrom(2n, r.node.term);
+    r.deliverHeartbeat(2n, r.node.term);
     vi.advanceTimersByTime(ELECTION_MS);
     r.tick(30);
     vi.advanceTimersByTime((LEADERLESS_ELECTIONS_MAX - 1) * ELECTION_MS);

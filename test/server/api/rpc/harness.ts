@@ -32,7 +32,7 @@ export class RpcHarness {
   readonly node: Node;
   readonly context: RpcContext;
   readonly sent: PeerMessage[] = [];
-  ms = 1_000_000;
+  nowMs = 1_000_000;
   /** Simulated time spent processing requests. Reads are queued only if a test advances it. */
   busyMs = 0;
   readonly #methods: Map<string, Method>;
@@ -40,7 +40,7 @@ export class RpcHarness {
 
   constructor({ id = 1n, voters = [id], learners = [], reads }: RpcHarnessOptions = {}) {
     const defer = (task: () => void) => void this.#tasks.push(task);
-    const clock = { nowMs: () => this.ms };
+    const clock = { nowMs: () => this.nowMs };
     const machine = createStateMachine({ backend: new MemoryBackend(defer), clock });
     const members = [...voters, ...learners].map((ID) => createMember(ID, learners.includes(ID)));
     machine.bootstrap(members, { ...createDefaultMessage(ConfState), voters, learners });
@@ -87,14 +87,14 @@ export class RpcHarness {
 
   tick(count = 1): void {
     for (let i = 0; i < count; i++) {
-      this.ms += 100;
+      this.nowMs += 100;
       this.node.tick();
       this.settle();
     }
   }
 
   /** Delivers a heartbeat with `from` as the leader. */
-  heartbeatFrom(from: bigint, term = 1): void {
+  deliverHeartbeat(from: bigint, term = 1): void {
     const raft: Message = { ...newMessage(MessageType.values.HEARTBEAT, this.node.id, term), from };
     this.node.step({ from, to: this.node.id, raft, snapshot: 0n });
     this.settle();
@@ -155,7 +155,7 @@ export class RpcHarness {
   }
 
   /** Runs all pending tasks, including promises. */
-  async rest(): Promise<void> {
+  async settleAsync(): Promise<void> {
     for (let i = 0; i < 30; i++) {
       this.settle();
       await new Promise((resolve) => setImmediate(resolve));

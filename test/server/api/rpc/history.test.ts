@@ -45,14 +45,14 @@ describe('the author of a change', () => {
       key: 'a',
       revision: 2,
       create_revision: 2,
-      author: { time_ms: harness.ms, name: 'Zoë@büro', kind: CLAIMED, reason: 'höhere Grenze 😀', automated: false },
+      author: { time_ms: harness.nowMs, name: 'Zoë@büro', kind: CLAIMED, reason: 'höhere Grenze 😀', automated: false },
     });
   });
 
   it('is unknown without a name, but still has a timestamp', () => {
     harness.call(`${KV}/Put`, putRequest('a'));
     const { authors } = harness.ok<AuthorsResponse>(`${HISTORY}/Authors`, { changes: [{ key: 'a', revision: 0 }] });
-    expect(authors).toEqual([{ time_ms: harness.ms, name: '', kind: UNKNOWN, reason: '', automated: false }]);
+    expect(authors).toEqual([{ time_ms: harness.nowMs, name: '', kind: UNKNOWN, reason: '', automated: false }]);
   });
 
   it('is the same for all keys in a transaction', () => {
@@ -210,7 +210,7 @@ describe('the revision at a given time', () => {
     for (let i = 0; i < 500; i++) {
       harness.tick();
       harness.call(`${KV}/Put`, putRequest('a'));
-      times.push(harness.ms);
+      times.push(harness.nowMs);
     }
     for (const i of [0, 1, 126, 127, 128, 300, 499]) {
       expect(findRevisionAt(times[i]!)).toMatchObject({ revision: i + 2, time_ms: times[i] });
@@ -229,15 +229,15 @@ describe('the revision at a given time', () => {
       harness.settle();
     };
     harness.call(`${KV}/Put`, putRequest('a'));
-    const before = harness.ms;
+    const before = harness.nowMs;
     harness.tick();
     setClusterVersion('');
     harness.call(`${KV}/Put`, putRequest('a'));
     harness.tick();
-    expect(findRevisionAt(harness.ms).revision).toBe(0);
+    expect(findRevisionAt(harness.nowMs).revision).toBe(0);
     setClusterVersion('0.2.0');
     harness.call(`${KV}/Put`, putRequest('a'));
-    expect(findRevisionAt(harness.ms)).toMatchObject({ revision: 4, time_ms: harness.ms, first_time_ms: before });
+    expect(findRevisionAt(harness.nowMs)).toMatchObject({ revision: 4, time_ms: harness.nowMs, first_time_ms: before });
     expect(findRevisionAt(before).revision).toBe(0);
   });
 });

@@ -18,7 +18,7 @@ function createHarness(...leases: bigint[]): RpcHarness {
 
 async function lock(r: RpcHarness, lease: bigint, name = 'l'): Promise<PendingCall> {
   const pending = r.begin(LOCK, { name, lease });
-  await r.rest();
+  await r.settleAsync();
   return pending;
 }
 
@@ -29,7 +29,7 @@ const readWatchCounts = (r: RpcHarness) => r.context.machine.hub.counts;
 
 async function unlock(r: RpcHarness, key: string): Promise<PendingCall> {
   const pending = r.begin(UNLOCK, { key });
-  await r.rest();
+  await r.settleAsync();
   return pending;
 }
 
@@ -75,7 +75,7 @@ describe('Lock', () => {
     const second = await lock(r, 0n);
     expect(r.context.machine.lessor.size).toBe(2);
     second.cancel();
-    await r.rest();
+    await r.settleAsync();
     expect(r.context.machine.lessor.size).toBe(1);
     expect(listKeys(r)).toEqual([key]);
   });
@@ -86,12 +86,12 @@ describe('Lock', () => {
     const second = await lock(r, 2n);
     const third = await lock(r, 3n);
     second.cancel();
-    await r.rest();
+    await r.settleAsync();
     expect(listKeys(r)).toEqual(['l/1', 'l/3']);
     expect(third.outcome).toBe('waits');
     const earlyCanceled = r.begin(LOCK, { name: 'l', lease: 2n });
     earlyCanceled.cancel();
-    await r.rest();
+    await r.settleAsync();
     expect(listKeys(r)).toEqual(['l/1', 'l/3']);
     await unlock(r, 'l/1');
     expect(third.outcome).toBe('ok');
@@ -105,14 +105,14 @@ describe('Lock', () => {
     const third = await lock(r, 3n);
     // The call fails immediately instead of when it reaches the front of the queue.
     revoke(r, 2n);
-    await r.rest();
+    await r.settleAsync();
     expect(second.outcome).toBe('mutex: session is expired');
     expect((second.result as RosterError).status).toBe(2);
     expect(third.outcome).toBe('waits');
     // The holder and a waiting caller lose their leases at the same time.
     revoke(r, 3n);
     revoke(r, 1n);
-    await r.rest();
+    await r.settleAsync();
     expect(third.outcome).toBe('mutex: session is expired');
     expect(listKeys(r)).toEqual([]);
   });
@@ -124,7 +124,7 @@ describe('Lock', () => {
     r.ok(`${KV}/DeleteRange`, { key: 'l/2' });
     r.ok(`${KV}/Put`, { key: 'l/2', lease: 2n });
     r.ok(`${KV}/DeleteRange`, { key: 'l/1' });
-    await r.rest();
+    await r.settleAsync();
     expect(second.outcome).toBe('mutex: session is expired');
     // The key now belongs to another client.
     expect(listKeys(r)).toEqual(['l/2']);
@@ -136,7 +136,7 @@ describe('Lock', () => {
     const second = await lock(r, 2n);
     for (let i = 0; i < 10; i++) r.ok(`${KV}/Put`, { key: 'x' });
     r.ok(`${KV}/Compact`, { revision: r.context.machine.store.revision });
-    await r.rest();
+    await r.settleAsync();
     expect(second.outcome).toBe('waits');
     await unlock(r, 'l/1');
     expect(second.outcome).toBe('ok');
@@ -160,7 +160,7 @@ describe('Lock', () => {
     const r = createHarness(...leases);
     const all: PendingCall[] = [];
     for (const lease of leases) all.push(r.begin(LOCK, { name: 'l', lease }));
-    await r.rest();
+    await r.settleAsync();
     for (const [i, pending] of all.entries()) {
       expect(all.filter(({ outcome }) => outcome === 'ok')).toHaveLength(i + 1);
       await unlock(r, (pending.result as m.LockResponse).key);
@@ -178,10 +178,10 @@ describe('Lock', () => {
     for (const pending of waiting) {
       method.handle(pending, { name: 'l', lease: 2n }, (result) => pending.recordResult(result));
     }
-    await r.rest();
+    await r.settleAsync();
     expect(new Set(waiting.map(({ outcome }) => outcome))).toEqual(new Set(['waits']));
     stopping.abort();
-    await r.rest();
+    await r.settleAsync();
     expect(new Set(waiting.map(({ outcome }) => outcome))).toEqual(new Set(['etcdserver: server stopped']));
     expect(listKeys(r)).toEqual(['l/1']);
     expect(readWatchCounts(r)).toMatchObject({ streams: 0, watchers: 0 });
@@ -192,12 +192,12 @@ describe('Election', () => {
   const electionPath = (name: string) => `/v3electionpb.Election/${name}`;
   const campaign = async (r: RpcHarness, lease: bigint, value: string, name = 'e') => {
     const pending = r.begin(electionPath('Campaign'), { name, lease, value: Buffer.from(value) });
-    await r.rest();
+    await r.settleAsync();
     return pending;
   };
   const call = async (r: RpcHarness, name: string, request: object) => {
     const pending = r.begin(electionPath(name), request);
-    await r.rest();
+    await r.settleAsync();
     return pending;
   };
   const describeLeader = async (r: RpcHarness) => {
@@ -249,10 +249,10 @@ describe('Election', () => {
     const second = await campaign(r, 2n, 'two');
     const third = await campaign(r, 3n, 'three');
     revoke(r, 2n);
-    await r.rest();
+    await r.settleAsync();
     expect(second.outcome).toBe('election: not leader');
     third.cancel();
-    await r.rest();
+    await r.settleAsync();
     expect(listKeys(r)).toEqual(['e/1']);
   });
 
@@ -260,7 +260,7 @@ describe('Election', () => {
     const r = createHarness(1n, 2n);
     const stream = r.open(electionPath('Observe'));
     stream.handler.message({ ...createDefaultMessage(m.LeaderRequest), name: 'e' });
-    await r.rest();
+    await r.settleAsync();
     expect(stream.sent).toEqual([]);
     const first = await campaign(r, 1n, 'one');
     await campaign(r, 2n, 'two');
@@ -280,7 +280,7 @@ describe('Election', () => {
       ['e/2', 'two', 6],
     ]);
     stream.handler.cancel();
-    await r.rest();
+    await r.settleAsync();
     expect(readWatchCounts(r)).toMatchObject({ streams: 0, watchers: 0 });
   });
 
@@ -298,13 +298,13 @@ describe('Election', () => {
     expect(stream.sent).toHaveLength(1);
     for (let i = 0; i < 20; i++) {
       stream.onDrain?.();
-      await r.rest();
+      await r.settleAsync();
     }
     expect((stream.sent as m.LeaderResponse[]).map(({ kv }) => Buffer.from(kv!.value).toString())).toEqual(
       Array.from({ length: 21 }, (_, i) => String(i)),
     );
     stream.handler.cancel();
-    await r.rest();
+    await r.settleAsync();
     expect(readWatchCounts(r)).toMatchObject({ streams: 0, watchers: 0 });
   });
 });

@@ -11,7 +11,7 @@ describe('MoveLeader', () => {
   it('is rejected by a member that is not the leader', () => {
     const r = new RpcHarness({ voters: [1n, 2n] });
     expect(r.code(path('MoveLeader'), { targetID: 2n })).toBe('NotLeader');
-    r.heartbeatFrom(2n);
+    r.deliverHeartbeat(2n);
     expect(r.code(path('MoveLeader'), { targetID: 1n })).toBe('NotLeader');
   });
 
@@ -71,7 +71,7 @@ describe('Lease', () => {
     const r = new RpcHarness();
     r.ok(lease('LeaseGrant'), { ID: 5n, TTL: 10n });
     r.ok('/etcdserverpb.KV/Put', { key: 'k', lease: 5n });
-    r.ms += 3_500;
+    r.nowMs += 3_500;
     expect(r.ok(lease('LeaseTimeToLive'), { ID: 5n, keys: true })).toEqual({
       header: { cluster_id: 77n, member_id: 1n, revision: 2, raft_term: r.node.term },
       ID: 5n,

@@ -124,7 +124,7 @@ describe.each([
       return false;
     };
     stream.handler.message({ ...createDefaultMessage(m.RangeRequest), ...ALL });
-    await r.rest();
+    await r.settleAsync();
     expect(stream.sent).toHaveLength(1);
     r.ok(`${KV}/Put`, { key: key(299) });
     r.ok(`${KV}/Compact`, { revision: r.context.machine.store.revision });
@@ -194,7 +194,7 @@ describe('a large Range', () => {
         r.context.machine.range({ ...createDefaultMessage(m.RangeRequest), ...ALL, ...overrides }),
       );
       const pending = r.begin(`${KV}/Range`, { ...ALL, ...overrides });
-      await r.rest();
+      await r.settleAsync();
       const { kvs, count, more: left } = roundTrip(pending.result!);
       expect({ kvs, count, left }).toEqual({ kvs: expected.kvs, count: expected.count, left: expected.more });
     }

@@ -24,13 +24,15 @@ describe('ReadBudget', () => {
   it('queues reads until others finish and admits smaller reads first if they fit', () => {
     const budget = createBudget();
     const [first, second, large, small] = [60, 40, 80, 30].map((bytes) => reserve(budget, bytes));
-    expect([first!.length, second!.length, large!.length, small!.length, budget.taken]).toEqual([1, 1, 0, 0, 100]);
+    expect([first!.length, second!.length, large!.length, small!.length, budget.reservedBytes]).toEqual([
+      1, 1, 0, 0, 100,
+    ]);
     (second![0] as Reservation).release();
-    expect([large!.length, small!.length, budget.taken]).toEqual([0, 1, 90]);
+    expect([large!.length, small!.length, budget.reservedBytes]).toEqual([0, 1, 90]);
     (first![0] as Reservation).release();
     (first![0] as Reservation).release();
     (small![0] as Reservation).release();
-    expect([large!.length, budget.taken, budget.waiting]).toEqual([1, 80, 0]);
+    expect([large!.length, budget.reservedBytes, budget.waiting]).toEqual([1, 80, 0]);
   });
 
   it('grants the entire budget to an oversized read once no other read is active', () => {
@@ -54,7 +56,9 @@ describe('ReadBudget', () => {
     await expect.poll(() => timedOutResults).toEqual([expect.stringContaining('wait a moment and try again')]);
     waiting.cancel();
     (first as Reservation).release();
-    expect([budget.taken, budget.waiting, timedOutResults.length, canceledResults.length]).toEqual([0, 0, 1, 1]);
+    expect([budget.reservedBytes, budget.waiting, timedOutResults.length, canceledResults.length]).toEqual([
+      0, 0, 1, 1,
+    ]);
   });
 });
 
@@ -89,8 +93,8 @@ describe('large reads', () => {
     let peakBytes = 0;
     let completed = 0;
     while (completed < calls.length) {
-      await r.rest();
-      peakBytes = Math.max(peakBytes, reads.taken);
+      await r.settleAsync();
+      peakBytes = Math.max(peakBytes, reads.reservedBytes);
       const open = calls.filter(({ result }) => result !== undefined);
       expect(open.length - completed, 'each needs more than half of the budget').toBeLessThanOrEqual(1);
       if (open.length > completed) {
@@ -100,19 +104,19 @@ describe('large reads', () => {
     }
     expect(peakBytes).toBeGreaterThan(10 * MiB);
     expect(peakBytes).toBeLessThanOrEqual(20 * MiB);
-    expect([reads.taken, reads.waiting]).toEqual([0, 0]);
+    expect([reads.reservedBytes, reads.waiting]).toEqual([0, 0]);
   });
 
   it('are rejected if a single result exceeds the budget', async () => {
     const call = begin({ sort_target: m.SortTarget.values.VALUE });
     await expect.poll(() => call.outcome).toContain('the result needs more than 20 MiB of memory');
-    expect(reads.taken).toBe(0);
+    expect(reads.reservedBytes).toBe(0);
     // A result in key order is streamed as it is read.
     const paced = begin({});
     await expect.poll(() => paced.outcome).toBe('ok');
-    expect(reads.taken).toBe(PACED_READ_BYTES);
+    expect(reads.reservedBytes).toBe(PACED_READ_BYTES);
     (paced.result as ChunkedReply).cancel();
-    expect(reads.taken).toBe(0);
+    expect(reads.reservedBytes).toBe(0);
   });
 
   it('use little memory for a sorted result with a limit or a keys-only result', async () => {
@@ -120,12 +124,12 @@ describe('large reads', () => {
       const call = begin(request);
       let peakBytes = 0;
       while (call.result === undefined) {
-        await r.rest();
-        peakBytes = Math.max(peakBytes, reads.taken);
+        await r.settleAsync();
+        peakBytes = Math.max(peakBytes, reads.reservedBytes);
       }
       expect(call.outcome).toBe('ok');
       expect(peakBytes).toBeLessThan(6 * MiB);
-      expect(reads.taken).toBe(0);
+      expect(reads.reservedBytes).toBe(0);
     }
   });
 
@@ -160,8 +164,8 @@ it("keeps a transaction's memory reserved until its response has been sent", asy
   const call = Object.assign(new PendingCall({}), { whenSent: (free: () => void) => void sent.push(free) });
   const request_range = { ...createDefaultMessage(m.RangeRequest), ...ALL };
   r.begin('/etcdserverpb.KV/Txn', { success: [{ request_range }] }, {}, call);
-  await r.rest();
-  expect([call.outcome, sent.length, r.context.reads.taken > 5_000_000]).toEqual(['ok', 1, true]);
+  await r.settleAsync();
+  expect([call.outcome, sent.length, r.context.reads.reservedBytes > 5_000_000]).toEqual(['ok', 1, true]);
   sent[0]!();
-  expect(r.context.reads.taken).toBe(0);
+  expect(r.context.reads.reservedBytes).toBe(0);
 });

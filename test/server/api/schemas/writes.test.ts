@@ -21,7 +21,7 @@ const schemaError = (key: string, rule = 'expected an integer', prefix = '/ports
 });
 
 let member: TestMember;
-const put = (key: string, value: string, headers = {}) => member.grpc(PUT, pair(key, value), headers);
+const put = (key: string, value: string, headers = {}) => member.callGrpc(PUT, pair(key, value), headers);
 const sendForm = async (method: string, path: string, body: string) => {
   const headers = { 'content-type': 'application/x-www-form-urlencoded' };
   const response = await fetch(`${member.url}/v2/keys${path}`, { method, headers, body });
@@ -51,9 +51,9 @@ describe('a value that violates its schema', () => {
   it('is rejected in any branch of a transaction, which then writes nothing', async () => {
     const inner = { request_txn: { compare: [], success: [], failure: [putOp('/ports/c', 'x')] } };
     const success = [putOp('/free', 'x'), putOp('/ports/b', '1')];
-    expect(await member.grpc(TXN, { success, failure: [inner] })).toEqual(schemaError('/ports/c'));
+    expect(await member.callGrpc(TXN, { success, failure: [inner] })).toEqual(schemaError('/ports/c'));
     expect((await send(member.url, '/kv//free')).status).toBe(404);
-    expect(await member.grpc(TXN, { success })).toHaveProperty('message.succeeded', true);
+    expect(await member.callGrpc(TXN, { success })).toHaveProperty('message.succeeded', true);
   });
 
   it('is rejected by every v2 write, with a status that clients do not retry', async () => {
@@ -74,7 +74,7 @@ describe('a value that violates its schema', () => {
     await member.ok('/etcdserverpb.Lease/LeaseGrant', { ID: 10n, TTL: 600n });
     const campaign = { name: '/ports', lease: 10n, value: Buffer.from('x') };
     // As in etcd, election errors have status UNKNOWN.
-    expect(await member.grpc('/v3electionpb.Election/Campaign', campaign)).toEqual({
+    expect(await member.callGrpc('/v3electionpb.Election/Campaign', campaign)).toEqual({
       ...schemaError('/ports/a'),
       code: 2,
     });
@@ -89,7 +89,7 @@ describe('a value that violates its schema', () => {
 
 it('skips validation for writes without a value', async () => {
   await put('/ports/kept', '1');
-  expect(await member.grpc(PUT, { key: '/ports/kept', ignore_value: true })).toHaveProperty('message');
+  expect(await member.callGrpc(PUT, { key: '/ports/kept', ignore_value: true })).toHaveProperty('message');
   expect(await sendForm('PUT', '/ports/kept', 'ttl=600&refresh=true&prevExist=true')).toMatchObject({ status: 200 });
   expect(await sendForm('PUT', '/ports/folder', 'dir=true')).toMatchObject({ status: 201 });
   expect(await sendForm('PUT', '/ports/folder', 'dir=true&ttl=600&prevExist=true')).toMatchObject({ status: 200 });
@@ -132,9 +132,9 @@ describe('a new schema', () => {
     const downgraded = await TestMember.start();
     try {
       const schema = pair(`${SCHEMAS}/a/`, PORTS);
-      await expect.poll(() => downgraded.grpc(PUT, schema)).toHaveProperty('message');
+      await expect.poll(() => downgraded.callGrpc(PUT, schema)).toHaveProperty('message');
       await downgraded.ok('/etcdserverpb.Maintenance/Downgrade', { action: 1, version: '0.1' });
-      expect(await downgraded.grpc(PUT, schema)).toEqual({ code: 9, text: expect.stringContaining('not capable') });
+      expect(await downgraded.callGrpc(PUT, schema)).toEqual({ code: 9, text: expect.stringContaining('not capable') });
     } finally {
       await downgraded.stop();
     }

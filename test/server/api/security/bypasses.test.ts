@@ -67,19 +67,21 @@ describe('known etcd auth vulnerabilities', () => {
       [`${LEASE}LeaseTimeToLive`, { ID: 7n }],
       [`${LEASE}LeaseLeases`, {}],
     ] as const) {
-      expect(describeOutcome(await server.grpc(path, request)), path).toBe('user name is empty');
+      expect(describeOutcome(await server.callGrpc(path, request)), path).toBe('user name is empty');
     }
-    expect(describeOutcome(await server.grpcStream(`${LEASE}LeaseKeepAlive`, { ID: 7n }))).toBe('user name is empty');
+    expect(describeOutcome(await server.callGrpcStream(`${LEASE}LeaseKeepAlive`, { ID: 7n }))).toBe(
+      'user name is empty',
+    );
   });
 
   it('CVE-2026-33343: operations in nested transactions are checked', async () => {
     const { member: server, u, root } = await startWithAuth();
     for (const op of [get('secret'), put('secret', 'changed'), { request_delete_range: deleteRequest('secret') }]) {
       for (const nested of [txn([op]), txn([], [op]), txn([txn([op])]), txn([get('a'), txn([], [txn([op])])])]) {
-        expect(describeOutcome(await server.grpc(`${KV}Txn`, txnRequest({ success: [nested] }), u))).toBe(
+        expect(describeOutcome(await server.callGrpc(`${KV}Txn`, txnRequest({ success: [nested] }), u))).toBe(
           'permission denied',
         );
-        expect(describeOutcome(await server.grpc(`${KV}Txn`, txnRequest({ failure: [nested] }), u))).toBe(
+        expect(describeOutcome(await server.callGrpc(`${KV}Txn`, txnRequest({ failure: [nested] }), u))).toBe(
           'permission denied',
         );
       }
@@ -95,11 +97,11 @@ describe('known etcd auth vulnerabilities', () => {
       { name: 'r', perm: { permType: 1, key: 'secret', range_end: '' } },
       root,
     );
-    const inTxn = (op: m.RequestOp) => server.grpc(`${KV}Txn`, txnRequest({ success: [op] }), u);
+    const inTxn = (op: m.RequestOp) => server.callGrpc(`${KV}Txn`, txnRequest({ success: [op] }), u);
     expect(describeOutcome(await inTxn(put('secret', 'x', { prev_kv: true })))).toBe('permission denied');
     expect(describeOutcome(await inTxn(put('a', 'x', { lease: 7n })))).toBe('permission denied');
     expect(describeOutcome(await inTxn(put('secret', 'x')))).toBe('answered');
-    expect(describeOutcome(await server.grpc(`${KV}Put`, putRequest('a', 'x', { lease: 7n }), u))).toBe(
+    expect(describeOutcome(await server.callGrpc(`${KV}Put`, putRequest('a', 'x', { lease: 7n }), u))).toBe(
       'permission denied',
     );
   });
@@ -107,7 +109,7 @@ describe('known etcd auth vulnerabilities', () => {
   it('GHSA-xg4h: permission for one key does not permit an open-ended watch from that key', async () => {
     const { member: server, u, root } = await startWithAuth();
     await server.ok(`${AUTH}RoleGrantPermission`, { name: 'r', perm: { permType: 0, key: 'k', range_end: '' } }, root);
-    const stream = server.duplex(WATCH, u);
+    const stream = server.openDuplex(WATCH, u);
     const create = (key: string, range_end: string) =>
       stream.send({ create_request: { ...createDefaultMessage(m.WatchCreateRequest), key, range_end } });
     create('k', '\0');
@@ -127,16 +129,16 @@ describe('known etcd auth vulnerabilities', () => {
 
   it("CVE-2023-32082: a lease's keys are hidden from users without read permission", async () => {
     const { member: server, u } = await startWithAuth();
-    expect(describeOutcome(await server.grpc(`${LEASE}LeaseTimeToLive`, { ID: 7n, keys: true }, u))).toBe(
+    expect(describeOutcome(await server.callGrpc(`${LEASE}LeaseTimeToLive`, { ID: 7n, keys: true }, u))).toBe(
       'permission denied',
     );
-    expect(describeOutcome(await server.grpc(`${LEASE}LeaseTimeToLive`, { ID: 7n }, u))).toBe('answered');
-    expect(describeOutcome(await server.grpc(`${LEASE}LeaseLeases`, {}, u))).toBe('permission denied');
+    expect(describeOutcome(await server.callGrpc(`${LEASE}LeaseTimeToLive`, { ID: 7n }, u))).toBe('answered');
+    expect(describeOutcome(await server.callGrpc(`${LEASE}LeaseLeases`, {}, u))).toBe('permission denied');
   });
 
   it('CVE-2021-28235: logs and files contain no passwords or tokens', async () => {
     const { member: server, u } = await startWithAuth();
-    await server.grpc(`${AUTH}Authenticate`, { name: 'u', password: 'a wrong password' });
+    await server.callGrpc(`${AUTH}Authenticate`, { name: 'u', password: 'a wrong password' });
     await server.json(`${AUTH}Authenticate`, { name: 'u', password: 'another wrong one' });
     await server.json(`${AUTH}UserAdd`, { name: 'v', password: 'refused' }, { authorization: u.token });
     await server.pause();
@@ -165,7 +167,7 @@ describe('known etcd auth vulnerabilities', () => {
       await server.ok(`${AUTH}UserAdd`, { name: 'guest', options: { no_password: true } }, root);
       await server.ok(`${AUTH}UserGrantRole`, { user: 'guest', role: 'root' }, root);
       expect(
-        describeOutcome(await server.grpc(`${AUTH}Authenticate`, { name: 'guest', password: '' })),
+        describeOutcome(await server.callGrpc(`${AUTH}Authenticate`, { name: 'guest', password: '' })),
         'a user without a password cannot log in',
       ).toBe('authentication failed, invalid user ID or password');
       await server.pause();
@@ -181,7 +183,7 @@ describe('known etcd auth vulnerabilities', () => {
       const guest = connectAs(pem.guest);
       const other = connectAs(pem.member);
       const read = (client: grpc.Client, headers = {}) =>
-        secure.grpc(`${KV}Range`, rangeRequest('secret'), headers, client);
+        secure.callGrpc(`${KV}Range`, rangeRequest('secret'), headers, client);
       expect(describeOutcome(await read(guest)), 'the common name is a user').toBe('answered');
       expect(describeOutcome(await read(other)), 'the common name is no user').toBe('permission denied');
       expect(describeOutcome(await read(guest, { token: 'bad' })), 'a token takes precedence').toBe(
@@ -214,7 +216,7 @@ describe('known etcd auth vulnerabilities', () => {
 
   it('not fixed in etcd: a watch is canceled when its user loses permission', async () => {
     const { member: server, u, root } = await startWithAuth();
-    const stream = server.duplex(WATCH, u);
+    const stream = server.openDuplex(WATCH, u);
     const create = (key: string) =>
       stream.send({ create_request: { ...createDefaultMessage(m.WatchCreateRequest), key, range_end: '' } });
     await server.ok(`${AUTH}RoleGrantPermission`, { name: 'r', perm: { permType: 0, key: 'x', range_end: '' } }, root);
@@ -245,8 +247,8 @@ describe('known etcd auth vulnerabilities', () => {
   it('not fixed in etcd: anonymous watches and keep-alive streams are closed when auth is enabled', async () => {
     const server = await TestMember.start();
     member = server;
-    const stream = server.duplex(WATCH);
-    const keepAlive = server.duplex(`${LEASE}LeaseKeepAlive`);
+    const stream = server.openDuplex(WATCH);
+    const keepAlive = server.openDuplex(`${LEASE}LeaseKeepAlive`);
     stream.send({ create_request: { ...createDefaultMessage(m.WatchCreateRequest), key: 'secret' } });
     expect(await stream.message()).toMatchObject({ created: true });
     keepAlive.send({ ID: 7n });
@@ -269,18 +271,20 @@ describe('a restart', () => {
     await server.ok(`${AUTH}UserChangePassword`, { name: 'u', password: 'new' }, root);
     await server.pause();
     await server.start();
-    expect(describeOutcome(await server.grpc(`${KV}Range`, rangeRequest('secret'), root))).toBe('answered');
-    expect(describeOutcome(await server.grpc(`${KV}Range`, rangeRequest('a'), u))).toBe('invalid auth token');
+    expect(describeOutcome(await server.callGrpc(`${KV}Range`, rangeRequest('secret'), root))).toBe('answered');
+    expect(describeOutcome(await server.callGrpc(`${KV}Range`, rangeRequest('a'), u))).toBe('invalid auth token');
     const renewed = { token: await server.login('u', 'new') };
-    expect(describeOutcome(await server.grpc(`${KV}Range`, rangeRequest('a'), renewed))).toBe('answered');
-    expect(describeOutcome(await server.grpc(`${KV}Range`, rangeRequest('secret'), renewed))).toBe('permission denied');
+    expect(describeOutcome(await server.callGrpc(`${KV}Range`, rangeRequest('a'), renewed))).toBe('answered');
+    expect(describeOutcome(await server.callGrpc(`${KV}Range`, rangeRequest('secret'), renewed))).toBe(
+      'permission denied',
+    );
   });
 });
 
 describe('Authenticate', () => {
   it("returns etcd's errors, with the same error for a wrong password and an unknown user", async () => {
     const { member: server, root } = await startWithAuth();
-    const login = (name: string, password: string) => server.grpc(`${AUTH}Authenticate`, { name, password });
+    const login = (name: string, password: string) => server.callGrpc(`${AUTH}Authenticate`, { name, password });
     const failed = { code: 3, text: 'etcdserver: authentication failed, invalid user ID or password' };
     expect(await login('u', 'wrong')).toEqual(failed);
     expect(await login('u', '')).toEqual(failed);
@@ -292,7 +296,7 @@ describe('Authenticate', () => {
 
   it('accepts passwords of at most 72 bytes', async () => {
     const { member: server, root } = await startWithAuth();
-    const add = (name: string, password: string) => server.grpc(`${AUTH}UserAdd`, { name, password }, root);
+    const add = (name: string, password: string) => server.callGrpc(`${AUTH}UserAdd`, { name, password }, root);
     expect(describeOutcome(await add('long', 'ü'.repeat(36)))).toBe('answered');
     expect(describeOutcome(await add('longer', `${'ü'.repeat(36)}x`))).toBe('bcrypt: password length exceeds 72 bytes');
     expect(await server.login('long', 'ü'.repeat(36))).toBeDefined();
@@ -304,7 +308,7 @@ describe('LeaseKeepAlive', () => {
   it("requires write permission on the lease's keys and survives unrelated auth changes", async () => {
     const { member: server, root, u } = await startWithAuth();
     await server.ok(`${LEASE}LeaseGrant`, { ID: 9n, TTL: 60n }, u);
-    const stream = server.duplex(`${LEASE}LeaseKeepAlive`, u);
+    const stream = server.openDuplex(`${LEASE}LeaseKeepAlive`, u);
     stream.send({ ID: 9n });
     expect(await stream.message()).toMatchObject({ ID: 9n, TTL: 60 });
     await server.ok(`${KV}Put`, putRequest('a', '', { lease: 9n }), u);
@@ -322,7 +326,7 @@ describe('lease expiry', () => {
     const { member: server, root, u } = await startWithAuth();
     await server.ok(`${LEASE}LeaseGrant`, { ID: 9n, TTL: 1n }, u);
     await server.ok(`${KV}Put`, putRequest('a', '', { lease: 9n }), u);
-    const stream = server.duplex(WATCH, root);
+    const stream = server.openDuplex(WATCH, root);
     stream.send({ create_request: { ...createDefaultMessage(m.WatchCreateRequest), key: 'a' } });
     await stream.message();
     expect(await stream.message()).toMatchObject({ events: [{ type: 1, kv: { key: 'a' } }] });

@@ -42,22 +42,23 @@ it('tokens and auth changes take effect on every member immediately', async () =
     const memberAt = (i: number) => members[(round + i) % 3]!;
     const root = { token: await memberAt(0).login('root', 'secret') };
     const u = { token: await memberAt(1).login('u', 'u') };
-    expect(describeOutcome(await memberAt(1).grpc(`${KV}Put`, putRequest('k', String(round)), root))).toBe('ok');
-    expect(describeOutcome(await memberAt(2).grpc(`${KV}Range`, rangeRequest('k'), u))).toBe(
+    expect(describeOutcome(await memberAt(1).callGrpc(`${KV}Put`, putRequest('k', String(round)), root))).toBe('ok');
+    expect(describeOutcome(await memberAt(2).callGrpc(`${KV}Range`, rangeRequest('k'), u))).toBe(
       'etcdserver: permission denied',
     );
     const perm = { permType: 0, key: 'k', range_end: '' };
     await memberAt(0).ok(`${AUTH}RoleGrantPermission`, { name: 'r', perm }, root);
-    expect(describeOutcome(await memberAt(2).grpc(`${KV}Range`, rangeRequest('k'), u)), 'at once after the grant').toBe(
-      'ok',
-    );
+    expect(
+      describeOutcome(await memberAt(2).callGrpc(`${KV}Range`, rangeRequest('k'), u)),
+      'at once after the grant',
+    ).toBe('ok');
     await memberAt(1).ok(`${AUTH}RoleRevokePermission`, { role: 'r', key: 'k' }, root);
     expect(
-      describeOutcome(await memberAt(0).grpc(`${KV}Range`, rangeRequest('k'), u)),
+      describeOutcome(await memberAt(0).callGrpc(`${KV}Range`, rangeRequest('k'), u)),
       'at once after the revocation',
     ).toBe('etcdserver: permission denied');
     await memberAt(2).ok(`${AUTH}UserChangePassword`, { name: 'u', password: 'u' }, root);
-    expect(describeOutcome(await memberAt(0).grpc(`${KV}Range`, rangeRequest('k'), u))).toBe(
+    expect(describeOutcome(await memberAt(0).callGrpc(`${KV}Range`, rangeRequest('k'), u))).toBe(
       'etcdserver: invalid auth token',
     );
   }
@@ -65,5 +66,5 @@ it('tokens and auth changes take effect on every member immediately', async () =
   await Promise.all(members.map((member) => member.pause()));
   await Promise.all(members.map((member) => member.start()));
   for (const member of members)
-    expect(describeOutcome(await member.grpc(`${KV}Range`, rangeRequest('k'), old))).toBe('ok');
+    expect(describeOutcome(await member.callGrpc(`${KV}Range`, rangeRequest('k'), old))).toBe('ok');
 });

@@ -34,15 +34,15 @@ interface Case {
   readonly path: string;
   readonly name: string;
   readonly request: object;
-  readonly who: AllowedUsers;
+  readonly allowedUsers: AllowedUsers;
   /** Skipped for authorized users, because a successful call would break the other tests. */
-  readonly harmful?: true;
+  readonly destructive?: true;
 }
 
 const rpcCase = (path: string, name: string, who: AllowedUsers, request: object = {}): Case => ({
   path,
   name,
-  who,
+  allowedUsers: who,
   request,
 });
 const kv = (method: string, name: string, who: AllowedUsers, request: object) =>
@@ -142,7 +142,7 @@ const CASES: Case[] = [
   history('RevisionAt', '', ALL, { time_ms: 1 }),
   lease('LeaseGrant', '', ALL, { TTL: 60n }),
   lease('LeaseRevoke', 'a missing lease', ALL, { ID: 99n }),
-  { ...lease('LeaseRevoke', 'with a forbidden key', ROOT, { ID: FORBIDDEN_LEASE }), harmful: true },
+  { ...lease('LeaseRevoke', 'with a forbidden key', ROOT, { ID: FORBIDDEN_LEASE }), destructive: true },
   lease('LeaseKeepAlive', 'without keys', ALL, { ID: EMPTY_LEASE }),
   lease('LeaseKeepAlive', 'with a key', WRITE, { ID: PERMITTED_LEASE }),
   lease('LeaseKeepAlive', 'with a forbidden key', ROOT, { ID: FORBIDDEN_LEASE }),
@@ -170,7 +170,7 @@ const CASES: Case[] = [
   auth('Authenticate', 'anybody', { name: 'nobody', password: 'x' }),
   auth('AuthStatus', 'anybody'),
   auth('AuthEnable', ROOT),
-  { ...auth('AuthDisable', ROOT), harmful: true },
+  { ...auth('AuthDisable', ROOT), destructive: true },
   auth('UserAdd', ROOT, { name: 'reader', password: 'x' }),
   auth('UserAdd', ROOT, { name: 'reader', options: { no_password: true } }, 'without a password'),
   auth('UserChangePassword', ROOT, { name: 'nobody', password: 'x' }),
@@ -312,8 +312,8 @@ const transports: [string, Transport, (path: string) => boolean][] = [
     'gRPC',
     (path, request, headers) =>
       METHODS.get(path)!.kind === 'unary'
-        ? member.grpc(path, request, headers)
-        : member.grpcStream(path, request, headers),
+        ? member.callGrpc(path, request, headers)
+        : member.callGrpcStream(path, request, headers),
     () => true,
   ],
   ['JSON', (path, request, headers) => member.json(path, request, headers), (path) => JSON_PATHS.has(path)],
@@ -325,7 +325,7 @@ describe.each(transports)('over %s', (_transport, call, supportsPath) => {
   );
 
   it.each(supportedCases)('enforces permissions for %s', async (_name, testCase) => {
-    const { path, request, who, harmful } = testCase;
+    const { path, request, allowedUsers: who, destructive: harmful } = testCase;
     for (const user of USERS) {
       const isAllowed = who === 'anybody' || who.includes(user);
       if (isAllowed && harmful) continue;
@@ -350,7 +350,7 @@ describe('the access table', () => {
       'RPCs without a test case',
     ).toEqual([]);
     const perCase = USERS.length + selectBadTokens(CASES[0]!).length;
-    const harmful = 2 * CASES.filter((testCase) => testCase.harmful === true).length;
+    const harmful = 2 * CASES.filter((testCase) => testCase.destructive === true).length;
     const json = CASES.filter(({ path }) => JSON_PATHS.has(path)).length;
     expect(cells).toBe((CASES.length + json) * perCase - harmful);
     process.stdout.write(`auth matrix: ${cells} cells\n`);
@@ -366,11 +366,13 @@ describe('the access table', () => {
   });
 
   it('is not enforced while auth is disabled', async () => {
-    expect(classifyOutcome(await member.grpc(`${AUTH}AuthDisable`, {}, { token: tokens.get('root')! }))).toBe('may');
-    for (const { path, request, harmful } of CASES) {
+    expect(classifyOutcome(await member.callGrpc(`${AUTH}AuthDisable`, {}, { token: tokens.get('root')! }))).toBe(
+      'may',
+    );
+    for (const { path, request, destructive: harmful } of CASES) {
       if (harmful || path === `${AUTH}AuthEnable`) continue;
       if (METHODS.get(path)!.kind === 'unary')
-        expect(classifyOutcome(await member.grpc(path, request)), path).toBe('may');
+        expect(classifyOutcome(await member.callGrpc(path, request)), path).toBe('may');
     }
   });
 });

@@ -94,7 +94,7 @@ export class TestMember {
     return false;
   }
 
-  grpc(path: string, request: object = {}, headers: Headers = {}, client = this.#client!): Promise<Outcome> {
+  callGrpc(path: string, request: object = {}, headers: Headers = {}, client = this.#client!): Promise<Outcome> {
     const method = METHODS.get(path)!;
     const body = Buffer.from(encode(method.request, { ...createDefaultMessage(method.request), ...request }));
     return new Promise((resolve) => {
@@ -107,13 +107,13 @@ export class TestMember {
   }
 
   /** Sends one message on a new stream and returns the first response or error. */
-  grpcStream(path: string, request: object, headers: Headers = {}, client = this.#client!): Promise<Outcome> {
-    const stream = this.duplex(path, headers, client);
+  callGrpcStream(path: string, request: object, headers: Headers = {}, client = this.#client!): Promise<Outcome> {
+    const stream = this.openDuplex(path, headers, client);
     stream.send(request);
     return stream.next().finally(() => stream.cancel());
   }
 
-  duplex(path: string, headers: Headers = {}, client = this.#client!): Duplex {
+  openDuplex(path: string, headers: Headers = {}, client = this.#client!): Duplex {
     const call = client.makeBidiStreamRequest(path, identity, identity, toMetadata(headers), {
       deadline: Date.now() + CALL_TIMEOUT_MS,
     });
@@ -150,7 +150,7 @@ export class TestMember {
 
   /** Makes a call that must succeed and returns its response. */
   async ok<T extends object>(path: string, request: object = {}, headers: Headers = {}): Promise<T> {
-    const outcome = await this.grpc(path, request, headers);
+    const outcome = await this.callGrpc(path, request, headers);
     if (!('message' in outcome)) throw new Error(`${path}: ${outcome.text}`);
     return outcome.message as T;
   }

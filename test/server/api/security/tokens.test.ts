@@ -21,7 +21,7 @@ const TTL_SECONDS = 300;
 function createFixture() {
   const r = new RpcHarness();
   const { machine, node } = r.context;
-  const clock = { nowMs: () => r.ms };
+  const clock = { nowMs: () => r.nowMs };
   const propose = (request: object) => {
     let result: object | undefined;
     node.propose(request, (response) => {
@@ -60,7 +60,7 @@ function createFixture() {
     /** Advances the clock and runs both members' periodic work once per second. */
     pass(seconds: number, onSecond: () => void = () => {}) {
       for (let i = 0; i < seconds; i++) {
-        r.ms += 1000;
+        r.nowMs += 1000;
         a.tick();
         b.tick();
         r.settle();

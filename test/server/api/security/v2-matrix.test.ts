@@ -18,7 +18,7 @@ const ROOT = ['root'] as const;
 interface Case {
   readonly method: string;
   readonly path: string;
-  readonly who: readonly User[];
+  readonly allowedUsers: readonly User[];
   readonly body?: string;
   readonly type?: string;
 }
@@ -26,7 +26,7 @@ interface Case {
 const httpCase = (method: string, path: string, who: readonly User[], body?: string): Case => ({
   method,
   path,
-  who,
+  allowedUsers: who,
   ...(body === undefined ? {} : { body }),
 });
 const keysCase = (method: string, path: string, who: readonly User[], body?: string) =>
@@ -196,7 +196,7 @@ describe('the v2 API with auth enabled', () => {
       const credentials = [basicAuth(user, `${user}'s`), { Authorization: tokens.get(user)! }];
       for (const headers of credentials) {
         const { status } = await sendRequest(testCase, headers);
-        expect(status === 401 ? 'refused' : 'may', user).toBe(testCase.who.includes(user) ? 'may' : 'refused');
+        expect(status === 401 ? 'refused' : 'may', user).toBe(testCase.allowedUsers.includes(user) ? 'may' : 'refused');
         cells++;
       }
     }

@@ -75,19 +75,19 @@ describe('/config long polls', () => {
     putLarge();
     const etag = await getEtag();
     const polls = [poll(etag)];
-    await waitUntil(() => countReads() === 2 && budget.taken === 0);
+    await waitUntil(() => countReads() === 2 && budget.reservedBytes === 0);
     polls.push(...Array.from({ length: 30 }, () => poll(etag)));
-    await harness.rest();
-    expect([countReads(), budget.taken]).toEqual([2, 0]);
+    await harness.settleAsync();
+    expect([countReads(), budget.reservedBytes]).toEqual([2, 0]);
 
     put({ port: '80' });
     const [last, ...others] = await Promise.all(polls);
     expect(countReads()).toBe(3);
     for (const response of others) await response.body!.cancel();
-    expect(budget.taken).toBeGreaterThan(1.5 * MIB);
-    expect(budget.taken).toBeLessThan(4 * MIB);
+    expect(budget.reservedBytes).toBeGreaterThan(1.5 * MIB);
+    expect(budget.reservedBytes).toBeLessThan(4 * MIB);
     expect(await last!.json()).toMatchObject({ port: '80' });
-    expect([budget.taken, isWatching()]).toEqual([0, false]);
+    expect([budget.reservedBytes, isWatching()]).toEqual([0, false]);
   });
 
   it('confirm with a quorum that nothing has changed before returning 304', async () => {
@@ -125,9 +125,9 @@ describe('/config long polls', () => {
     expect([budget.waiting, countReads()]).toEqual([1, 0]);
     taken.release();
     const response = await unread;
-    expect(budget.taken).toBeGreaterThan(0);
+    expect(budget.reservedBytes).toBeGreaterThan(0);
     controller.abort();
-    expect([budget.taken, isWatching()]).toEqual([0, false]);
+    expect([budget.reservedBytes, isWatching()]).toEqual([0, false]);
     await response.body!.cancel();
   });
 
@@ -190,7 +190,7 @@ describe('a request to /config', () => {
   async function expectError(path: string, status: number, text: string): Promise<void> {
     const response = await get(path);
     expect([response.status, await response.text()]).toEqual([status, expect.stringContaining(text)]);
-    expect(budget.taken).toBe(0);
+    expect(budget.reservedBytes).toBe(0);
   }
 
   it('limits the depth of JSON and YAML', async () => {
@@ -316,5 +316,5 @@ describe('HTTP watchers of the same change', () => {
 it('releases the read budget after a HEAD request for a large v2 directory', async () => {
   putLarge();
   expect((await send('/v2/keys/config?recursive=true', { method: 'HEAD' })).status).toBe(200);
-  expect(budget.taken).toBe(0);
+  expect(budget.reservedBytes).toBe(0);
 });

@@ -18,7 +18,7 @@ interface AdminStep {
   readonly type?: string;
   readonly user?: string;
   /** Marks an intentional difference, with the reason and each server's expected status. */
-  readonly differs?: { readonly why: string; readonly theirs: number; readonly ours: number };
+  readonly knownDifference?: { readonly why: string; readonly etcdStatus: number; readonly rosterStatus: number };
 }
 
 const step = (method: string, path: string, body?: unknown, overrides: Partial<AdminStep> = {}): AdminStep => ({
@@ -78,7 +78,7 @@ const STEPS: readonly AdminStep[] = [
     '/alice',
     { user: 'alice', grant: ['nope'] },
     {
-      differs: { why: 'Roster grants only roles that exist', theirs: 200, ours: 404 },
+      knownDifference: { why: 'Roster grants only roles that exist', etcdStatus: 200, rosterStatus: 404 },
     },
   ),
   users(
@@ -86,7 +86,7 @@ const STEPS: readonly AdminStep[] = [
     '/alice',
     { user: 'alice', revoke: ['nope'] },
     {
-      differs: { why: 'Roster revokes only roles that the user has', theirs: 200, ours: 400 },
+      knownDifference: { why: 'Roster revokes only roles that the user has', etcdStatus: 200, rosterStatus: 400 },
     },
   ),
   users('PUT', '/alice', { user: 'alice', roles: ['dev'], revoke: ['dev'] }),
@@ -127,7 +127,11 @@ const STEPS: readonly AdminStep[] = [
   step('GET', '/v2/keys/a?wait=true&recursive=true', undefined, ALICE),
   step('PUT', '/v2/keys/a/x', 'value=2', ROOT),
   step('PUT', '/v2/keys/a/guest', 'value=2', {
-    differs: { why: 'Roster has no guest role: a user needs a role that permits the write', theirs: 201, ours: 401 },
+    knownDifference: {
+      why: 'Roster has no guest role: a user needs a role that permits the write',
+      etcdStatus: 201,
+      rosterStatus: 401,
+    },
   }),
   members('POST', '', { peerURLs: ['http://127.0.0.1:1'] }, { user: 'alice:y' }),
   members('POST', '', { peerURLs: ['http://127.0.0.1:1'] }, { type: 'application/x-www-form-urlencoded' }),
@@ -206,18 +210,18 @@ describe.skipIf(etcd === undefined)('v2 members, machines, stats and auth, compa
       (testStep) =>
         [`${testStep.method} ${testStep.path} ${testStep.body ?? ''} ${testStep.user ?? ''}`, testStep] as const,
     ),
-  )('%s', async (_name, { method, path, body, type, user, differs }) => {
+  )('%s', async (_name, { method, path, body, type, user, knownDifference: differs }) => {
     const headers: Record<string, string> = {
       ...(type === undefined ? {} : { 'Content-Type': type }),
       ...(user === undefined ? {} : { Authorization: `Basic ${Buffer.from(user).toString('base64')}` }),
     };
-    if (path.startsWith('/v2/members')) await waitUntilReconfigurable(new URL(clients[0]!.base).host);
+    if (path.startsWith('/v2/members')) await waitUntilReconfigurable(new URL(clients[0]!.baseUrl).host);
     const [theirs, ours] = await Promise.all(clients.map((client) => client.sendRequest(method, path, body, headers)));
     if (differs === undefined) expect(normalizeResponse(ours!)).toEqual(normalizeResponse(theirs!));
     else
       expect({ theirsStatus: theirs!.status, oursStatus: ours!.status }, differs.why).toEqual({
-        theirsStatus: differs.theirs,
-        oursStatus: differs.ours,
+        theirsStatus: differs.etcdStatus,
+        oursStatus: differs.rosterStatus,
       });
   });
 });

@@ -228,7 +228,7 @@ export interface WaitCase {
   /** The path and query. `#n` is replaced with the index at the start of the case plus n. */
   readonly wait: string;
   /** Steps to run after the watch has started. */
-  readonly during: readonly Step[];
+  readonly stepsDuringWatch: readonly Step[];
   /** The number of events to wait for. */
   readonly events: number;
 }
@@ -243,14 +243,14 @@ const liveWait = (
   name,
   before,
   wait,
-  during: [...during, put('@/end', 'value=end')],
+  stepsDuringWatch: [...during, put('@/end', 'value=end')],
   events,
 });
 const pastWait = (name: string, wait: string, before: readonly Step[]): WaitCase => ({
   name,
   before,
   wait,
-  during: [],
+  stepsDuringWatch: [],
   events: 1,
 });
 

@@ -76,7 +76,7 @@ describe('v2 on three members', () => {
   it('a watch on one member receives writes made through another', async () => {
     const waits = await Promise.all(v2Clients.map((side) => side.wait('/told?wait=true&recursive=true')));
     await sendForm(v2Clients[0]!, 'POST', '/told', 'value=1');
-    for (const wait of waits) expect(await wait.until(() => wait.ended)).toBe(true);
+    for (const wait of waits) expect(await wait.waitUntil(() => wait.ended)).toBe(true);
     expect(waits.map(({ lines }) => lines)).toEqual(v2Clients.map(() => waits[0]!.lines));
     expect(waits[0]!.lines).toMatchObject([{ action: 'create', node: { value: '1' } }]);
   });
@@ -112,16 +112,16 @@ describe('v2 on three members', () => {
       expect(settled).toMatchObject(
         settled.action === undefined ? { errorCode: 101 } : { action: 'compareAndSwap', node: { value: '2' } },
       );
-      const endpoint = two.base.slice('http://'.length);
+      const endpoint = two.baseUrl.slice('http://'.length);
       await eventually(
         () => client.put('/over-v3', 'by v3', { endpoint }),
         () => true,
       );
-      expect(await v3KeyWatch.until(() => v3KeyWatch.ended, TIMEOUT_MS)).toBe(true);
+      expect(await v3KeyWatch.waitUntil(() => v3KeyWatch.ended, TIMEOUT_MS)).toBe(true);
       expect(v3KeyWatch.lines).toMatchObject([{ action: 'set', node: { value: 'by v3' } }]);
 
       const listExpirations = () => wait.lines.filter(({ action }) => action === 'expire');
-      expect(await wait.until(() => listExpirations().length >= 2, TIMEOUT_MS)).toBe(true);
+      expect(await wait.waitUntil(() => listExpirations().length >= 2, TIMEOUT_MS)).toBe(true);
       expect(
         listExpirations()
           .map((line) => (line.node as Json).key)

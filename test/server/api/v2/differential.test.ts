@@ -18,7 +18,7 @@ describe.skipIf(etcd === undefined)('v2, compared with etcd', () => {
 
   beforeAll(async () => {
     pair = await startServerPair(etcd);
-    sides = pair.sides;
+    sides = pair.clients;
   });
 
   afterAll(async () => {
@@ -42,7 +42,7 @@ describe.skipIf(etcd === undefined)('v2, compared with etcd', () => {
 
   async function runWaitCase(
     client: V2TestClient,
-    { before, wait: path, during, events }: WaitCase,
+    { before, wait: path, stepsDuringWatch: during, events }: WaitCase,
     directory: string,
   ): Promise<unknown> {
     const base = await client.fetchIndex();
@@ -52,11 +52,11 @@ describe.skipIf(etcd === undefined)('v2, compared with etcd', () => {
       .replace(/#(\d+)/, (_, offset: string) => String(base + Number(offset)));
     const waiting = await client.wait(target);
     for (const step of during) await client.keys(withDirectory(step, directory));
-    const arrived = await waiting.until(() => waiting.lines.length >= events);
+    const arrived = await waiting.waitUntil(() => waiting.lines.length >= events);
     // By the time this request completes, any unexpected event would have arrived.
     await client.fetchIndex();
     const isStream = path.includes('stream=true');
-    const ended = isStream || (await waiting.until(() => waiting.ended));
+    const ended = isStream || (await waiting.waitUntil(() => waiting.ended));
     waiting.close();
     const index = Number(waiting.headers['x-etcd-index']) - base;
     // etcd sends delete events twice on a stream.

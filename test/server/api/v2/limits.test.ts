@@ -72,7 +72,11 @@ describe('a watch with a slow client', () => {
 describe('credentials', () => {
   const hash = new Uint8Array([1]);
 
-  function createFixture(): { check: CredentialVerifier; compared: () => number; users: Map<string, Uint8Array> } {
+  function createFixture(): {
+    check: CredentialVerifier;
+    comparisonCount: () => number;
+    users: Map<string, Uint8Array>;
+  } {
     let count = 0;
     const users = new Map<string, Uint8Array>();
     const context = {
@@ -89,7 +93,7 @@ describe('credentials', () => {
         onLoginFailed: () => {},
       },
     };
-    return { check: new CredentialVerifier(context as never), compared: () => count, users };
+    return { check: new CredentialVerifier(context as never), comparisonCount: () => count, users };
   }
 
   const verify = (check: CredentialVerifier, user: string, password = 'right') => {
@@ -101,7 +105,7 @@ describe('credentials', () => {
   };
 
   it('are verified against the hash only once until the password changes', () => {
-    const { check, compared, users } = createFixture();
+    const { check, comparisonCount: compared, users } = createFixture();
     for (let i = 0; i < 5; i++) expect(verify(check, 'a')).toBe('fine');
     expect(compared()).toBe(1);
     users.set('a', new Uint8Array([2]));
@@ -115,7 +119,7 @@ describe('credentials', () => {
   });
 
   it('are cached up to a limit, with LRU eviction', () => {
-    const { check, compared } = createFixture();
+    const { check, comparisonCount: compared } = createFixture();
     for (let i = 0; i < CACHED_CREDENTIALS_MAX; i++) verify(check, `u${i}`);
     verify(check, 'u0');
     expect(compared()).toBe(CACHED_CREDENTIALS_MAX);

@@ -73,7 +73,7 @@ describe.skipIf(etcd === undefined)('random v2 operations, compared with etcd', 
 
   beforeAll(async () => {
     pair = await startServerPair(etcd);
-    sides = pair.sides;
+    sides = pair.clients;
   });
 
   afterAll(async () => {

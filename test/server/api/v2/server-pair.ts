@@ -5,7 +5,7 @@ import { V2TestClient } from './v2-client.ts';
 
 export interface ServerPair {
   /** The etcd client comes first. */
-  readonly sides: readonly V2TestClient[];
+  readonly clients: readonly V2TestClient[];
   stop(): Promise<void>;
 }
 
@@ -17,7 +17,7 @@ export async function startServerPair(etcd: string | undefined): Promise<ServerP
     for (let n = 0; n < 20; n++) await client.keys({ method: 'PUT', path: '/before', body: `value=${n}` });
   }
   return {
-    sides,
+    clients: sides,
     async stop() {
       for (const client of sides) client.close();
       await Promise.all(servers.map((server) => server.stop()));

@@ -120,7 +120,7 @@ describe('v2 clients', () => {
     await v3.put('/five/a', '1');
     await v3.put('/five/a', '2');
     await v3.delete('/five/a');
-    expect(await first.until(() => first.lines.length === 3)).toBe(true);
+    expect(await first.waitUntil(() => first.lines.length === 3)).toBe(true);
     const [one, two, three] = first.lines as [Json, Json, Json];
     expect(one).toMatchObject({ action: 'set', node: { key: '/five/a', value: '1' } });
     expect(one.prevNode).toBeUndefined();
@@ -142,7 +142,7 @@ describe('v2 clients', () => {
       },
     });
     await v3.txn({ success: [put('/six/a'), put('/six/b'), put('/sixty')] });
-    expect(await stream.until(() => stream.lines.length === 2)).toBe(true);
+    expect(await stream.waitUntil(() => stream.lines.length === 2)).toBe(true);
     const nodes = stream.lines.map(({ node }) => node as Json);
     expect(nodes.map(({ key }) => key)).toEqual(['/six/a', '/six/b']);
     expect(nodes[0]!.modifiedIndex).toBe(nodes[1]!.modifiedIndex);
@@ -219,7 +219,7 @@ describe('v2 clients', () => {
     });
     expect(wait.lines).toEqual([]);
     await sendForm('PUT', '/twelve?prevExist=true', 'refresh=true&ttl=1');
-    expect(await wait.until(() => wait.ended)).toBe(true);
+    expect(await wait.waitUntil(() => wait.ended)).toBe(true);
     expect(wait.lines).toMatchObject([{ action: 'expire', prevNode: { value: '1' } }]);
     // Each refresh replaces the lease without leaking the old one.
     const { leases } = await v3.leases();
@@ -291,7 +291,7 @@ describe('history', () => {
     });
     const from = /\[(\d+)\//.exec(cleared.cause as string)![1]!;
     const wait = await v2.wait(`/history?wait=true&recursive=true&stream=true&waitIndex=${from}`);
-    expect(await wait.until(() => wait.lines.length === 2)).toBe(true);
+    expect(await wait.waitUntil(() => wait.lines.length === 2)).toBe(true);
     expect(wait.lines.map(({ node }) => (node as Json).value)).toEqual(['4', '5']);
     wait.close();
   });
@@ -301,7 +301,7 @@ describe('history', () => {
     for (let i = 1; i < 300; i++) await v3.put(`/long/${i}`, `${i}`);
     const stream = await v2.wait(`/long?wait=true&recursive=true&stream=true&waitIndex=${node.modifiedIndex}`);
     for (let i = 300; i < 320; i++) await sendForm('PUT', `/long/${i}`, `value=${i}`);
-    expect(await stream.until(() => stream.lines.length >= 320)).toBe(true);
+    expect(await stream.waitUntil(() => stream.lines.length >= 320)).toBe(true);
     expect(stream.lines.map((line) => (line.node as Json).value)).toEqual(
       Array.from({ length: 320 }, (_, i) => `${i}`),
     );
@@ -314,7 +314,7 @@ describe('history', () => {
     const value = 'x'.repeat(100_000);
     for (let i = 0; i < 100; i++) await v3.put(`/slow/${i}`, value);
     stream.resume();
-    expect(await stream.until(() => stream.lines.length === 100)).toBe(true);
+    expect(await stream.waitUntil(() => stream.lines.length === 100)).toBe(true);
     expect(stream.lines.map((line) => (line.node as Json).key)).toEqual(
       Array.from({ length: 100 }, (_, i) => `/slow/${i}`),
     );
@@ -340,7 +340,7 @@ describe('open watches', () => {
     const client = new V2TestClient('stopping', stopping.endpoint);
     const wait = await client.wait('/x?wait=true');
     expect(await stopping.terminate()).toBe(0);
-    expect(await wait.until(() => wait.ended)).toBe(true);
+    expect(await wait.waitUntil(() => wait.ended)).toBe(true);
     expect(wait.lines).toEqual([]);
     client.close();
     await stopping.stop();

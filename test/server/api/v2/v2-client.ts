@@ -25,12 +25,12 @@ export interface Step {
 
 export class V2TestClient {
   readonly name: string;
-  readonly base: string;
+  readonly baseUrl: string;
   readonly #agent = new Agent({ keepAlive: true, timeout: 3_000 });
 
   constructor(name: string, endpoint: string) {
     this.name = name;
-    this.base = `http://${endpoint}`;
+    this.baseUrl = `http://${endpoint}`;
   }
 
   keys(step: Step): Promise<V2TestResponse> {
@@ -50,7 +50,7 @@ export class V2TestClient {
       };
       const all = body === undefined ? headers : { ...form, ...headers };
       const request = httpRequest(
-        `${this.base}${path}`,
+        `${this.baseUrl}${path}`,
         { method, headers: all, timeout: RESPONSE_TIMEOUT_MS, agent: this.#agent },
         (response) => {
           let text = '';
@@ -79,7 +79,7 @@ export class V2TestClient {
   /** Starts a watch. Resolves once the response headers arrive. */
   wait(path: string): Promise<V2WatchStream> {
     return new Promise((resolve, reject) => {
-      const request = httpRequest(`${this.base}/v2/keys${path}`, { agent: false }, (response) => {
+      const request = httpRequest(`${this.baseUrl}/v2/keys${path}`, { agent: false }, (response) => {
         resolve(new V2WatchStream(response));
       });
       request.on('error', reject);
@@ -116,7 +116,7 @@ export class V2WatchStream {
   }
 
   /** Resolves with false if the condition does not become true in time. */
-  until(condition: () => boolean, timeoutMs = RESPONSE_TIMEOUT_MS): Promise<boolean> {
+  waitUntil(condition: () => boolean, timeoutMs = RESPONSE_TIMEOUT_MS): Promise<boolean> {
     if (condition()) return Promise.resolve(true);
     return new Promise((resolve) => {
       const settle = (result: boolean) => {

@@ -62,10 +62,10 @@ describe('three members using DNS discovery', () => {
       expect(listed.map(({ name }) => name).sort()).toEqual(['m1', 'm2', 'm3']);
       expect(listed.flatMap(({ peerURLs }) => peerURLs).sort()).toEqual(members.map(({ peerUrl }) => peerUrl).sort());
       // On restart, a member reads the membership from its data directory and does not query DNS.
-      const before = dns.asked.length;
+      const before = dns.queriedNames.length;
       await members[2]!.kill();
       await members[2]!.start();
-      expect(dns.asked.length).toBe(before);
+      expect(dns.queriedNames.length).toBe(before);
       // A member added later also discovers its peers through DNS.
       const fourth = await cluster.prepareMember('m4');
       const added = await fetch(`http://${members[0]!.endpoint}/v3/cluster/member/add`, {

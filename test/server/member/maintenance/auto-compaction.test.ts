@@ -26,7 +26,7 @@ function simulate(
     const due = schedule.due(minute * MINUTE, minute + 1, isLeader(minute));
     if (due === undefined) continue;
     seen.push([minute, due]);
-    schedule.done(minute * MINUTE, due);
+    schedule.markCompacted(minute * MINUTE, due);
   }
   return seen;
 }
@@ -57,7 +57,7 @@ describe('periodic retention', () => {
     const schedule = new PeriodicSchedule(10 * MINUTE, 0);
     const due = Array.from({ length: 100 }, (_, minute) => schedule.due(minute * MINUTE, 7, true));
     expect(due.filter((revision) => revision !== undefined).length).toBeGreaterThan(0);
-    schedule.done(100 * MINUTE, 7);
+    schedule.markCompacted(100 * MINUTE, 7);
     for (let minute = 101; minute < 200; minute++) expect(schedule.due(minute * MINUTE, 7, true)).toBeUndefined();
   });
 });
@@ -101,7 +101,15 @@ describe('a leader approaching its quota', () => {
   function createCompactor(r: RpcHarness, retention: Retention, bytesMax: number, floorRevisions = 10): AutoCompaction {
     const { machine, node } = r.context;
     const quota = new Quota({ bytesMax, manualDisarm: false, memberId: 1n, machine, node, log });
-    return new AutoCompaction({ retention, floorRevisions, machine, node, quota, clock: { nowMs: () => r.ms }, log });
+    return new AutoCompaction({
+      retention,
+      floorRevisions,
+      machine,
+      node,
+      quota,
+      clock: { nowMs: () => r.nowMs },
+      log,
+    });
   }
 
   it('compacts early so that overwriting keys never exhausts the quota', () => {

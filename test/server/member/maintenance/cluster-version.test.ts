@@ -31,13 +31,23 @@ describe('decideRelease()', () => {
   const member = (release: string, clusterRelease: string) => ({ etcdserver: '3.7.1', release, clusterRelease });
 
   it.each([
-    ['rises when the last member is upgraded', '', [member('0.2.0', ''), member('0.2.0', '')], '0.2.0'],
-    ['stays while one member is older', '', [member('0.2.0', ''), old], undefined],
-    ['falls when a member goes back', '0.2.0', [member('0.2.0', '0.2.0'), old], ''],
-    ['does not rise without an answer of every member', '', [member('0.2.0', ''), undefined], undefined],
-    ['falls also if another member does not answer', '0.3.0', [member('0.2.0', '0.3.0'), undefined], '0.2.0'],
-    ['is repeated for a member that has missed it', '0.2.0', [member('0.2.0', '0.2.0'), member('0.2.0', '')], '0.2.0'],
-    ['stays when all know it', '0.2.0', [member('0.2.0', '0.2.0'), member('0.10.0', '0.2.0')], undefined],
+    ['advances when the last member is upgraded', '', [member('0.2.0', ''), member('0.2.0', '')], '0.2.0'],
+    ['is unchanged while one member runs an older version', '', [member('0.2.0', ''), old], undefined],
+    ['drops when a member is downgraded', '0.2.0', [member('0.2.0', '0.2.0'), old], ''],
+    ['does not advance unless every member responds', '', [member('0.2.0', ''), undefined], undefined],
+    ['drops even if another member is unreachable', '0.3.0', [member('0.2.0', '0.3.0'), undefined], '0.2.0'],
+    [
+      'is proposed again for a member that missed it',
+      '0.2.0',
+      [member('0.2.0', '0.2.0'), member('0.2.0', '')],
+      '0.2.0',
+    ],
+    [
+      'is unchanged when all members already have it',
+      '0.2.0',
+      [member('0.2.0', '0.2.0'), member('0.10.0', '0.2.0')],
+      undefined,
+    ],
   ])('%s', (_, agreed, members, expected) => {
     expect(decideRelease(agreed, members)).toBe(expected);
   });
@@ -59,8 +69,8 @@ describe('monitorClusterVersion()', () => {
   });
 
   it.each([
-    ['ends a downgrade when all members run its target', '0.2.0', [{ downgrade: { version: '' } }]],
-    ['continues a downgrade until then', '0.1.0', []],
+    ['completes a downgrade when all members run the target version', '0.2.0', [{ downgrade: { version: '' } }]],
+    ['continues a downgrade until all members run the target version', '0.1.0', []],
   ])('%s', async (_, downgradeTarget, expected) => {
     const stop = new AbortController();
     const proposed: object[] = [];

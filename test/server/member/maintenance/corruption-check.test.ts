@@ -53,7 +53,7 @@ function createFixture(peerHashes: (own: number) => number[]) {
     selfId: ids[0]!,
     node: r.node,
     machine: r.context.machine,
-    askHash: (url, revision) => {
+    fetchHash: (url, revision) => {
       asked.push(revision);
       const peerHash = hashes[Number(/m(\d)/.exec(url)![1]) - 2];
       return peerHash === undefined
@@ -69,7 +69,7 @@ function createFixture(peerHashes: (own: number) => number[]) {
       settled = true;
     });
     watched.catch(() => {});
-    while (!settled) await r.rest();
+    while (!settled) await r.settleAsync();
     return watched;
   };
   return { r, corruption, asked, run };

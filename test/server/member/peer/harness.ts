@@ -70,9 +70,9 @@ export interface TestMember {
   readonly unreachable: bigint[];
   readonly removed: string[];
   /** Records the member's own ID when it learns that its data belongs to another cluster. */
-  readonly foreign: bigint[];
+  readonly clusterMismatches: bigint[];
   /** The peer URLs that each member has announced. */
-  readonly announced: ReadonlyMap<bigint, readonly string[]>;
+  readonly announcedUrls: ReadonlyMap<bigint, readonly string[]>;
   /** Parsed log records. */
   readonly log: Record<string, unknown>[];
   address(): { id: bigint; peerUrls: string[] };
@@ -102,7 +102,7 @@ export async function startMember(id: bigint, options: MemberOptions = {}): Prom
     ...shared,
     introduction: () => ({ peerUrls: server.urls, origin: options.origin }),
     onForeign: () => foreign.push(id),
-    followsLiveLeader: () => options.hasLeader === true,
+    hasLiveLeader: () => options.hasLeader === true,
     onUnreachable: (member) => unreachable.push(member),
     onRemoved: (text) => removed.push(text),
   });
@@ -111,7 +111,7 @@ export async function startMember(id: bigint, options: MemberOptions = {}): Prom
     ...shared,
     onMessages: (messages) => received.push(...messages),
     origin: () => options.origin,
-    followsLiveLeader: () => options.hasLeader === true,
+    hasLiveLeader: () => options.hasLeader === true,
     onAddress: (member, peerUrls) => announced.set(member, peerUrls),
     members: options.members ?? (() => []),
     version: () => buildVersions('3.7.0', ''),
@@ -129,8 +129,8 @@ export async function startMember(id: bigint, options: MemberOptions = {}): Prom
     received,
     unreachable,
     removed,
-    foreign,
-    announced,
+    clusterMismatches: foreign,
+    announcedUrls: announced,
     log,
     address: () => ({ id, peerUrls: [url] }),
   };

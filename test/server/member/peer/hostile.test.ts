@@ -129,17 +129,17 @@ describe('a handshake', () => {
 describe('invalid data from a member', () => {
   const invalidInputs: [string, (socket: WebSocket) => void, number][] = [
     ['a text frame', (socket) => socket.send('hello'), 1003],
-    ['bytes that are no frame', (socket) => socket.send(Buffer.from([0x0a, 0x05, 0x01])), 1007],
-    ['a frame of messages that are none', (socket) => socket.send(Buffer.from([0x0a, 0x02, 0x08, 0x80])), 1007],
+    ['an undecodable frame', (socket) => socket.send(Buffer.from([0x0a, 0x05, 0x01])), 1007],
+    ['a frame with malformed messages', (socket) => socket.send(Buffer.from([0x0a, 0x02, 0x08, 0x80])), 1007],
     ['messages of another member', (socket) => sendFrame(socket, heartbeat(3n, 1n)), 1008],
     ['messages for another member', (socket) => sendFrame(socket, heartbeat(2n, 3n)), 1008],
     [
-      'Raft messages of another member',
+      'a Raft message from another member',
       (socket) => sendFrame(socket, { ...heartbeat(2n, 1n), raft: heartbeat(3n, 1n).raft! }),
       1008,
     ],
     [
-      'Raft messages for another member',
+      'a Raft message addressed to another member',
       (socket) => sendFrame(socket, { ...heartbeat(2n, 1n), raft: raftMessage('VOTE', 2n, 3n).raft }),
       1008,
     ],

@@ -68,9 +68,9 @@ describe('messages between members', () => {
   it('reach an unknown member after it has connected and announced its URL', async () => {
     const [rejoined, unknown] = [await startMember(1n), await startMember(2n)];
     unknown.transport.setMembers([rejoined.address()]);
-    await pollUntil(() => rejoined.announced.has(2n));
-    expect(rejoined.announced.get(2n)).toEqual([unknown.url]);
-    rejoined.transport.setMembers([{ id: 2n, peerUrls: rejoined.announced.get(2n)! }]);
+    await pollUntil(() => rejoined.announcedUrls.has(2n));
+    expect(rejoined.announcedUrls.get(2n)).toEqual([unknown.url]);
+    rejoined.transport.setMembers([{ id: 2n, peerUrls: rejoined.announcedUrls.get(2n)! }]);
     rejoined.transport.send([heartbeat(1n, 2n, 5)]);
     await pollUntil(() => unknown.received.length === 1);
   });
@@ -386,10 +386,10 @@ describe('a member restored from a snapshot on its own', () => {
     member2.transport.setMembers([restored.address()]);
     const countFailedDials = () => restored.transport.counters().get(2n)!.dialsFailed;
     await pollUntil(() => countFailedDials() >= 4 && member2.transport.counters().get(1n)!.dialsFailed >= 4);
-    expect([restored.foreign, member2.foreign]).toEqual([[], []]);
+    expect([restored.clusterMismatches, member2.clusterMismatches]).toEqual([[], []]);
     running.hasLeader = true;
-    await pollUntil(() => restored.foreign.length > 0);
-    expect(member2.foreign).toEqual([]);
+    await pollUntil(() => restored.clusterMismatches.length > 0);
+    expect(member2.clusterMismatches).toEqual([]);
   });
 
   it('can connect to members restored from the same snapshot and to a member with no state', async () => {

@@ -17,7 +17,7 @@ const healthySources: ProblemSources = {
   tls: [],
   isDiskFull: () => false,
   members: () => [],
-  urlOf: () => undefined,
+  findConnectedUrl: () => undefined,
   isAuditFailing: () => false,
   settings: () => [],
 };
@@ -26,8 +26,8 @@ const detectProblems = (sources: Partial<ProblemSources>) => collectProblems({ .
 describe('a member reports', () => {
   it('nothing when healthy', () => {
     const members = [{ ...createDefaultMessage(Member), ID: 2n, name: 'b', peerURLs: ['http://b:2380'] }];
-    expect(detectProblems({ members: () => members, urlOf: () => 'http://b:2380' })).toEqual([]);
-    expect(detectProblems({ members: () => members, urlOf: () => undefined })).toEqual([]);
+    expect(detectProblems({ members: () => members, findConnectedUrl: () => 'http://b:2380' })).toEqual([]);
+    expect(detectProblems({ members: () => members, findConnectedUrl: () => undefined })).toEqual([]);
   });
 
   it('a full disk, an unwritable audit log and problematic settings', () => {
@@ -41,7 +41,7 @@ describe('a member reports', () => {
 
   it('a peer that is reachable at an unregistered address', () => {
     const members = [{ ...createDefaultMessage(Member), ID: 0xbn, name: 'b', peerURLs: ['http://old:2380'] }];
-    expect(detectProblems({ members: () => members, urlOf: () => 'http://new:2380' })).toMatchObject([
+    expect(detectProblems({ members: () => members, findConnectedUrl: () => 'http://new:2380' })).toMatchObject([
       {
         name: 'member_moved',
         severity: 'wrong',
@@ -57,12 +57,27 @@ describe('a member reports', () => {
     toMs: toDays * DAY_MS,
   });
   it.each([
-    ['a certificate that has ended', lifetime(-90, -1), 'certificate_ended', /expired on 1969-12-31 00:00 UTC$/],
-    ['one that ends soon', lifetime(-77, 13), 'certificate_ends', /expires on 1970-01-14 00:00 UTC$/],
-    ['one that is not valid yet', lifetime(1, 90), 'certificate_not_valid_yet', /not valid before 1970-01-02/],
-    ['nothing of one that is renewed in time', lifetime(-60, 30), undefined, undefined],
-    ['nothing of a short one in the middle of its life', lifetime(-0.5, 0.5), undefined, undefined],
-    ['a short one that should have been renewed', lifetime(-0.9, 0.1), 'certificate_ends', /1970-01-01 02:24/],
+    ['an expired certificate', lifetime(-90, -1), 'certificate_ended', /expired on 1969-12-31 00:00 UTC$/],
+    ['a certificate that expires soon', lifetime(-77, 13), 'certificate_ends', /expires on 1970-01-14 00:00 UTC$/],
+    [
+      'a certificate that is not yet valid',
+      lifetime(1, 90),
+      'certificate_not_valid_yet',
+      /not valid before 1970-01-02/,
+    ],
+    ['no problem for a certificate that is renewed on time', lifetime(-60, 30), undefined, undefined],
+    [
+      'no problem for a short-lived certificate halfway through its lifetime',
+      lifetime(-0.5, 0.5),
+      undefined,
+      undefined,
+    ],
+    [
+      'a short-lived certificate that is overdue for renewal',
+      lifetime(-0.9, 0.1),
+      'certificate_ends',
+      /1970-01-01 02:24/,
+    ],
   ])('%s', (_, certificate, name, text) => {
     const problem = findValidityProblem(certificate, 0);
     expect(problem?.name).toBe(name);

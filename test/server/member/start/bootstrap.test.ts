@@ -122,17 +122,17 @@ describe('joining a cluster', () => {
       'd is not a member of the cluster; add it first with rosterctl member add d --peer-urls=http://d:1',
     ],
     [
-      '--initial-cluster names another number of members',
+      '--initial-cluster lists a different number of members',
       [member('a'), member('b'), addedMember('d')],
       /^member count is unequal: the cluster has 3 .* lists 4$/,
     ],
     [
-      '--initial-cluster names another member',
+      '--initial-cluster lists a different member',
       [member('a'), member('b'), member('c', { peerURLs: ['http://x:1'] }), addedMember('d')],
       'unmatched member while checking PeerURLs: the cluster has no member with the URLs http://c:1',
     ],
     [
-      'the member has been started before',
+      'the member has already been started',
       [...existingMembers, member('d')],
       /has been started before, but its data directory is empty/,
     ],

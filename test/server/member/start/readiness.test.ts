@@ -68,9 +68,9 @@ describe('waitUntilReady()', () => {
   });
 
   it.each([
-    ['there is a leader to catch up with', { leader: 2n }, 'catching up'],
-    ['its own log is not applied yet', { appliedIndex: 4 }, 'catching up'],
-    ['it has no state of the cluster yet', { voters: [] }, 'waiting for the leader to send the cluster state'],
+    ['it is catching up with the leader', { leader: 2n }, 'catching up'],
+    ['its own log has not been applied yet', { appliedIndex: 4 }, 'catching up'],
+    ['it has no cluster state yet', { voters: [] }, 'waiting for the leader to send the cluster state'],
   ])('keeps waiting while %s', async (_what, state, message) => {
     const { options, log } = createFixture(state);
     const stop = new AbortController();

@@ -131,7 +131,11 @@ describe('a watch stream', () => {
 describe('lease renewals', () => {
   it(`queue for the store, up to ${RENEWALS_MAX} at a time`, async () => {
     const upstream = createUpstream(`127.0.0.1:${await freePort()}`);
-    const methods = createLeaseProxyMethods({ upstream, namespace: new Namespace(''), leases: { asked: 0, sent: 0 } });
+    const methods = createLeaseProxyMethods({
+      upstream,
+      namespace: new Namespace(''),
+      leases: { requested: 0, sent: 0 },
+    });
     const method = methods.find(({ kind }) => kind === 'stream') as StreamMethod<
       m.LeaseKeepAliveRequest,
       m.LeaseKeepAliveResponse

@@ -220,7 +220,7 @@ describe('lease renewals', () => {
     }
     await expect.poll(() => responses.length, POLL_OPTIONS).toBe(400);
     expect(responses.every((response) => response.ID === ID && response.TTL === 60)).toBe(true);
-    expect(testProxy.leases.asked).toBe(400);
+    expect(testProxy.leases.requested).toBe(400);
     expect(testProxy.leases.sent).toBeLessThan(200);
     await direct.leaseRevoke(ID);
     streams[0]!.stream.write({ ID });

@@ -244,7 +244,7 @@ describe.skipIf(!hasOpenssl)('TLS endpoints', () => {
       for (const resource of [directory, good, bad]) resource.remove();
     });
     const startTlsServer = (authority: TestCa, names: string, text: string) => {
-      const { cert, key } = authority.issue('member', { names });
+      const { cert, key } = authority.issue('member', { altNames: names });
       return startListening(createTlsServer({ cert, key }, (socket) => void socket.end(text)));
     };
     const trusted = await startTlsServer(good, 'IP:127.0.0.1', 'trusted');
@@ -261,7 +261,7 @@ describe.skipIf(!hasOpenssl)('TLS endpoints', () => {
     const later = await freePort();
     const none = await startTestGateway('--endpoints', formatEndpoints(foreign, plain, later), ...ca);
     expect(await readFromPort(none.port)).toBeUndefined();
-    const { cert, key } = good.issue('member', { names: 'IP:127.0.0.1' });
+    const { cert, key } = good.issue('member', { altNames: 'IP:127.0.0.1' });
     await startListening(
       createTlsServer({ cert, key }, (socket) => void socket.end('late')),
       later,

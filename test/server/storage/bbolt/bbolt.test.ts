@@ -113,7 +113,7 @@ describe('a corrupt database file', () => {
   };
   const cases: [string, (bytes: Buffer) => void, string][] = [
     [
-      'a page in the wrong place',
+      'a misplaced page',
       (bytes) => bytes.copy(bytes, 3 * PAGE_BYTES, 2 * PAGE_BYTES, 3 * PAGE_BYTES),
       'page 3 has the header of page 2',
     ],
@@ -122,11 +122,7 @@ describe('a corrupt database file', () => {
       (bytes) => bytes.writeUInt16LE(16, 3 * PAGE_BYTES + 8),
       'page 3 has type 16, expected a leaf or branch',
     ],
-    [
-      'a page full of zeros',
-      (bytes) => bytes.fill(0, 4 * PAGE_BYTES, 5 * PAGE_BYTES),
-      'page 4 has the header of page 0',
-    ],
+    ['a zeroed page', (bytes) => bytes.fill(0, 4 * PAGE_BYTES, 5 * PAGE_BYTES), 'page 4 has the header of page 0'],
     [
       'too many rows',
       (bytes) => bytes.writeUInt16LE(999, 3 * PAGE_BYTES + 10),
@@ -149,23 +145,19 @@ describe('a corrupt database file', () => {
       'row 1 of page 3 extends beyond the page',
     ],
     ['a row without a key', (bytes) => bytes.writeUInt32LE(0, 3 * PAGE_BYTES + 24), 'row 1 of page 3 has no key'],
+    ['a nested bucket', (bytes) => bytes.writeUInt32LE(1, 3 * PAGE_BYTES + 16), 'row 1 of page 3 is a nested bucket'],
     [
-      'a bucket within a bucket',
-      (bytes) => bytes.writeUInt32LE(1, 3 * PAGE_BYTES + 16),
-      'row 1 of page 3 is a nested bucket',
-    ],
-    [
-      'a row that is no bucket in the list of buckets',
+      'a non-bucket row in the bucket list',
       (bytes) => bytes.writeUInt32LE(0, 6 * PAGE_BYTES + 16),
       'row 1 of page 6 is not a bucket',
     ],
     [
-      'a page that is referred to twice',
+      'a page that is referenced twice',
       (bytes) => bytes.writeUInt32LE(2, 5 * PAGE_BYTES + 16 + 16 + 8),
       'page 2 starts with a key below the range of its parent page',
     ],
     [
-      'a loop of pages',
+      'a page cycle',
       (bytes) => bytes.writeUInt32LE(5, 5 * PAGE_BYTES + 16 + 8),
       'bucket "key" has more than 64 levels',
     ],

@@ -156,8 +156,8 @@ describe('LmdbStaging', () => {
 describe('recovery from a crash', () => {
   it.each<[string, 'old' | 'new', () => void]>([
     ['before the switch', 'old', () => {}],
-    ['while the new database was written', 'old', () => fs.truncateSync(join(memberDir, 'db.1', 'data.mdb'), 5000)],
-    ['while the new folder was made', 'old', () => fs.rmSync(join(memberDir, 'db.1', 'data.mdb'))],
+    ['while writing the new database', 'old', () => fs.truncateSync(join(memberDir, 'db.1', 'data.mdb'), 5000)],
+    ['while creating the new directory', 'old', () => fs.rmSync(join(memberDir, 'db.1', 'data.mdb'))],
     ['with an empty temporary pointer file', 'old', () => fs.writeFileSync(join(memberDir, 'db.current.tmp'), '')],
     [
       'with a complete temporary pointer file',
@@ -166,7 +166,7 @@ describe('recovery from a crash', () => {
     ],
     ['right after the switch', 'new', () => fs.writeFileSync(join(memberDir, 'db.current'), 'db.1\n')],
     [
-      'during the removal of the old database',
+      'while removing the old database',
       'new',
       () => {
         fs.writeFileSync(join(memberDir, 'db.current'), 'db.1\n');
@@ -174,7 +174,7 @@ describe('recovery from a crash', () => {
       },
     ],
     [
-      'after the removal of the old database',
+      'after removing the old database',
       'new',
       () => {
         fs.writeFileSync(join(memberDir, 'db.current'), 'db.1\n');
@@ -189,13 +189,13 @@ describe('recovery from a crash', () => {
 
   it.each<[string, RegExp, () => void]>([
     [
-      'the pointer names a missing database',
+      'the pointer refers to a missing database',
       /db\.2, referenced by .*db\.current, is missing$/,
       () => writePointer('db.2\n'),
     ],
-    ['the pointer is damaged', /db\.current is damaged/, () => writePointer('\0\0\0')],
+    ['the pointer is corrupt', /db\.current is damaged/, () => writePointer('\0\0\0')],
     ['the pointer is empty', /db\.current is damaged/, () => writePointer('')],
-    ['the pointer names a path outside the folder', /db\.current is damaged/, () => writePointer('../db.1')],
+    ['the pointer refers to a path outside the directory', /db\.current is damaged/, () => writePointer('../db.1')],
     [
       'the pointer is missing',
       /\(db\.1\), but the file .* is missing/,

@@ -66,7 +66,8 @@ describe('LogFiles', () => {
         fs.writeFileSync(companion, '');
         const disk = new LogFiles(directory, { companion: () => companion });
         await fromAsyncCallback((done) => disk.create('a.wal', 4096, [], done));
-        const write = () => fromAsyncCallback((done) => disk.write('a.wal', 0, new Uint8Array(8), { alone }, done));
+        const write = () =>
+          fromAsyncCallback((done) => disk.write('a.wal', 0, new Uint8Array(8), { isSingleEntry: alone }, done));
         await write();
         expect(disk.lostFile).toBeUndefined();
         remove();
@@ -109,10 +110,10 @@ describe('LogFiles', () => {
     );
     expect(disk.list()).toEqual(['a.wal']);
     expect(fs.readFileSync(join(directory, 'a.wal'))[0]).toBe(1);
-    await fromAsyncCallback((done) => disk.write('a.wal', 1, new Uint8Array([9]), { alone: true }, done));
+    await fromAsyncCallback((done) => disk.write('a.wal', 1, new Uint8Array([9]), { isSingleEntry: true }, done));
     await fromAsyncCallback((done) => disk.create('a.wal', 32, [new Uint8Array([3])], done));
     // The write must not use the descriptor of the replaced file.
-    await fromAsyncCallback((done) => disk.write('a.wal', 20, new Uint8Array([4]), { alone: true }, done));
+    await fromAsyncCallback((done) => disk.write('a.wal', 20, new Uint8Array([4]), { isSingleEntry: true }, done));
     const bytes = fs.readFileSync(join(directory, 'a.wal'));
     expect({ bytesCount: bytes.length, bytes0: bytes[0], bytes1: bytes[1], bytes20: bytes[20] }).toEqual({
       bytesCount: 32,
@@ -127,9 +128,11 @@ describe('LogFiles', () => {
     const disk = new LogFiles(directory);
     for (const alone of [true, false]) {
       await fromAsyncCallback((done) => disk.create('a.wal', 4096, [], done));
-      await fromAsyncCallback((done) => disk.write('a.wal', 100, new Uint8Array([5, 6, 7]), { alone }, done));
+      await fromAsyncCallback((done) =>
+        disk.write('a.wal', 100, new Uint8Array([5, 6, 7]), { isSingleEntry: alone }, done),
+      );
       await fromAsyncCallback((done) => disk.rename('a.wal', 'b.wal', done));
-      await fromAsyncCallback((done) => disk.write('b.wal', 103, new Uint8Array([8]), { alone }, done));
+      await fromAsyncCallback((done) => disk.write('b.wal', 103, new Uint8Array([8]), { isSingleEntry: alone }, done));
       const into = new Uint8Array(6);
       expect(disk.read('b.wal', 99, into)).toBe(6);
       expect([...into]).toEqual([0, 5, 6, 7, 8, 0]);
@@ -146,7 +149,7 @@ describe('LogFiles', () => {
     const disk = new LogFiles(directory);
     const path = join(directory, 'a.wal');
     await expect(
-      fromAsyncCallback((done) => disk.write('a.wal', 0, new Uint8Array(1), { alone: true }, done)),
+      fromAsyncCallback((done) => disk.write('a.wal', 0, new Uint8Array(1), { isSingleEntry: true }, done)),
     ).rejects.toMatchObject({
       name: 'RosterError',
       message: expect.stringContaining(`cannot write ${path}: ${path} was removed`),
@@ -165,7 +168,7 @@ describe('LogFiles', () => {
     for (const alone of [true, false]) {
       const disk = new LogFiles('/dev');
       await expect(
-        fromAsyncCallback((done) => disk.write('full', 0, new Uint8Array(8), { alone }, done)),
+        fromAsyncCallback((done) => disk.write('full', 0, new Uint8Array(8), { isSingleEntry: alone }, done)),
       ).rejects.toMatchObject({
         code: 'NoSpace',
         message: 'cannot write /dev/full: no space left on the disk',
@@ -238,7 +241,7 @@ describe('LogFiles', () => {
       }).length;
     for (let i = 0; i < 10; i++) {
       await fromAsyncCallback((done) => disk.create(`${i}.wal`, 8, [], done));
-      await fromAsyncCallback((done) => disk.write(`${i}.wal`, 0, new Uint8Array(8), { alone: true }, done));
+      await fromAsyncCallback((done) => disk.write(`${i}.wal`, 0, new Uint8Array(8), { isSingleEntry: true }, done));
     }
     await expect.poll(countOpenFiles).toBe(2);
     await fromAsyncCallback((done) => disk.close(done));

@@ -83,7 +83,7 @@ async function readAuthAndLeases(server: Server, lease: string): Promise<string[
  * Writes keys with history, transactions, a compaction at the revision of a delete, leases, users and roles, and
  * enables authentication. `readable` is the first revision that etcd 3.4 can hash.
  */
-async function populate(server: Server): Promise<{ readable: number; lease: string }> {
+async function populate(server: Server): Promise<{ firstHashableRevision: number; lease: string }> {
   const put = (key: string, value: string, lease = '0') => ({ key: base64(key), value: base64(value), lease });
   const range = (key: string) => ({ key: base64(`${key}/`), range_end: base64(`${key}0`) });
   const { ID: lease } = await post<{ ID: string }>(server, 'lease/grant', { TTL: 5000 });
@@ -110,13 +110,13 @@ async function populate(server: Server): Promise<{ readable: number; lease: stri
   ]) {
     await ctl(command.split(' '), server.endpoint);
   }
-  return { readable: compacted + 1, lease: BigInt(lease).toString(16) };
+  return { firstHashableRevision: compacted + 1, lease: BigInt(lease).toString(16) };
 }
 
 describe.skipIf(etcd === '' || etcdctl === '')('an etcd snapshot', () => {
   it('round-trips through Roster and back to etcd with the same users, roles, leases and HashKV at every revision', async () => {
     const first = trackServer(await startEtcd(etcd));
-    const { readable, lease } = await populate(first);
+    const { firstHashableRevision: readable, lease } = await populate(first);
     const expected = {
       hashes: await collectHashes(first, readable),
       administration: await readAuthAndLeases(first, lease),
@@ -151,7 +151,7 @@ describe.skipIf(etcd === '' || etcdctl === '')('an etcd snapshot', () => {
 
   it("can be restored from a copy of the data directory's database file", async () => {
     const server = trackServer(await startEtcd(etcd, ['--data-dir', join(directory, 'live')]));
-    const { readable, lease } = await populate(server);
+    const { firstHashableRevision: readable, lease } = await populate(server);
     const expected = await collectHashes(server, readable);
     const users = await readAuthAndLeases(server, lease);
     await server.kill();

@@ -71,15 +71,15 @@ describe('a corrupt Roster 0.1 snapshot', () => {
     ['a flipped bit', Buffer.concat([flipBit(700), whole.subarray(-32)]), /SHA-256 mismatch/],
     ['truncated', whole.subarray(0, 1000), /has no integrity hash/],
     ['an empty file', Buffer.alloc(0), /has no integrity hash|no valid meta page/],
-    ['truncated, with a new hash', withHash(file.subarray(0, 1024)), /the file is truncated in the chunk/],
-    ['a flipped bit, with a new hash', withHash(flipBit(700)), /checksum mismatch in/],
-    ['a damaged header', withHash(flipBit(20)), /header/],
+    ['a truncated file with a recomputed hash', withHash(file.subarray(0, 1024)), /the file is truncated in the chunk/],
+    ['a flipped bit with a recomputed hash', withHash(flipBit(700)), /checksum mismatch in/],
+    ['a corrupt header', withHash(flipBit(20)), /header/],
     [
       'a newer format',
       withHash(Buffer.concat([file.subarray(0, 8), Buffer.from([0, 0, 0, 2]), file.subarray(12)])),
       /format 2/,
     ],
-    ['extra bytes at the end', withHash(Buffer.concat([file, Buffer.alloc(512)])), /extra bytes after the trailer/],
+    ['trailing bytes', withHash(Buffer.concat([file, Buffer.alloc(512)])), /extra bytes after the trailer/],
   ];
 
   it.each(cases)('is rejected with a reason and leaves no files behind: %s', async (_name, bytes, reason) => {

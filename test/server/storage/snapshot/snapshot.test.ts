@@ -98,7 +98,7 @@ describe('change authors', () => {
     const { store } = storage.machine;
     const { authors } = r.context.machine.store;
     for (let revision = 2; revision <= 301; revision++) {
-      expect(store.authors.find(revision)).toMatchObject({ name: `writer${(revision - 2) % 7}`, time_ms: r.ms });
+      expect(store.authors.find(revision)).toMatchObject({ name: `writer${(revision - 2) % 7}`, time_ms: r.nowMs });
       expect(store.authors.find(revision)).toEqual(authors.find(revision));
     }
     await storage.close();

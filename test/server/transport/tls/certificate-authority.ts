@@ -13,7 +13,7 @@ export interface Leaf {
 
 export interface LeafOptions {
   /** Subject alternative names, such as `IP:127.0.0.1,DNS:localhost`. */
-  readonly names?: string;
+  readonly altNames?: string;
   readonly usage?: string;
   /** Start of the validity period, as `YYYYMMDDHHMMSSZ`. */
   readonly start?: string;
@@ -68,7 +68,7 @@ export class TestCa {
   }
 
   issue(commonName: string, options: LeafOptions = {}): Leaf {
-    const { names = 'IP:127.0.0.1,DNS:localhost', usage = 'serverAuth,clientAuth', start, end } = options;
+    const { altNames: names = 'IP:127.0.0.1,DNS:localhost', usage = 'serverAuth,clientAuth', start, end } = options;
     const key = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-keyout', 'leaf.key'];
     this.#run(['req', '-config', 'openssl.cnf', '-subj', `/CN=${commonName}`, '-out', 'leaf.csr', ...key]);
     writeFileSync(join(this.#directory, 'leaf.ext'), `subjectAltName=${names}\nextendedKeyUsage=${usage}\n`);

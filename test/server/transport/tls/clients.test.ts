@@ -67,7 +67,7 @@ describe.skipIf(!hasOpenssl)('client TLS', () => {
       );
       await expectRejected(revoked, /^the certificate with serial number [0-9A-F]+ is revoked$/);
       await expectRejected(
-        ourCa.issue('x', { names: 'DNS:strange.example' }),
+        ourCa.issue('x', { altNames: 'DNS:strange.example' }),
         /does not match any allowed common name or hostname/,
       );
       await expectRejected(ourCa.issue('server only', { usage: 'serverAuth' }), /not valid for client authentication/);

@@ -48,9 +48,9 @@ describe('a self-signed certificate', () => {
     const readCert = () => readFileSync(generated.certFile, 'utf8');
     const first = readCert();
     expect(statSync(generated.keyFile).mode & 0o777).toBe(0o600);
-    expect(generated.madeUntil?.getTime()).toBe(NOW_MS + 365 * DAY_MS);
+    expect(generated.expiresAt?.getTime()).toBe(NOW_MS + 365 * DAY_MS);
     const isRegenerated = async (hosts: string[], nowMs: number) =>
-      (await ensureSelfSignedFiles(path, hosts, 1, nowMs)).madeUntil !== undefined;
+      (await ensureSelfSignedFiles(path, hosts, 1, nowMs)).expiresAt !== undefined;
     expect(await isRegenerated(['127.0.0.1'], NOW_MS + 363 * DAY_MS)).toBe(false);
     expect(readCert()).toBe(first);
     expect(await isRegenerated(['127.0.0.1', 'm.example'], NOW_MS)).toBe(true);

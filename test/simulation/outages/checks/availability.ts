@@ -51,7 +51,7 @@ export class AvailabilityCheck {
     this.#outage.update();
     this.#permitted.update(reader.denial === undefined);
     for (const [index, truth] of view.instances.entries())
-      this.#track(truth, this.#listed[index]!.update(view.lists(truth)));
+      this.#track(truth, this.#listed[index]!.update(view.includes(truth)));
     // Exception: a reader cannot hold instances without the markers and overrides, or determine groups without the
     // details.
     if (reader.denial === 'holds' || (reader.denial === 'details' && (view.isFiltered || view.isWeighted)))
@@ -73,7 +73,7 @@ export class AvailabilityCheck {
     let isCatchingUp = false;
     const lost: number[] = [];
     for (const [truth, entry] of this.#protected) {
-      if (view.lists(truth)) entry.lostMs = undefined;
+      if (view.includes(truth)) entry.lostMs = undefined;
       else if (entry.lostMs === undefined && !hasShrunk && ports.length > 0) {
         // Exception: a new instance has taken its slot. An instance returning from the same outage has its own slot.
         check(

@@ -60,7 +60,7 @@ export class Checker {
     this.#check(this.#lists);
   }
 
-  checkEnd(): void {
+  checkFinalState(): void {
     for (const { view } of this.#lists) checkExact(view);
   }
 

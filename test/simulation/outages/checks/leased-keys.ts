@@ -40,9 +40,9 @@ export class LeasedKeyCheck {
   }
 
   check(view: View): void {
-    if (view.query.service === 'legacy' && view.output.unmarked !== undefined) this.#checkKept(view);
+    if (view.query.service === 'legacy' && view.output.unmarkedPolicy !== undefined) this.#checkKept(view);
     if (view.connectedMs < RECONNECT_MS) return;
-    const { unmarked } = view.output;
+    const { unmarkedPolicy: unmarked } = view.output;
     for (const port of view.ports ?? []) {
       if (port < LEADER_PORT_MIN) continue;
       const storedMs = this.#storedMs.get(`${view.query.service}:${port}`) ?? 0;
@@ -72,7 +72,7 @@ export class LeasedKeyCheck {
     // Exception: a key that exists only because of a restore is not guarded.
     const isGuarded = nowMs() - currentMs < GUARD_MS - READER_MS && (atMs < 0 || currentMs - atMs > UNPROVEN_MS);
     check(
-      !(output.unmarked === 'guard' ? isGuarded : isLost),
+      !(output.unmarkedPolicy === 'guard' ? isGuarded : isLost),
       'leased-keys',
       () => `${view}, although its only instance has just disappeared`,
     );

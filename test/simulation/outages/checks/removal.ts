@@ -12,10 +12,10 @@ export function checkRemovals(view: View): void {
   for (const truth of view.instances) {
     if (truth.isShadowed(view) || truth.removals.size === 0 || isKeptUnmarked(view, truth)) continue;
     for (const removal of truth.removals.values()) {
-      const { cause, sinceMs, informed } = removal;
+      const { cause, sinceMs, informedViews: informed } = removal;
       if (!informed.has(view) && hasLearned(view, truth, removal)) informed.add(view);
       check(
-        !informed.has(view) || !view.lists(truth),
+        !informed.has(view) || !view.includes(truth),
         'removal',
         () => `${view}, although ${truth.instance.id} has been ${cause} since ${formatTime(sinceMs)}`,
       );
@@ -27,13 +27,13 @@ export function checkRemovals(view: View): void {
 function isKeptUnmarked(view: View, truth: InstanceTruth): boolean {
   const { output, connectedMs, uninformedMs } = view;
   const { restoredMs, restoredUnmarkedMs, unmarkedMs, registeredMs } = truth;
-  if (output.unmarked === undefined) return false;
+  if (output.unmarkedPolicy === undefined) return false;
   // A marker that is created and deleted during a restore or an interruption may never reach the reader.
   const mayBeUnseen = registeredMs > view.interruptedMs - READER_MS && registeredMs < nowMs() - connectedMs + READER_MS;
   if (mayBeUnseen && connectedMs < EXPIRY_MS + GUARD_MS) return true;
   const lastMs = Math.max(
     restoredUnmarkedMs,
-    ...(output.unmarked === 'guard' ? [unmarkedMs, restoredMs, uninformedMs] : []),
+    ...(output.unmarkedPolicy === 'guard' ? [unmarkedMs, restoredMs, uninformedMs] : []),
   );
   // The clock starts when the reader sees the expiry.
   return lastMs > -Infinity && Math.min(nowMs() - lastMs, connectedMs) < EXPIRY_MS + GUARD_MS;
@@ -49,10 +49,10 @@ function hasLearned(view: View, truth: InstanceTruth, removal: Removal): boolean
   // Nothing else could have changed the list, so the reader has applied this removal and must not undo it.
   const quietMs = Math.min(connectedMs, truth.connected.ms) - (nowMs() - sinceMs);
   // Exception: until the marker's deletion arrives, only a drain is distinguishable from an expiry.
-  const isEvident = removal.wasSteady && (cause === 'drained' || !truth.isMarkerDelayed);
-  if (isEvident && quietMs >= RECONNECT_MS + READER_MS && view.ports && !view.lists(truth)) return true;
+  const isEvident = removal.wasStable && (cause === 'drained' || !truth.isMarkerDelayed);
+  if (isEvident && quietMs >= RECONNECT_MS + READER_MS && view.ports && !view.includes(truth)) return true;
   // A reader that saw a restore bring the instance back does not hold it.
-  const hasWatched = revival?.informed.has(view) && (reader.startedMs ?? Infinity) < revival.restoredMs;
+  const hasWatched = revival?.informedViews.has(view) && (reader.startedMs ?? Infinity) < revival.restoredMs;
   if (hasWatched && connectedMs >= nowMs() - revival!.restoredMs - READER_MS && truth.expired.ms >= RECONNECT_MS)
     return true;
   if (nowMs() < dueMs) return false;

@@ -44,14 +44,14 @@ export class SurplusCheck {
       return;
     }
     for (const truth of this.#replaced) {
-      check(!view.lists(truth), 'surplus', () => `${view}, although ${truth.instance.id} had been replaced`);
+      check(!view.includes(truth), 'surplus', () => `${view}, although ${truth.instance.id} had been replaced`);
     }
     if (nowMs() - this.#changedMs < READER_MS || !service.some(({ expired }) => expired.ms >= READER_MS)) return;
 
-    const held = view.instances.filter((truth) => truth.expired.ms >= READER_MS && view.lists(truth));
+    const held = view.instances.filter((truth) => truth.expired.ms >= READER_MS && view.includes(truth));
     for (const truth of held) this.#held.add(truth);
     const registered = service.filter((truth) => truth.serving.ms >= 2 * READER_MS);
-    const size = held.length + registered.filter((truth) => view.lists(truth)).length;
+    const size = held.length + registered.filter((truth) => view.includes(truth)).length;
     const sizeMax = this.#earlier.filter(({ instance }) => view.matches(instance)).length;
     // Exception: a weight-0 instance never displaces an instance that receives traffic.
     if (!view.isWeighted && view.output.weights !== 'hidden') return;

@@ -30,11 +30,11 @@ export interface Removal {
   /** Whether a restore or rebuild erased the removal and nothing will write it again. */
   isErased: boolean;
   /** Whether the instance had been registered and usable for a long time. */
-  wasSteady: boolean;
+  wasStable: boolean;
   /** The lists that have applied the removal or have had time to do so. */
-  informed: Set<View>;
+  informedViews: Set<View>;
   /** Set if a restore erased the removal. Includes the lists that had already applied it. */
-  revival: { readonly restoredMs: number; readonly informed: ReadonlySet<View> } | undefined;
+  revival: { readonly restoredMs: number; readonly informedViews: ReadonlySet<View> } | undefined;
 }
 
 /** A different agent that registers a different service at a dead instance's address. */
@@ -225,14 +225,14 @@ export class InstanceTruth {
     }
     for (const removal of this.removals.values()) {
       removal.revival = undefined;
-      removal.wasSteady = false;
+      removal.wasStable = false;
       if (backupMs !== undefined && removal.dueMs !== undefined && removal.dueMs <= backupMs) continue;
       removal.dueMs = undefined;
       removal.isErased = true;
       if (backupMs === undefined) continue;
       // A restore can bring the instance back, which readers cannot distinguish from a registration.
-      if (!isRepeated) removal.revival = { restoredMs: nowMs(), informed: removal.informed };
-      removal.informed = new Set();
+      if (!isRepeated) removal.revival = { restoredMs: nowMs(), informedViews: removal.informedViews };
+      removal.informedViews = new Set();
     }
   }
 
@@ -277,8 +277,8 @@ export class InstanceTruth {
       sinceMs: nowMs(),
       dueMs: undefined,
       isErased: false,
-      wasSteady: wasSteady && this.removals.size === 0,
-      informed: new Set(),
+      wasStable: wasSteady && this.removals.size === 0,
+      informedViews: new Set(),
       revival: undefined,
     };
     this.removals.set(cause, removal);

@@ -55,7 +55,7 @@ export class View {
     return tag === traits.tag && zone === traits.zone;
   }
 
-  lists({ instance }: InstanceTruth): boolean {
+  includes({ instance }: InstanceTruth): boolean {
     return this.ports?.includes(instance.port) === true;
   }
 

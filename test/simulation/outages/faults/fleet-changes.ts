@@ -29,7 +29,7 @@ async function scaleUp(context: FaultContext, durationMs?: readonly [number, num
 
 async function runTenantAtAddress(context: FaultContext, host: Host): Promise<void> {
   const name = `tenant-${host.name}`;
-  const tenant = new Host(name, host.ip, context.journal.logger(name), TENANT_USER);
+  const tenant = new Host(name, host.ip, context.journal.createLogger(name), TENANT_USER);
   tenant.writesMarkers = context.prng.int(3) > 0;
   const truths = host.instances.map((instance) => context.checker.findTruth(instance));
   for (const { port } of host.instances) tenant.add(TENANT_SERVICE, port);

@@ -33,7 +33,7 @@ const queries = [...SERVICES, ...BY_TAG];
 const DNS: Output = { name: 'dns', queries, weights: 'shown' };
 const CONSUL: Output = { name: 'consul', queries, weights: 'shown' };
 const PROMETHEUS: Output = { name: 'prometheus', queries, weights: 'shown' };
-const XDS: Output = { name: 'xds', queries: SERVICES, weights: 'applied', unmarked: 'guard' };
+const XDS: Output = { name: 'xds', queries: SERVICES, weights: 'applied', unmarkedPolicy: 'guard' };
 const ON_DEMAND_DNS: Output = { ...DNS, name: 'on-demand' };
 
 export const AGENT: Program = {
@@ -41,7 +41,7 @@ export const AGENT: Program = {
   outputs: [DNS, XDS, CONSUL, PROMETHEUS],
   seesAllServices: true,
   start(context) {
-    const { client, log, storage, show } = context;
+    const { client, log, storage, reportResult: show } = context;
     const catalog = new Catalog(client, createDefaultLayouts(), log, { hold: { storage } });
     const nodes = new NodeDirectory(catalog, { client, log });
     nodes.start();
@@ -81,7 +81,7 @@ function queryOnChange(catalog: ServiceLookup, { service }: Query, runQuery: () 
   scheduleQuery();
 }
 
-function watchDns(output: Output, catalog: ServiceLookup, { show }: ProgramContext): void {
+function watchDns(output: Output, catalog: ServiceLookup, { reportResult: show }: ProgramContext): void {
   const zone = new Zone({ domain: 'roster', catalog, ownAddress: () => undefined });
   for (const query of output.queries) {
     queryOnChange(catalog, query, async () => {
@@ -94,7 +94,7 @@ function watchDns(output: Output, catalog: ServiceLookup, { show }: ProgramConte
   }
 }
 
-function watchXds(catalog: ServiceLookup, { show }: ProgramContext): void {
+function watchXds(catalog: ServiceLookup, { reportResult: show }: ProgramContext): void {
   const assignments = new Assignments(catalog);
   for (const query of XDS.queries) {
     assignments.subscribe(query.service, (name) => {

@@ -29,7 +29,7 @@ export interface Output {
   /** `hidden`: the output reads only the `address` layout. `applied`: it omits instances with weight 0. */
   readonly weights: 'hidden' | 'shown' | 'applied';
   /** Handling of unmarked instances. `guard`: kept if most of them disappear. `retain`: kept if lost in a restore. */
-  readonly unmarked?: 'guard' | 'retain';
+  readonly unmarkedPolicy?: 'guard' | 'retain';
   /** Whether consumers keep the previous list when no new one is available. */
   readonly isFile?: true;
 }
@@ -39,7 +39,7 @@ export interface ProgramContext {
   readonly log: Logger;
   /** Persists across process restarts. */
   readonly storage: { load(): Promise<unknown>; save(state: unknown): Promise<void> };
-  show(output: Output, query: Query, ports: readonly number[]): void;
+  reportResult(output: Output, query: Query, ports: readonly number[]): void;
 }
 
 /** Returns the freshness of a service's lists, or undefined if there are none yet. */

@@ -6,13 +6,13 @@ import { SIMULATED_DIRECTORY } from '../platform/files.ts';
 import { type Output, type Program, type Query, SERVICES } from './output.ts';
 
 const RETRY_MS = 1_000;
-const RESOLVE: Output = { name: 'resolve', queries: SERVICES, weights: 'shown', unmarked: 'guard' };
+const RESOLVE: Output = { name: 'resolve', queries: SERVICES, weights: 'shown', unmarkedPolicy: 'guard' };
 
 export const APPLICATION: Program = {
   name: 'app',
   outputs: [RESOLVE],
   seesAllServices: false,
-  start({ client, show }) {
+  start({ client, reportResult: show }) {
     const services = new Map<string, Service>();
     const subscribe = async (query: Query): Promise<void> => {
       const { service: name } = query;

@@ -30,7 +30,7 @@ const GETS: Output = {
   name: 'gets',
   queries: [...SERVICES, { service: 'lock' }],
   weights: 'hidden',
-  unmarked: 'retain',
+  unmarkedPolicy: 'retain',
   isFile: true,
 };
 const KEY_RESOURCES = GETS.queries.map((query) => {
@@ -42,7 +42,7 @@ export const KEY_RENDERER: Program = {
   name: 'keys',
   outputs: [GETS],
   seesAllServices: true,
-  start({ client, log, storage, show }) {
+  start({ client, log, storage, reportResult: show }) {
     const mirror = new Mirror(client, log, { watch: true, hold: { storage } });
     const render = () => {
       for (const { query, scope, template } of KEY_RESOURCES) {
@@ -66,7 +66,7 @@ const SERVICE: Output = {
   name: 'service',
   queries: [...SERVICES, ...BY_TAG, ...BY_ZONE],
   weights: 'shown',
-  unmarked: 'retain',
+  unmarkedPolicy: 'retain',
   isFile: true,
 };
 const SERVICE_RESOURCES = [...SERVICE.queries, { service: TENANT_SERVICE }].map((query: Query) => {
@@ -79,7 +79,7 @@ export const SERVICE_RENDERER: Program = {
   name: 'renderer',
   outputs: [SERVICE],
   seesAllServices: true,
-  start({ client, log, storage, show }) {
+  start({ client, log, storage, reportResult: show }) {
     const render = coalesce(() => {
       let isIncomplete = false;
       for (const { query, template } of SERVICE_RESOURCES) {

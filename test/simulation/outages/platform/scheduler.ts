@@ -18,7 +18,7 @@ export const currentProcess = (): Process => cpu.running!;
 
 /** Schedules `task` outside any process, like kernel work. */
 export function scheduleKernelTask(delayMs: number, task: () => void): void {
-  timeline.after(delayMs, task);
+  timeline.schedule(delayMs, task);
 }
 
 export class Process {
@@ -34,7 +34,7 @@ export class Process {
   }
 
   schedule(delayMs: number, task: () => void): void {
-    timeline.after(delayMs, () => {
+    timeline.schedule(delayMs, () => {
       if (!this.isAlive) return;
       cpu.running = this;
       if (this.#backlog === undefined) task();

@@ -32,7 +32,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
   },
   {
     name: 'forgives-disappearance',
-    patches: [{ file: COORDINATOR, find: '!group.resumed?.includes(turn.id)', replace: 'false' }],
+    patches: [{ file: COORDINATOR, find: '!group.resumedHaltIds?.includes(turn.id)', replace: 'false' }],
     faults: ['put', 'kill'],
     checker: 'containment',
   },

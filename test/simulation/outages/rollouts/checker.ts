@@ -147,7 +147,7 @@ export class Checker implements Observer {
   }
 
   /** An unhealthy instance restarts without waiting for a turn, because the change may fix it. */
-  checkCures(): void {
+  checkUnhealthyRestarts(): void {
     const isHalted = this.#store.count(GROUP_PREFIX + SECTIONS.halts) > 0;
     for (const instance of this.instances) {
       const { name, value, isBroken, bootedMs = nowMs() } = instance;

@@ -23,7 +23,7 @@ export interface RolloutDeps {
   readonly prng: Prng;
   readonly journal: Journal;
   /** Aborting this signal ends all faults early. */
-  readonly ending: AbortSignal;
+  readonly stopSignal: AbortSignal;
 }
 
 export class RolloutContext {
@@ -51,7 +51,7 @@ export class RolloutContext {
   }
 
   pause(): Promise<void> {
-    return sleep(1 + this.deps.prng.int(this.pick(DURATIONS_MS)), this.deps.ending);
+    return sleep(1 + this.deps.prng.int(this.pick(DURATIONS_MS)), this.deps.stopSignal);
   }
 
   /** Runs `work` unless another event is using `target`. */
@@ -168,7 +168,7 @@ export const FAULTS = {
     context.withInstance(async (instance) => {
       instance.setBroken(true);
       context.note(`break ${instance.name}`);
-      await sleep(context.pick([10_000, 240_000]), context.deps.ending);
+      await sleep(context.pick([10_000, 240_000]), context.deps.stopSignal);
       context.note(`repair ${instance.name}`);
       instance.setBroken(false);
     }),

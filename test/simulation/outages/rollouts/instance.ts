@@ -99,7 +99,7 @@ export class Instance {
     const settings = { prefixes: [PREFIX], onChange: 'restart', isPaced: true, inherited: {}, fixed: {} } as const;
     const snapshot = `${SIMULATED_DIRECTORY}/${this.name}.json`;
     const config = new CommandConfig(client, settings, { instance: this.name, snapshot });
-    const log = this.#journal.logger(this.name);
+    const log = this.#journal.createLogger(this.name);
     const updater = new PacedUpdater(client, config, { instance: this.name, group: GROUP, policy: this.#policy, log });
     let run = new AbortController();
     let isStopping = false;

@@ -49,13 +49,13 @@ export async function run(prng: Prng, task: Task, journal: Journal): Promise<voi
     (_, index) => new Instance(index + 1, policy, 500 + prng.int(4_000), checker, journal),
   );
   const ending = new AbortController();
-  const context = new RolloutContext({ store, operator, checker, instances, prng, journal, ending: ending.signal });
+  const context = new RolloutContext({ store, operator, checker, instances, prng, journal, stopSignal: ending.signal });
   checker.instances = instances;
   await operator.publish(context.createValue('good'));
   for (const instance of instances.slice(0, size)) instance.boot(prng.int(2_000));
   setInterval(() => {
     checker.observe();
-    checker.checkCures();
+    checker.checkUnhealthyRestarts();
   }, 500);
   await sleep(WARM_UP_MS);
 
@@ -129,13 +129,13 @@ async function measure(size: number, journal: Journal): Promise<void> {
   );
   for (const [index, instance] of instances.entries()) instance.boot((index * 10_000) / size);
   await sleep(WARM_UP_MS + 10_000);
-  const [startMs, { requests }] = [nowMs(), store];
+  const [startMs, { requestCount: requests }] = [nowMs(), store];
   await operator.publish('good-2');
   const error = await operator.wait(SETTLE_MS);
   const isComplete = error === undefined && instances.every(({ value }) => value === 'good-2');
   check(isComplete, 'convergence', () => `the rollout has failed: ${error}`);
   journal.note(
     'run',
-    `${size} instances: ${store.requests - requests} requests in ${Math.round((nowMs() - startMs) / 1_000)} s`,
+    `${size} instances: ${store.requestCount - requests} requests in ${Math.round((nowMs() - startMs) / 1_000)} s`,
   );
 }

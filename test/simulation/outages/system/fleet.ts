@@ -47,7 +47,7 @@ export class Fleet {
       zone: prng.int(2) === 0 ? 'a' : 'b',
       weight: [0, 1, 1, 1, 5, 5][prng.int(6)]!,
     });
-    const addHost = (name: string, number: number) => new Host(name, `10.0.1.${number}`, journal.logger(name));
+    const addHost = (name: string, number: number) => new Host(name, `10.0.1.${number}`, journal.createLogger(name));
     this.hosts = Array.from({ length: 3 + prng.int(4) }, (_, index) => {
       const number = index + 1;
       const host = addHost(`app-${number}`, number);

@@ -38,7 +38,7 @@ export class Kubernetes implements Registrar {
   constructor(journal: Journal) {
     this.replicas = [1, 2].map((number) => {
       const name = `replica-${number}`;
-      return new ReplicaPod(name, `10.0.4.${number + 1}`, this.instances, journal.logger(name));
+      return new ReplicaPod(name, `10.0.4.${number + 1}`, this.instances, journal.createLogger(name));
     });
   }
 

@@ -48,14 +48,14 @@ export class Reader {
     this.readFreshness = await this.#process.call(() =>
       this.program.start({
         client: connect(this.name),
-        log: this.#journal.logger(this.name),
+        log: this.#journal.createLogger(this.name),
         storage: {
           load: async () => (this.#saved === undefined ? undefined : JSON.parse(this.#saved)),
           save: async (state) => {
             this.#saved = JSON.stringify(state);
           },
         },
-        show: (output, query, ports) => this.#recordResult(output, query, ports),
+        reportResult: (output, query, ports) => this.#recordResult(output, query, ports),
       }),
     );
     this.startedMs = nowMs();

@@ -59,7 +59,7 @@ export class Store {
   isFull = false;
   lag: WatchLag | undefined;
   /** Number of unary calls and stream messages received. */
-  requests = 0;
+  requestCount = 0;
   #disk = new MemoryDisk();
   #log = emptyLog(0);
   #process = new Process(STORE_HOST);
@@ -94,7 +94,7 @@ export class Store {
   }
 
   onRequest(): void {
-    this.requests++;
+    this.requestCount++;
   }
 
   async start(): Promise<void> {
