@@ -465,6 +465,9 @@ const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'core/errors.ts',
   ],
 
+  // Reads the definitions of all programs.
+  docgen: ['core', 'lib', 'model', 'client', 'health-checks', 'exec', 'registrator', 'confd', 'server', 'ctl'],
+
   bench: [
     'core',
     'client',
@@ -530,6 +533,7 @@ const files = [
   'registrator',
   'confd',
   'bench',
+  'docgen',
 ]
   .flatMap((directory) => listSourceFiles(join(root, directory)))
   .map((path) => relative(root, path));

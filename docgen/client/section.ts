@@ -1,0 +1,5 @@
+import type { Section } from '../common/section.ts';
+
+export async function generateClient(): Promise<Section> {
+  return { files: [], entries: [] };
+}
