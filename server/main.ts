@@ -18,6 +18,7 @@ import { createLogger, type Logger } from './config/log.ts';
 import { readServeConfiguration, type ServeConfiguration } from './config/serve-flags.ts';
 import { formatServeHelp } from './config/serve-help.ts';
 import { ETCD_VERSION, ROSTER_COMMIT, ROSTER_VERSION } from './config/version.ts';
+import { DEV_HELP, ROSTER_HELP } from './programs/help.ts';
 import { ServiceManager } from './programs/service-manager/service-manager.ts';
 
 const EXIT_FAILURE = 1;
@@ -27,40 +28,6 @@ const EXIT_USAGE = 2;
  * registrations.
  */
 const HANDOVER_EXIT_MS = 500;
-
-const help = `usage: roster COMMAND [flags]
-
-  serve         run a cluster member with etcd-compatible APIs and flags
-  registrator   register services from Docker, files, or a wrapped command
-                (registrator exec -- COMMAND)
-  exec          run a command with its configuration as environment variables
-  confd         render configuration files from keys and keep them up to date
-  dev           run a local demo with a cluster, an agent, and a renderer
-  tls           create and renew certificates for members and users
-  init          configure a member, agent, renderer, or backups on this host
-  join          add this host to a running cluster, or replace a dead member
-  config        show the effective roster serve settings and their sources
-  gateway       forward TCP connections to cluster members
-  grpc-proxy    run a proxy that caches reads and coalesces watches and
-                lease renewals
-  snapshot      verify a snapshot or restore it to a new data directory
-  convert       convert an etcd data directory
-  recover       check a stopped member's data directory, or recover from a lost
-                write-ahead log
-  version       print version information
-
-Run roster COMMAND --help to list a command's flags.
-`;
-
-const devHelp = `usage: roster dev
-
-Runs a demo with a single-member cluster, agents, renderers and sample services,
-and prints their activity. Takes no flags. Press Ctrl-C to stop.
-
-The cluster listens on port 2379, or on a free port if 2379 is in use. All files
-are kept in a temporary directory under $TMPDIR (default: /tmp), which is
-removed on exit.
-`;
 
 type Command = (args: string[]) => Promise<number>;
 
@@ -128,7 +95,7 @@ const commands: Readonly<Record<string, Command>> = {
     printOutput(
       `roster ${ROSTER_VERSION}\netcd API ${ETCD_VERSION}\nnode ${process.version}\ncommit ${ROSTER_COMMIT || 'unknown'}\n`,
     ),
-  help: async () => printOutput(help),
+  help: async () => printOutput(ROSTER_HELP),
 };
 
 /** For commands that handle stop signals themselves once they are loaded. */
@@ -246,7 +213,7 @@ function logConfigWarnings({ ignored, older, warnings }: ServeConfiguration, log
 }
 
 async function dev(args: string[]): Promise<number> {
-  if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return printOutput(devHelp);
+  if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return printOutput(DEV_HELP);
   if (args.length > 0) throw new UsageError(`roster dev takes no arguments, got ${JSON.stringify(args[0])}`);
   const { runDev } = await import('./programs/dev/dev.ts');
   await runDev(createStopSignal([...STOP_SIGNALS, 'SIGHUP']));
@@ -274,7 +241,7 @@ async function main(argv: string[]): Promise<number> {
   const [first = 'help', ...rest] = argv;
   // `roster help serve` is `roster serve --help`.
   if (first === 'help' && rest.length > 0) return main([...rest, '--help']);
-  if (/^--?(?:help|h)$/.test(first)) return printOutput(help);
+  if (/^--?(?:help|h)$/.test(first)) return printOutput(ROSTER_HELP);
   if (/^--?version$/.test(first)) return commands.version!([]);
   // `roster --data-dir X` means `roster serve --data-dir X`, so that unit files for etcd keep working.
   if (first.startsWith('-')) return serve(argv);

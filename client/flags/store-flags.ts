@@ -38,7 +38,7 @@ export function addStoreFlags(command: Command, { redis = true } = {}): Command 
     .option('--password-file <file>', 'file that contains the password; reread at each login')
     .option('--auth-jwt-token <token>', 'JWT to use instead of a username and password')
     .option('--cacert <file>', 'CA certificates for verifying the server certificate')
-    .option('--cert <file>', 'client certificate')
+    .option('--cert <file>', 'TLS client certificate (PEM)')
     .option('--key <file>', 'private key for --cert')
     .option('--insecure-skip-tls-verify', 'skip verification of the server certificate; for testing only');
 }

@@ -7,8 +7,6 @@ import type { Flag } from '../../lib/flags/table.ts';
 import { choice, flag, list, literal } from '../../lib/flags/values.ts';
 
 export interface Setting<T> extends Flag<T> {
-  /** Placeholder for the value in --help. */
-  readonly takes?: string;
   /** The lowercase name in confd.toml, if it differs from the flag name. */
   readonly key?: string;
 }
@@ -21,10 +19,6 @@ const strings = (takes: string, help: string): Setting<readonly string[]> => ({
   takes,
   repeatable: true,
 });
-
-function oneOf<const T extends string>(initial: T, options: readonly T[], help: string): Setting<T> {
-  return { ...choice(initial, options, help), takes: options.join('|') };
-}
 
 /** As in confd, a bare number means seconds. */
 function parseSeconds(text: string): number {
@@ -51,7 +45,7 @@ const OPERATION = {
   watch: toggle('watch the store for changes instead of polling it'),
   noop: toggle('print pending changes as a diff without applying them'),
   'sync-only': toggle('write files without running check_cmd or reload_cmd'),
-  'keep-stage-file': { ...toggle('keep staged files'), key: 'keepstagefile' },
+  'keep-stage-file': { ...toggle('keep the temporary file of each render, for debugging'), key: 'keepstagefile' },
   'check-config': toggle('validate all template resources and templates, then exit'),
   stdout: toggle('print the rendered files instead of writing them, then exit'),
   require: strings('KEY', 'with --onetime, wait until this key or a key under it exists; repeatable'),
@@ -67,7 +61,7 @@ const OPERATION = {
     key: 'allow_host',
   },
   publish: {
-    ...oneOf(
+    ...choice(
       'none',
       ['none', 'state', 'output'],
       'publish file status (state) or status and contents (output) to the store; --publish alone means state ' +
@@ -100,18 +94,24 @@ const OPERATION = {
 
 const FILES_AND_KEYS = {
   confdir: string('DIR', 'directory that contains conf.d/ and templates/ (default /etc/confd)', '/etc/confd'),
-  'config-file': string('FILE', 'config file (default <confdir>/confd.toml)'),
+  'config-file': string('FILE', 'TOML file with these settings (default <confdir>/confd.toml)'),
   prefix: string('PATH', 'key prefix; overrides the prefix in each template resource'),
   'prefix-mode': {
-    ...oneOf(
+    ...choice(
       'replace',
       ['replace', 'join'],
       "whether --prefix replaces each resource's prefix or is prepended to it (default replace)",
     ),
     key: 'prefix_mode',
   },
-  'log-level': { ...oneOf('info', LOG_LEVELS, `${LOG_LEVELS.join(', ')} (default info)`), takes: 'LEVEL' },
-  'log-format': { ...oneOf('json', LOG_FORMATS, 'log format (default json)'), key: 'log_format' },
+  'log-level': {
+    ...choice('info', LOG_LEVELS, `minimum severity to log: ${LOG_LEVELS.join(', ')} (default info)`),
+    takes: 'LEVEL',
+  },
+  'log-format': {
+    ...choice('json', LOG_FORMATS, 'log format; console is human-readable (default json)'),
+    key: 'log_format',
+  },
 };
 
 const OUTAGE_PROTECTION = {
@@ -142,7 +142,7 @@ const KEY_SOURCES = {
     key: 'nodes',
   },
   endpoints: { ...strings('LIST', 'comma-separated server addresses; alias for --node'), aliasOf: 'node' },
-  scheme: oneOf('http', ['http', 'https'], 'URL scheme for server addresses that do not specify one'),
+  scheme: choice('http', ['http', 'https'], 'URL scheme for server addresses that do not specify one'),
   'srv-domain': {
     ...string('DOMAIN', 'discover servers from the SRV records for _BACKEND._tcp.DOMAIN'),
     key: 'srv_domain',
@@ -165,9 +165,9 @@ const CREDENTIALS = {
     ...string('TOKEN', 'authentication token to use instead of a username and password'),
     key: 'auth_token',
   },
-  'client-cert': { ...string('FILE', 'client certificate'), key: 'client_cert' },
-  'client-key': { ...string('FILE', 'client private key'), key: 'client_key' },
-  'client-ca-keys': { ...string('FILE', 'trusted CA certificates'), key: 'client_cakeys' },
+  'client-cert': { ...string('FILE', 'TLS client certificate (PEM)'), key: 'client_cert' },
+  'client-key': { ...string('FILE', 'private key for --client-cert (PEM)'), key: 'client_key' },
+  'client-ca-keys': { ...string('FILE', 'CA certificates used to verify the server (PEM)'), key: 'client_cakeys' },
   'client-insecure': { ...toggle('skip verification of the server certificate'), key: 'client_insecure' },
   'secret-key-file': { ...string('FILE', 'file that contains the decryption keys'), key: 'secret_key_file' },
   'basic-auth': { ...toggle('has no effect; setting --username is sufficient'), key: 'basic_auth' },
@@ -201,7 +201,7 @@ export const SETTINGS = {
   ...IGNORED,
 };
 
-const SECTIONS: Readonly<Record<string, Readonly<Record<string, Setting<unknown>>>>> = {
+export const SETTING_GROUPS: Readonly<Record<string, Readonly<Record<string, Setting<unknown>>>>> = {
   Operation: OPERATION,
   'Files and keys': FILES_AND_KEYS,
   'Outage protection': OUTAGE_PROTECTION,
@@ -211,7 +211,7 @@ const SECTIONS: Readonly<Record<string, Readonly<Record<string, Setting<unknown>
 
 /** Returns the `--help` text. */
 export function formatUsage(): string {
-  const sections = Object.entries(SECTIONS).map(([title, settings]) => {
+  const sections = Object.entries(SETTING_GROUPS).map(([title, settings]) => {
     const lines = Object.entries(settings).map(([name, setting]) => describeSetting(name, setting));
     return `${title}:\n${lines.join('\n')}\n`;
   });

@@ -8,6 +8,13 @@ import { parseListenFlag, readSettings } from './settings.ts';
 const RESPONSE_TIMEOUT_MS = 5_000;
 const RESPONSE_BYTES_MAX = 64 * 1024 * 1024;
 
+export const STATUS_HELP = `usage: roster confd status [--listen ADDRESS] [--json]
+
+Shows the state of each file of a running renderer. ADDRESS is the renderer's
+--listen address. Exits with code 1 if anything has failed or halted, the keys
+may be out of date, or the renderer is unreachable.
+`;
+
 function fetchStatus(address: string): Promise<StatusReport> {
   const parsed = parseListenFlag(address);
   const target = 'path' in parsed ? { socketPath: parsed.path } : parsed;
@@ -93,9 +100,7 @@ export async function runStatus(
     environment,
   );
   if (settings === undefined) {
-    print(
-      'usage: roster confd status [--listen ADDRESS] [--json]\n\nADDRESS is the --listen address of the running renderer.\n',
-    );
+    print(STATUS_HELP);
     return 0;
   }
   if (settings.listen === undefined) {

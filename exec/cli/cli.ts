@@ -36,6 +36,16 @@ type Flags = ConfigFlags &
 
 /** Resolves with the exit status. */
 export async function runExecCli(argv: readonly string[], context: CliContext = {}): Promise<number> {
+  const command = createExecCommand(context);
+  try {
+    command.parse(argv, { from: 'user' });
+    return await run(command, context);
+  } catch (error) {
+    return reportUsageError(error, context);
+  }
+}
+
+export function createExecCommand(context: CliContext): Command {
   const command = new Command('roster exec')
     .description('run a command with its configuration as environment variables')
     .usage('--config PREFIX... [options] -- COMMAND...')
@@ -49,15 +59,9 @@ export async function runExecCli(argv: readonly string[], context: CliContext = 
     'the command is healthy only once it listens on this TCP port',
     createIntegerRangeParser(1, 65_535),
   );
-  addLogFlags(addStoreFlags(command, { redis: false }))
+  return addLogFlags(addStoreFlags(command, { redis: false }))
     .addOption(killAfterOption())
     .addOption(signalScopeOption());
-  try {
-    command.parse(argv, { from: 'user' });
-    return await run(command, context);
-  } catch (error) {
-    return reportUsageError(error, context);
-  }
 }
 
 async function run(self: Command, context: CliContext): Promise<number> {

@@ -10,6 +10,8 @@ export interface Flag<T> {
   readonly initial: T;
   /** Description of the value, for `--help`. */
   readonly help: string;
+  /** Placeholder for the value, such as `DURATION`. */
+  readonly takes?: string;
   /** A bare `--name` means true. */
   readonly boolean?: boolean;
   /** The value to use if the flag is the last argument or is followed by another flag. */

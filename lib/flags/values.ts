@@ -8,7 +8,7 @@ import { parseDuration } from './duration.ts';
 import type { Flag } from './table.ts';
 
 export function text(initial: string, help: string): Flag<string> {
-  return { initial, help, parse: (value) => value };
+  return { initial, help, takes: 'STRING', parse: (value) => value };
 }
 
 /**
@@ -24,6 +24,7 @@ export function choice<const T extends string>(initial: T, options: readonly T[]
   return {
     initial,
     help,
+    takes: options.filter((option) => option !== '').join('|'),
     parse(value) {
       const found = options.find((option) => option.toLowerCase() === value.toLowerCase());
       if (found === undefined) throw new UsageError(`must be one of ${options.join(', ')}`);
@@ -51,6 +52,7 @@ export function list(help: string): Flag<readonly string[]> {
     initial: [],
     // Insert the note before any trailing parenthetical.
     help: help.replace(/(?: \([^()]*\))?$/, ', comma-separated$&'),
+    takes: 'LIST',
     parse: (value) =>
       value
         .split(',')
@@ -65,6 +67,7 @@ export function wildcardList(help: string): Flag<readonly string[]> {
   return {
     initial: ['*'],
     help: `${help}, comma-separated (*: any)`,
+    takes: 'LIST',
     parse(value) {
       const words = parse(value);
       return words.length === 0 || words.includes('*') ? ['*'] : words;
@@ -95,6 +98,7 @@ export function integer(initial: number, min: number, max: number, help: string)
   return {
     initial,
     help,
+    takes: max > 2 ** 32 ? 'INTEGER' : `${min}..${max}`,
     parse(value) {
       const number = /^[+-]?\d+$/.test(value) ? Number(value) : Number.NaN;
       if (!(number >= min && number <= max)) throw new UsageError(`must be an integer from ${min} to ${max}`);
@@ -115,6 +119,7 @@ export function duration(initialMs: number, minMs: number, help: string): Flag<n
   return {
     initial: initialMs,
     help,
+    takes: 'DURATION',
     duration: true,
     parse(value) {
       const ms = parseSignedDuration(value);
@@ -133,7 +138,7 @@ export function durationOrOff(initialMs: number, help: string): Flag<number> {
 /** Like {@link urls}, but may be empty. */
 export function optionalUrls(help: string): Flag<readonly string[]> {
   const { parse } = urls([], help);
-  return { initial: [], help, parse: (value) => (value === '' ? [] : parse(value)) };
+  return { initial: [], help, takes: 'URLS', parse: (value) => (value === '' ? [] : parse(value)) };
 }
 
 /** Comma-separated URLs (see {@link checkUrl}), sorted like etcd's types.NewURLs. */
@@ -141,6 +146,7 @@ export function urls(initial: readonly string[], help: string): Flag<readonly st
   return {
     initial,
     help,
+    takes: 'URLS',
     parse(value) {
       const list = value.split(',').map((part) => checkUrl(part.trim()));
       return list.sort();

@@ -35,6 +35,7 @@ const parseBool = flag(false, '').parse;
 export const featureGates: Flag<ReadonlyMap<string, boolean>> = {
   initial: new Map(),
   help: `etcd feature gates, as comma-separated name=true|false pairs: ${Object.keys(FEATURE_GATES).join(', ')}`,
+  takes: 'LIST',
   parse(text) {
     const named = new Map<string, boolean>();
     const byStage = new Map<string, boolean>();

@@ -6,10 +6,10 @@ import { readFileSync } from 'node:fs';
 import { UsageError } from '../../core/util/usage-error.ts';
 
 const PASSWORD = 'ETCD_ROOT_PASSWORD';
-const PASSWORD_FILE = `${PASSWORD}_FILE`;
+const PASSWORD_FILE = 'ETCD_ROOT_PASSWORD_FILE';
 const ALLOW_NONE = 'ALLOW_NONE_AUTHENTICATION';
 
-export const imageVariables: readonly string[] = [PASSWORD, PASSWORD_FILE, ALLOW_NONE];
+export const imageVariables = [PASSWORD, PASSWORD_FILE, ALLOW_NONE] as const;
 
 export interface AuthBootstrapOptions {
   /** The root user's password. A new cluster sets it and enables authentication on first start. */

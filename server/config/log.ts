@@ -28,6 +28,7 @@ const FILE_MODE = 0o600;
 export const logOutputs: Flag<readonly string[]> = {
   initial: ['default'],
   help: "comma-separated log destinations: 'stderr', 'stdout', or file paths",
+  takes: 'LIST',
   parse(value) {
     const outputs = value.split(',').map((part) => part.trim());
     if (outputs.includes(''))

@@ -1,6 +1,7 @@
 /** `roster serve --help`: describes all flags, grouped as in etcd. */
-import { describeFlag, VALUES_HELP, wrapWords } from '../../lib/flags/help.ts';
+import { describeFlags, VALUES_HELP, wrapWords } from '../../lib/flags/help.ts';
 import type { FlagTable } from '../../lib/flags/table.ts';
+import { literal } from '../../lib/flags/values.ts';
 import { ignoredFlags } from './ignored-flags.ts';
 import { legacyFlags } from './legacy-flags.ts';
 import { serveFlags } from './serve-flags.ts';
@@ -16,7 +17,7 @@ const GROUPS: readonly (readonly [title: string, names: RegExp])[] = [
   ['Unsafe', /^force-new-cluster$/],
 ];
 const MEMBER = 'Member';
-const INTRODUCTION = `usage: roster serve [flags]
+export const SERVE_INTRODUCTION = `usage: roster serve [flags]
 
 Runs a cluster member. Without flags, starts a single-member cluster on
 localhost and stores its data in default.etcd. To accept remote clients:
@@ -25,44 +26,42 @@ localhost and stores its data in default.etcd. To accept remote clients:
     --listen-client-urls http://10.0.0.1:2379 \\
     --advertise-client-urls http://10.0.0.1:2379
 
-Every flag has a matching environment variable, such as ETCD_DATA_DIR for
---data-dir. Flags take precedence. To see the effective values and their
+Every flag except --env-file has an environment variable, such as ETCD_DATA_DIR
+for --data-dir. Flags take precedence. To see the effective values and their
 sources, run roster config check with the same flags.
 
 URLs have the form http://host:port or https://host:port. For a Unix socket, use
 unix:///path, or unixs:///path with TLS.
 ${VALUES_HELP}`;
 
-const FILES = `Configuration files:
-  --config-file ''
-        YAML file keyed by flag name, in etcd's format; if set, all other flags
-        and environment variables are ignored
-  --env-file ''
-        file with lines such as ETCD_NAME="a"; flags and environment variables
-        take precedence
-`;
+const FILE_FLAGS: FlagTable = {
+  'config-file': literal(
+    '',
+    "YAML file keyed by flag name, in etcd's format; if set, all other flags and environment variables are ignored",
+  ),
+  'env-file': literal('', 'file with lines such as ETCD_NAME="a"; flags and environment variables take precedence'),
+};
 
 export function formatServeHelp(): string {
-  const groups = groupFlags(serveFlags).map(([title, flags]) => `${title}:\n${flags.join('\n')}\n`);
+  const groups = groupServeFlags().map(([title, flags]) => `${title}:\n${describeFlags(flags)}\n`);
   const formatNames = (table: object) =>
     `${wrapWords(
       Object.keys(table).map((name) => `--${name}`),
       2,
     )}\n`;
   return [
-    INTRODUCTION,
-    FILES,
+    SERVE_INTRODUCTION,
     ...groups,
     `etcd flags that are accepted but have no effect:\n${formatNames(ignoredFlags)}`,
     `Flag names from older etcd versions that are still accepted:\n${formatNames(legacyFlags)}`,
   ].join('\n');
 }
 
-function groupFlags(table: FlagTable): [string, string[]][] {
-  const groups = new Map<string, string[]>([MEMBER, ...GROUPS.map(([title]) => title)].map((title) => [title, []]));
-  for (const [name, flag] of Object.entries(table)) {
-    const title = GROUPS.find(([, names]) => names.test(name))?.[0] ?? MEMBER;
-    groups.get(title)!.push(describeFlag(name, flag));
-  }
-  return [...groups].filter(([, flags]) => flags.length > 0);
+export function groupServeFlags(): [title: string, flags: FlagTable][] {
+  const findGroup = (name: string): string => GROUPS.find(([, names]) => names.test(name))?.[0] ?? MEMBER;
+  const groups = [MEMBER, ...GROUPS.map(([title]) => title)].map((title): [string, FlagTable] => [
+    title,
+    Object.fromEntries(Object.entries(serveFlags).filter(([name]) => findGroup(name) === title)),
+  ]);
+  return [['Configuration files', FILE_FLAGS], ...groups];
 }

@@ -11,7 +11,7 @@ import { readAuthToken } from '../api/security/auth-token.ts';
 import { redactFlagValue } from '../config/secrets.ts';
 import { readServeConfiguration, type ServeConfiguration, serveFlags } from '../config/serve-flags.ts';
 
-const HELP = `usage: roster config check [flags]
+export const CONFIG_HELP = `usage: roster config check [flags]
 
 Validates the roster serve configuration without starting a member. Reads the
 same flags, environment variables, and files, then prints each flag's value and
@@ -22,7 +22,7 @@ source. If the configuration is invalid, prints the error and exits with code 2.
 export function runConfigCommand(args: readonly string[], environment: Environment): string {
   const [action, ...rest] = args;
   if (action === undefined || /^--?(?:help|h)$/.test(action) || rest.some((arg) => /^--?(?:help|h)$/.test(arg))) {
-    return HELP;
+    return CONFIG_HELP;
   }
   if (action !== 'check')
     throw new UsageError(`unknown command config ${JSON.stringify(action)}; use roster config check`);

@@ -13,7 +13,7 @@ import type { BuildResult } from '../storage/etcd/build.ts';
 import { dryRun, type TakeOverOptions, takeOver } from '../storage/etcd/take-over.ts';
 import { parseVersion } from '../storage/etcd/version.ts';
 
-const flags = {
+export const convertFlags = {
   'dry-run': flag(
     false,
     'run all checks and print a summary without modifying DIR; requires space for a copy in $TMPDIR',
@@ -32,19 +32,19 @@ const flags = {
   'drop-v2-keys': flag(false, 'omit all v2 keys'),
 } as const satisfies FlagTable;
 
-const help = `usage: roster convert DIR [flags]
+export const CONVERT_HELP = `usage: roster convert DIR [flags]
 
 Converts the data directory of a stopped etcd member (3.4 or later), including
 all keys, revisions, leases, users, and roles. roster serve also converts an
 etcd data directory on startup. The original files are kept in DIR/member.etcd.
-${describeFlags(flags)}
+${describeFlags(convertFlags)}
 `;
 
 /** Runs the command and returns its standard output. Throws UsageError or RosterError. */
 export async function runConvertCommand(args: readonly string[], onNote: (line: string) => void): Promise<string> {
-  if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return help;
-  const { operands, flagArgs } = splitOperands(flags, args);
-  const { values } = parseFlags(flags, flagArgs, {});
+  if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return CONVERT_HELP;
+  const { operands, flagArgs } = splitOperands(convertFlags, args);
+  const { values } = parseFlags(convertFlags, flagArgs, {});
   const [dataDir] = operands;
   if (dataDir === undefined || operands.length > 1)
     throw new UsageError('roster convert requires exactly one data directory');

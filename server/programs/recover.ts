@@ -16,7 +16,7 @@ import { fromCallback } from '../storage/disk/from-callback.ts';
 import { MARKER } from '../storage/disk/marker.ts';
 import { readNewPassword } from './new-password.ts';
 
-const flags = {
+export const recoverFlags = {
   'data-dir': literal('', 'data directory of the stopped member'),
   'accept-loss': flag(
     false,
@@ -28,17 +28,17 @@ const flags = {
   ),
 } as const satisfies FlagTable;
 
-const help = `usage: roster recover --data-dir DIR [flags]
+export const RECOVER_HELP = `usage: roster recover --data-dir DIR [flags]
 
 Checks a stopped member's write-ahead log and database, and applies the same
 repairs that roster serve applies on startup.
-${describeFlags(flags)}
+${describeFlags(recoverFlags)}
 `;
 
 /** Runs the command and returns its standard output. Throws UsageError or RosterError. */
 export async function runRecoverCommand(args: readonly string[]): Promise<string> {
-  if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return help;
-  const { values } = parseFlags(flags, [...args], {});
+  if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return RECOVER_HELP;
+  const { values } = parseFlags(recoverFlags, [...args], {});
   const dataDir = values['data-dir'];
   if (dataDir === '') throw new UsageError('roster recover requires --data-dir');
   const failWith = (reason: string) => () => {

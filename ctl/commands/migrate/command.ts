@@ -58,7 +58,9 @@ export function addMigrateCommand(program: Command, context: Context): void {
     'target-version <version>',
     'force',
   ]) {
-    command.addOption(command.createOption(`--${flag}`).hideHelp());
+    command.addOption(
+      command.createOption(`--${flag}`, 'has no effect; accepted for compatibility with etcd').hideHelp(),
+    );
   }
 }
 

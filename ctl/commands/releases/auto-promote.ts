@@ -39,7 +39,7 @@ export function addAutoPromoteFlags(command: Command): Command {
     .option('--check <command>', 'with --promote-after: run this shell command every 10s; abort if it fails')
     .option('--service <name>', "with --promote-after: abort if this service fails its health check on a canary's node")
     .option('--no-service', 'with --promote-after: ignore the health checks of services')
-    .addOption(new Option('--everyone-after <duration>').hideHelp());
+    .addOption(new Option('--everyone-after <duration>', 'alias for --promote-after').hideHelp());
 }
 
 /** Returns undefined if the flag is not set. Throws a CommandError for an invalid combination of flags. */

@@ -24,7 +24,7 @@ export function addAuthCommands(program: Command, context: Context): void {
   subcommand(user, 'add', '<user>', 'Adds a new user').action((args: string[]) => addUser(context, args));
   subcommand(user, 'get', '<user>', 'Gets details for a user').action((args: string[]) => getUser(context, args));
   subcommand(user, 'list', '', 'Lists all current users').action((args: string[]) => listUsers(context, args));
-  subcommand(user, 'remove', '<user>', 'Removes a user').action((args: string[]) => removeUser(context, args));
+  subcommand(user, 'remove', '<user>', 'Removes a user account').action((args: string[]) => removeUser(context, args));
   for (const verb of ['grant', 'revoke'] as const) {
     subcommand(
       user,
@@ -155,7 +155,7 @@ function addRoleCommands(program: Command, context: Context): void {
     const { roles } = (await callAuth(context, { method: 'GET', path: '/v2/auth/roles' })) as { roles: Role[] | null };
     for (const found of roles ?? []) context.print(found.role);
   });
-  subcommand('remove', '<role>', 'Removes a role').action(async (args: string[]) => {
+  subcommand('remove', '<role>', 'Removes a role and revokes it from all users').action(async (args: string[]) => {
     const name = requireName(args, 'role name');
     await callAuth(context, { method: 'DELETE', path: rolePath(name) });
     context.print(`Role ${name} removed`);

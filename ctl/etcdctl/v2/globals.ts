@@ -36,7 +36,7 @@ interface Flags {
 }
 
 /** Maps each flag to its environment variable. */
-const FLAG_ENV_VARS: Readonly<Record<string, string>> = {
+export const FLAG_ENV_VARS: Readonly<Record<string, string>> = {
   peers: 'ETCDCTL_PEERS',
   endpoint: 'ETCDCTL_ENDPOINT',
   endpoints: 'ETCDCTL_ENDPOINTS',

@@ -51,8 +51,8 @@ export function addKeyCommands(program: Command, context: Context): void {
   subcommand('rm', '<key>', 'Removes a key or a directory')
     .option('--dir', 'removes the key if it is an empty directory or a key-value pair')
     .option('-r, --recursive', 'removes the key and all child keys (if it is a directory)')
-    .option('--with-value <value>', 'previous value')
-    .option('--with-index <index>', 'previous index', '0')
+    .option('--with-value <value>', 'fail unless the key has this value')
+    .option('--with-index <index>', 'fail unless the key was last modified at this index', '0')
     .action((args: string[], flags: RemoveFlags) => rm(context, args, flags));
   subcommand('rmdir', '<key>', 'Removes the key if it is an empty directory or a key-value pair').action(
     (args: string[]) => rm(context, args, { dir: true, withIndex: '0' }),
@@ -65,8 +65,8 @@ function addWriteCommands(program: Command, context: Context): void {
     .usage('<key> <value>')
     .description('Sets the value of a key')
     .option(...TTL_OPTION)
-    .option('--swap-with-value <value>', 'previous value')
-    .option('--swap-with-index <index>', 'previous index', '0')
+    .option('--swap-with-value <value>', 'fail unless the key has this value')
+    .option('--swap-with-index <index>', 'fail unless the key was last modified at this index', '0')
     .addHelpText('after', '\nExamples:\n  $ rosterctl set /app/port 8080 --ttl 60\n  $ rosterctl set -- /app/offset -1')
     .action(async (args: string[], flags: WriteFlags) => {
       const query = {

@@ -55,7 +55,7 @@ export function addCheckCommands(program: Command, context: Context): void {
   const check = program.command('check').description('Checks cluster performance and memory usage');
   const addCommonOptions = (command: Command, prefix: string) =>
     allowBinaryArgs(command, { options: ['prefix'] })
-      .option('--load <load>', 's(small), m(medium), l(large) or xl(xLarge)', 's')
+      .option('--load <load>', 'workload size: s (small), m (medium), l (large) or xl (extra large)', 's')
       .option('--prefix <prefix>', 'prefix for the test keys', prefix)
       .option('--auto-compact', 'compact the store when done')
       .option('--auto-defrag', 'defragment the store when done');

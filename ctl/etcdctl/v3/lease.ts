@@ -25,13 +25,13 @@ export function addLeaseCommands(program: Command, context: Context): void {
   lease
     .command('grant [args...]')
     .usage('<ttl>')
-    .description('Creates leases')
+    .description('Creates a lease with a TTL in seconds')
     .addHelpText('after', '\nExample:\n  $ rosterctl lease grant 60')
     .action((args: string[]) => grant(context, args));
   lease
     .command('revoke [args...]')
     .usage('<leaseID>')
-    .description('Revokes leases')
+    .description('Revokes a lease and deletes its keys')
     .action((args: string[]) => revoke(context, args));
   lease
     .command('timetolive [args...]')
@@ -47,7 +47,7 @@ export function addLeaseCommands(program: Command, context: Context): void {
     .command('keep-alive [args...]')
     .usage('[options] <leaseID>')
     .description('Renews leases until interrupted')
-    .option('--once', 'resets the keep-alive time to its original value and exits immediately')
+    .option('--once', 'renew the lease once and exit')
     .action((args: string[], flags: { once?: boolean }) => keepAlive(context, args, flags.once === true));
 }
 

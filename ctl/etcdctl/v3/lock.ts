@@ -38,7 +38,7 @@ Examples:
   allowBinaryArgs(program.command('elect [args...]'))
     .usage('<election-name> [proposal]')
     .description('Observes and participates in leader election')
-    .option('-l, --listen', 'observation mode')
+    .option('-l, --listen', 'print each new leader instead of campaigning')
     .addHelpText('after', '\nExamples:\n  $ rosterctl elect workers "$HOSTNAME"\n  $ rosterctl elect -l workers')
     .action((args: string[], flags: { listen?: boolean }) => elect(context, args, flags.listen === true));
 }

@@ -23,7 +23,7 @@ export function addMaintenanceCommands(program: Command, context: Context): void
     .command('compaction [args...]')
     .usage('[options] <revision>')
     .description('Compacts the event history')
-    .option('--physical', "'true' to wait for compaction to physically remove all old revisions")
+    .option('--physical', 'wait until the old revisions have been removed from the database')
     .action((args: string[], flags: { physical?: boolean }) => compact(context, args, flags.physical === true));
   const alarm = program.command('alarm').description('Lists and disarms alarms');
   alarm
@@ -154,8 +154,8 @@ function addDowngradeCommands(program: Command, context: Context): void {
     );
   const { VALIDATE, ENABLE, CANCEL } = DowngradeAction.values;
   for (const [name, action, text] of [
-    ['validate', VALIDATE, 'Validate downgrade capability before starting downgrade'],
-    ['enable', ENABLE, 'Start a downgrade action to cluster'],
+    ['validate', VALIDATE, 'Checks that the cluster can be downgraded to a version'],
+    ['enable', ENABLE, 'Starts downgrading the cluster to a version'],
   ] as const) {
     downgrade
       .command(`${name} [args...]`)
@@ -169,7 +169,7 @@ function addDowngradeCommands(program: Command, context: Context): void {
   }
   downgrade
     .command('cancel')
-    .description('Cancels the downgrade')
+    .description('Cancels a downgrade that is in progress')
     .action(() => sendDowngradeRequest(context, 'cancel', CANCEL, ''));
 }
 

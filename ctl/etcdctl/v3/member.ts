@@ -42,7 +42,7 @@ export function addMemberCommands(program: Command, context: Context): void {
     .usage('<memberName> [options]')
     .description('Adds a member to the cluster')
     .option(...peerUrls)
-    .option('--learner', 'indicates if the new member is raft learner')
+    .option('--learner', 'add the member as a non-voting learner')
     .option(...force)
     .addHelpText('after', '\nExample:\n  $ rosterctl member add d --learner --peer-urls http://10.0.0.4:2380')
     .action((args: string[], flags: UpdateFlags & AddFlags) => add(context, args, flags));
@@ -66,7 +66,7 @@ export function addMemberCommands(program: Command, context: Context): void {
   member
     .command('list')
     .description('Lists all members in the cluster')
-    .option('--consistency <l|s>', 'Linearizable(l) or Serializable(s)', 'l')
+    .option('--consistency <l|s>', 'read consistency: l (linearizable) or s (serializable, which may be stale)', 'l')
     .action((flags: { consistency: string }) => list(context, flags.consistency));
 }
 

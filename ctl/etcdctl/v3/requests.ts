@@ -66,20 +66,30 @@ export function buildPutRequest(args: readonly string[], flags: PutFlags): Decod
 export function addGetFlags(command: Command): Command {
   return allowBinaryArgs(command)
     .usage('[options] <key> [range_end]')
-    .option('--consistency <l|s>', 'Linearizable(l) or Serializable(s)', 'l')
+    .option('--consistency <l|s>', 'read consistency: l (linearizable) or s (serializable, which may be stale)', 'l')
     .option('--order <order>', 'order of results; ASCEND or DESCEND (ASCEND by default)', '')
     .option('--sort-by <target>', 'sort target; CREATE, KEY, MODIFY, VALUE, or VERSION', '')
-    .option('--limit <n>', 'maximum number of results', createIntegerParser('limit'), 0)
+    .option('--limit <n>', 'maximum number of results; 0 for no limit', createIntegerParser('limit'), 0)
     .option('--prefix', 'get keys with matching prefix')
     .option('--from-key', 'get keys that are greater than or equal to the given key using byte compare')
-    .option('--rev <n>', 'specify the kv revision', createIntegerParser('rev'), 0)
-    .option('--keys-only', 'get only the keys')
+    .option('--rev <n>', 'revision to read at; 0 for the latest', createIntegerParser('rev'), 0)
+    .option('--keys-only', 'return keys without their values')
     .option('--count-only', 'get only the count (with -w fields)')
     .option('--print-value-only', 'only write values when using the "simple" output format')
-    .option('--min-create-rev <n>', 'minimum create revision', createIntegerParser('min-create-rev'), 0)
-    .option('--max-create-rev <n>', 'maximum create revision', createIntegerParser('max-create-rev'), 0)
-    .option('--min-mod-rev <n>', 'minimum modification revision', createIntegerParser('min-mod-rev'), 0)
-    .option('--max-mod-rev <n>', 'maximum modification revision', createIntegerParser('max-mod-rev'), 0);
+    .option('--min-create-rev <n>', 'omit keys created before this revision', createIntegerParser('min-create-rev'), 0)
+    .option(
+      '--max-create-rev <n>',
+      'omit keys created after this revision; 0 for no limit',
+      createIntegerParser('max-create-rev'),
+      0,
+    )
+    .option('--min-mod-rev <n>', 'omit keys last modified before this revision', createIntegerParser('min-mod-rev'), 0)
+    .option(
+      '--max-mod-rev <n>',
+      'omit keys last modified after this revision; 0 for no limit',
+      createIntegerParser('max-mod-rev'),
+      0,
+    );
 }
 
 export function buildRangeRequest(args: readonly string[], flags: GetFlags): Decoded<typeof RangeRequest> {

@@ -39,10 +39,13 @@ export function addSnapshotCommands(program: Command, context: Context): void {
       '--wal-dir <dir>',
       'write-ahead log directory; must be empty or not exist (default: inside the data directory)',
     )
-    .option('--name <name>', 'member name, as listed in --initial-cluster')
-    .option('--initial-cluster <list>', 'members of the new cluster: name=peerURL,...')
-    .option('--initial-cluster-token <token>', 'token that distinguishes clusters with the same initial configuration')
-    .option('--initial-advertise-peer-urls <urls>', 'peer URLs of this member')
+    .option('--name <name>', 'member name, as listed in --initial-cluster (default: default)')
+    .option('--initial-cluster <list>', 'members of the new cluster: name=peerURL,... (default: this member only)')
+    .option(
+      '--initial-cluster-token <token>',
+      'token that distinguishes clusters with the same initial configuration (default: etcd-cluster)',
+    )
+    .option('--initial-advertise-peer-urls <urls>', 'peer URLs of this member (default: http://localhost:2380)')
     .option(
       '--skip-hash-check',
       'allow a file that has no integrity hash, such as member/snap/db from a stopped etcd member',

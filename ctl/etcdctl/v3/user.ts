@@ -32,7 +32,7 @@ export function addUserCommands(program: Command, context: Context): void {
     .usage('<user name or user:password> [options]')
     .description('Adds a new user')
     .addOption(interactiveOption())
-    .option('--new-user-password <password>', 'supply password from the command line flag', '')
+    .option('--new-user-password <password>', 'password for the new user, instead of a prompt', '')
     .option('--no-password', 'create a user without password (CN based auth only)')
     .addHelpText(
       'after',
@@ -45,12 +45,12 @@ Examples:
   user
     .command('delete [args...]')
     .usage('<user name>')
-    .description('Deletes a user')
+    .description('Deletes a user account')
     .action((args: string[]) => remove(context, args));
   user
     .command('get [args...]')
     .usage('<user name> [options]')
-    .description('Gets detailed information of a user')
+    .description('Shows the roles of a user')
     .option('--detail', 'show permissions of roles granted to the user')
     .action((args: string[], flags: { detail?: boolean }) => get(context, args, flags.detail === true));
   user
@@ -67,7 +67,7 @@ Examples:
   user
     .command('grant-role [args...]')
     .usage('<user name> <role name>')
-    .description('Grants a role to a user')
+    .description('Gives a user the permissions of a role')
     .action((args: string[]) => grantRole(context, args));
   user
     .command('revoke-role [args...]')

@@ -56,7 +56,7 @@ function addWatchFlags(command: Command): Command {
   return allowBinaryArgs(command)
     .usage('[options] <key> [range_end] [-- command [args...]]')
     .option('-i, --interactive', 'read watch commands from standard input')
-    .option('--prefix', 'watch on a prefix if prefix is set')
+    .option('--prefix', 'watch all keys with this prefix')
     .option('--rev <n>', 'revision to start watching', createIntegerParser('rev'), 0)
     .option('--prev-kv', 'get the previous key-value pair before the event happens')
     .option('--progress-notify', 'get periodic watch progress notification from server')

@@ -36,9 +36,9 @@ export function addKubernetesFlags(command: Command): Command {
     new Option('--kubernetes-address <type>', 'addresses to register; pod by default').choices(ADDRESS_MODES),
     new Option(
       '--kubeconfig <file>',
-      "kubeconfig file (default: $KUBECONFIG, the pod's service account, or ~/.kube/config)",
+      "file with the Kubernetes API address and credentials (default: $KUBECONFIG, the pod's service account, or ~/.kube/config)",
     ),
-    new Option('--kubernetes-context <name>', 'kubeconfig context (default: the current context)'),
+    new Option('--kubernetes-context <name>', 'kubeconfig context to connect with (default: the current context)'),
   ];
   command.optionsGroup('Kubernetes:');
   for (const option of options) command.addOption(option);

@@ -11,22 +11,23 @@ export interface RegistryUri {
 }
 
 /** Maps each gliderlabs/registrator option to this agent's flag, and records whether it takes a value. */
-const OPTIONS: Readonly<Record<string, { readonly flag?: string; readonly value: boolean; readonly before?: string }>> =
-  {
-    ip: { flag: '--ip', value: true },
-    internal: { flag: '--internal', value: false },
-    explicit: { flag: '--explicit', value: false },
-    useIpFromLabel: { flag: '--address', value: true, before: 'label:' },
-    ttl: { flag: '--ttl', value: true },
-    tags: { flag: '--tags', value: true },
-    resync: { flag: '--resync', value: true },
-    deregister: { flag: '--deregister', value: true },
-    cleanup: { flag: '--cleanup', value: false },
-    // Ignored, because the agent always renews its keys and retries.
-    'ttl-refresh': { value: true },
-    'retry-attempts': { value: true },
-    'retry-interval': { value: true },
-  };
+export const GLIDERLABS_OPTIONS: Readonly<
+  Record<string, { readonly flag?: string; readonly value: boolean; readonly before?: string }>
+> = {
+  ip: { flag: '--ip', value: true },
+  internal: { flag: '--internal', value: false },
+  explicit: { flag: '--explicit', value: false },
+  useIpFromLabel: { flag: '--address', value: true, before: 'label:' },
+  ttl: { flag: '--ttl', value: true },
+  tags: { flag: '--tags', value: true },
+  resync: { flag: '--resync', value: true },
+  deregister: { flag: '--deregister', value: true },
+  cleanup: { flag: '--cleanup', value: false },
+  // Ignored, because the agent always renews its keys and retries.
+  'ttl-refresh': { value: true },
+  'retry-attempts': { value: true },
+  'retry-interval': { value: true },
+};
 
 /** Translates gliderlabs/registrator options to this agent's flags. Leaves a wrapped command's arguments unchanged. */
 export function translateLegacyFlags(argv: readonly string[]): string[] {
@@ -35,7 +36,7 @@ export function translateLegacyFlags(argv: readonly string[]): string[] {
     const arg = argv[at]!;
     if (arg === '--' || arg === 'exec') return [...args, ...argv.slice(at)];
     const [, name = '', inlineValue] = /^--?([a-zA-Z-]+)(?:=(.*))?$/s.exec(arg) ?? [];
-    const option = Object.hasOwn(OPTIONS, name) ? OPTIONS[name] : undefined;
+    const option = Object.hasOwn(GLIDERLABS_OPTIONS, name) ? GLIDERLABS_OPTIONS[name] : undefined;
     // Flags common to both agents need no translation.
     if (option === undefined || (option.value && arg.startsWith(`--${option.flag?.slice(2)}`))) {
       // Go programs accept a single dash for any flag.

@@ -5,7 +5,7 @@ import { runStartCommand } from '../start/start-command.ts';
 import { proxyFlags, readProxyFlags } from './flags.ts';
 import { startProxy } from './proxy.ts';
 
-const help = `usage: roster grpc-proxy start [flags]
+export const PROXY_HELP = `usage: roster grpc-proxy start [flags]
 
 Reduces the load on a cluster with many clients. The proxy coalesces watches on
 the same keys, sends lease renewals over one stream, and caches serializable
@@ -17,7 +17,7 @@ ${describeFlags(proxyFlags)}
 
 /** See runStartCommand. */
 export function runGrpcProxy(args: readonly string[], signal: AbortSignal, onReady?: () => void): Promise<number> {
-  return runStartCommand({ name: 'grpc-proxy', help, start }, args, signal, onReady);
+  return runStartCommand({ name: 'grpc-proxy', help: PROXY_HELP, start }, args, signal, onReady);
 }
 
 async function start(args: readonly string[]): Promise<() => Promise<void>> {

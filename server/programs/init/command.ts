@@ -7,7 +7,7 @@ import { clientFlags, initClient } from './client.ts';
 import { initMember } from './member.ts';
 import { initStandaloneUnit, type Prompt, standaloneUnitFlags } from './standalone-unit.ts';
 
-const HELP = `usage: roster init member [flags]
+export const INIT_HELP = `usage: roster init member [flags]
        roster init agent --endpoints LIST [flags]
        roster init renderer --endpoints LIST [flags]
        roster init backup --endpoints LIST [flags]
@@ -39,7 +39,7 @@ ${describeFlags(standaloneUnitFlags)}
 
 /** Returns the command's standard output. Rejects with a UsageError or RosterError. */
 export async function runInit(args: readonly string[], ask?: Prompt): Promise<string> {
-  if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return HELP;
+  if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return INIT_HELP;
   const [role = '-', ...rest] = args;
   if (role === 'member') return initMember(rest);
   if (role === 'agent' || role === 'renderer' || role === 'backup') return initClient(role, rest);

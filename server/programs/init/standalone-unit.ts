@@ -34,10 +34,10 @@ export const standaloneUnitFlags = {
   user: text('roster', 'user that the systemd service runs as'),
 } as const satisfies FlagTable;
 
-const flags = {
+export const standaloneFlags = {
   ...addressFlags,
   ...standaloneUnitFlags,
-  'data-dir': literal(DATA_DIR, 'data directory'),
+  'data-dir': literal(DATA_DIR, "path to the member's data directory"),
   force: flag(false, 'overwrite existing files'),
 } as const satisfies FlagTable;
 
@@ -49,7 +49,7 @@ export async function initStandaloneUnit(
   args: readonly string[],
   ask: Prompt | undefined = process.stdin.isTTY ? promptOnTerminal : undefined,
 ): Promise<string> {
-  const { values, given } = parseFlags(flags, args, {});
+  const { values, given } = parseFlags(standaloneFlags, args, {});
   const hasMemberFlags = (['name', 'address', 'members'] as const).some((name) => given.has(name));
   const plan = buildPlan(values, hasMemberFlags || ask === undefined ? undefined : await promptForMembers(ask));
   const settings = {
@@ -72,7 +72,10 @@ export async function initStandaloneUnit(
   return `${[...files.keys()].map((path) => `wrote ${path}\n`).join('')}\n${formatNextSteps(plan, values, configFile)}`;
 }
 
-function buildPlan(values: FlagValues<typeof flags>, prompted?: Pick<MemberPlan, 'name' | 'members'>): MemberPlan {
+function buildPlan(
+  values: FlagValues<typeof standaloneFlags>,
+  prompted?: Pick<MemberPlan, 'name' | 'members'>,
+): MemberPlan {
   const plan = {
     dataDir: resolve(values['data-dir']),
     clientPort: values['client-port'],
@@ -147,9 +150,9 @@ function writeFiles(files: ReadonlyMap<string, string>, force: boolean): void {
   }
 }
 
-function formatNextSteps(plan: MemberPlan, values: FlagValues<typeof flags>, configFile: string): string {
+function formatNextSteps(plan: MemberPlan, values: FlagValues<typeof standaloneFlags>, configFile: string): string {
   const { user } = values;
-  const hasCustomDataDir = plan.dataDir !== flags['data-dir'].initial;
+  const hasCustomDataDir = plan.dataDir !== standaloneFlags['data-dir'].initial;
   const start =
     values.unit === ''
       ? [shell`roster serve --config-file ${configFile}`]

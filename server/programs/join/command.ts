@@ -19,7 +19,7 @@ import { resolveBundleFiles } from '../setup/bundle.ts';
 import { identify, MemberSetup, memberFlags } from '../setup/member-setup.ts';
 import { Join } from './join.ts';
 
-const flags = {
+export const joinFlags = {
   replace: text('', 'name or ID of a dead member to remove first'),
   ...memberFlags,
   members: list(
@@ -33,7 +33,7 @@ const flags = {
   timeout: duration(300_000, 0, 'how long to wait for the cluster and for the promotion'),
 } as const satisfies FlagTable;
 
-const HELP = `usage: roster join ENDPOINT[,ENDPOINT]... [flags]
+export const JOIN_HELP = `usage: roster join ENDPOINT[,ENDPOINT]... [flags]
 
 Adds this host to a running cluster as a learner, writes /etc/default/roster,
 starts the service, and waits until the member has caught up and votes. If the
@@ -44,7 +44,7 @@ command is interrupted, repeat it. It never deletes a data directory.
 
 Credentials can also be set with the ETCDCTL_* variables, and are not saved.
 
-${describeFlags(flags)}`;
+${describeFlags(joinFlags)}`;
 
 /** Rejects with a UsageError or RosterError. */
 export async function runJoin(
@@ -52,9 +52,9 @@ export async function runJoin(
   environment: Environment,
   report: (line: string) => void,
 ): Promise<void> {
-  if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return report(HELP);
-  const { operands, flagArgs } = splitOperands(flags, args);
-  const { values } = parseFlags(flags, flagArgs, {});
+  if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return report(JOIN_HELP);
+  const { operands, flagArgs } = splitOperands(joinFlags, args);
+  const { values } = parseFlags(joinFlags, flagArgs, {});
   const addresses = operands.flatMap(splitEndpoints);
   if (addresses.length === 0) throw new UsageError('roster join requires the address of a running member');
   const founders = parseMembers(values.members);
@@ -87,7 +87,7 @@ export async function runJoin(
 
 function connect(
   addresses: readonly string[],
-  values: FlagValues<typeof flags>,
+  values: FlagValues<typeof joinFlags>,
   environment: Environment,
 ): { client: Client; endpoints: string[]; tls: TlsOptions | undefined } {
   const given = {

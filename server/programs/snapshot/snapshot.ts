@@ -13,11 +13,11 @@ import { restoreSnapshot } from '../../storage/snapshot/restore.ts';
 import { readSnapshotStatus } from '../../storage/snapshot/status.ts';
 import { formatStatusLines, STATUS_FORMATS } from '../../storage/snapshot/status-text.ts';
 
-const statusFlags = {
+export const statusFlags = {
   'write-out': choice('simple', STATUS_FORMATS, `output format: ${STATUS_FORMATS.join(', ')} (short form: -w)`),
 } as const satisfies FlagTable;
 
-const restoreFlags = {
+export const restoreFlags = {
   'data-dir': literal('', 'data directory to restore into; must be new or empty (default: NAME.etcd)'),
   'wal-dir': literal(
     '',
@@ -51,7 +51,7 @@ const restoreFlags = {
   'initial-memory-map-size': integer(0, 0, Number.MAX_SAFE_INTEGER, 'has no effect: the database grows as needed'),
 } as const satisfies FlagTable;
 
-const help = `usage: roster snapshot status FILE [flags]
+export const SNAPSHOT_HELP = `usage: roster snapshot status FILE [flags]
        roster snapshot restore FILE [flags]
 
 FILE is a snapshot from Roster or from etcd 3.4 or later.
@@ -77,7 +77,7 @@ export async function runSnapshotCommand(
   onNote: (line: string) => void = () => {},
 ): Promise<string> {
   const [command, ...rest] = args;
-  if (command === undefined || rest.concat(command).some((arg) => /^--?(?:help|h)$/.test(arg))) return help;
+  if (command === undefined || rest.concat(command).some((arg) => /^--?(?:help|h)$/.test(arg))) return SNAPSHOT_HELP;
   if (command === 'status') return runStatus(rest, onNote);
   if (command === 'restore') return runRestore(rest, onRead);
   throw new UsageError(`unknown command snapshot ${JSON.stringify(command)}: use status or restore`);

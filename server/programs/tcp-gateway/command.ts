@@ -16,7 +16,7 @@ import { type GatewayFlags, gatewayFlags, type HostPort, parseHostPort } from '.
 import { Gateway } from './gateway.ts';
 import { type RemoteAddress, Remotes, type TlsVerification } from './remotes.ts';
 
-const help = `usage: roster gateway start [flags]
+export const GATEWAY_HELP = `usage: roster gateway start [flags]
 
 Forwards TCP connections to cluster members in round-robin order, skipping
 unreachable members. TLS traffic passes through unchanged.
@@ -27,7 +27,7 @@ ${describeFlags(gatewayFlags)}
 
 /** See runStartCommand. */
 export function runGateway(args: readonly string[], signal: AbortSignal, onReady?: () => void): Promise<number> {
-  return runStartCommand({ name: 'gateway', help, start }, args, signal, onReady);
+  return runStartCommand({ name: 'gateway', help: GATEWAY_HELP, start }, args, signal, onReady);
 }
 
 async function start(args: readonly string[]): Promise<() => Promise<void>> {

@@ -10,12 +10,12 @@ import { Pki } from './pki.ts';
 
 const CA_DAYS = 3650;
 
-const flags = {
+export const certificateFlags = {
   dir: literal('tls', 'directory for the CAs and certificates'),
-  days: integer(365, 1, 36_500, `validity period; the default for a CA is ${CA_DAYS}`),
+  days: integer(365, 1, 36_500, `validity period in days; the default for a CA is ${CA_DAYS}`),
 } as const satisfies FlagTable;
 
-const HELP = `usage: roster tls ca [flags]
+export const TLS_HELP = `usage: roster tls ca [flags]
        roster tls member NAME=ADDRESS[,ADDRESS]... [flags]
        roster tls client USER... [flags]
        roster tls renew [NAME...] [flags]
@@ -31,14 +31,14 @@ roster init or roster join. Services reload the files when you overwrite them.
 To replace the CAs, run rotate start, renew, and rotate finish. Copy every
 subdirectory to its host after each of the three steps.
 
-${describeFlags(flags)}
+${describeFlags(certificateFlags)}
 `;
 
 /** Returns the command's standard output. Rejects with a UsageError or RosterError. */
 export async function runTls(args: readonly string[]): Promise<string> {
-  if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return HELP;
-  const { operands, flagArgs } = splitOperands(flags, args);
-  const { values, given } = parseFlags(flags, flagArgs, {});
+  if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return TLS_HELP;
+  const { operands, flagArgs } = splitOperands(certificateFlags, args);
+  const { values, given } = parseFlags(certificateFlags, flagArgs, {});
   const { dir, days } = values;
   const caDays = given.has('days') ? days : CA_DAYS;
   const [command, ...words] = operands;
