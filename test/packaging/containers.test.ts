@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { parse } from 'yaml';
 import { parseCommandBlocks, runPage } from '../docs/pages.ts';
 import { buildHttpServerCommand, findDockerSkipReason, type RunningDocker, startDocker } from '../support/docker.ts';
 import { findExecutable, releaseDir } from '../support/executable.ts';
@@ -18,6 +19,7 @@ import { importNodeImage } from './node-image.ts';
 
 const PAGE = fileURLToPath(new URL('../../docs/deploy.md', import.meta.url));
 const MIGRATION_PAGE = fileURLToPath(new URL('../../docs/from-registrator.md', import.meta.url));
+const EXAMPLE = fileURLToPath(new URL('../../examples/compose-haproxy/compose.yaml', import.meta.url));
 const DOCKERFILE = fileURLToPath(new URL('../../packaging/docker/executable.Dockerfile', import.meta.url));
 const [dockerd, docker, busybox] = [findPeer('dockerd'), findPeer('docker'), findPeer('busybox')];
 const executable = findExecutable();
@@ -126,6 +128,29 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('container imag
       await up('');
       await expect.poll(() => compose('logs', 'consul'), POLL_OPTIONS).toContain("cannot see the host's address");
       await expect.poll(() => queryCatalog('services'), POLL_OPTIONS).toEqual({});
+    } finally {
+      await compose('down', '--volumes', '--timeout', '0');
+    }
+  });
+
+  it('runs the Compose example, in which HAProxy follows a service that is scaled up and down', async (context) => {
+    const { 'docker-compose': program, haproxy } = requirePeers(context, 'docker-compose', 'haproxy');
+    const { services } = parse(await readFile(EXAMPLE, 'utf8'));
+    for (const { image } of [services.haproxy, services.web])
+      await importBaseImage(engine, image, haproxy, busybox!, { includesExecutable: true });
+    const env = { PATH: process.env.PATH, DOCKER_HOST: engine.host, DOCKER_SOCKET: engine.socketPath, HOME: directory };
+    const compose = async (...args: string[]) =>
+      (await promisify(execFile)(program, ['--file', EXAMPLE, ...args], { env })).stdout;
+    const requests = 'for i in 1 2 3 4 5 6; do busybox wget -qO- http://haproxy/ || exit; done';
+    const countResponders = async () =>
+      new Set((await compose('exec', '-T', 'haproxy', 'sh', '-c', requests)).trim().split('\n')).size;
+    try {
+      for (const [count, ...flags] of [[2], [3, '--scale', 'web=3'], [1, '--scale', 'web=1']] as const) {
+        await compose('up', '--detach', ...flags);
+        await expect.poll(countResponders, POLL_OPTIONS).toBe(count);
+      }
+      // Exits with an error while a render or reload is failing.
+      await expect.poll(() => compose('exec', '-T', 'store', 'rosterctl', 'failing'), POLL_OPTIONS).toBeDefined();
     } finally {
       await compose('down', '--volumes', '--timeout', '0');
     }

@@ -5,26 +5,28 @@
 import { execFile } from 'node:child_process';
 import { cp, mkdir, mkdtemp, realpath, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import type { RunningDocker } from '../support/docker.ts';
 
 const run = promisify(execFile);
-const APPLETS = ['sh', 'mkdir', 'chown', 'ls', 'ln', 'cp', 'grep', 'dirname'];
+const APPLETS = ['sh', 'mkdir', 'chown', 'ls', 'ln', 'cp', 'grep', 'dirname', 'hostname', 'httpd', 'sleep'];
 const BYTES_MAX = 1 << 30;
 
-/** Imports an image named `name` that contains the libraries required by `executable`. */
+/** Imports an image named `name` that contains the libraries required by `executable`, and optionally the program. */
 export async function importBaseImage(
   docker: RunningDocker,
   name: string,
   executable: string,
   busybox: string,
+  { includesExecutable = false } = {},
 ): Promise<void> {
   const root = await mkdtemp(join(tmpdir(), 'roster-image-'));
   try {
     for (const path of ['bin', 'usr/bin', 'var/lib', 'tmp']) await mkdir(join(root, path), { recursive: true });
     await cp(busybox, join(root, 'bin/busybox'));
     for (const applet of APPLETS) await symlink('busybox', join(root, 'bin', applet));
+    if (includesExecutable) await cp(executable, join(root, 'usr/bin', basename(executable)));
     const { stdout: libraries } = await run('ldd', [executable]);
     for (const [path] of libraries.matchAll(/\/\S+(?= \()/g)) {
       await mkdir(join(root, dirname(path)), { recursive: true });
