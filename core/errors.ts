@@ -102,6 +102,7 @@ const TABLE = {
   ConditionFailed: [S.FAILED_PRECONDITION, 'condition not met'],
 } as const satisfies Record<string, readonly [GrpcStatus, string]>;
 
+/** Identifies a specific failure, such as `LeaseNotFound`, independently of its message. */
 export type ErrorCode = keyof typeof TABLE;
 
 /**
@@ -118,16 +119,21 @@ export type ErrorKind = 'cancelled' | 'unreachable' | 'refused';
  * that clients see.
  */
 export class RosterError extends Error {
+  /** Distinguishes this class from other errors in logs and stack traces. */
   override name = 'RosterError';
+  /** The specific failure, or `Other` if it has no code of its own. */
   readonly code: ErrorCode | 'Other';
+  /** The gRPC status, one of the values of `GrpcStatus`. */
   readonly status: GrpcStatus;
 
+  /** Creates an error, for example to simulate a failure in a test. */
   constructor(code: ErrorCode | 'Other', status: GrpcStatus, message: string, options?: ErrorOptions) {
     super(message, options);
     this.code = code;
     this.status = status;
   }
 
+  /** Whether the call was canceled, no server was reachable, or the request was rejected. */
   get kind(): ErrorKind {
     if (this.status === GrpcStatus.CANCELLED) return 'cancelled';
     const unreachable = this.status === GrpcStatus.UNAVAILABLE || this.status === GrpcStatus.DEADLINE_EXCEEDED;

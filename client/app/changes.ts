@@ -16,6 +16,7 @@ import { type MirrorUpdate, mirror } from '../mirror/mirror.ts';
 import type { Author } from '../options/authorship.ts';
 import { type Entry, toEntry } from './entry.ts';
 
+/** Options for `RosterClient.watch`. */
 export interface ChangesOptions {
   /** Treat the key as a prefix and watch all keys under it. */
   prefix?: boolean;
@@ -47,6 +48,7 @@ const checkWatch = createOptionNameCheck<ChangesOptions>({
   onFreshness: 'call',
 });
 
+/** Marks a change that follows missed changes. */
 interface GapFlag {
   /**
    * Whether earlier changes to this key may have been missed, because the store compacted them before delivery or was
@@ -66,6 +68,7 @@ export type Change =
       readonly author?: Author;
     });
 
+/** A running watch. Iterate over it with `for await`. Leaving the loop stops the watch. */
 export class Changes implements AsyncIterableIterator<Change> {
   /** Resolves once the start revision is established. No later change will be missed. */
   readonly started: Promise<void>;
@@ -107,10 +110,12 @@ export class Changes implements AsyncIterableIterator<Change> {
     return this.#tracker.freshness;
   }
 
+  /** Waits for the next change. */
   next(): Promise<IteratorResult<Change, void>> {
     return this.#changes.next();
   }
 
+  /** Stops the watch and ends the iteration. */
   return(): Promise<IteratorResult<Change, void>> {
     this.#stop.abort();
     return this.#changes.return();

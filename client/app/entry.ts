@@ -6,9 +6,11 @@ import type { Author } from '../options/authorship.ts';
 
 /** A key-value pair and its metadata. */
 export interface Entry {
+  /** The full key, decoded as UTF-8. In a namespace, it is relative to the namespace's prefix. */
   readonly key: string;
   /** The value as a string. Invalid UTF-8 is replaced with U+FFFD, so use `bytes` for binary data. */
   readonly value: string;
+  /** The value exactly as stored. */
   readonly bytes: Uint8Array;
   /** The store revision at which the value was written. */
   readonly revision: number;

@@ -11,6 +11,7 @@ import type { KeyCalls } from '../kv/key-calls.ts';
 import type { Author } from '../options/authorship.ts';
 import { type Entry, toEntry } from './entry.ts';
 
+/** Options for reading a single value. */
 export interface GetOptions extends CallOptions {
   /**
    * Read the store's state as of this time. Rejects if that state is unavailable: history only goes back to the last
@@ -19,11 +20,13 @@ export interface GetOptions extends CallOptions {
   at?: Date;
 }
 
+/** Options for reads that return entries, such as `getEntry`. */
 export interface EntryOptions extends GetOptions {
   /** Include the write's author, time and reason. */
   authors?: boolean;
 }
 
+/** Options for `RosterClient.history`. */
 export interface HistoryOptions extends CallOptions {
   /** Treat the key as a prefix and include changes to all keys under it. */
   prefix?: boolean;
@@ -35,11 +38,15 @@ export interface HistoryOptions extends CallOptions {
 
 /** A past change, with its author, time and reason. */
 export interface PastChange {
+  /** Whether the key was written or deleted. */
   readonly type: 'put' | 'delete';
+  /** The key that changed. */
   readonly key: string;
+  /** The store revision of the change. */
   readonly revision: number;
   /** Whether the change created the key. */
   readonly created: boolean;
+  /** The change's author, time and reason. */
   readonly author: Author;
 }
 

@@ -5,9 +5,12 @@ import type { PageOptions } from '../kv/pages.ts';
 import type { Entry } from './entry.ts';
 import { buildEntries, type EntryOptions, resolveRevisionAt } from './history.ts';
 
+/** Options for `RosterClient.list`. */
 export type ListOptions = Omit<PageOptions, 'keysOnly'> & EntryOptions;
 
+/** The part of a listing that one request returned. */
 export interface Page {
+  /** The page's entries, in key order. */
   readonly entries: readonly Entry[];
   /** The store revision at which every page is read. A watch can resume after it. */
   readonly revision: number;
@@ -25,7 +28,10 @@ export class Listing implements AsyncIterable<Entry> {
     this.#options = options;
   }
 
-  /** Rejects with the code Compacted if the revision is compacted mid-listing. Restart the listing in that case. */
+  /**
+   * Yields one page per request. Rejects with the code Compacted if the revision is compacted mid-listing. Restart the
+   * listing in that case.
+   */
   async *pages(): AsyncGenerator<Page, void, void> {
     const { at, authors = false, ...options } = this.#options;
     if (at !== undefined) {
@@ -41,6 +47,7 @@ export class Listing implements AsyncIterable<Entry> {
     for await (const { entries } of this.pages()) yield* entries;
   }
 
+  /** Fetches all pages and returns their entries in key order. */
   async toArray(): Promise<Entry[]> {
     const all: Entry[] = [];
     for await (const { entries } of this.pages()) for (const entry of entries) all.push(entry);

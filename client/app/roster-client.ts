@@ -37,6 +37,7 @@ import { type DeleteOptions, deleteText, type PutOptions, putText } from './writ
 
 export const DEFAULT_ENDPOINT = '127.0.0.1:2379';
 
+/** The endpoints, credentials and timeouts of a client. Set either `url` or `endpoints`. */
 export interface ConnectOptions extends Partial<ClientOptions> {
   /** A single endpoint, as in `rosterd/browser`. */
   url?: string;
@@ -93,13 +94,14 @@ export function connect(target: ConnectTarget = DEFAULT_ENDPOINT): RosterClient<
 }
 
 /**
- * Failed calls reject with a RosterError. Its `kind` indicates whether the call was canceled, no server was reachable,
- * or the request was rejected.
+ * The application client, which `connect` returns. Failed calls reject with a RosterError. Its `kind` indicates whether
+ * the call was canceled, no server was reachable, or the request was rejected.
  */
 export class RosterClient<Etcd extends KeyCalls = KeyCalls> implements AsyncDisposable {
   /** The byte-level client, which exposes the full etcd API. It shares this client's connections. */
   readonly etcd: Etcd;
 
+  /** Wraps an existing byte-level client. Most applications call `connect` instead. */
   constructor(etcd: Etcd) {
     this.etcd = etcd;
   }
@@ -110,6 +112,7 @@ export class RosterClient<Etcd extends KeyCalls = KeyCalls> implements AsyncDisp
     return bytes === undefined ? undefined : decodeText(bytes);
   }
 
+  /** Returns the value exactly as stored, or `undefined` if the key does not exist. */
   async getBytes(key: string, options?: GetOptions): Promise<Uint8Array | undefined> {
     checkGet('get', options);
     return (await this.#getKeyValue(key, options))?.value;
@@ -129,7 +132,7 @@ export class RosterClient<Etcd extends KeyCalls = KeyCalls> implements AsyncDisp
     return (await this.etcd.range({ key: keyBytes(validateKey(key)), revision }, callOptions)).kvs[0];
   }
 
-  /** Resolves with the revision of the change. */
+  /** Writes a key, and resolves with the revision of the change. */
   async put(key: string, value: string | Uint8Array, options?: PutOptions): Promise<number> {
     return putText(this.etcd, validateKey(key), value, options);
   }

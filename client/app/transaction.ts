@@ -13,28 +13,36 @@ import { type Entry, toEntry } from './entry.ts';
 
 /** A precondition on the store's state. */
 export interface Condition {
+  /** The underlying etcd comparison. */
   readonly compare: Compare;
 }
 
 /** An operation in a transaction, with its own typed result. */
 export interface Operation<Result> {
+  /** The underlying etcd operation. */
   readonly request: RequestOp;
+  /** Extracts the typed result from etcd's response. */
   readonly resultOf: (response: ResponseOp) => Result;
 }
 
+/** The steps of one branch of a transaction, in order. */
 type Operations = readonly Operation<unknown>[];
 /** The results of the operations, in order. */
 export type Results<Ops extends Operations> = {
   readonly [Index in keyof Ops]: Ops[Index] extends Operation<infer Result> ? Result : never;
 };
 
+/** The conditions and the two branches that `RosterClient.transaction` applies atomically. */
 export interface Transaction<Do extends Operations, Else extends Operations> {
   /** All conditions must hold for `do` to run. With no conditions, `do` always runs. */
   readonly if?: readonly Condition[];
+  /** The operations to run if all conditions hold. */
   readonly do?: Do;
+  /** The operations to run if any condition fails. */
   readonly else?: Else;
 }
 
+/** Whether the conditions held, the store revision, and the results of the branch that ran. */
 export type TransactionResult<Do extends Operations, Else extends Operations> =
   | { readonly succeeded: true; readonly revision: number; readonly results: Results<Do> }
   | { readonly succeeded: false; readonly revision: number; readonly results: Results<Else> };
@@ -59,10 +67,12 @@ export class KeyParts {
     this.#range = { key: keyBytes(name), range_end: '' };
   }
 
+  /** Holds if the key is present, with any value. */
   exists(): Condition {
     return { compare: present(this.#range) };
   }
 
+  /** Holds if the key does not exist. */
   isMissing(): Condition {
     return { compare: absent(this.#range) };
   }
@@ -77,20 +87,23 @@ export class KeyParts {
     return { compare: unchanged(this.#range, revision) };
   }
 
+  /** Reads the value as a string. The result is `undefined` if the key does not exist. */
   get(): Operation<string | undefined> {
     return { request: get(this.#range), resultOf: (response) => extractEntries(response)[0]?.value };
   }
 
+  /** Reads the value along with its revisions and lease. */
   entry(): Operation<Entry | undefined> {
     return { request: get(this.#range), resultOf: (response) => extractEntries(response)[0] };
   }
 
+  /** Writes the key, optionally attached to a lease. */
   put(value: string | Uint8Array, options: { lease?: LeaseReference } = {}): Operation<undefined> {
     checkPut('key().put', options);
     return { request: put(this.#range, encodeValue(value), toLeaseId(options.lease)), resultOf: () => undefined };
   }
 
-  /** The result is the number of deleted keys: 0 or 1. */
+  /** Deletes the key. The result is the number of deleted keys: 0 or 1. */
   delete(): Operation<number> {
     return createDeleteOperation(this.#range);
   }
@@ -104,15 +117,17 @@ export class PrefixParts {
     this.#range = prefixRange(name);
   }
 
+  /** Holds if no key exists under the prefix. */
   isEmpty(): Condition {
     return { compare: absent(this.#range) };
   }
 
+  /** Reads all entries under the prefix, in key order. */
   list(): Operation<Entry[]> {
     return { request: get(this.#range), resultOf: extractEntries };
   }
 
-  /** The result is the number of deleted keys. */
+  /** Deletes all keys under the prefix. The result is the number of deleted keys. */
   delete(): Operation<number> {
     return createDeleteOperation(this.#range);
   }

@@ -13,6 +13,7 @@ import type { KeyCalls } from '../kv/key-calls.ts';
 import { type LeaseReference, toLeaseId } from '../kv/lease-reference.ts';
 import { del, get, keyValueAt, put, unchanged } from '../kv/txn.ts';
 
+/** Options for `RosterClient.put`. Set at most one of `lease` and `ttl`. */
 export interface PutOptions extends CallOptions {
   /** Attaches the key to this lease, so that it is deleted when the lease expires or is revoked. */
   lease?: LeaseReference | Promise<LeaseReference>;
@@ -25,6 +26,7 @@ export interface PutOptions extends CallOptions {
   ifRevision?: number;
 }
 
+/** Options for `RosterClient.delete`. */
 export interface DeleteOptions extends CallOptions {
   /** Treat the key as a prefix and delete all keys under it. */
   prefix?: boolean;

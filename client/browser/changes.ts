@@ -6,6 +6,7 @@ import type { Author } from '../options/authorship.ts';
 import { decodeKey, type Entry, parseAuthorField, toEntry, type WireKeyValue } from './entry.ts';
 import { type HttpTransport, StoreError } from './requests.ts';
 
+/** Options for `BrowserClient.watch`. */
 export interface WatchOptions {
   /** Treat the key as a prefix and watch all keys under it. */
   prefix?: boolean;
@@ -17,6 +18,7 @@ export interface WatchOptions {
   signal?: AbortSignal;
 }
 
+/** Marks a change that follows missed changes. */
 interface GapFlag {
   /**
    * Whether earlier changes to this key may have been missed, because the store compacted them or was restored or

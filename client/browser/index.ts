@@ -11,13 +11,16 @@ export type { Change, WatchOptions } from './changes.ts';
 export type { Entry } from './entry.ts';
 export { type ErrorKind, type RequestOptions, StoreError } from './requests.ts';
 
+/** Options for `connect`. The URL defaults to the page's origin. */
 export interface BrowserOptions extends Partial<ConnectionOptions> {}
 
+/** Options that both `put` and `delete` accept. */
 export interface WriteOptions extends RequestOptions {
   /** A one-line reason, stored with the change. */
   reason?: string;
 }
 
+/** Options for `BrowserClient.put`. */
 export interface PutOptions extends WriteOptions {
   /** Deletes the key after this many seconds, unless it is written again. */
   ttl?: number;
@@ -28,6 +31,7 @@ export interface PutOptions extends WriteOptions {
   ifRevision?: number;
 }
 
+/** Options for `BrowserClient.delete`. */
 export interface DeleteOptions extends WriteOptions {
   /** Treat the key as a prefix and delete all keys under it. */
   prefix?: boolean;
@@ -35,16 +39,19 @@ export interface DeleteOptions extends WriteOptions {
   ifRevision?: number;
 }
 
+/** Options for reading a single value. */
 export interface GetOptions extends RequestOptions {
   /** Read the store's state as of this time. Rejects if that state is unavailable. */
   at?: Date;
 }
 
+/** Options for `getEntry` and `list`. */
 export interface EntryOptions extends GetOptions {
   /** Include the write's author, time and reason. */
   authors?: boolean;
 }
 
+/** Options for `BrowserClient.history`. */
 export interface HistoryOptions extends RequestOptions {
   /** Treat the key as a prefix and include changes to all keys under it. */
   prefix?: boolean;
@@ -52,9 +59,13 @@ export interface HistoryOptions extends RequestOptions {
 
 /** A past change, with its author, time and reason. */
 export interface PastChange {
+  /** Whether the key was written or deleted. */
   readonly type: 'put' | 'delete';
+  /** The key that changed. */
   readonly key: string;
+  /** The store revision of the change. */
   readonly revision: number;
+  /** The change's author, time and reason. */
   readonly author: Author;
 }
 
@@ -101,6 +112,7 @@ export function connect(target: string | BrowserOptions = {}): BrowserClient {
 export class BrowserClient {
   readonly #transport: HttpTransport;
 
+  /** Requires a URL. Most applications call `connect` instead. */
   constructor(options: ConnectionOptions) {
     this.#transport = new HttpTransport(options);
   }
@@ -120,7 +132,7 @@ export class BrowserClient {
     return response === undefined ? undefined : toEntry((await response.json()) as WireKeyValue);
   }
 
-  /** Resolves with the revision of the change. */
+  /** Writes a key, and resolves with the revision of the change. */
   async put(key: string, value: string | Uint8Array, options: PutOptions = {}): Promise<number> {
     checkPut('put', options);
     const { ttl, ifRevision, reason, signal } = options;

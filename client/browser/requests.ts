@@ -2,6 +2,7 @@
 
 import { buildAuthorshipHeaders } from '../options/authorship.ts';
 
+/** Options that every call accepts. */
 export interface RequestOptions {
   /** Cancels the request. */
   signal?: AbortSignal;
@@ -15,14 +16,18 @@ export interface RequestOptions {
  */
 export type ErrorKind = 'cancelled' | 'unreachable' | 'refused';
 
+/** The error that failed calls reject with. */
 export class StoreError extends Error {
+  /** Distinguishes this class from other errors in logs and stack traces. */
   override readonly name = 'StoreError';
+  /** Whether the call was canceled, the store was unreachable, or the request was rejected. */
   readonly kind: ErrorKind;
   /** The store's error code, such as `ConditionFailed`. Empty if there was no response. */
   readonly code: string;
   /** The HTTP status, or 0 if there was no response. */
   readonly status: number;
 
+  /** Creates an error, for example to simulate a failure in a test. */
   constructor(kind: ErrorKind, message: string, details: { code?: string; status?: number; cause?: unknown } = {}) {
     super(message, details.cause === undefined ? {} : { cause: details.cause });
     this.kind = kind;
@@ -31,12 +36,15 @@ export class StoreError extends Error {
   }
 }
 
+/** The address and credentials of a browser client. */
 export interface ConnectionOptions {
   /** The address of a member, such as `https://store.example:2379`. */
   readonly url: string;
   /** A store-issued token or a JWT. */
   readonly token?: string | undefined;
+  /** The user to authenticate as, together with `password`. */
   readonly user?: string | undefined;
+  /** The password of `user`. */
   readonly password?: string | undefined;
   /**
    * Author name sent with every write, such as the current user's name. Recorded as unverified unless the client is

@@ -15,6 +15,7 @@ import { SkippedKeys, warnAboutSkippedKeys } from '../mirror/skipped-keys.ts';
 import { CatalogFeed } from './catalog-feed.ts';
 import { CatalogReader } from './catalog-reader.ts';
 
+/** Options for `RosterClient.resolve`. */
 export interface ResolveOptions extends LiveOptions {
   /** The prefix or prefixes of the agent's layouts. Default: `/services` and `/catalog`. */
   prefix?: string | readonly string[];
@@ -29,6 +30,7 @@ export interface ResolveOptions extends LiveOptions {
   probe?: boolean;
 }
 
+/** Options for `Service.pick`. */
 export interface PickOptions {
   /** Overrides the zone passed to `resolve`. */
   zone?: string;
@@ -54,7 +56,12 @@ export interface ServiceInstance extends Instance {
   readonly address: string;
 }
 
+/**
+ * A live view of a service's available instances, which `RosterClient.resolve` returns. It is an EventEmitter that
+ * emits `change` with each new list, `problem` with an error, and `freshness` when it becomes stale or recovers.
+ */
 export class Service extends Live<readonly ServiceInstance[]> {
+  /** The service name that was passed to `resolve`. */
   readonly name: string;
   /** The prefixes of the layouts, each with a trailing slash. */
   readonly #roots: readonly string[];

@@ -35,6 +35,7 @@ const RELEASED_LAYERS_MAX = 60;
 const SETTLE_MS = 100;
 const FALLBACK_TIMEOUT_MS = 5_000;
 
+/** Options for `RosterClient.config`. */
 export interface ConfigOptions<T = ConfigTree> extends LiveOptions {
   /** A schema from Zod, Valibot, ArkType or any other Standard Schema library. All input values are strings. */
   schema?: StandardSchema<T>;
@@ -85,6 +86,10 @@ type WaitForChange = (signal: AbortSignal) => Promise<void>;
 /** Number of configurations whose reads this process has reported. */
 let reportedConfigCount = 0;
 
+/**
+ * A live configuration object, which `RosterClient.config` returns. It is an EventEmitter that emits `change` with each
+ * new value, `problem` with an error, and `freshness` when it becomes stale or recovers.
+ */
 export class Config<T = ConfigTree> extends Live<T> {
   readonly #client: KeyCalls;
   readonly #prefixes: readonly string[];

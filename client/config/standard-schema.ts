@@ -1,5 +1,6 @@
 /** The Standard Schema interface, implemented by Zod, Valibot, ArkType and others (standardschema.dev, version 1). */
 export interface StandardSchema<Output = unknown> {
+  /** The validator that the schema library provides. */
   readonly '~standard': {
     readonly version: 1;
     readonly vendor: string;
@@ -8,12 +9,16 @@ export interface StandardSchema<Output = unknown> {
   };
 }
 
+/** Either the validated value or the reasons why validation failed. */
 export type SchemaResult<Output> =
   | { readonly value: Output; readonly issues?: undefined }
   | { readonly issues: readonly SchemaIssue[] };
 
+/** One reason why a value failed validation. */
 export interface SchemaIssue {
+  /** The schema library's explanation. */
   readonly message: string;
+  /** The location of the invalid field within the value. */
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
 }
 

@@ -62,6 +62,7 @@ import { WatchHub } from '../watch/watch-hub.ts';
 import { formatDefaultAuthor } from './author-name.ts';
 import { LeaseKeeper } from './lease-keeper.ts';
 
+/** The endpoints, credentials and timeouts of a byte-level client. */
 export interface ClientOptions extends Credentials {
   /** `host:port` addresses, or `http://`, `https://`, `unix://` or `unixs://` URLs. The port defaults to 2379. */
   endpoints: readonly string[];
@@ -74,6 +75,7 @@ export interface ClientOptions extends Credentials {
   dialTimeoutMs?: number;
   /** If set, endpoints without a scheme use TLS. */
   tls?: TlsOptions;
+  /** Keepalive settings and message size limits. */
   connection?: ConnectionOptions;
   /**
    * Author name sent with every write. Roster records it with the timestamp, as unverified unless the client is
@@ -82,6 +84,7 @@ export interface ClientOptions extends Credentials {
   author?: string;
 }
 
+/** The byte-level etcd v3 client, with failover between endpoints. `RosterClient.etcd` returns one. */
 export class Client extends KeyCalls {
   readonly #endpoints: EndpointSet;
   readonly #timeoutMs: number;
@@ -93,6 +96,7 @@ export class Client extends KeyCalls {
   /** Cached metadata for writes that have no reason. */
   readonly #defaultMetadata: RequestMetadata;
 
+  /** Creates a client that connects lazily on its first call. */
   constructor(options: ClientOptions) {
     super();
     this.#options = options;
@@ -212,11 +216,12 @@ export class Client extends KeyCalls {
     await this.#call(rpcs.leaseRevoke, { ID: id }, options);
   }
 
-  /** A TTL of -1 in the response means that the lease does not exist. */
+  /** Returns a lease's remaining TTL and, with `keys`, its keys. A TTL of -1 means that the lease does not exist. */
   leaseTimeToLive(id: bigint, options?: CallTarget & { keys?: boolean }): Promise<LeaseTimeToLiveResponse> {
     return this.#call(rpcs.leaseTimeToLive, { ID: id, keys: options?.keys ?? false }, options);
   }
 
+  /** Lists the IDs of all leases in the store. */
   leases(options?: CallTarget): Promise<LeaseLeasesResponse> {
     return this.#call(rpcs.leaseLeases, {}, options);
   }
@@ -267,7 +272,7 @@ export class Client extends KeyCalls {
 
   // ---- calls
 
-  /** Calls any unary RPC defined in rpcs.ts. */
+  /** Calls any unary RPC, given its descriptor. */
   call<Req extends object, Res extends object>(
     method: ClientRpc<Req, Res>,
     request: Partial<Req>,
@@ -277,7 +282,7 @@ export class Client extends KeyCalls {
   }
 
   /**
-   * Calls any server-streaming RPC defined in rpcs.ts. Yields responses, with no timeout, until the server ends the
+   * Calls any server-streaming RPC, given its descriptor. Yields responses, with no timeout, until the server ends the
    * stream.
    */
   async *answers<Req extends object, Res extends object>(

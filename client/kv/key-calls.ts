@@ -37,7 +37,9 @@ import { DEFAULT_PAGE_SIZE, type PageOptions, readAll, readPages } from './pages
 
 /** A page of the key-value pairs under a prefix, in key order. */
 export interface KeyValuePage {
+  /** The page's key-value pairs. */
   readonly kvs: readonly KeyValue[];
+  /** The store revision at which every page is read. */
   readonly revision: number;
 }
 
@@ -50,6 +52,7 @@ const checkDelete = createOptionNameCheck<CallTarget & { prefix?: boolean }>(
   { txn: ['ifRevision'] },
 );
 
+/** The byte-level operations that are available both on a `Client` and in a namespace. */
 export abstract class KeyCalls implements EtcdClient {
   abstract range(request: Partial<RangeRequest>, options?: CallTarget): Promise<RangeResponse>;
   /** Like `put`, but exposes all request fields. */
@@ -58,15 +61,18 @@ export abstract class KeyCalls implements EtcdClient {
   abstract deleteRange(request: Partial<DeleteRangeRequest>, options?: CallTarget): Promise<DeleteRangeResponse>;
   abstract txn(request: Partial<TxnRequest>, options?: CallTarget): Promise<TxnResponse>;
   abstract compact(revision: number, options?: CallTarget & { physical?: boolean }): Promise<void>;
-  /** Roster's history RPCs (see history/). etcd rejects them with UNIMPLEMENTED. */
+  /** Lists past changes. etcd rejects this call, `authors` and `revisionAt` with UNIMPLEMENTED. */
   abstract changes(request: Partial<ChangesRequest>, options?: CallTarget): Promise<ChangesResponse>;
+  /** Looks up the author, time and reason of the given writes. */
   abstract authors(request: AuthorsRequest, options?: CallTarget): Promise<AuthorsResponse>;
+  /** Finds the store revision at a time, given in milliseconds since the Unix epoch. */
   abstract revisionAt(timeMs: number, options?: CallTarget): Promise<RevisionAtResponse>;
   abstract watch(key: Key, options?: WatchOptions): AsyncIterableIterator<WatchItem>;
   /** Requests a progress notification for this client's watches. If none is lagging, each receives a progress item. */
   abstract requestProgress(): void;
   /** Grants a lease that the caller must renew. */
   abstract leaseGrant(ttlSeconds: number, options?: CallTarget): Promise<LeaseGrantResponse>;
+  /** Ends a lease immediately, which deletes its keys. */
   abstract leaseRevoke(id: bigint, options?: CallTarget): Promise<void>;
   abstract keepLease(ttlSeconds: number, options?: KeepLeaseOptions): Promise<KeptLease>;
   abstract status(endpoint: string, options?: CallOptions): Promise<StatusResponse>;

@@ -13,6 +13,7 @@ const ADAPTIVE_PAGING = { firstPairs: 200, pairsMax: 5_000, targetBytes: 2 * 102
 /** Per-entry overhead of the fields other than the key and value. */
 const ENTRY_OVERHEAD_BYTES = 32;
 
+/** Options for reading a prefix in several requests. */
 export interface PageOptions extends CallOptions {
   /** Maximum number of keys per page. Default 1,000. */
   pageSize?: number;

@@ -65,6 +65,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     return true;
   }
 
+  /** The latest valid value. It remains readable during outages and after `close`. */
   get value(): T {
     return this.#state!.value;
   }
@@ -92,6 +93,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
   /**
    * Resolves with this object once it has a value. If the store cannot provide a value, falls back to the snapshot
    * file, and rejects if that fails too.
+   * @internal
    */
   async start(): Promise<this> {
     const first = new Promise<void>((resolve, reject) => {
@@ -107,6 +109,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     return this;
   }
 
+  /** Yields the current value, then the latest value after each change. */
   async *[Symbol.asyncIterator](): AsyncGenerator<T, void, void> {
     let seen: T | undefined;
     for (let isFirst = true; !this.#stop.signal.aborted; isFirst = false) {

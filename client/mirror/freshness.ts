@@ -14,8 +14,13 @@ export const STALE_AFTER_MS = 3_000;
 /** Three missed heartbeats. This catches a reader that has stopped without an error. */
 export const CONFIRMATION_TTL_MS = 12_000;
 
+/** Why the store has not confirmed that the data is current. */
 export type StaleCause = 'starting' | 'unreachable' | 'no-leader' | 'rejected' | 'lagging' | 'failed';
 
+/**
+ * Whether the store has recently confirmed that the data is current. Data becomes stale 3 seconds after a failure, or
+ * after 12 seconds without a confirmation.
+ */
 export type Freshness =
   | { readonly state: 'current'; readonly confirmedAt: Date }
   | {

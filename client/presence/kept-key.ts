@@ -7,7 +7,12 @@ import type { DesiredKeys } from './lease-writer.ts';
 
 const checkKeepOptions = createOptionNameCheck<KeepOptions>(KEEP_NAMES);
 
+/**
+ * A key that exists for as long as this process runs, which `RosterClient.keep` returns. It is an EventEmitter that
+ * emits `written` whenever the key has been stored, and `problem` with an error if that fails.
+ */
 export class KeptKey extends KeptKeys {
+  /** The key that was passed to `keep`. */
   readonly key: string;
   protected override readonly title: string;
   #value: Uint8Array;

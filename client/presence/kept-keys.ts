@@ -23,6 +23,7 @@ export interface KeptEvents {
   written: [];
 }
 
+/** Options for `RosterClient.keep`. */
 export interface KeepOptions {
   /** The key expires this many seconds after the process dies. Default 15. */
   ttlSeconds?: number;
@@ -96,6 +97,7 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
   /**
    * Resolves once the keys are stored. Also resolves if the store is unreachable or overloaded, in which case the keys
    * are written when it recovers. Closes and rejects if the store rejects the keys.
+   * @internal
    */
   async start(): Promise<this> {
     try {

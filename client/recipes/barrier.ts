@@ -17,6 +17,7 @@ export class Gate {
   readonly #client: EtcdClient;
   readonly #key: string;
 
+  /** Uses `name` as the gate's key. A gate is open until it is first shut. */
   constructor(client: AnyClient, name: string) {
     this.#client = toEtcdClient(client);
     this.#key = toRecipeName(name);
@@ -48,6 +49,7 @@ export class Gate {
   }
 }
 
+/** Options for `meet`. */
 export interface MeetingOptions extends CallOptions {
   /** A participant is considered gone after this many seconds without a lease renewal. Default 10. */
   ttlSeconds?: number;

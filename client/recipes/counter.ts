@@ -4,6 +4,7 @@ import type { AnyClient } from '../kv/api.ts';
 import { toEtcdClient, toRecipeName } from './any-client.ts';
 import { type AtomicallyOptions, atomically, type Memory } from './stm.ts';
 
+/** A distributed integer that is updated atomically and stored as a decimal string. */
 export class Counter {
   readonly #client: AnyClient;
   readonly #key: string;
@@ -36,6 +37,7 @@ export class Counter {
     );
   }
 
+  /** Reads the current value. */
   get(options?: AtomicallyOptions): Promise<number> {
     return atomically(this.#client, (memory) => this.#read(memory), options);
   }

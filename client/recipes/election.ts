@@ -19,6 +19,7 @@ import { created, put } from '../kv/txn.ts';
 import { toEtcdClient, toRecipeName } from './any-client.ts';
 import { joinQueue, readQueueHead, waitOnLease, waitUntilFirst } from './wait-queue.ts';
 
+/** Options for `campaign` and `lead`. */
 export interface CampaignOptions extends CallOptions {
   /** The next candidate takes over after this many seconds without a lease renewal. Default 10. */
   ttlSeconds?: number;
@@ -26,6 +27,7 @@ export interface CampaignOptions extends CallOptions {
 
 /** A handle held by the elected leader. */
 export interface Leadership {
+  /** The leader's key under `<name>/`, which holds its proclaimed value. */
   readonly key: string;
   /** Fencing token that increases with each new leader. */
   readonly revision: number;

@@ -18,6 +18,7 @@ import {
   waitUntilFirst,
 } from './wait-queue.ts';
 
+/** Options for acquiring any kind of lock. */
 export interface LockOptions extends CallOptions {
   /** The lock passes to the next waiter after this many seconds without a lease renewal. Default 10. */
   ttlSeconds?: number;
@@ -41,6 +42,7 @@ export interface HeldLock extends AsyncDisposable {
    * until the next timers fire.
    */
   readonly lost: AbortSignal;
+  /** Gives up the lock, so that the next waiter acquires it. */
   release(): Promise<void>;
 }
 

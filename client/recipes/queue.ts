@@ -18,10 +18,12 @@ const RANDOM_SUFFIX_BYTES = 8;
 /** Maximum number of items that a consumer tries per read, in case other consumers take the first ones. */
 const CANDIDATES_MAX = 16;
 
+/** A FIFO queue that delivers each item at most once. To survive consumer crashes, use a `WorkQueue`. */
 export class Queue {
   readonly #client: EtcdClient;
   readonly #prefix: string;
 
+  /** Stores the items under `<name>/`. */
   constructor(client: AnyClient, name: string) {
     this.#client = toEtcdClient(client);
     this.#prefix = `${toRecipeName(name)}/`;

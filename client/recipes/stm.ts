@@ -15,15 +15,19 @@ import { toEtcdClient } from './any-client.ts';
 
 /** The read/write interface passed to the `atomically` callback. */
 export interface Memory {
+  /** Reads a key at the transaction's revision, taking the transaction's own writes into account. */
   get(key: Key): Promise<Uint8Array | undefined>;
   /** Like `get`, but decodes the value as UTF-8. */
   getText(key: Key): Promise<string | undefined>;
+  /** Writes a key when the transaction commits. */
   put(key: Key, value: string | Uint8Array): void;
+  /** Deletes a key when the transaction commits. */
   delete(key: Key): void;
 }
 
+/** Options for `atomically` and `Counter`, which retry on conflicts. */
 export interface AtomicallyOptions extends CallOptions {
-  /** Default 100. */
+  /** How many times to try before rejecting with ABORTED. Default 100. */
   attemptsMax?: number;
 }
 

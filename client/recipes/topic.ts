@@ -8,12 +8,13 @@ import type { AnyClient, CallOptions } from '../kv/api.ts';
 import { checkCallOptionNames, checkSignal } from '../kv/call-options.ts';
 import { toEtcdClient } from './any-client.ts';
 
+/** A message from `subscribe`, or a `gap` if messages before `revision` may have been lost to compaction. */
 export type TopicItem =
   | { readonly kind: 'message'; readonly revision: number; readonly value: Uint8Array; readonly text: string }
   /** Messages before `revision` may be missing, because they were compacted. */
   | { readonly kind: 'gap'; readonly revision: number };
 
-/** Resolves with the message's revision. */
+/** Sends a message to the topic's subscribers, and resolves with the message's revision. */
 export async function publish(
   client: AnyClient,
   topic: string,

@@ -18,6 +18,7 @@ import { toEtcdClient, toRecipeName } from './any-client.ts';
 import { appendItem } from './queue.ts';
 import { createLeaseSignal } from './wait-queue.ts';
 
+/** Options for the `WorkQueue` constructor. */
 export interface WorkQueueOptions {
   /** A worker's items become available to other workers after this many seconds without a lease renewal. Default 10. */
   ttlSeconds?: number;
@@ -25,8 +26,11 @@ export interface WorkQueueOptions {
 
 /** An item that this worker has claimed. */
 export interface Job {
+  /** The ID that `WorkQueue.put` returned for the item. */
   readonly id: string;
+  /** The payload, decoded as UTF-8. */
   readonly value: string;
+  /** The payload exactly as stored. */
   readonly bytes: Uint8Array;
   /** Fires when the claim is lost, before another worker can get the item. Stop processing at that point. */
   readonly lost: AbortSignal;
@@ -54,6 +58,7 @@ const checkPutOptions = createOptionNameCheck<CallTarget & { priority?: number }
   ...CALL_OPTION_NAMES,
 });
 
+/** A priority queue whose items remain stored until a worker marks them as done, even if workers crash. */
 export class WorkQueue implements AsyncDisposable {
   readonly #client: EtcdClient;
   readonly #name: string;
@@ -63,6 +68,7 @@ export class WorkQueue implements AsyncDisposable {
   readonly #closing = new AbortController();
   #lease: Promise<KeptLease> | undefined;
 
+  /** Stores the items under `<name>/items/` and the workers' claims under `<name>/claims/`. */
   constructor(client: AnyClient, name: string, options: WorkQueueOptions = {}) {
     this.#client = toEtcdClient(client);
     this.#name = toRecipeName(name);

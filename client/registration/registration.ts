@@ -36,6 +36,7 @@ import { OwnMarker } from './own-marker.ts';
 
 /** The fields that can be updated while the instance is registered. */
 export interface InstanceDetails {
+  /** Free-form strings by which clients can select instances. */
   tags?: readonly string[];
   /** Arbitrary metadata for clients, such as `zone`. */
   attrs?: Readonly<Record<string, string | number | boolean>>;
@@ -43,7 +44,9 @@ export interface InstanceDetails {
   weight?: number;
 }
 
+/** Options for `RosterClient.register`. */
 export interface RegisterOptions extends InstanceDetails, KeepOptions {
+  /** The port at which clients reach this application, from 1 to 65535. */
   port: number;
   /**
    * The IP address at which clients reach this application. Defaults to the host address that `roster registrator`
@@ -52,6 +55,7 @@ export interface RegisterOptions extends InstanceDetails, KeepOptions {
   address?: string;
   /** Unique among the instances of the service. Default: `<hostname>:<service>:<port>`. */
   id?: string;
+  /** The transport that the port uses. Default: `tcp`. */
   protocol?: Protocol;
   /**
    * The keys that this application reads, which helps operators trace the cause of a change. A trailing `/` covers all
@@ -89,8 +93,14 @@ const checkRegisterOptions = createOptionNameCheck<RegisterOptions>(
 
 type Layout = readonly [name: InstanceLayout, prefix: string];
 
+/**
+ * This application's service instance, which `RosterClient.register` returns. It is an EventEmitter that emits
+ * `written` whenever the instance has been stored, and `problem` with an error if that fails.
+ */
 export class Registration extends KeptKeys {
+  /** The service name that was passed to `register`. */
   readonly name: string;
+  /** The instance ID, which is unique within the service. */
   readonly id: string;
   protected override readonly title: string;
   readonly #options: RegisterOptions;
@@ -134,6 +144,7 @@ export class Registration extends KeptKeys {
     return this;
   }
 
+  /** Deregisters the instance and stops renewing its lease. */
   override async close(): Promise<void> {
     await Promise.all([super.close(), this.#reads?.close()]);
   }

@@ -47,16 +47,15 @@ const TRANSIENT_ERROR_STATUSES: ReadonlyMap<string, GrpcStatus> = new Map([
   ['raft: stopped', GrpcStatus.UNAVAILABLE],
 ]);
 
-/** Connection settings other than TLS. */
+/** Settings for the HTTP/2 connection to each endpoint. */
 export interface ConnectionOptions {
-  /**
-   * The keepalive ping interval on an idle connection (at least 10 s, because servers reject more frequent pings), and
-   * the timeout for the acknowledgment.
-   */
+  /** The keepalive ping interval on an idle connection. At least 10 s, because servers reject more frequent pings. */
   keepaliveTimeMs?: number;
+  /** How long to wait for the acknowledgment of a keepalive ping. */
   keepaliveTimeoutMs?: number;
-  /** Message size limits. Unlimited by default. */
+  /** The size limit for a request message. Unlimited by default. */
   sendBytesMax?: number;
+  /** The size limit for a response message. Unlimited by default. */
   receiveBytesMax?: number;
   /** Caps the combined memory use of large responses. */
   responseBudget?: ResponseBudget;

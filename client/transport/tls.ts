@@ -13,6 +13,7 @@ import nodeTls, {
 import { isDeepStrictEqual } from 'node:util';
 import { buildTlsOptions, checkPem, type Pem } from '../../lib/host/pem.ts';
 
+/** The certificates and verification settings for encrypted connections. */
 export interface TlsOptions extends Pem {
   /** Accepts any certificate. For testing only, because it offers no protection against impersonation. */
   insecureSkipVerify?: boolean;

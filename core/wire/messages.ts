@@ -24,8 +24,10 @@ import {
 
 // ---- mvccpb
 
+/** The kind of an `Event`: `EventType.values.PUT` or `EventType.values.DELETE`. */
 export const EventType = { name: 'mvccpb.Event.EventType', values: { PUT: 0, DELETE: 1 } } as const satisfies EnumType;
 
+/** A stored key with its value, revisions, version and lease. */
 export const KeyValue = message('mvccpb.KeyValue', {
   key: key(1),
   create_revision: revision(2),
@@ -36,6 +38,7 @@ export const KeyValue = message('mvccpb.KeyValue', {
 });
 export type KeyValue = Decoded<typeof KeyValue>;
 
+/** A put or deletion that a watch reports. */
 export const Event = message('mvccpb.Event', {
   type: enumeration(1, EventType),
   kv: sub(2, () => KeyValue),
@@ -45,6 +48,7 @@ export type Event = Decoded<typeof Event>;
 
 // ---- etcdserverpb: common
 
+/** The cluster ID, member ID, store revision and Raft term that accompany a response. */
 export const ResponseHeader = message('etcdserverpb.ResponseHeader', {
   cluster_id: uint64(1),
   member_id: uint64(2),
@@ -55,15 +59,18 @@ export type ResponseHeader = Decoded<typeof ResponseHeader>;
 
 // ---- etcdserverpb: KV
 
+/** The sort direction of a `RangeRequest`, as in `SortOrder.values.DESCEND`. */
 export const SortOrder = {
   name: 'etcdserverpb.RangeRequest.SortOrder',
   values: { NONE: 0, ASCEND: 1, DESCEND: 2 },
 } as const satisfies EnumType;
+/** The field that a `RangeRequest` sorts by, as in `SortTarget.values.KEY`. */
 export const SortTarget = {
   name: 'etcdserverpb.RangeRequest.SortTarget',
   values: { KEY: 0, VERSION: 1, CREATE: 2, MOD: 3, VALUE: 4 },
 } as const satisfies EnumType;
 
+/** Reads a key or a range, with an optional limit, revision, sort order and filters. */
 export const RangeRequest = message('etcdserverpb.RangeRequest', {
   key: key(1),
   range_end: key(2),
@@ -81,6 +88,7 @@ export const RangeRequest = message('etcdserverpb.RangeRequest', {
 });
 export type RangeRequest = Decoded<typeof RangeRequest>;
 
+/** The matching key-value pairs, their total count, and whether the limit left any out. */
 export const RangeResponse = message('etcdserverpb.RangeResponse', {
   header: sub(1, () => ResponseHeader),
   kvs: repeated(sub(2, () => KeyValue)),
@@ -95,6 +103,7 @@ export const RangeStreamResponse = message('etcdserverpb.RangeStreamResponse', {
 });
 export type RangeStreamResponse = Decoded<typeof RangeStreamResponse>;
 
+/** Writes one key, optionally attached to a lease. */
 export const PutRequest = message('etcdserverpb.PutRequest', {
   key: key(1),
   value: bytes(2),
@@ -105,6 +114,7 @@ export const PutRequest = message('etcdserverpb.PutRequest', {
 });
 export type PutRequest = Decoded<typeof PutRequest>;
 
+/** The revision of a write and, if requested, the previous value. */
 export const PutResponse = message('etcdserverpb.PutResponse', {
   header: sub(1, () => ResponseHeader),
   prev_kv: sub(2, () => KeyValue),
@@ -118,6 +128,7 @@ export const DeleteRangeRequest = message('etcdserverpb.DeleteRangeRequest', {
 });
 export type DeleteRangeRequest = Decoded<typeof DeleteRangeRequest>;
 
+/** The number of deleted keys and, if requested, their previous values. */
 export const DeleteRangeResponse = message('etcdserverpb.DeleteRangeResponse', {
   header: sub(1, () => ResponseHeader),
   deleted: revision(2),
@@ -125,7 +136,7 @@ export const DeleteRangeResponse = message('etcdserverpb.DeleteRangeResponse', {
 });
 export type DeleteRangeResponse = Decoded<typeof DeleteRangeResponse>;
 
-/** At most one member is set. Declared by hand, because the type is recursive. */
+/** One operation in a transaction. At most one field is set. Declared by hand, because the type is recursive. */
 export interface RequestOp {
   request_range?: RangeRequest | undefined;
   request_put?: PutRequest | undefined;
@@ -151,7 +162,7 @@ export const RequestOp: MessageType<RequestOp> = message('etcdserverpb.RequestOp
   ),
 });
 
-/** At most one member is set. */
+/** The result of one operation in a transaction. At most one field is set. */
 export interface ResponseOp {
   response_range?: RangeResponse | undefined;
   response_put?: PutResponse | undefined;
@@ -177,15 +188,18 @@ export const ResponseOp: MessageType<ResponseOp> = message('etcdserverpb.Respons
   ),
 });
 
+/** The operator of a `Compare`, as in `CompareResult.values.EQUAL`. */
 export const CompareResult = {
   name: 'etcdserverpb.Compare.CompareResult',
   values: { EQUAL: 0, GREATER: 1, LESS: 2, NOT_EQUAL: 3 },
 } as const satisfies EnumType;
+/** The field that a `Compare` tests, as in `CompareTarget.values.MOD`. */
 export const CompareTarget = {
   name: 'etcdserverpb.Compare.CompareTarget',
   values: { VERSION: 0, CREATE: 1, MOD: 2, VALUE: 3, LEASE: 4 },
 } as const satisfies EnumType;
 
+/** A transaction's condition on the value, version, revisions or lease of a key or range. */
 export const Compare = message('etcdserverpb.Compare', {
   result: enumeration(1, CompareResult),
   target: enumeration(2, CompareTarget),
@@ -199,6 +213,7 @@ export const Compare = message('etcdserverpb.Compare', {
 });
 export type Compare = Decoded<typeof Compare>;
 
+/** Conditions, with the operations to run atomically on success and on failure. */
 export interface TxnRequest {
   compare: Compare[];
   success: RequestOp[];
@@ -210,6 +225,7 @@ export const TxnRequest: MessageType<TxnRequest> = message('etcdserverpb.TxnRequ
   failure: repeated(sub(3, () => RequestOp)),
 });
 
+/** Whether a transaction's conditions held, and the results of the operations that ran. */
 export interface TxnResponse {
   header?: ResponseHeader | undefined;
   succeeded: boolean;
@@ -232,6 +248,7 @@ export type CompactionResponse = Decoded<typeof CompactionResponse>;
 
 // ---- etcdserverpb: Watch
 
+/** The events that a watch omits: `FilterType.values.NOPUT` or `FilterType.values.NODELETE`. */
 export const FilterType = {
   name: 'etcdserverpb.WatchCreateRequest.FilterType',
   values: { NOPUT: 0, NODELETE: 1 },
@@ -288,6 +305,7 @@ export type WatchResponse = Decoded<typeof WatchResponse>;
 export const LeaseGrantRequest = message('etcdserverpb.LeaseGrantRequest', { TTL: int64(1), ID: int64(2) });
 export type LeaseGrantRequest = Decoded<typeof LeaseGrantRequest>;
 
+/** The ID of a new lease and its TTL in seconds. */
 export const LeaseGrantResponse = message('etcdserverpb.LeaseGrantResponse', {
   header: sub(1, () => ResponseHeader),
   ID: int64(2),
@@ -307,6 +325,7 @@ export type LeaseRevokeResponse = Decoded<typeof LeaseRevokeResponse>;
 export const LeaseKeepAliveRequest = message('etcdserverpb.LeaseKeepAliveRequest', { ID: int64(1) });
 export type LeaseKeepAliveRequest = Decoded<typeof LeaseKeepAliveRequest>;
 
+/** The TTL of a renewed lease in seconds, or 0 if the lease does not exist. */
 export const LeaseKeepAliveResponse = message('etcdserverpb.LeaseKeepAliveResponse', {
   header: sub(1, () => ResponseHeader),
   ID: int64(2),
@@ -317,6 +336,7 @@ export type LeaseKeepAliveResponse = Decoded<typeof LeaseKeepAliveResponse>;
 export const LeaseTimeToLiveRequest = message('etcdserverpb.LeaseTimeToLiveRequest', { ID: int64(1), keys: bool(2) });
 export type LeaseTimeToLiveRequest = Decoded<typeof LeaseTimeToLiveRequest>;
 
+/** A lease's remaining and granted TTL and, if requested, its keys. */
 export const LeaseTimeToLiveResponse = message('etcdserverpb.LeaseTimeToLiveResponse', {
   header: sub(1, () => ResponseHeader),
   ID: int64(2),
@@ -332,6 +352,7 @@ export type LeaseLeasesRequest = Decoded<typeof LeaseLeasesRequest>;
 export const LeaseStatus = message('etcdserverpb.LeaseStatus', { ID: int64(1) });
 export type LeaseStatus = Decoded<typeof LeaseStatus>;
 
+/** The IDs of all leases. */
 export const LeaseLeasesResponse = message('etcdserverpb.LeaseLeasesResponse', {
   header: sub(1, () => ResponseHeader),
   leases: repeated(sub(2, () => LeaseStatus)),
@@ -340,6 +361,7 @@ export type LeaseLeasesResponse = Decoded<typeof LeaseLeasesResponse>;
 
 // ---- etcdserverpb: Cluster and Maintenance
 
+/** A cluster member's ID, name and URLs, and whether it is a learner. */
 export const Member = message('etcdserverpb.Member', {
   ID: uint64(1),
   name: string(2),
@@ -352,6 +374,7 @@ export type Member = Decoded<typeof Member>;
 export const MemberListRequest = message('etcdserverpb.MemberListRequest', { linearizable: bool(1) });
 export type MemberListRequest = Decoded<typeof MemberListRequest>;
 
+/** The current cluster membership. */
 export const MemberListResponse = message('etcdserverpb.MemberListResponse', {
   header: sub(1, () => ResponseHeader),
   members: repeated(sub(2, () => Member)),
@@ -413,6 +436,7 @@ export const RosterStatus = message('roster.Status', {
 });
 export type RosterStatus = Decoded<typeof RosterStatus>;
 
+/** A member's version, database size, leader and Raft progress. */
 export const StatusResponse = message('etcdserverpb.StatusResponse', {
   header: sub(1, () => ResponseHeader),
   version: string(2),
@@ -506,6 +530,7 @@ export const AlarmRequest = message('etcdserverpb.AlarmRequest', {
 });
 export type AlarmRequest = Decoded<typeof AlarmRequest>;
 
+/** An active alarm, with the ID of the member that raised it. */
 export const AlarmMember = message('etcdserverpb.AlarmMember', {
   memberID: uint64(1),
   alarm: enumeration(2, AlarmType),

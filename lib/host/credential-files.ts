@@ -10,10 +10,13 @@ import { toErrorMessage } from './log.ts';
 import { checkPem, type Pem } from './pem.ts';
 
 const PEM_FIELDS = ['ca', 'cert', 'key'] as const;
+/** The CA certificates, the client certificate, or its private key. */
 type PemField = (typeof PEM_FIELDS)[number];
 
+/** The paths of the PEM files to read. Missing and empty paths are skipped. */
 export type TlsPaths = { readonly [Field in PemField]?: string | undefined };
 
+/** Options for credentials that are reread from files. */
 export interface ReloadOptions {
   /**
    * Called once per problem when the files have become unusable, for example halfway through a renewal. The previous

@@ -3,11 +3,13 @@ import { createSecureContext } from 'node:tls';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { buildTrustOptions, type TrustOptions } from './trust-anchors.ts';
 
+/** The certificates and private key for a TLS connection. */
 export interface Pem {
   /** PEM-encoded CAs that may sign the server's certificate. Defaults to the system CAs. */
   ca?: string | Uint8Array;
-  /** PEM-encoded client certificate and key. Set both or neither. */
+  /** PEM-encoded client certificate. Set both `cert` and `key`, or neither. */
   cert?: string | Uint8Array;
+  /** PEM-encoded private key of the client certificate. */
   key?: string | Uint8Array;
   /** Called for each new connection. The result replaces `ca`, `cert` and `key`. */
   reload?: () => Pem;

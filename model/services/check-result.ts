@@ -2,12 +2,18 @@
 import { isObject, isOneOf, isString } from '../json.ts';
 
 export const CHECK_STATUSES = ['passing', 'warning', 'critical'] as const;
+/** The outcome of a health check, in Consul's terms. */
 export type CheckStatus = (typeof CHECK_STATUSES)[number];
 
+/** The stored state of a node or instance health check. */
 export interface CheckResult {
+  /** Identifies the check, like Consul's `CheckID`. */
   readonly id: string;
+  /** The check's display name. */
   readonly name: string;
+  /** The check's latest outcome. */
   readonly status: CheckStatus;
+  /** Free-form text for operators. */
   readonly notes: string;
   /** The output when the check entered this status. */
   readonly output: string;

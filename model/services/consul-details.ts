@@ -4,6 +4,7 @@ import { type CheckResult, readCheckResults } from './check-result.ts';
 
 export const CONSUL_WEIGHT_MAX = 65_535;
 
+/** The parts of a Consul registration that the other fields of an instance cannot express. */
 export interface ConsulDetails {
   /** The ID as registered, which is unique only per node. */
   readonly id: string;
@@ -19,7 +20,9 @@ export interface ConsulDetails {
   readonly meta: Readonly<Record<string, string>>;
   /** The weight while a check is in the warning state. */
   readonly warningWeight: number;
+  /** Set if the registration had Consul's `EnableTagOverride` option. */
   readonly enableTagOverride?: true | undefined;
+  /** The result of each of the instance's health checks. */
   readonly checks: readonly CheckResult[];
   /** The reason for maintenance mode. */
   readonly reason?: string | undefined;

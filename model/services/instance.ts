@@ -6,6 +6,7 @@ import { type ConsulDetails, readConsulDetails } from './consul-details.ts';
 import { isInstanceAddress } from './ip-address.ts';
 
 export const PROTOCOLS = ['tcp', 'udp', 'sctp'] as const;
+/** The transport that an instance's port uses. */
 export type Protocol = (typeof PROTOCOLS)[number];
 
 const STATES = ['starting', 'up', 'failing', 'draining', 'maintenance'] as const;
@@ -20,7 +21,9 @@ export type ServiceState = (typeof STATES)[number];
 
 const PORT_MAX = 65_535;
 
+/** One copy of a service, as recorded in the store. */
 export interface Instance {
+  /** The name of the service that the instance belongs to. */
   readonly name: string;
   /** Unique within the service. */
   readonly id: string;
@@ -30,10 +33,15 @@ export interface Instance {
   readonly ip: string;
   /** 0 if the instance has no port. */
   readonly port: number;
+  /** The transport that the port uses. */
   readonly protocol: Protocol;
+  /** Only an instance that is `up` receives traffic. */
   readonly state: ServiceState;
+  /** The instance's relative share of traffic. An instance with weight 0 receives none. */
   readonly weight: number;
+  /** Free-form strings by which clients can select instances. */
   readonly tags: readonly string[];
+  /** Arbitrary metadata, such as `zone`. */
   readonly attrs: Readonly<Record<string, string>>;
   /** Additional endpoints (`ip:port`), keyed by a tag such as `lan`. */
   readonly addresses: Readonly<Record<string, string>>;
@@ -47,9 +55,11 @@ export interface Instance {
 export interface HostHealth {
   /** The state that the instance would have without these checks. */
   readonly state: ServiceState;
+  /** The result of each node-level check. */
   readonly checks: readonly HostCheck[];
 }
 
+/** The result of a node-level check. */
 export type HostCheck = CheckResult;
 
 /** An instance as supplied by its writer. The weight is derived from the state and the `weight` attribute. */

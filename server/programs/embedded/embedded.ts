@@ -20,22 +20,27 @@ const CLUSTER_TIMING_FLAGS: Flags = { 'heartbeat-interval': 20, 'election-timeou
 /** `roster serve` flags without the leading dashes, such as `{ 'max-txn-ops': 500 }`. */
 export type Flags = Readonly<Record<string, string | number | boolean>>;
 
+/** Options for `startNode`. */
 export interface NodeOptions {
   /** The data directory, or `:memory:` (the default) to persist nothing. */
   dataDir?: string;
   /** The client port. Defaults to any free port. */
   port?: number;
+  /** Additional `roster serve` flags for the member. */
   flags?: Flags;
 }
 
+/** Options for `startCluster`. */
 export interface ClusterOptions {
   /** Number of members. Default 3. */
   size?: number;
+  /** Additional `roster serve` flags for every member. */
   flags?: Flags;
 }
 
 /** A running member. */
 export interface EmbeddedNode extends AsyncDisposable {
+  /** The member name: `default` for a single member, or `m1`, `m2` and so on in a cluster. */
   readonly name: string;
   /** The client endpoint, as `127.0.0.1:port`. */
   readonly endpoint: string;
@@ -45,8 +50,11 @@ export interface EmbeddedNode extends AsyncDisposable {
 
 /** A running in-memory cluster. */
 export interface EmbeddedCluster extends AsyncDisposable {
+  /** The individual members. Stop one to test failover. */
   readonly members: readonly EmbeddedNode[];
+  /** The client endpoint of each member, to pass to `connect`. */
   readonly endpoints: readonly string[];
+  /** Stops all members. Their data is lost. */
   stop(): Promise<void>;
 }
 
