@@ -45,7 +45,7 @@ export interface MonitoredRenderer {
 const LATENCY_BUCKETS = [0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300];
 
 export class Monitor {
-  readonly #registry = new Registry();
+  readonly registry = new Registry();
   readonly #runs: Counter;
   readonly #writes: Counter;
   readonly #reloads: Counter<'result'>;
@@ -62,7 +62,7 @@ export class Monitor {
   #hasProcessMetrics = false;
 
   constructor() {
-    const registers = [this.#registry];
+    const registers = [this.registry];
     const metricOptions = <T extends string>(name: string, help: string, labelNames: T[] = []) => ({
       name: `roster_confd_${name}`,
       help,
@@ -199,7 +199,7 @@ export class Monitor {
     const listener = await listenHttp(handler, parseListenFlag(address), { allowedHosts }).catch((error: unknown) => {
       throw new UsageError(`--listen: ${toErrorMessage(error)}`);
     });
-    if (!this.#hasProcessMetrics) collectDefaultMetrics({ register: this.#registry });
+    if (!this.#hasProcessMetrics) collectDefaultMetrics({ register: this.registry });
     this.#hasProcessMetrics = true;
     return listener;
   }
@@ -231,7 +231,7 @@ export class Monitor {
 
   async #serveMetrics(): Promise<Reply> {
     const readers = formatFreshnessMetrics(this.#getReaders()) + formatHoldMetrics(this.#renderer?.holds ?? []);
-    return { type: this.#registry.contentType, body: `${await this.#registry.metrics()}\n${readers}` };
+    return { type: this.registry.contentType, body: `${await this.registry.metrics()}\n${readers}` };
   }
 
   #serveReadiness(): Reply {

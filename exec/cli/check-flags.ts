@@ -18,12 +18,12 @@ export function addCheckFlags(command: Command): Command {
     .option('--check-grpc', 'check the gRPC health service')
     .option(
       '--check-interval <time>',
-      `health check interval (default: ${CHECK_DEFAULTS.intervalMs}ms)`,
+      `time between health checks (default: ${CHECK_DEFAULTS.intervalMs}ms)`,
       parseCheckDuration,
     )
     .option(
       '--check-timeout <time>',
-      `health check timeout (default: ${CHECK_DEFAULTS.timeoutMs / 1_000}s)`,
+      `time after which a health check fails (default: ${CHECK_DEFAULTS.timeoutMs / 1_000}s)`,
       parseCheckDuration,
     );
 }

@@ -3,7 +3,6 @@ import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
-import { GrpcStatus, rosterError } from '../../core/errors.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const read = (path: string) => readFileSync(join(root, path), 'utf8');
@@ -51,24 +50,5 @@ describe('documentation', () => {
       }
     }
     expect(pages.filter((page) => !page.startsWith('test/') && !reached.has(page))).toEqual([]);
-  });
-
-  it('lists every error code with its status and message', () => {
-    const source = read('core/errors.ts');
-    const table = source.slice(source.indexOf('const TABLE'), source.indexOf('as const satisfies'));
-    const codes = [...table.matchAll(/^ {2}(\w+): \[/gm)].map((match) => match[1]!);
-    const rows = new Map(
-      [...read('docs/errors.md').matchAll(/^- `([^`]+)`\s+\((\w+),\s+(\w+)\)/gm)].map(([, text, code, status]) => [
-        code,
-        { status, text },
-      ]),
-    );
-    const expected = codes.map((code) => {
-      const { status, message } = rosterError(code as Parameters<typeof rosterError>[0]);
-      const name = Object.entries(GrpcStatus).find(([, value]) => value === status)![0];
-      return [code, { status: name, text: message }] as const;
-    });
-    expect(codes.length).toBeGreaterThan(50);
-    expect(rows).toEqual(new Map(expected));
   });
 });

@@ -20,6 +20,7 @@ export class ClientRequests {
     createPlainMetrics(registry).counter(
       'etcd_server_client_requests_total',
       'The total number of client requests per client version.',
+      ['type', 'client_api_version'],
       () =>
         [...this.#counts].flatMap(([client_api_version, { unary, stream }]) => [
           ...(unary > 0 ? [{ labels: { type: 'unary', client_api_version }, value: unary }] : []),

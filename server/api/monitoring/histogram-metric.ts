@@ -1,9 +1,10 @@
 /** Registers Roster's histograms with prom-client. They are formatted only at scrape time. */
 import type { Metric, Registry } from 'prom-client';
 import type { DurationHistogram } from '../../member/measurements/duration-histogram.ts';
+import type { Labels } from './plain-metrics.ts';
 
-export interface LabeledHistogram {
-  readonly labels: Readonly<Record<string, string>>;
+export interface LabeledHistogram<Label extends string = string> {
+  readonly labels: Labels<Label>;
   readonly histogram: DurationHistogram;
 }
 
@@ -18,16 +19,21 @@ const SECOND_MS = 1000;
 /**
  * Values are exported in seconds by default, as Prometheus recommends. Some older etcd metrics use a different unit.
  */
-export function registerHistogram(
+export function registerHistogram<Label extends string>(
   registry: Registry,
   name: string,
   help: string,
-  read: () => readonly LabeledHistogram[],
+  labelNames: readonly Label[],
+  read: () => readonly LabeledHistogram<NoInfer<Label>>[],
   unitMs: number = SECOND_MS,
 ): void {
+  const type = 'histogram';
   const metric = {
     name,
-    get: () => Promise.resolve({ name, help, type: 'histogram', aggregator: 'sum', values: read().flatMap(values) }),
+    help,
+    type,
+    labelNames,
+    get: () => Promise.resolve({ name, help, type, aggregator: 'sum', values: read().flatMap(values) }),
     reset: () => {},
   };
   const values = (series: LabeledHistogram) => toSamples(name, series, unitMs);

@@ -63,6 +63,11 @@ export interface MetricsSources {
 }
 
 export function createMetrics(context: RpcContext, sources: MetricsSources): Metrics {
+  const registry = createMemberRegistry(context, sources);
+  return { type: registry.contentType, text: () => scrape(registry) };
+}
+
+export function createMemberRegistry(context: RpcContext, sources: MetricsSources): Registry {
   const { calls, clients, peers, health, measurements } = sources;
   const registry = new Registry();
   clients.register(registry);
@@ -77,7 +82,7 @@ export function createMetrics(context: RpcContext, sources: MetricsSources): Met
   registerSnapshotMetrics(registry, measurements.stages.snapshots);
   registerV2Metrics(registry, context.machine.v2Counts);
   registerRpcMetrics(registry, calls, sources.extensive);
-  registerHistogram(registry, 'etcd_server_range_duration_seconds', RANGE_DURATION_HELP, () => {
+  registerHistogram(registry, 'etcd_server_range_duration_seconds', RANGE_DURATION_HELP, ['success'], () => {
     const { succeeded, failed } = calls.get(rpcs.range.path)!;
     return [
       { labels: { success: 'true' }, histogram: rebucket(succeeded, BOUNDS_MS.range) },
@@ -89,7 +94,7 @@ export function createMetrics(context: RpcContext, sources: MetricsSources): Met
   registerHealthMetrics(registry, health);
   registerProblemMetrics(registry, sources);
   registerProcessMetrics(registry);
-  return { type: registry.contentType, text: () => scrape(registry) };
+  return registry;
 }
 
 const RANGE_DURATION_HELP = 'The latency distributions of txn.Range';
@@ -185,20 +190,32 @@ function registerProblemMetrics(
 ): void {
   const { gauge } = createPlainMetrics(registry);
   gauge('roster_member_problems', 'Number of active problems on this member.', () => problems().length);
-  gauge('roster_member_problem', 'Set to 1 for each active problem on this member.', () =>
-    problems().map(({ name, severity, text, remedy }) => ({ labels: { name, severity, text, remedy }, value: 1 })),
+  gauge(
+    'roster_member_problem',
+    'Set to 1 for each active problem on this member.',
+    ['name', 'severity', 'text', 'remedy'],
+    () =>
+      problems().map(({ name, severity, text, remedy }) => ({ labels: { name, severity, text, remedy }, value: 1 })),
   );
-  gauge(PRODUCTION_SETTING_METRIC, 'Whether this member has each setting recommended for production.', () =>
+  gauge(PRODUCTION_SETTING_METRIC, 'Whether this member has each setting recommended for production.', ['name'], () =>
     Object.entries(productionSettings()).map(([name, isSet]) => ({ labels: { name }, value: Number(isSet) })),
   );
-  gauge(RETENTION_METRIC, 'History that automatic compaction keeps, in seconds or revisions; 0 if it is off.', () => [
-    {
-      labels: { mode: retention?.mode ?? 'periodic' },
-      value: retention?.mode === 'revision' ? retention.revisions : (retention?.periodMs ?? 0) / 1000,
-    },
-  ]);
-  gauge('roster_certificate_end_seconds', 'Expiration time of each TLS certificate in use, in Unix seconds.', () =>
-    certificates().map(({ flag, toMs }) => ({ labels: { flag }, value: toMs / 1000 })),
+  gauge(
+    RETENTION_METRIC,
+    'History that automatic compaction keeps, in seconds or revisions; 0 if it is off.',
+    ['mode'],
+    () => [
+      {
+        labels: { mode: retention?.mode ?? 'periodic' },
+        value: retention?.mode === 'revision' ? retention.revisions : (retention?.periodMs ?? 0) / 1000,
+      },
+    ],
+  );
+  gauge(
+    'roster_certificate_end_seconds',
+    'Expiration time of each TLS certificate in use, in Unix seconds.',
+    ['flag'],
+    () => certificates().map(({ flag, toMs }) => ({ labels: { flag }, value: toMs / 1000 })),
   );
 }
 
@@ -207,21 +224,25 @@ function registerHealthMetrics(registry: Registry, health: HealthCounts): void {
   const { gauge, counter } = createPlainMetrics(registry);
   counter('etcd_server_health_success', 'The total number of successful health checks', () => health.successes);
   counter('etcd_server_health_failures', 'The total number of failed health checks', () => health.failures);
-  gauge('etcd_server_healthcheck', 'The result of each kind of healthcheck.', () =>
+  gauge('etcd_server_healthcheck', 'The result of each kind of healthcheck.', ['type', 'name'], () =>
     [...health.checks].map(({ type, name, isHealthy: well }) => ({ labels: { type, name }, value: well ? 1 : 0 })),
   );
-  counter('etcd_server_healthchecks_total', 'The total number of each kind of healthcheck.', () =>
-    [...health.checks].flatMap(({ type, name, success, error }) => [
-      { labels: { type, name, status: 'success' }, value: success },
-      { labels: { type, name, status: 'error' }, value: error },
-    ]),
+  counter(
+    'etcd_server_healthchecks_total',
+    'The total number of each kind of healthcheck.',
+    ['type', 'name', 'status'],
+    () =>
+      [...health.checks].flatMap(({ type, name, success, error }) => [
+        { labels: { type, name, status: 'success' }, value: success },
+        { labels: { type, name, status: 'error' }, value: error },
+      ]),
   );
 }
 
 function registerIdentityMetrics(registry: Registry, context: RpcContext, gates: ReadonlyMap<string, boolean>): void {
   const { gauge } = createPlainMetrics(registry);
   const infoGauge = (name: string, help: string, label: string, value: string) =>
-    gauge(name, help, () => [{ labels: { [label]: value }, value: 1 }]);
+    gauge(name, help, [label], () => [{ labels: { [label]: value }, value: 1 }]);
   infoGauge(
     'etcd_server_version',
     "Which version is running. 1 for 'server_version' label with current version.",
@@ -229,10 +250,11 @@ function registerIdentityMetrics(registry: Registry, context: RpcContext, gates:
     ETCD_VERSION,
   );
   const build = [{ labels: { release: ROSTER_VERSION, commit: ROSTER_COMMIT }, value: 1 }];
-  gauge('roster_build_info', 'Version and commit of the running Roster build.', () => build);
+  gauge('roster_build_info', 'Version and commit of the running Roster build.', ['release', 'commit'], () => build);
   gauge(
     'etcd_cluster_version',
     "Which version is running. 1 for 'cluster_version' label with current cluster version",
+    ['cluster_version'],
     () => {
       const { clusterVersion } = context.machine.membership;
       if (clusterVersion === '') return [];
@@ -251,10 +273,14 @@ function registerIdentityMetrics(registry: Registry, context: RpcContext, gates:
     'server_id',
     context.identity.memberId.toString(16),
   );
-  gauge('etcd_server_feature_enabled', 'Whether or not a feature is enabled. 1 is enabled, 0 is not.', () =>
-    Object.entries(FEATURE_GATES).map(([name, { stage, initial }]) => ({
-      labels: { name, stage },
-      value: (gates.get(name) ?? initial) ? 1 : 0,
-    })),
+  gauge(
+    'etcd_server_feature_enabled',
+    'Whether or not a feature is enabled. 1 is enabled, 0 is not.',
+    ['name', 'stage'],
+    () =>
+      Object.entries(FEATURE_GATES).map(([name, { stage, initial }]) => ({
+        labels: { name, stage },
+        value: (gates.get(name) ?? initial) ? 1 : 0,
+      })),
   );
 }

@@ -1,35 +1,40 @@
 /** Registers prom-client counters and gauges whose values are read only at scrape time. */
 import type { Metric, Registry } from 'prom-client';
 
-export type Labels = Readonly<Record<string, string>>;
+export type Labels<Name extends string> = Readonly<Record<Name, string>>;
 
 /** A value and its labels. Return the same `labels` object on every scrape so that it is formatted only once. */
-export interface Series {
-  readonly labels: Labels;
+export interface Series<Label extends string> {
+  readonly labels: Labels<Label>;
   readonly value: number;
 }
 
-/** Returns a number if the metric has no labels. */
-type MetricReader = () => number | Promise<number> | readonly Series[];
+/** A metric declares its labels because it may have no series to show them. */
+type Source<Label extends string> =
+  | [read: () => number | Promise<number>]
+  | [labelNames: readonly Label[], read: () => readonly Series<NoInfer<Label>>[]];
 
 export interface PlainMetrics {
-  gauge(name: string, help: string, read: MetricReader): void;
-  /** The value of `read` must never decrease. */
-  counter(name: string, help: string, read: MetricReader): void;
+  gauge<Label extends string>(name: string, help: string, ...source: Source<Label>): void;
+  /** The values must never decrease. */
+  counter<Label extends string>(name: string, help: string, ...source: Source<Label>): void;
 }
 
 export function createPlainMetrics(registry: Registry): PlainMetrics {
-  const add = (type: 'gauge' | 'counter') => (name: string, help: string, read: MetricReader) => {
-    const get = async () => {
-      const result = await read();
-      const values =
-        typeof result === 'number'
-          ? [{ value: result }]
-          : result.map(({ labels, value }) => ({ sharedLabels: labels, value }));
-      return { name, help, type, aggregator: 'sum', values };
+  const add =
+    (type: 'gauge' | 'counter') =>
+    (name: string, help: string, ...source: Source<string>) => {
+      const [labelNames, read] = source.length === 1 ? [[], source[0]] : source;
+      const get = async () => {
+        const result = await read();
+        const values =
+          typeof result === 'number'
+            ? [{ value: result }]
+            : result.map(({ labels, value }) => ({ sharedLabels: labels, value }));
+        return { name, help, type, aggregator: 'sum', values };
+      };
+      // The registry uses only `name` and `get`, but its type requires one of the package's own classes.
+      registry.registerMetric({ name, help, type, labelNames, get, reset: () => {} } as unknown as Metric);
     };
-    // The registry uses only `name` and `get`, but its type requires one of the package's own classes.
-    registry.registerMetric({ name, get, reset: () => {} } as unknown as Metric);
-  };
   return { gauge: add('gauge'), counter: add('counter') };
 }

@@ -10,6 +10,8 @@ import type { CallCounts, RpcCounts } from './call-counts.ts';
 import { registerHistogram } from './histogram-metric.ts';
 import { createPlainMetrics, type Labels } from './plain-metrics.ts';
 
+const METHOD_LABELS = ['grpc_method', 'grpc_service', 'grpc_type'] as const;
+
 /** `extensive` adds call duration histograms. */
 export function registerRpcMetrics(registry: Registry, counts: RpcCounts, extensive: boolean): void {
   const methods = [...counts].map(([path, count]) => {
@@ -18,7 +20,7 @@ export function registerRpcMetrics(registry: Registry, counts: RpcCounts, extens
   });
   const { counter } = createPlainMetrics(registry);
   const total = (name: string, help: string, read: (count: CallCounts) => number) =>
-    counter(name, help, () => methods.map(({ labels, count }) => ({ labels, value: read(count) })));
+    counter(name, help, METHOD_LABELS, () => methods.map(({ labels, count }) => ({ labels, value: read(count) })));
   total('grpc_server_started_total', 'Total number of RPCs started on the server.', ({ started }) => started);
   total(
     'grpc_server_msg_received_total',
@@ -29,6 +31,7 @@ export function registerRpcMetrics(registry: Registry, counts: RpcCounts, extens
   counter(
     'grpc_server_handled_total',
     'Total number of RPCs completed on the server, regardless of success or failure.',
+    ['grpc_code', ...METHOD_LABELS],
     () =>
       methods.flatMap(({ byStatus, count }) =>
         byStatus.map((labels, status) => ({ labels, value: count.handled[status] ?? 0 })),
@@ -38,11 +41,12 @@ export function registerRpcMetrics(registry: Registry, counts: RpcCounts, extens
     registry,
     'etcd_server_request_duration_seconds',
     'Response latency distribution in seconds for each type.',
+    ['type', 'success'],
     () =>
       methods.flatMap(({ labels, count }) => {
         // Omits methods that were never called, to keep the output short.
         if (count.streaming !== 'none' || count.started === 0) return [];
-        const type = labels.grpc_method!;
+        const type = labels.grpc_method;
         return [
           { labels: { type, success: 'true' }, histogram: rebucket(count.succeeded, BOUNDS_MS.request) },
           { labels: { type, success: 'false' }, histogram: rebucket(count.failed, BOUNDS_MS.request) },
@@ -54,6 +58,7 @@ export function registerRpcMetrics(registry: Registry, counts: RpcCounts, extens
     registry,
     'grpc_server_handling_seconds',
     'Histogram of response latency (seconds) of gRPC that had been application-level handled by the server.',
+    METHOD_LABELS,
     () =>
       methods.map(({ labels, count: { succeeded, failed } }) => ({
         labels,
@@ -67,7 +72,7 @@ const GRPC_TYPES = { none: 'unary', responses: 'server_stream', both: 'bidi_stre
   string
 >;
 
-function buildMethodLabels(path: string, { streaming }: CallCounts): Labels {
+function buildMethodLabels(path: string, { streaming }: CallCounts): Labels<(typeof METHOD_LABELS)[number]> {
   const [, service = '', method = ''] = path.split('/');
   return { grpc_method: method, grpc_service: service, grpc_type: GRPC_TYPES[streaming] };
 }

@@ -105,7 +105,7 @@ export function registerStoreMetrics(
   );
   counter('etcd_debugging_server_lease_expired_total', 'The total number of expired leases.', () => node.expiredLeases);
   const ttls = () => [{ labels: {}, histogram: leaseTtl }];
-  registerHistogram(registry, 'etcd_debugging_lease_ttl_total', 'Bucketed histogram of lease TTLs.', ttls, 1);
+  registerHistogram(registry, 'etcd_debugging_lease_ttl_total', 'Bucketed histogram of lease TTLs.', [], ttls, 1);
 }
 
 /**
@@ -151,11 +151,15 @@ function registerSpaceMetrics(registry: Registry, context: RpcContext): void {
     'The number of currently open read transactions',
     () => machine.backend.openViews,
   );
-  gauge('etcd_debugging_server_alarms', 'Set to 1 for each active alarm, by member and alarm type.', () =>
-    machine.alarms.list().map(({ memberID, alarm }) => ({
-      labels: { server_id: memberID.toString(16), alarm_type: ALARM_NAMES.get(alarm) ?? String(alarm) },
-      value: 1,
-    })),
+  gauge(
+    'etcd_debugging_server_alarms',
+    'Set to 1 for each active alarm, by member and alarm type.',
+    ['server_id', 'alarm_type'],
+    () =>
+      machine.alarms.list().map(({ memberID, alarm }) => ({
+        labels: { server_id: memberID.toString(16), alarm_type: ALARM_NAMES.get(alarm) ?? String(alarm) },
+        value: 1,
+      })),
   );
 }
 

@@ -16,7 +16,7 @@ const WRITES = {
 export function registerV2Metrics(registry: Registry, counts: V2Counts): void {
   const { counter } = createPlainMetrics(registry);
   const byAction = (name: string, help: string, read: () => readonly (readonly [string, number])[]) =>
-    counter(name, help, () => read().map(([action, value]) => ({ labels: { action }, value })));
+    counter(name, help, ['action'], () => read().map(([action, value]) => ({ labels: { action }, value })));
   const writes = (outcome: 'success' | 'fail') => () =>
     Object.entries(WRITES).map(([action, field]) => [action, counts[field][outcome]] as const);
   const reads = (outcome: 'success' | 'fail') => () => [['get', counts.gets[outcome]] as const];

@@ -17,7 +17,7 @@ export function registerWorkMetrics(registry: Registry, measurements: Measuremen
   const { walWrite, backendCommit, compaction, loopLag, stages } = measurements;
   const { gauge, counter } = createPlainMetrics(registry);
   const addHistogram = (name: string, help: string, histogram: DurationHistogram) =>
-    registerHistogram(registry, name, help, () => [{ labels: {}, histogram }]);
+    registerHistogram(registry, name, help, [], () => [{ labels: {}, histogram }]);
   addHistogram('etcd_disk_wal_fsync_duration_seconds', 'The latency distributions of fsync called by WAL.', walWrite);
   // Roster writes and syncs in a single call, so both metrics share a histogram.
   addHistogram('etcd_disk_wal_write_duration_seconds', 'The latency distributions of write called by WAL.', walWrite);
@@ -31,6 +31,7 @@ export function registerWorkMetrics(registry: Registry, measurements: Measuremen
     registry,
     'etcd_debugging_mvcc_db_compaction_total_duration_milliseconds',
     'Bucketed histogram of db compaction total duration.',
+    [],
     () => [{ labels: {}, histogram: compaction }],
     1,
   );
@@ -40,6 +41,7 @@ export function registerWorkMetrics(registry: Registry, measurements: Measuremen
     registry,
     'etcd_server_apply_duration_seconds',
     'The latency distributions of v2 apply called by backend.',
+    ['version', 'op', 'success'],
     () => [{ labels: applied, histogram: stages.apply }],
   );
   addHistogram('roster_event_loop_lag_seconds', 'Event loop lag, sampled ten times per second.', loopLag);
@@ -48,13 +50,19 @@ export function registerWorkMetrics(registry: Registry, measurements: Measuremen
     'Total time the event loop has been busy, in seconds.',
     () => performance.eventLoopUtilization().active / 1000,
   );
-  registerHistogram(registry, 'roster_stage_duration_seconds', 'Duration of each write stage, per batch.', () => [
-    { labels: { stage: 'turn' }, histogram: stages.turn },
-    { labels: { stage: 'log' }, histogram: stages.log },
-    { labels: { stage: 'commit' }, histogram: stages.commit },
-    { labels: { stage: 'apply' }, histogram: stages.apply },
-    { labels: { stage: 'answer' }, histogram: stages.answer },
-  ]);
+  registerHistogram(
+    registry,
+    'roster_stage_duration_seconds',
+    'Duration of each write stage, per batch.',
+    ['stage'],
+    () => [
+      { labels: { stage: 'turn' }, histogram: stages.turn },
+      { labels: { stage: 'log' }, histogram: stages.log },
+      { labels: { stage: 'commit' }, histogram: stages.commit },
+      { labels: { stage: 'apply' }, histogram: stages.apply },
+      { labels: { stage: 'answer' }, histogram: stages.answer },
+    ],
+  );
 }
 
 /**
@@ -63,7 +71,7 @@ export function registerWorkMetrics(registry: Registry, measurements: Measuremen
 export function registerMaintenanceMetrics(registry: Registry, calls: RpcCounts, { stages }: Measurements): void {
   const { gauge, counter } = createPlainMetrics(registry);
   const addRpcHistogram = (name: string, help: string, rpc: Rpc, boundsMs: readonly number[]) =>
-    registerHistogram(registry, name, help, () => {
+    registerHistogram(registry, name, help, [], () => {
       const { succeeded, failed } = calls.get(rpc.path)!;
       return [{ labels: {}, histogram: rebucket(mergeHistograms(succeeded, failed), boundsMs) }];
     });
@@ -111,11 +119,13 @@ export function registerMaintenanceMetrics(registry: Registry, calls: RpcCounts,
   counter(
     'etcd_server_learner_promote_failures',
     'The total number of failed learner promotions (likely learner not ready) while this member is leader.',
+    ['Reason'],
     () => [...promote().refusals].map(([Reason, value]) => ({ labels: { Reason }, value })),
   );
   counter(
     'etcd_network_server_stream_failures_total',
     'The total number of stream failures from the local server.',
+    ['Type', 'API'],
     () =>
       STREAMS.flatMap(({ API, path }) =>
         (['receive', 'send'] as const).flatMap((Type) => {
@@ -137,7 +147,7 @@ const STREAMS = [
  */
 function registerReceivedSnapshotMetrics(registry: Registry, { snapshots }: Measurements['stages']): void {
   const addHistogram = (name: string, help: string, read: () => DurationHistogram) =>
-    registerHistogram(registry, name, help, () => [{ labels: {}, histogram: read() }]);
+    registerHistogram(registry, name, help, [], () => [{ labels: {}, histogram: read() }]);
   addHistogram('etcd_snap_db_save_total_duration_seconds', 'The total latency distributions of v3 snapshot save', () =>
     [...snapshots.get('receive').values()]
       .map(({ duration }) => duration)
