@@ -123,7 +123,7 @@ export function parseLayout(text: string): Layout {
 }
 
 /** Other `SERVICE_*` variables are not published because they may be secrets, such as `SERVICE_DB_PASSWORD`. */
-const PUBLIC_CONTAINER_ATTRIBUTES = new Set(['weight', 'priority', 'zone', 'hold']);
+export const PUBLIC_CONTAINER_ATTRIBUTES = new Set(['weight', 'priority', 'zone', 'hold']);
 
 /** Returns the layouts to use when none are configured. */
 export function createDefaultLayouts(): Layout[] {

@@ -17,7 +17,7 @@ import { SettingError } from './naming.ts';
 import { isOn, type Settings } from './settings.ts';
 
 /** Consul's defaults. */
-const DEFAULTS = { interval: 10_000, timeout: 5_000, fall: 1 } as const;
+export const LABEL_CHECK_DEFAULTS = { interval: 10_000, timeout: 5_000, fall: 1 } as const;
 const INTERVAL_MIN_MS = 100;
 
 /** Returns a probe that runs a shell script in the container. */
@@ -36,11 +36,11 @@ export function buildChecksFromSettings(
   const text = (key: string): string | undefined => settings.get(`check_${key}`)?.value || undefined;
   const isEnabled = (key: string): boolean => isOn(text(key));
   const common = {
-    interval: readDuration(settings, 'interval', INTERVAL_MIN_MS) ?? DEFAULTS.interval,
-    timeout: readDuration(settings, 'timeout', 10) ?? DEFAULTS.timeout,
+    interval: readDuration(settings, 'interval', INTERVAL_MIN_MS) ?? LABEL_CHECK_DEFAULTS.interval,
+    timeout: readDuration(settings, 'timeout', 10) ?? LABEL_CHECK_DEFAULTS.timeout,
     grace: readDuration(settings, 'grace', 0),
     rise: readCount(settings, 'rise'),
-    fall: readCount(settings, 'fall') ?? DEFAULTS.fall,
+    fall: readCount(settings, 'fall') ?? LABEL_CHECK_DEFAULTS.fall,
     initial: text('initial_status') === 'passing' ? 'up' : undefined,
     tls_skip_verify: isEnabled('tls_skip_verify'),
     tls_server_name: text('tls_server_name'),

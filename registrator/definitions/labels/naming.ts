@@ -39,7 +39,7 @@ export interface ServiceNaming {
 }
 
 /** Reserved settings. All other settings, except checks, become attributes. */
-const RESERVED_KEYS = new Set(['id', 'name', 'tags', 'ignore', 'address', 'addresses']);
+export const RESERVED_KEYS = new Set(['id', 'name', 'tags', 'ignore', 'address', 'addresses']);
 
 /** Returns the reason that the settings exclude a port, or undefined if they do not. */
 export function findSkipReason(settings: Settings, explicit: boolean): string | undefined {

@@ -17,7 +17,7 @@ import { withPort } from '../../address/tagged.ts';
 import { splitList } from '../labels/settings.ts';
 
 /** Maps Consul field names to their Roster equivalents. */
-const FIELD_ALIASES: Readonly<Record<string, string>> = {
+export const FIELD_ALIASES: Readonly<Record<string, string>> = {
   address: 'ip',
   meta: 'attrs',
   checks: 'check',
@@ -31,9 +31,9 @@ const FIELD_ALIASES: Readonly<Record<string, string>> = {
   tcp_use_tls: 'tls',
 };
 /** Purely descriptive Consul fields. */
-const IGNORED_FIELDS = new Set(['check_id', 'notes', 'service_id']);
+export const IGNORED_FIELDS = new Set(['check_id', 'notes', 'service_id']);
 /** Consul fields that are accepted for compatibility but have no effect, and so produce a warning. */
-const NO_OP_FIELDS = new Set([
+export const NO_OP_FIELDS = new Set([
   'enable_tag_override',
   'kind',
   'token',
@@ -102,7 +102,7 @@ const readsSchema = z
     if (fault !== undefined) context.addIssue({ code: 'custom', message: fault });
   });
 
-const PROBES = ['http', 'tcp', 'grpc', 'command', 'ttl'] as const;
+export const PROBES = ['http', 'tcp', 'grpc', 'command', 'ttl'] as const;
 
 const check = z
   .strictObject({
@@ -147,12 +147,13 @@ const check = z
     error: `expected exactly one of ${PROBES.map((kind) => `"${kind}"`).join(', ')}`,
   });
 
+const addressFields = z.object({ address: z.string().min(1), port: port.optional() });
 const taggedAddress = z.preprocess(
   (value) =>
     typeof value === 'object' && value !== null
       ? Object.fromEntries(Object.entries(value).map(([name, item]) => [name.toLowerCase(), item]))
       : value,
-  z.object({ address: z.string().min(1), port: port.optional() }),
+  addressFields,
 );
 
 const fields = z.strictObject({
@@ -176,6 +177,9 @@ const fields = z.strictObject({
   addresses: z.record(z.string(), z.union([z.string().min(1), taggedAddress])).optional(),
   check: z.union([check.transform((single) => [single]), z.array(check)]).optional(),
 });
+
+/** The fields at each level of a definition. The reference and the JSON Schema are generated from them. */
+export const FIELD_SHAPES = { service: fields.shape, check: check.shape, address: addressFields.shape };
 
 const service = fields
   .refine(({ port, check }) => port > 0 || ![check ?? []].flat().some(needsPort), {

@@ -4,15 +4,15 @@ import { formatStatusTable } from '../../../confd/cli/status-command.ts';
 import { listLogFiles } from '../../../confd/reload/nginx/log.ts';
 import { READ_BYTES_MAX, tailFile } from '../../../confd/reload/observe/log-tail.ts';
 import { LoggedErrors, QUOTED_LINE_LENGTH_MAX, QUOTED_LINES_MAX } from '../../../confd/reload/observe/observation.ts';
-import { parseResources } from '../../../confd/resources/template-resource.ts';
 import { isReloadConfirmed } from '../../../model/renderer-report.ts';
+import { parseResourcesWithSchema } from '../../docgen/fields/schemas.ts';
 import { RendererFixture } from '../renderer-fixture.ts';
 
 const fixture = new RendererFixture();
 
 describe('confirm_reload', () => {
   const parse = (fields: string) =>
-    parseResources('a.toml', `[template]\nsrc = "a"\ndest = "/a"\n${fields}`, {
+    parseResourcesWithSchema('a.toml', `[template]\nsrc = "a"\ndest = "/a"\n${fields}`, {
       templateDir: '/',
       prefix: '',
       prefixMode: 'replace',

@@ -10,13 +10,14 @@ import { KeyTree } from '../../../confd/keys/key-tree.ts';
 import { Reader } from '../../../confd/keys/reader.ts';
 import { Slots } from '../../../confd/render/slots.ts';
 import { loadResources } from '../../../confd/resources/conf-directory.ts';
-import { parseResources, ResourceError } from '../../../confd/resources/template-resource.ts';
+import { ResourceError } from '../../../confd/resources/template-resource.ts';
 import { unifiedDiff } from '../../../confd/targets/diff.ts';
 import { STALE_STAGE_MS, StaleStages } from '../../../confd/targets/stale-stages.ts';
 import { clearPending, inspectTarget, markPending, stageFile, swapTarget } from '../../../confd/targets/target.ts';
 import { TemplateCache } from '../../../confd/templates/template-cache.ts';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { OUTPUT_BYTES_MAX, runCommand } from '../../../lib/process/command.ts';
+import { parseResourcesWithSchema } from '../../docgen/fields/schemas.ts';
 
 let directory: string;
 beforeEach(async () => {
@@ -28,9 +29,9 @@ afterEach(async () => {
 
 const settings = { templateDir: '/etc/confd/templates', prefix: '', prefixMode: 'replace' } as const;
 const minimal = 'src = "a.tmpl"\ndest = "/tmp/a"\n';
-const parseResourceFile = (text: string) => parseResources('/x/a.toml', text, settings);
+const parseResourceFile = (text: string) => parseResourcesWithSchema('/x/a.toml', text, settings);
 const parseResource = (body: string, overrides: object = {}) =>
-  parseResources('/x/a.toml', `[template]\n${minimal}${body}`, { ...settings, ...overrides })[0]!;
+  parseResourcesWithSchema('/x/a.toml', `[template]\n${minimal}${body}`, { ...settings, ...overrides })[0]!;
 const parseTemplate = (body: string, overrides: object = {}) => parseResource(body, overrides).templates[0]!;
 
 describe('template resources', () => {

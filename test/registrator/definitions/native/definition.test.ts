@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { FILE_SERVICES_MAX, parseDefinitions as parse } from '../../../../registrator/sources/files/format.ts';
+import { FILE_SERVICES_MAX } from '../../../../registrator/sources/files/format.ts';
+import { parseDefinitionsWithSchema } from '../../../docgen/fields/schemas.ts';
 
 /** Returns the services, or throws an error that lists every problem in the file. */
 function parseDefinitions(name: string, text: string) {
-  const { services, errors: faults } = parse(name, text);
+  const { services, errors: faults } = parseDefinitionsWithSchema(name, text);
   if (faults.length > 0) throw new Error(faults.join('\n'));
   return services;
 }

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { decodeText } from '../../../../core/util/decode-text.ts';
-import { isDefinitionFile, parseDefinitions } from '../../../../registrator/sources/files/format.ts';
+import { isDefinitionFile } from '../../../../registrator/sources/files/format.ts';
+import { parseDefinitionsWithSchema } from '../../../docgen/fields/schemas.ts';
 
 /** Tests the many ways in which users write service files, each with the expected services or error. */
 
@@ -14,7 +15,11 @@ const withField = (field: string): string => `${yaml}    ${field}\n`;
 function read(file: string, content: string | Buffer): string {
   if (!isDefinitionFile(file)) return 'left alone';
   try {
-    const { services, consul, errors: faults } = parseDefinitions(file, decodeText(Buffer.from(content as string)));
+    const {
+      services,
+      consul,
+      errors: faults,
+    } = parseDefinitionsWithSchema(file, decodeText(Buffer.from(content as string)));
     return [...(consul?.services ?? services).map(({ name, port }) => `${name}:${port}`), ...faults].join(' ');
   } catch (error) {
     return (error as Error).message;
@@ -144,7 +149,7 @@ describe('service file formats', () => {
   });
 
   it('preserves YAML values such as no, 1.10 and 0x10 as strings', () => {
-    const { services } = parseDefinitions('a.yaml', withField('tags: [no, 1.10, 0x10]'));
+    const { services } = parseDefinitionsWithSchema('a.yaml', withField('tags: [no, 1.10, 0x10]'));
     expect(services[0]!.tags).toEqual(['no', '1.10', '0x10']);
   });
 });
