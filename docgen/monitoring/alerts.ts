@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { parse } from 'yaml';
+import { parseYaml } from '../../lib/formats/yaml.ts';
 import { formatCode, formatCodeBlock, formatPage, formatTable } from '../common/markdown.ts';
 import type { Section } from '../common/section.ts';
 
@@ -27,7 +27,8 @@ const ANNOTATIONS: Readonly<Record<string, AlertRule['annotations']>> = {
 };
 
 export function generateAlerts(): Section {
-  const { groups } = parse(readFileSync(RULES_FILE, 'utf8')) as { groups: { rules: AlertRule[] }[] };
+  const [document] = parseYaml(readFileSync(RULES_FILE, 'utf8'));
+  const { groups } = document!.data as { groups: { rules: AlertRule[] }[] };
   const rules = groups
     .flatMap((group) => group.rules)
     .map((rule) => ({ ...rule, annotations: ANNOTATIONS[rule.alert] ?? rule.annotations }));

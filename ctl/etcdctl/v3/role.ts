@@ -30,7 +30,7 @@ export function addRoleCommands(program: Command, context: Context): void {
   role
     .command('delete [args...]')
     .usage('<role name>')
-    .description('Deletes a role and revokes it from all users')
+    .description('Deletes a role, even if users have it')
     .action((args: string[]) => {
       expectArguments(args, 1, 'role delete command requires role name as its argument');
       return applyChange(context, rpcs.roleDelete, { role: args[0]! }, `Role ${args[0]} deleted`);
@@ -50,14 +50,14 @@ export function addRoleCommands(program: Command, context: Context): void {
     .action((args: string[]) => list(context, args));
   allowBinaryArgs(role.command('grant-permission [args...]'), { args: [2, 4] })
     .usage('[options] <role> <type> <key> [endkey]')
-    .description('Gives a role access to a key or a range of keys')
+    .description('Gives a role access to a key or range')
     .option('--prefix', 'grant a prefix permission')
     .option('--from-key', 'grant a permission of keys that are greater than or equal to the given key')
     .addHelpText('after', '\nExample:\n  $ rosterctl role grant-permission app readwrite /app/ --prefix')
     .action((args: string[], flags: RangeFlags) => grantPermission(context, args, flags));
   allowBinaryArgs(role.command('revoke-permission [args...]'), { args: [1, 3] })
     .usage('[options] <role name> <key> [endkey]')
-    .description("Removes a role's access to a key or a range of keys")
+    .description('Revokes access to a key or range')
     .option('--prefix', 'revoke a prefix permission')
     .option('--from-key', 'revoke a permission of keys that are greater than or equal to the given key')
     .action((args: string[], flags: RangeFlags) => revokePermission(context, args, flags));
