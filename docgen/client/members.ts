@@ -27,7 +27,7 @@ export function listPublicMembers(project: Project, owner: Declaration): Member[
 }
 
 /** A member without a doc comment takes that of the member that it overrides or implements. */
-function listMembers(project: Project, owner: Declaration): Member[] {
+export function listMembers(project: Project, owner: Declaration): Member[] {
   const members = owner.nodes.flatMap((node) => expand(project, owner, node));
   const implemented = owner.nodes
     .flatMap((node) => ('implements' in node ? (node.implements ?? []) : []))
