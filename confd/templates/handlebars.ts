@@ -290,6 +290,12 @@ function createEnvironment(): typeof Handlebars {
 
 const environment = createEnvironment();
 
+/** Returns the names of the helpers that templates can call. The reference must describe each of them. */
+export function listHelperNames(): string[] {
+  const internal = [BEGIN, PRINT, ...Object.values(RENAMED), 'helperMissing', 'blockHelperMissing'];
+  return [...Object.keys(environment.helpers).filter((name) => !internal.includes(name)), ...Object.keys(RENAMED)];
+}
+
 /** Only the text of a template determines which helpers it calls, never the context. */
 const knownHelpers = {
   ...Object.fromEntries(Object.keys(environment.helpers).map((name) => [name, true])),

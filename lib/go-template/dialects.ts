@@ -60,7 +60,7 @@ const confdCompatible: Functions = {
 };
 
 const toMap = (functions: Functions): ReadonlyMap<string, GoFunction> => new Map(Object.entries(functions));
-const DIALECTS = {
+export const DIALECTS = {
   confd: toMap(confdCompatible),
   // In confd, a relative path never matches anything.
   confdWithPairs: toMap({ ...confdCompatible, ls: mixed.ls! }),

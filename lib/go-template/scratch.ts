@@ -36,7 +36,7 @@ function setInMap(
 
 type Method = readonly [Parameter[], (values: Values, args: readonly GoValue[], budget: Budget) => GoValue];
 
-const METHODS: Readonly<Record<string, Method>> = {
+export const METHODS: Readonly<Record<string, Method>> = {
   Key: [['string'], (values, [key]) => values.has(key as ByteString)],
   Get: [['string'], (values, [key]) => values.get(key as ByteString) ?? null],
   Set: [['string', 'any'], (values, [key, value]) => set(values, key, value)],

@@ -21,8 +21,9 @@ const EMBEDDINGS = [
 ];
 const RESOURCE = /^\s*\[+template\]/m;
 const RELOAD_FRAGMENT = /^\s*(?:reload|exec|check)_\w+ =/m;
-/** Compose files also have `services`, but theirs have no `port`. */
 const SERVICE = /^(?=.*^\s*(?:\[+services?\]|\{?\s*"services?":|services?:))(?=.*\bport"?\s*[:=])/ms;
+/** Compose files also have `services`. */
+const COMPOSE = /^\s+(?:image|build):/m;
 
 function findExamples(source: string): Example[] {
   const text = readFileSync(source, 'utf8');
@@ -42,7 +43,7 @@ const sources = execFileSync('git', ['ls-files', '--cached', '--others', '--excl
   .split('\n')
   .filter((path) => /\.(?:md|sh|toml|ya?ml|json)$/.test(path));
 const examples = sources.flatMap(findExamples);
-const services = examples.filter(({ text }) => SERVICE.test(text));
+const services = examples.filter(({ text }) => SERVICE.test(text) && !COMPOSE.test(text));
 const resources = examples.filter(({ format, text }) => format === 'toml' && RESOURCE.test(text));
 const fragments = examples.filter(
   ({ format, text }) => format === 'toml' && !RESOURCE.test(text) && RELOAD_FRAGMENT.test(text),
