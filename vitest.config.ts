@@ -9,11 +9,11 @@ import { byTier, readEnvInteger, readTier } from './test/support/tier.ts';
 // Tests never contact public servers, and Node.js 20 would parse these certificates on every startup.
 delete process.env.NODE_EXTRA_CA_CERTS;
 
-const slow = listSlowTests();
+const slowTests = listSlowTests();
 // This test compiles the package twice. Sharing the CPU with other slow tests makes its duration unpredictable.
 const exclusiveTests = ['test/docs/install.test.ts'];
 const cores = availableParallelism();
-const timeouts = (ms: number) => {
+const buildTimeouts = (ms: number) => {
   const limit = byTier({ ci: ms, soak: 30 * ms });
   return { testTimeout: limit, hookTimeout: limit };
 };
@@ -28,24 +28,24 @@ export default defineConfig({
         test: {
           name: 'fast',
           include: ['test/**/*.test.ts'],
-          exclude: slow,
+          exclude: slowTests,
           env: { ROSTER_TEST_TIER: readTier('quick') },
           pool: fastPool,
           maxWorkers: Math.min(cores + 1, 8),
-          ...timeouts(60_000),
+          ...buildTimeouts(60_000),
         },
       },
       {
         extends: true,
         test: {
           name: 'slow',
-          include: slow,
+          include: slowTests,
           exclude: exclusiveTests,
           pool: slowPool,
           // These tests spend more than half of their time waiting for processes and timers.
           maxWorkers: Math.min(2 * cores + 1, 8),
           sequence: { groupOrder: 1 },
-          ...timeouts(120_000),
+          ...buildTimeouts(120_000),
         },
       },
       {
@@ -55,7 +55,7 @@ export default defineConfig({
           include: exclusiveTests,
           pool: slowPool,
           sequence: { groupOrder: 2 },
-          ...timeouts(120_000),
+          ...buildTimeouts(120_000),
         },
       },
     ],

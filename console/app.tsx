@@ -38,7 +38,7 @@ export function App(): JSX.Element {
     [hasAccess],
   );
   useScrollRestoration();
-  if (value === undefined) return <Unreachable />;
+  if (value === undefined) return <UnreachableNotice />;
   if (!hasAccess) return <Lazy load={async () => (await import('./login.tsx')).Login} />;
   const screen = findScreen(route.value.screen);
   const needsName = displayName.value === undefined && !value.auth && mayChange();
@@ -95,10 +95,10 @@ function CurrentScreen({ screen }: { screen: ScreenEntry }): JSX.Element {
   }, [screen]);
   const Screen = loadedScreens.value.get(screen.name);
   if (Screen !== undefined) return <Screen />;
-  return failed ? <Unreachable /> : <main id="main" aria-busy="true" />;
+  return failed ? <UnreachableNotice /> : <main id="main" aria-busy="true" />;
 }
 
-function Unreachable(): JSX.Element {
+function UnreachableNotice(): JSX.Element {
   useEffect(() => {
     const timer = setInterval(() => void loadSession(), 2000);
     return () => clearInterval(timer);

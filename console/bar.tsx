@@ -9,7 +9,7 @@ import { trackProblems } from './problem-indicator.ts';
 import { buildHref, navigate } from './routing/route.ts';
 import { SCREENS, type ScreenEntry } from './screens.ts';
 import { displayName } from './store/display-name.ts';
-import { lastCurrentAt, state } from './store/live.ts';
+import { lastSyncedAt, state } from './store/live.ts';
 import { session } from './store/session.ts';
 import { getStoreName } from './store/store-name.ts';
 import { logout } from './store/user.ts';
@@ -69,7 +69,7 @@ function ConnectionStatus(): JSX.Element {
 
 function describeConnection(): readonly [look: '' | 'on' | 'warn' | 'bad', text: ComponentChildren] {
   if (state.value === 'reconnecting') {
-    const old = t('As of {time}', { time: formatTime(lastCurrentAt.value) });
+    const old = t('As of {time}', { time: formatTime(lastSyncedAt.value) });
     return ['warn', [<span key="vh" class="vh">{`${t('Reconnecting')}. `}</span>, old]];
   }
   const { accepts, since } = problemSummary.value;

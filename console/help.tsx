@@ -5,7 +5,7 @@ import { NAME_KEY, NAME_MAX as STORE_NAME_MAX } from '../model/store-name.ts';
 import { isHelpOpen } from './bar.tsx';
 import { ErrorMessage } from './components/error-message.tsx';
 import { fromText } from './store/bytes.ts';
-import { displayName, NAME_MAX, setDisplayName } from './store/display-name.ts';
+import { displayName, NAME_LENGTH_MAX, setDisplayName } from './store/display-name.ts';
 import { mayWriteKey } from './store/permissions.ts';
 import { loadSession, rpc, session } from './store/session.ts';
 import { LANGUAGES, type Language, language, loadLanguage, t } from './text/text.ts';
@@ -69,7 +69,7 @@ export function Help(): JSX.Element {
                 id="own-name"
                 class="field"
                 value={displayName.value ?? ''}
-                maxLength={NAME_MAX}
+                maxLength={NAME_LENGTH_MAX}
                 onChange={(event) => setDisplayName(event.currentTarget.value)}
               />
             </dd>

@@ -30,13 +30,13 @@ export function keepFocus(): void {
     requestAnimationFrame(() =>
       setTimeout(() => {
         isRestoreScheduled = false;
-        restore();
+        restoreFocus();
       }),
     );
   }).observe(document.body, { childList: true, subtree: true, attributeFilter: ['class', 'disabled', 'open'] });
 }
 
-function restore(): void {
+function restoreFocus(): void {
   const active = document.activeElement;
   if (path.length === 0 || (active !== null && active !== document.body)) return;
   const [last, ...ancestors] = path as readonly HTMLElement[];

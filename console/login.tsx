@@ -6,11 +6,11 @@ import { toDisplayText } from './store/bytes.ts';
 import { session } from './store/session.ts';
 import { getStoreName } from './store/store-name.ts';
 import {
-  endedAt,
   getLastUser,
   listDraftKeys,
   login,
   readVoterReachability,
+  sessionEndedAt,
   type VoterReachability,
 } from './store/user.ts';
 import { formatTime, t } from './text/text.ts';
@@ -90,9 +90,9 @@ function SessionExpiredNotice(): JSX.Element | null {
   if (session.value?.expired !== true) return null;
   const [first, ...more] = listDraftKeys();
   const message =
-    endedAt.value === undefined
+    sessionEndedAt.value === undefined
       ? t('Your session has expired.')
-      : t('Your session expired at {time}.', { time: formatTime(endedAt.value) });
+      : t('Your session expired at {time}.', { time: formatTime(sessionEndedAt.value) });
   return (
     <p class="soft">
       {message}{' '}

@@ -1,5 +1,5 @@
 import { render } from 'preact';
-import { DEMO_MEMBER } from '../model/demo.ts';
+import { DEMO_MEMBER_NAME } from '../model/demo.ts';
 import { App } from './app.tsx';
 import { displayName } from './store/display-name.ts';
 import { loadSession, session } from './store/session.ts';
@@ -18,5 +18,5 @@ applyTheme();
 trackUser();
 await Promise.all([loadLanguage(), loadSession()]);
 // The demo has a single user, so it does not ask for a display name.
-if (session.value?.member === DEMO_MEMBER) displayName.value ??= 'guest';
+if (session.value?.member === DEMO_MEMBER_NAME) displayName.value ??= 'guest';
 render(<App />, document.body);

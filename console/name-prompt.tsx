@@ -1,7 +1,7 @@
 /** Prompts once for a display name, shown next to the user's changes, while authentication is disabled. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { NAME_MAX, setDisplayName } from './store/display-name.ts';
+import { NAME_LENGTH_MAX, setDisplayName } from './store/display-name.ts';
 import { t } from './text/text.ts';
 
 export function NamePrompt(): JSX.Element {
@@ -20,7 +20,7 @@ export function NamePrompt(): JSX.Element {
         id="name-question"
         class="field"
         value={text}
-        maxLength={NAME_MAX}
+        maxLength={NAME_LENGTH_MAX}
         autocomplete="name"
         onInput={(event) => setText(event.currentTarget.value)}
       />

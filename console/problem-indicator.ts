@@ -7,7 +7,7 @@
 export function trackProblems(): () => void {
   let stopped = false;
   let stop = () => {};
-  void import('./fleet/problem-summary-feed.ts').then(({ feedProblemSummary: feedTrouble }) => {
+  void import('./fleet/problem-summary-feed.ts').then(({ syncProblemSummary: feedTrouble }) => {
     if (!stopped) stop = feedTrouble();
   });
   return () => {

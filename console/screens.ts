@@ -2,7 +2,7 @@
 import type { ComponentType } from 'preact';
 import { CONFIGURATIONS_PREFIX } from '../model/releases/prefixes.ts';
 import type { ProblemKind } from './fleet/problems.ts';
-import { isRoot, listReadable, mayRead, readable } from './store/permissions.ts';
+import { isRoot, listReadablePrefixes, mayRead, readableRanges } from './store/permissions.ts';
 
 export interface ScreenEntry {
   readonly name: string;
@@ -19,7 +19,7 @@ export interface ScreenEntry {
 }
 
 const always = () => true;
-const canReadAnything = () => readable.value.length > 0;
+const canReadAnything = () => readableRanges.value.length > 0;
 /** The store lists leases only for users who may read the keys of every lease. */
 const canReadEverything = () => mayRead('');
 
@@ -65,7 +65,7 @@ export const SCREENS: readonly ScreenEntry[] = [
     shortcut: '4',
     first: true,
     problem: 'rollout',
-    allowed: () => listReadable(CONFIGURATIONS_PREFIX).length > 0,
+    allowed: () => listReadablePrefixes(CONFIGURATIONS_PREFIX).length > 0,
     load: () => import('./screens/releases/releases.tsx'),
   },
   {

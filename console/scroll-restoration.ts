@@ -5,7 +5,7 @@
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { route } from './routing/route.ts';
 
-const narrow = matchMedia('(max-width: 820px)');
+const narrowScreenQuery = matchMedia('(max-width: 820px)');
 
 export function useScrollRestoration(): void {
   const { screen, selected: chosen } = route.value;
@@ -14,7 +14,7 @@ export function useScrollRestoration(): void {
   const positions = useRef(new Map<string, number>());
   useLayoutEffect(() => {
     const main = document.getElementById('main');
-    if (main === null || !narrow.matches) return;
+    if (main === null || !narrowScreenQuery.matches) return;
     main.scrollTop = isList ? (positions.current.get(screen) ?? 0) : 0;
     if (!isList) return;
     const savePosition = () => positions.current.set(screen, main.scrollTop);

@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { toDisplayText } from './store/bytes.ts';
 import { displayName } from './store/display-name.ts';
-import { isRoot, type KeyRange, readable, writable } from './store/permissions.ts';
+import { isRoot, type KeyRange, readableRanges, writableRanges } from './store/permissions.ts';
 import { session } from './store/session.ts';
 import { formatList, t } from './text/text.ts';
 
@@ -26,9 +26,9 @@ function describeUserAccess(): string {
   const { user, auth, readOnly } = session.value!;
   const name = user ?? (displayName.value || t('Anonymous'));
   if (isRoot() && auth && readOnly === null) return t('{name} has full access', { name });
-  if (writable.value.length > 0)
-    return t('{name} has write access to {keys}', { name, keys: formatRanges(writable.value) });
-  if (readable.value.length > 0)
-    return t('{name} has read access to {keys}', { name, keys: formatRanges(readable.value) });
+  if (writableRanges.value.length > 0)
+    return t('{name} has write access to {keys}', { name, keys: formatRanges(writableRanges.value) });
+  if (readableRanges.value.length > 0)
+    return t('{name} has read access to {keys}', { name, keys: formatRanges(readableRanges.value) });
   return t('{name} has no access to any keys', { name });
 }

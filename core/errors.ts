@@ -28,7 +28,7 @@ export type GrpcStatus = (typeof GrpcStatus)[keyof typeof GrpcStatus];
 const S = GrpcStatus;
 
 /** Maps each code to its status and message (etcd v3.7 api/v3/v3rpc/rpctypes/error.go). */
-const TABLE = {
+const ERROR_TABLE = {
   EmptyKey: [S.INVALID_ARGUMENT, 'etcdserver: key is not provided'],
   KeyNotFound: [S.INVALID_ARGUMENT, 'etcdserver: key not found'],
   ValueProvided: [S.INVALID_ARGUMENT, 'etcdserver: value is provided'],
@@ -103,7 +103,7 @@ const TABLE = {
 } as const satisfies Record<string, readonly [GrpcStatus, string]>;
 
 /** Identifies a specific failure, such as `LeaseNotFound`, independently of its message. */
-export type ErrorCode = keyof typeof TABLE;
+export type ErrorCode = keyof typeof ERROR_TABLE;
 
 /**
  * What an error means to the caller:
@@ -160,7 +160,7 @@ export function isPermanent(error: unknown): error is RosterError {
 
 /** Creates the error for `code`, with etcd's message. */
 export function rosterError(code: ErrorCode): RosterError {
-  const [status, text] = TABLE[code];
+  const [status, text] = ERROR_TABLE[code];
   return new RosterError(code, status, text);
 }
 
@@ -169,8 +169,8 @@ export function otherError(status: GrpcStatus, text: string, options?: ErrorOpti
   return new RosterError('Other', status, text, options);
 }
 
-const codes: ReadonlyMap<string, ErrorCode> = new Map(
-  (Object.keys(TABLE) as ErrorCode[]).map((code) => [TABLE[code][1], code]),
+const codesByMessage: ReadonlyMap<string, ErrorCode> = new Map(
+  (Object.keys(ERROR_TABLE) as ErrorCode[]).map((code) => [ERROR_TABLE[code][1], code]),
 );
 
 /**
@@ -178,7 +178,7 @@ const codes: ReadonlyMap<string, ErrorCode> = new Map(
  * with `status` and `text`.
  */
 export function errorFromText(status: GrpcStatus, text: string, options?: ErrorOptions): RosterError {
-  const code = codes.get(text);
+  const code = codesByMessage.get(text);
   if (code === undefined) return otherError(status, text, options);
-  return new RosterError(code, TABLE[code][0], text, options);
+  return new RosterError(code, ERROR_TABLE[code][0], text, options);
 }

@@ -9,7 +9,7 @@ import { JOB_CONTROL_SIGNALS, type SharedTerminal, suspendSelf } from '../lib/pr
 
 const STOP_SIGNALS: readonly string[] = ['SIGTERM', 'SIGINT', 'SIGQUIT'];
 /** Signals that cannot be caught, apply only to the wrapper itself, or are aliases for other signals. */
-const NOT_RELAYED: readonly string[] = [
+const UNRELAYED_SIGNALS: readonly string[] = [
   'SIGKILL',
   'SIGSTOP',
   'SIGCHLD',
@@ -25,7 +25,9 @@ const NOT_RELAYED: readonly string[] = [
   'SIGPOLL',
   'SIGUNUSED',
 ];
-const RELAYED = Object.keys(constants.signals).filter((name) => !NOT_RELAYED.includes(name)) as NodeJS.Signals[];
+const RELAYED_SIGNALS = Object.keys(constants.signals).filter(
+  (name) => !UNRELAYED_SIGNALS.includes(name),
+) as NodeJS.Signals[];
 
 export interface RelayOptions {
   readonly signals: Signals;
@@ -43,11 +45,11 @@ export class SignalRelay {
   readonly #options: RelayOptions;
   readonly #listeners = new Map<NodeJS.Signals, () => void>();
   #settled: Promise<void> = Promise.resolve();
-  #lastJobControl: NodeJS.Signals | undefined;
+  #lastJobControlSignal: NodeJS.Signals | undefined;
 
   constructor(options: RelayOptions) {
     this.#options = options;
-    for (const name of RELAYED) this.#listeners.set(name, () => this.#receive(name));
+    for (const name of RELAYED_SIGNALS) this.#listeners.set(name, () => this.#receive(name));
     for (const [name, listener] of this.#listeners) options.signals.on(name, listener);
   }
 
@@ -66,7 +68,7 @@ export class SignalRelay {
       this.#relay(name, false);
       return;
     }
-    if (name === 'SIGCONT' || JOB_CONTROL_SIGNALS.includes(name)) this.#lastJobControl = name;
+    if (name === 'SIGCONT' || JOB_CONTROL_SIGNALS.includes(name)) this.#lastJobControlSignal = name;
     this.#settled = this.#settled.then(async () => {
       if (name !== 'SIGCONT') this.#relay(name, await this.#hasReachedCommand(terminal, name));
       else if (await this.#needsResuming(terminal)) this.#relay(name, false);
@@ -80,7 +82,7 @@ export class SignalRelay {
     // poll phase.
     await setImmediate();
     await setImmediate();
-    return this.#lastJobControl === 'SIGCONT';
+    return this.#lastJobControlSignal === 'SIGCONT';
   }
 
   /** A command such as `timeout` moves to its own process group, which the terminal does not signal. */

@@ -4,7 +4,7 @@
  */
 
 import type { Logger } from '../lib/host/log.ts';
-import { StopRequests } from '../lib/host/stop-requests.ts';
+import { StopSignalDebouncer } from '../lib/host/stop-requests.ts';
 import { sleep } from '../lib/host/wait.ts';
 import { type Program, STOP_TIMEOUT_MS } from '../lib/process/program.ts';
 
@@ -23,10 +23,10 @@ export interface StopOptions {
 export class StopSequence {
   readonly #options: StopOptions;
   readonly #skipDrain = new AbortController();
-  readonly #requests = new StopRequests();
+  readonly #requests = new StopSignalDebouncer();
   #hasStarted = false;
-  #isRequested = false;
-  #isDelivered = false;
+  #isStopRequested = false;
+  #isSignalDelivered = false;
 
   constructor(options: StopOptions) {
     this.#options = options;
@@ -52,10 +52,10 @@ export class StopSequence {
   async signal(name: NodeJS.Signals): Promise<void> {
     const { program, log, killAfterMs } = this.#options;
     if (!this.#requests.isNew(name)) return;
-    if (!this.#isRequested) {
-      this.#isRequested = true;
+    if (!this.#isStopRequested) {
+      this.#isStopRequested = true;
       await this.#begin(name, killAfterMs);
-    } else if (!this.#isDelivered) {
+    } else if (!this.#isSignalDelivered) {
       this.#skipDrain.abort();
       this.#deliver(name, killAfterMs);
     } else {
@@ -78,7 +78,7 @@ export class StopSequence {
   }
 
   #deliver(name: NodeJS.Signals, killAfterMs: number | undefined): void {
-    this.#isDelivered = true;
+    this.#isSignalDelivered = true;
     this.#options.program.stop(name, killAfterMs);
   }
 }

@@ -55,7 +55,7 @@ export class Supervisor {
   #stop: StopSequence | undefined;
   #stopSignal: NodeJS.Signals | undefined;
   /** When the command last received Ctrl-C from the terminal. An exit after that is not treated as a crash. */
-  #interruptedMs: number | undefined;
+  #interruptedAtMs: number | undefined;
   #deferredRestart: NodeJS.Timeout | undefined;
   #isRestarting = false;
 
@@ -78,7 +78,7 @@ export class Supervisor {
         const { status, isRestart } = await this.#runOnce();
         await relay.settled;
         if (updater === undefined || this.#stopSignal !== undefined) return status;
-        if (this.#interruptedMs !== undefined && !isRestart) return status;
+        if (this.#interruptedAtMs !== undefined && !isRestart) return status;
         const drained = registration?.drain();
         if (!isRestart && !(await updater.recover(status, isFirst))) return status;
         await Promise.all([drained, this.#program?.allExited]);
@@ -107,13 +107,13 @@ export class Supervisor {
   async #runOnce(): Promise<{ status: number; isRestart: boolean }> {
     const { updater, registration, killAfterMs, log } = this.#options;
     const program = this.#start();
-    updater?.noteStarted();
+    updater?.onStarted();
     const serving = new AbortController();
     const drain = registration && (() => registration.drain());
     const stop = new StopSequence({ program, drain, killAfterMs, log, onBegin: () => serving.abort() });
     this.#program = program;
     this.#stop = stop;
-    this.#interruptedMs = undefined;
+    this.#interruptedAtMs = undefined;
     this.#isRestarting = false;
     const watched = this.#watchHealth(serving.signal);
     const status = this.#toStatus(await program.ended);
@@ -149,7 +149,7 @@ export class Supervisor {
   async #watchHealth(signal: AbortSignal): Promise<void> {
     const { updater, watchHealth } = this.#options;
     const report = (isHealthy: boolean): void => {
-      if (!signal.aborted) updater?.noteHealth(isHealthy);
+      if (!signal.aborted) updater?.onHealthResult(isHealthy);
     };
     if (watchHealth !== undefined) await watchHealth(signal, report);
     else if (this.#program?.pid !== undefined) report(true);
@@ -161,7 +161,7 @@ export class Supervisor {
     const { revision } = updater;
     // After Ctrl-C, a server may be shutting down and must not be restarted, whereas an interactive program keeps
     // running.
-    const waitMs = (this.#interruptedMs ?? Number.NEGATIVE_INFINITY) + STOP_TIMEOUT_MS - performance.now();
+    const waitMs = (this.#interruptedAtMs ?? Number.NEGATIVE_INFINITY) + STOP_TIMEOUT_MS - performance.now();
     if (action === 'restart' && waitMs > 0) {
       this.#options.log.info({ revision, waitMs: Math.round(waitMs) }, 'delaying the restart after Ctrl-C');
       clearTimeout(this.#deferredRestart);
@@ -173,7 +173,7 @@ export class Supervisor {
     if (action === 'restart') void this.#stop.restart();
     else {
       this.#program?.signal(action, this.#scope);
-      updater.noteSignaled();
+      updater.onSignaled();
     }
   }
 
@@ -181,7 +181,7 @@ export class Supervisor {
     // Scripts often run `kill 0` on shutdown, which also signals the wrapper if they share a process group.
     if (wasSentToGroup && name === 'SIGTERM' && this.#isRestarting) return;
     if (wasSentToGroup && name === 'SIGINT' && this.#stop?.hasStarted === false) {
-      this.#interruptedMs = performance.now();
+      this.#interruptedAtMs = performance.now();
       return;
     }
     this.#stopSignal = name;

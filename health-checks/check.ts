@@ -101,15 +101,15 @@ export type Health = 'starting' | 'up' | 'failing';
 
 /** Derives health from probe results, using the `rise` and `fall` thresholds. */
 export class HealthTracker {
-  readonly #rise: number;
-  readonly #fall: number;
+  readonly #riseThreshold: number;
+  readonly #fallThreshold: number;
   #streak = 0;
   #isUnconfirmed = false;
   health: Health;
 
   constructor({ rise, fall, initiallyUp }: Pick<Check, 'rise' | 'fall' | 'initiallyUp'>) {
-    this.#rise = rise;
-    this.#fall = fall;
+    this.#riseThreshold = rise;
+    this.#fallThreshold = fall;
     this.health = initiallyUp ? 'up' : 'starting';
   }
 
@@ -137,7 +137,7 @@ export class HealthTracker {
     // From `starting` the service can become `up` or `failing`; an opposite result starts a new streak.
     const step = passed ? 1 : -1;
     this.#streak = Math.sign(this.#streak) === step ? this.#streak + step : step;
-    if (Math.abs(this.#streak) < (passed ? this.#rise : this.#fall)) return false;
+    if (Math.abs(this.#streak) < (passed ? this.#riseThreshold : this.#fallThreshold)) return false;
     this.#streak = 0;
     this.health = passed ? 'up' : 'failing';
     return true;

@@ -4,7 +4,7 @@ import { CHECK_DEFAULTS, type Check, type Probe } from './check.ts';
 import type { Heartbeats } from './heartbeats.ts';
 import { commandProbe, grpcProbe, httpProbe, tcpProbe } from './probes.ts';
 import type { Resolver } from './resolver.ts';
-import { STATUSES_DEFAULT, type StatusRanges } from './statuses.ts';
+import { DEFAULT_STATUS_RANGES, type StatusRanges } from './statuses.ts';
 
 /**
  * A check as configured. Exactly one of `http`, `tcp`, `grpc`, `command` and `ttl` is set, and it selects the probe.
@@ -92,7 +92,7 @@ function createProbe(definition: CheckDefinition, target: CheckTarget, context: 
     const { accept_status: customStatuses, disable_redirects: disableRedirects = false } = definition;
     // Consul does not support custom status codes.
     const warns = consul && customStatuses === undefined;
-    const accepts = customStatuses ?? (warns ? CONSUL_STATUSES : STATUSES_DEFAULT);
+    const accepts = customStatuses ?? (warns ? CONSUL_STATUSES : DEFAULT_STATUS_RANGES);
     const redirectsMax = warns && !disableRedirects ? CONSUL_REDIRECTS_MAX : 0;
     return httpProbe(
       {

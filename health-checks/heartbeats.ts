@@ -4,16 +4,16 @@ import { type Heartbeat, type Probe, ReportedFailure } from './check.ts';
 
 /** Maximum number of services to track. The oldest heartbeat is evicted first. */
 export const HEARTBEATS_MAX = 10_000;
-export const NO_HEARTBEAT = 'no heartbeat yet';
-export const REPORTED_FAILURE = 'the service reported a failure';
+export const NO_HEARTBEAT_MESSAGE = 'no heartbeat yet';
+export const REPORTED_FAILURE_MESSAGE = 'the service reported a failure';
 
 export class Heartbeats {
-  readonly #last = new Map<string, Heartbeat>();
+  readonly #lastHeartbeats = new Map<string, Heartbeat>();
   /** Keyed by service. */
   readonly #listeners = new Map<string, Set<(failure: string) => void>>();
 
   /** Records a heartbeat from the service `name/id`. `failure` is the reason if the service is unhealthy. */
-  beat(service: string, failure = ''): void {
+  recordHeartbeat(service: string, failure = ''): void {
     this.#record(service, { atMs: monotonicMs(), failure });
     for (const listener of this.#listeners.get(service) ?? []) listener(failure);
   }
@@ -28,24 +28,24 @@ export class Heartbeats {
       text: `heartbeat from ${service} within ${ttlMs} ms`,
       run: async () => {
         if (initiallyUp) first ??= { atMs: monotonicMs(), failure: '' };
-        const last = this.#last.get(service) ?? first;
-        if (last === undefined) throw new Error(NO_HEARTBEAT);
+        const last = this.#lastHeartbeats.get(service) ?? first;
+        if (last === undefined) throw new Error(NO_HEARTBEAT_MESSAGE);
         if (last.failure !== '') throw new ReportedFailure(last.failure);
         if (monotonicMs() - last.atMs > ttlMs) throw new Error(`no heartbeat for ${ttlMs} ms`);
       },
       onNews: (listener) => this.listen(service, listener),
-      save: () => ({ heartbeat: this.#last.get(service) ?? first }),
+      save: () => ({ heartbeat: this.#lastHeartbeats.get(service) ?? first }),
       restore: ({ heartbeat }) => {
-        if (heartbeat !== undefined && !this.#last.has(service)) this.#record(service, heartbeat);
+        if (heartbeat !== undefined && !this.#lastHeartbeats.has(service)) this.#record(service, heartbeat);
       },
     };
   }
 
   #record(service: string, heartbeat: Heartbeat): void {
-    this.#last.delete(service);
-    this.#last.set(service, heartbeat);
-    const [oldest] = this.#last.keys();
-    if (this.#last.size > HEARTBEATS_MAX) this.#last.delete(oldest!);
+    this.#lastHeartbeats.delete(service);
+    this.#lastHeartbeats.set(service, heartbeat);
+    const [oldest] = this.#lastHeartbeats.keys();
+    if (this.#lastHeartbeats.size > HEARTBEATS_MAX) this.#lastHeartbeats.delete(oldest!);
   }
 
   /** Calls `listener` on each heartbeat from the service. Returns an unsubscribe function. */

@@ -8,7 +8,7 @@ import { toErrorMessage } from '../lib/host/log.ts';
 import { runCommand } from '../lib/process/command.ts';
 import { CheckWarning, type Probe } from './check.ts';
 import type { Resolver } from './resolver.ts';
-import { formatStatuses, STATUSES_DEFAULT, type StatusRanges } from './statuses.ts';
+import { DEFAULT_STATUS_RANGES, formatStatuses, type StatusRanges } from './statuses.ts';
 
 export interface ProbeTlsOptions {
   /** Accept any certificate. */
@@ -40,7 +40,7 @@ const OUTPUT_CHARS_MAX = 200;
 const TOO_MANY_REQUESTS = 429;
 const GRPC_HEALTH_PATH = '/grpc.health.v1.Health/Check';
 /** `status: SERVING` in a HealthCheckResponse. */
-const SERVING = Buffer.from([0x08, 0x01]);
+const GRPC_SERVING_RESPONSE = Buffer.from([0x08, 0x01]);
 
 /** Describes the TLS options that differ from the defaults. */
 function describeTlsOptions({ skipVerify, serverName }: ProbeTlsOptions): string {
@@ -48,7 +48,7 @@ function describeTlsOptions({ skipVerify, serverName }: ProbeTlsOptions): string
 }
 
 /** Makes Node.js try these addresses in turn (RFC 8305) instead of resolving the name again. */
-function dialOptions(addresses: readonly string[]): { autoSelectFamily: true; lookup: LookupFunction } {
+function buildDialOptions(addresses: readonly string[]): { autoSelectFamily: true; lookup: LookupFunction } {
   const all = addresses.map((address) => ({ address, family: isIP(address) }));
   return { autoSelectFamily: true, lookup: (_host, _options, callback) => process.nextTick(callback, null, all) };
 }
@@ -66,7 +66,7 @@ export function tcpProbe(target: PortTarget, resolve: Resolver): Probe {
   return {
     text: `${tls ? 'tls' : 'tcp'} ${host}:${port}${describeTlsOptions(target)}`,
     async run(timeoutMs) {
-      const dial = dialOptions(await resolve(host));
+      const dial = buildDialOptions(await resolve(host));
       await new Promise<void>((done, fail) => {
         const servername = serverName === undefined ? {} : { servername: serverName };
         const socket = tls
@@ -91,7 +91,7 @@ export function tcpProbe(target: PortTarget, resolve: Resolver): Probe {
  */
 export function httpProbe(target: HttpTarget, resolve: Resolver): Probe {
   const { url, method, acceptedStatuses: accepts, warnOn429: warns = false, redirectsMax = 0 } = target;
-  const statuses = accepts === STATUSES_DEFAULT ? '' : ` for status ${formatStatuses(accepts)}`;
+  const statuses = accepts === DEFAULT_STATUS_RANGES ? '' : ` for status ${formatStatuses(accepts)}`;
   return {
     text: `${method} ${url}${describeTlsOptions(target)}${statuses}`,
     title: `${method} ${withoutSecrets(url)}`,
@@ -156,7 +156,7 @@ async function send(
   signal: AbortSignal,
 ): Promise<{ status: number; location: string | undefined }> {
   const host = new URL(url).hostname.replace(/^\[(.*)\]$/, '$1');
-  const dial = dialOptions(await resolve(host));
+  const dial = buildDialOptions(await resolve(host));
   const options = {
     method,
     headers: {
@@ -207,7 +207,7 @@ export function grpcProbe(target: PortTarget & { readonly service: string }, res
         try {
           if (await channel.connect(Date.now() + connectTimeoutMs)) {
             const response = await channel.unary({ path: GRPC_HEALTH_PATH, metadata: {}, deadline }, request);
-            if (!response.equals(SERVING)) throw new Error('the gRPC health status is not SERVING');
+            if (!response.equals(GRPC_SERVING_RESPONSE)) throw new Error('the gRPC health status is not SERVING');
             return;
           }
           reasons.push(channel.reason || `connection timed out after ${timeoutMs} ms`);

@@ -6,7 +6,7 @@ import { lookup } from 'node:dns/promises';
 import { closeSync, openSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { devNull } from 'node:os';
-import { isForbidden } from '../lib/host/forbidden-address.ts';
+import { isForbiddenAddress } from '../lib/host/forbidden-address.ts';
 import { findLocalError } from '../lib/host/local-errors.ts';
 
 /** Resolves a check's host to one or more addresses to try. Rejects if they are all forbidden. */
@@ -32,7 +32,7 @@ function rethrowLookupError(error: unknown): never {
  * DNS rebinding has no effect.
  */
 export function createGuardedResolver(
-  isBlocked: (address: string) => boolean = isForbidden,
+  isBlocked: (address: string) => boolean = isForbiddenAddress,
   resolve = resolveAnyAddress,
 ): Resolver {
   return async (host) => {

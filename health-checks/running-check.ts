@@ -13,13 +13,13 @@ import {
 /**
  * Maximum random fraction added to or subtracted from each interval, so that a host's checks do not run in lockstep.
  */
-const JITTER = 0.1;
+const JITTER_RATIO = 0.1;
 /** Caps the interval until the first success, so that a new service is registered quickly. */
 const START_INTERVAL_MS = 1_000;
 
 export interface RunningCheckOptions {
   /** This check's state from the previous agent process. */
-  readonly saved?: CheckState | undefined;
+  readonly savedState?: CheckState | undefined;
   /** Called after every heartbeat, which changes the state even if the health stays the same. */
   readonly onNews?: (() => void) | undefined;
   /** Called after every probe that could not run. */
@@ -30,9 +30,9 @@ export class RunningCheck {
   readonly #check: Check;
   readonly #onChange: () => void;
   readonly #onLocalError: RunningCheckOptions['onLocalError'];
-  readonly #verdict: HealthTracker;
+  readonly #healthTracker: HealthTracker;
   readonly #startedMs = performance.now();
-  #resolveDecided: () => void = () => {};
+  #resolveInitialResult: () => void = () => {};
   #probeCount = 0;
   #hasPassed = false;
   #reason = '';
@@ -43,28 +43,32 @@ export class RunningCheck {
   /** An update arrived after the current probe started, so its result may be stale. */
   #needsRerun = false;
   /** The current probe started before {@link recheck}, so its result is discarded. */
-  #isOutdated = false;
+  #isProbeStale = false;
   /** No probe has passed since {@link recheck}. */
   #isRechecking = false;
-  readonly #closing = new AbortController();
+  readonly #closeController = new AbortController();
   /** Number of probes after which {@link initialResult} resolves. */
   #probesNeeded: number;
   readonly #unsubscribe: (() => void) | undefined;
   /** Resolves after enough probes for a healthy service to become `up`, or when the check is closed. */
   readonly initialResult = new Promise<void>((resolve) => {
-    this.#resolveDecided = resolve;
+    this.#resolveInitialResult = resolve;
   });
 
   /** `onChange` is called whenever `health` changes. */
-  constructor(check: Check, onChange: () => void, { saved, onNews, onLocalError }: RunningCheckOptions = {}) {
+  constructor(
+    check: Check,
+    onChange: () => void,
+    { savedState: saved, onNews, onLocalError }: RunningCheckOptions = {},
+  ) {
     this.#check = check;
     this.#onChange = onChange;
     this.#onLocalError = onLocalError;
-    this.#verdict = new HealthTracker(check);
+    this.#healthTracker = new HealthTracker(check);
     this.#probesNeeded = check.rise;
     const inherited = check.probe.inheritedHealth?.();
     if (saved !== undefined) this.#restore(saved);
-    else if (inherited !== undefined) this.#verdict.restore(inherited === 'up' ? 'up' : 'starting');
+    else if (inherited !== undefined) this.#healthTracker.restore(inherited === 'up' ? 'up' : 'starting');
     void this.#probe();
     this.#unsubscribe = check.probe.onNews?.(() => {
       onNews?.();
@@ -73,12 +77,12 @@ export class RunningCheck {
   }
 
   get health(): Health {
-    return this.#verdict.health;
+    return this.#healthTracker.health;
   }
 
   /** Whether the check is only presumed to be `up`, until its first result. */
   get isUnconfirmed(): boolean {
-    return this.#verdict.isUnconfirmed;
+    return this.#healthTracker.isUnconfirmed;
   }
 
   /** Why the last probe failed; empty if it passed. */
@@ -107,22 +111,22 @@ export class RunningCheck {
 
   /** Probes immediately. An `up` state is unconfirmed until the result arrives. */
   recheck(): void {
-    if (this.health === 'up' && this.#hasPassed) this.#verdict.restore('unconfirmed');
-    this.#isOutdated = this.#isProbing;
+    if (this.health === 'up' && this.#hasPassed) this.#healthTracker.restore('unconfirmed');
+    this.#isProbeStale = this.#isProbing;
     this.#isRechecking = true;
     this.#probeSoon();
   }
 
   close(): void {
-    this.#closing.abort();
+    this.#closeController.abort();
     this.#unsubscribe?.();
     clearTimeout(this.#timer);
-    this.#resolveDecided();
+    this.#resolveInitialResult();
   }
 
   #restore(saved: CheckState): void {
     this.#check.probe.restore?.(saved);
-    this.#verdict.restore(saved.health);
+    this.#healthTracker.restore(saved.health);
     this.#failure = saved.failure;
     this.#hasPassed = this.health === 'up';
     if (this.health !== 'starting') this.#probesNeeded = 1;
@@ -139,12 +143,12 @@ export class RunningCheck {
     const startedMs = performance.now();
     this.#isProbing = true;
     this.#needsRerun = false;
-    this.#isOutdated = false;
+    this.#isProbeStale = false;
     let reason = '';
     let localError: string | undefined;
     let isReported = false;
     try {
-      await probe.run(timeoutMs, this.#closing.signal);
+      await probe.run(timeoutMs, this.#closeController.signal);
     } catch (error) {
       localError = findLocalError(error);
       isReported = error instanceof ReportedFailure;
@@ -153,8 +157,8 @@ export class RunningCheck {
     }
     if (reason === '') this.#hasPassed = true;
     this.#isProbing = false;
-    if (this.#closing.signal.aborted) return;
-    if (this.#isOutdated) return this.#probeSoon();
+    if (this.#closeController.signal.aborted) return;
+    if (this.#isProbeStale) return this.#probeSoon();
     this.#localError = localError;
     if (localError === undefined) this.#recordResult(reason, isReported);
     else this.#onLocalError?.(localError);
@@ -163,7 +167,7 @@ export class RunningCheck {
       return;
     }
     const delayMs = this.#hasPassed && !this.#isRechecking ? intervalMs : Math.min(intervalMs, START_INTERVAL_MS);
-    const jitter = 1 - JITTER + 2 * JITTER * Math.random();
+    const jitter = 1 - JITTER_RATIO + 2 * JITTER_RATIO * Math.random();
     this.#timer = setTimeout(() => void this.#probe(), Math.max(0, delayMs * jitter - (performance.now() - startedMs)));
   }
 
@@ -173,11 +177,11 @@ export class RunningCheck {
     if (reason === '') this.#isRechecking = false;
     this.#reason = reason;
     const shouldCount = this.#hasPassed || performance.now() - this.#startedMs >= graceMs;
-    if (shouldCount && this.#verdict.record(reason === '', isReported)) {
+    if (shouldCount && this.#healthTracker.record(reason === '', isReported)) {
       const check = probe.title ?? probe.text;
       this.#failure = reason === '' ? undefined : { check, sinceMs: Date.now(), output: reason };
       this.#onChange();
     }
-    if (++this.#probeCount >= this.#probesNeeded) this.#resolveDecided();
+    if (++this.#probeCount >= this.#probesNeeded) this.#resolveInitialResult();
   }
 }

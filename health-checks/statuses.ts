@@ -4,7 +4,7 @@
 export type StatusRanges = readonly (readonly [number, number])[];
 
 /** 2xx and 3xx. Redirects are accepted but not followed. */
-export const STATUSES_DEFAULT: StatusRanges = [[200, 399]];
+export const DEFAULT_STATUS_RANGES: StatusRanges = [[200, 399]];
 
 /** Returns undefined unless `text` is a list of status codes from 100 to 599. */
 export function parseStatuses(text: string): StatusRanges | undefined {

@@ -8,11 +8,11 @@ export interface BackupReport {
   readonly savedMs: number;
 }
 
-export function writeBackupReport({ savedMs }: BackupReport): string {
+export function serializeBackupReport({ savedMs }: BackupReport): string {
   return JSON.stringify({ savedMs });
 }
 
-export function readBackupReport(text: string): BackupReport | undefined {
+export function parseBackupReport(text: string): BackupReport | undefined {
   const { savedMs } = parseObjectOrEmpty(text);
   return isIntegerUpTo(savedMs, Number.MAX_SAFE_INTEGER) ? { savedMs } : undefined;
 }

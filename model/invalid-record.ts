@@ -15,6 +15,6 @@ export function parseObject(text: string): Readonly<Record<string, unknown>> | I
   return isObject(value) ? value : new InvalidRecord('the value must be a JSON object');
 }
 
-export function rejectField(name: string, expected: string): InvalidRecord {
+export function invalidField(name: string, expected: string): InvalidRecord {
   return new InvalidRecord(`${name} must be ${expected}`);
 }

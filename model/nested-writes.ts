@@ -3,7 +3,7 @@
 /** The default limit in Roster and etcd on a transaction's conditions, and on its writes. */
 export const OPERATIONS_MAX = 128;
 
-export function splitEvery<T>(items: readonly T[], size: number): T[][] {
+export function splitIntoChunks<T>(items: readonly T[], size: number): T[][] {
   return Array.from({ length: Math.ceil(items.length / size) }, (_, i) => items.slice(i * size, (i + 1) * size));
 }
 
@@ -13,5 +13,5 @@ export function splitEvery<T>(items: readonly T[], size: number): T[][] {
  */
 export function nestWrites<T>(writes: T[], conditions: number, nest: (group: T[]) => T): T[] {
   const size = OPERATIONS_MAX - Math.max(conditions, OPERATIONS_MAX / 2);
-  return writes.length <= OPERATIONS_MAX || size < 1 ? writes : splitEvery(writes, size).map(nest);
+  return writes.length <= OPERATIONS_MAX || size < 1 ? writes : splitIntoChunks(writes, size).map(nest);
 }

@@ -134,7 +134,7 @@ const isAppliedList = (value: unknown): boolean =>
   [value.held, value.unusable].every((ids) => ids === undefined || isStringList(ids));
 
 /** Returns undefined if `text` is not a valid record. */
-export function readPublished(text: string): PublishedTemplate | undefined {
+export function parsePublishedTemplate(text: string): PublishedTemplate | undefined {
   const fields = parseObjectOrEmpty(text);
   const { state, onDisk, prefixes, reads = [], reloads, revision = 0, runs = {}, refuses = {} } = fields;
   const { services = {}, otherServices = {}, reloadConfirmed = false } = fields;

@@ -14,7 +14,7 @@ export interface Entry {
   readonly version?: number;
 }
 
-export interface Lookup {
+export interface LookupResult {
   /** In the order of the requested keys; undefined for a missing key. */
   readonly entries: readonly (Entry | undefined)[];
   /** The store's current revision. */
@@ -51,7 +51,7 @@ export interface Transaction {
 
 export interface Store {
   /** Reads keys at one revision, by default the current one. */
-  get(keys: readonly ByteText[], revision?: number): Promise<Lookup>;
+  get(keys: readonly ByteText[], revision?: number): Promise<LookupResult>;
   /** Reads a prefix in pages, all at one revision. */
   list(prefix: ByteText, options?: ListOptions): AsyncIterable<readonly Entry[]>;
   /** Returns false, and writes nothing, if a condition does not hold. Limited to 4,096 writes; see nested-writes.ts. */

@@ -21,7 +21,7 @@ const help = `npm run bench -- registrators --docker SOCKET [options]
   --seconds 30         duration of the measurement without changes`;
 
 const FLAGS = ['-ip', '10.0.0.7', '-ttl', '30', '-ttl-refresh', '10'];
-const PROGRESS_INTERVAL = 100;
+const CONTAINERS_PER_PROGRESS_LOG = 100;
 
 interface AgentTarget {
   readonly name: string;
@@ -137,7 +137,7 @@ async function measureContainerStarts(
   await register(names.shift()!);
   const cpuMs = await measureCpuMs(agents, async () => {
     for (const [i, name] of names.entries()) {
-      if (i % PROGRESS_INTERVAL === 0) console.log(`${i} of ${count} containers`);
+      if (i % CONTAINERS_PER_PROGRESS_LOG === 0) console.log(`${i} of ${count} containers`);
       await register(name);
     }
   });

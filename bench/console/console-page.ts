@@ -33,7 +33,7 @@ export class ConsolePage {
   readonly #socket: WebSocket;
   readonly #timers: readonly NodeJS.Timeout[];
   /** Changes awaiting the overview's next author lookup. */
-  #unattributed: { readonly key: string; readonly revision: string }[] = [];
+  #unattributedChanges: { readonly key: string; readonly revision: string }[] = [];
 
   private constructor(url: string, cookie: string, token: string, screen: Screen) {
     this.#url = url;
@@ -91,13 +91,13 @@ export class ConsolePage {
     const { responses = [] } = JSON.parse(data.toString()) as { responses?: readonly { events?: readonly Event[] }[] };
     for (const { kv } of responses.flatMap(({ events = [] }) => events)) {
       this.changes++;
-      this.#unattributed.push({ key: kv.key, revision: kv.mod_revision });
+      this.#unattributedChanges.push({ key: kv.key, revision: kv.mod_revision });
     }
   }
 
   async #fetchAuthors(): Promise<void> {
-    const changes = this.#unattributed.slice(-1000);
-    this.#unattributed = [];
+    const changes = this.#unattributedChanges.slice(-1000);
+    this.#unattributedChanges = [];
     if (changes.length > 0) await this.#call(rpcs.authors, { changes });
   }
 

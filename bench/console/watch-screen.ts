@@ -23,7 +23,7 @@ const LATENCY_PROBE_SCRIPT = `
 export interface WatchScreenResult {
   readonly changes: number;
   /** Latency from a keystroke to the next frame. */
-  readonly keyMs: Histogram;
+  readonly keystrokeLatencyMs: Histogram;
 }
 
 /** Types into the screen's filter while changes arrive. Rejects if the screen misses any change. */
@@ -54,7 +54,7 @@ export async function measureWatchScreen(
     await page.getByText(`${changes.toLocaleString('en-GB')} changes`).waitFor({ timeout: RENDER_TIMEOUT_MS });
     const keyMs = new Histogram();
     for (const ms of await page.evaluate<number[]>('window.paints')) keyMs.record(ms);
-    return { changes, keyMs };
+    return { changes, keystrokeLatencyMs: keyMs };
   } finally {
     load.close();
     await browser.close();

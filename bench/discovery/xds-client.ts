@@ -3,7 +3,7 @@ import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:h
 import { decode, encode } from '../../core/wire/binary.ts';
 import { ClusterLoadAssignment, DiscoveryRequest, DiscoveryResponse } from '../../registrator/serve/xds/messages.ts';
 
-const PATH = '/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources';
+const ADS_PATH = '/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources';
 const ENDPOINTS_TYPE_URL = `type.googleapis.com/${ClusterLoadAssignment.name}`;
 /** The gRPC message prefix: a compression flag and a four-byte length. */
 const PREFIX_BYTES = 5;
@@ -13,7 +13,7 @@ export class XdsClient {
   readonly #stream: ClientHttp2Stream;
   readonly #names: readonly string[];
   readonly #onPorts: (service: string, ports: readonly number[]) => void;
-  #received: Buffer = Buffer.alloc(0);
+  #receiveBuffer: Buffer = Buffer.alloc(0);
 
   /** Calls `onPorts` with a service's endpoint ports, initially and after every change. */
   constructor(port: number, names: readonly string[], onPorts: (service: string, ports: readonly number[]) => void) {
@@ -22,7 +22,7 @@ export class XdsClient {
     this.#session = connect(`http://127.0.0.1:${port}`).on('error', fail);
     this.#stream = this.#session.request({
       ':method': 'POST',
-      ':path': PATH,
+      ':path': ADS_PATH,
       'content-type': 'application/grpc',
       te: 'trailers',
     });
@@ -42,11 +42,11 @@ export class XdsClient {
   }
 
   #receive(chunk: Buffer): void {
-    this.#received = this.#received.length === 0 ? chunk : Buffer.concat([this.#received, chunk]);
-    while (this.#received.length >= PREFIX_BYTES) {
-      const end = PREFIX_BYTES + this.#received.readUInt32BE(1);
-      if (this.#received.length < end) return;
-      const { nonce, version_info, resources } = decode(DiscoveryResponse, this.#received, PREFIX_BYTES, end);
+    this.#receiveBuffer = this.#receiveBuffer.length === 0 ? chunk : Buffer.concat([this.#receiveBuffer, chunk]);
+    while (this.#receiveBuffer.length >= PREFIX_BYTES) {
+      const end = PREFIX_BYTES + this.#receiveBuffer.readUInt32BE(1);
+      if (this.#receiveBuffer.length < end) return;
+      const { nonce, version_info, resources } = decode(DiscoveryResponse, this.#receiveBuffer, PREFIX_BYTES, end);
       for (const { value } of resources) {
         const { cluster_name, endpoints } = decode(ClusterLoadAssignment, value);
         const ports = endpoints.flatMap(({ lb_endpoints }) =>
@@ -54,7 +54,7 @@ export class XdsClient {
         );
         this.#onPorts(cluster_name, ports);
       }
-      this.#received = this.#received.subarray(end);
+      this.#receiveBuffer = this.#receiveBuffer.subarray(end);
       this.#sendRequest(nonce, version_info);
     }
   }

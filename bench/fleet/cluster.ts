@@ -11,16 +11,16 @@ import { ROSTER_MAIN } from '../support/programs.ts';
 import { MemberUnderTest } from '../support/servers.ts';
 import { PASSWORD, type Plan, resolveUsername } from './plan.ts';
 
-const NAMES = ['a', 'b', 'c'];
+const MEMBER_NAMES = ['a', 'b', 'c'];
 const BCRYPT_COST = 10;
 const PERMISSION_TYPES = { read: 0, write: 1, readwrite: 2 } as const;
 /** Only agents use this address, so that a partition does not cut off the benchmark and the renderer. */
 const AGENT_ADDRESS = '127.0.0.2';
 const LOCAL_PORT = 2370;
 
-export const AGENT_ENDPOINTS = NAMES.map((_, index) => `https://${AGENT_ADDRESS}:${2380 + index}`);
-export const LOCAL_ENDPOINTS = NAMES.map((_, index) => `http://127.0.0.1:${LOCAL_PORT + index}`);
-const PEER_URLS = NAMES.map((_, index) => `https://127.0.0.1:${2390 + index}`);
+export const AGENT_ENDPOINTS = MEMBER_NAMES.map((_, index) => `https://${AGENT_ADDRESS}:${2380 + index}`);
+export const LOCAL_ENDPOINTS = MEMBER_NAMES.map((_, index) => `http://127.0.0.1:${LOCAL_PORT + index}`);
+const PEER_URLS = MEMBER_NAMES.map((_, index) => `https://127.0.0.1:${2390 + index}`);
 
 export interface Cluster {
   readonly members: readonly MemberUnderTest[];
@@ -34,11 +34,11 @@ export const resolveCertificateFiles = ({ directory }: Plan, holder: string, sid
   resolveBundleFiles(join(directory, 'tls', holder), side);
 
 export async function startCluster(plan: Plan): Promise<Cluster> {
-  const holders = NAMES.map((name) => `${name}=127.0.0.1,${AGENT_ADDRESS}`);
+  const holders = MEMBER_NAMES.map((name) => `${name}=127.0.0.1,${AGENT_ADDRESS}`);
   for (const args of [['ca'], ['member', ...holders], ['client', 'agent']]) {
     execFileSync(process.execPath, [ROSTER_MAIN, 'tls', ...args], { cwd: plan.directory });
   }
-  const members = NAMES.map((name, index) => createMember(plan, name, index));
+  const members = MEMBER_NAMES.map((name, index) => createMember(plan, name, index));
   for (const member of members) member.start();
   await Promise.all(members.map((member) => member.waitUntilHealthy()));
   const client = new Client({ endpoints: LOCAL_ENDPOINTS, user: 'root', password: PASSWORD, timeoutMs: 30_000 });
@@ -61,7 +61,7 @@ function createMember(plan: Plan, name: string, index: number): MemberUnderTest 
     'data-dir': dataDir,
     // A low cost speeds up user creation. The hashes are then replaced with a default-cost hash.
     'bcrypt-cost': 4,
-    'initial-cluster': NAMES.map((peerName, at) => `${peerName}=${PEER_URLS[at]}`).join(','),
+    'initial-cluster': MEMBER_NAMES.map((peerName, at) => `${peerName}=${PEER_URLS[at]}`).join(','),
     'listen-client-urls': `${AGENT_ENDPOINTS[index]},${LOCAL_ENDPOINTS[index]}`,
     'advertise-client-urls': AGENT_ENDPOINTS[index],
     'listen-peer-urls': PEER_URLS[index],

@@ -31,7 +31,7 @@ the store and every agent is current. Its counts include the following 20 s, and
 cover the same time for every size, at least 80 s.`;
 
 const TESTBED_MAIN = fileURLToPath(new URL('site-main.js', import.meta.url));
-const SANDBOX = '--net --pid --fork --mount-proc --kill-child sh -c'.split(' ');
+const UNSHARE_ARGS = '--net --pid --fork --mount-proc --kill-child sh -c'.split(' ');
 const WINDOW_MS_MIN = 80_000;
 const MIB = 1024 * 1024;
 
@@ -91,7 +91,14 @@ export async function benchFleet(args: string[]): Promise<void> {
 async function runTestbed(fleet: Omit<Plan, 'directory'>, run: Omit<Job, 'plan'>): Promise<Outcome[]> {
   const directory = mkdtempSync(join(tmpdir(), 'roster-bench-fleet-'));
   const job: Job = { plan: { ...fleet, directory }, ...run };
-  const args = [...SANDBOX, 'ip link set lo up && "$@"', 'sh', process.execPath, TESTBED_MAIN, JSON.stringify(job)];
+  const args = [
+    ...UNSHARE_ARGS,
+    'ip link set lo up && "$@"',
+    'sh',
+    process.execPath,
+    TESTBED_MAIN,
+    JSON.stringify(job),
+  ];
   const env = {
     PATH: `${process.env.PATH}:/usr/sbin:/sbin`,
     ROSTER_BENCH_NODE_FLAGS: process.env.ROSTER_BENCH_NODE_FLAGS,

@@ -28,14 +28,14 @@ export class Meter {
   async read(): Promise<StoreCounts> {
     for (const { pid, port } of this.#members) {
       const text = await (await fetch(`http://127.0.0.1:${port}/metrics`, { headers: { connection: 'close' } })).text();
-      const counts = collect((name) => sum([...text.matchAll(METRICS[name])].map(([, value]) => Number(value))));
+      const counts = collectMetrics((name) => sum([...text.matchAll(METRICS[name])].map(([, value]) => Number(value))));
       this.#readings.set(pid, { ...counts, storeCpuSeconds: await readCpuSeconds(pid) });
     }
     const total = (name: keyof StoreCounts): number => sum([...this.#readings.values()].map((counts) => counts[name]));
-    return { ...collect(total), storeCpuSeconds: total('storeCpuSeconds') };
+    return { ...collectMetrics(total), storeCpuSeconds: total('storeCpuSeconds') };
   }
 }
 
-function collect(read: (name: keyof typeof METRICS) => number): Record<keyof typeof METRICS, number> {
+function collectMetrics(read: (name: keyof typeof METRICS) => number): Record<keyof typeof METRICS, number> {
   return { requests: read('requests'), bytes: read('bytes'), expiredLeases: read('expiredLeases') };
 }

@@ -16,7 +16,7 @@ export interface Outcome extends PhaseMetrics {
 
 /** One agent reconciliation interval. */
 const IDLE_MS = 30_000;
-const CHANGES = 100;
+const CHANGE_COUNT = 100;
 const CHANGE_INTERVAL_MS = 300;
 /** The fraction of the fleet that is restarting at any time. */
 const ROLLING_FRACTION = 0.02;
@@ -28,7 +28,7 @@ export const PHASES: Readonly<Record<string, (testbed: Testbed, windowMs: number
     const hashSeconds = testbed.plan.auth === 'certificate' ? undefined : await timeHashes(testbed.plan.agents);
     const outcome = await measureRecovery(testbed, windowMs, async () => {
       await testbed.shards.broadcast('start', Math.ceil(testbed.plan.starting / testbed.shards.pids.length));
-      await testbed.settle(0);
+      await testbed.waitUntilSettled(0);
     });
     return hashSeconds
       ? { ...outcome, remark: `one hash for each agent takes ${formatNumber(hashSeconds)} s` }
@@ -40,7 +40,7 @@ export const PHASES: Readonly<Record<string, (testbed: Testbed, windowMs: number
   async change(testbed) {
     const latencyMs = new Histogram();
     const metrics = await testbed.measure(async () => {
-      for (let weight = CHANGES; weight >= 1; weight--) {
+      for (let weight = CHANGE_COUNT; weight >= 1; weight--) {
         await testbed.shards.broadcast('expectWeight', weight);
         const startMs = monotonicMs();
         const [arrivals] = await Promise.all([
@@ -49,10 +49,10 @@ export const PHASES: Readonly<Record<string, (testbed: Testbed, windowMs: number
         ]);
         latencyMs.record(Math.max(...arrivals) - startMs);
       }
-      await testbed.settle(0);
+      await testbed.waitUntilSettled(0);
     });
     const [p50, p99] = [0.5, 0.99].map((share) => formatNumber(latencyMs.percentile(share)));
-    return { ...metrics, remark: `${CHANGES} changes reached the last agent in ${p50} ms (p50), ${p99} ms (p99)` };
+    return { ...metrics, remark: `${CHANGE_COUNT} changes reached the last agent in ${p50} ms (p50), ${p99} ms (p99)` };
   },
 
   upgrade: (testbed, windowMs) =>
@@ -61,7 +61,7 @@ export const PHASES: Readonly<Record<string, (testbed: Testbed, windowMs: number
         'start',
         Math.ceil((testbed.plan.agents * ROLLING_FRACTION) / testbed.shards.pids.length),
       );
-      await testbed.settle(0);
+      await testbed.waitUntilSettled(0);
     }),
 
   async restart(testbed, windowMs) {
@@ -70,7 +70,7 @@ export const PHASES: Readonly<Record<string, (testbed: Testbed, windowMs: number
       await Promise.all(members.map((member) => member.stop('SIGKILL')));
       await sleep(PAST_TTL_MS);
       for (const member of members) member.start();
-      await testbed.settle();
+      await testbed.waitUntilSettled();
     });
     return { ...outcome, seconds: outcome.seconds - PAST_TTL_MS / 1_000 };
   },
@@ -81,20 +81,20 @@ export const PHASES: Readonly<Record<string, (testbed: Testbed, windowMs: number
     const leader = members[statuses.findIndex((status) => status.leader === status.header?.member_id)]!;
     return measureRecovery(testbed, windowMs, async () => {
       await leader.stop('SIGKILL');
-      await testbed.settle();
+      await testbed.waitUntilSettled();
       leader.start();
     });
   },
 
   async partition(testbed, windowMs) {
     await withPartition(() => testbed.waitForExpiry());
-    return measureRecovery(testbed, windowMs, () => testbed.settle());
+    return measureRecovery(testbed, windowMs, () => testbed.waitUntilSettled());
   },
 
   async throttled(testbed, windowMs) {
     await withPartition(() => testbed.waitForExpiry());
     const pids = testbed.cluster.members.map(({ pid }) => pid);
-    return measureRecovery(testbed, windowMs, () => withCpuLimit(pids, 0.5, () => testbed.settle()));
+    return measureRecovery(testbed, windowMs, () => withCpuLimit(pids, 0.5, () => testbed.waitUntilSettled()));
   },
 };
 

@@ -8,7 +8,7 @@ import { AGENT_ENDPOINTS, resolveCertificateFiles } from './cluster.ts';
 import { type Host, startHost } from './host.ts';
 import { PASSWORD, type Plan, resolveUsername } from './plan.ts';
 
-const PROGRESS_AGENTS = 200;
+const AGENTS_PER_PROGRESS_LOG = 200;
 
 const { plan, indexes } = JSON.parse(process.argv[2]!) as { plan: Plan; indexes: number[] };
 const files = resolveCertificateFiles(plan, 'agent');
@@ -17,7 +17,7 @@ const tls = { ca: readFileSync(files.ca), ...identity };
 const hosts = new Map<number, Host>();
 const warnings = new Map<string, number>();
 let pendingChange: { readonly weight: number; readonly hosts: Set<number>; resolve(atMs: number): void } | undefined;
-let arrival: Promise<number> = Promise.resolve(0);
+let changeArrivalTime: Promise<number> = Promise.resolve(0);
 
 function warn({ reason = '' }: { reason?: string }, message: string): void {
   const text = `${message}: ${reason.replace(/[\d.]+/g, 'N')}`;
@@ -46,7 +46,8 @@ const commands = {
       for (let index = queue.shift(); index !== undefined; index = queue.shift()) {
         await hosts.get(index)?.stop();
         await (await start(index)).ready;
-        if (index % PROGRESS_AGENTS === PROGRESS_AGENTS - 1) console.error(`  agent ${index + 1} is ready`);
+        if (index % AGENTS_PER_PROGRESS_LOG === AGENTS_PER_PROGRESS_LOG - 1)
+          console.error(`  agent ${index + 1} is ready`);
       }
     };
     const workers: Promise<void>[] = [];
@@ -57,14 +58,14 @@ const commands = {
   },
   countUnsettled: (sinceMs: number): number => indexes.filter((index) => !hosts.get(index)?.isSettled(sinceMs)).length,
   expectWeight(weight: number): void {
-    arrival = new Promise((resolve) => {
+    changeArrivalTime = new Promise((resolve) => {
       pendingChange = { weight, hosts: new Set(indexes), resolve };
     });
   },
   /** Resolves with the time at which the last host saw the expected weight. */
   setWeight(weight: number): Promise<number> {
     hosts.get(0)?.setWeight(weight);
-    return arrival;
+    return changeArrivalTime;
   },
   takeWarnings(): [string, number][] {
     const taken = [...warnings];

@@ -70,7 +70,7 @@ export class Testbed {
   /**
    * Waits until every agent has heard from the store since `sinceMs`, and both the store and the proxy are up to date.
    */
-  settle(sinceMs = Date.now()): Promise<void> {
+  waitUntilSettled(sinceMs = Date.now()): Promise<void> {
     return waitFor(async () => {
       const unsettled = sum(await this.shards.broadcast('countUnsettled', sinceMs));
       if (unsettled > 0) return `${unsettled} agents`;

@@ -100,7 +100,7 @@ class BenchmarkRun {
       report(`${role} memory`, `${residentBytes >>> 20} MiB, peak ${peakBytes >>> 20} MiB`);
     }
     await leader.stop();
-    report('change in a failover', `${(await this.#change(0, false)).toFixed(0)} ms`);
+    report('change in a failover', `${(await this.#timeReadinessChange(0, false)).toFixed(0)} ms`);
   }
 
   async close(): Promise<void> {
@@ -164,14 +164,14 @@ class BenchmarkRun {
     const latencies = new Histogram();
     for (let service = 0; service < count; service++) {
       await sleep(pauseMs);
-      latencies.record(await this.#change(service, isReady));
+      latencies.record(await this.#timeReadinessChange(service, isReady));
     }
     const [p50, p99] = [0.5, 0.99].map((share) => latencies.percentile(share).toFixed(0));
     report(title, `p50 ${p50} ms, p99 ${p99} ms (${count} changes)`);
   }
 
   /** Returns the milliseconds from sending the API server request until the rendered file reflects the change. */
-  async #change(service: number, isReady: boolean): Promise<number> {
+  async #timeReadinessChange(service: number, isReady: boolean): Promise<number> {
     const name = `s${service}`;
     const out = join(this.#directory, 'out');
     const watcher = watch(out, { signal: AbortSignal.timeout(TIMEOUT_MS) });

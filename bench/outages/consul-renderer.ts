@@ -7,7 +7,7 @@ import { sleep } from '../../lib/host/wait.ts';
 import { runCommand } from './host.ts';
 import { PROXIES, type ReverseProxy } from './proxies.ts';
 
-const QUERY = 'http://127.0.0.1:8500/v1/health/service/web?passing&stale&wait=60s';
+const HEALTH_QUERY_URL = 'http://127.0.0.1:8500/v1/health/service/web?passing&stale&wait=60s';
 const RETRY_MS = 250;
 /** HAProxy ignores a reload signal while it is still reloading. */
 const RELOAD_MS = 200;
@@ -18,12 +18,14 @@ interface Entry {
 }
 
 async function render(proxy: ReverseProxy, entries: readonly Entry[]): Promise<void> {
-  const lines = entries.map(({ Node, Service }) => proxy.serverLine(Node.Node, `${Node.Address}:${Service.Port}`));
+  const lines = entries.map(({ Node, Service }) =>
+    proxy.formatServerLine(Node.Node, `${Node.Address}:${Service.Port}`),
+  );
   const config = proxy.config(lines.sort().join('') || proxy.placeholder);
   if (existsSync(proxy.file) && readFileSync(proxy.file, 'utf8') === config) return;
   const staged = `${proxy.file}.staged`;
   writeFileSync(staged, config);
-  await runCommand('sh', '-c', proxy.checkCommand(staged));
+  await runCommand('sh', '-c', proxy.buildCheckCommand(staged));
   renameSync(staged, proxy.file);
   await runCommand('sh', '-c', proxy.reloadCommand);
   await sleep(RELOAD_MS);
@@ -32,7 +34,7 @@ async function render(proxy: ReverseProxy, entries: readonly Entry[]): Promise<v
 // Runs until the site's PID namespace is torn down.
 for (let index = 0; ; ) {
   try {
-    const response = await fetch(`${QUERY}&index=${index}`);
+    const response = await fetch(`${HEALTH_QUERY_URL}&index=${index}`);
     if (!response.ok) throw new Error(await response.text());
     const entries = (await response.json()) as Entry[];
     const next = Number(response.headers.get('x-consul-index'));

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { CHECK_INTERVAL, type Discovery, type Hosts, INSTANCE_PORT } from './discovery.ts';
 import type { Daemon, Host } from './host.ts';
 
-const RENDERER = fileURLToPath(new URL('consul-renderer.js', import.meta.url));
+const RENDERER_MAIN = fileURLToPath(new URL('consul-renderer.js', import.meta.url));
 const POOL_KEY = 'config/web/pool';
 /** Roughly the time that Roster takes for a rolling restart of three instances. */
 const SPLAY = '60s';
@@ -34,7 +34,7 @@ export function startConsul({ store, services, proxy }: Hosts, program: string):
   });
   const check = { http: `http://127.0.0.1:${INSTANCE_PORT}/health`, interval: CHECK_INTERVAL, timeout: '5s' };
   startAgent(proxy, {});
-  proxy.start('renderer', [process.execPath, RENDERER]);
+  proxy.start('renderer', [process.execPath, RENDERER_MAIN]);
   return {
     store: server,
     storeDataDirectory: `${store.directory}/data`,

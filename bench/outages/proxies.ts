@@ -14,12 +14,12 @@ export interface ReverseProxy {
   readonly runtimeSocket?: string;
   /** The server line for a service without instances. */
   readonly placeholder: string;
-  checkCommand(file: string): string;
-  serverLine(name: string, address: string): string;
+  buildCheckCommand(file: string): string;
+  formatServerLine(name: string, address: string): string;
   config(serverLines: string): string;
 }
 
-const BASE = `${SITE_DIRECTORY}/proxy`;
+const PROXY_DIRECTORY = `${SITE_DIRECTORY}/proxy`;
 const NGINX_MODULES = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'];
 
 /** The first render happens before the proxy starts, so there may be no process to signal. */
@@ -29,18 +29,18 @@ const buildReloadCommand = (signal: string, pidFile: string): string =>
 const nginx: ReverseProxy = {
   name: 'nginx',
   port: 80,
-  file: `${BASE}/nginx.conf`,
-  command: ['nginx', '-e', 'stderr', '-g', 'daemon off;', '-c', `${BASE}/nginx.conf`],
-  reloadCommand: buildReloadCommand('HUP', `${BASE}/nginx.pid`),
+  file: `${PROXY_DIRECTORY}/nginx.conf`,
+  command: ['nginx', '-e', 'stderr', '-g', 'daemon off;', '-c', `${PROXY_DIRECTORY}/nginx.conf`],
+  reloadCommand: buildReloadCommand('HUP', `${PROXY_DIRECTORY}/nginx.pid`),
   placeholder: '    server 127.0.0.1:1 down;\n',
-  checkCommand: (file) => `nginx -e stderr -t -q -c ${file}`,
-  serverLine: (_name, address) => `    server ${address};\n`,
-  config: (serverLines) => `pid ${BASE}/nginx.pid;
+  buildCheckCommand: (file) => `nginx -e stderr -t -q -c ${file}`,
+  formatServerLine: (_name, address) => `    server ${address};\n`,
+  config: (serverLines) => `pid ${PROXY_DIRECTORY}/nginx.pid;
 error_log stderr notice;
 events {}
 http {
   access_log off;
-${NGINX_MODULES.map((module) => `  ${module}_temp_path ${BASE}/${module};`).join('\n')}
+${NGINX_MODULES.map((module) => `  ${module}_temp_path ${PROXY_DIRECTORY}/${module};`).join('\n')}
   upstream web {
 ${serverLines}  }
   server {
@@ -55,16 +55,25 @@ ${serverLines}  }
 const haproxy: ReverseProxy = {
   name: 'haproxy',
   port: 81,
-  file: `${BASE}/haproxy.cfg`,
+  file: `${PROXY_DIRECTORY}/haproxy.cfg`,
   // Without -n, HAProxy sizes its tables by the file descriptor limit, which is huge in some containers.
-  command: ['haproxy', '-W', '-n', '1000', '-f', `${BASE}/haproxy.cfg`, '-p', `${BASE}/haproxy.pid`],
-  reloadCommand: buildReloadCommand('USR2', `${BASE}/haproxy.pid`),
-  runtimeSocket: `${BASE}/admin.sock`,
+  command: [
+    'haproxy',
+    '-W',
+    '-n',
+    '1000',
+    '-f',
+    `${PROXY_DIRECTORY}/haproxy.cfg`,
+    '-p',
+    `${PROXY_DIRECTORY}/haproxy.pid`,
+  ],
+  reloadCommand: buildReloadCommand('USR2', `${PROXY_DIRECTORY}/haproxy.pid`),
+  runtimeSocket: `${PROXY_DIRECTORY}/admin.sock`,
   placeholder: '',
-  checkCommand: (file) => `haproxy -c -f ${file}`,
-  serverLine: (name, address) => `  server ${name} ${address} check\n`,
+  buildCheckCommand: (file) => `haproxy -c -f ${file}`,
+  formatServerLine: (name, address) => `  server ${name} ${address} check\n`,
   config: (serverLines) => `global
-  stats socket ${BASE}/admin.sock mode 600 level admin
+  stats socket ${PROXY_DIRECTORY}/admin.sock mode 600 level admin
 defaults
   mode http
   option redispatch 1

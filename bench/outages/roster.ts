@@ -56,7 +56,7 @@ function startRenderer(host: Host, endpoint: string): void {
 }
 
 function formatTemplate(proxy: ReverseProxy): string {
-  const server = proxy.serverLine('{{haproxyName (base key)}}', `{{${proxy.name}Quote value}}`);
+  const server = proxy.formatServerLine('{{haproxyName (base key)}}', `{{${proxy.name}Quote value}}`);
   const fallback = proxy.placeholder === '' ? '' : `{{else}}\n${proxy.placeholder}`;
   return proxy.config(`{{#gets "/services/web/*"}}\n${server}${fallback}{{/gets}}\n`);
 }
@@ -66,7 +66,7 @@ function formatResource(proxy: ReverseProxy): string {
 src = "${proxy.name}.hbs"
 dest = "${proxy.file}"
 keys = ["/services/web"]
-check_cmd = "${proxy.checkCommand('{{src}}')}"
+check_cmd = "${proxy.buildCheckCommand('{{src}}')}"
 reload_cmd = "${proxy.reloadCommand}"
 ${proxy.runtimeSocket === undefined ? '' : `haproxy_socket = "${proxy.runtimeSocket}"\n`}`;
 }

@@ -9,7 +9,7 @@ import { PROXIES, readListedAddresses } from './proxies.ts';
 import { startRoster } from './roster.ts';
 import { sendRequest } from './traffic.ts';
 
-const INSTANCE = fileURLToPath(new URL('instance.js', import.meta.url));
+const INSTANCE_MAIN = fileURLToPath(new URL('instance.js', import.meta.url));
 const START_TIMEOUT_MS = 90_000;
 const POLL_MS = 50;
 
@@ -28,7 +28,7 @@ export async function startSite(system: SystemName, consulProgram: string, isSup
     proxy: await Host.create('proxy', 3),
     services: [await Host.create('web1', 11), await Host.create('web2', 12), await Host.create('web3', 13)],
   };
-  const command = [process.execPath, INSTANCE, `${INSTANCE_PORT}`];
+  const command = [process.execPath, INSTANCE_MAIN, `${INSTANCE_PORT}`];
   const plain = isSupervised ? undefined : hosts.services.map((host) => host.start('web', command));
   const discovery = system === 'roster' ? startRoster(hosts) : startConsul(hosts, consulProgram);
   const instances = plain ?? (await startSupervised(hosts, discovery, [...command, '--configured']));

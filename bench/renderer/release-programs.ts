@@ -12,7 +12,7 @@ const [endpoint = '', prefix = '', first = '0', count = '0'] = process.argv.slic
 const clients: RosterClient[] = [];
 /** Arrival times of each change, keyed by the value of `version`. */
 const arrivals = new Map<string, number[]>();
-let events = 0;
+let eventCount = 0;
 
 async function start(i: number): Promise<void> {
   const client = connect({ endpoints: [endpoint], timeoutMs: 60_000, dialTimeoutMs: 60_000 });
@@ -30,7 +30,7 @@ async function watchAll(client: RosterClient): Promise<void> {
   await new Promise<void>((resolve, reject) => {
     const consumeEvents = async () => {
       const watch = client.etcd.watch(CONFIGURATIONS_PREFIX, { prefix: true, onCreated: () => resolve() });
-      for await (const { kind } of watch) if (kind === 'events') events++;
+      for await (const { kind } of watch) if (kind === 'events') eventCount++;
     };
     consumeEvents().catch(reject);
   });
@@ -38,16 +38,16 @@ async function watchAll(client: RosterClient): Promise<void> {
 
 async function handleMessage(message: { arrivals?: string; watchAll?: true }): Promise<void> {
   if (message.watchAll) await Promise.all(clients.map(watchAll));
-  process.send!({ times: arrivals.get(message.arrivals ?? '') ?? [], events });
+  process.send!({ times: arrivals.get(message.arrivals ?? '') ?? [], events: eventCount });
 }
 
 process.on('message', (message: Parameters<typeof handleMessage>[0]) => void handleMessage(message));
 process.on('disconnect', () => process.exit());
 
-const waiting = Array.from({ length: Number(count) }, (_, i) => Number(first) + i);
+const pendingIndexes = Array.from({ length: Number(count) }, (_, i) => Number(first) + i);
 await Promise.all(
   Array.from({ length: START_CONCURRENCY }, async () => {
-    for (let i = waiting.pop(); i !== undefined; i = waiting.pop()) await start(i);
+    for (let i = pendingIndexes.pop(); i !== undefined; i = pendingIndexes.pop()) await start(i);
   }),
 );
-process.send!({ times: [], events });
+process.send!({ times: [], events: eventCount });

@@ -20,9 +20,9 @@ const POLL_MS = 10;
 /** Number of puts per transaction when seeding the store. */
 const PUTS_PER_TXN = 100;
 
-const running = new Set<ChildProcess>();
+const runningProcesses = new Set<ChildProcess>();
 process.once('exit', () => {
-  for (const child of running) child.kill('SIGKILL');
+  for (const child of runningProcesses) child.kill('SIGKILL');
 });
 
 export interface RenderOptions {
@@ -94,7 +94,7 @@ export class RenderSetup {
     this.#renderer = spawn(process.execPath, [main, ...args, '--log-level', 'warn', ...flags], {
       stdio: ['ignore', 'ignore', 'inherit'],
     });
-    running.add(this.#renderer);
+    runningProcesses.add(this.#renderer);
   }
 
   /** Seeds a new store, starts the renderer and waits until every file is written. */
@@ -214,7 +214,7 @@ export class RenderSetup {
   async stop(): Promise<void> {
     const exited = new Promise((resolve) => this.#renderer.once('exit', resolve));
     if (this.#renderer.kill('SIGTERM')) await exited;
-    running.delete(this.#renderer);
+    runningProcesses.delete(this.#renderer);
     await this.#store.stop();
     await rm(this.#directory, { recursive: true, force: true });
   }

@@ -5,7 +5,7 @@
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { parseArgs } from 'node:util';
 import type { Results } from '../support/measurement.ts';
-import { findLatestResults, format, readResults } from '../support/results.ts';
+import { findLatestResults, formatFile, readResults } from '../support/results.ts';
 import { renderGrowthCharts } from './growth.ts';
 import {
   describeMachine,
@@ -46,7 +46,7 @@ export async function benchReport(args: string[]): Promise<void> {
     [SUMMARY_PAGE, formatRunSummary(results)],
   ] as const) {
     await writeFile(page, replaceGeneratedSection(await readFile(page, 'utf8'), text));
-    await format(page);
+    await formatFile(page);
   }
   console.log(`${REPORT_PAGE}, ${SUMMARY_PAGE} and ${charts.size} plots have been written from ${file}`);
 }

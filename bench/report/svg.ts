@@ -15,10 +15,10 @@ export interface Chart {
 
 const WIDTH = 560;
 const HEIGHT = 320;
-const LEFT = 72;
-const RIGHT = 90;
-const TOP = 36;
-const BOTTOM = 48;
+const MARGIN_LEFT = 72;
+const MARGIN_RIGHT = 90;
+const MARGIN_TOP = 36;
+const MARGIN_BOTTOM = 48;
 const COLORS = ['#b35900', '#0b6bcb', '#2f7d32', '#7b1fa2'];
 const Y_TICKS = 4;
 const LABEL_HEIGHT = 14;
@@ -29,9 +29,9 @@ export function renderLineChart({ title, xLabel, yLabel, series }: Chart): strin
   const [first, last] = [xs[0] ?? 1, xs.at(-1) ?? 1];
   const scaleX = (x: number): number =>
     first === last
-      ? (LEFT + WIDTH - RIGHT) / 2
-      : interpolate(Math.log(x / first) / Math.log(last / first), LEFT, WIDTH - RIGHT);
-  const scaleY = (y: number): number => interpolate(y / top, HEIGHT - BOTTOM, TOP);
+      ? (MARGIN_LEFT + WIDTH - MARGIN_RIGHT) / 2
+      : interpolate(Math.log(x / first) / Math.log(last / first), MARGIN_LEFT, WIDTH - MARGIN_RIGHT);
+  const scaleY = (y: number): number => interpolate(y / top, HEIGHT - MARGIN_BOTTOM, MARGIN_TOP);
   const parts = [
     `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${HEIGHT}" font-family="sans-serif" font-size="12">`,
     `<title>${escapeXml(title)}</title>`,
@@ -42,10 +42,10 @@ export function renderLineChart({ title, xLabel, yLabel, series }: Chart): strin
   ];
   for (let tick = 0; tick <= Y_TICKS; tick++) {
     const y = (top * tick) / Y_TICKS;
-    parts.push(`<path d="M${LEFT} ${scaleY(y)}H${WIDTH - RIGHT}" stroke="#ddd"/>`);
-    parts.push(renderText(LEFT - 6, scaleY(y) + 4, formatCompact(y), 'end'));
+    parts.push(`<path d="M${MARGIN_LEFT} ${scaleY(y)}H${WIDTH - MARGIN_RIGHT}" stroke="#ddd"/>`);
+    parts.push(renderText(MARGIN_LEFT - 6, scaleY(y) + 4, formatCompact(y), 'end'));
   }
-  for (const x of xs) parts.push(renderText(scaleX(x), HEIGHT - BOTTOM + 18, formatCompact(x), 'middle'));
+  for (const x of xs) parts.push(renderText(scaleX(x), HEIGHT - MARGIN_BOTTOM + 18, formatCompact(x), 'middle'));
   const labels = separateLabels(series.map(({ points }) => scaleY(points.at(-1)?.[1] ?? 0)));
   for (const [i, line] of series.entries())
     parts.push(...renderSeries(line, COLORS[i % COLORS.length]!, labels[i]!, scaleX, scaleY));

@@ -5,7 +5,7 @@ import { evaluateGoals, type GoalRow, THROUGHPUT_GOALS } from './goals.ts';
 import { collectValues, compareServers, computeMedian, filterMeasurements, listWorkloads } from './summary.ts';
 
 const MIB = 1024 * 1024;
-const NONE = '-';
+const EMPTY_CELL = '-';
 const SMALL_PUTS_PREFIX = 'small puts: ';
 
 /** Pads the cells of each column to the same width; the columns in `right` are right-aligned. */
@@ -23,7 +23,7 @@ export function formatTable(
 
 /** Formats a number to about three significant digits. */
 export function formatNumber(value: number | undefined): string {
-  if (value === undefined || Number.isNaN(value)) return NONE;
+  if (value === undefined || Number.isNaN(value)) return EMPTY_CELL;
   if (Math.abs(value) >= 100) return Math.round(value).toLocaleString('en');
   return value.toFixed(Math.abs(value) >= 10 ? 1 : 2);
 }
@@ -38,7 +38,7 @@ export function formatSummaryTable(measurements: readonly Measurement[]): string
   const rows = THROUGHPUT_GOALS.map(([what, filter]) => {
     const { etcd, roster, ratio } = compareServers(measurements, filter, 'perSecond');
     const p99 = compareServers(measurements, filter, 'p99Ms');
-    const times = ratio === undefined ? NONE : `${ratio.toFixed(1)}x`;
+    const times = ratio === undefined ? EMPTY_CELL : `${ratio.toFixed(1)}x`;
     return [
       what,
       times,
@@ -77,12 +77,12 @@ export function formatThroughputTable(measurements: readonly Measurement[]): str
     return [
       describeWorkload(work),
       formatMetric('perSecond'),
-      ratio === undefined ? NONE : `${formatNumber(ratio)}x`,
+      ratio === undefined ? EMPTY_CELL : `${formatNumber(ratio)}x`,
       formatMetric('p50Ms'),
       formatMetric('p99Ms'),
       formatMetric('p999Ms'),
       formatMetric('cpuSecondsPer10k'),
-      generator === undefined ? NONE : `${Math.round(generator * 100)}%`,
+      generator === undefined ? EMPTY_CELL : `${Math.round(generator * 100)}%`,
     ];
   });
   const head = ['workload', 'per second', 'ratio', 'p50 ms', 'p99 ms', 'p99.9 ms', 'CPU s per 10,000', 'generator'];
@@ -138,7 +138,7 @@ export function formatGeneratorTable(measurements: readonly Measurement[]): stri
       `${work.clients.toLocaleString('en')}`,
       formatNumber(figures?.perSecond),
       formatNumber(figures?.p99Ms),
-      cpuFraction === undefined ? NONE : `${Math.round(cpuFraction * 100)}%`,
+      cpuFraction === undefined ? EMPTY_CELL : `${Math.round(cpuFraction * 100)}%`,
     ];
   });
   return formatTable(['clients', 'calls/s', 'p99 ms', 'generator CPU'], rows, [0, 1, 2, 3]);

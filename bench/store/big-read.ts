@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { encode } from '../../core/wire/binary.ts';
 import { PutRequest } from '../../core/wire/messages.ts';
-import { fill } from '../support/fill.ts';
+import { populateStore } from '../support/fill.ts';
 import { Lister, type ListerReport } from '../support/lister.ts';
 import { Load, type LoadResult } from '../support/load.ts';
 import type { LoopDelay } from '../support/loop-probe.ts';
@@ -85,14 +85,14 @@ export async function benchBigRead(args: string[]): Promise<void> {
     if (values.only !== undefined && values.only !== name) continue;
     const cluster = await startServers(name, 1, options);
     try {
-      await compare(cluster, options);
+      await compareReadPhases(cluster, options);
     } finally {
       await cluster.stop();
     }
   }
 }
 
-async function compare(cluster: ClusterUnderTest, options: BigReadOptions): Promise<void> {
+async function compareReadPhases(cluster: ClusterUnderTest, options: BigReadOptions): Promise<void> {
   const { name } = cluster;
   await fillStore(cluster, options);
   const idle = await measurePutLatencies(cluster, options, undefined);
@@ -107,7 +107,7 @@ async function compare(cluster: ClusterUnderTest, options: BigReadOptions): Prom
 /** Fills the store, then waits for it to become idle. */
 export async function fillStore(cluster: ClusterUnderTest, options: BigReadOptions): Promise<void> {
   const { megabytes, valueBytes } = options;
-  await fill(cluster.members[0]!, { keys: Math.ceil((megabytes * 1e6) / valueBytes), valueBytes });
+  await populateStore(cluster.members[0]!, { keys: Math.ceil((megabytes * 1e6) / valueBytes), valueBytes });
   await sleep(SETTLE_MS);
 }
 

@@ -25,7 +25,7 @@ interface Measurement {
   /** CPU time per call across all server threads, in microseconds. */
   readonly cpuMicros: number;
   /** Main thread time per call, in microseconds. Its reciprocal caps throughput regardless of core count. */
-  readonly mainMicros: number;
+  readonly mainThreadMicros: number;
 }
 
 export async function benchCores(args: string[]): Promise<void> {
@@ -78,7 +78,7 @@ async function measure(workers: number, micros: number, clients: number, seconds
         perSecond,
         p99Ms: latencyMs.percentile(0.99),
         cpuMicros: (cpu * 1e6) / calls,
-        mainMicros: (busyMs * 1e3) / calls,
+        mainThreadMicros: (busyMs * 1e3) / calls,
       };
     } finally {
       load.close();
@@ -97,7 +97,7 @@ async function readBusyMs(server: ChildProcess, lines: AsyncIterator<string>): P
 function printResults(workers: number, runs: readonly Measurement[]): void {
   const computeMedian = (select: (figures: Measurement) => number): number => median(runs.map(select));
   const name = workers === 0 ? 'one thread' : `${workers} worker${workers === 1 ? '' : 's'}`;
-  const main = computeMedian(({ mainMicros }) => mainMicros);
+  const main = computeMedian(({ mainThreadMicros: mainMicros }) => mainMicros);
   console.log(
     `  ${name.padEnd(11)} ${computeMedian(({ perSecond }) => perSecond).toFixed(0)}/s, p99 ${computeMedian(({ p99Ms }) => p99Ms).toFixed(2)} ms; ` +
       `a call: ${computeMedian(({ cpuMicros }) => cpuMicros).toFixed(1)} us of all threads, ${main.toFixed(1)} us of the main one ` +

@@ -81,7 +81,7 @@ export async function benchPut(args: string[]): Promise<void> {
     for (const schemas of values.schemas?.split(',').map(Number) ?? [undefined]) {
       if (schemas !== undefined) await setSchemas(clusters, schemas, values.checked);
       for (const clients of values.clients.split(',').map(Number)) {
-        report(await compare(clusters, values.target, clients, rounds), clients);
+        report(await compareClusters(clusters, values.target, clients, rounds), clients);
       }
     }
   } finally {
@@ -124,7 +124,7 @@ interface RoundOptions {
 
 type Results = ReadonlyMap<string, readonly Run[]>;
 
-async function compare(
+async function compareClusters(
   clusters: readonly ClusterUnderTest[],
   target: 'members' | 'leader',
   clients: number,

@@ -7,7 +7,7 @@ import { mkdtemp, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { fill } from '../support/fill.ts';
+import { populateStore } from '../support/fill.ts';
 import { steadyPort } from '../support/ports.ts';
 import { readCpuSeconds, readMemory } from '../support/proc.ts';
 import { ROSTER_MAIN } from '../support/programs.ts';
@@ -23,7 +23,7 @@ const MIB = 1024 * 1024;
 const SAMPLE_MS = 20;
 const QUOTA_BYTES = String(8 * 1024 * MIB);
 
-interface Cost {
+interface ResourceUsage {
   readonly seconds: number;
   readonly cpuSeconds: number;
   readonly peakBytes: number;
@@ -48,7 +48,7 @@ export async function benchSnapshots(args: string[]): Promise<void> {
     const [source] = cluster.members;
     let hash: number;
     try {
-      await fill(source!, { keys: Number(values.keys), valueBytes: Number(values.value) });
+      await populateStore(source!, { keys: Number(values.keys), valueBytes: Number(values.value) });
       hash = (await fetchHash(source!, 0)).hash;
       await measureSave('etcd', source!, first);
     } finally {
@@ -81,7 +81,13 @@ async function measureSave(name: ServerName, member: MemberUnderTest, file: stri
   const before = (await readMemory(member.pid)).residentBytes;
   const cpuBefore = await readCpuSeconds(member.pid);
   member.startLoopMonitor();
-  const { seconds } = await run('etcdctl', ['--endpoints', `127.0.0.1:${member.port}`, 'snapshot', 'save', file]);
+  const { seconds } = await measureCommand('etcdctl', [
+    '--endpoints',
+    `127.0.0.1:${member.port}`,
+    'snapshot',
+    'save',
+    file,
+  ]);
   const loop = await member.stopLoopMonitor();
   const { peakBytes } = await readMemory(member.pid);
   const cpuSeconds = (await readCpuSeconds(member.pid)) - cpuBefore;
@@ -96,8 +102,11 @@ async function measureSave(name: ServerName, member: MemberUnderTest, file: stri
 }
 
 async function measureStatus(file: string): Promise<void> {
-  printCost('  etcdctl snapshot status', await run('etcdctl', ['snapshot', 'status', file]));
-  printCost('  roster snapshot status', await run(process.execPath, [ROSTER_MAIN, 'snapshot', 'status', file]));
+  printCost('  etcdctl snapshot status', await measureCommand('etcdctl', ['snapshot', 'status', file]));
+  printCost(
+    '  roster snapshot status',
+    await measureCommand(process.execPath, [ROSTER_MAIN, 'snapshot', 'status', file]),
+  );
 }
 
 /** Restores `file` to a new data directory and starts a member on it. */
@@ -109,7 +118,9 @@ async function restoreAndStart(name: ServerName, directory: string, file: string
     peer!,
   ]);
   const command = ['snapshot', 'restore', file, ...member];
-  const cost = await (name === 'etcd' ? run('etcdctl', command) : run(process.execPath, [ROSTER_MAIN, ...command]));
+  const cost = await (name === 'etcd'
+    ? measureCommand('etcdctl', command)
+    : measureCommand(process.execPath, [ROSTER_MAIN, ...command]));
   printCost(`${name}: snapshot restore`, cost);
   const flags = ['--listen-client-urls', client!, '--advertise-client-urls', client!, '--listen-peer-urls', peer!];
   const port = Number(new URL(client!).port);
@@ -125,7 +136,7 @@ async function assertHash(member: MemberUnderTest, hash: number): Promise<void> 
 }
 
 /** Runs a command to completion and returns its resource usage. Rejects if the command fails. */
-async function run(program: string, args: readonly string[]): Promise<Cost> {
+async function measureCommand(program: string, args: readonly string[]): Promise<ResourceUsage> {
   const startedMs = performance.now();
   const child = spawn(program, args, { stdio: 'ignore', env: { ...process.env, ETCDCTL_API: '3' } });
   let peakBytes = 0;
@@ -148,7 +159,7 @@ async function run(program: string, args: readonly string[]): Promise<Cost> {
   return { seconds: (performance.now() - startedMs) / 1000, cpuSeconds, peakBytes };
 }
 
-function printCost(label: string, { seconds, cpuSeconds, peakBytes }: Cost, suffix = ''): void {
+function printCost(label: string, { seconds, cpuSeconds, peakBytes }: ResourceUsage, suffix = ''): void {
   const times = `${seconds.toFixed(1).padStart(6)} s   cpu ${cpuSeconds.toFixed(1).padStart(5)} s`;
   console.log(`  ${label.padEnd(34)} ${times}   peak ${formatMib(peakBytes).padStart(9)}${suffix}`);
 }

@@ -39,7 +39,7 @@ const sections: readonly Section[] = [
   sizesSection,
 ];
 
-const FULL: Scale = {
+const FULL_SCALE: Scale = {
   seconds: 5,
   openSeconds: 10,
   rounds: 5,
@@ -52,8 +52,8 @@ const FULL: Scale = {
   watchers: [1000, 10_000],
 };
 /** A smoke test. Its results are only rough estimates. */
-const QUICK: Scale = {
-  ...FULL,
+const QUICK_SCALE: Scale = {
+  ...FULL_SCALE,
   seconds: 1,
   openSeconds: 1,
   rounds: 1,
@@ -89,7 +89,7 @@ export async function benchTable(args: string[]): Promise<void> {
     },
   });
   if (values.help) return console.log(help);
-  const base = values.quick ? QUICK : FULL;
+  const base = values.quick ? QUICK_SCALE : FULL_SCALE;
   const scale: Scale = {
     ...base,
     seconds: Number(values.seconds ?? base.seconds),

@@ -53,7 +53,7 @@ function serve(socket: Socket): void {
   };
   const reader = new FrameReader(
     {
-      frame(type, flags, stream, _bytes, start, end) {
+      onFrame(type, flags, stream, _bytes, start, end) {
         if (type === FrameType.SETTINGS && (flags & Flag.ACK) === 0)
           out.push(encodeFrame(FrameType.SETTINGS, Flag.ACK, 0, new Uint8Array(0)));
         if (type !== FrameType.DATA) return true;
@@ -64,7 +64,7 @@ function serve(socket: Socket): void {
         out.push(bytes);
         return true;
       },
-      oversizedFrame: () => socket.destroy(),
+      onOversizedFrame: () => socket.destroy(),
     },
     FRAME_BYTES_MAX,
   );

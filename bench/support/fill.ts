@@ -25,7 +25,7 @@ export function formatFillKey(i: number, prefix = 'fill-'): string {
 }
 
 /** Calls `progress` periodically with the completed fraction (0..1). */
-export async function fill(
+export async function populateStore(
   member: MemberUnderTest,
   { keys, valueBytes, prefix, versions = 1 }: FillOptions,
   progress: (fraction: number) => void = () => {},

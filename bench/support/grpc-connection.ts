@@ -66,9 +66,9 @@ export class GrpcConnection implements FrameSink {
   #nextStream = 1;
   #sendWindow = INITIAL_WINDOW_BYTES;
   #peerStreamWindow = INITIAL_WINDOW_BYTES;
-  #received = 0;
-  #pending: PendingFrame[] = [];
-  #out: Buffer[] = [];
+  #receivedBytes = 0;
+  #pendingFrames: PendingFrame[] = [];
+  #writeBuffer: Buffer[] = [];
   #flushing = false;
   onError: (error: Error) => void = () => {};
 
@@ -110,7 +110,7 @@ export class GrpcConnection implements FrameSink {
   }
 
   /** Makes a unary call and returns only the length of its response message. */
-  callCounted(headers: Buffer, message: Uint8Array, done: ReplySizeCallback): void {
+  callForResponseSize(headers: Buffer, message: Uint8Array, done: ReplySizeCallback): void {
     this.#sendMessage(this.#newStream(new UnaryReplyCounter(done)), headers, message, true);
   }
 
@@ -156,23 +156,23 @@ export class GrpcConnection implements FrameSink {
     putUint32(bytes, at + 1, message.length);
     const taken = first - GRPC_PREFIX_BYTES;
     bytes.set(taken === message.length ? message : message.subarray(0, taken), at + GRPC_PREFIX_BYTES);
-    this.#pending.push({ stream, bytes, dataBytes: first });
-    if (first < dataBytes) this.#sendRest(stream, message, taken, last);
+    this.#pendingFrames.push({ stream, bytes, dataBytes: first });
+    if (first < dataBytes) this.#sendRemainingData(stream, message, taken, last);
     this.#sendPending();
   }
 
-  #sendRest(stream: Stream, message: Uint8Array, from: number, last: boolean): void {
+  #sendRemainingData(stream: Stream, message: Uint8Array, from: number, last: boolean): void {
     for (let at = from; at < message.length; at += FRAME_BYTES_MAX) {
       const piece = message.subarray(at, at + FRAME_BYTES_MAX);
       const isLastFrame = last && at + piece.length === message.length;
       const bytes = encodeFrame(FrameType.DATA, isLastFrame ? Flag.END_STREAM : 0, stream.id, piece);
-      this.#pending.push({ stream, bytes, dataBytes: piece.length });
+      this.#pendingFrames.push({ stream, bytes, dataBytes: piece.length });
     }
   }
 
   /** Sends frames in order, so a frame that is waiting on its stream's window blocks all later frames. */
   #sendPending(): void {
-    const pending = this.#pending;
+    const pending = this.#pendingFrames;
     let sent = 0;
     for (; sent < pending.length; sent++) {
       const { stream, bytes, dataBytes } = pending[sent]!;
@@ -186,18 +186,18 @@ export class GrpcConnection implements FrameSink {
   }
 
   #write(bytes: Buffer): void {
-    this.#out.push(bytes);
+    this.#writeBuffer.push(bytes);
     if (this.#flushing) return;
     this.#flushing = true;
     queueMicrotask(() => {
       this.#flushing = false;
-      const out = this.#out;
-      this.#out = [];
+      const out = this.#writeBuffer;
+      this.#writeBuffer = [];
       this.#socket.write(out.length === 1 ? out[0]! : Buffer.concat(out));
     });
   }
 
-  frame(type: number, flags: number, stream: number, bytes: Buffer, start: number, end: number): boolean {
+  onFrame(type: number, flags: number, stream: number, bytes: Buffer, start: number, end: number): boolean {
     if (type === FrameType.HEADERS) this.#onHeaders(flags, stream, bytes, start, end);
     else if (type === FrameType.DATA) this.#onData(stream, bytes, start, end);
     else if (type === FrameType.WINDOW_UPDATE) this.#onWindowUpdate(stream, readUint31(bytes, start));
@@ -212,7 +212,7 @@ export class GrpcConnection implements FrameSink {
     return true;
   }
 
-  oversizedFrame(): void {
+  onOversizedFrame(): void {
     this.onError(new Error('frame too large'));
   }
 
@@ -233,7 +233,7 @@ export class GrpcConnection implements FrameSink {
       if (stream === undefined) return;
       stream.sendWindow += credit;
     }
-    if (this.#pending.length > 0) this.#sendPending();
+    if (this.#pendingFrames.length > 0) this.#sendPending();
   }
 
   #onHeaders(flags: number, streamId: number, bytes: Buffer, start: number, end: number): void {
@@ -255,10 +255,10 @@ export class GrpcConnection implements FrameSink {
         stream.received = 0;
       }
     }
-    this.#received += end - start;
-    if (this.#received < RECEIVE_WINDOW_BYTES / 2) return;
-    this.#sendWindowUpdate(0, this.#received);
-    this.#received = 0;
+    this.#receivedBytes += end - start;
+    if (this.#receivedBytes < RECEIVE_WINDOW_BYTES / 2) return;
+    this.#sendWindowUpdate(0, this.#receivedBytes);
+    this.#receivedBytes = 0;
   }
 
   #sendWindowUpdate(streamId: number, receivedBytes: number): void {

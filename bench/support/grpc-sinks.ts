@@ -52,7 +52,7 @@ export class MessageSplitter implements StreamSink {
   readonly #onMessage: (bytes: Buffer, start: number, end: number) => void;
   readonly #onEnd: (status: number, text: string) => void;
   /** Buffered bytes of an incomplete message. */
-  #partial: Buffer | undefined;
+  #partialMessage: Buffer | undefined;
 
   constructor(
     message: (bytes: Buffer, start: number, end: number) => void,
@@ -63,9 +63,9 @@ export class MessageSplitter implements StreamSink {
   }
 
   data(bytes: Buffer, start: number, end: number): void {
-    if (this.#partial !== undefined) {
-      bytes = Buffer.concat([this.#partial, bytes.subarray(start, end)]);
-      this.#partial = undefined;
+    if (this.#partialMessage !== undefined) {
+      bytes = Buffer.concat([this.#partialMessage, bytes.subarray(start, end)]);
+      this.#partialMessage = undefined;
       start = 0;
       end = bytes.length;
     }
@@ -75,7 +75,7 @@ export class MessageSplitter implements StreamSink {
       this.#onMessage(bytes, start + GRPC_PREFIX_BYTES, next);
       start = next;
     }
-    if (start < end) this.#partial = bytes.subarray(start, end);
+    if (start < end) this.#partialMessage = bytes.subarray(start, end);
   }
 
   end(status: number, text: string): void {

@@ -74,7 +74,7 @@ async function listForever({ port, method, bytesMin }: ListerConfig): Promise<ne
     const startMs = performance.now();
     const bytes = await new Promise<number>((resolve, reject) => {
       connection.onError = reject;
-      connection.callCounted(headers, everything, (status, replyBytes, text) => {
+      connection.callForResponseSize(headers, everything, (status, replyBytes, text) => {
         if (status !== 0) reject(new Error(`${method} answered gRPC status ${status}: ${text}`));
         else if (replyBytes < bytesMin) reject(new Error(`${method} answered ${replyBytes} bytes, not ${bytesMin}`));
         else resolve(replyBytes);

@@ -203,7 +203,7 @@ export class Load {
     const { request, path, replyBytesMin = 0 } = this.#options.kinds[kind]!;
     const channels = this.#channels[(client + call) % this.#channels.length]!;
     const { connection, headers } = channels[client % channels.length]!;
-    connection.callCounted(headers[kind]!, request(client), (status, replyBytes, text) => {
+    connection.callForResponseSize(headers[kind]!, request(client), (status, replyBytes, text) => {
       if (status !== 0) run.fail(new Error(`${path} answered gRPC status ${status}: ${text}`), status, text);
       else if (replyBytes < replyBytesMin)
         run.fail(new Error(`${path} answered ${replyBytes} bytes, not ${replyBytesMin} or more`));

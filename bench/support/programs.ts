@@ -6,9 +6,9 @@ import { fileURLToPath } from 'node:url';
 /** This build's compiled `roster` entry point. */
 export const ROSTER_MAIN = fileURLToPath(new URL('../../server/main.js', import.meta.url));
 
-const running = new Set<ChildProcess>();
+const runningProcesses = new Set<ChildProcess>();
 process.once('exit', () => {
-  for (const child of running) child.kill('SIGKILL');
+  for (const child of runningProcesses) child.kill('SIGKILL');
 });
 
 export interface Program {
@@ -36,8 +36,8 @@ export async function startProgram(
     env: { ...process.env, ...env },
   });
   await once(child, 'spawn');
-  running.add(child);
-  const exited = once(child, 'exit').then(() => running.delete(child));
+  runningProcesses.add(child);
+  const exited = once(child, 'exit').then(() => runningProcesses.delete(child));
   child.stdin!.end(input);
   return {
     pid: child.pid!,

@@ -13,7 +13,7 @@ export async function saveResults(results: Results, directory = RESULTS_DIRECTOR
   const name = `${results.startedAt.slice(0, 16).replaceAll(':', '')}${results.quick ? '-quick' : ''}.json`;
   const path = join(directory, name);
   await writeFile(path, `${JSON.stringify(results, roundFloats, 2)}\n`);
-  await format(path);
+  await formatFile(path);
   return path;
 }
 
@@ -21,7 +21,7 @@ export async function saveResults(results: Results, directory = RESULTS_DIRECTOR
  * Formats a file so that it passes `npm run check`. Ignores errors, because the formatter may be missing or may reject
  * files outside the project.
  */
-export async function format(path: string): Promise<void> {
+export async function formatFile(path: string): Promise<void> {
   await promisify(execFile)(join('node_modules', '.bin', 'biome'), ['format', '--write', path]).catch(() => {});
 }
 

@@ -56,8 +56,8 @@ export class MemberUnderTest {
           });
     this.#child = child;
     this.#exited = new Promise((resolve) => child.once('exit', () => resolve()).once('error', () => resolve()));
-    child.once('exit', () => running.delete(child));
-    running.add(child);
+    child.once('exit', () => runningProcesses.delete(child));
+    runningProcesses.add(child);
   }
 
   /** Starts monitoring the member's event loop. No-op for etcd. */
@@ -157,11 +157,11 @@ function buildNodeFlags(): string[] {
   return ['--import', new URL('./loop-probe.js', import.meta.url).href, ...readProfilingFlags()];
 }
 
-const running = new Set<ChildProcess>();
+const runningProcesses = new Set<ChildProcess>();
 const dataDirectories = new Set<string>();
 
 /** Kills all servers and removes their data. Called when a benchmark is interrupted. */
 export function killAllServers(): void {
-  for (const child of running) child.kill('SIGKILL');
+  for (const child of runningProcesses) child.kill('SIGKILL');
   for (const directory of dataDirectories) rmSync(directory, { recursive: true, force: true });
 }

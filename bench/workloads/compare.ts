@@ -29,7 +29,7 @@ export interface Comparison {
 /** Grace period for calls that are still in flight when a run ends. */
 const GRACE_MS = 120_000;
 
-export async function compare(
+export async function runComparison(
   run: SectionRun,
   clusters: readonly ClusterUnderTest[],
   comparison: Comparison,

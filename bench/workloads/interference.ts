@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { rpcs } from '../../core/rpc/table.ts';
 import { encode } from '../../core/wire/binary.ts';
 import { CompactionRequest, PutRequest, SnapshotRequest } from '../../core/wire/messages.ts';
-import { fill } from '../support/fill.ts';
+import { populateStore } from '../support/fill.ts';
 import { encodeCallHeaders, GrpcConnection } from '../support/grpc-connection.ts';
 import { Lister } from '../support/lister.ts';
 import { Load } from '../support/load.ts';
@@ -65,7 +65,7 @@ async function measure(run: SectionRun, cluster: ClusterUnderTest): Promise<void
   const { scale, progress } = run;
   const member = cluster.members[0]!;
   progress(`${cluster.name}: ${scale.revisions.toLocaleString('en')} revisions being written`);
-  await fill(member, { keys: scale.bigKeys, valueBytes: BIG_VALUE_BYTES });
+  await populateStore(member, { keys: scale.bigKeys, valueBytes: BIG_VALUE_BYTES });
   const ports = [member.port];
   const writing = { ports, clients: WRITING_CLIENTS, connections: CONNECTIONS_MAX };
   const writer = await Load.open({ ...writing, kinds: [createPutCalls(VALUE_BYTES, OVERWRITTEN_KEYS)] });
@@ -162,7 +162,7 @@ async function downloadSnapshot({ port }: MemberUnderTest): Promise<void> {
     await new Promise<void>((resolve, reject) => {
       connection.onError = reject;
       const headers = encodeCallHeaders(rpcs.snapshot.path, `127.0.0.1:${port}`);
-      connection.callCounted(headers, encode(SnapshotRequest, {}), (status, bytes, text) => {
+      connection.callForResponseSize(headers, encode(SnapshotRequest, {}), (status, bytes, text) => {
         if (status !== 0) reject(new Error(`Snapshot answered gRPC status ${status}: ${text}`));
         else if (bytes === 0) reject(new Error('Snapshot returned no data'));
         else resolve();

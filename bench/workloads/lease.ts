@@ -12,7 +12,7 @@ import { MessageSplitter } from '../support/grpc-sinks.ts';
 import { createWorkload } from '../support/measurement.ts';
 import { CONNECTIONS_MAX } from '../support/puts.ts';
 import type { ClusterUnderTest } from '../support/servers.ts';
-import { type Comparison, compare, type PreparedLoad } from './compare.ts';
+import { type Comparison, type PreparedLoad, runComparison } from './compare.ts';
 import { prepareUnaryLoad } from './put.ts';
 import { RoundTrips } from './round-trips.ts';
 import { estimateLoadSeconds, type Section, withAllClusters } from './section.ts';
@@ -24,7 +24,7 @@ const KEEP_ALIVE_CLIENTS = [100, 1000];
 
 const grantRequest = encode(LeaseGrantRequest, { TTL: TTL_SECONDS, ID: 0n });
 
-const grants: Comparison = {
+const grantComparison: Comparison = {
   what: createWorkload('lease grant', { clients: 100 }),
   prepare: (cluster) => prepareUnaryLoad(cluster, 100, [{ path: GRANT_PATH, request: () => grantRequest }]),
 };
@@ -41,7 +41,7 @@ async function prepareKeepAlives(cluster: ClusterUnderTest, clients: number): Pr
   const renewers: LeaseRenewer[] = [];
   for (let client = 0; client < clients; client++) {
     const connection = connections[client % connections.length]!;
-    renewers.push(new LeaseRenewer(connection, headers, await grant(connection, authority), trips));
+    renewers.push(new LeaseRenewer(connection, headers, await grantLease(connection, authority), trips));
   }
   return {
     run: (ms) =>
@@ -54,7 +54,7 @@ async function prepareKeepAlives(cluster: ClusterUnderTest, clients: number): Pr
   };
 }
 
-function grant(connection: GrpcConnection, authority: string): Promise<bigint> {
+function grantLease(connection: GrpcConnection, authority: string): Promise<bigint> {
   return new Promise((resolve, reject) => {
     connection.call(encodeCallHeaders(GRANT_PATH, authority), grantRequest, (status, reply, text) => {
       if (status !== 0 || reply === undefined) reject(new Error(`LeaseGrant answered gRPC status ${status}: ${text}`));
@@ -67,7 +67,7 @@ class LeaseRenewer {
   readonly #connection: GrpcConnection;
   readonly #headers: Buffer;
   readonly #request: Uint8Array;
-  readonly #trips: RoundTrips;
+  readonly #roundTrips: RoundTrips;
   #stream: number | undefined;
   #sentMs = 0;
 
@@ -75,11 +75,11 @@ class LeaseRenewer {
     this.#connection = connection;
     this.#headers = headers;
     this.#request = encode(LeaseKeepAliveRequest, { ID: lease });
-    this.#trips = trips;
+    this.#roundTrips = trips;
   }
 
   sendNext(): void {
-    if (!this.#trips.tryStart()) return;
+    if (!this.#roundTrips.tryStart()) return;
     this.#sentMs = performance.now();
     if (this.#stream !== undefined) {
       this.#connection.send(this.#stream, this.#request);
@@ -87,15 +87,16 @@ class LeaseRenewer {
     }
     const sink = new MessageSplitter(
       (bytes, start, end) => this.#onResponse(bytes, start, end),
-      (status, text) => this.#trips.fail(new Error(`LeaseKeepAlive ended with gRPC status ${status}: ${text}`)),
+      (status, text) => this.#roundTrips.fail(new Error(`LeaseKeepAlive ended with gRPC status ${status}: ${text}`)),
     );
     this.#stream = this.#connection.open(this.#headers, this.#request, sink);
   }
 
   #onResponse(bytes: Buffer, start: number, end: number): void {
-    if (decode(LeaseKeepAliveResponse, bytes, start, end).TTL <= 0) this.#trips.fail(new Error('a lease has expired'));
-    this.#trips.record(performance.now() - this.#sentMs);
-    this.#trips.finish(() => this.sendNext());
+    if (decode(LeaseKeepAliveResponse, bytes, start, end).TTL <= 0)
+      this.#roundTrips.fail(new Error('a lease has expired'));
+    this.#roundTrips.record(performance.now() - this.#sentMs);
+    this.#roundTrips.finish(() => this.sendNext());
   }
 }
 
@@ -106,8 +107,8 @@ export const leaseSection: Section = {
     withAllClusters(run, 1, async (clusters) => {
       for (const clients of KEEP_ALIVE_CLIENTS) {
         const prepare = (cluster: ClusterUnderTest): Promise<PreparedLoad> => prepareKeepAlives(cluster, clients);
-        await compare(run, clusters, { what: createWorkload('lease keep-alive', { clients }), prepare });
+        await runComparison(run, clusters, { what: createWorkload('lease keep-alive', { clients }), prepare });
       }
-      await compare(run, clusters, grants);
+      await runComparison(run, clusters, grantComparison);
     }),
 };

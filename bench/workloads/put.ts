@@ -5,7 +5,7 @@ import { type CallKind, Load } from '../support/load.ts';
 import { createWorkload } from '../support/measurement.ts';
 import { CONNECTIONS_MAX, KEY_SPACE, PUT_PATH, VALUE_BYTES, WARM_UP, warmUp } from '../support/puts.ts';
 import type { ClusterUnderTest } from '../support/servers.ts';
-import { type Comparison, compare, type PreparedLoad } from './compare.ts';
+import { type Comparison, type PreparedLoad, runComparison } from './compare.ts';
 import { estimateLoadSeconds, type Section, type SectionRun, withAllClusters } from './section.ts';
 
 const CLIENTS = 100;
@@ -62,7 +62,7 @@ function createPutSection(nodes: number): Section {
       withAllClusters(run, nodes, async (clusters) => {
         await warmUpAll(run, clusters);
         for (const clients of run.scale.clients)
-          await compare(run, clusters, createPutComparison(nodes, clients, VALUE_BYTES));
+          await runComparison(run, clusters, createPutComparison(nodes, clients, VALUE_BYTES));
       }),
   };
 }
@@ -73,7 +73,7 @@ const valueSizeSection: Section = {
   run: (run) =>
     withAllClusters(run, 1, async (clusters) => {
       for (const valueBytes of run.scale.valueBytes) {
-        if (valueBytes !== VALUE_BYTES) await compare(run, clusters, createPutComparison(1, CLIENTS, valueBytes));
+        if (valueBytes !== VALUE_BYTES) await runComparison(run, clusters, createPutComparison(1, CLIENTS, valueBytes));
       }
     }),
 };
@@ -84,7 +84,7 @@ const openLoopSection: Section = {
   run: (run) =>
     withAllClusters(run, 1, async (clusters) => {
       await warmUpAll(run, clusters);
-      await compare({ ...run, scale: { ...run.scale, seconds: run.scale.openSeconds } }, clusters, {
+      await runComparison({ ...run, scale: { ...run.scale, seconds: run.scale.openSeconds } }, clusters, {
         what: createWorkload(OPEN_LOOP_PUTS, { clients: CLIENTS, valueBytes: VALUE_BYTES }),
         prepare: (cluster) => prepareUnaryLoad(cluster, CLIENTS, [createPutCalls(VALUE_BYTES)], OPEN_LOOP_RATE),
       });

@@ -4,11 +4,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { rpcs } from '../../core/rpc/table.ts';
 import { encode } from '../../core/wire/binary.ts';
 import { RangeRequest } from '../../core/wire/messages.ts';
-import { fill, formatFillKey } from '../support/fill.ts';
+import { formatFillKey, populateStore } from '../support/fill.ts';
 import type { CallKind } from '../support/load.ts';
 import { createWorkload } from '../support/measurement.ts';
 import { VALUE_BYTES } from '../support/puts.ts';
-import { type Comparison, compare } from './compare.ts';
+import { type Comparison, runComparison } from './compare.ts';
 import { prepareUnaryLoad } from './put.ts';
 import type { Section, SectionRun } from './section.ts';
 import { estimateLoadSeconds, withAllClusters } from './section.ts';
@@ -67,9 +67,10 @@ function createRangeSection(nodes: number, cases: readonly RangeCase[]): Section
     estimateSeconds: (scale) => estimateLoadSeconds(scale, cases.length, nodes) + 2 * nodes * FILL_SECONDS,
     run: (run: SectionRun) =>
       withAllClusters(run, nodes, async (clusters) => {
-        for (const { members } of clusters) await fill(members[0]!, { keys: STORED_KEYS, valueBytes: VALUE_BYTES });
+        for (const { members } of clusters)
+          await populateStore(members[0]!, { keys: STORED_KEYS, valueBytes: VALUE_BYTES });
         await sleep(SETTLE_MS);
-        for (const rangeSpec of cases) await compare(run, clusters, createRangeComparison(nodes, rangeSpec));
+        for (const rangeSpec of cases) await runComparison(run, clusters, createRangeComparison(nodes, rangeSpec));
       }),
   };
 }

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { rpcs } from '../../core/rpc/table.ts';
 import { encode } from '../../core/wire/binary.ts';
 import { RangeRequest } from '../../core/wire/messages.ts';
-import { fill, formatFillKey } from '../support/fill.ts';
+import { formatFillKey, populateStore } from '../support/fill.ts';
 import { createWorkload, type Metrics } from '../support/measurement.ts';
 import { readDiskUsage, readMemory } from '../support/proc.ts';
 import { VALUE_BYTES } from '../support/puts.ts';
@@ -36,7 +36,7 @@ async function measureSize(run: SectionRun, cluster: ClusterUnderTest, keys: num
   const { name } = cluster;
   const member = cluster.members[0]!;
   await measureAndRecord(run, createWorkload('stored keys', { keys, valueBytes: VALUE_BYTES }), name, 0, async () => {
-    await fill(member, { keys, valueBytes: VALUE_BYTES });
+    await populateStore(member, { keys, valueBytes: VALUE_BYTES });
     await sleep(SETTLE_MS);
     const diskBytes = await readDiskUsage(member.dataDir);
     return { ...(await readMemory(member.pid)), diskBytes };

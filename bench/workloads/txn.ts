@@ -10,13 +10,13 @@ import {
   RangeResponse,
   TxnRequest,
 } from '../../core/wire/messages.ts';
-import { fill, formatFillKey } from '../support/fill.ts';
+import { formatFillKey, populateStore } from '../support/fill.ts';
 import { type CallKind, Load } from '../support/load.ts';
 import { createWorkload } from '../support/measurement.ts';
 import { CONNECTIONS_MAX, VALUE_BYTES } from '../support/puts.ts';
 import type { ClusterUnderTest } from '../support/servers.ts';
 import { callOnce } from '../support/status.ts';
-import { type Comparison, compare, type PreparedLoad } from './compare.ts';
+import { type Comparison, type PreparedLoad, runComparison } from './compare.ts';
 import { createPutCalls, prepareUnaryLoad, randomKey } from './put.ts';
 import { createRangeCalls } from './range.ts';
 import { estimateLoadSeconds, type Scale, type Section, withAllClusters } from './section.ts';
@@ -101,7 +101,7 @@ function createMixedCalls(): [CallKind, ...CallKind[]] {
 async function prepareDeletes(cluster: ClusterUnderTest, keys: number): Promise<PreparedLoad> {
   const member = cluster.members[0]!;
   const prefix = 'delete-';
-  await fill(member, { keys, valueBytes: VALUE_BYTES, prefix });
+  await populateStore(member, { keys, valueBytes: VALUE_BYTES, prefix });
   let next = 0;
   const request = (): Uint8Array => encode(DeleteRangeRequest, { key: formatFillKey(next++, prefix) });
   const kinds = [{ path: rpcs.deleteRange.path, request }] as const;
@@ -148,7 +148,8 @@ export const txnSection: Section = {
   estimateSeconds: (scale) => estimateLoadSeconds(scale, 5) + 2 * FILL_SECONDS,
   run: (run) =>
     withAllClusters(run, 1, async (clusters) => {
-      for (const { members } of clusters) await fill(members[0]!, { keys: STORED_KEYS, valueBytes: VALUE_BYTES });
-      for (const comparison of createComparisons(run.scale)) await compare(run, clusters, comparison);
+      for (const { members } of clusters)
+        await populateStore(members[0]!, { keys: STORED_KEYS, valueBytes: VALUE_BYTES });
+      for (const comparison of createComparisons(run.scale)) await runComparison(run, clusters, comparison);
     }),
 };

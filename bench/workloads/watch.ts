@@ -10,7 +10,7 @@ import { MessageSplitter } from '../support/grpc-sinks.ts';
 import { createWorkload } from '../support/measurement.ts';
 import { CONNECTIONS_MAX, PUT_PATH, VALUE_BYTES } from '../support/puts.ts';
 import type { ClusterUnderTest } from '../support/servers.ts';
-import { type Comparison, compare, type PreparedLoad } from './compare.ts';
+import { type Comparison, type PreparedLoad, runComparison } from './compare.ts';
 import { RoundTrips } from './round-trips.ts';
 import { estimateLoadSeconds, type Scale, type Section, withAllClusters, withTimeout } from './section.ts';
 import { scanWatchResponse } from './watch-scan.ts';
@@ -38,7 +38,7 @@ class FanOut implements PreparedLoad {
   readonly #watchHeaders: Buffer;
   readonly #watchersPerKey: number;
   readonly #watchedKeys: readonly WatchedKey[];
-  readonly #trips = new RoundTrips();
+  readonly #roundTrips = new RoundTrips();
   #pendingWatchers: number;
   #onAllCreated: () => void = () => {};
 
@@ -66,12 +66,12 @@ class FanOut implements PreparedLoad {
       sentMs: 0,
       awaited: 0,
     }));
-    for (const connection of connections) connection.onError = (error) => this.#trips.fail(error);
+    for (const connection of connections) connection.onError = (error) => this.#roundTrips.fail(error);
   }
 
   run(ms: number): ReturnType<PreparedLoad['run']> {
     const writers = Math.min(WRITERS_MAX, this.#watchedKeys.length);
-    return this.#trips.run(ms, () => {
+    return this.#roundTrips.run(ms, () => {
       for (let writer = 0; writer < writers; writer++) this.#write(writer);
     });
   }
@@ -87,7 +87,7 @@ class FanOut implements PreparedLoad {
       const fail = (status: number, text: string): void => {
         const error = new Error(`a watch stream ended with gRPC status ${status}: ${text}`);
         reject(error);
-        this.#trips.fail(error);
+        this.#roundTrips.fail(error);
       };
       const watchers = this.#pendingWatchers;
       for (let first = 0; first < watchers; first += WATCHERS_PER_STREAM) {
@@ -110,39 +110,39 @@ class FanOut implements PreparedLoad {
 
   #onWatchResponse(bytes: Buffer, start: number, end: number): void {
     const response = scanWatchResponse(bytes, start, end);
-    if (response.canceled) this.#trips.fail(new Error(`watcher ${response.watchId} was cancelled by the server`));
+    if (response.canceled) this.#roundTrips.fail(new Error(`watcher ${response.watchId} was cancelled by the server`));
     if (response.created && --this.#pendingWatchers === 0) this.#onAllCreated();
     const index = Math.floor((response.watchId - 1) / this.#watchersPerKey);
     for (let event = 0; event < response.events; event++) {
       const watchedKey = this.#watchedKeys[index];
       if (watchedKey === undefined) {
-        this.#trips.fail(new Error(`event for the unknown watcher ${response.watchId}`));
+        this.#roundTrips.fail(new Error(`event for the unknown watcher ${response.watchId}`));
         return;
       }
-      this.#trips.record(performance.now() - watchedKey.sentMs);
+      this.#roundTrips.record(performance.now() - watchedKey.sentMs);
       this.#onArrival(index, watchedKey);
     }
   }
 
   #write(index: number): void {
-    if (!this.#trips.tryStart()) return;
+    if (!this.#roundTrips.tryStart()) return;
     const watchedKey = this.#watchedKeys[index]!;
     watchedKey.awaited = this.#watchersPerKey + 1;
     watchedKey.sentMs = performance.now();
     const connection = this.#connections[index % this.#connections.length]!;
-    connection.callCounted(this.#putHeaders, watchedKey.put, (status, _bytes, text) => {
+    connection.callForResponseSize(this.#putHeaders, watchedKey.put, (status, _bytes, text) => {
       if (status === 0) this.#onArrival(index, watchedKey);
-      else this.#trips.fail(new Error(`Put answered gRPC status ${status}: ${text}`));
+      else this.#roundTrips.fail(new Error(`Put answered gRPC status ${status}: ${text}`));
     });
   }
 
   /** Counts one event or put response. After the last one, the writer moves on to the next key in its own cycle. */
   #onArrival(index: number, watchedKey: WatchedKey): void {
     watchedKey.awaited--;
-    if (watchedKey.awaited < 0) this.#trips.fail(new Error('an event was delivered twice'));
+    if (watchedKey.awaited < 0) this.#roundTrips.fail(new Error('an event was delivered twice'));
     if (watchedKey.awaited !== 0) return;
     const next = index + WRITERS_MAX;
-    this.#trips.finish(() => this.#write(next < this.#watchedKeys.length ? next : index % WRITERS_MAX));
+    this.#roundTrips.finish(() => this.#write(next < this.#watchedKeys.length ? next : index % WRITERS_MAX));
   }
 }
 
@@ -159,6 +159,6 @@ export const watchSection: Section = {
   estimateSeconds: (scale) => estimateLoadSeconds(scale, scale.watchers.length + 1) + 2 * CREATE_SECONDS,
   run: (run) =>
     withAllClusters(run, 1, async (clusters) => {
-      for (const comparison of createComparisons(run.scale)) await compare(run, clusters, comparison);
+      for (const comparison of createComparisons(run.scale)) await runComparison(run, clusters, comparison);
     }),
 };

@@ -38,7 +38,7 @@ export interface ChangesOptions {
   onFreshness?: (freshness: Freshness) => void;
 }
 
-const checkWatch = createOptionNameCheck<ChangesOptions>({
+const checkWatchOptions = createOptionNameCheck<ChangesOptions>({
   prefix: 'call',
   initial: 'call',
   from: 'call',
@@ -77,7 +77,7 @@ export class Changes implements AsyncIterableIterator<Change> {
   readonly #changes: AsyncGenerator<Change, void, void>;
 
   constructor(client: KeyCalls, key: string, options: ChangesOptions = {}) {
-    checkWatch('watch', options);
+    checkWatchOptions('watch', options);
     checkCallOptions(options);
     const { prefix = false, initial = false, from, authors = false, signal, onUnreachable, onFreshness } = options;
     // Defer the callback so that an exception in it cannot propagate into the client's stream.

@@ -50,7 +50,7 @@ export interface PastChange {
   readonly author: Author;
 }
 
-const checkHistory = createOptionNameCheck<HistoryOptions & { endpoint?: string }>({
+const checkHistoryOptions = createOptionNameCheck<HistoryOptions & { endpoint?: string }>({
   prefix: 'call',
   pageSize: 'call',
   own: 'call',
@@ -62,7 +62,7 @@ export async function* readHistory(
   key: string,
   options: HistoryOptions = {},
 ): AsyncGenerator<PastChange, void, void> {
-  checkHistory('history', options);
+  checkHistoryOptions('history', options);
   const { prefix = false, pageSize, own = false, ...callOptions } = options;
   const range = prefix ? prefixRange(key) : { key: keyBytes(key), range_end: '' };
   for await (const { changes } of listPastChanges(client, range, { own, ...(pageSize && { pageSize }) }, callOptions)) {

@@ -33,7 +33,7 @@ import {
 } from './history.ts';
 import { Listing, type ListOptions } from './listing.ts';
 import { type Operation, runTransaction, type Transaction, type TransactionResult } from './transaction.ts';
-import { type DeleteOptions, deleteText, type PutOptions, putText } from './writes.ts';
+import { type DeleteOptions, deleteKeys, type PutOptions, putText } from './writes.ts';
 
 export const DEFAULT_ENDPOINT = '127.0.0.1:2379';
 
@@ -47,7 +47,7 @@ export interface ConnectOptions extends Partial<ClientOptions> {
 export type ConnectTarget = string | readonly string[] | ConnectOptions;
 
 /** Silently ignoring a misspelled `endpoints` would connect the application to the wrong store. */
-const checkConnect = createOptionNameCheck<ConnectOptions>(
+const checkConnectOptions = createOptionNameCheck<ConnectOptions>(
   {
     endpoints: 'data',
     url: 'data',
@@ -63,20 +63,20 @@ const checkConnect = createOptionNameCheck<ConnectOptions>(
   { endpoints: ['host', 'hosts', 'server', 'servers', 'address'] },
 );
 
-const checkGet = createOptionNameCheck<GetOptions & { endpoint?: string }>({ at: 'call', ...CALL_OPTION_NAMES });
-const checkEntry = createOptionNameCheck<EntryOptions & { endpoint?: string }>({
+const checkGetOptions = createOptionNameCheck<GetOptions & { endpoint?: string }>({ at: 'call', ...CALL_OPTION_NAMES });
+const checkEntryOptions = createOptionNameCheck<EntryOptions & { endpoint?: string }>({
   at: 'call',
   authors: 'call',
   ...CALL_OPTION_NAMES,
 });
-const checkList = createOptionNameCheck<ListOptions & { endpoint?: string }>({
+const checkListOptions = createOptionNameCheck<ListOptions & { endpoint?: string }>({
   pageSize: 'call',
   revision: 'call',
   at: 'call',
   authors: 'call',
   ...CALL_OPTION_NAMES,
 });
-const checkLease = createOptionNameCheck<KeepLeaseOptions>({
+const checkLeaseOptions = createOptionNameCheck<KeepLeaseOptions>({
   onUnreachable: 'call',
   onResumed: 'call',
   onOverdue: 'call',
@@ -87,7 +87,7 @@ const checkLease = createOptionNameCheck<KeepLeaseOptions>({
 export function connect(target: ConnectTarget = DEFAULT_ENDPOINT): RosterClient<Client> {
   if (typeof target === 'string') return connect([target]);
   if (isList(target)) return connect({ endpoints: target });
-  checkConnect('connect', target);
+  checkConnectOptions('connect', target);
   const { url, endpoints = [url ?? DEFAULT_ENDPOINT], ...options } = target;
   if (url !== undefined && target.endpoints !== undefined) throw conflictingOptionsError('url', 'endpoints');
   return new RosterClient(new Client({ ...options, endpoints }));
@@ -114,13 +114,13 @@ export class RosterClient<Etcd extends KeyCalls = KeyCalls> implements AsyncDisp
 
   /** Returns the value exactly as stored, or `undefined` if the key does not exist. */
   async getBytes(key: string, options?: GetOptions): Promise<Uint8Array | undefined> {
-    checkGet('get', options);
+    checkGetOptions('get', options);
     return (await this.#getKeyValue(key, options))?.value;
   }
 
   /** Returns the value along with its revisions and lease. */
   async getEntry(key: string, options: EntryOptions = {}): Promise<Entry | undefined> {
-    checkEntry('getEntry', options);
+    checkEntryOptions('getEntry', options);
     const { authors = false, ...getOptions } = options;
     const pair = await this.#getKeyValue(key, getOptions);
     return pair === undefined ? undefined : (await buildEntries(authors, this.etcd, [pair], getOptions))[0];
@@ -139,12 +139,12 @@ export class RosterClient<Etcd extends KeyCalls = KeyCalls> implements AsyncDisp
 
   /** Resolves with the number of deleted keys. With the `prefix` option, deletes all keys under `key`. */
   async delete(key: string, options?: DeleteOptions): Promise<number> {
-    return deleteText(this.etcd, validateKey(key), options);
+    return deleteKeys(this.etcd, validateKey(key), options);
   }
 
   /** Lists the keys under `prefix` in key order, at a single revision. Pages are fetched lazily during iteration. */
   list(prefix: string, options: ListOptions = {}): Listing {
-    checkList('list', options);
+    checkListOptions('list', options);
     return new Listing(this.etcd, validateKey(prefix), options);
   }
 
@@ -207,7 +207,7 @@ export class RosterClient<Etcd extends KeyCalls = KeyCalls> implements AsyncDisp
 
   /** Grants a lease and keeps it alive until it is revoked, closed or lost. */
   async lease(ttlSeconds: number, options?: KeepLeaseOptions): Promise<KeptLease> {
-    checkLease('lease', options);
+    checkLeaseOptions('lease', options);
     return this.etcd.keepLease(ttlSeconds, options);
   }
 

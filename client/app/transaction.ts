@@ -47,7 +47,7 @@ export type TransactionResult<Do extends Operations, Else extends Operations> =
   | { readonly succeeded: true; readonly revision: number; readonly results: Results<Do> }
   | { readonly succeeded: false; readonly revision: number; readonly results: Results<Else> };
 
-const checkParts = createOptionNameCheck<Transaction<Operations, Operations>>(
+const checkTransactionFields = createOptionNameCheck<Transaction<Operations, Operations>>(
   { if: 'data', do: 'data', else: 'data' },
   {
     if: ['compare', 'conditions', 'when'],
@@ -55,12 +55,12 @@ const checkParts = createOptionNameCheck<Transaction<Operations, Operations>>(
     else: ['failure', 'otherwise'],
   },
 );
-const checkPut = createOptionNameCheck<{ lease?: LeaseReference }>({ lease: 'data' }, { lease: ['ttl'] });
+const checkPutOptions = createOptionNameCheck<{ lease?: LeaseReference }>({ lease: 'data' }, { lease: ['ttl'] });
 
 type Range = ReturnType<typeof prefixRange>;
 
 /** Builds conditions and operations for a single key. */
-export class KeyParts {
+export class KeyTxnBuilder {
   readonly #range: Range;
 
   constructor(name: string) {
@@ -99,7 +99,7 @@ export class KeyParts {
 
   /** Writes the key, optionally attached to a lease. */
   put(value: string | Uint8Array, options: { lease?: LeaseReference } = {}): Operation<undefined> {
-    checkPut('key().put', options);
+    checkPutOptions('key().put', options);
     return { request: put(this.#range, encodeValue(value), toLeaseId(options.lease)), resultOf: () => undefined };
   }
 
@@ -110,7 +110,7 @@ export class KeyParts {
 }
 
 /** Builds conditions and operations for all keys under a prefix. */
-export class PrefixParts {
+export class PrefixTxnBuilder {
   readonly #range: Range;
 
   constructor(name: string) {
@@ -134,9 +134,9 @@ export class PrefixParts {
 }
 
 /** Builds `transaction` conditions and operations for the key `name`. */
-export const key = (name: string): KeyParts => new KeyParts(name);
+export const key = (name: string): KeyTxnBuilder => new KeyTxnBuilder(name);
 /** Builds `transaction` conditions and operations for all keys under the prefix `name`. */
-export const prefix = (name: string): PrefixParts => new PrefixParts(name);
+export const prefix = (name: string): PrefixTxnBuilder => new PrefixTxnBuilder(name);
 
 export async function runTransaction<Do extends Operations, Else extends Operations>(
   client: KeyCalls,
@@ -146,7 +146,7 @@ export async function runTransaction<Do extends Operations, Else extends Operati
   if (typeof transaction !== 'object' || transaction === null) {
     throw invalidOption('transaction', 'an object with "if", "do" and "else" properties', transaction);
   }
-  checkParts('transaction', transaction);
+  checkTransactionFields('transaction', transaction);
   checkCallOptionNames('transaction', options);
   const conditions = validateParts('if', 'compare', transaction.if).map(({ compare }) => compare);
   const [success, failure] = [

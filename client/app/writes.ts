@@ -11,7 +11,7 @@ import {
 import { encodeValue, keyBytes, prefixRange } from '../kv/key.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import { type LeaseReference, toLeaseId } from '../kv/lease-reference.ts';
-import { del, get, keyValueAt, put, unchanged } from '../kv/txn.ts';
+import { del, get, getKeyValueAt, put, unchanged } from '../kv/txn.ts';
 
 /** Options for `RosterClient.put`. Set at most one of `lease` and `ttl`. */
 export interface PutOptions extends CallOptions {
@@ -34,11 +34,11 @@ export interface DeleteOptions extends CallOptions {
   ifRevision?: number;
 }
 
-const checkPut = createOptionNameCheck<PutOptions & { endpoint?: string }>(
+const checkPutOptions = createOptionNameCheck<PutOptions & { endpoint?: string }>(
   { lease: 'data', ttl: 'data', ifRevision: 'data', ...CALL_OPTION_NAMES },
   { ttl: ['ex', 'expire', 'expires', 'expiresIn'], ifRevision: ['nx', 'ifNotExists'] },
 );
-const checkDelete = createOptionNameCheck<DeleteOptions & { endpoint?: string }>({
+const checkDeleteOptions = createOptionNameCheck<DeleteOptions & { endpoint?: string }>({
   prefix: 'data',
   ifRevision: 'data',
   ...CALL_OPTION_NAMES,
@@ -51,7 +51,7 @@ export async function putText(
   value: string | Uint8Array,
   options: PutOptions = {},
 ): Promise<number> {
-  checkPut('put', options);
+  checkPutOptions('put', options);
   const { lease, ttl, ifRevision, ...callOptions } = options;
   if (ttl === undefined) {
     const id = toLeaseId(lease instanceof Promise ? await lease : lease);
@@ -71,8 +71,8 @@ export async function putText(
 }
 
 /** Resolves with the number of deleted keys. */
-export async function deleteText(client: KeyCalls, key: string, options: DeleteOptions = {}): Promise<number> {
-  checkDelete('delete', options);
+export async function deleteKeys(client: KeyCalls, key: string, options: DeleteOptions = {}): Promise<number> {
+  checkDeleteOptions('delete', options);
   const { ifRevision, prefix = false, ...callOptions } = options;
   if (ifRevision === undefined) {
     return (await client.deleteRange(prefix ? prefixRange(key) : { key: keyBytes(key) }, callOptions)).deleted;
@@ -111,7 +111,7 @@ async function applyIfRevision(
   const compare: Compare[] = [unchanged(key, revision)];
   const response = await client.txn({ compare, success: [change], failure: [get(key)] }, callOptions);
   if (response.succeeded) return response;
-  const found = keyValueAt(response, 0);
+  const found = getKeyValueAt(response, 0);
   const state = found === undefined ? 'does not exist' : `is at revision ${found.mod_revision}`;
   const text = `condition not met: ${key} ${state} (expected revision ${revision}); read the key again and retry`;
   throw new RosterError('ConditionFailed', GrpcStatus.FAILED_PRECONDITION, text);

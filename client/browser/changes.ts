@@ -136,7 +136,7 @@ async function* streamEvents(
 ): AsyncGenerator<Event, void> {
   let backoffMs = BACKOFF_MS_MIN;
   while (!signal?.aborted) {
-    const token = await retryWithBackoff(() => transport.token(), signal);
+    const token = await retryWithBackoff(() => transport.getToken(), signal);
     let wasAccepted = false;
     for await (const message of readMessages(transport.buildUrl(key, `${query}&rev=${next}`, 'ws'), token, signal)) {
       wasAccepted = true;

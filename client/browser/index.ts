@@ -71,24 +71,24 @@ export interface PastChange {
 
 const createOptionCheck = <Options extends object>(names: OptionNames<Options>, aliases?: OptionAliases) =>
   createOptionValidator(names, (text) => new StoreError('refused', text), aliases);
-const checkConnect = createOptionCheck<BrowserOptions>(
+const checkConnectOptions = createOptionCheck<BrowserOptions>(
   { url: 'data', token: 'call', user: 'call', password: 'call', author: 'call' },
   { url: ['endpoint', 'endpoints', 'host'] },
 );
-const checkGet = createOptionCheck<GetOptions>({ signal: 'call', at: 'call' });
-const checkEntry = createOptionCheck<EntryOptions>({ signal: 'call', at: 'call', authors: 'call' });
-const checkHistory = createOptionCheck<HistoryOptions>({ signal: 'call', prefix: 'call' });
-const checkPut = createOptionCheck<PutOptions>(
+const checkGetOptions = createOptionCheck<GetOptions>({ signal: 'call', at: 'call' });
+const checkEntryOptions = createOptionCheck<EntryOptions>({ signal: 'call', at: 'call', authors: 'call' });
+const checkHistoryOptions = createOptionCheck<HistoryOptions>({ signal: 'call', prefix: 'call' });
+const checkPutOptions = createOptionCheck<PutOptions>(
   { signal: 'call', reason: 'call', ttl: 'data', ifRevision: 'data' },
   { ttl: ['lease'] },
 );
-const checkDelete = createOptionCheck<DeleteOptions>({
+const checkDeleteOptions = createOptionCheck<DeleteOptions>({
   signal: 'call',
   reason: 'call',
   prefix: 'data',
   ifRevision: 'data',
 });
-const checkWatch = createOptionCheck<WatchOptions>({
+const checkWatchOptions = createOptionCheck<WatchOptions>({
   signal: 'call',
   prefix: 'call',
   initial: 'call',
@@ -101,7 +101,7 @@ const PAGE_SIZE = 1_000;
 /** Creates a client for a cluster member. The URL defaults to the page's origin. */
 export function connect(target: string | BrowserOptions = {}): BrowserClient {
   const options = typeof target === 'string' ? { url: target } : target;
-  checkConnect('connect', options);
+  checkConnectOptions('connect', options);
   const { location } = globalThis as unknown as { location?: { origin: string } };
   return new BrowserClient({ ...options, url: options.url ?? location?.origin ?? 'http://127.0.0.1:2379' });
 }
@@ -119,13 +119,13 @@ export class BrowserClient {
 
   /** Returns the value as a string, or `undefined` if the key does not exist. */
   async get(key: string, options: GetOptions = {}): Promise<string | undefined> {
-    checkGet('get', options);
+    checkGetOptions('get', options);
     return (await this.getEntry(key, options))?.value;
   }
 
   /** Returns the value along with its revisions. */
   async getEntry(key: string, options: EntryOptions = {}): Promise<Entry | undefined> {
-    checkEntry('getEntry', options);
+    checkEntryOptions('getEntry', options);
     const { signal } = options;
     const query = buildHistoryQuery(options).replace('&', '?');
     const response = await this.#transport.send(this.#transport.buildUrl(key, query), signal ? { signal } : {});
@@ -134,7 +134,7 @@ export class BrowserClient {
 
   /** Writes a key, and resolves with the revision of the change. */
   async put(key: string, value: string | Uint8Array, options: PutOptions = {}): Promise<number> {
-    checkPut('put', options);
+    checkPutOptions('put', options);
     const { ttl, ifRevision, reason, signal } = options;
     const url = this.#transport.buildUrl(key, ttl === undefined ? '' : `?ttl=${ttl}`);
     const body = typeof value === 'string' ? value : new Uint8Array(value);
@@ -149,7 +149,7 @@ export class BrowserClient {
 
   /** Resolves with the number of deleted keys. */
   async delete(key: string, options: DeleteOptions = {}): Promise<number> {
-    checkDelete('delete', options);
+    checkDeleteOptions('delete', options);
     const { prefix, ifRevision, reason, signal } = options;
     const all = key === '' ? '&all' : '';
     const response = await this.#transport.send(this.#transport.buildUrl(key, prefix ? `?prefix${all}` : ''), {
@@ -162,13 +162,13 @@ export class BrowserClient {
 
   /** Lists the keys under `prefix` in key order, at a single revision. Pages are fetched lazily during iteration. */
   async *list(prefix: string, options: EntryOptions = {}): AsyncGenerator<Entry, void> {
-    checkEntry('list', options);
+    checkEntryOptions('list', options);
     for await (const { entries } of this.#fetchPages(prefix, options)) yield* entries;
   }
 
   /** Yields a key's past changes, newest first, with their author, time and reason. */
   async *history(key: string, options: HistoryOptions = {}): AsyncGenerator<PastChange, void> {
-    checkHistory('history', options);
+    checkHistoryOptions('history', options);
     const { prefix = false, signal } = options;
     for (let cursor: string | undefined = ''; cursor !== undefined; ) {
       const query: string = `?history${prefix ? '&prefix' : ''}${cursor === '' ? '' : `&cursor=${cursor}`}`;
@@ -184,7 +184,7 @@ export class BrowserClient {
 
   /** Yields every change exactly once and in order, across reconnects and store restarts. */
   watch(key: string, options: WatchOptions = {}): AsyncGenerator<Change, void> {
-    checkWatch('watch', options);
+    checkWatchOptions('watch', options);
     const { prefix = false, signal } = options;
     const readOptions = { ...(signal && { signal }), ...(options.authors && { authors: true }) };
     const list = (revision?: number) =>

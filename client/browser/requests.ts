@@ -70,7 +70,7 @@ export class HttpTransport {
   }
 
   /** Returns the token to send, or undefined if there are no credentials. */
-  token(): Promise<string | undefined> {
+  getToken(): Promise<string | undefined> {
     const { token, user } = this.#options;
     if (user === undefined) return Promise.resolve(token);
     this.#login ??= this.#logIn().catch((error: unknown) => {
@@ -97,7 +97,7 @@ export class HttpTransport {
    * retries once.
    */
   async send(url: string, init: RequestInit = {}, isRetry = false): Promise<Response | undefined> {
-    const token = await this.token();
+    const token = await this.getToken();
     const headers = { accept: 'application/json', ...(token && { authorization: `Bearer ${token}` }), ...init.headers };
     const response = await fetchOrThrow(url, { ...init, headers });
     if (response.ok) return response;

@@ -10,7 +10,7 @@ import type { RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
 import { onAbort, withChildSignal } from '../../lib/host/wait.ts';
-import { type InstanceKey, readRegistration, splitInstanceKey } from '../../model/holds/catalog-state.ts';
+import { type InstanceKey, parseRegistration, splitInstanceKey } from '../../model/holds/catalog-state.ts';
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { InstanceList } from '../../model/holds/instance-list.ts';
 import type { Registration, TrackedInstance } from '../../model/holds/tracked-instance.ts';
@@ -18,7 +18,7 @@ import { InvalidRecord } from '../../model/invalid-record.ts';
 import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
 import { DENIED_RETRY_MS, isDenial } from '../kv/denial.ts';
 import { prefixRange } from '../kv/key.ts';
-import { type MirrorUpdate, mirror, readConfirmed, type TailOptions } from '../mirror/mirror.ts';
+import { type MirrorUpdate, mirror, readAndConfirm, type TailOptions } from '../mirror/mirror.ts';
 import type { SkippedKeys } from '../mirror/skipped-keys.ts';
 import { type CatalogReader, formatKey, toStoredValue } from './catalog-reader.ts';
 
@@ -54,7 +54,7 @@ interface LayoutState extends FeedLayout {
 
 export interface FeedDeps {
   readonly reader: CatalogReader;
-  readonly skipped: SkippedKeys;
+  readonly skippedKeys: SkippedKeys;
   readonly mirrorOptions: Pick<TailOptions, 'tracker' | 'onError' | 'onConfirmed' | 'isGrouped'>;
   /**
    * Called after each batch of keys and each denial, once {@link CatalogFeed.hasResponded} is true. The callback must
@@ -76,7 +76,7 @@ export interface FeedDeps {
 
 const PENDING_RETRY_MS = 3_000;
 
-export const ROOTS = { address: `${DEFAULT_PREFIXES.address}/`, json: `${DEFAULT_PREFIXES.json}/` } as const;
+export const LAYOUT_ROOTS = { address: `${DEFAULT_PREFIXES.address}/`, json: `${DEFAULT_PREFIXES.json}/` } as const;
 
 export const formatDirectory = (root: string, name: string): string =>
   name === ALL_SERVICES ? root : `${root}${name}/`;
@@ -92,7 +92,7 @@ export class CatalogFeed {
     this.#deps = deps;
     // Documents are listed first: an older list of addresses could show an instance whose drain they no longer record.
     this.#layouts = layouts
-      .toSorted((a, b) => Number(b.root === ROOTS.json) - Number(a.root === ROOTS.json))
+      .toSorted((a, b) => Number(b.root === LAYOUT_ROOTS.json) - Number(a.root === LAYOUT_ROOTS.json))
       .map((layout) => ({
         ...layout,
         access: 'pending',
@@ -166,11 +166,11 @@ export class CatalogFeed {
     const { reader, mirrorOptions } = this.#deps;
     const range = prefixRange(this.#formatDirectory(layout));
     const onError = (error: RosterError): void => {
-      if (isDenial(error) && layout.access === 'listed') this.#deny(layout, 'revoked');
+      if (isDenial(error) && layout.access === 'listed') this.#markDenied(layout, 'revoked');
       mirrorOptions.onError?.(error);
     };
     const onDenied = (): number => {
-      this.#deny(layout, 'denied');
+      this.#markDenied(layout, 'denied');
       onResponse?.();
       // Retry at the same short interval as a pending required layout, since access to both may be granted together.
       return this.hasResponded || this.#deps.onDenied !== undefined ? DENIED_RETRY_MS : PENDING_RETRY_MS;
@@ -201,11 +201,11 @@ export class CatalogFeed {
   }
 
   #notify(): void | Promise<void> {
-    this.#deps.skipped.flush();
+    this.#deps.skippedKeys.flush();
     if (this.hasResponded) return this.#deps.onUpdate(this);
   }
 
-  #deny(layout: LayoutState, access: 'denied' | 'revoked'): void {
+  #markDenied(layout: LayoutState, access: 'denied' | 'revoked'): void {
     const { reader, onDenied } = this.#deps;
     layout.access = access;
     if (access === 'revoked') this.#setReadUntil(layout, layout.revision);
@@ -216,7 +216,7 @@ export class CatalogFeed {
       if (isOutdated) reader.state.delete(key);
     }
     layout.tombstones.clear();
-    this.#dropDenied();
+    this.#dropDeniedLayouts();
     if (access === 'denied' && !layout.isOptional) onDenied?.(this.#formatDirectory(layout));
     void this.#notify();
   }
@@ -224,7 +224,7 @@ export class CatalogFeed {
   /**
    * Waits until the required layouts are listed, so that a reader with no access at all keeps its saved lists intact.
    */
-  #dropDenied(): void {
+  #dropDeniedLayouts(): void {
     if (this.#layouts.some(({ access, isOptional }) => !isOptional && access !== 'listed')) return;
     for (const layout of this.#layouts.filter(({ access }) => access === 'denied')) {
       for (const [key] of this.#listInstances(layout)) this.#deps.reader.state.delete(key);
@@ -233,11 +233,11 @@ export class CatalogFeed {
   }
 
   #apply(layout: LayoutState, update: MirrorUpdate): void {
-    if (update.kind === 'list') this.#replace(layout, update);
+    if (update.kind === 'list') this.#replaceRecords(layout, update);
     else if (update.kind === 'events') {
       for (const { type, kv } of update.events) {
         const isDeleted = type === EventType.values.DELETE;
-        const key = this.#readKey(layout, kv, isDeleted);
+        const key = this.#parseInstanceKey(layout, kv, isDeleted);
         if (key !== undefined && isDeleted) this.#delete(key, kv.mod_revision);
         else if (key !== undefined) this.#put(layout, key, kv, kv.mod_revision);
       }
@@ -249,8 +249,8 @@ export class CatalogFeed {
     }
   }
 
-  #replace(layout: LayoutState, { kvs, revision, cause }: Extract<MirrorUpdate, { kind: 'list' }>): void {
-    const { reader, skipped, onLost } = this.#deps;
+  #replaceRecords(layout: LayoutState, { kvs, revision, cause }: Extract<MirrorUpdate, { kind: 'list' }>): void {
+    const { reader, skippedKeys: skipped, onLost } = this.#deps;
     const isReset = reader.beginList(revision, cause === 'start', cause === 'reset');
     // Revisions cannot be compared across a restore.
     for (const other of isReset ? this.#layouts : []) {
@@ -261,7 +261,7 @@ export class CatalogFeed {
     this.#setReadUntil(layout, undefined);
     cancelRereads(layout);
     for (const kv of kvs) {
-      const key = this.#readKey(layout, kv, false);
+      const key = this.#parseInstanceKey(layout, kv, false);
       if (key !== undefined) this.#put(layout, key, kv, revision, isReset);
     }
     const listed = new Set(kvs.map(({ key }) => byteStringToUtf8(key)));
@@ -270,29 +270,29 @@ export class CatalogFeed {
       if (isReset) onLost?.(tracked);
       this.#delete(key, revision);
     }
-    this.#dropDenied();
+    this.#dropDeniedLayouts();
     const directory = this.#formatDirectory(layout);
     skipped.retain({ has: (key) => listed.has(key) || !key.startsWith(directory) });
   }
 
   /** Returns undefined if the key does not belong to this feed. */
-  #readKey(layout: LayoutState, kv: KeyValue, isDeleted: boolean): InstanceKey | undefined {
+  #parseInstanceKey(layout: LayoutState, kv: KeyValue, isDeleted: boolean): InstanceKey | undefined {
     const text = byteStringToUtf8(kv.key);
     const key = splitInstanceKey(text);
     layout.rereads.get(text)?.abort();
-    if (isDeleted) this.#deps.skipped.set(text, undefined);
-    if (key?.prefix === layout.root && key.name !== '') return this.#supplies(key.name) ? key : undefined;
-    if (!isDeleted) this.#deps.skipped.set(text, 'the key must be <prefix>/<name>/<id>');
+    if (isDeleted) this.#deps.skippedKeys.set(text, undefined);
+    if (key?.prefix === layout.root && key.name !== '') return this.#isSoleSource(key.name) ? key : undefined;
+    if (!isDeleted) this.#deps.skippedKeys.set(text, 'the key must be <prefix>/<name>/<id>');
     return undefined;
   }
 
   /** `seenAt` is the latest revision at which the record is known to have existed in the store. */
   #put(layout: LayoutState, key: InstanceKey, kv: KeyValue, seenAt: number, isReset = false): void {
-    const { reader, skipped } = this.#deps;
+    const { reader, skippedKeys: skipped } = this.#deps;
     const text = formatKey(key);
     // Replacing a usable record is safe: the update cannot resurrect the instance, and it may remove it.
     if (seenAt < (layout.tombstones.get(text) ?? 0) && this.#findRecord(key)?.instance.state !== 'up') {
-      const record = readRegistration(key, toStoredValue(kv));
+      const record = parseRegistration(key, toStoredValue(kv));
       if (!(record instanceof InvalidRecord)) reader.state.skip(record);
       void this.#reread(layout, key, kv.mod_revision);
       return;
@@ -331,10 +331,10 @@ export class CatalogFeed {
     layout.rereads.get(text)?.abort();
     layout.rereads.set(text, source);
     const read = () => reader.client.range({ key: prefixRange(text).key }, { signal });
-    const kv = (await readConfirmed({ ...mirrorOptions, signal, source }, read))?.kvs[0];
+    const kv = (await readAndConfirm({ ...mirrorOptions, signal, source }, read))?.kvs[0];
     mirrorOptions.tracker.forget(source);
     if (layout.rereads.get(text) === source) layout.rereads.delete(text);
-    if (signal.aborted || kv?.mod_revision !== modified || !this.#supplies(key.name)) return;
+    if (signal.aborted || kv?.mod_revision !== modified || !this.#isSoleSource(key.name)) return;
     this.#put(layout, key, kv, deletedAt);
     await this.#notify();
   }
@@ -347,7 +347,7 @@ export class CatalogFeed {
     this.#deps.reader.setDeniedDirectory(this.#formatDirectory(layout), readUntil);
   }
 
-  #supplies(name: string): boolean {
+  #isSoleSource(name: string): boolean {
     return this.#deps.isSoleSource?.(this, name) ?? true;
   }
 
@@ -357,7 +357,7 @@ export class CatalogFeed {
   }
 
   #listInstances({ root: prefix }: LayoutState): [InstanceKey, TrackedInstance][] {
-    const lists = this.#deps.reader.state.lists(this.name).filter(({ name }) => this.#supplies(name));
+    const lists = this.#deps.reader.state.getLists(this.name).filter(({ name }) => this.#isSoleSource(name));
     return lists.flatMap(({ name, instances }) =>
       [...instances]
         .filter(([, { records }]) => records.some((record) => record.prefix === prefix))

@@ -9,11 +9,11 @@ import { sleep } from '../../lib/host/wait.ts';
 import {
   CatalogState,
   type InstanceKey,
-  readRegistration,
+  parseRegistration,
   type SettleResult,
 } from '../../model/holds/catalog-state.ts';
 import type { InstanceList } from '../../model/holds/instance-list.ts';
-import { restoreCatalog, type SavedCatalog, saveCatalog } from '../../model/holds/saved-catalog.ts';
+import { restoreCatalog, type SavedCatalog, toSavedCatalog } from '../../model/holds/saved-catalog.ts';
 import type { StoredValue } from '../../model/holds/tracked-instance.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { HOLD_MS_MAX } from '../../model/services/hold-marker.ts';
@@ -78,15 +78,15 @@ export class CatalogReader {
   /** Base for a clock that is monotonic, yet comparable across restarts. */
   readonly #originMs = Date.now() - performance.now();
   /** Services whose markers the next `settle` must start mirroring. */
-  readonly #leased = new Set<string>();
-  readonly #demanded = new WeakSet<InstanceList>();
-  readonly #announced = new Set<string>();
+  readonly #leasedServices = new Set<string>();
+  readonly #requestedLists = new WeakSet<InstanceList>();
+  readonly #loggedHoldServices = new Set<string>();
   #deniedDirectories = new Map<string, number>();
-  #demandsAll = false;
-  #saved: Pick<SavedCatalog, 'revision' | 'confirmedMs'> | undefined;
+  #areAllListsRequested = false;
+  #savedState: Pick<SavedCatalog, 'revision' | 'confirmedMs'> | undefined;
   #firstListMs: number | undefined;
   #revision = 0;
-  #announceTimer: NodeJS.Timeout | undefined;
+  #holdLogTimer: NodeJS.Timeout | undefined;
   #wasDenied = false;
 
   constructor({ maxMs, probe = probeTcp, storage }: HoldOptions, deps: CatalogReaderDeps) {
@@ -137,7 +137,7 @@ export class CatalogReader {
 
   restore(saved: SavedCatalog, isRead: (key: InstanceKey) => boolean): void {
     const { revision, confirmedMs } = saved;
-    this.#saved = { revision, confirmedMs };
+    this.#savedState = { revision, confirmedMs };
     this.#deniedDirectories = new Map(Object.entries(saved.deniedDirectories ?? {}));
     this.#revision = revision;
     this.#deps.tracker.resumeFrom(confirmedMs);
@@ -146,7 +146,7 @@ export class CatalogReader {
   }
 
   save(): SavedCatalog {
-    const saved = saveCatalog(this.state, this.#revision, this.#deps.tracker.freshness.confirmedAt?.getTime() ?? 0);
+    const saved = toSavedCatalog(this.state, this.#revision, this.#deps.tracker.freshness.confirmedAt?.getTime() ?? 0);
     return this.#deniedDirectories.size === 0
       ? saved
       : { ...saved, deniedDirectories: Object.fromEntries(this.#deniedDirectories) };
@@ -158,7 +158,7 @@ export class CatalogReader {
     this.#firstListMs ??= performance.now();
     // Only lists made at startup are compared with the saved revision. A range added later is no evidence of a reset.
     const isStartup = isFirst && performance.now() - this.#firstListMs < STARTUP_MS;
-    const elapsed = isStartup && this.#saved !== undefined ? revision - this.#saved.revision : 0;
+    const elapsed = isStartup && this.#savedState !== undefined ? revision - this.#savedState.revision : 0;
     const isReset = isKnownReset || elapsed < 0 || elapsed >= BUMPED_REVISIONS_MIN;
     if (isReset) {
       this.#mirrors.recordReset();
@@ -170,13 +170,13 @@ export class CatalogReader {
 
   /** Stores a record. If the value is not a valid instance, removes the record and returns the reason. */
   put(key: InstanceKey, stored: StoredValue, isReset = false): InvalidRecord | undefined {
-    const record = readRegistration(key, stored);
+    const record = parseRegistration(key, stored);
     if (record instanceof InvalidRecord) {
       this.state.delete(key);
       return record;
     }
     this.#revision = Math.max(this.#revision, stored.modified);
-    if (stored.lease !== '0') this.#leased.add(key.name);
+    if (stored.lease !== '0') this.#leasedServices.add(key.name);
     this.state.put(record, this.#nowMs(), isReset);
     return undefined;
   }
@@ -184,17 +184,19 @@ export class CatalogReader {
   /** Must be called after each batch of keys. */
   settle(): SettleResult {
     const settled = this.state.settle(this.#nowMs());
-    this.#mirrors.watch(this.#leased);
-    this.#leased.clear();
+    this.#mirrors.watch(this.#leasedServices);
+    this.#leasedServices.clear();
     for (const list of settled.lists) {
-      if (list.held.length > 0 && (this.#demandsAll || this.#demanded.has(list))) this.#prober.add(list);
+      if (list.held.length > 0 && (this.#areAllListsRequested || this.#requestedLists.has(list)))
+        this.#prober.add(list);
     }
     if (settled.lists.length > 0) this.#saver?.markChanged();
     // Delay logging, because a hold often ends within milliseconds, when the marker is deleted or a probe's connection
     // is refused.
-    const isUnannounced = ({ name, held }: InstanceList): boolean => held.length > 0 !== this.#announced.has(name);
-    if (settled.lists.some(isUnannounced)) this.#announceSoon();
-    this.#settleAt(this.state.dueMs);
+    const isUnannounced = ({ name, held }: InstanceList): boolean =>
+      held.length > 0 !== this.#loggedHoldServices.has(name);
+    if (settled.lists.some(isUnannounced)) this.#scheduleHoldLog();
+    this.#scheduleSettle(this.state.dueMs);
     return settled;
   }
 
@@ -202,12 +204,12 @@ export class CatalogReader {
    * Records that a client requested these lists (or all lists, if omitted), so that their held instances are probed
    * from now on. Returns a promise if the first response should wait for the initial probes.
    */
-  demand(lists?: readonly InstanceList[]): Promise<void> | undefined {
-    if (this.#demandsAll) return undefined;
-    const added = (lists ?? this.state.listsWithHolds).filter((list) => !this.#demanded.has(list));
-    this.#demandsAll = lists === undefined;
+  markRequested(lists?: readonly InstanceList[]): Promise<void> | undefined {
+    if (this.#areAllListsRequested) return undefined;
+    const added = (lists ?? this.state.listsWithHolds).filter((list) => !this.#requestedLists.has(list));
+    this.#areAllListsRequested = lists === undefined;
     for (const list of added) {
-      this.#demanded.add(list);
+      this.#requestedLists.add(list);
       if (list.held.length > 0) this.#prober.add(list);
     }
     return added.some(({ held }) => held.length > 0) ? this.waitForVerification(added) : undefined;
@@ -226,7 +228,7 @@ export class CatalogReader {
   async close(): Promise<void> {
     this.#stop.abort();
     void this.#settleTask.close();
-    clearTimeout(this.#announceTimer);
+    clearTimeout(this.#holdLogTimer);
     this.#prober.close();
     this.#mirrors.close();
     await this.#saver?.close();
@@ -234,8 +236,8 @@ export class CatalogReader {
 
   /** Deferred until the first list, which reveals whether missing markers were lost in a reset. */
   #watchSavedMarkers(): void {
-    for (const { name, instances } of this.state.lists()) {
-      if ([...instances.values()].some(({ isMarked }) => isMarked)) this.#leased.add(name);
+    for (const { name, instances } of this.state.getLists()) {
+      if ([...instances.values()].some(({ isMarked }) => isMarked)) this.#leasedServices.add(name);
     }
   }
 
@@ -243,27 +245,27 @@ export class CatalogReader {
     return this.#originMs + performance.now();
   }
 
-  #settleAt(dueMs: number): void {
+  #scheduleSettle(dueMs: number): void {
     if (Number.isFinite(dueMs)) this.#settleTask.runIn(Math.min(Math.ceil(dueMs - this.#nowMs()), TIMER_MS_MAX));
   }
 
-  #announceSoon(): void {
+  #scheduleHoldLog(): void {
     if (this.#stop.signal.aborted) return;
-    this.#announceTimer ??= setTimeout(() => this.#announce(), FIRST_PROBE_WAIT_MS).unref();
+    this.#holdLogTimer ??= setTimeout(() => this.#logHoldChanges(), FIRST_PROBE_WAIT_MS).unref();
   }
 
-  #announce(): void {
-    this.#announceTimer = undefined;
+  #logHoldChanges(): void {
+    this.#holdLogTimer = undefined;
     const { log } = this.#deps;
     const holding = new Map(this.state.listsWithHolds.map((list) => [list.name, list.held.length]));
-    for (const service of this.#announced) {
+    for (const service of this.#loggedHoldServices) {
       if (holding.has(service)) continue;
-      this.#announced.delete(service);
+      this.#loggedHoldServices.delete(service);
       log.info({ service }, 'no longer holding expired instances');
     }
     for (const [service, instances] of holding) {
-      if (this.#announced.has(service)) continue;
-      this.#announced.add(service);
+      if (this.#loggedHoldServices.has(service)) continue;
+      this.#loggedHoldServices.add(service);
       log.warn(
         { service, instances },
         'most instances of a service, tag or zone expired together; holding those that are reachable',

@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 import { replaceFile } from '../../lib/host/replace-file.ts';
 import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
-import { readSavedCatalog, type SavedCatalog, writeSavedCatalog } from '../../model/holds/saved-catalog.ts';
+import { parseSavedCatalog, type SavedCatalog, serializeSavedCatalog } from '../../model/holds/saved-catalog.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 
 const SAVE_INTERVAL_MS_MIN = 1_000;
@@ -31,7 +31,7 @@ export function createCatalogFileStorage(path: string): CatalogStorage {
     },
     async save(catalog) {
       await mkdir(dirname(path), { recursive: true, mode: 0o700 });
-      await replaceFile(path, writeSavedCatalog(catalog));
+      await replaceFile(path, serializeSavedCatalog(catalog));
     },
   };
 }
@@ -39,7 +39,7 @@ export function createCatalogFileStorage(path: string): CatalogStorage {
 /** Never rejects. Without its saved catalog, a reader only loses its pre-restart state. */
 export async function loadCatalog(storage: CatalogStorage, log: Logger): Promise<SavedCatalog | undefined> {
   const found = await storage.load().then(
-    (json) => (json === undefined ? undefined : readSavedCatalog(json)),
+    (json) => (json === undefined ? undefined : parseSavedCatalog(json)),
     (error: unknown) => new InvalidRecord(toErrorMessage(error)),
   );
   if (!(found instanceof InvalidRecord)) return found;
@@ -49,47 +49,47 @@ export async function loadCatalog(storage: CatalogStorage, log: Logger): Promise
 
 export class CatalogSaver {
   readonly #storage: CatalogStorage;
-  readonly #read: () => SavedCatalog;
+  readonly #getCatalog: () => SavedCatalog;
   readonly #log: Logger;
-  readonly #saves = new ScheduledTask(() => this.#saveIfDue(), { unref: true });
-  #nextMs = 0;
+  readonly #saveTask = new ScheduledTask(() => this.#saveIfDue(), { unref: true });
+  #nextSaveMs = 0;
   #hasChanged = false;
   #hasFailed = false;
 
   constructor(storage: CatalogStorage, read: () => SavedCatalog, log: Logger) {
     this.#storage = storage;
-    this.#read = read;
+    this.#getCatalog = read;
     this.#log = log;
   }
 
   markChanged(): void {
     this.#hasChanged = true;
-    this.#saves.runIn(this.#nextMs - performance.now());
+    this.#saveTask.runIn(this.#nextSaveMs - performance.now());
   }
 
   /** Performs a final save, which also records the latest confirmation time. */
   async close(): Promise<void> {
-    if (this.#saves.isClosed) return;
-    await this.#saves.close();
+    if (this.#saveTask.isClosed) return;
+    await this.#saveTask.close();
     if (this.#hasChanged) await this.#save();
   }
 
   /** Rechecks the due time, because a change made during a save is scheduled before that save updates it. */
   async #saveIfDue(): Promise<void> {
-    if (performance.now() < this.#nextMs) this.markChanged();
+    if (performance.now() < this.#nextSaveMs) this.markChanged();
     else await this.#save();
   }
 
   async #save(): Promise<void> {
     const startMs = performance.now();
     try {
-      await this.#storage.save(this.#read());
+      await this.#storage.save(this.#getCatalog());
       this.#hasFailed = false;
     } catch (error) {
       const message = 'cannot save the service catalog, so a restart during an outage will lose it; check --state-dir';
       if (!this.#hasFailed) this.#log.warn({ reason: toErrorMessage(error) }, message);
       this.#hasFailed = true;
     }
-    this.#nextMs = startMs + Math.max(SAVE_INTERVAL_MS_MIN, (performance.now() - startMs) / SAVE_TIME_FRACTION);
+    this.#nextSaveMs = startMs + Math.max(SAVE_INTERVAL_MS_MIN, (performance.now() - startMs) / SAVE_TIME_FRACTION);
   }
 }

@@ -7,12 +7,12 @@ import {
   coversMarker,
   formatWriterPrefix,
   MARKERS_PREFIX,
-  readWriterRecord,
+  parseWriterRecord,
   WRITERS_PREFIX,
 } from '../../model/services/hold-marker.ts';
 import { decodeText, prefixRange } from '../kv/key.ts';
 import type { FreshnessTracker } from '../mirror/freshness.ts';
-import { type MirrorClient, mirror, readConfirmed, type TailOptions } from '../mirror/mirror.ts';
+import { type MirrorClient, mirror, readAndConfirm, type TailOptions } from '../mirror/mirror.ts';
 
 /** Above this many writers, a single mirror covers all writer records. */
 export const SEPARATE_WRITERS_MAX = 64;
@@ -62,7 +62,7 @@ async function watchWriters(prefix: string, pending: MarkersByWriter, deps: Lost
 function findCoveredMarkers({ key, value }: KeyValue, pending: MarkersByWriter): LostMarker[] {
   const text = byteStringToUtf8(key);
   const markers = pending.get(text.slice(0, text.lastIndexOf('/') + 1));
-  const record = markers && readWriterRecord(decodeText(value));
+  const record = markers && parseWriterRecord(decodeText(value));
   return record === undefined ? [] : markers!.filter(({ origin }) => coversMarker(record, origin));
 }
 
@@ -73,6 +73,6 @@ function findCoveredMarkers({ key, value }: KeyValue, pending: MarkersByWriter):
 async function isMissing(client: MirrorClient, { tracked }: LostMarker, options: TailOptions): Promise<boolean> {
   const { name, id } = tracked.instance;
   const request = { key: utf8ToByteString(`${MARKERS_PREFIX}${name}/${id}`), count_only: true };
-  const response = await readConfirmed(options, () => client.range(request, { signal: options.signal }));
+  const response = await readAndConfirm(options, () => client.range(request, { signal: options.signal }));
   return response?.count === 0;
 }

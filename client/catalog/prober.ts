@@ -1,6 +1,6 @@
 /** Checks that held instances still accept TCP connections. */
 import { connect } from 'node:net';
-import { isForbidden } from '../../lib/host/forbidden-address.ts';
+import { isForbiddenAddress } from '../../lib/host/forbidden-address.ts';
 import { findLocalError } from '../../lib/host/local-errors.ts';
 import { onAbort } from '../../lib/host/wait.ts';
 import type { ProbeResult } from '../../model/holds/catalog-state.ts';
@@ -42,7 +42,7 @@ export const probeAnyAddress: Probe = (host, port, signal) =>
  * Anyone with write permission controls these addresses, so link-local and metadata addresses are never probed or held.
  */
 export const probeTcp: Probe = async (ip, port, signal) =>
-  isForbidden(ip) ? 'refused' : probeAnyAddress(ip, port, signal);
+  isForbiddenAddress(ip) ? 'refused' : probeAnyAddress(ip, port, signal);
 
 type OnResult = (list: InstanceList, held: TrackedInstance, result: ProbeResult) => void;
 
@@ -58,8 +58,8 @@ export class Prober {
   readonly #onResult: OnResult;
   readonly #stop = new AbortController();
   readonly #targets = new Map<string, Target>();
-  readonly #due = new Set<Target>();
-  #running = 0;
+  readonly #dueTargets = new Set<Target>();
+  #activeProbeCount = 0;
 
   constructor(probe: Probe, onResult: OnResult) {
     this.#probe = probe;
@@ -76,11 +76,11 @@ export class Prober {
       if (target === undefined) {
         target = { ip, port, instances: new Map(), timer: undefined };
         this.#targets.set(address, target);
-        this.#due.add(target);
+        this.#dueTargets.add(target);
       }
       target.instances.set(held, list);
     }
-    this.#startDue();
+    this.#startDueProbes();
   }
 
   close(): void {
@@ -88,33 +88,33 @@ export class Prober {
     for (const { timer } of this.#targets.values()) clearTimeout(timer);
   }
 
-  #startDue(): void {
-    for (const target of this.#due) {
-      if (this.#running === PROBES_MAX || this.#stop.signal.aborted) return;
-      this.#due.delete(target);
-      if (prune(target) > 0) void this.#run(target);
+  #startDueProbes(): void {
+    for (const target of this.#dueTargets) {
+      if (this.#activeProbeCount === PROBES_MAX || this.#stop.signal.aborted) return;
+      this.#dueTargets.delete(target);
+      if (pruneInstances(target) > 0) void this.#run(target);
       else this.#targets.delete(formatEndpoint(target));
     }
   }
 
   async #run(target: Target): Promise<void> {
-    this.#running++;
+    this.#activeProbeCount++;
     const result = await this.#probe(target.ip, target.port, this.#stop.signal);
-    this.#running--;
+    this.#activeProbeCount--;
     if (this.#stop.signal.aborted) return;
-    prune(target);
+    pruneInstances(target);
     if (result !== undefined) for (const [held, list] of target.instances) this.#onResult(list, held, result);
     const repeat = (): void => {
-      this.#due.add(target);
-      this.#startDue();
+      this.#dueTargets.add(target);
+      this.#startDueProbes();
     };
     target.timer = setTimeout(repeat, PROBE_INTERVAL_MS + Math.random() * PROBE_JITTER_MS).unref();
-    this.#startDue();
+    this.#startDueProbes();
   }
 }
 
 /** Drops instances that are no longer held at this address. Returns the number remaining. */
-function prune(target: Target): number {
+function pruneInstances(target: Target): number {
   for (const [held, list] of target.instances) {
     const isKept = list.instances.get(held.instance.id) === held && held.isHeld;
     if (!isKept || formatEndpoint(held.instance) !== formatEndpoint(target)) target.instances.delete(held);

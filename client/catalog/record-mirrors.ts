@@ -28,7 +28,7 @@ export interface RecordMirrorDeps {
 
 export class RecordMirrors {
   readonly #deps: RecordMirrorDeps;
-  readonly #watched = new Map<string, AbortController>();
+  readonly #watchControllers = new Map<string, AbortController>();
   #resetUntilMs = Number.NEGATIVE_INFINITY;
   #resumedFromMs: number | undefined;
   #isClosed = false;
@@ -38,15 +38,15 @@ export class RecordMirrors {
   }
 
   watch(names: Iterable<string>): void {
-    if (this.#isClosed || this.#watched.has(ALL_SERVICES)) return;
-    let added = [...names].filter((name) => !this.#watched.has(name));
-    if (this.#watched.size + added.length > SEPARATE_SERVICES_MAX) {
-      for (const stop of this.#watched.values()) stop.abort();
+    if (this.#isClosed || this.#watchControllers.has(ALL_SERVICES)) return;
+    let added = [...names].filter((name) => !this.#watchControllers.has(name));
+    if (this.#watchControllers.size + added.length > SEPARATE_SERVICES_MAX) {
+      for (const stop of this.#watchControllers.values()) stop.abort();
       added = [ALL_SERVICES];
     }
     for (const name of added) {
       const stop = new AbortController();
-      this.#watched.set(name, stop);
+      this.#watchControllers.set(name, stop);
       for (const prefix of RECORD_PREFIXES) void this.#run({ prefix, name }, stop.signal);
     }
   }
@@ -62,7 +62,7 @@ export class RecordMirrors {
 
   close(): void {
     this.#isClosed = true;
-    for (const stop of this.#watched.values()) stop.abort();
+    for (const stop of this.#watchControllers.values()) stop.abort();
   }
 
   async #run(range: RecordRange, signal: AbortSignal): Promise<void> {
@@ -101,7 +101,7 @@ export class RecordMirrors {
         search.abort();
         search = new AbortController();
         // After a gap this long, the record of a writer that shut down cleanly may have expired.
-        if (gapMs >= HOLD_MS_MAX && !isReset) for (const marker of lost) state.retract(marker);
+        if (gapMs >= HOLD_MS_MAX && !isReset) for (const marker of lost) state.retractMarker(marker);
         else void this.#watchLostMarkers(lost, search.signal);
         this.#resumedFromMs = undefined;
       } else {
@@ -119,7 +119,7 @@ export class RecordMirrors {
   #watchLostMarkers(lost: readonly LostMarker[], signal: AbortSignal): Promise<void> {
     const { client, state, tracker, onChange } = this.#deps;
     const onDeleted = (markers: readonly LostMarker[]): void => {
-      for (const marker of markers) state.retract(marker);
+      for (const marker of markers) state.retractMarker(marker);
       onChange();
     };
     const onDenied = (): number => {

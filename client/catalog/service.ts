@@ -2,7 +2,7 @@
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { type Logger, silentLogger } from '../../lib/host/log.ts';
 import type { InstanceList } from '../../model/holds/instance-list.ts';
-import { readSavedCatalog } from '../../model/holds/saved-catalog.ts';
+import { parseSavedCatalog } from '../../model/holds/saved-catalog.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { formatEndpoint, type Instance } from '../../model/services/instance.ts';
@@ -38,7 +38,7 @@ export interface PickOptions {
   except?: Iterable<Pick<Instance, 'id'>>;
 }
 
-const checkResolve = createOptionNameCheck<ResolveOptions>({
+const checkResolveOptions = createOptionNameCheck<ResolveOptions>({
   prefix: 'call',
   zone: 'call',
   keepMs: 'call',
@@ -46,7 +46,7 @@ const checkResolve = createOptionNameCheck<ResolveOptions>({
   snapshot: 'call',
   signal: 'call',
 });
-const checkPick = createOptionNameCheck<PickOptions>({ zone: 'call', except: 'call' });
+const checkPickOptions = createOptionNameCheck<PickOptions>({ zone: 'call', except: 'call' });
 
 /** An instance that is available for use. */
 export interface ServiceInstance extends Instance {
@@ -72,14 +72,14 @@ export class Service extends Live<readonly ServiceInstance[]> {
   #loading: Promise<void> | undefined;
   #isLive = false;
   /** Whether the service's instances have had hold markers, in which case an empty list is intentional. */
-  #wasMarked = false;
+  #hadHoldMarkers = false;
   /** Determined when a list is built, because the catalog can change again before the list is saved. */
-  readonly #worthSaving = new WeakSet<readonly ServiceInstance[]>();
+  readonly #persistableLists = new WeakSet<readonly ServiceInstance[]>();
 
   constructor(client: KeyCalls, name: string, options: ResolveOptions) {
     if (typeof name !== 'string' || name === '' || name.includes('/'))
       throw invalidOption('name', 'a service name', name);
-    checkResolve('resolve', options);
+    checkResolveOptions('resolve', options);
     const roots = [options.prefix ?? Object.values(DEFAULT_PREFIXES)]
       .flat()
       .map((root) => `${root.replace(/\/+$/, '')}/`);
@@ -106,11 +106,11 @@ export class Service extends Live<readonly ServiceInstance[]> {
         },
       },
     );
-    void this.#reader.demand();
+    void this.#reader.markRequested();
     const layouts = roots.map((root) => ({ root }));
     this.#feed = new CatalogFeed(name, layouts, {
       reader: this.#reader,
-      skipped: new SkippedKeys(warnAboutSkippedKeys),
+      skippedKeys: new SkippedKeys(warnAboutSkippedKeys),
       mirrorOptions: this.mirrorOptions(client.closed),
       onUpdate: () => this.#update(),
     });
@@ -121,7 +121,7 @@ export class Service extends Live<readonly ServiceInstance[]> {
    * if no instance is available.
    */
   pick(options: PickOptions = {}): ServiceInstance {
-    checkPick('pick', options);
+    checkPickOptions('pick', options);
     const { zone = this.#zone, except = [] } = options;
     const failed = new Set(Array.from(except, ({ id }) => id));
     const usable = this.value.filter(({ id, weight }) => weight > 0 && !failed.has(id));
@@ -169,13 +169,13 @@ export class Service extends Live<readonly ServiceInstance[]> {
   }
 
   protected override isWorthSaving(instances: readonly ServiceInstance[]): boolean {
-    return this.#worthSaving.has(instances);
+    return this.#persistableLists.has(instances);
   }
 
   async #load(): Promise<void> {
-    const saved = readSavedCatalog((await this.readSnapshot())?.catalog);
+    const saved = parseSavedCatalog((await this.readSnapshot())?.catalog);
     if (!(saved instanceof InvalidRecord)) this.#reader.restore(saved, ({ name }) => name === this.name);
-    this.#wasMarked = this.#getLists().some(({ instances }) =>
+    this.#hadHoldMarkers = this.#getLists().some(({ instances }) =>
       [...instances.values()].some(({ isMarked }) => isMarked),
     );
   }
@@ -198,7 +198,7 @@ export class Service extends Live<readonly ServiceInstance[]> {
   }
 
   #getLists(): readonly InstanceList[] {
-    return this.#reader.state.lists(this.name);
+    return this.#reader.state.getLists(this.name);
   }
 
   #buildInstances(): ServiceInstance[] {
@@ -212,11 +212,11 @@ export class Service extends Live<readonly ServiceInstance[]> {
     };
     instances.sort((a, b) => rank(a) - rank(b) || (a.id < b.id ? -1 : 1));
     const isMarked = ({ id }: ServiceInstance): boolean => list?.instances.get(id)?.isMarked === true;
-    this.#wasMarked ||= instances.some(isMarked);
+    this.#hadHoldMarkers ||= instances.some(isMarked);
     // The guard is not persisted, so for a service without markers the file keeps the last list from before the guard
     // took effect.
     const isGuarded = instances.some((instance) => instance.held && !isMarked(instance));
-    if (this.#wasMarked || (instances.length > 0 && !isGuarded)) this.#worthSaving.add(instances);
+    if (this.#hadHoldMarkers || (instances.length > 0 && !isGuarded)) this.#persistableLists.add(instances);
     return instances;
   }
 

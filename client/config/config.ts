@@ -10,8 +10,8 @@ import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { createDefaultMessage } from '../../core/wire/binary.ts';
 import { RangeRequest } from '../../core/wire/messages.ts';
 import { sleep, withChildSignal } from '../../lib/host/wait.ts';
-import { isOption, mergeLayers } from '../../model/config/layers.ts';
-import { type ConfigTree, toPlain } from '../../model/config/tree.ts';
+import { belongsToLayer, mergeLayers } from '../../model/config/layers.ts';
+import { type ConfigTree, toPlainObject } from '../../model/config/tree.ts';
 import type { Outcome } from '../../model/releases/assignment.ts';
 import type { Instance } from '../../model/releases/canary.ts';
 import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
@@ -22,7 +22,7 @@ import { decodeText, type KeyRange, prefixRange } from '../kv/key.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import { Live, type LiveOptions } from '../live/live.ts';
 import type { Snapshot } from '../live/snapshot-file.ts';
-import { type RangeList, readConfirmed, toLists, waitForChange } from '../mirror/mirror.ts';
+import { type RangeList, readAndConfirm, toLists, waitForChange } from '../mirror/mirror.ts';
 import type { Fallback, ReleaseSubscription } from './release-subscription.ts';
 import type { StandardSchema } from './standard-schema.ts';
 import { validate, validateDecrypted } from './validation.ts';
@@ -57,7 +57,7 @@ export interface ConfigOptions<T = ConfigTree> extends LiveOptions {
   secretKeyFile?: string;
 }
 
-const checkConfig = createOptionNameCheck<ConfigOptions<unknown>>({
+const checkConfigOptions = createOptionNameCheck<ConfigOptions<unknown>>({
   schema: 'call',
   typed: 'call',
   snapshot: 'call',
@@ -100,7 +100,7 @@ export class Config<T = ConfigTree> extends Live<T> {
   readonly #service: string | undefined;
   #hasReportedReads = false;
   /** The most recently read keys. */
-  #live: Snapshot | undefined;
+  #latestSnapshot: Snapshot | undefined;
   /** The rejected drift and its fallback. Cleared when the keys change. */
   #drift: { readonly layers: Snapshot['layers']; readonly reason: Error; readonly stable: Fallback } | undefined;
   readonly #instance: Instance | undefined;
@@ -111,7 +111,7 @@ export class Config<T = ConfigTree> extends Live<T> {
   #evaluation: Promise<unknown> = Promise.resolve();
 
   constructor(client: KeyCalls, prefixes: string | readonly string[], options: ConfigOptions<T>) {
-    checkConfig('config', options);
+    checkConfigOptions('config', options);
     const directories = [prefixes].flat().map(toDirectoryPrefix);
     const layersMax = options.instance === undefined ? LAYERS_MAX : RELEASED_LAYERS_MAX;
     const schemaPrefixes = options.typed ? listSchemaLayers(directories) : [];
@@ -147,7 +147,7 @@ export class Config<T = ConfigTree> extends Live<T> {
     this.#releases = await this.#subscribeToReleases();
     try {
       while (!signal.aborted) {
-        const read = await readConfirmed(this.mirrorOptions(signal), () => this.#read(signal));
+        const read = await readAndConfirm(this.mirrorOptions(signal), () => this.#read(signal));
         if (read === undefined) return;
         this.#reevaluate = () => this.#enqueueApply(read.snapshot, signal);
         const keysChanged = await this.#watchKeyFile();
@@ -168,7 +168,7 @@ export class Config<T = ConfigTree> extends Live<T> {
    * active or reverting fails.
    */
   protected async rejectCanaries(reason: Error): Promise<boolean> {
-    if (this.#reevaluate === undefined || !this.#releases?.rejectRunning(reason)) return false;
+    if (this.#reevaluate === undefined || !this.#releases?.rejectRunningCanaries(reason)) return false;
     return this.#reevaluate().then(
       () => true,
       () => false,
@@ -180,7 +180,7 @@ export class Config<T = ConfigTree> extends Live<T> {
    * the value.
    */
   protected async rejectDrift(reason: Error): Promise<boolean> {
-    const live = this.#live;
+    const live = this.#latestSnapshot;
     if (live === undefined) return false;
     try {
       const [stable] = (await this.#releases?.loadFallbacks(live, AbortSignal.timeout(FALLBACK_TIMEOUT_MS))) ?? [];
@@ -229,7 +229,7 @@ export class Config<T = ConfigTree> extends Live<T> {
   /** Applies this instance's canaries if they are valid, and otherwise the current keys. */
   async #apply(snapshot: Snapshot, signal: AbortSignal): Promise<void> {
     const releases = this.#releases;
-    this.#live = snapshot;
+    this.#latestSnapshot = snapshot;
     if (!isDeepStrictEqual(this.#drift?.layers, snapshot.layers)) this.#drift = undefined;
     const all = releases?.canaries ?? [];
     // Also try omitting each canary, so that one bad canary does not get those of other layers rejected.
@@ -238,19 +238,28 @@ export class Config<T = ConfigTree> extends Live<T> {
     for (const running of attempts.filter(({ length }) => length > 0)) {
       const loaded = await releases!.loadCanary(snapshot, running, signal);
       const error = loaded instanceof Error ? loaded : await this.tried(loaded);
-      if (error === undefined) return this.#settle({ keys: snapshot, isCurrent: true, canaries: running }, rejection);
+      if (error === undefined)
+        return this.#recordEvaluation({ keys: snapshot, isCurrent: true, canaries: running }, rejection);
       rejection ??= error;
     }
     const { stable, reason } = this.#drift ?? {};
     if (stable !== undefined) releases?.recordFallback(stable.runs);
     const isValid = await this.received(stable?.state ?? snapshot, () => this.#startFromFallback(snapshot, signal));
-    this.#settle({ keys: snapshot, isCurrent: isValid && stable === undefined, canaries: [] }, rejection, reason);
+    this.#recordEvaluation(
+      { keys: snapshot, isCurrent: isValid && stable === undefined, canaries: [] },
+      rejection,
+      reason,
+    );
   }
 
   /** `rejection` is the reason a canary is not in use, and `keysError` is the reason the current keys are not. */
-  #settle(used: Omit<Evaluation, 'releases' | 'report'>, rejection: Error | undefined, keysError = this.problem): void {
+  #recordEvaluation(
+    used: Omit<Evaluation, 'releases' | 'report'>,
+    rejection: Error | undefined,
+    keysError = this.problem,
+  ): void {
     const report =
-      this.#releases?.settle(used.canaries, rejection, keysError, this.#schema !== undefined) ?? (() => {});
+      this.#releases?.recordOutcome(used.canaries, rejection, keysError, this.#schema !== undefined) ?? (() => {});
     this.noteEvaluation({ ...used, releases: this.#releases?.listExpectedReleases(used.canaries) ?? {}, report });
   }
 
@@ -283,7 +292,7 @@ export class Config<T = ConfigTree> extends Live<T> {
         const { applyTypes } = await import('../../lib/formats/schema/typing.ts');
         Array.from(applyTypes(tree, snapshot.layers.slice(layers.length), KEY_SYNTAX));
       }
-      return toPlain(tree) as T;
+      return toPlainObject(tree) as T;
     }
     return decrypted === undefined
       ? validate(this.#schema, layers)
@@ -314,7 +323,7 @@ export class Config<T = ConfigTree> extends Live<T> {
     if (service === undefined || this.#hasReportedReads) return;
     this.#hasReportedReads = true;
     // Imported lazily, since most applications do not need it.
-    const { keepReads } = await import('../presence/reads.ts');
+    const { maintainReadsRecord: keepReads } = await import('../presence/reads.ts');
     const keys = this.#prefixes.map((prefix) => prefix || '/');
     keepReads(this.#client, service, `${hostname()}:${process.pid}:${++reportedConfigCount}`, keys, { signal });
   }
@@ -335,7 +344,7 @@ export class Config<T = ConfigTree> extends Live<T> {
       const { kvs } = responses[index]!.response_range!;
       const pairs = kvs
         .map(({ key, value }) => [byteStringToUtf8(key), value] as const)
-        .filter(([key]) => isOption(key, prefix, prefixes))
+        .filter(([key]) => belongsToLayer(key, prefix, prefixes))
         .map(([key, value]) => [key.slice(prefix.length), decodeText(value)] as const);
       return { prefix, values: Object.fromEntries(pairs) };
     });
@@ -354,7 +363,7 @@ export class Config<T = ConfigTree> extends Live<T> {
     const releases = this.#releases;
     if (releases === undefined) return false;
     const { length } = releases.ranges();
-    if (await releases.dropDenied(signal)) return releases.ranges().length < length;
+    if (await releases.dropDeniedLayers(signal)) return releases.ranges().length < length;
     const prefixes = this.#prefixes.map((prefix) => CONFIGURATIONS_PREFIX + prefix).join(', ');
     process.emitWarning(`cannot read releases for this configuration: ${message}: ${prefixes}`, 'RosterWarning');
     void releases.close();

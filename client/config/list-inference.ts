@@ -4,7 +4,14 @@
  * schema rejects a directory, later runs try it as a list. A union reports its own path instead of the failing
  * member's, so later runs also try the subdirectories.
  */
-import { type Directory, findNode, isDirectory, isListIndex, readList, toPlain } from '../../model/config/tree.ts';
+import {
+  type Directory,
+  findNode,
+  isDirectory,
+  isListIndex,
+  toListItems,
+  toPlainObject,
+} from '../../model/config/tree.ts';
 import { append } from '../../model/grouping.ts';
 import { readIssuePath, type SchemaIssue, type SchemaResult, type StandardSchema } from './standard-schema.ts';
 
@@ -25,7 +32,7 @@ export async function validateTree<T>(schema: StandardSchema<T>, tree: Tree): Pr
   // Terminates because each directory gets at most one search, and each run consumes a guess.
   for (;;) {
     const lists = new Set([...searches.values()].flatMap(({ current }) => current));
-    const result = await schema['~standard'].validate(toPlain(tree, lists));
+    const result = await schema['~standard'].validate(toPlainObject(tree, lists));
     if (result.issues === undefined) return result;
     const rejected = new Set<Tree>();
     for (const issue of result.issues) {
@@ -35,12 +42,13 @@ export async function validateTree<T>(schema: StandardSchema<T>, tree: Tree): Pr
       const remaining = searches.has(directory) ? [] : planGuesses(directory, issue, lists);
       if (remaining.length > 0) searches.set(directory, { current: [], remaining });
     }
-    if (!advance(searches, rejected)) return { issues: Array.from(result.issues, (issue) => explainGap(issue, tree)) };
+    if (!advanceSearches(searches, rejected))
+      return { issues: Array.from(result.issues, (issue) => explainGap(issue, tree)) };
   }
 }
 
 /** Replaces each guess that the schema has rejected. Returns false if nothing is left to try. */
-function advance(searches: ReadonlyMap<Tree, Search>, rejected: ReadonlySet<Tree>): boolean {
+function advanceSearches(searches: ReadonlyMap<Tree, Search>, rejected: ReadonlySet<Tree>): boolean {
   let hasAdvanced = false;
   for (const [directory, search] of searches) {
     const isRejected = rejected.has(directory) || search.current.some((list) => rejected.has(list));
@@ -71,7 +79,7 @@ function planGuesses(directory: Tree, issue: SchemaIssue, lists: ReadonlySet<Tre
 function groupCandidates(root: Tree, lists: ReadonlySet<Tree>): Tree[][] {
   const groups = new Map<string, Tree[]>();
   const visit = (directory: Tree, pattern: string): void => {
-    if (!lists.has(directory) && readList(directory) !== undefined) append(groups, pattern, directory);
+    if (!lists.has(directory) && toListItems(directory) !== undefined) append(groups, pattern, directory);
     for (const [name, child] of directory) {
       if (isDirectory(child)) visit(child, `${pattern}/${isListIndex(name) ? '' : name}`);
     }
@@ -87,6 +95,6 @@ const expectsList = ({ message }: SchemaIssue): boolean => /\b(?:array|list|tupl
 
 function explainGap(issue: SchemaIssue, tree: Tree): SchemaIssue {
   const node = findNode(tree, readIssuePath(issue));
-  if (!expectsList(issue) || !isDirectory(node) || node.size === 0 || readList(node) !== undefined) return issue;
+  if (!expectsList(issue) || !isDirectory(node) || node.size === 0 || toListItems(node) !== undefined) return issue;
   return { path: issue.path, message: `${issue.message} (list items must be numbered from 0 with no gaps)` };
 }

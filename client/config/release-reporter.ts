@@ -29,14 +29,14 @@ const reporters = new WeakMap<KeyCalls, Map<string, ReleaseReporter>>();
 export class ReleaseReporter {
   readonly #client: KeyCalls;
   readonly #instance: ReportingInstance;
-  readonly #runs = new Map<string, number>();
+  readonly #runningReleases = new Map<string, number>();
   readonly #rejections = new Map<string, Rejection>();
   readonly #services = new Map<string, string | undefined>();
   /** Subscriber keys, by prefix. */
-  readonly #scoped = new Map<string, SubscriberKey>();
+  readonly #subscriberKeys = new Map<string, SubscriberKey>();
   readonly #stop = new AbortController();
   #refCount = 0;
-  #shared: KeptKey | undefined;
+  #sharedReportKey: KeptKey | undefined;
   #isSharedDenied = false;
   #hasWarned = false;
   #isWriteScheduled = false;
@@ -59,23 +59,26 @@ export class ReleaseReporter {
   update(prefix: string, { runs, rejection }: Outcome, service: string | undefined): void {
     this.#services.set(prefix, service ?? this.#services.get(prefix));
     const previous = this.#serialize();
-    if (runs !== undefined) this.#runs.set(prefix, runs);
+    if (runs !== undefined) this.#runningReleases.set(prefix, runs);
     if (rejection === undefined) this.#rejections.delete(prefix);
     else this.#rejections.set(prefix, rejection);
-    if (this.#serialize() !== previous || this.#shared === undefined) void this.#write();
+    if (this.#serialize() !== previous || this.#sharedReportKey === undefined) void this.#write();
   }
 
   async close(): Promise<void> {
     if (--this.#refCount > 0) return;
     reporters.get(this.#client)?.delete(this.#instance.name);
     this.#stop.abort();
-    await Promise.all([this.#shared?.close(), ...Array.from(this.#scoped.values(), (key) => key.close())]);
+    await Promise.all([
+      this.#sharedReportKey?.close(),
+      ...Array.from(this.#subscriberKeys.values(), (key) => key.close()),
+    ]);
   }
 
   #serialize(): string {
     const { labels } = this.#instance;
     const record: ApplicationReport = {
-      runs: Object.fromEntries(this.#runs),
+      runs: Object.fromEntries(this.#runningReleases),
       refuses: Object.fromEntries(this.#rejections),
       labels,
     };
@@ -84,33 +87,36 @@ export class ReleaseReporter {
 
   async #write(): Promise<void> {
     const { signal } = this.#stop;
-    if (this.#shared === undefined) {
+    if (this.#sharedReportKey === undefined) {
       const key = PROGRAMS_PREFIX + this.#instance.name;
-      this.#shared = new KeptKey(this.#client, key, this.#serialize(), { ttlSeconds: REPORT_TTL_SECONDS, signal });
+      this.#sharedReportKey = new KeptKey(this.#client, key, this.#serialize(), {
+        ttlSeconds: REPORT_TTL_SECONDS,
+        signal,
+      });
       // Later errors are store problems, which are reported elsewhere.
-      this.#shared.on('problem', () => {});
-      this.#writeScoped();
-      await this.#shared.start().catch((error: Error) => this.#handleSharedError(error));
+      this.#sharedReportKey.on('problem', () => {});
+      this.#writeScopedReports();
+      await this.#sharedReportKey.start().catch((error: Error) => this.#handleSharedError(error));
     } else if (!this.#isWriteScheduled) {
       this.#isWriteScheduled = true;
       await sleep(Math.random() * JITTER_MS, signal);
       this.#isWriteScheduled = false;
       if (signal.aborted) return;
-      this.#writeScoped();
-      await this.#shared.update(this.#serialize()).catch((error: Error) => this.#handleSharedError(error));
+      this.#writeScopedReports();
+      await this.#sharedReportKey.update(this.#serialize()).catch((error: Error) => this.#handleSharedError(error));
     }
   }
 
   /** A prefix without releases needs no report. */
-  #writeScoped(): void {
+  #writeScopedReports(): void {
     const { name, labels, restartsAtOnce } = this.#instance;
     for (const [prefix, service] of this.#services) {
-      const [runs, rejection] = [this.#runs.get(prefix) ?? 0, this.#rejections.get(prefix)];
-      if (runs === 0 && !rejection?.release && !this.#scoped.has(prefix)) continue;
+      const [runs, rejection] = [this.#runningReleases.get(prefix) ?? 0, this.#rejections.get(prefix)];
+      if (runs === 0 && !rejection?.release && !this.#subscriberKeys.has(prefix)) continue;
       const options = { signal: this.#stop.signal, onDenied: () => this.#warnDenied() };
       const key =
-        this.#scoped.get(prefix) ?? new SubscriberKey(this.#client, formatSubscriberKey(prefix, name), options);
-      this.#scoped.set(prefix, key);
+        this.#subscriberKeys.get(prefix) ?? new SubscriberKey(this.#client, formatSubscriberKey(prefix, name), options);
+      this.#subscriberKeys.set(prefix, key);
       key.update({ runs, rejection, labels, node: hostname(), service, restartsAtOnce: restartsAtOnce || undefined });
     }
   }
@@ -124,7 +130,7 @@ export class ReleaseReporter {
 
   /** Warns only if both kinds of report are denied, since either one is sufficient. */
   #warnDenied(): void {
-    const denied = [...this.#scoped.values()].find(({ isDenied }) => isDenied);
+    const denied = [...this.#subscriberKeys.values()].find(({ isDenied }) => isDenied);
     if (denied === undefined || !this.#isSharedDenied || this.#hasWarned) return;
     this.#hasWarned = true;
     warn(`permission denied: the user needs readwrite permission on ${denied.key}`);

@@ -5,16 +5,16 @@
 import { byteStringToUtf8, toByteString, utf8ToByteString } from '../../core/util/bytes.ts';
 import { createDefaultMessage } from '../../core/wire/binary.ts';
 import { RangeRequest, type ResponseOp } from '../../core/wire/messages.ts';
-import { isOption } from '../../model/config/layers.ts';
+import { belongsToLayer } from '../../model/config/layers.ts';
 import {
   type Assignment,
   assignRelease,
-  describeOutcome,
-  HIDDEN_REASON,
+  buildOutcome,
   isSameApplication,
   loadCanaryChanges,
   loadRelease,
   type Outcome,
+  REDACTED_REASON,
 } from '../../model/releases/assignment.ts';
 import type { Instance } from '../../model/releases/canary.ts';
 import { formatCanaryKey, formatConfigurationKey } from '../../model/releases/key-layout.ts';
@@ -47,13 +47,15 @@ export class ReleaseSubscription {
   readonly #prefixes: readonly string[];
   readonly #instance: Instance;
   readonly #reporter: ReleaseReporter;
-  readonly #skipped = new SkippedKeys((first) => warnAboutSkippedKeys({ ...first, key: byteStringToUtf8(first.key) }));
+  readonly #skippedKeys = new SkippedKeys((first) =>
+    warnAboutSkippedKeys({ ...first, key: byteStringToUtf8(first.key) }),
+  );
   readonly #service: string | undefined;
   #ranges: readonly RangeRequest[];
   #assignments: readonly LayerAssignment[] = [];
-  #running: readonly LayerAssignment[] = [];
+  #runningCanaries: readonly LayerAssignment[] = [];
   /** The last canary that passed validation but failed at run time, by prefix. */
-  readonly #failed = new Map<string, { readonly release: number | undefined; readonly reason: Error }>();
+  readonly #failedCanaries = new Map<string, { readonly release: number | undefined; readonly reason: Error }>();
   #closed: Promise<void> | undefined;
   #lastWarning: string | undefined;
   #fallbackRuns: Fallback['runs'] | undefined;
@@ -78,7 +80,7 @@ export class ReleaseSubscription {
   /**
    * Drops the layers whose releases the user cannot read, such as a shared layer. Returns false if no layers remain.
    */
-  async dropDenied(signal: AbortSignal): Promise<boolean> {
+  async dropDeniedLayers(signal: AbortSignal): Promise<boolean> {
     this.#ranges = await filterReadable(this.#client, this.#ranges, { signal });
     return this.#ranges.length > 0;
   }
@@ -98,7 +100,7 @@ export class ReleaseSubscription {
       const previous = state.kind === 'unreleased' ? 0 : state.record.previous;
       return { ...assignRelease(state, this.#instance), prefix, previous };
     });
-    this.#skipped.replace(invalid, 'not a valid release record');
+    this.#skippedKeys.replace(invalid, 'not a valid release record');
   }
 
   /** The prefixes for which this instance is a canary. */
@@ -111,7 +113,7 @@ export class ReleaseSubscription {
     const layers = [...snapshot.layers];
     for (const [i, { prefix, canary }] of this.#assignments.entries()) {
       if (canary === undefined || !prefixes.includes(prefix)) continue;
-      const failed = this.#failed.get(prefix);
+      const failed = this.#failedCanaries.get(prefix);
       if (failed?.release === canary) return failed.reason;
       const layer = await this.#applyCanary({ prefix, values: layers[i]!.values }, canary, signal);
       if (layer instanceof Error) return layer;
@@ -145,15 +147,16 @@ export class ReleaseSubscription {
     return [build(() => false), ...single, ...(single.length > 1 ? [build(() => true)] : [])];
   }
 
-  /** Must be called before {@link settle} if the application started with a fallback. */
+  /** Must be called before {@link recordOutcome} if the application started with a fallback. */
   recordFallback(runs: Fallback['runs']): void {
     this.#fallbackRuns = runs;
   }
 
   /** Returns false if no canary is in use. */
-  rejectRunning(reason: Error): boolean {
-    for (const { prefix, canary } of this.#running) this.#failed.set(prefix, { release: canary, reason });
-    return this.#running.length > 0;
+  rejectRunningCanaries(reason: Error): boolean {
+    for (const { prefix, canary } of this.#runningCanaries)
+      this.#failedCanaries.set(prefix, { release: canary, reason });
+    return this.#runningCanaries.length > 0;
   }
 
   /**
@@ -164,21 +167,21 @@ export class ReleaseSubscription {
    * - `keysError`: why the current keys cannot be used.
    * - `mayQuote`: whether these errors can contain values.
    */
-  settle(
+  recordOutcome(
     running: readonly string[],
     rejection: Error | undefined,
     keysError: Error | undefined,
     mayQuote: boolean,
   ): () => void {
-    this.#running = this.#assignments.filter(({ prefix }) => running.includes(prefix));
+    this.#runningCanaries = this.#assignments.filter(({ prefix }) => running.includes(prefix));
     const outcomes = this.#assignments.map((assignment) => {
       const { prefix, canary } = assignment;
       const canaryError = running.includes(prefix) ? undefined : rejection;
       const error = canary !== undefined && canaryError === undefined ? undefined : keysError?.message;
       const isShared = mayQuote && !isSameApplication(prefix, this.#prefixes.at(-1)!);
       if (isShared && canary !== undefined && canaryError !== undefined) this.#warn(canaryError.message);
-      const show = (reason: string | undefined): string | undefined => (isShared ? reason && HIDDEN_REASON : reason);
-      const outcome = describeOutcome(assignment, { canaryError: show(canaryError?.message), error: show(error) });
+      const show = (reason: string | undefined): string | undefined => (isShared ? reason && REDACTED_REASON : reason);
+      const outcome = buildOutcome(assignment, { canaryError: show(canaryError?.message), error: show(error) });
       return [prefix, { ...outcome, runs: outcome.runs ?? this.#fallbackRuns?.get(prefix) }] as const;
     });
     this.#fallbackRuns = undefined;
@@ -219,7 +222,7 @@ export class ReleaseSubscription {
     for (const [bytes, { before, value }] of changes) {
       const key = byteStringToUtf8(bytes);
       const name = key.slice(prefix.length);
-      if (!isOption(key, prefix, this.#prefixes) || options.get(name) !== (before && byteStringToUtf8(before)))
+      if (!belongsToLayer(key, prefix, this.#prefixes) || options.get(name) !== (before && byteStringToUtf8(before)))
         continue;
       if (value === undefined) options.delete(name);
       else options.set(name, byteStringToUtf8(value));
@@ -232,7 +235,7 @@ export class ReleaseSubscription {
     const loaded = await loadRelease(new ClientStore(this.#client, { signal }), bytes, release);
     if ('why' in loaded) return new Error(`${prefix}: ${loaded.why}`);
     const options = Array.from(decodeValues(loaded, bytes), ([key, value]) => [byteStringToUtf8(key), value] as const)
-      .filter(([key]) => isOption(key, prefix, this.#prefixes))
+      .filter(([key]) => belongsToLayer(key, prefix, this.#prefixes))
       .map(([key, value]) => [key.slice(prefix.length), byteStringToUtf8(value)]);
     return { prefix, values: Object.fromEntries(options) };
   }

@@ -6,7 +6,7 @@ import type { SubscriberReport } from '../../model/releases/report.ts';
 import type { Member } from '../../model/rollouts/records.ts';
 import type { EtcdClient } from '../kv/api.ts';
 import { DENIED_RETRY_MS, isDenial } from '../kv/denial.ts';
-import { KeptKeys } from '../presence/kept-keys.ts';
+import { ManagedKeys } from '../presence/kept-keys.ts';
 import type { DesiredKeys } from '../presence/lease-writer.ts';
 
 export const REPORT_TTL_SECONDS = 30;
@@ -21,7 +21,7 @@ export interface SubscriberKeyOptions {
   onDenied?(): void;
 }
 
-export class SubscriberKey extends KeptKeys {
+export class SubscriberKey extends ManagedKeys {
   key: string;
   protected override readonly title: string;
   readonly #backoff: DenialBackoff;

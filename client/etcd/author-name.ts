@@ -1,7 +1,7 @@
 /** The default author name that this process attaches to writes. */
 import { hostname, userInfo } from 'node:os';
 
-const LENGTH_MAX = 128;
+const AUTHOR_LENGTH_MAX = 128;
 
 /** Returns `user@host`. Under sudo, uses the invoking user. */
 export function formatDefaultAuthor(env: Readonly<Record<string, string | undefined>> = process.env): string {
@@ -15,7 +15,7 @@ export function formatAgentAuthor(program: 'registrator' | 'confd' | 'exec'): st
 
 function qualifyWithHostname(name: string): string {
   // Keep only printable ASCII. Other characters would need escaping and validation for no benefit.
-  return `${name}@${hostname()}`.replace(/[^!-~]/g, '_').slice(0, LENGTH_MAX);
+  return `${name}@${hostname()}`.replace(/[^!-~]/g, '_').slice(0, AUTHOR_LENGTH_MAX);
 }
 
 function readAccountName(): string {

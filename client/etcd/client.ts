@@ -181,7 +181,7 @@ export class Client extends KeyCalls {
       sentAt = this.#leases.nowMs();
     });
     this.#assertOpen();
-    return this.#leases.keep(granted.ID, granted.TTL, sentAt, options);
+    return this.#leases.keepAlive(granted.ID, granted.TTL, sentAt, options);
   }
 
   /**
@@ -193,7 +193,7 @@ export class Client extends KeyCalls {
     const sentAt = this.#leases.nowMs();
     const { TTL } = await this.leaseKeepAliveOnce(id, options);
     this.#assertOpen();
-    return TTL > 0 ? this.#leases.keep(id, TTL, sentAt, options) : undefined;
+    return TTL > 0 ? this.#leases.keepAlive(id, TTL, sentAt, options) : undefined;
   }
 
   /** Grants a lease that the caller must renew. If `id` is 0, the server assigns an ID. */

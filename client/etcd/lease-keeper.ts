@@ -17,9 +17,9 @@ export const KEPT_LEASES_MAX = 10_000;
 
 const RENEWALS_PER_TTL = 3;
 /** Minimum time without a response before the stream is replaced. */
-const SILENCE_MS_MIN = 1_000;
+const RESPONSE_TIMEOUT_MS_MIN = 1_000;
 /** Leases are checked at this interval even if none is due, because timers pause while the host is suspended. */
-const CHECK_MS = 250;
+const CHECK_INTERVAL_MS = 250;
 /** Safety margin before expiry at which a lease counts as lost, to allow for late timers and clock drift. */
 const MARGIN_MS_MIN = 50;
 const MARGIN_FRACTION = 0.01;
@@ -32,7 +32,7 @@ class Lease implements KeptLease {
   readonly ttlSeconds: number;
   readonly hooks: LeaseHooks;
   readonly #keeper: LeaseKeeper;
-  readonly #lost = new AbortController();
+  readonly #lostController = new AbortController();
   /** The server cannot have expired the lease before this time. */
   lostAt = 0;
   renewAt = 0;
@@ -49,11 +49,11 @@ class Lease implements KeptLease {
     this.ttlSeconds = ttlSeconds;
     this.extend(sentAt, ttlSeconds);
     this.renewAt = sentAt + this.renewalMs;
-    withAbortCheck(this.#lost.signal, () => keeper.check(this));
+    withAbortCheck(this.#lostController.signal, () => keeper.check(this));
   }
 
   get lost(): AbortSignal {
-    return this.#lost.signal;
+    return this.#lostController.signal;
   }
 
   get renewalMs(): number {
@@ -96,7 +96,7 @@ class Lease implements KeptLease {
 
   markLost(reason = rosterError('LeaseNotFound')): void {
     this.close();
-    this.#lost.abort(reason);
+    this.#lostController.abort(reason);
   }
 }
 
@@ -107,7 +107,7 @@ export class LeaseKeeper {
   readonly #clock: { nowMs(): number };
   readonly #leases = new Map<bigint, Lease>();
   /** Send time of the first renewal since the latest response. */
-  #silentSince = Number.POSITIVE_INFINITY;
+  #awaitingResponseSince = Number.POSITIVE_INFINITY;
   #timer: NodeJS.Timeout | undefined;
 
   constructor(
@@ -134,7 +134,7 @@ export class LeaseKeeper {
     );
   }
 
-  /** Read this immediately before requesting a lease, and pass it to `keep` as `sentAt`. */
+  /** Read this immediately before requesting a lease, and pass it to `keepAlive` as `sentAt`. */
   nowMs(): number {
     return this.#clock.nowMs();
   }
@@ -146,12 +146,13 @@ export class LeaseKeeper {
   }
 
   /** Starts renewing a lease that was granted in response to a request sent at `sentAt`. */
-  keep(id: bigint, ttlSeconds: number, sentAt = this.nowMs(), hooks: LeaseHooks = {}): KeptLease {
+  keepAlive(id: bigint, ttlSeconds: number, sentAt = this.nowMs(), hooks: LeaseHooks = {}): KeptLease {
     const lease = new Lease(this, id, ttlSeconds, sentAt, hooks);
     this.#leases.set(id, lease);
     this.#stream.start();
     // After a slow grant, or on a stream that may be dead, the usual schedule would leave little time to recover.
-    if (this.nowMs() >= Math.min(lease.renewAt, this.#silentSince + SILENCE_MS_MIN)) this.#renew(lease);
+    if (this.nowMs() >= Math.min(lease.renewAt, this.#awaitingResponseSince + RESPONSE_TIMEOUT_MS_MIN))
+      this.#renew(lease);
     this.#scheduleTick(0);
     return lease;
   }
@@ -185,11 +186,11 @@ export class LeaseKeeper {
     const now = this.nowMs();
     lease.renewAt = now + lease.renewalMs;
     lease.pendingSince = this.#stream.send({ ID: lease.id }) ? now : undefined;
-    this.#silentSince = Math.min(this.#silentSince, now);
+    this.#awaitingResponseSince = Math.min(this.#awaitingResponseSince, now);
   }
 
   #onResponse(response: LeaseKeepAliveResponse): void {
-    this.#silentSince = Number.POSITIVE_INFINITY;
+    this.#awaitingResponseSince = Number.POSITIVE_INFINITY;
     const lease = this.#leases.get(response.ID);
     if (lease === undefined) return;
     if (response.TTL <= 0) {
@@ -207,7 +208,7 @@ export class LeaseKeeper {
   /** Checks all leases and schedules the next check. */
   #tick(): void {
     const now = this.nowMs();
-    let next = now + CHECK_MS;
+    let next = now + CHECK_INTERVAL_MS;
     const isSending = this.#isAnyDue(now);
     for (const lease of this.#leases.values()) {
       if (now >= lease.lostAt) lease.markOverdue();
@@ -234,7 +235,7 @@ export class LeaseKeeper {
       this.#renew(lease);
       return;
     }
-    const silentUntil = lease.pendingSince + SILENCE_MS_MIN;
+    const silentUntil = lease.pendingSince + RESPONSE_TIMEOUT_MS_MIN;
     if (now < silentUntil) {
       lease.renewAt = silentUntil;
       return;

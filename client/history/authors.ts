@@ -7,7 +7,7 @@ import type { KeyCalls } from '../kv/key-calls.ts';
 import { type Author, UNKNOWN_AUTHOR } from '../options/authorship.ts';
 
 const { USER, CLAIMED, LEASE } = AuthorKind.values;
-const KINDS: ReadonlyMap<number, Author['kind']> = new Map([
+const AUTHOR_KINDS: ReadonlyMap<number, Author['kind']> = new Map([
   [USER, 'user'],
   [CLAIMED, 'claimed'],
   [LEASE, 'lease'],
@@ -19,7 +19,7 @@ export function toAuthor(wire: WireAuthor | undefined): Author {
   return {
     time: new Date(time_ms),
     name: name === '' ? undefined : name,
-    kind: KINDS.get(kind) ?? 'unknown',
+    kind: AUTHOR_KINDS.get(kind) ?? 'unknown',
     reason: reason === '' ? undefined : reason,
   };
 }

@@ -3,7 +3,7 @@
  * stores, the changes are replayed with a watch (watched-changes.ts).
  */
 import type { ByteString } from '../../core/util/bytes.ts';
-import { CHANGES_DEFAULT } from '../../core/wire/history.ts';
+import { CHANGES_LIMIT_DEFAULT } from '../../core/wire/history.ts';
 import { EventType } from '../../core/wire/messages.ts';
 import { isInternalRecord } from '../../model/records/system-keys.ts';
 import type { CallTarget } from '../kv/api.ts';
@@ -30,7 +30,7 @@ interface Range {
 export async function* listPastChanges(
   client: KeyCalls,
   range: Range,
-  { pageSize = CHANGES_DEFAULT, minRevision = 0, cursor = '', own = false }: PastChangesOptions = {},
+  { pageSize = CHANGES_LIMIT_DEFAULT, minRevision = 0, cursor = '', own = false }: PastChangesOptions = {},
   callOptions?: CallTarget,
 ): AsyncGenerator<HistoryPage, void, void> {
   const isIncluded = own || isInternalRecord(range.key) ? () => true : isUserChange;

@@ -1,7 +1,7 @@
 /** Splits reads and writes into transactions that fit within the store's limits. */
 import type { KeyValue, RequestOp } from '../../core/wire/messages.ts';
 import type { CallOptions, EtcdClient } from './api.ts';
-import { get, keyValueAt } from './txn.ts';
+import { get, getKeyValueAt } from './txn.ts';
 
 /** etcd allows 128 operations per transaction, and nested transactions share their parent's budget. */
 const BATCH_OPS_MAX = 100;
@@ -39,7 +39,7 @@ export async function readInBatches(
   const found: (KeyValue | undefined)[] = [];
   for (const batch of splitIntoBatches(keys, BATCH_OPS_MAX, ({ length }) => length)) {
     const response = await client.txn({ success: batch.map((key) => get(key)) }, options);
-    found.push(...batch.map((_, index) => keyValueAt(response, index)));
+    found.push(...batch.map((_, index) => getKeyValueAt(response, index)));
   }
   return found;
 }

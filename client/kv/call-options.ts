@@ -56,7 +56,7 @@ export function checkName(optionName: string, name: unknown): void {
 }
 
 /** Throws unless `work` is a function. */
-export function checkWork(work: unknown): void {
+export function checkCallback(work: unknown): void {
   if (typeof work !== 'function') throw invalidOption('work', 'a function', work);
 }
 

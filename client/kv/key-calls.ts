@@ -43,11 +43,11 @@ export interface KeyValuePage {
   readonly revision: number;
 }
 
-const checkPut = createOptionNameCheck<CallTarget & { lease?: bigint }>(
+const checkPutOptions = createOptionNameCheck<CallTarget & { lease?: bigint }>(
   { lease: 'data', ...CALL_OPTION_NAMES },
   { lease: ['ttl'], txn: ['ifRevision'] },
 );
-const checkDelete = createOptionNameCheck<CallTarget & { prefix?: boolean }>(
+const checkDeleteOptions = createOptionNameCheck<CallTarget & { prefix?: boolean }>(
   { prefix: 'data', ...CALL_OPTION_NAMES },
   { txn: ['ifRevision'] },
 );
@@ -102,7 +102,7 @@ export abstract class KeyCalls implements EtcdClient {
   }
 
   async put(key: Key, value: string | Uint8Array, options?: CallTarget & { lease?: bigint }): Promise<PutResponse> {
-    checkPut('put', options);
+    checkPutOptions('put', options);
     return this.putRequest(
       { key: keyBytes(key), value: encodeValue(value), lease: toLeaseId(options?.lease) },
       options,
@@ -110,7 +110,7 @@ export abstract class KeyCalls implements EtcdClient {
   }
 
   async delete(key: Key, options?: CallTarget & { prefix?: boolean }): Promise<DeleteRangeResponse> {
-    checkDelete('delete', options);
+    checkDeleteOptions('delete', options);
     return this.deleteRange(options?.prefix ? prefixRange(key) : { key: keyBytes(key) }, options);
   }
 }

@@ -4,7 +4,7 @@ import { RosterError } from '../../core/errors.ts';
 import { type ByteString, fromByteString, toByteString } from '../../core/util/bytes.ts';
 import type { Compare, KeyValue, RequestOp, TxnResponse } from '../../core/wire/messages.ts';
 import { nestWrites } from '../../model/nested-writes.ts';
-import type { Condition, Entry, ListOptions, Lookup, Store, Transaction, Write } from '../../model/store.ts';
+import type { Condition, Entry, ListOptions, LookupResult, Store, Transaction, Write } from '../../model/store.ts';
 import type { CallOptions, EtcdClient } from './api.ts';
 import { annotateDenial, isDenial, rethrowWithDeniedRange } from './denial.ts';
 import { prefixRange } from './key.ts';
@@ -22,7 +22,7 @@ export class ClientStore implements Store {
     this.#callOptions = callOptions;
   }
 
-  async get(keys: readonly ByteString[], revision = 0): Promise<Lookup> {
+  async get(keys: readonly ByteString[], revision = 0): Promise<LookupResult> {
     const success = keys.map((key) => get({ key }, { revision }));
     const { header, responses } = await this.#txn({ success });
     const entries = responses.map(({ response_range }) => response_range?.kvs.map(toEntry)[0]);

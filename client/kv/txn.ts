@@ -78,7 +78,7 @@ export function hasLease(target: Target, lease: bigint): Compare {
 }
 
 /** Returns the key-value pair that the get operation at `index` found, if any. */
-export function keyValueAt(response: TxnResponse, index: number): KeyValue | undefined {
+export function getKeyValueAt(response: TxnResponse, index: number): KeyValue | undefined {
   return response.responses[index]?.response_range?.kvs[0];
 }
 

@@ -8,7 +8,7 @@ import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { replaceFile } from '../../lib/host/replace-file.ts';
 import { tryParseJson } from '../../model/json.ts';
 
-const FORMAT = 1;
+const FORMAT_VERSION = 1;
 
 /** The keys under one prefix. */
 export interface Layer {
@@ -26,8 +26,8 @@ export interface Snapshot {
 
 export class SnapshotFile {
   readonly path: string;
-  #latest: Snapshot | undefined;
-  #writing: Promise<void> | undefined;
+  #latestSnapshot: Snapshot | undefined;
+  #pendingWrite: Promise<void> | undefined;
 
   constructor(path: string) {
     this.path = path;
@@ -41,7 +41,7 @@ export class SnapshotFile {
     });
     if (text === undefined) return undefined;
     const snapshot = tryParseJson(text) as (Snapshot & { format: number }) | undefined;
-    if (snapshot?.format !== FORMAT) throw unusableSnapshotError(this.path, 'unrecognized file format');
+    if (snapshot?.format !== FORMAT_VERSION) throw unusableSnapshotError(this.path, 'unrecognized file format');
     const found = snapshot.layers.map(({ prefix }) => prefix);
     if (!isDeepStrictEqual(found, prefixes))
       throw unusableSnapshotError(this.path, `it was saved for different prefixes: ${found.join(', ')}`);
@@ -50,25 +50,28 @@ export class SnapshotFile {
 
   /** Replaces the whole file. If several saves are pending, only the latest is written. */
   save(snapshot: Snapshot): Promise<void> {
-    this.#latest = snapshot;
-    this.#writing ??= this.#write();
-    return this.#writing;
+    this.#latestSnapshot = snapshot;
+    this.#pendingWrite ??= this.#write();
+    return this.#pendingWrite;
   }
 
   async #write(): Promise<void> {
-    while (this.#latest !== undefined) {
-      const { revision, layers, catalog } = this.#latest;
-      this.#latest = undefined;
+    while (this.#latestSnapshot !== undefined) {
+      const { revision, layers, catalog } = this.#latestSnapshot;
+      this.#latestSnapshot = undefined;
       try {
-        await replaceFile(this.path, `${JSON.stringify({ format: FORMAT, revision, layers, catalog }, null, 2)}\n`);
+        await replaceFile(
+          this.path,
+          `${JSON.stringify({ format: FORMAT_VERSION, revision, layers, catalog }, null, 2)}\n`,
+        );
       } catch (error) {
-        this.#writing = undefined;
+        this.#pendingWrite = undefined;
         const { message } = error as Error;
         throw otherError(GrpcStatus.FAILED_PRECONDITION, `cannot write the snapshot ${this.path}: ${message}`);
       }
     }
     // Cleared synchronously: a later callback could miss a snapshot that arrives in between.
-    this.#writing = undefined;
+    this.#pendingWrite = undefined;
   }
 }
 

@@ -43,7 +43,7 @@ interface Source {
 
 const newSource = (): Source => ({ confirmedMs: 0, error: undefined, deadlineMs: Number.POSITIVE_INFINITY });
 
-const UNCONFIRMED = new LagError(`no confirmation from the store for ${CONFIRMATION_TTL_MS / 1_000} s`);
+const UNCONFIRMED_ERROR = new LagError(`no confirmation from the store for ${CONFIRMATION_TTL_MS / 1_000} s`);
 
 /** Combines the sources of one reader, such as its ranges. The reader is stale if any of them is. */
 export class FreshnessTracker {
@@ -54,10 +54,10 @@ export class FreshnessTracker {
   readonly #group = newSource();
   readonly #onChange: (freshness: Freshness) => void;
   readonly #onReset: () => void;
-  #reported: StaleCause | undefined;
+  #reportedCause: StaleCause | undefined;
   /** A single timer serves all sources, because a renderer can have thousands. */
-  readonly #reports = new ScheduledTask(() => this.#report(), { unref: true });
-  #resetMs = Number.NEGATIVE_INFINITY;
+  readonly #reportTask = new ScheduledTask(() => this.#report(), { unref: true });
+  #lastResetMs = Number.NEGATIVE_INFINITY;
   #savedAt: Date | undefined;
 
   /** `onChange` is called when the reader becomes stale, when the cause changes, and when it recovers. */
@@ -81,13 +81,14 @@ export class FreshnessTracker {
     let error: unknown;
     for (const source of this.#sources.values()) {
       if (source.confirmedMs > 0) oldestMs = Math.min(oldestMs, source.confirmedMs);
-      if (source.deadlineMs <= nowMs && (error ?? UNCONFIRMED) === UNCONFIRMED) error = source.error ?? UNCONFIRMED;
+      if (source.deadlineMs <= nowMs && (error ?? UNCONFIRMED_ERROR) === UNCONFIRMED_ERROR)
+        error = source.error ?? UNCONFIRMED_ERROR;
     }
     const confirmedAt = Number.isFinite(oldestMs) ? new Date(oldestMs) : undefined;
     if (error !== undefined)
       return {
         state: 'stale',
-        cause: classify(error),
+        cause: classifyStaleCause(error),
         reason: toErrorMessage(error),
         confirmedAt: confirmedAt ?? this.#savedAt,
       };
@@ -116,7 +117,7 @@ export class FreshnessTracker {
     const graceMs = source.confirmedMs === 0 ? 0 : STALE_AFTER_MS;
     source.error = error;
     source.deadlineMs = Math.min(source.deadlineMs, performance.now() + graceMs);
-    this.#reportAt(source.deadlineMs);
+    this.#scheduleReport(source.deadlineMs);
   }
 
   /**
@@ -124,18 +125,19 @@ export class FreshnessTracker {
    * only once.
    */
   noteReset(): void {
-    if (performance.now() - this.#resetMs > STALE_AFTER_MS) this.#onReset();
-    this.#resetMs = performance.now();
+    if (performance.now() - this.#lastResetMs > STALE_AFTER_MS) this.#onReset();
+    this.#lastResetMs = performance.now();
   }
 
   /** Stops tracking a source. A closed tracker keeps the source so that its confirmation time can still be saved. */
   forget(key: unknown): void {
-    if (!this.#reports.isClosed && this.#sources.delete(key) && this.#reported !== undefined) this.#reportAt(0);
+    if (!this.#reportTask.isClosed && this.#sources.delete(key) && this.#reportedCause !== undefined)
+      this.#scheduleReport(0);
   }
 
   /** Stops reporting changes. */
   close(): void {
-    void this.#reports.close();
+    void this.#reportTask.close();
   }
 
   /** Returns a record that no other source shares. */
@@ -151,27 +153,27 @@ export class FreshnessTracker {
     source.confirmedMs = Date.now();
     source.error = undefined;
     source.deadlineMs = performance.now() + ttlMs;
-    this.#reportAt(this.#reported === undefined ? source.deadlineMs : 0);
+    this.#scheduleReport(this.#reportedCause === undefined ? source.deadlineMs : 0);
   }
 
-  #reportAt(dueMs: number): void {
-    this.#reports.runIn(dueMs - performance.now());
+  #scheduleReport(dueMs: number): void {
+    this.#reportTask.runIn(dueMs - performance.now());
   }
 
   #report(): void {
     const nowMs = performance.now();
     let nextMs = Number.POSITIVE_INFINITY;
     for (const { deadlineMs } of this.#sources.values()) if (deadlineMs > nowMs) nextMs = Math.min(nextMs, deadlineMs);
-    this.#reportAt(nextMs);
+    this.#scheduleReport(nextMs);
     const { freshness } = this;
     const cause = freshness.state === 'stale' ? freshness.cause : undefined;
-    if (cause === this.#reported || cause === 'starting') return;
-    this.#reported = cause;
+    if (cause === this.#reportedCause || cause === 'starting') return;
+    this.#reportedCause = cause;
     this.#onChange(freshness);
   }
 }
 
-function classify(error: unknown): StaleCause {
+function classifyStaleCause(error: unknown): StaleCause {
   if (error instanceof LagError) return 'lagging';
   if (!(error instanceof RosterError)) return 'failed';
   if (error.code === 'NoLeader') return 'no-leader';

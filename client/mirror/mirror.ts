@@ -81,7 +81,7 @@ export async function* mirror(
       const isFirst: boolean = cause === 'start';
       const revision = isFirst ? (options.revision ?? 0) : 0;
       const request = { signal, revision, keysOnly: keysOnly === 'all' || (keysOnly === 'first' && isFirst) };
-      const list: RangeList | undefined = await readConfirmed(options, () => readAll(client, range, request));
+      const list: RangeList | undefined = await readAndConfirm(options, () => readAll(client, range, request));
       if (list === undefined) return;
       checkpoint = new Checkpoint(client, range, list);
       yield { kind: 'list', cause, checkpoint, ...list };
@@ -159,7 +159,7 @@ class TrackedHeartbeat implements WatchHeartbeat {
 
   onConfirmed(): void {
     this.#backoff.reset();
-    confirm(this.#options);
+    confirmFreshness(this.#options);
   }
 
   onUnconfirmed(error: Error): void {
@@ -206,12 +206,12 @@ export async function waitForChange(
  * Retries a linearizable read with backoff and reports each outcome to the tracker. Resolves with undefined when
  * `signal` aborts.
  */
-export async function readConfirmed<T>(options: TailOptions, read: () => Promise<T>): Promise<T | undefined> {
+export async function readAndConfirm<T>(options: TailOptions, read: () => Promise<T>): Promise<T | undefined> {
   const backoff = new Backoff(RETRY_MIN_MS, RETRY_MAX_MS);
   while (!options.signal.aborted) {
     try {
       const result = await read();
-      confirm(options);
+      confirmFreshness(options);
       return result;
     } catch (error) {
       await backOffAfterError(error, backoff, options);
@@ -222,7 +222,7 @@ export async function readConfirmed<T>(options: TailOptions, read: () => Promise
 
 const isRecentlyListed = ({ createdMs }: Checkpoint): boolean => performance.now() - createdMs <= UNWATCHED_MS_MAX;
 
-function confirm({ tracker, source, onConfirmed }: TailOptions): void {
+function confirmFreshness({ tracker, source, onConfirmed }: TailOptions): void {
   tracker.confirm(source);
   onConfirmed?.();
 }

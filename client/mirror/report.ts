@@ -23,7 +23,7 @@ export function describeFreshness(reader: string, freshness: Freshness): string 
 }
 
 /** Describes the stale readers. Returns undefined if there are none. */
-export function describeStale(readers: Readers): string | undefined {
+export function describeStaleReaders(readers: Readers): string | undefined {
   const stale = listRunningReaders(readers).filter(([, { state }]) => state === 'stale');
   return stale.length === 0 ? undefined : stale.map((entry) => describeFreshness(...entry)).join('. ');
 }
@@ -32,7 +32,7 @@ export function describeStale(readers: Readers): string | undefined {
  * Builds the `/health` response body, which lists the readers if `url` has the `verbose` parameter. A stale process
  * still counts as healthy, because a restart would only discard its data.
  */
-export function reportHealth(url: string, readers: Readers, warning = describeStale(readers)): object {
+export function reportHealth(url: string, readers: Readers, warning = describeStaleReaders(readers)): object {
   return { health: 'true', warning, ...(isVerbose(url) && { readers }) };
 }
 

@@ -1,18 +1,22 @@
 /** `count` includes the other keys that were skipped since the last report. */
-export type SkipReport = (first: { readonly key: string; readonly reason: string; readonly count: number }) => void;
+export type SkippedKeysCallback = (first: {
+  readonly key: string;
+  readonly reason: string;
+  readonly count: number;
+}) => void;
 
 /**
  * Tracks the invalid keys that a reader skips. Each key is reported once per reason, no matter how often it is read.
  */
 export class SkippedKeys {
   readonly #reasons = new Map<string, Set<string>>();
-  readonly #report: SkipReport;
+  readonly #report: SkippedKeysCallback;
   readonly #limit: number;
   #size = 0;
-  #unreported: { readonly key: string; readonly reason: string; count: number } | undefined;
+  #pendingReport: { readonly key: string; readonly reason: string; count: number } | undefined;
 
   /** Set `limit` to bound memory use if the reader never sees deletions. Keys beyond the limit are not reported. */
-  constructor(report: SkipReport, limit = Number.POSITIVE_INFINITY) {
+  constructor(report: SkippedKeysCallback, limit = Number.POSITIVE_INFINITY) {
     this.#report = report;
     this.#limit = limit;
   }
@@ -26,8 +30,8 @@ export class SkippedKeys {
     } else if (!known?.has(reason) && this.#size < this.#limit) {
       this.#reasons.set(key, (known ?? new Set<string>()).add(reason));
       this.#size++;
-      this.#unreported ??= { key, reason, count: 0 };
-      this.#unreported.count++;
+      this.#pendingReport ??= { key, reason, count: 0 };
+      this.#pendingReport.count++;
     }
   }
 
@@ -48,13 +52,13 @@ export class SkippedKeys {
 
   /** Emits a single report for all keys skipped since the last call, so that a large list does not flood the log. */
   flush(): void {
-    if (this.#unreported !== undefined) this.#report(this.#unreported);
-    this.#unreported = undefined;
+    if (this.#pendingReport !== undefined) this.#report(this.#pendingReport);
+    this.#pendingReport = undefined;
   }
 }
 
 /** Reports skipped keys as a process warning, because the client library has no logger. */
-export const warnAboutSkippedKeys: SkipReport = ({ key, reason, count }) => {
+export const warnAboutSkippedKeys: SkippedKeysCallback = ({ key, reason, count }) => {
   const others = count > 1 ? ` and ${count - 1} more` : '';
   process.emitWarning(`skipped invalid record ${JSON.stringify(key)} (${reason})${others}`, 'RosterWarning');
 };

@@ -28,7 +28,7 @@ export interface Authorship {
  * The store's limits, in UTF-8 bytes. They are also checked here because other servers would not name the offending
  * option.
  */
-const FIELDS = {
+const AUTHORSHIP_FIELDS = {
   author: { header: 'x-roster-author', bytesMax: 128 },
   reason: { header: 'x-roster-reason', bytesMax: 512 },
 } as const;
@@ -47,7 +47,7 @@ export function buildAuthorshipHeaders(
     const text: unknown = authorship[name];
     if (text === undefined || text === '') continue;
     if (typeof text !== 'string') throw createError(`${name} must be a string, not ${typeof text}`);
-    const { header, bytesMax } = FIELDS[name];
+    const { header, bytesMax } = AUTHORSHIP_FIELDS[name];
     if (CONTROL_CHARACTERS.test(text)) throw createError(`${name} must be a single line of text`);
     const { length } = new TextEncoder().encode(text);
     if (length > bytesMax) throw createError(`${name} is too long: ${length} bytes (the limit is ${bytesMax})`);

@@ -5,10 +5,10 @@
 import { findSimilarNames } from '../../core/util/similar-names.ts';
 
 /** `data` marks an option that affects what is written or where, so a likely misspelling of it is an error. */
-type Effect = 'data' | 'call';
+type OptionEffect = 'data' | 'call';
 
 /** Every name in an option object. The compiler rejects an incomplete list. */
-export type OptionNames<Options> = { readonly [Name in keyof Options]-?: Effect };
+export type OptionNames<Options> = { readonly [Name in keyof Options]-?: OptionEffect };
 
 /**
  * Names that callers may use by mistake: another library's name for an option (`then` for `do`), or an option that
@@ -18,7 +18,7 @@ export type OptionAliases = Readonly<Record<string, readonly string[]>>;
 
 /** Maximum number of warnings remembered for deduplication. */
 const WARNINGS_MAX = 1_000;
-const warned = new Set<string>();
+const emittedWarnings = new Set<string>();
 
 /**
  * Creates a validator for option objects. An unknown name that cannot affect data only triggers a one-time warning,
@@ -39,7 +39,7 @@ export function createOptionValidator<Options extends object>(
       if (Object.hasOwn(names, name) || (options as Record<string, unknown>)[name] === undefined) continue;
       const intended =
         Object.keys(aliases).find((option) => aliases[option]!.includes(name)) ?? guessIntendedName(name, known);
-      if (intended !== undefined && (names as Record<string, Effect>)[intended] !== 'call') {
+      if (intended !== undefined && (names as Record<string, OptionEffect>)[intended] !== 'call') {
         throw createError(`${call} has no option ${JSON.stringify(name)}; use ${intended}`);
       }
       const list = known.length === 0 ? 'it accepts no options' : `valid options: ${known.join(', ')}`;
@@ -61,8 +61,8 @@ function guessIntendedName<Name extends string>(name: string, known: readonly Na
 }
 
 function warnOnce(text: string): void {
-  if (warned.has(text) || warned.size >= WARNINGS_MAX) return;
-  warned.add(text);
+  if (emittedWarnings.has(text) || emittedWarnings.size >= WARNINGS_MAX) return;
+  emittedWarnings.add(text);
   const { process, console } = globalThis as unknown as {
     process?: { emitWarning?(text: string, name: string): void };
     console: { warn(text: string): void };

@@ -2,16 +2,16 @@
 import { createOptionNameCheck } from '../kv/call-options.ts';
 import { encodeValue } from '../kv/key.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
-import { KEEP_NAMES, type KeepOptions, KeptKeys } from './kept-keys.ts';
+import { KEEP_OPTION_NAMES, type KeepOptions, ManagedKeys } from './kept-keys.ts';
 import type { DesiredKeys } from './lease-writer.ts';
 
-const checkKeepOptions = createOptionNameCheck<KeepOptions>(KEEP_NAMES);
+const checkKeepOptions = createOptionNameCheck<KeepOptions>(KEEP_OPTION_NAMES);
 
 /**
  * A key that exists for as long as this process runs, which `RosterClient.keep` returns. It is an EventEmitter that
  * emits `written` whenever the key has been stored, and `problem` with an error if that fails.
  */
-export class KeptKey extends KeptKeys {
+export class KeptKey extends ManagedKeys {
   /** The key that was passed to `keep`. */
   readonly key: string;
   protected override readonly title: string;

@@ -12,12 +12,12 @@ import type { OptionNames } from '../options/option-names.ts';
 import { type DesiredKeys, LeaseWriter } from './lease-writer.ts';
 
 /** Interval at which the keys are compared with the store. In between, watches report changes. */
-const VERIFY_MS = 30_000;
+const VERIFY_INTERVAL_MS = 30_000;
 /** Timeout for each call that removes the keys on close. On timeout, the keys expire with their lease. */
 const CLOSE_TIMEOUT_MS = 2_000;
 
-export interface KeptEvents {
-  /** The stored keys do not match the desired state. Retries continue. See {@link KeptKeys.problem}. */
+export interface ManagedKeysEvents {
+  /** The stored keys do not match the desired state. Retries continue. See {@link ManagedKeys.problem}. */
   problem: [error: Error];
   /** The keys have been stored: initially, after a change, or after recovering from a problem. */
   written: [];
@@ -33,9 +33,9 @@ export interface KeepOptions {
 
 export const KEEP_TTL_SECONDS = 15;
 
-export const KEEP_NAMES: OptionNames<KeepOptions> = { ttlSeconds: 'call', signal: 'call' };
+export const KEEP_OPTION_NAMES: OptionNames<KeepOptions> = { ttlSeconds: 'call', signal: 'call' };
 
-export interface KeepPolicy {
+export interface ReconcilePolicy {
   /** A prefix shared by all desired keys. If set, a single prefix watch replaces the per-key watches. */
   readonly watchPrefix?: string;
   /** Accept a user that may write the keys but not read them. */
@@ -46,28 +46,36 @@ export interface KeepPolicy {
 
 type KeepClient = EtcdClient & { readonly closed?: AbortSignal };
 
-export abstract class KeptKeys extends EventEmitter<KeptEvents> implements AsyncDisposable {
+export abstract class ManagedKeys extends EventEmitter<ManagedKeysEvents> implements AsyncDisposable {
   readonly #client: KeepClient;
-  readonly #policy: KeepPolicy;
+  readonly #policy: ReconcilePolicy;
   readonly #writer: LeaseWriter;
   readonly #closeSignals: readonly (AbortSignal | undefined)[];
   #removeListeners: readonly (() => void)[] = [];
   readonly #stop = new AbortController();
   /** Interrupts the current wait when the keys change, the lease is lost, or `close` is called. */
-  #wake = new AbortController();
+  #wakeController = new AbortController();
   #isPresent = false;
   #problem: Error | undefined;
-  #waiting: (() => void)[] = [];
-  #running: Promise<void> | undefined;
+  #reconcileWaiters: (() => void)[] = [];
+  #runLoop: Promise<void> | undefined;
   #closed: Promise<void> | undefined;
 
-  constructor(client: KeepClient, { ttlSeconds = KEEP_TTL_SECONDS, signal }: KeepOptions, policy: KeepPolicy = {}) {
+  constructor(
+    client: KeepClient,
+    { ttlSeconds = KEEP_TTL_SECONDS, signal }: KeepOptions,
+    policy: ReconcilePolicy = {},
+  ) {
     super();
     this.#client = client;
     this.#policy = policy;
     this.#closeSignals = [client.closed, signal];
     const { allowWriteOnly = false } = policy;
-    this.#writer = new LeaseWriter(client, { ttlSeconds, allowWriteOnly, onLeaseInDoubt: () => this.#wake.abort() });
+    this.#writer = new LeaseWriter(client, {
+      ttlSeconds,
+      allowWriteOnly,
+      onLeaseInDoubt: () => this.#wakeController.abort(),
+    });
   }
 
   /** Describes the keys in error messages. */
@@ -127,16 +135,16 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
 
   /** Reconciles the keys with the store now, and keeps doing so until `close`. Failures are retried with backoff. */
   protected reconcile(): void {
-    this.#wake.abort();
-    if (this.#running !== undefined) return;
-    this.#running = this.#run(this.#stop.signal);
+    this.#wakeController.abort();
+    if (this.#runLoop !== undefined) return;
+    this.#runLoop = this.#run(this.#stop.signal);
     this.#removeListeners = this.#closeSignals.map((signal) => onAbort(signal, () => void this.close()));
   }
 
   /** Calls `reconcile` and settles like `start`, but does not close on failure. */
   protected async written(): Promise<void> {
     if (!this.#stop.signal.aborted) {
-      const compared = new Promise<void>((resolve) => this.#waiting.push(resolve));
+      const compared = new Promise<void>((resolve) => this.#reconcileWaiters.push(resolve));
       this.reconcile();
       await compared;
     }
@@ -172,8 +180,8 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
 
   async #stopLoop(): Promise<void> {
     this.#stop.abort();
-    this.#wake.abort();
-    await this.#running;
+    this.#wakeController.abort();
+    await this.#runLoop;
     for (const remove of this.#removeListeners) remove();
   }
 
@@ -181,26 +189,26 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
     const { backoff = new Backoff() } = this.#policy;
     while (!signal.aborted) {
       const wake = new AbortController();
-      this.#wake = wake;
-      const waiting = this.#waiting.splice(0);
+      this.#wakeController = wake;
+      const waiting = this.#reconcileWaiters.splice(0);
       try {
         await this.beforeWrite({ signal });
         const { revision, hasWritten, conflict } = await this.#writer.reconcile(() => this.wanted(), signal);
         await this.afterWrite(conflict === undefined ? this.#writer.lease?.id : undefined, { signal });
-        if (conflict === undefined) this.#succeed(hasWritten);
-        else this.#fail(conflictError(conflict));
+        if (conflict === undefined) this.#recordSuccess(hasWritten);
+        else this.#recordFailure(conflictError(conflict));
         backoff.reset();
         for (const resolve of waiting.splice(0)) resolve();
         await this.#waitUntilDue(revision, wake);
       } catch (error) {
         // The next attempt gets a new lease, so this is not a failure yet.
-        if (hasCode(error, 'LeaseNotFound')) this.#waiting.unshift(...waiting.splice(0));
-        else if (!signal.aborted) this.#fail(error as Error);
+        if (hasCode(error, 'LeaseNotFound')) this.#reconcileWaiters.unshift(...waiting.splice(0));
+        else if (!signal.aborted) this.#recordFailure(error as Error);
         for (const resolve of waiting) resolve();
         await sleep(backoff.next(), wake.signal);
       }
     }
-    for (const resolve of this.#waiting.splice(0)) resolve();
+    for (const resolve of this.#reconcileWaiters.splice(0)) resolve();
   }
 
   /** Resolves when a key may have changed since `revision`, when it is time to verify, and when `wake` fires. */
@@ -242,19 +250,19 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
     const watched = watchPrefix === undefined ? keys : [watchPrefix];
     await withChildSignal(wake.signal, (until) =>
       Promise.race([
-        sleep(VERIFY_MS, until),
+        sleep(VERIFY_INTERVAL_MS, until),
         ...(revision === undefined ? [] : watched.map((key) => waitForChange(key, revision + 1, until))),
       ]),
     );
   }
 
-  #succeed(hasWritten: boolean): void {
+  #recordSuccess(hasWritten: boolean): void {
     if (hasWritten || this.#problem !== undefined) process.nextTick(() => (this as EventEmitter).emit('written'));
     this.#isPresent = true;
     this.#problem = undefined;
   }
 
-  #fail(cause: Error): void {
+  #recordFailure(cause: Error): void {
     const previous = this.#problem;
     const text = `cannot register ${this.title}: ${cause.message}`;
     this.#isPresent = false;

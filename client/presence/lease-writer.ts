@@ -4,7 +4,7 @@ import type { Compare, KeyValue, RequestOp } from '../../core/wire/messages.ts';
 import type { EtcdClient, KeptLease } from '../kv/api.ts';
 import { splitIntoBatches } from '../kv/batches.ts';
 import { isDenial } from '../kv/denial.ts';
-import { del, get, keyValueAt, put, unchanged } from '../kv/txn.ts';
+import { del, get, getKeyValueAt, put, unchanged } from '../kv/txn.ts';
 
 const BATCH_KEYS_MAX = 64;
 /** Number of past leases to remember. A key attached to one of them does not belong to another writer. */
@@ -38,7 +38,7 @@ export class LeaseWriter {
   /**
    * Keys that have been reconciled at least once. The first write takes over a key; after that, a newer writer wins.
    */
-  readonly #claimed = new Set<string>();
+  readonly #claimedKeys = new Set<string>();
   /** The last write of each key, so that values never have to be read back. Undefined while its outcome is unknown. */
   readonly #writes = new Map<string, (StoredMetadata & { value: Uint8Array }) | undefined>();
   #lease: KeptLease | undefined;
@@ -57,14 +57,14 @@ export class LeaseWriter {
     const lease = await this.#ensureLease(signal);
     const desired = getDesired();
     const dropped = [...this.#writes.keys()].filter((key) => !desired.has(key));
-    for (const key of this.#claimed) if (!desired.has(key)) this.#claimed.delete(key);
+    for (const key of this.#claimedKeys) if (!desired.has(key)) this.#claimedKeys.delete(key);
     const result: ReconcileResult = { revision: undefined, hasWritten: false, conflict: undefined };
     try {
       const pairs = [...desired, ...dropped.map((key) => [key, undefined] as const)];
       for (const batch of splitIntoBatches(pairs, BATCH_KEYS_MAX, ([, value]) => value?.length ?? 0)) {
         let outcome: ReconcileResult | undefined;
         while (outcome === undefined) outcome = await this.#reconcileBatch(batch, lease.id, signal);
-        for (const [key] of batch) if (desired.has(key)) this.#claimed.add(key);
+        for (const [key] of batch) if (desired.has(key)) this.#claimedKeys.add(key);
         result.revision ??= outcome.revision;
         result.conflict ??= outcome.conflict;
         result.hasWritten ||= outcome.hasWritten;
@@ -92,9 +92,9 @@ export class LeaseWriter {
     const changes: Batch = [];
     let conflict: string | undefined;
     for (const [index, [key, value]] of batch.entries()) {
-      const stored = read === undefined ? this.#writes.get(key) : keyValueAt(read, index);
+      const stored = read === undefined ? this.#writes.get(key) : getKeyValueAt(read, index);
       if (read !== undefined) compare.push(unchanged(key, stored?.mod_revision ?? 0));
-      if (this.#claimed.has(key) && this.#isForeign(stored)) conflict = key;
+      if (this.#claimedKeys.has(key) && this.#isOwnedByOtherWriter(stored)) conflict = key;
       else if (value !== undefined) {
         if (stored?.lease !== lease || !this.#isLastWrite(key, value, stored)) changes.push([key, value]);
       } else if (stored !== undefined && this.#ownLeases.includes(stored.lease)) changes.push([key, undefined]);
@@ -120,7 +120,7 @@ export class LeaseWriter {
     return last?.mod_revision === stored.mod_revision && Buffer.compare(last.value, value) === 0;
   }
 
-  #isForeign(stored: StoredMetadata | undefined): boolean {
+  #isOwnedByOtherWriter(stored: StoredMetadata | undefined): boolean {
     return stored !== undefined && stored.lease !== 0n && !this.#ownLeases.includes(stored.lease);
   }
 

@@ -17,19 +17,19 @@ import {
   NODES_PREFIX,
   type NodeRecord,
   type NodeRole,
+  parseNodeKey,
   type ReportedStaleness,
-  readNodeKey,
-  writeNodeRecord,
+  serializeNodeRecord,
 } from '../../model/fleet/node-record.ts';
 import { sha256 } from '../../model/sha256.ts';
 import type { Client } from '../etcd/client.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { DENIED_RETRY_MS, isDenial } from '../kv/denial.ts';
 import { decodeText } from '../kv/key.ts';
-import { absent, del, get, hasLease, keyValueAt, put } from '../kv/txn.ts';
+import { absent, del, get, getKeyValueAt, hasLease, put } from '../kv/txn.ts';
 import { RETRY_MAX_MS } from '../mirror/mirror.ts';
 import type { Readers } from '../mirror/report.ts';
-import { KEEP_TTL_SECONDS, KeptKeys } from './kept-keys.ts';
+import { KEEP_TTL_SECONDS, ManagedKeys } from './kept-keys.ts';
 import type { DesiredKeys } from './lease-writer.ts';
 
 /** Maximum number of processes with the same name on one node. */
@@ -61,7 +61,7 @@ export interface ReportSources {
   readonly readers?: () => Readers;
 }
 
-export class NodeReporter extends KeptKeys {
+export class NodeReporter extends ManagedKeys {
   protected override readonly title = 'the node record';
   readonly #client: ReporterClient;
   readonly #options: NodeReporterOptions;
@@ -112,7 +112,7 @@ export class NodeReporter extends KeptKeys {
     const prefix = formatNodeKey({ node: this.#options.node, process: this.#name, isLiveness: false });
     const { kvs } = await this.#client.getPrefix(prefix, options);
     for (const pair of kvs) {
-      const nodeKey = readNodeKey(pair.key);
+      const nodeKey = parseNodeKey(pair.key);
       const liveness = nodeKey && formatNodeKey({ ...nodeKey, isLiveness: true });
       if (liveness === undefined || kvs.some(({ key }) => key === liveness)) continue;
       await this.#client.txn({ compare: [absent(liveness)], success: [del(pair)] }, options);
@@ -152,7 +152,7 @@ export class NodeReporter extends KeptKeys {
     if (this.#liveLease === undefined) return;
     try {
       const read = await this.#client.txn({ success: [get(this.#key(true)), get(this.#key(false))] }, options);
-      const [liveness, record] = [keyValueAt(read, 0), keyValueAt(read, 1)];
+      const [liveness, record] = [getKeyValueAt(read, 0), getKeyValueAt(read, 1)];
       if (liveness !== undefined && liveness.lease !== this.#liveLease) return;
       const lease = record?.lease || this.#recordLease;
       if (lease !== undefined) await this.#client.leaseRevoke(lease, options);
@@ -181,7 +181,7 @@ export class NodeReporter extends KeptKeys {
 
   #poll(): void {
     const { services = () => ({}), uses = () => [], holds = () => [], readers = () => ({}) } = this.#sources;
-    const stale = findStale(readers());
+    const stale = findStaleReaders(readers());
     const hasBecomeStale = stale.length > 0 && !this.#wasStale;
     this.#wasStale = stale.length > 0;
     if (!this.#wasStale) this.#respondedWhileStaleMs = undefined;
@@ -189,7 +189,7 @@ export class NodeReporter extends KeptKeys {
     const { role, recoveryMs = 2 * RETRY_MAX_MS } = this.#options;
     const isPersistent = performance.now() - (this.#respondedWhileStaleMs ?? Number.POSITIVE_INFINITY) >= recoveryMs;
     const counts: NodeRecord['services'] = services();
-    const value = writeNodeRecord({
+    const value = serializeNodeRecord({
       role,
       version: ROSTER_VERSION,
       instances: Object.values(counts).reduce((sum, count) => sum + count, 0),
@@ -213,7 +213,7 @@ export class NodeReporter extends KeptKeys {
   async #writeRecord(liveLease: bigint, options: CallOptions): Promise<void> {
     this.#liveLease = liveLease;
     const key = this.#key(false);
-    const stored = keyValueAt(await this.#client.txn({ success: [get(key)] }, options), 0);
+    const stored = getKeyValueAt(await this.#client.txn({ success: [get(key)] }, options), 0);
     if (stored === undefined || stored.lease !== this.#recordLease) {
       this.#recordLease = await this.#chooseLease([stored?.lease, this.#recordLease], options);
     }
@@ -232,7 +232,7 @@ export class NodeReporter extends KeptKeys {
 
   /** An older process can hold the key if it has just moved to this slot, or if a restore brought its key back. */
   async #resolveConflict(options: CallOptions): Promise<void> {
-    const holder = keyValueAt(await this.#client.txn({ success: [get(this.#key(true))] }, options), 0);
+    const holder = getKeyValueAt(await this.#client.txn({ success: [get(this.#key(true))] }, options), 0);
     if (holder === undefined) return;
     this.#isReclaiming = Number(decodeText(holder.value)) < this.#startedMs;
     if (this.#isReclaiming) return;
@@ -243,7 +243,7 @@ export class NodeReporter extends KeptKeys {
   }
 }
 
-function findStale(readers: Readers): ReportedStaleness[] {
+function findStaleReaders(readers: Readers): ReportedStaleness[] {
   return Object.entries(readers).flatMap(([reader, freshness]) =>
     freshness?.state === 'stale' ? { reader, cause: freshness.cause, since: freshness.confirmedAt?.toISOString() } : [],
   );

@@ -18,7 +18,7 @@ export function checkReads(reads: unknown): void {
  * Maintains the reads record of one process while it runs. `writer` must be unique within the service. Emits a single
  * warning if the store rejects the record.
  */
-export function keepReads(
+export function maintainReadsRecord(
   client: KeyCalls,
   service: string,
   writer: string,

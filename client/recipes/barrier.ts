@@ -63,9 +63,9 @@ export interface Participant {
   leave(options?: CallOptions): Promise<void>;
 }
 
-export const MEETING_TTL_SECONDS = 10;
+export const BARRIER_TTL_SECONDS = 10;
 
-const checkMeetingOptions = createOptionNameCheck<MeetingOptions & CallTarget>({
+const checkBarrierOptions = createOptionNameCheck<MeetingOptions & CallTarget>({
   ttlSeconds: 'call',
   ...CALL_OPTION_NAMES,
 });
@@ -85,12 +85,12 @@ export async function meet(
   const full = `${name}/full`;
   // Without a valid size, the meeting would never begin.
   if (size === undefined || !(Number(size) >= 0)) throw invalidOption('size', 'the number of participants', size);
-  checkMeetingOptions('meet', options);
-  return waitOnLease(client, options.ttlSeconds ?? MEETING_TTL_SECONDS, options, async (lease, signal) => {
+  checkBarrierOptions('meet', options);
+  return waitOnLease(client, options.ttlSeconds ?? BARRIER_TTL_SECONDS, options, async (lease, signal) => {
     const ownKey = `${waiting}${lease.id.toString(16)}`;
     await retryTransient(signal, () => client.put(ownKey, '', { lease: lease.id, signal }));
     await waitForParticipants(client, { waiting, full, size }, signal);
-    return { lost: lease.lost, leave: (call) => leave(client, lease, waiting, full, call) };
+    return { lost: lease.lost, leave: (call) => leaveBarrier(client, lease, waiting, full, call) };
   });
 }
 
@@ -115,7 +115,7 @@ async function waitForParticipants(
   throw toAbortError(signal);
 }
 
-async function leave(
+async function leaveBarrier(
   client: EtcdClient,
   lease: KeptLease,
   waiting: string,

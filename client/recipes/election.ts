@@ -7,9 +7,9 @@ import { EventType, type KeyValue } from '../../core/wire/messages.ts';
 import type { AnyClient, CallOptions, CallTarget, EtcdClient } from '../kv/api.ts';
 import {
   CALL_OPTION_NAMES,
+  checkCallback,
   checkCallOptionNames,
   checkSignal,
-  checkWork,
   createOptionNameCheck,
 } from '../kv/call-options.ts';
 import { combineWithLostSignal } from '../kv/checked-signal.ts';
@@ -89,7 +89,7 @@ export async function lead<T>(
   work: (leadership: Leadership, signal: AbortSignal) => Promise<T>,
   options: CampaignOptions = {},
 ): Promise<T> {
-  checkWork(work);
+  checkCallback(work);
   const { signal: callerSignal = new AbortController().signal } = options;
   let leadership = await campaign(client, name, value, options);
   for (;;) {

@@ -5,7 +5,7 @@
  */
 
 import type { AnyClient, CallOptions, CallTarget, KeptLease } from '../kv/api.ts';
-import { CALL_OPTION_NAMES, checkWork, createOptionNameCheck } from '../kv/call-options.ts';
+import { CALL_OPTION_NAMES, checkCallback, createOptionNameCheck } from '../kv/call-options.ts';
 import { combineWithLostSignal } from '../kv/checked-signal.ts';
 import { retryTransient } from '../kv/retry-transient.ts';
 import { toEtcdClient, toRecipeName } from './any-client.ts';
@@ -56,18 +56,18 @@ const checkLockOptions = createOptionNameCheck<LockOptions & CallTarget>({ ttlSe
  * lost after being acquired is never reacquired automatically.
  */
 export function acquireLock(client: AnyClient, name: string, options?: LockOptions): Promise<HeldLock> {
-  return acquire(client, 'acquireLock', name, (path) => ({ own: path, before: path }), options);
+  return queueForLock(client, 'acquireLock', name, (path) => ({ own: path, before: path }), options);
 }
 
 /** Waits until no writer holds the lock or is ahead in the queue. Multiple readers can hold it at the same time. */
 export function acquireReadLock(client: AnyClient, name: string, options?: LockOptions): Promise<HeldLock> {
   const toPrefixes = (path: string) => ({ own: `${path}read/`, before: `${path}write/` });
-  return acquire(client, 'acquireReadLock', name, toPrefixes, options);
+  return queueForLock(client, 'acquireReadLock', name, toPrefixes, options);
 }
 
 /** Waits until no other client holds the lock or is ahead in the queue. */
 export function acquireWriteLock(client: AnyClient, name: string, options?: LockOptions): Promise<HeldLock> {
-  return acquire(client, 'acquireWriteLock', name, (path) => ({ own: `${path}write/`, before: path }), options);
+  return queueForLock(client, 'acquireWriteLock', name, (path) => ({ own: `${path}write/`, before: path }), options);
 }
 
 /** Acquires the lock without waiting. Returns `undefined` if another client holds it or is waiting for it. */
@@ -99,7 +99,7 @@ export async function withLock<T>(
   work: (lock: HeldLock, signal: AbortSignal) => Promise<T>,
   options: LockOptions = {},
 ): Promise<T> {
-  checkWork(work);
+  checkCallback(work);
   const lock = await acquireLock(client, name, options);
   try {
     return await work(lock, combineWithLostSignal(lock.lost, options.signal));
@@ -109,7 +109,7 @@ export async function withLock<T>(
 }
 
 /** Joins the queue under the `own` prefix and waits until no earlier entry remains under the `before` prefix. */
-async function acquire(
+async function queueForLock(
   anyClient: AnyClient,
   call: string,
   name: string,

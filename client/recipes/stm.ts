@@ -7,7 +7,7 @@ import { asBuffer, type ByteString } from '../../core/util/bytes.ts';
 import type { KeyValue, RequestOp } from '../../core/wire/messages.ts';
 import { Backoff, sleep } from '../../lib/host/wait.ts';
 import type { AnyClient, CallOptions, CallTarget, EtcdClient, Key } from '../kv/api.ts';
-import { CALL_OPTION_NAMES, checkWork, createOptionNameCheck } from '../kv/call-options.ts';
+import { CALL_OPTION_NAMES, checkCallback, createOptionNameCheck } from '../kv/call-options.ts';
 import { encodeValue, keyBytes } from '../kv/key.ts';
 import { toAbortError } from '../kv/retry-transient.ts';
 import { del, put, unchanged } from '../kv/txn.ts';
@@ -48,13 +48,13 @@ export async function atomically<T>(
   options: AtomicallyOptions = {},
 ): Promise<T> {
   const etcd = toEtcdClient(client);
-  checkWork(work);
+  checkCallback(work);
   checkAtomicallyOptions('atomically', options);
   const { attemptsMax = ATOMICALLY_ATTEMPTS_MAX, signal } = options;
   const backoff = new Backoff();
   for (let attempt = 1; attempt <= attemptsMax; attempt++) {
     if (signal?.aborted) throw toAbortError(signal);
-    const memory = new Attempt(etcd, options);
+    const memory = new StmAttempt(etcd, options);
     const result = await work(memory);
     if (await memory.commit()) return result;
     // The first few retries are immediate. Back off if contention persists.
@@ -63,7 +63,7 @@ export async function atomically<T>(
   throw otherError(GrpcStatus.ABORTED, `transaction conflicted with concurrent writes on all ${attemptsMax} attempts`);
 }
 
-class Attempt implements Memory {
+class StmAttempt implements Memory {
   readonly #client: EtcdClient;
   readonly #options: CallOptions;
   /** The revision of the first read. All later reads are pinned to it. */

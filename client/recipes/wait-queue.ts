@@ -9,7 +9,7 @@ import type { CallOptions, EtcdClient, KeptLease } from '../kv/api.ts';
 import { combineWithLostSignal } from '../kv/checked-signal.ts';
 import { prefixRange } from '../kv/key.ts';
 import { retryTransient, toAbortError } from '../kv/retry-transient.ts';
-import { absent, get, keyValueAt, put } from '../kv/txn.ts';
+import { absent, get, getKeyValueAt, put } from '../kv/txn.ts';
 
 /** A client's entry in the queue. */
 export interface QueueEntry {
@@ -36,7 +36,7 @@ export async function joinQueue(
   const response = await retryTransient(signal, () =>
     client.txn({ compare: [absent(key)], success: [put(key, value, lease.id)], failure: [get(key)] }, { signal }),
   );
-  const revision = response.succeeded ? response.header!.revision : keyValueAt(response, 0)!.create_revision;
+  const revision = response.succeeded ? response.header!.revision : getKeyValueAt(response, 0)!.create_revision;
   return { key, revision };
 }
 

@@ -13,7 +13,7 @@ import type { AnyClient, CallOptions, CallTarget, EtcdClient, KeptLease, WatchEv
 import { CALL_OPTION_NAMES, checkCallOptionNames, createOptionNameCheck } from '../kv/call-options.ts';
 import { prefixRange } from '../kv/key.ts';
 import { retryTransient, toAbortError } from '../kv/retry-transient.ts';
-import { absent, created, del, get, keyValueAt, put, unchanged } from '../kv/txn.ts';
+import { absent, created, del, get, getKeyValueAt, put, unchanged } from '../kv/txn.ts';
 import { toEtcdClient, toRecipeName } from './any-client.ts';
 import { appendItem } from './queue.ts';
 import { createLeaseSignal } from './wait-queue.ts';
@@ -164,7 +164,7 @@ export class WorkQueue implements AsyncDisposable {
       const response = await retryTransient(signal, () => this.#client.txn(attempt, { signal }));
       if (response.succeeded) return this.#createJob(item, response.header!.revision, lease);
       // An earlier attempt may have succeeded even though its response was lost.
-      const existingClaim = keyValueAt(response, 0);
+      const existingClaim = getKeyValueAt(response, 0);
       const isOwn = existingClaim !== undefined && token.equals(existingClaim.value);
       return isOwn ? this.#createJob(item, existingClaim.create_revision, lease) : undefined;
     } catch (error) {
@@ -191,7 +191,7 @@ export class WorkQueue implements AsyncDisposable {
           this.#client.txn({ compare, success, failure: [get(key)] }, { ...options, signal }),
         );
         // While the claim is valid, no other worker can remove the item, so an earlier attempt must have removed it.
-        const wasDone = keyValueAt(response, 0) === undefined && !lease.lost.aborted;
+        const wasDone = getKeyValueAt(response, 0) === undefined && !lease.lost.aborted;
         if (!response.succeeded && !wasDone) throw rosterError('LeaseNotFound');
       },
       release: async (options) => {

@@ -8,7 +8,7 @@ import {
   formatAddressKey,
   formatSentinelKey,
   MARKERS_PREFIX,
-  readAddressRecord,
+  parseAddressRecord,
 } from '../../model/services/hold-marker.ts';
 import type { Instance } from '../../model/services/instance.ts';
 import type { CallOptions } from '../kv/api.ts';
@@ -32,7 +32,7 @@ export function listEvictions(addressRecords: readonly (KeyValue | undefined)[])
   return addressRecords
     .filter((record) => record !== undefined)
     .flatMap(({ key, value, lease }) =>
-      readAddressRecord(decodeText(value)).map((name) => ({ name, addressKey: key, lease })),
+      parseAddressRecord(decodeText(value)).map((name) => ({ name, addressKey: key, lease })),
     );
 }
 

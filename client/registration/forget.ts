@@ -2,7 +2,7 @@
 import { hasCode } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
-import { MARKER_TTL_SECONDS, MARKERS_PREFIX, readMarker } from '../../model/services/hold-marker.ts';
+import { MARKER_TTL_SECONDS, MARKERS_PREFIX, parseMarker } from '../../model/services/hold-marker.ts';
 import type { CallOptions } from '../kv/api.ts';
 import { decodeText } from '../kv/key.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
@@ -25,7 +25,7 @@ export async function forgetInstances(
   const result: ForgetResult = { forgotten: [], registered: [] };
   for (const kv of (await client.getPrefix(prefix + (id ?? ''), options)).kvs) {
     const instanceId = byteStringToUtf8(kv.key).slice(prefix.length);
-    const marker = readMarker(decodeText(kv.value));
+    const marker = parseMarker(decodeText(kv.value));
     const keys =
       marker instanceof InvalidRecord ? [] : Object.keys(marker.leases).map((root) => `${root}${name}/${instanceId}`);
     if (keys.length === 0 || instanceId !== (id ?? instanceId)) continue;

@@ -3,7 +3,7 @@ import {
   formatAddressKey,
   MARKERS_PREFIX,
   type MarkerContent,
-  writeAddressRecord,
+  serializeAddressRecord,
 } from '../../model/services/hold-marker.ts';
 import type { Instance } from '../../model/services/instance.ts';
 import { readHoldAttribute } from './hold-attribute.ts';
@@ -45,7 +45,7 @@ export class MarkerContents {
   /**
    * Lists markers first, so that a writer claiming an address can find every marker that the address record references.
    */
-  listChanged(
+  listChangedRecords(
     stored: ReadonlyMap<string, { readonly content: RecordContent } | undefined>,
   ): [key: string, RecordContent][] {
     const changed: [string, RecordContent][] = [];
@@ -84,7 +84,7 @@ export class MarkerContents {
       touch(instance)?.add(name);
     }
     for (const [key, names] of touched) {
-      if (names.size > 0) this.#addresses.set(key, writeAddressRecord([...names]));
+      if (names.size > 0) this.#addresses.set(key, serializeAddressRecord([...names]));
       else {
         this.#addresses.delete(key);
         this.#namesByAddress.delete(key);

@@ -10,10 +10,10 @@ import {
   formatWriterPrefix,
   MARKER_TTL_SECONDS,
   MARKERS_PREFIX,
-  readMarker,
-  readWriterRecord,
-  writeMarker,
-  writeWriterRecord,
+  parseMarker,
+  parseWriterRecord,
+  serializeMarker,
+  serializeWriterRecord,
 } from '../../model/services/hold-marker.ts';
 import type { CallOptions, EtcdClient, KeptLease } from '../kv/api.ts';
 import { commitInBatches, readInBatches } from '../kv/batches.ts';
@@ -45,18 +45,18 @@ interface StoredRecord {
 /** Calls must not overlap. Every method rejects with a RosterError on failure and is safe to retry. */
 export class MarkerWriter {
   readonly #client: MarkerClient;
-  readonly #writer: string;
+  readonly #writerId: string;
   readonly #events: MarkerWriterEvents;
-  readonly #desired = new MarkerContents();
+  readonly #desiredRecords = new MarkerContents();
   /** Indexed by key. The value is undefined if the key must be rewritten. */
-  readonly #stored = new Map<string, StoredRecord | undefined>();
-  /** Maps each marker key in `#stored` to its instance name. */
+  readonly #storedRecords = new Map<string, StoredRecord | undefined>();
+  /** Maps each marker key in `#storedRecords` to its instance name. */
   readonly #markerNames = new Map<string, string>();
   /**
    * Markers deleted since the writer record was last written. A restore that undoes only these deletions leaves the
    * record unchanged.
    */
-  readonly #retracted = new Set<string>();
+  readonly #retractedMarkers = new Set<string>();
   #lease: KeptLease | undefined;
   /**
    * The writer record is rewritten after every change, so its revision reveals whether the store has lost any writes.
@@ -65,7 +65,7 @@ export class MarkerWriter {
   #isRecordDue = false;
   #isSweepDue = true;
   /** Markers left by previous runs, with their leases. Loaded only when a sweep is overdue. */
-  #inherited: Map<string, bigint> | undefined;
+  #inheritedMarkers: Map<string, bigint> | undefined;
   #sinceMs = Date.now();
   #writtenMs = 0;
   #digest: string | undefined;
@@ -73,7 +73,7 @@ export class MarkerWriter {
   /** `writer` must be stable across restarts and unique among running writers. */
   constructor(client: MarkerClient, writer: string, events: MarkerWriterEvents = {}) {
     this.#client = client;
-    this.#writer = writer;
+    this.#writerId = writer;
     this.#events = events;
   }
 
@@ -93,7 +93,7 @@ export class MarkerWriter {
     const keys: string[] = [];
     for (const [key, name] of this.#markerNames) if (!usable.has(name)) keys.push(key);
     if (keys.length === 0) return;
-    const written = keys.filter((key) => this.#stored.get(key) !== undefined);
+    const written = keys.filter((key) => this.#storedRecords.get(key) !== undefined);
     try {
       await this.#delete(keys, options);
     } catch (error) {
@@ -104,7 +104,7 @@ export class MarkerWriter {
   }
 
   async #delete(keys: readonly string[], options: CallOptions): Promise<void> {
-    for (const key of keys) this.#stored.set(key, undefined);
+    for (const key of keys) this.#storedRecords.set(key, undefined);
     await commitInBatches(
       this.#client,
       keys.map((key) => this.#guardByLease(key, del(key))),
@@ -112,9 +112,9 @@ export class MarkerWriter {
     );
     this.#isRecordDue = true;
     for (const key of keys) {
-      this.#stored.delete(key);
+      this.#storedRecords.delete(key);
       this.#markerNames.delete(key);
-      this.#retracted.add(key);
+      this.#retractedMarkers.add(key);
     }
   }
 
@@ -124,14 +124,14 @@ export class MarkerWriter {
    */
   async retractInherited(usable: { has(fullName: string): boolean }, options: CallOptions): Promise<void> {
     if (!this.#isSweepDue) return;
-    this.#inherited ??= await this.#listInherited(options);
-    const unusable = [...this.#inherited].filter(([key]) => !usable.has(key.slice(MARKERS_PREFIX.length)));
+    this.#inheritedMarkers ??= await this.#listInheritedMarkers(options);
+    const unusable = [...this.#inheritedMarkers].filter(([key]) => !usable.has(key.slice(MARKERS_PREFIX.length)));
     await commitInBatches(
       this.#client,
       unusable.map(([key, lease]) => this.#guardByLease(key, del(key), lease)),
       options,
     );
-    for (const [key] of unusable) this.#inherited.delete(key);
+    for (const [key] of unusable) this.#inheritedMarkers.delete(key);
   }
 
   /** Finds markers that other clients have deleted or changed, so that {@link publish} can restore them. */
@@ -139,9 +139,9 @@ export class MarkerWriter {
     const lease = this.#lease;
     if (lease === undefined) return;
     const keys = [...this.#markerNames.keys()];
-    const [recordKey, sentinelKey] = [this.#recordKey(lease), formatSentinelKey(lease.id)];
+    const [recordKey, sentinelKey] = [this.#formatRecordKey(lease), formatSentinelKey(lease.id)];
     let [record, sentinel, ...markers] = await readInBatches(this.#client, [recordKey, sentinelKey, ...keys], options);
-    if (this.#isOutdated(record)) return this.#startOver(options);
+    if (this.#isOutdated(record)) return this.#restartWithNewLease(options);
     if (sentinel === undefined) {
       await commitInBatches(this.#client, [this.#guardByLease(recordKey, putSentinel(lease.id))], options).catch(
         ignoreRejection,
@@ -150,7 +150,8 @@ export class MarkerWriter {
       markers = await readInBatches(this.#client, keys, options);
     }
     for (const [index, key] of keys.entries()) {
-      if (!isSettled(markers[index], this.#stored.get(key)?.text, lease.id)) this.#stored.set(key, undefined);
+      if (!isMarkerUpToDate(markers[index], this.#storedRecords.get(key)?.text, lease.id))
+        this.#storedRecords.set(key, undefined);
     }
   }
 
@@ -164,9 +165,9 @@ export class MarkerWriter {
       this.#sinceMs = 0;
       this.#isRecordDue = true;
     }
-    this.#desired.update(instances);
+    this.#desiredRecords.update(instances);
     if (!(await this.#write(options))) {
-      await this.#startOver(options);
+      await this.#restartWithNewLease(options);
       return false;
     }
     if (this.#sinceMs === 0 && this.#isSweepDue) await this.#sweep(options);
@@ -199,31 +200,37 @@ export class MarkerWriter {
   /** Resolves with false if the store has lost the lease or the writer record. */
   async #write(options: CallOptions): Promise<boolean> {
     if (this.#lease?.lost.aborted) return false;
-    const desired = this.#desired;
-    const changed = desired.listChanged(this.#stored);
-    const vacated = [...this.#stored.keys()].filter((key) => !desired.has(key) && key.startsWith(ADDRESSES_PREFIX));
+    const desired = this.#desiredRecords;
+    const changed = desired.listChangedRecords(this.#storedRecords);
+    const vacated = [...this.#storedRecords.keys()].filter(
+      (key) => !desired.has(key) && key.startsWith(ADDRESSES_PREFIX),
+    );
     if (changed.length + vacated.length === 0 && !this.#isRecordDue) return true;
     // Keep the lease through a store outage of any length.
     this.#lease ??= await this.#client.keepLease(MARKER_TTL_SECONDS, { ...options, onOverdue() {} });
     const { id } = this.#lease;
-    const recordKey = this.#recordKey(this.#lease);
+    const recordKey = this.#formatRecordKey(this.#lease);
     const claimed = changed.map(([key]) => key).filter((key) => key.startsWith(ADDRESSES_PREFIX));
-    const [record, ...found] = await readInBatches(this.#client, [recordKey, ...claimed, ...this.#retracted], options);
+    const [record, ...found] = await readInBatches(
+      this.#client,
+      [recordKey, ...claimed, ...this.#retractedMarkers],
+      options,
+    );
     if (this.#isOutdated(record) || found.slice(claimed.length).some((marker) => marker?.lease === id)) return false;
 
-    await this.#claim(found.slice(0, claimed.length), options);
+    await this.#claimAddresses(found.slice(0, claimed.length), options);
     // Keeps `sinceMs` and `writtenMs` in order even if the clock is set back.
     const writtenMs = Math.max(Date.now(), this.#sinceMs, this.#writtenMs + 1);
     const written = changed.map(([key, content]): [string, StoredRecord] => {
       if (typeof content === 'string') return [key, { content, text: content }];
       const leases = Object.fromEntries([...content.leases].map(([prefix, lease]) => [prefix, lease.toString(16)]));
-      return [key, { content, text: writeMarker({ ...content, leases, writer: this.#writer, writtenMs }) }];
+      return [key, { content, text: serializeMarker({ ...content, leases, writer: this.#writerId, writtenMs }) }];
     });
     this.#writtenMs = writtenMs;
     this.#isRecordDue = true;
     for (const [key, content] of changed) {
-      this.#stored.set(key, undefined);
-      this.#retracted.delete(key);
+      this.#storedRecords.set(key, undefined);
+      this.#retractedMarkers.delete(key);
       if (typeof content !== 'string') this.#markerNames.set(key, content.name);
     }
     try {
@@ -235,7 +242,7 @@ export class MarkerWriter {
           ...written.map(([key, { text }]) => put(key, encodeValue(text), id)),
           put(
             recordKey,
-            encodeValue(writeWriterRecord({ sinceMs: this.#sinceMs, writtenMs, digest: this.#digest })),
+            encodeValue(serializeWriterRecord({ sinceMs: this.#sinceMs, writtenMs, digest: this.#digest })),
             id,
           ),
         ],
@@ -245,16 +252,16 @@ export class MarkerWriter {
       if (hasCode(error, 'LeaseNotFound')) return false;
       throw error;
     }
-    for (const key of vacated) this.#stored.delete(key);
-    for (const [key, entry] of written) this.#stored.set(key, entry);
-    this.#retracted.clear();
+    for (const key of vacated) this.#storedRecords.delete(key);
+    for (const [key, entry] of written) this.#storedRecords.set(key, entry);
+    this.#retractedMarkers.clear();
     this.#isRecordDue = false;
     return true;
   }
 
-  async #claim(addressRecords: readonly (KeyValue | undefined)[], options: CallOptions): Promise<void> {
+  async #claimAddresses(addressRecords: readonly (KeyValue | undefined)[], options: CallOptions): Promise<void> {
     const evictions = listEvictions(addressRecords).filter(
-      ({ name, lease }) => lease !== this.#lease?.id && !this.#desired.has(MARKERS_PREFIX + name),
+      ({ name, lease }) => lease !== this.#lease?.id && !this.#desiredRecords.has(MARKERS_PREFIX + name),
     );
     if (evictions.length === 0) return;
     await evictMarkers(this.#client, evictions, options);
@@ -262,7 +269,7 @@ export class MarkerWriter {
     const duplicates = evictions.filter(({ name, addressKey, lease }) => {
       return (
         !ownLeases.has(lease) &&
-        this.#desired.listNamesAt(addressKey).map(parseServiceName).includes(parseServiceName(name))
+        this.#desiredRecords.listNamesAt(addressKey).map(parseServiceName).includes(parseServiceName(name))
       );
     });
     if (duplicates.length > 0) this.#events.onDuplicates?.(duplicates.map(({ name }) => name));
@@ -274,13 +281,13 @@ export class MarkerWriter {
   }
 
   /** Switches to a new lease, because a restore can resurrect deleted markers on the old one. */
-  async #startOver(options: CallOptions): Promise<void> {
-    const others = (await this.#listRecords(options)).map(({ value }) => readWriterRecord(decodeText(value)));
+  async #restartWithNewLease(options: CallOptions): Promise<void> {
+    const others = (await this.#listRecords(options)).map(({ value }) => parseWriterRecord(decodeText(value)));
     this.#lease?.close();
     this.#lease = undefined;
-    this.#stored.clear();
+    this.#storedRecords.clear();
     this.#markerNames.clear();
-    this.#retracted.clear();
+    this.#retractedMarkers.clear();
     this.#recordRevision = 0;
     this.#isRecordDue = true;
     // A second process with the same name revoked the lease. Revoking its lease in turn would start an endless loop.
@@ -297,10 +304,10 @@ export class MarkerWriter {
       });
     }
     this.#isSweepDue = false;
-    this.#inherited = undefined;
+    this.#inheritedMarkers = undefined;
   }
 
-  async #listInherited(options: CallOptions): Promise<Map<string, bigint>> {
+  async #listInheritedMarkers(options: CallOptions): Promise<Map<string, bigint>> {
     const markers = new Map<string, bigint>();
     for (const { lease } of await this.#listRecords(options)) {
       if (lease === 0n || lease === this.#lease?.id) continue;
@@ -312,11 +319,11 @@ export class MarkerWriter {
   }
 
   async #listRecords(options: CallOptions): Promise<readonly KeyValue[]> {
-    return (await this.#client.getPrefix(formatWriterPrefix(this.#writer), options)).kvs;
+    return (await this.#client.getPrefix(formatWriterPrefix(this.#writerId), options)).kvs;
   }
 
-  #recordKey({ id }: KeptLease): string {
-    return formatWriterPrefix(this.#writer) + id.toString(16);
+  #formatRecordKey({ id }: KeptLease): string {
+    return formatWriterPrefix(this.#writerId) + id.toString(16);
   }
 
   #guardByLease(key: string, operation: RequestOp, lease = this.#lease?.id ?? 0n): RequestOp {
@@ -330,14 +337,14 @@ const putSentinel = (lease: bigint): RequestOp => put(formatSentinelKey(lease), 
  * Another writer can use the same name and ID under different prefixes. The later marker wins; otherwise the two
  * writers would overwrite each other forever.
  */
-function isSettled(found: KeyValue | undefined, written: string | undefined, lease: bigint): boolean {
+function isMarkerUpToDate(found: KeyValue | undefined, written: string | undefined, lease: bigint): boolean {
   if (found === undefined || written === undefined) return false;
   if (found.lease === lease) return decodeText(found.value) === written;
-  const [theirs, ours] = [decodeText(found.value), written].map(readPrefixes);
+  const [theirs, ours] = [decodeText(found.value), written].map(parseMarkerPrefixes);
   return theirs!.length > 0 && !theirs!.some((prefix) => ours!.includes(prefix));
 }
 
-function readPrefixes(text: string): string[] {
-  const marker = readMarker(text);
+function parseMarkerPrefixes(text: string): string[] {
+  const marker = parseMarker(text);
   return marker instanceof InvalidRecord ? [] : Object.keys(marker.leases);
 }

@@ -6,7 +6,7 @@ import type { CallOptions } from '../kv/api.ts';
 import type { MarkedInstance } from './marker-contents.ts';
 import { type MarkerClient, MarkerWriter } from './marker-writer.ts';
 
-export class OwnMarker {
+export class InstanceMarker {
   readonly #writer: MarkerWriter;
   readonly #fullName: string;
   #hasWarned = false;

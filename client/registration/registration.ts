@@ -19,7 +19,7 @@ import {
   formatInstanceKey,
   type InstanceLayout,
   normalizePrefix,
-  writeInstance,
+  serializeInstance,
 } from '../../model/services/layout.ts';
 import type { CallOptions } from '../kv/api.ts';
 import { checkName, createOptionNameCheck, invalidOption } from '../kv/call-options.ts';
@@ -27,12 +27,12 @@ import { encodeValue } from '../kv/key.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import type { OptionNames } from '../options/option-names.ts';
 import type { KeptKey } from '../presence/kept-key.ts';
-import { KEEP_NAMES, KEEP_TTL_SECONDS, type KeepOptions, KeptKeys } from '../presence/kept-keys.ts';
+import { KEEP_OPTION_NAMES, KEEP_TTL_SECONDS, type KeepOptions, ManagedKeys } from '../presence/kept-keys.ts';
 import type { DesiredKeys } from '../presence/lease-writer.ts';
-import { checkReads, keepReads } from '../presence/reads.ts';
+import { checkReads, maintainReadsRecord } from '../presence/reads.ts';
 import { ignoreRejection, releaseAddresses } from './address-claims.ts';
 import { hostAddresses } from './host-address.ts';
-import { OwnMarker } from './own-marker.ts';
+import { InstanceMarker } from './own-marker.ts';
 
 /** The fields that can be updated while the instance is registered. */
 export interface InstanceDetails {
@@ -73,13 +73,13 @@ export interface RegisterOptions extends InstanceDetails, KeepOptions {
 
 /** These options are published with the instance, so they count as `data`. */
 const DETAIL_OPTION_NAMES: OptionNames<InstanceDetails> = { tags: 'data', attrs: 'data', weight: 'data' };
-const checkDetails = createOptionNameCheck<InstanceDetails>(DETAIL_OPTION_NAMES, {
+const checkDetailOptions = createOptionNameCheck<InstanceDetails>(DETAIL_OPTION_NAMES, {
   attrs: ['attributes', 'meta', 'metadata'],
 });
 const checkRegisterOptions = createOptionNameCheck<RegisterOptions>(
   {
     ...DETAIL_OPTION_NAMES,
-    ...KEEP_NAMES,
+    ...KEEP_OPTION_NAMES,
     port: 'data',
     address: 'data',
     id: 'data',
@@ -97,7 +97,7 @@ type Layout = readonly [name: InstanceLayout, prefix: string];
  * This application's service instance, which `RosterClient.register` returns. It is an EventEmitter that emits
  * `written` whenever the instance has been stored, and `problem` with an error if that fails.
  */
-export class Registration extends KeptKeys {
+export class Registration extends ManagedKeys {
   /** The service name that was passed to `register`. */
   readonly name: string;
   /** The instance ID, which is unique within the service. */
@@ -108,8 +108,8 @@ export class Registration extends KeptKeys {
   #details: Pick<InstanceDefinition, 'tags' | 'attrs'>;
   #state: ServiceState = 'up';
   readonly #client: KeyCalls;
-  readonly #marker: OwnMarker | undefined;
-  #reads: KeptKey | undefined;
+  readonly #marker: InstanceMarker | undefined;
+  #readsRecord: KeptKey | undefined;
   #hasClaimedAddress = false;
 
   constructor(client: KeyCalls, name: string, options: RegisterOptions) {
@@ -132,21 +132,24 @@ export class Registration extends KeptKeys {
     this.#options = options;
     this.#layouts = layouts.map(parseLayout);
     this.#details = mergeDetails(options);
-    this.#marker = options.hold === true ? new OwnMarker(client, `${name}/${this.id}`) : undefined;
+    this.#marker = options.hold === true ? new InstanceMarker(client, `${name}/${this.id}`) : undefined;
   }
 
   override async start(): Promise<this> {
     await super.start();
     const { reads = [], ttlSeconds = KEEP_TTL_SECONDS, signal } = this.#options;
     if (reads.length > 0) {
-      this.#reads = keepReads(this.#client, this.name, this.id, reads, { ttlSeconds, ...(signal && { signal }) });
+      this.#readsRecord = maintainReadsRecord(this.#client, this.name, this.id, reads, {
+        ttlSeconds,
+        ...(signal && { signal }),
+      });
     }
     return this;
   }
 
   /** Deregisters the instance and stops renewing its lease. */
   override async close(): Promise<void> {
-    await Promise.all([super.close(), this.#reads?.close()]);
+    await Promise.all([super.close(), this.#readsRecord?.close()]);
   }
 
   /** The `ip:port` at which clients reach this instance. */
@@ -159,7 +162,7 @@ export class Registration extends KeptKeys {
    * which case they are written on recovery.
    */
   async update(details: InstanceDetails): Promise<void> {
-    checkDetails('update', details);
+    checkDetailOptions('update', details);
     this.#details = mergeDetails(details, this.#details);
     return this.written();
   }
@@ -177,7 +180,7 @@ export class Registration extends KeptKeys {
     const service = this.#buildDefinition();
     return new Map(
       this.#layouts.map(([layout, prefix]) => {
-        const value = writeInstance(layout, service);
+        const value = serializeInstance(layout, service);
         return [formatInstanceKey(prefix, service), value === undefined ? undefined : encodeValue(value)];
       }),
     );

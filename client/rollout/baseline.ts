@@ -27,11 +27,11 @@ export async function loadBaseline(
   const values = new Map<ByteString, ByteString>();
   for (const range of Object.keys(change.stamps)) {
     const exact =
-      (await readExact(client, range, change, 0, options)) ??
-      (await readExact(client, range, change, change.revision, options)) ??
+      (await readValuesFromHistory(client, range, change, 0, options)) ??
+      (await readValuesFromHistory(client, range, change, change.revision, options)) ??
       // A baseline often predates the retained history, but the change that replaced it is recent.
-      (await readExact(client, range, change, await findOldestRevision(client, range, options), options));
-    const pairs = exact ?? (await readReleased(client, range, change, options));
+      (await readValuesFromHistory(client, range, change, await findOldestRevision(client, range, options), options));
+    const pairs = exact ?? (await readValuesFromRelease(client, range, change, options));
     if (pairs === undefined) return undefined;
     for (const [key, value] of pairs) values.set(key, value);
   }
@@ -55,7 +55,7 @@ async function findOldestRevision(client: EtcdClient, range: string, options: Ca
   return 0;
 }
 
-async function readExact(
+async function readValuesFromHistory(
   client: EtcdClient,
   range: string,
   change: Change,
@@ -73,7 +73,7 @@ async function readExact(
   }
 }
 
-async function readReleased(
+async function readValuesFromRelease(
   client: EtcdClient,
   range: string,
   change: Change,

@@ -47,12 +47,12 @@ export class Coordinator {
   readonly #lease: TurnLease;
   #turn: Turn | undefined;
   /** The desired values, if the store is known to have newer ones. */
-  #outdated: Values | undefined;
+  #outdatedValues: Values | undefined;
   /** This instance's local inputs at the time it learned of each halt, by halt ID. */
   #localInputs = new Map<string, string | undefined>();
   /** The last halt cleared by an edit on this host. Hosts that have not received the edit yet will record it again. */
-  #editedHalt: string | undefined;
-  #stopped: BlockingHalt | undefined;
+  #locallyClearedHaltId: string | undefined;
+  #blockingHalt: BlockingHalt | undefined;
 
   constructor(client: EtcdClient, store: GroupStore, instance: CoordinatedInstance) {
     this.#client = client;
@@ -65,12 +65,12 @@ export class Coordinator {
   async reconcile(group: GroupSnapshot, options: CallOptions): Promise<WakeCondition | undefined> {
     try {
       const hasChanged =
-        (await this.#keepHalt(group, options)) ||
+        (await this.#restoreHalt(group, options)) ||
         (await this.sweep(group, this.#instance.getState().wanted.change, options)) ||
         (await this.#recordFailure(group, options)) ||
-        (await this.#recordBaseline(this.#withoutEditedHalt(group), options)) ||
+        (await this.#recordBaseline(this.#withoutLocallyClearedHalt(group), options)) ||
         (await this.#recordTurn(group, options));
-      return hasChanged ? undefined : await this.#move(this.#withoutEditedHalt(group), options);
+      return hasChanged ? undefined : await this.#runNextAction(this.#withoutLocallyClearedHalt(group), options);
     } catch (error) {
       if (hasCode(error, 'LeaseNotFound')) this.#lease.abandon();
       throw error;
@@ -110,7 +110,7 @@ export class Coordinator {
       while (this.#instance.getState().failure?.halt === 'pending') {
         await this.#recordFailure(await this.#store.read(undefined, options), options);
       }
-      if (this.#lease.exists || this.#turn !== undefined) await this.#release(options);
+      if (this.#lease.exists || this.#turn !== undefined) await this.#releaseTurn(options);
     } finally {
       this.#lease.abandon();
     }
@@ -124,19 +124,23 @@ export class Coordinator {
   ): Promise<boolean> {
     // Hosts may have different templates, so a template counts as a newer change only if it is known to have changed.
     const previous = halt.instance === this.#instance.name ? halt.change.local : this.#localInputs.get(halt.id);
-    if (wanted !== undefined && ![halt.change.local, previous].includes(wanted.local) && this.#editedHalt !== halt.id) {
-      this.#editedHalt = halt.id;
+    if (
+      wanted !== undefined &&
+      ![halt.change.local, previous].includes(wanted.local) &&
+      this.#locallyClearedHaltId !== halt.id
+    ) {
+      this.#locallyClearedHaltId = halt.id;
       return true;
     }
     return group.resumedHaltIds?.includes(halt.id) || isSuperseded(this.#client, halt.change, options);
   }
 
   /** A host that has received a template fix need not wait for the other hosts to receive it. */
-  #withoutEditedHalt(group: GroupSnapshot): GroupSnapshot {
+  #withoutLocallyClearedHalt(group: GroupSnapshot): GroupSnapshot {
     const local = this.#instance.getState().wanted.change?.local;
     return {
       ...group,
-      halts: group.halts.filter(({ id, change }) => id !== this.#editedHalt || change.local === local),
+      halts: group.halts.filter(({ id, change }) => id !== this.#locallyClearedHaltId || change.local === local),
     };
   }
 
@@ -144,13 +148,13 @@ export class Coordinator {
    * Re-records a halt that was cleared even though the values are unchanged, for example after a secret is
    * re-encrypted.
    */
-  async #keepHalt(group: GroupSnapshot, options: CallOptions): Promise<boolean> {
+  async #restoreHalt(group: GroupSnapshot, options: CallOptions): Promise<boolean> {
     const state = this.#instance.getState();
     const { change } = state.wanted;
-    this.#stopped = trackBlockingHalt(this.#stopped, state, group, group.resumedHaltIds);
-    if (this.#stopped === undefined || change === undefined) return false;
+    this.#blockingHalt = trackBlockingHalt(this.#blockingHalt, state, group, group.resumedHaltIds);
+    if (this.#blockingHalt === undefined || change === undefined) return false;
     if (!(await this.#needsHalt(change, group, options))) return false;
-    await this.#store.putHalt({ ...this.#stopped.halt, change }, group, options);
+    await this.#store.putHalt({ ...this.#blockingHalt.halt, change }, group, options);
     return true;
   }
 
@@ -164,7 +168,7 @@ export class Coordinator {
     if (failure === undefined || failure.halt === 'none') return false;
     const { change } = failure.values;
     if (failure.halt === 'recorded') {
-      if (findHalt(group, change) === undefined && this.#stopped === undefined)
+      if (findHalt(group, change) === undefined && this.#blockingHalt === undefined)
         this.#instance.dispatch({ kind: 'halt-lifted' });
       return false;
     }
@@ -196,7 +200,7 @@ export class Coordinator {
     if (!holdsTurn(state)) {
       if (!group.isTurnStored) return false;
       // A pending failure or success must be recorded first, which the next pass does.
-      if (state.failure?.halt !== 'pending' && !state.hasPassed) await this.#release(options);
+      if (state.failure?.halt !== 'pending' && !state.hasPassed) await this.#releaseTurn(options);
       return true;
     }
     const change = state.failure?.values.change ?? state.target.change;
@@ -204,23 +208,23 @@ export class Coordinator {
     if (this.#turn === undefined) return false;
     const lease = await this.#lease.acquire(options);
     if (group.isTurnStored && group.turnLease === lease.id) return false;
-    await this.#store.keepTurn(this.#turn, lease.id, options);
+    await this.#store.recordActiveTurn(this.#turn, lease.id, options);
     return true;
   }
 
-  async #move(group: GroupSnapshot, options: CallOptions): Promise<WakeCondition | undefined> {
+  async #runNextAction(group: GroupSnapshot, options: CallOptions): Promise<WakeCondition | undefined> {
     const state = this.#instance.getState();
     const { change } = state.wanted;
     const move = decideAction(state, group, performance.now());
-    if (change !== undefined && state.wanted !== this.#outdated) {
-      if (move.kind === 'queue') return this.#queue(change, group, options);
+    if (change !== undefined && state.wanted !== this.#outdatedValues) {
+      if (move.kind === 'queue') return this.#queueForTurn(change, group, options);
       if (move.kind !== 'stay') return this.#restart(move.kind, state, group, options);
     }
-    if (!holdsTurn(state) && (group.ticket !== undefined || this.#lease.exists)) await this.#release(options);
+    if (!holdsTurn(state) && (group.ticket !== undefined || this.#lease.exists)) await this.#releaseTurn(options);
     return { untilMs: move.kind === 'stay' ? move.untilMs : undefined };
   }
 
-  async #queue(change: Change, group: GroupSnapshot, options: CallOptions): Promise<WakeCondition | undefined> {
+  async #queueForTurn(change: Change, group: GroupSnapshot, options: CallOptions): Promise<WakeCondition | undefined> {
     const state = this.#instance.getState();
     const lease = await this.#lease.acquire(options);
     if (group.ticket?.lease !== lease.id) {
@@ -244,7 +248,7 @@ export class Coordinator {
     const change = wanted.change!;
     // A lagging instance must not run a bad change whose halt was cleared by a newer change.
     if (!matchesStamps(change.stamps, await readStamps(this.#client, Object.keys(change.stamps), 0, options))) {
-      this.#outdated = wanted;
+      this.#outdatedValues = wanted;
       return;
     }
     const turn = this.#createTurn(change);
@@ -263,7 +267,7 @@ export class Coordinator {
     return { id: randomUUID(), instance: this.#instance.name, change, previous };
   }
 
-  async #release(options: CallOptions): Promise<void> {
+  async #releaseTurn(options: CallOptions): Promise<void> {
     await this.#store.leave(options);
     this.#turn = undefined;
     await this.#lease.release(options);

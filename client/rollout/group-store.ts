@@ -19,7 +19,7 @@ import {
   type Halt,
   parseBaseline,
   parseHalt,
-  parseResumed,
+  parseResumedHalts,
   parseTurn,
   SECTIONS,
   type Section,
@@ -48,7 +48,7 @@ export interface AbandonedTurn {
   readonly turn: Turn | undefined;
 }
 
-const COUNT = { count_only: true } as const;
+const COUNT_ONLY = { count_only: true } as const;
 /** A small sample of records is enough to identify the change that is rolling out. */
 const SAMPLE_SIZE = 8;
 
@@ -78,17 +78,19 @@ export class GroupStore {
 
   /** The ranges that the instance at the head of the queue watches. */
   get headRanges(): KeyRange[] {
-    return [this.#turnsRange, this.#range('unhealthy')];
+    return [this.#turnsRange, this.#getSectionRange('unhealthy')];
   }
 
   /** `member` is the last segment of this instance's member key, if it has written one. */
   async read(member: string | undefined, options: CallOptions): Promise<GroupSnapshot> {
     const success = [
-      ...(['members', 'unhealthy', 'held', 'alive'] as const).map((section) => get(this.#range(section), COUNT)),
-      ...(['members', 'unhealthy'] as const).map((section) => get(this.#key(section, member ?? this.#id), COUNT)),
+      ...(['members', 'unhealthy', 'held', 'alive'] as const).map((section) =>
+        get(this.#getSectionRange(section), COUNT_ONLY),
+      ),
+      ...(['members', 'unhealthy'] as const).map((section) => get(this.#key(section, member ?? this.#id), COUNT_ONLY)),
       ...(['queue', 'held', 'alive'] as const).map((section) => get(this.#key(section), { keys_only: true })),
-      get(this.#range('halts')),
-      get(this.#range('baselines')),
+      get(this.#getSectionRange('halts')),
+      get(this.#getSectionRange('baselines')),
       ...(this.#resumeKey === undefined ? [] : [get(this.#resumeKey)]),
     ];
     const response = await this.#client.txn({ success }, options).catch(async (error: unknown) => {
@@ -110,7 +112,7 @@ export class GroupStore {
       revision: response.header!.revision,
       members: members - ownMember,
       unhealthy: unhealthy - ownUnhealthy,
-      turns: held - ownHeld.length,
+      turnCount: held - ownHeld.length,
       hasAbandonedTurns: held - ownHeld.length > alive - ownAlive.length,
       halts: halts.flatMap((stored) => {
         const halt = parseHalt(decodeText(stored.value));
@@ -118,7 +120,7 @@ export class GroupStore {
       }),
       baselines: new Map(baselines.flatMap(toBaselineEntry)),
       resumedHaltIds:
-        this.#resumeKey === undefined ? undefined : resume.flatMap(({ value }) => parseResumed(decodeText(value))),
+        this.#resumeKey === undefined ? undefined : resume.flatMap(({ value }) => parseResumedHalts(decodeText(value))),
       ticket: ticket[0],
       isTurnStored: ownHeld.length > 0,
       turnLease: ownAlive[0]?.lease,
@@ -128,7 +130,7 @@ export class GroupStore {
   /** Whether another instance is waiting for `change`, restarting with it, or has failed with it. */
   async isRollingOut(change: Change, options: CallOptions): Promise<boolean> {
     const success = (['queue', 'held', 'halts'] as const).map((section) =>
-      get(this.#range(section), { limit: SAMPLE_SIZE }),
+      get(this.#getSectionRange(section), { limit: SAMPLE_SIZE }),
     );
     const { responses } = await this.#client.txn({ success }, options);
     return responses
@@ -146,7 +148,7 @@ export class GroupStore {
   /** Finds the ticket immediately ahead of this instance's ticket, at the snapshot's revision or later. */
   async findPredecessor(ticket: KeyValue, options: CallOptions): Promise<KeyValue | undefined> {
     const order = { sort_target: SortTarget.values.CREATE, sort_order: SortOrder.values.DESCEND };
-    const request = { ...this.#range('queue'), ...order, max_create_revision: ticket.create_revision - 1 };
+    const request = { ...this.#getSectionRange('queue'), ...order, max_create_revision: ticket.create_revision - 1 };
     const [found] = (await this.#client.range({ ...request, limit: 1, keys_only: true }, options)).kvs;
     if (found === undefined || found.lease !== 0n) return found;
     // A ticket without a lease, as found in a copied store, would block the queue forever.
@@ -162,7 +164,7 @@ export class GroupStore {
   }
 
   /** Records a restart that is already in progress. */
-  async keepTurn(turn: Turn, lease: bigint, options: CallOptions): Promise<void> {
+  async recordActiveTurn(turn: Turn, lease: bigint, options: CallOptions): Promise<void> {
     await this.#commit([], [del(this.#key('queue')), ...this.#buildTurnWrites(turn, lease)], options);
   }
 
@@ -176,7 +178,7 @@ export class GroupStore {
   }
 
   async listAbandonedTurns(options: CallOptions): Promise<AbandonedTurn[]> {
-    const success = [get(this.#range('held')), get(this.#range('alive'), { keys_only: true })];
+    const success = [get(this.#getSectionRange('held')), get(this.#getSectionRange('alive'), { keys_only: true })];
     const [held = [], alive = []] = (await this.#client.txn({ success }, options)).responses.map(
       ({ response_range }) => response_range!.kvs,
     );
@@ -236,7 +238,7 @@ export class GroupStore {
     return prefixRange(`${this.#root}turns/`);
   }
 
-  #range(section: Section): KeyRange {
+  #getSectionRange(section: Section): KeyRange {
     return prefixRange(this.#root + SECTIONS[section]);
   }
 

@@ -18,11 +18,11 @@ export interface Offer<T> {
   readonly origin: Origin | undefined;
 }
 
-export interface PacedValues<T> extends Values {
+export interface RolloutValues<T> extends Values {
   readonly payload: T;
 }
 
-export const toValues = <T>({ id, payload }: Offer<T>, change?: Change): PacedValues<T> => ({ id, payload, change });
+export const toValues = <T>({ id, payload }: Offer<T>, change?: Change): RolloutValues<T> => ({ id, payload, change });
 
 /** `ranges` are the ranges that the application reads; see {@link Stamps}. */
 export async function readChange(

@@ -7,7 +7,7 @@ import { isTransient } from '../../core/errors.ts';
 import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 import { Backoff, sleep, withChildSignal, withTimeout } from '../../lib/host/wait.ts';
 import { formatTrack, isSameChange } from '../../model/rollouts/change.ts';
-import { decideStart, describeState, findHalt, type StoredHalt } from '../../model/rollouts/decisions.ts';
+import { decideStart, findHalt, type StoredHalt, toMemberState } from '../../model/rollouts/decisions.ts';
 import {
   createInstance,
   type Exit,
@@ -16,7 +16,7 @@ import {
   type InstanceEvent,
   type InstanceState,
   isStable,
-  step,
+  transition,
 } from '../../model/rollouts/instance.ts';
 import type { RolloutPolicy } from '../../model/rollouts/policy.ts';
 import { formatGroupPrefix, type GroupName, type MemberState } from '../../model/rollouts/records.ts';
@@ -28,7 +28,7 @@ import { type BaselineValues, loadBaseline } from './baseline.ts';
 import { Coordinator, type WakeCondition } from './coordinator.ts';
 import { type GroupSnapshot, GroupStore } from './group-store.ts';
 import { Membership } from './membership.ts';
-import { type Offer, type PacedValues, readChange, toValues } from './offer.ts';
+import { type Offer, type RolloutValues, readChange, toValues } from './offer.ts';
 import { TURN_TTL_SECONDS } from './turn-lease.ts';
 
 /** Maximum time that the store can delay startup. */
@@ -65,7 +65,7 @@ export interface StartOptions<T> {
   loadFallback(baseline: BaselineValues | undefined): Promise<Fallback<T> | undefined>;
 }
 
-type State<T> = InstanceState<PacedValues<T>>;
+type State<T> = InstanceState<RolloutValues<T>>;
 
 export class Rollout<T> {
   readonly #client: EtcdClient;
@@ -77,15 +77,15 @@ export class Rollout<T> {
   readonly #membership: Membership;
   readonly #tracker = new FreshnessTracker();
   readonly #stop = new AbortController();
-  #wake = new AbortController();
+  #wakeController = new AbortController();
   #state: State<T> | undefined;
   #halts: readonly StoredHalt[] = [];
   /** The latest offer, until its stamps are read. */
-  #unstamped: Offer<T> | undefined;
+  #unstampedOffer: Offer<T> | undefined;
   #offeredMs = Number.NEGATIVE_INFINITY;
   #timer: NodeJS.Timeout | undefined;
   #lastWarning: string | undefined;
-  #running: Promise<void> | undefined;
+  #runLoop: Promise<void> | undefined;
   #closed: Promise<void> | undefined;
 
   constructor(client: EtcdClient, options: RolloutOptions) {
@@ -102,7 +102,7 @@ export class Rollout<T> {
       log,
       getState: () => this.state,
       dispatch: (event) => this.#dispatch(event),
-      wake: () => this.#wake.abort(),
+      wake: () => this.#wakeController.abort(),
     });
   }
 
@@ -116,7 +116,7 @@ export class Rollout<T> {
   }
 
   get status(): MemberState {
-    return describeState(this.state, { halts: this.#halts });
+    return toMemberState(this.state, { halts: this.#halts });
   }
 
   /** The halt that blocks the desired values, if any. */
@@ -135,18 +135,18 @@ export class Rollout<T> {
     );
     const wanted = chosen?.wanted ?? toValues(newest);
     const target = options.running === undefined ? (chosen?.target ?? wanted) : toValues(options.running);
-    if (wanted.change === undefined) this.#unstamped ??= newest;
+    if (wanted.change === undefined) this.#unstampedOffer ??= newest;
     this.#state = createInstance(wanted, target.id === wanted.id ? wanted : target, performance.now());
     if (this.#stop.signal.aborted) return;
     this.#publish();
-    this.#running = this.#run(this.#stop.signal);
+    this.#runLoop = this.#run(this.#stop.signal);
   }
 
   /** Must be called after every configuration read, even if the values are unchanged. */
   offer(offer: Offer<T>): void {
-    this.#unstamped = offer;
+    this.#unstampedOffer = offer;
     this.#offeredMs = performance.now();
-    this.#wake.abort();
+    this.#wakeController.abort();
   }
 
   /** Makes `offer` the target without taking a turn. Use this when the application has already exited. */
@@ -173,8 +173,8 @@ export class Rollout<T> {
     const exitedId = this.state.target.id;
     const isRollingOut = await this.#isRollingOut();
     const isHalted = this.halt !== undefined;
-    if (this.#unstamped !== undefined && this.#unstamped.id !== this.state.wanted.id)
-      this.#dispatch({ kind: 'offer', values: toValues(this.#unstamped) });
+    if (this.#unstampedOffer !== undefined && this.#unstampedOffer.id !== this.state.wanted.id)
+      this.#dispatch({ kind: 'offer', values: toValues(this.#unstampedOffer) });
     this.#dispatch({ kind: 'exited', ...exit, isRollingOut, isHalted });
     const { startedMs, target, wanted } = this.state;
     if (
@@ -244,29 +244,29 @@ export class Rollout<T> {
         this.#warn(error);
         if (isDenied && this.state.wanted.id !== this.state.target.id) this.#dispatch({ kind: 'bypass' });
         // The next offer checks the permission again.
-        await sleep(isDenied ? Number.POSITIVE_INFINITY : backoff.next(), this.#wake.signal);
+        await sleep(isDenied ? Number.POSITIVE_INFINITY : backoff.next(), this.#wakeController.signal);
       }
     }
   }
 
   async #runPass(call: CallOptions): Promise<void> {
     const wake = new AbortController();
-    this.#wake = wake;
+    this.#wakeController = wake;
     await this.#stampOffer(call);
     const group = await this.#store.read(this.#membership.keyName, call);
-    this.#noteHalts(group.halts);
+    this.#recordHalts(group.halts);
     const wait = await this.#coordinator.reconcile(group, call);
     if (wait !== undefined && !wake.signal.aborted)
       await withChildSignal(wake.signal, (signal) => this.#waitUntilDue(group, wait, signal));
   }
 
   async #stampOffer(call: CallOptions): Promise<void> {
-    const offer = this.#unstamped;
+    const offer = this.#unstampedOffer;
     if (offer === undefined) return;
     const change = offer.origin && (await readChange(this.#client, this.#ranges, offer.origin, call));
     // `force` may have replaced this offer with a newer one.
-    if (this.#unstamped !== offer) return this.#stampOffer(call);
-    this.#unstamped = undefined;
+    if (this.#unstampedOffer !== offer) return this.#stampOffer(call);
+    this.#unstampedOffer = undefined;
     const known = this.state.wanted.change;
     // A later revision of the same keys would make an idle instance replace the baseline.
     const isSame = change !== undefined && known !== undefined && isSameChange(known, change);
@@ -278,7 +278,7 @@ export class Rollout<T> {
   }
 
   async #waitUntilDue(
-    { revision, turns }: GroupSnapshot,
+    { revision, turnCount: turns }: GroupSnapshot,
     { ranges, untilMs }: WakeCondition,
     signal: AbortSignal,
   ): Promise<void> {
@@ -293,10 +293,10 @@ export class Rollout<T> {
     ]);
   }
 
-  #dispatch(event: InstanceEvent<PacedValues<T>>, shouldWake = true): void {
+  #dispatch(event: InstanceEvent<RolloutValues<T>>, shouldWake = true): void {
     const previous = this.state;
     const { policy, log, onRestart } = this.#options;
-    const state = step(previous, event, policy, performance.now());
+    const state = transition(previous, event, policy, performance.now());
     this.#state = state;
     if (this.#stop.signal.aborted) return;
     this.#scheduleTick();
@@ -304,7 +304,7 @@ export class Rollout<T> {
     const { failure } = state;
     if (failure !== undefined && failure.reason !== previous.failure?.reason)
       log.error(this.#name, `this instance ${failure.reason}`);
-    if (shouldWake && event.kind !== 'started') this.#wake.abort();
+    if (shouldWake && event.kind !== 'started') this.#wakeController.abort();
     this.#publish();
     if (state.startedMs === undefined && (previous.startedMs !== undefined || previous.target.id !== state.target.id))
       onRestart();
@@ -317,7 +317,7 @@ export class Rollout<T> {
     this.#timer = setTimeout(() => this.#dispatch({ kind: 'tick' }), Math.ceil(dueMs - performance.now()));
   }
 
-  #noteHalts(halts: readonly StoredHalt[]): void {
+  #recordHalts(halts: readonly StoredHalt[]): void {
     const { log } = this.#options;
     for (const { id, instance, reason } of halts) {
       if (!this.#halts.some((known) => known.id === id))
@@ -366,11 +366,11 @@ export class Rollout<T> {
 
   async #leave(): Promise<void> {
     this.#stop.abort();
-    this.#wake.abort();
+    this.#wakeController.abort();
     clearTimeout(this.#timer);
     this.#tracker.close();
-    await this.#running;
-    if (this.#running === undefined) return;
+    await this.#runLoop;
+    if (this.#runLoop === undefined) return;
     const left = this.#coordinator.leave({ timeoutMs: CALL_TIMEOUT_MS }).catch(() => {
       // The leases will expire on their own.
     });

@@ -14,7 +14,7 @@ import { get } from '../kv/txn.ts';
 type Client = Pick<EtcdClient, 'range' | 'txn'>;
 
 const BATCH_RANGES_MAX = 100;
-const LATEST = {
+const LATEST_KEY_QUERY = {
   limit: 1,
   keys_only: true,
   sort_target: SortTarget.values.MOD,
@@ -38,7 +38,7 @@ export async function readStamps(
     const stamps: [string, Stamp][] = [];
     for (const batch of splitIntoBatches(targets, BATCH_RANGES_MAX, ({ key }) => key.length)) {
       const { responses } = await client.txn(
-        { success: batch.map((target) => get(target, { ...LATEST, revision })) },
+        { success: batch.map((target) => get(target, { ...LATEST_KEY_QUERY, revision })) },
         options,
       );
       for (const [index, { name }] of batch.entries()) {

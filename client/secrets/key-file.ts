@@ -74,7 +74,7 @@ export async function addSecretKey(file: string, name: string): Promise<void> {
   const text = SecretKeys.withNewKey(existing === undefined ? '' : await readKeyFile(file), file, name);
   try {
     if (existing === undefined) await replaceFile(file, text);
-    else await replaceFile(await realpath(file), text, { prepare: (handle) => keepOwner(handle, existing) });
+    else await replaceFile(await realpath(file), text, { prepare: (handle) => preserveOwnership(handle, existing) });
   } catch (error) {
     throw keyFileWriteError(file, error as Error);
   }
@@ -84,7 +84,7 @@ const keyFileWriteError = (file: string, { message }: Error): Error =>
   otherError(GrpcStatus.FAILED_PRECONDITION, `cannot write the key file ${file}: ${message}`);
 
 /** The service must still be able to read the file, as its owner or through its group, after root has added a key. */
-async function keepOwner(handle: FileHandle, { uid, gid, mode }: Stats): Promise<void> {
+async function preserveOwnership(handle: FileHandle, { uid, gid, mode }: Stats): Promise<void> {
   if (process.geteuid?.() !== 0) return;
   await handle.chown(uid, gid);
   await handle.chmod(0o600 | (mode & GROUP_READ));

@@ -17,7 +17,7 @@ const RETRY_DELAY_MS_MIN = 50;
 /** Maximum number of endpoints, well above the size of any cluster. */
 export const ENDPOINTS_MAX = 64;
 
-class Race {
+class ConnectionRace {
   winner: Endpoint | undefined;
   readonly #finished = new AbortController();
 
@@ -37,9 +37,9 @@ export class EndpointSet {
   readonly #createEndpoint: (name: string) => Endpoint;
   /** The credentials, shared by all endpoints. */
   readonly login: Login;
-  #current = 0;
+  #currentIndex = 0;
   /** A slow connection attempt keeps running while the next endpoint is tried. */
-  #race = new Race();
+  #race = new ConnectionRace();
   #closed = false;
 
   constructor(
@@ -92,8 +92,8 @@ export class EndpointSet {
     callDeadline = Date.now() + LOGIN_MS_MAX,
   ): Promise<Endpoint> {
     const candidates = only === undefined ? this.#endpoints : [only];
-    const first = only === undefined ? this.#current : 0;
-    if (this.#race.winner !== undefined) this.#race = new Race();
+    const first = only === undefined ? this.#currentIndex : 0;
+    if (this.#race.winner !== undefined) this.#race = new ConnectionRace();
     const race = only === undefined ? this.#race : undefined;
     for (let round = 0; ; round++) {
       for (let i = 0; i < candidates.length; i++) {
@@ -104,7 +104,7 @@ export class EndpointSet {
         if (this.#closed) throw otherError(GrpcStatus.CANCELLED, 'the client is closed');
         if (signal?.aborted) throw canceledError(signal);
         if (endpoint !== undefined) {
-          if (only === undefined) this.#current = candidates.indexOf(endpoint);
+          if (only === undefined) this.#currentIndex = candidates.indexOf(endpoint);
           try {
             await this.login.ensureToken(endpoint, callDeadline, signal);
           } catch (error) {
@@ -126,7 +126,8 @@ export class EndpointSet {
 
   /** Marks `endpoint` as failed, so that the next call starts with a different endpoint. */
   markFailed(endpoint: Endpoint): void {
-    if (this.#endpoints[this.#current] === endpoint) this.#current = (this.#current + 1) % this.#endpoints.length;
+    if (this.#endpoints[this.#currentIndex] === endpoint)
+      this.#currentIndex = (this.#currentIndex + 1) % this.#endpoints.length;
   }
 
   /** Reports a failed call. If `endpoint` was unreachable, the next call starts with a different endpoint. */

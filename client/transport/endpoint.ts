@@ -64,7 +64,7 @@ export interface ConnectionOptions {
 export class Endpoint {
   readonly name: string;
   readonly #channel: Channel;
-  readonly #token: () => string | undefined;
+  readonly #getToken: () => string | undefined;
   readonly #address: Address;
   readonly #tls: TlsOptions;
   #probe: { readonly reason: string; readonly untilMs: number; readonly result: Promise<string> } | undefined;
@@ -78,7 +78,7 @@ export class Endpoint {
     this.name = name;
     this.#address = parseEndpoint(name, tls !== undefined);
     this.#tls = tls ?? {};
-    this.#token = token;
+    this.#getToken = token;
     const { host, target, secure, path } = this.#address;
     if (secure) loadSecureContext(this.#tls);
     const { keepaliveTimeMs, keepaliveTimeoutMs, sendBytesMax, receiveBytesMax, responseBudget } = connection;
@@ -194,7 +194,7 @@ export class Endpoint {
   }
 
   #buildRequest({ path }: ClientRpc, metadata: RequestMetadata, deadline: number | undefined): Request {
-    const token = this.#token();
+    const token = this.#getToken();
     return { path, metadata: token === undefined ? metadata : { ...metadata, token }, deadline };
   }
 }

@@ -32,7 +32,7 @@ export class Login {
   readonly #user: string | undefined;
   readonly #password: Credentials['password'];
   #token: string | undefined;
-  #done: boolean;
+  #isAuthenticated: boolean;
   #hasSucceeded = false;
   #pendingLogin: Promise<void> | undefined;
   /** Shared by all of the client's calls, because independent retries would multiply the load. */
@@ -43,7 +43,7 @@ export class Login {
     this.#user = user;
     this.#password = password;
     this.#token = token;
-    this.#done = user === undefined;
+    this.#isAuthenticated = user === undefined;
   }
 
   /** The token to send with calls; undefined if auth is off or there are no credentials. */
@@ -57,7 +57,7 @@ export class Login {
    */
   async ensureToken(endpoint: Endpoint, deadline: number, signal?: AbortSignal): Promise<void> {
     const started = Date.now();
-    while (!this.#done) {
+    while (!this.#isAuthenticated) {
       if (this.#pendingLogin === undefined) {
         this.#pendingLogin = this.#logIn(endpoint, deadline, signal).finally(() => {
           this.#pendingLogin = undefined;
@@ -73,17 +73,17 @@ export class Login {
   async #logIn(endpoint: Endpoint, deadline: number, signal?: AbortSignal): Promise<void> {
     const remainingMs = deadline - Date.now();
     const latestMs = performance.now() + remainingMs - Math.min(RESERVED_MS, remainingMs / 2);
-    while (!this.#done) {
+    while (!this.#isAuthenticated) {
       if (this.#overload !== undefined) {
         if (this.#overload.untilMs > latestMs) throw this.#overload.error;
         await sleep(Math.max(this.#overload.untilMs - performance.now(), 0), signal);
         this.#overload = undefined;
       }
-      await this.#attempt(endpoint, deadline, signal);
+      await this.#attemptLogin(endpoint, deadline, signal);
     }
   }
 
-  async #attempt(endpoint: Endpoint, deadline: number, signal?: AbortSignal): Promise<void> {
+  async #attemptLogin(endpoint: Endpoint, deadline: number, signal?: AbortSignal): Promise<void> {
     const started = Date.now();
     try {
       const request = { name: this.#user!, password: resolvePassword(this.#password) ?? '' };
@@ -98,7 +98,7 @@ export class Login {
       if (error.code !== 'AuthNotEnabled') throw error;
     }
     this.#backoff.reset();
-    this.#done = true;
+    this.#isAuthenticated = true;
     this.#hasSucceeded = true;
   }
 
@@ -114,17 +114,22 @@ export class Login {
    * discards the token, unless another request has already discarded or replaced it.
    */
   invalidateRejectedToken(error: unknown, sent: string | undefined): boolean {
-    if (this.#user === undefined || !(error instanceof RosterError) || !NEEDS_LOGIN.has(error.code)) return false;
+    if (this.#user === undefined || !(error instanceof RosterError) || !LOGIN_REQUIRED_CODES.has(error.code))
+      return false;
     if (sent === this.#token) {
       this.#token = undefined;
-      this.#done = false;
+      this.#isAuthenticated = false;
     }
     return true;
   }
 }
 
 /** `UserEmpty` means that a request had no token, for example because auth was off at the last login. */
-const NEEDS_LOGIN: ReadonlySet<string | undefined> = new Set(['InvalidAuthToken', 'AuthOldRevision', 'UserEmpty']);
+const LOGIN_REQUIRED_CODES: ReadonlySet<string | undefined> = new Set([
+  'InvalidAuthToken',
+  'AuthOldRevision',
+  'UserEmpty',
+]);
 
 const TRANSIENT_STATUSES: ReadonlySet<number> = new Set([
   GrpcStatus.CANCELLED,

@@ -56,9 +56,9 @@ export class Checkpoint implements WatchHistory {
   #revision: number;
   #clusterId = 0n;
   /** No key in the range was written between this revision (exclusive) and {@link revision}. */
-  #lastWrite: number;
-  /** The key that changed at `#lastWrite`. It has no fingerprint if it was deleted. */
-  #witness: { readonly key: ByteString; readonly fingerprint: Fingerprint | undefined } | undefined;
+  #lastWriteRevision: number;
+  /** The key that changed at `#lastWriteRevision`. It has no fingerprint if it was deleted. */
+  #lastChangedKey: { readonly key: ByteString; readonly fingerprint: Fingerprint | undefined } | undefined;
   #count: number | undefined;
   /** The fingerprint of every key, kept only while the range is small. */
   #fingerprints: Map<ByteString, Fingerprint> | undefined;
@@ -69,12 +69,12 @@ export class Checkpoint implements WatchHistory {
     this.range = { key: range.key, range_end: range.range_end };
     this.#isFiltered = isFiltered ?? false;
     this.#revision = revision;
-    this.#lastWrite = Math.max(revision, startRevision - 1);
+    this.#lastWriteRevision = Math.max(revision, startRevision - 1);
     if (kvs === undefined) return;
     let newest: KeyValue | undefined;
     for (const kv of kvs) if (kv.mod_revision > (newest?.mod_revision ?? 0)) newest = kv;
-    this.#lastWrite = newest?.mod_revision ?? 0;
-    this.#witness = newest && { key: newest.key, fingerprint: takeFingerprint(newest) };
+    this.#lastWriteRevision = newest?.mod_revision ?? 0;
+    this.#lastChangedKey = newest && { key: newest.key, fingerprint: takeFingerprint(newest) };
     this.#count = kvs.length;
     if (kvs.length <= COMPARED_KEYS_MAX) this.#fingerprints = new Map(kvs.map((kv) => [kv.key, takeFingerprint(kv)]));
   }
@@ -86,13 +86,13 @@ export class Checkpoint implements WatchHistory {
 
   record(revision: number, events: readonly WatchEvent[], header?: ResponseHeader): void {
     // A watch without an initial list knows nothing about the history before its first recorded revision.
-    if (this.#revision === 0) this.#lastWrite = Math.max(this.#lastWrite, revision);
+    if (this.#revision === 0) this.#lastWriteRevision = Math.max(this.#lastWriteRevision, revision);
     this.#revision = Math.max(this.#revision, revision);
     this.#clusterId ||= header?.cluster_id ?? 0n;
     const last = events.at(-1);
     if (last === undefined) return;
-    this.#lastWrite = last.kv.mod_revision;
-    this.#witness = { key: last.kv.key, fingerprint: isDeletion(last) ? undefined : takeFingerprint(last.kv) };
+    this.#lastWriteRevision = last.kv.mod_revision;
+    this.#lastChangedKey = { key: last.kv.key, fingerprint: isDeletion(last) ? undefined : takeFingerprint(last.kv) };
     if (this.#count === undefined) return;
     for (const event of events) {
       const { key, version } = event.kv;
@@ -114,7 +114,7 @@ export class Checkpoint implements WatchHistory {
     let isIntact = true;
     this.unverifiedAt = undefined;
     try {
-      isIntact = await this.#compare(read);
+      isIntact = await this.#matchesStore(read);
     } catch (error) {
       if (!(error instanceof RosterError) || !(error.code === 'FutureRev' || error.code === 'Compacted')) throw error;
       const current = (await read({ key: this.range.key, count_only: true })).header?.revision ?? 0;
@@ -128,35 +128,35 @@ export class Checkpoint implements WatchHistory {
   }
 
   /** A restore preserves a prefix of the history, so one matching change implies that all earlier changes match too. */
-  async #compare(read: RangeReader): Promise<boolean> {
+  async #matchesStore(read: RangeReader): Promise<boolean> {
     const revision = this.#revision;
     const all = this.#fingerprints;
     if (all !== undefined && sumBytes(all.values()) <= COMPARED_BYTES_MAX) {
       const { kvs } = await read({ ...this.range, revision, limit: all.size + 1 });
-      return kvs.length === all.size && kvs.every((kv) => matches(kv, all.get(kv.key)));
+      return kvs.length === all.size && kvs.every((kv) => matchesFingerprint(kv, all.get(kv.key)));
     }
-    if (!(await this.#hasWitness(read))) return false;
-    if (this.#lastWrite >= revision || this.#isFiltered) return true;
+    if (!(await this.#matchesLastChange(read))) return false;
+    if (this.#lastWriteRevision >= revision || this.#isFiltered) return true;
     // Only a range that has been quiet since its last change needs this scan. It transfers at most one key.
-    const since = { revision, min_mod_revision: this.#lastWrite + 1, keys_only: true, limit: 1 };
+    const since = { revision, min_mod_revision: this.#lastWriteRevision + 1, keys_only: true, limit: 1 };
     const { kvs, count } = await read({ ...this.range, ...since });
     return kvs.length === 0 && count === (this.#count ?? count);
   }
 
-  async #hasWitness(read: RangeReader): Promise<boolean> {
-    const revision = this.#isFiltered && this.#witness !== undefined ? this.#lastWrite : this.#revision;
-    if (this.#witness === undefined) {
+  async #matchesLastChange(read: RangeReader): Promise<boolean> {
+    const revision = this.#isFiltered && this.#lastChangedKey !== undefined ? this.#lastWriteRevision : this.#revision;
+    if (this.#lastChangedKey === undefined) {
       // Fails if the store has not reached the revision.
       await read({ key: this.range.key, revision, count_only: true });
       return true;
     }
-    const { key, fingerprint } = this.#witness;
+    const { key, fingerprint } = this.#lastChangedKey;
     const [found] = (await read({ key, revision })).kvs;
-    if (fingerprint !== undefined) return found !== undefined && matches(found, fingerprint);
+    if (fingerprint !== undefined) return found !== undefined && matchesFingerprint(found, fingerprint);
     if (found !== undefined) return false;
     try {
       // A transaction cannot both write and delete a key, so a deleted key must have existed one revision earlier.
-      return (await read({ key, revision: this.#lastWrite - 1, count_only: true })).count === 1;
+      return (await read({ key, revision: this.#lastWriteRevision - 1, count_only: true })).count === 1;
     } catch (error) {
       if (error instanceof RosterError && error.code === 'Compacted') return true;
       throw error;
@@ -173,7 +173,7 @@ function takeFingerprint({ mod_revision, lease, value }: KeyValue): Fingerprint 
   return { revision: mod_revision, lease, bytes: value.length, checksum: crc32(hashed) };
 }
 
-function matches(kv: KeyValue, seen: Fingerprint | undefined): boolean {
+function matchesFingerprint(kv: KeyValue, seen: Fingerprint | undefined): boolean {
   if (seen?.revision !== kv.mod_revision) return false;
   const { lease, bytes, checksum } = takeFingerprint(kv);
   // If the key was listed without its value, only the revision can be compared.

@@ -33,7 +33,7 @@ export interface HeartbeatHost {
   readRevision(key: ByteString, options: CallOptions): Promise<number>;
   /** The highest revision that the stream has reported; 0 if it reports none. */
   readonly revision: number;
-  readonly isAwaitingAnswer: boolean;
+  readonly isAwaitingResponse: boolean;
   /** The number of responses so far. */
   readonly responseCount: number;
   /** Resolves when the stream responds to a request for `key`, or when `signal` aborts. */
@@ -48,13 +48,13 @@ export class Heartbeat {
   readonly #signal: AbortSignal;
   readonly #backoff = new Backoff(100, 2_000);
   /** Watches that every heartbeat checks individually. */
-  readonly #ungrouped = new Set<Watch>();
+  readonly #ungroupedWatches = new Set<Watch>();
   /** Idle watches, which are checked individually only when a heartbeat fails. The sets are never empty. */
-  readonly #grouped = new Map<HeartbeatGroup, Set<Watch>>();
+  readonly #groupedWatches = new Map<HeartbeatGroup, Set<Watch>>();
   /** Watches added after the latest heartbeat began, which it therefore cannot confirm. */
-  readonly #added = new Set<Watch>();
-  readonly #beats = new ScheduledTask(() => this.#beat(), { unref: true });
-  #isBeating = false;
+  readonly #newWatches = new Set<Watch>();
+  readonly #heartbeatTask = new ScheduledTask(() => this.#runHeartbeat(), { unref: true });
+  #isHeartbeatRunning = false;
   /** The shortest delay requested by watches added during the current heartbeat. */
   #deferredMs = Number.POSITIVE_INFINITY;
   #failures = 0;
@@ -64,59 +64,59 @@ export class Heartbeat {
   constructor(host: HeartbeatHost, signal: AbortSignal) {
     this.#host = host;
     this.#signal = signal;
-    signal.addEventListener('abort', () => void this.#beats.close());
+    signal.addEventListener('abort', () => void this.#heartbeatTask.close());
   }
 
   /** Must be called when a watch that needs confirmations is created on the stream. */
   add(watch: Watch): void {
-    this.#ungrouped.add(watch);
-    this.#added.add(watch);
+    this.#ungroupedWatches.add(watch);
+    this.#newWatches.add(watch);
     this.#schedule(watch.isConfirmed ? watch.heartbeatIntervalMs : RESUME_DELAY_MS);
   }
 
   /** Must be called when a watch leaves the stream. */
   delete(watch: Watch): void {
     this.ungroup(watch);
-    this.#ungrouped.delete(watch);
-    this.#added.delete(watch);
+    this.#ungroupedWatches.delete(watch);
+    this.#newWatches.delete(watch);
   }
 
   /** Must be called when a watch receives events, because it may be lagging. */
   ungroup(watch: Watch): void {
     const group = watch.heartbeat?.group;
-    const members = group && this.#grouped.get(group);
+    const members = group && this.#groupedWatches.get(group);
     if (group === undefined || !members?.delete(watch)) return;
-    if (members.size === 0) this.#grouped.delete(group);
-    this.#ungrouped.add(watch);
+    if (members.size === 0) this.#groupedWatches.delete(group);
+    this.#ungroupedWatches.add(watch);
     watch.heartbeat?.onGrouped?.(false);
   }
 
   #groupIfIdle(watch: Watch): void {
     const group = watch.heartbeat?.group;
-    if (group === undefined || !watch.isIdleSince(this.#sample) || !this.#ungrouped.delete(watch)) return;
-    this.#grouped.set(group, (this.#grouped.get(group) ?? new Set<Watch>()).add(watch));
+    if (group === undefined || !watch.isIdleSince(this.#sample) || !this.#ungroupedWatches.delete(watch)) return;
+    this.#groupedWatches.set(group, (this.#groupedWatches.get(group) ?? new Set<Watch>()).add(watch));
     watch.heartbeat?.onGrouped?.(true);
   }
 
   #schedule(delayMs: number): void {
-    if (this.#isBeating) this.#deferredMs = Math.min(this.#deferredMs, delayMs);
-    else if (!this.#signal.aborted) this.#beats.runIn(delayMs);
+    if (this.#isHeartbeatRunning) this.#deferredMs = Math.min(this.#deferredMs, delayMs);
+    else if (!this.#signal.aborted) this.#heartbeatTask.runIn(delayMs);
   }
 
-  async #beat(): Promise<void> {
-    this.#added.clear();
-    const [someGroup = []] = this.#grouped.values();
-    const [first] = this.#ungrouped.size > 0 ? this.#ungrouped : someGroup;
+  async #runHeartbeat(): Promise<void> {
+    this.#newWatches.clear();
+    const [someGroup = []] = this.#groupedWatches.values();
+    const [first] = this.#ungroupedWatches.size > 0 ? this.#ungroupedWatches : someGroup;
     if (first === undefined) return;
-    this.#isBeating = true;
+    this.#isHeartbeatRunning = true;
     const earlier = this.#sample;
     const error = await this.#check(first.key);
     if (this.#signal.aborted) return;
     this.#failures = error === undefined ? 0 : this.#failures + 1;
     let delayMs = error === undefined ? this.#confirm(earlier) : this.#handleFailure(first, error);
-    for (const watch of this.#ungrouped) delayMs = Math.min(delayMs, watch.heartbeatIntervalMs);
-    if (this.#grouped.size > 0) delayMs = Math.min(delayMs, HEARTBEAT_INTERVAL_MS);
-    this.#isBeating = false;
+    for (const watch of this.#ungroupedWatches) delayMs = Math.min(delayMs, watch.heartbeatIntervalMs);
+    if (this.#groupedWatches.size > 0) delayMs = Math.min(delayMs, HEARTBEAT_INTERVAL_MS);
+    this.#isHeartbeatRunning = false;
     this.#schedule(Math.min(delayMs, this.#deferredMs));
     this.#deferredMs = Number.POSITIVE_INFINITY;
   }
@@ -124,12 +124,12 @@ export class Heartbeat {
   /** Returns the delay until a lagging watch should be checked again. */
   #confirm(earlier: RevisionSample): number {
     this.#backoff.reset();
-    const watches = [...this.#ungrouped].filter((watch) => !this.#added.has(watch));
+    const watches = [...this.#ungroupedWatches].filter((watch) => !this.#newWatches.has(watch));
     for (const watch of watches) {
       watch.confirm(earlier);
       this.#groupIfIdle(watch);
     }
-    for (const group of this.#grouped.keys()) group.onConfirmed();
+    for (const group of this.#groupedWatches.keys()) group.onConfirmed();
     return watches.every(({ isConfirmed }) => isConfirmed) ? Number.POSITIVE_INFINITY : RECHECK_MS;
   }
 
@@ -142,8 +142,8 @@ export class Heartbeat {
     // permitted.
     if (isDenial(error)) checked.end(error);
     else {
-      for (const members of this.#grouped.values()) for (const watch of members) this.ungroup(watch);
-      for (const watch of [...this.#ungrouped]) watch.markUnconfirmed(error);
+      for (const members of this.#groupedWatches.values()) for (const watch of members) this.ungroup(watch);
+      for (const watch of [...this.#ungroupedWatches]) watch.markUnconfirmed(error);
     }
     return error.kind === 'unreachable' ? this.#backoff.next() : Number.POSITIVE_INFINITY;
   }
@@ -164,7 +164,7 @@ export class Heartbeat {
     const atMs = performance.now();
     // A proxy keeps the stream open while the store behind it is replaced.
     if (revision < reported) return this.#restart(`the store revision decreased from ${reported} to ${revision}`);
-    const needsProbe = host.revision < revision || host.isAwaitingAnswer;
+    const needsProbe = host.revision < revision || host.isAwaitingResponse;
     // Allow a slow member extra time, because reopening its stream would only add load.
     const probeTimeoutMs = PROBE_TIMEOUT_MS + SLOW_READ_FACTOR * (atMs - startMs);
     if (needsProbe && !(await this.#isResponsive(key, probeTimeoutMs)))

@@ -20,10 +20,10 @@ export const WATCHES_MAX = 10_000;
  * Asks Roster's gRPC proxy to close the stream when it loses its upstream connection, so that the watches verify the
  * store's history.
  */
-export const VERIFIES_HEADER = 'x-roster-verifies-history';
+export const VERIFIES_HISTORY_HEADER = 'x-roster-verifies-history';
 
 /** Maximum number of watches that verify the store's history concurrently. */
-const VERIFYING_MAX = 32;
+const CONCURRENT_VERIFICATIONS_MAX = 32;
 
 /** The watch ID of a response that applies to all watches on the stream. */
 const ALL_WATCHES = -1n;
@@ -41,7 +41,7 @@ interface Session {
   readonly abortController: AbortController;
   readonly heartbeat: Heartbeat;
   /** Watches queued for verification. */
-  readonly unverified: Watch[];
+  readonly unverifiedWatches: Watch[];
   verifyingCount: number;
 }
 
@@ -55,8 +55,8 @@ export class WatchHub implements WatchHost, HeartbeatHost {
    * Watches whose create request on the current stream is still pending, in the order that the server will respond. An
    * entry is undefined if its watch is no longer needed.
    */
-  #creating: (Watch | undefined)[] = [];
-  #byId = new Map<bigint, Watch>();
+  #pendingCreates: (Watch | undefined)[] = [];
+  #watchesById = new Map<bigint, Watch>();
   #ids = new Map<Watch, bigint>();
   #session: Session | undefined;
 
@@ -73,7 +73,7 @@ export class WatchHub implements WatchHost, HeartbeatHost {
           for (const watch of [...this.#watches]) watch.reportUnreachable(error);
         },
       },
-      { requireLeader: true, metadata: { [VERIFIES_HEADER]: 'true' } },
+      { requireLeader: true, metadata: { [VERIFIES_HISTORY_HEADER]: 'true' } },
     );
   }
 
@@ -100,22 +100,22 @@ export class WatchHub implements WatchHost, HeartbeatHost {
     const session = this.#session;
     if (session === undefined) return;
     if (watch.mustVerify) {
-      session.unverified.push(watch);
-      if (session.verifyingCount < VERIFYING_MAX) void this.#verify(session);
+      session.unverifiedWatches.push(watch);
+      if (session.verifyingCount < CONCURRENT_VERIFICATIONS_MAX) void this.#verify(session);
       return;
     }
     if (watch.heartbeat !== undefined) session.heartbeat.add(watch);
-    this.#creating.push(watch);
+    this.#pendingCreates.push(watch);
     this.#stream.send({ create_request: watch.createRequest() });
   }
 
   release(watch: Watch): void {
     this.#session?.heartbeat.delete(watch);
-    const index = this.#creating.indexOf(watch);
-    if (index !== -1) this.#creating[index] = undefined;
+    const index = this.#pendingCreates.indexOf(watch);
+    if (index !== -1) this.#pendingCreates[index] = undefined;
     const id = this.#ids.get(watch);
     if (id === undefined) return;
-    this.#byId.delete(id);
+    this.#watchesById.delete(id);
     this.#ids.delete(watch);
     this.#stream.send({ cancel_request: { watch_id: id } });
   }
@@ -128,8 +128,8 @@ export class WatchHub implements WatchHost, HeartbeatHost {
     this.#stream.stop();
   }
 
-  get isAwaitingAnswer(): boolean {
-    return this.#creating.length > 0;
+  get isAwaitingResponse(): boolean {
+    return this.#pendingCreates.length > 0;
   }
 
   /** Creates a watch and immediately cancels it. A rejection also counts as a response. */
@@ -150,7 +150,11 @@ export class WatchHub implements WatchHost, HeartbeatHost {
     const { signal } = session.abortController;
     session.verifyingCount++;
     try {
-      for (let watch = session.unverified.shift(); watch && !signal.aborted; watch = session.unverified.shift()) {
+      for (
+        let watch = session.unverifiedWatches.shift();
+        watch && !signal.aborted;
+        watch = session.unverifiedWatches.shift()
+      ) {
         if (this.#watches.has(watch)) await watch.verify(signal);
         if (this.#watches.has(watch) && !signal.aborted) this.create(watch);
       }
@@ -168,7 +172,7 @@ export class WatchHub implements WatchHost, HeartbeatHost {
     this.#session = {
       abortController: life,
       heartbeat: new Heartbeat(this, life.signal),
-      unverified: [],
+      unverifiedWatches: [],
       verifyingCount: 0,
     };
     for (const watch of this.#watches) if (!watch.released) this.create(watch);
@@ -179,31 +183,31 @@ export class WatchHub implements WatchHost, HeartbeatHost {
     // etcd's gRPC proxy synthesizes some headers, which have no cluster ID.
     if (response.header?.cluster_id) this.revision = Math.max(this.revision, response.header.revision);
     if (response.created) {
-      const watch = this.#creating.shift();
+      const watch = this.#pendingCreates.shift();
       if (watch === undefined) {
         if (!response.canceled) this.#stream.send({ cancel_request: { watch_id: response.watch_id } });
         return;
       }
       if (response.canceled && this.#renewExpiredToken(response)) return;
       if (!response.canceled) {
-        this.#byId.set(response.watch_id, watch);
+        this.#watchesById.set(response.watch_id, watch);
         this.#ids.set(watch, response.watch_id);
       }
       watch.receive(response);
       return;
     }
     if (response.watch_id === ALL_WATCHES) {
-      for (const watch of this.#byId.values()) watch.receiveProgressResponse(response.header?.revision ?? 0);
+      for (const watch of this.#watchesById.values()) watch.receiveProgressResponse(response.header?.revision ?? 0);
       return;
     }
-    const watch = this.#byId.get(response.watch_id);
+    const watch = this.#watchesById.get(response.watch_id);
     if (watch === undefined) return;
     if (response.canceled && response.compact_revision === 0) {
       // A password change cancels the watches created with older tokens.
       if (this.#renewExpiredToken(response)) return;
       // The server has already removed the watch, so there is no need to cancel it. A compacted watch is different:
       // etcd still counts it as unsynced, and sends no progress notifications on this stream until it is canceled.
-      this.#byId.delete(response.watch_id);
+      this.#watchesById.delete(response.watch_id);
       this.#ids.delete(watch);
     }
     if (response.events.length > 0) this.#session?.heartbeat.ungroup(watch);
@@ -231,8 +235,8 @@ export class WatchHub implements WatchHost, HeartbeatHost {
     this.#session?.abortController.abort();
     this.#session = undefined;
     this.revision = 0;
-    this.#creating = [];
-    this.#byId.clear();
+    this.#pendingCreates = [];
+    this.#watchesById.clear();
     this.#ids.clear();
   }
 }

@@ -180,7 +180,7 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
       const events = all.filter(hasKeyValue);
       this.#fragments = [];
       this.#record(events, response.header);
-      if (events.length > 0 && this.#hooks.whole) this.#receiveWhole(events, response.header);
+      if (events.length > 0 && this.#hooks.whole) this.#receiveAsBatch(events, response.header);
       else if (events.length > 0) this.#receiveEvents(events);
       else this.#receiveProgress(response.header?.revision ?? 0);
       this.#releaseWhenFull();
@@ -299,7 +299,7 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
     }
   }
 
-  #receiveWhole(all: readonly WatchEvent[], header: ResponseHeader | undefined): void {
+  #receiveAsBatch(all: readonly WatchEvent[], header: ResponseHeader | undefined): void {
     const events = all.filter((event) => event.kv.mod_revision >= this.#nextRevision);
     const revision = events.at(-1)?.kv.mod_revision;
     if (revision === undefined) return;

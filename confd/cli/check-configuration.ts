@@ -6,7 +6,7 @@
 import { readSecretKeys } from '../../client/secrets/key-file.ts';
 import { toErrorMessage } from '../../lib/host/log.ts';
 import { describeLiteralOutsideKeys } from '../render/outside-keys.ts';
-import { findPacingConflict } from '../render/pacing.ts';
+import { findRolloutConflict } from '../render/pacing.ts';
 import { loadResources, resolveTemplateDir } from '../resources/conf-directory.ts';
 import { TemplateCache } from '../templates/template-cache.ts';
 import type { Settings } from './settings.ts';
@@ -41,7 +41,7 @@ export async function checkConfiguration(
           problems.push(`${file}: ${toErrorMessage(error)}`);
         }
       }
-      const conflict = findPacingConflict(resource, templates);
+      const conflict = findRolloutConflict(resource, templates);
       if (conflict !== undefined) problems.push(`${file}: ${conflict}`);
     }
   } catch (error) {

@@ -51,14 +51,14 @@ export class Monitor {
   readonly #reloads: Counter<'result'>;
   readonly #liveChanges: Counter;
   readonly #failures: Counter<'stage'>;
-  readonly #toFile: Histogram;
-  readonly #toReload: Histogram;
+  readonly #writeLatency: Histogram;
+  readonly #reloadLatency: Histogram;
   /** Targets that have been in sync at least once. */
-  readonly #everInSync = new Set<string>();
+  readonly #syncedTargets = new Set<string>();
   /** For each target, the time of the first change that has been written but not yet loaded. */
   readonly #pendingReloads = new Map<string, number>();
   #renderer: MonitoredRenderer | undefined;
-  #wasDefined = false;
+  #wereResourcesLoaded = false;
   #hasProcessMetrics = false;
 
   constructor() {
@@ -88,14 +88,14 @@ export class Monitor {
       ]),
     );
     const latency = { buckets: LATENCY_BUCKETS };
-    this.#toFile = new Histogram({
+    this.#writeLatency = new Histogram({
       ...metricOptions(
         'change_to_file_seconds',
         'Time from the first key change until the file was written, in seconds.',
       ),
       ...latency,
     });
-    this.#toReload = new Histogram({
+    this.#reloadLatency = new Histogram({
       ...metricOptions(
         'change_to_reload_seconds',
         'Time from the first key change until the service loaded the change, in seconds.',
@@ -154,7 +154,7 @@ export class Monitor {
     };
     const observeLoaded = (dests: readonly string[]) => {
       const changes = dests.flatMap((dest) => this.#pendingReloads.get(dest) ?? []);
-      if (changes.length > 0) observe(this.#toReload, Math.min(...changes));
+      if (changes.length > 0) observe(this.#reloadLatency, Math.min(...changes));
       for (const dest of dests) this.#pendingReloads.delete(dest);
     };
     return {
@@ -166,7 +166,7 @@ export class Monitor {
         const { dest, changedAtMs, noop } = event;
         if (!noop) this.#writes.inc();
         if (!noop && changedAtMs !== undefined) {
-          observe(this.#toFile, changedAtMs);
+          observe(this.#writeLatency, changedAtMs);
           this.#pendingReloads.set(dest, Math.min(changedAtMs, this.#pendingReloads.get(dest) ?? changedAtMs));
         }
         delegate.onRender?.(event);
@@ -224,9 +224,9 @@ export class Monitor {
     const { resources } = this.#buildReport();
     for (const { dest, state, rollout } of resources) {
       const isKept = state === 'waiting' && (rollout === 'waiting' || rollout === 'halted');
-      if (state === 'in sync' || isKept) this.#everInSync.add(dest);
+      if (state === 'in sync' || isKept) this.#syncedTargets.add(dest);
     }
-    return resources.map(({ dest }) => dest).filter((dest) => !this.#everInSync.has(dest));
+    return resources.map(({ dest }) => dest).filter((dest) => !this.#syncedTargets.has(dest));
   }
 
   async #serveMetrics(): Promise<Reply> {
@@ -236,8 +236,8 @@ export class Monitor {
 
   #serveReadiness(): Reply {
     // A renderer that replaces another after a settings reload is ready immediately.
-    this.#wasDefined ||= this.#renderer?.isDefined === true;
-    const missing = this.#wasDefined ? this.#listUnreadyTargets() : ['the first render'];
+    this.#wereResourcesLoaded ||= this.#renderer?.isDefined === true;
+    const missing = this.#wereResourcesLoaded ? this.#listUnreadyTargets() : ['the first render'];
     return json({ ready: missing.length === 0, missing }, missing.length === 0 ? 200 : 503);
   }
 }

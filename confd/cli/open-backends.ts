@@ -19,8 +19,8 @@ import { type Logger, silentLogger, toErrorMessage } from '../../lib/host/log.ts
 import { buildTlsOptions } from '../../lib/host/pem.ts';
 import { BackendError } from '../keys/backends/backend.ts';
 import { EnvironmentBackend } from '../keys/backends/environment.ts';
-import { ListedKeys } from '../keys/backends/listed-keys.ts';
-import { MergedKeys } from '../keys/backends/merged-keys.ts';
+import { BackendKeySource } from '../keys/backends/listed-keys.ts';
+import { MergedKeySource } from '../keys/backends/merged-keys.ts';
 import { RedisBackend } from '../keys/backends/redis.ts';
 import type { KeySource, KeySourceFactory } from '../keys/key-source.ts';
 import { Mirror } from '../keys/mirror.ts';
@@ -189,7 +189,7 @@ async function openRedis(
     });
   };
   const options = { nodes: parsed, separator, connect };
-  return (log, watch) => new ListedKeys(new RedisBackend(options, log), log, watch);
+  return (log, watch) => new BackendKeySource(new RedisBackend(options, log), log, watch);
 }
 
 /** As in confd, --client-key is the Redis password if there is no client certificate. */
@@ -228,12 +228,12 @@ export async function openBackends(
   let store: EtcdClient | undefined;
   const open = async (kind: BackendKind): Promise<KeySourceFactory> => {
     if (kind === 'env') {
-      return (log, watch) => new ListedKeys(new EnvironmentBackend(deps.environment), log, watch);
+      return (log, watch) => new BackendKeySource(new EnvironmentBackend(deps.environment), log, watch);
     }
     if (kind === 'file') {
       const { FilesBackend } = await import('../keys/backends/files.ts');
       const options = { paths: settings.files, filter: settings.filter };
-      return (log, watch) => new ListedKeys(new FilesBackend(options, log), log, watch);
+      return (log, watch) => new BackendKeySource(new FilesBackend(options, log), log, watch);
     }
     const nodes = kind === first ? found : undefined;
     if (kind === 'redis') return openRedis(settings, nodes ?? settings.redisNodes, secrets);
@@ -249,7 +249,7 @@ export async function openBackends(
   const opened: KeySourceFactory[] = [];
   for (const kind of backends) opened.push(await open(kind));
   const merged: KeySourceFactory = (log, watch) =>
-    new MergedKeys(opened.map((source): KeySource => source(log, watch)));
+    new MergedKeySource(opened.map((source): KeySource => source(log, watch)));
   const services = store && { client: store, hold: buildHoldOptions(settings, 'services.json') };
   return { open: opened.length === 1 ? opened[0]! : merged, store, services, close: () => ownedClient?.close() };
 }

@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { EtcdClient } from '../../client/kv/api.ts';
-import { KeptKeys } from '../../client/presence/kept-keys.ts';
+import { ManagedKeys } from '../../client/presence/kept-keys.ts';
 import type { DesiredKeys } from '../../client/presence/lease-writer.ts';
 import type { NodeReporter } from '../../client/presence/node-reporter.ts';
 import { isTransient } from '../../core/errors.ts';
@@ -23,7 +23,7 @@ const UPDATE_INTERVAL_MS = 1_000;
 const RETRY_MIN_MS = 1_000;
 const RETRY_MAX_MS = 10_000;
 /** After a template has been failing for this long, its report is no longer updated after each attempt. */
-const STEADY_MS = 60_000;
+const PERSISTENT_FAILURE_MS = 60_000;
 
 export interface PublisherOptions {
   /** The node name used in the published keys. */
@@ -37,17 +37,17 @@ export interface PublisherOptions {
   /** Started with the first reports, and closed with the publisher. */
   reporter?: NodeReporter | undefined;
   log: Logger;
-  /** Default: {@link STEADY_MS}. */
+  /** Default: {@link PERSISTENT_FAILURE_MS}. */
   steadyMs?: number;
 }
 
-export class Publisher extends KeptKeys implements StatusPublisher {
+export class Publisher extends ManagedKeys implements StatusPublisher {
   readonly withOutput: boolean;
   readonly reporter: NodeReporter | undefined;
   protected override readonly title = 'the template reports';
   readonly #options: PublisherOptions;
   readonly #subscribers: SubscriberReports;
-  #read: () => readonly PublishedTemplate[] = () => [];
+  #readTemplates: () => readonly PublishedTemplate[] = () => [];
   /** Indexed by key, as of the last update. */
   #reports: ReadonlyMap<string, PublishedTemplate> = new Map();
   #values: DesiredKeys = new Map();
@@ -72,7 +72,7 @@ export class Publisher extends KeptKeys implements StatusPublisher {
   }
 
   update(read: () => readonly PublishedTemplate[]): void {
-    this.#read = read;
+    this.#readTemplates = read;
     if (this.#isClosed) return;
     const delayMs = Math.max(SETTLE_MS, this.#updatedAtMs + UPDATE_INTERVAL_MS - performance.now());
     this.#timer ??= setTimeout(() => this.#collectReports(), delayMs);
@@ -111,7 +111,7 @@ export class Publisher extends KeptKeys implements StatusPublisher {
   #collectReports(): void {
     this.#timer = undefined;
     this.#updatedAtMs = performance.now();
-    const reports = this.#read().map((template) => {
+    const reports = this.#readTemplates().map((template) => {
       const key = formatPublishedKey(this.#options.node, template.resource);
       return [key, this.#addFailureTime(template, this.#reports.get(key))] as const;
     });
@@ -131,7 +131,7 @@ export class Publisher extends KeptKeys implements StatusPublisher {
   #addFailureTime(template: PublishedTemplate, previous: PublishedTemplate | undefined): PublishedTemplate {
     if (template.state !== 'failed') return template;
     const failedAt = previous?.failedAt ?? new Date().toISOString();
-    const { steadyMs = STEADY_MS } = this.#options;
+    const { steadyMs = PERSISTENT_FAILURE_MS } = this.#options;
     if (previous?.failedAt === undefined || Date.now() - Date.parse(failedAt) < steadyMs) {
       return { ...template, failedAt };
     }

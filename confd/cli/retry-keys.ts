@@ -28,7 +28,7 @@ export function retryUntilAvailable<T>(
   const onRetry = (error: unknown, failures: number): void => {
     if (failures === 1) log.warn({ error: toErrorMessage(error) }, 'keys are not available yet; retrying');
   };
-  return retry(attempt, { signal, limitMs, isRetryable, onRetry });
+  return retry(attempt, { signal, maxElapsedMs: limitMs, isRetryable, onRetry });
 }
 
 /** Rejects with a {@link MissingKeysError} unless a key exists at or under each of `keys`. */

@@ -40,7 +40,7 @@ function parseWait(text: string): { minMs: number; maxMs: number } {
   throw new UsageError('must be a delay such as 20ms or a range such as 20ms:200ms');
 }
 
-const OPERATION = {
+const OPERATION_SETTINGS = {
   onetime: toggle('render all templates once and exit; the exit code is 1 on any failure'),
   watch: toggle('watch the store for changes instead of polling it'),
   noop: toggle('print pending changes as a diff without applying them'),
@@ -92,7 +92,7 @@ const OPERATION = {
   version: toggle('print the version and exit'),
 };
 
-const FILES_AND_KEYS = {
+const FILE_AND_KEY_SETTINGS = {
   confdir: string('DIR', 'directory that contains conf.d/ and templates/ (default /etc/confd)', '/etc/confd'),
   'config-file': string('FILE', 'TOML file with these settings (default <confdir>/confd.toml)'),
   prefix: string('PATH', 'key prefix; overrides the prefix in each template resource'),
@@ -114,7 +114,7 @@ const FILES_AND_KEYS = {
   },
 };
 
-const OUTAGE_PROTECTION = {
+const OUTAGE_PROTECTION_SETTINGS = {
   'state-dir': {
     ...string('DIR', 'directory in which to save the last known service instances (default <confdir>/.state)'),
     key: 'state_dir',
@@ -132,7 +132,7 @@ const OUTAGE_PROTECTION = {
   },
 };
 
-const KEY_SOURCES = {
+const KEY_SOURCE_SETTINGS = {
   backend: strings(
     'NAME',
     'etcdv3 (default; alias: etcd), redis, file or env; repeatable, later backends take precedence',
@@ -157,7 +157,7 @@ const KEY_SOURCES = {
   separator: string('STRING', 'Redis key separator (default /)'),
 };
 
-const CREDENTIALS = {
+const CREDENTIAL_SETTINGS = {
   username: string('NAME', 'username for authentication'),
   password: string('PASSWORD', 'password; set CONFD_PASSWORD instead to hide it from the process list'),
   'password-file': { ...string('FILE', 'file that contains the password; reread at each login'), key: 'password_file' },
@@ -188,25 +188,25 @@ export const IGNORED_SETTINGS: Readonly<Record<string, string>> = {
   'secret-keyring': 'PGP-encrypted values, which are not supported',
 };
 
-const IGNORED: object = Object.fromEntries(
+const IGNORED_FLAGS: object = Object.fromEntries(
   Object.keys(IGNORED_SETTINGS).map((name) => [name, { ...string('TEXT', ''), key: name.replaceAll('-', '_') }]),
 );
 
 export const SETTINGS = {
-  ...OPERATION,
-  ...FILES_AND_KEYS,
-  ...OUTAGE_PROTECTION,
-  ...KEY_SOURCES,
-  ...CREDENTIALS,
-  ...IGNORED,
+  ...OPERATION_SETTINGS,
+  ...FILE_AND_KEY_SETTINGS,
+  ...OUTAGE_PROTECTION_SETTINGS,
+  ...KEY_SOURCE_SETTINGS,
+  ...CREDENTIAL_SETTINGS,
+  ...IGNORED_FLAGS,
 };
 
 export const SETTING_GROUPS: Readonly<Record<string, Readonly<Record<string, Setting<unknown>>>>> = {
-  Operation: OPERATION,
-  'Files and keys': FILES_AND_KEYS,
-  'Outage protection': OUTAGE_PROTECTION,
-  'Key sources': KEY_SOURCES,
-  Credentials: CREDENTIALS,
+  Operation: OPERATION_SETTINGS,
+  'Files and keys': FILE_AND_KEY_SETTINGS,
+  'Outage protection': OUTAGE_PROTECTION_SETTINGS,
+  'Key sources': KEY_SOURCE_SETTINGS,
+  Credentials: CREDENTIAL_SETTINGS,
 };
 
 /** Returns the `--help` text. */

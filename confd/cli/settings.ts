@@ -108,14 +108,14 @@ async function readFlags(argv: readonly string[], environment: Environment): Pro
   return mergeLayers(SETTINGS, [...layers, await readSettingsFile(path, isExplicit)]);
 }
 
-type Tls = Pick<Settings, 'clientCa' | 'clientCert' | 'clientKey' | 'clientInsecure' | 'forceTls'>;
-type Login = Pick<Settings, 'username' | 'password' | 'passwordFile' | 'authToken'>;
+type TlsSettings = Pick<Settings, 'clientCa' | 'clientCert' | 'clientKey' | 'clientInsecure' | 'forceTls'>;
+type LoginSettings = Pick<Settings, 'username' | 'password' | 'passwordFile' | 'authToken'>;
 
 /**
  * A certificate and its key must come from the same source: the renderer's settings or, failing that, etcdctl's
  * environment variables.
  */
-function readTls({ values, given }: Flags, etcdctl: Environment): Tls {
+function readTls({ values, given }: Flags, etcdctl: Environment): TlsSettings {
   const hasKeyPair = given.has('client-cert') || given.has('client-key');
   const { cacert, cert, key, insecureSkipTlsVerify } = withEtcdctlVariables(
     {
@@ -138,8 +138,8 @@ function readTls({ values, given }: Flags, etcdctl: Environment): Tls {
  * etcdctl's environment variables apply only if the renderer has no credentials of its own. --password-file works with
  * either source.
  */
-function readLogin({ values, given }: Flags, etcdctl: Environment): Login {
-  const own: Login = {
+function readLogin({ values, given }: Flags, etcdctl: Environment): LoginSettings {
+  const own: LoginSettings = {
     username: values.username || undefined,
     password: values.password || undefined,
     passwordFile: values['password-file'] || undefined,

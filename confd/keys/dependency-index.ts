@@ -10,13 +10,13 @@ interface GlobEntry<T> {
   readers: Set<T>;
 }
 
-function link<T>(index: Map<string, Set<T>>, path: string, reader: T): void {
+function addReader<T>(index: Map<string, Set<T>>, path: string, reader: T): void {
   const readers = index.get(path);
   if (readers === undefined) index.set(path, new Set([reader]));
   else readers.add(reader);
 }
 
-function unlink<T>(index: Map<string, Set<T>>, path: string, reader: T): void {
+function removeReader<T>(index: Map<string, Set<T>>, path: string, reader: T): void {
   const readers = index.get(path);
   if (readers?.delete(reader) && readers.size === 0) index.delete(path);
 }
@@ -24,7 +24,7 @@ function unlink<T>(index: Map<string, Set<T>>, path: string, reader: T): void {
 export class DependencyIndex<T> {
   readonly #reads = new Map<T, Reads>();
   readonly #keys = new Map<string, Set<T>>();
-  readonly #names = new Map<string, Set<T>>();
+  readonly #readersByDirectory = new Map<string, Set<T>>();
   /** Readers by directory and glob. */
   readonly #globs = new Map<string, Map<string, GlobEntry<T>>>();
 
@@ -32,8 +32,8 @@ export class DependencyIndex<T> {
   set(reader: T, reads: Reads): void {
     this.delete(reader);
     this.#reads.set(reader, reads);
-    for (const key of reads.keys) link(this.#keys, key, reader);
-    for (const path of reads.names) link(this.#names, path, reader);
+    for (const key of reads.keys) addReader(this.#keys, key, reader);
+    for (const path of reads.names) addReader(this.#readersByDirectory, path, reader);
     for (const [id, read] of reads.globs) {
       const globs = this.#globs.get(read.directory) ?? new Map<string, GlobEntry<T>>();
       this.#globs.set(read.directory, globs);
@@ -52,8 +52,8 @@ export class DependencyIndex<T> {
     const reads = this.#reads.get(reader);
     if (reads === undefined) return;
     this.#reads.delete(reader);
-    for (const key of reads.keys) unlink(this.#keys, key, reader);
-    for (const path of reads.names) unlink(this.#names, path, reader);
+    for (const key of reads.keys) removeReader(this.#keys, key, reader);
+    for (const path of reads.names) removeReader(this.#readersByDirectory, path, reader);
     for (const [id, read] of reads.globs) {
       const globs = this.#globs.get(read.directory);
       const entry = globs?.get(id);
@@ -65,9 +65,9 @@ export class DependencyIndex<T> {
   }
 
   /** Adds every reader affected by `change` to `found`. */
-  collect(change: Change, found: Set<T>): void {
+  collectAffectedReaders(change: Change, found: Set<T>): void {
     for (const reader of this.#keys.get(change.key) ?? []) found.add(reader);
-    for (const path of change.names) for (const reader of this.#names.get(path) ?? []) found.add(reader);
+    for (const path of change.names) for (const reader of this.#readersByDirectory.get(path) ?? []) found.add(reader);
     let at = change.key.lastIndexOf('/');
     for (; at >= 0; at = at === 0 ? -1 : change.key.lastIndexOf('/', at - 1)) {
       for (const { read, readers } of this.#globs.get(change.key.slice(0, at))?.values() ?? []) {

@@ -7,7 +7,7 @@ import type { KeyValue } from '../../core/wire/messages.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import {
   type InstanceKey,
-  readRegistration,
+  parseRegistration,
   type SettleResult,
   splitInstanceKey,
 } from '../../model/holds/catalog-state.ts';
@@ -38,7 +38,7 @@ export class HeldKeys {
     const onChange = (settled: SettleResult): void => deps.onChange(this.#applyHolds(settled));
     this.#deps = deps;
     this.#reader = new CatalogReader(options, { client, tracker, log, mergesLayouts: false, guardMs: 0, onChange });
-    void this.#reader.demand();
+    void this.#reader.markRequested();
   }
 
   get holds(): HoldStatus[] {
@@ -50,7 +50,7 @@ export class HeldKeys {
    * has an effect.
    */
   async load(isRead: (key: string) => boolean): Promise<void> {
-    this.#loading ??= this.#reader.load((key) => isRead(formatKey(key))).then(() => this.#applySaved());
+    this.#loading ??= this.#reader.load((key) => isRead(formatKey(key))).then(() => this.#applySavedInstances());
     this.#deps.onChange((await this.#loading).splice(0));
   }
 
@@ -66,7 +66,7 @@ export class HeldKeys {
     if (!isTracked && kv.lease === 0n) return;
     const stored = toStoredValue(kv);
     if (!isTracked) {
-      if (readRegistration(key, stored) instanceof InvalidRecord) return;
+      if (parseRegistration(key, stored) instanceof InvalidRecord) return;
       this.#trackSiblings(key, isReset);
     }
     this.#reader.put(key, stored, isReset);
@@ -108,9 +108,9 @@ export class HeldKeys {
     }
   }
 
-  #applySaved(): Change[] {
+  #applySavedInstances(): Change[] {
     const changes: (Change | undefined)[] = [];
-    for (const { prefix, name, instances } of this.#reader.state.lists()) {
+    for (const { prefix, name, instances } of this.#reader.state.getLists()) {
       for (const [id, { isMissing, record }] of instances) {
         if (!isMissing) changes.push(this.#deps.stored.set(formatKey({ prefix, name, id }), record.value));
       }

@@ -15,16 +15,16 @@ import {
   type MirrorClient,
   mirror,
   type RangeList,
-  readConfirmed,
+  readAndConfirm,
 } from '../../client/mirror/mirror.ts';
-import { describeStale, trackFreshness } from '../../client/mirror/report.ts';
+import { describeStaleReaders, trackFreshness } from '../../client/mirror/report.ts';
 import { Checkpoint } from '../../client/watch/checkpoint.ts';
 import { type ByteString, byteStringToUtf8, utf8ToByteString } from '../../core/util/bytes.ts';
 import { type Event, EventType, type KeyValue } from '../../core/wire/messages.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { Notifier } from '../../lib/host/notifier.ts';
 import { decodeValue } from '../../lib/text/byte-text.ts';
-import { isReport } from '../../model/records/system-keys.ts';
+import { isReportKey } from '../../model/records/system-keys.ts';
 import { HeldKeys } from './held-keys.ts';
 import type { ChangeListener, KeySource } from './key-source.ts';
 import { type Change, isCleanKey, KeyTree } from './key-tree.ts';
@@ -39,11 +39,11 @@ const CONCURRENT_LISTS_MAX = 16;
 /** Above this many keys, a warning reports the memory cost. The store's quota is the only hard limit. */
 const KEY_COUNT_WARNING_THRESHOLD = 500_000;
 /** Maximum number of checks on whether idle ranges are up to date, after which they are relisted. */
-export const FENCES_MAX = 8;
+export const IDLE_PROBES_MAX = 8;
 /** How long a lagging range may wait for its events before it is checked again. */
-export const FENCE_DELAY_MS = 50;
+export const IDLE_PROBE_DELAY_MS = 50;
 
-const MANY_KEYS_ADVICE = 'each key uses about 1 KB of memory; list more specific prefixes in `keys` to load fewer';
+const KEY_COUNT_HINT = 'each key uses about 1 KB of memory; list more specific prefixes in `keys` to load fewer';
 
 type ListingClient = MirrorClient & Pick<EtcdClient, 'txn'>;
 
@@ -87,42 +87,49 @@ export interface MirrorOptions {
 
 export class Mirror implements KeySource {
   readonly tree = new KeyTree();
-  readonly #stored = new StoredKeys(this.tree);
+  readonly #storedKeys = new StoredKeys(this.tree);
   readonly #client: ListingClient;
   readonly #log: Logger;
   readonly tracker: FreshnessTracker;
-  readonly #retained: RetainedKeys;
-  readonly #held: HeldKeys;
+  readonly #retainedKeys: RetainedKeys;
+  readonly #heldKeys: HeldKeys;
   readonly watching: boolean;
-  readonly #manyKeys: number;
+  readonly #keyWarningThreshold: number;
   readonly #listeners = new Set<ChangeListener>();
   readonly #activity = new Notifier();
   readonly #stopped = new AbortController();
-  readonly #work = new Set<Promise<void>>();
+  readonly #backgroundTasks = new Set<Promise<void>>();
   /** In key order. */
   #ranges: MirrorRange[] = [];
   #scopes: readonly string[] = [];
   readonly #directoryScopes = new Set<string>();
 
   constructor(client: ListingClient, log: Logger, options: MirrorOptions) {
-    this.#manyKeys = options.keyWarningThreshold ?? KEY_COUNT_WARNING_THRESHOLD;
+    this.#keyWarningThreshold = options.keyWarningThreshold ?? KEY_COUNT_WARNING_THRESHOLD;
     this.#client = client;
     this.#log = log;
     this.tracker = trackFreshness('renderer', log);
     const keys = {
       scopes: () => this.#scopes,
-      under: (scope: string) => this.#stored.keysUnder(scope),
+      under: (scope: string) => this.#storedKeys.keysUnder(scope),
       release: (released: readonly string[]) => this.#release(released),
     };
-    this.#retained = new RetainedKeys(keys, options.retainMs);
-    const onChange = (changes: readonly Change[]): void => this.#publish(changes, this.#newestRevision());
+    this.#retainedKeys = new RetainedKeys(keys, options.retainMs);
+    const onChange = (changes: readonly Change[]): void => this.#publish(changes, this.#findNewestRevision());
     const { tracker, tree } = this;
-    this.#held = new HeldKeys(options.hold ?? {}, { client, tracker, log, tree, stored: this.#stored, onChange });
+    this.#heldKeys = new HeldKeys(options.hold ?? {}, {
+      client,
+      tracker,
+      log,
+      tree,
+      stored: this.#storedKeys,
+      onChange,
+    });
     this.watching = options.watch;
   }
 
   get holds(): HoldStatus[] {
-    return this.#held.holds;
+    return this.#heldKeys.holds;
   }
 
   get freshness(): Freshness | undefined {
@@ -130,14 +137,14 @@ export class Mirror implements KeySource {
   }
 
   get retainedKeys(): number {
-    return this.#retained.size;
+    return this.#retainedKeys.size;
   }
 
   get trouble(): string | undefined {
-    const { size } = this.#retained;
+    const { size } = this.#retainedKeys;
     const count = `${size} ${size === 1 ? 'key' : 'keys'}`;
     const retained = `the rendered files still use ${count} lost when the cluster was restored or rebuilt`;
-    const problem = describeStale({ renderer: this.freshness }) ?? (size > 0 ? retained : undefined);
+    const problem = describeStaleReaders({ renderer: this.freshness }) ?? (size > 0 ? retained : undefined);
     return [problem, describeHolds(this.holds)].filter(Boolean).join('. ') || undefined;
   }
 
@@ -162,9 +169,9 @@ export class Mirror implements KeySource {
     }
     const dropped: Change[] = [];
     for (const scope of removed.flatMap((range) => range.scopes)) {
-      for (const key of this.#stored.keysUnder(scope)) {
+      for (const key of this.#storedKeys.keysUnder(scope)) {
         if (this.#findRange(key) !== undefined) continue;
-        this.#held.forget(key);
+        this.#heldKeys.forget(key);
         const change = this.#delete(key);
         if (change !== undefined) dropped.push(change);
       }
@@ -212,7 +219,7 @@ export class Mirror implements KeySource {
       }
       const newest = Math.max(...ranges.map((range) => range.lastWrite));
       const behind = ranges.filter((range) => range.frontier < newest);
-      if (fences++ < FENCES_MAX) await this.#fence(behind, signal);
+      if (fences++ < IDLE_PROBES_MAX) await this.#probeIdleRanges(behind, signal);
       else await this.#list(ranges, signal);
     }
   }
@@ -224,28 +231,28 @@ export class Mirror implements KeySource {
       const behind = this.#ranges.filter((range) => range.frontier < revision);
       if (behind.length === 0) return;
       // Usually the events are already in flight.
-      if (this.watching) await this.#activity.next({ signal, timeoutMs: FENCE_DELAY_MS });
+      if (this.watching) await this.#activity.next({ signal, timeoutMs: IDLE_PROBE_DELAY_MS });
       if (this.watching && !behind.every(isLoaded)) continue;
-      if (this.watching && fences++ < FENCES_MAX) await this.#fence(behind, signal);
+      if (this.watching && fences++ < IDLE_PROBES_MAX) await this.#probeIdleRanges(behind, signal);
       else await this.#list(behind, signal);
     }
   }
 
   /** Atomically replaces or removes the overlay for the keys under `prefix`. */
-  replace(prefix: string, overlay: Overlay | undefined): void {
-    this.#publish(this.#stored.replace(prefix, overlay), this.#newestRevision());
+  setOverlay(prefix: string, overlay: Overlay | undefined): void {
+    this.#publish(this.#storedKeys.replace(prefix, overlay), this.#findNewestRevision());
   }
 
   /** Stops all watches. Resolves when all background work has finished. */
   async close(): Promise<void> {
     this.#stopped.abort();
     for (const range of this.#ranges) range.stop.abort();
-    await Promise.all([...this.#work, this.#held.close()]);
+    await Promise.all([...this.#backgroundTasks, this.#heldKeys.close()]);
     this.tracker.close();
-    this.#retained.close();
+    this.#retainedKeys.close();
   }
 
-  #newestRevision(): number {
+  #findNewestRevision(): number {
     return Math.max(0, ...this.#ranges.map(({ frontier }) => frontier));
   }
 
@@ -256,14 +263,14 @@ export class Mirror implements KeySource {
         'dropping cached keys that were lost when the cluster was restored or rebuilt',
       );
     this.#publish(
-      keys.flatMap((key) => this.#stored.delete(key) ?? []),
-      this.#newestRevision(),
+      keys.flatMap((key) => this.#storedKeys.delete(key) ?? []),
+      this.#findNewestRevision(),
     );
   }
 
   #spawn(work: Promise<void>): void {
-    const tracked = work.finally(() => this.#work.delete(tracked));
-    this.#work.add(tracked);
+    const tracked = work.finally(() => this.#backgroundTasks.delete(tracked));
+    this.#backgroundTasks.add(tracked);
   }
 
   #findRange(key: string): MirrorRange | undefined {
@@ -278,7 +285,7 @@ export class Mirror implements KeySource {
   async #load(ranges: readonly MirrorRange[]): Promise<void> {
     const { signal } = this.#stopped;
     const requested = (): MirrorRange[] => ranges.filter((range) => !range.stop.signal.aborted);
-    await readConfirmed({ signal, tracker: this.tracker, source: ranges }, () => this.#list(requested(), signal));
+    await readAndConfirm({ signal, tracker: this.tracker, source: ranges }, () => this.#list(requested(), signal));
     for (const range of requested()) {
       this.tracker.confirm(range);
       this.#spawn(this.#watch(range));
@@ -299,7 +306,10 @@ export class Mirror implements KeySource {
         range.checkpoint = update.checkpoint;
         // A concurrent list may have returned a newer revision.
         if (update.cause !== 'reset' && range.frontier > update.revision) continue;
-        this.#publish([...this.#replace(range, update, update.cause), ...this.#held.settle()], update.revision);
+        this.#publish(
+          [...this.#replaceRangeKeys(range, update, update.cause), ...this.#heldKeys.settle()],
+          update.revision,
+        );
         this.#activity.notify();
       }
     }
@@ -316,24 +326,24 @@ export class Mirror implements KeySource {
       else if (kv.create_revision === kv.mod_revision) range.count++;
       const key = this.#toTreeKey(range, kv.key);
       if (key === undefined) continue;
-      if (deleted) this.#held.delete(key);
-      else this.#held.put(key, kv);
+      if (deleted) this.#heldKeys.delete(key);
+      else this.#heldKeys.put(key, kv);
       const change = deleted ? this.#delete(key) : this.#set(key, kv);
       if (change !== undefined) changes.push(change);
     }
     range.lastWrite = revision;
     this.#advance(range, revision);
-    this.#publish([...changes, ...this.#held.settle()], revision);
+    this.#publish([...changes, ...this.#heldKeys.settle()], revision);
   }
 
   #set(key: string, { value, lease }: KeyValue): Change | undefined {
-    this.#retained.confirm(key, lease !== 0n);
-    return this.#stored.set(key, decodeValue(value));
+    this.#retainedKeys.confirm(key, lease !== 0n);
+    return this.#storedKeys.set(key, decodeValue(value));
   }
 
   #delete(key: string): Change | undefined {
-    this.#retained.forget(key);
-    return this.#stored.delete(key);
+    this.#retainedKeys.forget(key);
+    return this.#storedKeys.delete(key);
   }
 
   #advance(range: MirrorRange, revision: number): void {
@@ -345,7 +355,7 @@ export class Mirror implements KeySource {
   #toTreeKey(range: MirrorRange, raw: ByteString): string | undefined {
     const key = decodeKey(raw);
     // Otherwise, a template that reads every key would be re-rendered endlessly by its own status reports.
-    if (key !== undefined && isReport(key)) return undefined;
+    if (key !== undefined && isReportKey(key)) return undefined;
     if (key === undefined || !isCleanKey(key)) {
       this.#log.debug({ key: key ?? raw }, 'ignoring a key that is not valid UTF-8 or not a normalized path');
       return undefined;
@@ -380,7 +390,7 @@ export class Mirror implements KeySource {
 
   /** Lists `ranges` at one revision and updates the tree. Publishes only actual changes. */
   async #listAtOneRevision(ranges: readonly MirrorRange[], signal: AbortSignal): Promise<void> {
-    await this.#held.load((key) => this.#findRange(key) !== undefined);
+    await this.#heldKeys.load((key) => this.#findRange(key) !== undefined);
     const lists: { range: MirrorRange; list: RangeList; isReset: boolean }[] = [];
     let revision = 0;
     while (lists.length < ranges.length) {
@@ -394,12 +404,12 @@ export class Mirror implements KeySource {
     const changes = lists.flatMap(({ range, list, isReset }) => {
       // The range may have been dropped, or its watch may be ahead of the list.
       if (range.stop.signal.aborted || (!isReset && range.frontier > revision)) return [];
-      const found = this.#replace(range, list, isReset ? 'reset' : 'start');
+      const found = this.#replaceRangeKeys(range, list, isReset ? 'reset' : 'start');
       // A running watch keeps its own checkpoint up to date.
       if (!this.watching || !isLoaded(range)) range.checkpoint = new Checkpoint(this.#client, toKeyRange(range), list);
       return found;
     });
-    this.#publish([...changes, ...this.#held.settle()], revision);
+    this.#publish([...changes, ...this.#heldKeys.settle()], revision);
     this.#activity.notify();
   }
 
@@ -416,7 +426,7 @@ export class Mirror implements KeySource {
   }
 
   /** Replaces a range's keys with those in the list, and returns the changes to the tree. */
-  #replace(range: MirrorRange, { kvs, revision }: RangeList, cause: ListCause): Change[] {
+  #replaceRangeKeys(range: MirrorRange, { kvs, revision }: RangeList, cause: ListCause): Change[] {
     const changes: Change[] = [];
     const seen = new Map<string, KeyValue>();
     let isReset = cause === 'reset';
@@ -431,21 +441,24 @@ export class Mirror implements KeySource {
       isReset ||= kv.mod_revision <= range.frontier;
     }
     const isMissing = (key: string): boolean => !seen.has(key) && !this.tree.node(key)?.isHeld;
-    const missing = range.scopes.flatMap((scope) => this.#stored.keysUnder(scope)).filter(isMissing);
-    const unmarked = missing.filter((key) => !this.#held.isMarked(key));
-    if (isReset) this.#retained.retainAfterReset(unmarked);
-    else if (cause === 'gap') this.#retained.retainAfterGap(unmarked);
-    const isNewHistory = this.#held.beginList(revision, !isLoaded(range), isReset);
-    for (const [key, kv] of seen) this.#held.put(key, kv, isNewHistory);
+    const missing = range.scopes.flatMap((scope) => this.#storedKeys.keysUnder(scope)).filter(isMissing);
+    const unmarked = missing.filter((key) => !this.#heldKeys.isMarked(key));
+    if (isReset) this.#retainedKeys.retainAfterReset(unmarked);
+    else if (cause === 'gap') this.#retainedKeys.retainAfterGap(unmarked);
+    const isNewHistory = this.#heldKeys.beginList(revision, !isLoaded(range), isReset);
+    for (const [key, kv] of seen) this.#heldKeys.put(key, kv, isNewHistory);
     for (const key of missing) {
-      this.#held.delete(key);
-      const change = this.#retained.has(key) ? undefined : this.#delete(key);
+      this.#heldKeys.delete(key);
+      const change = this.#retainedKeys.has(key) ? undefined : this.#delete(key);
       if (change !== undefined) changes.push(change);
     }
-    if (seen.size > this.#manyKeys && !range.toldMany) {
+    if (seen.size > this.#keyWarningThreshold && !range.toldMany) {
       range.toldMany = true;
       const prefixes = range.scopes.map((scope) => scope || '/').join(', ');
-      this.#log.warn({ keys: seen.size }, `more than ${this.#manyKeys} keys under ${prefixes}: ${MANY_KEYS_ADVICE}`);
+      this.#log.warn(
+        { keys: seen.size },
+        `more than ${this.#keyWarningThreshold} keys under ${prefixes}: ${KEY_COUNT_HINT}`,
+      );
     }
     range.count = kvs.length;
     range.frontier = revision;
@@ -455,7 +468,7 @@ export class Mirror implements KeySource {
   }
 
   /** Checks whether anything has been written to idle ranges. Those without writes advance to the current revision. */
-  async #fence(ranges: readonly MirrorRange[], signal: AbortSignal): Promise<void> {
+  async #probeIdleRanges(ranges: readonly MirrorRange[], signal: AbortSignal): Promise<void> {
     let revision = 0;
     for (const range of ranges) {
       const { frontier, count } = range;
@@ -468,7 +481,7 @@ export class Mirror implements KeySource {
       const unchanged = response.kvs.length === 0 && response.count === count;
       if (unchanged && range.frontier === frontier) this.#advance(range, revision);
       else if (!unchanged && range.frontier < revision) {
-        await this.#activity.next({ signal, timeoutMs: FENCE_DELAY_MS });
+        await this.#activity.next({ signal, timeoutMs: IDLE_PROBE_DELAY_MS });
       }
     }
   }

@@ -46,10 +46,10 @@ export class Reader {
   readonly #scopes: readonly string[];
   readonly #transform: ValueTransform | undefined;
   readonly #keys = new Set<string>();
-  readonly #names = new Set<string>();
+  readonly #listedDirectories = new Set<string>();
   readonly #globs = new Map<string, GlobRead>();
-  readonly #outside = new Map<string, string>();
-  #visited = 0;
+  readonly #outOfScopePaths = new Map<string, string>();
+  #visitedCount = 0;
   #includesHeld = true;
 
   /** `prefix` and `scopes` are normalized paths ('' or `/a/b`). Scopes include the prefix. */
@@ -68,11 +68,11 @@ export class Reader {
 
   /** Number of keys and directories visited by globs, as a measure of their cost. */
   get visitedCount(): number {
-    return this.#visited;
+    return this.#visitedCount;
   }
 
   get reads(): Reads {
-    return { keys: this.#keys, names: this.#names, globs: this.#globs };
+    return { keys: this.#keys, names: this.#listedDirectories, globs: this.#globs };
   }
 
   /**
@@ -80,7 +80,7 @@ export class Reader {
    * that a scope would have to cover.
    */
   get outside(): ReadonlyMap<string, string> {
-    return this.#outside;
+    return this.#outOfScopePaths;
   }
 
   /** Records a dependency on something that is not in the tree. */
@@ -102,11 +102,11 @@ export class Reader {
   glob(pattern: string): KeyPair[] {
     const glob = compileGlob(pattern);
     if (!pattern.startsWith('/')) {
-      this.#outside.set(pattern, `/${pattern}`);
+      this.#outOfScopePaths.set(pattern, `/${pattern}`);
       return [];
     }
     const directory = this.#prefix + glob.directory;
-    if (!this.#isTraversable(directory)) this.#outside.set(pattern, glob.directory || '/');
+    if (!this.#isTraversable(directory)) this.#outOfScopePaths.set(pattern, glob.directory || '/');
     this.#globs.set(`${this.#prefix}\0${pattern}`, { prefix: this.#prefix, directory, glob });
     const start = this.#tree.node(directory);
     if (start === undefined) return [];
@@ -117,7 +117,7 @@ export class Reader {
     };
     if (glob.segments === undefined) {
       for (const path of this.#tree.keysUnder(directory)) {
-        this.#visited++;
+        this.#visitedCount++;
         if (glob.match(this.#stripPrefix(path))) add(this.#tree.node(path)!);
       }
     } else this.#walk(start, glob.segments, 0, add);
@@ -174,7 +174,7 @@ export class Reader {
     this.#keys.add(fullKey);
     if (key === '') return undefined;
     if (!this.#isReadable(fullKey)) {
-      this.#outside.set(key, key);
+      this.#outOfScopePaths.set(key, key);
       return undefined;
     }
     const node = this.#tree.node(fullKey);
@@ -192,26 +192,26 @@ export class Reader {
   }
 
   #listChildren(fullPath: string): readonly KeyNode[] {
-    this.#names.add(fullPath);
+    this.#listedDirectories.add(fullPath);
     if (!this.#isTraversable(fullPath)) {
       const path = this.#stripPrefix(fullPath) || '/';
-      this.#outside.set(path, path);
+      this.#outOfScopePaths.set(path, path);
     }
     const node = this.#tree.node(fullPath);
     if (node === undefined) return [];
     const all = this.#tree.children(node);
     const children = this.#includesHeld ? all : all.filter(hasStoredKey);
     if (this.#isReadable(fullPath)) return children;
-    return children.filter((child) => this.#isReadable(child.path) || this.#leadsToKeys(child));
+    return children.filter((child) => this.#isReadable(child.path) || this.#hasDescendantKeys(child));
   }
 
   /** Returns whether an ancestor directory of a scope leads to existing keys. Directories that do not are hidden. */
-  #leadsToKeys(node: KeyNode): boolean {
+  #hasDescendantKeys(node: KeyNode): boolean {
     return (
       this.#isTraversable(node.path) &&
       this.#scopes.some((scope) => {
         if (!inScope(node.path, scope)) return false;
-        this.#names.add(scope);
+        this.#listedDirectories.add(scope);
         this.#keys.add(scope);
         return this.#tree.node(scope) !== undefined;
       })
@@ -222,7 +222,7 @@ export class Reader {
     const segment = segments[depth]!;
     const last = depth === segments.length - 1;
     const visit = (child: KeyNode) => {
-      this.#visited++;
+      this.#visitedCount++;
       if (!last) this.#walk(child, segments, depth + 1, add);
       else if (child.value !== undefined) add(child);
     };
@@ -232,7 +232,7 @@ export class Reader {
       return;
     }
     const children = this.#tree.children(node);
-    this.#visited += children.length;
+    this.#visitedCount += children.length;
     for (const child of children) if (segment(child.name)) visit(child);
   }
 }

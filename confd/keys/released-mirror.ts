@@ -12,9 +12,9 @@ import { CanaryOverlay } from './releases.ts';
 export const openReleasedKeys =
   (client: EtcdClient, name: string, hold?: MirrorOptions['hold'], labels: Instance['labels'] = {}): KeySourceFactory =>
   (log, options) =>
-    new ReleasedMirror(client, log, { ...options, instance: { name, labels }, hold });
+    new ReleaseAwareMirror(client, log, { ...options, instance: { name, labels }, hold });
 
-class ReleasedMirror extends Mirror implements KeySource {
+class ReleaseAwareMirror extends Mirror implements KeySource {
   readonly releases: CanaryOverlay;
 
   constructor(client: EtcdClient, log: Logger, options: MirrorOptions & { instance: Instance }) {
@@ -29,7 +29,7 @@ class ReleasedMirror extends Mirror implements KeySource {
   }
 
   override revisionOf(scopes: readonly string[]): number | undefined {
-    return this.releases.isKnown ? super.revisionOf(scopes) : undefined;
+    return this.releases.areAssignmentsKnown ? super.revisionOf(scopes) : undefined;
   }
 
   /** A renderer that starts during a canary must not render the stable keys first. */
@@ -38,7 +38,7 @@ class ReleasedMirror extends Mirror implements KeySource {
     signal: AbortSignal,
     use: (tree: KeyTree, revision: number) => T,
   ): Promise<T> {
-    if (!this.releases.isKnown)
+    if (!this.releases.areAssignmentsKnown)
       await withChildSignal(signal, (until) => Promise.race([this.releases.ready, waitForAbort(until)]));
     return super.snapshot(scopes, signal, use);
   }

@@ -9,7 +9,7 @@ import { type KeyRange, keyBytes, prefixRange } from '../../client/kv/key.ts';
 import { ClientStore } from '../../client/kv/model-store.ts';
 import { get } from '../../client/kv/txn.ts';
 import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
-import { RETRY_MIN_MS, readConfirmed, toLists, waitForChange } from '../../client/mirror/mirror.ts';
+import { RETRY_MIN_MS, readAndConfirm, toLists, waitForChange } from '../../client/mirror/mirror.ts';
 import { SkippedKeys } from '../../client/mirror/skipped-keys.ts';
 import type { RosterError } from '../../core/errors.ts';
 import {
@@ -43,37 +43,37 @@ export interface RendererAssignment extends Assignment {
   readonly canaryError?: string;
 }
 
-interface State extends RendererAssignment {
+interface AssignmentState extends RendererAssignment {
   /** The records that the assignment was derived from. A rejected canary is retried when they change. */
   readonly source: string;
 }
 
 /** The keys that templates see. Implemented by mirror.ts. */
-export interface ReplaceableKeys {
+export interface OverlayTarget {
   readonly tracker: FreshnessTracker;
   reach(revision: number, signal: AbortSignal): Promise<void>;
-  replace(prefix: string, overlay: Overlay | undefined): void;
+  setOverlay(prefix: string, overlay: Overlay | undefined): void;
 }
 
 export class CanaryOverlay {
   readonly #client: EtcdClient;
-  readonly #keys: ReplaceableKeys;
+  readonly #keys: OverlayTarget;
   /** Named after the node, so that all files on that node use the same release. */
   readonly #instance: Instance;
   readonly #log: Logger;
   readonly #stopped = new AbortController();
   readonly #listeners = new Set<() => void>();
-  readonly #states = new Map<string, State>();
+  readonly #states = new Map<string, AssignmentState>();
   /** Indexed by key, relative to {@link CONFIGURATIONS_PREFIX}. */
   #records = new Map<string, ByteString>();
-  readonly #skipped = new SkippedKeys(({ key, count }) => {
+  readonly #skippedKeys = new SkippedKeys(({ key, count }) => {
     this.#log.warn({ key: byteStringToUtf8(key), count }, 'invalid release record skipped');
   });
   #scopes: readonly string[] = [];
   #running: Promise<void> | undefined;
   /** Aborts the current watch when the scopes change. */
-  #round = new AbortController();
-  #isKnown = false;
+  #watchController = new AbortController();
+  #areAssignmentsKnown = false;
   #canaryRevision = 0;
   #markKnown = () => {};
   #wasDenied = false;
@@ -81,21 +81,21 @@ export class CanaryOverlay {
   /** Resolves once the assignments are known, or the store has denied access to them. */
   readonly ready: Promise<void>;
 
-  constructor(client: EtcdClient, keys: ReplaceableKeys, instance: Instance, log: Logger) {
+  constructor(client: EtcdClient, keys: OverlayTarget, instance: Instance, log: Logger) {
     this.#client = client;
     this.#keys = keys;
     this.#instance = instance;
     this.#log = log;
     this.ready = new Promise((resolve) => {
       this.#markKnown = () => {
-        this.#isKnown = true;
+        this.#areAssignmentsKnown = true;
         resolve();
       };
     });
   }
 
-  get isKnown(): boolean {
-    return this.#isKnown;
+  get areAssignmentsKnown(): boolean {
+    return this.#areAssignmentsKnown;
   }
 
   /** A revision that includes the records of the active canaries and that the keys have caught up to. */
@@ -114,7 +114,7 @@ export class CanaryOverlay {
   setScopes(scopes: readonly string[]): void {
     if (this.#running !== undefined && scopes.join('\0') === this.#scopes.join('\0')) return;
     this.#scopes = scopes;
-    this.#round.abort();
+    this.#watchController.abort();
     // The renderer may lack permission to read the new records.
     this.#keys.tracker.forget(this);
     this.#running ??= this.#run();
@@ -126,7 +126,7 @@ export class CanaryOverlay {
     if (state === undefined || !isOverlaid(state)) return;
     this.#states.set(prefix, { ...state, canaryError: why });
     this.#log.warn({ prefix, release: state.canary, why }, 'canary release rejected; using the current values');
-    this.#keys.replace(prefix, undefined);
+    this.#keys.setOverlay(prefix, undefined);
     this.#notify();
   }
 
@@ -143,17 +143,17 @@ export class CanaryOverlay {
   /** Rereads all records after any change, so that they are always at one revision. */
   async #run(): Promise<void> {
     while (!this.#stopped.signal.aborted) {
-      this.#round = new AbortController();
-      const signal = AbortSignal.any([this.#stopped.signal, this.#round.signal]);
+      this.#watchController = new AbortController();
+      const signal = AbortSignal.any([this.#stopped.signal, this.#watchController.signal]);
       const onDenied = (error: RosterError): number => this.#handleDenial(error);
       const options = { signal, tracker: this.#keys.tracker, source: this, onDenied };
       const ranges = listRecordRanges(this.#scopes);
-      const lists = await readConfirmed(options, async () => {
+      const lists = await readAndConfirm(options, async () => {
         const { read, revision } = await this.#read(ranges, signal);
         this.#records = new Map(
           read.flatMap(({ kvs }) => kvs).map((pair) => [toRecordName(pair.key), toRecordValue(pair)]),
         );
-        await this.#settle(revision, signal);
+        await this.#syncOverlays(revision, signal);
         return read;
       });
       if (ranges.length === 0) options.tracker.forget(this);
@@ -192,8 +192,8 @@ export class CanaryOverlay {
   }
 
   /** Updates the keys that templates see to match the records at `revision`. */
-  async #settle(revision: number, signal: AbortSignal): Promise<void> {
-    const desired = this.#assign();
+  async #syncOverlays(revision: number, signal: AbortSignal): Promise<void> {
+    const desired = this.#computeAssignments();
     const changed = [...desired.values()].filter(({ prefix, source }) => this.#states.get(prefix)?.source !== source);
     for (const state of changed) if (state.canary !== undefined) await this.#startCanary(state, state.canary, signal);
     this.#markKnown();
@@ -212,7 +212,7 @@ export class CanaryOverlay {
     this.#notify();
   }
 
-  async #startCanary(state: State, release: number, signal: AbortSignal): Promise<void> {
+  async #startCanary(state: AssignmentState, release: number, signal: AbortSignal): Promise<void> {
     const { prefix } = state;
     const loaded = await loadCanaryChanges(
       new ClientStore(this.#client, { signal }),
@@ -232,17 +232,17 @@ export class CanaryOverlay {
     const changes = Array.from(loaded, ([key, { before, value }]) => {
       return [byteStringToUtf8(key), { before: toText(before), value: toText(value) }] as const;
     });
-    this.#keys.replace(prefix, new Map(changes));
+    this.#keys.setOverlay(prefix, new Map(changes));
   }
 
   #endCanary(prefix: string): void {
     const state = this.#states.get(prefix);
     this.#states.delete(prefix);
-    if (state !== undefined && isOverlaid(state)) this.#keys.replace(prefix, undefined);
+    if (state !== undefined && isOverlaid(state)) this.#keys.setOverlay(prefix, undefined);
   }
 
-  #assign(): Map<string, State> {
-    const states = new Map<string, State>();
+  #computeAssignments(): Map<string, AssignmentState> {
+    const states = new Map<string, AssignmentState>();
     const invalid = new Set<ByteString>();
     for (const [prefix, record] of this.#records) {
       if (!prefix.endsWith('/') || !this.#overlapsScopes(prefix)) continue;
@@ -252,7 +252,7 @@ export class CanaryOverlay {
       const assignment = assignRelease(state, this.#instance);
       states.set(prefix, { ...assignment, prefix, source: assignment.canary === undefined ? record : record + canary });
     }
-    this.#skipped.replace(invalid, 'not a valid release record');
+    this.#skippedKeys.replace(invalid, 'not a valid release record');
     return states;
   }
 
@@ -262,7 +262,8 @@ export class CanaryOverlay {
   }
 }
 
-const isOverlaid = ({ canary, canaryError }: State): boolean => canary !== undefined && canaryError === undefined;
+const isOverlaid = ({ canary, canaryError }: AssignmentState): boolean =>
+  canary !== undefined && canaryError === undefined;
 
 /**
  * Returns the record ranges for every configuration that includes a key in `scopes`. Watching all other configurations

@@ -21,15 +21,15 @@ interface Retention {
    * Whether the key is kept for as long as its scope has no other keys. False if it may simply have been deleted or
    * expired.
    */
-  readonly isLasting: boolean;
-  isDue: boolean;
+  readonly isKeptWhileScopeEmpty: boolean;
+  isReleaseDue: boolean;
 }
 
 export class RetainedKeys {
   readonly #source: RetentionHost;
   readonly #checkMs: number;
   readonly #keys = new Map<string, Retention>();
-  readonly #leased = new Set<string>();
+  readonly #leasedKeys = new Set<string>();
   #timer: NodeJS.Timeout | undefined;
 
   constructor(source: RetentionHost, checkMs = RETAIN_CHECK_MS) {
@@ -47,7 +47,8 @@ export class RetainedKeys {
 
   /** Retains all keys that a reset removed. */
   retainAfterReset(missing: readonly string[]): void {
-    for (const key of missing) this.#keys.set(key, { isLasting: !this.#leased.has(key), isDue: false });
+    for (const key of missing)
+      this.#keys.set(key, { isKeptWhileScopeEmpty: !this.#leasedKeys.has(key), isReleaseDue: false });
     this.#schedule();
   }
 
@@ -59,8 +60,8 @@ export class RetainedKeys {
     const gone = new Set(missing);
     const empty = gone.size === 0 ? [] : this.#findEmptyScopes((key) => gone.has(key) || this.has(key));
     for (const key of missing) {
-      if (this.has(key) || this.#leased.has(key) || !empty.some((scope) => inScope(scope, key))) continue;
-      this.#keys.set(key, { isLasting: false, isDue: false });
+      if (this.has(key) || this.#leasedKeys.has(key) || !empty.some((scope) => inScope(scope, key))) continue;
+      this.#keys.set(key, { isKeptWhileScopeEmpty: false, isReleaseDue: false });
     }
     this.#schedule();
   }
@@ -68,13 +69,13 @@ export class RetainedKeys {
   /** Records that the key exists in the store. */
   confirm(key: string, isLeased: boolean): void {
     this.forget(key);
-    if (isLeased) this.#leased.add(key);
+    if (isLeased) this.#leasedKeys.add(key);
   }
 
   /** Call when the key is deleted from the store or no resource requests it anymore. */
   forget(key: string): void {
     this.#keys.delete(key);
-    this.#leased.delete(key);
+    this.#leasedKeys.delete(key);
   }
 
   close(): void {
@@ -90,9 +91,9 @@ export class RetainedKeys {
     const empty = this.#findEmptyScopes((key) => this.has(key));
     const released: string[] = [];
     for (const [key, retention] of this.#keys) {
-      const canRelease = !retention.isLasting || !empty.some((scope) => inScope(scope, key));
-      if (canRelease && retention.isDue) released.push(key);
-      retention.isDue = canRelease;
+      const canRelease = !retention.isKeptWhileScopeEmpty || !empty.some((scope) => inScope(scope, key));
+      if (canRelease && retention.isReleaseDue) released.push(key);
+      retention.isReleaseDue = canRelease;
     }
     for (const key of released) this.forget(key);
     this.#source.release(released);

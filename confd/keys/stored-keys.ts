@@ -20,7 +20,7 @@ interface OverlayEntry {
 
 export class StoredKeys {
   readonly #tree: KeyTree;
-  readonly #overlaid = new Map<string, OverlayEntry>();
+  readonly #overlayEntries = new Map<string, OverlayEntry>();
 
   constructor(tree: KeyTree) {
     this.#tree = tree;
@@ -28,37 +28,38 @@ export class StoredKeys {
 
   /** Returns undefined if the tree does not change. */
   set(key: string, value: KeyValueText, isHeld = false): Change | undefined {
-    const overlaid = this.#overlaid.get(key);
+    const overlaid = this.#overlayEntries.get(key);
     if (overlaid === undefined) return this.#tree.set(key, value, isHeld);
     return isHeld ? undefined : this.#store(key, overlaid, value);
   }
 
   /** Returns undefined if the tree does not change. */
   delete(key: string): Change | undefined {
-    const overlaid = this.#overlaid.get(key);
+    const overlaid = this.#overlayEntries.get(key);
     return overlaid === undefined ? this.#tree.delete(key) : this.#store(key, overlaid, undefined);
   }
 
   /** Returns all keys at or under a path. */
   keysUnder(path: string): string[] {
-    const keys = [...this.#tree.keysUnder(path)].filter((key) => !this.#overlaid.has(key));
-    for (const [key, { stored }] of this.#overlaid) if (stored !== undefined && inScope(path, key)) keys.push(key);
+    const keys = [...this.#tree.keysUnder(path)].filter((key) => !this.#overlayEntries.has(key));
+    for (const [key, { stored }] of this.#overlayEntries)
+      if (stored !== undefined && inScope(path, key)) keys.push(key);
     return keys;
   }
 
   /** Replaces or removes the overlay for the keys under `prefix`. */
   replace(prefix: string, overlay: Overlay = new Map()): Change[] {
     const changes: (Change | undefined)[] = [];
-    for (const [key, { stored }] of this.#overlaid) {
+    for (const [key, { stored }] of this.#overlayEntries) {
       if (!key.startsWith(prefix) || overlay.has(key)) continue;
-      this.#overlaid.delete(key);
+      this.#overlayEntries.delete(key);
       changes.push(this.#writeToTree(key, stored));
     }
     for (const [key, change] of overlay) {
       if (!isCleanKey(key)) continue;
-      const { stored } = this.#overlaid.get(key) ?? { stored: this.#tree.node(key)?.value };
+      const { stored } = this.#overlayEntries.get(key) ?? { stored: this.#tree.node(key)?.value };
       const overlaid = { ...change, stored };
-      this.#overlaid.set(key, overlaid);
+      this.#overlayEntries.set(key, overlaid);
       changes.push(this.#store(key, overlaid, stored));
     }
     return changes.filter((change) => change !== undefined);
@@ -66,7 +67,7 @@ export class StoredKeys {
 
   #store(key: string, overlaid: OverlayEntry, stored: Value): Change | undefined {
     overlaid.stored = stored;
-    return this.#writeToTree(key, isSame(stored, overlaid.before) ? overlaid.value : stored);
+    return this.#writeToTree(key, isSameValue(stored, overlaid.before) ? overlaid.value : stored);
   }
 
   #writeToTree(key: string, value: Value): Change | undefined {
@@ -74,5 +75,5 @@ export class StoredKeys {
   }
 }
 
-const isSame = (a: Value, b: Value): boolean =>
+const isSameValue = (a: Value, b: Value): boolean =>
   typeof a === 'object' && typeof b === 'object' ? Buffer.compare(a, b) === 0 : a === b;

@@ -6,7 +6,7 @@ import type { CommandResult } from '../../lib/process/command.ts';
 import { observeHaproxy } from './haproxy/observer.ts';
 import { tailContainerLog, tailLocalLog } from './nginx/log.ts';
 import { type NginxTarget, observeNginx } from './nginx/observer.ts';
-import { readByPidFile, readByProcessGroup, readInContainer } from './nginx/processes.ts';
+import { readByPidFile, readByProcessGroup, readContainerProcesses } from './nginx/processes.ts';
 import type { ChildGroup, Observation } from './observe/observation.ts';
 
 export type NginxLocation =
@@ -21,7 +21,7 @@ export type Confirmation =
   | { readonly kind: 'status' };
 
 /** The target of the reload action. */
-export interface Recipient {
+export interface ReloadTarget {
   /** Whether the action signals the process in a PID file. */
   readonly isPidFile?: boolean;
   readonly child?: ChildGroup | undefined;
@@ -33,7 +33,7 @@ export interface Recipient {
  */
 export async function observeReload(
   confirmation: Confirmation,
-  recipient: Recipient,
+  recipient: ReloadTarget,
   timeoutMs: number,
 ): Promise<Observation> {
   const toFailure = (error: unknown): CommandResult => ({
@@ -52,7 +52,7 @@ export async function observeReload(
   }
 }
 
-function locateNginx(location: NginxLocation, { isPidFile = false, child }: Recipient): NginxTarget {
+function locateNginx(location: NginxLocation, { isPidFile = false, child }: ReloadTarget): NginxTarget {
   if (location.kind === 'pidFile') {
     const { path } = location;
     return {
@@ -78,7 +78,7 @@ function locateNginx(location: NginxLocation, { isPidFile = false, child }: Reci
   const { signal } = new AbortController();
   return {
     place: `in container ${name}`,
-    read: () => readInContainer(engine, name, signal),
+    read: () => readContainerProcesses(engine, name, signal),
     tailLog: () => tailContainerLog(engine, name, signal),
     signalsMaster: ({ parent }, pids) => !pids.includes(parent),
   };

@@ -27,7 +27,7 @@ function quotePath(slot: Slot, files: Files): string {
   // Only check commands receive paths derived from key names. All other paths come from the administrator.
   const isTrusted = files.src === undefined;
   const isSplit = slot.separator !== '' && path.includes(slot.separator);
-  if (!isTrusted && (isSplit || (slot.isForeign && !SAFE_PATH_PATTERN.test(path)))) {
+  if (!isTrusted && (isSplit || (slot.isInUnknownLanguage && !SAFE_PATH_PATTERN.test(path)))) {
     throw new Error(
       `{{${slot.name}}} is inside a string passed to another command, which could misinterpret the path ` +
         `${JSON.stringify(path)}; pass {{${slot.name}}} as a separate argument`,
@@ -40,7 +40,7 @@ function quotePath(slot: Slot, files: Files): string {
  * Replaces `{{src}}`, `{{.src}}`, `{{dest}}` and `{{.dest}}` with file paths, quoted for their context. Everything else
  * is left unchanged. Throws if a check command would place an unsafe path where it cannot be quoted.
  */
-export function fillCommand(command: Command, files: Files): Command {
+export function expandCommandPlaceholders(command: Command, files: Files): Command {
   const words = [command].flat().map((word) => splitPlaceholders(word, files));
   if (typeof command === 'string') new ShellScript(words[0]!).read();
   else classifySlots(words);

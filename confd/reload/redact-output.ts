@@ -9,10 +9,10 @@ export interface RedactionPolicy {
   readonly hasSecrets: boolean;
 }
 
-const HIDDEN = '(output hidden because it may contain a secret)';
+const REDACTED_OUTPUT = '(output hidden because it may contain a secret)';
 
 export function redactOutput(output: string, { hasSecrets }: RedactionPolicy): string {
-  return hasSecrets && output.trim() !== '' ? HIDDEN : output;
+  return hasSecrets && output.trim() !== '' ? REDACTED_OUTPUT : output;
 }
 
 export function redactResult(result: CommandResult, policy: RedactionPolicy): CommandResult {

@@ -10,18 +10,18 @@ export const REJECTION_BACKOFF_MS_MAX = 3_600_000;
 export interface ReloadRejection {
   readonly contents: string;
   readonly atMs: number;
-  readonly pauseMs: number;
+  readonly backoffMs: number;
 }
 
 /** `earlier` is the previous rejection, if the service has not loaded anything since. */
 export function createRejection(contents: string, atMs: number, earlier: ReloadRejection | undefined): ReloadRejection {
   const pauseMs =
-    earlier === undefined ? REJECTION_BACKOFF_MS_MIN : Math.min(earlier.pauseMs * 2, REJECTION_BACKOFF_MS_MAX);
-  return { contents, atMs, pauseMs };
+    earlier === undefined ? REJECTION_BACKOFF_MS_MIN : Math.min(earlier.backoffMs * 2, REJECTION_BACKOFF_MS_MAX);
+  return { contents, atMs, backoffMs: pauseMs };
 }
 
 export function isBackingOff(rejection: ReloadRejection | undefined, contents: string, nowMs: number): boolean {
-  return rejection?.contents === contents && nowMs < rejection.atMs + rejection.pauseMs;
+  return rejection?.contents === contents && nowMs < rejection.atMs + rejection.backoffMs;
 }
 
 export class RejectionTracker {
@@ -69,7 +69,7 @@ export class RejectionTracker {
   }
 
   /** Whether to use the accepted template versions instead of the newest ones. */
-  prefersAccepted(templates: readonly unknown[], contents: string, nowMs: number): boolean {
+  shouldUseAcceptedTemplates(templates: readonly unknown[], contents: string, nowMs: number): boolean {
     const rejection = this.#templateRejection;
     if (rejection === undefined) return false;
     if (rejection.contents === contents) return isBackingOff(rejection, contents, nowMs);

@@ -10,7 +10,7 @@ import { locateEngine } from '../../lib/host/docker/locate.ts';
 import { toErrorMessage } from '../../lib/host/log.ts';
 import { buildTlsOptions } from '../../lib/host/pem.ts';
 import { type Command, type CommandResult, formatCommand, runCommand } from '../../lib/process/command.ts';
-import { fillCommand } from './placeholders.ts';
+import { expandCommandPlaceholders } from './placeholders.ts';
 import type { ChildSpec } from './supervised-child.ts';
 
 export type ReloadAction =
@@ -33,8 +33,8 @@ export function describeAction(action: ReloadAction): string {
 }
 
 /** Replaces `{{dest}}` in an action's command. */
-export function fillAction(action: ReloadAction, dest: string): ReloadAction {
-  return 'command' in action ? { ...action, command: fillCommand(action.command, { dest }) } : action;
+export function expandActionPlaceholders(action: ReloadAction, dest: string): ReloadAction {
+  return 'command' in action ? { ...action, command: expandCommandPlaceholders(action.command, { dest }) } : action;
 }
 
 type DirectAction = Exclude<ReloadAction, { kind: 'command' | 'child' }>;
@@ -46,13 +46,13 @@ export async function runAction(
 ): Promise<CommandResult> {
   if (action.kind === 'command') return runCommand(action.command, timeoutMs);
   try {
-    return await perform(action, timeoutMs);
+    return await runDirectAction(action, timeoutMs);
   } catch (error) {
     return { ok: false, outcome: toErrorMessage(error), output: '' };
   }
 }
 
-function perform(action: DirectAction, timeoutMs: number): Promise<CommandResult> {
+function runDirectAction(action: DirectAction, timeoutMs: number): Promise<CommandResult> {
   if (action.kind === 'process') return signalProcess(action.pidFile, action.signal);
   if (action.kind === 'http') return post(new URL(action.url), {}, timeoutMs);
   return signalContainer(action.name, action.signal, timeoutMs);

@@ -80,7 +80,7 @@ export class ReloadState {
   }
 
   /** Whether the service has yet to load the file on disk. */
-  get isDue(): boolean {
+  get isReloadDue(): boolean {
     return this.#reload !== 'none';
   }
 

@@ -75,9 +75,9 @@ export class Reloader {
   readonly #hold = new ReloadHold(() => this.#onDue());
   #child: SupervisedChild | undefined;
   /** Set if the child process has exited since the last reload. */
-  #exit: Error | undefined;
+  #exitError: Error | undefined;
   #failed = false;
-  #lastMs = Number.NEGATIVE_INFINITY;
+  #lastReloadMs = Number.NEGATIVE_INFINITY;
   #timer: NodeJS.Timeout | undefined;
 
   constructor(
@@ -93,7 +93,7 @@ export class Reloader {
     if (action?.kind !== 'child') return;
     this.#child = settings.children.acquire(action, settings.log);
     this.#child.onCrash = (outcome, isEarly) => {
-      this.#exit = new Error(`exec_cmd exited: ${outcome}`);
+      this.#exitError = new Error(`exec_cmd exited: ${outcome}`);
       settings.onCrash(members, outcome, isEarly);
     };
     this.#child.onRecovery = () => settings.onRecovery(members);
@@ -162,7 +162,7 @@ export class Reloader {
       await this.#finish(due);
     } else if (await this.#rollBack(due, error)) this.#hold.clear();
     else {
-      this.#hold.fail(contents, error, Date.now());
+      this.#hold.recordFailure(contents, error, Date.now());
       this.#fail(due, error);
     }
   }
@@ -184,10 +184,10 @@ export class Reloader {
    */
   #mustWait(due: readonly Reloadable[]): boolean {
     const intervalMs = Math.max(0, ...due.map((member) => member.reload.minIntervalMs));
-    const waitMs = this.#lastMs + intervalMs - performance.now();
+    const waitMs = this.#lastReloadMs + intervalMs - performance.now();
     clearTimeout(this.#timer);
     if (waitMs > 0) this.#timer = setTimeout(this.#onDue, waitMs);
-    else this.#lastMs = performance.now();
+    else this.#lastReloadMs = performance.now();
     return waitMs > 0;
   }
 
@@ -203,7 +203,7 @@ export class Reloader {
       steps,
       dests,
       isConfirmed: steps.length > 0 && steps.every(confirms),
-      findFailure: () => (members.some(({ takesTurns }) => takesTurns) ? this.#exit : undefined),
+      findFailure: () => (members.some(({ takesTurns }) => takesTurns) ? this.#exitError : undefined),
     };
     const error = await this.#settings.reloadSlots.run(() => reload(plan, this.#settings));
     if (error !== undefined) for (const member of members) member.markReloadDue();
@@ -225,7 +225,7 @@ export class Reloader {
       confirming.map((steps) => observeReload(steps.confirmation!, recipient, steps.timeoutMs)),
     );
     const result = await (action.kind === 'child' ? this.#child!.reload() : runAction(action, timeoutMs));
-    this.#exit = undefined;
+    this.#exitError = undefined;
     const results = await Promise.all(observations.map((observation) => observation(result)));
     return results.find(({ ok }) => !ok) ?? result;
   }

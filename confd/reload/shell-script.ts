@@ -13,7 +13,7 @@ export class Slot {
   /** One quoting function per enclosing level, outermost first. */
   readonly quotes: Quote[] = [];
   /** Whether the slot is embedded in an unknown language, such as a `python3 -c` script. */
-  isForeign = false;
+  isInUnknownLanguage = false;
   /** The character after the slot if it may separate fields, as in `docker run -v {{src}}:/etc/app.conf`. */
   separator = '';
 
@@ -27,15 +27,15 @@ export type Piece = string | Slot;
 type Word = Piece[];
 
 /** Matches names that need no quoting in any shell. */
-const PLAIN = /^[\w@%+=:,./-]+$/;
+const SHELL_SAFE_PATTERN = /^[\w@%+=:,./-]+$/;
 /** Placeholder for the unknown result of an expansion. */
-const EXPANDED = 'x';
+const EXPANSION_PLACEHOLDER = 'x';
 
 const createEscaper =
   (special: RegExp): Quote =>
   (text) =>
     text.replace(special, '\\$&');
-const quoteInWord: Quote = (text) => (PLAIN.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
+const quoteInWord: Quote = (text) => (SHELL_SAFE_PATTERN.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
 const escapeInSingleQuotes: Quote = (text) => text.replaceAll("'", "'\\''");
 const escapeInDoubleQuotes = createEscaper(/[\\"$`]/g);
 const escapeInBackquotes = createEscaper(/[\\$`]/g);
@@ -95,7 +95,7 @@ export function classifySlots(words: readonly Word[]): void {
       const isForeign = (evalIndex >= 0 && index > evalIndex) || !FILE_WORD.test(texts[index]!);
       for (const [at, slot] of word.entries()) {
         if (!isSlot(slot)) continue;
-        slot.isForeign ||= isForeign;
+        slot.isInUnknownLanguage ||= isForeign;
         const next = word[at + 1];
         if (typeof next === 'string' && /[@%+=:,|#]/.test(next)) slot.separator = next;
       }
@@ -111,7 +111,7 @@ interface HereDocument {
 
 export class ShellScript {
   readonly #pieces: readonly Piece[];
-  #at = 0;
+  #offset = 0;
   #hereDocuments: HereDocument[] = [];
 
   constructor(pieces: readonly Piece[]) {
@@ -125,8 +125,8 @@ export class ShellScript {
 
   /** Skips the next piece if it is this character. */
   #skip(char: string): boolean {
-    if (this.#pieces[this.#at] !== char) return false;
-    this.#at++;
+    if (this.#pieces[this.#offset] !== char) return false;
+    this.#offset++;
     return true;
   }
 
@@ -142,13 +142,13 @@ export class ShellScript {
       classifySlots(words);
       words = [];
     };
-    while (this.#at < this.#pieces.length) {
-      const piece = this.#pieces[this.#at]!;
+    while (this.#offset < this.#pieces.length) {
+      const piece = this.#pieces[this.#offset]!;
       if (isSlot(piece) || !' \t\n;&|()<>#'.includes(piece)) {
         words.push(this.#readWord());
         continue;
       }
-      this.#at++;
+      this.#offset++;
       if (piece === '#') this.#readUntil('\n', escapeInComment);
       else if (piece === '<' || piece === '>') this.#readRedirection(piece);
       else if (!' \t'.includes(piece)) {
@@ -166,8 +166,8 @@ export class ShellScript {
   /** Reads up to, but not including, `until`, and applies `quote` to every slot. */
   #readUntil(until: string, quote: Quote | undefined): Word {
     const word: Word = [];
-    for (; this.#at < this.#pieces.length && this.#pieces[this.#at] !== until; this.#at++) {
-      const piece = this.#pieces[this.#at]!;
+    for (; this.#offset < this.#pieces.length && this.#pieces[this.#offset] !== until; this.#offset++) {
+      const piece = this.#pieces[this.#offset]!;
       if (isSlot(piece)) this.#addQuote(piece, quote);
       word.push(piece);
     }
@@ -176,31 +176,32 @@ export class ShellScript {
 
   /** An undefined `quote` means that the slot cannot be quoted at this position. */
   #addQuote(slot: Slot, quote: Quote | undefined): void {
-    if (quote === undefined) slot.isForeign = true;
+    if (quote === undefined) slot.isInUnknownLanguage = true;
     else slot.quotes.push(quote);
   }
 
   /** Reads a redirection target, which is not a program argument. */
   #readRedirection(operator: '<' | '>'): void {
-    const isHereDocument = operator === '<' && this.#pieces[this.#at] === '<' && this.#pieces[this.#at + 1] !== '<';
+    const isHereDocument =
+      operator === '<' && this.#pieces[this.#offset] === '<' && this.#pieces[this.#offset + 1] !== '<';
     while (this.#skip('<') || this.#skip('>') || this.#skip('&') || this.#skip('|'));
     const stripsTabs = isHereDocument && this.#skip('-');
     while (this.#skip(' ') || this.#skip('\t'));
-    const start = this.#at;
+    const start = this.#offset;
     const word = this.#readWord();
     if (!isHereDocument) return;
     const isLiteral = this.#pieces
-      .slice(start, this.#at)
+      .slice(start, this.#offset)
       .some((piece) => piece === '\\' || piece === "'" || piece === '"');
     this.#hereDocuments.push({ end: wordToString(word), isLiteral, stripsTabs });
   }
 
   #readHereDocuments(): void {
     for (const { end, isLiteral, stripsTabs } of this.#hereDocuments) {
-      while (this.#at < this.#pieces.length) {
+      while (this.#offset < this.#pieces.length) {
         const line = this.#readUntil('\n', isLiteral ? undefined : escapeInBackquotes);
-        this.#at++;
-        for (const piece of line) if (isSlot(piece)) piece.isForeign = true;
+        this.#offset++;
+        for (const piece of line) if (isSlot(piece)) piece.isInUnknownLanguage = true;
         const text = wordToString(line);
         if ((stripsTabs ? text.replace(/^\t+/, '') : text) === end) break;
       }
@@ -212,15 +213,15 @@ export class ShellScript {
   #readWord(): Word {
     const word: Word = [];
     for (;;) {
-      const piece = this.#pieces[this.#at];
+      const piece = this.#pieces[this.#offset];
       if (piece === undefined || (!isSlot(piece) && ' \t\n;&|()<>'.includes(piece))) return word;
-      this.#at++;
+      this.#offset++;
       if (isSlot(piece)) {
         this.#addQuote(piece, quoteInWord);
         word.push(piece);
       } else if (piece === "'") {
         word.push(...this.#readUntil("'", escapeInSingleQuotes));
-        this.#at++;
+        this.#offset++;
       } else if (piece === '"') this.#readQuoted('"', word, true);
       else this.#readSpecial(piece, word, false);
     }
@@ -229,7 +230,7 @@ export class ShellScript {
   /** Reads the rest of a double-quoted string or of `${...}`, up to `end`. */
   #readQuoted(end: '"' | '}', word: Word, isQuoted: boolean): void {
     for (;;) {
-      const piece = this.#pieces[this.#at++];
+      const piece = this.#pieces[this.#offset++];
       if (piece === undefined || piece === end) return;
       if (isSlot(piece)) {
         // Shells disagree about single quotes in "${name:-...}".
@@ -238,7 +239,7 @@ export class ShellScript {
       } else if (piece === '"') this.#readQuoted('"', word, true);
       else if (piece === "'" && !isQuoted) {
         word.push(...this.#readUntil("'", escapeInSingleQuotes));
-        this.#at++;
+        this.#offset++;
       } else this.#readSpecial(piece, word, isQuoted);
     }
   }
@@ -252,15 +253,15 @@ export class ShellScript {
   }
 
   #readEscape(word: Word, isQuoted: boolean): void {
-    const next = this.#pieces[this.#at];
+    const next = this.#pieces[this.#offset];
     if (isSlot(next)) {
       // The backslash would escape the first character of the quoted name.
       this.#addQuote(next, undefined);
-      this.#at++;
+      this.#offset++;
       word.push('\\', next);
     } else if (next === undefined) word.push('\\');
     else if (!isQuoted || '$`"\\\n'.includes(next)) {
-      this.#at++;
+      this.#offset++;
       if (next !== '\n') word.push(next);
     } else word.push('\\');
   }
@@ -269,49 +270,53 @@ export class ShellScript {
     const inner: Piece[] = [];
     const quote = isQuoted ? escapeInQuotedBackquotes : escapeInBackquotes;
     for (;;) {
-      const piece = this.#pieces[this.#at++];
+      const piece = this.#pieces[this.#offset++];
       if (piece === undefined || piece === '`') break;
-      const next = this.#pieces[this.#at];
+      const next = this.#pieces[this.#offset];
       if (isSlot(piece)) this.#addQuote(piece, quote);
       if (piece === '\\' && typeof next === 'string' && (isQuoted ? '$`\\"' : '$`\\').includes(next)) {
         inner.push(next);
-        this.#at++;
+        this.#offset++;
       } else inner.push(piece);
     }
     new ShellScript(inner).read();
-    word.push(EXPANDED);
+    word.push(EXPANSION_PLACEHOLDER);
   }
 
   #readExpansion(word: Word, isQuoted: boolean): void {
-    const next = this.#pieces[this.#at];
+    const next = this.#pieces[this.#offset];
     if (next === '(') {
-      this.#at++;
-      if (this.#pieces[this.#at] === '(') this.#readArithmetic();
+      this.#offset++;
+      if (this.#pieces[this.#offset] === '(') this.#readArithmetic();
       else this.#readCommands(true);
     } else if (next === '{') {
-      this.#at++;
+      this.#offset++;
       this.#readQuoted('}', [], isQuoted);
     } else if (next === "'" && !isQuoted) {
-      this.#at++;
+      this.#offset++;
       this.#readAnsiQuoted(word);
       return;
     } else if (typeof next === 'string' && /[\w@*#?$!-]/.test(next)) {
-      this.#at++;
+      this.#offset++;
       const isName = /[A-Za-z_]/.test(next);
-      while (isName && typeof this.#pieces[this.#at] === 'string' && /\w/.test(this.#pieces[this.#at] as string))
-        this.#at++;
+      while (
+        isName &&
+        typeof this.#pieces[this.#offset] === 'string' &&
+        /\w/.test(this.#pieces[this.#offset] as string)
+      )
+        this.#offset++;
     } else {
       word.push('$');
       return;
     }
-    word.push(EXPANDED);
+    word.push(EXPANSION_PLACEHOLDER);
   }
 
   /** Reads the rest of `$((...))`. */
   #readArithmetic(): void {
     let depth = 1;
-    while (depth > 0 && this.#at < this.#pieces.length) {
-      const piece = this.#pieces[this.#at++]!;
+    while (depth > 0 && this.#offset < this.#pieces.length) {
+      const piece = this.#pieces[this.#offset++]!;
       if (isSlot(piece)) this.#addQuote(piece, undefined);
       if (piece === '(') depth++;
       if (piece === ')') depth--;
@@ -321,13 +326,13 @@ export class ShellScript {
   /** Reads the rest of `$'...'`, which dash parses as a dollar sign followed by a single-quoted string. */
   #readAnsiQuoted(word: Word): void {
     for (;;) {
-      const piece = this.#pieces[this.#at++];
+      const piece = this.#pieces[this.#offset++];
       if (piece === undefined || piece === "'") return;
       if (isSlot(piece)) this.#addQuote(piece, undefined);
       word.push(piece);
-      const next = this.#pieces[this.#at];
+      const next = this.#pieces[this.#offset];
       if (piece !== '\\' || next === undefined) continue;
-      this.#at++;
+      this.#offset++;
       if (isSlot(next)) this.#addQuote(next, undefined);
       word.push(next);
     }

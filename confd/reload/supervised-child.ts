@@ -41,7 +41,7 @@ export class SupervisedChild {
   #isRunning = false;
   #shouldRun = false;
   /** Cancels the restart that follows an exit. */
-  #restart = new AbortController();
+  #restartController = new AbortController();
   readonly #backoff = new Backoff(RESTART_MIN_MS, RESTART_MAX_MS);
 
   constructor(command: Command, signal: NodeJS.Signals | undefined) {
@@ -79,7 +79,7 @@ export class SupervisedChild {
   /** Resolves once the child's entire process group has exited. */
   async stop(): Promise<void> {
     this.#shouldRun = false;
-    this.#restart.abort();
+    this.#restartController.abort();
     this.#program?.stop('SIGTERM', STOP_TIMEOUT_MS);
     await this.#program?.allExited;
   }
@@ -106,8 +106,8 @@ export class SupervisedChild {
       { command: formatCommand(this.#command), outcome, pauseMs },
       'the child process exited; restarting it',
     );
-    this.#restart = new AbortController();
-    const { signal } = this.#restart;
+    this.#restartController = new AbortController();
+    const { signal } = this.#restartController;
     const isReload = performance.now() - this.#signaledMs < SIGNAL_EXIT_MS;
     this.#signaledMs = Number.NEGATIVE_INFINITY;
     if (!isReload) this.onCrash(outcome, ranMs <= RESTART_MAX_MS);

@@ -9,18 +9,18 @@ export class SupervisedChildren {
   /** Keyed by command and signal. */
   readonly #children = new Map<string, SupervisedChild>();
   /** Children that belong to a renderer. */
-  readonly #owned = new Set<SupervisedChild>();
-  readonly #new = new Set<SupervisedChild>();
+  readonly #ownedChildren = new Set<SupervisedChild>();
+  readonly #newChildren = new Set<SupervisedChild>();
 
   /** Returns the child for a command, which may already be running. */
   acquire({ command, signal, scope }: ChildSpec, log: Logger): SupervisedChild {
     const id = JSON.stringify([command, signal]);
     const child = this.#children.get(id) ?? new SupervisedChild(command, signal);
-    if (!this.#children.has(id)) this.#new.add(child);
+    if (!this.#children.has(id)) this.#newChildren.add(child);
     child.log = log;
     child.scope = scope;
     this.#children.set(id, child);
-    this.#owned.add(child);
+    this.#ownedChildren.add(child);
     return child;
   }
 
@@ -29,25 +29,25 @@ export class SupervisedChildren {
    * which needs the old child's ports and files.
    */
   startNewAfter(stopped: Promise<unknown>): void {
-    for (const child of this.#new) child.predecessors = stopped;
-    this.#new.clear();
+    for (const child of this.#newChildren) child.predecessors = stopped;
+    this.#newChildren.clear();
   }
 
   /** Called when a renderer shuts down. The child keeps running until another renderer acquires it or it is stopped. */
   release(child: SupervisedChild): void {
-    this.#owned.delete(child);
+    this.#ownedChildren.delete(child);
   }
 
   /** Stops a child whose resource was removed. */
   async stop(child: SupervisedChild): Promise<void> {
-    this.#owned.delete(child);
+    this.#ownedChildren.delete(child);
     for (const [id, other] of this.#children) if (other === child) this.#children.delete(id);
     await child.stop();
   }
 
   /** Stops all children that no renderer owns. */
   async stopOrphans(): Promise<void> {
-    const orphans = [...this.#children.values()].filter((child) => !this.#owned.has(child));
+    const orphans = [...this.#children.values()].filter((child) => !this.#ownedChildren.has(child));
     await Promise.all(orphans.map((child) => this.stop(child)));
   }
 }

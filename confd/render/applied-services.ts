@@ -8,7 +8,12 @@ import {
   type PublishedTemplate,
 } from '../../model/renderer-report.ts';
 import type { Instance } from '../../model/services/instance.ts';
-import { DEFAULT_PREFIXES, INSTANCE_LAYOUTS, type InstanceLayout, readInstance } from '../../model/services/layout.ts';
+import {
+  DEFAULT_PREFIXES,
+  INSTANCE_LAYOUTS,
+  type InstanceLayout,
+  parseInstanceRecord,
+} from '../../model/services/layout.ts';
 import { digestInstances } from '../../model/services/list-digest.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
 import type { Reads } from '../keys/reader.ts';
@@ -27,7 +32,7 @@ function parseServicePath(path: string): [InstanceLayout, string] | undefined {
 }
 
 /** If a file reads a service in two ways, a layout counts as applied only when both reads agree. */
-function combine(a: AppliedList | undefined, b: AppliedList): AppliedList {
+function mergeAppliedLists(a: AppliedList | undefined, b: AppliedList): AppliedList {
   if (a === undefined) return b;
   const [address, json] = INSTANCE_LAYOUTS.map((layout) => {
     const [first, second] = [a[layout] ?? b[layout], b[layout] ?? a[layout]];
@@ -45,7 +50,7 @@ export class AppliedServices {
   /** Instance lists from the catalog and from each layout in the tree, cached per service until it changes. */
   readonly #lists = new Map<string, Partial<Record<InstanceLayout | 'catalog', AppliedList>>>();
   /** Recently changed services, oldest first. */
-  readonly #recent = new Set<string>();
+  readonly #recentlyChangedServices = new Set<string>();
 
   constructor(tree: KeyTree, catalog: ServiceCatalog | undefined) {
     this.#tree = tree;
@@ -61,10 +66,11 @@ export class AppliedServices {
 
   recordServiceChange(name: string): void {
     this.#lists.delete(name);
-    this.#recent.delete(name);
-    this.#recent.add(name);
-    const [oldest] = this.#recent;
-    if (this.#recent.size > PUBLISHED_SERVICES_MAX && oldest !== undefined) this.#recent.delete(oldest);
+    this.#recentlyChangedServices.delete(name);
+    this.#recentlyChangedServices.add(name);
+    const [oldest] = this.#recentlyChangedServices;
+    if (this.#recentlyChangedServices.size > PUBLISHED_SERVICES_MAX && oldest !== undefined)
+      this.#recentlyChangedServices.delete(oldest);
   }
 
   /**
@@ -78,7 +84,7 @@ export class AppliedServices {
   ): ServiceLists {
     const lists = new Map<string, AppliedList>();
     const add = (name: string, list: AppliedList): void =>
-      void lists.set(name, combine(lists.get(name), resource.holds ? list : { ...list, held: undefined }));
+      void lists.set(name, mergeAppliedLists(lists.get(name), resource.holds ? list : { ...list, held: undefined }));
     const catalog = this.#catalog;
     // A service with no instances appears in the report only if the template requests it by name.
     const others = used.has(ALL_SERVICES) ? (catalog?.names() ?? []) : [];
@@ -115,12 +121,12 @@ export class AppliedServices {
     files: readonly ServiceLists[],
   ): Pick<PublishedTemplate, 'services' | 'otherServices' | 'servicesTruncated'> {
     const all = new Map<string, AppliedList>();
-    for (const lists of files) for (const [name, list] of lists) all.set(name, combine(all.get(name), list));
+    for (const lists of files) for (const [name, list] of lists) all.set(name, mergeAppliedLists(all.get(name), list));
     const otherServices = all.get(ALL_SERVICES);
     all.delete(ALL_SERVICES);
     // A truncated report must still name a service that has lost its last instance.
     const isTruncated = all.size > PUBLISHED_SERVICES_MAX;
-    const latest = [...this.#recent].filter(
+    const latest = [...this.#recentlyChangedServices].filter(
       (name) => name !== ALL_SERVICES && (all.has(name) || (isTruncated && otherServices)),
     );
     const names = [...new Set([...latest, ...all.keys()])].slice(0, PUBLISHED_SERVICES_MAX).sort();
@@ -180,7 +186,7 @@ export class AppliedServices {
       const instances: Instance[] = [];
       const held: string[] = [];
       for (const { name: id, value, isHeld } of directory?.children?.values() ?? []) {
-        const record = typeof value === 'string' ? readInstance(`${name}/${id}`, value) : undefined;
+        const record = typeof value === 'string' ? parseInstanceRecord(`${name}/${id}`, value) : undefined;
         if (isHeld) held.push(id);
         else if (!(record instanceof InvalidRecord) && record?.layout === layout) instances.push(record.instance);
       }

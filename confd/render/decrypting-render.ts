@@ -18,9 +18,9 @@ import { TemplateError } from '../templates/handlebars.ts';
 import type { NameCache } from '../templates/name-lookups.ts';
 import type { RenderInputs } from '../templates/render-inputs.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
-import { describeOutsideKeys } from './outside-keys.ts';
+import { describeOutOfScopeReads } from './outside-keys.ts';
 
-const HIDDEN_OUTPUT = Buffer.from('(hidden: the template cannot be rendered without decrypting its secrets)\n');
+const REDACTED_OUTPUT = Buffer.from('(hidden: the template cannot be rendered without decrypting its secrets)\n');
 const SECRET_PATH_WARNING =
   'the template reads a path that is not listed in "keys"; the path is hidden because it may contain a secret';
 
@@ -78,9 +78,9 @@ export class DecryptingRender {
 
   /** Warning about reads that returned nothing because the resource does not request those keys. */
   get outside(): string | undefined {
-    const outside = describeOutsideKeys(this.#resource, this.#reader);
+    const outside = describeOutOfScopeReads(this.#resource, this.#reader);
     if (outside === undefined || this.#ciphertextReader === undefined) return outside;
-    return outside === describeOutsideKeys(this.#resource, this.#ciphertextReader) ? outside : SECRET_PATH_WARNING;
+    return outside === describeOutOfScopeReads(this.#resource, this.#ciphertextReader) ? outside : SECRET_PATH_WARNING;
   }
 
   /** Throws if the template fails or reads a value that cannot be decrypted. */
@@ -93,7 +93,7 @@ export class DecryptingRender {
     if (content instanceof Error) throw this.#redactError(content, sealed);
     return {
       content,
-      sealed: sealed instanceof Error ? HIDDEN_OUTPUT : sealed,
+      sealed: sealed instanceof Error ? REDACTED_OUTPUT : sealed,
       readsSealed: this.#encryptedKey !== undefined,
       outside: this.outside,
     };

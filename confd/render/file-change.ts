@@ -17,7 +17,7 @@ export interface ChangeOptions {
   check(steps: readonly Step[]): Promise<CheckError | undefined>;
 }
 
-type Errors = Map<RenderUnit, unknown>;
+type UnitErrors = Map<RenderUnit, unknown>;
 type Steps = readonly { readonly unit: RenderUnit; readonly step: Step }[];
 
 /** Writes each target's latest output to its file. Failures are reported in the target's status. */
@@ -36,16 +36,16 @@ export async function changeFiles(units: readonly RenderUnit[], options: ChangeO
  * available.
  */
 export function fallBackToAccepted(units: readonly RenderUnit[], stage: FailureStage, error: unknown): boolean {
-  const outputs = units.map((unit) => (unit.isBlocked ? 'none' : unit.wanted.acceptedOutput));
+  const outputs = units.map((unit) => (unit.isBlocked ? 'none' : unit.wanted.acceptedOutputComparison));
   if (outputs.includes('none') || !outputs.includes('other')) return false;
   for (const { wanted } of units) wanted.fallBackToAccepted(stage, error);
   return true;
 }
 
 /** Resolves with undefined on success, or with the errors of the units that prevented the change. */
-async function tryChange(units: readonly RenderUnit[], options: ChangeOptions): Promise<Errors | undefined> {
-  const errors: Errors = new Map();
-  const isRisky = units.some(({ wanted }) => wanted.acceptedOutput === 'other');
+async function tryChange(units: readonly RenderUnit[], options: ChangeOptions): Promise<UnitErrors | undefined> {
+  const errors: UnitErrors = new Map();
+  const isRisky = units.some(({ wanted }) => wanted.acceptedOutputComparison === 'other');
   const staged = await Promise.all(
     units.map((unit) =>
       options.run(() => unit.stage(isRisky, options.signal)).catch((error: unknown) => void errors.set(unit, error)),
@@ -56,7 +56,7 @@ async function tryChange(units: readonly RenderUnit[], options: ChangeOptions): 
     return step === undefined ? [] : [{ unit, step }];
   });
   const isBlocked = options.isBlocked() || units.some((unit) => unit.isBlocked);
-  if (errors.size === 0 && !isBlocked) await write(steps, options, errors);
+  if (errors.size === 0 && !isBlocked) await writeAndCheck(steps, options, errors);
   if (errors.size === 0 && !isBlocked) {
     await Promise.all(steps.map(({ unit, step }) => unit.settle(step)));
     return undefined;
@@ -66,7 +66,7 @@ async function tryChange(units: readonly RenderUnit[], options: ChangeOptions): 
 }
 
 /** Writes the files and checks them in place. Records failures in `errors`. */
-async function write(steps: Steps, options: ChangeOptions, errors: Errors): Promise<void> {
+async function writeAndCheck(steps: Steps, options: ChangeOptions, errors: UnitErrors): Promise<void> {
   for (const { unit, step } of steps) {
     try {
       await unit.write(step);

@@ -16,7 +16,7 @@ const ACTION = /\{\{[\s\S]*?\}\}/g;
 const CALL = /\b(gets?|getvs?|exists|ls|lsdir)\s+(?:"([^"\\\n]*)"|'([^'\\\n]*)'|`([^`]*)`)/g;
 
 /** Returns whether `keys` includes an environment variable, possibly unset, at or under this path. */
-function mayBeVariable({ variables, prefix, scopes }: TemplateResource, path: string): boolean {
+function mayBeEnvironmentVariable({ variables, prefix, scopes }: TemplateResource, path: string): boolean {
   const fullPath = prefix + path;
   return (
     variables !== undefined &&
@@ -25,10 +25,12 @@ function mayBeVariable({ variables, prefix, scopes }: TemplateResource, path: st
 }
 
 /** Returns a one-sentence warning about out-of-scope reads and how to fix them, or undefined if there are none. */
-export function describeOutsideKeys(resource: TemplateResource, reader: Reader): string | undefined {
+export function describeOutOfScopeReads(resource: TemplateResource, reader: Reader): string | undefined {
   if (reader.outside.size === 0) return undefined;
   const { prefix } = resource;
-  const paths = [...reader.outside.keys()].filter((path) => !mayBeVariable(resource, reader.outside.get(path)!));
+  const paths = [...reader.outside.keys()].filter(
+    (path) => !mayBeEnvironmentVariable(resource, reader.outside.get(path)!),
+  );
   const [first] = paths;
   if (first === undefined) return undefined;
   const named = paths.slice(0, LISTED_PATHS_MAX).join(', ');
@@ -40,7 +42,7 @@ export function describeOutsideKeys(resource: TemplateResource, reader: Reader):
   return `the template reads ${named}${more}, which "keys" does not cover, so the lookup returns nothing; ${remedy}`;
 }
 
-/** Like {@link describeOutsideKeys}, but checks the literal paths in the template source without rendering it. */
+/** Like {@link describeOutOfScopeReads}, but checks the literal paths in the template source without rendering it. */
 export function describeLiteralOutsideKeys(resource: TemplateResource, texts: readonly string[]): string | undefined {
   const reader = new Reader(new KeyTree(), resource.prefix, listReadableScopes(resource));
   for (const text of texts) {
@@ -53,5 +55,5 @@ export function describeLiteralOutsideKeys(resource: TemplateResource, texts: re
       }
     }
   }
-  return describeOutsideKeys(resource, reader);
+  return describeOutOfScopeReads(resource, reader);
 }

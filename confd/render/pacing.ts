@@ -57,7 +57,7 @@ const STAGE_REASONS: Partial<Record<Failure['stage'], string>> = {
 };
 
 /** Returns the reason why the resource's loaded templates are incompatible with a rollout, if any. */
-export function findPacingConflict({ rollout, templates }: Resource, cache: TemplateCache): string | undefined {
+export function findRolloutConflict({ rollout, templates }: Resource, cache: TemplateCache): string | undefined {
   if (rollout === undefined || !templates.some(({ src }) => cache.listSources(src).some(listsServices)))
     return undefined;
   return 'max_parallel cannot be used with a template that lists services, because removing a dead instance must not wait for a turn';
@@ -82,13 +82,13 @@ export class Pacing {
   readonly #prefixes: readonly string[];
   readonly #rollout: Rollout<Content>;
   readonly #closed = new AbortController();
-  #newest: Offer<Content> | undefined;
+  #latestOffer: Offer<Content> | undefined;
   #isStarted = false;
   /** ID of the target written by the last pass. Cleared when its reload finishes. */
-  #writing: string | undefined;
+  #writtenTargetId: string | undefined;
   /** Why the latest values failed. The message can quote them, so rollout records include only the stage. */
-  #cause: Failure | undefined;
-  #probing: Promise<void> | undefined;
+  #failureCause: Failure | undefined;
+  #probeLoop: Promise<void> | undefined;
 
   constructor(resource: Resource, units: readonly RenderUnit[], settings: PacingSettings, host: PacingHost) {
     const { client, node } = settings.rolloutStore!;
@@ -118,7 +118,7 @@ export class Pacing {
 
   /** Whether the files on disk are deliberately held back from the last render. */
   get isHolding(): boolean {
-    return this.#isStarted && this.#rollout.state.target.id !== this.#newest?.id;
+    return this.#isStarted && this.#rollout.state.target.id !== this.#latestOffer?.id;
   }
 
   /** Whether the service is still being verified against the files on disk. */
@@ -133,14 +133,14 @@ export class Pacing {
     if (!isWaiting && this.failure === undefined) return undefined;
     // Preexisting files have no known release. Report 0, because a host that reports nothing is not listed at all.
     const { releases } = this.#rollout.target;
-    return Object.fromEntries(Object.keys(this.#newest!.payload.releases).map((key) => [key, releases[key] ?? 0]));
+    return Object.fromEntries(Object.keys(this.#latestOffer!.payload.releases).map((key) => [key, releases[key] ?? 0]));
   }
 
   /** Set if the last render failed on this host. */
   get failure(): Failure | undefined {
     const failure = this.#isStarted ? this.#rollout.state.failure : undefined;
-    if (failure === undefined || failure.values.id !== this.#newest?.id) return undefined;
-    const { stage = 'reload', message } = this.#cause ?? {};
+    if (failure === undefined || failure.values.id !== this.#latestOffer?.id) return undefined;
+    const { stage = 'reload', message } = this.#failureCause ?? {};
     return { stage, message: `this host ${failure.reason}${message === undefined ? '' : `: ${message}`}` };
   }
 
@@ -165,17 +165,17 @@ export class Pacing {
     const latest =
       canaries.length === 0 ? revision : Math.max(revision, this.#settings.mirror.releases!.canaryRevision);
     const origin = { revision: latest, releases, local, canaries: canaries.map(({ prefix }) => prefix) };
-    this.#newest = { id: identifyFiles(files), payload: { files, releases }, origin };
-    if (this.#isStarted) this.#rollout.offer(this.#newest);
+    this.#latestOffer = { id: identifyFiles(files), payload: { files, releases }, origin };
+    if (this.#isStarted) this.#rollout.offer(this.#latestOffer);
   }
 
   /** Pins each file's desired output to the rollout's target. Resolves with false if nothing should be written yet. */
-  async admit(): Promise<boolean> {
-    if (this.#newest === undefined || this.#closed.signal.aborted) return false;
-    if (!this.#isStarted) await this.#start(this.#newest);
+  async pinRolloutTarget(): Promise<boolean> {
+    if (this.#latestOffer === undefined || this.#closed.signal.aborted) return false;
+    if (!this.#isStarted) await this.#start(this.#latestOffer);
     const { target, startedMs } = this.#rollout.state;
     const isDue = startedMs === undefined;
-    if (isDue) this.#writing = target.id;
+    if (isDue) this.#writtenTargetId = target.id;
     // Outside a turn, only manually modified files are repaired.
     const isAdmitted = isDue || (!this.isHolding && this.#units.every(({ wanted }) => wanted.output !== undefined));
     for (const [index, unit] of this.#units.entries()) {
@@ -189,14 +189,14 @@ export class Pacing {
   handleSettled(isCrashing: boolean): void {
     if (!this.#isStarted) return;
     const { target, startedMs } = this.#rollout.state;
-    const isDue = this.#units.some(({ state }) => state.isDue);
+    const isDue = this.#units.some(({ state }) => state.isReloadDue);
     const error = this.#units
       .map((unit) => unit.status().error)
       .find((each) => each !== undefined && each.stage !== 'render');
     if (startedMs === undefined) {
       // An early reload is delayed by min_reload_interval.
-      if (this.#writing !== target.id || (isDue && error === undefined)) return;
-      this.#writing = undefined;
+      if (this.#writtenTargetId !== target.id || (isDue && error === undefined)) return;
+      this.#writtenTargetId = undefined;
       this.#rollout.noteStarted();
       if (error !== undefined) this.recordFailure(STAGE_REASONS[error.stage] ?? 'could not write its files', error);
     }
@@ -205,13 +205,13 @@ export class Pacing {
 
   recordFailure(reason: string, cause: Failure): void {
     if (!this.#isStarted || this.#rollout.state.startedMs === undefined) return;
-    if (!this.isHolding) this.#cause = cause;
+    if (!this.isHolding) this.#failureCause = cause;
     void this.#rollout.noteExit({ reason, isClean: false });
   }
 
   async close(): Promise<void> {
     this.#closed.abort();
-    await Promise.all([this.#rollout.close(), this.#probing]);
+    await Promise.all([this.#rollout.close(), this.#probeLoop]);
   }
 
   async #start(newest: Offer<Content>): Promise<void> {
@@ -245,7 +245,7 @@ export class Pacing {
   #confirmHealth(isProbed: boolean): void {
     const hasProbe = this.#resource.reload.probeCommand !== undefined;
     if (isProbed || !hasProbe) this.#rollout.noteHealth(true);
-    if (hasProbe) this.#probing ??= this.#probe(isProbed).finally(() => (this.#probing = undefined));
+    if (hasProbe) this.#probeLoop ??= this.#probe(isProbed).finally(() => (this.#probeLoop = undefined));
   }
 
   /** Repeats `probe_cmd` until the service is stable and out of probation. */
@@ -262,7 +262,7 @@ export class Pacing {
       if (signal.aborted || this.#rollout.state.startedMs !== startedMs) continue;
       failures = ok ? 0 : failures + 1;
       if (!ok && failures < PROBE_FAILURE_THRESHOLD) continue;
-      if (!ok && !this.isHolding) this.#cause = { stage: 'reload', message: 'probe_cmd failed' };
+      if (!ok && !this.isHolding) this.#failureCause = { stage: 'reload', message: 'probe_cmd failed' };
       this.#rollout.noteHealth(ok);
     }
   }

@@ -2,7 +2,7 @@
 import { relative } from 'node:path';
 import { OUTPUT_BYTES_MAX, PUBLISHED_READS_MAX, type PublishedTemplate } from '../../model/renderer-report.ts';
 import { summarizeReads } from '../keys/reads-summary.ts';
-import { describeAction, fillAction, type ReloadAction } from '../reload/reload-action.ts';
+import { describeAction, expandActionPlaceholders, type ReloadAction } from '../reload/reload-action.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import { createExcerpt, type OnDisk, type OutputExcerpt, type TargetHistory } from '../targets/target-history.ts';
 import type { Failure } from './failure-state.ts';
@@ -74,7 +74,7 @@ export function describeTemplate(
     renderedAt: toIsoTime(findLatest(histories.map(({ renderedAtMs }) => renderedAtMs))),
     writtenAt: toIsoTime(findLatest(histories.map(({ writtenAtMs }) => writtenAtMs))),
     checkedAt: toIsoTime(findLatest(histories.map(({ checkedAtMs }) => checkedAtMs))),
-    reload: reloads.action && truncateText(describeAction(fillAction(reloads.action, dest))),
+    reload: reloads.action && truncateText(describeAction(expandActionPlaceholders(reloads.action, dest))),
     reloadConfirmed: reloads.action && reloads.isConfirmed,
     reloadedAt: toIsoTime(reloads.lastMs),
     reloads: reloads.count,

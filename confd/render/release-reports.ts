@@ -1,7 +1,7 @@
 /** Reports which releases each template runs, for `--publish`, and rejects a canary that a template cannot use. */
 import { DEFAULT_ROOTS } from '../../model/fleet/records.ts';
 import type { Rejection, ReleaseReport } from '../../model/release-report.ts';
-import { describeOutcome, HIDDEN_REASON, isSameApplication } from '../../model/releases/assignment.ts';
+import { buildOutcome, isSameApplication, REDACTED_REASON } from '../../model/releases/assignment.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { CanaryOverlay, RendererAssignment } from '../keys/releases.ts';
 
@@ -51,7 +51,7 @@ export class ReleaseReports {
     for (const assignment of this.#findAssignments(template)) {
       const { prefix, canaryError } = assignment;
       const error = progress === 'failed' ? redactError(template, prefix) : undefined;
-      const { runs: active, rejection } = describeOutcome(assignment, { canaryError, error });
+      const { runs: active, rejection } = buildOutcome(assignment, { canaryError, error });
       const release = progress === 'done' ? active : previous.runs[prefix];
       if (release !== undefined) runs[prefix] = release;
       if (rejection === undefined) continue;
@@ -79,5 +79,5 @@ const isAncestor = (path: string, prefix: string): boolean => path.endsWith('/')
 function redactError({ error, prefixes }: PublishedTemplate, prefix: string): string | undefined {
   const isForeign = (path: string): boolean =>
     ![prefix, ...DEFAULT_ROOTS].some((own) => `${path}/`.startsWith(own)) && !isSameApplication(`${path}/`, prefix);
-  return error !== undefined && prefixes.some(isForeign) ? HIDDEN_REASON : error;
+  return error !== undefined && prefixes.some(isForeign) ? REDACTED_REASON : error;
 }

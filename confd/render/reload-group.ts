@@ -9,7 +9,7 @@ import type { ReloadAction } from '../reload/reload-action.ts';
 import { Reloader, type ReloaderSettings } from '../reload/reloader.ts';
 import type { PacingSettings } from './pacing.ts';
 import type { ResourceSet } from './resource-set.ts';
-import type { Slots } from './slots.ts';
+import type { ConcurrencyLimiter } from './slots.ts';
 import type { KeyIndex } from './unit-types.ts';
 
 export interface Timing {
@@ -22,7 +22,7 @@ export interface Timing {
   retryMinMs: number;
   retryMaxMs: number;
   /** How long a pass waits for a slow check before it reloads for the other members. */
-  patienceMs: number;
+  slowCheckWaitMs: number;
 }
 
 export const DEFAULT_TIMING: Timing = {
@@ -31,14 +31,14 @@ export const DEFAULT_TIMING: Timing = {
   leadingEdge: true,
   retryMinMs: 1_000,
   retryMaxMs: 30_000,
-  patienceMs: 1_000,
+  slowCheckWaitMs: 1_000,
 };
 
 export interface GroupSettings extends PacingSettings, ReloaderSettings {
   index: KeyIndex;
   timing: Timing;
   /** Limits concurrent file updates across all groups. */
-  applySlots: Slots;
+  applySlots: ConcurrencyLimiter;
 }
 
 /** Maximum number of re-renders triggered by newly discovered DNS names or services. */
@@ -48,12 +48,12 @@ export class ReloadGroup {
   readonly #settings: GroupSettings;
   readonly #reloader: Reloader;
   readonly #members = new Set<ResourceSet>();
-  readonly #dirty = new Set<ResourceSet>();
-  readonly #applying = new Map<ResourceSet, Promise<void>>();
+  readonly #dirtyMembers = new Set<ResourceSet>();
+  readonly #pendingApplies = new Map<ResourceSet, Promise<void>>();
   /** Changed members whose files were still being updated when a pass started. They need another pass. */
-  readonly #postponed = new Set<ResourceSet>();
+  readonly #postponedMembers = new Set<ResourceSet>();
   /** Whether the current pass is still waiting for its members. A member that finishes later needs another pass. */
-  #collecting = false;
+  #isAwaitingMembers = false;
   readonly #closed = new AbortController();
   #timer: NodeJS.Timeout | undefined;
   #deadlineMs: number | undefined;
@@ -67,7 +67,7 @@ export class ReloadGroup {
   constructor(action: ReloadAction | undefined, settings: GroupSettings) {
     this.#settings = settings;
     this.#backoff = new Backoff(settings.timing.retryMinMs, settings.timing.retryMaxMs);
-    this.#reloader = new Reloader(action, settings, this.#members, () => this.#kick());
+    this.#reloader = new Reloader(action, settings, this.#members, () => this.#requestPass());
   }
 
   get size(): number {
@@ -76,7 +76,8 @@ export class ReloadGroup {
 
   /** Whether the member has no change in progress. A retry may still be pending after a failure. */
   isSettled(member: ResourceSet): boolean {
-    const isDue = this.#dirty.has(member) || this.#postponed.has(member) || this.#applying.has(member);
+    const isDue =
+      this.#dirtyMembers.has(member) || this.#postponedMembers.has(member) || this.#pendingApplies.has(member);
     return this.#running === undefined && !isDue;
   }
 
@@ -93,11 +94,11 @@ export class ReloadGroup {
   /** Resolves once the member has stopped changing its files. A pending reload stays marked on disk. */
   async remove(member: ResourceSet): Promise<void> {
     this.#members.delete(member);
-    this.#dirty.delete(member);
-    this.#postponed.delete(member);
+    this.#dirtyMembers.delete(member);
+    this.#postponedMembers.delete(member);
     member.leave(this.#settings.index);
     member.retire();
-    await Promise.all([member.pacing?.close(), this.#applying.get(member)]);
+    await Promise.all([member.pacing?.close(), this.#pendingApplies.get(member)]);
   }
 
   /** Called when one of a member's keys or services changes. Starts or schedules a pass. */
@@ -107,29 +108,29 @@ export class ReloadGroup {
     const isIsolated = this.#deadlineMs === undefined && now - this.#changedMs >= waitMinMs;
     this.#changedMs = now;
     if (leadingEdge && isIsolated && !member.needsBatching) {
-      this.#dirty.add(member);
-      this.#kick();
+      this.#dirtyMembers.add(member);
+      this.#requestPass();
     } else this.schedule(member);
   }
 
   /** Schedules a debounced pass for a changed member. */
   schedule(member: ResourceSet): void {
-    this.#dirty.add(member);
+    this.#dirtyMembers.add(member);
     if (this.#closed.signal.aborted) return;
     const now = Date.now();
     const { waitMinMs, waitMaxMs } = this.#settings.timing;
     this.#deadlineMs ??= now + waitMaxMs;
     clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.#kick(), Math.max(0, Math.min(waitMinMs, this.#deadlineMs - now)));
+    this.#timer = setTimeout(() => this.#requestPass(), Math.max(0, Math.min(waitMinMs, this.#deadlineMs - now)));
   }
 
   /** Renders the given members immediately (by default all of them) and compares them with the disk. */
   runNow(members: Iterable<ResourceSet> = this.#members): void {
     for (const member of members) {
       member.force();
-      this.#dirty.add(member);
+      this.#dirtyMembers.add(member);
     }
-    this.#kick();
+    this.#requestPass();
   }
 
   /**
@@ -138,7 +139,7 @@ export class ReloadGroup {
    */
   async once(): Promise<boolean> {
     this.#reloader.disableChild();
-    for (const member of this.#members) this.#dirty.add(member);
+    for (const member of this.#members) this.#dirtyMembers.add(member);
     await this.#runPass(Number.POSITIVE_INFINITY);
     return !this.#reloader.failed && [...this.#members].every((member) => !member.failed);
   }
@@ -153,7 +154,7 @@ export class ReloadGroup {
     clearTimeout(this.#retryTimer);
     for (const member of this.#members) member.retire();
     await this.#running;
-    await Promise.all(this.#applying.values());
+    await Promise.all(this.#pendingApplies.values());
     await Promise.all([
       this.#reloader.close(leaveChild),
       ...Array.from(this.#members, ({ pacing }) => pacing?.close()),
@@ -161,7 +162,7 @@ export class ReloadGroup {
     for (const member of this.#members) member.leave(this.#settings.index);
   }
 
-  #kick(): void {
+  #requestPass(): void {
     clearTimeout(this.#timer);
     this.#deadlineMs = undefined;
     if (this.#closed.signal.aborted) return;
@@ -175,11 +176,11 @@ export class ReloadGroup {
   async #loop(): Promise<void> {
     do {
       this.#needsAnotherPass = false;
-      await this.#runPass(this.#settings.timing.patienceMs);
+      await this.#runPass(this.#settings.timing.slowCheckWaitMs);
       // Members whose output was rejected immediately re-render their last accepted templates with the current keys.
       for (const member of this.#members) {
         if (!member.takeRejection()) continue;
-        this.#dirty.add(member);
+        this.#dirtyMembers.add(member);
         this.#needsAnotherPass = true;
       }
     } while (this.#needsAnotherPass && !this.#closed.signal.aborted);
@@ -202,8 +203,8 @@ export class ReloadGroup {
     const pauseMs = Math.max(this.#backoff.next(), (heldUntilMs ?? 0) - Date.now());
     this.#retryAtMs = Date.now() + pauseMs;
     this.#retryTimer = setTimeout(() => {
-      for (const member of failed) this.#dirty.add(member);
-      this.#kick();
+      for (const member of failed) this.#dirtyMembers.add(member);
+      this.#requestPass();
     }, pauseMs);
   }
 
@@ -212,22 +213,22 @@ export class ReloadGroup {
     this.#deadlineMs = undefined;
     // Apply live changes for members that finished after the last pass, before their files change again.
     await this.#reloader.changeLive();
-    this.#collecting = true;
+    this.#isAwaitingMembers = true;
     const members: ResourceSet[] = [];
-    for (const member of this.#dirty) {
-      if (this.#applying.has(member)) this.#postponed.add(member);
+    for (const member of this.#dirtyMembers) {
+      if (this.#pendingApplies.has(member)) this.#postponedMembers.add(member);
       else members.push(member);
     }
-    this.#dirty.clear();
+    this.#dirtyMembers.clear();
     const rendered = members.length === 0 ? [] : await this.#render(members);
     for (const member of rendered) this.#start(member);
-    const all = Promise.all(this.#applying.values());
+    const all = Promise.all(this.#pendingApplies.values());
     if (patienceMs === Number.POSITIVE_INFINITY) await all;
-    else if (this.#applying.size > 0) await withTimeout(all, patienceMs);
-    this.#collecting = false;
+    else if (this.#pendingApplies.size > 0) await withTimeout(all, patienceMs);
+    this.#isAwaitingMembers = false;
     await this.#reloader.reload();
     for (const member of this.#members)
-      if (!this.#applying.has(member)) member.pacing?.handleSettled(member.crash !== undefined);
+      if (!this.#pendingApplies.has(member)) member.pacing?.handleSettled(member.crash !== undefined);
   }
 
   /** Renders the members at a single revision. Returns the members that were rendered. */
@@ -244,7 +245,7 @@ export class ReloadGroup {
         rendered = ready.filter((member) => this.#members.has(member));
         for (const member of rendered) {
           // Changes from here on need another render.
-          this.#dirty.delete(member);
+          this.#dirtyMembers.delete(member);
           member.render(tree, revision, index);
         }
       });
@@ -268,14 +269,14 @@ export class ReloadGroup {
 
   #start(member: ResourceSet): void {
     const work = member.apply(this.#settings.applySlots).finally(() => {
-      this.#applying.delete(member);
-      const postponed = this.#postponed.delete(member);
-      if (postponed) this.#dirty.add(member);
+      this.#pendingApplies.delete(member);
+      const postponed = this.#postponedMembers.delete(member);
+      if (postponed) this.#dirtyMembers.add(member);
       // The pass has already reloaded without this member, so it needs another one.
       const needsPass = member.dueFiles.length > 0 || member.pacing !== undefined;
-      if (postponed || (!this.#collecting && this.#members.has(member) && needsPass)) this.#kick();
+      if (postponed || (!this.#isAwaitingMembers && this.#members.has(member) && needsPass)) this.#requestPass();
       else if (this.#running === undefined) this.#scheduleRetry();
     });
-    this.#applying.set(member, work);
+    this.#pendingApplies.set(member, work);
   }
 }

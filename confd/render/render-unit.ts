@@ -41,7 +41,7 @@ export class RenderUnit implements KeyReader {
   readonly #settings: UnitSettings;
   readonly #failures: FailureState;
   /** The template that produced the file on disk. */
-  #writtenBy: CompiledTemplate | undefined;
+  #writtenTemplate: CompiledTemplate | undefined;
   #writtenVersion: string | undefined;
   /** The instances in the file on disk and in the file that the service has loaded, respectively. */
   #writtenServices: ServiceLists | undefined;
@@ -96,14 +96,14 @@ export class RenderUnit implements KeyReader {
   }
 
   /** Whether the file was removed with its key, and the service no longer uses it. */
-  get isGone(): boolean {
+  get isRemovalComplete(): boolean {
     return this.isRemoved && this.state.phase === 'loaded';
   }
 
   /** Whether the service has yet to load a file produced by a new template version. */
   get isByNewTemplate(): boolean {
     const { accepted } = this.wanted.run;
-    return this.state.isDue && accepted !== undefined && ![undefined, accepted].includes(this.#writtenBy);
+    return this.state.isReloadDue && accepted !== undefined && ![undefined, accepted].includes(this.#writtenTemplate);
   }
 
   /** Identifies the file on disk. Undefined after a restore. */
@@ -172,7 +172,7 @@ export class RenderUnit implements KeyReader {
   }
 
   /** Called when this file's key exists. Rewrites the file if it was removed. */
-  revive(): void {
+  cancelRemoval(): void {
     if (this.isRemoved) this.force();
   }
 
@@ -208,7 +208,7 @@ export class RenderUnit implements KeyReader {
 
   /** Called instead of {@link stage} while the output waits for its turn. */
   hold(): void {
-    if (this.wanted.output !== undefined && !this.state.isDue) this.#failures.clear();
+    if (this.wanted.output !== undefined && !this.state.isReloadDue) this.#failures.clear();
   }
 
   /** Replaces the target. On failure, the caller must call {@link drop}. */
@@ -221,7 +221,7 @@ export class RenderUnit implements KeyReader {
   async settle({ output, file }: Step): Promise<void> {
     const isDue = (await this.file.settle(file)) || (this.#requirements.confirms && !this.isConfirmed);
     this.#finish(output);
-    this.#writtenBy = output.template;
+    this.#writtenTemplate = output.template;
     this.#writtenVersion = output.version;
     this.#writtenServices = output.services;
     if (!isDue) this.#appliedServices = output.services;
@@ -266,7 +266,7 @@ export class RenderUnit implements KeyReader {
     this.force();
     try {
       if (!(await this.file.restore())) return false;
-      this.#writtenBy = undefined;
+      this.#writtenTemplate = undefined;
       this.#writtenVersion = undefined;
       this.#writtenServices = this.#appliedServices;
       this.state.step('restore');
@@ -298,7 +298,7 @@ export class RenderUnit implements KeyReader {
     this.state.step('load');
     this.#isConfirmed = this.#isConfirming;
     this.#appliedServices = this.#writtenServices;
-    this.#accept(this.#writtenBy);
+    this.#accept(this.#writtenTemplate);
     if (this.#failures.failure?.stage === 'reload') this.#failures.clear();
   }
 

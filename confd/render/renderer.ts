@@ -8,7 +8,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { describeHolds, type HoldStatus } from '../../client/catalog/report.ts';
 import type { Freshness } from '../../client/mirror/freshness.ts';
 import { RETRY_MAX_MS, RETRY_MIN_MS } from '../../client/mirror/mirror.ts';
-import { describeStale } from '../../client/mirror/report.ts';
+import { describeStaleReaders } from '../../client/mirror/report.ts';
 import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 import { isMountInternal } from '../../lib/host/settled.ts';
 import { Backoff, sleep } from '../../lib/host/wait.ts';
@@ -21,7 +21,7 @@ import type { Change } from '../keys/key-tree.ts';
 import { Mirror } from '../keys/mirror.ts';
 import type { PrefixMode } from '../keys/scope.ts';
 import type { SecretKeyFile } from '../keys/secret-key-file.ts';
-import { fillAction } from '../reload/reload-action.ts';
+import { expandActionPlaceholders } from '../reload/reload-action.ts';
 import { SupervisedChildren } from '../reload/supervised-children.ts';
 import {
   type DirectoryWarning,
@@ -30,11 +30,11 @@ import {
   resolveTemplateDir,
   watchDirectories,
 } from '../resources/conf-directory.ts';
-import { findUnpacedEdit } from '../resources/paced-edits.ts';
+import { findRolloutBypassingEdit } from '../resources/paced-edits.ts';
 import type { Resource } from '../resources/template-resource.ts';
 import { ServiceCatalog, type ServiceOrigin } from '../services/service-catalog.ts';
 import { toDependencyKey } from '../services/service-reader.ts';
-import { StaleStages } from '../targets/stale-stages.ts';
+import { StagedFileCleaner } from '../targets/stale-stages.ts';
 import { TemplateCache } from '../templates/template-cache.ts';
 import { AcceptedTemplates } from './accepted-templates.ts';
 import { AppliedServices } from './applied-services.ts';
@@ -43,7 +43,7 @@ import { withFileErrors } from './publication.ts';
 import { type Progress, ReleaseReports } from './release-reports.ts';
 import { DEFAULT_TIMING, type GroupSettings, ReloadGroup, type Timing } from './reload-group.ts';
 import { ResourceSet } from './resource-set.ts';
-import { Slots } from './slots.ts';
+import { ConcurrencyLimiter } from './slots.ts';
 import type { KeyReader, UnitStatus } from './unit-types.ts';
 
 /** Maximum number of targets that are compared, checked and swapped concurrently. */
@@ -120,22 +120,22 @@ export class Renderer {
   readonly #accepted: AcceptedTemplates;
   readonly #index = new DependencyIndex<KeyReader>();
   /** Keyed by resource ID. */
-  readonly #sets = new Map<string, { set: ResourceSet; group: ReloadGroup }>();
-  /** The subset of `#sets` that takes part in rollouts. */
-  readonly #paced = new Map<string, { set: ResourceSet; group: ReloadGroup }>();
+  readonly #resourceSets = new Map<string, { set: ResourceSet; group: ReloadGroup }>();
+  /** The subset of `#resourceSets` that takes part in rollouts. */
+  readonly #rolloutSets = new Map<string, { set: ResourceSet; group: ReloadGroup }>();
   readonly #groups = new Map<string, ReloadGroup>();
-  readonly #applySlots = new Slots(APPLY_CONCURRENCY_MAX);
-  readonly #reloadSlots = new Slots(RELOAD_CONCURRENCY_MAX);
-  readonly #staleStages = new StaleStages();
+  readonly #applySlots = new ConcurrencyLimiter(APPLY_CONCURRENCY_MAX);
+  readonly #reloadSlots = new ConcurrencyLimiter(RELOAD_CONCURRENCY_MAX);
+  readonly #staleStages = new StagedFileCleaner();
   readonly #children: SupervisedChildren;
   #definitionErrors: readonly { file: string; message: string }[] = [];
   #warnings: readonly DirectoryWarning[] = [];
-  readonly #closing = new Set<Promise<void>>();
+  readonly #pendingCloses = new Set<Promise<void>>();
   #mirror: KeySource | undefined;
   #catalog: ServiceCatalog | undefined;
-  #applied: AppliedServices | undefined;
+  #appliedServices: AppliedServices | undefined;
   #reports: ReleaseReports | undefined;
-  #isDefined = false;
+  #areResourcesLoaded = false;
 
   /** Nothing runs until {@link once} or {@link run} is called. A renderer can be started only once. */
   constructor(origin: KeyOrigin, options: RendererOptions) {
@@ -152,7 +152,7 @@ export class Renderer {
    * conf.d cannot be read.
    */
   async once(signal: AbortSignal): Promise<number> {
-    const mirror = this.#begin(false);
+    const mirror = this.#openKeySource(false);
     this.#catalog?.stopRetrying();
     const stop = () => void this.#closeGroups();
     signal.addEventListener('abort', stop);
@@ -175,7 +175,7 @@ export class Renderer {
   async run(options: RunOptions, signal: AbortSignal): Promise<void> {
     const polling = options.mode === 'poll';
     const stopCollecting = await startOrphanReaper(this.#log);
-    const mirror = this.#begin(!polling);
+    const mirror = this.#openKeySource(!polling);
     let timer: NodeJS.Timeout | undefined;
     let cycles: Promise<boolean> = Promise.resolve(true);
     const cycle = (reconcile: boolean): Promise<boolean> => {
@@ -223,20 +223,20 @@ export class Renderer {
    */
   #dropUnusedServices(): void {
     if (this.status().some(({ state }) => state !== 'in sync')) return;
-    this.#catalog?.retain(new Set([...this.#sets.values()].flatMap(({ set }) => set.usedServices)));
+    this.#catalog?.retain(new Set([...this.#resourceSets.values()].flatMap(({ set }) => set.usedServices)));
   }
 
   async #awaitFirstRenders(signal: AbortSignal): Promise<void> {
     const isWaiting = ({ set }: { set: ResourceSet }) =>
       !set.pacing?.isHolding && set.status().some(({ state }) => state === 'waiting');
     // Later resources finish last, so searching from the end usually stops immediately.
-    while (!signal.aborted && [...this.#sets.values()].findLast(isWaiting)) await sleep(READY_CHECK_MS, signal);
+    while (!signal.aborted && [...this.#resourceSets.values()].findLast(isWaiting)) await sleep(READY_CHECK_MS, signal);
     if (!signal.aborted) this.#options.onReady?.();
   }
 
   /** Returns the status of every target. */
   status(): ResourceStatus[] {
-    return [...this.#sets.values()].flatMap(({ set, group }) =>
+    return [...this.#resourceSets.values()].flatMap(({ set, group }) =>
       set.status().map((unit) => ({ ...unit, nextRetryMs: unit.error === undefined ? undefined : group.retryAtMs })),
     );
   }
@@ -244,7 +244,7 @@ export class Renderer {
   /** Describes every template for `--publish`. */
   #describe(): PublishedTemplate[] {
     const directory = resolveResourceDir(this.#options.confDir);
-    const templates = [...this.#sets.values()].flatMap((entry) =>
+    const templates = [...this.#resourceSets.values()].flatMap((entry) =>
       this.#listTemplates([entry]).map(
         ([template, progress]) =>
           this.#reports?.describe(template, progress, findRunningReleases(entry.set)) ?? template,
@@ -253,7 +253,7 @@ export class Renderer {
     return withFileErrors(templates, directory, this.#definitionErrors);
   }
 
-  #listTemplates(entries = [...this.#sets.values()]): [PublishedTemplate, Progress][] {
+  #listTemplates(entries = [...this.#resourceSets.values()]): [PublishedTemplate, Progress][] {
     const directory = resolveResourceDir(this.#options.confDir);
     return entries.flatMap(({ set, group }) => {
       const isSettled = group.isSettled(set);
@@ -268,7 +268,7 @@ export class Renderer {
   /** Called when a change completes or fails. */
   #handleSettled(): void {
     const isCanary = this.#mirror?.releases?.assignments.some(({ canary }) => canary !== undefined);
-    for (const entry of isCanary ? this.#sets.values() : []) {
+    for (const entry of isCanary ? this.#resourceSets.values() : []) {
       // The reason must not depend on whether the child exited before or after its reload finished.
       const crash = entry.set.failed ? undefined : entry.set.crash;
       for (const [template, progress] of this.#listTemplates([entry]))
@@ -278,7 +278,7 @@ export class Renderer {
   }
 
   #findSets(members: ReadonlySet<object>): { set: ResourceSet; group: ReloadGroup }[] {
-    return [...this.#sets.values()].filter(({ set }) => members.has(set));
+    return [...this.#resourceSets.values()].filter(({ set }) => members.has(set));
   }
 
   #handleCrash(members: ReadonlySet<object>, outcome: string, isEarly: boolean): void {
@@ -302,7 +302,7 @@ export class Renderer {
 
   /** Whether the resource files have been read, so that {@link status} is complete. */
   get isDefined(): boolean {
-    return this.#isDefined;
+    return this.#areResourcesLoaded;
   }
 
   /** Invalid resource files. */
@@ -334,27 +334,29 @@ export class Renderer {
   /** Why the files may be outdated despite being in sync, or undefined if they are current. */
   get trouble(): string | undefined {
     const stale =
-      this.#mirror?.freshness?.state === 'stale' ? undefined : describeStale({ renderer: this.#catalog?.freshness });
+      this.#mirror?.freshness?.state === 'stale'
+        ? undefined
+        : describeStaleReaders({ renderer: this.#catalog?.freshness });
     const problems = [stale, this.#mirror?.trouble, describeHolds(this.#catalogHolds)];
     return problems.filter(Boolean).join('. ') || this.#options.keyFile?.problem;
   }
 
-  #begin(watch: boolean): KeySource {
+  #openKeySource(watch: boolean): KeySource {
     if (this.#mirror !== undefined) throw new Error('a Renderer can run only once');
     const origin = this.#origin;
     const mirror: KeySource =
       typeof origin === 'function' ? origin(this.#log, { watch }) : new Mirror(origin, this.#log, { watch });
     mirror.onChange((changes, revision) => {
       this.#handleKeyChanges(changes, revision);
-      if (changes.filter(({ key }) => this.#applied?.recordKeyChange(key)).length > 0) this.#publish();
+      if (changes.filter(({ key }) => this.#appliedServices?.recordKeyChange(key)).length > 0) this.#publish();
     });
     this.#mirror = mirror;
     this.#openCatalog(this.#options.services ?? (typeof origin === 'function' ? undefined : { client: origin }));
-    if (this.#options.publisher !== undefined) this.#applied = new AppliedServices(mirror.tree, this.#catalog);
+    if (this.#options.publisher !== undefined) this.#appliedServices = new AppliedServices(mirror.tree, this.#catalog);
     if (mirror.releases !== undefined) {
       this.#reports = new ReleaseReports(mirror.releases);
       mirror.releases.onChange(() => {
-        for (const { set, group } of this.#paced.values()) group.schedule(set);
+        for (const { set, group } of this.#rolloutSets.values()) group.schedule(set);
         this.#handleSettled();
       });
     }
@@ -364,7 +366,7 @@ export class Renderer {
   #openCatalog(origin: ServiceOrigin | undefined): void {
     if (origin === undefined) return;
     this.#catalog = new ServiceCatalog(origin, this.#log, {
-      onTouch: (name) => this.#applied?.recordServiceChange(name),
+      onImmediateChange: (name) => this.#appliedServices?.recordServiceChange(name),
       onChange: (names) => {
         this.#handleKeyChanges(names.map((name) => ({ key: toDependencyKey(name), names: [] })));
         this.#publish();
@@ -376,25 +378,26 @@ export class Renderer {
     const affected = new Set<string>();
     for (const change of changes) {
       const found = new Set<KeyReader>();
-      this.#index.collect(change, found);
+      this.#index.collectAffectedReaders(change, found);
       for (const reader of found) {
         reader.noteChange(change.key);
         affected.add(reader.resourceId);
       }
     }
-    for (const [id, { set }] of this.#paced) if (changes.some(({ key }) => set.pacing?.covers(key))) affected.add(id);
+    for (const [id, { set }] of this.#rolloutSets)
+      if (changes.some(({ key }) => set.pacing?.covers(key))) affected.add(id);
     this.#log.debug({ revision, keys: changes.length, resources: affected.size }, 'keys changed');
     for (const id of affected) {
-      const { set, group } = this.#sets.get(id) ?? {};
+      const { set, group } = this.#resourceSets.get(id) ?? {};
       if (set !== undefined) group?.onKeysChanged(set);
     }
   }
 
   #handleTemplateChange(path: string): void {
-    const affected = this.#templates.touch(path);
+    const affected = this.#templates.invalidate(path);
     // A mounted ConfigMap replaces all of its files atomically by swapping a symlink.
     const mounted = isMountInternal(relative(resolveTemplateDir(this.#options.confDir), path));
-    for (const { set, group } of this.#sets.values()) {
+    for (const { set, group } of this.#resourceSets.values()) {
       if (mounted || set.resource.templates.some(({ src }) => affected.has(src))) group.schedule(set);
     }
   }
@@ -430,13 +433,13 @@ export class Renderer {
       confDir,
       prefix,
       prefixMode,
-      isRunning: this.#isDefined,
+      isRunning: this.#areResourcesLoaded,
       preview: this.#options.noop ?? false,
       environment: this.#options.environment,
     });
     const { warnings } = loaded;
     const deferred = loaded.resources.flatMap(
-      (resource) => findUnpacedEdit(this.#paced.get(resource.id)?.set.resource, resource) ?? [],
+      (resource) => findRolloutBypassingEdit(this.#rolloutSets.get(resource.id)?.set.resource, resource) ?? [],
     );
     const errors = [...loaded.errors, ...deferred];
     const resources = loaded.resources.filter((resource) => !deferred.some(({ file }) => file === resource.file));
@@ -453,31 +456,33 @@ export class Renderer {
     const unusable = new Set(errors.map(({ file }) => file));
     const desired = new Map(resources.map((resource) => [resource.id, resource]));
     const removals: Promise<void>[] = [];
-    for (const [id, { set, group }] of this.#sets) {
+    for (const [id, { set, group }] of this.#resourceSets) {
       const resource = desired.get(id);
       const { file } = set.resource;
       if (resource === undefined ? unusable.has(file) : isDeepStrictEqual(resource, set.resource)) continue;
-      this.#sets.delete(id);
-      this.#paced.delete(id);
+      this.#resourceSets.delete(id);
+      this.#rolloutSets.delete(id);
       removals.push(group.remove(set));
       this.#log.info({ resource: file }, resource === undefined ? 'resource removed' : 'resource updated');
     }
     await Promise.all(removals);
-    const added = resources.filter(({ id }) => !this.#sets.has(id)).map((resource) => this.#add(resource, mirror));
+    const added = resources
+      .filter(({ id }) => !this.#resourceSets.has(id))
+      .map((resource) => this.#add(resource, mirror));
     for (const [key, group] of this.#groups) {
       if (group.size > 0) continue;
       this.#groups.delete(key);
-      this.#closeLater(group.close());
+      this.#trackClose(group.close());
     }
     // A child may belong to one of the invalid files.
-    if (errors.length === 0) this.#closeLater(this.#children.stopOrphans());
-    this.#children.startNewAfter(Promise.all(this.#closing));
-    const sets = [...this.#sets.values()].map(({ set }) => set);
+    if (errors.length === 0) this.#trackClose(this.#children.stopOrphans());
+    this.#children.startNewAfter(Promise.all(this.#pendingCloses));
+    const sets = [...this.#resourceSets.values()].map(({ set }) => set);
     const used = sets.flatMap(({ resource }) => resource.templates);
     this.#templates.retain(new Set(used.map(({ src }) => src)));
     this.#accepted.retain(new Set(used.map(({ dest }) => dest)));
     mirror.setScopes(sets.flatMap((set) => set.scopes));
-    this.#isDefined = true;
+    this.#areResourcesLoaded = true;
     this.#publish();
     if (!mirror.watching) return;
     // Start new members of a group together, so that they share one reload.
@@ -486,24 +491,24 @@ export class Renderer {
     for (const [group, members] of starting) group.runNow(members);
   }
 
-  #closeLater(closed: Promise<void>): void {
-    const closing = closed.finally(() => this.#closing.delete(closing));
-    this.#closing.add(closing);
+  #trackClose(closed: Promise<void>): void {
+    const closing = closed.finally(() => this.#pendingCloses.delete(closing));
+    this.#pendingCloses.add(closing);
   }
 
   #add(resource: Resource, mirror: KeySource): { set: ResourceSet; group: ReloadGroup } {
     for (const warning of resource.warnings) this.#log.warn({ file: resource.file }, warning);
     const settings = this.#buildGroupSettings(mirror);
     const { action } = resource.reload;
-    const filled = action && fillAction(action, resource.templates[0]!.dest);
+    const filled = action && expandActionPlaceholders(action, resource.templates[0]!.dest);
     const groupKey = filled === undefined ? `alone ${resource.id}` : `reload ${JSON.stringify(filled)}`;
     const group = this.#groups.get(groupKey) ?? new ReloadGroup(filled, settings);
     this.#groups.set(groupKey, group);
     const set = new ResourceSet(resource, this.#templates, this.#accepted, settings);
     group.add(set);
     const entry = { set, group };
-    this.#sets.set(resource.id, entry);
-    if (set.pacing !== undefined) this.#paced.set(resource.id, entry);
+    this.#resourceSets.set(resource.id, entry);
+    if (set.pacing !== undefined) this.#rolloutSets.set(resource.id, entry);
     return entry;
   }
 
@@ -522,7 +527,7 @@ export class Renderer {
       keepStageFile,
       keyFile: this.#options.keyFile,
       catalog: this.#catalog,
-      appliedServices: this.#applied,
+      appliedServices: this.#appliedServices,
       hasSecrets: this.#options.keyFile !== undefined,
       keepOutput: this.#options.publisher?.withOutput ?? false,
       staleStages: this.#staleStages,
@@ -545,7 +550,7 @@ export class Renderer {
   }
 
   async #closeGroups(): Promise<void> {
-    await Promise.all([...[...this.#groups.values()].map((group) => group.close(true)), ...this.#closing]);
+    await Promise.all([...[...this.#groups.values()].map((group) => group.close(true)), ...this.#pendingCloses]);
     if (this.#options.children === undefined) await this.#children.stopOrphans();
   }
 }

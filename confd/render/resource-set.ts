@@ -20,10 +20,10 @@ import type { TemplateCache } from '../templates/template-cache.ts';
 import type { AcceptedTemplates } from './accepted-templates.ts';
 import type { Failure } from './failure-state.ts';
 import { type ChangeOptions, changeFiles, fallBackToAccepted } from './file-change.ts';
-import { findPacingConflict, Pacing, type PacingHost, type PacingSettings } from './pacing.ts';
+import { findRolloutConflict, Pacing, type PacingHost, type PacingSettings } from './pacing.ts';
 import { describeTemplate } from './publication.ts';
 import type { RenderUnit, Step } from './render-unit.ts';
-import type { Slots } from './slots.ts';
+import type { ConcurrencyLimiter } from './slots.ts';
 import { TemplateTargets } from './template-targets.ts';
 import type { KeyIndex, UnitStatus } from './unit-types.ts';
 
@@ -34,11 +34,11 @@ export class ResourceSet implements Reloadable {
   readonly #targets: readonly TemplateTargets[];
   readonly #retired = new AbortController();
   #isChanging = false;
-  #reloads = 0;
+  #reloadCount = 0;
   #reloadedAtMs: number | undefined;
   readonly #rejections = new RejectionTracker();
   /** Whether the last restore reverted files produced by new template versions. */
-  #restoredTemplates = false;
+  #hasRevertedTemplates = false;
   /** Whether the service has just rejected new template versions. */
   #isRejected = false;
   /** Undefined while HAProxy awaits a reload, because its state is then unknown. */
@@ -182,7 +182,7 @@ export class ResourceSet implements Reloadable {
   }
 
   get #dueUnits(): RenderUnit[] {
-    return this.#units.filter((unit) => unit.state.isDue);
+    return this.#units.filter((unit) => unit.state.isReloadDue);
   }
 
   /** The latest template versions. */
@@ -206,7 +206,7 @@ export class ResourceSet implements Reloadable {
   describe(directory: string, retryAtMs: number | undefined, index: KeyIndex): PublishedTemplate[] {
     const { action } = this.resource.reload;
     const { isConfirmed } = this;
-    const reloads = { action, isConfirmed, count: this.#reloads, lastMs: this.#reloadedAtMs, retryAtMs };
+    const reloads = { action, isConfirmed, count: this.#reloadCount, lastMs: this.#reloadedAtMs, retryAtMs };
     return this.#targets.map((targets) => describeTemplate(targets, directory, reloads, index, this.rejection));
   }
 
@@ -221,7 +221,7 @@ export class ResourceSet implements Reloadable {
 
   /** Loads the templates. Returns false if any is unusable. Never rejects. */
   async load(): Promise<boolean> {
-    const hasAccepted = this.#targets.every((targets) => targets.hasAccepted);
+    const hasAccepted = this.#targets.every((targets) => targets.hasAcceptedVersion);
     return (await Promise.all(this.#targets.map((targets) => targets.load(hasAccepted)))).every(Boolean);
   }
 
@@ -235,7 +235,7 @@ export class ResourceSet implements Reloadable {
     for (const targets of this.#targets) targets.render(tree, revision, index);
     this.#renderAccepted(tree, revision, index);
     for (const targets of this.#targets) targets.guard(tree);
-    const conflict = findPacingConflict(this.resource, this.#cache);
+    const conflict = findRolloutConflict(this.resource, this.#cache);
     if (conflict !== undefined) for (const unit of this.#units) unit.fail('guard', new Error(conflict));
     this.#pacing?.offer(
       revision,
@@ -258,7 +258,7 @@ export class ResourceSet implements Reloadable {
   }
 
   /** Writes the last render to the files without reloading. Never rejects. */
-  async apply(slots: Slots): Promise<void> {
+  async apply(slots: ConcurrencyLimiter): Promise<void> {
     this.#isChanging = true;
     try {
       await this.#apply(slots);
@@ -267,8 +267,8 @@ export class ResourceSet implements Reloadable {
     }
   }
 
-  async #apply(slots: Slots): Promise<void> {
-    if (this.#pacing === undefined ? this.#mustWait() : !(await this.#pacing.admit())) return;
+  async #apply(slots: ConcurrencyLimiter): Promise<void> {
+    if (this.#pacing === undefined ? this.#mustWait() : !(await this.#pacing.pinRolloutTarget())) return;
     for (const targets of this.#targets) if (!(await targets.saveNames())) return;
     const rules = { signal: this.#retired.signal, check: (steps: readonly Step[]) => this.#check(steps) };
     if (this.resource.together) {
@@ -285,7 +285,7 @@ export class ResourceSet implements Reloadable {
   #mustWait(): boolean {
     const now = Date.now();
     const { error } = this.#rejections;
-    if (this.#rejections.prefersAccepted(this.#templates, this.#contents, now)) {
+    if (this.#rejections.shouldUseAcceptedTemplates(this.#templates, this.#contents, now)) {
       const units = this.#units.filter((unit) => this.resource.together || !unit.isBlocked);
       fallBackToAccepted(units, 'reload', error);
     }
@@ -349,7 +349,7 @@ export class ResourceSet implements Reloadable {
   }
 
   countReload(): void {
-    this.#reloads++;
+    this.#reloadCount++;
     this.#crash = undefined;
     this.#reloadedAtMs = Date.now();
   }
@@ -370,8 +370,8 @@ export class ResourceSet implements Reloadable {
     // The rollout restores the previous files itself.
     if (this.#pacing !== undefined) return false;
     const due = this.#dueUnits;
-    this.#restoredTemplates = due.some((unit) => unit.isByNewTemplate);
-    const shouldRestore = this.#restoredTemplates && !this.#rejections.isServiceAtFault(this.#contents);
+    this.#hasRevertedTemplates = due.some((unit) => unit.isByNewTemplate);
+    const shouldRestore = this.#hasRevertedTemplates && !this.#rejections.isServiceAtFault(this.#contents);
     if (!this.resource.reload.rollback && !shouldRestore) return false;
     const restored = await Promise.all(due.map((unit) => unit.restore()));
     return restored.some(Boolean);
@@ -390,7 +390,7 @@ export class ResourceSet implements Reloadable {
   #reject(units: readonly RenderUnit[], error: Error): void {
     const rejected = units.filter((unit) => unit.state.phase === 'refused');
     if (rejected.length === 0) return;
-    if (this.#restoredTemplates) {
+    if (this.#hasRevertedTemplates) {
       this.#rejections.recordTemplateRejection(this.#templates, this.#contents, error, Date.now());
       this.#isRejected = true;
       for (const unit of rejected) unit.wanted.run.recordFallback('reload', error);

@@ -1,20 +1,20 @@
 /** Limits how many tasks run concurrently. Additional tasks wait in FIFO order. */
-export class Slots {
-  #free: number;
-  readonly #waiting: (() => void)[] = [];
+export class ConcurrencyLimiter {
+  #freeSlots: number;
+  readonly #waiters: (() => void)[] = [];
 
   constructor(count: number) {
-    this.#free = count;
+    this.#freeSlots = count;
   }
 
   async run<T>(task: () => Promise<T>): Promise<T> {
-    if (this.#free > 0) this.#free--;
-    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    if (this.#freeSlots > 0) this.#freeSlots--;
+    else await new Promise<void>((resolve) => this.#waiters.push(resolve));
     try {
       return await task();
     } finally {
-      const next = this.#waiting.shift();
-      if (next === undefined) this.#free++;
+      const next = this.#waiters.shift();
+      if (next === undefined) this.#freeSlots++;
       // Tasks might never yield for I/O, and a long queue must not block the event loop.
       else setImmediate(next);
     }

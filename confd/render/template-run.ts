@@ -21,7 +21,7 @@ export function createFallbackError(error: unknown): Error {
   return new Error(`${toErrorMessage(error)}; still using the last working version`);
 }
 
-export interface Rendered extends FileContent {
+export interface RenderResult extends FileContent {
   readonly template: CompiledTemplate;
   readonly services: ServiceLists | undefined;
 }
@@ -33,16 +33,16 @@ export class TemplateRun {
   readonly #names = new NameCache();
   /** Why the latest template version is not in use while an earlier version keeps the file up to date. */
   readonly #fallbackFailure: FailureState;
-  #accepted: CompiledTemplate | undefined;
+  #acceptedTemplate: CompiledTemplate | undefined;
   /**
    * The value of `datetime`. Pinned to the time of the last change, so that re-rendering for a disk comparison yields
    * the same output.
    */
   #now = new Date();
-  #newest: CompiledTemplate | undefined;
+  #latestTemplate: CompiledTemplate | undefined;
   /** Set if the last render failed with the newest version; `template` is undefined if its file is invalid. */
-  #broken: { readonly template: CompiledTemplate | undefined; readonly error: unknown } | undefined;
-  #last: DecryptingRender | undefined;
+  #latestTemplateFailure: { readonly template: CompiledTemplate | undefined; readonly error: unknown } | undefined;
+  #lastRender: DecryptingRender | undefined;
 
   /** With `for_each`, `item` is this file's key as the template sees it. */
   constructor(
@@ -53,19 +53,19 @@ export class TemplateRun {
   ) {
     this.#resource = resource;
     this.#settings = settings;
-    this.#accepted = accepted;
+    this.#acceptedTemplate = accepted;
     this.#item = item;
     this.#fallbackFailure = new FailureState(resource.file, resource.dest, settings);
   }
 
   /** The last template version whose output was accepted. */
   get accepted(): CompiledTemplate | undefined {
-    return this.#accepted;
+    return this.#acceptedTemplate;
   }
 
   accept(template: CompiledTemplate): void {
-    this.#accepted = template;
-    if (template === this.#newest) this.#fallbackFailure.clear();
+    this.#acceptedTemplate = template;
+    if (template === this.#latestTemplate) this.#fallbackFailure.clear();
   }
 
   /** Records why the latest version's output is not in use. */
@@ -80,17 +80,17 @@ export class TemplateRun {
 
   /** Whether the newest version failed in the last render. */
   get isBroken(): boolean {
-    return this.#broken !== undefined;
+    return this.#latestTemplateFailure !== undefined;
   }
 
   /** Why the last render failed. */
   get error(): unknown {
-    return this.#broken?.error;
+    return this.#latestTemplateFailure?.error;
   }
 
   /** Whether there is an accepted version other than the version that just failed. */
   get canRenderAccepted(): boolean {
-    return this.#accepted !== undefined && this.#accepted !== this.#broken?.template;
+    return this.#acceptedTemplate !== undefined && this.#acceptedTemplate !== this.#latestTemplateFailure?.template;
   }
 
   /** Whether the last render used DNS names or services that are not loaded yet. It had no result and must be repeated. */
@@ -99,12 +99,12 @@ export class TemplateRun {
   }
 
   get lacksServices(): boolean {
-    return this.#last?.services.isIncomplete ?? false;
+    return this.#lastRender?.services.isIncomplete ?? false;
   }
 
   /** The services that the last render requested. */
   get usedServices(): ReadonlySet<string> {
-    return this.#last?.services.used ?? new Set();
+    return this.#lastRender?.services.usedServices ?? new Set();
   }
 
   /** Services have their own watches, so their revision can be ahead of the keys. */
@@ -114,36 +114,36 @@ export class TemplateRun {
 
   /** Captures the current instances of the services that the last render read, if publishing is enabled. */
   captureServices(): ServiceLists | undefined {
-    if (this.#last === undefined) return undefined;
+    if (this.#lastRender === undefined) return undefined;
     if (this.hasSecretReads) return new Map();
-    const { used, caseVariantNames: respelled } = this.#last.services;
+    const { usedServices: used, caseVariantNames: respelled } = this.#lastRender.services;
     return this.#settings.appliedServices?.capture(
       this.#resource,
-      this.#last.reads,
+      this.#lastRender.reads,
       // An empty service in the report counts as missing.
       new Set([...used].filter((name) => !respelled.has(name))),
-      this.#last.services,
+      this.#lastRender.services,
     );
   }
 
   /** Everything that the last render read, even if it failed. */
   get reads(): Reads | undefined {
-    return this.#last?.reads;
+    return this.#lastRender?.reads;
   }
 
   /** Warning about reads in the last render that returned nothing because the resource does not request those keys. */
   get outside(): string | undefined {
-    return this.#last?.outside;
+    return this.#lastRender?.outside;
   }
 
   /** Whether {@link reads} must not be shown. */
   get hasSecretReads(): boolean {
-    return this.#last?.hasSecretReads ?? false;
+    return this.#lastRender?.hasSecretReads ?? false;
   }
 
   /** A key with an encrypted value that the last render read. */
   get sealedKey(): string | undefined {
-    return this.#last?.sealedKey;
+    return this.#lastRender?.sealedKey;
   }
 
   /**
@@ -163,33 +163,33 @@ export class TemplateRun {
    * Renders with the latest template version, or records the error that makes its file unusable. Returns undefined if
    * there is no result; see {@link isBroken} and {@link lacksNames}.
    */
-  render(template: CompiledTemplate | Error, tree: KeyTree): Rendered | undefined {
-    this.#broken = undefined;
-    this.#last = this.#createRender(tree);
+  render(template: CompiledTemplate | Error, tree: KeyTree): RenderResult | undefined {
+    this.#latestTemplateFailure = undefined;
+    this.#lastRender = this.#createRender(tree);
     if (template instanceof Error) {
-      this.#broken = { template: undefined, error: template };
+      this.#latestTemplateFailure = { template: undefined, error: template };
       return undefined;
     }
-    if (template !== this.#newest) {
-      this.#newest = template;
+    if (template !== this.#latestTemplate) {
+      this.#latestTemplate = template;
       this.#now = new Date();
     }
     try {
-      const rendered = this.#run(template, this.#last);
+      const rendered = this.#run(template, this.#lastRender);
       // A check or reload failure is cleared only by the next check or reload.
       if (rendered !== undefined && this.fallbackFailure?.stage === 'render') this.#fallbackFailure.clear();
       return rendered;
     } catch (error) {
-      if (!this.lacksNames) this.#broken = { template, error };
+      if (!this.lacksNames) this.#latestTemplateFailure = { template, error };
       return undefined;
     }
   }
 
   /** Renders with the accepted version if it differs from the latest. Returns undefined on failure. */
-  tryAccepted(tree: KeyTree): Rendered | undefined {
-    if (this.#accepted === undefined || this.#accepted === this.#newest) return undefined;
+  tryRenderAccepted(tree: KeyTree): RenderResult | undefined {
+    if (this.#acceptedTemplate === undefined || this.#acceptedTemplate === this.#latestTemplate) return undefined;
     try {
-      return this.#run(this.#accepted, this.#last ?? this.#createRender(tree));
+      return this.#run(this.#acceptedTemplate, this.#lastRender ?? this.#createRender(tree));
     } catch {
       return undefined;
     }
@@ -199,12 +199,12 @@ export class TemplateRun {
    * Renders with the accepted version and reports the latest version's error. An invalid template file is not reported
    * here, because it also affects other targets. Throws if the accepted version fails too.
    */
-  renderAccepted(tree: KeyTree): Rendered | undefined {
+  renderAccepted(tree: KeyTree): RenderResult | undefined {
     // Track the reads of both versions, because a new key may fix the latest version.
-    this.#last ??= this.#createRender(tree);
-    const rendered = this.#run(this.#accepted!, this.#last);
-    if (this.#broken?.template === undefined) this.#fallbackFailure.clear();
-    else this.recordFallback('render', this.#broken.error);
+    this.#lastRender ??= this.#createRender(tree);
+    const rendered = this.#run(this.#acceptedTemplate!, this.#lastRender);
+    if (this.#latestTemplateFailure?.template === undefined) this.#fallbackFailure.clear();
+    else this.recordFallback('render', this.#latestTemplateFailure.error);
     return rendered;
   }
 
@@ -217,7 +217,7 @@ export class TemplateRun {
     return new DecryptingRender(this.#resource, tree, this.#settings.catalog, this.#settings.keyFile?.keys, this.#item);
   }
 
-  #run(template: CompiledTemplate, render: DecryptingRender): Rendered | undefined {
+  #run(template: CompiledTemplate, render: DecryptingRender): RenderResult | undefined {
     this.#settings.hooks.onRun?.(this.#resource.dest);
     try {
       const content = render.run(template, this.#names, this.#now);

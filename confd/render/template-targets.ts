@@ -9,7 +9,7 @@ import type { KeyTree } from '../keys/key-tree.ts';
 import { Reader, type Reads } from '../keys/reader.ts';
 import { expandDest, listReadableScopes, type TemplateResource } from '../resources/template-resource.ts';
 import { FILES_MAX, readFileList, writeFileList } from '../targets/file-list.ts';
-import { GuardError, guardCount, guardKeys } from '../targets/guards.ts';
+import { enforceMinKeys, enforceRemovalLimit, GuardError } from '../targets/guards.ts';
 import type { TemplateCache } from '../templates/template-cache.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
 import type { AcceptedTemplates } from './accepted-templates.ts';
@@ -35,17 +35,17 @@ export class TemplateTargets implements KeyReader {
   readonly #failures: FailureState;
   /** Why the template file is unusable while an earlier version keeps the targets up to date. */
   readonly #fallbackFailure: FailureState;
-  readonly #accepted: AcceptedTemplates;
+  readonly #acceptedTemplates: AcceptedTemplates;
   #template: CompiledTemplate | Error | undefined;
   /** Names in the list on disk; undefined until it is read. */
-  #listed: ReadonlySet<string> | undefined;
+  #savedFileNames: ReadonlySet<string> | undefined;
   /** The reads made to expand `for_each`. */
-  #listing: Reads | undefined;
+  #forEachReads: Reads | undefined;
   #isListingStale = false;
-  #expanded = false;
+  #isExpanded = false;
   #warnedEmpty = false;
   #warnedEncrypted = false;
-  #outsideWarnedFor: CompiledTemplate | Error | undefined;
+  #scopeWarningTemplate: CompiledTemplate | Error | undefined;
 
   constructor(
     resourceId: string,
@@ -60,12 +60,12 @@ export class TemplateTargets implements KeyReader {
     this.#requirements = requirements;
     this.#settings = settings;
     this.#cache = cache;
-    this.#accepted = accepted;
+    this.#acceptedTemplates = accepted;
     this.#failures = new FailureState(resource.file, resource.dest, settings);
     this.#fallbackFailure = new FailureState(resource.file, resource.dest, settings);
     if (resource.forEach === undefined) {
       this.#units.set('', new RenderUnit(resourceId, resource, requirements, settings, accepted.find(resource)));
-      this.#expanded = true;
+      this.#isExpanded = true;
     }
   }
 
@@ -84,11 +84,11 @@ export class TemplateTargets implements KeyReader {
   }
 
   get #acceptedVersion(): CompiledTemplate | undefined {
-    return this.#accepted.find(this.resource);
+    return this.#acceptedTemplates.find(this.resource);
   }
 
   /** Whether there is a known-good template version. */
-  get hasAccepted(): boolean {
+  get hasAcceptedVersion(): boolean {
     return this.#acceptedVersion !== undefined;
   }
 
@@ -114,7 +114,7 @@ export class TemplateTargets implements KeyReader {
           : { ...unit, state: 'failed' as const, error: unit.error ?? fallbackFailure },
       );
     const error = this.#failures.failure;
-    if (this.#expanded && error === undefined) return units;
+    if (this.#isExpanded && error === undefined) return units;
     const { file, dest } = this.resource;
     return [{ resource: file, dest, state: error === undefined ? 'waiting' : 'failed', revision: 0, error }, ...units];
   }
@@ -129,10 +129,10 @@ export class TemplateTargets implements KeyReader {
     const isUnknown = [...this.#units.values()].some((unit) => unit.failed && unit.history.renderedAtMs === undefined);
     if (isUnknown && this.#cache.mayCallService(this.resource.src))
       files.push(new Map([[ALL_SERVICES, { address: '' }]]));
-    if (this.#listing === undefined) return files.length === 0 ? {} : applied.describe(files);
+    if (this.#forEachReads === undefined) return files.length === 0 ? {} : applied.describe(files);
     // Each file reports the services that it uses. Any other service counts as applied once no file additions or
     // removals are pending.
-    const listed = applied.capture(this.resource, this.#listing, new Set());
+    const listed = applied.capture(this.resource, this.#forEachReads, new Set());
     const usedServices = new Set(files.flatMap((lists) => [...lists.keys()]));
     const others = new Map([...listed].filter(([name]) => name === ALL_SERVICES || !usedServices.has(name)));
     const isDone = !this.#isListingStale && this.status().every(({ state }) => state === 'in sync');
@@ -165,7 +165,7 @@ export class TemplateTargets implements KeyReader {
         .filter(({ wanted }) => wanted.isStale)
         .map(({ wanted }) => wanted.run.resolveNames('all'));
       const [template] = await Promise.all([this.#cache.load(src, engine).catch(asError), ...lookups]);
-      if (forEach !== undefined) this.#listed ??= new Set(await readFileList(dest));
+      if (forEach !== undefined) this.#savedFileNames ??= new Set(await readFileList(dest));
       if (template instanceof Error) {
         if (!hasAccepted) throw template;
         this.#fallbackFailure.fail('render', createFallbackError(template));
@@ -197,7 +197,7 @@ export class TemplateTargets implements KeyReader {
       if (!wanted.isStale) continue;
       wanted.render(template, tree, revision);
       if (wanted.run.reads !== undefined) index.set(unit, wanted.run.reads);
-      this.#warnOutsideKeys(wanted.run.outside);
+      this.#warnOutOfScopeReads(wanted.run.outside);
       this.#warnEncrypted(wanted.run.sealedKey);
     }
   }
@@ -205,16 +205,16 @@ export class TemplateTargets implements KeyReader {
   /** Enforces key limits. Runs after the render, which records the keys whose changes could clear a violation. */
   guard(tree: KeyTree): void {
     try {
-      guardKeys(this.resource, tree);
+      enforceMinKeys(this.resource, tree);
     } catch (error) {
       this.#fail('guard', error);
     }
   }
 
   /** Warns once per template version about reads outside the resource's keys. */
-  #warnOutsideKeys(outside: string | undefined): void {
-    if (outside === undefined || this.#outsideWarnedFor === this.#template) return;
-    this.#outsideWarnedFor = this.#template;
+  #warnOutOfScopeReads(outside: string | undefined): void {
+    if (outside === undefined || this.#scopeWarningTemplate === this.#template) return;
+    this.#scopeWarningTemplate = this.#template;
     this.#settings.log.warn({ file: this.resource.file }, outside);
   }
 
@@ -243,12 +243,13 @@ export class TemplateTargets implements KeyReader {
 
   /** Saves all file names to the file list before the first file is written. */
   async saveNames(): Promise<boolean> {
-    if (this.#listed === undefined || this.#settings.noop) return true;
+    if (this.#savedFileNames === undefined || this.#settings.noop) return true;
     const names = [...this.#units.keys()];
-    if (names.length === this.#listed.size && names.every((name) => this.#listed!.has(name))) return true;
+    if (names.length === this.#savedFileNames.size && names.every((name) => this.#savedFileNames!.has(name)))
+      return true;
     try {
       await writeFileList(this.resource.dest, names);
-      this.#listed = new Set(names);
+      this.#savedFileNames = new Set(names);
       return true;
     } catch (error) {
       this.#fail('write', error);
@@ -264,9 +265,9 @@ export class TemplateTargets implements KeyReader {
     const template = this.#template;
     const isNew = template !== undefined && !(template instanceof Error) && template !== this.#acceptedVersion;
     if (isNew && [...this.#units.values()].some(({ wanted }) => wanted.run.accepted === template)) {
-      this.#accepted.keep(this.resource, template);
+      this.#acceptedTemplates.keep(this.resource, template);
     }
-    for (const [name, unit] of this.#units) if (unit.isGone) this.#units.delete(name);
+    for (const [name, unit] of this.#units) if (unit.isRemovalComplete) this.#units.delete(name);
   }
 
   /** Adds and removes targets to match the names under the path. Returns false if that would exceed a limit. */
@@ -275,21 +276,21 @@ export class TemplateTargets implements KeyReader {
     const reader = new Reader(tree, prefix, listReadableScopes(this.resource)).withHeld(this.resource.holds);
     const names = new Set(reader.list(forEach, false));
     index.set(this, reader.reads);
-    this.#listing = reader.reads;
+    this.#forEachReads = reader.reads;
     this.#isListingStale = false;
-    const present = [...new Set([...this.#units.keys(), ...this.#listed!])];
+    const present = [...new Set([...this.#units.keys(), ...this.#savedFileNames!])];
     const removed = present.filter((name) => !names.has(name));
     try {
-      guardKeys(this.resource, tree);
+      enforceMinKeys(this.resource, tree);
       if (names.size > FILES_MAX)
         throw new GuardError(`for_each would generate ${names.size} files; the limit is ${FILES_MAX}`);
-      guardCount(this.resource, present.length, removed.length);
+      enforceRemovalLimit(this.resource, present.length, removed.length);
     } catch (error) {
       this.#fail('guard', error);
       return false;
     }
     this.#failures.clear();
-    this.#expanded = true;
+    this.#isExpanded = true;
     for (const name of [...names, ...removed]) {
       if (this.#units.has(name)) continue;
       const resource = { ...this.resource, dest: expandDest(dest, name) };
@@ -309,7 +310,7 @@ export class TemplateTargets implements KeyReader {
       unit.remove(revision);
       index.delete(unit);
     }
-    for (const name of names) this.#units.get(name)!.revive();
+    for (const name of names) this.#units.get(name)!.cancelRemoval();
     return true;
   }
 

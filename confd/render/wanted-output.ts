@@ -7,15 +7,15 @@ import type { FailureStage } from '../events.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
 import { ChangedKeys, type KeyChanges } from './changed-keys.ts';
-import type { Rendered, TemplateRun } from './template-run.ts';
+import type { RenderResult, TemplateRun } from './template-run.ts';
 
 /** A render result that is not on disk yet. If it has no content, the file must be removed. */
-export interface Output extends Partial<Rendered>, KeyChanges {
+export interface Output extends Partial<RenderResult>, KeyChanges {
   /** Hash of the content. */
   readonly version: string;
   readonly revision: number;
   /** The accepted template version's output, used as a fallback if the latest output is rejected. */
-  readonly accepted: Rendered | undefined;
+  readonly accepted: RenderResult | undefined;
   /** The rejected output that this output replaces, and the reason for the rejection. */
   readonly insteadOf?: { readonly output: Output; readonly stage: FailureStage; readonly error: unknown };
 }
@@ -65,7 +65,7 @@ export class DesiredOutput {
   render(template: CompiledTemplate | Error, tree: KeyTree, revision: number): void {
     const rendered = this.run.render(template, tree);
     if (rendered === undefined) return;
-    const accepted = this.#mayBeRejected ? this.run.tryAccepted(tree) : undefined;
+    const accepted = this.#mayBeRejected ? this.run.tryRenderAccepted(tree) : undefined;
     if (!this.run.lacksNames) this.#setOutput(rendered, revision, accepted);
   }
 
@@ -87,7 +87,7 @@ export class DesiredOutput {
    * How the accepted template version's output compares with the desired output. `same`: they are identical. `none`:
    * there is no accepted version, or it cannot be rendered.
    */
-  get acceptedOutput(): 'same' | 'other' | 'none' {
+  get acceptedOutputComparison(): 'same' | 'other' | 'none' {
     const output = this.#output;
     if (output?.accepted !== undefined) return 'other';
     const isSame = output?.content === undefined || output.template === this.run.accepted;
@@ -118,7 +118,7 @@ export class DesiredOutput {
     this.#output = undefined;
   }
 
-  #setOutput(rendered: Rendered | undefined, keysRevision: number, accepted?: Rendered): void {
+  #setOutput(rendered: RenderResult | undefined, keysRevision: number, accepted?: RenderResult): void {
     // This output supersedes an unapplied output and inherits its changed keys.
     if (this.#output !== undefined) this.#changedKeys.add(this.#output);
     const version = hashContent(rendered?.content);

@@ -15,10 +15,10 @@ interface Template {
   readonly forEach: string | undefined;
 }
 
-const ACTIONS = ['reload_cmd', 'reload_url', 'reload_pid_file', 'reload_container', 'exec_cmd'] as const;
+const RELOAD_ACTION_FIELDS = ['reload_cmd', 'reload_url', 'reload_pid_file', 'reload_container', 'exec_cmd'] as const;
 
 /** Throws an error prefixed with the field name. Appends to `warnings`. */
-export function readRollout(
+export function parseRolloutSettings(
   fields: SharedFields,
   templates: readonly Template[],
   warnings: string[],
@@ -30,7 +30,7 @@ export function readRollout(
     return undefined;
   }
   if (isUnlimited(maxParallel)) return undefined;
-  if (ACTIONS.every((name) => fields[name] === undefined))
+  if (RELOAD_ACTION_FIELDS.every((name) => fields[name] === undefined))
     throw new Error('max_parallel: requires a reload method, such as reload_cmd');
   if (templates.some(({ forEach }) => forEach !== undefined))
     throw new Error('max_parallel: cannot be combined with for_each');

@@ -8,12 +8,12 @@ import type { Command } from '../../lib/process/command.ts';
 import { listSelectedVariables } from '../keys/backends/environment.ts';
 import { inScope, normalizePath, type PrefixMode, resolveEffectivePrefix } from '../keys/scope.ts';
 import type { Confirmation, NginxLocation } from '../reload/confirmation.ts';
-import { fillCommand } from '../reload/placeholders.ts';
+import { expandCommandPlaceholders } from '../reload/placeholders.ts';
 import type { ReloadSteps } from '../reload/reload.ts';
 import type { ReloadAction } from '../reload/reload-action.ts';
 import type { Engine } from '../templates/engine-choice.ts';
 import { hasPlaceholder, RELOAD_FIELDS, type SharedFields, SharedSchema, Template } from './resource-fields.ts';
-import { type RolloutSettings, readRollout } from './rollout-fields.ts';
+import { parseRolloutSettings, type RolloutSettings } from './rollout-fields.ts';
 
 /** An invalid resource file. */
 export class ResourceError extends Error {
@@ -245,7 +245,7 @@ class ResourceFile {
             checkCommand: undefined,
             checkTimeoutMs: 0,
             reload: this.#parseReload(own, [resource]),
-            rollout: readRollout(own, [resource], warnings),
+            rollout: parseRolloutSettings(own, [resource], warnings),
             warnings: index === 0 ? warnings : [],
           };
         }),
@@ -271,7 +271,7 @@ class ResourceFile {
         checkCommand: shared.check_cmd,
         checkTimeoutMs: shared.check_cmd_timeout ?? 30_000,
         reload: this.#withLocation('', () => this.#parseReload(shared, resources)),
-        rollout: this.#withLocation('', () => readRollout(shared, resources, warnings)),
+        rollout: this.#withLocation('', () => parseRolloutSettings(shared, resources, warnings)),
         warnings,
       },
     ];
@@ -312,7 +312,7 @@ class ResourceFile {
     const steps = parseReloadSteps(fields);
     const [{ dest, forEach }, ...others] = templates as [TemplateResource, ...TemplateResource[]];
     if (others.length === 0 && forEach === undefined) {
-      return { ...steps, probeCommand: steps.probeCommand && fillCommand(steps.probeCommand, { dest }) };
+      return { ...steps, probeCommand: steps.probeCommand && expandCommandPlaceholders(steps.probeCommand, { dest }) };
     }
     for (const name of ['reload_cmd', 'exec_cmd', 'probe_cmd'] as const) {
       if (!hasPlaceholder(fields[name], 'dest')) continue;

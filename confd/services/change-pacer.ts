@@ -6,12 +6,12 @@
 /** Minimum interval before a notification that only adds instances. */
 export const ADDITION_INTERVAL_MS = 1_000;
 
-export class ChangePacer {
+export class ChangeThrottler {
   readonly #notify: (names: readonly string[]) => void;
   /** At most one entry per service. */
   readonly #pending = new Set<string>();
   #isVisible = false;
-  #lastMs = Number.NEGATIVE_INFINITY;
+  #lastNotifiedMs = Number.NEGATIVE_INFINITY;
   #timer: NodeJS.Timeout | undefined;
 
   constructor(notify: (names: readonly string[]) => void) {
@@ -30,7 +30,7 @@ export class ChangePacer {
     for (const name of names) this.#pending.add(name);
     if (this.#pending.size === 0) return;
     this.#isVisible ||= isVisible;
-    const waitMs = this.#lastMs + ADDITION_INTERVAL_MS - performance.now();
+    const waitMs = this.#lastNotifiedMs + ADDITION_INTERVAL_MS - performance.now();
     if (isUrgent || waitMs <= 0) this.#flush();
     else this.#timer ??= setTimeout(() => this.#flush(), waitMs);
   }
@@ -42,7 +42,7 @@ export class ChangePacer {
   #flush(): void {
     clearTimeout(this.#timer);
     this.#timer = undefined;
-    if (this.#isVisible) this.#lastMs = performance.now();
+    if (this.#isVisible) this.#lastNotifiedMs = performance.now();
     this.#isVisible = false;
     const names = [...this.#pending];
     this.#pending.clear();

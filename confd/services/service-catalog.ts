@@ -1,9 +1,9 @@
 /** Provides the instances for `service` and `services`. Starts watching a service when a template first requests it. */
-import { CatalogFeed, type FeedDeps, formatDirectory, ROOTS } from '../../client/catalog/catalog-feed.ts';
+import { CatalogFeed, type FeedDeps, formatDirectory, LAYOUT_ROOTS } from '../../client/catalog/catalog-feed.ts';
 import { CatalogReader, type HoldOptions } from '../../client/catalog/catalog-reader.ts';
 import type { HoldStatus } from '../../client/catalog/report.ts';
 import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
-import { type MirrorClient, readConfirmed } from '../../client/mirror/mirror.ts';
+import { type MirrorClient, readAndConfirm } from '../../client/mirror/mirror.ts';
 import { trackFreshness } from '../../client/mirror/report.ts';
 import { SkippedKeys } from '../../client/mirror/skipped-keys.ts';
 import type { RosterError } from '../../core/errors.ts';
@@ -16,7 +16,7 @@ import type { InstanceFilter, InstanceList } from '../../model/holds/instance-li
 import type { CatalogInstance, TrackedInstance } from '../../model/holds/tracked-instance.ts';
 import { isUsable } from '../../model/services/catalog.ts';
 import type { InstanceRecord } from '../../model/services/layout.ts';
-import { ChangePacer } from './change-pacer.ts';
+import { ChangeThrottler } from './change-pacer.ts';
 import { findNameVariants, isVariant } from './name-variants.ts';
 import { UntaggedWarning } from './untagged-warning.ts';
 
@@ -26,7 +26,7 @@ export const WATCHED_SERVICES_MAX = 10_000;
 /** Interval between searches for case variants of services that have no instances. */
 const VARIANTS_INTERVAL_MS = 5_000;
 
-const LAYOUTS = [{ root: ROOTS.address }, { root: ROOTS.json, isOptional: true }];
+const LAYOUTS = [{ root: LAYOUT_ROOTS.address }, { root: LAYOUT_ROOTS.json, isOptional: true }];
 
 export interface ServiceOrigin {
   readonly client: MirrorClient;
@@ -35,7 +35,7 @@ export interface ServiceOrigin {
 
 export interface CatalogListener {
   /** Called immediately for each change. */
-  onTouch(name: string): void;
+  onImmediateChange(name: string): void;
   /** Called when templates must be re-rendered. {@link ALL_SERVICES} represents the names and tags of all services. */
   onChange(names: readonly string[]): void;
 }
@@ -45,23 +45,23 @@ export class ServiceCatalog {
   readonly #listener: CatalogListener;
   readonly #tracker: FreshnessTracker;
   readonly #reader: CatalogReader;
-  readonly #parts: FeedDeps;
-  readonly #pacer: ChangePacer;
-  readonly #untagged: UntaggedWarning;
+  readonly #feedDeps: FeedDeps;
+  readonly #throttler: ChangeThrottler;
+  readonly #untaggedWarning: UntaggedWarning;
   readonly #activity = new Notifier();
-  readonly #requested = new Set<string>();
+  readonly #requestedServices = new Set<string>();
   readonly #feeds = new Map<string, CatalogFeed>();
   /** Feeds that templates can use, with the access level last reported to the templates. */
-  readonly #ready = new Map<CatalogFeed, string>();
-  readonly #verifying = new Set<CatalogFeed>();
+  readonly #readyFeeds = new Map<CatalogFeed, string>();
+  readonly #verifyingFeeds = new Set<CatalogFeed>();
   /**
    * Services that have had an `address` record, which shows that an empty list is not caused by a denied `json` layout.
    */
-  readonly #seen = new Set<string>();
+  readonly #servicesWithAddresses = new Set<string>();
   /** The sorted tags of each service, as JSON. */
   readonly #summaries = new Map<string, string>();
   /** Records lost in a restore or rebuild. */
-  readonly #lost = new WeakSet<InstanceRecord>();
+  readonly #lostRecords = new WeakSet<InstanceRecord>();
   /** Case variants seen in the store, keyed by requested name. Retained because their instances can be held. */
   readonly #variants = new Map<string, ReadonlySet<string>>();
   readonly #stop = new AbortController();
@@ -78,17 +78,17 @@ export class ServiceCatalog {
     this.#tracker = tracker;
     const onChange = (settled: SettleResult): void => this.#publish(settled);
     this.#reader = new CatalogReader(hold, { client, tracker, log, mergesLayouts: true, onChange });
-    void this.#reader.demand();
-    this.#pacer = new ChangePacer((names) => listener.onChange(names));
-    this.#untagged = new UntaggedWarning((name) => this.listRecords(name), log);
+    void this.#reader.markRequested();
+    this.#throttler = new ChangeThrottler((names) => listener.onChange(names));
+    this.#untaggedWarning = new UntaggedWarning((name) => this.listRecords(name), log);
     const onError = (error: RosterError): void => {
       if (this.#failFast && !this.#isLoaded) this.#failure = error;
       this.#activity.notify();
     };
-    this.#parts = {
+    this.#feedDeps = {
       mirrorOptions: { tracker, onError, isGrouped: true },
       reader: this.#reader,
-      skipped: new SkippedKeys((skipped) => log.warn(skipped, 'invalid service record skipped')),
+      skippedKeys: new SkippedKeys((skipped) => log.warn(skipped, 'invalid service record skipped')),
       isSoleSource: (feed, name) => (this.#feeds.get(name) ?? this.#feeds.get(ALL_SERVICES)) === feed,
       onUpdate: (feed) => this.#update(feed),
       // The templates that request the service report it.
@@ -96,7 +96,7 @@ export class ServiceCatalog {
       onLost: (tracked) => {
         // Otherwise, a saved instance without a marker would count as removed while the renderer was stopped.
         this.#reader.state.confirm(tracked);
-        for (const record of tracked.records) this.#lost.add(record);
+        for (const record of tracked.records) this.#lostRecords.add(record);
       },
     };
   }
@@ -123,40 +123,41 @@ export class ServiceCatalog {
   /** Returns false if the service has to be loaded first. Throws if a template must not use it. */
   request(name: string): boolean {
     const feed = this.#findFeed(name);
-    if (feed === undefined || !this.#ready.has(feed)) {
+    if (feed === undefined || !this.#readyFeeds.has(feed)) {
       if (this.#failure !== undefined) throw new GoCallError(`cannot read the services: ${this.#failure.message}`);
-      if (feed === undefined && this.#feeds.size + this.#requested.size >= WATCHED_SERVICES_MAX) {
+      if (feed === undefined && this.#feeds.size + this.#requestedServices.size >= WATCHED_SERVICES_MAX) {
         throw new GoCallError(`templates are limited to ${WATCHED_SERVICES_MAX} services`);
       }
-      if (feed === undefined) this.#requested.add(name);
+      if (feed === undefined) this.#requestedServices.add(name);
       return false;
     }
-    if (feed.isDenied) throw createPermissionError(formatDirectory(ROOTS.address, name), 'cannot list the instances');
-    const isSeen = name === ALL_SERVICES ? this.#seen.size > 0 : this.#seen.has(name);
+    if (feed.isDenied)
+      throw createPermissionError(formatDirectory(LAYOUT_ROOTS.address, name), 'cannot list the instances');
+    const isSeen = name === ALL_SERVICES ? this.#servicesWithAddresses.size > 0 : this.#servicesWithAddresses.has(name);
     if (isSeen || this.hasDetails(name)) return true;
-    throw createPermissionError(formatDirectory(ROOTS.json, name), 'cannot confirm that there are no instances');
+    throw createPermissionError(formatDirectory(LAYOUT_ROOTS.json, name), 'cannot confirm that there are no instances');
   }
 
   /** Called when a template filters the service by tag or attribute. Throws if any are unknown. */
   checkFilter(name: string): void {
     if (this.#hidesDetails(name))
-      throw createPermissionError(formatDirectory(ROOTS.json, name), 'cannot filter the instances');
-    if (!this.#stop.signal.aborted) this.#untagged.check(name, this.#failFast);
+      throw createPermissionError(formatDirectory(LAYOUT_ROOTS.json, name), 'cannot filter the instances');
+    if (!this.#stop.signal.aborted) this.#untaggedWarning.check(name, this.#failFast);
   }
 
   /** Returns the error for a template that reads the service's tags or attributes, if any are unknown. */
   findDetailsError(name: string): GoCallError | undefined {
     if (!this.#hidesDetails(name)) return undefined;
-    return createPermissionError(formatDirectory(ROOTS.json, name), 'cannot read the tags and attributes');
+    return createPermissionError(formatDirectory(LAYOUT_ROOTS.json, name), 'cannot read the tags and attributes');
   }
 
   hasDetails(name: string): boolean {
-    return this.#findFeed(name)?.includes(ROOTS.json) ?? false;
+    return this.#findFeed(name)?.includes(LAYOUT_ROOTS.json) ?? false;
   }
 
   isReady(name: string): boolean {
     const feed = this.#findFeed(name);
-    return feed !== undefined && this.#ready.has(feed);
+    return feed !== undefined && this.#readyFeeds.has(feed);
   }
 
   /** Returns the latest store revision reflected in these services' lists, or 0 if there is none. */
@@ -166,7 +167,7 @@ export class ServiceCatalog {
 
   /** Whether the service has a change that templates have not been notified of. */
   isPending(name: string): boolean {
-    return this.#pacer.isPending(name);
+    return this.#throttler.isPending(name);
   }
 
   /** Resolves when all requested services are loaded, or when `signal` fires. */
@@ -174,13 +175,13 @@ export class ServiceCatalog {
     this.#loading ??= this.#reader.load(() => true).then(() => this.#publish(this.#reader.settle()));
     await this.#loading;
     if (this.#stop.signal.aborted) return;
-    for (const name of this.#requested) {
+    for (const name of this.#requestedServices) {
       if (this.#feeds.has(name)) continue;
-      const feed = new CatalogFeed(name, LAYOUTS, this.#parts);
+      const feed = new CatalogFeed(name, LAYOUTS, this.#feedDeps);
       this.#feeds.set(name, feed);
       void feed.watch();
     }
-    this.#requested.clear();
+    this.#requestedServices.clear();
     while (!this.#isLoaded && this.#failure === undefined && !signal.aborted) await this.#activity.next({ signal });
   }
 
@@ -209,7 +210,7 @@ export class ServiceCatalog {
   }
 
   names(): string[] {
-    return this.#reader.state.lists().map(({ name }) => name);
+    return this.#reader.state.getLists().map(({ name }) => name);
   }
 
   /** Returns the services whose names differ from `name` only in case. */
@@ -221,30 +222,30 @@ export class ServiceCatalog {
 
   /** Drops the services that no template has read. */
   retain(used: ReadonlySet<string>): void {
-    if (!this.#isLoaded || this.#requested.size > 0) return;
+    if (!this.#isLoaded || this.#requestedServices.size > 0) return;
     const all = this.#feeds.get(ALL_SERVICES);
     // The all-services feed skips services that have their own feed, so the feeds must be closed together.
     if (all !== undefined && [...used].some((name) => this.#findFeed(name) === all)) return;
     for (const [name, feed] of this.#feeds) {
       if (used.has(name)) continue;
       this.#feeds.delete(name);
-      this.#ready.delete(feed);
+      this.#readyFeeds.delete(feed);
       this.#variants.delete(name);
       feed.close();
     }
     const { state } = this.#reader;
-    for (const list of state.lists()) {
+    for (const list of state.getLists()) {
       if (!used.has(list.name)) for (const tracked of list.instances.values()) state.release(list, tracked);
     }
     this.#publish(this.#reader.settle());
-    for (const name of this.#seen) if (!used.has(name)) this.#seen.delete(name);
+    for (const name of this.#servicesWithAddresses) if (!used.has(name)) this.#servicesWithAddresses.delete(name);
   }
 
   async close(): Promise<void> {
     this.#stop.abort();
     clearTimeout(this.#variantsTimer);
-    this.#pacer.close();
-    this.#untagged.close();
+    this.#throttler.close();
+    this.#untaggedWarning.close();
     this.#tracker.close();
     await this.#loading;
     for (const feed of this.#feeds.values()) feed.close();
@@ -252,18 +253,18 @@ export class ServiceCatalog {
   }
 
   get #isLoaded(): boolean {
-    return this.#ready.size === this.#feeds.size;
+    return this.#readyFeeds.size === this.#feeds.size;
   }
 
   #findFeed(name: string): CatalogFeed | undefined {
     const all = this.#feeds.get(ALL_SERVICES);
     // A user may be allowed to read one service although the whole prefix is denied.
-    const isComplete = all?.includes(ROOTS.address) && all.includes(ROOTS.json);
+    const isComplete = all?.includes(LAYOUT_ROOTS.address) && all.includes(LAYOUT_ROOTS.json);
     return this.#feeds.get(name) ?? (isComplete ? all : undefined);
   }
 
   #findList(name: string): InstanceList | undefined {
-    return name === ALL_SERVICES ? undefined : this.#reader.state.lists(name)[0];
+    return name === ALL_SERVICES ? undefined : this.#reader.state.getLists(name)[0];
   }
 
   #hidesDetails(name: string): boolean {
@@ -273,41 +274,41 @@ export class ServiceCatalog {
 
   #isLost(list: InstanceList, id: string): boolean {
     const tracked = list.instances.get(id);
-    return tracked !== undefined && this.#lost.has(tracked.record);
+    return tracked !== undefined && this.#lostRecords.has(tracked.record);
   }
 
   #update(feed: CatalogFeed): void {
     this.#publish(this.#reader.settle());
-    if (!feed.isDenied && !feed.includes(ROOTS.json)) this.#warnPermissionDenied(feed);
-    const reportedAccess = this.#ready.get(feed);
+    if (!feed.isDenied && !feed.includes(LAYOUT_ROOTS.json)) this.#warnPermissionDenied(feed);
+    const reportedAccess = this.#readyFeeds.get(feed);
     if (reportedAccess === undefined) void this.#verify(feed);
     else if (reportedAccess !== describeAccess(feed)) {
       this.#markReady(feed);
-      this.#pacer.add([feed.name], true);
+      this.#throttler.add([feed.name], true);
     }
   }
 
   /** A saved instance that is missing from the first list may have been removed, or may be dead by now. */
   async #verify(feed: CatalogFeed): Promise<void> {
-    if (this.#verifying.has(feed)) return;
-    this.#verifying.add(feed);
-    await this.#reader.waitForVerification(this.#reader.state.lists(feed.name));
+    if (this.#verifyingFeeds.has(feed)) return;
+    this.#verifyingFeeds.add(feed);
+    await this.#reader.waitForVerification(this.#reader.state.getLists(feed.name));
     await this.#loadVariants(feed);
-    this.#verifying.delete(feed);
+    this.#verifyingFeeds.delete(feed);
     this.#markReady(feed);
     this.#activity.notify();
   }
 
   #markReady(feed: CatalogFeed): void {
-    this.#ready.set(feed, describeAccess(feed));
-    for (const name of feed.name === ALL_SERVICES ? this.names() : [feed.name]) this.#listener.onTouch(name);
+    this.#readyFeeds.set(feed, describeAccess(feed));
+    for (const name of feed.name === ALL_SERVICES ? this.names() : [feed.name]) this.#listener.onImmediateChange(name);
   }
 
   /** The first render must not show a service as empty until its case variants are known. */
   async #loadVariants(feed: CatalogFeed): Promise<void> {
     if (!this.#needsVariants(feed.name)) return;
-    const options = { ...this.#parts.mirrorOptions, signal: this.#stop.signal, source: feed };
-    await readConfirmed(options, () => this.#findVariants(feed.name));
+    const options = { ...this.#feedDeps.mirrorOptions, signal: this.#stop.signal, source: feed };
+    await readAndConfirm(options, () => this.#findVariants(feed.name));
     this.#tracker.forget(feed);
   }
 
@@ -335,7 +336,7 @@ export class ServiceCatalog {
       this.#needsVariants(name) && this.listVariants(name).every((other) => this.select(other).length === 0);
     for (const name of [...this.#feeds.keys()].filter(isEmpty)) {
       // Ignore errors: the feeds already report an unreachable store, and the next search retries.
-      if (await this.#findVariants(name).catch(() => false)) this.#pacer.add([name], true);
+      if (await this.#findVariants(name).catch(() => false)) this.#throttler.add([name], true);
     }
     this.#variantsTimer = undefined;
     if ([...this.#feeds.keys()].some(isEmpty)) this.watchVariants();
@@ -347,16 +348,17 @@ export class ServiceCatalog {
     let isUrgent = changes.some(isRemoval);
     for (const list of lists) {
       const { name, instances } = list;
-      this.#listener.onTouch(name);
+      this.#listener.onImmediateChange(name);
       const serving = [...instances.values()].filter(({ isServing }) => isServing).length;
-      if (!this.hasDetails(name) && [...instances.values()].some(hasAddressRecord)) this.#seen.add(name);
+      if (!this.hasDetails(name) && [...instances.values()].some(hasAddressRecord))
+        this.#servicesWithAddresses.add(name);
       if (this.#updateSummary(list) && this.isReady(ALL_SERVICES)) names.add(ALL_SERVICES);
       if (!this.isReady(name)) continue;
       names.add(name);
       // The first instance ends an outage, and any instance can displace a held instance.
       isUrgent ||= list.held.length > 0 || (serving === 1 && changes.some(([, after]) => after?.name === name));
     }
-    this.#pacer.add(names, isUrgent, changes.length > 0);
+    this.#throttler.add(names, isUrgent, changes.length > 0);
   }
 
   /** Returns whether the list's entry in `services` has changed. */
@@ -374,7 +376,7 @@ export class ServiceCatalog {
   #warnPermissionDenied({ name }: CatalogFeed): void {
     if (this.#hasWarned) return;
     this.#hasWarned = true;
-    const reason = `permission denied: the user needs read permission on ${formatDirectory(ROOTS.json, name)}`;
+    const reason = `permission denied: the user needs read permission on ${formatDirectory(LAYOUT_ROOTS.json, name)}`;
     this.#log.warn({ reason }, 'templates see only healthy instances, without their tags, weights or attributes');
   }
 }

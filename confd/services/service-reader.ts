@@ -3,30 +3,30 @@
  * repeated.
  */
 
-import { formatDirectory, ROOTS } from '../../client/catalog/catalog-feed.ts';
+import { formatDirectory, LAYOUT_ROOTS } from '../../client/catalog/catalog-feed.ts';
 import { GoCallError } from '../../lib/go-template/errors.ts';
 import type { ServiceInstance, ServiceQuery, ServiceSource, ServiceSummary } from '../../lib/go-template/services.ts';
 import { compareText, sortText } from '../../lib/text/go-path.ts';
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 import { computeConsulStatus } from '../../model/services/consul-view.ts';
-import { formatEndpoint, type Instance, readWeightAttribute } from '../../model/services/instance.ts';
+import { formatEndpoint, type Instance, parseWeightAttribute } from '../../model/services/instance.ts';
 import type { Reader } from '../keys/reader.ts';
 import type { ServiceCatalog } from './service-catalog.ts';
 
 /** Returns the dependency key for a service. It ends with a slash, so it never collides with a key in the tree. */
-export const toDependencyKey = (name: string): string => formatDirectory(ROOTS.address, name);
+export const toDependencyKey = (name: string): string => formatDirectory(LAYOUT_ROOTS.address, name);
 
 export class ServiceReader implements ServiceSource {
   /** The names that the render requested, plus {@link ALL_SERVICES} for `services`. */
-  readonly used = new Set<string>();
+  readonly usedServices = new Set<string>();
   /** IDs of the unusable instances returned to the render, keyed by service. */
   readonly unusable = new Map<string, Set<string>>();
   /** IDs of the held instances returned to the render, keyed by service. Filters may exclude other held instances. */
   readonly held = new Map<string, Set<string>>();
-  /** The names in {@link used} whose instances were found under a case variant. */
+  /** The names in {@link usedServices} whose instances were found under a case variant. */
   readonly caseVariantNames = new Set<string>();
-  readonly #listed = new Set<string>();
+  readonly #listedServices = new Set<string>();
   readonly #catalog: ServiceCatalog | undefined;
   readonly #keys: Reader;
   readonly #includeHeld: boolean;
@@ -94,7 +94,7 @@ export class ServiceReader implements ServiceSource {
   }
 
   hasListed(name: string): boolean {
-    return this.#listed.has(name);
+    return this.#listedServices.has(name);
   }
 
   summaries(): ServiceSummary[] {
@@ -103,7 +103,7 @@ export class ServiceReader implements ServiceSource {
     return sortText(catalog.names()).flatMap((name) => {
       const instances = catalog.select(name).filter(({ held }) => this.#includeHeld || !held);
       if (instances.length === 0) return [];
-      this.#listed.add(name);
+      this.#listedServices.add(name);
       for (const { id, held } of instances) if (held) addId(this.held, name, id);
       const tags = sortText([...new Set(instances.flatMap((instance) => instance.tags))]);
       return { name, tags, detailsError: catalog.findDetailsError(name) };
@@ -113,7 +113,7 @@ export class ServiceReader implements ServiceSource {
   #open(name: string): ServiceCatalog | undefined {
     const catalog = this.#catalog;
     if (catalog === undefined) throw new GoCallError('services require the etcdv3 backend; add it to --backend');
-    this.used.add(name);
+    this.usedServices.add(name);
     this.#keys.dependOn(toDependencyKey(name));
     if (this.#mayLoad ? catalog.request(name) : catalog.isReady(name)) return catalog;
     this.#isIncomplete = true;
@@ -128,7 +128,7 @@ function addId(ids: Map<string, Set<string>>, name: string, id: string): void {
 function toServiceInstance(instance: CatalogInstance): ServiceInstance {
   const { id, name, ip, port, protocol, state, tags, attrs, node = ip, held = false } = instance;
   // The stored weight is 0 while an instance is not up, which would defeat a template that fails open.
-  const weight = state === 'up' ? instance.weight : readWeightAttribute(attrs);
+  const weight = state === 'up' ? instance.weight : parseWeightAttribute(attrs);
   const [endpoint, zone, status] = [formatEndpoint(instance), attrs.zone ?? '', toConsulStatus(instance)];
   const { consul } = instance;
   const details = consul && { consul: { id: consul.id, meta: consul.meta, warningWeight: consul.warningWeight } };

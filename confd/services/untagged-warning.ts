@@ -10,7 +10,7 @@ const LISTED_INSTANCES_MAX = 5;
 export class UntaggedWarning {
   readonly #readRecords: (service: string) => readonly InstanceRecord[];
   readonly #log: Logger;
-  readonly #warned = new Set<string>();
+  readonly #warnedServices = new Set<string>();
   readonly #timers = new Map<string, NodeJS.Timeout>();
 
   constructor(readRecords: (service: string) => readonly InstanceRecord[], log: Logger) {
@@ -20,7 +20,7 @@ export class UntaggedWarning {
 
   /** A one-time run cannot wait for confirmation, so it warns immediately. */
   check(service: string, isSingleRun: boolean): void {
-    if (this.#warned.has(service) || this.#timers.has(service)) return;
+    if (this.#warnedServices.has(service) || this.#timers.has(service)) return;
     const suspects = new Set(this.#findUntagged(service));
     if (suspects.size === 0) return;
     const confirm = (): void => {
@@ -30,7 +30,7 @@ export class UntaggedWarning {
         this.check(service, false);
         return;
       }
-      this.#warned.add(service);
+      this.#warnedServices.add(service);
       this.#log.warn(
         { service, instances: ids.slice(0, LISTED_INSTANCES_MAX) },
         'a template filter omits instances that have no tags or attributes in the store; upgrade their agents to 0.3.0 or add the json layout',

@@ -7,7 +7,7 @@ import { parseToml } from '../../lib/formats/toml.ts';
 import { parseYaml } from '../../lib/formats/yaml.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { describeCommandFailure, formatCommand, runCommand } from '../../lib/process/command.ts';
-import { fillCommand } from '../reload/placeholders.ts';
+import { expandCommandPlaceholders } from '../reload/placeholders.ts';
 import { type RedactionPolicy, redactResult } from '../reload/redact-output.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 
@@ -41,7 +41,7 @@ export async function checkFile(
   signal: AbortSignal,
 ): Promise<void> {
   if (checkCommand === undefined) return;
-  const command = fillCommand(checkCommand, { src: staged, dest });
+  const command = expandCommandPlaceholders(checkCommand, { src: staged, dest });
   const result = redactResult(await runCommand(command, checkTimeoutMs, signal), settings);
   settings.log.debug({ command: formatCommand(command), ...result }, 'check');
   if (!result.ok) throw new CheckError(describeCommandFailure(formatCommand(checkCommand), result));

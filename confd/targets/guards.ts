@@ -12,9 +12,13 @@ function formatPercent(fraction: number): string {
 }
 
 /** Throws if the file would shrink by more than `max_shrink`. */
-export function guardSize(resource: TemplateResource, before: Buffer | undefined, after: Buffer | undefined): void {
+export function enforceSizeLimit(
+  resource: TemplateResource,
+  before: Buffer | undefined,
+  after: Buffer | undefined,
+): void {
   const { maxShrink, forEach } = resource;
-  // `for_each` files are removed along with their keys; guardCount limits how many.
+  // `for_each` files are removed along with their keys; enforceRemovalLimit limits how many.
   if (before === undefined || (after === undefined && forEach !== undefined)) return;
   const size = after?.length ?? 0;
   if (size >= before.length * (1 - maxShrink)) return;
@@ -31,13 +35,17 @@ const hasText = (content: Buffer | undefined): boolean =>
  * Throws if the file would become empty because the template reads keys that the resource does not request. `outside`
  * describes those keys, if any.
  */
-export function guardContent(before: Buffer | undefined, after: Buffer | undefined, outside: string | undefined): void {
+export function enforceNonEmptyContent(
+  before: Buffer | undefined,
+  after: Buffer | undefined,
+  outside: string | undefined,
+): void {
   if (outside === undefined || after === undefined || hasText(after) || !hasText(before)) return;
   throw new GuardError(`the file would become empty: ${outside}`);
 }
 
 /** Throws if the fraction of `for_each` files to remove exceeds `max_shrink`. */
-export function guardCount({ maxShrink }: TemplateResource, present: number, removed: number): void {
+export function enforceRemovalLimit({ maxShrink }: TemplateResource, present: number, removed: number): void {
   if (removed <= present * maxShrink) return;
   throw new GuardError(
     `${removed} of ${present} files would be removed, but max_shrink allows only ${formatPercent(maxShrink)}; raise ` +
@@ -48,7 +56,7 @@ export function guardCount({ maxShrink }: TemplateResource, present: number, rem
 const formatKeyCount = (count: number): string => `${count} ${count === 1 ? 'key' : 'keys'}`;
 
 /** Throws if a scope has fewer keys than required. */
-export function guardKeys({ minKeys, scopes, variables, holds }: TemplateResource, tree: KeyTree): void {
+export function enforceMinKeys({ minKeys, scopes, variables, holds }: TemplateResource, tree: KeyTree): void {
   if (minKeys === 0) return;
   if (scopes.length === 0)
     throw new GuardError(`min_keys requires ${formatKeyCount(minKeys)}, but "keys" lists no paths`);

@@ -26,7 +26,7 @@ function stageCopy(
 }
 
 /** Returns whether the current version has not been accepted yet. */
-export function hasPrevious(dest: string): Promise<boolean> {
+export function hasPreviousVersion(dest: string): Promise<boolean> {
   return exists(getPreviousPath(dest));
 }
 
@@ -34,7 +34,7 @@ export function hasPrevious(dest: string): Promise<boolean> {
  * Saves the current version, unless an older version is already saved because the current version was never accepted.
  * Durable once the directory is synced.
  */
-export async function savePrevious(dest: string, current: TargetState): Promise<void> {
+export async function savePreviousVersion(dest: string, current: TargetState): Promise<void> {
   const path = getPreviousPath(dest);
   if (await exists(path)) return;
   if (current.content === undefined) return symlink(NO_FILE, path);
@@ -48,7 +48,7 @@ export async function savePrevious(dest: string, current: TargetState): Promise<
 }
 
 /** Returns the saved content, or undefined if nothing is saved or there was no previous file. */
-export async function readPrevious(dest: string): Promise<Buffer | undefined> {
+export async function readPreviousVersion(dest: string): Promise<Buffer | undefined> {
   try {
     const file = await open(getPreviousPath(dest), fsConstants.O_RDONLY | fsConstants.O_NOFOLLOW);
     try {
@@ -63,7 +63,7 @@ export async function readPrevious(dest: string): Promise<Buffer | undefined> {
 }
 
 /** Restores the saved version. Returns false if there is none. */
-export async function restorePrevious(dest: string): Promise<boolean> {
+export async function restorePreviousVersion(dest: string): Promise<boolean> {
   try {
     const file = await open(getPreviousPath(dest), fsConstants.O_RDONLY | fsConstants.O_NOFOLLOW);
     try {
@@ -81,7 +81,7 @@ export async function restorePrevious(dest: string): Promise<boolean> {
   return true;
 }
 
-export async function dropPrevious(dest: string): Promise<void> {
+export async function removePreviousVersion(dest: string): Promise<void> {
   await rm(getPreviousPath(dest), { force: true });
 }
 

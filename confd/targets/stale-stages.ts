@@ -17,26 +17,26 @@ interface Listing {
  * A directory may hold thousands of targets, so they share one listing. The listing is reused for {@link
  * STALE_STAGE_MS}, because a file created after the listing cannot become stale any sooner.
  */
-export class StaleStages {
+export class StagedFileCleaner {
   readonly #listings = new Map<string, Listing>();
 
   async remove(dest: string, nowMs: number): Promise<void> {
     const directory = dirname(dest);
-    for (const name of (await this.#getStages(directory, nowMs)).get(basename(dest)) ?? []) {
+    for (const name of (await this.#getStagedFiles(directory, nowMs)).get(basename(dest)) ?? []) {
       const path = join(directory, name);
       const stat = await lstat(path).catch(ignoreMissing);
       if (stat?.isFile() && nowMs - stat.mtimeMs > STALE_STAGE_MS) await rm(path, { force: true });
     }
   }
 
-  #getStages(directory: string, nowMs: number): Listing['stages'] {
+  #getStagedFiles(directory: string, nowMs: number): Listing['stages'] {
     for (const [other, { atMs }] of this.#listings) {
       if (nowMs - atMs < STALE_STAGE_MS) break;
       this.#listings.delete(other);
     }
     const known = this.#listings.get(directory);
     if (known !== undefined) return known.stages;
-    const stages = listStages(directory).catch((error: unknown) => {
+    const stages = listStagedFiles(directory).catch((error: unknown) => {
       this.#listings.delete(directory);
       throw error;
     });
@@ -45,7 +45,7 @@ export class StaleStages {
   }
 }
 
-async function listStages(directory: string): Listing['stages'] {
+async function listStagedFiles(directory: string): Listing['stages'] {
   const stages = new Map<string, string[]>();
   for (const name of (await readdir(directory).catch(ignoreMissing)) ?? []) {
     const [, target] = STAGE_NAME.exec(name) ?? [];

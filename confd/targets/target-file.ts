@@ -9,18 +9,25 @@ import type { RedactionPolicy } from '../reload/redact-output.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import { isRecordedAsConfirmed, recordConfirmed } from './confirmed.ts';
 import { checkFile, checkFormat } from './file-check.ts';
-import { guardContent, guardSize } from './guards.ts';
+import { enforceNonEmptyContent, enforceSizeLimit } from './guards.ts';
 import { maskFile } from './masked-file.ts';
-import { createBackup, dropPrevious, hasPrevious, readPrevious, restorePrevious, savePrevious } from './previous.ts';
-import type { StaleStages } from './stale-stages.ts';
+import {
+  createBackup,
+  hasPreviousVersion,
+  readPreviousVersion,
+  removePreviousVersion,
+  restorePreviousVersion,
+  savePreviousVersion,
+} from './previous.ts';
+import type { StagedFileCleaner } from './stale-stages.ts';
 import {
   clearPending,
   createParentDirectory,
-  dropStage,
   type FileAttributes,
   hasAttributes,
   inspectTarget,
   markPending,
+  removeStagedFile,
   removeTarget,
   resolveTarget,
   stageFile,
@@ -33,7 +40,7 @@ import type { TargetHistory } from './target-history.ts';
 
 const OWNER_ONLY = 0o600;
 /** Permission bits for "other" users. */
-const OTHERS = 0o007;
+const OTHERS_MASK = 0o007;
 
 /** The output of a template. */
 export interface FileContent {
@@ -52,7 +59,7 @@ export interface FileSettings extends RedactionPolicy {
   keepStageFile: boolean;
   /** Keeps the beginning of each output in memory, for `--publish output`. */
   keepOutput: boolean;
-  staleStages: StaleStages;
+  staleStages: StagedFileCleaner;
   log: Logger;
   /** Prints the --noop diff. */
   print(text: string): void;
@@ -90,13 +97,13 @@ export class TargetFile {
   readonly #history: TargetHistory;
   /** The target path with symlinks resolved. */
   #dest: string;
-  #cleaned = false;
+  #hasRemovedStaleFiles = false;
   /** The mode and owner that the target kept despite an attempt to change them. Rewriting it would not help. */
-  #stuckAttributes: FileAttributes | undefined;
+  #unchangeableAttributes: FileAttributes | undefined;
   /**
    * Whether the last staged version replaces a file that the service may have loaded fully, partially or not at all.
    */
-  #followsUnproven = false;
+  #replacesUnverified = false;
 
   constructor(
     resource: TemplateResource,
@@ -121,11 +128,11 @@ export class TargetFile {
     const { noop, syncOnly, keepStageFile, log } = this.#settings;
     const place = { dest: await resolveTarget(this.#resource.dest), mode, uid, gid };
     this.#dest = place.dest;
-    if (!this.#cleaned && !noop) {
+    if (!this.#hasRemovedStaleFiles && !noop) {
       await this.#settings.staleStages.remove(place.dest, Date.now());
-      this.#cleaned = true;
+      this.#hasRemovedStaleFiles = true;
     }
-    const [current, hadPrevious] = await Promise.all([this.#inspect(place, content), hasPrevious(place.dest)]);
+    const [current, hadPrevious] = await Promise.all([this.#inspect(place, content), hasPreviousVersion(place.dest)]);
     const shown = { before: this.#redactContent(current, wanted), after: sealed ?? content };
     this.#history.recordComparison({ ...current, content: shown.before });
     const keepsPrevious = this.#requirements.needsBackup || (isRisky && this.#requirements.needsReload);
@@ -133,14 +140,14 @@ export class TargetFile {
     if (unproven && this.#requirements.needsReload && !current.reloadPending) {
       // Left behind by version 0.1.0, which does not remove it after a reload. It may be much older than the current
       // file.
-      await dropPrevious(place.dest);
+      await removePreviousVersion(place.dest);
       unproven = false;
     }
-    this.#followsUnproven = unproven;
+    this.#replacesUnverified = unproven;
     const file = { content, shown, place, current, keepsPrevious, unproven, path: undefined };
     if (!current.inSync) {
-      guardSize(this.#resource, current.content, content);
-      guardContent(current.content, content, outside);
+      enforceSizeLimit(this.#resource, current.content, content);
+      enforceNonEmptyContent(current.content, content, outside);
       if (content !== undefined) checkFormat(this.#resource, content, sealed !== undefined);
     }
     if (current.inSync || content === undefined || (noop && !keepStageFile)) return file;
@@ -157,7 +164,7 @@ export class TargetFile {
       }
       signal.throwIfAborted();
     } catch (error) {
-      await this.#dropStaged(path);
+      await this.#removeStagedFile(path);
       throw error;
     }
     return { ...file, path };
@@ -171,7 +178,7 @@ export class TargetFile {
     // A backup must not stay readable when the mode of its target is tightened.
     const backup = this.#settings.hasSecrets ? { ...current, mode: OWNER_ONLY } : current;
     await createBackup(dest, backup, this.#resource.backups);
-    if (keepsPrevious) await savePrevious(dest, current);
+    if (keepsPrevious) await savePreviousVersion(dest, current);
     if (reloads) await markPending(dest);
     if (keepsPrevious || reloads) await syncDirectory(dirname(dest));
     if (path === undefined || content === undefined) await removeTarget(dest);
@@ -196,7 +203,7 @@ export class TargetFile {
   /** Discards a rejected version. If `isWritten` is set, it has already replaced the target, which is restored. */
   async drop({ place: { dest }, current, path }: StagedFile, isWritten: boolean): Promise<void> {
     if (!isWritten) {
-      if (path !== undefined) await this.#dropStaged(path);
+      if (path !== undefined) await this.#removeStagedFile(path);
       return;
     }
     await this.restore();
@@ -205,7 +212,7 @@ export class TargetFile {
 
   /** Restores the last accepted version. Returns false if none is saved. */
   async restore(): Promise<boolean> {
-    if (!(await restorePrevious(this.#dest))) return false;
+    if (!(await restorePreviousVersion(this.#dest))) return false;
     this.#history.recordRestore();
     return true;
   }
@@ -229,13 +236,16 @@ export class TargetFile {
 
   /** Returns the content that the service is using, if known, and the content on disk. */
   async readVersions(): Promise<{ before: string | undefined; after: string | undefined }> {
-    const [before, after] = await Promise.all([readPrevious(this.#dest), readFile(this.#dest)]);
-    return { before: this.#followsUnproven ? undefined : before?.toString('latin1'), after: after.toString('latin1') };
+    const [before, after] = await Promise.all([readPreviousVersion(this.#dest), readFile(this.#dest)]);
+    return {
+      before: this.#replacesUnverified ? undefined : before?.toString('latin1'),
+      after: after.toString('latin1'),
+    };
   }
 
   async #inspect(place: TargetSpec, content: Buffer | undefined): Promise<TargetState> {
     const state = await inspectTarget(place, content);
-    if (this.#stuckAttributes === undefined || !hasAttributes(state, this.#stuckAttributes)) return state;
+    if (this.#unchangeableAttributes === undefined || !hasAttributes(state, this.#unchangeableAttributes)) return state;
     return { ...state, inSync: content !== undefined && state.content?.equals(content) === true };
   }
 
@@ -248,9 +258,9 @@ export class TargetFile {
     const state = await inspectTarget(place, undefined).catch(() => undefined);
     if (state?.mode === undefined) return;
     const { mode, uid, gid } = state;
-    const isKnown = this.#stuckAttributes !== undefined && hasAttributes(state, this.#stuckAttributes);
-    this.#stuckAttributes = hasAttributes(state, place) ? undefined : { mode, uid, gid };
-    if (this.#stuckAttributes === undefined || isKnown) return;
+    const isKnown = this.#unchangeableAttributes !== undefined && hasAttributes(state, this.#unchangeableAttributes);
+    this.#unchangeableAttributes = hasAttributes(state, place) ? undefined : { mode, uid, gid };
+    if (this.#unchangeableAttributes === undefined || isKnown) return;
     this.#settings.log.warn(
       { dest: place.dest, mode: mode.toString(8).padStart(4, '0'), uid, gid },
       'cannot change the mode or owner of the file; if it is mounted, change them on the host or mount its directory',
@@ -268,25 +278,25 @@ export class TargetFile {
   /** Returns the mode for a file with secrets whose resource does not specify a mode. */
   #chooseSecretMode({ mode }: TargetState): number {
     if (mode === undefined) return OWNER_ONLY;
-    if ((mode & OTHERS) !== 0) {
+    if ((mode & OTHERS_MASK) !== 0) {
       const text =
         'removing access for other users because the file contains a secret; to grant access, set owner, group ' +
         'or mode in the template resource';
       this.#settings.log.warn({ dest: this.#dest }, text);
     }
-    return mode & ~OTHERS;
+    return mode & ~OTHERS_MASK;
   }
 
-  async #dropStaged(path: string): Promise<void> {
+  async #removeStagedFile(path: string): Promise<void> {
     if (this.#settings.keepStageFile) this.#settings.log.info({ staged: path }, 'keeping the staged file');
-    else await dropStage(path);
+    else await removeStagedFile(path);
   }
 
   /** Removes the previous version and, unless a reload is still due, its marker. */
   async #clean(dest: string, isDue: boolean): Promise<void> {
     try {
       if (!isDue) await clearPending(dest);
-      await dropPrevious(dest);
+      await removePreviousVersion(dest);
     } catch (error) {
       this.#settings.log.warn({ dest, error: toErrorMessage(error) }, 'cannot remove the reload marker');
     }

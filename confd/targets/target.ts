@@ -10,7 +10,7 @@ import { randomBytes } from 'node:crypto';
 import { constants as fsConstants, type Stats } from 'node:fs';
 import { type FileHandle, mkdir, open, readlink, rm, unlink } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
-import { fsync, selectFileCalls } from '../../lib/host/file-calls.ts';
+import { fsync, selectFileOperations } from '../../lib/host/file-calls.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import { GroupCommit } from './group-commit.ts';
 
@@ -51,11 +51,11 @@ function getMarkerPath(dest: string): string {
 }
 
 async function lstat(path: string): Promise<Stats | undefined> {
-  return (await selectFileCalls(path)).lstat(path);
+  return (await selectFileOperations(path)).lstat(path);
 }
 
 async function rename(from: string, to: string): Promise<void> {
-  return (await selectFileCalls(to)).rename(from, to);
+  return (await selectFileOperations(to)).rename(from, to);
 }
 
 export async function exists(path: string): Promise<boolean> {
@@ -79,7 +79,7 @@ export async function resolveTarget(dest: string): Promise<string> {
 
 export async function createParentDirectory(dest: string): Promise<void> {
   const directory = dirname(dest);
-  const stat = await (await selectFileCalls(dest)).lstat(directory);
+  const stat = await (await selectFileOperations(dest)).lstat(directory);
   if (!stat?.isDirectory()) await mkdir(directory, { recursive: true, mode: 0o755 });
 }
 
@@ -107,7 +107,7 @@ async function readTarget(
     gid: undefined,
     modifiedMs: undefined,
   };
-  const calls = await selectFileCalls(resource.dest);
+  const calls = await selectFileOperations(resource.dest);
   let fd: number;
   try {
     fd = await calls.open(resource.dest, O_RDONLY | O_NOFOLLOW | fsConstants.O_NONBLOCK);
@@ -140,7 +140,7 @@ export async function stageFile(
   random: () => string = () => randomBytes(8).toString('hex'),
 ): Promise<string> {
   const path = join(dirname(resource.dest), `.${basename(resource.dest)}.${random()}`);
-  const calls = await selectFileCalls(path);
+  const calls = await selectFileOperations(path);
   const fd = await calls.open(path, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW, 0o600);
   try {
     const [stat] = await Promise.all([calls.fstat(fd), calls.write(fd, content)]);
@@ -168,7 +168,7 @@ export function syncDirectory(directory: string): Promise<void> {
 }
 
 async function fsyncDirectory(directory: string): Promise<void> {
-  const calls = await selectFileCalls(`${directory}/.`);
+  const calls = await selectFileOperations(`${directory}/.`);
   const fd = await calls.open(directory, O_RDONLY);
   try {
     await fsync(fd);
@@ -250,6 +250,6 @@ export async function clearPending(dest: string): Promise<void> {
   await rm(getMarkerPath(dest), { force: true });
 }
 
-export async function dropStage(staged: string): Promise<void> {
+export async function removeStagedFile(staged: string): Promise<void> {
   await rm(staged, { force: true });
 }

@@ -5,14 +5,14 @@ import { printFormat } from '../../lib/go-template/printf.ts';
 import { GoTime } from '../../lib/go-template/time.ts';
 import { GoList, GoMap, type GoValue } from '../../lib/go-template/values.ts';
 import { byteStringToText, textToByteString } from '../../lib/text/byte-text.ts';
-import { renderBudget } from './render-budget.ts';
+import { getRenderBudget } from './render-budget.ts';
 import { expectString, HelperError } from './text-helpers.ts';
 
 /** Budget cost of converting one value. */
 const CONVERSION_STEPS = 4;
 
 function toGo(value: unknown): GoValue {
-  renderBudget().spend(CONVERSION_STEPS);
+  getRenderBudget().spend(CONVERSION_STEPS);
   if (typeof value === 'string') return textToByteString(value);
   if (typeof value === 'number') return Number.isSafeInteger(value) ? BigInt(value) : value;
   if (Array.isArray(value)) return new GoList('[]interface {}', value.map(toGo));
@@ -47,7 +47,7 @@ export function printf(format: unknown, ...values: unknown[]): string {
   if (verbs.length < values.length) throw new HelperError('printf: too many arguments for the format string');
   const args = values.map((value, index) => coerceForVerb(value, verbs[index]!));
   try {
-    const printed = printFormat(textToByteString(text), args, renderBudget());
+    const printed = printFormat(textToByteString(text), args, getRenderBudget());
     const badVerb = /%!(.)\((?!BAD)/.exec(printed);
     if (badVerb !== null && !text.includes('%!') && !values.some((value) => String(value).includes('%!'))) {
       throw new HelperError(`printf: an argument cannot be formatted with %${badVerb[1]}`);

@@ -12,7 +12,7 @@ import { type KeyPair, ReadError, type Reader } from '../keys/reader.ts';
 import { preserveBackslashes } from './engine-choice.ts';
 import { formatTime, printf } from './format-helpers.ts';
 import { checkNestingDepth } from './handlebars-nesting.ts';
-import { renderBudget, withBudget } from './render-budget.ts';
+import { getRenderBudget, withBudget } from './render-budget.ts';
 import type { RenderInputs } from './render-inputs.ts';
 import { listInstances, listServices } from './service-helpers.ts';
 import {
@@ -52,21 +52,21 @@ interface RenderState extends RenderInputs {
 }
 
 /** The current render. Renders are synchronous, so there is at most one. */
-let active: RenderState | undefined;
+let activeRender: RenderState | undefined;
 
 function requireActiveRender(name: string): RenderState {
-  if (active === undefined) throw new HelperError(`${name}: can only be called during a render`);
-  return active;
+  if (activeRender === undefined) throw new HelperError(`${name}: can only be called during a render`);
+  return activeRender;
 }
 
 /** Reads keys and charges the cost to the render budget. */
-function read<T>(name: string, run: (keys: Reader) => T): T {
+function readKeys<T>(name: string, run: (keys: Reader) => T): T {
   const { keys } = requireActiveRender(name);
   const before = keys.visitedCount;
   const result = run(keys);
   // The reader counts a key that matches a pattern twice.
   const visited = Math.ceil((keys.visitedCount - before) / 2);
-  renderBudget().spend(Math.max(visited, Array.isArray(result) ? result.length : 0));
+  getRenderBudget().spend(Math.max(visited, Array.isArray(result) ? result.length : 0));
   return result;
 }
 
@@ -76,7 +76,7 @@ function toPairRecord({ key, value }: KeyPair): object {
 
 function getv(key: unknown, ...fallback: unknown[]): string {
   const name = expectString('getv', key);
-  const value = read('getv', (keys) => keys.value(name));
+  const value = readKeys('getv', (keys) => keys.value(name));
   if (value !== undefined) return value;
   if (fallback.length > 0) return expectString('getv', fallback[0]);
   throw new ReadError(`getv: key does not exist: ${name}`);
@@ -84,24 +84,24 @@ function getv(key: unknown, ...fallback: unknown[]): string {
 
 function get(key: unknown): object {
   const name = expectString('get', key);
-  const value = read('get', (keys) => keys.value(name));
+  const value = readKeys('get', (keys) => keys.value(name));
   if (value === undefined) throw new ReadError(`get: key does not exist: ${name}`);
   return toPairRecord({ key: name, value });
 }
 
 function getvs(pattern: unknown): string[] {
-  const pairs = read('getvs', (keys) => keys.glob(expectString('getvs', pattern)));
+  const pairs = readKeys('getvs', (keys) => keys.glob(expectString('getvs', pattern)));
   return sortText(pairs.map(({ value }) => value));
 }
 
 const storeHelpers: Readonly<Record<string, HelperFunction>> = {
   getv,
   get,
-  gets: (pattern) => read('gets', (keys) => keys.glob(expectString('gets', pattern))).map(toPairRecord),
+  gets: (pattern) => readKeys('gets', (keys) => keys.glob(expectString('gets', pattern))).map(toPairRecord),
   getvs,
-  ls: (path) => read('ls', (keys) => keys.list(expectString('ls', path))),
-  lsdir: (path) => read('lsdir', (keys) => keys.listDirectories(expectString('lsdir', path))),
-  exists: (key) => read('exists', (keys) => keys.exists(expectString('exists', key))),
+  ls: (path) => readKeys('ls', (keys) => keys.list(expectString('ls', path))),
+  lsdir: (path) => readKeys('lsdir', (keys) => keys.listDirectories(expectString('lsdir', path))),
+  exists: (key) => readKeys('exists', (keys) => keys.exists(expectString('exists', key))),
 };
 
 function setVariable(name: unknown, value: unknown): string {
@@ -140,9 +140,9 @@ const renderHelpers: Readonly<Record<string, HelperFunction>> = {
  * Internal names for helpers that would otherwise shadow data, such as `{{@index}}` or a field named `service`. Only
  * calls are renamed.
  */
-const INDEX = 'index of';
-const RENAMED: Readonly<Record<string, string>> = {
-  index: INDEX,
+const INDEX_HELPER = 'index of';
+const RENAMED_HELPERS: Readonly<Record<string, string>> = {
+  index: INDEX_HELPER,
   has: 'has item',
   service: 'service instances',
   services: 'service names',
@@ -150,15 +150,15 @@ const RENAMED: Readonly<Record<string, string>> = {
 /**
  * Internal name of the helper that starts each program. It charges the program's steps and literal text to the budget.
  */
-const BEGIN = 'begin program';
+const BEGIN_HELPER = 'begin program';
 /** Internal name of the helper through which every value is printed. */
-const PRINT = 'print value';
+const PRINT_HELPER = 'print value';
 
 const { index, ...utilities } = Object.fromEntries(Object.entries(utilityHelpers).map(([name, [run]]) => [name, run]));
 
 const helpers: Readonly<Record<string, HelperFunction>> = {
   ...utilities,
-  [INDEX]: index!,
+  [INDEX_HELPER]: index!,
   ...textHelpers,
   ...storeHelpers,
   ...renderHelpers,
@@ -168,7 +168,7 @@ const helpers: Readonly<Record<string, HelperFunction>> = {
 const arity: Readonly<Record<string, readonly [number, number]>> = {
   ...Object.fromEntries(Object.entries(utilityHelpers).map(([name, [, least, most]]) => [name, [least, most]])),
   ...textArity,
-  [INDEX]: [2, Number.POSITIVE_INFINITY],
+  [INDEX_HELPER]: [2, Number.POSITIVE_INFINITY],
   has: [2, 2],
   services: [0, 0],
   getv: [1, 2],
@@ -215,7 +215,7 @@ function asHelper(name: string, run: (args: unknown[], hash: object) => unknown)
         `${name}: wrong number of arguments: expected ${min === max ? min : `${min} to ${max}`}, got ${all.length}`,
       );
     }
-    const budget = renderBudget();
+    const budget = getRenderBudget();
     budget.spend(1);
     for (const value of all) if (typeof value === 'string') budget.read(value.length);
     const result = run(all, options.hash as object);
@@ -239,16 +239,16 @@ function wrapServicesHelper(helper: Handlebars.HelperDelegate): Handlebars.Helpe
 }
 
 /** Charges text to the budget before it is added to the output. */
-function write(length: number): void {
+function chargeOutput(length: number): void {
   const render = requireActiveRender('template');
   render.outputLength += length;
-  renderBudget().chargeString(render.outputLength, length);
+  getRenderBudget().chargeString(render.outputLength, length);
 }
 
 /** Charges one program execution to the budget: a loop iteration, a branch or a partial. */
-function begin(textLength: number): string {
-  renderBudget().spend(1);
-  write(textLength);
+function chargeProgram(textLength: number): string {
+  getRenderBudget().spend(1);
+  chargeOutput(textLength);
   return '';
 }
 
@@ -260,28 +260,28 @@ function stringifyValue(value: unknown): string {
 }
 
 function print(value: unknown): string {
-  renderBudget().spend(1);
+  getRenderBudget().spend(1);
   const text = stringifyValue(value);
-  write(text.length);
+  chargeOutput(text.length);
   return text;
 }
 
 function createEnvironment(): typeof Handlebars {
   const environment = Handlebars.create();
   environment.unregisterHelper('log');
-  environment.registerHelper(BEGIN, begin);
-  environment.registerHelper(PRINT, print);
+  environment.registerHelper(BEGIN_HELPER, chargeProgram);
+  environment.registerHelper(PRINT_HELPER, print);
   for (const [name, run] of Object.entries(helpers))
     environment.registerHelper(
       name,
       asHelper(name, (args) => run(...args)),
     );
   environment.registerHelper({
-    [RENAMED.has!]: asHelper('has', ([item, within]) => contains('has', within, item)),
-    [RENAMED.service!]: asHelper('service', ([name], hash) =>
+    [RENAMED_HELPERS.has!]: asHelper('has', ([item, within]) => contains('has', within, item)),
+    [RENAMED_HELPERS.service!]: asHelper('service', ([name], hash) =>
       listInstances(requireActiveRender('service').services, name, hash),
     ),
-    [RENAMED.services!]: wrapServicesHelper(
+    [RENAMED_HELPERS.services!]: wrapServicesHelper(
       asHelper('services', () => listServices(requireActiveRender('services').services)),
     ),
   });
@@ -292,8 +292,17 @@ const environment = createEnvironment();
 
 /** Returns the names of the helpers that templates can call. The reference must describe each of them. */
 export function listHelperNames(): string[] {
-  const internal = [BEGIN, PRINT, ...Object.values(RENAMED), 'helperMissing', 'blockHelperMissing'];
-  return [...Object.keys(environment.helpers).filter((name) => !internal.includes(name)), ...Object.keys(RENAMED)];
+  const internal = [
+    BEGIN_HELPER,
+    PRINT_HELPER,
+    ...Object.values(RENAMED_HELPERS),
+    'helperMissing',
+    'blockHelperMissing',
+  ];
+  return [
+    ...Object.keys(environment.helpers).filter((name) => !internal.includes(name)),
+    ...Object.keys(RENAMED_HELPERS),
+  ];
 }
 
 /** Only the text of a template determines which helpers it calls, never the context. */
@@ -368,7 +377,7 @@ export class Template {
 
   /** Returns the output. Throws {@link TemplateError} for a missing key or name, or an invalid function call. */
   render(keys: Reader, inputs: RenderInputs): string {
-    active = { ...inputs, keys, variables: new Map(), outputLength: 0 };
+    activeRender = { ...inputs, keys, variables: new Map(), outputLength: 0 };
     const context = inputs.item === undefined ? createBareRecord([]) : toPairRecord(inputs.item);
     const options = { ...RUNTIME_OPTIONS, partials: this.#partials };
     try {
@@ -388,7 +397,7 @@ export class Template {
         place,
       });
     } finally {
-      active = undefined;
+      activeRender = undefined;
     }
   }
 }
@@ -425,19 +434,19 @@ function createHelperStatement(
  */
 class Rewriter extends Handlebars.Visitor {
   /** Block parameter names currently in scope. */
-  readonly #names: string[] = [];
+  readonly #blockParams: string[] = [];
 
   override Program(program: hbs.AST.Program): void {
     const { body, loc } = program;
     const { blockParams = [] } = program as Partial<hbs.AST.Program>;
-    this.#names.push(...blockParams);
+    this.#blockParams.push(...blockParams);
     super.Program(program);
-    this.#names.length -= blockParams.length;
+    this.#blockParams.length -= blockParams.length;
     const texts = body.filter(({ type }) => type === 'ContentStatement') as hbs.AST.ContentStatement[];
     const length = texts.reduce((sum, { value }) => sum + value.length, 0);
     const size = { type: 'NumberLiteral', value: length, original: length, loc } as hbs.AST.NumberLiteral;
     // Its empty string also stops Handlebars, which joins output with `+`, from adding two numbers.
-    body.unshift(createHelperStatement(BEGIN, size, { open: false, close: false }));
+    body.unshift(createHelperStatement(BEGIN_HELPER, size, { open: false, close: false }));
   }
   override MustacheStatement(statement: hbs.AST.MustacheStatement): void {
     super.MustacheStatement(statement);
@@ -448,7 +457,7 @@ class Rewriter extends Handlebars.Visitor {
     const call = { type: 'SubExpression', path, params, hash, loc } as hbs.AST.SubExpression;
     // A missing name is an error, as it is in a standalone statement.
     const value = isCall ? call : Object.assign(path, { strict: true });
-    Object.assign(statement, createHelperStatement(PRINT, value, statement.strip), { hash: undefined });
+    Object.assign(statement, createHelperStatement(PRINT_HELPER, value, statement.strip), { hash: undefined });
   }
   override BlockStatement(statement: hbs.AST.BlockStatement): void {
     super.BlockStatement(statement);
@@ -461,13 +470,16 @@ class Rewriter extends Handlebars.Visitor {
   /** Handlebars treats a single-segment path as a helper call if the name is a known helper. */
   #isHelper({ original, parts, data, depth }: Path): boolean {
     const isSimple = parts.length === 1 && !data && depth === 0 && !/^\.|this\b/.test(original);
-    return isSimple && !this.#names.includes(original) && (knownHelpers as Record<string, boolean>)[original] === true;
+    return (
+      isSimple && !this.#blockParams.includes(original) && (knownHelpers as Record<string, boolean>)[original] === true
+    );
   }
   #rename(call: Call): void {
     const { original } = call.path as hbs.AST.PathExpression;
-    if (!Object.hasOwn(RENAMED, original) || (original !== 'index' && this.#names.includes(original))) return;
+    if (!Object.hasOwn(RENAMED_HELPERS, original) || (original !== 'index' && this.#blockParams.includes(original)))
+      return;
     const isCall = call.params.length > 0 || (original === 'services' && call.type !== 'MustacheStatement');
-    if (isCall) call.path = createPath(RENAMED[original]!, call.loc);
+    if (isCall) call.path = createPath(RENAMED_HELPERS[original]!, call.loc);
   }
 }
 

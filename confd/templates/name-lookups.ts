@@ -31,7 +31,7 @@ export function createSystemResolver(): NameResolver {
   };
 }
 
-async function awaitAnswer<T>(query: Promise<readonly T[]>): Promise<readonly T[]> {
+async function awaitLookup<T>(query: Promise<readonly T[]>): Promise<readonly T[]> {
   return (await withTimeout(query, LOOKUP_TIMEOUT_MS).catch(() => undefined)) ?? [];
 }
 
@@ -82,7 +82,7 @@ export class NameCache implements NameLookups {
       else if (which === 'all' || entry.result === undefined) {
         if (which === 'all') entry.wanted = false;
         lookups.push(
-          awaitAnswer(entry.ask()).then((answer) => {
+          awaitLookup(entry.ask()).then((answer) => {
             entry.result = answer;
           }),
         );

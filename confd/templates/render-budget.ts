@@ -1,18 +1,18 @@
 /** The current Handlebars render's budget. Module-level because helpers receive only their arguments. */
 import { Budget } from '../../lib/go-template/budget.ts';
 
-let current = new Budget();
+let currentBudget = new Budget();
 
-export function renderBudget(): Budget {
-  return current;
+export function getRenderBudget(): Budget {
+  return currentBudget;
 }
 
 /** Runs a render with a fresh budget. Renders are synchronous, so at most one is active. */
 export function withBudget<T>(render: () => T): T {
-  current = new Budget();
+  currentBudget = new Budget();
   try {
     return render();
   } finally {
-    current = new Budget();
+    currentBudget = new Budget();
   }
 }

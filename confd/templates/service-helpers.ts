@@ -7,14 +7,14 @@ import {
   type ServiceSource,
   toTaggedQuery,
 } from '../../lib/go-template/services.ts';
-import { renderBudget } from './render-budget.ts';
+import { getRenderBudget } from './render-budget.ts';
 import { createBareRecord, expectString, HelperError } from './text-helpers.ts';
 
 /** Budget cost of converting one instance. */
 const INSTANCE_STEPS = 8;
 const DETAIL_FIELDS: readonly string[] = ['tags', 'zone', 'attrs', 'protocol'];
 
-function read<T>(name: string, source: ServiceSource | undefined, run: (source: ServiceSource) => T): T {
+function readServices<T>(name: string, source: ServiceSource | undefined, run: (source: ServiceSource) => T): T {
   if (source === undefined) throw new HelperError(`${name}: services are not available here`);
   try {
     return run(source);
@@ -28,10 +28,10 @@ export function listInstances(source: ServiceSource | undefined, name: unknown, 
   const filters = Object.entries(hash).flatMap(([filter, values]: [string, unknown]) =>
     [values].flat().map((value): ServiceFilter => [filter, expectString('service', value)]),
   );
-  const all = read('service', source, (services) =>
+  const all = readServices('service', source, (services) =>
     services.instances(toTaggedQuery(services, expectString('service', name), filters)),
   );
-  renderBudget().spend(all.length * INSTANCE_STEPS);
+  getRenderBudget().spend(all.length * INSTANCE_STEPS);
   return all.filter(hasPort).map(toRecord);
 }
 
@@ -47,7 +47,7 @@ function toRecord({ detailsError, ...instance }: ServiceInstance): object {
 }
 
 export function listServices(source: ServiceSource | undefined): string[] {
-  const names = read('services', source, (services) => services.summaries()).map(({ name }) => name);
-  renderBudget().chargeItems(names.length);
+  const names = readServices('services', source, (services) => services.summaries()).map(({ name }) => name);
+  getRenderBudget().chargeItems(names.length);
   return names;
 }

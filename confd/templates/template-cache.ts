@@ -14,7 +14,7 @@ import { type CompiledTemplate, compileTemplate } from './template-engine.ts';
 /** Maximum number of partials and included files per template, including nested files. */
 export const PARTIALS_MAX = 100;
 const BYTE_ORDER_MARK = Buffer.from('\ufeff');
-const MISSING = 'missing';
+const MISSING_FILE_STAMP = 'missing';
 const SERVICE_CALL = /\{\{[^{}]{0,200}\bservice\s/;
 
 /** The content of a template and all of its dependencies. */
@@ -23,7 +23,7 @@ class TemplateSources {
   /** Partials of Handlebars templates, by name. */
   readonly partials = new Map<string, Buffer>();
   /** Files that Go templates include, by name. */
-  readonly included = new Map<string, Buffer>();
+  readonly includedFiles = new Map<string, Buffer>();
 
   constructor(main: Buffer) {
     this.main = main;
@@ -32,14 +32,18 @@ class TemplateSources {
   equals(other: TemplateSources): boolean {
     const same = (a: ReadonlyMap<string, Buffer>, b: ReadonlyMap<string, Buffer>) =>
       a.size === b.size && [...a].every(([name, content]) => b.get(name)?.equals(content));
-    return this.main.equals(other.main) && same(this.partials, other.partials) && same(this.included, other.included);
+    return (
+      this.main.equals(other.main) &&
+      same(this.partials, other.partials) &&
+      same(this.includedFiles, other.includedFiles)
+    );
   }
 
   /** Returns the name of a file that has become empty since an earlier version, or '' for the template itself. */
   findEmptiedFile(earlier: TemplateSources): string | undefined {
     if (this.main.length === 0 && earlier.main.length > 0) return '';
-    for (const [name, content] of [...this.partials, ...this.included]) {
-      const before = earlier.partials.get(name) ?? earlier.included.get(name);
+    for (const [name, content] of [...this.partials, ...this.includedFiles]) {
+      const before = earlier.partials.get(name) ?? earlier.includedFiles.get(name);
       if (content.length === 0 && before !== undefined && before.length > 0) return name;
     }
     return undefined;
@@ -64,16 +68,16 @@ async function readTemplateFile(path: string): Promise<Buffer> {
 
 async function readStamp(path: string): Promise<string> {
   const found = await statFile(path).catch(() => undefined);
-  return found === undefined ? MISSING : `${found.mtimeMs}:${found.size}:${found.ino}`;
+  return found === undefined ? MISSING_FILE_STAMP : `${found.mtimeMs}:${found.size}:${found.ino}`;
 }
 
 export class TemplateCache {
   readonly #directory: string;
-  readonly #cached = new Map<string, CachedTemplate>();
+  readonly #entries = new Map<string, CachedTemplate>();
   /** Files read or probed by the last failed load, keyed by template path. */
-  readonly #failed = new Map<string, ReadonlyMap<string, string>>();
+  readonly #failedLoadStamps = new Map<string, ReadonlyMap<string, string>>();
   /** Paths of templates that appear to call `service`, including invalid templates. */
-  readonly #callingService = new Set<string>();
+  readonly #serviceCallerPaths = new Set<string>();
 
   /** `directory` contains the partials. */
   constructor(directory: string) {
@@ -86,12 +90,12 @@ export class TemplateCache {
    */
   async load(path: string, engine?: Engine): Promise<CompiledTemplate> {
     const id = `${engine ?? ''}:${path}`;
-    const cached = this.#cached.get(id);
+    const cached = this.#entries.get(id);
     if (cached !== undefined && (await this.#isCurrent(cached))) return cached.template;
     // A running renderer may see a file that is still being written.
     if (cached !== undefined) await waitUntilSettled(path);
     const stamps = new Map([[path, await readStamp(path)]]);
-    this.#failed.set(path, stamps);
+    this.#failedLoadStamps.set(path, stamps);
     const contents = new TemplateSources(await readTemplateFile(path));
     await this.#readDependencies(path, contents, stamps, engine);
     const emptied = cached && contents.findEmptiedFile(cached.contents);
@@ -99,49 +103,49 @@ export class TemplateCache {
       const file = emptied === '' ? path : join(this.#directory, emptied);
       throw new TemplateError(`${file}: the file is now empty; if this is intentional, add a blank line to it`);
     }
-    const { main, partials, included } = contents;
+    const { main, partials, includedFiles: included } = contents;
     const callsService = [main, ...partials.values(), ...included.values()].some((content) =>
       SERVICE_CALL.test(content.toString('latin1')),
     );
-    if (callsService) this.#callingService.add(path);
-    else this.#callingService.delete(path);
+    if (callsService) this.#serviceCallerPaths.add(path);
+    else this.#serviceCallerPaths.delete(path);
     const texts = Object.fromEntries([...partials].map(([name, content]) => [name, bytesToText(content)] as const));
     const template = cached?.contents.equals(contents)
       ? cached.template
       : compileTemplate(path, main, engine, texts, included);
-    this.#cached.set(id, { path, stamps, contents, template });
-    this.#failed.delete(path);
+    this.#entries.set(id, { path, stamps, contents, template });
+    this.#failedLoadStamps.delete(path);
     return template;
   }
 
   /** Returns the sources of a loaded template and all of its dependencies. */
   listSources(path: string): string[] {
-    const cached = [...this.#cached.values()].find((entry) => entry.path === path);
+    const cached = [...this.#entries.values()].find((entry) => entry.path === path);
     if (cached === undefined) return [];
-    const { main, partials, included } = cached.contents;
+    const { main, partials, includedFiles: included } = cached.contents;
     return [main, ...partials.values(), ...included.values()].map((content) => bytesToText(content));
   }
 
   mayCallService(path: string): boolean {
-    return this.#callingService.has(path);
+    return this.#serviceCallerPaths.has(path);
   }
 
   /** Evicts every template that is not in `paths`. */
   retain(paths: ReadonlySet<string>): void {
-    for (const [id, { path }] of this.#cached) if (!paths.has(path)) this.#cached.delete(id);
-    for (const path of this.#failed.keys()) if (!paths.has(path)) this.#failed.delete(path);
-    for (const path of this.#callingService) if (!paths.has(path)) this.#callingService.delete(path);
+    for (const [id, { path }] of this.#entries) if (!paths.has(path)) this.#entries.delete(id);
+    for (const path of this.#failedLoadStamps.keys()) if (!paths.has(path)) this.#failedLoadStamps.delete(path);
+    for (const path of this.#serviceCallerPaths) if (!paths.has(path)) this.#serviceCallerPaths.delete(path);
   }
 
   /** Invalidates a changed file, even if its mtime is unchanged. Returns the paths of all affected templates. */
-  touch(path: string): Set<string> {
+  invalidate(path: string): Set<string> {
     const affected = new Set([path]);
-    for (const cached of this.#cached.values()) {
+    for (const cached of this.#entries.values()) {
       if (!cached.stamps.has(path)) continue;
       cached.stamps = new Map([[path, '']]);
       affected.add(cached.path);
     }
-    for (const [template, stamps] of this.#failed) if (stamps.has(path)) affected.add(template);
+    for (const [template, stamps] of this.#failedLoadStamps) if (stamps.has(path)) affected.add(template);
     return affected;
   }
 
@@ -153,7 +157,7 @@ export class TemplateCache {
   /** Recursively reads a template's partials and included files. */
   async #readDependencies(
     path: string,
-    { main, partials, included }: TemplateSources,
+    { main, partials, includedFiles: included }: TemplateSources,
     stamps: Map<string, string>,
     engine: Engine | undefined,
   ): Promise<void> {
@@ -198,7 +202,7 @@ export class TemplateCache {
     for (const extension of extensions) {
       const stamp = await readStamp(file + extension);
       stamps.set(file + extension, stamp);
-      if (stamp !== MISSING) return readTemplateFile(file + extension);
+      if (stamp !== MISSING_FILE_STAMP) return readTemplateFile(file + extension);
     }
     return undefined;
   }

@@ -19,7 +19,7 @@ export interface CompiledTemplate {
   render(keys: Reader, moment: RenderInputs): Buffer;
 }
 
-const LANGUAGE = { go: 'a Go template', handlebars: 'Handlebars' } as const;
+const LANGUAGE_LABELS = { go: 'a Go template', handlebars: 'Handlebars' } as const;
 
 /** Rejects UTF-16 text, because its `{{` would not be found. */
 function rejectUtf16(path: string, bytes: Buffer): void {
@@ -39,8 +39,8 @@ function withHint<T>(engine: Engine, run: () => T): T {
     if (!(error instanceof TemplateError || error instanceof GoTemplateError)) throw error;
     const other = engine === 'go' ? 'handlebars' : 'go';
     const hint =
-      `(parsed as ${LANGUAGE[engine]}; ` +
-      `if the file is ${LANGUAGE[other]}, set engine = "${other}" in the resource)`;
+      `(parsed as ${LANGUAGE_LABELS[engine]}; ` +
+      `if the file is ${LANGUAGE_LABELS[other]}, set engine = "${other}" in the resource)`;
     throw new TemplateError(`${error.message} ${hint}`, { cause: error, place: error.place });
   }
 }

@@ -8,7 +8,7 @@ import { byteStringToText, bytesToText, textToByteString, textToBytes } from '..
 import { parseGoBoolean } from '../../lib/text/go-boolean.ts';
 import { basePath, compareText, dirPath, extractServiceName } from '../../lib/text/go-path.ts';
 import { toLower, toUpper } from '../../lib/text/runes.ts';
-import { renderBudget } from './render-budget.ts';
+import { getRenderBudget } from './render-budget.ts';
 
 /** A template function was called with invalid arguments. */
 export class HelperError extends Error {
@@ -62,7 +62,7 @@ export function createBareRecord(entries: Iterable<readonly [string, unknown]>):
 }
 
 function toBareValue(value: unknown): unknown {
-  renderBudget().spend(1);
+  getRenderBudget().spend(1);
   if (Array.isArray(value)) return value.map(toBareValue);
   if (typeof value !== 'object' || value === null) return value;
   return createBareRecord(Object.entries(value).map(([key, item]) => [key, toBareValue(item)] as const));
@@ -83,22 +83,22 @@ function parseJson(name: string, value: unknown, kind: 'object' | 'array'): unkn
 
 /** Splits text at a separator, or into characters if the separator is empty. */
 function splitText(text: string, separator: string): string[] {
-  if (separator === '') renderBudget().chargeItems(text.length);
+  if (separator === '') getRenderBudget().chargeItems(text.length);
   const found = separator === '' ? [...text] : text.split(separator, ITEMS_MAX + 1);
-  renderBudget().chargeItems(found.length);
+  getRenderBudget().chargeItems(found.length);
   return found;
 }
 
 export function joinText(texts: readonly string[], separator: string): string {
-  renderBudget().spend(texts.length);
-  renderBudget().chargeString(texts.reduce((length, text) => length + text.length + separator.length, 0));
+  getRenderBudget().spend(texts.length);
+  getRenderBudget().chargeString(texts.reduce((length, text) => length + text.length + separator.length, 0));
   return texts.join(separator);
 }
 
 /** Returns a reordered copy of a list. */
 function reorder(name: string, value: unknown, order: (items: unknown[]) => unknown[]): unknown[] {
   const items = expectList(name, value);
-  renderBudget().chargeItems(items.length);
+  getRenderBudget().chargeItems(items.length);
   return order([...items]);
 }
 
@@ -113,7 +113,7 @@ function goReplace(text: string, old: string, replacement: string, count: number
     parts.push('');
   }
   const times = count < 0 ? parts.length - 1 : Math.min(count, parts.length - 1);
-  renderBudget().chargeString(text.length + times * replacement.length);
+  getRenderBudget().chargeString(text.length + times * replacement.length);
   return (
     parts.slice(0, times + 1).join(replacement) +
     parts
@@ -147,7 +147,7 @@ function createSequence(first: unknown, last: unknown): number[] {
   const from = expectInteger('seq', first);
   const length = expectInteger('seq', last) - from + 1;
   if (length > SEQ_MAX) throw new HelperError(`seq: sequences are limited to ${SEQ_MAX} numbers`);
-  renderBudget().spend(Math.max(0, length));
+  getRenderBudget().spend(Math.max(0, length));
   return length <= 0 ? [] : Array.from({ length }, (_, i) => from + i);
 }
 
@@ -184,7 +184,7 @@ function compare(name: string, a: unknown, b: unknown): number {
 /** Whether a list contains an item, or a string contains a substring. */
 export function contains(name: string, haystack: unknown, needle: unknown): boolean {
   if (!Array.isArray(haystack)) return expectString(name, haystack).includes(expectString(name, needle));
-  renderBudget().spend(haystack.length);
+  getRenderBudget().spend(haystack.length);
   return haystack.includes(needle);
 }
 

@@ -7,11 +7,11 @@ import { statSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { GoCallError } from '../../lib/go-template/errors.ts';
 import { findInterfaceAddress } from '../../lib/go-template/interface-address.ts';
-import { findPattern, PatternError, replacePattern } from '../../lib/go-template/pattern.ts';
+import { findFirstMatch, PatternError, replacePattern } from '../../lib/go-template/pattern.ts';
 import { quotingFunctions } from '../../lib/go-template/word-quoting.ts';
 import { byteStringToText, textToByteString, textToBytes } from '../../lib/text/byte-text.ts';
 import { trimSpace } from '../../lib/text/runes.ts';
-import { renderBudget } from './render-budget.ts';
+import { getRenderBudget } from './render-budget.ts';
 import { expectString, getLength, HelperError, type HelperFunction, isTruthy } from './text-helpers.ts';
 
 /** Maximum number of spaces that `indent` adds to a line. */
@@ -22,7 +22,7 @@ const VARIADIC = Number.POSITIVE_INFINITY;
 function createRegexHelper<T>(name: string, run: (...texts: string[]) => T): (...args: unknown[]) => T {
   return (...args) => {
     try {
-      return renderBudget().chargeCpuTime(() => run(...args.map((arg) => expectString(name, arg))));
+      return getRenderBudget().chargeCpuTime(() => run(...args.map((arg) => expectString(name, arg))));
     } catch (error) {
       throw error instanceof PatternError ? new HelperError(`${name}: ${error.message}`) : error;
     }
@@ -35,7 +35,7 @@ function indent(name: string, columns: unknown, value: unknown): string {
     throw new HelperError(`${name}: expected a number of spaces from 0 to ${INDENT_MAX}`);
   }
   const lines = expectString(name, value).split('\n');
-  renderBudget().chargeString(lines.reduce((length, line) => length + line.length + count + 1, 0));
+  getRenderBudget().chargeString(lines.reduce((length, line) => length + line.length + count + 1, 0));
   const space = ' '.repeat(count);
   return space + lines.join(`\n${space}`);
 }
@@ -62,10 +62,10 @@ function fileExists(path: unknown): boolean {
 function toJson(value: unknown, space?: number): string {
   let length = 0;
   const count = (_name: string, item: unknown): unknown => {
-    renderBudget().spend(1);
+    getRenderBudget().spend(1);
     if (typeof item === 'string') {
       length += item.length;
-      renderBudget().chargeString(length, item.length);
+      getRenderBudget().chargeString(length, item.length);
     }
     return item;
   };
@@ -100,8 +100,8 @@ export const utilityHelpers: Readonly<Record<string, readonly [HelperFunction, n
   nindent: [(columns, text) => `\n${indent('nindent', columns, text)}`, 2, 2],
   hasPrefix: [(text, part) => expectString('hasPrefix', text).startsWith(expectString('hasPrefix', part)), 2, 2],
   hasSuffix: [(text, part) => expectString('hasSuffix', text).endsWith(expectString('hasSuffix', part)), 2, 2],
-  regexMatch: [createRegexHelper('regexMatch', (pattern, text) => findPattern(pattern!, text!) !== undefined), 2, 2],
-  regexFind: [createRegexHelper('regexFind', (pattern, text) => findPattern(pattern!, text!) ?? ''), 2, 2],
+  regexMatch: [createRegexHelper('regexMatch', (pattern, text) => findFirstMatch(pattern!, text!) !== undefined), 2, 2],
+  regexFind: [createRegexHelper('regexFind', (pattern, text) => findFirstMatch(pattern!, text!) ?? ''), 2, 2],
   regexReplaceAll: [
     createRegexHelper('regexReplaceAll', (pattern, text, by) => replacePattern(pattern!, text!, by!)),
     3,

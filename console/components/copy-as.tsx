@@ -29,13 +29,18 @@ export function CopyAs({ commands, requiresInput: filled = false, languages }: C
 
 export interface CopyItemsProps extends Pick<CopyAsProps, 'commands' | 'languages'> {
   /** Prefix for the language names. */
-  readonly verb?: string;
+  readonly labelPrefix?: string;
   /** Called with a status message after copying, then with undefined two seconds later. */
   readonly onDone: (result: string | undefined) => void;
 }
 
 /** One menu item per language. */
-export function CopyItems({ commands, languages = ALL_LANGUAGES, verb = '', onDone }: CopyItemsProps): JSX.Element {
+export function CopyItems({
+  commands,
+  languages = ALL_LANGUAGES,
+  labelPrefix: verb = '',
+  onDone,
+}: CopyItemsProps): JSX.Element {
   const copy = async (name: keyof Commands, button: HTMLElement) => {
     const form = button.closest('form');
     try {

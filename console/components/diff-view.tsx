@@ -7,7 +7,7 @@ import './diff-view.css';
 
 const SIGNS = { add: '+', del: '−', same: '', gap: '' } as const;
 
-export function useDifference(before: string, after: string): Difference | undefined {
+export function useDiff(before: string, after: string): Difference | undefined {
   return useMemo(() => computeDiff(before, after), [before, after]);
 }
 

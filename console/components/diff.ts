@@ -156,7 +156,7 @@ interface Edit {
 }
 
 /** Applies the changes of both sides to `base`. Returns undefined if they touch the same lines. */
-export function merge(base: string, mine: string, theirs: string): string | undefined {
+export function mergeThreeWay(base: string, mine: string, theirs: string): string | undefined {
   const lines = base.split('\n');
   const edits = [...computeEdits(lines, mine.split('\n')), ...computeEdits(lines, theirs.split('\n'))].sort(
     (a, b) => a.from - b.from,

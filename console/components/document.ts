@@ -15,7 +15,7 @@ export type Settings = ReadonlyMap<string, string>;
 const TEXT_LENGTH_MAX = 200_000;
 const DEPTH_MAX = 100;
 
-const READERS: Partial<Record<Format, (text: string) => Map<string, string>>> = {
+const PARSERS: Partial<Record<Format, (text: string) => Map<string, string>>> = {
   json: (text) => fromTree(text, jsonLanguage.parser.parse(text).topNode),
   yaml: (text) => fromTree(text, yamlLanguage.parser.parse(text).topNode),
   toml: fromToml,
@@ -24,7 +24,7 @@ const READERS: Partial<Record<Format, (text: string) => Map<string, string>>> = 
 
 /** Returns undefined if the text is not a valid document in this format. */
 export function parseSettings(text: string, format: Format): Settings | undefined {
-  const read = text.length > TEXT_LENGTH_MAX ? undefined : READERS[format];
+  const read = text.length > TEXT_LENGTH_MAX ? undefined : PARSERS[format];
   try {
     const found = read?.(text);
     return found === undefined || found.has('') ? undefined : found;
@@ -35,9 +35,9 @@ export function parseSettings(text: string, format: Format): Settings | undefine
 
 const joinPath = (path: string, name: string) => (path === '' ? name : `${path} ${name}`);
 
-const PAIRS: ReadonlySet<string> = new Set(['Property', 'Pair']);
-const MAPS: ReadonlySet<string> = new Set(['Object', 'BlockMapping', 'FlowMapping']);
-const LISTS: ReadonlySet<string> = new Set(['Array', 'BlockSequence', 'FlowSequence']);
+const PAIR_NODES: ReadonlySet<string> = new Set(['Property', 'Pair']);
+const MAP_NODES: ReadonlySet<string> = new Set(['Object', 'BlockMapping', 'FlowMapping']);
+const LIST_NODES: ReadonlySet<string> = new Set(['Array', 'BlockSequence', 'FlowSequence']);
 const IGNORED_NODES: ReadonlySet<string> = new Set(['{', '}', '[', ']', ',', ':', '-', 'Comment']);
 /** YAML nodes that wrap a value. */
 const WRAPPER_NODES: ReadonlySet<string> = new Set(['Item', 'Anchored', 'Tagged']);
@@ -48,20 +48,20 @@ function fromTree(text: string, top: SyntaxNode): Map<string, string> {
   const visit = (node: SyntaxNode, path: string, depth: number): void => {
     if (node.type.isError || depth > DEPTH_MAX) throw new SyntaxError(`not readable at ${node.from}`);
     const inner = WRAPPER_NODES.has(node.name) ? node.lastChild : undefined;
-    if (inner && (WRAPPER_NODES.has(inner.name) || MAPS.has(inner.name) || LISTS.has(inner.name))) {
+    if (inner && (WRAPPER_NODES.has(inner.name) || MAP_NODES.has(inner.name) || LIST_NODES.has(inner.name))) {
       visit(inner, path, depth + 1);
       return;
     }
     const parts = listChildren(node);
-    if (MAPS.has(node.name) && parts.length > 0) {
+    if (MAP_NODES.has(node.name) && parts.length > 0) {
       for (const pair of parts) {
-        if (!PAIRS.has(pair.name)) throw new SyntaxError(`no pair at ${pair.from}`);
+        if (!PAIR_NODES.has(pair.name)) throw new SyntaxError(`no pair at ${pair.from}`);
         const [key, value] = listChildren(pair);
         const name = joinPath(path, unquote(readSource(key!)));
         if (value === undefined) found.set(name, '');
         else visit(value, name, depth + 1);
       }
-    } else if (LISTS.has(node.name) && parts.some(isNested)) {
+    } else if (LIST_NODES.has(node.name) && parts.some(isNested)) {
       parts.forEach((part, i) => {
         visit(part, joinPath(path, String(i + 1)), depth + 1);
       });
@@ -87,7 +87,7 @@ function listChildren(node: SyntaxNode): SyntaxNode[] {
 
 /** Whether a list item has nested settings. */
 function isNested(node: SyntaxNode): boolean {
-  if (MAPS.has(node.name) || LISTS.has(node.name)) return true;
+  if (MAP_NODES.has(node.name) || LIST_NODES.has(node.name)) return true;
   return WRAPPER_NODES.has(node.name) && node.lastChild !== null && isNested(node.lastChild);
 }
 

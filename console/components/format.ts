@@ -1,5 +1,5 @@
 /** Detects a value's format and converts the value to and from editable text. */
-import { type Bytes, CONTROL, fromText, toHexByte, toText } from '../store/bytes.ts';
+import { type Bytes, CONTROL_CHARACTERS, fromText, toHexByte, toText } from '../store/bytes.ts';
 
 export const FORMATS = ['text', 'json', 'yaml', 'toml', 'properties', 'xml', 'nginx', 'hex'] as const;
 export type Format = (typeof FORMATS)[number];
@@ -33,7 +33,7 @@ const LINE_BYTES = 16;
 /** Guesses the format from the key name, then from the value, then from the previous value (`before`). */
 export function detectFormat(key: Bytes, value: Bytes, before: Bytes = ''): Format {
   const text = toText(value);
-  if (text === undefined || CONTROL.test(text)) return 'hex';
+  if (text === undefined || CONTROL_CHARACTERS.test(text)) return 'hex';
   const byExtension = FORMATS_BY_EXTENSION[key.slice(key.lastIndexOf('.') + 1).toLowerCase()];
   if (byExtension !== undefined) return byExtension;
   if ([value, before].some(isJson)) return 'json';
@@ -58,7 +58,7 @@ export function findCommonFormat(format: Format, ...values: readonly Bytes[]): F
 }
 
 /** Every format except hex requires valid UTF-8; see {@link findCommonFormat}. */
-export function toEditor(value: Bytes, format: Format): string {
+export function toEditorText(value: Bytes, format: Format): string {
   if (format !== 'hex') {
     const text = toText(value);
     if (text === undefined) throw new Error('a value that is not valid UTF-8 cannot be edited as text');
@@ -71,7 +71,7 @@ export function toEditor(value: Bytes, format: Format): string {
 }
 
 /** Returns undefined if the text is not hexadecimal. */
-export function fromEditor(text: string, format: Format): Bytes | undefined {
+export function fromEditorText(text: string, format: Format): Bytes | undefined {
   if (format !== 'hex') return fromText(text);
   const digits = text.replace(/\s+/g, '');
   if (digits.length % 2 !== 0 || /[^0-9a-f]/i.test(digits)) return undefined;

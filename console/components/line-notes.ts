@@ -55,7 +55,7 @@ function buildMarks(notes: Notes, doc: Text): Marks {
   };
 }
 
-const field = StateField.define<Marks>({
+const notesField = StateField.define<Marks>({
   create: () => ({ notes: RangeSet.empty, lines: RangeSet.empty }),
   update(marks, { changes, effects, docChanged, state }) {
     for (const effect of effects) if (effect.is(setNotes)) return buildMarks(effect.value, state.doc);
@@ -65,8 +65,8 @@ const field = StateField.define<Marks>({
 });
 
 export const lineNotes: Extension = [
-  field,
-  gutter({ class: 'cm-notes', side: 'after', markers: ({ state }) => state.field(field).notes }),
+  notesField,
+  gutter({ class: 'cm-notes', side: 'after', markers: ({ state }) => state.field(notesField).notes }),
   EditorView.theme({
     '.cm-gutters-after': { background: 'transparent' },
     '.cm-notes .cm-gutterElement': {

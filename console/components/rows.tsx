@@ -5,15 +5,15 @@ import { useLayoutEffect, useState } from 'preact/hooks';
 /** Extra rows rendered above and below the viewport. */
 const OVERSCAN_ROWS = 6;
 
-const narrow = matchMedia('(max-width: 820px)');
+const narrowScreenQuery = matchMedia('(max-width: 820px)');
 
 /** Returns the row height in pixels. Rows are taller on narrow screens, for touch input. */
 export function useRowHeight(wide: number, touch = 44): number {
-  const [isNarrow, setIsNarrow] = useState(narrow.matches);
+  const [isNarrow, setIsNarrow] = useState(narrowScreenQuery.matches);
   useLayoutEffect(() => {
-    const update = () => setIsNarrow(narrow.matches);
-    narrow.addEventListener('change', update);
-    return () => narrow.removeEventListener('change', update);
+    const update = () => setIsNarrow(narrowScreenQuery.matches);
+    narrowScreenQuery.addEventListener('change', update);
+    return () => narrowScreenQuery.removeEventListener('change', update);
   }, []);
   return isNarrow ? touch : wide;
 }
@@ -26,7 +26,7 @@ export interface RowsProps {
   readonly row: (index: number) => ComponentChildren;
 }
 
-export function Rows({ scroller, count, height, row }: RowsProps): JSX.Element {
+export function VirtualRows({ scroller, count, height, row }: RowsProps): JSX.Element {
   const [view, setView] = useState({ top: 0, height: 0 });
   useLayoutEffect(() => {
     const element = scroller.current!;

@@ -12,7 +12,7 @@ export interface TimeLeft {
 /** A lease below this fraction of its granted TTL is not being renewed properly. */
 const LOW_TTL_FRACTION = 1 / 3;
 
-export const isLow = (time: TimeLeft, now = Date.now()): boolean =>
+export const isTtlLow = (time: TimeLeft, now = Date.now()): boolean =>
   computeSecondsLeft(time, now) < time.granted * LOW_TTL_FRACTION;
 
 export const formatTimeLeft = (seconds: number): string =>

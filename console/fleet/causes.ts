@@ -9,7 +9,7 @@ import { lookupDifference } from './differences.ts';
 import { isSoleCause } from './effects.ts';
 import { files, type RenderedFile } from './files.ts';
 import { keysRead } from './keys-read.ts';
-import { readHealthyAt } from './past-instances.ts';
+import { readHealthyInstancesAt } from './past-instances.ts';
 import { buildPhrase, formatTimeSpan, type Phrase } from './phrase.ts';
 import { formatAuthorName, type Problem } from './problems.ts';
 import { failures } from './records.ts';
@@ -93,7 +93,7 @@ async function readServiceCause(
     .sort((a, b) => b.revision - a.revision);
   const [last] = recent;
   if (last === undefined || last.time! > since) return undefined;
-  const healthy = await readHealthyAt(name, last.revision);
+  const healthy = await readHealthyInstancesAt(name, last.revision);
   if (healthy.length === 0) return undefined;
   const healthyRevision = Math.max(...healthy.map(({ modRevision }) => modRevision));
   return recent.every(({ revision }) => revision === last.revision || revision < healthyRevision) ? last : undefined;

@@ -1,6 +1,6 @@
 /** Reads details of past changes. Kept out of changes.ts because the initial bundle does not need it. */
 
-import { isReport } from '../../model/records/system-keys.ts';
+import { isReportKey } from '../../model/records/system-keys.ts';
 import type { Bytes } from '../store/bytes.ts';
 import { readKey } from '../store/keys.ts';
 import { type Change, PAGE_SIZE, readChanges } from './changes.ts';
@@ -20,7 +20,7 @@ export async function readChangesBetween(
     { limit: PAGE_SIZE, from: first, cursor: `${last + 1}.0` },
     isKey,
   );
-  return next === '' ? found.filter(({ key }) => !isReport(key)) : undefined;
+  return next === '' ? found.filter(({ key }) => !isReportKey(key)) : undefined;
 }
 
 /** Returns the values before and after a change. A value is undefined if the key did not exist. */

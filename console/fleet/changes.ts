@@ -4,11 +4,11 @@
  */
 import { computed, signal, untracked } from '@preact/signals';
 import { isUserChange } from '../../model/records/authors.ts';
-import { isReport } from '../../model/records/system-keys.ts';
+import { isReportKey } from '../../model/records/system-keys.ts';
 import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from '../../model/releases/prefixes.ts';
 import { type Bytes, prefixEnd } from '../store/bytes.ts';
 import { revision, watch } from '../store/live.ts';
-import { listReadable } from '../store/permissions.ts';
+import { listReadablePrefixes } from '../store/permissions.ts';
 import { withRefCount } from '../store/ref-count.ts';
 import { rpc } from '../store/session.ts';
 
@@ -59,7 +59,7 @@ const AUTHOR_LOOKUP_INTERVAL_MS = 1000;
 const allChanges = signal<readonly Change[]>([]);
 export const changesState = signal<'reading' | 'ready' | 'failed'>('reading');
 /** Newest first. */
-export const changes = computed(() => allChanges.value.filter(({ key }) => !isReport(key)).slice(0, RETAINED_MAX));
+export const changes = computed(() => allChanges.value.filter(({ key }) => !isReportKey(key)).slice(0, RETAINED_MAX));
 export const userChanges = computed(() =>
   allChanges.value.filter(({ byProgram }) => !byProgram).slice(0, RETAINED_MAX),
 );
@@ -163,7 +163,7 @@ export const watchChanges = withRefCount(() => {
       ),
     );
   };
-  const prefixes = untracked(() => listReadable('')).filter((prefix) => !isReport(prefix));
+  const prefixes = untracked(() => listReadablePrefixes('')).filter((prefix) => !isReportKey(prefix));
   const watchPrefix = (key: Bytes) =>
     watch({
       key,
@@ -173,7 +173,7 @@ export const watchChanges = withRefCount(() => {
       people: true,
       onChanges: (list) => {
         const found = list
-          .filter(({ pair }) => !isReport(pair.key))
+          .filter(({ pair }) => !isReportKey(pair.key))
           .map(({ type, pair }) => ({
             key: pair.key,
             at: pair.modRevision,

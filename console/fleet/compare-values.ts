@@ -1,6 +1,6 @@
 /** Summarizes the difference between two values of a key. */
 import { isObject } from '../../model/json.ts';
-import { type Bytes, CONTROL, toText } from '../store/bytes.ts';
+import { type Bytes, CONTROL_CHARACTERS, toText } from '../store/bytes.ts';
 
 export type ValueDifference =
   /** `after` is the value if it is short enough to display. */
@@ -21,7 +21,7 @@ export function compareValues(before: Bytes | undefined, after: Bytes | undefine
     return { kind: 'new', after: after.length <= DISPLAY_LENGTH_MAX ? (toText(after) ?? '') : '' };
   if (before === after) return { kind: 'same' };
   const [old, now] = [toText(before), toText(after)];
-  if (old === undefined || now === undefined || CONTROL.test(old + now)) return { kind: 'bytes' };
+  if (old === undefined || now === undefined || CONTROL_CHARACTERS.test(old + now)) return { kind: 'bytes' };
   return diffJsonSetting(old, now) ?? diffSingleLine(old, now) ?? { kind: 'lines', lines: countChangedLines(old, now) };
 }
 

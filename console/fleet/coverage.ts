@@ -33,7 +33,7 @@ export const isHealthUnknown = computed(() =>
 );
 
 /** Describes what could not be read, or '' if everything was read. */
-export const blindSpots = computed(() => {
+export const coverageWarning = computed(() => {
   const failed = sources.value.filter(([{ state }]) => state.value === 'failed');
   const isPartial = sources.value.some(([source]) => source.isPartial);
   const scope = isPartial ? t('Showing only what you have permission to read.') : '';

@@ -1,6 +1,6 @@
 /** A brief summary of how a change affected its value. Values are read lazily on first use. */
 import type { InvalidRecord } from '../../model/invalid-record.ts';
-import { OVERRIDES_PREFIX, type Override, readOverride } from '../../model/services/override.ts';
+import { OVERRIDES_PREFIX, type Override, parseOverride } from '../../model/services/override.ts';
 import { createLookup } from '../components/lookup.ts';
 import { toLossyText } from '../store/bytes.ts';
 import { readChangeValues } from './change-details.ts';
@@ -19,6 +19,6 @@ export function lookupDifference(change: Change): Difference | undefined {
   return lookup(`${change.revision} ${change.key}`, async () => {
     const [before, after] = await readChangeValues(change);
     const isOverride = after !== undefined && change.key.startsWith(OVERRIDES_PREFIX);
-    return { ...compareValues(before, after), ...(isOverride && { override: readOverride(toLossyText(after)) }) };
+    return { ...compareValues(before, after), ...(isOverride && { override: parseOverride(toLossyText(after)) }) };
   });
 }

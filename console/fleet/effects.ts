@@ -3,7 +3,7 @@ import { isReloadConfirmed, type PublishedTemplate } from '../../model/renderer-
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import { createLookup } from '../components/lookup.ts';
 import { toLossyText } from '../store/bytes.ts';
-import { readEffectiveOverride } from '../store/overrides.ts';
+import { parseEffectiveOverride } from '../store/overrides.ts';
 import { readChangeValues } from './change-details.ts';
 import type { Change } from './changes.ts';
 import { files, type RenderedFile, readsPrefix, readsService } from './files.ts';
@@ -28,7 +28,7 @@ export interface Effects {
 const FILES_MAX = 20;
 
 export function findEffects(change: Change): Effects {
-  const readers = findReaders(change);
+  const readers = findDependentFiles(change);
   const renders = readers
     .toSorted((a, b) => Number(b.state === 'failed') - Number(a.state === 'failed'))
     .slice(0, FILES_MAX)
@@ -51,7 +51,7 @@ export const isReloaded = ({ report: { reloadedAt = '', writtenAt = '' } }: Effe
 
 export const isConfirmed = ({ report }: Effect): boolean => isReloadConfirmed(report) !== false;
 
-function findReaders(change: Change): RenderedFile[] {
+function findDependentFiles(change: Change): RenderedFile[] {
   const key = toLossyText(change.key);
   const [service] = toLossyText(findOverriddenInstance(change) ?? '').split('/');
   return files.value.filter((file) => readsPrefix(file, key) || (service !== '' && readsService(file, service!)));
@@ -74,7 +74,7 @@ const lookup = createLookup<boolean>();
 function findOverriddenInstance(change: Change): string | undefined {
   if (!change.key.startsWith(OVERRIDES_PREFIX)) return undefined;
   const changesState = lookup(`${change.revision} ${change.key}`, async () => {
-    const [before, after] = (await readChangeValues(change)).map(readEffectiveOverride);
+    const [before, after] = (await readChangeValues(change)).map(parseEffectiveOverride);
     return before!.state !== after!.state;
   });
   return changesState === true ? change.key.slice(OVERRIDES_PREFIX.length) : undefined;

@@ -1,11 +1,11 @@
 /** The files of all renderers that run with `--publish`. */
 import { computed } from '@preact/signals';
-import { readTime } from '../../model/fleet/instance-status.ts';
+import { parseTime } from '../../model/fleet/instance-status.ts';
 import { DEFAULT_ROOTS } from '../../model/fleet/records.ts';
 import { isReloadConfirmed, type PublishedTemplate } from '../../model/renderer-report.ts';
 import { getTemplatePath, type Template, templates } from '../store/templates.ts';
 import { t } from '../text/text.ts';
-import { formatMoment } from './phrase.ts';
+import { formatPastTime } from './phrase.ts';
 import { prefixes } from './services.ts';
 
 export { mirror as filesMirror, watchTemplates as followFiles } from '../store/templates.ts';
@@ -63,9 +63,9 @@ function toRenderedFile(template: Template): RenderedFile {
       host,
       path: getTemplatePath(template),
       state: state === undefined ? 'unreadable' : state === 'ok' && onDisk !== 'same' ? onDisk : state,
-      since: readTime(failedAt),
-      writtenAt: readTime(writtenAt),
-      reloadedAt: readTime(reloadedAt),
+      since: parseTime(failedAt),
+      writtenAt: parseTime(writtenAt),
+      reloadedAt: parseTime(reloadedAt),
       isUnconfirmed: report !== undefined && isReloadConfirmed(report) === false,
       refused: error === undefined ? undefined : { step: error.slice(0, colon), message: error.slice(colon + 2) },
       program: Object.entries(KNOWN_APPLICATIONS).find(([name]) => action.includes(name))?.[1],
@@ -103,7 +103,7 @@ export function readsService(file: RenderedFile, name: string): boolean {
 export function describeLastReload(all: readonly RenderedFile[]): string | undefined {
   const times = all.flatMap(({ reloadedAt }) => reloadedAt ?? []);
   if (times.length === 0) return undefined;
-  const time = formatMoment(Math.max(...times));
+  const time = formatPastTime(Math.max(...times));
   return all.some(({ isUnconfirmed }) => isUnconfirmed)
     ? t('reload sent {time}, not confirmed', { time })
     : t('reloaded {time}', { time });

@@ -2,7 +2,7 @@
 import { computed } from '@preact/signals';
 import { isString, parseObjectOrEmpty } from '../../model/json.ts';
 import { type Bytes, toText } from '../store/bytes.ts';
-import { READS, reads } from './records.ts';
+import { READS_ROOT, reads } from './records.ts';
 
 /** Parses `<name>/<id>` under `root`: a service name, and the ID of an instance or application. */
 function parseInstanceKey(root: Bytes, key: Bytes): { readonly name: string; readonly id: string } | undefined {
@@ -18,7 +18,7 @@ function parseInstanceKey(root: Bytes, key: Bytes): { readonly name: string; rea
 export const keysRead = computed(() => {
   const found = new Map<string, readonly string[]>();
   for (const pair of reads.pairs.value.values()) {
-    const name = parseInstanceKey(READS, pair.key)?.name;
+    const name = parseInstanceKey(READS_ROOT, pair.key)?.name;
     const { keys } = parseObjectOrEmpty(toText(pair.value) ?? '');
     if (name === undefined || !Array.isArray(keys)) continue;
     found.set(name, [...new Set([...(found.get(name) ?? []), ...keys.filter(isString)])]);

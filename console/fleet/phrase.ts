@@ -22,7 +22,7 @@ export const toPlainText = (pieces: Phrase): string => pieces.map(({ text }) => 
 const DAY_MS = 86_400_000;
 
 /** Formats a past time for use in a sentence, including the day unless it is today. */
-export function formatMoment(ms: number, now: number = Date.now()): string {
+export function formatPastTime(ms: number, now: number = Date.now()): string {
   const date = new Date(ms);
   if (date.toDateString() === new Date(now).toDateString()) return formatTime(ms);
   const day: Intl.DateTimeFormatOptions =

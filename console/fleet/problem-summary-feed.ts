@@ -3,18 +3,18 @@ import { effect } from '@preact/signals';
 import { groupBy } from '../../model/grouping.ts';
 import { watchDeferredProblems } from './deferred-problems.ts';
 import { quorum } from './members.ts';
-import { formatMoment } from './phrase.ts';
+import { formatPastTime } from './phrase.ts';
 import { problemSummary } from './problem-summary.ts';
 import { problems, watchFleet } from './problems.ts';
 
-export function feedProblemSummary(): () => void {
-  const stops = [watchFleet(), watchDeferredProblems(), effect(summarize)];
+export function syncProblemSummary(): () => void {
+  const stops = [watchFleet(), watchDeferredProblems(), effect(updateProblemSummary)];
   return () => {
     for (const stop of stops.toReversed()) stop();
   };
 }
 
-function summarize(): void {
+function updateProblemSummary(): void {
   const [worst] = problems.value;
   const accepts = quorum.value?.accepts !== false;
   problemSummary.value = {
@@ -23,6 +23,6 @@ function summarize(): void {
     ),
     title: worst?.level === 'bad' ? worst.title : '',
     accepts,
-    since: accepts || worst?.since === undefined ? '' : formatMoment(worst.since),
+    since: accepts || worst?.since === undefined ? '' : formatPastTime(worst.since),
   };
 }

@@ -10,7 +10,7 @@ import { formatList, pluralize, t } from '../text/text.ts';
 import { watchChanges } from './changes.ts';
 import { files, followFiles, getFileName, type RenderedFile } from './files.ts';
 import { cluster, watchMembers } from './members.ts';
-import { buildPhrase, formatMoment, type Phrase, toPlainText, type Values } from './phrase.ts';
+import { buildPhrase, formatPastTime, type Phrase, toPlainText, type Values } from './phrase.ts';
 import {
   countByState,
   countUnreachable,
@@ -47,7 +47,7 @@ export interface FleetSnapshot {
   readonly nodes: readonly NodeStatus[];
   readonly services: readonly Service[];
   readonly files: readonly RenderedFile[];
-  readonly deferred: readonly Problem[];
+  readonly deferredProblems: readonly Problem[];
 }
 
 /** Set by deferred-problems.ts. */
@@ -59,7 +59,7 @@ export const problems = computed(() =>
     nodes: nodes.value,
     services: services.value,
     files: files.value,
-    deferred: deferredProblems.value,
+    deferredProblems: deferredProblems.value,
   }),
 );
 
@@ -79,7 +79,7 @@ export function findProblems(snapshot: FleetSnapshot): Problem[] {
     ...snapshot.nodes.flatMap((node) => findNodeProblem(node) ?? []),
     ...snapshot.services.flatMap((service) => findServiceProblem(service) ?? []),
     ...snapshot.files.flatMap((file) => findFileProblem(file) ?? []),
-    ...snapshot.deferred,
+    ...snapshot.deferredProblems,
   ];
   const rank = ({ level, kind }: Problem) => (level === 'bad' ? 0 : KINDS.length) + KINDS.indexOf(kind);
   return found.sort((a, b) => rank(a) - rank(b) || (a.since ?? 0) - (b.since ?? 0));
@@ -96,7 +96,7 @@ function buildHeadline(plainText: string, withTime: string, values: Values, sinc
     sentence:
       since === undefined
         ? buildPhrase(plainText, values)
-        : buildPhrase(withTime, { ...values, time: formatMoment(since) }),
+        : buildPhrase(withTime, { ...values, time: formatPastTime(since) }),
   };
 }
 
@@ -179,7 +179,7 @@ function findNodeProblem({ name, state, hadInstances, stale, processes }: NodeSt
 /** Maximum number of nodes named in a sentence. */
 const NODES_MAX = 3;
 
-function listNodes(names: readonly string[]): string {
+function formatNodeNames(names: readonly string[]): string {
   const all = [...new Set(names)];
   return all.length <= NODES_MAX
     ? formatList(all)
@@ -201,7 +201,7 @@ function describeExpiry(service: Service): Pick<Problem, 'level' | 'since' | 'ti
     const why = t('{n} of {all} instances expired, but still receive traffic from {nodes}.', {
       n: held.length,
       all: total,
-      nodes: listNodes(held.flatMap(({ heldBy }) => heldBy)),
+      nodes: formatNodeNames(held.flatMap(({ heldBy }) => heldBy)),
     });
     return { level: 'bad', since, title, sentence: withPeriod(sentence), why };
   }
@@ -210,7 +210,7 @@ function describeExpiry(service: Service): Pick<Problem, 'level' | 'since' | 'ti
   const text = healthy === 0 ? t('*{name} has no healthy instances*') : t('*{name} has lost {n} of {all} instances*');
   const sentence = buildPhrase(text, { name, n, all: total });
   const names = [...instances.filter(({ state }) => state === 'expired'), ...lost].flatMap(({ node }) => node ?? []);
-  const why = names.length === 0 ? '' : t('Registrations from {nodes} expired.', { nodes: listNodes(names) });
+  const why = names.length === 0 ? '' : t('Registrations from {nodes} expired.', { nodes: formatNodeNames(names) });
   return {
     level: healthy === 0 ? 'bad' : 'warn',
     since: undefined,
@@ -234,7 +234,7 @@ function findServiceProblem(service: Service): Problem | undefined {
       { name },
       goneAt,
     );
-    const why = usedBy.length === 0 ? '' : t('Templates on {nodes} use it.', { nodes: listNodes(usedBy) });
+    const why = usedBy.length === 0 ? '' : t('Templates on {nodes} use it.', { nodes: formatNodeNames(usedBy) });
     return { ...common, level: 'bad', since: goneAt, title, sentence: withPeriod(sentence), why };
   }
   if (hasOnlyZeroWeights(instances)) {
@@ -347,7 +347,7 @@ function findFileProblem(file: RenderedFile): Problem | undefined {
   const tail =
     writtenAt === undefined || isWritten
       ? []
-      : buildPhrase(t('. The version from {before} is still active'), { before: formatMoment(writtenAt) });
+      : buildPhrase(t('. The version from {before} is still active'), { before: formatPastTime(writtenAt) });
   return {
     ...common,
     level: 'bad',

@@ -13,8 +13,8 @@ import { withRefCount } from '../store/ref-count.ts';
 
 /** Key-value pairs per request. */
 export const PAGE_SIZE = 2000;
-const FAILURES = fromText(FAILURES_PREFIX);
-export const READS = fromText(READS_PREFIX);
+const FAILURES_ROOT = fromText(FAILURES_PREFIX);
+export const READS_ROOT = fromText(READS_PREFIX);
 
 export const failures = new Mirror(PAGE_SIZE);
 export const markers = new Mirror(PAGE_SIZE);
@@ -25,10 +25,10 @@ export const subscribers = new Mirror(PAGE_SIZE);
 
 export const watchRecords = withRefCount(() => {
   const stops = [
-    failures.watchReadable([FAILURES]),
+    failures.watchReadable([FAILURES_ROOT]),
     markers.watchReadable([MARKERS_PREFIX]),
     nodeRecords.watchPrefixes([NODES_PREFIX]),
-    reads.watchReadable([READS]),
+    reads.watchReadable([READS_ROOT]),
   ];
   return () => {
     for (const stop of stops) stop();

@@ -3,7 +3,7 @@
  * keys between two consecutive outputs in the renderer's report history. Timestamps can only rule a change out.
  */
 import { DEFAULT_ROOTS } from '../../model/fleet/records.ts';
-import { type PublishedTemplate, readPublished } from '../../model/renderer-report.ts';
+import { type PublishedTemplate, parsePublishedTemplate } from '../../model/renderer-report.ts';
 import { createLookup } from '../components/lookup.ts';
 import { fromText, toLossyText } from '../store/bytes.ts';
 import { readKey } from '../store/keys.ts';
@@ -90,7 +90,7 @@ async function readFailedRender(file: RenderedFile): Promise<Render | undefined>
 
 async function readReport({ key }: RenderedFile, revision: number) {
   const { pair } = await readKey(key, revision);
-  const report = pair && readPublished(toLossyText(pair.value));
+  const report = pair && parsePublishedTemplate(toLossyText(pair.value));
   return report && { report, lease: pair.lease };
 }
 

@@ -15,26 +15,26 @@ import { PAGE_SIZE, subscribers } from './records.ts';
 const RECHECK_MS = 5000;
 const LATEST_KEY_QUERY = { limit: '1', keys_only: true, sort_target: 'MOD', sort_order: 'DESCEND' };
 
-const stored = computed(() => summarizeRollouts(subscribers.pairs.value.values()));
+const storedRollouts = computed(() => summarizeRollouts(subscribers.pairs.value.values()));
 const listHaltIds = (groups: readonly GroupProgress[]): string[] =>
   groups.flatMap(({ halts }) => halts.flatMap(({ record }) => record?.id ?? []));
-const storedIds = computed(() => listHaltIds(stored.value).join());
+const storedHaltIds = computed(() => listHaltIds(storedRollouts.value).join());
 /** The stored halts that were last checked, and the subset that is still in effect. */
-const checked = signal<{ readonly ids: string; readonly open: readonly string[] }>({ ids: '', open: [] });
+const checkedHalts = signal<{ readonly ids: string; readonly open: readonly string[] }>({ ids: '', open: [] });
 
 export const rollouts = computed((): readonly GroupProgress[] =>
-  stored.value.map((group) => ({
+  storedRollouts.value.map((group) => ({
     ...group,
-    halts: group.halts.filter(({ record }) => record === undefined || checked.value.open.includes(record.id)),
+    halts: group.halts.filter(({ record }) => record === undefined || checkedHalts.value.open.includes(record.id)),
   })),
 );
 
 export const areRolloutsKnown = computed(
-  () => subscribers.state.value !== 'reading' && checked.value.ids === storedIds.value,
+  () => subscribers.state.value !== 'reading' && checkedHalts.value.ids === storedHaltIds.value,
 );
 
 export const watchRollouts = withRefCount(() => {
-  const stops = [subscribers.watchReadable([SUBSCRIBERS_PREFIX]), effect(() => pollHalts(storedIds.value))];
+  const stops = [subscribers.watchReadable([SUBSCRIBERS_PREFIX]), effect(() => pollHalts(storedHaltIds.value))];
   return () => {
     for (const stop of stops) stop();
   };
@@ -45,9 +45,11 @@ function pollHalts(ids: string): () => void {
   let timer: ReturnType<typeof setTimeout> | undefined;
   const check = async () => {
     // A halt that cannot be checked stays visible.
-    const groups = await Promise.all(stored.value.map((group) => withoutEndedHalts(source, group).catch(() => group)));
+    const groups = await Promise.all(
+      storedRollouts.value.map((group) => withoutEndedHalts(haltSource, group).catch(() => group)),
+    );
     if (isStopped) return;
-    checked.value = { ids, open: listHaltIds(groups) };
+    checkedHalts.value = { ids, open: listHaltIds(groups) };
     if (ids !== '') timer = setTimeout(() => void check(), RECHECK_MS);
   };
   void untracked(check);
@@ -64,7 +66,7 @@ async function readKeyRange(range: string, revision: number) {
 
 const isPrefix = (range: string): boolean => range.endsWith('/');
 
-const source: HaltSource = {
+const haltSource: HaltSource = {
   readValue: async (key) => (mayReadKey(key) ? (await readKey(key)).pair?.value : undefined),
   async readStamps(ranges) {
     const stamps: [string, Stamp][] = [];

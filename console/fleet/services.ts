@@ -5,7 +5,7 @@
 import { computed, effect, signal, untracked } from '@preact/signals';
 import { buildFleet } from '../../model/fleet/fleet.ts';
 import type { InstanceState, InstanceStatus } from '../../model/fleet/instance-status.ts';
-import { DEFAULT_ROOTS, type FleetRecord, type InstancePart, readFleetKey } from '../../model/fleet/records.ts';
+import { DEFAULT_ROOTS, type FleetRecord, type InstancePart, parseFleetKey } from '../../model/fleet/records.ts';
 import { buildInstances, buildServiceStatus, type ServiceStatus } from '../../model/fleet/service-status.ts';
 import { compareNames } from '../../model/grouping.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
@@ -17,7 +17,7 @@ import { fromText, toLossyText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
 import type { Change } from '../store/live.ts';
 import { Mirror } from '../store/mirror.ts';
-import { mirror as overrides, readEffectiveOverride, watchOverrides } from '../store/overrides.ts';
+import { mirror as overrides, parseEffectiveOverride, watchOverrides } from '../store/overrides.ts';
 import { withRefCount } from '../store/ref-count.ts';
 import { templates } from '../store/templates.ts';
 import { failures, markers, nodeRecords, PAGE_SIZE, watchRecords } from './records.ts';
@@ -88,7 +88,7 @@ function recordTransitions(changes: readonly Change[]): void {
   const nextTransitions = new Map(transitions.peek());
   const nextRemovalTimes = new Map(removalTimes.peek());
   for (const { type, pair, previous } of changes) {
-    const record = read(pair);
+    const record = parseRecord(pair);
     if (record?.kind !== 'instance') continue;
     const isTransition = (type === 'put' && isUp(pair)) !== isUp(previous);
     // A drain is deliberate, and so is a restart during it.
@@ -102,11 +102,11 @@ function recordTransitions(changes: readonly Change[]): void {
 
 function isDrained({ name, id }: InstancePart): boolean {
   const pair = overrides.pairs.peek().get(fromText(`${OVERRIDES_PREFIX}${name}/${id}`));
-  return pair !== undefined && readEffectiveOverride(pair.value).state !== undefined;
+  return pair !== undefined && parseEffectiveOverride(pair.value).state !== undefined;
 }
 
 function isUp(pair: Pair | undefined): boolean {
-  const part = pair && read(pair);
+  const part = pair && parseRecord(pair);
   return part?.kind === 'instance' && !(part.record instanceof InvalidRecord) && isUsable(part.record.instance);
 }
 
@@ -119,16 +119,16 @@ function pruneHistory(): void {
 }
 
 /** Parse cache, so that a change to one key re-parses only that key. */
-const parsed = new WeakMap<Pair, FleetRecord | undefined>();
+const recordCache = new WeakMap<Pair, FleetRecord | undefined>();
 
-function read(pair: Pair): FleetRecord | undefined {
-  let record = parsed.get(pair);
-  if (record === undefined && !parsed.has(pair)) {
-    record = readFleetKey(
+function parseRecord(pair: Pair): FleetRecord | undefined {
+  let record = recordCache.get(pair);
+  if (record === undefined && !recordCache.has(pair)) {
+    record = parseFleetKey(
       { key: toLossyText(pair.key), value: toLossyText(pair.value), lease: pair.lease },
       textRoots.peek(),
     );
-    parsed.set(pair, record);
+    recordCache.set(pair, record);
   }
   return record;
 }
@@ -148,7 +148,7 @@ const isFullyRead = (name: string): boolean =>
   mirror.state.value !== 'failed' && countLayouts(name) === roots.value.length;
 
 const sources = MIRRORS.map(({ pairs }) =>
-  computed(() => [...pairs.value.values()].flatMap((pair) => read(pair) ?? [])),
+  computed(() => [...pairs.value.values()].flatMap((pair) => parseRecord(pair) ?? [])),
 );
 const reports = computed(() =>
   templates.value.map(
@@ -195,7 +195,7 @@ const fleet = computed(() => {
 
 export const nodes = computed(() => fleet.value.nodes);
 
-let previous = new Map<string, Service>();
+let previousServices = new Map<string, Service>();
 
 /** Each service object keeps its identity until something in it changes. */
 export const services = computed((): readonly Service[] => {
@@ -207,7 +207,7 @@ export const services = computed((): readonly Service[] => {
     const { name, instances, total } = service;
     // Before the first successful read, other records alone would make every service look down.
     if (isUnread || countLayouts(name) === 0) continue;
-    const known = previous.get(name);
+    const known = previousServices.get(name);
     if (total > 0) next.set(name, known?.instances === instances && known.total === total ? known : service);
     else if (seesDefaults && isFullyRead(name))
       next.set(name, { ...service, ...(removalTimes.value.has(name) && { goneAt: removalTimes.value.get(name)! }) });
@@ -215,10 +215,10 @@ export const services = computed((): readonly Service[] => {
   const { size } = next;
   for (const [name, goneAt] of removalTimes.value) {
     if (next.has(name)) continue;
-    const known = previous.get(name);
+    const known = previousServices.get(name);
     next.set(name, known?.goneAt === goneAt ? known : { ...buildServiceStatus(name, []), instances: [], goneAt });
   }
-  previous = next;
+  previousServices = next;
   const all = [...next.values()];
   return all.length === size ? all : all.sort((a, b) => compareNames(a.name, b.name));
 });

@@ -1,11 +1,11 @@
 /** One-line summaries of check and application output. The full output is shown alongside them. */
-import { readTime } from '../../model/fleet/instance-status.ts';
+import { parseTime } from '../../model/fleet/instance-status.ts';
 import type { ReportedStaleness } from '../../model/fleet/node-record.ts';
 import type { FailedCheck } from '../../model/services/failure.ts';
 import { fromText, toDisplayText } from '../store/bytes.ts';
 import { t } from '../text/text.ts';
 import type { RenderedFile } from './files.ts';
-import { formatMoment } from './phrase.ts';
+import { formatPastTime } from './phrase.ts';
 import type { Instance } from './services.ts';
 
 /** Returns the port from a connection-refused error, if the output contains one. */
@@ -52,8 +52,8 @@ export const describeError = ({ key, reason }: Instance['errors'][number]): stri
   `${toDisplayText(fromText(key))}: ${reason}`;
 
 export function describeStaleness({ reader, cause, since }: ReportedStaleness): string {
-  const time = readTime(since);
+  const time = parseTime(since);
   return time === undefined
     ? t('The {reader} reader has never been current: {cause}.', { reader, cause })
-    : t('The {reader} reader has been stale since {time}: {cause}.', { reader, cause, time: formatMoment(time) });
+    : t('The {reader} reader has been stale since {time}: {cause}.', { reader, cause, time: formatPastTime(time) });
 }

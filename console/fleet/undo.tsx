@@ -2,10 +2,10 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { Confirm } from '../components/confirm.tsx';
-import { DiffView, useDifference } from '../components/diff-view.tsx';
+import { DiffView, useDiff } from '../components/diff-view.tsx';
 import { ErrorMessage } from '../components/error-message.tsx';
 import { type Bytes, toDisplayText, toText } from '../store/bytes.ts';
-import { deleteCommands, saveCommands } from '../store/commands.ts';
+import { formatDeleteCommands, formatSaveCommands } from '../store/commands.ts';
 import { deleteKey, saveKey } from '../store/save-key.ts';
 import { StoreError } from '../store/session.ts';
 import { formatDayAndTime } from '../text/relative-time.ts';
@@ -41,7 +41,7 @@ export function Undo({ change, onClose }: UndoProps): JSX.Element | null {
       harmless={before !== undefined}
       title={t('Undo {name}’s change?', { name: formatAuthorName(change.author) })}
       button={t('Undo')}
-      commands={() => (before === undefined ? deleteCommands(key, at) : saveCommands(key, before, at))}
+      commands={() => (before === undefined ? formatDeleteCommands(key, at) : formatSaveCommands(key, before, at))}
       onConfirm={() => void run().then(onClose, setError)}
       onClose={onClose}
     >
@@ -53,7 +53,7 @@ export function Undo({ change, onClose }: UndoProps): JSX.Element | null {
 
 function UndoPreview({ from, to }: { from: Bytes | undefined; to: Bytes | undefined }): JSX.Element {
   const [old, now] = [toText(from ?? ''), toText(to ?? '')];
-  const change = useDifference(old ?? '', now ?? '');
+  const change = useDiff(old ?? '', now ?? '');
   if (to === undefined) return <p class="soft">{t('This change created the key, so undoing it deletes the key.')}</p>;
   if (old === undefined || now === undefined) return <p class="soft">{t('The previous value will be restored.')}</p>;
   return <DiffView change={change} label={t('Changes')} />;

@@ -2,7 +2,7 @@
 import { PUBLISHED_PREFIX } from '../../model/renderer-report.ts';
 import { type Bytes, fromText, toDisplayText } from '../store/bytes.ts';
 import type { Mirror } from '../store/mirror.ts';
-import { listReadable } from '../store/permissions.ts';
+import { listReadablePrefixes } from '../store/permissions.ts';
 import { formatList, t } from '../text/text.ts';
 import { filesMirror } from './files.ts';
 import { isFleetLoading, mirror, roots } from './services.ts';
@@ -11,7 +11,7 @@ import { isFleetLoading, mirror, roots } from './services.ts';
 export function explainUnknownServices(name?: string): string | undefined {
   if (isFleetLoading.value) return t('Loading…');
   const directory = name === undefined ? '' : fromText(`${name}/`);
-  return explainUnread(
+  return explainMissingData(
     mirror,
     roots.value.map((root) => root + directory),
   );
@@ -19,15 +19,17 @@ export function explainUnknownServices(name?: string): string | undefined {
 
 /** Why a report, or all reports, are unknown; undefined if they are known. */
 export function explainUnknownFiles(id: Bytes = ''): string | undefined {
-  return filesMirror.state.value === 'reading' ? t('Loading…') : explainUnread(filesMirror, [PUBLISHED_PREFIX + id]);
+  return filesMirror.state.value === 'reading'
+    ? t('Loading…')
+    : explainMissingData(filesMirror, [PUBLISHED_PREFIX + id]);
 }
 
-function explainUnread(source: Mirror, prefixes: readonly Bytes[]): string | undefined {
+function explainMissingData(source: Mirror, prefixes: readonly Bytes[]): string | undefined {
   const unread = prefixes.filter((prefix) => source.state.value === 'failed' || !source.covers(prefix));
   if (unread.length === 0) return undefined;
   const values = { prefixes: formatList(unread.map((prefix) => toDisplayText(prefix))) };
   if (source.state.value === 'failed' && !source.isDenied) return t('Failed to read {prefixes}.', values);
-  return prefixes.flatMap(listReadable).length > 0
+  return prefixes.flatMap(listReadablePrefixes).length > 0
     ? t('Nothing found, but you do not have permission to read all of {prefixes}.', values)
     : t('You do not have permission to read {prefixes}.', values);
 }

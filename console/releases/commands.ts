@@ -1,9 +1,9 @@
 /** The `rosterctl` equivalents of the console's release actions. */
 import { type Bytes, fromText } from '../store/bytes.ts';
-import { type Commands, quoteForShell, rosterctl } from '../store/commands.ts';
+import { type Commands, formatRosterctlCommand, quoteForShell } from '../store/commands.ts';
 
 /** The other languages have no release commands. */
-export const ONLY_ROSTERCTL = ['rosterctl'] as const;
+export const ROSTERCTL_ONLY = ['rosterctl'] as const;
 
 export const buildPublishCommands = (prefix: Bytes, message: string): Commands =>
   buildConfigCommands('publish', prefix, ...formatMessageFlag(message));
@@ -34,5 +34,9 @@ const formatMessageFlag = (message: string): string[] =>
 const formatForceFlag = (force: boolean): string[] => (force ? ['--force'] : []);
 
 function buildConfigCommands(command: string, prefix: Bytes, ...flags: string[]): Commands {
-  return { rosterctl: rosterctl('config', command, quoteForShell(prefix), ...flags), curl: '', TypeScript: '' };
+  return {
+    rosterctl: formatRosterctlCommand('config', command, quoteForShell(prefix), ...flags),
+    curl: '',
+    TypeScript: '',
+  };
 }

@@ -18,7 +18,7 @@ import { watchRollouts } from '../fleet/rollouts.ts';
 import { type Bytes, toText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
 import { Mirror } from '../store/mirror.ts';
-import { listReadable } from '../store/permissions.ts';
+import { listReadablePrefixes } from '../store/permissions.ts';
 import { withRefCount } from '../store/ref-count.ts';
 import { mirror as templatesMirror, watchTemplates } from '../store/templates.ts';
 
@@ -30,14 +30,14 @@ export const configurationsMirror = new Mirror(PAGE_SIZE);
 export const reportsMirror = new Mirror(PAGE_SIZE);
 
 export const watchConfigurations = withRefCount(() =>
-  configurationsMirror.watchPrefixes(listReadable(CONFIGURATIONS_PREFIX)),
+  configurationsMirror.watchPrefixes(listReadablePrefixes(CONFIGURATIONS_PREFIX)),
 );
 
 /** Omits reports that the user may not read. */
 export const watchReports = withRefCount(() => {
-  const stopReports = reportsMirror.watchPrefixes(listReadable(PROGRAMS_PREFIX));
+  const stopReports = reportsMirror.watchPrefixes(listReadablePrefixes(PROGRAMS_PREFIX));
   const stopRollouts = watchRollouts();
-  const stopRenderers = listReadable(PUBLISHED_PREFIX).length > 0 ? watchTemplates() : undefined;
+  const stopRenderers = listReadablePrefixes(PUBLISHED_PREFIX).length > 0 ? watchTemplates() : undefined;
   return () => {
     stopReports();
     stopRollouts();
@@ -46,12 +46,12 @@ export const watchReports = withRefCount(() => {
 });
 
 /** Prefixes that have releases but no configuration record. Populated by the Releases screen. */
-export const orphans = signal<readonly Bytes[]>([]);
+export const orphanedPrefixes = signal<readonly Bytes[]>([]);
 
 /** Sorted by prefix. A configuration with an invalid or missing record is listed as unreleased; see {@link resolveState}. */
 export const configurations = computed((): readonly ReleaseState[] => {
   const { value: pairs } = configurationsMirror.pairs;
-  return [...new Set([...listPrefixes(pairs.keys()), ...orphans.value])]
+  return [...new Set([...listPrefixes(pairs.keys()), ...orphanedPrefixes.value])]
     .sort()
     .map(
       (prefix) =>
@@ -74,15 +74,15 @@ export function findConfiguration(key: Bytes): ReleasedState | undefined {
 }
 
 /** Parse cache. A renderer's report can include its output, so only changed reports are re-parsed. */
-const parsed = new WeakMap<Pair, InstanceReport | undefined>();
+const reportCache = new WeakMap<Pair, InstanceReport | undefined>();
 
 const reportsByPrefix = computed(() =>
   groupReports(
     [subscribers, reportsMirror, templatesMirror]
       .flatMap(({ pairs }) => [...pairs.value.values()])
       .flatMap((pair) => {
-        if (!parsed.has(pair)) parsed.set(pair, parseReport(pair));
-        return parsed.get(pair) ?? [];
+        if (!reportCache.has(pair)) reportCache.set(pair, parseReport(pair));
+        return reportCache.get(pair) ?? [];
       }),
   ),
 );

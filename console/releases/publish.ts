@@ -44,13 +44,14 @@ export function publishEdits(
   message: string,
   selector?: CanarySelector,
 ): Promise<void> {
-  return submit(message, () => {
+  return submitPublication(message, () => {
     const { changes } = planEdits(configuration, edits);
     const draft = { changes, message, by: getAuthor() };
-    if (selector === undefined) return validate(configuration, changes, prepareRelease(configuration, draft));
+    if (selector === undefined)
+      return validatePublication(configuration, changes, prepareRelease(configuration, draft));
     const release = getNextRelease(configuration);
     const selection = selectCanaries(selector, configuration.prefix, release, findSubscribers(configuration));
-    return validate(configuration, changes, prepareCanary(configuration, draft, selection));
+    return validatePublication(configuration, changes, prepareCanary(configuration, draft, selection));
   });
 }
 
@@ -67,9 +68,11 @@ export function rollBack(
     const publication = prepareRelease(configuration, { changes, message, by: getAuthor(), source });
     if (publication.batches !== undefined) onProgress?.({ written: 0, total: changes.length });
     // A rollback must not be blocked by a newer schema, but republishing an aborted canary is not a rollback.
-    return wasEverStable(source.record) ? publication : validate(configuration, changes, publication);
+    return wasEverStable(source.record) ? publication : validatePublication(configuration, changes, publication);
   };
-  return submit(message, prepare, (written, total) => onProgress?.({ written, total })).catch(rethrowWithSchemaHint);
+  return submitPublication(message, prepare, (written, total) => onProgress?.({ written, total })).catch(
+    rethrowWithSchemaHint,
+  );
 }
 
 function rethrowWithSchemaHint(error: unknown): never {
@@ -87,10 +90,10 @@ export function promoteCanary(
   { number, record }: Release,
   force: boolean,
 ): Promise<void> {
-  return submit(record.message, () => {
+  return submitPublication(record.message, () => {
     assertCanary(configuration, number);
     const changes = requireNoConflicts(configuration, planPromotion(configuration, record, { force }));
-    return validate(configuration, changes, preparePromotion(configuration, record, changes));
+    return validatePublication(configuration, changes, preparePromotion(configuration, record, changes));
   });
 }
 
@@ -100,13 +103,13 @@ export function abortCanary(
   number: number,
   record: ReleaseRecord | undefined,
 ): Promise<void> {
-  return submit(record?.message ?? '', () => {
+  return submitPublication(record?.message ?? '', () => {
     assertCanary(configuration, number);
     return prepareAbort(configuration, record);
   });
 }
 
-async function submit(
+async function submitPublication(
   reason: string,
   prepare: () => Publication | Promise<Publication>,
   onProgress?: (written: number, total: number) => void,
@@ -119,7 +122,7 @@ async function submit(
 }
 
 /** Returns `publication` if the release matches its schemas. */
-async function validate(
+async function validatePublication(
   configuration: Configuration,
   changes: readonly Change[],
   publication: Publication,
@@ -127,7 +130,7 @@ async function validate(
   const error = await describeSchemaViolation(configuration, changes);
   if (error === undefined) return publication;
   // If a new value is invalid by itself, the store's error is more precise.
-  await new ConsoleStore().validate(publication.deferred ?? publication.writes);
+  await new ConsoleStore().validate(publication.deferredWrites ?? publication.writes);
   const hint = t(
     'Correct the values. If another layer provides them, list its prefix in the schema under "{keyword}".',
     {

@@ -7,7 +7,7 @@ import { readChangeAuthors } from '../store/author.ts';
 import type { Bytes } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
 import { ConsoleStore } from '../store/model-store.ts';
-import { listReadable } from '../store/permissions.ts';
+import { listReadablePrefixes } from '../store/permissions.ts';
 import { rethrowForUser } from './errors.ts';
 
 export const reader = new ReleaseReader(new ConsoleStore());
@@ -15,7 +15,7 @@ export const reader = new ReleaseReader(new ConsoleStore());
 /** Lists the readable part of a prefix instead of failing. */
 class ReadableStore extends ConsoleStore {
   override async *list(prefix: Bytes, options?: ListOptions): AsyncGenerator<readonly Pair[]> {
-    for (const each of listReadable(prefix)) yield* super.list(each, options);
+    for (const each of listReadablePrefixes(prefix)) yield* super.list(each, options);
   }
 }
 
@@ -38,7 +38,7 @@ export interface PastRelease extends StoredRelease {
  * publisher.
  */
 export async function* pagePastReleases(prefix: Bytes): AsyncGenerator<PastRelease[], void> {
-  for await (const releases of reader.pageHistory(prefix)) {
+  for await (const releases of reader.readHistoryPages(prefix)) {
     const creators = await readChangeAuthors(releases.map(({ creation }) => creation));
     yield await Promise.all(
       releases.map(async (release, i) => {

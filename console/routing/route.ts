@@ -12,12 +12,12 @@ export interface Route {
 /** Former screen names, kept so that old links still work. */
 const SCREEN_ALIASES: Readonly<Record<string, string>> = { templates: 'files' };
 
-export const route = signal(parse());
+export const route = signal(parseCurrentRoute());
 addEventListener('hashchange', () => {
-  route.value = parse();
+  route.value = parseCurrentRoute();
 });
 
-function parse(): Route {
+function parseCurrentRoute(): Route {
   const [path = '', query] = location.hash.replace(/^#\/?/, '').split('?', 2);
   const slash = path.indexOf('/');
   const screen = slash < 0 ? path : path.slice(0, slash);

@@ -15,23 +15,23 @@ export function toUint8(bytes: Bytes): Uint8Array {
 export const toLossyText = (bytes: Bytes): string => toText(bytes) ?? lossyDecoder.decode(toUint8(bytes));
 
 /** Characters that are invisible or that reorder the surrounding text. */
-const HIDDEN = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
+const INVISIBLE_CHARACTERS = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
 
 /** Control characters that do not occur in text. */
-export const CONTROL = /[^\P{Cc}\t\n\r]/u;
+export const CONTROL_CHARACTERS = /[^\P{Cc}\t\n\r]/u;
 
 /** Formats bytes as a single line for display, escaping invisible characters and non-text bytes. */
 export function toDisplayText(bytes: Bytes): string {
   const text = toText(bytes);
   if (text === undefined) return bytes.replace(/[^\x21-\x7e]/g, (byte) => `\\x${toHexByte(byte)}`);
-  return text.replace(HIDDEN, (character) =>
+  return text.replace(INVISIBLE_CHARACTERS, (character) =>
     character === '\n' ? '\\n' : `\\u{${character.codePointAt(0)!.toString(16)}}`,
   );
 }
 
 /** Escapes invisible characters other than spaces and tabs. */
 export function escapeInvisible(text: string): string {
-  return text.replace(HIDDEN, (character) =>
+  return text.replace(INVISIBLE_CHARACTERS, (character) =>
     character === '\t' ? character : (ESCAPES[character] ?? `\\u{${character.codePointAt(0)!.toString(16)}}`),
   );
 }

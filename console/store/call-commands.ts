@@ -1,6 +1,6 @@
 /** Formats JSON gateway calls as shell commands and TypeScript client code. */
 import { fromText, prefixEnd, toText } from './bytes.ts';
-import { type Commands, quoteForShell, rosterctl } from './commands.ts';
+import { type Commands, formatRosterctlCommand, quoteForShell } from './commands.ts';
 import { formatLeaseId } from './leases.ts';
 import { session } from './session.ts';
 
@@ -11,15 +11,15 @@ export interface Call {
 }
 
 /** Placeholder for the password in a copied call. */
-export const PASSWORD = 'PASSWORD';
+export const PASSWORD_PLACEHOLDER = 'PASSWORD';
 
-export function callCommands({ path, request }: Call): Commands {
+export function formatCallCommands({ path, request }: Call): Commands {
   const url = `${location.origin}/v3/${path}`;
   const body = JSON.stringify(request);
   const isAuthEnabled = session.value?.auth === true;
   const headers = isAuthEnabled ? ' headers: { Authorization: token },' : '';
   return {
-    rosterctl: rosterctl(ROSTERCTL_ARGS[path]!(request)),
+    rosterctl: formatRosterctlCommand(ROSTERCTL_ARGS[path]!(request)),
     curl: `curl ${isAuthEnabled ? '-H "Authorization: $TOKEN" ' : ''}-d ${quoteForShell(body)} ${quoteForShell(url)}`,
     TypeScript:
       CLIENT_SNIPPETS[path]?.(request) ??
@@ -29,12 +29,12 @@ export function callCommands({ path, request }: Call): Commands {
 
 /** Joins several calls into one sequential script. */
 export function joinCallCommands(calls: readonly Call[]): Commands {
-  const perCall = calls.map(callCommands);
+  const perCall = calls.map(formatCallCommands);
   const joined = (name: keyof Commands) => perCall.map((commands) => commands[name]).join('\n');
   return { rosterctl: joined('rosterctl'), curl: joined('curl'), TypeScript: joined('TypeScript') };
 }
 
-interface Fields {
+interface RequestFields {
   readonly ID?: string;
   readonly targetID?: string;
   readonly revision?: string;
@@ -51,7 +51,7 @@ interface Fields {
 }
 
 /** rosterctl arguments, keyed by RPC path. */
-const ROSTERCTL_ARGS: Readonly<Record<string, (fields: Fields) => string>> = {
+const ROSTERCTL_ARGS: Readonly<Record<string, (fields: RequestFields) => string>> = {
   'kv/txn': formatTransaction,
   'kv/compaction': ({ revision }) => `compaction ${revision}`,
   'lease/revoke': ({ ID }) => `lease revoke ${formatLeaseId(ID!)}`,
@@ -76,7 +76,7 @@ const ROSTERCTL_ARGS: Readonly<Record<string, (fields: Fields) => string>> = {
 };
 
 /** Calls that have a dedicated client method. The client has none for members or users. */
-const CLIENT_SNIPPETS: Readonly<Record<string, (fields: Fields) => string>> = {
+const CLIENT_SNIPPETS: Readonly<Record<string, (fields: RequestFields) => string>> = {
   'kv/compaction': ({ revision }) => `await client.compact(${revision});`,
   'lease/revoke': ({ ID }) => `await client.leaseRevoke(0x${formatLeaseId(ID!)}n);`,
 };
@@ -109,7 +109,7 @@ interface Operation {
 const OPERATORS = { EQUAL: '=', NOT_EQUAL: '!=', LESS: '<', GREATER: '>' } as const;
 
 /** rosterctl reads a transaction from stdin as three lists, each terminated by an empty line. */
-function formatTransaction({ compare = [], success = [], failure = [] }: Fields): string {
+function formatTransaction({ compare = [], success = [], failure = [] }: RequestFields): string {
   const conditions = compare.map(({ key, target, result, value, version, mod_revision, create_revision }) => {
     const operand = value === undefined ? `"${version ?? mod_revision ?? create_revision}"` : toGoLiteral(value);
     return `${target.toLowerCase()}(${toGoLiteral(key)}) ${OPERATORS[result]} ${operand}`;

@@ -23,7 +23,7 @@ export function toTypeScriptLiteral(bytes: Bytes): string {
 }
 
 /** `parts` are flags and quoted arguments. Both rosterctl and curl prompt for the user's password. */
-export function rosterctl(...parts: readonly string[]): string {
+export function formatRosterctlCommand(...parts: readonly string[]): string {
   const endpoint = location.protocol === 'https:' ? location.origin : location.host;
   const user = session.value?.user ?? undefined;
   return [
@@ -35,7 +35,7 @@ export function rosterctl(...parts: readonly string[]): string {
   ].join(' ');
 }
 
-function curl(key: Bytes, query: string, ...flags: readonly string[]): string {
+function formatCurlCommand(key: Bytes, query: string, ...flags: readonly string[]): string {
   const user = session.value?.user ?? undefined;
   const url = quoteForShell(`${location.origin}/kv/${toPath(key)}${query}`);
   return ['curl', ...(user === undefined ? [] : ['-u', quoteForShell(user)]), ...flags, url].join(' ');
@@ -47,39 +47,48 @@ function formatArgs(...all: readonly Bytes[]): string {
 }
 
 /** A nonzero `revision` reads the key as of that revision. */
-export function readCommands(key: Bytes, revision = 0): Commands {
+export function formatReadCommands(key: Bytes, revision = 0): Commands {
   const hasRevision = revision > 0;
   return {
-    rosterctl: rosterctl('get', ...(hasRevision ? ['--rev', String(revision)] : []), formatArgs(key)),
-    curl: curl(key, hasRevision ? `?rev=${revision}` : ''),
+    rosterctl: formatRosterctlCommand('get', ...(hasRevision ? ['--rev', String(revision)] : []), formatArgs(key)),
+    curl: formatCurlCommand(key, hasRevision ? `?rev=${revision}` : ''),
     TypeScript: hasRevision
       ? `await client.range({ key: keyBytes(${toTypeScriptLiteral(key)}), revision: ${revision} });`
       : `await client.get(${toTypeScriptLiteral(key)});`,
   };
 }
 
-export function rangeCommands(prefix: Bytes): Commands {
+export function formatRangeCommands(prefix: Bytes): Commands {
   return {
-    rosterctl: rosterctl('get', '--prefix', formatArgs(prefix)),
-    curl: curl(prefix, '?prefix'),
+    rosterctl: formatRosterctlCommand('get', '--prefix', formatArgs(prefix)),
+    curl: formatCurlCommand(prefix, '?prefix'),
     TypeScript: `await client.getPrefix(${toTypeScriptLiteral(prefix)});`,
   };
 }
 
 /** Commands that export the keys to a file. */
-export function exportCommands(prefix: Bytes): Commands {
+export function formatExportCommands(prefix: Bytes): Commands {
   return {
-    ...rangeCommands(prefix),
-    rosterctl: rosterctl('export', ...(prefix === '' ? [] : ['--prefix', quoteForShell(prefix)]), '> keys.json'),
+    ...formatRangeCommands(prefix),
+    rosterctl: formatRosterctlCommand(
+      'export',
+      ...(prefix === '' ? [] : ['--prefix', quoteForShell(prefix)]),
+      '> keys.json',
+    ),
   };
 }
 
 /** `from` is the start revision; 0 starts at the current revision. */
-export function watchCommands(prefix: Bytes, from: number): Commands {
+export function formatWatchCommands(prefix: Bytes, from: number): Commands {
   const hasRevision = from > 0;
   return {
-    rosterctl: rosterctl('watch', '--prefix', ...(hasRevision ? ['--rev', String(from)] : []), formatArgs(prefix)),
-    curl: curl(prefix, `?watch&prefix${hasRevision ? `&rev=${from}` : ''}`, '-N'),
+    rosterctl: formatRosterctlCommand(
+      'watch',
+      '--prefix',
+      ...(hasRevision ? ['--rev', String(from)] : []),
+      formatArgs(prefix),
+    ),
+    curl: formatCurlCommand(prefix, `?watch&prefix${hasRevision ? `&rev=${from}` : ''}`, '-N'),
     TypeScript: `for await (const item of client.watch(${toTypeScriptLiteral(prefix)}, { prefix: true${
       hasRevision ? `, start_revision: ${from}` : ''
     } })) console.log(item);`,
@@ -89,11 +98,11 @@ export function watchCommands(prefix: Bytes, from: number): Commands {
 /**
  * The write is conditional on `modRevision`; 0 means that the key must not exist. `reason` is recorded in the history.
  */
-export function saveCommands(key: Bytes, value: Bytes, modRevision: number, reason = ''): Commands {
+export function formatSaveCommands(key: Bytes, value: Bytes, modRevision: number, reason = ''): Commands {
   const { flags, header, options } = formatReason(reason);
   return {
-    rosterctl: rosterctl(...flags, 'put', formatArgs(key, value)),
-    curl: curl(
+    rosterctl: formatRosterctlCommand(...flags, 'put', formatArgs(key, value)),
+    curl: formatCurlCommand(
       key,
       '',
       '-X PUT',
@@ -106,11 +115,11 @@ export function saveCommands(key: Bytes, value: Bytes, modRevision: number, reas
   };
 }
 
-export function deleteCommands(key: Bytes, modRevision: number, reason = ''): Commands {
+export function formatDeleteCommands(key: Bytes, modRevision: number, reason = ''): Commands {
   const { flags, header, options } = formatReason(reason);
   return {
-    rosterctl: rosterctl(...flags, 'del', formatArgs(key)),
-    curl: curl(key, '', '-X DELETE', `-H ${formatPrecondition(modRevision)}`, ...header),
+    rosterctl: formatRosterctlCommand(...flags, 'del', formatArgs(key)),
+    curl: formatCurlCommand(key, '', '-X DELETE', `-H ${formatPrecondition(modRevision)}`, ...header),
     TypeScript: `await client.delete(${toTypeScriptLiteral(key)}${options});`,
   };
 }
@@ -125,10 +134,10 @@ function formatReason(reason: string): { flags: string[]; header: string[]; opti
 }
 
 /** Commands that delete all keys under the prefix. */
-export function deleteRangeCommands(prefix: Bytes): Commands {
+export function formatDeleteRangeCommands(prefix: Bytes): Commands {
   return {
-    rosterctl: rosterctl('del', '--prefix', formatArgs(prefix)),
-    curl: curl(prefix, '?prefix', '-X DELETE'),
+    rosterctl: formatRosterctlCommand('del', '--prefix', formatArgs(prefix)),
+    curl: formatCurlCommand(prefix, '?prefix', '-X DELETE'),
     TypeScript: `await client.delete(${toTypeScriptLiteral(prefix)}, { prefix: true });`,
   };
 }

@@ -10,7 +10,7 @@ export const displayName = signal(nameSetting.read());
 setAuthorNameProvider(() => displayName.value ?? '');
 
 /** Maximum name length in characters, chosen to stay within the store's byte limit. */
-export const NAME_MAX = 40;
+export const NAME_LENGTH_MAX = 40;
 
 export function setDisplayName(name: string): void {
   displayName.value = name.trim();

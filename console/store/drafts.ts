@@ -6,7 +6,7 @@ import { signal } from '@preact/signals';
 import type { Bytes } from './bytes.ts';
 import type { Pair } from './keys.ts';
 import { session } from './session.ts';
-import { getLastUser, isLeaving } from './user.ts';
+import { getLastUser, isSwitchingUser } from './user.ts';
 
 export interface Draft {
   readonly text: string;
@@ -33,7 +33,7 @@ let timer: ReturnType<typeof setTimeout> | undefined;
 addEventListener('pagehide', persistDrafts);
 addEventListener('beforeunload', (event) => {
   persistDrafts();
-  if (failedKeys.size > 0 && !isLeaving()) event.preventDefault();
+  if (failedKeys.size > 0 && !isSwitchingUser()) event.preventDefault();
 });
 
 export function setDraft(key: Bytes, draft: Draft | undefined): void {
@@ -48,7 +48,7 @@ export function setDraft(key: Bytes, draft: Draft | undefined): void {
 
 function persistDrafts(): void {
   clearTimeout(timer);
-  if (isLeaving()) return;
+  if (isSwitchingUser()) return;
   for (const key of dirtyKeys) {
     const draft = drafts.value.get(key);
     failedKeys.delete(key);

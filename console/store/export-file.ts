@@ -2,7 +2,7 @@
  * Key-value export files. Writes the `rosterctl export` format (docs/rosterctl.md, "Export and import"). Reads that
  * format, a `/kv/PREFIX?prefix` response, or a plain object that maps keys to values.
  */
-import { type Bytes, CONTROL, fromText, toText } from './bytes.ts';
+import { type Bytes, CONTROL_CHARACTERS, fromText, toText } from './bytes.ts';
 import type { Pair } from './keys.ts';
 
 export interface Entry {
@@ -26,7 +26,7 @@ function encodeKey(key: Bytes): string {
 
 function encodeValue(value: Bytes): string {
   const text = toText(value);
-  if (text === undefined || CONTROL.test(text)) return toIndentedJson({ base64: btoa(value) });
+  if (text === undefined || CONTROL_CHARACTERS.test(text)) return toIndentedJson({ base64: btoa(value) });
   const end = text.indexOf('\n');
   return end < 0 || end === text.length - 1 ? JSON.stringify(text) : toIndentedJson({ lines: text.split('\n') });
 }

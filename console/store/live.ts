@@ -13,7 +13,7 @@ export const revision = signal(0);
 export const membersVersion = signal(0);
 
 /** While disconnected, the `Date.now()` time at which the page's data was last current. */
-export const lastCurrentAt = signal(Date.now());
+export const lastSyncedAt = signal(Date.now());
 
 export interface Change {
   readonly type: 'put' | 'delete';
@@ -53,7 +53,7 @@ const RESUMED_MS = 4000;
  * The server sends a message every five seconds. A connection that stays idle this long is dead, even if it was never
  * closed.
  */
-const SILENCE_MAX_MS = 15_000;
+const IDLE_TIMEOUT_MS = 15_000;
 
 /** Interval between progress requests while a watch is catching up. */
 const PROGRESS_POLL_MS = 30;
@@ -120,7 +120,7 @@ export function startLive(): void {
   });
   addEventListener('online', () => connect());
   setInterval(() => {
-    if (socket?.readyState === WebSocket.OPEN && Date.now() - lastMessageMs > SILENCE_MAX_MS) handleDisconnect(socket);
+    if (socket?.readyState === WebSocket.OPEN && Date.now() - lastMessageMs > IDLE_TIMEOUT_MS) handleDisconnect(socket);
   }, 1000);
   for (const action of ['keydown', 'pointerdown', 'wheel'])
     addEventListener(action, reportActivity, ACTIVITY_LISTENER_OPTIONS);
@@ -162,7 +162,7 @@ function handleDisconnect(ws: WebSocket): void {
   ws.close();
   clearTimeout(resumedTimer);
   if (state.value !== 'connecting') {
-    if (state.value !== 'reconnecting') lastCurrentAt.value = lastMessageMs;
+    if (state.value !== 'reconnecting') lastSyncedAt.value = lastMessageMs;
     state.value = 'reconnecting';
   }
   const delayMs = RETRY_MS[Math.min(failures++, RETRY_MS.length - 1)]!;

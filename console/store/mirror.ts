@@ -3,7 +3,7 @@ import { batch, signal, untracked } from '@preact/signals';
 import { type Bytes, prefixEnd } from './bytes.ts';
 import { type Pair, readAll } from './keys.ts';
 import { type Change, watch } from './live.ts';
-import { listReadable } from './permissions.ts';
+import { listReadablePrefixes } from './permissions.ts';
 import { StoreError } from './session.ts';
 
 const RETRY_MS = 4000;
@@ -14,7 +14,7 @@ const RETRY_MS = 4000;
  */
 const IDLE_FACTOR = 4;
 /** An update that takes less than this does not delay the next one. */
-const SLOW_MS = 20;
+const SLOW_UPDATE_MS = 20;
 
 let queue: (() => void)[] = [];
 let idleUntil = 0;
@@ -34,7 +34,7 @@ function flush(): void {
     for (const update of updates) update();
   });
   const end = performance.now();
-  if (end - start > SLOW_MS) idleUntil = end + IDLE_FACTOR * (end - start);
+  if (end - start > SLOW_UPDATE_MS) idleUntil = end + IDLE_FACTOR * (end - start);
 }
 
 export class Mirror {
@@ -42,7 +42,7 @@ export class Mirror {
   readonly state = signal<'reading' | 'ready' | 'failed'>('reading');
   readonly error = signal<unknown>(undefined);
   /** The readable prefixes, if they cover only part of the requested prefixes. */
-  readonly #parts = signal<readonly Bytes[] | undefined>(undefined);
+  readonly #readablePrefixes = signal<readonly Bytes[] | undefined>(undefined);
   /** Keys per request. */
   readonly #pageSize: number;
 
@@ -56,7 +56,7 @@ export class Mirror {
   }
 
   get isPartial(): boolean {
-    return this.#parts.value !== undefined;
+    return this.#readablePrefixes.value !== undefined;
   }
 
   /**
@@ -64,7 +64,7 @@ export class Mirror {
    * prefixes.
    */
   covers(prefix: Bytes): boolean {
-    return !this.isDenied && (this.#parts.value?.some((part) => prefix.startsWith(part)) ?? true);
+    return !this.isDenied && (this.#readablePrefixes.value?.some((part) => prefix.startsWith(part)) ?? true);
   }
 
   /**
@@ -72,9 +72,9 @@ export class Mirror {
    * readable.
    */
   watchReadable(prefixes: readonly Bytes[], onChanges?: (changes: readonly Change[]) => void): () => void {
-    const parts = untracked(() => prefixes.flatMap(listReadable));
+    const parts = untracked(() => prefixes.flatMap(listReadablePrefixes));
     const isPartial = parts.length > 0 && prefixes.some((prefix) => !parts.includes(prefix));
-    this.#parts.value = isPartial ? parts : undefined;
+    this.#readablePrefixes.value = isPartial ? parts : undefined;
     return this.watchPrefixes(isPartial ? parts : prefixes, onChanges);
   }
 

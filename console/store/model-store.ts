@@ -1,6 +1,6 @@
 /** Implements the model's `Store` interface on top of the console API. */
 import { nestWrites } from '../../model/nested-writes.ts';
-import type { Condition, ListOptions, Lookup, Store, Transaction, Write } from '../../model/store.ts';
+import type { Condition, ListOptions, LookupResult, Store, Transaction, Write } from '../../model/store.ts';
 import { t } from '../text/text.ts';
 import { type Bytes, prefixEnd, toDisplayText } from './bytes.ts';
 import { decodeKeyValue, type Pair, readAll, type WirePair } from './keys.ts';
@@ -25,7 +25,7 @@ export class ConsoleStore implements Store {
     this.#reason = reason;
   }
 
-  async get(keys: readonly Bytes[], revision = 0): Promise<Lookup> {
+  async get(keys: readonly Bytes[], revision = 0): Promise<LookupResult> {
     const success = keys.map((key) => ({ request_range: { key: btoa(key), revision: String(revision) } }));
     const { header, responses = [] } = await this.#explainDenial(rpc<WireTxn>('kv/txn', { success }), () =>
       describeUnreadable(keys.map((key) => ({ key }))),

@@ -16,7 +16,7 @@ export const overrideAuthors = signal<ReadonlyMap<string, Author>>(new Map());
 /** Keeps {@link overrideAuthors} current until the returned function is called. */
 export const watchOverrideAuthors = (): (() => void) => effect(() => void readAuthors(mirror.pairs.value));
 
-const revisions = new WeakMap<Pair, Promise<number | undefined>>();
+const revisionCache = new WeakMap<Pair, Promise<number | undefined>>();
 
 function findRevision(pair: Pair): Promise<number | undefined> {
   const readAt = (revision: number) =>
@@ -24,8 +24,8 @@ function findRevision(pair: Pair): Promise<number | undefined> {
       (found) => found.pair,
       () => undefined,
     );
-  const revision = revisions.get(pair) ?? findStateRevision(pair, readAt);
-  revisions.set(pair, revision);
+  const revision = revisionCache.get(pair) ?? findStateRevision(pair, readAt);
+  revisionCache.set(pair, revision);
   return revision;
 }
 

@@ -1,9 +1,9 @@
 /** Plans and applies changes to per-instance operator overrides. */
 import { InvalidRecord } from '../../model/invalid-record.ts';
-import { OVERRIDES_PREFIX, type Override, readOverride, writeOverride } from '../../model/services/override.ts';
+import { OVERRIDES_PREFIX, type Override, parseOverride, serializeOverride } from '../../model/services/override.ts';
 import { type Bytes, fromText } from './bytes.ts';
-import { type Commands, deleteCommands, saveCommands } from './commands.ts';
-import { mirror, readEffectiveOverride } from './overrides.ts';
+import { type Commands, formatDeleteCommands, formatSaveCommands } from './commands.ts';
+import { mirror, parseEffectiveOverride } from './overrides.ts';
 import { deleteKey, saveKey } from './save-key.ts';
 import { StoreError } from './session.ts';
 
@@ -19,18 +19,20 @@ export interface OverrideStep {
 export function planOverride(instance: string, change: Override): OverrideStep {
   const key = fromText(OVERRIDES_PREFIX + instance);
   const pair = mirror.pairs.value.get(key);
-  const text = writeOverride({ ...readEffectiveOverride(pair?.value), ...change });
+  const text = serializeOverride({ ...parseEffectiveOverride(pair?.value), ...change });
   return { key, value: text === undefined ? undefined : fromText(text), modRevision: pair?.modRevision ?? 0 };
 }
 
-export function stepCommands({ key, value, modRevision }: OverrideStep, reason = ''): Commands {
-  return value === undefined ? deleteCommands(key, modRevision, reason) : saveCommands(key, value, modRevision, reason);
+export function formatOverrideCommands({ key, value, modRevision }: OverrideStep, reason = ''): Commands {
+  return value === undefined
+    ? formatDeleteCommands(key, modRevision, reason)
+    : formatSaveCommands(key, value, modRevision, reason);
 }
 
 export async function applyOverrideStep({ key, value, modRevision }: OverrideStep, reason = ''): Promise<void> {
   // There is no override to delete.
   if (value === undefined && modRevision === 0) return;
-  const override = readOverride(value ?? '{}');
+  const override = parseOverride(value ?? '{}');
   if (override instanceof InvalidRecord) throw new StoreError(400, { error: override.reason });
   const { ok } = await (value === undefined
     ? deleteKey(key, modRevision, reason)

@@ -1,6 +1,6 @@
 /** Per-instance operator overrides. Agents watch these keys, so an override applies wherever the instance runs. */
 import { InvalidRecord } from '../../model/invalid-record.ts';
-import { OVERRIDES_PREFIX, type Override, readOverride } from '../../model/services/override.ts';
+import { OVERRIDES_PREFIX, type Override, parseOverride } from '../../model/services/override.ts';
 import { type Bytes, toLossyText } from './bytes.ts';
 import { Mirror } from './mirror.ts';
 import { withRefCount } from './ref-count.ts';
@@ -15,7 +15,7 @@ export const watchOverrides = withRefCount(() => mirror.watchReadable([OVERRIDES
 /**
  * Returns the override that an agent would apply for a stored value. It is empty if the value is missing or invalid.
  */
-export function readEffectiveOverride(value: Bytes | undefined): Override {
-  const override = readOverride(toLossyText(value ?? ''));
+export function parseEffectiveOverride(value: Bytes | undefined): Override {
+  const override = parseOverride(toLossyText(value ?? ''));
   return override instanceof InvalidRecord ? {} : override;
 }

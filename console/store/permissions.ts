@@ -24,23 +24,23 @@ function decodeKeyRange([first, last]: WireKeyRange): KeyRange {
 }
 
 /** The ranges that the user can read, in ascending order. They are neither adjacent nor overlapping. */
-export const readable = computed(() => (session.value?.reads ?? []).map(decodeKeyRange));
+export const readableRanges = computed(() => (session.value?.reads ?? []).map(decodeKeyRange));
 /** The ranges that the user can write from this console. */
-export const writable = computed(() => (mayChange() ? (session.value?.writes ?? []).map(decodeKeyRange) : []));
+export const writableRanges = computed(() => (mayChange() ? (session.value?.writes ?? []).map(decodeKeyRange) : []));
 
 const covers = (ranges: readonly KeyRange[], from: Bytes, to: Bytes | undefined): boolean =>
   ranges.some((range) => range.from <= from && (range.to === undefined || (to !== undefined && to <= range.to)));
 
 /** Whether the user can read all keys under `prefix`. */
-export const mayRead = (prefix: Bytes): boolean => covers(readable.value, prefix, getRangeEnd(prefix));
-export const mayReadKey = (key: Bytes): boolean => covers(readable.value, key, `${key}\0`);
+export const mayRead = (prefix: Bytes): boolean => covers(readableRanges.value, prefix, getRangeEnd(prefix));
+export const mayReadKey = (key: Bytes): boolean => covers(readableRanges.value, key, `${key}\0`);
 /** Returns the prefixes at or under `prefix` that the user can read. */
-export const listReadable = (prefix: Bytes): Bytes[] =>
+export const listReadablePrefixes = (prefix: Bytes): Bytes[] =>
   mayRead(prefix)
     ? [prefix]
-    : readable.value.flatMap((range) => (range.prefix?.startsWith(prefix) ? range.prefix : []));
+    : readableRanges.value.flatMap((range) => (range.prefix?.startsWith(prefix) ? range.prefix : []));
 /** Whether the user can write all keys under `prefix`. */
-export const mayWrite = (prefix: Bytes): boolean => covers(writable.value, prefix, getRangeEnd(prefix));
-export const mayWriteKey = (key: Bytes): boolean => covers(writable.value, key, `${key}\0`);
+export const mayWrite = (prefix: Bytes): boolean => covers(writableRanges.value, prefix, getRangeEnd(prefix));
+export const mayWriteKey = (key: Bytes): boolean => covers(writableRanges.value, key, `${key}\0`);
 /** Root access is required to manage users, members, snapshots, and compaction. */
 export const isRoot = (): boolean => session.value?.root === true;

@@ -23,6 +23,6 @@ export async function readRevisionAt(time: Date): Promise<number> {
   );
 }
 
-export async function readAt(key: Bytes, time: Date): Promise<{ pair: Pair | undefined }> {
+export async function readKeyAtTime(key: Bytes, time: Date): Promise<{ pair: Pair | undefined }> {
   return readKey(key, await readRevisionAt(time));
 }

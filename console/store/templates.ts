@@ -1,6 +1,11 @@
 /** The templates of all renderers, as reported by `roster confd --publish`. */
 import { computed } from '@preact/signals';
-import { decodeName, PUBLISHED_PREFIX, type PublishedTemplate, readPublished } from '../../model/renderer-report.ts';
+import {
+  decodeName,
+  PUBLISHED_PREFIX,
+  type PublishedTemplate,
+  parsePublishedTemplate,
+} from '../../model/renderer-report.ts';
 import { type Bytes, fromText, toText } from './bytes.ts';
 import type { Pair } from './keys.ts';
 import { Mirror } from './mirror.ts';
@@ -55,7 +60,7 @@ function parseTemplate(pair: Pair): Template {
   const { key, value, modRevision } = pair;
   const id = key.slice(ROOT.length);
   const [node = '', resource = ''] = id.split('/').map(decodeName);
-  const template = { id, key, node, resource, value, modRevision, report: readPublished(toText(value) ?? '') };
+  const template = { id, key, node, resource, value, modRevision, report: parsePublishedTemplate(toText(value) ?? '') };
   templateCache.set(pair, template);
   return template;
 }

@@ -8,10 +8,10 @@ import { loadSession, type Session, send, session, setSessionGuard } from './ses
 
 /** The user whose data this page can hold. Empty while authentication is disabled. */
 let pageOwner: string | undefined;
-const tabs = new BroadcastChannel('roster-login');
+const loginChannel = new BroadcastChannel('roster-login');
 
 /** When the session ended, from `Date.now()`. Undefined if it ended before the page loaded. */
-export const endedAt = signal<number | undefined>(undefined);
+export const sessionEndedAt = signal<number | undefined>(undefined);
 
 /** Empty if no user has logged in since the page loaded. */
 export const getLastUser = (): string => pageOwner ?? '';
@@ -25,10 +25,10 @@ export function trackUser(): void {
     }
     if (!next.auth) pageOwner ??= '';
     else if (next.user !== null) pageOwner = next.user;
-    else if (session.value?.user != null) endedAt.value = Date.now();
+    else if (session.value?.user != null) sessionEndedAt.value = Date.now();
     return true;
   });
-  tabs.onmessage = () => void loadSession();
+  loginChannel.onmessage = () => void loadSession();
   // The browser can restore the page from its back/forward cache.
   addEventListener('pageshow', ({ persisted }) => persisted && void loadSession());
 }
@@ -49,7 +49,7 @@ async function post(path: string, body: object): Promise<void> {
 }
 
 async function broadcastSessionChange(): Promise<void> {
-  tabs.postMessage('changed');
+  loginChannel.postMessage('changed');
   await loadSession();
 }
 
@@ -85,7 +85,7 @@ function isDifferentUser({ auth, user, expired }: Session): boolean {
 
 let isReloading = false;
 /** Whether the page is reloading for a different user, who must not see any of the previous user's data. */
-export const isLeaving = (): boolean => isReloading;
+export const isSwitchingUser = (): boolean => isReloading;
 
 function resetAndReload(): void {
   isReloading = true;

@@ -1,7 +1,7 @@
 /** Formats past timestamps in a human-friendly way: `07:16`, `yesterday 11:04`, `9 March 16:20`. */
 import { language } from './text.ts';
 
-const CLOCK = { hour: '2-digit', minute: '2-digit', hourCycle: 'h23' } as const;
+const TIME_FORMAT_OPTIONS = { hour: '2-digit', minute: '2-digit', hourCycle: 'h23' } as const;
 
 /** English uses day-first dates (`9 March`) to match the surrounding text. */
 const getLocale = () => (language.value === 'en' ? 'en-GB' : language.value);
@@ -23,11 +23,11 @@ function formatDay(date: Date, now: Date): string {
 /** Formats the day and the time of day. */
 export function formatDayAndTime(ms: number, now: Date = new Date()): string {
   const date = new Date(ms);
-  return `${formatDay(date, now)} ${date.toLocaleTimeString(getLocale(), CLOCK)}`.trim();
+  return `${formatDay(date, now)} ${date.toLocaleTimeString(getLocale(), TIME_FORMAT_OPTIONS)}`.trim();
 }
 
 /** Formats the time for today's timestamps, and the day otherwise. */
 export function formatDayOrTime(ms: number, now: Date = new Date()): string {
   const date = new Date(ms);
-  return formatDay(date, now) || date.toLocaleTimeString(getLocale(), CLOCK);
+  return formatDay(date, now) || date.toLocaleTimeString(getLocale(), TIME_FORMAT_OPTIONS);
 }

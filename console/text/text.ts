@@ -39,14 +39,14 @@ export function pluralize(n: number, one: string, many: string): string {
 }
 
 /** Formatters cached by language and options, because creating one is slower than rendering a row. */
-const formats = new Map<string, Intl.NumberFormat>();
+const numberFormatCache = new Map<string, Intl.NumberFormat>();
 
 export function formatNumber(value: number, options: Intl.NumberFormatOptions = {}): string {
   const name = `${language.value} ${options.maximumFractionDigits}`;
-  let format = formats.get(name);
+  let format = numberFormatCache.get(name);
   if (format === undefined) {
     format = new Intl.NumberFormat(language.value, options);
-    formats.set(name, format);
+    numberFormatCache.set(name, format);
   }
   return format.format(value);
 }

@@ -18,7 +18,7 @@ const { NONE, NOSPACE, CORRUPT } = AlarmType.values;
 export class Alarms {
   #backend: Backend;
   /** Keyed by row key, and therefore sorted by member and type. */
-  #raised = new Map<ByteString, StoredAlarm>();
+  #activeAlarms = new Map<ByteString, StoredAlarm>();
   #noSpace = false;
   #corrupt = false;
 
@@ -34,7 +34,7 @@ export class Alarms {
   restore(backend: Backend = this.#backend): void {
     const raised = new Map<ByteString, StoredAlarm>();
     backend.scan('alarm', '', undefined, (key, value) => {
-      const alarm = readAlarm(value);
+      const alarm = decodeAlarm(value);
       if (alarm === undefined || encodeRowKey(alarm) !== key) {
         throw otherError(GrpcStatus.DATA_LOSS, 'the store is damaged: corrupt alarm record');
       }
@@ -42,13 +42,13 @@ export class Alarms {
       return true;
     });
     this.#backend = backend;
-    this.#raised = raised;
+    this.#activeAlarms = raised;
     this.#updateFlags();
   }
 
   /** Returns the alarms of the given type (all alarms for NONE), sorted by member. */
   list(type: number = NONE): AlarmMember[] {
-    return [...this.#raised.values()]
+    return [...this.#activeAlarms.values()]
       .filter(({ alarm }) => type === NONE || alarm === type)
       .map(({ memberID, alarm }) => ({ memberID, alarm }));
   }
@@ -57,7 +57,7 @@ export class Alarms {
    * Looks up a member's alarm. `automatic` means that the member raised the alarm itself and can therefore clear it.
    */
   find(memberID: bigint, alarm: number): { readonly automatic: boolean } | undefined {
-    return this.#raised.get(encodeRowKey({ memberID, alarm }));
+    return this.#activeAlarms.get(encodeRowKey({ memberID, alarm }));
   }
 
   /**
@@ -75,14 +75,14 @@ export class Alarms {
   apply({ action, memberID, alarm, automatic }: AlarmChange, revision: number): AlarmResponse {
     const respond = (alarms: AlarmMember[]) => ({ header: createHeader(revision), alarms });
     if (action === ACTIVATE && alarm !== NONE) {
-      const existing = this.#raised.get(encodeRowKey({ memberID, alarm }));
+      const existing = this.#activeAlarms.get(encodeRowKey({ memberID, alarm }));
       if (existing === undefined) this.#put({ memberID, alarm, automatic });
       // A manually raised alarm stays active until it is cleared manually.
       else if (existing.automatic && !automatic) this.#put({ memberID, alarm, automatic: false });
       return respond([{ memberID, alarm }]);
     }
     if (action === DEACTIVATE) {
-      const existing = this.#raised.get(encodeRowKey({ memberID, alarm }));
+      const existing = this.#activeAlarms.get(encodeRowKey({ memberID, alarm }));
       if (existing === undefined || (automatic && !existing.automatic)) return respond([]);
       this.#delete(existing);
       return respond([{ memberID, alarm }]);
@@ -91,29 +91,29 @@ export class Alarms {
   }
 
   /** Drops the alarms that a removed member raised itself, since it can no longer clear them. */
-  forget(memberID: bigint): void {
-    for (const alarm of [...this.#raised.values()]) {
+  clearMemberAlarms(memberID: bigint): void {
+    for (const alarm of [...this.#activeAlarms.values()]) {
       if (alarm.memberID === memberID && alarm.automatic) this.#delete(alarm);
     }
   }
 
   #put(alarm: StoredAlarm): void {
     const key = encodeRowKey(alarm);
-    this.#raised.set(key, alarm);
-    this.#raised = new Map([...this.#raised].sort(([a], [b]) => (a < b ? -1 : 1)));
+    this.#activeAlarms.set(key, alarm);
+    this.#activeAlarms = new Map([...this.#activeAlarms].sort(([a], [b]) => (a < b ? -1 : 1)));
     this.#backend.put('alarm', key, encode(StoredAlarm, alarm));
     this.#updateFlags();
   }
 
   #delete(alarm: StoredAlarm): void {
     const key = encodeRowKey(alarm);
-    this.#raised.delete(key);
+    this.#activeAlarms.delete(key);
     this.#backend.delete('alarm', key);
     this.#updateFlags();
   }
 
   #updateFlags(): void {
-    const all = [...this.#raised.values()];
+    const all = [...this.#activeAlarms.values()];
     this.#noSpace = all.some(({ alarm }) => alarm === NOSPACE);
     this.#corrupt = all.some(({ alarm }) => alarm === CORRUPT);
   }
@@ -139,7 +139,7 @@ function encodeRowKey({ memberID, alarm }: AlarmMember): ByteString {
   return key + String.fromCharCode(alarm & 0xff);
 }
 
-function readAlarm(value: Uint8Array): StoredAlarm | undefined {
+function decodeAlarm(value: Uint8Array): StoredAlarm | undefined {
   try {
     return decode(StoredAlarm, value);
   } catch (error) {

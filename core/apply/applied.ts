@@ -9,10 +9,10 @@ import { ConfState } from '../raft/messages.ts';
 import { createDefaultMessage, decode, encode } from '../wire/binary.ts';
 import { message, string } from '../wire/schema.ts';
 
-const INDEX = 'consistent_index';
-const TERM = 'term';
-const CONF = 'confState';
-const TWO_32 = 2 ** 32;
+const INDEX_KEY = 'consistent_index';
+const TERM_KEY = 'term';
+const CONF_STATE_KEY = 'confState';
+const TWO_POW_32 = 2 ** 32;
 
 /**
  * Encoded after the ConfState. A member older than 0.2.0 ignores it and drops it when recording its own progress. This
@@ -20,7 +20,7 @@ const TWO_32 = 2 ** 32;
  */
 const Agreement = message('roster.Agreement', { release: string(15) });
 
-export interface Applied {
+export interface AppliedState {
   /** Index of the last applied entry; 0 if there is none. */
   index: number;
   /** Term of that entry. */
@@ -32,7 +32,7 @@ export interface Applied {
 }
 
 /** Returns the record for a state with no applied entries. */
-export function createEmptyApplied(): Applied {
+export function createEmptyAppliedState(): AppliedState {
   return { index: 0, term: 0, conf: createDefaultMessage(ConfState), release: '' };
 }
 
@@ -40,26 +40,26 @@ export function createEmptyApplied(): Applied {
  * Must be called immediately before the commit that persists the entries' effects, so that both become durable
  * atomically.
  */
-export function writeApplied(backend: Backend, { index, term, conf, release }: Applied): void {
-  backend.put('meta', INDEX, encodeUint64(index));
-  backend.put('meta', TERM, encodeUint64(term));
+export function writeAppliedState(backend: Backend, { index, term, conf, release }: AppliedState): void {
+  backend.put('meta', INDEX_KEY, encodeUint64(index));
+  backend.put('meta', TERM_KEY, encodeUint64(term));
   if (conf.voters.length === 0) return;
   const encoded = encode(ConfState, conf);
   const record = encode(Agreement, { release }, encoded.length);
   record.set(encoded);
-  backend.put('meta', CONF, record);
+  backend.put('meta', CONF_STATE_KEY, record);
 }
 
 /** Returns zeros and no voters for a fresh backend. Throws a DATA_LOSS RosterError if the record is corrupt. */
-export function readApplied(backend: Pick<BackendView, 'get'>): Applied {
-  return { index: readNumber(backend, INDEX), term: readNumber(backend, TERM), ...readAgreed(backend) };
+export function readAppliedState(backend: Pick<BackendView, 'get'>): AppliedState {
+  return { index: readNumber(backend, INDEX_KEY), term: readNumber(backend, TERM_KEY), ...readConfAndVersion(backend) };
 }
 
 function encodeUint64(value: number): Uint8Array {
   const bytes = new Uint8Array(8);
   const view = new DataView(bytes.buffer);
-  view.setUint32(0, Math.floor(value / TWO_32));
-  view.setUint32(4, value % TWO_32);
+  view.setUint32(0, Math.floor(value / TWO_POW_32));
+  view.setUint32(4, value % TWO_POW_32);
   return bytes;
 }
 
@@ -68,19 +68,19 @@ function readNumber(backend: Pick<BackendView, 'get'>, name: string): number {
   if (bytes === undefined) return 0;
   if (bytes.length === 8) {
     const view = new DataView(bytes.buffer, bytes.byteOffset, 8);
-    const value = view.getUint32(0) * TWO_32 + view.getUint32(4);
+    const value = view.getUint32(0) * TWO_POW_32 + view.getUint32(4);
     if (Number.isSafeInteger(value)) return value;
   }
   throw otherError(GrpcStatus.DATA_LOSS, `the store is damaged: corrupt record ${name}`);
 }
 
-function readAgreed(backend: Pick<BackendView, 'get'>): Pick<Applied, 'conf' | 'release'> {
-  const bytes = backend.get('meta', CONF);
+function readConfAndVersion(backend: Pick<BackendView, 'get'>): Pick<AppliedState, 'conf' | 'release'> {
+  const bytes = backend.get('meta', CONF_STATE_KEY);
   if (bytes === undefined) return { conf: createDefaultMessage(ConfState), release: '' };
   try {
     return { conf: decode(ConfState, bytes), release: decode(Agreement, bytes).release };
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
-    throw otherError(GrpcStatus.DATA_LOSS, `the store is damaged: corrupt record ${CONF}`, { cause: error });
+    throw otherError(GrpcStatus.DATA_LOSS, `the store is damaged: corrupt record ${CONF_STATE_KEY}`, { cause: error });
   }
 }

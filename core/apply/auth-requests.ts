@@ -1,7 +1,7 @@
 /** Applies user, role, and token log entries to the auth store. Each entry yields its RPC response. */
 import type { AuthStore, MaybeError } from '../auth/auth-store.ts';
 import { type RosterError, rosterError } from '../errors.ts';
-import type { Done, ResultOf } from '../machine/machine.ts';
+import type { EmptyResult, ResultOf } from '../machine/machine.ts';
 import type { InternalRequest, Login } from '../wire/stored.ts';
 import { createHeader } from './header.ts';
 
@@ -14,7 +14,7 @@ export function applyAuthRequest(
   request: InternalRequest,
   index: number,
   revision: number,
-): Done | RosterError | undefined {
+): EmptyResult | RosterError | undefined {
   const respond = (error: MaybeError) => error ?? { header: createHeader(revision) };
   if (request.auth_login !== undefined) return login(auth, request.auth_login, index, revision);
   if (request.auth_tokens_renew !== undefined) {

@@ -10,7 +10,7 @@ import { createHeader } from './header.ts';
  * `request` must have passed checkPut, and its lease must exist. Returns KeyNotFound without making a change if the
  * request keeps the value or lease of a key that does not exist.
  */
-export function putOp(writer: KvWriter, request: PutRequest): PutResponse | RosterError {
+export function applyPut(writer: KvWriter, request: PutRequest): PutResponse | RosterError {
   const { key, ignore_value, ignore_lease } = request;
   if (!ignore_value && !ignore_lease && !request.prev_kv) {
     const kv = writer.put(key, request.value, request.lease);
@@ -25,7 +25,7 @@ export function putOp(writer: KvWriter, request: PutRequest): PutResponse | Rost
 }
 
 /** `begin` is the store's revision before the transaction. */
-export function deleteRangeOp(writer: KvWriter, request: DeleteRangeRequest, begin: number): DeleteRangeResponse {
+export function applyDeleteRange(writer: KvWriter, request: DeleteRangeRequest, begin: number): DeleteRangeResponse {
   const { key, range_end: rangeEnd } = request;
   const prev_kvs = request.prev_kv ? readRange(writer, key, rangeEnd) : [];
   const deleted = writer.deleteRange(key, rangeEnd);

@@ -13,12 +13,12 @@ import { matchesRevisionFilters } from './range.ts';
  * Up to this limit, only the pairs that can appear in the response are kept. Above it, pruning the rest would take too
  * long for one step.
  */
-export const KEPT_LIMIT_MAX = 5000;
+export const PRUNING_LIMIT_MAX = 5000;
 /** Per-pair memory beyond the encoding: the end offset and the rank. */
 const PAIR_OVERHEAD_BYTES = 16;
 /** Memory overhead of a value that is kept for comparison. */
 const VALUE_OVERHEAD_BYTES = 200;
-const STAGE_BYTES = 64 * 1024;
+const STAGING_BUFFER_BYTES = 64 * 1024;
 
 /** The sort key of a pair: a number or the pair's value. */
 type Rank = number | Uint8Array;
@@ -43,7 +43,7 @@ interface PairRef {
   readonly rank: Rank;
 }
 
-export class CollectedPairs {
+export class SortedPairCollector {
   /** Memory used by the buffered pairs. */
   bytes = 0;
   readonly #request: RangeRequest;
@@ -53,16 +53,16 @@ export class CollectedPairs {
   #runs: Run[] = [];
   #runNumber = 0;
   #bufferedCount = 0;
-  #seen = 0;
+  #seenCount = 0;
   /** The rank that any additional pair must beat once the limit is reached. */
   #cutoffRank: Rank | undefined;
   // Pairs added since the last `endSlice`.
-  #stage = new Uint8Array(STAGE_BYTES);
-  #ends: number[] = [];
+  #stagingBuffer = new Uint8Array(STAGING_BUFFER_BYTES);
+  #endOffsets: number[] = [];
   #ranks: Rank[] = [];
 
-  #merge: Heap<Run> | undefined;
-  #emitted = 0;
+  #mergeHeap: Heap<Run> | undefined;
+  #emittedCount = 0;
 
   /** `request` must have passed checkRange. */
   constructor(request: RangeRequest) {
@@ -91,31 +91,31 @@ export class CollectedPairs {
     if (!matchesRevisionFilters(fields, this.#request)) return;
     const rank = this.#computeRank(fields, pair);
     if (this.#cutoffRank !== undefined && this.#compare(rank, this.#cutoffRank) >= 0) return;
-    const start = this.#ends.at(-1) ?? 0;
-    if (start + pair.length > this.#stage.length) this.#grow(start + pair.length);
+    const start = this.#endOffsets.at(-1) ?? 0;
+    if (start + pair.length > this.#stagingBuffer.length) this.#grow(start + pair.length);
     let end = start + pair.length;
     if (this.#request.keys_only) {
-      this.#stage.set(pair.subarray(0, fields.valueField), start);
-      this.#stage.set(pair.subarray(fields.valueEnd), start + fields.valueField);
+      this.#stagingBuffer.set(pair.subarray(0, fields.valueField), start);
+      this.#stagingBuffer.set(pair.subarray(fields.valueEnd), start + fields.valueField);
       end -= fields.valueEnd - fields.valueField;
-    } else this.#stage.set(pair, start);
-    this.#ends.push(end);
+    } else this.#stagingBuffer.set(pair, start);
+    this.#endOffsets.push(end);
     this.#ranks.push(rank);
   }
 
   /** Call after each slice of the range. A slice should contain no more than about a thousand pairs. */
   endSlice(): void {
-    const [stage, ends, ranks] = [this.#stage, this.#ends, this.#ranks];
+    const [stage, ends, ranks] = [this.#stagingBuffer, this.#endOffsets, this.#ranks];
     if (ends.length === 0) return;
     const order = ranks.map((_, i) => i).sort((i, j) => this.#compare(ranks[i]!, ranks[j]!) || i - j);
     // Keep one pair beyond the limit to detect whether there are more.
     if (order.length > this.#limit + 1) order.length = this.#limit + 1;
     const refs = order.map((i) => ({ bytes: stage, from: ends[i - 1] ?? 0, to: ends[i]!, rank: ranks[i]! }));
     this.#addRun(refs);
-    this.#ends = [];
+    this.#endOffsets = [];
     this.#ranks = [];
-    if (this.#stage.length > STAGE_BYTES) this.#stage = new Uint8Array(STAGE_BYTES);
-    if (this.#limit <= KEPT_LIMIT_MAX && this.#bufferedCount > 2 * (this.#limit + 1)) this.#prune();
+    if (this.#stagingBuffer.length > STAGING_BUFFER_BYTES) this.#stagingBuffer = new Uint8Array(STAGING_BUFFER_BYTES);
+    if (this.#limit <= PRUNING_LIMIT_MAX && this.#bufferedCount > 2 * (this.#limit + 1)) this.#prune();
   }
 
   /**
@@ -155,14 +155,14 @@ export class CollectedPairs {
       case SortTarget.values.VALUE:
         return pair.slice(valueStart, valueEnd);
       default:
-        return this.#seen++;
+        return this.#seenCount++;
     }
   }
 
   #grow(bytesMin: number): void {
     const larger = new Uint8Array(2 * bytesMin);
-    larger.set(this.#stage);
-    this.#stage = larger;
+    larger.set(this.#stagingBuffer);
+    this.#stagingBuffer = larger;
   }
 
   /** Copies sorted pairs into a new run. */
@@ -187,8 +187,8 @@ export class CollectedPairs {
   #prune(): void {
     const best: PairRef[] = [];
     this.#step(this.#limit + 1, (ref) => best.push(ref) > 0, this.#limit + 1);
-    this.#merge = undefined;
-    this.#emitted = 0;
+    this.#mergeHeap = undefined;
+    this.#emittedCount = 0;
     this.#runs = [];
     this.#bufferedCount = 0;
     this.bytes = 0;
@@ -201,8 +201,8 @@ export class CollectedPairs {
       run.at = 0;
       run.heapIndex = NOT_IN_HEAP;
     }
-    this.#merge = undefined;
-    this.#emitted = 0;
+    this.#mergeHeap = undefined;
+    this.#emittedCount = 0;
   }
 
   /**
@@ -210,19 +210,19 @@ export class CollectedPairs {
    * been emitted.
    */
   #step(maxPairs: number, visit: (place: PairRef) => boolean, size = this.size): boolean {
-    this.#merge ??= this.#createMergeHeap();
-    const merge = this.#merge;
+    this.#mergeHeap ??= this.#createMergeHeap();
+    const merge = this.#mergeHeap;
     let shouldContinue = true;
-    for (let i = 0; i < maxPairs && shouldContinue && this.#emitted < size; i++) {
+    for (let i = 0; i < maxPairs && shouldContinue && this.#emittedCount < size; i++) {
       const run = merge.peek()!;
       const { bytes, ends, ranks, at } = run;
-      this.#emitted++;
+      this.#emittedCount++;
       shouldContinue = visit({ bytes, from: ends[at - 1] ?? 0, to: ends[at]!, rank: ranks[at]! });
       run.at++;
       if (run.at === ends.length) merge.remove(run);
       else merge.update(run);
     }
-    return this.#emitted === size;
+    return this.#emittedCount === size;
   }
 
   #createMergeHeap(): Heap<Run> {

@@ -17,17 +17,17 @@ export const AWAITED_REMOVALS_PER_COMMIT = 20_000;
 /** Removals per write, so that compaction keeps up with a high write rate. */
 const REMOVALS_PER_WRITE = 2;
 
-type Done = (error?: Error) => void;
+type DoneCallback = (error?: Error) => void;
 
 export interface CompactionPacerOptions {
   /** The current state. */
   readonly state: () => Pick<State, 'backend' | 'store'>;
   /** Commits the backend. */
-  readonly commit: (done: Done) => void;
+  readonly commit: (done: DoneCallback) => void;
   /** Called when {@link CompactionPacer.work} has more work to do. */
   readonly onWork: () => void;
   /** Called when a compaction starts removing revisions and when it finishes. */
-  readonly onUnderWay: (underWay: boolean) => void;
+  readonly onInProgressChange: (underWay: boolean) => void;
 }
 
 export class CompactionPacer {
@@ -35,8 +35,8 @@ export class CompactionPacer {
   #inProgress = false;
   /** Number of removals waiting for the next commit. */
   #pendingRemovals = 0;
-  #holds = 0;
-  #waiters: Done[] = [];
+  #holdCount = 0;
+  #waiters: DoneCallback[] = [];
 
   constructor(options: CompactionPacerOptions) {
     this.#options = options;
@@ -49,7 +49,7 @@ export class CompactionPacer {
 
   /** Whether {@link work} has anything to do now. */
   get hasWork(): boolean {
-    return this.#inProgress && this.#holds === 0 && !this.#isAtLimit;
+    return this.#inProgress && this.#holdCount === 0 && !this.#isAtLimit;
   }
 
   /** See {@link Machine.pendingRemovals}. */
@@ -59,7 +59,7 @@ export class CompactionPacer {
 
   /** See {@link Machine.commitWish}. */
   get commitWish(): CommitUrgency {
-    if (!this.#inProgress || this.#holds > 0 || !this.#isAtLimit) return 'none';
+    if (!this.#inProgress || this.#holdCount > 0 || !this.#isAtLimit) return 'none';
     return this.#waiters.length > 0 ? 'now' : 'due';
   }
 
@@ -67,7 +67,7 @@ export class CompactionPacer {
   begin(): void {
     const idle = !this.#inProgress;
     this.#inProgress = true;
-    this.#options.onUnderWay(true);
+    this.#options.onInProgressChange(true);
     if (idle) this.#options.onWork();
   }
 
@@ -88,15 +88,15 @@ export class CompactionPacer {
 
   /** Pauses removal until the returned function is called. Call that function only once. */
   hold(): () => void {
-    this.#holds++;
+    this.#holdCount++;
     return () => {
-      this.#holds--;
-      if (this.#holds === 0 && this.#inProgress) this.#options.onWork();
+      this.#holdCount--;
+      if (this.#holdCount === 0 && this.#inProgress) this.#options.onWork();
     };
   }
 
   /** Speeds up the compaction and calls `done` once all of its removals are durable. */
-  whenDone(done: Done): void {
+  whenDone(done: DoneCallback): void {
     if (this.#inProgress) {
       this.#waiters.push(done);
       this.#options.onWork();
@@ -111,7 +111,7 @@ export class CompactionPacer {
     this.#pendingRemovals += backend.pendingWrites - before;
     if (!done) return;
     this.#inProgress = false;
-    this.#options.onUnderWay(false);
+    this.#options.onInProgressChange(false);
     const waiters = this.#waiters;
     if (waiters.length === 0) return;
     this.#waiters = [];

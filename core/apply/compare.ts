@@ -15,7 +15,13 @@ export function evaluateCompares(reader: KvReader, compares: readonly Compare[])
 /** The key-value fields that a compare can target. All are zero for a missing key. */
 type CompareFields = Pick<KeyValue, 'version' | 'create_revision' | 'mod_revision' | 'value' | 'lease'>;
 
-const MISSING: CompareFields = { version: 0, create_revision: 0, mod_revision: 0, value: EMPTY_BYTES, lease: 0n };
+const MISSING_KEY_FIELDS: CompareFields = {
+  version: 0,
+  create_revision: 0,
+  mod_revision: 0,
+  value: EMPTY_BYTES,
+  lease: 0n,
+};
 
 function evaluateCompare(reader: KvReader, compare: Compare): boolean {
   const { target } = compare;
@@ -29,7 +35,7 @@ function evaluateCompare(reader: KvReader, compare: Compare): boolean {
   if (typeof result === 'string') return false;
   // A missing value would look like an empty one, so comparing the value of a missing key always fails.
   if (result.kvs.length === 0)
-    return target !== VALUE && satisfiesOperator(compare.result, compareToOperand(compare, MISSING));
+    return target !== VALUE && satisfiesOperator(compare.result, compareToOperand(compare, MISSING_KEY_FIELDS));
   for (const kv of result.kvs) if (!satisfiesOperator(compare.result, compareToOperand(compare, kv))) return false;
   return true;
 }

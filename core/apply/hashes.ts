@@ -17,7 +17,7 @@ export interface HashedState {
   readonly store: MvccStore;
 }
 
-type Job =
+type HashJob =
   | {
       readonly kind: 'keys';
       readonly revision: number;
@@ -26,10 +26,10 @@ type Job =
     }
   | { readonly kind: 'backend'; readonly done: (result: number) => void };
 
-export class Hashes {
-  readonly #jobs: Job[] = [];
+export class HashQueue {
+  readonly #jobs: HashJob[] = [];
   #keys: KvHash | undefined;
-  #backend: BackendHash | undefined;
+  #backendHash: BackendHash | undefined;
 
   get hasWork(): boolean {
     return this.#jobs.length > 0;
@@ -39,7 +39,7 @@ export class Hashes {
     return this.#jobs.length >= HASHES_PENDING_MAX;
   }
 
-  add(job: Job): void {
+  add(job: HashJob): void {
     this.#jobs.push(job);
   }
 
@@ -52,12 +52,12 @@ export class Hashes {
 
   /** Called when a snapshot replaces the state. */
   restart(): void {
-    this.#backend?.close();
+    this.#backendHash?.close();
     this.#keys = undefined;
-    this.#backend = undefined;
+    this.#backendHash = undefined;
   }
 
-  #hashKeys({ revision, rule, done }: Job & { kind: 'keys' }, store: MvccStore): void {
+  #hashKeys({ revision, rule, done }: HashJob & { kind: 'keys' }, store: MvccStore): void {
     const hash = this.#keys ?? store.hash(revision, rule);
     const result = typeof hash === 'string' ? hash : hash.step();
     this.#keys = typeof hash === 'string' ? undefined : hash;
@@ -67,12 +67,12 @@ export class Hashes {
     done(typeof result === 'string' ? rosterError(result) : result);
   }
 
-  #hashBackend({ done }: Job & { kind: 'backend' }, backend: Backend): void {
-    this.#backend ??= new BackendHash(backend.view());
-    const hash = this.#backend.step();
+  #hashBackend({ done }: HashJob & { kind: 'backend' }, backend: Backend): void {
+    this.#backendHash ??= new BackendHash(backend.view());
+    const hash = this.#backendHash.step();
     if (hash === undefined) return;
-    this.#backend.close();
-    this.#backend = undefined;
+    this.#backendHash.close();
+    this.#backendHash = undefined;
     this.#jobs.shift();
     done(hash);
   }

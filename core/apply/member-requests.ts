@@ -1,7 +1,7 @@
 /** Applies membership log entries. Each entry yields its RPC response, without a revision. */
 
 import { type RosterError, rosterError } from '../errors.ts';
-import type { Done } from '../machine/machine.ts';
+import type { EmptyResult } from '../machine/machine.ts';
 import type { Membership } from '../membership/membership.ts';
 import { assert } from '../util/assert.ts';
 import type {
@@ -40,17 +40,17 @@ export function applyMemberUpdate(
 }
 
 /** Returns MemberNotFound for a removed member, which is how that member learns of its removal. */
-export function applyMemberAttributes(membership: Membership, attributes: MemberAttributes): Done | RosterError {
+export function applyMemberAttributes(membership: Membership, attributes: MemberAttributes): EmptyResult | RosterError {
   return membership.setAttributes(attributes) ? { header: createHeader(0) } : rosterError('MemberNotFound');
 }
 
 /** Begins or cancels a downgrade. */
-export function applyDowngrade(membership: Membership, { version }: DowngradeTarget): Done {
+export function applyDowngrade(membership: Membership, { version }: DowngradeTarget): EmptyResult {
   membership.setDowngradeTarget(version);
   return { header: createHeader(0) };
 }
 
-export function applyClusterVersion(membership: Membership, { version }: ClusterVersion): Done {
+export function applyClusterVersion(membership: Membership, { version }: ClusterVersion): EmptyResult {
   membership.setClusterVersion(version);
   return { header: createHeader(0) };
 }

@@ -24,13 +24,13 @@ export class PairFields {
     const reader = new Reader(pair, 0, pair.length);
     while (reader.at < pair.length) {
       const start = reader.at;
-      const tag = reader.tag();
-      if (tag === TAGS.created) this.create_revision = reader.signedInteger();
-      else if (tag === TAGS.modified) this.mod_revision = reader.signedInteger();
-      else if (tag === TAGS.version) this.version = reader.signedInteger();
+      const tag = reader.readTag();
+      if (tag === TAGS.created) this.create_revision = reader.readSignedInteger();
+      else if (tag === TAGS.modified) this.mod_revision = reader.readSignedInteger();
+      else if (tag === TAGS.version) this.version = reader.readSignedInteger();
       else if (tag === TAGS.value) {
         this.valueField = start;
-        this.valueEnd = reader.block();
+        this.valueEnd = reader.readDelimitedEnd();
         this.valueStart = reader.at;
         reader.at = this.valueEnd;
       } else reader.skip(tag & 7);

@@ -30,12 +30,12 @@ export class RangeReader {
   readonly #countOnly: boolean;
   /** The key to resume from, or undefined at the end of the range. */
   #from: ByteString | undefined;
-  #returned = 0;
-  #seen = 0;
+  #returnedCount = 0;
+  #seenCount = 0;
   /** The key at which measuring resumes. Measuring scans the same keys before they are read. */
   #measureFrom: ByteString | undefined;
-  #measured = 0;
-  #measuredSeen = 0;
+  #measuredCount = 0;
+  #measureSeenCount = 0;
   /** Total size of the keys that {@link measure} has counted. */
   measuredKeyBytes = 0;
   /** Known up front, except when reading at an old revision. */
@@ -64,12 +64,12 @@ export class RangeReader {
 
   /** The number of keys in the whole range. Valid only when {@link done}, or after {@link measure}. */
   get count(): number {
-    return this.#count ?? this.#seen;
+    return this.#count ?? this.#seenCount;
   }
 
   /** Whether the limit truncated the result. Valid only when {@link done}. */
   get more(): boolean {
-    return !this.#countOnly && this.count > this.#returned;
+    return !this.#countOnly && this.count > this.#returnedCount;
   }
 
   /** Whether all requested keys have been read and counted. */
@@ -78,7 +78,7 @@ export class RangeReader {
   }
 
   get #wantsPairs(): boolean {
-    return !this.#countOnly && this.#returned < this.#limit;
+    return !this.#countOnly && this.#returnedCount < this.#limit;
   }
 
   /**
@@ -91,26 +91,26 @@ export class RangeReader {
     if (replaced !== undefined) return replaced;
     const from = this.#measureFrom;
     if (from === undefined) return true;
-    const pairs = this.#countOnly ? 0 : this.#limit - this.#measured;
+    const pairs = this.#countOnly ? 0 : this.#limit - this.#measuredCount;
     const slice = this.held.store.measure(from, this.#to, this.held.revision, {
       pairs,
       bytes: 0,
       looks: STEP_SCAN_KEYS_MAX,
     });
     for (const bytes of slice.sizes) onSize(bytes);
-    this.#measured += slice.sizes.length;
+    this.#measuredCount += slice.sizes.length;
     this.measuredKeyBytes += slice.keyBytes;
-    this.#measuredSeen += slice.seen;
+    this.#measureSeenCount += slice.seenCount;
     this.#measureFrom = slice.next;
-    const enough = this.#count !== undefined && this.#measured === this.#limit;
+    const enough = this.#count !== undefined && this.#measuredCount === this.#limit;
     if (slice.next !== undefined && !enough) return false;
-    this.#count ??= this.#measuredSeen;
+    this.#count ??= this.#measureSeenCount;
     return true;
   }
 
   /** Whether the limit will truncate the result. Valid only after {@link measure}. */
   get willTruncate(): boolean {
-    return !this.#countOnly && this.count > this.#measured;
+    return !this.#countOnly && this.count > this.#measuredCount;
   }
 
   /** Returns the next pairs, possibly none. Fails if a snapshot has replaced the state being read. */
@@ -119,7 +119,7 @@ export class RangeReader {
     const error = this.#step(limits, (store, ...args) => {
       const slice = store.slice(...args);
       for (const kv of slice.kvs) kvs.push(kv);
-      return { emitted: slice.kvs.length, seen: slice.seen, next: slice.next };
+      return { emittedCount: slice.kvs.length, seenCount: slice.seenCount, next: slice.next };
     });
     return error ?? kvs;
   }
@@ -136,12 +136,16 @@ export class RangeReader {
     const { held } = this;
     const replaced = held.checkReplaced();
     if (replaced !== undefined || this.done) return replaced;
-    const pairs = this.#wantsPairs ? Math.min(limits.pairs, this.#limit - this.#returned) : 0;
+    const pairs = this.#wantsPairs ? Math.min(limits.pairs, this.#limit - this.#returnedCount) : 0;
     const sliceLimits = { pairs, bytes: limits.bytes, looks: STEP_SCAN_KEYS_MAX };
-    const { emitted: given, seen, next } = read(held.store, this.#from!, this.#to, held.revision, sliceLimits);
+    const {
+      emittedCount: given,
+      seenCount: seen,
+      next,
+    } = read(held.store, this.#from!, this.#to, held.revision, sliceLimits);
     this.#from = next;
-    this.#seen += seen;
-    this.#returned += given;
+    this.#seenCount += seen;
+    this.#returnedCount += given;
     return undefined;
   }
 }

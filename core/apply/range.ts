@@ -94,11 +94,11 @@ export function matchesRevisionFilters(
 /** `kvs` must be in key order, which breaks ties. The default sort order is ascending. */
 function sortPairs(kvs: KeyValue[], { sort_order: order, sort_target: target }: RangeRequest): KeyValue[] {
   if (target === KEY) return order === DESCEND ? kvs.toReversed() : kvs;
-  const compare = COMPARE[target]!;
+  const compare = SORT_COMPARATORS[target]!;
   return kvs.toSorted(order === DESCEND ? (a, b) => compare(b, a) : compare);
 }
 
-const COMPARE: Readonly<Record<number, (a: KeyValue, b: KeyValue) => number>> = {
+const SORT_COMPARATORS: Readonly<Record<number, (a: KeyValue, b: KeyValue) => number>> = {
   [VERSION]: (a, b) => a.version - b.version,
   [CREATE]: (a, b) => a.create_revision - b.create_revision,
   [MOD]: (a, b) => a.mod_revision - b.mod_revision,

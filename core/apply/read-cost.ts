@@ -11,22 +11,25 @@ import { computeReadLimit } from './range.ts';
 /** Memory overhead of a key-value object, excluding its bytes. */
 const PAIR_OBJECT_BYTES = 600;
 /** Up to this many keys, each pair's size is looked up. Above it, the store's mean pair size is used. */
-const MEASURED_MAX = 1000;
+const MEASURED_KEYS_MAX = 1000;
 /** Single-key reads are not measured in transactions with at most this many operations. Most transactions are small. */
 const SMALL_TXN_OPS_MAX = 8;
 
-type Sizes = Pick<KvStore, 'revision' | 'bytes' | 'keyCount' | 'measure' | 'knownCount'>;
+type StoreSizeSource = Pick<KvStore, 'revision' | 'bytes' | 'keyCount' | 'measure' | 'knownCount'>;
 
 /** Uses the more expensive branch, including nested transactions. */
-export function estimateTxnReadBytes(store: Sizes, { success, failure }: TxnRequest): number {
+export function estimateTxnReadBytes(store: StoreSizeSource, { success, failure }: TxnRequest): number {
   return Math.max(estimateBranchBytes(store, success), estimateBranchBytes(store, failure));
 }
 
-export function estimateDeleteReadBytes(store: Sizes, { key, range_end, prev_kv }: DeleteRangeRequest): number {
+export function estimateDeleteReadBytes(
+  store: StoreSizeSource,
+  { key, range_end, prev_kv }: DeleteRangeRequest,
+): number {
   return prev_kv ? estimateSpanBytes(store, key, range_end, 0) : 0;
 }
 
-function estimateBranchBytes(store: Sizes, ops: readonly RequestOp[]): number {
+function estimateBranchBytes(store: StoreSizeSource, ops: readonly RequestOp[]): number {
   let bytes = 0;
   for (const { request_range: range, request_txn: txn, request_delete_range: deletion } of ops) {
     if (range?.range_end === '' && ops.length <= SMALL_TXN_OPS_MAX) continue;
@@ -37,18 +40,18 @@ function estimateBranchBytes(store: Sizes, ops: readonly RequestOp[]): number {
   return bytes;
 }
 
-function estimateRangeBytes(store: Sizes, request: RangeRequest): number {
+function estimateRangeBytes(store: StoreSizeSource, request: RangeRequest): number {
   return request.count_only ? 0 : estimateSpanBytes(store, request.key, request.range_end, computeReadLimit(request));
 }
 
 /** A `limit` of 0 means no limit. */
-function estimateSpanBytes(store: Sizes, key: string, end: string, limit: number): number {
+function estimateSpanBytes(store: StoreSizeSource, key: string, end: string, limit: number): number {
   const to = toExclusiveEnd(key, end);
   if (to !== undefined && to <= key) return 0;
   const { revision } = store;
   const count = end === '' ? 1 : (store.knownCount(key, to, revision) ?? store.keyCount);
   const pairs = limit > 0 ? Math.min(count, limit) : count;
-  if (pairs > MEASURED_MAX) return pairs * (PAIR_OBJECT_BYTES + store.bytes.live / Math.max(1, store.keyCount));
+  if (pairs > MEASURED_KEYS_MAX) return pairs * (PAIR_OBJECT_BYTES + store.bytes.live / Math.max(1, store.keyCount));
   const { sizes } = store.measure(key, to, revision, { pairs, bytes: 0, looks: pairs });
   return sizes.reduce((sum, size) => sum + size + PAIR_OBJECT_BYTES, 0);
 }

@@ -10,7 +10,7 @@ import type { ByteString } from '../util/bytes.ts';
 import { decode, encode } from '../wire/binary.ts';
 
 /** The mark's key in the `meta` bucket. */
-export const SNAPSHOT_MARK: ByteString = 'snapshotPending';
+export const SNAPSHOT_MARK_KEY: ByteString = 'snapshotPending';
 
 /** The last entry included in the snapshot. */
 export interface SnapshotMark {
@@ -19,22 +19,24 @@ export interface SnapshotMark {
 }
 
 export function writeSnapshotMark(backend: Backend, { index, term }: SnapshotMark): void {
-  backend.put('meta', SNAPSHOT_MARK, encode(Snapshot, { index, term }));
+  backend.put('meta', SNAPSHOT_MARK_KEY, encode(Snapshot, { index, term }));
 }
 
 export function clearSnapshotMark(backend: Backend): void {
-  backend.delete('meta', SNAPSHOT_MARK);
+  backend.delete('meta', SNAPSHOT_MARK_KEY);
 }
 
 /** Throws a DATA_LOSS RosterError if the mark is corrupt. */
 export function readSnapshotMark(backend: Pick<BackendView, 'get'>): SnapshotMark | undefined {
-  const bytes = backend.get('meta', SNAPSHOT_MARK);
+  const bytes = backend.get('meta', SNAPSHOT_MARK_KEY);
   if (bytes === undefined) return undefined;
   try {
     const { index, term } = decode(Snapshot, bytes);
     return { index, term };
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
-    throw otherError(GrpcStatus.DATA_LOSS, `the store is damaged: corrupt record ${SNAPSHOT_MARK}`, { cause: error });
+    throw otherError(GrpcStatus.DATA_LOSS, `the store is damaged: corrupt record ${SNAPSHOT_MARK_KEY}`, {
+      cause: error,
+    });
   }
 }

@@ -37,7 +37,7 @@ export class Snapshots {
   #backend: Backend;
   /** Number of open readers of each backend. */
   readonly #readers = new Map<Backend, number>();
-  #received: StagedWriter | undefined;
+  #receivedWriter: StagedWriter | undefined;
   #installing = false;
   #installation: Installation | undefined;
 
@@ -56,21 +56,21 @@ export class Snapshots {
 
   /** See {@link Machine.receive}. */
   receive(): StateWriter {
-    assert(this.#received === undefined && !this.#installing, 'only one state can be received at a time');
+    assert(this.#receivedWriter === undefined && !this.#installing, 'only one state can be received at a time');
     const backend = catchRosterError(() => this.#staging.begin());
     if (backend instanceof RosterError) return new FailedWriter(backend);
-    this.#received = new StagedWriter(backend, this.#options.commitBytes, () => {
-      this.#received = undefined;
+    this.#receivedWriter = new StagedWriter(backend, this.#options.commitBytes, () => {
+      this.#receivedWriter = undefined;
       this.#staging.discard(backend);
     });
-    return this.#received;
+    return this.#receivedWriter;
   }
 
   /** See {@link Machine.install}. */
   install(writer: StateWriter, point: StatePoint, done: (error?: Error) => void): void {
-    const received = this.#received;
+    const received = this.#receivedWriter;
     assert(received !== undefined && received === writer, 'only a received state can be installed');
-    this.#received = undefined;
+    this.#receivedWriter = undefined;
     this.#installing = true;
     const { backend } = received;
     received.finish(point, (error) => {
@@ -99,7 +99,7 @@ export class Snapshots {
     this.#installation = undefined;
     this.#staging.adopt(state.backend, (error) => {
       this.#installing = false;
-      if (error === undefined) this.#replace(state, restored);
+      if (error === undefined) this.#replaceState(state, restored);
       done(error);
     });
   }
@@ -128,7 +128,7 @@ export class Snapshots {
     done(error);
   }
 
-  #replace(state: State, restored: RestoredState): void {
+  #replaceState(state: State, restored: RestoredState): void {
     const old = this.#backend;
     this.#backend = state.backend;
     this.#options.onInstalled(state, restored);

@@ -6,14 +6,14 @@
 
 import { AuthStore } from '../auth/auth-store.ts';
 import { authorizeEntry } from '../auth/authorization.ts';
-import { LEGACY_TOKEN_LIMITS, TOKEN_LIMITS, TOKEN_LIMITS_SINCE } from '../auth/login-tokens.ts';
+import { LEGACY_TOKEN_LIMITS, TOKEN_LIMITS, TOKEN_LIMITS_MIN_VERSION } from '../auth/login-tokens.ts';
 import { RosterError, rosterError } from '../errors.ts';
 import type { Lessor } from '../lease/lessor.ts';
 import type {
   ApplyResult,
   ClusterView,
   CommitUrgency,
-  Done,
+  EmptyResult,
   Machine,
   StatePoint,
   StateWriter,
@@ -63,13 +63,13 @@ import {
   type V2Request,
 } from '../wire/stored.ts';
 import { Alarms } from './alarms.ts';
-import { type Applied, createEmptyApplied, writeApplied } from './applied.ts';
+import { type AppliedState, createEmptyAppliedState, writeAppliedState } from './applied.ts';
 import { applyAuthRequest } from './auth-requests.ts';
 import { resolveAuthor } from './author.ts';
-import { deleteRangeOp, putOp } from './changes.ts';
+import { applyDeleteRange, applyPut } from './changes.ts';
 import { ChildrenReader, type ChildrenRequest } from './children-reader.ts';
 import { CompactionPacer } from './compaction-pacer.ts';
-import { Hashes } from './hashes.ts';
+import { HashQueue } from './hashes.ts';
 import { createHeader } from './header.ts';
 import {
   applyClusterVersion,
@@ -100,7 +100,7 @@ export interface StateMachineOptions {
 }
 
 /** The first version that records the authors of changes. */
-const AUTHORS_SINCE = '0.2.0';
+const AUTHORS_MIN_VERSION = '0.2.0';
 
 /** Indicates that the state written by {@link StateMachine.bootstrap} has not been recorded yet. */
 const NEVER_RECORDED = -1;
@@ -128,22 +128,22 @@ export class StateMachine implements Machine {
   readonly #leaseExtensionMs: number;
   readonly #membershipLimits: MembershipLimits;
   readonly #snapshots: Snapshots;
-  readonly #hashes = new Hashes();
+  readonly #hashes = new HashQueue();
   readonly #compaction = new CompactionPacer({
     state: () => this.#state,
     commit: (done) => this.commit(done),
     onWork: () => this.onWork?.(),
-    onUnderWay: (underWay) => this.onCompaction?.(underWay),
+    onInProgressChange: (underWay) => this.onCompaction?.(underWay),
   });
   #state: State;
-  #applied: Applied = createEmptyApplied();
+  #applied: AppliedState = createEmptyAppliedState();
   /** See {@link Machine.keepsAuthors}. */
   keepsAuthors = false;
   #snapshotMark: SnapshotMark | undefined;
   /** The index recorded by the last commit. */
   #recordedIndex = 0;
   /** Background tasks. {@link work} runs them round-robin so that no task starves the others. */
-  readonly #background: readonly { hasWork(): boolean; work(): void }[];
+  readonly #backgroundTasks: readonly { hasWork(): boolean; work(): void }[];
   #taskIndex = 0;
   readonly #source: StoreSource = { store: () => this.store, hold: () => this.#compaction.hold() };
 
@@ -163,7 +163,7 @@ export class StateMachine implements Machine {
       onInstalled: (state, restored) => this.#replaceState(state, restored),
       onWork: () => this.onWork?.(),
     });
-    this.#background = [
+    this.#backgroundTasks = [
       { hasWork: () => this.#snapshots.hasWork, work: () => this.#snapshots.work() },
       { hasWork: () => this.#compaction.hasWork, work: () => this.#compaction.work() },
       { hasWork: () => this.hub.hasPendingWork, work: () => void this.hub.work() },
@@ -241,7 +241,7 @@ export class StateMachine implements Machine {
   // ---- Machine
 
   apply(index: number, term: number, request: InternalRequest | undefined): ApplyResult | undefined {
-    this.#assertNext(index, term);
+    this.#assertNextEntry(index, term);
     const { revision } = this.store;
     const result = request === undefined ? undefined : this.#run(request, index);
     if (this.store.revision > revision && request?.time_ms !== undefined)
@@ -252,11 +252,11 @@ export class StateMachine implements Machine {
   }
 
   applyConfChange(index: number, term: number, change: ConfChange, conf: ConfState): ApplyResult | undefined {
-    this.#assertNext(index, term);
+    this.#assertNextEntry(index, term);
     const { context } = change;
     const result = context.length === 0 ? undefined : applyMemberChange(this.membership, decode(MemberChange, context));
     this.#applied = { index, term, conf, release: this.#applied.release };
-    this.#forgetAlarms();
+    this.#dropRemovedMemberAlarms();
     return result;
   }
 
@@ -286,7 +286,7 @@ export class StateMachine implements Machine {
 
   commit(done: (error?: Error) => void): void {
     if (this.#applied.index !== this.#recordedIndex) {
-      writeApplied(this.backend, this.#applied);
+      writeAppliedState(this.backend, this.#applied);
       this.#recordedIndex = this.#applied.index;
     }
     this.store.authors.flush();
@@ -295,7 +295,7 @@ export class StateMachine implements Machine {
   }
 
   expiredLeases(limit: number): bigint[] {
-    return this.lessor.expired(limit);
+    return this.lessor.takeExpiredLeases(limit);
   }
 
   leaseCheckpoints(limit: number): LeaseCheckpoint[] {
@@ -319,7 +319,7 @@ export class StateMachine implements Machine {
   }
 
   work(): boolean {
-    const tasks = this.#background;
+    const tasks = this.#backgroundTasks;
     for (let tried = 0; tried < tasks.length; tried++) {
       this.#taskIndex = (this.#taskIndex + 1) % tasks.length;
       const task = tasks[this.#taskIndex]!;
@@ -367,7 +367,7 @@ export class StateMachine implements Machine {
   }
 
   /** See {@link executeBoundedRange}. */
-  rangeWithin(request: RangeRequest, bytesMax: number, opaque: boolean): RangeResponse | RosterError | undefined {
+  boundedRange(request: RangeRequest, bytesMax: number, opaque: boolean): RangeResponse | RosterError | undefined {
     return executeBoundedRange(this.store, request, bytesMax, opaque);
   }
 
@@ -377,7 +377,7 @@ export class StateMachine implements Machine {
   }
 
   /** Opens an incremental reader for the direct children of a prefix; see {@link ChildrenReader}. */
-  childrenReader(request: ChildrenRequest): ChildrenReader | RosterError {
+  openChildrenReader(request: ChildrenRequest): ChildrenReader | RosterError {
     return ChildrenReader.open(this.#source, request);
   }
 
@@ -387,7 +387,7 @@ export class StateMachine implements Machine {
   }
 
   /** Opens an incremental reader for a v2 API file or directory; see {@link V2Reader}. The caller must close it. */
-  v2Reader(query: V2Query): V2Reader {
+  openV2Reader(query: V2Query): V2Reader {
     return new V2Reader(this.#source, query);
   }
 
@@ -422,7 +422,7 @@ export class StateMachine implements Machine {
     this.onWork?.();
   }
 
-  #assertNext(index: number, term: number): void {
+  #assertNextEntry(index: number, term: number): void {
     assert(index === this.#applied.index + 1, 'entries are applied once each, in order');
     assert(term >= this.#applied.term, 'terms never go back');
   }
@@ -452,9 +452,9 @@ export class StateMachine implements Machine {
   }
 
   /** Drops the alarms of removed members. */
-  #forgetAlarms(): void {
+  #dropRemovedMemberAlarms(): void {
     for (const { memberID } of this.alarms.list()) {
-      if (this.membership.isRemoved(memberID)) this.alarms.forget(memberID);
+      if (this.membership.isRemoved(memberID)) this.alarms.clearMemberAlarms(memberID);
     }
   }
 
@@ -488,7 +488,7 @@ export class StateMachine implements Machine {
   }
 
   /** From this entry on, nothing is written that the target version cannot read. */
-  #downgrade(target: DowngradeTarget): Done {
+  #downgrade(target: DowngradeTarget): EmptyResult {
     const release = parseRosterVersion(target.version);
     if (release !== undefined) this.#setAgreedVersion(minRosterVersion(this.#applied.release, release));
     return applyDowngrade(this.membership, target);
@@ -497,14 +497,14 @@ export class StateMachine implements Machine {
   /** Records that every member runs at least version `release`. */
   #setAgreedVersion(release: string): void {
     this.#applied.release = release;
-    this.keepsAuthors = this.allMembersSupport(AUTHORS_SINCE);
-    this.auth.tokens.limits = this.allMembersSupport(TOKEN_LIMITS_SINCE) ? TOKEN_LIMITS : LEGACY_TOKEN_LIMITS;
+    this.keepsAuthors = this.allMembersSupport(AUTHORS_MIN_VERSION);
+    this.auth.tokens.limits = this.allMembersSupport(TOKEN_LIMITS_MIN_VERSION) ? TOKEN_LIMITS : LEGACY_TOKEN_LIMITS;
   }
 
   #put(request: PutRequest): PutResponse | RosterError {
     if (request.lease !== 0n && !this.lessor.has(request.lease)) return rosterError('LeaseNotFound');
     const writer = this.store.write();
-    const result = putOp(writer, request);
+    const result = applyPut(writer, request);
     writer.end();
     return result;
   }
@@ -512,7 +512,7 @@ export class StateMachine implements Machine {
   #deleteRange(request: DeleteRangeRequest): DeleteRangeResponse {
     const begin = this.store.revision;
     const writer = this.store.write();
-    const result = deleteRangeOp(writer, request, begin);
+    const result = applyDeleteRange(writer, request, begin);
     writer.end();
     return result;
   }
@@ -538,7 +538,7 @@ export class StateMachine implements Machine {
     return { header: createHeader(this.store.revision), ID: granted.id, TTL: granted.ttlSeconds, error: '' };
   }
 
-  #leaseCheckpoint({ checkpoints }: LeaseCheckpointRequest): Done {
+  #leaseCheckpoint({ checkpoints }: LeaseCheckpointRequest): EmptyResult {
     for (const checkpoint of checkpoints) this.lessor.checkpoint(checkpoint);
     return { header: createHeader(this.store.revision) };
   }

@@ -5,7 +5,7 @@ import type { BackendView } from '../mvcc/backend.ts';
 import { BUCKETS } from '../mvcc/backend.ts';
 import { assert } from '../util/assert.ts';
 import type { ByteString } from '../util/bytes.ts';
-import { readApplied } from './applied.ts';
+import { readAppliedState } from './applied.ts';
 import {
   encodeRowPosition,
   encodeRows,
@@ -26,7 +26,7 @@ export class ViewReader implements StateReader {
     this.#view = view;
     this.#onClose = onClose;
     try {
-      const { index, term, conf } = readApplied(view);
+      const { index, term, conf } = readAppliedState(view);
       this.point = { index, term, conf };
     } catch (error) {
       this.close();

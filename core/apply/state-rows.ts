@@ -7,7 +7,7 @@ import { BACKEND_KEY_BYTES_MAX, BUCKETS, type Bucket } from '../mvcc/backend.ts'
 import type { ByteString } from '../util/bytes.ts';
 import { decode, encode } from '../wire/binary.ts';
 import { bytes, counter, type Decoded, key, message, repeated, sub } from '../wire/schema.ts';
-import { SNAPSHOT_MARK } from './snapshot-mark.ts';
+import { SNAPSHOT_MARK_KEY } from './snapshot-mark.ts';
 
 export const StateRow = message('roster.StateRow', {
   /** Index into BUCKETS. */
@@ -24,7 +24,7 @@ export const ROW_OVERHEAD_BYTES = 10;
 
 /** Whether the row is local to this member and must not be sent to other members. */
 export function isLocalRow(bucket: Bucket, rowKey: ByteString): boolean {
-  return bucket === 'meta' && rowKey === SNAPSHOT_MARK;
+  return bucket === 'meta' && rowKey === SNAPSHOT_MARK_KEY;
 }
 
 export function encodeRows(rows: StateRow[]): Uint8Array {

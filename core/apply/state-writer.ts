@@ -9,7 +9,7 @@ import { ConfState } from '../raft/messages.ts';
 import { assert } from '../util/assert.ts';
 import { type ByteString, bytesEqual } from '../util/bytes.ts';
 import { encode } from '../wire/binary.ts';
-import { readApplied, writeApplied } from './applied.ts';
+import { readAppliedState, writeAppliedState } from './applied.ts';
 import { writeSnapshotMark } from './snapshot-mark.ts';
 import { decodeRows, encodeRowPosition, ROW_OVERHEAD_BYTES } from './state-rows.ts';
 
@@ -23,7 +23,7 @@ export class StagedWriter implements StateWriter {
   readonly #commitBytes: number;
   readonly #onDiscard: () => void;
   /** Position of the last row. */
-  #last: ByteString = '';
+  #lastPosition: ByteString = '';
   /** Bytes written since the last commit, and total bytes that are not durable yet. */
   #uncommittedBytes = 0;
   #inFlightBytes = 0;
@@ -70,8 +70,8 @@ export class StagedWriter implements StateWriter {
     if (rows instanceof RosterError) return rows;
     for (const { bucket, key, value } of rows) {
       const position = encodeRowPosition(bucket, key);
-      if (position <= this.#last) return otherError(GrpcStatus.DATA_LOSS, 'the snapshot rows are out of order');
-      this.#last = position;
+      if (position <= this.#lastPosition) return otherError(GrpcStatus.DATA_LOSS, 'the snapshot rows are out of order');
+      this.#lastPosition = position;
       this.backend.put(BUCKETS[bucket]!, key, value);
       this.#uncommittedBytes += key.length + value.length + ROW_OVERHEAD_BYTES;
     }
@@ -95,7 +95,7 @@ export class StagedWriter implements StateWriter {
   #complete(point: StatePoint): RosterError | undefined {
     let release: string;
     try {
-      const { index, term, conf, ...agreed } = readApplied(this.backend);
+      const { index, term, conf, ...agreed } = readAppliedState(this.backend);
       release = agreed.release;
       if (index !== point.index || term !== point.term) {
         const text =
@@ -112,7 +112,7 @@ export class StagedWriter implements StateWriter {
       if (error instanceof RosterError) return error;
       throw error;
     }
-    writeApplied(this.backend, { ...point, release });
+    writeAppliedState(this.backend, { ...point, release });
     writeSnapshotMark(this.backend, point);
     return undefined;
   }

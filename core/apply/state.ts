@@ -9,7 +9,7 @@ import { Membership } from '../membership/membership.ts';
 import type { Backend } from '../mvcc/backend.ts';
 import type { MvccStore } from '../mvcc/store.ts';
 import { Alarms } from './alarms.ts';
-import { type Applied, readApplied } from './applied.ts';
+import { type AppliedState, readAppliedState } from './applied.ts';
 import { readSnapshotMark, type SnapshotMark } from './snapshot-mark.ts';
 
 export interface State {
@@ -26,7 +26,7 @@ export type OpenState = (backend: Backend) => State;
 
 /** The position of a restored state in the log. */
 export interface RestoredState {
-  readonly applied: Applied;
+  readonly applied: AppliedState;
   /** Set if the state came from a snapshot and the log might not have been reset to it yet. */
   readonly pending: SnapshotMark | undefined;
 }
@@ -52,7 +52,7 @@ function* restoreAll({ backend, lessor, store }: State): Generator<number, Resto
   new Membership(backend).restore();
   new AuthStore(backend).restore();
   new Alarms(backend).restore();
-  const applied = readApplied(backend);
+  const applied = readAppliedState(backend);
   const pending = readSnapshotMark(backend);
   if (applied.index === 0 && store.revision > 1)
     throw corruptionError('the database has revisions, but no record of the last applied entry');

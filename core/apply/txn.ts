@@ -8,7 +8,7 @@ import type { KvReader, KvStore, KvWriter } from '../mvcc/kv-store.ts';
 import { assert } from '../util/assert.ts';
 import type { ByteString } from '../util/bytes.ts';
 import type { PutRequest, RangeRequest, RequestOp, ResponseOp, TxnRequest, TxnResponse } from '../wire/messages.ts';
-import { deleteRangeOp, putOp } from './changes.ts';
+import { applyDeleteRange, applyPut } from './changes.ts';
 import { evaluateCompares } from './compare.ts';
 import { createHeader } from './header.ts';
 import { executeRange } from './range.ts';
@@ -44,7 +44,7 @@ export function readTxn(store: CheckedStore, txn: TxnRequest): TxnResponse | Ros
 }
 
 /** Runs a transaction that may write, as a single revision. `txn` must have passed checkTxn. */
-export function applyTxn(store: KvStore, leases: Leases, txn: TxnRequest): TxnResponse | RosterError {
+export function applyTxn(store: KvStore, leases: LeaseLookup, txn: TxnRequest): TxnResponse | RosterError {
   const branch = selectBranch(store, txn);
   const error = new TxnValidator(store, leases).checkBranch(branch);
   if (error !== undefined) return error;
@@ -81,20 +81,20 @@ function selectBranch(reader: KvReader, txn: TxnRequest): Branch {
 // ---- validating
 
 /** Lookup of existing leases. */
-export interface Leases {
+export interface LeaseLookup {
   has(id: bigint): boolean;
 }
 
-const NO_LEASES: Leases = { has: () => false };
+const NO_LEASES: LeaseLookup = { has: () => false };
 
 /** Validates the chosen operations in the order in which they will run. */
 class TxnValidator {
   readonly #store: CheckedStore;
-  readonly #leases: Leases;
+  readonly #leases: LeaseLookup;
   /** Keys at or after this key will have been deleted by an earlier operation. */
   #deletedFrom: ByteString | undefined;
 
-  constructor(store: CheckedStore, leases: Leases) {
+  constructor(store: CheckedStore, leases: LeaseLookup) {
     this.#store = store;
     this.#leases = leases;
   }
@@ -106,7 +106,7 @@ class TxnValidator {
       if (op.request_range !== undefined) error = this.#checkRange(op.request_range);
       else if (op.request_put !== undefined) error = this.#checkPut(op.request_put);
       else if (op.request_txn !== undefined) error = this.checkBranch(branch.nested[nested++]!);
-      else if (op.request_delete_range?.range_end === '\0') this.#noteDeleted(op.request_delete_range.key);
+      else if (op.request_delete_range?.range_end === '\0') this.#recordDeletion(op.request_delete_range.key);
       if (error !== undefined) return error;
     }
     return undefined;
@@ -130,7 +130,7 @@ class TxnValidator {
     return undefined;
   }
 
-  #noteDeleted(from: ByteString): void {
+  #recordDeletion(from: ByteString): void {
     if (this.#deletedFrom === undefined || from < this.#deletedFrom) this.#deletedFrom = from;
   }
 }
@@ -161,9 +161,9 @@ function runNested(branch: Branch, context: TxnContext): TxnResponse {
 function runOp(op: RequestOp, { reader, writer, begin }: TxnContext): ResponseOp {
   if (op.request_range !== undefined) return { response_range: assertSuccess(executeRange(reader, op.request_range)) };
   assert(writer !== undefined, 'a read does not write');
-  if (op.request_put !== undefined) return { response_put: assertSuccess(putOp(writer, op.request_put)) };
+  if (op.request_put !== undefined) return { response_put: assertSuccess(applyPut(writer, op.request_put)) };
   assert(op.request_delete_range !== undefined, 'unknown kind of operation');
-  return { response_delete_range: deleteRangeOp(writer, op.request_delete_range, begin) };
+  return { response_delete_range: applyDeleteRange(writer, op.request_delete_range, begin) };
 }
 
 /** Validated operations cannot fail, so a transaction is never partially applied. */

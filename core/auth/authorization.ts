@@ -150,10 +150,10 @@ export function authorizeV2Write(permit: Permit, request: V2Request): MaybeError
 export type EntryKind = Exclude<keyof InternalRequest, 'id' | 'requester' | 'time_ms' | 'signature'>;
 
 /** Marks entries that members propose internally rather than on behalf of a client. */
-const CLUSTER = 'cluster';
+const CLUSTER_INTERNAL = 'cluster';
 
 type EntryAuthorizer<K extends EntryKind> =
-  | typeof CLUSTER
+  | typeof CLUSTER_INTERNAL
   | ((permit: Permit, request: NonNullable<InternalRequest[K]>, leases: LeaseKeys) => MaybeError);
 
 const ENTRY_AUTHORIZERS: { readonly [K in EntryKind]-?: EntryAuthorizer<K> } = {
@@ -163,11 +163,11 @@ const ENTRY_AUTHORIZERS: { readonly [K in EntryKind]-?: EntryAuthorizer<K> } = {
   v2: authorizeV2Write,
   lease_grant: allowAnyUser,
   lease_revoke: (permit, { ID }, leases) => authorizeLeaseWrite(permit, ID, leases),
-  lease_checkpoint: CLUSTER,
+  lease_checkpoint: CLUSTER_INTERNAL,
   compaction: requireRoot,
   member_update: requireRoot,
-  member_attributes: CLUSTER,
-  cluster_version: CLUSTER,
+  member_attributes: CLUSTER_INTERNAL,
+  cluster_version: CLUSTER_INTERNAL,
   auth_enable: requireRoot,
   auth_disable: requireRoot,
   auth_user_add: requireRoot,
@@ -180,20 +180,20 @@ const ENTRY_AUTHORIZERS: { readonly [K in EntryKind]-?: EntryAuthorizer<K> } = {
   auth_role_grant_permission: requireRoot,
   auth_role_revoke_permission: requireRoot,
   // The proposing member has already verified the password.
-  auth_login: CLUSTER,
-  auth_tokens_renew: CLUSTER,
-  auth_tokens_end: CLUSTER,
+  auth_login: CLUSTER_INTERNAL,
+  auth_tokens_renew: CLUSTER_INTERNAL,
+  auth_tokens_end: CLUSTER_INTERNAL,
   // Members also raise and clear alarms internally. Client requests are authorized before they are proposed
   // (core/rpc/table.ts).
-  alarm: CLUSTER,
-  downgrade: CLUSTER,
+  alarm: CLUSTER_INTERNAL,
+  downgrade: CLUSTER_INTERNAL,
 };
 
-const KINDS = Object.keys(ENTRY_AUTHORIZERS) as EntryKind[];
+const ENTRY_KINDS = Object.keys(ENTRY_AUTHORIZERS) as EntryKind[];
 
 /** Returns the request's kind, which is the name of the one field that is set. */
 export function getEntryKind(request: Omit<InternalRequest, 'id'>): EntryKind {
-  const kind = KINDS.find((each) => request[each] !== undefined);
+  const kind = ENTRY_KINDS.find((each) => request[each] !== undefined);
   assert(kind !== undefined, 'an entry holds a request this version knows');
   return kind;
 }
@@ -208,7 +208,7 @@ export function authorizeEntry(auth: AuthStore, request: Omit<InternalRequest, '
   if (requester?.internal === true) return undefined;
   const kind = getEntryKind(request);
   const authorize = ENTRY_AUTHORIZERS[kind] as EntryAuthorizer<EntryKind>;
-  if (authorize === CLUSTER) return undefined;
+  if (authorize === CLUSTER_INTERNAL) return undefined;
   if (requester === undefined || requester.user === '') return rosterError('UserEmpty');
   if (requester.auth_revision < auth.revision) return rosterError('AuthOldRevision');
   const permit = auth.permit(requester.user);

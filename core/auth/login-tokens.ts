@@ -28,7 +28,7 @@ export interface LoginTokensLimits {
 
 /** A fleet that shares one user needs a token for each agent and renderer, and twice as many during a restart. */
 export const TOKEN_LIMITS: LoginTokensLimits = { total: 50_000, perUser: 20_000 };
-export const TOKEN_LIMITS_SINCE = '0.3.0';
+export const TOKEN_LIMITS_MIN_VERSION = '0.3.0';
 export const LEGACY_TOKEN_LIMITS: LoginTokensLimits = { total: 20_000, perUser: 2_000 };
 
 export class LoginTokens {
@@ -51,7 +51,7 @@ export class LoginTokens {
   restore(backend: Backend): void {
     const tokens: LoginToken[] = [];
     backend.scan('auth', PREFIX, PREFIX_END, (key, value) => {
-      tokens.push(readToken(key.slice(PREFIX.length), value));
+      tokens.push(decodeToken(key.slice(PREFIX.length), value));
       return true;
     });
     tokens.sort((a, b) => a.renewed - b.renewed || a.place - b.place);
@@ -85,8 +85,8 @@ export class LoginTokens {
     this.#remove(hash);
     this.#put({ hash, user, index, renewed: index, place: 0 });
     const userTokens = this.#byUser.get(user)!;
-    if (userTokens.size > this.limits.perUser) this.#removeFirst(userTokens);
-    if (this.#byHash.size > this.limits.total) this.#removeFirst(this.#byHash);
+    if (userTokens.size > this.limits.perUser) this.#evictOldest(userTokens);
+    if (this.#byHash.size > this.limits.total) this.#evictOldest(this.#byHash);
   }
 
   /** Renews the tokens that have been used. Ignores tokens that no longer exist. */
@@ -128,7 +128,7 @@ export class LoginTokens {
     else userTokens.set(token.hash, token);
   }
 
-  #removeFirst(tokens: ReadonlyMap<ByteString, LoginToken>): void {
+  #evictOldest(tokens: ReadonlyMap<ByteString, LoginToken>): void {
     for (const hash of tokens.keys()) {
       this.#remove(hash);
       return;
@@ -146,7 +146,7 @@ export class LoginTokens {
   }
 }
 
-function readToken(hash: ByteString, value: Uint8Array): LoginToken {
+function decodeToken(hash: ByteString, value: Uint8Array): LoginToken {
   try {
     if (hash.length === TOKEN_HASH_BYTES) return { hash, ...decode(StoredToken, value) };
   } catch (error) {

@@ -19,8 +19,8 @@ export class Permit {
   readonly user: string;
   readonly isRoot: boolean;
   readonly #roleNames: readonly string[];
-  readonly #reads: RangeSet;
-  readonly #writes: RangeSet;
+  readonly #readRanges: RangeSet;
+  readonly #writeRanges: RangeSet;
 
   /** `roles` holds the roles in `roleNames` that exist. */
   constructor(user: string, roleNames: readonly string[], roles: readonly Role[]) {
@@ -28,18 +28,18 @@ export class Permit {
     this.#roleNames = roleNames;
     this.isRoot = roleNames.includes(ROOT_ROLE);
     const permissions = roles.flatMap((role) => role.keyPermission);
-    this.#reads = buildRangeSet(permissions, READ);
-    this.#writes = buildRangeSet(permissions, WRITE);
+    this.#readRanges = buildRangeSet(permissions, READ);
+    this.#writeRanges = buildRangeSet(permissions, WRITE);
   }
 
   /** The key ranges that the user can read. */
-  get readable(): readonly KeyRange[] {
-    return this.isRoot ? ALL_KEYS : this.#reads.ranges;
+  get readableRanges(): readonly KeyRange[] {
+    return this.isRoot ? ALL_KEYS : this.#readRanges.ranges;
   }
 
   /** The key ranges that the user can write. */
-  get writable(): readonly KeyRange[] {
-    return this.isRoot ? ALL_KEYS : this.#writes.ranges;
+  get writableRanges(): readonly KeyRange[] {
+    return this.isRoot ? ALL_KEYS : this.#writeRanges.ranges;
   }
 
   hasRole(role: string): boolean {
@@ -51,12 +51,12 @@ export class Permit {
    * onward, or an exclusive end.
    */
   mayRead(key: ByteString, rangeEnd: ByteString): boolean {
-    return this.isRoot || this.#reads.contains(key, rangeEnd);
+    return this.isRoot || this.#readRanges.contains(key, rangeEnd);
   }
 
   /** Like {@link mayRead}, for writes. */
   mayWrite(key: ByteString, rangeEnd: ByteString): boolean {
-    return this.isRoot || this.#writes.contains(key, rangeEnd);
+    return this.isRoot || this.#writeRanges.contains(key, rangeEnd);
   }
 }
 

@@ -28,28 +28,28 @@ export class RangeSet {
    * Sorted in ascending order. `#to[i]` is less than `#from[i + 1]`, and only the last end can be undefined
    * (unbounded).
    */
-  readonly #from: ByteString[] = [];
-  readonly #to: (ByteString | undefined)[] = [];
+  readonly #starts: ByteString[] = [];
+  readonly #ends: (ByteString | undefined)[] = [];
 
   constructor(ranges: readonly KeyRange[]) {
     for (const { from, to } of [...ranges].sort((a, b) => (a.from < b.from ? -1 : a.from > b.from ? 1 : 0))) {
-      const last = this.#to.length - 1;
-      if (last >= 0 && !hasGap(this.#to[last], from)) this.#to[last] = maxEnd(this.#to[last], to);
+      const last = this.#ends.length - 1;
+      if (last >= 0 && !hasGap(this.#ends[last], from)) this.#ends[last] = maxEnd(this.#ends[last], to);
       else {
-        this.#from.push(from);
-        this.#to.push(to);
+        this.#starts.push(from);
+        this.#ends.push(to);
       }
     }
   }
 
   /** The number of intervals after merging. */
   get size(): number {
-    return this.#from.length;
+    return this.#starts.length;
   }
 
   /** The merged intervals, ascending. */
   get ranges(): KeyRange[] {
-    return this.#from.map((from, i) => ({ from, to: this.#to[i] }));
+    return this.#starts.map((from, i) => ({ from, to: this.#ends[i] }));
   }
 
   /**
@@ -59,7 +59,7 @@ export class RangeSet {
   contains(key: ByteString, rangeEnd: ByteString): boolean {
     const at = this.#findInterval(key);
     if (at < 0) return false;
-    const to = this.#to[at];
+    const to = this.#ends[at];
     if (rangeEnd === OPEN_END) return to === undefined;
     // This also covers an empty `rangeEnd`, which means a single key.
     if (rangeEnd <= key) return to === undefined || key < to;
@@ -69,10 +69,10 @@ export class RangeSet {
   /** Index of the last interval that begins at or before `key`; -1 if there is none. */
   #findInterval(key: ByteString): number {
     let low = 0;
-    let high = this.#from.length;
+    let high = this.#starts.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (this.#from[middle]! <= key) low = middle + 1;
+      if (this.#starts[middle]! <= key) low = middle + 1;
       else high = middle;
     }
     return low - 1;

@@ -6,8 +6,8 @@ import { decode, encode } from '../wire/binary.ts';
 import { Role, User } from '../wire/messages.ts';
 import type { MessageType } from '../wire/schema.ts';
 
-const ENABLED = 'authEnabled';
-const REVISION = 'authRevision';
+const ENABLED_KEY = 'authEnabled';
+const REVISION_KEY = 'authRevision';
 /** The initial auth revision, as in etcd. */
 const FIRST_REVISION = 1;
 
@@ -20,30 +20,30 @@ export interface AuthRecords {
 
 /** Throws a DATA_LOSS RosterError if a row is corrupt. */
 export function readRecords(backend: Backend): AuthRecords {
-  const enabled = backend.get('auth', ENABLED);
+  const enabled = backend.get('auth', ENABLED_KEY);
   if (enabled !== undefined && enabled.length !== 1) throw corruptionError('the auth enabled flag');
   const users: User[] = [];
   backend.scan('authUsers', '', undefined, (key, value) => {
-    users.push(readRow(User, key, value, 'a user'));
+    users.push(decodeRow(User, key, value, 'a user'));
     return true;
   });
   const roles: Role[] = [];
   backend.scan('authRoles', '', undefined, (key, value) => {
-    roles.push(readRow(Role, key, value, 'a role'));
+    roles.push(decodeRow(Role, key, value, 'a role'));
     return true;
   });
-  return { enabled: enabled?.[0] === 1, revision: readRevision(backend.get('auth', REVISION)), users, roles };
+  return { enabled: enabled?.[0] === 1, revision: decodeRevision(backend.get('auth', REVISION_KEY)), users, roles };
 }
 
 export function writeEnabled(backend: Backend, enabled: boolean): void {
-  backend.put('auth', ENABLED, Uint8Array.of(enabled ? 1 : 0));
+  backend.put('auth', ENABLED_KEY, Uint8Array.of(enabled ? 1 : 0));
 }
 
 /** Stores the revision as an 8-byte big-endian integer. */
 export function writeRevision(backend: Backend, revision: number): void {
   const bytes = new Uint8Array(8);
   new DataView(bytes.buffer).setBigUint64(0, BigInt(revision));
-  backend.put('auth', REVISION, bytes);
+  backend.put('auth', REVISION_KEY, bytes);
 }
 
 export function writeUser(backend: Backend, user: User): void {
@@ -73,7 +73,7 @@ export function compareNames(a: string, b: string): number {
   return x < y ? -1 : 1;
 }
 
-function readRow<T extends { name: string }>(
+function decodeRow<T extends { name: string }>(
   type: MessageType<T>,
   key: ByteString,
   value: Uint8Array,
@@ -88,7 +88,7 @@ function readRow<T extends { name: string }>(
   throw corruptionError(what);
 }
 
-function readRevision(bytes: Uint8Array | undefined): number {
+function decodeRevision(bytes: Uint8Array | undefined): number {
   if (bytes === undefined) return FIRST_REVISION;
   if (bytes.length === 8) {
     const revision = Number(new DataView(bytes.buffer, bytes.byteOffset, 8).getBigUint64(0));

@@ -35,9 +35,9 @@ interface CheckpointProposal {
 export class Checkpoints<Lease extends CheckpointedLease> {
   readonly #intervalMs: number;
   /** Maps each long lease to the time its remaining TTL was last replicated or reset, oldest first. */
-  readonly #aging = new Map<Lease, number>();
+  readonly #lastCheckpointMsByLease = new Map<Lease, number>();
   /** Renewed leases for which the log still records a shorter TTL. */
-  readonly #resets = new Set<Lease>();
+  readonly #pendingResets = new Set<Lease>();
   /** In proposal order, which is also log order. */
   readonly #inFlight = new Map<Lease, CheckpointProposal[]>();
 
@@ -51,20 +51,20 @@ export class Checkpoints<Lease extends CheckpointedLease> {
    * will be.
    */
   clear(): void {
-    this.#aging.clear();
-    this.#resets.clear();
+    this.#lastCheckpointMsByLease.clear();
+    this.#pendingResets.clear();
     this.#inFlight.clear();
   }
 
   /** Starts tracking `lease` on the leader. */
   track(lease: Lease, nowMs: number): void {
-    if (this.#isLong(lease)) this.#aging.set(lease, nowMs);
+    if (this.#isLong(lease)) this.#lastCheckpointMsByLease.set(lease, nowMs);
   }
 
   /** Stops tracking a revoked lease. */
   untrack(lease: Lease): void {
-    this.#aging.delete(lease);
-    this.#resets.delete(lease);
+    this.#lastCheckpointMsByLease.delete(lease);
+    this.#pendingResets.delete(lease);
     this.#inFlight.delete(lease);
   }
 
@@ -72,10 +72,10 @@ export class Checkpoints<Lease extends CheckpointedLease> {
   onRenewed(lease: Lease, nowMs: number): number {
     // Fast path: nearly all leases are short and have no checkpoints.
     if (!this.#isLong(lease) && lease.checkpointSeconds === 0) return lease.ttlSeconds;
-    this.#aging.delete(lease);
+    this.#lastCheckpointMsByLease.delete(lease);
     this.track(lease, nowMs);
     const seconds = this.guaranteedSeconds(lease);
-    if (seconds < lease.ttlSeconds && !this.#isResetInFlight(lease, nowMs)) this.#resets.add(lease);
+    if (seconds < lease.ttlSeconds && !this.#isResetInFlight(lease, nowMs)) this.#pendingResets.add(lease);
     return seconds;
   }
 
@@ -103,19 +103,19 @@ export class Checkpoints<Lease extends CheckpointedLease> {
    */
   take(limit: number, nowMs: number): LeaseCheckpoint[] {
     const taken: LeaseCheckpoint[] = [];
-    for (const lease of this.#resets) {
+    for (const lease of this.#pendingResets) {
       if (taken.length >= limit) return taken;
-      this.#resets.delete(lease);
+      this.#pendingResets.delete(lease);
       taken.push(this.#propose(lease, 0, nowMs));
     }
     let scanned = 0;
-    for (const [lease, measuredMs] of this.#aging) {
+    for (const [lease, measuredMs] of this.#lastCheckpointMsByLease) {
       if (taken.length >= limit || scanned++ === CHECKPOINT_SCAN_MAX || measuredMs + this.#intervalMs > nowMs) break;
-      this.#aging.delete(lease);
+      this.#lastCheckpointMsByLease.delete(lease);
       const leftMs = lease.expiresAtMs - nowMs;
       if (leftMs <= 0) continue;
       // With less than one interval left, another checkpoint is not worth a log entry.
-      if (leftMs > this.#intervalMs) this.#aging.set(lease, nowMs);
+      if (leftMs > this.#intervalMs) this.#lastCheckpointMsByLease.set(lease, nowMs);
       const seconds = Math.ceil(leftMs / 1000);
       if (seconds < this.guaranteedSeconds(lease)) taken.push(this.#propose(lease, seconds, nowMs));
     }

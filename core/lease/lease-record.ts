@@ -14,6 +14,6 @@ export function encodeLeaseValue(lease: StoredLease): Uint8Array {
   return encode(StoredLease, lease);
 }
 
-export function readLease(value: Uint8Array): StoredLease {
+export function decodeLease(value: Uint8Array): StoredLease {
   return decode(StoredLease, value);
 }

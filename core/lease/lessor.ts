@@ -12,7 +12,7 @@ import type { ByteString } from '../util/bytes.ts';
 import { Heap, NOT_IN_HEAP } from '../util/heap.ts';
 import type { LeaseCheckpoint } from '../wire/stored.ts';
 import { CHECKPOINT_INTERVAL_MS, Checkpoints } from './checkpoints.ts';
-import { encodeLeaseKey, encodeLeaseValue, readLease } from './lease-record.ts';
+import { decodeLease, encodeLeaseKey, encodeLeaseValue } from './lease-record.ts';
 import { ReconnectGrace } from './reconnect-grace.ts';
 import { spreadExpiries } from './spread.ts';
 
@@ -20,10 +20,10 @@ import { spreadExpiries } from './spread.ts';
 export const LEASE_TTL_SECONDS_MAX = 9_000_000_000n;
 /** An expired lease that has not been revoked is reported again after this interval. Matches etcd's request timeout. */
 export const EXPIRED_RETRY_INTERVAL_MS = 7_000;
-/** Maximum number of leases examined per `expired` call. Most of them might have been renewed. */
+/** Maximum number of leases examined per `takeExpiredLeases` call. Most of them might have been renewed. */
 export const EXPIRY_SCAN_MAX = 2_000;
 /** Leases read per step of `restore`. */
-const RESTORE_STEP = 1_000;
+const RESTORE_STEP_LEASES = 1_000;
 
 export interface LessorOptions {
   backend: Backend;
@@ -68,7 +68,7 @@ class Lease {
   /** Whether the lease predates this node's leadership and has not been renewed since. */
   isInherited = false;
   /** When to check the lease next: no later than its expiry, and then once per retry interval after it has expired. */
-  dueMs = Number.POSITIVE_INFINITY;
+  nextCheckAtMs = Number.POSITIVE_INFINITY;
   heapIndex = NOT_IN_HEAP;
 
   constructor(id: bigint, ttlSeconds: number, checkpointSeconds: number) {
@@ -78,7 +78,7 @@ class Lease {
   }
 
   /** The TTL, in seconds, that the lease gets when a new leader starts tracking it. */
-  get startSeconds(): number {
+  get initialTtlSeconds(): number {
     return this.checkpointSeconds > 0 ? this.checkpointSeconds : this.ttlSeconds;
   }
 }
@@ -90,7 +90,7 @@ export class Lessor implements KeyLeases {
   readonly #retryIntervalMs: number;
   readonly #leases = new Map<bigint, Lease>();
   readonly #leaseByKey = new Map<ByteString, Lease>();
-  readonly #due = new Heap<Lease>((a, b) => a.dueMs < b.dueMs);
+  readonly #expiryHeap = new Heap<Lease>((a, b) => a.nextCheckAtMs < b.nextCheckAtMs);
   readonly #checkpoints: Checkpoints<Lease>;
   #primary = false;
   #grace = new ReconnectGrace();
@@ -140,7 +140,7 @@ export class Lessor implements KeyLeases {
     const lease = this.#leases.get(id);
     if (lease === undefined) return rosterError('LeaseNotFound');
     this.#leases.delete(id);
-    if (this.#due.has(lease)) this.#due.remove(lease);
+    if (this.#expiryHeap.has(lease)) this.#expiryHeap.remove(lease);
     this.#checkpoints.untrack(lease);
     this.#backend.delete('lease', encodeLeaseKey(id));
     const keys = [...lease.keys].sort();
@@ -158,15 +158,15 @@ export class Lessor implements KeyLeases {
     const lease = this.#leases.get(id);
     if (lease === undefined) return undefined;
     const now = this.#clock.nowMs();
-    if (this.#expiryMs(lease) <= now) return undefined;
+    if (this.#computeExpiryMs(lease) <= now) return undefined;
     if (lease.isInherited) this.#grace.recordFirstRenewal(now);
     lease.isInherited = false;
     lease.expiresAtMs = now + lease.ttlSeconds * 1000;
     // Usually leave the lease's queue position alone: checking it early is cheaper than moving it on every renewal.
     // After a leader change, however, the full TTL can expire before the extended deadline.
-    if (lease.expiresAtMs < lease.dueMs) {
-      lease.dueMs = lease.expiresAtMs;
-      this.#due.update(lease);
+    if (lease.expiresAtMs < lease.nextCheckAtMs) {
+      lease.nextCheckAtMs = lease.expiresAtMs;
+      this.#expiryHeap.update(lease);
     }
     return this.#checkpoints.onRenewed(lease, now);
   }
@@ -208,8 +208,8 @@ export class Lessor implements KeyLeases {
   }
 
   #remainingSeconds(lease: Lease): number {
-    if (!this.#primary) return lease.startSeconds;
-    const seconds = toWholeSeconds(this.#expiryMs(lease) - this.#clock.nowMs());
+    if (!this.#primary) return lease.initialTtlSeconds;
+    const seconds = toWholeSeconds(this.#computeExpiryMs(lease) - this.#clock.nowMs());
     const guaranteed = this.#checkpoints.guaranteedSeconds(lease);
     return guaranteed < lease.ttlSeconds ? Math.min(seconds, guaranteed) : seconds;
   }
@@ -257,15 +257,15 @@ export class Lessor implements KeyLeases {
     const now = this.#clock.nowMs();
     for (const lease of this.#leases.values()) {
       lease.isInherited = primary;
-      lease.expiresAtMs = primary ? now + lease.startSeconds * 1000 + extraMs : Number.POSITIVE_INFINITY;
+      lease.expiresAtMs = primary ? now + lease.initialTtlSeconds * 1000 + extraMs : Number.POSITIVE_INFINITY;
     }
     if (primary) spreadExpiries([...this.#leases.values()].sort(byExpiry));
     this.#checkpoints.clear();
     for (const lease of this.#leases.values()) {
-      if (this.#due.has(lease)) this.#due.remove(lease);
-      lease.dueMs = lease.expiresAtMs;
+      if (this.#expiryHeap.has(lease)) this.#expiryHeap.remove(lease);
+      lease.nextCheckAtMs = lease.expiresAtMs;
       if (!primary) continue;
-      this.#due.push(lease);
+      this.#expiryHeap.push(lease);
       this.#checkpoints.track(lease, now);
     }
   }
@@ -274,25 +274,25 @@ export class Lessor implements KeyLeases {
    * Returns up to `limit` expired leases, most overdue first, or none on a follower. Each lease is returned once per
    * retry interval until it is revoked.
    */
-  expired(limit: number): bigint[] {
+  takeExpiredLeases(limit: number): bigint[] {
     const ids: bigint[] = [];
     if (!this.#primary) return ids;
     const now = this.#clock.nowMs();
     for (let scanned = 0; scanned < EXPIRY_SCAN_MAX && ids.length < limit; scanned++) {
-      const lease = this.#due.peek();
-      if (lease === undefined || lease.dueMs > now) break;
-      const expiryMs = this.#expiryMs(lease);
-      if (expiryMs > now) lease.dueMs = expiryMs;
+      const lease = this.#expiryHeap.peek();
+      if (lease === undefined || lease.nextCheckAtMs > now) break;
+      const expiryMs = this.#computeExpiryMs(lease);
+      if (expiryMs > now) lease.nextCheckAtMs = expiryMs;
       else {
         ids.push(lease.id);
-        lease.dueMs = now + this.#retryIntervalMs;
+        lease.nextCheckAtMs = now + this.#retryIntervalMs;
       }
-      this.#due.update(lease);
+      this.#expiryHeap.update(lease);
     }
     return ids;
   }
 
-  #expiryMs({ expiresAtMs, ttlSeconds, isInherited }: Lease): number {
+  #computeExpiryMs({ expiresAtMs, ttlSeconds, isInherited }: Lease): number {
     return isInherited ? this.#grace.postpone(expiresAtMs, ttlSeconds) : expiresAtMs;
   }
 
@@ -306,14 +306,14 @@ export class Lessor implements KeyLeases {
     assert(this.#leases.size === 0, 'leases are restored once, into an empty lessor');
     let from: ByteString | undefined = '';
     while (from !== undefined) {
-      let left = RESTORE_STEP;
+      let left = RESTORE_STEP_LEASES;
       let next: ByteString | undefined;
       this.#backend.scan('lease', from, undefined, (key, value) => {
         if (left-- === 0) {
           next = key;
           return false;
         }
-        const { ID, TTL, remaining_TTL } = readLease(value);
+        const { ID, TTL, remaining_TTL } = decodeLease(value);
         if (encodeLeaseKey(ID) !== key)
           throw otherError(GrpcStatus.DATA_LOSS, 'the store is damaged: corrupt lease record');
         this.#leases.set(ID, new Lease(ID, TTL, remaining_TTL));
@@ -325,9 +325,9 @@ export class Lessor implements KeyLeases {
   }
 
   #startCountdown(lease: Lease, now: number): void {
-    lease.expiresAtMs = now + lease.startSeconds * 1000;
-    lease.dueMs = lease.expiresAtMs;
-    this.#due.push(lease);
+    lease.expiresAtMs = now + lease.initialTtlSeconds * 1000;
+    lease.nextCheckAtMs = lease.expiresAtMs;
+    this.#expiryHeap.push(lease);
     this.#checkpoints.track(lease, now);
   }
 

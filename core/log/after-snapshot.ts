@@ -8,7 +8,7 @@ import { createLogDamage, type LogDamage } from './damage.ts';
 import type { LogDisk } from './disk.ts';
 import { formatSegmentName, SEGMENT_HEADER_BYTES } from './format.ts';
 import { openWal } from './open.ts';
-import { type EmptyLog, type Recovered, type RecoverOptions, type RecoverProgress, recover } from './recover.ts';
+import { type EmptyLog, type RecoverOptions, type RecoverProgress, type RecoveryResult, recover } from './recover.ts';
 import type { Wal, WalOptions } from './wal.ts';
 
 /** The last entry included in a snapshot. */
@@ -18,7 +18,7 @@ export interface SnapshotPosition {
 }
 
 /** The result of `recover`, plus the remaining startup work. */
-export interface RecoveredForState extends Recovered {
+export interface StateRecoveryResult extends RecoveryResult {
   /** Set if {@link openForState} must drop the log, because the state is ahead of it. */
   readonly resetTo: SnapshotPosition | undefined;
 }
@@ -28,7 +28,7 @@ export interface LogStart {
   readonly hardState: HardState;
   readonly prevIndex: number;
   readonly prevTerm: number;
-  readonly entries: Recovered['entries'];
+  readonly entries: RecoveryResult['entries'];
 }
 
 /** An open log and the node's initial log state. */
@@ -45,7 +45,7 @@ export function* recoverForState(
   disk: LogDisk,
   options: RecoverOptions,
   mark: SnapshotPosition | undefined,
-): Generator<RecoverProgress, EmptyLog | RecoveredForState | LogDamage> {
+): Generator<RecoverProgress, EmptyLog | StateRecoveryResult | LogDamage> {
   if (mark === undefined) {
     const found = yield* recover(disk, options);
     return found.kind === 'recovered' ? { ...found, resetTo: undefined } : found;
@@ -64,7 +64,7 @@ export function* recoverForState(
 /** Opens the log found by {@link recoverForState}. When `done` is called, the log matches the state. */
 export function openForState(
   disk: LogDisk,
-  found: RecoveredForState,
+  found: StateRecoveryResult,
   options: WalOptions,
   done: (error: Error | undefined, open?: OpenLog) => void,
 ): void {
@@ -85,7 +85,7 @@ export function openForState(
 }
 
 /** The term of entry `index`, or `undefined` if the log does not have it. */
-function findTerm({ prevIndex, prevTerm, entries }: Recovered, index: number): number | undefined {
+function findTerm({ prevIndex, prevTerm, entries }: RecoveryResult, index: number): number | undefined {
   return index === prevIndex ? prevTerm : entries[index - prevIndex - 1]?.term;
 }
 
@@ -93,7 +93,7 @@ function findTerm({ prevIndex, prevTerm, entries }: Recovered, index: number): n
  * Whether the log contains the snapshot's last entry and therefore matches the snapshot up to that entry (Raft paper,
  * 5.3).
  */
-function containsSnapshotEntry(found: Recovered, mark: SnapshotPosition): boolean {
+function containsSnapshotEntry(found: RecoveryResult, mark: SnapshotPosition): boolean {
   return findTerm(found, mark.index) === mark.term;
 }
 
@@ -101,7 +101,7 @@ function containsSnapshotEntry(found: Recovered, mark: SnapshotPosition): boolea
  * Detects states that a crash during installation cannot produce, because the mark is removed before the log is
  * truncated past it.
  */
-function checkAgainstSnapshot(found: Recovered, mark: SnapshotPosition): LogDamage | undefined {
+function checkAgainstSnapshot(found: RecoveryResult, mark: SnapshotPosition): LogDamage | undefined {
   const file = formatSegmentName(found.segments[0]!.number);
   if (found.prevIndex > mark.index) {
     const text = `the log begins after entry ${found.prevIndex}, but the database ends with entry ${mark.index}`;

@@ -19,7 +19,7 @@ export interface WriteHint {
  * Returns how many bytes can still be appended before the new file is needed, or `undefined` if the file is no longer
  * needed. The implementation can throttle file creation while this exceeds the bytes that it has left to write.
  */
-export type RoomBytes = () => number | undefined;
+export type GetRemainingBytes = () => number | undefined;
 
 /**
  * Reads are synchronous and happen at startup, in slices. Mutations call `done` once they are durable: if there is no
@@ -42,7 +42,7 @@ export interface LogDisk {
    * nothing is created and `done` receives the error. Without `room`, the file is needed immediately. If `room` returns
    * `undefined`, the implementation can skip the file and call `done` without an error.
    */
-  create(name: string, sizeBytes: number, content: Iterable<Uint8Array>, done: Done, room?: RoomBytes): void;
+  create(name: string, sizeBytes: number, content: Iterable<Uint8Array>, done: Done, room?: GetRemainingBytes): void;
   /** `to` must not exist. */
   rename(from: string, to: string, done: Done): void;
   remove(name: string, done: Done): void;

@@ -17,12 +17,12 @@ export const FRAME_BYTES_MIN = 72;
 export const ENTRY_HEADER_BYTES = 24;
 /**
  * Space reserved after the frames in every segment, for a seal and its copy at the end of the file. See
- * getWitnessOffset.
+ * getSealCopyOffset.
  */
-export const SEALS_BYTES = 2 * FRAME_BYTES_MIN;
+export const SEAL_RESERVE_BYTES = 2 * FRAME_BYTES_MIN;
 export const FRAME_ALIGNMENT_BYTES = 8;
 /** The previous-frame checksum stored in a log's first frame. */
-export const FIRST_CHAIN = 0x726f7374;
+export const INITIAL_CHAIN_CRC = 0x726f7374;
 
 const SEGMENT_MAGIC_LOW = 0x74736f52; // 'Rost'
 const SEGMENT_MAGIC_HIGH = 0x4c577265; // 'erWL'
@@ -100,7 +100,7 @@ export function parseSegmentNumber(name: string): number | undefined {
  * Returns the offset of the seal's copy (the witness) in a segment of `sizeBytes`, as far from the seal as possible. If
  * the disk loses the page with the last record and the seal, the copy is the only evidence that they existed.
  */
-export function getWitnessOffset(sizeBytes: number): number {
+export function getSealCopyOffset(sizeBytes: number): number {
   const last = sizeBytes - FRAME_BYTES_MIN;
   return last - (last % FRAME_ALIGNMENT_BYTES);
 }
@@ -113,12 +113,12 @@ export function toDataView(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-function setNumber(view: DataView, at: number, value: number): void {
+function writeUint64(view: DataView, at: number, value: number): void {
   view.setUint32(at, value % TWO_32, true);
   view.setUint32(at + 4, value / TWO_32, true);
 }
 
-function getNumber(view: DataView, at: number): number {
+function readUint64(view: DataView, at: number): number {
   return view.getUint32(at, true) + view.getUint32(at + 4, true) * TWO_32;
 }
 
@@ -135,8 +135,8 @@ export function encodeSegmentHeader(header: SegmentHeader, crc32: Crc32): Uint8A
   view.setUint32(0, SEGMENT_MAGIC_LOW, true);
   view.setUint32(4, SEGMENT_MAGIC_HIGH, true);
   view.setUint32(8, header.version, true);
-  setNumber(view, 16, header.number);
-  setNumber(view, 24, header.sizeBytes);
+  writeUint64(view, 16, header.number);
+  writeUint64(view, 24, header.sizeBytes);
   view.setBigUint64(32, header.identity.clusterId, true);
   view.setBigUint64(40, header.identity.memberId, true);
   view.setBigUint64(48, header.identity.nonce, true);
@@ -152,8 +152,8 @@ export function decodeSegmentHeader(bytes: Uint8Array, crc32: Crc32): SegmentHea
   if (view.getUint32(60, true) !== crc32(bytes.subarray(0, 60))) return undefined;
   return {
     version: view.getUint32(8, true),
-    number: getNumber(view, 16),
-    sizeBytes: getNumber(view, 24),
+    number: readUint64(view, 16),
+    sizeBytes: readUint64(view, 24),
     identity: {
       clusterId: view.getBigUint64(32, true),
       memberId: view.getBigUint64(40, true),
@@ -222,19 +222,19 @@ export function decodeFrameHeader(
 
 /** Writes the state at its position in a frame. */
 export function encodeFrameState(view: DataView, state: FrameState): void {
-  setNumber(view, FRAME_HEADER_BYTES, state.hardState.term);
+  writeUint64(view, FRAME_HEADER_BYTES, state.hardState.term);
   view.setBigUint64(FRAME_HEADER_BYTES + 8, state.hardState.vote, true);
-  setNumber(view, FRAME_HEADER_BYTES + 16, state.hardState.commit);
-  setNumber(view, FRAME_HEADER_BYTES + 24, state.prevIndex);
-  setNumber(view, FRAME_HEADER_BYTES + 32, state.prevTerm);
+  writeUint64(view, FRAME_HEADER_BYTES + 16, state.hardState.commit);
+  writeUint64(view, FRAME_HEADER_BYTES + 24, state.prevIndex);
+  writeUint64(view, FRAME_HEADER_BYTES + 32, state.prevTerm);
 }
 
 /** Writes the header and data of `entry` at `at`; the buffer must have room. Returns the offset after the entry. */
 export function encodeEntry(bytes: Uint8Array, view: DataView, at: number, entry: Entry): number {
   view.setUint32(at, entry.data.length, true);
   view.setUint32(at + 4, entry.type, true);
-  setNumber(view, at + 8, entry.index);
-  setNumber(view, at + 16, entry.term);
+  writeUint64(view, at + 8, entry.index);
+  writeUint64(view, at + 16, entry.term);
   bytes.set(entry.data, at + ENTRY_HEADER_BYTES);
   return at + ENTRY_HEADER_BYTES + entry.data.length;
 }
@@ -245,8 +245,8 @@ export function encodeEntry(bytes: Uint8Array, view: DataView, at: number, entry
  */
 export function decodePayload(payload: Uint8Array): { state: FrameState; entries: Entry[] } | undefined {
   const view = toDataView(payload);
-  const hardState = { term: getNumber(view, 0), vote: view.getBigUint64(8, true), commit: getNumber(view, 16) };
-  const state = { hardState, prevIndex: getNumber(view, 24), prevTerm: getNumber(view, 32) };
+  const hardState = { term: readUint64(view, 0), vote: view.getBigUint64(8, true), commit: readUint64(view, 16) };
+  const state = { hardState, prevIndex: readUint64(view, 24), prevTerm: readUint64(view, 32) };
   const entries: Entry[] = [];
   let at = FRAME_BYTES_MIN - FRAME_HEADER_BYTES;
   while (at < payload.length) {
@@ -256,8 +256,8 @@ export function decodePayload(payload: Uint8Array): { state: FrameState; entries
     if (end > payload.length) return undefined;
     entries.push({
       type: view.getUint32(at + 4, true),
-      index: getNumber(view, at + 8),
-      term: getNumber(view, at + 16),
+      index: readUint64(view, at + 8),
+      term: readUint64(view, at + 16),
       data: payload.subarray(start, end),
     });
     at = end;

@@ -8,21 +8,21 @@ import type { Done, LogDisk } from './disk.ts';
 import {
   computeFrameSeed,
   encodeSegmentHeader,
-  FIRST_CHAIN,
   FORMAT_VERSION,
   FRAME_BYTES_MIN,
   FrameKind,
   formatSegmentName,
-  getWitnessOffset,
+  getSealCopyOffset,
+  INITIAL_CHAIN_CRC,
   SEGMENT_HEADER_BYTES,
   type WalIdentity,
 } from './format.ts';
 import { Frame } from './frame.ts';
-import type { EmptyLog, Recovered } from './recover.ts';
+import type { EmptyLog, RecoveryResult } from './recover.ts';
 import { SCAN_SLICE_BYTES } from './scan.ts';
 import type { Segment } from './segments.ts';
 import { TermRuns } from './term-runs.ts';
-import { SEGMENT_BYTES, Wal, type WalOptions, type WalStart } from './wal.ts';
+import { SEGMENT_BYTES, Wal, type WalInitialState, type WalOptions } from './wal.ts';
 
 /** Minimum segment size: enough for a header, a little data, and a seal. */
 export const SEGMENT_BYTES_MIN = 1024;
@@ -42,14 +42,14 @@ export function createWal(
 ): void {
   const segmentBytes = resolveSegmentBytes(options);
   const header = { version: FORMAT_VERSION, number: 1, sizeBytes: segmentBytes, identity };
-  const start: WalStart = {
+  const start: WalInitialState = {
     identity,
     segmentBytes,
     segments: [{ number: 1, sizeBytes: segmentBytes, indexMax: 0 }],
     offset: SEGMENT_HEADER_BYTES,
     spare: undefined,
     sequence: 1,
-    chain: FIRST_CHAIN,
+    chain: INITIAL_CHAIN_CRC,
     hardState: { term: 0, vote: 0n, commit: 0 },
     terms: new TermRuns(0, 0),
   };
@@ -69,14 +69,14 @@ export function createWal(
  * and that no later sync writes. The directory entries, the spare segment's header, and (unless the log was closed
  * cleanly) the verified part of the last segment are therefore rewritten before anything relies on them.
  */
-export function openWal(disk: LogDisk, recovered: Recovered, options: WalOptions, done: OpenCallback): void {
+export function openWal(disk: LogDisk, recovered: RecoveryResult, options: WalOptions, done: OpenCallback): void {
   const segmentBytes = resolveSegmentBytes(options);
   const steps = [
     (next: Done) => disk.syncNames(next),
     ...recovered.leftovers.map((name) => (next: Done) => disk.remove(name, next)),
     (next: Done) => rewriteSpareHeader(disk, recovered, next),
   ];
-  let start = buildWalStart(recovered, segmentBytes);
+  let start = buildWalInitialState(recovered, segmentBytes);
   if (!recovered.tail.trusted) {
     steps.push((next) =>
       copyTail(disk, recovered, (error, segments) => {
@@ -98,7 +98,7 @@ export function resolveSegmentBytes(options: WalOptions): number {
   return segmentBytes;
 }
 
-function buildWalStart(recovered: Recovered, segmentBytes: number): WalStart {
+function buildWalInitialState(recovered: RecoveryResult, segmentBytes: number): WalInitialState {
   const terms = new TermRuns(recovered.prevIndex, recovered.prevTerm);
   for (const entry of recovered.entries) terms.append(entry.index, entry.term);
   const { identity, segments, spare, hardState, tail } = recovered;
@@ -113,7 +113,7 @@ export function runInOrder(steps: readonly ((next: Done) => void)[], done: Done)
   else step((error) => (error === undefined ? runInOrder(rest, done) : done(error)));
 }
 
-function rewriteSpareHeader(disk: LogDisk, { spare, identity }: Recovered, next: Done): void {
+function rewriteSpareHeader(disk: LogDisk, { spare, identity }: RecoveryResult, next: Done): void {
   if (spare === undefined) {
     next();
     return;
@@ -134,7 +134,7 @@ function alignToPage(offset: number): number {
  */
 function copyTail(
   disk: LogDisk,
-  recovered: Recovered,
+  recovered: RecoveryResult,
   done: (error: Error | undefined, segments: readonly Segment[] | undefined) => void,
 ): void {
   const { segments, tail } = recovered;
@@ -148,7 +148,7 @@ function copyTail(
   });
 }
 
-function* generateSealedTail(disk: LogDisk, recovered: Recovered, sizeBytes: number): Generator<Uint8Array> {
+function* generateSealedTail(disk: LogDisk, recovered: RecoveryResult, sizeBytes: number): Generator<Uint8Array> {
   const { identity, tail, hardState, lastIndex } = recovered;
   const { number } = recovered.segments.at(-1)!;
   yield encodeSegmentHeader({ version: FORMAT_VERSION, number, sizeBytes, identity }, disk.crc32);
@@ -159,7 +159,7 @@ function* generateSealedTail(disk: LogDisk, recovered: Recovered, sizeBytes: num
   const position = { segment: number, sequence: tail.sequence, chain: tail.chain };
   const { bytes } = seal.finish(position, computeFrameSeed(identity, disk.crc32), disk.crc32);
   yield bytes;
-  yield new Uint8Array(getWitnessOffset(sizeBytes) - tail.offset - bytes.length);
+  yield new Uint8Array(getSealCopyOffset(sizeBytes) - tail.offset - bytes.length);
   yield bytes;
 }
 
@@ -167,7 +167,7 @@ function* generateSealedTail(disk: LogDisk, recovered: Recovered, sizeBytes: num
  * Yields the last segment's frames in slices and verifies them again, because they might have been evicted from the
  * cache since recovery read them.
  */
-function* readVerifiedTail(disk: LogDisk, { segments, tail }: Recovered): Generator<Uint8Array> {
+function* readVerifiedTail(disk: LogDisk, { segments, tail }: RecoveryResult): Generator<Uint8Array> {
   const name = formatSegmentName(segments.at(-1)!.number);
   let crc = 0;
   for (let at = SEGMENT_HEADER_BYTES; at < tail.offset; at += SCAN_SLICE_BYTES) {
@@ -182,7 +182,7 @@ function* readVerifiedTail(disk: LogDisk, { segments, tail }: Recovered): Genera
   }
 }
 
-function rewriteTail(disk: LogDisk, recovered: Recovered, done: Done): void {
+function rewriteTail(disk: LogDisk, recovered: RecoveryResult, done: Done): void {
   const name = formatSegmentName(recovered.segments.at(-1)!.number);
   let slices: Uint8Array[];
   try {

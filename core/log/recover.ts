@@ -10,11 +10,11 @@ import type { LogDisk } from './disk.ts';
 import {
   computeFrameSeed,
   decodeFrameHeader,
-  FIRST_CHAIN,
   FORMAT_VERSION,
   FRAME_BYTES_MIN,
   FrameKind,
   formatSegmentName,
+  INITIAL_CHAIN_CRC,
   parseSegmentNumber,
   SEGMENT_HEADER_BYTES,
   type WalIdentity,
@@ -65,7 +65,7 @@ export interface LogTail {
 }
 
 /** The restored state for Raft. */
-export interface Recovered {
+export interface RecoveryResult {
   readonly kind: 'recovered';
   readonly identity: WalIdentity;
   /** From firstIndex to lastIndex; empty when lastIndex is firstIndex - 1. */
@@ -92,7 +92,7 @@ export interface Recovered {
 export function* recover(
   disk: LogDisk,
   options: RecoverOptions = {},
-): Generator<RecoverProgress, EmptyLog | Recovered | LogDamage> {
+): Generator<RecoverProgress, EmptyLog | RecoveryResult | LogDamage> {
   const names = disk.list();
   const temporary = names.filter((name) => name.endsWith('.wal.tmp'));
   const numbers = names
@@ -136,36 +136,36 @@ const NO_TORN_OFFSET = -1;
 class Recovery {
   readonly #disk: LogDisk;
   readonly #options: RecoverOptions;
-  readonly #numbers: readonly number[];
+  readonly #segmentNumbers: readonly number[];
   readonly #replay = new Replay();
   readonly #segments: Segment[] = [];
-  readonly #leftovers: string[];
+  readonly #leftoverFiles: string[];
   #spare: { number: number; sizeBytes: number } | undefined;
   #identity: WalIdentity | undefined;
   #seed = 0;
-  #expected: ExpectedFrame | undefined;
+  #expectedFrame: ExpectedFrame | undefined;
   /** The last segment that has frames (or the first segment if none does), and its valid frames. */
-  #last: LoadedSegment | undefined;
+  #lastSegment: LoadedSegment | undefined;
   /** A segment that is no longer needed and whose buffer can be reused. */
-  #reusable: LoadedSegment | undefined;
+  #reusableSegment: LoadedSegment | undefined;
   #lastRun: FrameRun = { end: 0, frames: 0, sealed: false, indexMax: 0 };
   /** Whether only zeros follow those frames. */
-  #blank = true;
-  #torn = false;
+  #isTailBlank = true;
+  #isTailTorn = false;
   #bytesRead = 0;
   #bytesTotal = 0;
 
   constructor(disk: LogDisk, options: RecoverOptions, numbers: readonly number[], temporary: readonly string[]) {
     this.#disk = disk;
     this.#options = options;
-    this.#numbers = numbers;
-    this.#leftovers = [...temporary];
-    this.#expected = numbers[0] === 1 ? { sequence: 1, chain: FIRST_CHAIN } : undefined;
+    this.#segmentNumbers = numbers;
+    this.#leftoverFiles = [...temporary];
+    this.#expectedFrame = numbers[0] === 1 ? { sequence: 1, chain: INITIAL_CHAIN_CRC } : undefined;
   }
 
-  *run(): Generator<RecoverProgress, Recovered | LogDamage> {
-    for (const number of this.#numbers) this.#bytesTotal += this.#disk.size(formatSegmentName(number));
-    for (const number of this.#numbers) {
+  *run(): Generator<RecoverProgress, RecoveryResult | LogDamage> {
+    for (const number of this.#segmentNumbers) this.#bytesTotal += this.#disk.size(formatSegmentName(number));
+    for (const number of this.#segmentNumbers) {
       const segment = yield* this.#load(number);
       const damage = 'kind' in segment ? segment : (this.#checkHeader(segment) ?? (yield* this.#readSegment(segment)));
       if (damage !== undefined) return damage;
@@ -184,8 +184,8 @@ class Recovery {
   }
 
   *#load(number: number): Generator<RecoverProgress, LoadedSegment | LogDamage> {
-    const reusable = this.#reusable;
-    this.#reusable = undefined;
+    const reusable = this.#reusableSegment;
+    this.#reusableSegment = undefined;
     try {
       return yield* this.#withProgress(loadSegment(this.#disk, number, reusable));
     } catch (error) {
@@ -234,11 +234,11 @@ class Recovery {
   /** Replays the valid frames at the start of `segment`, and checks what follows them. */
   *#readSegment(segment: LoadedSegment): Generator<RecoverProgress, LogDamage | undefined> {
     const headerMatches = segment.header?.number === segment.number;
-    const isOldest = segment.number === this.#numbers[0];
+    const isOldest = segment.number === this.#segmentNumbers[0];
     const run: FrameRun = { end: SEGMENT_HEADER_BYTES, frames: 0, sealed: false, indexMax: 0 };
     const inconsistent = headerMatches ? yield* this.#replayRun(segment, run) : undefined;
     if (inconsistent !== undefined) return inconsistent;
-    const expected = this.#expected;
+    const expected = this.#expectedFrame;
     if (expected === undefined) {
       const why = 'although it was synced to disk before older log files were removed';
       const text = `the record at byte ${run.end} of ${segment.name} is damaged, ${why}`;
@@ -251,8 +251,8 @@ class Recovery {
     );
     const inUse = isOldest || run.frames > 0;
     if (inUse) this.#addSegment(segment, run, rest);
-    if (rest.contradiction !== undefined)
-      return this.#describeContradiction(segment, headerMatches, rest.contradiction);
+    if (rest.unexpectedFrame !== undefined)
+      return this.#describeContradiction(segment, headerMatches, rest.unexpectedFrame);
     if (inUse) return undefined;
     if (!headerMatches && !this.#isRecycled(segment) && !hasOnlyCorruptHeader(segment)) {
       const text = `the header of ${segment.name} is damaged, and the file's records are lost`;
@@ -269,15 +269,15 @@ class Recovery {
   #isRecycled({ header, bytes, view }: LoadedSegment): boolean {
     const first = decodeFrameHeader(bytes, view, SEGMENT_HEADER_BYTES, this.#seed, this.#disk.crc32);
     const previousNumber = header?.number ?? first?.segment;
-    return previousNumber !== undefined && previousNumber < this.#numbers[0]!;
+    return previousNumber !== undefined && previousNumber < this.#segmentNumbers[0]!;
   }
 
   *#replayRun(segment: LoadedSegment, run: FrameRun): Generator<RecoverProgress, LogDamage | undefined> {
     let yieldAt = run.end + SCAN_SLICE_BYTES;
     while (!run.sealed) {
-      const frame = readFrame(this.#disk, segment, run.end, this.#seed, this.#expected?.sequence);
+      const frame = readFrame(this.#disk, segment, run.end, this.#seed, this.#expectedFrame?.sequence);
       if (frame === undefined) return undefined;
-      const problem = this.#accept(frame);
+      const problem = this.#replayFrame(frame);
       if (problem !== undefined) {
         const text = `the record at byte ${run.end} of ${segment.name} ${problem}`;
         return createLogDamage('inconsistent', segment.name, run.end, text);
@@ -302,32 +302,32 @@ class Recovery {
    * Replays a frame that has the expected sequence number. If the frame is invalid, returns a description that
    * completes an error message.
    */
-  #accept({ header, payload }: VerifiedFrame): string | undefined {
-    if (this.#expected !== undefined && header.chain !== this.#expected.chain)
+  #replayFrame({ header, payload }: VerifiedFrame): string | undefined {
+    if (this.#expectedFrame !== undefined && header.chain !== this.#expectedFrame.chain)
       return 'does not follow the previous record';
-    this.#expected = computeNextExpected(header);
+    this.#expectedFrame = computeNextExpected(header);
     return this.#replay.apply(header, payload);
   }
 
   #addSegment(segment: LoadedSegment, run: FrameRun, rest: Remainder): void {
     this.#segments.push({ number: segment.number, sizeBytes: segment.bytes.length, indexMax: run.indexMax });
-    this.#reusable = this.#last;
-    this.#last = segment;
+    this.#reusableSegment = this.#lastSegment;
+    this.#lastSegment = segment;
     this.#lastRun = run;
-    this.#blank = rest.isAllZeros;
-    this.#torn = rest.used;
+    this.#isTailBlank = rest.isAllZeros;
+    this.#isTailTorn = rest.hasLaterFrames;
   }
 
   /** Handles a segment without frames, which is either the preallocated next segment or a leftover. */
   #dropUnused(segment: LoadedSegment, headerMatches: boolean, rest: Remainder): void {
-    this.#torn ||= rest.used;
-    if (headerMatches && !rest.used && this.#last!.number + 1 === segment.number) {
+    this.#isTailTorn ||= rest.hasLaterFrames;
+    if (headerMatches && !rest.hasLaterFrames && this.#lastSegment!.number + 1 === segment.number) {
       this.#spare = { number: segment.number, sizeBytes: segment.bytes.length };
     } else {
       // Remove the highest number first, so that a crash partway through leaves no gap.
-      this.#leftovers.unshift(segment.name);
+      this.#leftoverFiles.unshift(segment.name);
     }
-    this.#reusable = segment;
+    this.#reusableSegment = segment;
   }
 
   #describeContradiction(
@@ -340,10 +340,10 @@ class Recovery {
       const text = `the header of ${segment.name} is damaged, but ${later} is readable`;
       return createLogDamage('damaged-header', segment.name, 0, text);
     }
-    const { name } = this.#last!;
+    const { name } = this.#lastSegment!;
     const { end } = this.#lastRun;
     const text =
-      `record ${this.#expected!.sequence} at byte ${end} of ${name} is damaged, ` +
+      `record ${this.#expectedFrame!.sequence} at byte ${end} of ${name} is damaged, ` +
       `but ${later}, written later, is readable`;
     return createLogDamage('damaged-record', name, end, text);
   }
@@ -351,7 +351,7 @@ class Recovery {
   #checkLogBounds(): LogDamage | undefined {
     const { hardState, prevIndex, lastIndex } = this.#replay;
     const { appliedIndex } = this.#options;
-    const { name } = this.#last!;
+    const { name } = this.#lastSegment!;
     const { end } = this.#lastRun;
     if (hardState.commit > lastIndex) {
       const text = `entries up to ${hardState.commit} were committed, but the log ends with entry ${lastIndex}`;
@@ -364,18 +364,23 @@ class Recovery {
     }
     if (appliedIndex < prevIndex) {
       const text = `the log begins after entry ${prevIndex}, but the database ends with entry ${appliedIndex}`;
-      return createLogDamage('gap-after-database', formatSegmentName(this.#numbers[0]!), SEGMENT_HEADER_BYTES, text);
+      return createLogDamage(
+        'gap-after-database',
+        formatSegmentName(this.#segmentNumbers[0]!),
+        SEGMENT_HEADER_BYTES,
+        text,
+      );
     }
     return undefined;
   }
 
-  *#buildResult(): Generator<RecoverProgress, Recovered> {
+  *#buildResult(): Generator<RecoverProgress, RecoveryResult> {
     const replay = this.#replay;
     const { end, frames, sealed } = this.#lastRun;
-    const trusted = sealed || (frames === 0 && this.#blank);
+    const trusted = sealed || (frames === 0 && this.#isTailBlank);
     let crc = 0;
     for (let at = SEGMENT_HEADER_BYTES; at < end && !trusted; at += SCAN_SLICE_BYTES) {
-      crc = this.#disk.crc32(this.#last!.bytes.subarray(at, Math.min(end, at + SCAN_SLICE_BYTES)), crc);
+      crc = this.#disk.crc32(this.#lastSegment!.bytes.subarray(at, Math.min(end, at + SCAN_SLICE_BYTES)), crc);
       yield { bytesRead: this.#bytesRead, bytesTotal: this.#bytesTotal };
     }
     const identity = this.#identity!;
@@ -388,11 +393,11 @@ class Recovery {
       prevTerm: replay.prevTerm,
       lastIndex: replay.lastIndex,
       hardState: replay.refilling ? { ...replay.hardState, refilling: identity.nonce } : replay.hardState,
-      torn: this.#torn,
-      tail: { offset: end, ...this.#expected!, trusted, crc },
+      torn: this.#isTailTorn,
+      tail: { offset: end, ...this.#expectedFrame!, trusted, crc },
       segments: this.#segments,
       spare: this.#spare,
-      leftovers: this.#leftovers,
+      leftovers: this.#leftoverFiles,
     };
   }
 }

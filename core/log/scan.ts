@@ -33,7 +33,7 @@ export interface LoadedSegment {
   readonly bytes: Uint8Array;
   readonly view: DataView;
   /** For each slice of SCAN_SLICE_BYTES, whether it is all zeros. */
-  readonly blank: readonly boolean[];
+  readonly blankSlices: readonly boolean[];
   /** Undefined on a checksum mismatch. */
   readonly header: SegmentHeader | undefined;
 }
@@ -79,12 +79,12 @@ export function* loadSegment(
     if (bytesRead !== slice.length) throw new Error(`the file ended at byte ${at + bytesRead} of ${sizeBytes}`);
     const isBlank = bytesEqual(slice, zeros.subarray(0, bytesRead));
     if (!inPlace && !isBlank) target.set(slice);
-    else if (!inPlace && reused?.blank[blank.length] === false) target.fill(0);
+    else if (!inPlace && reused?.blankSlices[blank.length] === false) target.fill(0);
     blank.push(isBlank);
     yield bytesRead;
   }
   const header = decodeSegmentHeader(bytes, disk.crc32);
-  return { number, name, bytes, view: toDataView(bytes), blank, header };
+  return { number, name, bytes, view: toDataView(bytes), blankSlices: blank, header };
 }
 
 /**
@@ -121,13 +121,13 @@ export function computeNextExpected(header: FrameHeader): ExpectedFrame {
 /** Describes the bytes after the valid frames. */
 export interface Remainder {
   /** A frame that an ordinary crash cannot explain, which means that the log is corrupt before it. */
-  readonly contradiction: { readonly offset: number; readonly sequence: number } | undefined;
+  readonly unexpectedFrame: { readonly offset: number; readonly sequence: number } | undefined;
   /** Whether the remainder is all zeros. */
   readonly isAllZeros: boolean;
   /**
    * Whether the next frame or a later one is present, in which case the file must not be reused as if it were empty.
    */
-  readonly used: boolean;
+  readonly hasLaterFrames: boolean;
 }
 
 /**
@@ -153,7 +153,7 @@ export function* scanRemainder(
       if (at > from) yield 0;
       const slice = Math.floor(at / SCAN_SLICE_BYTES);
       sliceEnd = Math.min(wordsEnd, (slice + 1) * SCAN_SLICE_BYTES);
-      if (segment.blank[slice]) {
+      if (segment.blankSlices[slice]) {
         at = sliceEnd;
         continue;
       }
@@ -171,12 +171,12 @@ export function* scanRemainder(
     if (header !== undefined && header.segment === segment.number && header.sequence >= sequence && !isMatchingSeal) {
       used = true;
       if (header.sequence !== sequence || at !== torn) {
-        return { contradiction: { offset: at, sequence: header.sequence }, isAllZeros: zero, used };
+        return { unexpectedFrame: { offset: at, sequence: header.sequence }, isAllZeros: zero, hasLaterFrames: used };
       }
     }
     at += FRAME_ALIGNMENT_BYTES;
   }
-  return { contradiction: undefined, isAllZeros: zero, used };
+  return { unexpectedFrame: undefined, isAllZeros: zero, hasLaterFrames: used };
 }
 
 /**

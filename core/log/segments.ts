@@ -9,7 +9,7 @@ import {
   encodeSegmentHeader,
   FORMAT_VERSION,
   formatSegmentName,
-  SEALS_BYTES,
+  SEAL_RESERVE_BYTES,
   SEGMENT_HEADER_BYTES,
   type WalIdentity,
 } from './format.ts';
@@ -18,7 +18,7 @@ import {
 export const SEGMENT_NUMBER_MAX = 0xffff_ffff;
 
 /** Number of released segments kept for recycling. */
-const RECYCLED_SEGMENTS = 1;
+const RECYCLED_SEGMENTS_MAX = 1;
 
 /** A segment with at least one durable frame. */
 export interface Segment {
@@ -28,12 +28,12 @@ export interface Segment {
   indexMax: number;
 }
 
-interface Spare {
+interface SpareSegment {
   readonly number: number;
   readonly sizeBytes: number;
 }
 
-export interface SegmentsStart {
+export interface SegmentsInitialState {
   readonly identity: WalIdentity;
   /** Size of new segments. */
   readonly segmentBytes: number;
@@ -41,17 +41,17 @@ export interface SegmentsStart {
   readonly segments: readonly Segment[];
   /** Offset of the next frame in the current segment. */
   readonly offset: number;
-  readonly spare: Spare | undefined;
+  readonly spare: SpareSegment | undefined;
 }
 
 export interface SegmentEvents {
   /** Called when there might be room for a frame that did not fit. */
-  onRoom(): void;
+  onCapacityAvailable(): void;
   /**
    * Called with a NoSpace error when the next segment cannot be created, and with undefined once creation succeeds
    * again.
    */
-  onSpace(error: RosterError | undefined): void;
+  onDiskSpaceChange(error: RosterError | undefined): void;
   /** Called when the disk fails. The failure is permanent. */
   onFailure(error: Error): void;
 }
@@ -61,35 +61,35 @@ export class Segments {
   readonly #events: SegmentEvents;
   readonly #identity: WalIdentity;
   readonly #segmentBytes: number;
-  readonly #retained: Segment[];
+  readonly #retainedSegments: Segment[];
   /** The current segment. It is added to #retained once its first frame is durable. */
-  #active: Segment;
+  #activeSegment: Segment;
   #offset: number;
-  #spare: Spare | undefined;
+  #spare: SpareSegment | undefined;
   /** Segment size required by a waiting frame that fits in neither the current segment nor the next. */
   #requiredBytes = 0;
   #releasedIndex = 0;
   #spaceError: RosterError | undefined;
-  #spaceRetry = false;
+  #shouldRetryAllocation = false;
   #busy = false;
-  #closing: (() => void) | undefined;
+  #closeCallback: (() => void) | undefined;
   #stopped = false;
 
-  constructor(disk: LogDisk, start: SegmentsStart, events: SegmentEvents) {
+  constructor(disk: LogDisk, start: SegmentsInitialState, events: SegmentEvents) {
     assert(start.segments.length > 0, 'log: there is always a segment');
     this.#disk = disk;
     this.#events = events;
     this.#identity = start.identity;
     this.#segmentBytes = start.segmentBytes;
-    this.#retained = start.segments.map((segment) => ({ ...segment }));
-    this.#active = this.#retained.at(-1)!;
+    this.#retainedSegments = start.segments.map((segment) => ({ ...segment }));
+    this.#activeSegment = this.#retainedSegments.at(-1)!;
     this.#offset = start.offset;
     this.#spare = start.spare;
   }
 
   /** Number of the current segment. */
   get activeNumber(): number {
-    return this.#active.number;
+    return this.#activeSegment.number;
   }
 
   /** Offset of the next frame in the current segment. */
@@ -99,12 +99,12 @@ export class Segments {
 
   /** Size of the current segment. */
   get activeBytes(): number {
-    return this.#active.sizeBytes;
+    return this.#activeSegment.sizeBytes;
   }
 
   /** The number of segments with durable frames. */
   get count(): number {
-    return this.#retained.length;
+    return this.#retainedSegments.length;
   }
 
   /** Set if the next segment could not be created because the disk is full. */
@@ -114,20 +114,20 @@ export class Segments {
 
   /** Bytes available for frames before another file is needed. */
   get roomBytes(): number {
-    const spare = this.#spare === undefined ? 0 : this.#spare.sizeBytes - SEGMENT_HEADER_BYTES - SEALS_BYTES;
-    return Math.max(0, this.#active.sizeBytes - this.#offset - SEALS_BYTES) + spare;
+    const spare = this.#spare === undefined ? 0 : this.#spare.sizeBytes - SEGMENT_HEADER_BYTES - SEAL_RESERVE_BYTES;
+    return Math.max(0, this.#activeSegment.sizeBytes - this.#offset - SEAL_RESERVE_BYTES) + spare;
   }
 
   /**
    * Whether a frame of `bytes` (padded) fits in the current segment or in the next one, which then becomes current. If
-   * not, `onRoom` is called when it might fit. Every segment reserves space for its seals.
+   * not, `onCapacityAvailable` is called when it might fit. Every segment reserves space for its seals.
    */
   fits(bytes: number): boolean {
-    if (this.#offset + bytes + SEALS_BYTES <= this.#active.sizeBytes) return true;
-    const needed = SEGMENT_HEADER_BYTES + bytes + SEALS_BYTES;
+    if (this.#offset + bytes + SEAL_RESERVE_BYTES <= this.#activeSegment.sizeBytes) return true;
+    const needed = SEGMENT_HEADER_BYTES + bytes + SEAL_RESERVE_BYTES;
     const spare = this.#spare;
     if (spare !== undefined && needed <= spare.sizeBytes) {
-      this.#active = { number: spare.number, sizeBytes: spare.sizeBytes, indexMax: 0 };
+      this.#activeSegment = { number: spare.number, sizeBytes: spare.sizeBytes, indexMax: 0 };
       this.#offset = SEGMENT_HEADER_BYTES;
       this.#spare = undefined;
       this.#requiredBytes = 0;
@@ -141,14 +141,14 @@ export class Segments {
   /** Records that a frame of `bytes` (padded), with entries up to `indexMax`, is durable at `offset`. */
   recordWrite(bytes: number, indexMax: number): void {
     this.#offset += bytes;
-    if (this.#retained.at(-1) !== this.#active) this.#retained.push(this.#active);
-    if (indexMax > this.#active.indexMax) this.#active.indexMax = indexMax;
+    if (this.#retainedSegments.at(-1) !== this.#activeSegment) this.#retainedSegments.push(this.#activeSegment);
+    if (indexMax > this.#activeSegment.indexMax) this.#activeSegment.indexMax = indexMax;
     this.maintain();
   }
 
   /** Called after a log reset, which makes earlier segments unnecessary. */
   forgetEntries(): void {
-    for (const segment of this.#retained) segment.indexMax = 0;
+    for (const segment of this.#retainedSegments) segment.indexMax = 0;
   }
 
   /** Marks entries up to `index` as no longer needed. */
@@ -160,28 +160,28 @@ export class Segments {
   /** Retries creating the next segment after running out of space. */
   retrySpace(): void {
     if (this.#spaceError === undefined) return;
-    this.#spaceRetry = true;
+    this.#shouldRetryAllocation = true;
     this.maintain();
   }
 
   /** Starts the next background task, if there is one and none is running. */
   maintain(): void {
-    if (this.#busy || this.#stopped || this.#closing !== undefined) return;
+    if (this.#busy || this.#stopped || this.#closeCallback !== undefined) return;
     const released = this.#countReleased();
     const spare = this.#spare;
     const needsSpare = spare === undefined || spare.sizeBytes < this.#requiredBytes;
-    const oldest = this.#retained[0]!;
+    const oldest = this.#retainedSegments[0]!;
     const recyclable = oldest.sizeBytes === this.#segmentBytes && this.#requiredBytes <= this.#segmentBytes;
     const full = this.#spaceError !== undefined;
-    if (released > RECYCLED_SEGMENTS) this.#removeOldest();
+    if (released > RECYCLED_SEGMENTS_MAX) this.#removeOldest();
     else if (needsSpare && released > 0 && spare === undefined && recyclable) this.#recycleOldest();
     else if (needsSpare && released > 0 && full) this.#removeOldest();
-    else if (needsSpare && (!full || this.#spaceRetry)) this.#create();
+    else if (needsSpare && (!full || this.#shouldRetryAllocation)) this.#createSpare();
   }
 
   /** Waits for the running task and starts no new tasks. */
   close(done: () => void): void {
-    this.#closing = done;
+    this.#closeCallback = done;
     if (!this.#busy) done();
   }
 
@@ -193,12 +193,13 @@ export class Segments {
   /** Counts the oldest segments whose entries have all been released. The last segment with frames is always kept. */
   #countReleased(): number {
     let count = 0;
-    while (count < this.#retained.length - 1 && this.#retained[count]!.indexMax <= this.#releasedIndex) count++;
+    while (count < this.#retainedSegments.length - 1 && this.#retainedSegments[count]!.indexMax <= this.#releasedIndex)
+      count++;
     return count;
   }
 
   #nextNumber(): number {
-    const number = this.#active.number + 1;
+    const number = this.#activeSegment.number + 1;
     assert(number <= SEGMENT_NUMBER_MAX, 'log: segment numbers are used up');
     return number;
   }
@@ -208,7 +209,7 @@ export class Segments {
     return (error) => {
       this.#busy = false;
       if (error !== undefined && !this.#stopped) this.#handleError(error);
-      if (this.#closing !== undefined) this.#closing();
+      if (this.#closeCallback !== undefined) this.#closeCallback();
       else this.maintain();
     };
   }
@@ -217,7 +218,7 @@ export class Segments {
     if (error instanceof RosterError && error.code === 'NoSpace') {
       const alreadyReported = this.#spaceError !== undefined;
       this.#spaceError = error;
-      if (!alreadyReported) this.#events.onSpace(error);
+      if (!alreadyReported) this.#events.onDiskSpaceChange(error);
     } else {
       this.#stopped = true;
       this.#events.onFailure(error);
@@ -226,9 +227,9 @@ export class Segments {
 
   #removeOldest(): void {
     const done = this.#beginTask();
-    const oldest = this.#retained.shift()!;
+    const oldest = this.#retainedSegments.shift()!;
     this.#disk.remove(formatSegmentName(oldest.number), (error) => {
-      this.#spaceRetry = true;
+      this.#shouldRetryAllocation = true;
       done(error);
     });
   }
@@ -239,7 +240,7 @@ export class Segments {
    */
   #recycleOldest(): void {
     const done = this.#beginTask();
-    const oldest = this.#retained.shift()!;
+    const oldest = this.#retainedSegments.shift()!;
     const number = this.#nextNumber();
     const name = formatSegmentName(number);
     this.#disk.rename(formatSegmentName(oldest.number), name, (renameError) => {
@@ -251,30 +252,30 @@ export class Segments {
     });
   }
 
-  #create(): void {
+  #createSpare(): void {
     const done = this.#beginTask();
-    this.#spaceRetry = false;
+    this.#shouldRetryAllocation = false;
     const number = this.#nextNumber();
     const sizeBytes = Math.max(this.#segmentBytes, this.#requiredBytes);
     this.#spare = undefined;
     const onCreated = (error?: Error) => {
       // While the log is closing, the disk might have skipped creating the file.
-      if (error === undefined && this.#closing === undefined) this.#adopt({ number, sizeBytes });
+      if (error === undefined && this.#closeCallback === undefined) this.#adopt({ number, sizeBytes });
       done(error);
     };
-    const room = () => (this.#closing !== undefined ? undefined : this.#requiredBytes > 0 ? 0 : this.roomBytes);
+    const room = () => (this.#closeCallback !== undefined ? undefined : this.#requiredBytes > 0 ? 0 : this.roomBytes);
     this.#disk.create(formatSegmentName(number), sizeBytes, [this.#encodeHeader(number, sizeBytes)], onCreated, room);
   }
 
-  #adopt(spare: Spare): void {
+  #adopt(spare: SpareSegment): void {
     this.#spare = spare;
     if (this.#spaceError !== undefined) {
       this.#spaceError = undefined;
-      this.#events.onSpace(undefined);
+      this.#events.onDiskSpaceChange(undefined);
     }
     if (spare.sizeBytes >= this.#requiredBytes) {
       this.#requiredBytes = 0;
-      if (!this.#stopped) this.#events.onRoom();
+      if (!this.#stopped) this.#events.onCapacityAvailable();
     }
   }
 

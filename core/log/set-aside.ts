@@ -11,10 +11,10 @@ import {
   computeFrameSeed,
   decodeSegmentHeader,
   encodeSegmentHeader,
-  FIRST_CHAIN,
   FORMAT_VERSION,
   FrameKind,
   formatSegmentName,
+  INITIAL_CHAIN_CRC,
   parseSegmentNumber,
   SEGMENT_HEADER_BYTES,
   type WalIdentity,
@@ -55,7 +55,7 @@ export function readIdentity(disk: LogDisk): WalIdentity | undefined {
  * so this runs again. `suffix` is appended to the old file names. Fails with NoSpace, without changing anything, if
  * there is no room for a segment.
  */
-export function setAside(
+export function quarantineLog(
   disk: LogDisk,
   log: NewLog,
   options: Pick<WalOptions, 'segmentBytes'>,
@@ -95,7 +95,7 @@ function* generateFirstSegment(disk: LogDisk, log: NewLog, number: number, sizeB
   const reset = new Frame(hardState);
   reset.begin(hardState, index, term);
   reset.kind = FrameKind.RESET;
-  const { bytes, crc } = reset.finish({ segment: number, sequence: 1, chain: FIRST_CHAIN }, seed, disk.crc32);
+  const { bytes, crc } = reset.finish({ segment: number, sequence: 1, chain: INITIAL_CHAIN_CRC }, seed, disk.crc32);
   yield bytes;
   // Seal the new log so that the next startup does not have to rewrite it.
   const seal = new Frame(hardState);

@@ -12,12 +12,12 @@ import {
   FRAME_BYTES_MIN,
   FrameKind,
   formatSegmentName,
-  getWitnessOffset,
-  SEALS_BYTES,
+  getSealCopyOffset,
+  SEAL_RESERVE_BYTES,
   SEGMENT_HEADER_BYTES,
 } from './format.ts';
 import { Frame, measureEntries } from './frame.ts';
-import { Segments, type SegmentsStart } from './segments.ts';
+import { Segments, type SegmentsInitialState } from './segments.ts';
 import type { TermRuns } from './term-runs.ts';
 
 /** etcd's segment size (server/storage/wal: SegmentSizeBytes). */
@@ -41,11 +41,11 @@ export interface WalOptions {
    * Called with a NoSpace error when the next segment cannot be created, usually well before the current segment is
    * full, and with undefined once creation succeeds again (see {@link Wal.retrySpace}).
    */
-  readonly onSpace?: (error: RosterError | undefined) => void;
+  readonly onDiskSpaceChange?: (error: RosterError | undefined) => void;
 }
 
 /** The state from which a log resumes. */
-export interface WalStart extends SegmentsStart {
+export interface WalInitialState extends SegmentsInitialState {
   /** The next frame's sequence number. */
   readonly sequence: number;
   /** Checksum of the last frame. */
@@ -80,10 +80,10 @@ export class Wal {
   #chain: number;
   #hardState: HardState;
   #failure: Error | undefined;
-  #closing: Done | undefined;
+  #closeCallback: Done | undefined;
   #closed = false;
 
-  constructor(disk: LogDisk, start: WalStart, options: WalOptions = {}) {
+  constructor(disk: LogDisk, start: WalInitialState, options: WalOptions = {}) {
     this.#disk = disk;
     this.#seed = computeFrameSeed(start.identity, disk.crc32);
     this.#sequence = start.sequence;
@@ -91,14 +91,14 @@ export class Wal {
     this.#hardState = start.hardState;
     this.#terms = start.terms;
     // A merged frame fits into any segment; only a single large append needs a segment of its own.
-    const room = start.segmentBytes - SEGMENT_HEADER_BYTES - SEALS_BYTES;
+    const room = start.segmentBytes - SEGMENT_HEADER_BYTES - SEAL_RESERVE_BYTES;
     this.#frameBytesMax = Math.min(options.frameBytesMax ?? FRAME_BYTES_MAX, room);
     this.#appendBytesMax = options.appendBytesMax ?? APPEND_BYTES_MAX;
     this.#queuedBytesMax = options.queuedBytesMax ?? QUEUED_BYTES_MAX;
     this.#segments = new Segments(disk, start, {
-      onRoom: () => this.#pump(),
-      onSpace: (error) => {
-        options.onSpace?.(error);
+      onCapacityAvailable: () => this.#pump(),
+      onDiskSpaceChange: (error) => {
+        options.onDiskSpaceChange?.(error);
         this.#failIfOutOfSpace();
       },
       onFailure: (error) => this.#fail(error),
@@ -138,7 +138,7 @@ export class Wal {
    * become durable, and the process must stop. `done` is called synchronously only if the disk has already failed.
    */
   append(entries: readonly Entry[], hardState: HardState | undefined, done: Done): void {
-    assert(this.#closing === undefined && !this.#closed, 'log: append after close');
+    assert(this.#closeCallback === undefined && !this.#closed, 'log: append after close');
     if (this.#failure !== undefined) {
       done(this.#failure);
       return;
@@ -170,7 +170,7 @@ export class Wal {
    * (Raft paper, section 7). `done` behaves as in append.
    */
   reset(index: number, term: number, hardState: HardState, done: Done): void {
-    assert(this.#closing === undefined && !this.#closed, 'log: reset after close');
+    assert(this.#closeCallback === undefined && !this.#closed, 'log: reset after close');
     if (this.#failure !== undefined) {
       done(this.#failure);
       return;
@@ -204,8 +204,8 @@ export class Wal {
    * the disk. Appends that are waiting for space fail. Call it only once, and do not append afterward.
    */
   close(done: Done): void {
-    assert(this.#closing === undefined && !this.#closed, 'log: closed twice');
-    this.#closing = done;
+    assert(this.#closeCallback === undefined && !this.#closed, 'log: closed twice');
+    this.#closeCallback = done;
     this.#failIfOutOfSpace();
     this.#finishClose();
   }
@@ -285,7 +285,7 @@ export class Wal {
       this.#inFlight = false;
       if (error !== undefined) this.#fail(error);
       else if (this.#failure === undefined) this.#onWritten(frame);
-      if (this.#closing !== undefined) this.#finishClose();
+      if (this.#closeCallback !== undefined) this.#finishClose();
     });
   }
 
@@ -333,7 +333,7 @@ export class Wal {
   /** While closing, fails the appends that need a segment that cannot be created. They would otherwise wait forever. */
   #failIfOutOfSpace(): void {
     const error = this.#segments.spaceError;
-    if (this.#closing === undefined || this.#inFlight || this.#queue.length === 0 || error === undefined) return;
+    if (this.#closeCallback === undefined || this.#inFlight || this.#queue.length === 0 || error === undefined) return;
     this.#fail(error);
     this.#finishClose();
   }
@@ -341,7 +341,7 @@ export class Wal {
   #finishClose(): void {
     if (this.#inFlight || this.#queue.length > 0 || this.#closed) return;
     this.#closed = true;
-    const finish = (error?: Error) => this.#segments.close(() => this.#closing?.(error));
+    const finish = (error?: Error) => this.#segments.close(() => this.#closeCallback?.(error));
     if (this.#failure !== undefined) {
       finish(this.#failure);
       return;
@@ -349,13 +349,13 @@ export class Wal {
     const seal = this.#newFrame();
     seal.kind = FrameKind.SEAL;
     this.#queue.length = 0;
-    this.#write(seal, false, (error) => (error === undefined ? this.#writeWitness(seal, finish) : finish(error)));
+    this.#write(seal, false, (error) => (error === undefined ? this.#writeSealCopy(seal, finish) : finish(error)));
   }
 
   /** Writes the seal's copy if the segment has room for it. */
-  #writeWitness(seal: Frame, done: Done): void {
+  #writeSealCopy(seal: Frame, done: Done): void {
     const { activeNumber, activeBytes, offset } = this.#segments;
-    const at = getWitnessOffset(activeBytes);
+    const at = getSealCopyOffset(activeBytes);
     if (at < offset + FRAME_BYTES_MIN) done();
     else
       this.#disk.write(

@@ -12,7 +12,7 @@ import type * as m from '../wire/messages.ts';
 import type { InternalRequest, LeaseCheckpoint, MemberChange } from '../wire/stored.ts';
 
 /** The result of applying an entry, keyed by the request field that is set. Headers contain only `revision`. */
-export interface Results {
+export interface ApplyResults {
   put: m.PutResponse;
   delete_range: m.DeleteRangeResponse;
   txn: m.TxnResponse;
@@ -20,15 +20,15 @@ export interface Results {
   v2: V2Result | V2StoreError;
   lease_grant: m.LeaseGrantResponse;
   lease_revoke: m.LeaseRevokeResponse;
-  lease_checkpoint: Done;
+  lease_checkpoint: EmptyResult;
   add: m.MemberAddResponse;
   promote: m.MemberPromoteResponse;
   remove: m.MemberRemoveResponse;
   member_update: m.MemberUpdateResponse;
-  member_attributes: Done;
-  cluster_version: Done;
+  member_attributes: EmptyResult;
+  cluster_version: EmptyResult;
   alarm: m.AlarmResponse;
-  downgrade: Done;
+  downgrade: EmptyResult;
   auth_enable: m.AuthEnableResponse;
   auth_disable: m.AuthDisableResponse;
   auth_user_add: m.AuthUserAddResponse;
@@ -41,12 +41,12 @@ export interface Results {
   auth_role_grant_permission: m.AuthRoleGrantPermissionResponse;
   auth_role_revoke_permission: m.AuthRoleRevokePermissionResponse;
   /** `index` becomes part of the token. */
-  auth_login: Done & { index: number };
-  auth_tokens_renew: Done;
-  auth_tokens_end: Done;
+  auth_login: EmptyResult & { index: number };
+  auth_tokens_renew: EmptyResult;
+  auth_tokens_end: EmptyResult;
 }
 
-export interface Done {
+export interface EmptyResult {
   header: m.ResponseHeader;
 }
 
@@ -54,8 +54,8 @@ export interface Done {
 export type ProposedRequest = Omit<InternalRequest, 'id'>;
 
 /** The result of a request or a membership change, or the error that every replica computes. */
-export type ResultOf<Request> = Results[keyof Request & keyof Results] | RosterError;
-export type ApplyResult = ResultOf<Results>;
+export type ResultOf<Request> = ApplyResults[keyof Request & keyof ApplyResults] | RosterError;
+export type ApplyResult = ResultOf<ApplyResults>;
 
 /** A log position and the cluster configuration at that position. */
 export interface StatePoint {

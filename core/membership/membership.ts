@@ -13,11 +13,11 @@ import type { MemberAttributes } from '../wire/stored.ts';
 import { parsePeerUrls } from './peer-urls.ts';
 
 /** etcd's key in the `cluster` bucket. */
-const CLUSTER_VERSION = 'clusterVersion';
-const DOWNGRADE = 'downgrade';
-const ORIGIN = 'origin';
+const CLUSTER_VERSION_KEY = 'clusterVersion';
+const DOWNGRADE_KEY = 'downgrade';
+const ORIGIN_KEY = 'origin';
 /** etcd's value for a removed member. */
-const REMOVED = fromByteString('removed');
+const REMOVED_MEMBER_VALUE = fromByteString('removed');
 
 export class Membership {
   /**
@@ -28,7 +28,7 @@ export class Membership {
   #backend: Backend;
   /** Immutable, sorted by ID. */
   #members: Member[] = [];
-  #removed = new Set<bigint>();
+  #removedIds = new Set<bigint>();
   #clusterVersion = '';
   #downgradeTarget = '';
   #origin = '';
@@ -46,13 +46,13 @@ export class Membership {
     const members: Member[] = [];
     const removed = new Set<bigint>();
     backend.scan('members', '', undefined, (key, value) => {
-      const member = readMember(value);
+      const member = decodeMember(value);
       if (member === undefined || encodeIdKey(member.ID) !== key) throw corruptionError('member');
       members.push(member);
       return true;
     });
     backend.scan('members_removed', '', undefined, (key) => {
-      removed.add(readId(key));
+      removed.add(decodeIdKey(key));
       return true;
     });
     const readString = (name: string) => {
@@ -61,10 +61,10 @@ export class Membership {
     };
     this.#backend = backend;
     this.#members = members;
-    this.#removed = removed;
-    this.#clusterVersion = readString(CLUSTER_VERSION);
-    this.#downgradeTarget = readString(DOWNGRADE);
-    this.#origin = readString(ORIGIN);
+    this.#removedIds = removed;
+    this.#clusterVersion = readString(CLUSTER_VERSION_KEY);
+    this.#downgradeTarget = readString(DOWNGRADE_KEY);
+    this.#origin = readString(ORIGIN_KEY);
     this.onChange?.();
   }
 
@@ -79,12 +79,12 @@ export class Membership {
 
   /** Whether a member with this ID was removed. Removed IDs are never reused. */
   isRemoved(id: bigint): boolean {
-    return this.#removed.has(id);
+    return this.#removedIds.has(id);
   }
 
   /** The IDs of all members ever removed. Do not keep a reference. */
   get removed(): ReadonlySet<bigint> {
-    return this.#removed;
+    return this.#removedIds;
   }
 
   /** The agreed cluster version, such as `3.7.0`. Empty until a version has been agreed. */
@@ -111,9 +111,9 @@ export class Membership {
 
   /** Writes the initial members into an empty backend. See {@link origin}. */
   bootstrap(members: readonly Member[], origin = ''): void {
-    assert(this.#members.length === 0 && this.#removed.size === 0, 'a membership begins once');
+    assert(this.#members.length === 0 && this.#removedIds.size === 0, 'a membership begins once');
     this.#origin = origin;
-    if (origin !== '') this.#backend.put('cluster', ORIGIN, fromByteString(utf8ToByteString(origin)));
+    if (origin !== '') this.#backend.put('cluster', ORIGIN_KEY, fromByteString(utf8ToByteString(origin)));
     for (const member of members) this.#put(member);
     this.onChange?.();
   }
@@ -134,9 +134,9 @@ export class Membership {
 
   remove(id: bigint): void {
     this.#members = this.#members.filter(({ ID }) => ID !== id);
-    this.#removed.add(id);
+    this.#removedIds.add(id);
     this.#backend.delete('members', encodeIdKey(id));
-    this.#backend.put('members_removed', encodeIdKey(id), REMOVED);
+    this.#backend.put('members_removed', encodeIdKey(id), REMOVED_MEMBER_VALUE);
     this.onChange?.();
   }
 
@@ -166,14 +166,14 @@ export class Membership {
 
   setClusterVersion(version: string): void {
     this.#clusterVersion = version;
-    this.#backend.put('cluster', CLUSTER_VERSION, fromByteString(utf8ToByteString(version)));
+    this.#backend.put('cluster', CLUSTER_VERSION_KEY, fromByteString(utf8ToByteString(version)));
     this.onChange?.();
   }
 
   setDowngradeTarget(version: string): void {
     this.#downgradeTarget = version;
-    if (version === '') this.#backend.delete('cluster', DOWNGRADE);
-    else this.#backend.put('cluster', DOWNGRADE, fromByteString(utf8ToByteString(version)));
+    if (version === '') this.#backend.delete('cluster', DOWNGRADE_KEY);
+    else this.#backend.put('cluster', DOWNGRADE_KEY, fromByteString(utf8ToByteString(version)));
     this.onChange?.();
   }
 
@@ -201,14 +201,14 @@ function encodeIdKey(id: bigint): ByteString {
   return key;
 }
 
-function readId(key: ByteString): bigint {
+function decodeIdKey(key: ByteString): bigint {
   if (key.length !== 8) throw corruptionError('removed member');
   let id = 0n;
   for (let i = 0; i < 8; i++) id = (id << 8n) | BigInt(key.charCodeAt(i));
   return id;
 }
 
-function readMember(value: Uint8Array): Member | undefined {
+function decodeMember(value: Uint8Array): Member | undefined {
   try {
     return decode(Member, value);
   } catch (error) {

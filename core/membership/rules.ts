@@ -22,7 +22,7 @@ export interface MembershipLimits {
 export const MEMBERSHIP_LIMITS: Readonly<MembershipLimits> = { strictReconfigCheck: true, maxLearners: 1 };
 
 /** The part of the membership that the rules use. */
-export interface Members {
+export interface MembershipView {
   readonly members: readonly Member[];
   isRemoved(id: bigint): boolean;
 }
@@ -36,7 +36,7 @@ export interface LeaderView {
 
 /** Returns an error if `change` is not currently allowed, otherwise `undefined`. */
 export function checkMemberChange(
-  membership: Members,
+  membership: MembershipView,
   change: Omit<MemberChange, 'id'>,
   view: LeaderView,
   limits: MembershipLimits,
@@ -53,7 +53,7 @@ export function checkMemberChange(
  * MemberNotFound (the ID was removed), MemberExist, PeerURLExist and TooManyLearners.
  */
 function checkAdd(
-  membership: Members,
+  membership: MembershipView,
   added: Member,
   view: LeaderView,
   { strictReconfigCheck, maxLearners }: MembershipLimits,

@@ -17,7 +17,7 @@ export function toBlockNumber(revision: number): number {
 }
 
 /** Mark value for a removed revision. */
-const REMOVED = -1;
+const REMOVED_MARK = -1;
 
 export class AuthorBlock {
   readonly number: number;
@@ -68,12 +68,12 @@ export class AuthorBlock {
   }
 
   get revisions(): number[] {
-    return this.#offsets.filter((_, i) => this.#marks[i] !== REMOVED).map((place) => this.#first + place);
+    return this.#offsets.filter((_, i) => this.#marks[i] !== REMOVED_MARK).map((place) => this.#firstRevision + place);
   }
 
   /** `isMultiKey` is true if the revision changed more than one key. */
   add(revision: number, author: Author, isMultiKey: boolean): void {
-    const offset = revision - this.#first;
+    const offset = revision - this.#firstRevision;
     assert(offset >= 0 && offset < BLOCK_REVISIONS, 'a revision belongs to one block');
     this.#truncateFrom(offset);
     this.#offsets.push(offset);
@@ -90,7 +90,7 @@ export class AuthorBlock {
     while (this.#offsets.length > 0 && this.#offsets[this.#offsets.length - 1]! >= offset) {
       this.#offsets.pop();
       this.#timesMs.pop();
-      if (this.#marks.pop() !== REMOVED) this.#liveCount--;
+      if (this.#marks.pop() !== REMOVED_MARK) this.#liveCount--;
     }
   }
 
@@ -109,15 +109,15 @@ export class AuthorBlock {
   remove(revision: number): void {
     const at = this.#indexOf(revision);
     if (at < 0) return;
-    this.#marks[at] = REMOVED;
+    this.#marks[at] = REMOVED_MARK;
     this.#liveCount--;
     this.dirty = true;
   }
 
   /** Returns the last revision written at or before `timeMs`, or undefined if all are later. */
   findLastAtOrBefore(timeMs: number): number | undefined {
-    const at = this.#timesMs.findLastIndex((writtenMs, i) => writtenMs <= timeMs && this.#marks[i] !== REMOVED);
-    return at < 0 ? undefined : this.#first + this.#offsets[at]!;
+    const at = this.#timesMs.findLastIndex((writtenMs, i) => writtenMs <= timeMs && this.#marks[i] !== REMOVED_MARK);
+    return at < 0 ? undefined : this.#firstRevision + this.#offsets[at]!;
   }
 
   /** Records that the block's row was deleted. */
@@ -132,7 +132,7 @@ export class AuthorBlock {
     const noteIndexes: number[] = [];
     for (let i = 0; i < this.#offsets.length; i++) {
       const mark = this.#marks[i]!;
-      if (mark === REMOVED) continue;
+      if (mark === REMOVED_MARK) continue;
       const note = toNoteIndex(mark);
       noteIndexes[note] ??= row.notes.push(this.#notes[note]!) - 1;
       row.revisions.push(this.#offsets[i]!);
@@ -147,17 +147,17 @@ export class AuthorBlock {
     return bytes;
   }
 
-  get #first(): number {
+  get #firstRevision(): number {
     return this.number * BLOCK_REVISIONS;
   }
 
   /** Returns -1 if the revision is not in the block. */
   #indexOf(revision: number): number {
-    const offset = revision - this.#first;
+    const offset = revision - this.#firstRevision;
     // Usually there are no gaps, so the offset is also the index.
     let at = Math.min(offset, this.#offsets.length - 1);
     while (at >= 0 && this.#offsets[at]! > offset) at--;
-    return at >= 0 && this.#offsets[at] === offset && this.#marks[at] !== REMOVED ? at : -1;
+    return at >= 0 && this.#offsets[at] === offset && this.#marks[at] !== REMOVED_MARK ? at : -1;
   }
 
   /** Returns the note's index in {@link #notes}, adding the note if it is new. Searches newest first. */

@@ -16,12 +16,12 @@ const RESTORE_SLICE_ROWS = 5000;
 const PREFIX = 'authors';
 /** Exclusive upper bound for keys with PREFIX. */
 const PREFIX_END = 'authort';
-const NUMBER_BYTES = 6;
+const BLOCK_NUMBER_BYTES = 6;
 
 /** Builds a block's key in the `meta` bucket. */
 function encodeRowKey(block: number): ByteString {
   let digits = '';
-  for (let i = 0, rest = block; i < NUMBER_BYTES; i++, rest = Math.floor(rest / 256)) {
+  for (let i = 0, rest = block; i < BLOCK_NUMBER_BYTES; i++, rest = Math.floor(rest / 256)) {
     digits = String.fromCharCode(rest % 256) + digits;
   }
   return PREFIX + digits;
@@ -35,21 +35,24 @@ function parseBlockNumber(key: ByteString): number {
 
 /** Whether a `meta` bucket row holds authors. */
 export function isAuthorsRow(key: ByteString): boolean {
-  return key.length === PREFIX.length + NUMBER_BYTES && key.startsWith(PREFIX);
+  return key.length === PREFIX.length + BLOCK_NUMBER_BYTES && key.startsWith(PREFIX);
 }
 
 /** Inclusive bounds of the keys of author rows. */
-export const AUTHORS_ROWS: readonly [ByteString, ByteString] = [PREFIX, PREFIX + '\xff'.repeat(NUMBER_BYTES)];
+export const AUTHOR_ROW_KEY_RANGE: readonly [ByteString, ByteString] = [
+  PREFIX,
+  PREFIX + '\xff'.repeat(BLOCK_NUMBER_BYTES),
+];
 
 export class Authors {
   readonly #backend: Backend;
   #bytes = 0;
   /** The block of the newest revision. */
-  #newest: AuthorBlock | undefined;
+  #newestBlock: AuthorBlock | undefined;
   /** The block that compaction is removing revisions from. May be the newest block. */
-  #compacting: AuthorBlock | undefined;
+  #compactingBlock: AuthorBlock | undefined;
   /** The most recently read block. */
-  #lastRead: AuthorBlock | undefined;
+  #lastReadBlock: AuthorBlock | undefined;
   /** A revision that lost a row to compaction. The check for remaining rows is deferred. */
   #pendingRemoval: number | undefined;
   /** The next block to sweep. */
@@ -67,18 +70,18 @@ export class Authors {
   /** `isMultiKey` is true if the revision changed more than one key. */
   add(revision: number, author: Author, isMultiKey: boolean): void {
     const number = toBlockNumber(revision);
-    if (this.#newest?.number !== number) {
-      this.#store(this.#newest);
-      this.#newest = this.#open(number) ?? new AuthorBlock(number);
+    if (this.#newestBlock?.number !== number) {
+      this.#store(this.#newestBlock);
+      this.#newestBlock = this.#open(number) ?? new AuthorBlock(number);
     }
-    this.#newest.add(revision, author, isMultiKey);
+    this.#newestBlock.add(revision, author, isMultiKey);
   }
 
   /** Returns undefined if the author is unknown. */
   find(revision: number): Author | undefined {
     const number = toBlockNumber(revision);
     const block = this.#open(number);
-    if (block !== undefined) this.#lastRead = block;
+    if (block !== undefined) this.#lastReadBlock = block;
     return block?.find(revision);
   }
 
@@ -92,8 +95,8 @@ export class Authors {
   /** Must be called right before each commit, so that author rows and key-value pairs become durable together. */
   flush(): void {
     this.#applyPendingRemoval();
-    this.#store(this.#newest);
-    this.#store(this.#compacting);
+    this.#store(this.#newestBlock);
+    this.#store(this.#compactingBlock);
   }
 
   /**
@@ -164,14 +167,15 @@ export class Authors {
     const block = this.#seekBlock(this.#sweepFrom!);
     this.#sweepFrom = block === undefined ? undefined : block.number + 1;
     if (block === undefined) return;
-    this.#compacting = block;
+    this.#compactingBlock = block;
     const stored = this.#listStoredRevisions(block.number);
     for (const revision of block.revisions) if (!stored.has(revision)) block.remove(revision);
   }
 
   /** Returns the block's current state, or undefined if it has no revisions. */
   #open(number: number): AuthorBlock | undefined {
-    for (const block of [this.#newest, this.#compacting, this.#lastRead]) if (block?.number === number) return block;
+    for (const block of [this.#newestBlock, this.#compactingBlock, this.#lastReadBlock])
+      if (block?.number === number) return block;
     const row = this.#backend.get('meta', encodeRowKey(number));
     return row === undefined ? undefined : AuthorBlock.read(number, row);
   }
@@ -182,11 +186,11 @@ export class Authors {
     if (revision === undefined) return;
     this.#pendingRemoval = undefined;
     const number = toBlockNumber(revision);
-    if (this.#compacting?.number !== number) {
-      this.#store(this.#compacting);
-      this.#compacting = this.#open(number);
+    if (this.#compactingBlock?.number !== number) {
+      this.#store(this.#compactingBlock);
+      this.#compactingBlock = this.#open(number);
     }
-    const block = this.#compacting;
+    const block = this.#compactingBlock;
     if (block !== undefined && !(block.isMultiKey(revision) && this.#isStored(revision))) block.remove(revision);
   }
 

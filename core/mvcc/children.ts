@@ -7,16 +7,16 @@ import { assert } from '../util/assert.ts';
 import { type ByteString, prefixEnd } from '../util/bytes.ts';
 import type { KeyIndex } from './key-index.ts';
 import type { Child, ChildrenLimits, ChildrenQuery, ChildrenSlice } from './kv-store.ts';
-import type { View } from './reader.ts';
+import type { ReadView } from './reader.ts';
 
 /** See KvStore.children. */
-export function readChildren(view: View, query: ChildrenQuery, limits: ChildrenLimits): ChildrenSlice {
+export function readChildren(view: ReadView, query: ChildrenQuery, limits: ChildrenLimits): ChildrenSlice {
   assert(query.delimiter !== '', 'a delimiter must not be empty');
   return new ChildrenScan(view, query, limits).run();
 }
 
 class ChildrenScan {
-  readonly #view: View;
+  readonly #view: ReadView;
   readonly #query: ChildrenQuery;
   readonly #children: Child[] = [];
   readonly #childrenMax: number;
@@ -24,7 +24,7 @@ class ChildrenScan {
   /** The key to resume from; undefined when the scan is complete. */
   #cursor: ByteString | undefined;
 
-  constructor(view: View, query: ChildrenQuery, limits: ChildrenLimits) {
+  constructor(view: ReadView, query: ChildrenQuery, limits: ChildrenLimits) {
     this.#view = view;
     this.#query = query;
     this.#childrenMax = limits.children;
@@ -44,7 +44,7 @@ class ChildrenScan {
     const { to, revision } = this.#query;
     this.#cursor = undefined;
     if (revision === current) space.scanLive(from, to, (_key, entry) => this.#visit(entry));
-    else space.scanEach(from, to, (entry) => this.#visit(entry));
+    else space.scanLiveAndDeleted(from, to, (entry) => this.#visit(entry));
   }
 
   /** Returns false when the scan must stop here. */

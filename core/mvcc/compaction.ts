@@ -12,8 +12,8 @@ import { revisionKey, tombstoneKey, tryDecodeRevision } from './revision.ts';
 import { SupersededRows } from './superseded-rows.ts';
 
 /** Same key names as in etcd's `meta` bucket. The values are revisions, encoded as in revision.ts. */
-const SCHEDULED = 'scheduledCompactRev';
-const FINISHED = 'finishedCompactRev';
+const SCHEDULED_COMPACTION_KEY = 'scheduledCompactRev';
+const FINISHED_COMPACTION_KEY = 'finishedCompactRev';
 
 /** The value of compactRevision before the first compaction. */
 export const NEVER_COMPACTED = -1;
@@ -23,14 +23,14 @@ export const NEVER_COMPACTED = -1;
  * startup, and starts at this revision if no row is newer.
  */
 export function scheduleCompaction(backend: Backend, revision: number): void {
-  backend.put('meta', SCHEDULED, fromByteString(revisionKey(revision, 0)));
+  backend.put('meta', SCHEDULED_COMPACTION_KEY, fromByteString(revisionKey(revision, 0)));
 }
 
 /**
  * A single compaction pass. It first visits the keys that had history when it began and removes their superseded
  * revisions from the index, then deletes the corresponding backend rows, oldest first.
  */
-interface Pass {
+interface CompactionPass {
   revision: number;
   keys: Iterator<KeyIndex>;
   keysLeft: number;
@@ -48,33 +48,33 @@ interface KeyCursor {
 
 export class Compaction {
   readonly #backend: Backend;
-  readonly #space: KeySpace;
+  readonly #keySpace: KeySpace;
   readonly #onRemoved: (revision: number) => void;
   /** Rows removed by this process, for metrics. */
   removedRows = 0;
-  #scheduled: number;
-  #finished: number;
-  #pass: Pass | undefined;
+  #scheduledRevision: number;
+  #finishedRevision: number;
+  #pass: CompactionPass | undefined;
   #cursor: KeyCursor | undefined;
 
   /** `onRemoved` is called with the main revision of each row that is removed. */
   constructor(backend: Backend, space: KeySpace, onRemoved: (revision: number) => void = () => {}) {
     this.#backend = backend;
-    this.#space = space;
+    this.#keySpace = space;
     this.#onRemoved = onRemoved;
-    this.#scheduled = this.#readMarker(SCHEDULED);
-    this.#finished = this.#readMarker(FINISHED);
+    this.#scheduledRevision = this.#readMarker(SCHEDULED_COMPACTION_KEY);
+    this.#finishedRevision = this.#readMarker(FINISHED_COMPACTION_KEY);
   }
 
   /** The last revision that was logically compacted; {@link NEVER_COMPACTED} before the first. */
   get revision(): number {
-    return Math.max(this.#scheduled, this.#finished);
+    return Math.max(this.#scheduledRevision, this.#finishedRevision);
   }
 
   /** Records that a compaction at `revision` is due. Durable with the next commit. */
   schedule(revision: number): void {
     assert(revision > this.revision, 'compact revisions increase');
-    this.#scheduled = revision;
+    this.#scheduledRevision = revision;
     scheduleCompaction(this.#backend, revision);
   }
 
@@ -86,11 +86,11 @@ export class Compaction {
    */
   slice(budget: number): boolean {
     let left = budget;
-    while (left > 0 && this.#finished < this.#scheduled) {
+    while (left > 0 && this.#finishedRevision < this.#scheduledRevision) {
       this.#pass ??= {
-        revision: this.#scheduled,
-        keys: this.#space.history.values(),
-        keysLeft: this.#space.history.size,
+        revision: this.#scheduledRevision,
+        keys: this.#keySpace.history.values(),
+        keysLeft: this.#keySpace.history.size,
         rows: new SupersededRows(),
       };
       this.#cursor ??= this.#nextCursor(this.#pass);
@@ -98,13 +98,13 @@ export class Compaction {
       else if (this.#removeRow(this.#pass.rows)) left--;
       else this.#finish(this.#pass.revision);
     }
-    return this.#finished >= this.#scheduled;
+    return this.#finishedRevision >= this.#scheduledRevision;
   }
 
   /**
    * Keys added during the pass come last in iteration order and are skipped: they had nothing to remove when it began.
    */
-  #nextCursor(pass: Pass): KeyCursor | undefined {
+  #nextCursor(pass: CompactionPass): KeyCursor | undefined {
     if (pass.keysLeft === 0) return undefined;
     pass.keysLeft--;
     const next = pass.keys.next();
@@ -112,10 +112,10 @@ export class Compaction {
   }
 
   /** Continues compacting one key and returns the number of steps used. */
-  #compactKey(cursor: KeyCursor, { revision, rows }: Pass, budget: number): number {
+  #compactKey(cursor: KeyCursor, { revision, rows }: CompactionPass, budget: number): number {
     const { entry } = cursor;
     let left = budget;
-    while (cursor.generation < entry.generations) {
+    while (cursor.generation < entry.generationCount) {
       const generation = entry.generation(cursor.generation);
       const target = generation.countSuperseded(revision);
       if (target === 0) break;
@@ -135,17 +135,17 @@ export class Compaction {
   #recordRow(rows: SupersededRows, generation: Generation, index: number): void {
     const { main, sub } = generation.at(index);
     rows.add(main, sub, generation.isTombstone(index));
-    this.#space.recordRowRemoval(generation.bytesAt(index));
+    this.#keySpace.recordRowRemoval(generation.bytesAt(index));
   }
 
   /** Removes the recorded revisions of a key from the index. */
   #finishKey(cursor: KeyCursor, revision: number): void {
     const { entry } = cursor;
-    if (cursor.generation === entry.generations) this.#space.remove(entry, revision);
+    if (cursor.generation === entry.generationCount) this.#keySpace.remove(entry, revision);
     else {
       entry.dropGenerations(cursor.generation);
       entry.generation(0).dropFirst(cursor.recordedCount);
-      if (!entry.hasHistory) this.#space.removeFromHistory(entry);
+      if (!entry.hasHistory) this.#keySpace.removeFromHistory(entry);
     }
     this.#cursor = undefined;
   }
@@ -162,9 +162,9 @@ export class Compaction {
   }
 
   #finish(revision: number): void {
-    this.#finished = revision;
+    this.#finishedRevision = revision;
     this.#pass = undefined;
-    this.#backend.put('meta', FINISHED, fromByteString(revisionKey(revision, 0)));
+    this.#backend.put('meta', FINISHED_COMPACTION_KEY, fromByteString(revisionKey(revision, 0)));
   }
 
   #readMarker(name: string): number {

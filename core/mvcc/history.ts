@@ -7,7 +7,7 @@ import type { KeyIndex } from './key-index.ts';
 import type { KeySpace } from './key-space.ts';
 import type { RevisionEvents, SparseQuery } from './kv-store.ts';
 import { createTombstonePair, decodePair, decodePairKey } from './pairs.ts';
-import type { View } from './reader.ts';
+import type { ReadView } from './reader.ts';
 import { isTombstoneKey, parseRevision, type Revision, revisionKey } from './revision.ts';
 
 /** A scan stops at the next revision boundary after this many rows, which takes a few milliseconds. */
@@ -53,7 +53,7 @@ export function readEvents(
 }
 
 /** See KvStore.sparseEvents. */
-export function readSparseEvents({ space, pairs }: View, query: SparseQuery): Event[] | undefined {
+export function readSparseEvents({ space, pairs }: ReadView, query: SparseQuery): Event[] | undefined {
   return findChanges(space, query)
     ?.sort((a, b) => a.main - b.main || a.sub - b.sub)
     .map(({ entry, main, sub, isDeletion }) =>
@@ -72,8 +72,8 @@ function findChanges(space: KeySpace, query: SparseQuery): Change[] | undefined 
   const changes: Change[] = [];
   let bytes = 0;
   const fits = (): boolean => changes.length <= eventsMax && bytes <= bytesMax;
-  space.scanEach(from, to, (entry) => {
-    for (let age = entry.generations - 1; age >= 0; age--) {
+  space.scanLiveAndDeleted(from, to, (entry) => {
+    for (let age = entry.generationCount - 1; age >= 0; age--) {
       const generation = entry.generation(age);
       for (let index = generation.length - 1; index >= 0; index--) {
         const { main, sub } = generation.at(index);

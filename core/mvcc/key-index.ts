@@ -24,7 +24,7 @@ export class Generation {
   /** Size of the last revision's row in bytes; 0 until it is known. */
   lastBytes: number;
   /** Flattened (main, sub, row size) triples for every revision but the last, in ascending order. */
-  #older: number[] | undefined;
+  #olderRevisions: number[] | undefined;
 
   constructor(created: number, version: number, ended: boolean, main: number, sub: number, bytes = 0) {
     this.created = created;
@@ -33,7 +33,7 @@ export class Generation {
     this.#lastMain = main;
     this.#lastSub = sub;
     this.lastBytes = bytes;
-    this.#older = undefined;
+    this.#olderRevisions = undefined;
   }
 
   /** Whether the last revision is a tombstone. */
@@ -50,7 +50,7 @@ export class Generation {
   }
 
   get length(): number {
-    return this.#older === undefined ? 1 : 1 + this.#older.length / STRIDE;
+    return this.#olderRevisions === undefined ? 1 : 1 + this.#olderRevisions.length / STRIDE;
   }
 
   get lastMain(): number {
@@ -64,22 +64,22 @@ export class Generation {
   append(main: number, sub: number, bytes = 0): void {
     assert(!this.ended, 'a generation ends with its tombstone');
     assert(main > this.#lastMain || (main === this.#lastMain && sub > this.#lastSub), 'revisions increase');
-    if (this.#older === undefined) this.#older = [this.#lastMain, this.#lastSub, this.lastBytes];
-    else this.#older.push(this.#lastMain, this.#lastSub, this.lastBytes);
+    if (this.#olderRevisions === undefined) this.#olderRevisions = [this.#lastMain, this.#lastSub, this.lastBytes];
+    else this.#olderRevisions.push(this.#lastMain, this.#lastSub, this.lastBytes);
     this.#lastMain = main;
     this.#lastSub = sub;
     this.lastBytes = bytes;
   }
 
   at(index: number): Revision {
-    const older = this.#older;
+    const older = this.#olderRevisions;
     if (older === undefined || STRIDE * index === older.length) return { main: this.#lastMain, sub: this.#lastSub };
     return { main: older[STRIDE * index]!, sub: older[STRIDE * index + 1]! };
   }
 
   /** Row size of the revision at `index`. */
   bytesAt(index: number): number {
-    return index === this.length - 1 ? this.lastBytes : this.#older![STRIDE * index + 2]!;
+    return index === this.length - 1 ? this.lastBytes : this.#olderRevisions![STRIDE * index + 2]!;
   }
 
   isTombstone(index: number): boolean {
@@ -93,7 +93,7 @@ export class Generation {
     let low = 0;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (this.#older![STRIDE * middle]! <= main) low = middle + 1;
+      if (this.#olderRevisions![STRIDE * middle]! <= main) low = middle + 1;
       else high = middle;
     }
     return low - 1;
@@ -119,21 +119,22 @@ export class Generation {
       this.#lastSub,
       this.lastBytes,
     );
-    previous.#older = this.#older;
+    previous.#olderRevisions = this.#olderRevisions;
     this.created = created;
     this.version = version;
     this.ended = ended;
     this.#lastMain = main;
     this.#lastSub = sub;
     this.lastBytes = 0;
-    this.#older = undefined;
+    this.#olderRevisions = undefined;
     return previous;
   }
 
   /** Drops the `count` oldest revisions. The last revision is always kept. */
   dropFirst(count: number): void {
     assert(count < this.length, 'the last revision of a generation is removed with the generation');
-    if (count > 0) this.#older = count === this.length - 1 ? undefined : this.#older!.slice(STRIDE * count);
+    if (count > 0)
+      this.#olderRevisions = count === this.length - 1 ? undefined : this.#olderRevisions!.slice(STRIDE * count);
   }
 }
 
@@ -145,17 +146,17 @@ export class Generation {
 export class KeyIndex extends Generation {
   readonly key: ByteString;
   /** Earlier generations, oldest first. */
-  #earlier: Generation[] | undefined;
+  #earlierGenerations: Generation[] | undefined;
   /** The newest key-value pair in encoded form, if cached. Used only by PairCache and Pairs. */
-  cached: Uint8Array | undefined;
+  cachedPair: Uint8Array | undefined;
   /** Bytes that the cached pair counts against the cache limit. */
   cachedBytes: number;
 
   constructor(key: ByteString, created: number, version: number, ended: boolean, main: number, sub: number) {
     super(created, version, ended, main, sub);
     this.key = key;
-    this.#earlier = undefined;
-    this.cached = undefined;
+    this.#earlierGenerations = undefined;
+    this.cachedPair = undefined;
     this.cachedBytes = 0;
   }
 
@@ -201,26 +202,28 @@ export class KeyIndex extends Generation {
   }
 
   /** The number of generations: at least one. */
-  get generations(): number {
-    return this.#earlier === undefined ? 1 : this.#earlier.length + 1;
+  get generationCount(): number {
+    return this.#earlierGenerations === undefined ? 1 : this.#earlierGenerations.length + 1;
   }
 
   /** Returns the generation at `index`, where 0 is the oldest. */
   generation(index: number): Generation {
-    return this.#earlier?.[index] ?? this;
+    return this.#earlierGenerations?.[index] ?? this;
   }
 
   /** Begins a new generation, either because the key is recreated or because only its tombstone is known. */
-  begin(created: number, version: number, ended: boolean, main: number, sub: number): void {
+  beginGeneration(created: number, version: number, ended: boolean, main: number, sub: number): void {
     const previous = this.rollOver(created, version, ended, main, sub);
-    if (this.#earlier === undefined) this.#earlier = [previous];
-    else this.#earlier.push(previous);
+    if (this.#earlierGenerations === undefined) this.#earlierGenerations = [previous];
+    else this.#earlierGenerations.push(previous);
   }
 
   /** Drops the `count` oldest generations. The newest is always kept. */
   dropGenerations(count: number): void {
-    assert(count < this.generations, 'the newest generation is removed with the key');
-    if (count > 0) this.#earlier = count === this.generations - 1 ? undefined : this.#earlier!.slice(count);
+    assert(count < this.generationCount, 'the newest generation is removed with the key');
+    if (count > 0)
+      this.#earlierGenerations =
+        count === this.generationCount - 1 ? undefined : this.#earlierGenerations!.slice(count);
   }
 
   get live(): boolean {
@@ -229,7 +232,7 @@ export class KeyIndex extends Generation {
 
   /** Whether a later compaction can remove any of its revisions. */
   get hasHistory(): boolean {
-    return this.#earlier !== undefined || this.length > 1 || this.ended;
+    return this.#earlierGenerations !== undefined || this.length > 1 || this.ended;
   }
 
   /** The revision that a read at `main` sees; `undefined` if the key did not exist then. */
@@ -258,7 +261,7 @@ export class KeyIndex extends Generation {
   /** Returns the last generation that began at or before `main`. */
   #generationAt(main: number): Generation | undefined {
     if (this.created <= main) return this;
-    const earlier = this.#earlier ?? [];
+    const earlier = this.#earlierGenerations ?? [];
     let low = 0;
     let high = earlier.length;
     while (low < high) {

@@ -7,20 +7,20 @@ import { BTree } from '../util/btree.ts';
 import type { ByteString } from '../util/bytes.ts';
 import { type Generation, KeyIndex } from './key-index.ts';
 import { KeyLookup } from './key-lookup.ts';
-import { Liveness } from './liveness.ts';
+import { KeyCountLog } from './liveness.ts';
 import type { Revision } from './revision.ts';
 
 /** Up to this many changes are scanned directly, without weighing the cost against the size of the range. */
-const FEW_CHANGES = 16;
+const DIRECT_SCAN_CHANGES_MAX = 16;
 /** Examining a key takes about as long as examining this many changes. */
 const CHANGES_PER_KEY = 4;
 
 export class KeySpace {
-  readonly #live = new BTree<KeyIndex>();
-  readonly #dead = new BTree<KeyIndex>();
+  readonly #liveKeys = new BTree<KeyIndex>();
+  readonly #deletedKeys = new BTree<KeyIndex>();
   /** Cache of recently used tree entries. */
   readonly #lookup: KeyLookup;
-  readonly #liveness = new Liveness();
+  readonly #keyCountLog = new KeyCountLog();
   #liveBytes = 0;
   #historyBytes = 0;
   /** Compaction candidates: keys with more than one revision or a tombstone. */
@@ -31,7 +31,7 @@ export class KeySpace {
   }
 
   get liveCount(): number {
-    return this.#live.size;
+    return this.#liveKeys.size;
   }
 
   /** Total row size of the newest key-value pair of each live key. */
@@ -83,14 +83,14 @@ export class KeySpace {
       if (!entry.isCompactionCandidate) this.#addToHistory(entry);
       return entry;
     }
-    this.#liveness.recordCreate(main, key);
+    this.#keyCountLog.recordCreate(main, key);
     const created = this.#beginGeneration(key, entry, main, 1, false, main, sub);
     if (entry === undefined) this.#lookup.add(created);
     return created;
   }
 
   tombstone(entry: KeyIndex, main: number, sub: number): void {
-    this.#liveness.recordDelete(main, entry.key);
+    this.#keyCountLog.recordDelete(main, entry.key);
     this.#endGeneration(entry, main, sub);
   }
 
@@ -123,14 +123,14 @@ export class KeySpace {
 
   /** Call once all rows up to main revision `newest` have been restored. */
   finishRestore(newest: number): void {
-    this.#liveness.restart(newest);
+    this.#keyCountLog.restart(newest);
   }
 
   /** Removes a key that has no revisions left after a compaction at `revision`. */
   remove(entry: KeyIndex, revision: number): void {
     assert(entry.ended && entry.lastMain <= revision, 'a key with revisions to keep stays in the index');
     this.#lookup.delete(entry.key);
-    this.#dead.delete(entry.key);
+    this.#deletedKeys.delete(entry.key);
     this.removeFromHistory(entry);
   }
 
@@ -142,17 +142,17 @@ export class KeySpace {
 
   /** Counts the live keys in [from, to). */
   countLive(from: ByteString, to: ByteString | undefined): number {
-    return this.#live.countRange(from, to);
+    return this.#liveKeys.countRange(from, to);
   }
 
   /** Counts the live and deleted keys in [from, to). */
   countAll(from: ByteString, to: ByteString | undefined): number {
-    return this.#live.countRange(from, to) + this.#dead.countRange(from, to);
+    return this.#liveKeys.countRange(from, to) + this.#deletedKeys.countRange(from, to);
   }
 
   /** Visits the live keys in [from, to) in order until `visit` returns false. */
   scanLive(from: ByteString, to: ByteString | undefined, visit: (key: ByteString, entry: KeyIndex) => boolean): void {
-    this.#live.scan(from, to, visit);
+    this.#liveKeys.scan(from, to, visit);
   }
 
   /**
@@ -160,10 +160,10 @@ export class KeySpace {
    * without examining every key.
    */
   knownCount(from: ByteString, to: ByteString | undefined, main: number): number | undefined {
-    const liveness = this.#liveness;
+    const liveness = this.#keyCountLog;
     // After an outage, each client reads a small range at a revision that precedes the changes of the whole fleet.
     if (
-      liveness.hasMoreSince(main, FEW_CHANGES) &&
+      liveness.hasMoreSince(main, DIRECT_SCAN_CHANGES_MAX) &&
       liveness.hasMoreSince(main, CHANGES_PER_KEY * this.countAll(from, to))
     ) {
       return this.#countExisting(from, to, main);
@@ -205,7 +205,7 @@ export class KeySpace {
   }
 
   /** Visits the live and deleted keys in [from, to) in order until `visit` returns false. */
-  scanEach(from: ByteString, to: ByteString | undefined, visit: (entry: KeyIndex) => boolean): void {
+  scanLiveAndDeleted(from: ByteString, to: ByteString | undefined, visit: (entry: KeyIndex) => boolean): void {
     this.#scanAll(from, to, visit);
   }
 
@@ -230,13 +230,13 @@ export class KeySpace {
   }
 
   #search(key: ByteString): KeyIndex | undefined {
-    return this.#live.get(key) ?? (this.#dead.size === 0 ? undefined : this.#dead.get(key));
+    return this.#liveKeys.get(key) ?? (this.#deletedKeys.size === 0 ? undefined : this.#deletedKeys.get(key));
   }
 
   /** Visits live and deleted keys in key order. */
   #scanAll(from: ByteString, to: ByteString | undefined, visit: (entry: KeyIndex) => boolean): void {
-    const live = this.#live.cursor(from);
-    const dead = this.#dead.cursor(from);
+    const live = this.#liveKeys.cursor(from);
+    const dead = this.#deletedKeys.cursor(from);
     for (;;) {
       const liveKey = live.key;
       const deadKey = dead.key;
@@ -257,11 +257,11 @@ export class KeySpace {
     sub: number,
   ): KeyIndex {
     const entry = existing ?? new KeyIndex(key, created, version, ended, main, sub);
-    if (existing !== undefined) existing.begin(created, version, ended, main, sub);
-    if (ended) this.#dead.set(key, entry);
+    if (existing !== undefined) existing.beginGeneration(created, version, ended, main, sub);
+    if (ended) this.#deletedKeys.set(key, entry);
     else {
-      if (existing !== undefined) this.#dead.delete(key);
-      this.#live.set(key, entry);
+      if (existing !== undefined) this.#deletedKeys.delete(key);
+      this.#liveKeys.set(key, entry);
     }
     if (entry.hasHistory) this.#addToHistory(entry);
     return entry;
@@ -272,8 +272,8 @@ export class KeySpace {
     this.#supersede(generation);
     generation.append(main, sub);
     generation.ended = true;
-    this.#live.delete(entry.key);
-    this.#dead.set(entry.key, entry);
+    this.#liveKeys.delete(entry.key);
+    this.#deletedKeys.set(entry.key, entry);
     this.#addToHistory(entry);
   }
 

@@ -8,7 +8,7 @@ import { crc32c } from '../util/crc32.ts';
 import type { Backend } from './backend.ts';
 import type { ReadErrorCode } from './kv-store.ts';
 import { decodePairKey } from './pairs.ts';
-import type { View } from './reader.ts';
+import type { ReadView } from './reader.ts';
 import { isTombstoneKey, parseRevision, revisionKey } from './revision.ts';
 
 /** Rows per slice. A slice takes well under a millisecond unless the values are very large. */
@@ -33,17 +33,17 @@ export type HashRule = 'etcd' | 'members';
 
 export class KvHash {
   readonly #backend: Backend;
-  readonly #view: View;
+  readonly #view: ReadView;
   readonly #revision: number;
   readonly #rule: HashRule;
-  #compacted = 0;
+  #compactRevision = 0;
   #crc = 0;
   /** For the etcd rule: the hash to return if no key is live at the revision. Undefined once a live key is found. */
   #crcIfNoLiveKeys: number | undefined;
   #from: ByteString = '';
 
   /** `revision` must be readable now. */
-  constructor(backend: Backend, view: View, revision: number, rule: HashRule) {
+  constructor(backend: Backend, view: ReadView, revision: number, rule: HashRule) {
     this.#backend = backend;
     this.#view = view;
     this.#revision = revision;
@@ -56,7 +56,7 @@ export class KvHash {
    * step, restarts with the new compact revision or fails with Compacted.
    */
   step(): KvHashResult | ReadErrorCode | undefined {
-    if (this.#view.compacted !== this.#compacted) {
+    if (this.#view.compacted !== this.#compactRevision) {
       if (this.#revision < this.#view.compacted) return 'Compacted';
       this.#begin();
     }
@@ -74,11 +74,15 @@ export class KvHash {
       return true;
     });
     if (more) return undefined;
-    return { hash: this.#crcIfNoLiveKeys ?? this.#crc, revision: this.#revision, compactRevision: this.#compacted };
+    return {
+      hash: this.#crcIfNoLiveKeys ?? this.#crc,
+      revision: this.#revision,
+      compactRevision: this.#compactRevision,
+    };
   }
 
   #begin(): void {
-    this.#compacted = this.#view.compacted;
+    this.#compactRevision = this.#view.compacted;
     // etcd seeds the hash with the bucket name.
     this.#crc = crc32c(fromByteString('key'));
     this.#crcIfNoLiveKeys = this.#rule === 'etcd' ? this.#crc : undefined;
@@ -87,7 +91,7 @@ export class KvHash {
 
   #add(rowKey: ByteString, value: Uint8Array): void {
     const { main, sub } = parseRevision(rowKey);
-    const isNew = main > this.#compacted;
+    const isNew = main > this.#compactRevision;
     const isTombstone = isTombstoneKey(rowKey);
     // Whether a completed compaction leaves a tombstone at exactly its revision depends on the etcd version.
     if (isTombstone && !isNew) return;
@@ -101,10 +105,10 @@ export class KvHash {
       const newest = entry?.find(revision);
       return newest !== undefined && newest.main === main && newest.sub === sub;
     };
-    const isLive = !isTombstone && isVisibleAt(this.#rule === 'etcd' ? this.#revision : this.#compacted);
+    const isLive = !isTombstone && isVisibleAt(this.#rule === 'etcd' ? this.#revision : this.#compactRevision);
     if (isNew || isLive) this.#crc = hashRow(rowKey, value, this.#crc);
     if (isLive) this.#crcIfNoLiveKeys = undefined;
-    else if (crcIfNoLiveKeys !== undefined && (isNew || isVisibleAt(this.#compacted))) {
+    else if (crcIfNoLiveKeys !== undefined && (isNew || isVisibleAt(this.#compactRevision))) {
       this.#crcIfNoLiveKeys = hashRow(rowKey, value, crcIfNoLiveKeys);
     }
   }

@@ -44,7 +44,7 @@ export interface SliceLimits {
 export interface RangeSlice {
   kvs: KeyValue[];
   /** The number of examined keys that existed at the revision. */
-  seen: number;
+  seenCount: number;
   /** The key to resume from; `undefined` at the end of the range. */
   next: ByteString | undefined;
 }
@@ -52,9 +52,9 @@ export interface RangeSlice {
 /** The result of streaming part of a range to a callback as encoded key-value pairs. */
 export interface EncodedSlice {
   /** The number of pairs passed to the callback. */
-  emitted: number;
+  emittedCount: number;
   /** See {@link RangeSlice}. */
-  seen: number;
+  seenCount: number;
   next: ByteString | undefined;
 }
 
@@ -65,7 +65,7 @@ export interface MeasuredSlice {
   /** Total size of the keys in these pairs. */
   keyBytes: number;
   /** The number of examined keys that existed at the revision. */
-  seen: number;
+  seenCount: number;
   next: ByteString | undefined;
 }
 

@@ -32,19 +32,19 @@ export interface ChangesQuery {
 interface HeapEntry extends KeyChange, HeapItem {}
 
 export class NewestChanges {
-  readonly #space: KeySpace;
-  readonly #compacted: number;
+  readonly #keySpace: KeySpace;
+  readonly #compactRevision: number;
   readonly #query: ChangesQuery;
   /**
    * Min-heap, so the oldest change is evicted first. Holds one more than the limit to detect whether older changes
    * exist.
    */
-  readonly #found = new Heap<HeapEntry>(isOlder);
+  readonly #changeHeap = new Heap<HeapEntry>(isOlder);
   #from: ByteString | undefined;
 
   constructor(space: KeySpace, compacted: number, query: ChangesQuery) {
-    this.#space = space;
-    this.#compacted = compacted;
+    this.#keySpace = space;
+    this.#compactRevision = compacted;
     this.#query = query;
     this.#from = query.from;
   }
@@ -52,7 +52,7 @@ export class NewestChanges {
   /** Examines the next batch of keys. Returns true when all keys have been examined. */
   step(): boolean {
     if (this.#from !== undefined) {
-      this.#from = this.#space.scanSlice(this.#from, this.#query.to, CHANGES_SCAN_KEYS_MAX, (entry) => {
+      this.#from = this.#keySpace.scanSlice(this.#from, this.#query.to, CHANGES_SCAN_KEYS_MAX, (entry) => {
         this.#examine(entry);
         return true;
       });
@@ -63,30 +63,30 @@ export class NewestChanges {
   /** Ends the search. Returns the changes, newest first, and whether older changes exist. */
   take(): { changes: KeyChange[]; more: boolean } {
     const changes: KeyChange[] = [];
-    for (let next = this.#found.pop(); next !== undefined; next = this.#found.pop()) changes.push(next);
+    for (let next = this.#changeHeap.pop(); next !== undefined; next = this.#changeHeap.pop()) changes.push(next);
     const more = changes.length > this.#query.limit;
     return { changes: changes.reverse().slice(0, this.#query.limit), more };
   }
 
   #examine(entry: KeyIndex): void {
-    for (let i = entry.generations - 1; i >= 0; i--)
+    for (let i = entry.generationCount - 1; i >= 0; i--)
       if (!this.#examineGeneration(entry.key, entry.generation(i))) return;
   }
 
   /** Returns false if all earlier changes to the key are too old. */
   #examineGeneration(key: ByteString, generation: Generation): boolean {
     const { limit, since, before } = this.#query;
-    const hidden = generation.countSuperseded(this.#compacted);
+    const hidden = generation.countSuperseded(this.#compactRevision);
     for (let i = generation.length - 1; i >= hidden; i--) {
       const { main, sub } = generation.at(i);
       if (main < since) return false;
       const found = { key, main, sub, created: generation.isTombstone(i) ? 0 : generation.created };
       if (before !== undefined && !isOlder(found, before)) continue;
-      if (this.#found.size > limit) {
-        if (isOlder(found, this.#found.peek()!)) return false;
-        this.#found.pop();
+      if (this.#changeHeap.size > limit) {
+        if (isOlder(found, this.#changeHeap.peek()!)) return false;
+        this.#changeHeap.pop();
       }
-      this.#found.push({ ...found, heapIndex: NOT_IN_HEAP });
+      this.#changeHeap.push({ ...found, heapIndex: NOT_IN_HEAP });
     }
     return hidden === 0;
   }

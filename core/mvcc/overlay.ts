@@ -36,7 +36,7 @@ export class Overlay {
   readonly #generations: Generation[] = [new Generation()];
 
   get pendingWrites(): number {
-    return this.#active.writes;
+    return this.#activeGeneration.writes;
   }
 
   /** Total size of all writes that have not been dropped. */
@@ -59,7 +59,7 @@ export class Overlay {
 
   set(bucket: Bucket, key: ByteString, row: Row): void {
     assert(key.length > 0 && key.length <= BACKEND_KEY_BYTES_MAX, 'a backend key has 1 to BACKEND_KEY_BYTES_MAX bytes');
-    const generation = this.#active;
+    const generation = this.#activeGeneration;
     generation.rows[bucket].set(key, row);
     generation.writes++;
     generation.bytes += key.length + (row?.length ?? 0);
@@ -67,7 +67,7 @@ export class Overlay {
 
   /** Closes the current generation and returns it. It stays visible until it is dropped. */
   seal(): Generation {
-    const sealed = this.#active;
+    const sealed = this.#activeGeneration;
     this.#generations.push(new Generation());
     return sealed;
   }
@@ -111,7 +111,7 @@ export class Overlay {
     }
   }
 
-  get #active(): Generation {
+  get #activeGeneration(): Generation {
     return this.#generations[this.#generations.length - 1]!;
   }
 }

@@ -1,7 +1,7 @@
 /**
  * A size-bounded cache of the newest key-value pairs of recently written or read keys. It stores only their encodings:
  * most pairs are replaced or forwarded without being decoded, and every long-lived object makes full garbage
- * collections slower. Uses the `cached`, `cachedBytes`, `queued` and `hot` fields of the index entries.
+ * collections slower. Uses the `cachedPair`, `cachedBytes`, `queued` and `hot` fields of the index entries.
  */
 import type { KeyIndex } from './key-index.ts';
 
@@ -33,7 +33,7 @@ export class PairCache {
 
   /** Returns the newest pair of `entry`, if cached. */
   get(entry: KeyIndex): Uint8Array | undefined {
-    const pair = entry.cached;
+    const pair = entry.cachedPair;
     if (pair !== undefined) entry.hot = true;
     return pair;
   }
@@ -43,7 +43,7 @@ export class PairCache {
     this.invalidate(entry);
     const bytes = entry.key.length + pair.length + PAIR_OVERHEAD_BYTES;
     if (bytes > CACHED_PAIR_BYTES_MAX) return;
-    entry.cached = pair;
+    entry.cachedPair = pair;
     entry.cachedBytes = bytes;
     this.#bytes += bytes;
     if (!entry.queued) {
@@ -55,16 +55,16 @@ export class PairCache {
 
   /** Call when the newest pair of `entry` is overwritten or deleted. */
   invalidate(entry: KeyIndex): void {
-    if (entry.cached === undefined) return;
+    if (entry.cachedPair === undefined) return;
     // The size is stored on the entry because the pair itself is probably no longer in the CPU cache.
     this.#bytes -= entry.cachedBytes;
-    entry.cached = undefined;
+    entry.cachedPair = undefined;
   }
 
   #evict(): void {
     while (this.#bytes > this.#bytesMax) {
       const entry = this.#queue[this.#head++]!;
-      if (entry.cached !== undefined && entry.hot) {
+      if (entry.cachedPair !== undefined && entry.hot) {
         entry.hot = false;
         this.#queue.push(entry);
       } else {

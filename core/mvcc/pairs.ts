@@ -87,7 +87,7 @@ export class Pairs {
 
 function findCached(entry: KeyIndex, main: number, sub: number): Uint8Array | undefined {
   const newest = entry.last;
-  return main === newest.lastMain && sub === newest.lastSub ? entry.cached : undefined;
+  return main === newest.lastMain && sub === newest.lastSub ? entry.cachedPair : undefined;
 }
 
 function requireRow(bytes: Uint8Array | undefined): Uint8Array {
@@ -144,11 +144,11 @@ export function decodePairHead(bytes: Uint8Array, end: number = bytes.length): P
   const head: PairHead = { key: '', created: 0, modified: 0, version: 0, lease: 0n };
   const reader = new Reader(bytes, 0, end);
   while (reader.at < end) {
-    const tag = reader.tag();
-    if (tag === HEAD_TAGS.key) head.key = reader.byteString();
-    else if (tag === HEAD_TAGS.created) head.created = reader.signedInteger();
-    else if (tag === HEAD_TAGS.modified) head.modified = reader.signedInteger();
-    else if (tag === HEAD_TAGS.version) head.version = reader.signedInteger();
+    const tag = reader.readTag();
+    if (tag === HEAD_TAGS.key) head.key = reader.readByteString();
+    else if (tag === HEAD_TAGS.created) head.created = reader.readSignedInteger();
+    else if (tag === HEAD_TAGS.modified) head.modified = reader.readSignedInteger();
+    else if (tag === HEAD_TAGS.version) head.version = reader.readSignedInteger();
     else if (tag === HEAD_TAGS.lease) head.lease = reader.int64();
     else reader.skip(tag & 7);
   }

@@ -17,7 +17,7 @@ import { decodePair, type Pairs, toOpaquePair } from './pairs.ts';
 import { REVISION_BYTES, type Revision } from './revision.ts';
 
 /** The state visible to a read: either the store between transactions, or a writer including its own changes. */
-export interface View {
+export interface ReadView {
   space: KeySpace;
   pairs: Pairs;
   /** The revision of the newest change in the index. */
@@ -27,7 +27,7 @@ export interface View {
 
 /** See KvReader.range. */
 export function readRange(
-  view: View,
+  view: ReadView,
   key: ByteString,
   rangeEnd: ByteString,
   options: RangeOptions,
@@ -40,12 +40,12 @@ export function readRange(
   const limit = resolveLimit(options);
   const toPair = options.opaque === true ? toOpaquePair : decodePair;
   const bytesMax = options.bytesMax ?? Number.POSITIVE_INFINITY;
-  if (rangeEnd === '') return readOne(view, key, revision, limit, toPair);
+  if (rangeEnd === '') return readSingleKey(view, key, revision, limit, toPair);
   const to = rangeEnd === '\0' ? undefined : rangeEnd;
   if (to !== undefined && to <= key) return { kvs: [], count: 0, revision: current };
   return revision === current
     ? readLatest(view, key, to, limit, bytesMax, toPair)
-    : readPast(view, key, to, revision, limit, bytesMax, toPair);
+    : readHistorical(view, key, to, revision, limit, bytesMax, toPair);
 }
 
 /** See KvReader.meta. */
@@ -61,7 +61,7 @@ export function readMeta(space: KeySpace, key: ByteString): KeyMeta | undefined 
 
 /** See KvStore.slice. */
 export function readSlice(
-  view: View,
+  view: ReadView,
   from: ByteString,
   to: ByteString | undefined,
   revision: number,
@@ -69,17 +69,17 @@ export function readSlice(
 ): RangeSlice {
   const { pairs } = view;
   const kvs: KeyValue[] = [];
-  const { seen, next } = walkSlice(view, from, to, revision, limits, (entry, { main, sub }) => {
+  const { seenCount: seen, next } = walkSlice(view, from, to, revision, limits, (entry, { main, sub }) => {
     const bytes = pairs.at(entry, main, sub);
     kvs.push(decodePair(bytes));
     return REVISION_BYTES + bytes.length;
   });
-  return { kvs, seen, next };
+  return { kvs, seenCount: seen, next };
 }
 
 /** See KvStore.encodedSlice. */
 export function readEncodedSlice(
-  view: View,
+  view: ReadView,
   from: ByteString,
   to: ByteString | undefined,
   revision: number,
@@ -96,7 +96,7 @@ export function readEncodedSlice(
 
 /** `visit` is called for each pair and returns its row size. */
 function walkSlice(
-  { space }: View,
+  { space }: ReadView,
   from: ByteString,
   to: ByteString | undefined,
   revision: number,
@@ -115,12 +115,12 @@ function walkSlice(
     given++;
     return given < limits.pairs && bytesLeft > 0;
   });
-  return { emitted: given, seen, next };
+  return { emittedCount: given, seenCount: seen, next };
 }
 
 /** See KvStore.measure. */
 export function measureSlice(
-  { space, pairs }: View,
+  { space, pairs }: ReadView,
   from: ByteString,
   to: ByteString | undefined,
   revision: number,
@@ -141,7 +141,7 @@ export function measureSlice(
     sizes.push(isNewest ? lastBytes - REVISION_BYTES : pairs.borrowAt(entry, at.main, at.sub).length);
     return true;
   });
-  return { sizes, keyBytes, seen, next };
+  return { sizes, keyBytes, seenCount: seen, next };
 }
 
 /** Builds a key-value pair from its encoding. */
@@ -153,7 +153,13 @@ function resolveLimit(options: RangeOptions): number {
   return limit > 0 ? limit : Number.POSITIVE_INFINITY;
 }
 
-function readOne(view: View, key: ByteString, revision: number, limit: number, toPair: PairDecoder): RangeResult {
+function readSingleKey(
+  view: ReadView,
+  key: ByteString,
+  revision: number,
+  limit: number,
+  toPair: PairDecoder,
+): RangeResult {
   const { current, pairs } = view;
   const entry = view.space.find(key);
   const at = entry?.find(revision);
@@ -166,7 +172,7 @@ function readOne(view: View, key: ByteString, revision: number, limit: number, t
 
 /** The count comes from the tree, so the cost depends only on the number of pairs returned. */
 function readLatest(
-  view: View,
+  view: ReadView,
   from: ByteString,
   to: ByteString | undefined,
   limit: number,
@@ -191,8 +197,8 @@ function readLatest(
 }
 
 /** A read at an earlier revision must also examine keys that have since been deleted. */
-function readPast(
-  view: View,
+function readHistorical(
+  view: ReadView,
   from: ByteString,
   to: ByteString | undefined,
   revision: number,

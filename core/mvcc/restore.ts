@@ -49,10 +49,10 @@ class IndexBuilder {
   readonly leaseByKey = new Map<ByteString, bigint>();
   /** The revision of the last row read. */
   last: Revision = { main: 0, sub: 0 };
-  readonly #space: KeySpace;
+  readonly #keySpace: KeySpace;
 
   constructor(space: KeySpace) {
-    this.#space = space;
+    this.#keySpace = space;
   }
 
   /** Adds one row to the index. */
@@ -66,14 +66,14 @@ class IndexBuilder {
     const head = decodeHeadOrThrow(valueBytes, valueEnd, at);
     const keyLength = keyEnd - keyStart;
     const bytes = keyLength + valueEnd;
-    if (keyLength > REVISION_BYTES) this.#trackLease(this.#space.restoreTombstone(head.key, at, bytes), 0n);
+    if (keyLength > REVISION_BYTES) this.#trackLease(this.#keySpace.restoreTombstone(head.key, at, bytes), 0n);
     else this.#put(head, at, bytes);
   }
 
   #put({ key, created, modified, version, lease }: PairHead, at: Revision, bytes: number): void {
     // For an empty row (see decodePairKey), only the revision is used.
     const isConsistent = modified === at.main || (key === '' && modified === 0);
-    const entry = isConsistent ? this.#space.restorePut(key, at, created, version, bytes) : undefined;
+    const entry = isConsistent ? this.#keySpace.restorePut(key, at, created, version, bytes) : undefined;
     if (entry === undefined) throw corruptStoreError(`the key-value pair at revision ${at.main} is inconsistent`);
     this.#trackLease(entry, lease);
   }

@@ -34,7 +34,7 @@ import type {
 } from './kv-store.ts';
 import { type ChangesQuery, NewestChanges } from './newest-changes.ts';
 import { decodePair, Pairs } from './pairs.ts';
-import { measureSlice, readEncodedSlice, readMeta, readRange, readSlice, type View } from './reader.ts';
+import { measureSlice, type ReadView, readEncodedSlice, readMeta, readRange, readSlice } from './reader.ts';
 import { restoreIndex } from './restore.ts';
 import { Writer } from './writer.ts';
 
@@ -64,7 +64,7 @@ export class MvccStore implements KvStore {
   readonly #backend: Backend;
   readonly #leases: KeyLeases;
   readonly #onRevision: ((batch: RevisionEvents) => void) | undefined;
-  readonly #view: View;
+  readonly #view: ReadView;
   readonly #compaction: Compaction;
   readonly #changes: ChangeCounts = { puts: 0, deletes: 0, txns: 0, putBytes: 0 };
   /** The author of each revision. */

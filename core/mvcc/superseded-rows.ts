@@ -17,12 +17,12 @@ export interface SupersededRow {
 
 export class SupersededRows {
   readonly #runs = new Heap<Run>((a, b) => a.isBefore(b));
-  #filling: Run | undefined;
+  #currentRun: Run | undefined;
 
   add(main: number, sub: number, isTombstone: boolean): void {
-    this.#filling ??= new Run();
-    this.#filling.add(main, sub, isTombstone);
-    if (this.#filling.isFull) this.#seal(this.#filling);
+    this.#currentRun ??= new Run();
+    this.#currentRun.add(main, sub, isTombstone);
+    if (this.#currentRun.isFull) this.#seal(this.#currentRun);
   }
 
   /**
@@ -30,7 +30,7 @@ export class SupersededRows {
    * been added.
    */
   take(): SupersededRow | undefined {
-    if (this.#filling !== undefined) this.#seal(this.#filling);
+    if (this.#currentRun !== undefined) this.#seal(this.#currentRun);
     const run = this.#runs.peek();
     if (run === undefined) return undefined;
     const row = run.take();
@@ -42,52 +42,55 @@ export class SupersededRows {
   #seal(run: Run): void {
     run.sort();
     this.#runs.push(run);
-    this.#filling = undefined;
+    this.#currentRun = undefined;
   }
 }
 
 class Run implements HeapItem {
   heapIndex = NOT_IN_HEAP;
-  #mains = new Float64Array(RUN_ROWS);
+  #mainRevisions = new Float64Array(RUN_ROWS);
   /** Twice the sub-revision, plus one for a tombstone. */
-  #subs = new Float64Array(RUN_ROWS);
+  #subRevisions = new Float64Array(RUN_ROWS);
   #length = 0;
   /** The number of rows taken. */
-  #taken = 0;
+  #takenCount = 0;
 
   get isFull(): boolean {
     return this.#length === RUN_ROWS;
   }
 
   get isEmpty(): boolean {
-    return this.#taken === this.#length;
+    return this.#takenCount === this.#length;
   }
 
   add(main: number, sub: number, isTombstone: boolean): void {
-    this.#mains[this.#length] = main;
-    this.#subs[this.#length++] = 2 * sub + (isTombstone ? 1 : 0);
+    this.#mainRevisions[this.#length] = main;
+    this.#subRevisions[this.#length++] = 2 * sub + (isTombstone ? 1 : 0);
   }
 
   sort(): void {
-    const mains = this.#mains;
-    const subs = this.#subs;
+    const mains = this.#mainRevisions;
+    const subs = this.#subRevisions;
     const order = new Uint16Array(this.#length).map((_, i) => i);
     order.sort((a, b) => mains[a]! - mains[b]! || subs[a]! - subs[b]!);
-    this.#mains = Float64Array.from(order, (i) => mains[i]!);
-    this.#subs = Float64Array.from(order, (i) => subs[i]!);
+    this.#mainRevisions = Float64Array.from(order, (i) => mains[i]!);
+    this.#subRevisions = Float64Array.from(order, (i) => subs[i]!);
   }
 
   /** Both runs must have rows left. */
   isBefore(other: Run): boolean {
-    const main = this.#mains[this.#taken]!;
-    const otherMain = other.#mains[other.#taken]!;
-    return main < otherMain || (main === otherMain && this.#subs[this.#taken]! < other.#subs[other.#taken]!);
+    const main = this.#mainRevisions[this.#takenCount]!;
+    const otherMain = other.#mainRevisions[other.#takenCount]!;
+    return (
+      main < otherMain ||
+      (main === otherMain && this.#subRevisions[this.#takenCount]! < other.#subRevisions[other.#takenCount]!)
+    );
   }
 
   take(): SupersededRow {
     assert(!this.isEmpty, 'a run in the heap has rows');
-    const main = this.#mains[this.#taken]!;
-    const sub = this.#subs[this.#taken++]!;
+    const main = this.#mainRevisions[this.#takenCount]!;
+    const sub = this.#subRevisions[this.#takenCount++]!;
     return { main, sub: Math.floor(sub / 2), isTombstone: sub % 2 === 1 };
   }
 }

@@ -8,12 +8,12 @@ import { type Event, EventType, type KeyValue } from '../wire/messages.ts';
 import type { KeyIndex } from './key-index.ts';
 import type { KeyLeases, KeyMeta, KvWriter, RangeOptions, RangeResult, ReadErrorCode } from './kv-store.ts';
 import { createTombstonePair, measureRow } from './pairs.ts';
-import { readMeta, readRange, type View } from './reader.ts';
+import { type ReadView, readMeta, readRange } from './reader.ts';
 
 /** The interface between the store and its writer. */
 export interface WriterContext {
   /** The writer increments `current` with its first change. */
-  view: View;
+  view: ReadView;
   leases: KeyLeases;
   /** Whether to collect events. */
   wantEvents: boolean;
@@ -24,9 +24,9 @@ export interface WriterContext {
 export class Writer implements KvWriter {
   readonly #context: WriterContext;
   /** The main revision of all changes. */
-  readonly #main: number;
+  readonly #mainRevision: number;
   /** The sub-revision of the next change. */
-  #sub = 0;
+  #subRevision = 0;
   #deletes = 0;
   #putBytes = 0;
   readonly #events: Event[] = [];
@@ -34,11 +34,11 @@ export class Writer implements KvWriter {
 
   constructor(context: WriterContext) {
     this.#context = context;
-    this.#main = context.view.current + 1;
+    this.#mainRevision = context.view.current + 1;
   }
 
   get changed(): boolean {
-    return this.#sub > 0;
+    return this.#subRevision > 0;
   }
 
   range(key: ByteString, rangeEnd: ByteString, options: RangeOptions = {}): RangeResult | ReadErrorCode {
@@ -55,8 +55,8 @@ export class Writer implements KvWriter {
     assert(key.length > 0, 'a key is not empty');
     const sub = this.#nextSub();
     const { view, leases, wantEvents } = this.#context;
-    const entry = view.space.put(key, this.#main, sub);
-    const pair = view.pairs.write(entry, this.#main, sub, value, lease);
+    const entry = view.space.put(key, this.#mainRevision, sub);
+    const pair = view.pairs.write(entry, this.#mainRevision, sub, value, lease);
     const bytes = measureRow(pair);
     this.#putBytes += bytes;
     view.space.recordWrite(entry, bytes);
@@ -87,7 +87,7 @@ export class Writer implements KvWriter {
   end(): number {
     assert(this.#open, 'the transaction is closed');
     this.#open = false;
-    this.#context.ended(this.#sub - this.#deletes, this.#deletes, this.#putBytes, this.#events);
+    this.#context.ended(this.#subRevision - this.#deletes, this.#deletes, this.#putBytes, this.#events);
     return this.#context.view.current;
   }
 
@@ -96,14 +96,14 @@ export class Writer implements KvWriter {
     this.#deletes++;
     const { view, leases, wantEvents } = this.#context;
     const { key } = entry;
-    view.space.tombstone(entry, this.#main, sub);
-    view.space.recordWrite(entry, view.pairs.writeTombstone(entry, this.#main, sub));
+    view.space.tombstone(entry, this.#mainRevision, sub);
+    view.space.recordWrite(entry, view.pairs.writeTombstone(entry, this.#mainRevision, sub));
     if (entry.leased) leases.detach(key);
     entry.leased = false;
     if (wantEvents) {
       this.#events.push({
         type: EventType.values.DELETE,
-        kv: createTombstonePair(key, this.#main),
+        kv: createTombstonePair(key, this.#mainRevision),
         prev_kv: undefined,
       });
     }
@@ -111,7 +111,7 @@ export class Writer implements KvWriter {
 
   #nextSub(): number {
     assert(this.#open, 'the transaction is closed');
-    this.#context.view.current = this.#main;
-    return this.#sub++;
+    this.#context.view.current = this.#mainRevision;
+    return this.#subRevision++;
   }
 }

@@ -69,7 +69,7 @@ export class BackendCommits {
     this.#appliedAtTick = machine.appliedIndex;
     if (this.#deps.wal.isOutOfSpace) this.#freeLog();
     const { commitTicks, tickCommitWrites, tickCommitBytes } = this.#limits;
-    if (++this.#ticks < commitTicks && !this.#hasPending(tickCommitWrites, tickCommitBytes)) return;
+    if (++this.#ticks < commitTicks && !this.#exceedsPendingThreshold(tickCommitWrites, tickCommitBytes)) return;
     this.#ticks = 0;
     // No-op entries cause no writes, but the log space they occupy must still be released eventually.
     const isBehind = machine.appliedIndex - this.#durableIndex >= this.#limits.commitWritesMax;
@@ -91,11 +91,11 @@ export class BackendCommits {
       this.#raft.compact(machine.appliedIndex);
       this.#evictedBytes += bytesBefore - this.#raft.log.bytes;
     }
-    if (this.#hasPending(this.#limits.commitWritesMax, this.#limits.commitBytesMax)) this.#commit();
+    if (this.#exceedsPendingThreshold(this.#limits.commitWritesMax, this.#limits.commitBytesMax)) this.#commit();
   }
 
   /** Whether at least `writes` writes or `bytes` bytes of log are waiting to be committed. */
-  #hasPending(writes: number, bytes: number): boolean {
+  #exceedsPendingThreshold(writes: number, bytes: number): boolean {
     const { pendingWrites, pendingRemovals } = this.#deps.machine;
     return pendingWrites - pendingRemovals >= writes || this.logBytes - this.#trimmedBytes >= bytes;
   }

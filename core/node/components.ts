@@ -53,45 +53,45 @@ export interface NodeComponents {
 export const INTERNAL_REQUESTER = { user: '', auth_revision: 0, internal: true } as const;
 
 /** Throws a DATA_LOSS RosterError if the log and the state on disk do not match. */
-export function createNodeComponents(config: NodeConfig, world: NodeDeps, recovered: RecoveredLog): NodeComponents {
-  const queues = createQueues(config, world, recovered);
-  const state = createStateComponents(config, world, queues);
-  const components = createForwarding(config, world, state);
-  const writer = createWriter(world, recovered, components);
-  const ending = new NodeShutdown({ ...components, nodeDeps: world, writer });
+export function createNodeComponents(config: NodeConfig, deps: NodeDeps, recovered: RecoveredLog): NodeComponents {
+  const queues = createQueues(config, deps, recovered);
+  const state = createStateComponents(config, deps, queues);
+  const components = createForwarding(config, deps, state);
+  const writer = createWriter(deps, recovered, components);
+  const ending = new NodeShutdown({ ...components, nodeDeps: deps, writer });
   const { life, turns, raft, proposals, commits } = components;
   life.onFailed = (error, contradiction) => ending.onFailure(error, contradiction);
   commits.onDone = () => ending.advance();
   turns.work = new Turn({
     ...components,
-    nodeDeps: world,
+    nodeDeps: deps,
     writer,
     shutdown: ending,
-    proposer: new Proposer({ ...components, nodeDeps: world, limits: config.limits, writer }),
-    dispatcher: new MessageDispatcher({ ...components, transport: world.transport }),
-    applier: new Applier(world.machine, raft, proposals, components.leader.forwards),
+    proposer: new Proposer({ ...components, nodeDeps: deps, limits: config.limits, writer }),
+    dispatcher: new MessageDispatcher({ ...components, transport: deps.transport }),
+    applier: new Applier(deps.machine, raft, proposals, components.leader.forwards),
   });
   return { ...components, shutdown: ending };
 }
 
 /** Creates the Raft instance and the queues that feed it. */
-function createQueues(config: NodeConfig, world: NodeDeps, recovered: RecoveredLog) {
+function createQueues(config: NodeConfig, deps: NodeDeps, recovered: RecoveredLog) {
   const { id, limits } = config;
-  const raft = new Raft(buildRaftConfig(config, world.prng), {
+  const raft = new Raft(buildRaftConfig(config, deps.prng), {
     hardState: recovered.hardState,
     entries: recovered.entries,
     firstIndex: recovered.prevIndex + 1,
     prevTerm: recovered.prevTerm,
-    appliedIndex: world.machine.appliedIndex,
-    confState: world.machine.confState,
+    appliedIndex: deps.machine.appliedIndex,
+    confState: deps.machine.confState,
   });
   const life = new NodeLifecycle(config);
   const proposals = new Proposals(limits);
   return {
     raft,
     life,
-    turns: new TurnScheduler(life, world),
-    ids: new IdGenerator(id, world.clock.nowMs()),
+    turns: new TurnScheduler(life, deps),
+    ids: new IdGenerator(id, deps.clock.nowMs()),
     proposals,
     changes: new MemberChanges(proposals),
     reads: new Reads(limits.readsPendingMax),
@@ -101,11 +101,11 @@ function createQueues(config: NodeConfig, world: NodeDeps, recovered: RecoveredL
 }
 
 /** Creates the components that persist the state machine and accept changes to it. */
-function createStateComponents(config: NodeConfig, world: NodeDeps, queues: ReturnType<typeof createQueues>) {
+function createStateComponents(config: NodeConfig, deps: NodeDeps, queues: ReturnType<typeof createQueues>) {
   const { limits } = config;
-  const { machine } = world;
+  const { machine } = deps;
   const { raft, life, ids, activity } = queues;
-  const commits = new BackendCommits(limits, world, raft, life);
+  const commits = new BackendCommits(limits, deps, raft, life);
   const requests = new Requests({ ...queues, limits, machine, commits });
   const duties = new LeaseMaintenance(limits, config.tickMs, {
     listExpired: (limit) => machine.expiredLeases(limit),
@@ -117,16 +117,16 @@ function createStateComponents(config: NodeConfig, world: NodeDeps, queues: Retu
   });
   const snapshots = new SnapshotTransfers(config, raft, {
     machine,
-    transport: world.transport,
+    transport: deps.transport,
     whenDurable: (index, done) => commits.whenDurable(index, () => !life.isHalted && done()),
-    scheduleIdle: (run) => world.scheduleIdle(() => !life.isHalted && run()),
-    crc32: world.crc32,
-    ...(world.observer === undefined ? {} : { observer: world.observer }),
+    scheduleIdle: (run) => deps.scheduleIdle(() => !life.isHalted && run()),
+    crc32: deps.crc32,
+    ...(deps.observer === undefined ? {} : { observer: deps.observer }),
     newId: () => ids.next(),
     isActive: (member) => activity.isActive(member),
   });
   commits.floorIndex = () => snapshots.floorIndex;
-  return { ...queues, commits, requests, duties, snapshots, idleWork: new IdleWork(life, world, commits) };
+  return { ...queues, commits, requests, duties, snapshots, idleWork: new IdleWork(life, deps, commits) };
 }
 
 /** Creates the leader and follower sides of request forwarding. */
@@ -162,7 +162,7 @@ function createWriter(
       proposals.abandonUpToTerm(point.term);
       idleWork.request();
     },
-    persisted: (sequence) => {
+    onPersisted: (sequence) => {
       raft.persisted(sequence);
       turns.now();
     },

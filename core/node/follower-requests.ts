@@ -31,9 +31,9 @@ export class FollowerRequests {
   readonly #deps: FollowerRequestsDeps;
   readonly #inbox = new ForwardInbox();
   /** Maps each member with uncommitted requests to the lowest index that its entries can have. */
-  readonly #awaited = new Map<bigint, number>();
+  readonly #awaitedIndexByMember = new Map<bigint, number>();
   /** Batches to acknowledge with the next `flush`. */
-  #accepted: { from: bigint; forward: Forward }[] = [];
+  #acceptedBatches: { from: bigint; forward: Forward }[] = [];
 
   constructor(deps: FollowerRequestsDeps) {
     this.#deps = deps;
@@ -51,8 +51,9 @@ export class FollowerRequests {
       this.#inbox.record(from, forward, error ?? 'taken');
       if (error !== undefined) this.#reply(from, forward, error);
       else {
-        this.#accepted.push({ from, forward });
-        if (!this.#awaited.has(from)) this.#awaited.set(from, this.#deps.raft.log.lastIndex + 1);
+        this.#acceptedBatches.push({ from, forward });
+        if (!this.#awaitedIndexByMember.has(from))
+          this.#awaitedIndexByMember.set(from, this.#deps.raft.log.lastIndex + 1);
       }
     }
   }
@@ -63,11 +64,11 @@ export class FollowerRequests {
    */
   takeWaitingMembers(committed: number): bigint[] {
     const found: bigint[] = [];
-    for (const [id, index] of this.#awaited) {
+    for (const [id, index] of this.#awaitedIndexByMember) {
       if (index > committed) continue;
       found.push(id);
-      if (committed >= this.#deps.raft.log.lastIndex) this.#awaited.delete(id);
-      else this.#awaited.set(id, committed + 1);
+      if (committed >= this.#deps.raft.log.lastIndex) this.#awaitedIndexByMember.delete(id);
+      else this.#awaitedIndexByMember.set(id, committed + 1);
     }
     return found;
   }
@@ -76,9 +77,9 @@ export class FollowerRequests {
    * Acknowledges the batches accepted since the last call. The acknowledgments go out in the same turn as the entries.
    */
   flush(): void {
-    if (this.#accepted.length === 0) return;
-    for (const { from, forward } of this.#accepted) this.#reply(from, forward, undefined);
-    this.#accepted = [];
+    if (this.#acceptedBatches.length === 0) return;
+    for (const { from, forward } of this.#acceptedBatches) this.#reply(from, forward, undefined);
+    this.#acceptedBatches = [];
   }
 
   #acceptRequests({ requests, term }: Forward): RosterError | undefined {
@@ -128,19 +129,19 @@ export class FollowerRequests {
   }
 
   /** Handles a query from another member. */
-  handleQuery(from: bigint, ask: LeaderQuery): void {
+  handleQuery(from: bigint, query: LeaderQuery): void {
     const reply = (response: Omit<LeaderResponse, 'number'>) =>
       this.#deps.post.send([
-        { from: this.#deps.id, to: from, answer: { number: ask.number, ...response }, snapshot: 0n },
+        { from: this.#deps.id, to: from, answer: { number: query.number, ...response }, snapshot: 0n },
       ]);
     if (this.#deps.raft.role !== 'leader') reply({ error: toPeerError(rosterError('NotLeader')) });
-    else if (ask.read_index === true) this.#deps.reads.enqueueRemote((index) => reply({ read_index: index }));
-    else if (ask.renew_lease !== undefined)
-      this.#deps.leases.renew(ask.renew_lease, (result) =>
+    else if (query.read_index === true) this.#deps.reads.enqueueRemote((index) => reply({ read_index: index }));
+    else if (query.renew_lease !== undefined)
+      this.#deps.leases.renew(query.renew_lease, (result) =>
         reply(result instanceof RosterError ? { error: toPeerError(result) } : { renewed_ttl: result }),
       );
-    else if (ask.time_to_live !== undefined)
-      this.#deps.leases.timeToLive(ask.time_to_live.lease, ask.time_to_live.keys, (result) =>
+    else if (query.time_to_live !== undefined)
+      this.#deps.leases.timeToLive(query.time_to_live.lease, query.time_to_live.keys, (result) =>
         reply(result instanceof RosterError ? { error: toPeerError(result) } : { time_to_live: result }),
       );
     else

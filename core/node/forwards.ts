@@ -22,7 +22,7 @@ interface Batch {
   readonly term: number;
   readonly proposals: readonly Proposal[];
   /** The number of requests not yet applied. */
-  remaining: number;
+  unappliedCount: number;
   /** The leader has the batch in its log, or soon will. */
   accepted: boolean;
   sentTick: number;
@@ -37,27 +37,27 @@ interface SentRequest {
 
 export class Forwards {
   readonly #proposals: Proposals;
-  readonly #run: bigint;
+  readonly #runId: bigint;
   /** In the order in which they were first sent. */
   #batches: Batch[] = [];
   readonly #byRequest = new IdTable<bigint, SentRequest>((id) => Number(BigInt.asIntN(32, id)));
-  #unacked = 0;
+  #unackedCount = 0;
 
   /** `run` must not have been used by this member before. */
   constructor(proposals: Proposals, run: bigint) {
     this.#proposals = proposals;
-    this.#run = run;
+    this.#runId = run;
   }
 
   get isFull(): boolean {
-    return this.#unacked >= FORWARDS_UNACKED_MAX;
+    return this.#unackedCount >= FORWARDS_UNACKED_MAX;
   }
 
   /** Takes ownership of `proposals` and returns the message to send to the leader of `term`. `id` must be unique. */
   begin(proposals: readonly Proposal[], id: bigint, term: number, tick: number): Forward {
-    const batch: Batch = { id, term, proposals, remaining: proposals.length, accepted: false, sentTick: tick };
+    const batch: Batch = { id, term, proposals, unappliedCount: proposals.length, accepted: false, sentTick: tick };
     this.#batches.push(batch);
-    this.#unacked++;
+    this.#unackedCount++;
     for (const proposal of proposals) this.#byRequest.add({ id: proposal.id, batch, proposal });
     return this.#buildMessage(batch);
   }
@@ -65,7 +65,7 @@ export class Forwards {
   #buildMessage(batch: Batch): Forward {
     const [first] = batch.proposals;
     const floor = this.#batches[0]?.id ?? batch.id;
-    const message: Forward = { term: batch.term, batch: batch.id, floor, requests: [], run: this.#run };
+    const message: Forward = { term: batch.term, batch: batch.id, floor, requests: [], run: this.#runId };
     if (first?.change !== undefined) message.member_change = first.change;
     else message.requests = batch.proposals.map((proposal) => proposal.data);
     return message;
@@ -74,7 +74,7 @@ export class Forwards {
   /** Called on every tick. Returns the messages to resend to the leader of `term`. */
   resend(term: number, tick: number): Forward[] {
     const messages: Forward[] = [];
-    if (this.#unacked === 0) return messages;
+    if (this.#unackedCount === 0) return messages;
     for (const batch of this.#batches) {
       if (batch.accepted || batch.term !== term || tick - batch.sentTick < RESEND_TICKS) continue;
       batch.sentTick = tick;
@@ -92,7 +92,7 @@ export class Forwards {
     if (batch === undefined || batch.term !== term || batch.accepted) return;
     if (error === undefined) {
       batch.accepted = true;
-      this.#unacked--;
+      this.#unackedCount--;
       return;
     }
     const rejection = fromPeerError(error);
@@ -106,7 +106,7 @@ export class Forwards {
     const found = this.#byRequest.get(request);
     if (found === undefined) return undefined;
     this.#byRequest.delete(request);
-    if (--found.batch.remaining === 0) this.#removeBatch(found.batch);
+    if (--found.batch.unappliedCount === 0) this.#removeBatch(found.batch);
     this.#proposals.markSettled(found.proposal);
     return found.proposal;
   }
@@ -154,7 +154,7 @@ export class Forwards {
   #removeBatch(batch: Batch): Proposal[] {
     // Create a new array, because callers may be iterating over the old one.
     this.#batches = this.#batches.filter((other) => other !== batch);
-    if (!batch.accepted) this.#unacked--;
+    if (!batch.accepted) this.#unackedCount--;
     return batch.proposals.filter((proposal) => this.#byRequest.delete(proposal.id));
   }
 }

@@ -13,7 +13,7 @@ const RESEND_TICKS = 3;
 /** Errors from a member that is not the leader or is shutting down. The query is retried on the next leader. */
 const RETRYABLE_CODES: ReadonlySet<string> = new Set(['NotLeader', 'NoLeader', 'LeaderChanged', 'Stopped']);
 
-export type QueryCallback = (answer: LeaderResponse | RosterError) => void;
+export type QueryCallback = (response: LeaderResponse | RosterError) => void;
 
 interface PendingQuery {
   readonly ask: LeaderQuery;
@@ -25,12 +25,12 @@ interface PendingQuery {
 }
 
 export class LeaderQueries {
-  readonly #max: number;
+  readonly #pendingMax: number;
   readonly #pending = new Map<bigint, PendingQuery>();
-  #unsent: PendingQuery[] = [];
+  #unsentQueries: PendingQuery[] = [];
 
   constructor(max: number) {
-    this.#max = max;
+    this.#pendingMax = max;
   }
 
   get count(): number {
@@ -38,24 +38,24 @@ export class LeaderQueries {
   }
 
   get isFull(): boolean {
-    return this.#pending.size >= this.#max;
+    return this.#pending.size >= this.#pendingMax;
   }
 
   /** Queues a query for the next `takeUnsent` call. `ask.number` must be unique. */
-  add(ask: LeaderQuery, done: QueryCallback, deadlineTick: number): void {
-    const pending = { ask, done, deadlineTick, to: NO_NODE, sentTick: 0 };
-    this.#pending.set(ask.number, pending);
-    this.#unsent.push(pending);
+  add(query: LeaderQuery, done: QueryCallback, deadlineTick: number): void {
+    const pending = { ask: query, done, deadlineTick, to: NO_NODE, sentTick: 0 };
+    this.#pending.set(query.number, pending);
+    this.#unsentQueries.push(pending);
   }
 
   get hasUnsent(): boolean {
-    return this.#unsent.length > 0;
+    return this.#unsentQueries.length > 0;
   }
 
   /** Returns the queries added since the last call and marks them as sent to `leader`. */
   takeUnsent(leader: bigint, tick: number): LeaderQuery[] {
-    const unsent = this.#unsent;
-    this.#unsent = [];
+    const unsent = this.#unsentQueries;
+    this.#unsentQueries = [];
     return unsent.map((pending) => markSent(pending, leader, tick));
   }
 
@@ -88,7 +88,7 @@ export class LeaderQueries {
       this.#pending.delete(number);
       done(rosterError('Timeout'));
     }
-    this.#unsent = this.#unsent.filter(({ ask }) => this.#pending.has(ask.number));
+    this.#unsentQueries = this.#unsentQueries.filter(({ ask }) => this.#pending.has(ask.number));
   }
 
   rejectAll(error: RosterError): void {
@@ -96,7 +96,7 @@ export class LeaderQueries {
       this.#pending.delete(number);
       done(error);
     }
-    this.#unsent = [];
+    this.#unsentQueries = [];
   }
 }
 

@@ -19,9 +19,9 @@ export class LeaderRole {
   /**
    * The leadership term last reported to the state machine; 0 if it was last notified that this node is not the leader.
    */
-  #leadingTerm = 0;
+  #reportedLeaderTerm = 0;
   /** The term in which this node was the leader at the last check; 0 if it was not the leader. */
-  #roleTerm = 0;
+  #observedLeaderTerm = 0;
   #knownLeader = NO_NODE;
 
   constructor(deps: LeaderRoleDeps) {
@@ -30,7 +30,7 @@ export class LeaderRole {
 
   /** Whether this node is the leader and the state machine has been notified. */
   get isLeader(): boolean {
-    return this.#leadingTerm > 0;
+    return this.#reportedLeaderTerm > 0;
   }
 
   /** Must be called whenever Raft's role or the applied index may have changed. */
@@ -39,8 +39,8 @@ export class LeaderRole {
     const { machine } = world;
     const isLeader = raft.role === 'leader';
     const roleTerm = isLeader ? raft.term : 0;
-    if (roleTerm !== this.#roleTerm) {
-      this.#roleTerm = roleTerm;
+    if (roleTerm !== this.#observedLeaderTerm) {
+      this.#observedLeaderTerm = roleTerm;
       reads.retryRound();
       snapshots.onRoleChange();
     }
@@ -50,12 +50,12 @@ export class LeaderRole {
     }
     // Leases start expiring only after the state machine has applied all entries from earlier leaders.
     const term = isLeader && machine.appliedIndex >= raft.termStart ? raft.term : 0;
-    if (term === this.#leadingTerm) return;
-    if (this.#leadingTerm > 0) {
+    if (term === this.#reportedLeaderTerm) return;
+    if (this.#reportedLeaderTerm > 0) {
       duties.clear();
       machine.setLeader(false);
     }
-    this.#leadingTerm = term;
+    this.#reportedLeaderTerm = term;
     if (term > 0) machine.setLeader(true);
   }
 }

@@ -6,7 +6,7 @@ import { GrpcStatus, otherError, type RosterError } from '../errors.ts';
 import { NO_NODE } from '../raft/config.ts';
 import type { Raft } from '../raft/raft.ts';
 
-export type TransferDone = (error?: RosterError) => void;
+export type TransferCallback = (error?: RosterError) => void;
 
 /** etcd's error for a target that did not take over in time. */
 function transferTimeoutError(): RosterError {
@@ -15,29 +15,29 @@ function transferTimeoutError(): RosterError {
 
 export class LeadershipTransfers {
   readonly #raft: Raft;
-  #waiting: { to: bigint; term: number; deadlineTick: number; done: TransferDone }[] = [];
+  #pendingTransfers: { to: bigint; term: number; deadlineTick: number; done: TransferCallback }[] = [];
 
   constructor(raft: Raft) {
     this.#raft = raft;
   }
 
   get isWaiting(): boolean {
-    return this.#waiting.length > 0;
+    return this.#pendingTransfers.length > 0;
   }
 
   /** Asks Raft to transfer leadership to `to`. May fail immediately with NotLeader or BadLeaderTransferee. */
-  begin(to: bigint, deadlineTick: number, done: TransferDone): void {
+  begin(to: bigint, deadlineTick: number, done: TransferCallback): void {
     const error = this.#raft.transferLeadership(to);
     if (error !== undefined) done(error);
     else if (this.#raft.leader === to) done();
-    else this.#waiting.push({ to, term: this.#raft.term, deadlineTick, done });
+    else this.#pendingTransfers.push({ to, term: this.#raft.term, deadlineTick, done });
   }
 
   /** Called after any state change. Completes the transfers whose outcome is known. */
   poll(tick: number): void {
-    if (this.#waiting.length === 0) return;
-    const waiting = this.#waiting;
-    this.#waiting = [];
+    if (this.#pendingTransfers.length === 0) return;
+    const waiting = this.#pendingTransfers;
+    this.#pendingTransfers = [];
     for (const transfer of waiting) {
       const { to, term, deadlineTick, done } = transfer;
       const { leader, role, transferee } = this.#raft;
@@ -46,11 +46,11 @@ export class LeadershipTransfers {
       if (leader === to) done();
       else if (wasAborted || (leader !== NO_NODE && this.#raft.term > term) || tick >= deadlineTick)
         done(transferTimeoutError());
-      else this.#waiting.push(transfer);
+      else this.#pendingTransfers.push(transfer);
     }
   }
 
   rejectAll(error: RosterError): void {
-    for (const { done } of this.#waiting.splice(0)) done(error);
+    for (const { done } of this.#pendingTransfers.splice(0)) done(error);
   }
 }

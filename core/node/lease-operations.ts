@@ -5,15 +5,15 @@
 import { RosterError, rosterError } from '../errors.ts';
 import type { Machine } from '../machine/machine.ts';
 import type { LeaseTimeToLiveResponse } from '../wire/messages.ts';
-import type { ReadDone } from './reads.ts';
+import type { ReadCallback } from './reads.ts';
 
 /** Receives the lease's full TTL in seconds, or 0 if the lease does not exist or has expired. */
-export type RenewDone = (result: number | RosterError) => void;
+export type RenewCallback = (result: number | RosterError) => void;
 export type TimeToLiveDone = (result: LeaseTimeToLiveResponse | RosterError) => void;
 
 export interface LeaseOperationsDeps {
   readonly machine: Machine;
-  linearizableRead(done: ReadDone): void;
+  linearizableRead(done: ReadCallback): void;
   /** Whether this node is the leader and its state machine is tracking lease expiry. */
   isTrackingLeases(): boolean;
 }
@@ -25,7 +25,7 @@ export class LeaseOperations {
     this.#deps = deps;
   }
 
-  renew(lease: bigint, done: RenewDone): void {
+  renew(lease: bigint, done: RenewCallback): void {
     this.#runAsLeader(() => this.#deps.machine.renewLease(lease) ?? 0, done);
   }
 

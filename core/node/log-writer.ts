@@ -12,11 +12,11 @@ import { toBackendError, toWalError } from './failures.ts';
 
 export interface LogWriterEvents {
   /** Called when write `sequence` and all earlier writes are durable. */
-  persisted(sequence: number): void;
+  onPersisted(sequence: number): void;
   /** Calls `run` once no backend commit is in flight, and blocks new commits until `installed` is called. */
   quiesce(run: () => void): void;
   /**
-   * Called when a snapshot has replaced the state and the log has been reset to follow it. `persisted` is called next.
+   * Called when a snapshot has replaced the state and the log has been reset to follow it. `onPersisted` is called next.
    */
   installed(point: StatePoint): void;
   failed(error: RosterError): void;
@@ -27,7 +27,7 @@ export class LogWriter {
   readonly #events: LogWriterEvents;
   #hardState: HardState;
   #installing = false;
-  #deferred: Ready[] = [];
+  #deferredWrites: Ready[] = [];
   #inFlight = 0;
   #failed = false;
 
@@ -49,7 +49,7 @@ export class LogWriter {
   /** Writes the entries, hard state or snapshot in `ready`. `content` is set if `ready` has a snapshot. */
   write(ready: Ready, content: StateWriter | undefined): void {
     this.#inFlight++;
-    if (this.#installing) this.#deferred.push(ready);
+    if (this.#installing) this.#deferredWrites.push(ready);
     else if (ready.snapshot !== undefined) this.#install(ready, content);
     else this.#append(ready);
   }
@@ -66,7 +66,7 @@ export class LogWriter {
       return;
     }
     this.#inFlight--;
-    this.#events.persisted(ready.sequence);
+    this.#events.onPersisted(ready.sequence);
   }
 
   /** The snapshot must be durable before the log drops the entries that it covers. */
@@ -103,7 +103,7 @@ export class LogWriter {
     // Entries received after the snapshot are appended as the last part of this write.
     if (ready.entries.length > 0) this.#append(ready);
     this.#installing = false;
-    for (const deferred of this.#deferred.splice(0)) {
+    for (const deferred of this.#deferredWrites.splice(0)) {
       assert(deferred.snapshot === undefined, 'node: a snapshot while another is being installed');
       this.#append(deferred);
     }

@@ -15,25 +15,25 @@ export const MEMBER_CHANGES_WAITING_MAX = 64;
 
 export class MemberChanges {
   readonly #proposals: Proposals;
-  #waiting: Proposal[] = [];
+  #queuedChanges: Proposal[] = [];
 
   constructor(proposals: Proposals) {
     this.#proposals = proposals;
   }
 
   get isFull(): boolean {
-    return this.#waiting.length >= MEMBER_CHANGES_WAITING_MAX;
+    return this.#queuedChanges.length >= MEMBER_CHANGES_WAITING_MAX;
   }
 
   add(proposal: Proposal): void {
     this.#proposals.admit(proposal);
-    this.#waiting.push(proposal);
+    this.#queuedChanges.push(proposal);
   }
 
   /** On the leader: proposes the next change if Raft allows one now. */
   append(raft: Raft, machine: Pick<Machine, 'checkMemberChange'>, view: ClusterView): void {
-    while (this.#waiting.length > 0 && raft.mayChangeConf) {
-      const proposal = this.#waiting.shift()!;
+    while (this.#queuedChanges.length > 0 && raft.mayChangeConf) {
+      const proposal = this.#queuedChanges.shift()!;
       const change = proposal.change!;
       const isBoundToOtherTerm = proposal.boundTerm > 0 && proposal.boundTerm !== raft.term;
       const error = isBoundToOtherTerm
@@ -49,8 +49,8 @@ export class MemberChanges {
    * not forwarded again.
    */
   take(): Proposal[] {
-    const waiting = this.#waiting;
-    this.#waiting = [];
+    const waiting = this.#queuedChanges;
+    this.#queuedChanges = [];
     const bound = waiting.filter((proposal) => proposal.boundTerm > 0);
     if (bound.length === 0) return waiting;
     this.#proposals.reject(bound, rosterError('LeaderChanged'));
@@ -58,20 +58,20 @@ export class MemberChanges {
   }
 
   get hasWaiting(): boolean {
-    return this.#waiting.length > 0;
+    return this.#queuedChanges.length > 0;
   }
 
   expire(tick: number): void {
-    if (this.#waiting.length === 0) return;
-    const expired = this.#waiting.filter((proposal) => proposal.deadlineTick <= tick);
+    if (this.#queuedChanges.length === 0) return;
+    const expired = this.#queuedChanges.filter((proposal) => proposal.deadlineTick <= tick);
     if (expired.length === 0) return;
-    this.#waiting = this.#waiting.filter((proposal) => proposal.deadlineTick > tick);
+    this.#queuedChanges = this.#queuedChanges.filter((proposal) => proposal.deadlineTick > tick);
     this.#proposals.reject(expired, rosterError('Timeout'));
   }
 
   rejectAll(error: RosterError): void {
-    const waiting = this.#waiting;
-    this.#waiting = [];
+    const waiting = this.#queuedChanges;
+    this.#queuedChanges = [];
     this.#proposals.reject(waiting, error);
   }
 }

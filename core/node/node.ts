@@ -12,11 +12,11 @@ import type { MemberChange } from '../wire/stored.ts';
 import { createNodeComponents, type NodeComponents } from './components.ts';
 import type { NodeConfig, NodeDeps, RecoveredLog } from './deps.ts';
 import { toInconsistencyError } from './failures.ts';
-import type { TransferDone } from './leadership-transfers.ts';
-import { forwardIfNotLeader, type RenewDone, type TimeToLiveDone } from './lease-operations.ts';
+import type { TransferCallback } from './leadership-transfers.ts';
+import { forwardIfNotLeader, type RenewCallback, type TimeToLiveDone } from './lease-operations.ts';
 import type { PeerMessage } from './peer-message.ts';
-import type { ProposalDone } from './proposals.ts';
-import type { ReadDone } from './reads.ts';
+import type { ProposalCallback } from './proposals.ts';
+import type { ReadCallback } from './reads.ts';
 import type { SnapshotCounts } from './snapshot-transfers.ts';
 
 export interface NodeStatus {
@@ -116,7 +116,7 @@ export class Node {
    */
   propose<R extends ProposedRequest>(request: R, done: (result: ResultOf<R>) => void): void {
     // The queue erases the request type, but the state machine always returns the matching result type.
-    this.#components.requests.propose(request, done as ProposalDone, 0);
+    this.#components.requests.propose(request, done as ProposalCallback, 0);
   }
 
   /**
@@ -124,19 +124,19 @@ export class Node {
    * receives a MemberAddResponse, MemberPromoteResponse or MemberRemoveResponse.
    */
   changeMembers<C extends Omit<MemberChange, 'id'>>(change: C, done: (result: ResultOf<C>) => void): void {
-    this.#components.requests.changeMembers(change, done as ProposalDone);
+    this.#components.requests.changeMembers(change, done as ProposalCallback);
   }
 
   /**
    * Calls `done` once the state machine has applied every request that any member acknowledged before this call (Raft
    * ReadIndex). `done` may be called synchronously, and always is in a single-member cluster that is caught up.
    */
-  linearizableRead(done: ReadDone): void {
+  linearizableRead(done: ReadCallback): void {
     this.#components.requests.linearizableRead(done);
   }
 
   /** Renews a lease through the leader. */
-  renewLease(lease: bigint, done: RenewDone): void {
+  renewLease(lease: bigint, done: RenewCallback): void {
     const { life, turns, raft, leases, leader } = this.#components;
     const forward = () => leader.renewLease(lease, done);
     if (!life.isRunning) done(rosterError('Stopped'));
@@ -159,7 +159,7 @@ export class Node {
    * Transfers leadership to voter `to`. Fails with NotLeader if this node is not the leader, or with
    * BadLeaderTransferee if `to` cannot take over.
    */
-  transferLeadership(to: bigint, done: TransferDone): void {
+  transferLeadership(to: bigint, done: TransferCallback): void {
     const { life, turns, transfers } = this.#components;
     if (!life.isRunning) done(rosterError('Stopped'));
     else {
@@ -172,7 +172,7 @@ export class Node {
    * Call before stopping. If this node is the leader, transfers leadership to the voter that can take over soonest, if
    * any.
    */
-  transferToSuccessor(done: TransferDone): void {
+  transferToSuccessor(done: TransferCallback): void {
     const { raft, activity } = this.#components;
     const { successor } = activity;
     if (successor === undefined || raft.role !== 'leader') done();

@@ -12,7 +12,7 @@ import type { NodeLimits } from './deps.ts';
 /** The deadline for requests forwarded by another member, which enforces its own deadline. */
 export const NO_DEADLINE_TICK: number = Number.MAX_SAFE_INTEGER;
 
-export type ProposalDone = (result: ApplyResult) => void;
+export type ProposalCallback = (result: ApplyResult) => void;
 
 export interface Proposal {
   readonly id: bigint;
@@ -24,7 +24,7 @@ export interface Proposal {
   readonly change: MemberChange | undefined;
   readonly data: Uint8Array;
   /** `undefined` once called, and for requests forwarded by another member. */
-  done: ProposalDone | undefined;
+  done: ProposalCallback | undefined;
   readonly deadlineTick: number;
   /** If nonzero, only this node may propose the request, as the leader of this term. 0 allows any leader. */
   readonly boundTerm: number;
@@ -36,9 +36,9 @@ interface Batch {
   readonly term: number;
   readonly proposals: readonly Proposal[];
   /** Proposals before this offset have been applied. */
-  taken: number;
+  appliedCount: number;
   /** Proposals before this offset have timed out. */
-  expired: number;
+  expiredCount: number;
 }
 
 /** Delivers the result to the caller, unless one was already delivered. */
@@ -51,7 +51,7 @@ export function completeProposal(proposal: Proposal, result: ApplyResult): void 
 export class Proposals {
   readonly #limits: NodeLimits;
   /** Not in any log yet, oldest first. */
-  #waiting: Proposal[] = [];
+  #queuedProposals: Proposal[] = [];
   /** In the log but not applied, in index order. */
   readonly #batches: Batch[] = [];
   #count = 0;
@@ -71,7 +71,7 @@ export class Proposals {
   }
 
   get hasWaiting(): boolean {
-    return this.#waiting.length > 0;
+    return this.#queuedProposals.length > 0;
   }
 
   /** Whether adding `count` requests totaling `bytes` would exceed a limit. */
@@ -88,7 +88,7 @@ export class Proposals {
 
   add(proposal: Proposal): void {
     this.admit(proposal);
-    this.#waiting.push(proposal);
+    this.#queuedProposals.push(proposal);
   }
 
   /**
@@ -98,15 +98,15 @@ export class Proposals {
     let taken = 0;
     let bytes = 0;
     let hasTermBound = false;
-    while (taken < this.#waiting.length) {
-      const proposal = this.#waiting[taken]!;
+    while (taken < this.#queuedProposals.length) {
+      const proposal = this.#queuedProposals[taken]!;
       bytes += proposal.data.length;
       if (bytes > bytesMax && taken > 0) break;
       hasTermBound ||= proposal.boundTerm > 0;
       taken++;
     }
-    let batch = this.#waiting;
-    if (taken === batch.length) this.#waiting = [];
+    let batch = this.#queuedProposals;
+    if (taken === batch.length) this.#queuedProposals = [];
     else batch = batch.splice(0, taken);
     return hasTermBound ? this.#rejectOtherTerms(batch, term) : batch;
   }
@@ -121,12 +121,12 @@ export class Proposals {
 
   /** Returns a batch to the front of the queue when the log has no room for it. */
   putBack(batch: readonly Proposal[]): void {
-    this.#waiting = [...batch, ...this.#waiting];
+    this.#queuedProposals = [...batch, ...this.#queuedProposals];
   }
 
   /** Records that the batch was appended in `term`, starting at `firstIndex`. */
   markAppended(batch: readonly Proposal[], firstIndex: number, term: number): void {
-    this.#batches.push({ firstIndex, term, proposals: batch, taken: 0, expired: 0 });
+    this.#batches.push({ firstIndex, term, proposals: batch, appliedCount: 0, expiredCount: 0 });
   }
 
   reject(proposals: readonly Proposal[], error: RosterError): void {
@@ -138,9 +138,9 @@ export class Proposals {
 
   /** Rejects all queued requests. */
   rejectAll(error: RosterError): void {
-    for (const batch of this.#batches.splice(0)) this.reject(batch.proposals.slice(batch.taken), error);
-    const waiting = this.#waiting;
-    this.#waiting = [];
+    for (const batch of this.#batches.splice(0)) this.reject(batch.proposals.slice(batch.appliedCount), error);
+    const waiting = this.#queuedProposals;
+    this.#queuedProposals = [];
     this.reject(waiting, error);
   }
 
@@ -155,7 +155,7 @@ export class Proposals {
         retries.push(proposal);
       else this.reject([proposal], rosterError('LeaderChanged'));
     }
-    this.#waiting = [...retries, ...this.#waiting].sort((a, b) => a.deadlineTick - b.deadlineTick);
+    this.#queuedProposals = [...retries, ...this.#queuedProposals].sort((a, b) => a.deadlineTick - b.deadlineTick);
   }
 
   /**
@@ -171,8 +171,8 @@ export class Proposals {
     const offset = index - batch.firstIndex;
     assert(offset < batch.proposals.length, 'proposals: an entry was left out');
     const proposal = batch.proposals[offset]!;
-    batch.taken = offset + 1;
-    if (batch.taken === batch.proposals.length) this.#batches.shift();
+    batch.appliedCount = offset + 1;
+    if (batch.appliedCount === batch.proposals.length) this.#batches.shift();
     this.markSettled(proposal);
     return proposal;
   }
@@ -186,7 +186,7 @@ export class Proposals {
     const overwritten: Proposal[] = [];
     for (let batch = this.#batches[0]; batch !== undefined && batch.term < term; batch = this.#batches[0]) {
       this.#batches.shift();
-      overwritten.push(...batch.proposals.slice(batch.taken));
+      overwritten.push(...batch.proposals.slice(batch.appliedCount));
     }
     this.requeue(overwritten);
   }
@@ -198,7 +198,7 @@ export class Proposals {
   abandonUpToTerm(term: number): void {
     for (let batch = this.#batches[0]; batch !== undefined && batch.term <= term; batch = this.#batches[0]) {
       this.#batches.shift();
-      this.reject(batch.proposals.slice(batch.taken), rosterError('Timeout'));
+      this.reject(batch.proposals.slice(batch.appliedCount), rosterError('Timeout'));
     }
   }
 
@@ -211,16 +211,16 @@ export class Proposals {
   /** Fails every request past its deadline with Timeout. Deadlines are in order within a batch. */
   expire(tick: number): void {
     for (const batch of this.#batches) {
-      while (batch.expired < batch.proposals.length) {
-        const proposal = batch.proposals[batch.expired]!;
+      while (batch.expiredCount < batch.proposals.length) {
+        const proposal = batch.proposals[batch.expiredCount]!;
         if (proposal.done !== undefined && proposal.deadlineTick > tick) break;
-        batch.expired++;
+        batch.expiredCount++;
         completeProposal(proposal, rosterError('Timeout'));
       }
     }
-    const expired = this.#waiting.filter((proposal) => proposal.deadlineTick <= tick);
+    const expired = this.#queuedProposals.filter((proposal) => proposal.deadlineTick <= tick);
     if (expired.length === 0) return;
-    this.#waiting = this.#waiting.filter((proposal) => proposal.deadlineTick > tick);
+    this.#queuedProposals = this.#queuedProposals.filter((proposal) => proposal.deadlineTick > tick);
     this.reject(expired, rosterError('Timeout'));
   }
 }

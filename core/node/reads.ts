@@ -5,15 +5,15 @@
 import { type RosterError, rosterError } from '../errors.ts';
 import { assert } from '../util/assert.ts';
 
-export type ReadDone = (error?: RosterError) => void;
+export type ReadCallback = (error?: RosterError) => void;
 
 /** Receives the read index requested on behalf of another member, which then waits until it has applied that index. */
-export type IndexDone = (index: number) => void;
+export type ReadIndexCallback = (index: number) => void;
 
 /** Reads that arrive between two ticks share a deadline. */
 interface ReadGroup {
   readonly deadlineTick: number;
-  readonly dones: ReadDone[];
+  readonly dones: ReadCallback[];
 }
 
 function completeAll(groups: readonly ReadGroup[], error?: RosterError): void {
@@ -21,17 +21,17 @@ function completeAll(groups: readonly ReadGroup[], error?: RosterError): void {
 }
 
 export class Reads {
-  readonly #max: number;
+  readonly #pendingMax: number;
   #count = 0;
-  #queued: ReadGroup[] = [];
+  #queuedGroups: ReadGroup[] = [];
   /**
    * Reads from other members. Those members retry their queries, so these reads have no deadline and get no response on
    * failure.
    */
-  #queuedRemote: IndexDone[] = [];
-  #round: { context: bigint; groups: ReadGroup[]; remoteReads: IndexDone[] } | undefined;
+  #queuedRemoteReads: ReadIndexCallback[] = [];
+  #round: { context: bigint; groups: ReadGroup[]; remoteReads: ReadIndexCallback[] } | undefined;
   /** In index order. */
-  #confirmed: { index: number; groups: ReadGroup[] }[] = [];
+  #confirmedRounds: { index: number; groups: ReadGroup[] }[] = [];
   #lastContext = 0n;
   /** The number of reads that failed before their index was known or applied. */
   failed = 0;
@@ -39,7 +39,7 @@ export class Reads {
   retriedRounds = 0;
 
   constructor(readsPendingMax: number) {
-    this.#max = readsPendingMax;
+    this.#pendingMax = readsPendingMax;
   }
 
   get count(): number {
@@ -47,43 +47,43 @@ export class Reads {
   }
 
   get isFull(): boolean {
-    return this.#count >= this.#max;
+    return this.#count >= this.#pendingMax;
   }
 
   /** Queues a read that needs a ReadIndex round. */
-  enqueue(done: ReadDone, deadlineTick: number): void {
+  enqueue(done: ReadCallback, deadlineTick: number): void {
     this.#count++;
-    const last = this.#queued.at(-1);
+    const last = this.#queuedGroups.at(-1);
     if (last?.deadlineTick === deadlineTick) last.dones.push(done);
-    else this.#queued.push({ deadlineTick, dones: [done] });
+    else this.#queuedGroups.push({ deadlineTick, dones: [done] });
   }
 
   /** Queues a read from another member, which needs only the index. */
-  enqueueRemote(done: IndexDone): void {
-    if (this.#queuedRemote.length < this.#max) this.#queuedRemote.push(done);
+  enqueueRemote(done: ReadIndexCallback): void {
+    if (this.#queuedRemoteReads.length < this.#pendingMax) this.#queuedRemoteReads.push(done);
   }
 
   /** Adds a read whose index is already known. */
-  waitApplied(index: number, done: ReadDone, deadlineTick: number): void {
+  waitApplied(index: number, done: ReadCallback, deadlineTick: number): void {
     this.#count++;
-    const last = this.#confirmed.at(-1);
+    const last = this.#confirmedRounds.at(-1);
     assert(last === undefined || last.index <= index, 'reads: the commit index went back');
     const group = last?.index === index ? last.groups.at(-1) : undefined;
     if (group?.deadlineTick === deadlineTick) group.dones.push(done);
-    else this.#confirmed.push({ index, groups: [{ deadlineTick, dones: [done] }] });
+    else this.#confirmedRounds.push({ index, groups: [{ deadlineTick, dones: [done] }] });
   }
 
   /** Whether reads are waiting and no round is open. */
   get needsRound(): boolean {
-    return this.#round === undefined && (this.#queued.length > 0 || this.#queuedRemote.length > 0);
+    return this.#round === undefined && (this.#queuedGroups.length > 0 || this.#queuedRemoteReads.length > 0);
   }
 
   /** Starts a round with all queued reads, unless a round is already open. Returns the round's unique context. */
   beginRound(): bigint | undefined {
     if (!this.needsRound) return undefined;
-    this.#round = { context: ++this.#lastContext, groups: this.#queued, remoteReads: this.#queuedRemote };
-    this.#queued = [];
-    this.#queuedRemote = [];
+    this.#round = { context: ++this.#lastContext, groups: this.#queuedGroups, remoteReads: this.#queuedRemoteReads };
+    this.#queuedGroups = [];
+    this.#queuedRemoteReads = [];
     return this.#round.context;
   }
 
@@ -92,7 +92,7 @@ export class Reads {
     if (this.#round?.context !== context) return;
     const { groups, remoteReads: forOthers } = this.#round;
     this.#round = undefined;
-    if (groups.length > 0) this.#confirmed.push({ index, groups });
+    if (groups.length > 0) this.#confirmedRounds.push({ index, groups });
     for (const done of forOthers) done(index);
   }
 
@@ -102,27 +102,28 @@ export class Reads {
    */
   retryRound(context = this.#round?.context): void {
     if (this.#round === undefined || this.#round.context !== context) return;
-    this.#queued = [...this.#round.groups, ...this.#queued];
+    this.#queuedGroups = [...this.#round.groups, ...this.#queuedGroups];
     this.#round = undefined;
     this.retriedRounds++;
   }
 
   rejectAll(error: RosterError): void {
-    const groups = [...this.#confirmed.flatMap((confirmed) => confirmed.groups), ...(this.#round?.groups ?? [])];
-    groups.push(...this.#queued);
-    this.#confirmed = [];
+    const groups = [...this.#confirmedRounds.flatMap((confirmed) => confirmed.groups), ...(this.#round?.groups ?? [])];
+    groups.push(...this.#queuedGroups);
+    this.#confirmedRounds = [];
     this.#round = undefined;
-    this.#queued = [];
-    this.#queuedRemote = [];
+    this.#queuedGroups = [];
+    this.#queuedRemoteReads = [];
     this.#complete(groups, error);
   }
 
   /** Completes the reads whose index has been applied. */
   onApplied(appliedIndex: number): void {
     let readyCount = 0;
-    while (readyCount < this.#confirmed.length && this.#confirmed[readyCount]!.index <= appliedIndex) readyCount++;
+    while (readyCount < this.#confirmedRounds.length && this.#confirmedRounds[readyCount]!.index <= appliedIndex)
+      readyCount++;
     if (readyCount === 0) return;
-    for (const { groups } of this.#confirmed.splice(0, readyCount)) this.#complete(groups);
+    for (const { groups } of this.#confirmedRounds.splice(0, readyCount)) this.#complete(groups);
   }
 
   /** Fails every read past its deadline with Timeout. */
@@ -132,9 +133,9 @@ export class Reads {
       for (const group of groups) if (group.deadlineTick <= tick) expired.push(group);
       return groups.filter((group) => group.deadlineTick > tick);
     };
-    this.#queued = removeExpired(this.#queued);
+    this.#queuedGroups = removeExpired(this.#queuedGroups);
     if (this.#round !== undefined) this.#round.groups = removeExpired(this.#round.groups);
-    for (const confirmed of this.#confirmed) confirmed.groups = removeExpired(confirmed.groups);
+    for (const confirmed of this.#confirmedRounds) confirmed.groups = removeExpired(confirmed.groups);
     if (expired.length > 0) this.#complete(expired, rosterError('Timeout'));
   }
 

@@ -9,7 +9,7 @@ import type { NodeLimits } from './deps.ts';
 import { FORWARD_BYTES_MAX, Forwards } from './forwards.ts';
 import type { IdGenerator } from './id-generator.ts';
 import { LeaderQueries } from './leader-queries.ts';
-import type { RenewDone, TimeToLiveDone } from './lease-operations.ts';
+import type { RenewCallback, TimeToLiveDone } from './lease-operations.ts';
 import type { NodeLifecycle } from './lifecycle.ts';
 import type { MemberChanges } from './member-changes.ts';
 import type { Outbox } from './outbox.ts';
@@ -38,7 +38,7 @@ export class RemoteLeader {
   readonly #id: bigint;
   readonly #raft: Raft;
   readonly #proposals: Proposals;
-  readonly #changes: MemberChanges;
+  readonly #memberChanges: MemberChanges;
   readonly #reads: Reads;
   readonly #ids: IdGenerator;
   readonly #outbox: Outbox;
@@ -51,14 +51,14 @@ export class RemoteLeader {
     this.#id = id;
     this.#raft = raft;
     this.#proposals = proposals;
-    this.#changes = changes;
+    this.#memberChanges = changes;
     this.#reads = reads;
     this.#ids = ids;
     this.#outbox = post;
     this.#timeoutTicks = life.timeoutTicks;
   }
 
-  renewLease(lease: bigint, done: RenewDone): void {
+  renewLease(lease: bigint, done: RenewCallback): void {
     this.#enqueueQuery({ renew_lease: lease }, (response) =>
       done(response instanceof RosterError ? response : (response.renewed_ttl ?? 0)),
     );
@@ -97,8 +97,8 @@ export class RemoteLeader {
       const batch = this.#proposals.takeBatch(NO_TERM, FORWARD_BYTES_MAX);
       if (batch.length > 0) addMessage(this.forwards.begin(batch, this.#ids.next(), term, this.#tick));
     }
-    if (!this.#changes.hasWaiting) return;
-    for (const change of this.#changes.take())
+    if (!this.#memberChanges.hasWaiting) return;
+    for (const change of this.#memberChanges.take())
       addMessage(this.forwards.begin([change], this.#ids.next(), term, this.#tick));
   }
 
@@ -112,8 +112,8 @@ export class RemoteLeader {
     });
   }
 
-  #buildQueryMessage(leader: bigint, ask: LeaderQuery): PeerMessage {
-    return { from: this.#id, to: leader, ask, snapshot: 0n };
+  #buildQueryMessage(leader: bigint, query: LeaderQuery): PeerMessage {
+    return { from: this.#id, to: leader, ask: query, snapshot: 0n };
   }
 
   /** Resends possibly lost messages to the current leader, and times out old requests. */

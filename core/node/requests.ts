@@ -10,8 +10,8 @@ import { TIME_PLACEHOLDER } from './entry-time.ts';
 import type { IdGenerator } from './id-generator.ts';
 import type { NodeLifecycle } from './lifecycle.ts';
 import { type MemberChanges, validateChangeShape } from './member-changes.ts';
-import type { ProposalDone, Proposals } from './proposals.ts';
-import type { ReadDone, Reads } from './reads.ts';
+import type { ProposalCallback, Proposals } from './proposals.ts';
+import type { ReadCallback, Reads } from './reads.ts';
 import type { TurnScheduler } from './turn-scheduler.ts';
 
 export interface RequestsDeps {
@@ -35,7 +35,7 @@ export class Requests {
   }
 
   /** See {@link Proposal.boundTerm} for the meaning of `boundTerm`. */
-  propose(request: ProposedRequest, done: ProposalDone, boundTerm: number): void {
+  propose(request: ProposedRequest, done: ProposalCallback, boundTerm: number): void {
     const { limits, life, turns, machine, ids, proposals } = this.#deps;
     if (!life.isRunning) {
       done(rosterError('Stopped'));
@@ -65,7 +65,7 @@ export class Requests {
     return proposals.isFull(bytes, count) || commits.logBytes + proposals.bytes > limits.logBytesMax;
   }
 
-  changeMembers(change: Omit<MemberChange, 'id'>, done: ProposalDone): void {
+  changeMembers(change: Omit<MemberChange, 'id'>, done: ProposalCallback): void {
     const { life, turns, ids, changes } = this.#deps;
     const malformed = validateChangeShape(change);
     if (!life.isRunning) done(rosterError('Stopped'));
@@ -80,7 +80,7 @@ export class Requests {
     }
   }
 
-  linearizableRead(done: ReadDone): void {
+  linearizableRead(done: ReadCallback): void {
     const { life, turns, machine, raft, reads } = this.#deps;
     if (!life.isRunning) {
       done(rosterError('Stopped'));

@@ -46,7 +46,7 @@ export interface SnapshotReceiverDeps {
 
 export class SnapshotReceiver {
   readonly #deps: SnapshotReceiverDeps;
-  #incoming: IncomingTransfer | undefined;
+  #incomingTransfer: IncomingTransfer | undefined;
   #tick = 0;
   readonly counts: TransferCounts = { succeeded: 0, failed: 0 };
 
@@ -56,31 +56,31 @@ export class SnapshotReceiver {
 
   /** Whether a snapshot is being received or installed. */
   get isInProgress(): boolean {
-    return this.#incoming !== undefined;
+    return this.#incomingTransfer !== undefined;
   }
 
   /** Whether the content is complete and being installed. */
   get isComplete(): boolean {
-    return this.#incoming?.complete === true;
+    return this.#incomingTransfer?.complete === true;
   }
 
   /** Handles the leader's offer of a snapshot that this node needs. A newer offer replaces the current transfer. */
-  handleOffer(name: bigint, message: Message): void {
-    const current = this.#incoming;
+  handleOffer(snapshotId: bigint, message: Message): void {
+    const current = this.#incomingTransfer;
     if (current !== undefined) {
-      if (current.complete || !isNewerOffer(name, message, current)) return;
+      if (current.complete || !isNewerOffer(snapshotId, message, current)) return;
       this.abandon();
     }
     const writer = this.#deps.receive();
     const [lastChunkTick, lastAskedTick] = [this.#tick, this.#tick];
     const progress = { from: '', crc: 0, expected: 0, complete: false, lastChunkTick, lastAskedTick };
-    this.#incoming = { name, message, writer, ...progress };
+    this.#incomingTransfer = { name: snapshotId, message, writer, ...progress };
     this.#deps.observe?.(message.from, 'begun');
     this.#requestChunks();
   }
 
   handleChunk(chunk: Chunk): void {
-    const incoming = this.#incoming;
+    const incoming = this.#incomingTransfer;
     if (incoming === undefined || incoming.complete || chunk.snapshot !== incoming.name) return;
     if (chunk.gone) {
       this.abandon();
@@ -112,7 +112,7 @@ export class SnapshotReceiver {
 
   tick(): void {
     this.#tick++;
-    const incoming = this.#incoming;
+    const incoming = this.#incomingTransfer;
     if (incoming === undefined) return;
     if (incoming.complete) this.#send({ complete: true });
     else if (incoming.writer.congested) {
@@ -127,28 +127,28 @@ export class SnapshotReceiver {
    * Raft's response.
    */
   done(): void {
-    this.#incoming = undefined;
+    this.#incomingTransfer = undefined;
   }
 
   /** Abandons the current transfer and notifies the sender. Does nothing once the content is complete. */
   abandon(): void {
-    const incoming = this.#incoming;
+    const incoming = this.#incomingTransfer;
     if (incoming === undefined || incoming.complete) return;
     this.counts.failed++;
     this.#deps.observe?.(incoming.message.from, 'failed');
     this.#send({ abandoned: true });
     incoming.writer.discard();
-    this.#incoming = undefined;
+    this.#incomingTransfer = undefined;
   }
 
   #retryIfDue(): void {
-    if (this.#tick - this.#incoming!.lastAskedTick >= RESEND_TICKS || this.#incoming!.expected <= 0)
+    if (this.#tick - this.#incomingTransfer!.lastAskedTick >= RESEND_TICKS || this.#incomingTransfer!.expected <= 0)
       this.#requestChunks();
   }
 
   /** If the disk cannot keep up, defers the request to the next tick. */
   #requestChunks(): void {
-    const incoming = this.#incoming!;
+    const incoming = this.#incomingTransfer!;
     if (incoming.writer.congested) {
       incoming.expected = 0;
       return;
@@ -159,13 +159,13 @@ export class SnapshotReceiver {
   }
 
   #send(overrides: Partial<ChunkRequest>): void {
-    const { name, message, from, crc } = this.#incoming!;
+    const { name, message, from, crc } = this.#incomingTransfer!;
     const chunk_request = { snapshot: name, from, crc, complete: false, abandoned: false, paused: false, ...overrides };
     this.#deps.send({ from: message.to, to: message.from, snapshot: 0n, chunk_request });
   }
 }
 
 /** Offers can arrive out of order, but a leader's snapshot IDs always increase. */
-function isNewerOffer(name: bigint, { term }: Message, current: IncomingTransfer): boolean {
-  return term > current.message.term || (term === current.message.term && name > current.name);
+function isNewerOffer(snapshotId: bigint, { term }: Message, current: IncomingTransfer): boolean {
+  return term > current.message.term || (term === current.message.term && snapshotId > current.name);
 }

@@ -34,7 +34,7 @@ interface OutgoingTransfer {
   next: { from: string; crc: number; chunksLeft: number } | undefined;
   requested: boolean;
   complete: boolean;
-  lastHeardTick: number;
+  lastContactTick: number;
   lastOfferedTick: number;
 }
 
@@ -61,9 +61,9 @@ export class SnapshotSender {
   readonly #id: bigint;
   readonly #chunkBytes: number;
   readonly #deps: SnapshotSenderDeps;
-  readonly #outgoing = new Map<bigint, OutgoingTransfer>();
+  readonly #outgoingTransfers = new Map<bigint, OutgoingTransfer>();
   /** Members for which a reader is being opened, mapped to Raft's latest message for each. */
-  readonly #opening = new Map<bigint, Message>();
+  readonly #pendingOffers = new Map<bigint, Message>();
   readonly counts: TransferCounts = { succeeded: 0, failed: 0 };
   #tick = 0;
   #workScheduled = false;
@@ -77,13 +77,13 @@ export class SnapshotSender {
 
   /** The number of members currently being sent a snapshot. */
   get inFlight(): number {
-    return this.#outgoing.size;
+    return this.#outgoingTransfers.size;
   }
 
   /** Log entries after this index are needed by members that are receiving a snapshot; Infinity if there are none. */
   get floorIndex(): number {
     let floor = Number.POSITIVE_INFINITY;
-    for (const { reader } of this.#outgoing.values()) floor = Math.min(floor, reader.point.index);
+    for (const { reader } of this.#outgoingTransfers.values()) floor = Math.min(floor, reader.point.index);
     return floor;
   }
 
@@ -91,16 +91,16 @@ export class SnapshotSender {
   offer(message: Message): void {
     const { to } = message;
     this.#closeTransfer(to);
-    const isOpening = this.#opening.has(to);
-    if (!isOpening && this.#outgoing.size + this.#opening.size >= OUTGOING_SNAPSHOTS_MAX) {
+    const isOpening = this.#pendingOffers.has(to);
+    if (!isOpening && this.#outgoingTransfers.size + this.#pendingOffers.size >= OUTGOING_SNAPSHOTS_MAX) {
       this.#deps.reportFailure(to);
       return;
     }
-    this.#opening.set(to, message);
+    this.#pendingOffers.set(to, message);
     if (isOpening) return;
     this.#deps.openReader(message.snapshot!.index, (reader) => {
-      const latest = this.#opening.get(to)!;
-      this.#opening.delete(to);
+      const latest = this.#pendingOffers.get(to)!;
+      this.#pendingOffers.delete(to);
       if (this.#closed || !this.#deps.needsSnapshot(to)) {
         reader.close();
         this.#deps.reportFailure(to);
@@ -112,7 +112,7 @@ export class SnapshotSender {
       const offer: PeerMessage = { from: this.#id, to, raft, snapshot: name };
       const [lastHeardTick, lastOfferedTick] = [this.#tick, this.#tick];
       const base = { to, name, reader, offer, next: undefined, requested: false, complete: false };
-      this.#outgoing.set(to, { ...base, lastHeardTick, lastOfferedTick });
+      this.#outgoingTransfers.set(to, { ...base, lastContactTick: lastHeardTick, lastOfferedTick });
       this.#deps.observe?.(to, 'begun');
       this.#deps.send(offer);
     });
@@ -120,7 +120,7 @@ export class SnapshotSender {
 
   /** Handles a receiver's request for more chunks, or its progress report. */
   handleChunkRequest(from: bigint, request: ChunkRequest): void {
-    const outgoing = this.#outgoing.get(from);
+    const outgoing = this.#outgoingTransfers.get(from);
     if (outgoing?.name !== request.snapshot) {
       const gone = { snapshot: request.snapshot, from: '', rows: new Uint8Array(0), next: '', last: false, crc: 0 };
       if (!request.abandoned)
@@ -128,7 +128,7 @@ export class SnapshotSender {
       return;
     }
     outgoing.requested = true;
-    outgoing.lastHeardTick = this.#tick;
+    outgoing.lastContactTick = this.#tick;
     if (request.abandoned) this.#fail(from);
     else if (request.complete) this.#complete(outgoing);
     else if (!request.paused) {
@@ -139,10 +139,10 @@ export class SnapshotSender {
 
   tick(): void {
     this.#tick++;
-    for (const outgoing of this.#outgoing.values()) {
+    for (const outgoing of this.#outgoingTransfers.values()) {
       const { to, offer } = outgoing;
       if (!this.#deps.needsSnapshot(to)) this.#closeTransfer(to);
-      else if (this.#tick - outgoing.lastHeardTick >= SNAPSHOT_IDLE_TICKS) this.#fail(to);
+      else if (this.#tick - outgoing.lastContactTick >= SNAPSHOT_IDLE_TICKS) this.#fail(to);
       else if (!outgoing.requested && this.#tick - outgoing.lastOfferedTick >= OFFER_RESEND_TICKS) {
         outgoing.lastOfferedTick = this.#tick;
         this.#deps.send(offer);
@@ -152,7 +152,7 @@ export class SnapshotSender {
 
   /** Drops all transfers when this node loses leadership or stops. Raft does not need to be notified. */
   clear(): void {
-    for (const to of this.#outgoing.keys()) this.#closeTransfer(to);
+    for (const to of this.#outgoingTransfers.keys()) this.#closeTransfer(to);
   }
 
   close(): void {
@@ -175,10 +175,10 @@ export class SnapshotSender {
   }
 
   #closeTransfer(to: bigint, phase: SnapshotPhase = 'dropped'): void {
-    const outgoing = this.#outgoing.get(to);
+    const outgoing = this.#outgoingTransfers.get(to);
     if (outgoing === undefined) return;
     outgoing.reader.close();
-    this.#outgoing.delete(to);
+    this.#outgoingTransfers.delete(to);
     if (!outgoing.complete) this.#deps.observe?.(to, phase);
   }
 
@@ -188,7 +188,7 @@ export class SnapshotSender {
     this.#deps.scheduleIdle(() => {
       this.#workScheduled = false;
       let hasMore = false;
-      for (const outgoing of this.#outgoing.values()) {
+      for (const outgoing of this.#outgoingTransfers.values()) {
         this.#sendChunk(outgoing);
         hasMore ||= outgoing.next !== undefined;
       }

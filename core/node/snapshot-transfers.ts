@@ -70,10 +70,10 @@ export class SnapshotTransfers {
   }
 
   /**
-   * Handles an incoming Raft message. For a SNAPSHOT, `name` identifies the content, and the message is passed to Raft
+   * Handles an incoming Raft message. For a SNAPSHOT, `snapshotId` identifies the content, and the message is passed to Raft
    * only after that content has arrived.
    */
-  step(message: Message, name: bigint): void {
+  step(message: Message, snapshotId: bigint): void {
     const { snapshot, type, term } = message;
     if (type !== MessageType.values.SNAPSHOT || snapshot === undefined) {
       this.#raft.step(message);
@@ -84,7 +84,7 @@ export class SnapshotTransfers {
     // Let Raft respond immediately to an unneeded or stale SNAPSHOT, unless another snapshot is being installed.
     if (!isNeeded || term < this.#raft.term) {
       if (!this.#receiver.isComplete) this.#raft.step(message);
-    } else if (!this.#closed) this.#receiver.handleOffer(name, message);
+    } else if (!this.#closed) this.#receiver.handleOffer(snapshotId, message);
   }
 
   get counts(): SnapshotCounts {

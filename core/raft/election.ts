@@ -35,8 +35,8 @@ export class Election {
   #role: Role = 'follower';
   #leader = NO_NODE;
   /** Ticks since the last message from a leader or the last vote granted; on a leader, since the last quorum check. */
-  #elapsed = 0;
-  #timeout = 0;
+  #elapsedTicks = 0;
+  #timeoutTicks = 0;
   /** True if the leader asked this node to campaign while a configuration change was still unapplied. */
   #hasDeferredCampaign = false;
 
@@ -82,24 +82,24 @@ export class Election {
    * Advances time by one tick. A follower or candidate may start a campaign, and a leader without quorum steps down.
    */
   tick(): void {
-    this.#elapsed++;
+    this.#elapsedTicks++;
     if (this.#role === 'leader') {
-      if (this.#elapsed >= this.#config.electionTicks) this.#checkQuorum();
-    } else if (this.#elapsed >= this.#timeout && this.#mayCampaign) {
-      this.#elapsed = 0;
+      if (this.#elapsedTicks >= this.#config.electionTicks) this.#checkQuorum();
+    } else if (this.#elapsedTicks >= this.#timeoutTicks && this.#canCampaign) {
+      this.#elapsedTicks = 0;
       this.campaign();
     }
   }
 
   /** Dissertation 6.2: a leader cut off from the majority must not keep its clients waiting. */
   #checkQuorum(): void {
-    this.#elapsed = 0;
-    if (this.#config.checkQuorum && !this.#tracker.takeQuorumActive()) this.stepDown();
+    this.#elapsedTicks = 0;
+    if (this.#config.checkQuorum && !this.#tracker.checkAndResetQuorumActivity()) this.stepDown();
   }
 
   /** Starts an election immediately, if this node is eligible to campaign. */
   campaign(): void {
-    if (this.#role === 'leader' || !this.#mayCampaign) return;
+    if (this.#role === 'leader' || !this.#canCampaign) return;
     if (this.#config.preVote) this.#becomePreCandidate();
     else this.#becomeCandidate(false);
   }
@@ -107,7 +107,7 @@ export class Election {
   /** Dissertation 3.10: campaigns at the leader's request, skipping PreVote, as if the election timeout had elapsed. */
   campaignForTransfer(): void {
     if (this.#refill.isActive) return;
-    this.#hasDeferredCampaign = !this.#mayCampaign;
+    this.#hasDeferredCampaign = !this.#canCampaign;
     if (!this.#hasDeferredCampaign) this.#becomeCandidate(true);
   }
 
@@ -122,7 +122,7 @@ export class Election {
    * snapshot is replacing its state, while a committed configuration change is unapplied (a later one may exist), or
    * while it is refilling its log and does not know its earlier votes.
    */
-  get #mayCampaign(): boolean {
+  get #canCampaign(): boolean {
     if (this.#refill.isActive) return false;
     if (this.#log.hasPendingSnapshot || this.#log.hasUnappliedConfChange) return false;
     const { id } = this.#config;
@@ -145,8 +145,8 @@ export class Election {
     }
     this.#leader = NO_NODE;
     this.#hasDeferredCampaign = false;
-    this.#elapsed = 0;
-    this.#timeout = this.#config.electionTicks + this.#config.prng.int(this.#config.electionTicks);
+    this.#elapsedTicks = 0;
+    this.#timeoutTicks = this.#config.electionTicks + this.#config.prng.int(this.#config.electionTicks);
     this.#leadership.end();
     this.#tracker.reset(this.#log.lastIndex, this.#log.committed);
   }
@@ -169,7 +169,7 @@ export class Election {
   #becomePreCandidate(): void {
     this.#role = 'preCandidate';
     this.#leader = NO_NODE;
-    this.#elapsed = 0;
+    this.#elapsedTicks = 0;
     this.#tracker.clearVotes();
     this.#tracker.useLatestConf(this.#latestConf, this.#log.lastIndex);
     if (this.#tracker.recordVote(this.#config.id, true) === 'won') this.#becomeCandidate(false);
@@ -206,7 +206,7 @@ export class Election {
   }
 
   #becomeLeader(): void {
-    assert(this.#outbox.durable.term === this.#term, 'raft: leading in a term that a crash would forget');
+    assert(this.#outbox.durableHardState.term === this.#term, 'raft: leading in a term that a crash would forget');
     this.#reset(this.#term);
     this.#role = 'leader';
     this.#leader = this.#config.id;
@@ -218,7 +218,7 @@ export class Election {
     assert(this.#role !== 'leader', 'raft: two leaders in one term');
     if (this.#role !== 'follower') this.#becomeFollower(this.#term, leader);
     this.#leader = leader;
-    this.#elapsed = 0;
+    this.#elapsedTicks = 0;
   }
 
   /**
@@ -238,18 +238,18 @@ export class Election {
     const { type, term } = message;
     if (type === T.VOTE || type === T.PRE_VOTE) {
       // 4.2.3: a node that hears from a leader does not help to depose it, unless that leader asked for the election.
-      const hasRecentLeader = this.#leader !== NO_NODE && this.#elapsed < this.#config.electionTicks;
+      const hasRecentLeader = this.#leader !== NO_NODE && this.#elapsedTicks < this.#config.electionTicks;
       if (this.#config.checkQuorum && hasRecentLeader && !message.transfer) return false;
     }
     // A PreVote carries a term that no node has entered yet.
     if (type === T.PRE_VOTE || (type === T.PRE_VOTE_RESPONSE && !message.reject)) return true;
     const { role } = this;
-    const [elapsed, timeout] = [this.#elapsed, this.#timeout];
+    const [elapsed, timeout] = [this.#elapsedTicks, this.#timeoutTicks];
     this.#becomeFollower(term, isFromLeader(type) ? message.from : NO_NODE);
     if (!isFromLeader(type) && role !== 'leader') {
       // Only a message from a leader or a granted vote resets the election timer (figure 2). Otherwise, a node with a
       // faster timer but a log too short to win could keep blocking the nodes that can win.
-      [this.#elapsed, this.#timeout] = [elapsed, timeout];
+      [this.#elapsedTicks, this.#timeoutTicks] = [elapsed, timeout];
     }
     return true;
   }
@@ -290,12 +290,12 @@ export class Election {
     const response = newMessage(type, message.from, granted ? message.term : this.#term);
     response.reject = !granted;
     if (granted && !isPreVote) {
-      this.#elapsed = 0;
+      this.#elapsedTicks = 0;
       this.#vote = message.from;
     } else if (!isPreVote && this.#role === 'candidate' && this.#log.isBehind(message.index, message.log_term)) {
       // The other candidate has a better chance, so let it go first. Otherwise, a rejoining member that knows only
       // former members could start each term just ahead of the candidate that can win.
-      this.#elapsed = 0;
+      this.#elapsedTicks = 0;
     }
     this.#outbox.send(response);
   }
@@ -311,7 +311,7 @@ export class Election {
   /** Called when a write becomes durable, since it may include this node's vote for itself. */
   onPersisted(): void {
     if (this.#role !== 'candidate') return;
-    const { term, vote } = this.#outbox.durable;
+    const { term, vote } = this.#outbox.durableHardState;
     const { id } = this.#config;
     if (term === this.#term && vote === id && !this.#tracker.hasVoted(id)) this.#countVote(id, true);
   }

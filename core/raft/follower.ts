@@ -88,6 +88,6 @@ export class Follower {
     }
     // The snapshot's configuration may not include this node, in which case the change that adds it follows in the log.
     this.#log.restore(snapshot);
-    this.#tracker.switchTo(conf, index);
+    this.#tracker.switchToConf(conf, index);
   }
 }

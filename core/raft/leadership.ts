@@ -35,7 +35,7 @@ export class Leadership {
 
   #term = 0;
   /** Index of the empty entry that began the term. */
-  #termStart = 0;
+  #termStartIndex = 0;
   #heartbeatElapsed = 0;
   /** Total size of the uncommitted entries. */
   #uncommittedBytes = 0;
@@ -54,7 +54,7 @@ export class Leadership {
   }
 
   get termStart(): number {
-    return this.#termStart;
+    return this.#termStartIndex;
   }
   get uncommittedBytes(): number {
     return this.#uncommittedBytes;
@@ -79,10 +79,10 @@ export class Leadership {
     this.#term = term;
     this.#uncommittedBytes = this.#log.bytesBetween(this.#log.committed + 1, this.#log.lastIndex);
     this.#tracker.self.recordAck(this.#log.stable);
-    this.#termStart = this.#log.lastIndex + 1;
+    this.#termStartIndex = this.#log.lastIndex + 1;
     // Ongaro, "bug in single-server membership changes" (raft-dev, 2015): allow no configuration change until this
     // leader has committed an entry in its own term.
-    this.#pendingConfIndex = this.#termStart;
+    this.#pendingConfIndex = this.#termStartIndex;
     this.#append(NO_DATA);
     this.#replication.broadcast(this.#term);
   }
@@ -145,7 +145,7 @@ export class Leadership {
     if (error !== undefined) return error;
     if (this.#log.applied < this.#pendingConfIndex)
       return preconditionError(
-        this.#pendingConfIndex === this.#termStart
+        this.#pendingConfIndex === this.#termStartIndex
           ? 'the leader is new and does not know the configuration for certain yet'
           : 'another change of the configuration is under way',
       );
@@ -225,7 +225,7 @@ export class Leadership {
    * 8).
    */
   get hasCommittedInTerm(): boolean {
-    return this.#log.committed >= this.#termStart;
+    return this.#log.committed >= this.#termStartIndex;
   }
 
   /** Called when the leader's own entries become durable. */

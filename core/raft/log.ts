@@ -34,14 +34,14 @@ export class RaftLog {
   #prevIndex: number;
   #prevTerm: number;
   #bytes: number;
-  #committed: number;
-  #applying: number;
-  #applied: number;
-  #accepted: number;
-  #stable: number;
-  #writes: LogWrite[] = [];
+  #committedIndex: number;
+  #applyingIndex: number;
+  #appliedIndex: number;
+  #acceptedIndex: number;
+  #stableIndex: number;
+  #pendingWrites: LogWrite[] = [];
   /** Indexes of the unapplied configuration changes. */
-  #confChanges: number[] = [];
+  #confChangeIndexes: number[] = [];
   /** A received snapshot that is not durable yet. `sequence` is 0 until it is handed to the driver. */
   #snapshot: { snapshot: Snapshot; sequence: number } | undefined;
 
@@ -50,12 +50,12 @@ export class RaftLog {
     this.#prevIndex = restored.firstIndex - 1;
     this.#prevTerm = restored.prevTerm;
     this.#bytes = sumEntryBytes(this.#entries);
-    this.#applied = this.#applying = restored.appliedIndex;
+    this.#appliedIndex = this.#applyingIndex = restored.appliedIndex;
     // An applied entry was committed, even if the hard state had not been written since.
-    this.#committed = Math.max(restored.hardState?.commit ?? 0, restored.appliedIndex);
+    this.#committedIndex = Math.max(restored.hardState?.commit ?? 0, restored.appliedIndex);
     for (const { index, type } of this.#entries)
-      if (type === EntryType.values.CONF_CHANGE && index > this.#applied) this.#confChanges.push(index);
-    this.#accepted = this.#stable = this.lastIndex;
+      if (type === EntryType.values.CONF_CHANGE && index > this.#appliedIndex) this.#confChangeIndexes.push(index);
+    this.#acceptedIndex = this.#stableIndex = this.lastIndex;
   }
 
   get firstIndex(): number {
@@ -68,13 +68,13 @@ export class RaftLog {
     return this.#entries.length === 0 ? this.#prevTerm : this.#entries[this.#entries.length - 1]!.term;
   }
   get committed(): number {
-    return this.#committed;
+    return this.#committedIndex;
   }
   get applied(): number {
-    return this.#applied;
+    return this.#appliedIndex;
   }
   get stable(): number {
-    return this.#stable;
+    return this.#stableIndex;
   }
   /** Total size of the in-memory entries. */
   get bytes(): number {
@@ -135,7 +135,7 @@ export class RaftLog {
     assert(entry.index === this.lastIndex + 1 && entry.term >= this.lastTerm, 'raft log: append out of order');
     this.#entries.push(entry);
     this.#bytes += measureEntry(entry);
-    if (entry.type === EntryType.values.CONF_CHANGE) this.#confChanges.push(entry.index);
+    if (entry.type === EntryType.values.CONF_CHANGE) this.#confChangeIndexes.push(entry.index);
   }
 
   /**
@@ -158,12 +158,12 @@ export class RaftLog {
    */
   #truncate(index: number): void {
     if (index > this.lastIndex) return;
-    assert(index > this.#committed, 'raft log: a committed entry must never be overwritten');
+    assert(index > this.#committedIndex, 'raft log: a committed entry must never be overwritten');
     for (const entry of this.#entries.splice(index - this.#prevIndex - 1)) this.#bytes -= measureEntry(entry);
-    while ((this.#confChanges.at(-1) ?? 0) >= index) this.#confChanges.pop();
-    this.#accepted = Math.min(this.#accepted, index - 1);
-    this.#stable = Math.min(this.#stable, index - 1);
-    for (const write of this.#writes) write.lastIndex = Math.min(write.lastIndex, index - 1);
+    while ((this.#confChangeIndexes.at(-1) ?? 0) >= index) this.#confChangeIndexes.pop();
+    this.#acceptedIndex = Math.min(this.#acceptedIndex, index - 1);
+    this.#stableIndex = Math.min(this.#stableIndex, index - 1);
+    for (const write of this.#pendingWrites) write.lastIndex = Math.min(write.lastIndex, index - 1);
   }
 
   /**
@@ -182,29 +182,29 @@ export class RaftLog {
   // ---- committing and applying
 
   commitTo(index: number): void {
-    if (index <= this.#committed) return;
+    if (index <= this.#committedIndex) return;
     assert(index <= this.lastIndex, 'raft log: committed entries are missing: this node lost part of its log');
-    this.#committed = index;
+    this.#committedIndex = index;
   }
 
   /** The configuration changes that are not applied on this node, in log order. */
   get unappliedConfChanges(): Entry[] {
-    return this.#confChanges.map((index) => this.entry(index));
+    return this.#confChangeIndexes.map((index) => this.entry(index));
   }
 
   /** The last unapplied configuration change, if any. */
   get pendingConfChange(): Entry | undefined {
-    const index = this.#confChanges.at(-1);
+    const index = this.#confChangeIndexes.at(-1);
     return index === undefined ? undefined : this.entry(index);
   }
 
   hasConfChangeUpTo(index: number): boolean {
-    return this.#confChanges.length > 0 && this.#confChanges[0]! <= index;
+    return this.#confChangeIndexes.length > 0 && this.#confChangeIndexes[0]! <= index;
   }
 
   /** Whether a configuration change is committed but not applied on this node. */
   get hasUnappliedConfChange(): boolean {
-    return this.hasConfChangeUpTo(this.#committed);
+    return this.hasConfChangeUpTo(this.#committedIndex);
   }
 
   /**
@@ -212,38 +212,41 @@ export class RaftLog {
    * have been applied.
    */
   get hasNextToApply(): boolean {
-    return this.#applying === this.#applied && Math.min(this.#committed, this.#stable) > this.#applied;
+    return (
+      this.#applyingIndex === this.#appliedIndex &&
+      Math.min(this.#committedIndex, this.#stableIndex) > this.#appliedIndex
+    );
   }
 
   /** Returns the next batch to apply. The caller must confirm it with `appliedTo` before requesting another. */
   nextToApply(entriesMax: number, bytesMax: number): Entry[] {
     if (!this.hasNextToApply) return [];
-    const last = Math.min(this.#committed, this.#stable, this.#applied + entriesMax);
-    const batch = this.slice(this.#applied + 1, last, bytesMax);
-    this.#applying += batch.length;
+    const last = Math.min(this.#committedIndex, this.#stableIndex, this.#appliedIndex + entriesMax);
+    const batch = this.slice(this.#appliedIndex + 1, last, bytesMax);
+    this.#applyingIndex += batch.length;
     return batch;
   }
 
   appliedTo(index: number): void {
     // This batch was handed out before a snapshot replaced it.
     if (index <= this.#prevIndex) return;
-    assert(index >= this.#applied && index <= this.#applying, 'raft log: applied what was not handed out');
-    this.#applied = index;
-    while (this.#confChanges.length > 0 && this.#confChanges[0]! <= index) this.#confChanges.shift();
+    assert(index >= this.#appliedIndex && index <= this.#applyingIndex, 'raft log: applied what was not handed out');
+    this.#appliedIndex = index;
+    while (this.#confChangeIndexes.length > 0 && this.#confChangeIndexes[0]! <= index) this.#confChangeIndexes.shift();
   }
 
   // ---- writing
 
   get hasUnaccepted(): boolean {
-    return this.#accepted < this.lastIndex || this.#snapshot?.sequence === 0;
+    return this.#acceptedIndex < this.lastIndex || this.#snapshot?.sequence === 0;
   }
 
   /** Returns the entries not yet handed to the driver, and assigns them to write `sequence`. */
   accept(sequence: number): Entry[] {
-    const entries = this.slice(this.#accepted + 1, this.lastIndex, Infinity);
+    const entries = this.slice(this.#acceptedIndex + 1, this.lastIndex, Infinity);
     if (entries.length > 0) {
-      this.#accepted = this.lastIndex;
-      this.#writes.push({ sequence, lastIndex: this.lastIndex });
+      this.#acceptedIndex = this.lastIndex;
+      this.#pendingWrites.push({ sequence, lastIndex: this.lastIndex });
     }
     return entries;
   }
@@ -260,13 +263,13 @@ export class RaftLog {
     if (this.#snapshot !== undefined && this.#snapshot.sequence > 0 && this.#snapshot.sequence <= sequence) {
       const { index } = this.#snapshot.snapshot;
       this.#snapshot = undefined;
-      this.#applied = index;
-      this.#stable = Math.max(this.#stable, index);
+      this.#appliedIndex = index;
+      this.#stableIndex = Math.max(this.#stableIndex, index);
     }
     let done = 0;
-    while (done < this.#writes.length && this.#writes[done]!.sequence <= sequence)
-      this.#stable = Math.max(this.#stable, this.#writes[done++]!.lastIndex);
-    if (done > 0) this.#writes.splice(0, done);
+    while (done < this.#pendingWrites.length && this.#pendingWrites[done]!.sequence <= sequence)
+      this.#stableIndex = Math.max(this.#stableIndex, this.#pendingWrites[done++]!.lastIndex);
+    if (done > 0) this.#pendingWrites.splice(0, done);
   }
 
   // ---- compaction (paper section 7)
@@ -274,7 +277,7 @@ export class RaftLog {
   /** Drops entries up to and including `index`, which must be applied. Its term is kept. */
   compactTo(index: number): void {
     if (index <= this.#prevIndex) return;
-    assert(index <= this.#applied, 'raft log: only applied entries may be compacted');
+    assert(index <= this.#appliedIndex, 'raft log: only applied entries may be compacted');
     const term = this.term(index)!;
     for (const entry of this.#entries.splice(0, index - this.#prevIndex)) this.#bytes -= measureEntry(entry);
     this.#prevIndex = index;
@@ -292,15 +295,15 @@ export class RaftLog {
    */
   restore(snapshot: Snapshot): void {
     const { index, term } = snapshot;
-    assert(index > this.#committed, 'raft log: a snapshot must not take committed entries back');
+    assert(index > this.#committedIndex, 'raft log: a snapshot must not take committed entries back');
     this.#entries = [];
     this.#bytes = 0;
     this.#prevIndex = index;
     this.#prevTerm = term;
-    this.#writes = [];
-    this.#confChanges = [];
-    this.#stable = Math.min(this.#stable, this.#committed);
-    this.#committed = this.#accepted = this.#applying = index;
+    this.#pendingWrites = [];
+    this.#confChangeIndexes = [];
+    this.#stableIndex = Math.min(this.#stableIndex, this.#committedIndex);
+    this.#committedIndex = this.#acceptedIndex = this.#applyingIndex = index;
     this.#snapshot = { snapshot, sequence: 0 };
   }
 }

@@ -34,38 +34,38 @@ function canSendImmediately(message: Message): boolean {
 
 export class Outbox {
   readonly #id: bigint;
-  #sendable: Message[] = [];
+  #sendableMessages: Message[] = [];
   /** Messages queued since the last numbered write. They wait for the next write. */
   #awaitingWrite: Message[] = [];
-  #writes: PendingWrite[] = [];
+  #pendingWrites: PendingWrite[] = [];
   #sequence = 0;
-  #persisted = 0;
-  #accepted: HardState;
-  #durable: HardState;
+  #persistedSequence = 0;
+  #acceptedHardState: HardState;
+  #durableHardState: HardState;
 
   constructor(id: bigint, hardState: HardState) {
     this.#id = id;
-    this.#accepted = this.#durable = hardState;
+    this.#acceptedHardState = this.#durableHardState = hardState;
   }
 
   send(message: Message): void {
     message.from = this.#id;
     assert(message.to !== this.#id, 'raft: a message to itself');
-    (canSendImmediately(message) ? this.#sendable : this.#awaitingWrite).push(message);
+    (canSendImmediately(message) ? this.#sendableMessages : this.#awaitingWrite).push(message);
   }
 
   /** The hard state of the last durable write. */
-  get durable(): HardState {
-    return this.#durable;
+  get durableHardState(): HardState {
+    return this.#durableHardState;
   }
 
   /** The hard state of the last write handed to the driver. */
-  get accepted(): HardState {
-    return this.#accepted;
+  get acceptedHardState(): HardState {
+    return this.#acceptedHardState;
   }
 
   get hasMessages(): boolean {
-    return this.#sendable.length > 0 || this.#awaitingWrite.length > 0;
+    return this.#sendableMessages.length > 0 || this.#awaitingWrite.length > 0;
   }
 
   /**
@@ -73,7 +73,7 @@ export class Outbox {
    * does not require a write, since the node can relearn it.
    */
   mustWrite(term: number, vote: bigint, incarnation: bigint): boolean {
-    const { term: acceptedTerm, vote: acceptedVote, refilling = NO_INCARNATION } = this.#accepted;
+    const { term: acceptedTerm, vote: acceptedVote, refilling = NO_INCARNATION } = this.#acceptedHardState;
     return term !== acceptedTerm || vote !== acceptedVote || incarnation !== refilling;
   }
 
@@ -88,37 +88,41 @@ export class Outbox {
     const mustWriteHardState = this.mustWrite(current.term, current.vote, current.refilling ?? NO_INCARNATION);
     if (withLog || mustWriteHardState) {
       sequence = ++this.#sequence;
-      if (mustWriteHardState || current.commit !== this.#accepted.commit) {
+      if (mustWriteHardState || current.commit !== this.#acceptedHardState.commit) {
         hardState = current;
-        this.#accepted = current;
+        this.#acceptedHardState = current;
       }
-      this.#writes.push({ sequence, hardState, messages: [] });
+      this.#pendingWrites.push({ sequence, hardState, messages: [] });
     }
-    const last = this.#writes.at(-1);
+    const last = this.#pendingWrites.at(-1);
     if (last !== undefined) last.messages.push(...this.#awaitingWrite);
-    else this.#sendable.push(...this.#awaitingWrite);
+    else this.#sendableMessages.push(...this.#awaitingWrite);
     this.#awaitingWrite = [];
     return { sequence, hardState };
   }
 
   /** Returns the messages that may be sent now. Call after `accept`. */
   take(): Message[] {
-    const messages = this.#sendable;
-    if (messages.length > 0) this.#sendable = [];
+    const messages = this.#sendableMessages;
+    if (messages.length > 0) this.#sendableMessages = [];
     return messages;
   }
 
   /** Marks writes up to `sequence` as durable and releases their messages. */
   markPersisted(sequence: number): void {
-    assert(sequence > this.#persisted && sequence <= this.#sequence, 'raft: persisted() names no write under way');
-    this.#persisted = sequence;
+    assert(
+      sequence > this.#persistedSequence && sequence <= this.#sequence,
+      'raft: persisted() names no write under way',
+    );
+    this.#persistedSequence = sequence;
     let done = 0;
-    while (done < this.#writes.length && this.#writes[done]!.sequence <= sequence) {
-      const write = this.#writes[done++]!;
-      if (write.hardState !== undefined) this.#durable = write.hardState;
+    while (done < this.#pendingWrites.length && this.#pendingWrites[done]!.sequence <= sequence) {
+      const write = this.#pendingWrites[done++]!;
+      if (write.hardState !== undefined) this.#durableHardState = write.hardState;
       // Drop responses from stale terms: the log may differ by now.
-      for (const message of write.messages) if (message.term >= this.#accepted.term) this.#sendable.push(message);
+      for (const message of write.messages)
+        if (message.term >= this.#acceptedHardState.term) this.#sendableMessages.push(message);
     }
-    this.#writes.splice(0, done);
+    this.#pendingWrites.splice(0, done);
   }
 }

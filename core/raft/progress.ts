@@ -38,7 +38,7 @@ export class Progress {
    */
   refilling = NO_INCARNATION;
   /** While refilling: the index of the fence. */
-  fence = 0;
+  fenceIndex = 0;
 
   constructor(id: bigint, inflightAppendsMax: number, inflightBytesMax: number) {
     this.id = id;
@@ -54,7 +54,7 @@ export class Progress {
     this.recentActive = false;
     this.readRound = 0;
     this.refilling = NO_INCARNATION;
-    this.#enter('probe');
+    this.#enterState('probe');
   }
 
   /** The match index used for commits and for choosing a successor: `match`, or 0 during a refill. */
@@ -68,12 +68,12 @@ export class Progress {
    */
   beginRefill(incarnation: bigint, fence: number, next: number): void {
     this.refilling = incarnation;
-    this.fence = fence;
+    this.fenceIndex = fence;
     this.ackedCommit = 0;
     this.match = 0;
     this.next = next;
     this.sentCommit = 0;
-    this.#enter('probe');
+    this.#enterState('probe');
   }
 
   /** Ends the refill. The member's responses count again from now on. */
@@ -84,17 +84,17 @@ export class Progress {
 
   becomeProbe(): void {
     this.next = this.match + 1;
-    this.#enter('probe');
+    this.#enterState('probe');
   }
 
   becomeReplicate(): void {
     this.next = this.match + 1;
-    this.#enter('replicate');
+    this.#enterState('replicate');
   }
 
   /** Marks a snapshot as in flight. Nothing else is sent until the driver reports the result. */
   becomeSnapshotting(index: number): void {
-    this.#enter('snapshotting');
+    this.#enterState('snapshotting');
     this.snapshotIndex = index;
     this.paused = true;
   }
@@ -110,7 +110,7 @@ export class Progress {
     this.paused = true;
   }
 
-  #enter(state: ProgressState): void {
+  #enterState(state: ProgressState): void {
     this.state = state;
     this.snapshotIndex = 0;
     this.paused = false;

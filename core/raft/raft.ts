@@ -235,7 +235,7 @@ export class Raft {
     if (entry.index < this.#log.firstIndex) return this.#tracker.conf;
     assert(this.role === 'leader' || this.role === 'follower', 'raft: a candidate with an unapplied configuration');
     assert(!this.#log.hasConfChangeUpTo(entry.index - 1), 'raft: a change of the configuration was left out');
-    this.#tracker.switchTo(applyConfEntry(this.#tracker.conf, entry), this.#log.lastIndex);
+    this.#tracker.switchToConf(applyConfEntry(this.#tracker.conf, entry), this.#log.lastIndex);
     this.#log.appliedTo(entry.index);
     if (this.role === 'leader') this.#leadership.onConfChanged();
     else this.#election.onApplied();

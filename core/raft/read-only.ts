@@ -15,19 +15,19 @@ export class ReadOnly {
    * Requests received before this term's first commit, when the leader does not yet know what is committed (6.4, step
    * 1).
    */
-  #deferred: bigint[] = [];
-  #pending: PendingRead[] = [];
+  #deferredReads: bigint[] = [];
+  #pendingReads: PendingRead[] = [];
   #round = 0;
 
   /** Called on a term or role change. Pending reads must be requested again. */
   reset(): void {
-    this.#deferred = [];
-    this.#pending = [];
+    this.#deferredReads = [];
+    this.#pendingReads = [];
     this.#round = 0;
   }
 
   get count(): number {
-    return this.#deferred.length + this.#pending.length;
+    return this.#deferredReads.length + this.#pendingReads.length;
   }
 
   /**
@@ -35,29 +35,32 @@ export class ReadOnly {
    * harmless.
    */
   get openRound(): number {
-    return this.#pending.length === 0 ? 0 : this.#round;
+    return this.#pendingReads.length === 0 ? 0 : this.#round;
   }
 
   defer(context: bigint): void {
-    this.#deferred.push(context);
+    this.#deferredReads.push(context);
   }
 
   takeDeferred(): bigint[] {
-    const contexts = this.#deferred;
-    if (contexts.length > 0) this.#deferred = [];
+    const contexts = this.#deferredReads;
+    if (contexts.length > 0) this.#deferredReads = [];
     return contexts;
   }
 
   /** Starts a round for a read at `index`. */
   add(context: bigint, index: number): void {
-    assert(this.#pending.length === 0 || this.#pending.at(-1)!.index <= index, 'read-only: commit index went back');
-    this.#pending.push({ context, index, round: ++this.#round });
+    assert(
+      this.#pendingReads.length === 0 || this.#pendingReads.at(-1)!.index <= index,
+      'read-only: commit index went back',
+    );
+    this.#pendingReads.push({ context, index, round: ++this.#round });
   }
 
   /** Returns the reads confirmed by a quorum's acknowledgment of `round`, which also covers every earlier round. */
   takeConfirmed(round: number): ReadState[] {
     let done = 0;
-    while (done < this.#pending.length && this.#pending[done]!.round <= round) done++;
-    return this.#pending.splice(0, done).map(({ context, index }) => ({ context, index }));
+    while (done < this.#pendingReads.length && this.#pendingReads[done]!.round <= round) done++;
+    return this.#pendingReads.splice(0, done).map(({ context, index }) => ({ context, index }));
   }
 }

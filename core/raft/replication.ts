@@ -86,7 +86,7 @@ export class Replication {
   /**
    * Whether the member's refill is complete: the other members have committed the fence, and the member has stored it.
    */
-  isRefilled({ refilling, fence, match }: Progress): boolean {
+  isRefilled({ refilling, fenceIndex: fence, match }: Progress): boolean {
     return refilling !== NO_INCARNATION && match >= fence && this.#log.committed >= fence;
   }
 

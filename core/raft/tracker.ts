@@ -25,7 +25,7 @@ export class Tracker {
     this.#config = config;
     this.self = this.#newProgress(config.id);
     this.#conf = conf ?? createConfState(config.voters);
-    this.switchTo(this.#conf, 0);
+    this.switchToConf(this.#conf, 0);
   }
 
   #newProgress(id: bigint): Progress {
@@ -46,7 +46,7 @@ export class Tracker {
   /**
    * Activates `conf`. Keeps the progress of existing members, and assumes that a new member's log matches the leader's.
    */
-  switchTo(conf: ConfState, lastIndex: number): void {
+  switchToConf(conf: ConfState, lastIndex: number): void {
     this.#conf = conf;
     this.#rebuildQuorums(conf, lastIndex);
   }
@@ -181,7 +181,7 @@ export class Tracker {
   }
 
   /** Whether a majority, including this node, has been active since the last call. */
-  takeQuorumActive(): boolean {
+  checkAndResetQuorumActivity(): boolean {
     this.self.recentActive = true;
     const active = this.#quorums.every((voters) => {
       const activeVoters = voters.filter((voter) => voter.recentActive && voter.refilling === NO_INCARNATION);

@@ -6,8 +6,8 @@ import { NO_NODE } from './config.ts';
 
 export class Transfer {
   readonly #ticksMax: number;
-  #to = NO_NODE;
-  #ticks = 0;
+  #transferee = NO_NODE;
+  #elapsedTicks = 0;
 
   constructor(ticksMax: number) {
     this.#ticksMax = ticksMax;
@@ -15,23 +15,23 @@ export class Transfer {
 
   /** The target of the transfer, or NO_NODE. */
   get to(): bigint {
-    return this.#to;
+    return this.#transferee;
   }
 
   /** A repeated request for the same target does not extend the deadline. */
   begin(to: bigint): void {
-    if (to === this.#to) return;
-    this.#to = to;
-    this.#ticks = 0;
+    if (to === this.#transferee) return;
+    this.#transferee = to;
+    this.#elapsedTicks = 0;
   }
 
   end(): void {
-    this.#to = NO_NODE;
+    this.#transferee = NO_NODE;
   }
 
   /** Returns true if the transfer timed out on this tick. */
   tick(): boolean {
-    if (this.#to === NO_NODE || ++this.#ticks < this.#ticksMax) return false;
+    if (this.#transferee === NO_NODE || ++this.#elapsedTicks < this.#ticksMax) return false;
     this.end();
     return true;
   }

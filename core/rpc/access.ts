@@ -41,14 +41,14 @@ export interface Access<Req extends object = object, Res extends object = object
 }
 
 /** Allows all callers, authenticated or not. */
-export const ANYONE: Access = { when: 'never', checkRequest: allowAnyUser };
+export const PUBLIC_ACCESS: Access = { when: 'never', checkRequest: allowAnyUser };
 /** Allows any authenticated user. */
-export const USER = {
+export const AUTHENTICATED_ACCESS = {
   local: { when: 'local', checkRequest: allowAnyUser },
   handler: { when: 'handler', checkRequest: allowAnyUser },
 } as const satisfies Record<string, Access>;
 /** Allows users with the root role. */
-export const ROOT = {
+export const ROOT_ACCESS = {
   local: { when: 'local', checkRequest: requireRoot },
   confirmed: { when: 'confirmed', checkRequest: requireRoot },
   fresh: { when: 'fresh', checkRequest: requireRoot },

@@ -7,12 +7,12 @@ import type { ByteString } from '../util/bytes.ts';
 import type { RequestOp } from '../wire/messages.ts';
 
 /** The changes in one list of operations. */
-interface Level {
+interface TxnLevel {
   puts: ByteString[];
   /** Half-open ranges; open-ended deletes are left out. */
   deletes: { from: ByteString; to: ByteString }[];
   /** The branches of each nested transaction, of which only one will run. */
-  nested: [Level, Level][];
+  nested: [TxnLevel, TxnLevel][];
   /** The number of changes in this level, nested ones included. */
   weight: number;
 }
@@ -23,14 +23,14 @@ interface Level {
  */
 export function hasOverlappingChanges(ops: readonly RequestOp[]): boolean {
   const keys: ByteString[] = [];
-  const level = readLevel(ops, keys);
+  const level = buildTxnLevel(ops, keys);
   if (keys.length === 0) return false;
   if (level.weight === keys.length && level.nested.length === 0) return new Set(keys).size < keys.length;
   return new OverlapCheck(keys).walk(level);
 }
 
-function readLevel(ops: readonly RequestOp[], keys: ByteString[]): Level {
-  const level: Level = { puts: [], deletes: [], nested: [], weight: 0 };
+function buildTxnLevel(ops: readonly RequestOp[], keys: ByteString[]): TxnLevel {
+  const level: TxnLevel = { puts: [], deletes: [], nested: [], weight: 0 };
   for (const { request_put: put, request_delete_range: remove, request_txn: txn } of ops) {
     if (put !== undefined) {
       level.puts.push(put.key);
@@ -40,7 +40,7 @@ function readLevel(ops: readonly RequestOp[], keys: ByteString[]): Level {
       if (end === '') level.deletes.push({ from: key, to: `${key}\0` });
       else if (key < end) level.deletes.push({ from: key, to: end });
     } else if (txn !== undefined) {
-      const branches: [Level, Level] = [readLevel(txn.success, keys), readLevel(txn.failure, keys)];
+      const branches: [TxnLevel, TxnLevel] = [buildTxnLevel(txn.success, keys), buildTxnLevel(txn.failure, keys)];
       level.nested.push(branches);
       level.weight += branches[0].weight + branches[1].weight;
     }
@@ -66,32 +66,32 @@ interface Change {
 class OverlapCheck {
   readonly #keys: ByteString[];
   /** Number of visible puts of each key. */
-  readonly #puts: Int32Array;
+  readonly #putCounts: Int32Array;
   /** Fenwick tree over differences: the number of visible deletes that cover each key. */
-  readonly #cover: Int32Array;
+  readonly #deleteCoverage: Int32Array;
   readonly #changes: Change[] = [];
 
   constructor(keys: readonly ByteString[]) {
     this.#keys = [...new Set(keys)].sort();
-    this.#puts = new Int32Array(this.#keys.length);
-    this.#cover = new Int32Array(this.#keys.length + 2);
+    this.#putCounts = new Int32Array(this.#keys.length);
+    this.#deleteCoverage = new Int32Array(this.#keys.length + 2);
   }
 
   /** Returns true as soon as it finds a key that is modified twice. */
-  walk(level: Level): boolean {
+  walk(level: TxnLevel): boolean {
     for (const { from, to } of level.deletes) {
       this.#record({ put: false, first: this.#lowerBound(from), end: this.#lowerBound(to) });
     }
     for (const branches of level.nested) if (this.#walkNested(branches)) return true;
     for (const key of level.puts) {
       const first = this.#lowerBound(key);
-      if (this.#puts[first]! > 0 || this.#countCoveringDeletes(first) > 0) return true;
+      if (this.#putCounts[first]! > 0 || this.#countCoveringDeletes(first) > 0) return true;
       this.#record({ put: true, first, end: first + 1 });
     }
     return false;
   }
 
-  #walkNested([success, failure]: [Level, Level]): boolean {
+  #walkNested([success, failure]: [TxnLevel, TxnLevel]): boolean {
     const [light, heavy] = success.weight <= failure.weight ? [success, failure] : [failure, success];
     const start = this.#changes.length;
     if (this.walk(light)) return true;
@@ -109,20 +109,20 @@ class OverlapCheck {
 
   /** Makes a change visible (1) or hides it (-1). */
   #adjustVisibility({ put, first, end }: Change, delta: 1 | -1): void {
-    if (put) this.#puts[first]! += delta;
+    if (put) this.#putCounts[first]! += delta;
     else if (first < end) {
-      this.#addFrom(first, delta);
-      this.#addFrom(end, -delta);
+      this.#addCoverageFrom(first, delta);
+      this.#addCoverageFrom(end, -delta);
     }
   }
 
-  #addFrom(index: number, delta: number): void {
-    for (let i = index + 1; i < this.#cover.length; i += i & -i) this.#cover[i]! += delta;
+  #addCoverageFrom(index: number, delta: number): void {
+    for (let i = index + 1; i < this.#deleteCoverage.length; i += i & -i) this.#deleteCoverage[i]! += delta;
   }
 
   #countCoveringDeletes(index: number): number {
     let sum = 0;
-    for (let i = index + 1; i > 0; i -= i & -i) sum += this.#cover[i]!;
+    for (let i = index + 1; i > 0; i -= i & -i) sum += this.#deleteCoverage[i]!;
     return sum;
   }
 

@@ -8,14 +8,14 @@ import type { Access } from './access.ts';
  * - `responses`: one request, any number of responses
  * - `both`: any number of requests and responses
  */
-export type Streaming = 'none' | 'responses' | 'both';
+export type StreamingMode = 'none' | 'responses' | 'both';
 
 export interface Rpc<Req extends object = object, Res extends object = object> {
   /** `/package.Service/Method` */
   readonly path: string;
   readonly request: MessageType<Req>;
   readonly response: MessageType<Res>;
-  readonly streaming: Streaming;
+  readonly streaming: StreamingMode;
   /** The permissions required while auth is enabled. */
   readonly access: Access<Req, Res>;
   /** Whether the call may change the cluster or a member. */

@@ -17,14 +17,14 @@ import {
 import * as h from '../wire/history.ts';
 import * as m from '../wire/messages.ts';
 import {
-  ANYONE,
+  AUTHENTICATED_ACCESS,
   authorizeElectionLeader,
   authorizeLeaseListResponse,
   authorizeObserver,
   authorizeParticipant,
   authorizeWatchMessage,
-  ROOT,
-  USER,
+  PUBLIC_ACCESS,
+  ROOT_ACCESS,
 } from './access.ts';
 import { estimatePutCost, estimateTxnCost, LEASE_BYTES } from './cost.ts';
 import { rpc } from './rpc.ts';
@@ -60,7 +60,7 @@ export const rpcs = {
   }),
   compact: rpc('/etcdserverpb.KV/Compact', m.CompactionRequest, m.CompactionResponse, {
     writes: true,
-    access: ROOT.handler,
+    access: ROOT_ACCESS.handler,
     http: ['/v3/kv/compaction'],
   }),
   watch: rpc('/etcdserverpb.Watch/Watch', m.WatchRequest, m.WatchResponse, {
@@ -87,7 +87,7 @@ export const rpcs = {
     http: ['/v3/history/authors'],
   }),
   revisionAt: rpc('/roster.History/RevisionAt', h.RevisionAtRequest, h.RevisionAtResponse, {
-    access: USER.handler,
+    access: AUTHENTICATED_ACCESS.handler,
     http: ['/v3/history/revisionat'],
   }),
 
@@ -97,7 +97,7 @@ export const rpcs = {
   leaseGrant: rpc('/etcdserverpb.Lease/LeaseGrant', m.LeaseGrantRequest, m.LeaseGrantResponse, {
     writes: true,
     repeatable: true,
-    access: USER.handler,
+    access: AUTHENTICATED_ACCESS.handler,
     cost: () => LEASE_BYTES,
     http: ['/v3/lease/grant'],
   }),
@@ -177,26 +177,26 @@ export const rpcs = {
 
   memberAdd: rpc('/etcdserverpb.Cluster/MemberAdd', m.MemberAddRequest, m.MemberAddResponse, {
     writes: true,
-    access: ROOT.fresh,
+    access: ROOT_ACCESS.fresh,
     http: ['/v3/cluster/member/add'],
   }),
   memberRemove: rpc('/etcdserverpb.Cluster/MemberRemove', m.MemberRemoveRequest, m.MemberRemoveResponse, {
     writes: true,
-    access: ROOT.fresh,
+    access: ROOT_ACCESS.fresh,
     http: ['/v3/cluster/member/remove'],
   }),
   memberUpdate: rpc('/etcdserverpb.Cluster/MemberUpdate', m.MemberUpdateRequest, m.MemberUpdateResponse, {
     writes: true,
-    access: ROOT.handler,
+    access: ROOT_ACCESS.handler,
     http: ['/v3/cluster/member/update'],
   }),
   memberList: rpc('/etcdserverpb.Cluster/MemberList', m.MemberListRequest, m.MemberListResponse, {
-    access: USER.handler,
+    access: AUTHENTICATED_ACCESS.handler,
     http: ['/v3/cluster/member/list'],
   }),
   memberPromote: rpc('/etcdserverpb.Cluster/MemberPromote', m.MemberPromoteRequest, m.MemberPromoteResponse, {
     writes: true,
-    access: ROOT.fresh,
+    access: ROOT_ACCESS.fresh,
     http: ['/v3/cluster/member/promote'],
   }),
 
@@ -204,7 +204,7 @@ export const rpcs = {
   // down.
 
   status: rpc('/etcdserverpb.Maintenance/Status', m.StatusRequest, m.StatusResponse, {
-    access: USER.local,
+    access: AUTHENTICATED_ACCESS.local,
     learner: 'always',
     http: ['/v3/maintenance/status'],
   }),
@@ -219,12 +219,12 @@ export const rpcs = {
   }),
   defragment: rpc('/etcdserverpb.Maintenance/Defragment', m.DefragmentRequest, m.DefragmentResponse, {
     writes: true,
-    access: ROOT.local,
+    access: ROOT_ACCESS.local,
     http: ['/v3/maintenance/defragment'],
   }),
   downgrade: rpc('/etcdserverpb.Maintenance/Downgrade', m.DowngradeRequest, m.DowngradeResponse, {
     writes: true,
-    access: ROOT.fresh,
+    access: ROOT_ACCESS.fresh,
     http: ['/v3/maintenance/downgrade'],
   }),
   snapshot: rpc('/etcdserverpb.Maintenance/Snapshot', m.SnapshotRequest, m.SnapshotResponse, {
@@ -234,16 +234,16 @@ export const rpcs = {
     http: ['/v3/maintenance/snapshot'],
   }),
   hash: rpc('/etcdserverpb.Maintenance/Hash', m.HashRequest, m.HashResponse, {
-    access: ROOT.local,
+    access: ROOT_ACCESS.local,
     http: ['/v3/maintenance/hash'],
   }),
   hashKv: rpc('/etcdserverpb.Maintenance/HashKV', m.HashKVRequest, m.HashKVResponse, {
-    access: ROOT.local,
+    access: ROOT_ACCESS.local,
     http: ['/v3/maintenance/hashkv'],
   }),
   moveLeader: rpc('/etcdserverpb.Maintenance/MoveLeader', m.MoveLeaderRequest, m.MoveLeaderResponse, {
     writes: true,
-    access: ROOT.fresh,
+    access: ROOT_ACCESS.fresh,
     http: ['/v3/maintenance/transfer-leadership'],
   }),
 
@@ -251,26 +251,26 @@ export const rpcs = {
 
   authEnable: rpc('/etcdserverpb.Auth/AuthEnable', m.AuthEnableRequest, m.AuthEnableResponse, {
     writes: true,
-    access: ROOT.handler,
+    access: ROOT_ACCESS.handler,
     http: ['/v3/auth/enable'],
   }),
   authDisable: rpc('/etcdserverpb.Auth/AuthDisable', m.AuthDisableRequest, m.AuthDisableResponse, {
     writes: true,
-    access: ROOT.handler,
+    access: ROOT_ACCESS.handler,
     http: ['/v3/auth/disable'],
   }),
   authStatus: rpc('/etcdserverpb.Auth/AuthStatus', m.AuthStatusRequest, m.AuthStatusResponse, {
-    access: ANYONE,
+    access: PUBLIC_ACCESS,
     http: ['/v3/auth/status'],
   }),
   authenticate: rpc('/etcdserverpb.Auth/Authenticate', m.AuthenticateRequest, m.AuthenticateResponse, {
-    access: ANYONE,
+    access: PUBLIC_ACCESS,
     http: ['/v3/auth/authenticate'],
   }),
   /** Permissions are checked before the expensive password hashing. */
   userAdd: rpc('/etcdserverpb.Auth/UserAdd', m.AuthUserAddRequest, m.AuthUserAddResponse, {
     writes: true,
-    access: ROOT.confirmed,
+    access: ROOT_ACCESS.confirmed,
     http: ['/v3/auth/user/add'],
   }),
   userGet: rpc('/etcdserverpb.Auth/UserGet', m.AuthUserGetRequest, m.AuthUserGetResponse, {
@@ -278,33 +278,33 @@ export const rpcs = {
     http: ['/v3/auth/user/get'],
   }),
   userList: rpc('/etcdserverpb.Auth/UserList', m.AuthUserListRequest, m.AuthUserListResponse, {
-    access: ROOT.handler,
+    access: ROOT_ACCESS.handler,
     http: ['/v3/auth/user/list'],
   }),
   userDelete: rpc('/etcdserverpb.Auth/UserDelete', m.AuthUserDeleteRequest, m.AuthUserDeleteResponse, {
     writes: true,
-    access: ROOT.handler,
+    access: ROOT_ACCESS.handler,
     http: ['/v3/auth/user/delete'],
   }),
   userChangePassword: rpc(
     '/etcdserverpb.Auth/UserChangePassword',
     m.AuthUserChangePasswordRequest,
     m.AuthUserChangePasswordResponse,
-    { writes: true, access: ROOT.confirmed, http: ['/v3/auth/user/changepw'] },
+    { writes: true, access: ROOT_ACCESS.confirmed, http: ['/v3/auth/user/changepw'] },
   ),
   userGrantRole: rpc('/etcdserverpb.Auth/UserGrantRole', m.AuthUserGrantRoleRequest, m.AuthUserGrantRoleResponse, {
     writes: true,
-    access: ROOT.handler,
+    access: ROOT_ACCESS.handler,
     http: ['/v3/auth/user/grant'],
   }),
   userRevokeRole: rpc('/etcdserverpb.Auth/UserRevokeRole', m.AuthUserRevokeRoleRequest, m.AuthUserRevokeRoleResponse, {
     writes: true,
-    access: ROOT.handler,
+    access: ROOT_ACCESS.handler,
     http: ['/v3/auth/user/revoke'],
   }),
   roleAdd: rpc('/etcdserverpb.Auth/RoleAdd', m.AuthRoleAddRequest, m.AuthRoleAddResponse, {
     writes: true,
-    access: ROOT.handler,
+    access: ROOT_ACCESS.handler,
     http: ['/v3/auth/role/add'],
   }),
   roleGet: rpc('/etcdserverpb.Auth/RoleGet', m.AuthRoleGetRequest, m.AuthRoleGetResponse, {
@@ -312,35 +312,37 @@ export const rpcs = {
     http: ['/v3/auth/role/get'],
   }),
   roleList: rpc('/etcdserverpb.Auth/RoleList', m.AuthRoleListRequest, m.AuthRoleListResponse, {
-    access: ROOT.handler,
+    access: ROOT_ACCESS.handler,
     http: ['/v3/auth/role/list'],
   }),
   roleDelete: rpc('/etcdserverpb.Auth/RoleDelete', m.AuthRoleDeleteRequest, m.AuthRoleDeleteResponse, {
     writes: true,
-    access: ROOT.handler,
+    access: ROOT_ACCESS.handler,
     http: ['/v3/auth/role/delete'],
   }),
   roleGrantPermission: rpc(
     '/etcdserverpb.Auth/RoleGrantPermission',
     m.AuthRoleGrantPermissionRequest,
     m.AuthRoleGrantPermissionResponse,
-    { writes: true, access: ROOT.handler, http: ['/v3/auth/role/grant'] },
+    { writes: true, access: ROOT_ACCESS.handler, http: ['/v3/auth/role/grant'] },
   ),
   roleRevokePermission: rpc(
     '/etcdserverpb.Auth/RoleRevokePermission',
     m.AuthRoleRevokePermissionRequest,
     m.AuthRoleRevokePermissionResponse,
-    { writes: true, access: ROOT.handler, http: ['/v3/auth/role/revoke'] },
+    { writes: true, access: ROOT_ACCESS.handler, http: ['/v3/auth/role/revoke'] },
   ),
 
   // ---- gRPC health checks
 
-  healthCheck: rpc('/grpc.health.v1.Health/Check', m.HealthCheckRequest, m.HealthCheckResponse, { access: ANYONE }),
+  healthCheck: rpc('/grpc.health.v1.Health/Check', m.HealthCheckRequest, m.HealthCheckResponse, {
+    access: PUBLIC_ACCESS,
+  }),
   healthWatch: rpc('/grpc.health.v1.Health/Watch', m.HealthCheckRequest, m.HealthCheckResponse, {
     streaming: 'responses',
-    access: ANYONE,
+    access: PUBLIC_ACCESS,
   }),
-  healthList: rpc('/grpc.health.v1.Health/List', m.HealthListRequest, m.HealthListResponse, { access: ANYONE }),
+  healthList: rpc('/grpc.health.v1.Health/List', m.HealthListRequest, m.HealthListResponse, { access: PUBLIC_ACCESS }),
 };
 
 /** A transaction that contains only reads. */

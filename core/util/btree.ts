@@ -6,9 +6,9 @@ import { assert } from './assert.ts';
 import type { ByteString } from './bytes.ts';
 
 /** Maximum number of keys in a leaf, or children in an inner node. */
-const NODE_MAX = 64;
+const NODE_WIDTH_MAX = 64;
 /** A node smaller than this is merged with a sibling or borrows from it. */
-const NODE_MIN = NODE_MAX / 4;
+const NODE_WIDTH_MIN = NODE_WIDTH_MAX / 4;
 
 class Leaf<V> {
   readonly leaf = true;
@@ -195,7 +195,7 @@ export class BTree<V> {
     node.count++;
     node.bounds.splice(at, 0, split.bound);
     node.children.splice(at + 1, 0, split.right);
-    return node.children.length > NODE_MAX ? splitInner(node, append) : undefined;
+    return node.children.length > NODE_WIDTH_MAX ? splitInner(node, append) : undefined;
   }
 
   #insertIntoLeaf(leaf: Leaf<V>, key: ByteString, value: V, append: boolean): Split<V> | undefined {
@@ -212,9 +212,9 @@ export class BTree<V> {
       insertAt(keys, at, key);
       insertAt(values, at, value);
     }
-    if (keys.length <= NODE_MAX) return undefined;
+    if (keys.length <= NODE_WIDTH_MAX) return undefined;
     // When appending, split at the end so that ascending inserts leave full leaves rather than half-empty ones.
-    const cut = append ? NODE_MAX : NODE_MAX >> 1;
+    const cut = append ? NODE_WIDTH_MAX : NODE_WIDTH_MAX >> 1;
     const right = new Leaf<V>(keys.splice(cut), values.splice(cut), leaf.next);
     leaf.next = right;
     if (this.#lastLeaf === leaf) this.#lastLeaf = right;
@@ -233,44 +233,44 @@ export class BTree<V> {
     const child = node.children[at]!;
     if (!this.#remove(child, key)) return false;
     node.count--;
-    if (child.width < NODE_MIN && node.children.length > 1) this.#rebalance(node, at === 0 ? 0 : at - 1);
+    if (child.width < NODE_WIDTH_MIN && node.children.length > 1) this.#rebalance(node, at === 0 ? 0 : at - 1);
     return true;
   }
 
   /** Merges children `at` and `at + 1`, or redistributes their contents evenly if they do not fit in one node. */
-  #rebalance(parent: InnerNode<V>, at: number): void {
-    const left = parent.children[at]!;
-    const right = parent.children[at + 1]!;
+  #rebalance(parent: InnerNode<V>, index: number): void {
+    const left = parent.children[index]!;
+    const right = parent.children[index + 1]!;
     if (left.leaf) {
       assert(right.leaf, 'leaves lie at one depth');
       const keys = left.keys.concat(right.keys);
       const values = left.values.concat(right.values);
-      const cut = keys.length <= NODE_MAX ? keys.length : keys.length >> 1;
+      const cut = keys.length <= NODE_WIDTH_MAX ? keys.length : keys.length >> 1;
       right.keys = keys.splice(cut);
       right.values = values.splice(cut);
       left.keys = keys;
       left.values = values;
       if (right.keys.length > 0) {
-        parent.bounds[at] = right.keys[0]!;
+        parent.bounds[index] = right.keys[0]!;
         return;
       }
       left.next = right.next;
       if (this.#lastLeaf === right) this.#lastLeaf = left;
     } else {
       assert(!right.leaf, 'leaves lie at one depth');
-      const bounds = [...left.bounds, parent.bounds[at]!, ...right.bounds];
+      const bounds = [...left.bounds, parent.bounds[index]!, ...right.bounds];
       const children = left.children.concat(right.children);
-      const cut = children.length <= NODE_MAX ? children.length : children.length >> 1;
+      const cut = children.length <= NODE_WIDTH_MAX ? children.length : children.length >> 1;
       if (cut < children.length) {
-        parent.bounds[at] = bounds[cut - 1]!;
+        parent.bounds[index] = bounds[cut - 1]!;
         setChildren(right, bounds.slice(cut), children.slice(cut));
         setChildren(left, bounds.slice(0, cut - 1), children.slice(0, cut));
         return;
       }
       setChildren(left, bounds, children);
     }
-    parent.bounds.splice(at, 1);
-    parent.children.splice(at + 1, 1);
+    parent.bounds.splice(index, 1);
+    parent.children.splice(index + 1, 1);
   }
 }
 
@@ -282,7 +282,7 @@ function setChildren<V>(node: InnerNode<V>, bounds: ByteString[], children: Node
 
 function splitInner<V>(node: InnerNode<V>, append: boolean): Split<V> {
   // Never leave an inner node with a single child: a leaf must always have a sibling to merge with.
-  const cut = append ? NODE_MAX - 1 : (NODE_MAX + 1) >> 1;
+  const cut = append ? NODE_WIDTH_MAX - 1 : (NODE_WIDTH_MAX + 1) >> 1;
   const bound = node.bounds[cut - 1]!;
   const right = new InnerNode<V>(node.bounds.splice(cut), node.children.splice(cut));
   node.bounds.pop();
@@ -297,10 +297,10 @@ function sumKeyCounts<V>(children: readonly Node<V>[]): number {
 }
 
 /** Like splice, without creating the array that splice returns. */
-function insertAt<T>(list: T[], at: number, item: T): void {
+function insertAt<T>(list: T[], index: number, item: T): void {
   list.push(item);
-  for (let i = list.length - 1; i > at; i--) list[i] = list[i - 1]!;
-  list[at] = item;
+  for (let i = list.length - 1; i > index; i--) list[i] = list[i - 1]!;
+  list[index] = item;
 }
 
 /** The index of the first key that is not less than `key`. */

@@ -17,8 +17,11 @@ export function asBuffer(bytes: Uint8Array): Buffer {
 }
 
 // Buffer's decoders work on any Uint8Array. Calling them directly costs a third of `asBuffer(...).toString(...)`.
-type Slice = (this: Uint8Array, start: number, end: number) => string;
-const { latin1Slice, utf8Slice } = Buffer.prototype as unknown as { latin1Slice: Slice; utf8Slice: Slice };
+type BufferSliceMethod = (this: Uint8Array, start: number, end: number) => string;
+const { latin1Slice, utf8Slice } = Buffer.prototype as unknown as {
+  latin1Slice: BufferSliceMethod;
+  utf8Slice: BufferSliceMethod;
+};
 
 /** Bytes `start..end` of `bytes` as a byte string. */
 export function toByteString(bytes: Uint8Array, start = 0, end = bytes.length): ByteString {
@@ -70,16 +73,16 @@ const SLAB_ALLOCATION_BYTES_MAX = SLAB_BYTES / 4;
  */
 export class SlabAllocator {
   #slab = new ArrayBuffer(SLAB_BYTES);
-  #used = 0;
+  #usedBytes = 0;
 
   allocate(length: number): Uint8Array {
     if (length > SLAB_ALLOCATION_BYTES_MAX) return new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
-    if (this.#used + length > SLAB_BYTES) {
+    if (this.#usedBytes + length > SLAB_BYTES) {
       this.#slab = new ArrayBuffer(SLAB_BYTES);
-      this.#used = 0;
+      this.#usedBytes = 0;
     }
-    const allocation = new Uint8Array(this.#slab, this.#used, length);
-    this.#used += (length + 7) & ~7;
+    const allocation = new Uint8Array(this.#slab, this.#usedBytes, length);
+    this.#usedBytes += (length + 7) & ~7;
     return allocation;
   }
 }
@@ -105,11 +108,11 @@ export function utf8Length(text: string): number {
 }
 
 /**
- * Writes `text` as UTF-8 at offset `at`; lone surrogates become U+FFFD. The target must have enough room; see {@link
+ * Writes `text` as UTF-8 at offset `offset`; lone surrogates become U+FFFD. The target must have enough room; see {@link
  * utf8Length}.
  */
-export function writeUtf8(target: Uint8Array, text: string, at: number): void {
-  asBuffer(target).write(text, at, 'utf8');
+export function writeUtf8(target: Uint8Array, text: string, offset: number): void {
+  asBuffer(target).write(text, offset, 'utf8');
 }
 
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });

@@ -13,8 +13,8 @@ export type Crc32 = (bytes: Uint8Array, seed?: number) => number;
 const SLICES = 8;
 
 /** SLICES tables of 256 entries each. Table k holds the CRC of a byte followed by k zero bytes. */
-const IEEE: Int32Array = makeTables(0xedb88320);
-const CASTAGNOLI: Int32Array = makeTables(0x82f63b78);
+const IEEE_TABLES: Int32Array = makeTables(0xedb88320);
+const CASTAGNOLI_TABLES: Int32Array = makeTables(0x82f63b78);
 
 function makeTables(polynomial: number): Int32Array {
   const tables = new Int32Array(SLICES * 256);
@@ -32,15 +32,15 @@ function makeTables(polynomial: number): Int32Array {
 
 /** See {@link Crc32}. */
 export function crc32(bytes: Uint8Array, seed = 0): number {
-  return update(IEEE, bytes, seed);
+  return updateCrc(IEEE_TABLES, bytes, seed);
 }
 
 /** CRC-32C of `bytes`, continuing from `seed` as {@link Crc32} does. */
 export function crc32c(bytes: Uint8Array, seed = 0): number {
-  return update(CASTAGNOLI, bytes, seed);
+  return updateCrc(CASTAGNOLI_TABLES, bytes, seed);
 }
 
-function update(t: Int32Array, bytes: Uint8Array, seed: number): number {
+function updateCrc(t: Int32Array, bytes: Uint8Array, seed: number): number {
   const end = bytes.length;
   let crc = ~seed;
   let at = 0;

@@ -1,14 +1,14 @@
 /** Quotes the arguments of suggested commands, so that they are safe to display and to paste into a shell. */
 
 /** zsh expands a word that starts with `=`. */
-const SAFE_UNQUOTED = /^(?!=)[\w@%+=:,./-]+$/;
+const SAFE_UNQUOTED_PATTERN = /^(?!=)[\w@%+=:,./-]+$/;
 /** Characters that a terminal interprets, hides or displays as a space, and lone surrogates. */
-const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Cs}]|[^\P{Z} ]/u;
+const UNPRINTABLE_PATTERN = /[\p{Cc}\p{Cf}\p{Cs}]|[^\P{Z} ]/u;
 
 /** Quotes one shell argument. A lone surrogate from U+DC80 to U+DCFF represents a byte that is not valid UTF-8. */
 export function quoteShellWord(text: string): string {
-  if (SAFE_UNQUOTED.test(text)) return text;
-  if (UNPRINTABLE.test(text)) return `$'${text.replace(/[^ -~]|['\\]/gu, escapeCharacter)}'`;
+  if (SAFE_UNQUOTED_PATTERN.test(text)) return text;
+  if (UNPRINTABLE_PATTERN.test(text)) return `$'${text.replace(/[^ -~]|['\\]/gu, escapeCharacter)}'`;
   // fish interprets a backslash even in single quotes.
   return `'${text.replace(/['\\]/g, "'\\$&'")}'`;
 }

@@ -12,7 +12,7 @@ import {
   isHidden,
   isNodeKey,
   parseMarkerKey,
-  ROOT,
+  ROOT_PATH,
   type Span,
   toMarkerKey,
   toMarkerSpan,
@@ -22,10 +22,10 @@ import {
   createDirNode,
   createFileNode,
   createPairLookup,
+  decodeRecord,
   deriveDirNode,
   readDeletionRecord,
   readFileRecord,
-  readRecord,
 } from './record.ts';
 import { isWithin } from './tree.ts';
 
@@ -75,7 +75,7 @@ export function toV2Events(
 }
 
 function matchesTarget(path: ByteString, target: V2WatchTarget): boolean {
-  if (path === target.path) return path !== ROOT;
+  if (path === target.path) return path !== ROOT_PATH;
   return target.recursive && isDescendant(path, target.path) && !isHidden(path, target.path) && isNodeKey(path);
 }
 
@@ -114,7 +114,7 @@ function toDirEvent(
   { type, kv }: Event,
   path: ByteString,
 ): V2Result | undefined {
-  const record = type === EventType.values.DELETE ? undefined : readRecord(kv);
+  const record = type === EventType.values.DELETE ? undefined : decodeRecord(kv);
   if (record === undefined || record.action === NONE || record.refresh) return undefined;
   const prevNode =
     record.action === UPDATE
@@ -135,7 +135,7 @@ function toDeletionEvent(store: RevisionReader, revision: number, deletion: V2Re
 /** Whether a request created a directory at `path` in `revision`. */
 function wasDirCreatedAt(store: RevisionReader, revision: number, path: ByteString): boolean {
   const marker = store.at(toMarkerKey(path), revision);
-  return marker?.mod_revision === revision && (readRecord(marker)?.action ?? NONE) !== NONE;
+  return marker?.mod_revision === revision && (decodeRecord(marker)?.action ?? NONE) !== NONE;
 }
 
 function readPreviousFile(store: RevisionReader, revision: number, path: ByteString): V2Node | undefined {

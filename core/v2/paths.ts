@@ -11,7 +11,7 @@ const FILE_PREFIX: ByteString = `${RESERVED_PREFIX}file`;
 /** Records how the most recent node was deleted, when the key-value pairs alone do not show it. See record.ts. */
 export const LAST_DELETION_KEY: ByteString = `${RESERVED_PREFIX}ended`;
 
-export const ROOT: ByteString = '/';
+export const ROOT_PATH: ByteString = '/';
 
 /** Maximum number of path components, which bounds recursion. Deeper keys are not exposed as nodes. */
 export const DEPTH_MAX = 500;
@@ -21,13 +21,13 @@ export const DEPTH_MAX = 500;
  * descendants' keys sort after `path/`.
  */
 export function toMarkerKey(path: ByteString): ByteString {
-  return path === ROOT ? `${DIR_PREFIX}/` : `${DIR_PREFIX}${path}/`;
+  return path === ROOT_PATH ? `${DIR_PREFIX}/` : `${DIR_PREFIX}${path}/`;
 }
 
 /** Returns the directory path for marker `key`, or `undefined` if `key` is not a marker. */
 export function parseMarkerKey(key: ByteString): ByteString | undefined {
   if (!key.startsWith(`${DIR_PREFIX}/`)) return undefined;
-  return key.length === DIR_PREFIX.length + 1 ? ROOT : key.slice(DIR_PREFIX.length, -1);
+  return key.length === DIR_PREFIX.length + 1 ? ROOT_PATH : key.slice(DIR_PREFIX.length, -1);
 }
 
 /** Returns the record key for file `path`. */
@@ -43,7 +43,7 @@ export interface Span {
 
 /** The range of all keys under directory `path`, excluding the directory itself. */
 export function toSubtreeSpan(path: ByteString): Span {
-  return path === ROOT ? { from: ROOT, to: '0' } : { from: `${path}/`, to: `${path}0` };
+  return path === ROOT_PATH ? { from: ROOT_PATH, to: '0' } : { from: `${path}/`, to: `${path}0` };
 }
 
 /** The range of the markers for directory `path` and all its subdirectories. */
@@ -60,7 +60,7 @@ export function toFileRecordSpan(path: ByteString): Span {
 
 /** Removes empty, `.` and `..` components, like Go's path.Clean. The result always has a leading slash. */
 export function cleanPath(path: ByteString): ByteString {
-  if (isClean(path)) return path;
+  if (isCleanPath(path)) return path;
   const names: string[] = [];
   for (const name of path.split('/')) {
     if (name === '..') names.pop();
@@ -71,7 +71,7 @@ export function cleanPath(path: ByteString): ByteString {
 
 /** Whether `key` is exposed as a v2 node. */
 export function isNodeKey(key: ByteString): boolean {
-  return key !== ROOT && isClean(key) && isUtf8(key) && !isTooDeep(key);
+  return key !== ROOT_PATH && isCleanPath(key) && isUtf8(key) && !isTooDeep(key);
 }
 
 export function isTooDeep(path: ByteString): boolean {
@@ -81,28 +81,28 @@ export function isTooDeep(path: ByteString): boolean {
   return depth > DEPTH_MAX;
 }
 
-function isClean(path: ByteString): boolean {
+function isCleanPath(path: ByteString): boolean {
   if (path.charCodeAt(0) !== 0x2f) return false;
-  if (path === ROOT) return true;
+  if (path === ROOT_PATH) return true;
   return !/\/(?:\/|\.{1,2}(?:\/|$)|$)/.test(path);
 }
 
-const ASCII = /^[\0-\x7f]*$/;
+const ASCII_PATTERN = /^[\0-\x7f]*$/;
 
 /** Whether the bytes are valid UTF-8. */
 export function isUtf8(bytes: ByteString): boolean {
-  return ASCII.test(bytes) || utf8ToByteString(byteStringToUtf8(bytes)) === bytes;
+  return ASCII_PATTERN.test(bytes) || utf8ToByteString(byteStringToUtf8(bytes)) === bytes;
 }
 
 /** The parent directory of `path`, which must not be the root. */
 export function getParentPath(path: ByteString): ByteString {
   const at = path.lastIndexOf('/');
-  return at === 0 ? ROOT : path.slice(0, at);
+  return at === 0 ? ROOT_PATH : path.slice(0, at);
 }
 
 /** Whether `path` is under directory `ancestor`, at any depth. */
 export function isDescendant(path: ByteString, ancestor: ByteString): boolean {
-  return ancestor === ROOT ? path !== ROOT : path.startsWith(`${ancestor}/`);
+  return ancestor === ROOT_PATH ? path !== ROOT_PATH : path.startsWith(`${ancestor}/`);
 }
 
 /**
@@ -110,7 +110,7 @@ export function isDescendant(path: ByteString, ancestor: ByteString): boolean {
  * starts with `_`.
  */
 export function isHidden(path: ByteString, from: ByteString): boolean {
-  return path.includes('/_', from === ROOT ? 0 : from.length);
+  return path.includes('/_', from === ROOT_PATH ? 0 : from.length);
 }
 
 /** Calls `visit` for each ancestor of `path` except the root, outermost first, until it returns false. */
@@ -120,9 +120,9 @@ export function visitAncestors(path: ByteString, visit: (ancestor: ByteString) =
   }
 }
 
-const IN_ORDER_DIGITS = 20;
+const IN_ORDER_KEY_DIGITS = 20;
 
 /** The path of the file that a POST to directory `dir` creates at `revision`. */
 export function buildInOrderPath(dir: ByteString, revision: number): ByteString {
-  return `${dir === ROOT ? '' : dir}/${String(revision).padStart(IN_ORDER_DIGITS, '0')}`;
+  return `${dir === ROOT_PATH ? '' : dir}/${String(revision).padStart(IN_ORDER_KEY_DIGITS, '0')}`;
 }

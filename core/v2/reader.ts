@@ -17,7 +17,7 @@ import {
   isNodeKey,
   isUtf8,
   parseMarkerKey,
-  ROOT,
+  ROOT_PATH,
   type Span,
   toMarkerKey,
   toMarkerSpan,
@@ -45,11 +45,11 @@ export class V2Reader {
   readonly revision: number;
   /** Approximate memory used by the nodes read so far. */
   bytes = 0;
-  readonly #held: HeldStore;
+  readonly #heldStore: HeldStore;
   readonly #store: KvStore;
   readonly #query: V2Query;
   readonly #lookup: PairLookup;
-  readonly #work: Iterator<void, void>;
+  readonly #steps: Iterator<void, void>;
   /** Directory nodes by path. The value is undefined if a file has that name. */
   readonly #dirs = new Map<ByteString, V2Node | undefined>();
   #node: V2Node | V2StoreError | undefined;
@@ -57,12 +57,12 @@ export class V2Reader {
   #done = false;
 
   constructor(source: StoreSource, query: V2Query) {
-    this.#held = HeldStore.now(source);
-    this.#store = this.#held.store;
+    this.#heldStore = HeldStore.now(source);
+    this.#store = this.#heldStore.store;
     this.#query = query;
-    this.revision = this.#held.revision;
+    this.revision = this.#heldStore.revision;
     this.#lookup = (key) => this.#readPair(key);
-    this.#work = this.#read();
+    this.#steps = this.#read();
   }
 
   get done(): boolean {
@@ -78,23 +78,23 @@ export class V2Reader {
   /** Runs one step. Fails if a snapshot has replaced the state being read. */
   step(): RosterError | undefined {
     if (this.#done) return undefined;
-    const error = this.#held.checkReplaced();
+    const error = this.#heldStore.checkReplaced();
     if (error !== undefined) return error;
     this.#keysExamined = 0;
-    if (this.#work.next().done === true) this.close();
-    else this.#held.hold();
+    if (this.#steps.next().done === true) this.close();
+    else this.#heldStore.hold();
     return undefined;
   }
 
   /** Must be called if the read is abandoned. */
   close(): void {
     this.#done = true;
-    this.#held.release();
+    this.#heldStore.release();
   }
 
   *#read(): Generator<void, void> {
     const { path, sorted } = this.#query;
-    const pair = path === ROOT ? undefined : readLatestPair(this.#store, path);
+    const pair = path === ROOT_PATH ? undefined : readLatestPair(this.#store, path);
     if (pair !== undefined) this.#node = this.#readFileNode(pair);
     else if (!isDir(this.#store, path)) this.#node = missingPathError(this.#store, path, this.revision);
     else {
@@ -115,7 +115,7 @@ export class V2Reader {
     const { to } = toMarkerSpan(path);
     let from: ByteString | undefined = `${toMarkerSpan(path).from}\0`;
     while (from !== undefined) {
-      const slice: ReturnType<KvStore['slice']> = this.#slice({ from, to }, recursive ? SLICE_PAIRS_MAX : 1);
+      const slice: ReturnType<KvStore['slice']> = this.#readSlice({ from, to }, recursive ? SLICE_PAIRS_MAX : 1);
       from = slice.next;
       for (const pair of slice.kvs) {
         const dirPath = parseMarkerKey(pair.key);
@@ -142,7 +142,7 @@ export class V2Reader {
     let from: ByteString | undefined = first;
     let pairs = recursive ? SLICE_PAIRS_MAX : 1;
     while (from !== undefined) {
-      const slice: ReturnType<KvStore['slice']> = this.#slice({ from, to }, pairs);
+      const slice: ReturnType<KvStore['slice']> = this.#readSlice({ from, to }, pairs);
       from = slice.next;
       pairs = Math.min(2 * pairs, SLICE_PAIRS_MAX);
       for (const pair of slice.kvs) {
@@ -199,7 +199,7 @@ export class V2Reader {
     this.bytes += path.length + NODE_BYTES;
     const marker = this.#lookup(toMarkerKey(path));
     if (marker !== undefined) return deriveDirNode(path, marker, undefined);
-    const { kvs } = this.#slice(toSubtreeSpan(path), 1);
+    const { kvs } = this.#readSlice(toSubtreeSpan(path), 1);
     return kvs.length === 0 ? createDirNode(path, 0) : deriveDirNode(path, undefined, kvs[0]);
   }
 
@@ -222,7 +222,7 @@ export class V2Reader {
     return this.#store.slice(key, `${key}\0`, revision, { pairs: 1, bytes: 1, looks: 1 }).kvs[0];
   }
 
-  #slice({ from, to }: Span, pairs: number): ReturnType<KvStore['slice']> {
+  #readSlice({ from, to }: Span, pairs: number): ReturnType<KvStore['slice']> {
     const looks = V2_STEP_KEYS_MAX;
     const slice = this.#store.slice(from, to, this.revision, { pairs, bytes: SLICE_BYTES_MAX, looks });
     // The store examines keys that did not exist at the revision but does not count them, so assume the worst case.
@@ -233,13 +233,13 @@ export class V2Reader {
 
 /** Returns the direct child of `path` that is or contains `descendant`. */
 function findDirectChild(path: ByteString, descendant: ByteString): ByteString {
-  const at = descendant.indexOf('/', path === ROOT ? 1 : path.length + 1);
+  const at = descendant.indexOf('/', path === ROOT_PATH ? 1 : path.length + 1);
   return at < 0 ? descendant : descendant.slice(0, at);
 }
 
 /** Returns the first hidden node between `path` and `descendant`. */
 function findFirstHidden(path: ByteString, descendant: ByteString): ByteString | undefined {
-  const at = descendant.indexOf('/_', path === ROOT ? 0 : path.length);
+  const at = descendant.indexOf('/_', path === ROOT_PATH ? 0 : path.length);
   if (at < 0) return undefined;
   const end = descendant.indexOf('/', at + 1);
   return end < 0 ? descendant : descendant.slice(0, end);

@@ -26,7 +26,7 @@ export function encodeRecord(record: V2Record): Uint8Array {
 }
 
 /** Decodes the record in `pair`. Returns `undefined` if another client has written something else there. */
-export function readRecord(pair: KeyValue | undefined): V2Record | undefined {
+export function decodeRecord(pair: KeyValue | undefined): V2Record | undefined {
   if (pair === undefined) return undefined;
   try {
     return decode(V2Record, pair.value);
@@ -38,13 +38,13 @@ export function readRecord(pair: KeyValue | undefined): V2Record | undefined {
 /** Returns the record for the write that produced `pair`, or `undefined` if it was a plain v2 or v3 set. */
 export function readFileRecord(lookup: PairLookup, pair: KeyValue): V2Record | undefined {
   const record = lookup(toFileRecordKey(pair.key));
-  return record?.mod_revision === pair.mod_revision ? readRecord(record) : undefined;
+  return record?.mod_revision === pair.mod_revision ? decodeRecord(record) : undefined;
 }
 
 /** Returns the record of a node deletion at `revision`, if there is one. */
 export function readDeletionRecord(store: Pick<KvStore, 'at'>, revision: number): V2Record | undefined {
   const pair = store.at(LAST_DELETION_KEY, revision);
-  return pair?.mod_revision === revision ? readRecord(pair) : undefined;
+  return pair?.mod_revision === revision ? decodeRecord(pair) : undefined;
 }
 
 export function createFileNode(pair: KeyValue, record: V2Record | undefined): V2Node {
@@ -74,7 +74,7 @@ export function createDirNode(path: ByteString, created: number, expiresMs = 0):
  */
 export function deriveDirNode(path: ByteString, marker: KeyValue | undefined, first: KeyValue | undefined): V2Node {
   if (marker === undefined) return createDirNode(path, first?.create_revision ?? 0);
-  const record = readRecord(marker);
+  const record = decodeRecord(marker);
   return createDirNode(path, marker.create_revision, record?.lease === marker.lease ? record.expires_ms : 0);
 }
 

@@ -8,7 +8,7 @@ import type { ByteString } from '../util/bytes.ts';
 import type { KeyValue } from '../wire/messages.ts';
 import { V2Code, V2StoreError } from './errors.ts';
 import type { V2Node } from './node.ts';
-import { isDescendant, ROOT, toMarkerKey, toMarkerSpan, toSubtreeSpan, visitAncestors } from './paths.ts';
+import { isDescendant, ROOT_PATH, toMarkerKey, toMarkerSpan, toSubtreeSpan, visitAncestors } from './paths.ts';
 import { createDirNode, deriveDirNode } from './record.ts';
 
 /** Reads the latest key-value pair for `key`. */
@@ -28,7 +28,7 @@ export function isFile(reader: KvReader, path: ByteString): boolean {
 
 /** Whether directory `path` exists, assuming that no file has that name. */
 export function isDir(reader: KvReader, path: ByteString): boolean {
-  return path === ROOT || reader.meta(toMarkerKey(path)) !== undefined || hasDescendants(reader, path);
+  return path === ROOT_PATH || reader.meta(toMarkerKey(path)) !== undefined || hasDescendants(reader, path);
 }
 
 /** Whether there is anything under `path`. */
@@ -42,7 +42,7 @@ export function hasDescendants(reader: KvReader, path: ByteString): boolean {
 
 /** Reads directory `path`, which must exist. */
 export function readDirNode(reader: KvReader, path: ByteString): V2Node {
-  if (path === ROOT) return createDirNode(ROOT, 0);
+  if (path === ROOT_PATH) return createDirNode(ROOT_PATH, 0);
   const marker = readLatestPair(reader, toMarkerKey(path));
   const { from, to } = toSubtreeSpan(path);
   return deriveDirNode(path, marker, marker === undefined ? readFirstPair(reader, from, to) : undefined);

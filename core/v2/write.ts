@@ -17,7 +17,7 @@ import {
   buildInOrderPath,
   LAST_DELETION_KEY,
   parseMarkerKey,
-  ROOT,
+  ROOT_PATH,
   toFileRecordKey,
   toFileRecordSpan,
   toMarkerKey,
@@ -28,9 +28,9 @@ import {
   createDirNode,
   createEmptyRecord,
   createFileNode,
+  decodeRecord,
   encodeRecord,
   readFileRecord,
-  readRecord,
 } from './record.ts';
 import { findUnmarkedAncestors, hasDescendants, isDir, missingPathError, readDirNode, readLatestPair } from './tree.ts';
 
@@ -77,7 +77,7 @@ class V2WriteOperation {
     const { op, path } = this.#request;
     const { values } = V2Op;
     if (op === values.POST) return this.#create(buildInOrderPath(path, this.#index + 1));
-    if (path === ROOT) return this.#rejectRootWrite();
+    if (path === ROOT_PATH) return this.#rejectRootWrite();
     if (op === values.SET) return this.#set();
     if (op === values.CREATE) return this.#create(path);
     if (op === values.UPDATE) return this.#update();
@@ -89,8 +89,8 @@ class V2WriteOperation {
 
   #rejectRootWrite(): V2StoreError {
     // For compare-and-delete, etcd checks for a directory before it checks for the root.
-    if (this.#request.op === V2Op.values.COMPARE_AND_DELETE) return this.#createError(V2Code.NOT_FILE, ROOT);
-    return this.#createError(V2Code.ROOT_READ_ONLY, ROOT);
+    if (this.#request.op === V2Op.values.COMPARE_AND_DELETE) return this.#createError(V2Code.NOT_FILE, ROOT_PATH);
+    return this.#createError(V2Code.ROOT_READ_ONLY, ROOT_PATH);
   }
 
   // ---- writes
@@ -151,7 +151,7 @@ class V2WriteOperation {
     }
     if (!isDir(this.#store, path)) return undefined;
     const marker = readLatestPair(this.#store, toMarkerKey(path));
-    const lease = readRecord(marker)?.lease ?? 0n;
+    const lease = decodeRecord(marker)?.lease ?? 0n;
     return { node: readDirNode(this.#store, path), lease: lease === marker?.lease ? lease : 0n };
   }
 
@@ -272,7 +272,7 @@ function removeNode(
   const leases: bigint[] = [];
   for (const { from, to } of spans.slice(1)) {
     for (const pair of listPairs(store, from, to)) {
-      const lease = readRecord(pair)?.lease ?? 0n;
+      const lease = decodeRecord(pair)?.lease ?? 0n;
       if (lease !== 0n) leases.push(lease);
     }
   }
@@ -305,7 +305,7 @@ export function findLeasedNode(store: KvStore, id: bigint, keys: Iterable<ByteSt
   for (const key of keys) {
     const dir = parseMarkerKey(key);
     if (dir !== undefined) {
-      if (readRecord(readLatestPair(store, key))?.lease === id) return readDirNode(store, dir);
+      if (decodeRecord(readLatestPair(store, key))?.lease === id) return readDirNode(store, dir);
     } else if (store.meta(toFileRecordKey(key)) !== undefined) {
       const pair = readLatestPair(store, key);
       const record = pair === undefined ? undefined : readFileRecord((at) => readLatestPair(store, at), pair);

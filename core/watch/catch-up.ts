@@ -20,9 +20,9 @@ import { WatcherIndex } from './watcher-index.ts';
 /** The first slice is kept small, because the number of matching events is not known yet. */
 const FIRST_SLICE_REVISIONS = 64;
 /** The number of event bytes that cost as much as one additional event. */
-const BYTES_PER_COST = 1024;
+const BYTES_PER_COST_UNIT = 1024;
 /** The number of index keys that cost as much as one event. */
-const KEYS_PER_COST = 64;
+const KEYS_PER_COST_UNIT = 64;
 /**
  * The index is only used if it is cheaper by at least this factor, because watchers can share a scan but not a lookup.
  */
@@ -33,23 +33,23 @@ export type History = Pick<KvStore, 'revision' | 'compactRevision' | 'events' | 
 
 export class CatchUp {
   #store: History;
-  readonly #delivery: EventFanout;
+  readonly #fanout: EventFanout;
   readonly #limits: Readonly<WatchLimits>;
   readonly #onSynced: (watcher: Watcher) => void;
   /** All unsynced watchers. */
   readonly #index = new WatcherIndex();
   /** Unblocked streams that have an unsynced watcher. */
-  readonly #ready = new Set<WatcherStream>();
+  readonly #readyStreams = new Set<WatcherStream>();
   /** Watchers for which an index lookup has not been attempted yet. */
-  readonly #untried = new Set<Watcher>();
-  readonly #matched: Watcher[] = [];
+  readonly #watchersAwaitingLookup = new Set<Watcher>();
+  readonly #matchedWatchers: Watcher[] = [];
   #sliceRevisions: number;
   #furthestFirst = true;
-  #cost = 0;
+  #sliceCost = 0;
 
   constructor(store: History, limits: Readonly<WatchLimits>, onSynced: (watcher: Watcher) => void) {
     this.#store = store;
-    this.#delivery = new EventFanout(store);
+    this.#fanout = new EventFanout(store);
     this.#limits = limits;
     this.#onSynced = onSynced;
     this.#sliceRevisions = Math.min(FIRST_SLICE_REVISIONS, limits.sliceRevisionsMax);
@@ -58,7 +58,7 @@ export class CatchUp {
   /** Switches to a store whose history extends the current one, and may be compacted further. */
   replaceStore(store: History): void {
     this.#store = store;
-    this.#delivery.replaceStore(store);
+    this.#fanout.replaceStore(store);
   }
 
   /** The number of unsynced watchers. */
@@ -68,7 +68,7 @@ export class CatchUp {
 
   /** Whether there is work for a slice. */
   get hasPendingWork(): boolean {
-    return this.#ready.size > 0;
+    return this.#readyStreams.size > 0;
   }
 
   /** Adds `watcher`, which must not be in any index and must have received everything before `revision`. */
@@ -76,37 +76,37 @@ export class CatchUp {
     watcher.synced = false;
     watcher.nextRevision = revision;
     this.#index.add(watcher);
-    this.#untried.add(watcher);
+    this.#watchersAwaitingLookup.add(watcher);
     watcher.stream.unsynced.add(watcher);
     this.onStreamChanged(watcher.stream);
   }
 
   delete(watcher: Watcher): void {
     this.#index.delete(watcher);
-    this.#untried.delete(watcher);
+    this.#watchersAwaitingLookup.delete(watcher);
     watcher.stream.unsynced.delete(watcher);
     this.onStreamChanged(watcher.stream);
   }
 
   /** Call when `stream` may have become blocked, unblocked, empty or closed. */
   onStreamChanged(stream: WatcherStream): void {
-    if (stream.blocked || stream.closed || stream.unsynced.size === 0) this.#ready.delete(stream);
-    else this.#ready.add(stream);
+    if (stream.blocked || stream.closed || stream.unsynced.size === 0) this.#readyStreams.delete(stream);
+    else this.#readyStreams.add(stream);
   }
 
   /** Runs one slice of catch-up. Returns true if more work remains. */
   slice(): boolean {
-    this.#cost = 0;
-    for (const watcher of this.#untried) {
-      if (this.#cost > this.#limits.sliceCostMax) return this.hasPendingWork;
-      this.#untried.delete(watcher);
+    this.#sliceCost = 0;
+    for (const watcher of this.#watchersAwaitingLookup) {
+      if (this.#sliceCost > this.#limits.sliceCostMax) return this.hasPendingWork;
+      this.#watchersAwaitingLookup.delete(watcher);
       this.#tryIndexLookup(watcher);
     }
     const from = this.#chooseStartRevision();
     if (from === undefined) return this.hasPendingWork;
     const { batches, next } = this.#store.events(from, this.#sliceRevisions, this.#isWatched);
     assert(next > from && next <= this.#store.revision + 1, 'a slice of history moves on');
-    this.#cost = 0;
+    this.#sliceCost = 0;
     for (const batch of batches) this.#collect(batch, from);
     this.#send(this.#findWatchersInSlice(from, next), next);
     this.#adjustSliceSize();
@@ -120,13 +120,17 @@ export class CatchUp {
     const { sliceCostMax } = this.#limits;
     const eventsMax = Math.min((revision + 1 - since) / REVISIONS_PER_EVENT_MIN, sliceCostMax);
     if (eventsMax < 1 || also !== undefined || stream.blocked || since < compactRevision) return;
-    const limits = { keysMax: eventsMax * REVISIONS_PER_EVENT_MIN, eventsMax, bytesMax: sliceCostMax * BYTES_PER_COST };
+    const limits = {
+      keysMax: eventsMax * REVISIONS_PER_EVENT_MIN,
+      eventsMax,
+      bytesMax: sliceCostMax * BYTES_PER_COST_UNIT,
+    };
     const events = this.#store.sparseEvents({ from: key, to: toExclusiveEnd(key, rangeEnd), since, ...limits });
-    this.#cost += 1 + (rangeEnd === '' ? 0 : limits.keysMax / KEYS_PER_COST);
+    this.#sliceCost += 1 + (rangeEnd === '' ? 0 : limits.keysMax / KEYS_PER_COST_UNIT);
     if (events === undefined) return;
     for (const event of events) {
-      this.#cost += 1 + measureEvent(this.#delivery.take(event)) / BYTES_PER_COST;
-      if (watcher.accepts(event)) this.#delivery.enqueueFor(watcher);
+      this.#sliceCost += 1 + measureEvent(this.#fanout.take(event)) / BYTES_PER_COST_UNIT;
+      if (watcher.accepts(event)) this.#fanout.enqueueFor(watcher);
     }
     this.#send([watcher], revision + 1);
   }
@@ -139,7 +143,7 @@ export class CatchUp {
     const compactedWatchers: Watcher[] = [];
     let lowest = Number.POSITIVE_INFINITY;
     let highest = 0;
-    for (const stream of this.#ready) {
+    for (const stream of this.#readyStreams) {
       for (const watcher of stream.unsynced) {
         const { nextRevision } = watcher;
         if (nextRevision < compacted) {
@@ -160,26 +164,26 @@ export class CatchUp {
 
   /** Queues one revision's events for the watchers in the slice that have not received them. */
   #collect({ revision, events }: RevisionEvents, from: number): void {
-    const matched = this.#matched;
+    const matched = this.#matchedWatchers;
     for (const event of events) {
       matched.length = 0;
       this.#index.match(event.kv!.key, matched);
-      const encoded = this.#delivery.take(event);
+      const encoded = this.#fanout.take(event);
       for (const watcher of matched) {
         const { nextRevision } = watcher;
         if (nextRevision < from || nextRevision > revision) continue;
         if (watcher.stream.blocked || !watcher.accepts(event)) continue;
-        this.#delivery.enqueueFor(watcher);
-        this.#cost++;
+        this.#fanout.enqueueFor(watcher);
+        this.#sliceCost++;
       }
-      this.#cost += 1 + measureEvent(encoded) / BYTES_PER_COST;
+      this.#sliceCost += 1 + measureEvent(encoded) / BYTES_PER_COST_UNIT;
     }
   }
 
   /** Returns the watchers that a slice over [from, next) advances. */
   #findWatchersInSlice(from: number, next: number): Watcher[] {
     const watchers: Watcher[] = [];
-    for (const stream of this.#ready) {
+    for (const stream of this.#readyStreams) {
       for (const watcher of stream.unsynced) {
         if (watcher.nextRevision >= from && watcher.nextRevision < next) watchers.push(watcher);
       }
@@ -190,7 +194,7 @@ export class CatchUp {
   #send(watchers: readonly Watcher[], next: number): void {
     const { revision } = this.#store;
     for (const watcher of watchers) watcher.nextRevision = next;
-    this.#delivery.send(revision, (watcher, firstUnsentRevision) => {
+    this.#fanout.send(revision, (watcher, firstUnsentRevision) => {
       watcher.nextRevision = firstUnsentRevision;
     });
     for (const watcher of watchers) {
@@ -204,8 +208,8 @@ export class CatchUp {
   /** Makes the next slice smaller after an expensive one, and larger after a cheap one. */
   #adjustSliceSize(): void {
     const { sliceCostMax, sliceRevisionsMax } = this.#limits;
-    if (this.#cost > sliceCostMax) this.#sliceRevisions = Math.max(1, this.#sliceRevisions >> 1);
-    else if (2 * this.#cost <= sliceCostMax)
+    if (this.#sliceCost > sliceCostMax) this.#sliceRevisions = Math.max(1, this.#sliceRevisions >> 1);
+    else if (2 * this.#sliceCost <= sliceCostMax)
       this.#sliceRevisions = Math.min(sliceRevisionsMax, this.#sliceRevisions * 2);
   }
 }

@@ -19,7 +19,7 @@ export class EventFanout {
   #emptyPrevKvList = EventList.empty();
   #event: Event | undefined;
   /** The current event with prev_kv filled in. Computed when a watcher first needs it. */
-  #withPrevious: Event | undefined;
+  #eventWithPrevKv: Event | undefined;
 
   constructor(store: Pick<KvStore, 'at'>) {
     this.#store = store;
@@ -35,23 +35,23 @@ export class EventFanout {
    * order.
    */
   take(event: Event): Event {
-    this.#withPrevious = undefined;
+    this.#eventWithPrevKv = undefined;
     this.#event = ensureEventEncoded(event);
     return this.#event;
   }
 
   enqueueFor(watcher: Watcher): void {
     assert(this.#event !== undefined, 'an event is taken before it is given');
-    let list = watcher.pending;
+    let list = watcher.pendingEvents;
     if (list === undefined) {
       list = watcher.prevKv ? this.#emptyPrevKvList : this.#emptyList;
       const { due } = watcher.stream;
       if (due.push(watcher) === 1) this.#streams.push(watcher.stream);
     } else list.watcherCount--;
-    if (watcher.prevKv) this.#withPrevious ??= ensureEventEncoded(this.#withPrevKv(this.#event));
-    const extended = list.with(watcher.prevKv ? this.#withPrevious! : this.#event);
+    if (watcher.prevKv) this.#eventWithPrevKv ??= ensureEventEncoded(this.#withPrevKv(this.#event));
+    const extended = list.with(watcher.prevKv ? this.#eventWithPrevKv! : this.#event);
     extended.watcherCount++;
-    watcher.pending = extended;
+    watcher.pendingEvents = extended;
   }
 
   /**
@@ -64,7 +64,7 @@ export class EventFanout {
     this.#emptyList = EventList.empty();
     this.#emptyPrevKvList = EventList.empty();
     this.#event = undefined;
-    this.#withPrevious = undefined;
+    this.#eventWithPrevKv = undefined;
   }
 
   /** Returns `event` with prev_kv filled in, unless the event created the key or the previous revision is compacted. */

@@ -13,15 +13,15 @@ export class EventList {
   /** The number of watchers with exactly these events. */
   watcherCount = 0;
   readonly #parent: EventList | undefined;
-  readonly #last: Event | undefined;
+  readonly #lastEvent: Event | undefined;
   /** The most recent result of `with`. Watchers receive events in order, so earlier results are never needed again. */
-  #next: EventList | undefined;
+  #nextList: EventList | undefined;
   #array: Event[] | undefined;
   #response: WatchResponse | undefined;
 
   private constructor(parent: EventList | undefined, last: Event | undefined) {
     this.#parent = parent;
-    this.#last = last;
+    this.#lastEvent = last;
     this.length = parent === undefined ? 0 : parent.length + 1;
     this.responseBytes = parent === undefined ? ENVELOPE_BYTES : parent.responseBytes + measureEvent(last!);
   }
@@ -36,10 +36,10 @@ export class EventList {
    * the same list.
    */
   with(event: Event): EventList {
-    const next = this.#next;
-    if (next !== undefined && next.#last === event) return next;
+    const next = this.#nextList;
+    if (next !== undefined && next.#lastEvent === event) return next;
     const extended = new EventList(this, event);
-    this.#next = extended;
+    this.#nextList = extended;
     return extended;
   }
 
@@ -58,7 +58,7 @@ export class EventList {
 
   static #flatten(last: EventList): Event[] {
     const events = new Array<Event>(last.length);
-    for (let list = last; list.#parent !== undefined; list = list.#parent) events[list.length - 1] = list.#last!;
+    for (let list = last; list.#parent !== undefined; list = list.#parent) events[list.length - 1] = list.#lastEvent!;
     return events;
   }
 }

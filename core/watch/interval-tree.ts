@@ -33,11 +33,11 @@ export class IntervalTree<T> {
   #root: Child<T>;
   /** Scratch field: the node that the current `add` found or created. */
   #target: Child<T>;
-  #ranges = 0;
+  #rangeCount = 0;
 
   /** The number of distinct ranges. */
-  get ranges(): number {
-    return this.#ranges;
+  get rangeCount(): number {
+    return this.#rangeCount;
   }
 
   /** Attaches `item` to [start, end). `end` is {@link OPEN_END} or greater than `start`. */
@@ -60,12 +60,12 @@ export class IntervalTree<T> {
     assert(node.items.delete(item), 'the item is not attached to this range');
     if (node.items.size > 0) return;
     this.#root = remove(this.#root, node);
-    this.#ranges--;
+    this.#rangeCount--;
   }
 
   /** Appends the items of every range that contains `key` to `into`. */
   match(key: ByteString, into: T[]): void {
-    if (this.#root !== undefined) collect(this.#root, key, into);
+    if (this.#root !== undefined) collectMatches(this.#root, key, into);
   }
 
   /** Adds all attached items to `into`. */
@@ -85,7 +85,7 @@ export class IntervalTree<T> {
 
   #insert(node: Child<T>, start: ByteString, end: ByteString): Node<T> {
     if (node === undefined) {
-      this.#ranges++;
+      this.#rangeCount++;
       this.#target = new Node<T>(start, end);
       return this.#target;
     }
@@ -97,12 +97,12 @@ export class IntervalTree<T> {
   }
 }
 
-function collect<T>(node: Node<T>, key: ByteString, into: T[]): void {
+function collectMatches<T>(node: Node<T>, key: ByteString, into: T[]): void {
   const { left, right } = node;
-  if (left !== undefined && isBeforeEnd(key, left.endMax)) collect(left, key, into);
+  if (left !== undefined && isBeforeEnd(key, left.endMax)) collectMatches(left, key, into);
   if (key < node.start) return;
   if (isBeforeEnd(key, node.end)) for (const item of node.items) into.push(item);
-  if (right !== undefined && isBeforeEnd(key, right.endMax)) collect(right, key, into);
+  if (right !== undefined && isBeforeEnd(key, right.endMax)) collectMatches(right, key, into);
 }
 
 function covers<T>(node: Child<T>, key: ByteString): boolean {
@@ -135,7 +135,7 @@ function getHeight<T>(node: Child<T>): number {
   return node === undefined ? 0 : node.height;
 }
 
-function refresh<T>(node: Node<T>): void {
+function updateNodeMetadata<T>(node: Node<T>): void {
   node.height = 1 + Math.max(getHeight(node.left), getHeight(node.right));
   let endMax = node.end;
   if (node.left !== undefined) endMax = maxEnd(endMax, node.left.endMax);
@@ -156,7 +156,7 @@ function balance<T>(node: Node<T>): Node<T> {
     if (getHeight(right.right) < getHeight(right.left)) node.right = rotateRight(right);
     return rotateLeft(node);
   }
-  refresh(node);
+  updateNodeMetadata(node);
   return node;
 }
 
@@ -164,8 +164,8 @@ function rotateLeft<T>(node: Node<T>): Node<T> {
   const pivot = node.right!;
   node.right = pivot.left;
   pivot.left = node;
-  refresh(node);
-  refresh(pivot);
+  updateNodeMetadata(node);
+  updateNodeMetadata(pivot);
   return pivot;
 }
 
@@ -173,8 +173,8 @@ function rotateRight<T>(node: Node<T>): Node<T> {
   const pivot = node.left!;
   node.left = pivot.right;
   pivot.right = node;
-  refresh(node);
-  refresh(pivot);
+  updateNodeMetadata(node);
+  updateNodeMetadata(pivot);
   return pivot;
 }
 

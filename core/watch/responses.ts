@@ -8,7 +8,7 @@ import { Event, type WatchResponse } from '../wire/messages.ts';
  * The watch ID in responses that apply to the whole stream or to a watch that was never created
  * (clientv3.InvalidWatchID).
  */
-export const NO_WATCH = -1n;
+export const INVALID_WATCH_ID = -1n;
 
 /** Upper bound on the size of a response without events: six varints of ten bytes, two flags, tags and lengths. */
 export const ENVELOPE_BYTES = 80;

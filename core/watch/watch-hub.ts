@@ -27,21 +27,21 @@ export interface WatchHubOptions {
 
 export class WatchHub implements StreamHub {
   readonly limits: Readonly<WatchLimits>;
-  watchersBytes = 0;
+  watcherMemoryBytes = 0;
   #store: WatchHubOptions['store'];
   readonly #clock: WatchHubOptions['clock'];
   readonly #progressIntervalMs: number;
   readonly #onWork: (() => void) | undefined;
-  readonly #synced = new WatcherIndex();
+  readonly #syncedWatchers = new WatcherIndex();
   readonly #catchUp: CatchUp;
-  readonly #delivery: EventFanout;
+  readonly #fanout: EventFanout;
   /** Streams with watchers that requested progress notifications, ordered by due time. */
-  readonly #progress = new Set<WatcherStream>();
+  readonly #progressStreams = new Set<WatcherStream>();
   /** The last revision with collected but unsent events; 0 if there are none. */
   #collectedRevision = 0;
   /** Scratch array for `#collect`. */
-  readonly #matched: Watcher[] = [];
-  #streams = 0;
+  readonly #matchedWatchers: Watcher[] = [];
+  #streamCount = 0;
 
   constructor(options: WatchHubOptions) {
     assert(options.progressIntervalMs > 0, 'the progress interval must be above 0');
@@ -50,8 +50,8 @@ export class WatchHub implements StreamHub {
     this.#clock = options.clock;
     this.#progressIntervalMs = options.progressIntervalMs;
     this.#onWork = options.onWork;
-    this.#delivery = new EventFanout(options.store);
-    this.#catchUp = new CatchUp(options.store, this.limits, (watcher) => this.#synced.add(watcher));
+    this.#fanout = new EventFanout(options.store);
+    this.#catchUp = new CatchUp(options.store, this.limits, (watcher) => this.#syncedWatchers.add(watcher));
   }
 
   /** The store's revision. */
@@ -62,12 +62,12 @@ export class WatchHub implements StreamHub {
   /** Counts of open streams, watchers and unsynced watchers. */
   get counts(): { streams: number; watchers: number; unsynced: number } {
     const unsynced = this.#catchUp.size;
-    return { streams: this.#streams, watchers: this.#synced.size + unsynced, unsynced };
+    return { streams: this.#streamCount, watchers: this.#syncedWatchers.size + unsynced, unsynced };
   }
 
   /** Opens a stream with no watches. The caller must close it. */
   openStream(sink: WatchSink): WatchStream {
-    this.#streams++;
+    this.#streamCount++;
     return new WatchStream(this, sink);
   }
 
@@ -77,7 +77,7 @@ export class WatchHub implements StreamHub {
    * than a response with one.
    */
   notify(batch: RevisionEvents): void {
-    if (this.#synced.size === 0) return;
+    if (this.#syncedWatchers.size === 0) return;
     for (const event of batch.events) this.#collect(event, batch.revision);
     this.#collectedRevision = batch.revision;
   }
@@ -87,7 +87,7 @@ export class WatchHub implements StreamHub {
     const revision = this.#collectedRevision;
     if (revision === 0) return;
     this.#collectedRevision = 0;
-    this.#delivery.send(revision, this.#markUnsynced);
+    this.#fanout.send(revision, this.#markUnsynced);
   }
 
   /**
@@ -100,8 +100,8 @@ export class WatchHub implements StreamHub {
     assert(store.revision >= deliveredRevision, 'revisions never go back');
     this.#store = store;
     this.#catchUp.replaceStore(store);
-    this.#delivery.replaceStore(store);
-    for (const watcher of this.#synced.all()) {
+    this.#fanout.replaceStore(store);
+    for (const watcher of this.#syncedWatchers.all()) {
       const from = Math.max(deliveredRevision + 1, watcher.startRevision);
       if (from <= store.revision) this.#markUnsynced(watcher, from);
     }
@@ -121,7 +121,7 @@ export class WatchHub implements StreamHub {
   tick(): void {
     const now = this.#clock.nowMs();
     let budget = this.limits.progressStreamsPerTick;
-    for (const stream of this.#progress) {
+    for (const stream of this.#progressStreams) {
       if (stream.progressAtMs > now || budget-- === 0) return;
       this.#scheduleProgress(stream);
       stream.notifyProgress(this.#store.revision);
@@ -134,17 +134,17 @@ export class WatchHub implements StreamHub {
     watcher.started = true;
     if (watcher.progressNotify) {
       watcher.stream.progress.add(watcher);
-      if (!this.#progress.has(watcher.stream)) this.#scheduleProgress(watcher.stream);
+      if (!this.#progressStreams.has(watcher.stream)) this.#scheduleProgress(watcher.stream);
     }
-    if (watcher.startRevision > this.#store.revision) this.#synced.add(watcher);
+    if (watcher.startRevision > this.#store.revision) this.#syncedWatchers.add(watcher);
     else this.#addUnsynced(watcher, watcher.startRevision);
   }
 
   removeWatcher(watcher: Watcher): void {
     const { stream } = watcher;
     stream.progress.delete(watcher);
-    if (stream.progress.size === 0) this.#progress.delete(stream);
-    if (watcher.synced) this.#synced.delete(watcher);
+    if (stream.progress.size === 0) this.#progressStreams.delete(stream);
+    if (watcher.synced) this.#syncedWatchers.delete(watcher);
     else this.#catchUp.delete(watcher);
   }
 
@@ -155,7 +155,7 @@ export class WatchHub implements StreamHub {
   }
 
   onStreamClosed(stream: WatcherStream): void {
-    this.#streams--;
+    this.#streamCount--;
     this.#catchUp.onStreamChanged(stream);
   }
 
@@ -163,23 +163,23 @@ export class WatchHub implements StreamHub {
 
   /** Collects `event` for the matching synced watchers. */
   #collect(event: Event, revision: number): void {
-    const matched = this.#matched;
+    const matched = this.#matchedWatchers;
     matched.length = 0;
-    this.#synced.match(event.kv!.key, matched);
-    if (matched.length > 0) this.#delivery.take(event);
+    this.#syncedWatchers.match(event.kv!.key, matched);
+    if (matched.length > 0) this.#fanout.take(event);
     for (const watcher of matched) {
       if (revision < watcher.startRevision || !watcher.accepts(event)) continue;
       if (watcher.stream.blocked) {
         this.#markUnsynced(watcher, revision);
         continue;
       }
-      this.#delivery.enqueueFor(watcher);
+      this.#fanout.enqueueFor(watcher);
     }
   }
 
   readonly #markUnsynced = (watcher: Watcher, revision: number): void => {
     assert(watcher.synced, 'only a synced watcher falls behind');
-    this.#synced.delete(watcher);
+    this.#syncedWatchers.delete(watcher);
     this.#addUnsynced(watcher, revision);
   };
 
@@ -191,7 +191,7 @@ export class WatchHub implements StreamHub {
 
   #scheduleProgress(stream: WatcherStream): void {
     stream.progressAtMs = this.#clock.nowMs() + this.#progressIntervalMs;
-    this.#progress.delete(stream);
-    this.#progress.add(stream);
+    this.#progressStreams.delete(stream);
+    this.#progressStreams.add(stream);
   }
 }

@@ -18,7 +18,7 @@ import {
   findFragmentEnd,
   findRevisionBatchEnd,
   getEventRevision,
-  NO_WATCH,
+  INVALID_WATCH_ID,
 } from './responses.ts';
 import { type KeyRange, type UnsentCallback, Watcher, type WatcherStream } from './watcher.ts';
 
@@ -50,7 +50,7 @@ export interface StreamHub {
   readonly revision: number;
   readonly limits: WatchLimits;
   /** Memory used by watches across all streams. Each stream adds and subtracts its own share. */
-  watchersBytes: number;
+  watcherMemoryBytes: number;
   /** Sends all collected events. */
   deliver(): void;
   /** Starts delivering events to `watcher`, once its creation has been confirmed to the client. */
@@ -69,7 +69,7 @@ export class WatchStream implements WatcherStream {
   /** IDs of watches canceled by compaction. As in etcd, they stay reserved until the client cancels them. */
   readonly #compactedIds = new Set<bigint>();
   /** Watchers whose start revision was still in the future when last checked. */
-  readonly #future = new Set<Watcher>();
+  readonly #futureWatchers = new Set<Watcher>();
   /** The remaining fragments of the response that was being sent when the sink blocked. */
   #pendingFragments: WatchResponse[] = [];
   #nextId = 0n;
@@ -117,8 +117,8 @@ export class WatchStream implements WatcherStream {
     const startRevision = startsInFuture ? request.start_revision : request.start_revision || revision + 1;
     const watcher = new Watcher(this, this.#allocateId(request.watch_id), key, request, startRevision, extraRange);
     this.#watchers.set(watcher.id, watcher);
-    this.#hub.watchersBytes += estimateWatcherBytes(watcher);
-    if (startsInFuture) this.#future.add(watcher);
+    this.#hub.watcherMemoryBytes += estimateWatcherBytes(watcher);
+    if (startsInFuture) this.#futureWatchers.add(watcher);
     const created = createWatchResponse(revision, watcher.id);
     created.created = true;
     const error = this.#reply(created);
@@ -130,7 +130,7 @@ export class WatchStream implements WatcherStream {
   /** Rejects a watch request with `reason`. See {@link create} for the return value. */
   reject(reason: string): RosterError | undefined {
     if (this.#closed) return undefined;
-    const rejection = createWatchResponse(this.#hub.revision, NO_WATCH);
+    const rejection = createWatchResponse(this.#hub.revision, INVALID_WATCH_ID);
     rejection.created = true;
     rejection.canceled = true;
     rejection.cancel_reason = reason;
@@ -175,8 +175,8 @@ export class WatchStream implements WatcherStream {
   requestProgress(): RosterError | undefined {
     const revision = this.#hub.revision;
     if (this.#watchers.size === 0 || this.unsynced.size > 0 || this.#pendingFragments.length > 0) return undefined;
-    for (const watcher of this.#future) if (this.#isFuture(watcher, revision)) return undefined;
-    return this.#reply(createWatchResponse(revision, NO_WATCH));
+    for (const watcher of this.#futureWatchers) if (this.#startsInFuture(watcher, revision)) return undefined;
+    return this.#reply(createWatchResponse(revision, INVALID_WATCH_ID));
   }
 
   /** Call when the blocked sink can accept responses again. */
@@ -207,12 +207,12 @@ export class WatchStream implements WatcherStream {
     const canSendCopies = this.#sink.sendCopies !== undefined;
     for (let i = 0; i < due.length; ) {
       const watcher = due[i]!;
-      const list = watcher.pending;
+      const list = watcher.pendingEvents;
       if (list === undefined) i++;
       else if (canSendCopies && !this.#blocked && list.watcherCount > 1 && list.responseBytes <= responseBytesMax) {
         i = this.#deliverCopies(list, i, revision);
       } else {
-        watcher.pending = undefined;
+        watcher.pendingEvents = undefined;
         const events = list.toArray();
         if (!this.#blocked && list.responseBytes <= responseBytesMax) this.#deliverAll(watcher, events, revision);
         else this.#deliverInParts(watcher, events, revision, onUnsent);
@@ -227,7 +227,7 @@ export class WatchStream implements WatcherStream {
     for (const watcher of this.progress) {
       const wasIdle = watcher.idle;
       watcher.idle = true;
-      if (!wasIdle || this.#blocked || !watcher.synced || this.#isFuture(watcher, revision)) continue;
+      if (!wasIdle || this.#blocked || !watcher.synced || this.#startsInFuture(watcher, revision)) continue;
       this.#send(createWatchResponse(revision, watcher.id));
       if (this.#closed) return;
     }
@@ -250,11 +250,11 @@ export class WatchStream implements WatcherStream {
     if (request.start_revision < 0) return rosterError('Compacted').message;
     const { range_end: end, watch_id: id } = request;
     if (end !== '' && end !== OPEN_END && key >= end) return 'mvcc: watcher range is empty';
-    if (id !== 0n && this.#isTaken(id)) return 'mvcc: duplicate watch ID provided on the WatchStream';
+    if (id !== 0n && this.#isIdInUse(id)) return 'mvcc: duplicate watch ID provided on the WatchStream';
     const limit = this.#hub.limits.watchersPerStreamMax;
     if (this.#watchers.size + this.#compactedIds.size >= limit)
       return `etcdserver: too many watches on one stream (limit ${limit})`;
-    if (this.#hub.watchersBytes + WATCHER_BYTES + key.length + end.length > this.#hub.limits.watchersBytesMax) {
+    if (this.#hub.watcherMemoryBytes + WATCHER_BYTES + key.length + end.length > this.#hub.limits.watchersBytesMax) {
       return 'etcdserver: watch memory limit reached: connect to another member or watch a prefix instead of many keys';
     }
     return undefined;
@@ -264,29 +264,29 @@ export class WatchStream implements WatcherStream {
    * Whether the requested start revision is still in the future, in which case the watch gets no progress
    * notifications.
    */
-  #isFuture(watcher: Watcher, revision: number): boolean {
-    if (!this.#future.has(watcher)) return false;
+  #startsInFuture(watcher: Watcher, revision: number): boolean {
+    if (!this.#futureWatchers.has(watcher)) return false;
     if (watcher.startRevision > revision) return true;
-    this.#future.delete(watcher);
+    this.#futureWatchers.delete(watcher);
     return false;
   }
 
   #allocateId(requestedId: bigint): bigint {
     if (requestedId !== 0n) return requestedId;
-    while (this.#isTaken(this.#nextId)) this.#nextId++;
+    while (this.#isIdInUse(this.#nextId)) this.#nextId++;
     return this.#nextId++;
   }
 
-  #isTaken(id: bigint): boolean {
+  #isIdInUse(id: bigint): boolean {
     return this.#watchers.has(id) || this.#compactedIds.has(id);
   }
 
   #remove(watcher: Watcher): void {
     watcher.removed = true;
-    watcher.pending = undefined;
+    watcher.pendingEvents = undefined;
     this.#watchers.delete(watcher.id);
-    this.#hub.watchersBytes -= estimateWatcherBytes(watcher);
-    this.#future.delete(watcher);
+    this.#hub.watcherMemoryBytes -= estimateWatcherBytes(watcher);
+    this.#futureWatchers.delete(watcher);
     if (this.#pendingFragments.length > 0)
       this.#pendingFragments = this.#pendingFragments.filter((response) => response.watch_id !== watcher.id);
     if (watcher.started) this.#hub.removeWatcher(watcher);
@@ -302,8 +302,8 @@ export class WatchStream implements WatcherStream {
     let next = start;
     for (; next < end; next++) {
       const watcher = due[next]!;
-      if (watcher.pending !== list) break;
-      watcher.pending = undefined;
+      if (watcher.pendingEvents !== list) break;
+      watcher.pendingEvents = undefined;
       watcher.idle = false;
       ids.push(watcher.id);
     }

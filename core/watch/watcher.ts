@@ -59,7 +59,7 @@ export class Watcher {
   /** Whether the watch was canceled or its stream was closed. */
   removed = false;
   /** The events to send. Only set during a delivery. */
-  pending: EventList | undefined = undefined;
+  pendingEvents: EventList | undefined = undefined;
 
   constructor(
     stream: WatcherStream,

@@ -111,17 +111,17 @@ function writeValue(field: FieldPlan, value: unknown): void {
     case 'int32':
     case 'uint32':
     case 'enum':
-      writer.integer(value as number);
+      writer.writeInteger(value as number);
       break;
     case 'bool':
       writer.uint32(value === true ? 1 : 0);
       break;
     case 'int64':
     case 'uint64':
-      writer.bigint(value as bigint);
+      writer.writeBigint(value as bigint);
       break;
     case 'key':
-      writer.byteString(value as string);
+      writer.writeByteString(value as string);
       writer.uint32((value as string).length);
       break;
     case 'bytes':
@@ -146,7 +146,7 @@ function readMessage(reader: Reader, plan: Plan, message: MessageRecord, depthLe
   if (depthLeft === 0) throw reader.parseError(`messages nested deeper than ${plan.depthMax}`);
   let mayHaveOneofSet = !isFresh;
   while (reader.at < reader.end) {
-    const tag = reader.tag();
+    const tag = reader.readTag();
     const field = plan.byNumber[tag >>> 3];
     if (field === undefined) reader.skip(tag & 7);
     else if (field.repeated) readElement(reader, field, tag, message[field.name] as unknown[], depthLeft);
@@ -176,7 +176,7 @@ function readElement(reader: Reader, field: FieldPlan, tag: number, list: unknow
   if (tag === field.tag) {
     list.push(field.kind === 'message' ? readNested(reader, field, undefined, depthLeft) : readScalar(reader, field));
   } else if (tag === field.packedTag) {
-    const stop = reader.block();
+    const stop = reader.readDelimitedEnd();
     const outer = reader.end;
     reader.end = stop;
     while (reader.at < stop) list.push(readScalar(reader, field));
@@ -193,7 +193,7 @@ function readNested(
 ): MessageRecord {
   const plan = resolveNestedPlan(field);
   const message = existing ?? plan.empty();
-  const stop = reader.block();
+  const stop = reader.readDelimitedEnd();
   const outer = reader.end;
   reader.end = stop;
   readMessage(reader, plan, message, depthLeft - 1, existing === undefined);
@@ -204,9 +204,9 @@ function readNested(
 function readScalar(reader: Reader, field: FieldPlan): unknown {
   switch (field.kind) {
     case 'revision':
-      return reader.signedInteger();
+      return reader.readSignedInteger();
     case 'counter':
-      return reader.unsignedInteger();
+      return reader.readUnsignedInteger();
     case 'int64':
       return reader.int64();
     case 'uint64':
@@ -219,9 +219,9 @@ function readScalar(reader: Reader, field: FieldPlan): unknown {
     case 'bool':
       return reader.bool();
     case 'bytes':
-      return reader.view();
+      return reader.readBytesView();
     case 'key':
-      return reader.byteString();
+      return reader.readByteString();
     default:
       return reader.text();
   }

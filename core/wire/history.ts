@@ -83,7 +83,7 @@ export const ChangesRequest = message('roster.ChangesRequest', {
   key: key(1),
   /** As in etcd's RangeRequest. */
   range_end: key(2),
-  /** Maximum number of changes per response. Defaults to CHANGES_DEFAULT if 0, and is capped at CHANGES_MAX. */
+  /** Maximum number of changes per response. Defaults to CHANGES_LIMIT_DEFAULT if 0, and is capped at CHANGES_MAX. */
   limit: revision(3),
   /** Only changes at this revision or later. */
   min_revision: revision(4),
@@ -92,7 +92,7 @@ export const ChangesRequest = message('roster.ChangesRequest', {
 });
 export type ChangesRequest = Decoded<typeof ChangesRequest>;
 
-export const CHANGES_DEFAULT = 100;
+export const CHANGES_LIMIT_DEFAULT = 100;
 export const CHANGES_MAX = 1000;
 
 export const ChangesResponse = message('roster.ChangesResponse', {

@@ -8,120 +8,120 @@ import { utf8ToByteString } from '../util/bytes.ts';
 /** Maximum nesting depth, as in Go. */
 export const JSON_DEPTH_MAX = 10_000;
 
-const SPACE = /[ \t\r\n]*/y;
+const WHITESPACE_PATTERN = /[ \t\r\n]*/y;
 /** Everything except control characters, `"` and `\`. */
 const STRING_BODY = /[ !#-[\]-\uffff]*/y;
 const DIGITS = /[0-9]*/y;
 
 /** Returns the first non-whitespace position at or after `at`. */
-export function skipSpace(text: string, at: number): number {
-  return skipPattern(SPACE, text, at);
+export function skipSpace(text: string, offset: number): number {
+  return skipPattern(WHITESPACE_PATTERN, text, offset);
 }
 
 /** Returns the end of the value that starts at `at`. Throws INVALID_ARGUMENT if the value is invalid or incomplete. */
-export function scanValue(text: string, at: number): number {
+export function scanValue(text: string, offset: number): number {
   /** Stack of open containers: true for an object, false for an array. */
   const open: boolean[] = [];
   for (let expected: 'value' | 'key' | 'first value' | 'first key' = 'value'; ; ) {
-    at = skipSpace(text, at);
-    const c = text[at];
+    offset = skipSpace(text, offset);
+    const c = text[offset];
     const closes = (expected === 'first value' && c === ']') || (expected === 'first key' && c === '}');
     if (closes) {
       open.pop();
-      at++;
+      offset++;
     } else if (expected === 'key' || expected === 'first key') {
-      if (c !== '"') throw unexpectedCharError(text, at, 'looking for beginning of object key string');
-      at = skipSpace(text, scanString(text, at));
-      if (text[at] !== ':') throw unexpectedCharError(text, at, 'after object key');
-      at++;
+      if (c !== '"') throw unexpectedCharError(text, offset, 'looking for beginning of object key string');
+      offset = skipSpace(text, scanString(text, offset));
+      if (text[offset] !== ':') throw unexpectedCharError(text, offset, 'after object key');
+      offset++;
       expected = 'value';
       continue;
     } else if (c === '{' || c === '[') {
       if (open.push(c === '{') > JSON_DEPTH_MAX) throw syntaxError('exceeded max depth');
-      at++;
+      offset++;
       expected = c === '{' ? 'first key' : 'first value';
       continue;
-    } else at = scanScalar(text, at);
+    } else offset = scanScalar(text, offset);
     // A value just ended. Close any enclosing containers that end here too.
     let inObject = open.at(-1);
     for (; inObject !== undefined; inObject = open.at(-1)) {
-      at = skipSpace(text, at);
-      if (text[at] === ',') break;
-      if (text[at] !== (inObject ? '}' : ']')) {
-        throw unexpectedCharError(text, at, inObject ? 'after object key:value pair' : 'after array element');
+      offset = skipSpace(text, offset);
+      if (text[offset] === ',') break;
+      if (text[offset] !== (inObject ? '}' : ']')) {
+        throw unexpectedCharError(text, offset, inObject ? 'after object key:value pair' : 'after array element');
       }
       open.pop();
-      at++;
+      offset++;
     }
-    if (inObject === undefined) return at;
-    at++;
+    if (inObject === undefined) return offset;
+    offset++;
     expected = inObject ? 'key' : 'value';
   }
 }
 
 /** Returns the end of the scalar that starts at `at`. */
-export function scanScalar(text: string, at: number): number {
-  const c = text[at];
-  if (c === '"') return scanString(text, at);
-  if (c === '-' || (c !== undefined && c >= '0' && c <= '9')) return scanNumber(text, at);
-  for (const literal of ['true', 'false', 'null']) if (c === literal[0]) return scanLiteral(text, at, literal);
-  throw unexpectedCharError(text, at, 'looking for beginning of value');
+export function scanScalar(text: string, offset: number): number {
+  const c = text[offset];
+  if (c === '"') return scanString(text, offset);
+  if (c === '-' || (c !== undefined && c >= '0' && c <= '9')) return scanNumber(text, offset);
+  for (const literal of ['true', 'false', 'null']) if (c === literal[0]) return scanLiteral(text, offset, literal);
+  throw unexpectedCharError(text, offset, 'looking for beginning of value');
 }
 
-function scanString(text: string, at: number): number {
-  for (at++; ; ) {
-    at = skipPattern(STRING_BODY, text, at);
-    if (text[at] === '"') return at + 1;
-    if (text[at] !== '\\') throw unexpectedCharError(text, at, 'in string literal');
-    const escaped = text[at + 1];
+function scanString(text: string, offset: number): number {
+  for (offset++; ; ) {
+    offset = skipPattern(STRING_BODY, text, offset);
+    if (text[offset] === '"') return offset + 1;
+    if (text[offset] !== '\\') throw unexpectedCharError(text, offset, 'in string literal');
+    const escaped = text[offset + 1];
     if (escaped === undefined || !'"\\/bfnrtu'.includes(escaped)) {
-      throw unexpectedCharError(text, at + 1, 'in string escape code');
+      throw unexpectedCharError(text, offset + 1, 'in string escape code');
     }
-    at += 2;
+    offset += 2;
     if (escaped !== 'u') continue;
-    for (const end = at + 4; at < end; at++) {
-      if (!/[0-9A-Fa-f]/.test(text[at] ?? ''))
-        throw unexpectedCharError(text, at, 'in \\u hexadecimal character escape');
+    for (const end = offset + 4; offset < end; offset++) {
+      if (!/[0-9A-Fa-f]/.test(text[offset] ?? ''))
+        throw unexpectedCharError(text, offset, 'in \\u hexadecimal character escape');
     }
   }
 }
 
-function scanNumber(text: string, at: number): number {
-  if (text[at] === '-') at++;
-  if (text[at] === '0') at++;
-  else at = scanDigits(text, at, 'in numeric literal');
-  if (text[at] === '.') at = scanDigits(text, at + 1, 'after decimal point in numeric literal');
-  if (text[at] === 'e' || text[at] === 'E') {
-    at++;
-    if (text[at] === '+' || text[at] === '-') at++;
-    at = scanDigits(text, at, 'in exponent of numeric literal');
+function scanNumber(text: string, offset: number): number {
+  if (text[offset] === '-') offset++;
+  if (text[offset] === '0') offset++;
+  else offset = scanDigits(text, offset, 'in numeric literal');
+  if (text[offset] === '.') offset = scanDigits(text, offset + 1, 'after decimal point in numeric literal');
+  if (text[offset] === 'e' || text[offset] === 'E') {
+    offset++;
+    if (text[offset] === '+' || text[offset] === '-') offset++;
+    offset = scanDigits(text, offset, 'in exponent of numeric literal');
   }
-  return at;
+  return offset;
 }
 
-function scanDigits(text: string, at: number, context: string): number {
-  const end = skipPattern(DIGITS, text, at);
-  if (end === at) throw unexpectedCharError(text, at, context);
+function scanDigits(text: string, offset: number, context: string): number {
+  const end = skipPattern(DIGITS, text, offset);
+  if (end === offset) throw unexpectedCharError(text, offset, context);
   return end;
 }
 
-function scanLiteral(text: string, at: number, literal: string): number {
+function scanLiteral(text: string, offset: number, literal: string): number {
   for (let i = 1; i < literal.length; i++) {
-    if (text[at + i] !== literal[i]) {
-      throw unexpectedCharError(text, at + i, `in literal ${literal} (expecting '${literal[i]}')`);
+    if (text[offset + i] !== literal[i]) {
+      throw unexpectedCharError(text, offset + i, `in literal ${literal} (expecting '${literal[i]}')`);
     }
   }
-  return at + literal.length;
+  return offset + literal.length;
 }
 
-function skipPattern(pattern: RegExp, text: string, at: number): number {
-  pattern.lastIndex = at;
+function skipPattern(pattern: RegExp, text: string, offset: number): number {
+  pattern.lastIndex = offset;
   pattern.test(text);
   return pattern.lastIndex;
 }
 
-function unexpectedCharError(text: string, at: number, context: string): RosterError {
-  const code = text.codePointAt(at);
+function unexpectedCharError(text: string, offset: number, context: string): RosterError {
+  const code = text.codePointAt(offset);
   if (code === undefined) return syntaxError('unexpected EOF');
   // Go scans bytes, so it reports only the first byte of a multibyte character.
   return syntaxError(

@@ -11,7 +11,7 @@ import type { EnumType, Kind, MessageType } from './schema.ts';
 
 /** Encodes `message` as one line of JSON. Missing fields count as unset. */
 export function toJson<T extends object>(type: MessageType<T>, message: Partial<T>): string {
-  return JSON.stringify(toPlain(resolvePlan(type), message as MessageRecord));
+  return JSON.stringify(toPlainObject(resolvePlan(type), message as MessageRecord));
 }
 
 /**
@@ -27,7 +27,7 @@ export function fromJson<T extends object>(type: MessageType<T>, text: string): 
 
 // ---- writing
 
-function toPlain(plan: Plan, message: MessageRecord): MessageRecord {
+function toPlainObject(plan: Plan, message: MessageRecord): MessageRecord {
   const result: MessageRecord = {};
   for (const field of plan.fields) {
     const value = message[field.name];
@@ -58,7 +58,7 @@ function toPlainValue(field: FieldPlan, value: unknown): unknown {
     case 'enum':
       return findEnumName(field.enumType!, value as number) ?? value;
     case 'message':
-      return toPlain(resolveNestedPlan(field), value as MessageRecord);
+      return toPlainObject(resolveNestedPlan(field), value as MessageRecord);
     default:
       return value;
   }
@@ -113,7 +113,7 @@ const KIND_NAMES: Readonly<Record<Exclude<Kind, 'message'>, string>> = {
 /** Decodes a string that is already known to be a single valid JSON value. */
 class Reader {
   readonly #text: string;
-  #at = 0;
+  #offset = 0;
 
   constructor(text: string) {
     this.#text = text;
@@ -126,18 +126,18 @@ class Reader {
     const fieldsByName = indexFieldsByName(plan);
     const seen = new Set<FieldPlan>();
     while (this.#advanceToMember('}')) {
-      const nameAt = this.#at;
+      const nameAt = this.#offset;
       const raw = this.#readScalar();
       const field = fieldsByName.get(unquote(raw));
-      this.#at = skipSpace(this.#text, this.#at) + 1;
+      this.#offset = skipSpace(this.#text, this.#offset) + 1;
       this.#skipSpace();
       if (field === undefined) {
-        this.#at = scanValue(this.#text, this.#at);
+        this.#offset = scanValue(this.#text, this.#offset);
         continue;
       }
       if (seen.has(field)) throw this.#errorAt(nameAt, `duplicate field ${raw}`);
       seen.add(field);
-      if (this.#text[this.#at] === 'n') {
+      if (this.#text[this.#offset] === 'n') {
         this.#readScalar();
         continue;
       }
@@ -164,59 +164,59 @@ class Reader {
   /** Returns `undefined` for an unknown enum value. */
   #readValue(field: FieldPlan, depthLeft: number): unknown {
     if (field.kind === 'message') return this.message(resolveNestedPlan(field), depthLeft - 1);
-    const at = this.#at;
+    const at = this.#offset;
     const c = this.#text[at];
     if (c !== '{' && c !== '[') {
       const raw = this.#readScalar();
       const value = field.kind === 'enum' ? parseEnum(field.enumType!, raw) : parseScalar(field.kind, raw);
-      if (value === UNKNOWN) return undefined;
+      if (value === UNKNOWN_ENUM_NAME) return undefined;
       if (value !== undefined) return value;
     }
-    const raw = this.#text.slice(at, c === '{' || c === '[' ? at + 1 : this.#at);
+    const raw = this.#text.slice(at, c === '{' || c === '[' ? at + 1 : this.#offset);
     const kind = KIND_NAMES[field.kind];
     throw this.#errorAt(at, `invalid value for ${kind} field ${toJsonName(field)}: ${truncate(raw)}`);
   }
 
   /** Consumes `bracket`, or throws if the next token is anything else. */
   #expectOpen(bracket: '{' | '['): void {
-    const at = this.#at;
+    const at = this.#offset;
     if (this.#text[at] !== bracket) {
       const c = this.#text[at]!;
       const raw = c === '{' || c === '[' ? c : this.#text.slice(at, scanScalar(this.#text, at));
       throw protoError(`syntax error ${this.#formatPosition(at)}: unexpected token ${truncate(raw)}`);
     }
-    this.#at++;
+    this.#offset++;
   }
 
   /** Advances to the next member and returns true, or consumes the closing bracket and returns false. */
   #advanceToMember(closing: '}' | ']'): boolean {
     this.#skipSpace();
-    if (this.#text[this.#at] === ',') {
-      this.#at++;
+    if (this.#text[this.#offset] === ',') {
+      this.#offset++;
       this.#skipSpace();
     }
-    if (this.#text[this.#at] !== closing) return true;
-    this.#at++;
+    if (this.#text[this.#offset] !== closing) return true;
+    this.#offset++;
     return false;
   }
 
   #skipSpace(): void {
-    this.#at = skipSpace(this.#text, this.#at);
+    this.#offset = skipSpace(this.#text, this.#offset);
   }
 
   #readScalar(): string {
-    const start = this.#at;
-    this.#at = scanScalar(this.#text, start);
-    return this.#text.slice(start, this.#at);
+    const start = this.#offset;
+    this.#offset = scanScalar(this.#text, start);
+    return this.#text.slice(start, this.#offset);
   }
 
-  #errorAt(at: number, message: string): RosterError {
-    return protoError(`${this.#formatPosition(at)}: ${message}`);
+  #errorAt(offset: number, message: string): RosterError {
+    return protoError(`${this.#formatPosition(offset)}: ${message}`);
   }
 
   /** Formats the 1-based line and column, counting characters. */
-  #formatPosition(at: number): string {
-    const before = this.#text.slice(0, at);
+  #formatPosition(offset: number): string {
+    const before = this.#text.slice(0, offset);
     const line = before.split('\n').length;
     const column = [...before.slice(before.lastIndexOf('\n') + 1)].length + 1;
     return `(line ${line}:${column})`;
@@ -266,12 +266,12 @@ function parseScalar(kind: Exclude<Kind, 'message' | 'enum'>, raw: string): unkn
   }
 }
 
-const UNKNOWN = Symbol('a name that is not in the table');
+const UNKNOWN_ENUM_NAME = Symbol('a name that is not in the table');
 
-function parseEnum(type: EnumType, raw: string): number | typeof UNKNOWN | undefined {
+function parseEnum(type: EnumType, raw: string): number | typeof UNKNOWN_ENUM_NAME | undefined {
   if (raw[0] !== '"') return toNumber(parseInteger(raw, MIN_INT32, MAX_INT32));
   const name = unquote(raw);
-  return Object.hasOwn(type.values, name) ? type.values[name]! : UNKNOWN;
+  return Object.hasOwn(type.values, name) ? type.values[name]! : UNKNOWN_ENUM_NAME;
 }
 
 const MIN_INT64 = -(2n ** 63n);
@@ -280,15 +280,15 @@ const MAX_UINT64 = 2n ** 64n - 1n;
 const MIN_INT32 = -(2n ** 31n);
 const MAX_INT32 = 2n ** 31n - 1n;
 const MAX_UINT32 = 2n ** 32n - 1n;
-const MAX_SAFE = BigInt(Number.MAX_SAFE_INTEGER);
+const MAX_SAFE_BIGINT = BigInt(Number.MAX_SAFE_INTEGER);
 
 /** No 64-bit integer has more digits, and BigInt would take seconds to parse a megabyte of them. */
 const DIGITS_MAX = 20;
-const NUMBER = /^(-?)(0|[1-9][0-9]*)(?:\.([0-9]+))?(?:[eE]([+-]?[0-9]+))?$/;
+const NUMBER_PATTERN = /^(-?)(0|[1-9][0-9]*)(?:\.([0-9]+))?(?:[eE]([+-]?[0-9]+))?$/;
 
 /** Parses a quoted or unquoted integer in any JSON number notation. */
 function parseInteger(raw: string, min: bigint, max: bigint): bigint | undefined {
-  const match = NUMBER.exec(raw[0] === '"' ? unquote(raw) : raw);
+  const match = NUMBER_PATTERN.exec(raw[0] === '"' ? unquote(raw) : raw);
   if (match === null) return undefined;
   const [, sign, whole = '', fraction = '', exponent = '0'] = match;
   const digits = `${whole}${fraction}`.replace(/^0+/, '');
@@ -311,7 +311,7 @@ function toNumber(value: bigint | undefined): number | undefined {
 
 function clampToSafeInteger(value: bigint | undefined): number | undefined {
   if (value === undefined) return undefined;
-  return Number(value > MAX_SAFE ? MAX_SAFE : value < -MAX_SAFE ? -MAX_SAFE : value);
+  return Number(value > MAX_SAFE_BIGINT ? MAX_SAFE_BIGINT : value < -MAX_SAFE_BIGINT ? -MAX_SAFE_BIGINT : value);
 }
 
 /** Decodes standard or URL-safe base64, with or without padding and line breaks. */

@@ -14,7 +14,7 @@ export const MESSAGE_DEPTH_MAX = 100;
  * request in a log entry) would leave most of the object empty, and V8 stores objects with more than about 16 fields as
  * hash tables. That accounted for a quarter of the CPU time of a three-member cluster under load.
  */
-const SHAPED_ONEOF_MAX = 8;
+const INLINE_ONEOF_MEMBERS_MAX = 8;
 
 /**
  * Extra depth allowed for Roster's own envelopes (package `roster`), which may wrap requests that are already at the
@@ -159,7 +159,7 @@ function buildPlan(type: MessageType<object>): Plan {
   for (const field of fields) {
     assert(byNumber[field.number] === undefined, `${type.name}: field number ${field.number} is used twice`);
     byNumber[field.number] = field;
-    if (field.oneofSiblings.length < SHAPED_ONEOF_MAX) {
+    if (field.oneofSiblings.length < INLINE_ONEOF_MEMBERS_MAX) {
       template[field.name] = field.repeated || field.optional ? undefined : getDefaultValue(field.kind);
     }
     if (field.repeated) lists.push(field.name);
@@ -167,7 +167,7 @@ function buildPlan(type: MessageType<object>): Plan {
   const depthMax = MESSAGE_DEPTH_MAX + (type.name.startsWith('roster.') ? ENVELOPE_DEPTH : 0);
   const inOrder = [...fields].sort((a, b) => a.number - b.number);
   const wide = fields
-    .filter(({ oneofSiblings: rivals }) => rivals.length >= SHAPED_ONEOF_MAX)
+    .filter(({ oneofSiblings: rivals }) => rivals.length >= INLINE_ONEOF_MEMBERS_MAX)
     .map(({ name, oneofSiblings: rivals }) => [name, inOrder.filter((field) => !rivals.includes(field.name))] as const);
   const fieldsWith = wide.length === 0 ? undefined : new Map(wide);
   const plan = {

@@ -38,7 +38,7 @@ export class Reader {
   }
 
   /** Reads one varint into `low` and `high`. */
-  varint(): void {
+  readVarint(): void {
     if (this.at >= this.end) throw this.parseError('truncated integer');
     const byte = this.bytes[this.at]!;
     this.high = 0;
@@ -71,29 +71,29 @@ export class Reader {
   }
 
   /** Reads the next tag: field number * 8 + wire type. */
-  tag(): number {
-    this.varint();
+  readTag(): number {
+    this.readVarint();
     if (this.high !== 0 || this.low < 8) throw this.parseError('invalid field number');
     return this.low;
   }
 
   /** Reads an int64 varint, clamped to the safe integer range. */
-  signedInteger(): number {
-    this.varint();
+  readSignedInteger(): number {
+    this.readVarint();
     if (this.high === 0) return this.low;
     const value = (this.high | 0) * TWO_32 + this.low;
     return Math.max(Number.MIN_SAFE_INTEGER, Math.min(value, Number.MAX_SAFE_INTEGER));
   }
 
   /** Reads a uint64 varint, clamped to the safe integer range. */
-  unsignedInteger(): number {
-    this.varint();
+  readUnsignedInteger(): number {
+    this.readVarint();
     if (this.high === 0) return this.low;
     return Math.min(this.high * TWO_32 + this.low, Number.MAX_SAFE_INTEGER);
   }
 
   int64(): bigint {
-    this.varint();
+    this.readVarint();
     if (this.high === 0) return BigInt(this.low);
     halves[LOW_INDEX] = this.low;
     halves[1 - LOW_INDEX] = this.high;
@@ -101,7 +101,7 @@ export class Reader {
   }
 
   uint64(): bigint {
-    this.varint();
+    this.readVarint();
     if (this.high === 0) return BigInt(this.low);
     halves[LOW_INDEX] = this.low;
     halves[1 - LOW_INDEX] = this.high;
@@ -109,44 +109,44 @@ export class Reader {
   }
 
   int32(): number {
-    this.varint();
+    this.readVarint();
     return this.low | 0;
   }
 
   uint32(): number {
-    this.varint();
+    this.readVarint();
     return this.low;
   }
 
   bool(): boolean {
-    this.varint();
+    this.readVarint();
     return this.low !== 0 || this.high !== 0;
   }
 
   /** Reads a length prefix and returns the end offset of the block. */
-  block(): number {
-    this.varint();
+  readDelimitedEnd(): number {
+    this.readVarint();
     if (this.high !== 0 || this.low > this.end - this.at) throw this.parseError('length exceeds the message size');
     return this.at + this.low;
   }
 
   /** Returns a view, not a copy. */
-  view(): Uint8Array {
-    const stop = this.block();
+  readBytesView(): Uint8Array {
+    const stop = this.readDelimitedEnd();
     const start = this.at;
     this.at = stop;
     return start === stop ? EMPTY_BYTES : viewBytes(this.bytes, start, stop);
   }
 
-  byteString(): ByteString {
-    const stop = this.block();
+  readByteString(): ByteString {
+    const stop = this.readDelimitedEnd();
     const start = this.at;
     this.at = stop;
     return start === stop ? '' : toByteString(this.bytes, start, stop);
   }
 
   text(): string {
-    const stop = this.block();
+    const stop = this.readDelimitedEnd();
     const text = utf8ToText(this.bytes, this.at, stop);
     if (text === undefined) throw this.parseError('invalid UTF-8');
     this.at = stop;
@@ -155,8 +155,8 @@ export class Reader {
 
   /** Skips the value of an unknown field. */
   skip(wireType: number): void {
-    if (wireType === WireType.VARINT) this.varint();
-    else if (wireType === WireType.LENGTH) this.at = this.block();
+    if (wireType === WireType.VARINT) this.readVarint();
+    else if (wireType === WireType.LENGTH) this.at = this.readDelimitedEnd();
     else if (wireType === WireType.FIXED64) this.#advance(8);
     else if (wireType === WireType.FIXED32) this.#advance(4);
     else throw this.parseError(`unsupported wire type ${wireType}`);

@@ -18,14 +18,14 @@ function measureVarint(): number {
   return Math.ceil(bits / 7);
 }
 
-export class Stencil<T extends object> {
+export class MessageTemplate<T extends object> {
   /**
-   * The encoded bytes that precede the variable field. `#tag` is the field's tag and `#after` holds the bytes that
+   * The encoded bytes that precede the variable field. `#tag` is the field's tag and `#suffixBytes` holds the bytes that
    * follow it.
    */
-  readonly #before: Uint8Array;
+  readonly #prefixBytes: Uint8Array;
   readonly #tag: Uint8Array;
-  readonly #after: Uint8Array;
+  readonly #suffixBytes: Uint8Array;
   readonly #frame: (bytes: Uint8Array) => void;
   /** Encoded messages with the value left blank, indexed by value length. */
   readonly #templates: (Uint8Array | undefined)[] = [];
@@ -47,12 +47,12 @@ export class Stencil<T extends object> {
       Object.fromEntries(
         Object.entries(message).filter(([name]) => predicate(type.fields[name]!.number)),
       ) as Partial<T>;
-    this.#before = encode(
+    this.#prefixBytes = encode(
       type,
       pickFields((other) => other < number),
       headroom,
     );
-    this.#after = encode(
+    this.#suffixBytes = encode(
       type,
       pickFields((other) => other > number),
     );
@@ -72,7 +72,7 @@ export class Stencil<T extends object> {
 
   /** Writes the messages for `values` back to back into `target`. */
   write(values: readonly bigint[], target: Uint8Array): void {
-    const valueAt = this.#before.length + this.#tag.length;
+    const valueAt = this.#prefixBytes.length + this.#tag.length;
     let at = 0;
     for (let i = 0; i < values.length; i++) {
       asUint64[0] = values[i]!;
@@ -89,7 +89,7 @@ export class Stencil<T extends object> {
   }
 
   #buildTemplate(valueBytes: number): Uint8Array {
-    const [before, tag, after] = [this.#before, this.#tag, this.#after];
+    const [before, tag, after] = [this.#prefixBytes, this.#tag, this.#suffixBytes];
     const fieldBytes = valueBytes === 0 ? 0 : tag.length + valueBytes;
     const template = new Uint8Array(before.length + fieldBytes + after.length);
     template.set(before);

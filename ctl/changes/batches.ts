@@ -17,13 +17,13 @@ export interface BatchItem {
 }
 
 /** Per-operation overhead, excluding keys and values. */
-export const OP_BYTES = 64;
+export const OP_OVERHEAD_BYTES = 64;
 /** Maximum transaction size. etcd's default limit is 1.5 MiB. */
-export const BATCH_BYTES = 1024 * 1024;
+export const BATCH_BYTES_MAX = 1024 * 1024;
 
 export class Batcher<T extends BatchItem> {
   #opsMax: number;
-  #bytesMax = BATCH_BYTES;
+  #bytesMax = BATCH_BYTES_MAX;
   #pending: T[] = [];
   readonly #inFlight = new Set<Promise<void>>();
   readonly #concurrency: number;

@@ -6,7 +6,7 @@ import type { Client, RequestOp } from '../../client/index.ts';
 import { del, get, put, unchanged } from '../../client/kv/txn.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
-import { BATCH_BYTES, Batcher, type BatchItem, OP_BYTES } from './batches.ts';
+import { BATCH_BYTES_MAX, Batcher, type BatchItem, OP_OVERHEAD_BYTES } from './batches.ts';
 import type { Change } from './changes.ts';
 
 /** Maximum number of skipped keys to report by name. */
@@ -15,28 +15,28 @@ const REPORTED_KEYS_MAX = 10;
 /** Each change affects a different key, so transactions can run in any order. */
 const TRANSACTION_CONCURRENCY = 4;
 
-type Item = BatchItem & { change: Change };
+type ChangeBatchItem = BatchItem & { change: Change };
 
-export type Steps = AsyncIterable<WriteStep> | Iterable<WriteStep>;
+export type WriteSteps = AsyncIterable<WriteStep> | Iterable<WriteStep>;
 
 interface WriteStep {
   changes: readonly Change[];
 }
 
 export class ChangeWriter {
-  written = 0;
-  transactions = 0;
+  writtenCount = 0;
+  transactionCount = 0;
   /** Number of keys skipped because another client modified them. */
-  conflicts = 0;
+  conflictCount = 0;
   /** The first few conflicting keys. */
   readonly conflictingKeys: ByteString[] = [];
   /** Number of keys skipped because their lease no longer exists. */
-  leaseExpired = 0;
+  expiredLeaseKeyCount = 0;
   readonly #client: Client;
-  readonly #call: { signal: AbortSignal };
+  readonly #callOptions: { signal: AbortSignal };
   readonly #changesMax: number;
   readonly #extraOp: ((change: Change) => RequestOp) | undefined;
-  readonly #batches: Batcher<Item>;
+  readonly #batcher: Batcher<ChangeBatchItem>;
   #atomic = false;
 
   /** `extraOp` returns an additional operation to run in the same transaction as a change. */
@@ -48,10 +48,10 @@ export class ChangeWriter {
     concurrency: number = TRANSACTION_CONCURRENCY,
   ) {
     this.#client = client;
-    this.#call = call;
+    this.#callOptions = call;
     this.#extraOp = extraOp;
     this.#changesMax = extraOp === undefined ? opsMax : Math.floor(opsMax / 2);
-    this.#batches = new Batcher(this.#changesMax, concurrency, (batch) => this.#send(batch));
+    this.#batcher = new Batcher(this.#changesMax, concurrency, (batch) => this.#send(batch));
   }
 
   /** Whether the changes are written all-or-nothing. */
@@ -65,7 +65,7 @@ export class ChangeWriter {
    */
   tryMakeAtomic(changes: readonly Change[]): boolean {
     const bytes = changes.reduce((sum, change) => sum + this.#estimateBytes(change), 0);
-    this.#atomic = changes.length <= this.#changesMax && bytes <= BATCH_BYTES;
+    this.#atomic = changes.length <= this.#changesMax && bytes <= BATCH_BYTES_MAX;
     return this.#atomic;
   }
 
@@ -74,42 +74,42 @@ export class ChangeWriter {
       return { key: change.key, change, bytes: this.#estimateBytes(change), reason: change.after?.reason };
     });
     // Group by reason, because only changes with the same reason can share a transaction.
-    await this.#batches.add(items.sort(({ reason: a = '' }, { reason: b = '' }) => (a < b ? -1 : a > b ? 1 : 0)));
+    await this.#batcher.add(items.sort(({ reason: a = '' }, { reason: b = '' }) => (a < b ? -1 : a > b ? 1 : 0)));
   }
 
   #estimateBytes({ key, after }: Change): number {
     // The key occurs three times: in the compare, in the write, and in the read if the compare fails.
     const times = this.#extraOp === undefined ? 3 : 5;
-    return times * (key.length + OP_BYTES) + (after?.value.length ?? 0);
+    return times * (key.length + OP_OVERHEAD_BYTES) + (after?.value.length ?? 0);
   }
 
   /** Flushes all pending changes. Must be called after the last write. */
   async finish(): Promise<void> {
-    await this.#batches.flush();
+    await this.#batcher.flush();
   }
 
   /** Rejects if the store would reject any of the changes. Writes nothing. */
-  async validate(steps: Steps): Promise<void> {
-    const batches = new Batcher<Item>(this.#changesMax, TRANSACTION_CONCURRENCY, async (batch) => {
+  async validate(steps: WriteSteps): Promise<void> {
+    const batches = new Batcher<ChangeBatchItem>(this.#changesMax, TRANSACTION_CONCURRENCY, async (batch) => {
       // The store validates both branches, but the failure branch never runs when there are no comparisons.
       const failure = batch.flatMap(({ change }) => [toOperation(change), ...this.#buildExtraOps(change)]);
-      await this.#client.txn({ failure }, this.#call);
+      await this.#client.txn({ failure }, this.#callOptions);
     });
     for await (const { changes } of steps)
       await batches.add(changes.map((change) => ({ key: change.key, change, bytes: this.#estimateBytes(change) })));
     await batches.flush();
   }
 
-  async #send(batch: readonly Item[]): Promise<void> {
+  async #send(batch: readonly ChangeBatchItem[]): Promise<void> {
     let changes = batch.map(({ change }) => change);
     while (changes.length > 0) {
-      const conflicts = await this.#attempt(changes);
+      const conflicts = await this.#tryWrite(changes);
       if (conflicts === undefined) {
         changes = await this.#dropExpiredLeases(changes);
         continue;
       }
       if (conflicts.size === 0) return;
-      this.conflicts += conflicts.size;
+      this.conflictCount += conflicts.size;
       this.conflictingKeys.push(...[...conflicts].slice(0, REPORTED_KEYS_MAX - this.conflictingKeys.length));
       if (this.#atomic) return;
       changes = changes.filter(({ key }) => !conflicts.has(key));
@@ -117,7 +117,7 @@ export class ChangeWriter {
   }
 
   /** Returns the conflicting keys (empty if the write succeeded), or undefined if a lease no longer exists. */
-  async #attempt(changes: readonly Change[]): Promise<Set<ByteString> | undefined> {
+  async #tryWrite(changes: readonly Change[]): Promise<Set<ByteString> | undefined> {
     const request = {
       compare: changes.map(({ key, before }) => unchanged({ key }, before?.mod_revision ?? 0)),
       success: changes.flatMap((change) => [toOperation(change), ...this.#buildExtraOps(change)]),
@@ -125,11 +125,11 @@ export class ChangeWriter {
     };
     try {
       const reason = changes[0]?.after?.reason;
-      const call = reason === undefined ? this.#call : { ...this.#call, reason };
+      const call = reason === undefined ? this.#callOptions : { ...this.#callOptions, reason };
       const { succeeded, responses } = await this.#client.txn(request, call);
       if (succeeded) {
-        this.written += changes.length;
-        this.transactions++;
+        this.writtenCount += changes.length;
+        this.transactionCount++;
         return new Set();
       }
       return new Set(
@@ -149,9 +149,9 @@ export class ChangeWriter {
   }
 
   async #dropExpiredLeases(changes: readonly Change[]): Promise<Change[]> {
-    const live = new Set((await this.#client.leases(this.#call)).leases.map(({ ID }) => ID));
+    const live = new Set((await this.#client.leases(this.#callOptions)).leases.map(({ ID }) => ID));
     const remaining = changes.filter(({ after }) => !after?.lease || live.has(after.lease));
-    this.leaseExpired += changes.length - remaining.length;
+    this.expiredLeaseKeyCount += changes.length - remaining.length;
     return remaining;
   }
 }

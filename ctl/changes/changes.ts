@@ -26,7 +26,7 @@ export interface Change {
 }
 
 /** One batch of comparison results. */
-export interface Step {
+export interface DiffBatch {
   changes: Change[];
   /** The number of keys that need no change. */
   unchanged: number;
@@ -122,7 +122,7 @@ export function computeChange(before: KeyValue | undefined, after: DesiredEntry 
 export async function* computeChanges(
   desired: AsyncIterable<readonly DesiredEntry[]>,
   current: AsyncIterable<readonly KeyValue[]>,
-): AsyncGenerator<Step, void> {
+): AsyncGenerator<DiffBatch, void> {
   for await (const all of mergeJoin(desired, current)) {
     const rows = all.filter(({ a }) => a?.untouched !== true);
     const changes = rows.flatMap(({ a, b }) => computeChange(b, a) ?? []);

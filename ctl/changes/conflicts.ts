@@ -9,13 +9,13 @@ export interface Conflict {
   why: string;
 }
 
-const SHOWN_MAX = 50;
+const SHOWN_CONFLICTS_MAX = 50;
 
 export function showConflicts(context: Context, conflicts: readonly Conflict[], { all, keysOnly }: ShowFlags): void {
   if (conflicts.length === 0) return;
   context.print(`\n${pluralize(conflicts.length, 'conflict')}:`);
   const width = getTerminalWidth(context);
-  const shown = all === true ? conflicts : conflicts.slice(0, SHOWN_MAX);
+  const shown = all === true ? conflicts : conflicts.slice(0, SHOWN_CONFLICTS_MAX);
   for (const { change, why } of shown) {
     for (const line of formatChangeLines(change, width, keysOnly)) context.print(line);
     context.print(`    ${why}`);

@@ -6,13 +6,13 @@ import { CommandError, type Context } from '../context/context.ts';
 import { confirm } from '../input/prompt.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
 import { formatChangeLines, formatDisplayKey } from './change-format.ts';
-import { ChangeWriter, type Steps } from './change-writer.ts';
-import type { Change, Step } from './changes.ts';
+import { ChangeWriter, type WriteSteps } from './change-writer.ts';
+import type { Change, DiffBatch } from './changes.ts';
 import { warnIfDenied } from './preview.ts';
 
 export interface Plan {
   /** Must return the same steps on each call. */
-  steps: () => AsyncIterable<Step> | Iterable<Step>;
+  steps: () => AsyncIterable<DiffBatch> | Iterable<DiffBatch>;
   /** The approximate number of keys to examine. */
   keys: number;
   /** Additional notes, available after the last step. */
@@ -36,7 +36,7 @@ export interface ShowFlags {
 /** Memory limit for changes cached between planning and writing, in bytes of keys and values. */
 const CACHED_BYTES_MAX = 16 * 1024 * 1024;
 
-interface Totals {
+interface PlanTotals {
   /** All changes, or undefined if they exceed the cache limit. */
   cachedChanges: Change[] | undefined;
   created: number;
@@ -46,7 +46,7 @@ interface Totals {
 }
 
 /** Maximum number of changes shown without --all. */
-const SHOWN_MAX = 50;
+const SHOWN_CHANGES_MAX = 50;
 const DEFAULT_WIDTH = 80;
 /** Exit code for --plan when there are pending changes. */
 export const EXIT_HAS_CHANGES = 2;
@@ -63,7 +63,8 @@ export async function executePlan(context: Context, plan: Plan, flags: PlanFlags
     context.print('Nothing to change.');
     return;
   }
-  const steps = (): Steps => (totals.cachedChanges === undefined ? plan.steps() : [{ changes: totals.cachedChanges }]);
+  const steps = (): WriteSteps =>
+    totals.cachedChanges === undefined ? plan.steps() : [{ changes: totals.cachedChanges }];
   const writer = new ChangeWriter(context.client, context.call, flags.maxTxnOps);
   if (flags.plan === true || flags.dryRun === true) await warnIfDenied(context, writer.validate(steps()));
   if (flags.plan === true) {
@@ -101,10 +102,10 @@ export const getTerminalWidth = ({ io }: Context): number =>
   (io.stdout as { columns?: number }).columns ?? DEFAULT_WIDTH;
 
 /** Prints the changes and a summary. The list is truncated unless `all` is set. */
-export async function showPlan(context: Context, plan: Plan, { all, keysOnly }: ShowFlags): Promise<Totals> {
+export async function showPlan(context: Context, plan: Plan, { all, keysOnly }: ShowFlags): Promise<PlanTotals> {
   const width = getTerminalWidth(context);
   const bar = new ProgressBar(context.io.stderr, 'comparing');
-  const totals: Totals = { cachedChanges: [], created: 0, changed: 0, deleted: 0, unchanged: 0 };
+  const totals: PlanTotals = { cachedChanges: [], created: 0, changed: 0, deleted: 0, unchanged: 0 };
   let shown = 0;
   let seen = 0;
   let bytes = 0;
@@ -118,7 +119,7 @@ export async function showPlan(context: Context, plan: Plan, { all, keysOnly }: 
       if (change.before === undefined) totals.created++;
       else if (change.after === undefined) totals.deleted++;
       else totals.changed++;
-      if (all !== true && shown === SHOWN_MAX) continue;
+      if (all !== true && shown === SHOWN_CHANGES_MAX) continue;
       shown++;
       for (const line of formatChangeLines(change, width, keysOnly)) context.print(line);
     }
@@ -136,30 +137,39 @@ export async function showPlan(context: Context, plan: Plan, { all, keysOnly }: 
 }
 
 /** Writes `total` changes and reports the result. Throws a CommandError if any were skipped because of conflicts. */
-export async function writeChanges(context: Context, steps: Steps, writer: ChangeWriter, total: number): Promise<void> {
+export async function writeChanges(
+  context: Context,
+  steps: WriteSteps,
+  writer: ChangeWriter,
+  total: number,
+): Promise<void> {
   const bar = new ProgressBar(context.io.stderr, 'writing');
   try {
     for await (const { changes } of steps) {
       await writer.write(changes);
-      bar.show(writer.written, total, (value) => pluralize(value, 'key'));
+      bar.show(writer.writtenCount, total, (value) => pluralize(value, 'key'));
     }
     await writer.finish();
   } catch (error) {
     bar.end();
-    context.warn(`stopped after ${writer.written} of ${total} changes; run the command again to apply the rest`);
+    context.warn(`stopped after ${writer.writtenCount} of ${total} changes; run the command again to apply the rest`);
     throw error;
   }
   bar.end();
   if (context.globals.format === 'simple')
-    context.print(`Changed ${pluralize(writer.written, 'key')} in ${pluralize(writer.transactions, 'transaction')}.`);
-  if (writer.leaseExpired > 0) {
-    context.warn(`skipped ${pluralize(writer.leaseExpired, 'key')} whose lease expired after the plan was computed`);
+    context.print(
+      `Changed ${pluralize(writer.writtenCount, 'key')} in ${pluralize(writer.transactionCount, 'transaction')}.`,
+    );
+  if (writer.expiredLeaseKeyCount > 0) {
+    context.warn(
+      `skipped ${pluralize(writer.expiredLeaseKeyCount, 'key')} whose lease expired after the plan was computed`,
+    );
   }
-  if (writer.conflicts === 0) return;
+  if (writer.conflictCount === 0) return;
   for (const key of writer.conflictingKeys) context.warn(`skipped: ${formatDisplayKey(key)}`);
-  const others = writer.isAtomic ? `, so ${writer.written} of ${total} changes were applied` : '';
+  const others = writer.isAtomic ? `, so ${writer.writtenCount} of ${total} changes were applied` : '';
   const failure = new CommandError(
-    `${pluralize(writer.conflicts, 'key')} changed after the plan was computed and ${writer.conflicts === 1 ? 'was' : 'were'} skipped${others}`,
+    `${pluralize(writer.conflictCount, 'key')} changed after the plan was computed and ${writer.conflictCount === 1 ? 'was' : 'were'} skipped${others}`,
   );
   failure.hint = 'run the command again to see an updated plan';
   throw failure;

@@ -9,7 +9,7 @@ import { listCommandNames, ROSTER_GROUPS, V2_GROUPS, V3_GROUPS } from './catalog
 import type { ApiSelection, ApiVersion, CommandGroup } from './command-group.ts';
 import { formatUnknownName } from './usage-errors.ts';
 
-const GROUPS: Readonly<Record<ApiVersion, readonly CommandGroup[]>> = {
+const GROUPS_BY_API_VERSION: Readonly<Record<ApiVersion, readonly CommandGroup[]>> = {
   2: V2_GROUPS,
   3: [...V3_GROUPS, ...ROSTER_GROUPS],
 };
@@ -44,7 +44,7 @@ export function selectApi(line: readonly string[], env: Io['env']): ApiSelection
   if (args[at] === undefined && versionIndex !== -1) return selectApi(args.with(versionIndex, 'version'), env);
   const word = args[at];
   if (word === undefined || word.startsWith('-')) {
-    return { generation: preferred, groups: GROUPS[preferred], name: undefined, args };
+    return { generation: preferred, groups: GROUPS_BY_API_VERSION[preferred], name: undefined, args };
   }
   let found = findCommand(word, preferred);
   if (found === undefined) throw unknownCommandError(word, preferred, args[at - 1]);
@@ -52,7 +52,7 @@ export function selectApi(line: readonly string[], env: Io['env']): ApiSelection
   const v2Flags = V2_ONLY_FLAGS[found.name];
   if (v2Flags !== undefined && args.some((arg) => v2Flags.test(arg))) found = { ...found, generation: 2 };
   args[at] = found.name;
-  return { ...found, groups: GROUPS[found.generation], args };
+  return { ...found, groups: GROUPS_BY_API_VERSION[found.generation], args };
 }
 
 function extractApiFlag(line: readonly string[]): { api: string | undefined; args: string[] } {
@@ -79,10 +79,10 @@ function findCommandIndex(args: readonly string[]): number {
 function findCommand(word: string, preferred: ApiVersion): { generation: ApiVersion; name: string } | undefined {
   const order: ApiVersion[] = preferred === 3 ? [3, 2] : [2, 3];
   for (const generation of order) {
-    if (listCommandNames(GROUPS[generation]).includes(word)) return { generation, name: word };
+    if (listCommandNames(GROUPS_BY_API_VERSION[generation]).includes(word)) return { generation, name: word };
   }
   for (const generation of order) {
-    const name = resolveAbbreviation(listCommandNames(GROUPS[generation]), word);
+    const name = resolveAbbreviation(listCommandNames(GROUPS_BY_API_VERSION[generation]), word);
     if (name !== undefined) return { generation, name };
   }
   return undefined;
@@ -96,5 +96,8 @@ function unknownCommandError(word: string, apiVersion: ApiVersion, previous: str
     return new CommandError(formatUnknownName(`unknown flag: ${previous}`, previous, VALUE_FLAGS, 'rosterctl'), code);
   }
   const message = `unknown command ${JSON.stringify(word)} for "rosterctl"`;
-  return new CommandError(formatUnknownName(message, word, listCommandNames(GROUPS[apiVersion]), 'rosterctl'), code);
+  return new CommandError(
+    formatUnknownName(message, word, listCommandNames(GROUPS_BY_API_VERSION[apiVersion]), 'rosterctl'),
+    code,
+  );
 }

@@ -8,7 +8,7 @@ import { DEFAULT_ENDPOINT, splitEndpoints } from '../../lib/flags/connection.ts'
 import { parseDuration } from '../../lib/flags/duration.ts';
 import { toEnvVarName } from '../../lib/flags/environment.ts';
 import { toErrorMessage } from '../../lib/host/log.ts';
-import { readCredentials, readTls } from '../connection/credentials.ts';
+import { loadTlsOptions, readCredentials } from '../connection/credentials.ts';
 import { CommandError, Exit, type Globals, type Io } from '../context/context.ts';
 import { FORMATS, type Format, isExportFormat } from '../context/format.ts';
 import { createDefaultTrueOption } from '../input/arguments.ts';
@@ -81,7 +81,7 @@ export function createGlobalOptions(): Option[] {
 export async function readGlobals(program: Command, io: Io, action = program): Promise<Globals> {
   const flags = mergeEnvFlags(program, io);
   const endpoints = await resolveEndpoints(flags);
-  const tls = readTls({ ...flags, endpoints }, { forceTls: !flags.insecureTransport });
+  const tls = loadTlsOptions({ ...flags, endpoints }, { forceTls: !flags.insecureTransport });
   return {
     endpoints,
     dialTimeoutMs: parseDurationFlag('dial-timeout', flags.dialTimeout),
@@ -109,14 +109,14 @@ function mergeEnvFlags(program: Command, io: Io): Flags {
     const variable = toEnvVarName(option.name(), 'ETCDCTL');
     const text = io.env[variable];
     if (text && program.getOptionValueSource(name) !== 'cli') {
-      flags[name] = option.isBoolean() || option.optional ? readBoolean(variable, text) : text;
+      flags[name] = option.isBoolean() || option.optional ? parseEnvBoolean(variable, text) : text;
     } else if (option.isBoolean()) flags[name] ??= false;
     if (typeof flags[name] === 'string') expectText(flags[name]);
   }
   return flags as unknown as Flags;
 }
 
-function readBoolean(variable: string, text: string): boolean {
+function parseEnvBoolean(variable: string, text: string): boolean {
   try {
     return parseBooleanVariable(variable, text);
   } catch (error) {

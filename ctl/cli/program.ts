@@ -15,16 +15,16 @@ export interface Program {
   normalizedArgs: string[];
 }
 
-export async function buildProgram(choice: ApiSelection, context: Context): Promise<Program> {
+export async function buildProgram(selection: ApiSelection, context: Context): Promise<Program> {
   const program = createBaseProgram(context);
-  const group = findCommandGroup(choice);
+  const group = findCommandGroup(selection);
   program.hook('preAction', (_, command) => assertTextArgs(command));
-  await addGlobals(program, context, choice, group);
-  for (const other of choice.groups) {
+  await addGlobals(program, context, selection, group);
+  for (const other of selection.groups) {
     if (other === group) (await other.load())(program, context);
     else for (const [name, text] of Object.entries(other.commands)) program.command(name).description(text);
   }
-  return { program, normalizedArgs: normalizeArgs(program, choice.args) };
+  return { program, normalizedArgs: normalizeArgs(program, selection.args) };
 }
 
 /** Returns the selected command's group, or undefined if no command was given. */

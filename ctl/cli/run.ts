@@ -44,8 +44,8 @@ function handleUsageError(
   return Exit.ERROR;
 }
 
-function handleCommandError(error: unknown, context: Context, generation: ApiVersion): number {
-  if (context.io.signal.aborted) return generation === 2 ? Exit.OK : Exit.INTERRUPTED;
+function handleCommandError(error: unknown, context: Context, apiVersion: ApiVersion): number {
+  if (context.io.signal.aborted) return apiVersion === 2 ? Exit.OK : Exit.INTERRUPTED;
   if (error instanceof CommandError) {
     if (error.message !== '') context.warn(error instanceof PlainError ? error.message : `Error: ${error.message}`);
     if (error.hint !== undefined) context.warn(`hint: ${error.hint}`);

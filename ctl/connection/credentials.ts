@@ -14,9 +14,9 @@ import { toErrorMessage } from '../../lib/host/log.ts';
 import { CommandError, Exit, type Io } from '../context/context.ts';
 
 /** Prompts on the terminal with `question` if no password was provided. */
-export async function readCredentials(io: Io, settings: AuthSettings, question: string): Promise<Credentials> {
+export async function readCredentials(io: Io, settings: AuthSettings, prompt: string): Promise<Credentials> {
   const login = asCommandError(() => selectAuthMethod(settings));
-  if (login.kind === 'password-missing') return readUserAndPassword(io, login.user, question);
+  if (login.kind === 'password-missing') return readUserAndPassword(io, login.user, prompt);
   return asCommandError(() => loadCredentials(login));
 }
 
@@ -28,12 +28,15 @@ export async function readUserAndPassword(
 ): Promise<{ user: string; password: string }> {
   const pair = splitUser(text);
   if (pair !== undefined) return pair;
-  const { askSecret } = await import('../input/prompt.ts');
+  const { promptSecret: askSecret } = await import('../input/prompt.ts');
   return { user: text, password: await askSecret(io, question) };
 }
 
 /** `prefix` is prepended to the flag names in error messages, as in `--dest-cert`. */
-export function readTls(settings: ConnectionSettings, { prefix = '', forceTls = false } = {}): TlsOptions | undefined {
+export function loadTlsOptions(
+  settings: ConnectionSettings,
+  { prefix = '', forceTls = false } = {},
+): TlsOptions | undefined {
   const labels = { ca: `--${prefix}cacert`, cert: `--${prefix}cert`, key: `--${prefix}key` };
   return asCommandError(() => loadTls(settings, { labels, forceTls }));
 }

@@ -3,7 +3,7 @@ import { type HttpResponse, httpGet } from '../../client/transport/http-get.ts';
 import type { Context } from '../context/context.ts';
 
 /** Returns the body of a 200 response. Rejects with a descriptive Error for any other response. */
-export async function getText(context: Context, endpoint: string, path: string): Promise<string> {
+export async function fetchText(context: Context, endpoint: string, path: string): Promise<string> {
   return (await get(context, endpoint, path)).text;
 }
 
@@ -11,7 +11,7 @@ export async function getText(context: Context, endpoint: string, path: string):
  * Returns the server time in epoch milliseconds (one-second resolution), or undefined if the response has no valid Date
  * header.
  */
-export async function getDate(context: Context, endpoint: string, path: string): Promise<number | undefined> {
+export async function fetchServerTime(context: Context, endpoint: string, path: string): Promise<number | undefined> {
   const { date } = (await get(context, endpoint, path)).headers;
   const ms = Date.parse(date ?? '');
   return Number.isNaN(ms) ? undefined : ms;

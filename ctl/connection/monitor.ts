@@ -7,7 +7,7 @@ import { listenHttp } from '../../lib/http/listener.ts';
 import { createRouter, json } from '../../lib/http/router.ts';
 import { CommandError, type Context, Exit } from '../context/context.ts';
 
-const METRICS_TYPE = 'text/plain; version=0.0.4';
+const METRICS_CONTENT_TYPE = 'text/plain; version=0.0.4';
 
 export const LISTEN_FLAG = [
   '--listen <address>',
@@ -38,7 +38,7 @@ function listen(text: string, reader: string, tracker: FreshnessTracker): Return
   }
   const router = createRouter({
     '/health': (url) => json(reportHealth(url, { [reader]: tracker.freshness })),
-    '/metrics': () => ({ type: METRICS_TYPE, body: formatFreshnessMetrics({ [reader]: tracker.freshness }) }),
+    '/metrics': () => ({ type: METRICS_CONTENT_TYPE, body: formatFreshnessMetrics({ [reader]: tracker.freshness }) }),
   });
   return listenHttp(router, address).catch((error: unknown) => {
     throw new CommandError(`--listen: ${toErrorMessage(error)}`);

@@ -101,7 +101,7 @@ export class Context {
   #Client: typeof Client | undefined;
   #client: Client | undefined;
   #reason = '';
-  readonly #warned = new Set<string>();
+  readonly #printedWarnings = new Set<string>();
 
   constructor(io: Io, afterDashes?: readonly string[]) {
     this.io = io;
@@ -179,8 +179,8 @@ export class Context {
 
   /** Suppresses duplicate warnings, for commands that read the same keys repeatedly. */
   warnOnce(line: string): void {
-    if (!this.#warned.has(line)) this.warn(line);
-    this.#warned.add(line);
+    if (!this.#printedWarnings.has(line)) this.warn(line);
+    this.#printedWarnings.add(line);
   }
 
   /** Prints a suggested fix for `error`, if there is one. */

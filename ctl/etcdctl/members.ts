@@ -16,7 +16,7 @@ export interface ListedMember {
   clientURLs: readonly string[];
 }
 
-export interface Candidate {
+export interface CandidateMember {
   name: string;
   urls: readonly string[];
 }
@@ -36,7 +36,7 @@ export interface AddFlags {
 export async function checkNewMember(
   context: Context,
   members: readonly ListedMember[],
-  candidate: Candidate,
+  candidate: CandidateMember,
   { learner, force }: AddFlags,
 ): Promise<boolean> {
   checkIdentity(members, candidate);
@@ -50,13 +50,13 @@ export async function checkNewMember(
 }
 
 /** Throws a CommandError if the other members could not reach a member at its new address. */
-export function checkMovedMember(others: readonly ListedMember[], moved: Candidate): void {
+export function checkMovedMember(others: readonly ListedMember[], moved: CandidateMember): void {
   if (!moved.urls.every(isLocal)) return;
   const problem = findReachabilityError(others, moved);
   if (problem !== undefined) throw problem;
 }
 
-function checkIdentity(members: readonly ListedMember[], { name, urls }: Candidate): void {
+function checkIdentity(members: readonly ListedMember[], { name, urls }: CandidateMember): void {
   const createError = (text: string, hint: string) => {
     const error = new CommandError(text, Exit.BAD_ARGUMENTS);
     error.hint = hint;
@@ -92,7 +92,10 @@ function checkIdentity(members: readonly ListedMember[], { name, urls }: Candida
 const normalizeLoopback = (url: string): string => url.replace('//127.0.0.1:', '//localhost:');
 
 /** Returns an error if the candidate and the existing members could not reach each other, or undefined otherwise. */
-function findReachabilityError(members: readonly ListedMember[], { name, urls }: Candidate): CommandError | undefined {
+function findReachabilityError(
+  members: readonly ListedMember[],
+  { name, urls }: CandidateMember,
+): CommandError | undefined {
   // Leave it to the server to report malformed URLs.
   if (!urls.every((url) => /^(?:https?|unixs?):\/\/./i.test(url))) return undefined;
   const isCandidateLocal = urls.every(isLocal);

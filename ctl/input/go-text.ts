@@ -102,7 +102,7 @@ export function goUnquote(text: string): { value: ByteString; rest: string } | u
 }
 
 /** Splits a line like etcdctl: on ASCII whitespace outside single or double quotes. */
-export function argify(line: string): string[] {
+export function splitCommandLine(line: string): string[] {
   const words = line.match(/"(?:[^"\\]|\\.)*"|'[^']*'|[^'"\t\n\f\r ][^\t\n\f\r ]*[^'"\t\n\f\r ]?/g) ?? [];
   return words.map((word) => {
     if (word.startsWith("'")) return word.slice(1, -1);

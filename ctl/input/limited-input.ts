@@ -2,7 +2,7 @@
 import type { Readable } from 'node:stream';
 
 /** Returns undefined if the stream exceeds `bytesMax`. */
-export async function readLimited(stream: Readable, bytesMax: number): Promise<Buffer | undefined> {
+export async function readStreamWithLimit(stream: Readable, bytesMax: number): Promise<Buffer | undefined> {
   const chunks: Buffer[] = [];
   let length = 0;
   for await (const chunk of stream) {

@@ -5,7 +5,7 @@ import { REPLACEMENT_CHARACTER } from '../../lib/host/raw-process.ts';
 import { CommandError, Exit, type Io } from '../context/context.ts';
 
 /** Reads a line without echoing it. Rejects with a CommandError if there is no terminal. */
-export async function askSecret(io: Io, question: string): Promise<string> {
+export async function promptSecret(io: Io, question: string): Promise<string> {
   if ((io.stdin as { isTTY?: boolean }).isTTY !== true) {
     const message =
       'failed to ask password: standard input is not a terminal (pass user:password or --interactive=false)';
@@ -19,22 +19,22 @@ export async function askSecret(io: Io, question: string): Promise<string> {
 }
 
 /** Prompts for a new password and its confirmation. */
-export async function askNewPassword(io: Io, user: string): Promise<string> {
-  const first = await askSecret(io, `Password of ${user}: `);
+export async function promptNewPassword(io: Io, user: string): Promise<string> {
+  const first = await promptSecret(io, `Password of ${user}: `);
   if (first === '') throw new CommandError('empty password', Exit.BAD_ARGUMENTS);
-  const second = await askSecret(io, `Type password of ${user} again for confirmation: `);
+  const second = await promptSecret(io, `Type password of ${user} again for confirmation: `);
   if (first !== second) throw new CommandError('given passwords are different', Exit.BAD_ARGUMENTS);
   return first;
 }
 
 /** Returns whether the user typed y or yes, or undefined if there is no terminal. */
 export async function confirm(io: Io, question: string): Promise<boolean | undefined> {
-  const line = await askLine(io, question);
+  const line = await promptLine(io, question);
   return line === undefined ? undefined : /^\s*y(?:es)?\s*$/i.test(line);
 }
 
 /** Reads a line. Returns '' if the user enters nothing, or undefined if there is no terminal. */
-export function askLine(io: Io, question: string): Promise<string | undefined> {
+export function promptLine(io: Io, question: string): Promise<string | undefined> {
   if ((io.stdin as { isTTY?: boolean }).isTTY !== true) return Promise.resolve(undefined);
   const reader = createInterface({ input: io.stdin, output: io.stderr, terminal: true });
   return new Promise((resolve) => {

@@ -2,7 +2,7 @@
 import type { Context } from '../context/context.ts';
 import { wrapText } from './wrap.ts';
 
-const GAP = '  ';
+const COLUMN_GAP = '  ';
 /** If less width than this remains, the last column moves to its own line. */
 const WRAP_WIDTH_MIN = 20;
 
@@ -39,9 +39,9 @@ export function printText(context: Context, text: string): void {
   const line = sanitizeForTerminal(text);
   const width = getTerminalWidth(context);
   const indent = ' '.repeat(Math.min(line.length - line.trimStart().length, WRAP_WIDTH_MIN));
-  const availableWidth = Math.max(width - indent.length - GAP.length, WRAP_WIDTH_MIN);
+  const availableWidth = Math.max(width - indent.length - COLUMN_GAP.length, WRAP_WIDTH_MIN);
   context.print(
-    line.length <= width ? line : indent + wrapText(line.trimStart(), availableWidth).join(`\n${indent}${GAP}`),
+    line.length <= width ? line : indent + wrapText(line.trimStart(), availableWidth).join(`\n${indent}${COLUMN_GAP}`),
   );
 }
 
@@ -51,16 +51,16 @@ export function formatColumns<Row>(columns: readonly Column<Row>[], rows: readon
   const last = rendered.pop()!;
   const shown = rendered.filter(({ isOptional, cells }) => !isOptional || cells.some(Boolean));
   const moved: RenderedColumn[] = [];
-  const measure = (): number => shown.reduce((sum, column) => sum + column.width + GAP.length, 0);
+  const measure = (): number => shown.reduce((sum, column) => sum + column.width + COLUMN_GAP.length, 0);
   for (const column of shown.filter(({ isOptional }) => isOptional).reverse()) {
-    if (measure() - GAP.length > width) moved.unshift(...shown.splice(shown.indexOf(column), 1));
+    if (measure() - COLUMN_GAP.length > width) moved.unshift(...shown.splice(shown.indexOf(column), 1));
   }
   const indent = ' '.repeat(measure());
   const availableWidth = width - indent.length;
   const isInline = availableWidth >= Math.min(WRAP_WIDTH_MIN, last.width);
   const wrap = (text: string, max: number): string[] => (text.length <= max ? [text] : wrapText(text, max));
   const join = (cell: (column: RenderedColumn) => string, end: string): string =>
-    [...shown.map((column) => cell(column).padEnd(column.width)), end].join(GAP).trimEnd();
+    [...shown.map((column) => cell(column).padEnd(column.width)), end].join(COLUMN_GAP).trimEnd();
   const lines = [join(({ title }) => title, isInline && last.cells.some(Boolean) ? last.title : '')];
   for (const [row, text] of last.cells.entries()) {
     const [first = '', ...more] = isInline ? wrap(text, availableWidth) : [];
@@ -71,7 +71,7 @@ export function formatColumns<Row>(columns: readonly Column<Row>[], rows: readon
     const labeled = moved.flatMap(({ title, cells }) => (cells[row] ? `${title.toLowerCase()} ${cells[row]}` : []));
     const below = [...labeled, isInline ? '' : text].filter(Boolean).join('; ');
     if (below !== '')
-      lines.push(...wrap(below, Math.max(width - GAP.length, WRAP_WIDTH_MIN)).map((line) => GAP + line));
+      lines.push(...wrap(below, Math.max(width - COLUMN_GAP.length, WRAP_WIDTH_MIN)).map((line) => COLUMN_GAP + line));
   }
   return lines;
 }

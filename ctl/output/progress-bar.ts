@@ -2,14 +2,14 @@
 import type { Writable } from 'node:stream';
 import { humanizeBytes } from './text.ts';
 
-const WIDTH = 30;
+const BAR_WIDTH = 30;
 const REDRAW_INTERVAL_MS = 100;
 
 export class ProgressBar {
   readonly #out: (Writable & { isTTY?: boolean }) | undefined;
   readonly #label: string;
-  #drawnAt = 0;
-  #drawn = false;
+  #lastDrawnAt = 0;
+  #isDrawn = false;
 
   constructor(out: Writable & { isTTY?: boolean }, label: string) {
     this.#out = out.isTTY === true ? out : undefined;
@@ -19,17 +19,17 @@ export class ProgressBar {
   /** Shows progress as `done` out of `total`. Values are formatted as bytes unless `unit` is provided. */
   show(done: number, total: number, unit: (value: number) => string = humanizeBytes): void {
     const now = performance.now();
-    if (this.#out === undefined || (done < total && now - this.#drawnAt < REDRAW_INTERVAL_MS)) return;
-    this.#drawnAt = now;
-    this.#drawn = true;
+    if (this.#out === undefined || (done < total && now - this.#lastDrawnAt < REDRAW_INTERVAL_MS)) return;
+    this.#lastDrawnAt = now;
+    this.#isDrawn = true;
     const fraction = total === 0 ? 1 : Math.min(done / total, 1);
-    const filled = Math.round(fraction * WIDTH);
-    const bar = `${'='.repeat(filled)}${' '.repeat(WIDTH - filled)}`;
+    const filled = Math.round(fraction * BAR_WIDTH);
+    const bar = `${'='.repeat(filled)}${' '.repeat(BAR_WIDTH - filled)}`;
     this.#out.write(`\r${this.#label} [${bar}] ${Math.floor(fraction * 100)}% ${unit(done)} of ${unit(total)}\x1b[K`);
   }
 
   /** Removes the progress bar. */
   end(): void {
-    if (this.#drawn) this.#out!.write('\r\x1b[K');
+    if (this.#isDrawn) this.#out!.write('\r\x1b[K');
   }
 }

@@ -15,10 +15,11 @@ export interface ParsedTime {
 export const TIME_EXAMPLES = '"18:00", "yesterday 18:00", "2h ago", 2026-12-24T18:00:00Z or @SECONDS';
 
 const UNIT_MS = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 } as const;
-const AGO_PART = String.raw`(\d+(?:\.\d+)?)\s*(s|m|h|d|w|secs?|seconds?|mins?|minutes?|hours?|days?|weeks?)`;
-const AGO = new RegExp(`^(?:${AGO_PART}\\s*)+(?:ago)?$`);
-const DATE = /^(\d{4})-(\d\d)-(\d\d)(?:[t ](\d\d):(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)?\s*(z|[+-]\d\d:?\d\d)?)?$/;
-const CLOCK = /^(?:([a-z]+)\s+)?(?:at\s+)?(\d{1,2})(?::(\d\d)(?::(\d\d))?)?\s*(am|pm)?$/;
+const RELATIVE_TIME_PART = String.raw`(\d+(?:\.\d+)?)\s*(s|m|h|d|w|secs?|seconds?|mins?|minutes?|hours?|days?|weeks?)`;
+const RELATIVE_TIME_PATTERN = new RegExp(`^(?:${RELATIVE_TIME_PART}\\s*)+(?:ago)?$`);
+const DATE_PATTERN =
+  /^(\d{4})-(\d\d)-(\d\d)(?:[t ](\d\d):(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)?\s*(z|[+-]\d\d:?\d\d)?)?$/;
+const TIME_OF_DAY_PATTERN = /^(?:([a-z]+)\s+)?(?:at\s+)?(\d{1,2})(?::(\d\d)(?::(\d\d))?)?\s*(am|pm)?$/;
 const WEEKDAYS = ['sunday', 'monday', 'tuesday', 'wednesday', 'thursday', 'friday', 'saturday'];
 const HOURS_PER_DAY = 24;
 
@@ -28,13 +29,15 @@ export function parseTime(text: string, now = new Date()): ParsedTime | undefine
   const seconds = /^@(\d{1,11}(?:\.\d{1,9})?)$/.exec(words);
   if (seconds !== null) return { time: new Date(Math.floor(Number(seconds[1]) * 1_000)), exact: true };
   if (words === 'now') return { time: now, exact: false };
-  const time = AGO.test(words) ? parseRelativeTime(words, now) : (parseDate(words) ?? parseTimeOfDay(words, now));
-  return time === undefined ? undefined : { time, exact: DATE.exec(words)?.[8] !== undefined };
+  const time = RELATIVE_TIME_PATTERN.test(words)
+    ? parseRelativeTime(words, now)
+    : (parseDate(words) ?? parseTimeOfDay(words, now));
+  return time === undefined ? undefined : { time, exact: DATE_PATTERN.exec(words)?.[8] !== undefined };
 }
 
 function parseRelativeTime(words: string, now: Date): Date {
   let ms = 0;
-  for (const [, count, unit] of words.matchAll(new RegExp(AGO_PART, 'g'))) {
+  for (const [, count, unit] of words.matchAll(new RegExp(RELATIVE_TIME_PART, 'g'))) {
     ms += Number(count) * UNIT_MS[unit![0] as keyof typeof UNIT_MS];
   }
   return new Date(now.getTime() - ms);
@@ -42,7 +45,7 @@ function parseRelativeTime(words: string, now: Date): Date {
 
 /** Parses a date with an optional time and time zone. */
 function parseDate(words: string): Date | undefined {
-  const found = DATE.exec(words);
+  const found = DATE_PATTERN.exec(words);
   if (found === null) return undefined;
   const [year, month, day, hour, minute, second] = found
     .slice(1, 7)
@@ -68,7 +71,7 @@ function parseDate(words: string): Date | undefined {
  * time.
  */
 function parseTimeOfDay(words: string, now: Date): Date | undefined {
-  const found = CLOCK.exec(words);
+  const found = TIME_OF_DAY_PATTERN.exec(words);
   if (found === null) return undefined;
   const [, day, hourText, minute, second = '0', meridiem] = found;
   // A bare number such as "18" is ambiguous.

@@ -4,12 +4,12 @@ import { CommandError, type Context, Exit } from '../context/context.ts';
 import { goQuote } from '../input/go-text.ts';
 import { formatLongTime, formatShortTime, type ParsedTime, parseTime, TIME_EXAMPLES } from '../output/time.ts';
 
-export const AT_HELP = `
+export const AT_FLAG_HELP = `
 Times use the local time zone: "18:00" (its most recent occurrence),
 "yesterday 18:00", "monday 6pm", "2h ago" or "2026-12-24 18:00". In scripts, use
 2026-12-24T18:00:00Z or @SECONDS (Unix time).`;
 
-export const AT_DESCRIPTION = 'read as of this time, such as "yesterday 18:00" or "2h ago"';
+export const AT_FLAG_DESCRIPTION = 'read as of this time, such as "yesterday 18:00" or "2h ago"';
 
 /** Parses a time flag. Throws if the time is invalid or in the future. */
 export function parseTimeFlag(flag: string, text: string): ParsedTime {

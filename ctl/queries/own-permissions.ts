@@ -12,7 +12,7 @@ import type { Context, Globals } from '../context/context.ts';
 const grantedPrefixCache = new WeakMap<Context, Promise<ByteString[]>>();
 
 /** Returns the granted prefixes under `prefix`, sorted and non-overlapping. Empty if the username is unknown. */
-export async function listReadable(context: Context, prefix: ByteString): Promise<ByteString[]> {
+export async function listReadablePrefixes(context: Context, prefix: ByteString): Promise<ByteString[]> {
   if (!grantedPrefixCache.has(context)) grantedPrefixCache.set(context, readGrantedPrefixes(context));
   const nested = (await grantedPrefixCache.get(context)!).filter((candidate) => candidate.startsWith(prefix));
   return nested.filter((candidate) => !nested.some((outer) => outer !== candidate && candidate.startsWith(outer)));

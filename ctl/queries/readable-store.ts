@@ -3,7 +3,7 @@ import { ClientStore } from '../../client/kv/model-store.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import type { Entry, ListOptions } from '../../model/store.ts';
 import type { Context } from '../context/context.ts';
-import { listReadable } from './own-permissions.ts';
+import { listReadablePrefixes } from './own-permissions.ts';
 
 /** Lists the readable part of a prefix. Fails only if no part is readable. */
 export class ReadableStore extends ClientStore {
@@ -20,7 +20,7 @@ export class ReadableStore extends ClientStore {
     try {
       yield* super.list(prefix, options);
     } catch (error) {
-      const parts = isDenial(error) ? await listReadable(this.#context, prefix) : [];
+      const parts = isDenial(error) ? await listReadablePrefixes(this.#context, prefix) : [];
       if (parts.length === 0) throw error;
       this.partialPrefixes.add(prefix);
       for (const part of parts) yield* super.list(part, options);

@@ -3,7 +3,7 @@
  * settings up by name, so a test compares these tables with the names that it reads.
  */
 import { CHECK_DEFAULTS } from '../../health-checks/check.ts';
-import { formatStatuses, STATUSES_DEFAULT } from '../../health-checks/statuses.ts';
+import { DEFAULT_STATUS_RANGES, formatStatuses } from '../../health-checks/statuses.ts';
 import { formatDuration } from '../../lib/flags/duration.ts';
 import { READS_MAX } from '../../model/services/reads.ts';
 import { LABEL_CHECK_DEFAULTS } from '../../registrator/definitions/labels/checks.ts';
@@ -116,7 +116,7 @@ export const CHECK_SETTINGS: Settings = {
   check_http_method: { fallback: '`GET`', description: 'The request method for `SERVICE_CHECK_HTTP`.' },
   check_https_method: { fallback: '`GET`', description: 'The request method for `SERVICE_CHECK_HTTPS`.' },
   check_accept_status: {
-    fallback: `\`${formatStatuses(STATUSES_DEFAULT)}\``,
+    fallback: `\`${formatStatuses(DEFAULT_STATUS_RANGES)}\``,
     description: 'Status codes and ranges that pass an HTTP check, such as `200-299,404`. Redirects are not followed.',
   },
   check_grpc_use_tls: { fallback: '`false`', description: 'Encrypts the connection of the gRPC check.' },

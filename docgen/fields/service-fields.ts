@@ -1,6 +1,6 @@
 /** Descriptions of the fields in native service files. */
 import { CHECK_DEFAULTS, CHECK_INTERVAL_MIN_MS } from '../../health-checks/check.ts';
-import { formatStatuses, STATUSES_DEFAULT } from '../../health-checks/statuses.ts';
+import { DEFAULT_STATUS_RANGES, formatStatuses } from '../../health-checks/statuses.ts';
 import { formatDuration } from '../../lib/flags/duration.ts';
 import { PROTOCOLS } from '../../model/services/instance.ts';
 import { NAME_CHARS_MAX } from '../../model/services/name-rules.ts';
@@ -136,7 +136,7 @@ const check: Fields<typeof FIELD_SHAPES.check> = {
   },
   accept_status: {
     type: 'string or integer',
-    default: formatStatuses(STATUSES_DEFAULT),
+    default: formatStatuses(DEFAULT_STATUS_RANGES),
     description: `Status codes and ranges that pass an HTTP check, such as \`"200-299,404"\`. Redirects are not
       followed. The default differs with \`consul\`.`,
   },

@@ -4,7 +4,7 @@ import { formatHoldMetrics } from '../../client/catalog/report.ts';
 import { formatFreshnessMetrics } from '../../client/mirror/report.ts';
 import { Monitor } from '../../confd/cli/monitor.ts';
 import { createAgentMetrics } from '../../registrator/serve/monitoring/metrics.ts';
-import { ClientRequests } from '../../server/api/monitoring/client-requests.ts';
+import { ClientRequestCounter } from '../../server/api/monitoring/client-requests.ts';
 import { createMemberRegistry } from '../../server/api/monitoring/metrics.ts';
 import { createProxyMetrics } from '../../server/programs/grpc-proxy/metrics.ts';
 import { type MetricDoc, parseExposition } from './exposition.ts';
@@ -22,7 +22,10 @@ export interface ProgramMetrics {
 export function listProgramMetrics(): ProgramMetrics[] {
   const freshness = parseExposition(formatFreshnessMetrics({ reader: createStub() }));
   const holds = parseExposition(formatHoldMetrics([{ service: '', instances: [], since: '' }]));
-  const member = createMemberRegistry(createStub(), createStub({ clients: new ClientRequests(), extensive: true }));
+  const member = createMemberRegistry(
+    createStub(),
+    createStub({ clients: new ClientRequestCounter(), extensive: true }),
+  );
   return [
     {
       program: 'roster serve',

@@ -39,7 +39,7 @@ function parseCheckDuration(text: string): number {
   return ms;
 }
 
-export function readChecks(flags: CheckFlags, command: Command): CheckDefinition[] {
+export function parseCheckFlags(flags: CheckFlags, command: Command): CheckDefinition[] {
   const { checkHttp: http, checkGrpc: grpc, checkInterval: interval, checkTimeout: timeout } = flags;
   const checks: CheckDefinition[] = [];
   if (http !== undefined) checks.push({ http, interval, timeout });

@@ -15,7 +15,7 @@ import { createIntegerRangeParser } from '../../lib/cli/values.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
 import { watchLocalHealth } from '../health.ts';
 import { Supervisor } from '../supervisor.ts';
-import { addCheckFlags, type CheckFlags, readChecks } from './check-flags.ts';
+import { addCheckFlags, type CheckFlags, parseCheckFlags } from './check-flags.ts';
 import { addConfigFlags, type ConfigFlags, killAfterOption, openUpdater, signalScopeOption } from './config-flags.ts';
 
 const HELP = `
@@ -69,7 +69,7 @@ async function run(self: Command, context: CliContext): Promise<number> {
   const flags = self.opts<Flags>();
   if (flags.config === undefined) throw new UsageError('--config is required');
   if (!file) throw new UsageError('missing command: put it after --, as in roster exec --config /config/web/ -- env');
-  const checks = readChecks(flags, self);
+  const checks = parseCheckFlags(flags, self);
   if (flags.port === undefined && (flags.checkGrpc || flags.checkHttp?.startsWith('/')))
     throw new UsageError('--check-grpc, and --check-http with a path, require --port');
   const { env = process.env, signals = process, stdio, descriptors, onReady: onConfigured } = context;

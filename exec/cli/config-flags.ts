@@ -81,7 +81,7 @@ export function addConfigFlags(command: Command, defaults: { instance: string; g
       '--max-parallel <count>',
       'how many instances restart at a time after the first has succeeded, as a number or a percentage; 100% restarts ' +
         'all at once (default: 25%, or 100% for a signal)',
-      readParallelism,
+      parseParallelismFlag,
     )
     .option(
       '--min-healthy <time>',
@@ -139,7 +139,7 @@ export async function openUpdater(
     ...(snapshot !== undefined && { snapshot }),
     ...(secretKeyFile !== undefined && { secretKeyFile }),
   };
-  const policy = readPolicy(flags);
+  const policy = parseRolloutPolicy(flags);
   const settings = { ...flags, ...variables, prefixes, isPaced: policy !== undefined };
   const config = asUsageError(() => new CommandConfig(client, settings, options));
   if (policy === undefined) return new Updater(config, log);
@@ -148,7 +148,12 @@ export async function openUpdater(
 }
 
 /** Returns undefined if changes apply immediately, without a rollout. */
-function readPolicy({ onChange, maxParallel, minHealthy, healthyDeadline }: ConfigFlags): RolloutPolicy | undefined {
+function parseRolloutPolicy({
+  onChange,
+  maxParallel,
+  minHealthy,
+  healthyDeadline,
+}: ConfigFlags): RolloutPolicy | undefined {
   if (onChange === 'ignore' || (maxParallel === undefined ? onChange !== 'restart' : isUnlimited(maxParallel)))
     return undefined;
   if (healthyDeadline === 0) throw new UsageError('--healthy-deadline must be greater than 0');
@@ -159,7 +164,7 @@ function readPolicy({ onChange, maxParallel, minHealthy, healthyDeadline }: Conf
   };
 }
 
-function readParallelism(text: string): Parallelism {
+function parseParallelismFlag(text: string): Parallelism {
   const parallelism = parseParallelism(text);
   if (parallelism === undefined) throw new InvalidArgumentError(`Expected ${PARALLELISM_SYNTAX}.`);
   return parallelism;

@@ -12,7 +12,7 @@ import { type Fallback, Rollout, type RolloutOptions } from '../../client/rollou
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import { toErrorMessage } from '../../lib/host/log.ts';
-import { isOption } from '../../model/config/layers.ts';
+import { belongsToLayer } from '../../model/config/layers.ts';
 import { isCanaryTrack, matchesStamps } from '../../model/rollouts/change.ts';
 import type { CommandConfig } from './command-config.ts';
 import { type UpdateAction, Updater } from './updater.ts';
@@ -73,18 +73,18 @@ export class PacedUpdater extends Updater {
     await this.#save();
   }
 
-  override noteStarted(): void {
-    super.noteStarted();
+  override onStarted(): void {
+    super.onStarted();
     this.#rollout.noteStarted();
   }
 
-  override noteSignaled(): void {
+  override onSignaled(): void {
     this.#rollout.noteStarted();
     this.#rollout.noteHealth(this.isHealthy);
   }
 
-  override noteHealth(isHealthy: boolean): void {
-    super.noteHealth(isHealthy);
+  override onHealthResult(isHealthy: boolean): void {
+    super.onHealthResult(isHealthy);
     this.#rollout.noteHealth(isHealthy);
   }
 
@@ -176,7 +176,7 @@ export class PacedUpdater extends Updater {
   #toSnapshot({ change, values }: BaselineValues): Snapshot {
     const pairs = Array.from(values, ([key, value]) => [byteStringToUtf8(key), byteStringToUtf8(value)] as const);
     const layers = this.#prefixes.map((prefix) => {
-      const layerPairs = pairs.filter(([key]) => key.startsWith(prefix) && isOption(key, prefix, this.#prefixes));
+      const layerPairs = pairs.filter(([key]) => key.startsWith(prefix) && belongsToLayer(key, prefix, this.#prefixes));
       return {
         prefix,
         values: Object.fromEntries(layerPairs.map(([key, value]) => [key.slice(prefix.length), value])),

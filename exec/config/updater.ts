@@ -47,16 +47,16 @@ export class Updater {
     await this.load();
   }
 
-  noteStarted(): void {
+  onStarted(): void {
     this.applied = this.environment;
     this.#startedMs = performance.now();
     this.isHealthy = false;
     this.#hasBeenHealthy = false;
   }
 
-  noteSignaled(): void {}
+  onSignaled(): void {}
 
-  noteHealth(isHealthy: boolean): void {
+  onHealthResult(isHealthy: boolean): void {
     this.isHealthy = isHealthy;
     this.#hasBeenHealthy ||= isHealthy;
     this.report();

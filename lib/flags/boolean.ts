@@ -1,14 +1,14 @@
 /** Parses booleans in flags, environment variables and labels. */
 import { UsageError } from '../../core/util/usage-error.ts';
 
-const TRUE = /^(?:1|t|true|y|yes|on)$/i;
-const FALSE = /^(?:0|f|false|n|no|off)$/i;
+const TRUE_PATTERN = /^(?:1|t|true|y|yes|on)$/i;
+const FALSE_PATTERN = /^(?:0|f|false|n|no|off)$/i;
 
 /** Returns undefined for an unrecognized value. */
 export function parseBoolean(text: string): boolean | undefined {
   const word = text.trim();
-  if (TRUE.test(word)) return true;
-  return FALSE.test(word) ? false : undefined;
+  if (TRUE_PATTERN.test(word)) return true;
+  return FALSE_PATTERN.test(word) ? false : undefined;
 }
 
 /** @throws UsageError for an unrecognized value, which must never be treated as true or false */

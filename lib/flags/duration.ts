@@ -1,7 +1,7 @@
 /** Parses and formats durations. Values are in milliseconds. */
 
 const UNIT_MS = { ns: 1e-6, us: 1e-3, µs: 1e-3, ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
-const PART = /(\d+(?:\.\d*)?)(ns|us|µs|ms|s|m|h|d)/g;
+const DURATION_PART_PATTERN = /(\d+(?:\.\d*)?)(ns|us|µs|ms|s|m|h|d)/g;
 
 /**
  * Parses a duration setting such as `300ms`, `1h30m`, `1d`, `10 s` or `0`. Any other bare number is invalid unless
@@ -36,6 +36,7 @@ function sumParts(text: string): number | undefined {
   if (text === '0') return 0;
   if (!/^(?:\d+(?:\.\d*)?(?:ns|us|µs|ms|s|m|h|d))+$/.test(text)) return undefined;
   let total = 0;
-  for (const [, count, unit] of text.matchAll(PART)) total += Number(count) * UNIT_MS[unit as keyof typeof UNIT_MS];
+  for (const [, count, unit] of text.matchAll(DURATION_PART_PATTERN))
+    total += Number(count) * UNIT_MS[unit as keyof typeof UNIT_MS];
   return total;
 }

@@ -60,7 +60,7 @@ type OperandFlag = (operand: string, previous: readonly { name: string }[]) => s
  * Splits arguments into flag names and raw values, preserving their order. `lookupFlag` returns a flag by name and
  * throws a UsageError if there is no such flag.
  */
-export function readArguments(
+export function splitArguments(
   args: readonly string[],
   lookupFlag: (name: string) => ArgumentKind,
   operandFlag?: OperandFlag,
@@ -109,7 +109,7 @@ export function readArgumentLayer(table: FlagTable, args: readonly string[], ope
     throw new UsageError(`unknown flag --${name}${formatSuggestion(name, Object.keys(table))}`);
   };
   const layer = new Map<string, LazyFlagValue>();
-  for (const { name, text } of readArguments(args, findFlag, operandFlag)) {
+  for (const { name, text } of splitArguments(args, findFlag, operandFlag)) {
     const flag = findFlag(name);
     const previous = flag.repeatable ? layer.get(flag.aliasOf ?? name) : undefined;
     const parse = (): unknown => {

@@ -1,6 +1,6 @@
 /** Maximum nesting depth of maps and lists in any format, so that consumers can safely recurse. */
 export const DEPTH_MAX = 100;
-export const TOO_DEEP = `more than ${DEPTH_MAX} levels of nested maps and lists`;
+export const TOO_DEEP_MESSAGE = `more than ${DEPTH_MAX} levels of nested maps and lists`;
 
 /** Traverses breadth-first, because recursion could overflow the stack and crash the process. */
 export function isTooDeep(data: unknown): boolean {

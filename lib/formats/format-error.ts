@@ -3,7 +3,7 @@ import { findInvisibleCharacters, type InvisibleCharacter } from './invisible.ts
 /** An invisible character within this many lines of an error is probably the cause. */
 const HINT_DISTANCE_LINES = 3;
 /** A Markdown code fence, often included in text pasted from a chat. */
-const FENCE = /^(?:```|~~~)/;
+const CODE_FENCE_PATTERN = /^(?:```|~~~)/;
 
 /** Thrown when a file is invalid for its format. The caller adds the filename. */
 export class FormatError extends Error {
@@ -25,7 +25,7 @@ export class FormatError extends Error {
 }
 
 function buildHint(text: string, offset: number): string {
-  if (FENCE.test(text.slice(offset))) return '; remove the Markdown code fences (```)';
+  if (CODE_FENCE_PATTERN.test(text.slice(offset))) return '; remove the Markdown code fences (```)';
   return buildInvisibleCharacterHint(text, offset);
 }
 

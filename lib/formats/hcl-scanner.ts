@@ -19,7 +19,15 @@ const PLAIN_TEXT = /[^"\\$\n]+|\$(?!\{)/y;
 const BYTE_ESCAPE = /\\(?:x([\da-fA-F]{2})|([0-3][0-7]{2}))/y;
 const UNICODE_ESCAPE = /\\(?:u[\da-fA-F]{4}|U00(?:0[\da-fA-F]|10)[\da-fA-F]{4})/y;
 const SIMPLE_ESCAPE = /\\([abfnrtv\\"])/y;
-const CONTROLS: Readonly<Record<string, string>> = { a: '\x07', b: '\b', f: '\f', n: '\n', r: '\r', t: '\t', v: '\v' };
+const CONTROL_ESCAPES: Readonly<Record<string, string>> = {
+  a: '\x07',
+  b: '\b',
+  f: '\f',
+  n: '\n',
+  r: '\r',
+  t: '\t',
+  v: '\v',
+};
 
 export class HclScanner {
   readonly #text: string;
@@ -91,7 +99,7 @@ export class HclScanner {
   #scanEscape(): string | undefined {
     if (this.#text[this.#offset] !== '\\') return undefined;
     const simple = this.#match(SIMPLE_ESCAPE)?.[1];
-    if (simple !== undefined) return CONTROLS[simple] ?? simple;
+    if (simple !== undefined) return CONTROL_ESCAPES[simple] ?? simple;
     const unicode = this.#match(UNICODE_ESCAPE)?.[0];
     if (unicode !== undefined) return String.fromCodePoint(Number(`0x${unicode.slice(2)}`));
     // As in Go, consecutive byte escapes form a UTF-8 sequence.

@@ -2,7 +2,7 @@
  * Parses HCL 1, the format of Consul's configuration files. The maintained parsers on npm implement HCL 2, which rejects
  * quoted attribute names, repeated attributes and commas between attributes.
  */
-import { DEPTH_MAX, isTooDeep, TOO_DEEP } from './depth.ts';
+import { DEPTH_MAX, isTooDeep, TOO_DEEP_MESSAGE } from './depth.ts';
 import { FormatError } from './format-error.ts';
 import { HclScanner, type Token } from './hcl-scanner.ts';
 import { parseJson } from './json.ts';
@@ -18,7 +18,7 @@ export function parseHcl(text: string): HclObject {
   if (text.trimStart().startsWith('{')) return parseJson(text) as HclObject;
   const file = new Parser(text).parseBody('end', 1);
   // Repeated blocks become arrays, which add nesting levels that the parser does not count.
-  if (isTooDeep(file)) throw new FormatError(TOO_DEEP, text);
+  if (isTooDeep(file)) throw new FormatError(TOO_DEEP_MESSAGE, text);
   return file;
 }
 
@@ -90,7 +90,7 @@ class Parser {
   }
 
   #checkDepth(depth: number): void {
-    if (depth > DEPTH_MAX) throw this.#scanner.error(TOO_DEEP, this.#token.offset);
+    if (depth > DEPTH_MAX) throw this.#scanner.error(TOO_DEEP_MESSAGE, this.#token.offset);
   }
 
   #syntaxError(expected: string): FormatError {

@@ -2,7 +2,7 @@
  * Finds characters that are invisible or look like a space. They are common in text pasted from web pages and chats.
  */
 
-const NAMES: Readonly<Record<string, string>> = {
+const CHARACTER_NAMES: Readonly<Record<string, string>> = {
   '\u00a0': 'no-break space',
   '\u00ad': 'soft hyphen',
   '\u200b': 'zero-width space',
@@ -17,7 +17,7 @@ const NAMES: Readonly<Record<string, string>> = {
 };
 
 /** Excludes spaces, tabs and line breaks. */
-const INVISIBLE = /(?![ \t\r\n])[\p{Zs}\p{Zl}\p{Zp}\p{Cf}\p{Cc}]/gu;
+const INVISIBLE_CHARACTER_PATTERN = /(?![ \t\r\n])[\p{Zs}\p{Zl}\p{Zp}\p{Cf}\p{Cc}]/gu;
 
 export interface InvisibleCharacter {
   readonly offset: number;
@@ -26,8 +26,8 @@ export interface InvisibleCharacter {
 }
 
 export function findInvisibleCharacters(text: string): InvisibleCharacter[] {
-  return Array.from(text.matchAll(INVISIBLE), ({ 0: character, index }) => {
+  return Array.from(text.matchAll(INVISIBLE_CHARACTER_PATTERN), ({ 0: character, index }) => {
     const code = `U+${character.codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0')}`;
-    return { offset: index, name: `${NAMES[character] ?? 'invisible character'} (${code})` };
+    return { offset: index, name: `${CHARACTER_NAMES[character] ?? 'invisible character'} (${code})` };
   });
 }

@@ -1,12 +1,12 @@
 /** Shared parser for handwritten JSON. */
-import { isTooDeep, TOO_DEEP } from './depth.ts';
+import { isTooDeep, TOO_DEEP_MESSAGE } from './depth.ts';
 import { FormatError } from './format-error.ts';
 
 /** Throws {@link FormatError}. */
 export function parseJson(text: string): unknown {
   try {
     const data: unknown = JSON.parse(text);
-    if (isTooDeep(data)) throw new FormatError(TOO_DEEP, text);
+    if (isTooDeep(data)) throw new FormatError(TOO_DEEP_MESSAGE, text);
     return data;
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;

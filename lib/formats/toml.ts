@@ -1,6 +1,6 @@
 /** Shared parser for handwritten TOML. */
 import { parse, TomlError, type TomlTable } from 'smol-toml';
-import { isTooDeep, TOO_DEEP } from './depth.ts';
+import { isTooDeep, TOO_DEEP_MESSAGE } from './depth.ts';
 import { FormatError } from './format-error.ts';
 
 export { TomlDate } from 'smol-toml';
@@ -9,7 +9,7 @@ export { TomlDate } from 'smol-toml';
 export function parseToml(text: string, options: Parameters<typeof parse>[1] = {}): TomlTable {
   try {
     const table = parse(text, options);
-    if (isTooDeep(table)) throw new FormatError(TOO_DEEP, text);
+    if (isTooDeep(table)) throw new FormatError(TOO_DEEP_MESSAGE, text);
     return table;
   } catch (error) {
     if (!(error instanceof TomlError)) throw error;

@@ -12,7 +12,7 @@ import { parseToml, TomlDate } from './toml.ts';
 import { parseYaml, type YamlOptions } from './yaml.ts';
 
 /** As in confd, `12:30` and dates are strings, and the last duplicate wins. */
-const CONFD_YAML: YamlOptions = {
+const CONFD_YAML_OPTIONS: YamlOptions = {
   version: '1.1',
   intAsBigInt: true,
   duplicates: 'last',
@@ -32,7 +32,7 @@ const CONFD_YAML: YamlOptions = {
 
 /** Like confd, reads only the first document. */
 function parseYamlValues(text: string): unknown {
-  for (const { data } of parseYaml(text, CONFD_YAML)) return data;
+  for (const { data } of parseYaml(text, CONFD_YAML_OPTIONS)) return data;
   return undefined;
 }
 

@@ -3,7 +3,7 @@
  * a stack overflow, so the depth is checked before the recursive phase.
  */
 import type { Alias, CST, Document, Node, Pair, ParseOptions, Scalar, SchemaOptions, YAMLMap, YAMLSeq } from 'yaml';
-import { DEPTH_MAX, TOO_DEEP } from './depth.ts';
+import { DEPTH_MAX, TOO_DEEP_MESSAGE } from './depth.ts';
 import { FormatError, findLineNumber } from './format-error.ts';
 import { findInvisibleCharacters } from './invisible.ts';
 import { loadYaml } from './yaml-package.ts';
@@ -81,7 +81,7 @@ function* tokenize(text: string): Generator<CST.Token, void> {
   yield* parser.end();
 }
 
-const tooDeepError = (text: string, offset: number) => new FormatError(TOO_DEEP, text, offset);
+const tooDeepError = (text: string, offset: number) => new FormatError(TOO_DEEP_MESSAGE, text, offset);
 
 interface Extent {
   /** An alias has the depth of the node it refers to. */
@@ -113,7 +113,7 @@ class DocumentValidator {
   measure(node: Node | null): Extent {
     if (node === null) return SCALAR_EXTENT;
     if (this.#yaml.isAlias(node)) return this.#measureAlias(node);
-    if (this.#isPlainData) this.#checkPlain(node);
+    if (this.#isPlainData) this.#checkPlainData(node);
     const anchored = node as AnchoredNode;
     const { anchor } = anchored;
     if (anchor !== undefined) this.#anchors.delete(anchor);
@@ -123,7 +123,7 @@ class DocumentValidator {
     return extent;
   }
 
-  #checkPlain(node: Node): void {
+  #checkPlainData(node: Node): void {
     if (node.tag !== undefined && !/^(?:!|tag:yaml\.org,2002:(?:str|int|float|bool|null|map|seq))$/.test(node.tag)) {
       throw this.#createError(`the tag ${node.tag} is not supported; put the value in quotes`, node);
     }

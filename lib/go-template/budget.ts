@@ -22,11 +22,11 @@ export const TEXT_BYTES_MAX = 32 * 1024 * 1024;
 export const ITEMS_MAX = 500_000;
 
 export class Budget {
-  #remaining = STEPS_MAX;
+  #remainingSteps = STEPS_MAX;
 
   spend(steps: number): void {
-    this.#remaining -= steps;
-    if (this.#remaining < 0) {
+    this.#remainingSteps -= steps;
+    if (this.#remainingSteps < 0) {
       throw new GoCallError(`the template exceeded the limit of ${STEPS_MAX} steps; check for an infinite loop`);
     }
   }

@@ -9,18 +9,18 @@ import { GoTime } from './time.ts';
 import { utilityFunctions } from './utility-functions.ts';
 import { GoList, GoMap, GoStruct, type GoValue, getTypeName, wrapInt } from './values.ts';
 
-const shared = { ...utilityFunctions, ...confdFunctions };
+const sharedFunctions = { ...utilityFunctions, ...confdFunctions };
 
 function call(name: string, args: readonly GoValue[], context: RenderContext): GoValue {
-  return shared[name]!.run(args, context);
+  return sharedFunctions[name]!.run(args, context);
 }
 
 /**
  * Wraps a confd function with a different argument order. `order` gives the new position of each of confd's arguments.
  */
-function reorder(name: string, ...order: number[]): GoFunction {
+function reorderArguments(name: string, ...order: number[]): GoFunction {
   return {
-    parameters: order.map((_, position) => shared[name]!.parameters[order.indexOf(position)]!),
+    parameters: order.map((_, position) => sharedFunctions[name]!.parameters[order.indexOf(position)]!),
     run: (args, context) =>
       call(
         name,
@@ -145,7 +145,7 @@ const has: GoFunction = {
   parameters: ['any', 'any'],
   run: ([item, container], context) => includes(container, item, context),
 };
-const join = reorder('join', 1, 0);
+const join = reorderArguments('join', 1, 0);
 
 /** Functions whose names do not conflict with confd's. */
 export const consulHelpers: Readonly<Record<string, GoFunction>> = {
@@ -172,9 +172,9 @@ export const consulHelpers: Readonly<Record<string, GoFunction>> = {
   parseInt: defineParser(0n, (text, context) => call('atoi', [text], context)),
   parseFloat: defineParser(0, parseDecimal),
   parseJSON: defineParser(new GoMap(new Map()), (text, context) => call('fromJson', [text], context)),
-  toJSON: shared.toJson!,
-  toJSONPretty: shared.toPrettyJson!,
-  sha256Hex: shared.sha256sum!,
+  toJSON: sharedFunctions.toJson!,
+  toJSONPretty: sharedFunctions.toPrettyJson!,
+  sha256Hex: sharedFunctions.sha256sum!,
   subtract: defineArithmetic(
     (a, b) => wrapInt(a - b),
     (a, b) => a - b,
@@ -203,9 +203,9 @@ export const consulVariants: Readonly<Record<string, GoFunction>> = {
       return text === '' ? new GoList('[]string', []) : call('split', [text, separator], context);
     },
   },
-  regexReplaceAll: reorder('regexReplaceAll', 0, 2, 1),
-  trimPrefix: reorder('trimPrefix', 1, 0),
-  trimSuffix: reorder('trimSuffix', 1, 0),
+  regexReplaceAll: reorderArguments('regexReplaceAll', 0, 2, 1),
+  trimPrefix: reorderArguments('trimPrefix', 1, 0),
+  trimSuffix: reorderArguments('trimSuffix', 1, 0),
   parseBool: defineParser(false, (text, context) => call('parseBool', [text], context)),
   add: defineArithmetic(
     (a, b) => wrapInt(a + b),

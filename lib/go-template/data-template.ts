@@ -12,14 +12,14 @@ import { parseTemplates } from './parser.ts';
 import { textFunctions } from './text-functions.ts';
 
 const functions: ReadonlyMap<string, GoFunction> = new Map(Object.entries({ ...builtins, ...textFunctions }));
-const noKeys: KeySource = {
+const emptyKeySource: KeySource = {
   visitedCount: 0,
   value: () => undefined,
   glob: () => [],
   list: () => [],
   listDirectories: () => [],
 };
-const noNames: NameLookups = { addresses: () => [], services: () => [] };
+const emptyNameLookups: NameLookups = { addresses: () => [], services: () => [] };
 
 /**
  * Returns a function that renders `text` with the given data. A missing field prints `<no value>`. Both compiling and
@@ -33,7 +33,7 @@ export function compileDataTemplate(name: string, text: string): (data: object) 
     const budget = new Budget();
     const executor = new Executor(
       { file: name, name: 'text', source, templates, functions },
-      { keys: noKeys, names: noNames, budget, now: new Date() },
+      { keys: emptyKeySource, names: emptyNameLookups, budget, now: new Date() },
     );
     return byteStringToUtf8(executor.run(parseJson(utf8ToByteString(JSON.stringify(data)), 'object', budget)));
   };

@@ -30,42 +30,48 @@ function overload(fallback: GoFunction, choose: (args: readonly GoValue[]) => Go
   };
 }
 
-const confd: Functions = { ...builtins, ...utilityFunctions, ...confdFunctions, include };
+const confdDialect: Functions = { ...builtins, ...utilityFunctions, ...confdFunctions, include };
 const consulAdditions: Functions = { ...serviceFunctions, ...consulKeyFunctions, ...consulHelpers, scratch };
-const consul: Functions = { ...confd, ...consulAdditions, ...consulVariants, service: consulService, ls: consulLs };
+const consulDialect: Functions = {
+  ...confdDialect,
+  ...consulAdditions,
+  ...consulVariants,
+  service: consulService,
+  ls: consulLs,
+};
 
 /** Uses consul-template's variant wherever the arguments would be invalid or meaningless for confd's. */
-const mixed: Functions = {
-  ...confd,
+const mixedDialect: Functions = {
+  ...confdDialect,
   ...consulAdditions,
   ...Object.fromEntries(
     ['split', 'regexReplaceAll', 'trimPrefix', 'trimSuffix'].map((name) => [
       name,
-      { ...confd[name]!, piped: consul[name]! },
+      { ...confdDialect[name]!, piped: consulDialect[name]! },
     ]),
   ),
   contains: {
-    ...overload(confd.contains!, ([a, b]) =>
+    ...overload(confdDialect.contains!, ([a, b]) =>
       a instanceof GoList ? consulAdditions.in! : b instanceof GoList && consulAdditions.has!,
     ),
     piped: consulAdditions.has!,
   },
-  join: overload(confd.join!, ([first]) => typeof first === 'string' && consul.join!),
-  ls: overload(confd.ls!, ([path]) => typeof path === 'string' && !path.startsWith('/') && consulLs),
+  join: overload(confdDialect.join!, ([first]) => typeof first === 'string' && consulDialect.join!),
+  ls: overload(confdDialect.ls!, ([path]) => typeof path === 'string' && !path.startsWith('/') && consulLs),
 };
 
-const confdCompatible: Functions = {
-  ...confd,
-  contains: overload(confd.contains!, ([a]) => a instanceof GoList && consulAdditions.in!),
+const confdCompatibleDialect: Functions = {
+  ...confdDialect,
+  contains: overload(confdDialect.contains!, ([a]) => a instanceof GoList && consulAdditions.in!),
 };
 
 const toMap = (functions: Functions): ReadonlyMap<string, GoFunction> => new Map(Object.entries(functions));
 export const DIALECTS = {
-  confd: toMap(confdCompatible),
+  confd: toMap(confdCompatibleDialect),
   // In confd, a relative path never matches anything.
-  confdWithPairs: toMap({ ...confdCompatible, ls: mixed.ls! }),
-  mixed: toMap(mixed),
-  consul: toMap(consul),
+  confdWithPairs: toMap({ ...confdCompatibleDialect, ls: mixedDialect.ls! }),
+  mixed: toMap(mixedDialect),
+  consul: toMap(consulDialect),
 };
 
 export const isFunction = (name: string): boolean => DIALECTS.mixed.has(name);

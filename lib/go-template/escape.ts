@@ -42,7 +42,7 @@ function escapeQuery(text: ByteString): ByteString {
 }
 
 /** Maximum length of one escaped byte, for the budget. */
-const GROWTH_MAX = 6;
+const ESCAPED_BYTE_LENGTH_MAX = 6;
 
 function defineEscaper(rewrite: (text: ByteString) => ByteString): GoFunction {
   return {
@@ -53,7 +53,7 @@ function defineEscaper(rewrite: (text: ByteString) => ByteString): GoFunction {
         args.map((value) => (value === undefined || value === null ? '<no value>' : value)),
         budget,
       );
-      budget.chargeString(text.length * GROWTH_MAX);
+      budget.chargeString(text.length * ESCAPED_BYTE_LENGTH_MAX);
       budget.chargeRunes(text);
       return rewrite(text);
     },

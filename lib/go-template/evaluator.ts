@@ -8,7 +8,7 @@ import { type Command, formatNode, type Operand, type Pipeline, type Statement }
 import { type GoValue, isTrue } from './values.ts';
 
 /** Sentinel for a command with no piped input. A piped nil still counts as input. */
-const NONE = Symbol('none');
+const NO_PIPED_INPUT = Symbol('none');
 
 /** A function or method call and its arguments. */
 interface Call {
@@ -17,7 +17,7 @@ interface Call {
   readonly node: Operand | Command;
   readonly args: readonly Operand[];
   /** The result of the previous command in the pipeline, which becomes the last argument. */
-  readonly piped: GoValue | typeof NONE;
+  readonly piped: GoValue | typeof NO_PIPED_INPUT;
   readonly dot: GoValue;
 }
 
@@ -41,7 +41,7 @@ export class Evaluator {
   /** Evaluates a pipeline and sets its variables. */
   evalPipeline(pipeline: Pipeline, dot: GoValue): GoValue {
     this.node = pipeline;
-    let result: GoValue | typeof NONE = NONE;
+    let result: GoValue | typeof NO_PIPED_INPUT = NO_PIPED_INPUT;
     for (const command of pipeline.commands) {
       const value: GoValue = this.#evalCommand(command, dot, result);
       // A command that returns a nil interface value produces no value.
@@ -66,7 +66,7 @@ export class Evaluator {
     return this.variables.findLast((variable) => variable.name === name);
   }
 
-  #evalCommand(command: Command, dot: GoValue, piped: GoValue | typeof NONE): GoValue {
+  #evalCommand(command: Command, dot: GoValue, piped: GoValue | typeof NO_PIPED_INPUT): GoValue {
     const [first, ...args] = command.operands;
     if (first.kind === 'function')
       return this.#evalFunction(first, { name: first.name, node: command, args, piped, dot });
@@ -79,8 +79,8 @@ export class Evaluator {
     return this.#evalOperand(first, dot);
   }
 
-  #assertNoArguments(value: Operand, args: readonly Operand[], piped: GoValue | typeof NONE): void {
-    if (args.length === 0 && piped === NONE) return;
+  #assertNoArguments(value: Operand, args: readonly Operand[], piped: GoValue | typeof NO_PIPED_INPUT): void {
+    if (args.length === 0 && piped === NO_PIPED_INPUT) return;
     throw new GoCallError(`${excerpt(formatNode(value))} is not a function and takes no arguments`);
   }
 
@@ -98,11 +98,11 @@ export class Evaluator {
       case 'number':
         return evaluateNumberLiteral(operand.literal);
       case 'function':
-        return this.#evalFunction(operand, { name: operand.name, node: operand, args: [], piped: NONE, dot });
+        return this.#evalFunction(operand, { name: operand.name, node: operand, args: [], piped: NO_PIPED_INPUT, dot });
       case 'pipeline':
         return this.evalPipeline(operand, dot);
       default:
-        return this.#evalChain(operand, [], NONE, dot);
+        return this.#evalChain(operand, [], NO_PIPED_INPUT, dot);
     }
   }
 
@@ -110,7 +110,7 @@ export class Evaluator {
   #evalChain(
     node: Operand & { kind: 'field' | 'variable' | 'chain' },
     args: readonly Operand[],
-    piped: GoValue | typeof NONE,
+    piped: GoValue | typeof NO_PIPED_INPUT,
     dot: GoValue,
   ): GoValue {
     this.node = node;
@@ -121,7 +121,7 @@ export class Evaluator {
     const last = node.names.length - 1;
     node.names.forEach((name, index) => {
       this.node = node;
-      const input = index < last ? { args: [], piped: NONE } : { args, piped };
+      const input = index < last ? { args: [], piped: NO_PIPED_INPUT } : { args, piped };
       value = this.#evalField(value, { name, node, dot, ...input } as Call);
     });
     return value;
@@ -132,7 +132,7 @@ export class Evaluator {
     const method = findMethod(value, call.name);
     if (method !== undefined) return method.run(this.#evalArguments(method, call), this.#context);
     const field = getField(value, call.name);
-    if (call.args.length > 0 || call.piped !== NONE) {
+    if (call.args.length > 0 || call.piped !== NO_PIPED_INPUT) {
       throw new GoCallError(`${excerpt(call.name)} is not a method and takes no arguments`);
     }
     return field;
@@ -142,7 +142,7 @@ export class Evaluator {
     this.node = node;
     this.#context.budget.spend(1);
     const definition = this.#functions.get(call.name)!;
-    const callee = call.piped === NONE ? definition : (definition.piped ?? definition);
+    const callee = call.piped === NO_PIPED_INPUT ? definition : (definition.piped ?? definition);
     if (call.name === 'and' || call.name === 'or') return this.#evalLogical(callee, call);
     const args = this.#evalArguments(callee, call);
     for (const value of args) if (typeof value === 'string') this.#context.budget.read(value.length);
@@ -164,11 +164,11 @@ export class Evaluator {
       value = this.#evalOperand(arg, call.dot);
       if (isTrue(value) === (call.name === 'or')) return value;
     }
-    return call.piped === NONE ? value : call.piped;
+    return call.piped === NO_PIPED_INPUT ? value : call.piped;
   }
 
   #checkArgumentCount({ parameters, variadic }: GoFunction, { name, args, piped }: Call): void {
-    const count = args.length + (piped === NONE ? 0 : 1);
+    const count = args.length + (piped === NO_PIPED_INPUT ? 0 : 1);
     const required = parameters.length;
     if (variadic === undefined ? count === required : count >= required) return;
     const expected = `${variadic === undefined ? '' : 'at least '}${required}`;
@@ -181,7 +181,7 @@ export class Evaluator {
     const typeAt = (index: number): Parameter => callee.parameters[index] ?? callee.variadic!;
     const values = call.args.map((arg, index) => this.#evalArgument(arg, typeAt(index), call.dot));
     this.node = call.node;
-    if (call.piped !== NONE) values.push(coerceArgument(call.piped, typeAt(call.args.length)));
+    if (call.piped !== NO_PIPED_INPUT) values.push(coerceArgument(call.piped, typeAt(call.args.length)));
     return values;
   }
 

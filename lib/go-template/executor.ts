@@ -15,7 +15,7 @@ import { GoInteger, GoList, GoMap, type GoValue, getTypeName, isTrue } from './v
 export const TEMPLATE_DEPTH_MAX = 500;
 
 /** Control flow after a statement: proceed to the next statement, exit the loop, or skip to the next iteration. */
-type Flow = 'next' | 'break' | 'continue';
+type ControlFlow = 'next' | 'break' | 'continue';
 type Block = Statement & { kind: 'if' | 'with' | 'range' };
 
 export interface ExecutableTemplate {
@@ -101,7 +101,7 @@ export class Executor {
     this.#name = outer.name;
   }
 
-  #executeList(statements: readonly Statement[], dot: GoValue): Flow {
+  #executeList(statements: readonly Statement[], dot: GoValue): ControlFlow {
     for (const statement of statements) {
       const flow = this.#executeStatement(statement, dot);
       if (flow !== 'next') return flow;
@@ -109,7 +109,7 @@ export class Executor {
     return 'next';
   }
 
-  #executeStatement(statement: Statement, dot: GoValue): Flow {
+  #executeStatement(statement: Statement, dot: GoValue): ControlFlow {
     const evaluator = this.#evaluator;
     evaluator.node = statement;
     this.#context.budget.spend(1);
@@ -144,7 +144,7 @@ export class Executor {
     else this.#write(value === undefined ? '<no value>' : print([value], this.#context.budget));
   }
 
-  #executeConditional({ kind, pipeline, body, otherwise }: Block, dot: GoValue): Flow {
+  #executeConditional({ kind, pipeline, body, otherwise }: Block, dot: GoValue): ControlFlow {
     const { variables } = this.#evaluator;
     const outer = variables.length;
     const value = this.#evaluator.evalPipeline(pipeline, dot);
@@ -155,7 +155,7 @@ export class Executor {
     return flow;
   }
 
-  #executeRange(statement: Block, dot: GoValue): Flow {
+  #executeRange(statement: Block, dot: GoValue): ControlFlow {
     const evaluator = this.#evaluator;
     const { variables } = evaluator;
     const outer = variables.length;

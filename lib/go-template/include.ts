@@ -10,14 +10,14 @@ import type { GoFunction } from './function.ts';
 /** Maximum depth of nested includes. */
 export const INCLUDE_DEPTH_MAX = 10;
 
-const ACTION = /\{\{[\s\S]*?\}\}/g;
-const CALL = /\binclude\s+(?:"([^"\\\n]*)"|`([^`]*)`)/g;
+const ACTION_PATTERN = /\{\{[\s\S]*?\}\}/g;
+const INCLUDE_CALL_PATTERN = /\binclude\s+(?:"([^"\\\n]*)"|`([^`]*)`)/g;
 
 /** Returns the names of the files that a template includes. */
 export function findIncludedFiles(text: string): string[] {
   if (!text.includes('include')) return [];
-  return [...text.matchAll(ACTION)].flatMap(([action]) =>
-    [...action.matchAll(CALL)].map(([, quoted, raw]) => quoted ?? raw!),
+  return [...text.matchAll(ACTION_PATTERN)].flatMap(([action]) =>
+    [...action.matchAll(INCLUDE_CALL_PATTERN)].map(([, quoted, raw]) => quoted ?? raw!),
   );
 }
 

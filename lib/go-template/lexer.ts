@@ -62,12 +62,12 @@ class Lexer {
     return this.#tokens;
   }
 
-  #push(kind: TokenKind, text: ByteString, at: number): void {
-    this.#tokens.push({ kind, text, at });
+  #push(kind: TokenKind, text: ByteString, offset: number): void {
+    this.#tokens.push({ kind, text, at: offset });
   }
 
-  #fail(message: string, at = this.#offset): false {
-    this.#push('error', message, at);
+  #fail(message: string, offset = this.#offset): false {
+    this.#push('error', message, offset);
     return false;
   }
 

@@ -23,7 +23,7 @@ export interface ParserOptions {
   describeMissingFunction(name: string): string | undefined;
 }
 
-const OPERANDS: ReadonlySet<TokenKind> = new Set([
+const OPERAND_KINDS: ReadonlySet<TokenKind> = new Set([
   'bool',
   'character',
   'dot',
@@ -36,7 +36,7 @@ const OPERANDS: ReadonlySet<TokenKind> = new Set([
   'variable',
 ]);
 /** Operands that cannot receive the result of the previous command. */
-const CONSTANTS = new Set(['bool', 'dot', 'nil', 'number', 'string']);
+const CONSTANT_KINDS = new Set(['bool', 'dot', 'nil', 'number', 'string']);
 
 interface Body {
   statements: Statement[];
@@ -49,9 +49,9 @@ class Parser {
   readonly #options: ParserOptions;
   readonly #tokens: readonly Token[];
   readonly #templates = new Map<ByteString, readonly Statement[]>();
-  #next = 0;
+  #nextIndex = 0;
   /** Index of the furthest token read so far. Go reports errors at this position. */
-  #furthest = 0;
+  #furthestIndex = 0;
   #variables: ByteString[] = ['$'];
   #rangeDepth = 0;
   #depth = 0;
@@ -80,25 +80,25 @@ class Parser {
     }
   }
 
-  #fail(message: string, at = this.#tokens[this.#furthest]!.at): never {
+  #fail(message: string, at = this.#tokens[this.#furthestIndex]!.at): never {
     const { line, column } = computePosition(this.#source, at);
     throw new GoTemplateError(`${this.#options.file}:${line}:${column}: ${message}`);
   }
 
   #peek(): Token {
-    this.#furthest = Math.max(this.#furthest, this.#next);
-    return this.#tokens[this.#next]!;
+    this.#furthestIndex = Math.max(this.#furthestIndex, this.#nextIndex);
+    return this.#tokens[this.#nextIndex]!;
   }
 
-  #take(): Token {
+  #nextToken(): Token {
     const token = this.#peek();
     if (token.kind === 'error') this.#fail(token.text);
-    if (token.kind !== 'end of file') this.#next++;
+    if (token.kind !== 'end of file') this.#nextIndex++;
     return token;
   }
 
   #skipSpace(): Token {
-    while (this.#peek().kind === 'space') this.#next++;
+    while (this.#peek().kind === 'space') this.#nextIndex++;
     return this.#peek();
   }
 
@@ -111,7 +111,7 @@ class Parser {
   #expect(kind: TokenKind, context: string): Token {
     const token = this.#skipSpace();
     if (token.kind !== kind) this.#failUnexpected(token, context);
-    return this.#take();
+    return this.#nextToken();
   }
 
   #addTemplate(name: ByteString, statements: readonly Statement[]): void {
@@ -127,14 +127,14 @@ class Parser {
 
   /** Parses a top-level `{{define "name"}}...{{end}}`. Returns false if the next action is not a definition. */
   #parseDefine(): boolean {
-    const start = this.#next;
-    this.#take();
+    const start = this.#nextIndex;
+    this.#nextToken();
     const word = this.#skipSpace();
     if (word.kind !== 'keyword' || word.text !== 'define') {
-      this.#next = start;
+      this.#nextIndex = start;
       return false;
     }
-    this.#take();
+    this.#nextToken();
     const name = this.#parseTemplateName('{{define}}');
     this.#expect('close', '{{define}}');
     this.#addTemplate(name, this.#parseDefinitionBody('{{define}}'));
@@ -161,7 +161,7 @@ class Parser {
   }
 
   #parseBody(): Body {
-    this.#enter();
+    this.#enterNesting();
     const statements: Statement[] = [];
     while (this.#skipSpace().kind !== 'end of file') {
       const item = this.#parseStatement();
@@ -174,20 +174,20 @@ class Parser {
     return this.#fail('unexpected end of file: missing {{end}}');
   }
 
-  #enter(): void {
+  #enterNesting(): void {
     if (++this.#depth > NESTING_MAX) this.#fail(`more than ${NESTING_MAX} nested blocks or parentheses`);
   }
 
   #parseStatement(): Statement | 'end' | 'else' {
     const token = this.#skipSpace();
     if (token.kind === 'text') {
-      this.#take();
+      this.#nextToken();
       return { kind: 'text', at: token.at, text: token.text };
     }
     if (token.kind !== 'open') this.#failUnexpected(token, 'the template');
-    this.#take();
+    this.#nextToken();
     const word = this.#skipSpace();
-    if (word.kind === 'keyword') return this.#parseKeyword(this.#take());
+    if (word.kind === 'keyword') return this.#parseKeyword(this.#nextToken());
     return { kind: 'action', at: word.at, pipeline: this.#parsePipeline('an action', 'close') };
   }
 
@@ -230,8 +230,8 @@ class Parser {
       const next = this.#skipSpace();
       if (next.kind === 'keyword' && next.text === kind && kind !== 'range') {
         // For `{{else if}}`, a single {{end}} closes the whole chain.
-        this.#take();
-        this.#enter();
+        this.#nextToken();
+        this.#enterNesting();
         otherwise = [this.#parseControl(kind)];
         this.#depth--;
       } else {
@@ -248,7 +248,7 @@ class Parser {
     const { at } = this.#skipSpace();
     const name = this.#parseTemplateName('{{template}}');
     const closed = this.#skipSpace().kind === 'close';
-    if (closed) this.#take();
+    if (closed) this.#nextToken();
     return { kind: 'template', at, name, pipeline: closed ? undefined : this.#parsePipeline('{{template}}', 'close') };
   }
 
@@ -267,14 +267,14 @@ class Parser {
     for (;;) {
       const token = this.#skipSpace();
       if (token.kind === end) {
-        this.#take();
+        this.#nextToken();
         break;
       }
-      if (!OPERANDS.has(token.kind)) this.#failUnexpected(token, context);
+      if (!OPERAND_KINDS.has(token.kind)) this.#failUnexpected(token, context);
       commands.push(this.#parseCommand());
     }
     if (commands.length === 0) this.#fail(`missing value for ${context}`);
-    const constant = commands.findIndex((command, index) => index > 0 && CONSTANTS.has(command.operands[0].kind));
+    const constant = commands.findIndex((command, index) => index > 0 && CONSTANT_KINDS.has(command.operands[0].kind));
     if (constant > 0)
       this.#fail(`part ${constant + 1} of the pipeline is not a function, so it cannot accept piped input`);
     return { kind: 'pipeline', at, variables, assigns, commands };
@@ -284,21 +284,21 @@ class Parser {
   #parseDeclarations(context: string): { variables: ByteString[]; isAssignment: boolean } {
     const variables: ByteString[] = [];
     for (;;) {
-      const start = this.#next;
+      const start = this.#nextIndex;
       const variable = this.#skipSpace();
       if (variable.kind !== 'variable') {
         if (variables.length > 0 && variable.kind !== 'close' && variable.kind !== 'right paren')
           this.#fail(`expected a variable after the comma in ${context}`);
         return { variables, isAssignment: false };
       }
-      this.#take();
+      this.#nextToken();
       const operator = this.#skipSpace();
       const comma = operator.kind === 'sign' && operator.text === ',';
       if (!comma && operator.kind !== 'declare' && operator.kind !== 'assign') {
-        this.#next = start;
+        this.#nextIndex = start;
         return { variables, isAssignment: false };
       }
-      this.#take();
+      this.#nextToken();
       variables.push(variable.text);
       this.#variables.push(variable.text);
       if (!comma) return { variables, isAssignment: operator.kind === 'assign' };
@@ -315,10 +315,10 @@ class Parser {
       if (operand !== undefined) operands.push(operand);
       const token = this.#peek();
       if (token.kind === 'space') {
-        this.#take();
+        this.#nextToken();
         continue;
       }
-      if (token.kind === 'pipe') this.#take();
+      if (token.kind === 'pipe') this.#nextToken();
       else if (token.kind !== 'close' && token.kind !== 'right paren') this.#failUnexpected(token, 'an operand');
       break;
     }
@@ -333,17 +333,17 @@ class Parser {
     const { kind, at } = this.#peek();
     if (term === undefined || kind !== 'field') return term;
     const names: ByteString[] = [];
-    while (this.#peek().kind === 'field') names.push(this.#take().text.slice(1));
+    while (this.#peek().kind === 'field') names.push(this.#nextToken().text.slice(1));
     if (term.kind === 'field') return { ...term, at, names: [...term.names, ...names] };
     if (term.kind === 'variable') return { ...term, at, names };
-    if (CONSTANTS.has(term.kind)) this.#fail('cannot access a field of a constant');
+    if (CONSTANT_KINDS.has(term.kind)) this.#fail('cannot access a field of a constant');
     return { kind: 'chain', at, of: term, names };
   }
 
   #parseTerm(): Operand | undefined {
     const token = this.#peek();
-    if (!OPERANDS.has(token.kind)) return undefined;
-    const { kind, text, at } = this.#take();
+    if (!OPERAND_KINDS.has(token.kind)) return undefined;
+    const { kind, text, at } = this.#nextToken();
     switch (kind) {
       case 'identifier': {
         const missing = this.#options.describeMissingFunction(text);
@@ -368,7 +368,7 @@ class Parser {
           value: unquoteString(text) ?? this.#fail('invalid escape in a string'),
         };
       case 'left paren': {
-        this.#enter();
+        this.#enterNesting();
         const pipeline = this.#parsePipeline('parentheses', 'right paren');
         this.#depth--;
         return pipeline;

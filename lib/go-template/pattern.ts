@@ -28,7 +28,7 @@ const POSIX_CLASSES: Readonly<Record<string, string>> = {
   xdigit: '0-9A-Fa-f',
 };
 
-function translate(text: string): string {
+function translatePattern(text: string): string {
   return text.replace(
     /\\([pP])([A-Z])|\\([\s\S])|\[:(\w+):\]|\(\?P</g,
     (whole: string, property?: string, category?: string, escaped?: string, name?: string) => {
@@ -44,10 +44,10 @@ function translate(text: string): string {
   );
 }
 
-function compile(text: string, flags = ''): RegExp {
+function compilePattern(text: string, flags = ''): RegExp {
   const [whole = '', leading = ''] = /^\(\?([ims]+)\)/.exec(text) ?? [];
   try {
-    return new RegExp(translate(text.slice(whole.length)), `${leading}${flags}u`);
+    return new RegExp(translatePattern(text.slice(whole.length)), `${leading}${flags}u`);
   } catch {
     throw new PatternError('the pattern is not a valid regular expression');
   }
@@ -58,7 +58,7 @@ const replaceScript = new Script('text.replace(pattern, by)');
 const matchScript = new Script('text.match(pattern)');
 const testScript = new Script('texts.map((text) => pattern.test(text))');
 
-function run<T>(script: Script, values: object, timeout = PATTERN_TIMEOUT_MS): T {
+function runWithTimeout<T>(script: Script, values: object, timeout = PATTERN_TIMEOUT_MS): T {
   Object.assign(sandbox, values);
   try {
     return script.runInContext(sandbox, { timeout }) as T;
@@ -70,14 +70,14 @@ function run<T>(script: Script, values: object, timeout = PATTERN_TIMEOUT_MS): T
 }
 
 /** Returns the first match. */
-export function findPattern(pattern: string, text: string): string | undefined {
-  return run<string[] | null>(matchScript, { text, pattern: compile(pattern) })?.[0];
+export function findFirstMatch(pattern: string, text: string): string | undefined {
+  return runWithTimeout<string[] | null>(matchScript, { text, pattern: compilePattern(pattern) })?.[0];
 }
 
 /** Tests the pattern, unanchored, against each string. The timeout covers the whole batch. */
 export function testPattern(pattern: string, texts: readonly string[], timeoutMs: number): readonly boolean[] {
-  const compiled = compile(pattern);
-  return texts.length === 0 ? [] : run<boolean[]>(testScript, { texts, pattern: compiled }, timeoutMs);
+  const compiled = compilePattern(pattern);
+  return texts.length === 0 ? [] : runWithTimeout<boolean[]>(testScript, { texts, pattern: compiled }, timeoutMs);
 }
 
 /**
@@ -95,5 +95,5 @@ export function replacePattern(pattern: string, text: string, replacement: strin
       return (/^\d+$/.test(group) ? groups[Number(group)] : named[group]) ?? '';
     });
   };
-  return run(replaceScript, { text, pattern: compile(pattern, 'g'), by: expand });
+  return runWithTimeout(replaceScript, { text, pattern: compilePattern(pattern, 'g'), by: expand });
 }

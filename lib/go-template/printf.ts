@@ -41,9 +41,9 @@ class Formatter {
   #offset = 0;
   #argIndex = 0;
   /** Whether an explicit index such as [2] was used. If so, unused arguments are not an error. */
-  #reordered = false;
-  #indexOk = true;
-  #afterIndex = false;
+  #hasExplicitIndex = false;
+  #isIndexValid = true;
+  #isAfterIndex = false;
 
   constructor(format: ByteString, values: readonly GoValue[], budget: Budget) {
     this.#format = format;
@@ -61,15 +61,15 @@ class Formatter {
       this.#processDirective();
     }
     this.#printer.flags = createDefaultFlags();
-    if (!this.#reordered && this.#argIndex < this.#values.length) this.#printExtraArgs();
+    if (!this.#hasExplicitIndex && this.#argIndex < this.#values.length) this.#printExtraArgs();
     return this.#printer.text;
   }
 
   #processDirective(): void {
     const flags = createDefaultFlags();
     this.#printer.flags = flags;
-    this.#indexOk = true;
-    this.#afterIndex = false;
+    this.#isIndexValid = true;
+    this.#isAfterIndex = false;
     for (let flag = this.#readFlag(); flag !== undefined; flag = this.#readFlag()) flags[flag] = true;
     this.#readArgIndex();
     if (this.#format[this.#offset] === '*') {
@@ -81,18 +81,18 @@ class Formatter {
       }
     } else {
       flags.width = this.#readSize();
-      if (this.#afterIndex && flags.width !== undefined) this.#indexOk = false;
+      if (this.#isAfterIndex && flags.width !== undefined) this.#isIndexValid = false;
     }
     if (this.#format[this.#offset] === '.' && this.#offset + 1 < this.#format.length) {
       this.#offset++;
-      if (this.#afterIndex) this.#indexOk = false;
+      if (this.#isAfterIndex) this.#isIndexValid = false;
       this.#readArgIndex();
       if (this.#format[this.#offset] === '*') {
         const precision = this.#readSizeArgument('%!(BADPREC)', 0);
         flags.precision = precision;
       } else flags.precision = this.#readSize() ?? 0;
     }
-    if (!this.#afterIndex) this.#readArgIndex();
+    if (!this.#isAfterIndex) this.#readArgIndex();
     this.#processVerb();
   }
 
@@ -112,7 +112,7 @@ class Formatter {
     this.#offset += width;
     const verb = encodeRune(code);
     if (verb === '%') printer.write('%');
-    else if (!this.#indexOk) printer.write(`%!${verb}(BADINDEX)`);
+    else if (!this.#isIndexValid) printer.write(`%!${verb}(BADINDEX)`);
     else if (this.#argIndex >= this.#values.length) printer.write(`%!${verb}(MISSING)`);
     else {
       if (verb === 'v') {
@@ -138,7 +138,7 @@ class Formatter {
   /** Reads the width or precision argument that `*` refers to. */
   #readSizeArgument(errorMarker: string, min = Number.NEGATIVE_INFINITY): number | undefined {
     this.#offset++;
-    this.#afterIndex = false;
+    this.#isAfterIndex = false;
     const value = this.#values[this.#argIndex];
     if (this.#argIndex < this.#values.length) this.#argIndex++;
     const integer = value instanceof GoInteger ? value.value : value;
@@ -150,21 +150,21 @@ class Formatter {
 
   /** Reads an explicit `[n]` argument index. */
   #readArgIndex(): void {
-    this.#afterIndex = false;
+    this.#isAfterIndex = false;
     if (this.#format[this.#offset] !== '[') return;
-    this.#reordered = true;
+    this.#hasExplicitIndex = true;
     const end = this.#format.indexOf(']', this.#offset);
     if (end < 0) {
-      this.#indexOk = false;
+      this.#isIndexValid = false;
       this.#offset++;
       return;
     }
     const inside = this.#format.slice(this.#offset + 1, end);
     this.#offset = end + 1;
     const index = /^[0-9]{1,7}$/.test(inside) ? Number(inside) - 1 : -1;
-    this.#afterIndex = /^[0-9]{1,7}$/.test(inside);
+    this.#isAfterIndex = /^[0-9]{1,7}$/.test(inside);
     if (index >= 0 && index < this.#values.length) this.#argIndex = index;
-    else this.#indexOk = false;
+    else this.#isIndexValid = false;
   }
 
   #printExtraArgs(): void {

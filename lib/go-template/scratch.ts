@@ -5,23 +5,23 @@ import { GoCallError } from './errors.ts';
 import type { GoFunction, Parameter } from './function.ts';
 import { GoList, GoMap, GoStruct, type GoValue } from './values.ts';
 
-type Values = Map<ByteString, GoValue>;
+type ScratchValues = Map<ByteString, GoValue>;
 
-function getMapEntries(values: Values, key: GoValue): Values {
+function getMapEntries(values: ScratchValues, key: GoValue): ScratchValues {
   const found = values.get(key as ByteString) ?? new GoMap(new Map());
   if (!(found instanceof GoMap)) throw new GoCallError('the scratch value is not a map');
-  return found.entries as Values;
+  return found.entries as ScratchValues;
 }
 
 /** With `keepExisting`, does not overwrite an existing value. */
-function set(values: Values, key: GoValue, value: GoValue, keepExisting = false): string {
+function set(values: ScratchValues, key: GoValue, value: GoValue, keepExisting = false): string {
   if (!keepExisting || !values.has(key as ByteString)) values.set(key as ByteString, value);
   return '';
 }
 
 /** Copies the map before adding a list or map, so that it can never contain itself. */
 function setInMap(
-  values: Values,
+  values: ScratchValues,
   [key, name, value]: readonly GoValue[],
   budget: Budget,
   keepExisting = false,
@@ -34,7 +34,7 @@ function setInMap(
   return set(values, key, new GoMap(target));
 }
 
-type Method = readonly [Parameter[], (values: Values, args: readonly GoValue[], budget: Budget) => GoValue];
+type Method = readonly [Parameter[], (values: ScratchValues, args: readonly GoValue[], budget: Budget) => GoValue];
 
 export const METHODS: Readonly<Record<string, Method>> = {
   Key: [['string'], (values, [key]) => values.has(key as ByteString)],
@@ -57,7 +57,7 @@ export const METHODS: Readonly<Record<string, Method>> = {
 };
 
 export class Scratch extends GoStruct {
-  readonly #values: Values = new Map();
+  readonly #values: ScratchValues = new Map();
 
   constructor() {
     super('*template.Scratch', new Map());

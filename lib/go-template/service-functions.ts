@@ -22,7 +22,7 @@ import { GoList, GoMap, GoStruct, type GoValue, getTypeName } from './values.ts'
 /** The only datacenter in Roster's Consul API. */
 const DATACENTER = 'dc1';
 /** Steps charged for converting one instance. */
-const INSTANCE_STEPS = 8;
+const STEPS_PER_INSTANCE = 8;
 
 function requireServiceSource({ services }: RenderContext): ServiceSource {
   if (services === undefined) throw new GoCallError('services are not available here');
@@ -132,7 +132,7 @@ function defineService(
     run: (args, context) => {
       const source = requireServiceSource(context);
       const instances = arrange(source.instances(parseQuery(source, args, defaultState)));
-      context.budget.spend(instances.length * INSTANCE_STEPS);
+      context.budget.spend(instances.length * STEPS_PER_INSTANCE);
       return new GoList('[]interface {}', instances.map(toStruct));
     },
   };

@@ -36,7 +36,7 @@ function toNameList(list: readonly string[], { budget }: RenderContext): GoList 
   return new GoList('[]string', list.map(textToByteString));
 }
 
-function list(path: ByteString, context: RenderContext): GoList {
+function listChildren(path: ByteString, context: RenderContext): GoList {
   if (!path.startsWith('/')) return toNameList([], context);
   const clean = cleanPath(path);
   // At the root, confd lists keys but not directories.
@@ -94,6 +94,6 @@ export const storeFunctions: Readonly<Record<string, GoFunction>> = {
           .sort(),
       ),
   },
-  ls: { parameters: ['string'], run: ([path], context) => list(path as ByteString, context) },
+  ls: { parameters: ['string'], run: ([path], context) => listChildren(path as ByteString, context) },
   lsdir: { parameters: ['string'], run: ([path], context) => listDirectories(path as ByteString, context) },
 };

@@ -84,7 +84,7 @@ function hashToIpv4(text: ByteString): ByteString {
 }
 
 /** Reorders the list in place, as confd does, so other variables that refer to it also change. */
-function rearrange(list: GoList, order: (items: GoValue[]) => GoValue[]): void {
+function reorderInPlace(list: GoList, order: (items: GoValue[]) => GoValue[]): void {
   for (const [index, item] of order(list.toArray()).entries()) list.set(index, item);
 }
 
@@ -92,12 +92,12 @@ function reverse(value: GoValue, budget: Budget): GoValue {
   // confd reverses only these two types. `gets` returns a different type.
   if (!(value instanceof GoList) || !['[]string', '[]memkv.KVPair'].includes(value.type)) return value;
   budget.spend(value.length);
-  rearrange(value, (items) => items.reverse());
+  reorderInPlace(value, (items) => items.reverse());
   return value;
 }
 
 /** Steps charged per item for sorting. */
-const SORT_STEPS = 4;
+const SORT_STEPS_PER_ITEM = 4;
 
 function defineSorter(
   type: Parameter & ('[]string' | '[]memkv.KVPair'),
@@ -107,8 +107,8 @@ function defineSorter(
     parameters: [type],
     run: ([value], { budget }) => {
       const list = value as GoList;
-      budget.spend(list.length * SORT_STEPS);
-      rearrange(list, (items) => items.sort((a, b) => length(a) - length(b)));
+      budget.spend(list.length * SORT_STEPS_PER_ITEM);
+      reorderInPlace(list, (items) => items.sort((a, b) => length(a) - length(b)));
       return list.withType(type);
     },
   };

@@ -45,13 +45,13 @@ export class GoTime {
   }
 
   /** Offset in minutes east of UTC. */
-  get #offset(): number {
+  get #utcOffsetMinutes(): number {
     return this.utc ? 0 : -this.date.getTimezoneOffset();
   }
 
   /** The wall-clock time, stored in a Date's UTC fields. */
   get #wallClock(): Date {
-    return new Date(this.date.getTime() + this.#offset * 60_000);
+    return new Date(this.date.getTime() + this.#utcOffsetMinutes * 60_000);
   }
 
   toText(): ByteString {
@@ -88,11 +88,11 @@ export class GoTime {
       '06': () => padTwoDigits(wall.getUTCFullYear() % 100),
       PM: () => (hour < 12 ? 'AM' : 'PM'),
       pm: () => (hour < 12 ? 'am' : 'pm'),
-      MST: () => (this.utc ? 'UTC' : getZoneAbbreviation(this.date) || formatUtcOffset(this.#offset, '-07')),
+      MST: () => (this.utc ? 'UTC' : getZoneAbbreviation(this.date) || formatUtcOffset(this.#utcOffsetMinutes, '-07')),
     };
     const found = formatters[element];
     if (found !== undefined) return found();
-    if (/^[-Z]/.test(element)) return formatUtcOffset(this.#offset, element);
+    if (/^[-Z]/.test(element)) return formatUtcOffset(this.#utcOffsetMinutes, element);
     // Fractional seconds: `0` keeps trailing zeros and `9` drops them.
     const digits = `${String(wall.getUTCMilliseconds()).padStart(3, '0')}000000`.slice(0, element.length - 1);
     const fraction = element[1] === '9' ? digits.replace(/0+$/, '') : digits;
@@ -112,6 +112,6 @@ export class GoTime {
   addDate(years: number, months: number, days: number): GoTime {
     const later = new Date(this.#wallClock);
     later.setUTCFullYear(later.getUTCFullYear() + years, later.getUTCMonth() + months, later.getUTCDate() + days);
-    return new GoTime(new Date(later.getTime() - this.#offset * 60_000), this.utc);
+    return new GoTime(new Date(later.getTime() - this.#utcOffsetMinutes * 60_000), this.utc);
   }
 }

@@ -13,7 +13,7 @@ import { GoCallError } from './errors.ts';
 import { defineStringFunction, type GoFunction } from './function.ts';
 import { findInterfaceAddress } from './interface-address.ts';
 import { parseAnyJson, writeJson } from './json.ts';
-import { findPattern, PatternError, replacePattern } from './pattern.ts';
+import { findFirstMatch, PatternError, replacePattern } from './pattern.ts';
 import { print } from './printf.ts';
 import { quoteString } from './quote.ts';
 import { GoList, GoMap, GoStruct, type GoValue, getTypeName, isTrue } from './values.ts';
@@ -44,7 +44,7 @@ function createList(items: GoValue[], budget: Budget): GoList {
   return new GoList('[]interface {}', items);
 }
 
-function choose(yes: GoValue, no: GoValue, condition: GoValue): GoValue {
+function ternary(yes: GoValue, no: GoValue, condition: GoValue): GoValue {
   if (typeof condition !== 'boolean') throw new GoCallError('the condition must be a boolean');
   return condition ? yes : no;
 }
@@ -129,7 +129,7 @@ export const utilityFunctions: Readonly<Record<string, GoFunction>> = {
   ...Object.fromEntries(Object.entries(quotingFunctions).map(([name, run]) => [name, defineQuotingFunction(run)])),
 
   default: { parameters: ['any', 'any'], run: ([fallback, value]) => (isEmpty(value) ? fallback : value) },
-  ternary: { parameters: ['any', 'any', 'any'], run: ([yes, no, condition]) => choose(yes, no, condition) },
+  ternary: { parameters: ['any', 'any', 'any'], run: ([yes, no, condition]) => ternary(yes, no, condition) },
   coalesce: { parameters: [], variadic: 'any', run: (values) => values.find((value) => !isEmpty(value)) ?? null },
   empty: { parameters: ['any'], run: ([value]) => isEmpty(value) },
 
@@ -148,8 +148,8 @@ export const utilityFunctions: Readonly<Record<string, GoFunction>> = {
   quote: definePerByteFunction(quoteString),
   squote: defineStringFunction(1, (text) => `'${text.replaceAll("'", "''")}'`),
 
-  regexMatch: defineRegexFunction(2, (pattern, text) => findPattern(pattern!, text!) !== undefined),
-  regexFind: defineRegexFunction(2, (pattern, text) => findPattern(pattern!, text!) ?? ''),
+  regexMatch: defineRegexFunction(2, (pattern, text) => findFirstMatch(pattern!, text!) !== undefined),
+  regexFind: defineRegexFunction(2, (pattern, text) => findFirstMatch(pattern!, text!) ?? ''),
   regexReplaceAll: defineRegexFunction(3, (pattern, text, replacement) =>
     replacePattern(pattern!, text!, replacement!),
   ),

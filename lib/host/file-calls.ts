@@ -7,7 +7,7 @@ import { dirname } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 
-export interface FileCalls {
+export interface FileOperations {
   /** Resolves with undefined if there is no such file. */
   lstat(path: string): Promise<Stats | undefined>;
   open(path: string, flags: number, mode?: number): Promise<number>;
@@ -22,10 +22,10 @@ export interface FileCalls {
 }
 
 /** From statfs(2): ext4, XFS, Btrfs, ZFS, tmpfs and overlayfs. */
-const LOCAL_TYPES = new Set([0xef53, 0x58465342, 0x9123683e, 0x2fc12fc1, 0x01021994, 0x794c7630]);
+const LOCAL_FILESYSTEM_TYPES = new Set([0xef53, 0x58465342, 0x9123683e, 0x2fc12fc1, 0x01021994, 0x794c7630]);
 export const INLINE_BYTES_MAX = 256 * 1024;
 /** Limits for the directory cache. It expires because mounts can change. */
-const DIRECTORIES_MAX = 1_000;
+const CACHED_DIRECTORIES_MAX = 1_000;
 const CACHE_MS = 1_000;
 
 /** Always uses the thread pool, because it waits for the disk. */
@@ -41,7 +41,7 @@ export function ignoreMissing(error: unknown): undefined {
   if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
 }
 
-export const POOLED: FileCalls = {
+export const POOLED_OPERATIONS: FileOperations = {
   lstat: (path) => fs.promises.lstat(path).catch(ignoreMissing),
   open: promisify(fs.open),
   fstat: promisify(fs.fstat),
@@ -53,48 +53,48 @@ export const POOLED: FileCalls = {
   rename: fs.promises.rename,
 };
 
-export const INLINE: FileCalls = {
+export const INLINE_OPERATIONS: FileOperations = {
   lstat: async (path) => fs.lstatSync(path, { throwIfNoEntry: false }),
   open: async (path, flags, mode) => fs.openSync(path, flags, mode),
   fstat: async (fd) => fs.fstatSync(fd),
   read: async (file, stats) =>
     stats?.isFile() && stats.size <= INLINE_BYTES_MAX ? fs.readFileSync(file) : readFile(file),
   write: async (fd, content) =>
-    content.length <= INLINE_BYTES_MAX ? fs.writeFileSync(fd, content) : POOLED.write(fd, content),
+    content.length <= INLINE_BYTES_MAX ? fs.writeFileSync(fd, content) : POOLED_OPERATIONS.write(fd, content),
   fchown: async (fd, uid, gid) => fs.fchownSync(fd, uid, gid),
   fchmod: async (fd, mode) => fs.fchmodSync(fd, mode),
   close: async (fd) => fs.closeSync(fd),
   rename: async (from, to) => fs.renameSync(from, to),
 };
 
-const byDirectory = new Map<string, Promise<FileCalls>>();
-let clearedMs = 0;
+const operationsByDirectory = new Map<string, Promise<FileOperations>>();
+let cacheClearedMs = 0;
 
 /** Selects inline or pooled calls for a file, based on its directory's file system. Never rejects. */
-export function selectFileCalls(path: string): Promise<FileCalls> {
-  if (byDirectory.size >= DIRECTORIES_MAX || performance.now() - clearedMs > CACHE_MS) {
-    byDirectory.clear();
-    clearedMs = performance.now();
+export function selectFileOperations(path: string): Promise<FileOperations> {
+  if (operationsByDirectory.size >= CACHED_DIRECTORIES_MAX || performance.now() - cacheClearedMs > CACHE_MS) {
+    operationsByDirectory.clear();
+    cacheClearedMs = performance.now();
   }
   const directory = dirname(path);
   const calls =
-    byDirectory.get(directory) ??
+    operationsByDirectory.get(directory) ??
     fs.promises.statfs(directory).then(
-      ({ type }) => (LOCAL_TYPES.has(type) ? INLINE : POOLED),
-      () => POOLED,
+      ({ type }) => (LOCAL_FILESYSTEM_TYPES.has(type) ? INLINE_OPERATIONS : POOLED_OPERATIONS),
+      () => POOLED_OPERATIONS,
     );
-  byDirectory.set(directory, calls);
+  operationsByDirectory.set(directory, calls);
   return calls;
 }
 
 export async function readWholeFile(path: string): Promise<Buffer> {
-  const calls = await selectFileCalls(path);
+  const calls = await selectFileOperations(path);
   return calls.read(path, await calls.lstat(path));
 }
 
 /** Resolves with undefined if there is no such file. */
 export async function statFile(path: string): Promise<Stats | undefined> {
-  const stats = await (await selectFileCalls(path)).lstat(path);
+  const stats = await (await selectFileOperations(path)).lstat(path);
   // A symlink can point to another file system.
   return stats?.isSymbolicLink() ? fs.promises.stat(path).catch(ignoreMissing) : stats;
 }

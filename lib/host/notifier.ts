@@ -20,7 +20,7 @@ export class Notifier {
   }
 
   /** Resolves as soon as `isDone` returns true, now or at a notification. */
-  until(isDone: () => boolean, limits: WaitLimits = {}): Promise<void> {
+  waitUntil(isDone: () => boolean, limits: WaitLimits = {}): Promise<void> {
     return isDone() ? Promise.resolve() : this.#wait(isDone, limits);
   }
 

@@ -6,7 +6,7 @@ export interface RetryOptions {
   /** Called before each delay. `failures` counts from 1. */
   onRetry?(error: unknown, failures: number): void;
   /** The last attempt starts at most this long after the first. */
-  readonly limitMs?: number;
+  readonly maxElapsedMs?: number;
 }
 
 /**
@@ -14,7 +14,7 @@ export interface RetryOptions {
  * retryable, after `limitMs`, or when `signal` fires.
  */
 export async function retry<T>(attempt: () => Promise<T>, options: RetryOptions): Promise<T> {
-  const { signal, limitMs = Number.POSITIVE_INFINITY } = options;
+  const { signal, maxElapsedMs: limitMs = Number.POSITIVE_INFINITY } = options;
   const deadlineMs = performance.now() + limitMs;
   const backoff = new Backoff();
   for (let failures = 1; ; failures++) {

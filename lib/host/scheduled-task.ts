@@ -4,7 +4,7 @@ export class ScheduledTask {
   readonly #unref: boolean;
   #timer: NodeJS.Timeout | undefined;
   #dueMs = Number.POSITIVE_INFINITY;
-  #running: Promise<void> | undefined;
+  #currentRun: Promise<void> | undefined;
   /** The next run is due and is waiting for the current run to finish. */
   #isQueued = false;
   #isClosed = false;
@@ -34,12 +34,12 @@ export class ScheduledTask {
 
   runNow(): void {
     if (this.#isClosed) return;
-    this.#isQueued = this.#running !== undefined;
+    this.#isQueued = this.#currentRun !== undefined;
     if (this.#isQueued) return;
     const result = this.#run();
     if (!(result instanceof Promise)) return;
-    this.#running = result.finally(() => {
-      this.#running = undefined;
+    this.#currentRun = result.finally(() => {
+      this.#currentRun = undefined;
       if (this.#isQueued) this.runNow();
     });
   }
@@ -48,6 +48,6 @@ export class ScheduledTask {
   async close(): Promise<void> {
     this.#isClosed = true;
     clearTimeout(this.#timer);
-    await this.#running;
+    await this.#currentRun;
   }
 }

@@ -16,33 +16,33 @@ export interface TimeSources {
   awake(): number;
   wall(): number;
   /** Time since the machine started, including sleep. */
-  sinceBoot(): number;
+  sinceBootMs(): number;
 }
 
 const systemTimeSources: TimeSources = {
   awake: () => performance.now(),
   wall: () => Date.now(),
-  sinceBoot: () => uptime() * 1_000,
+  sinceBootMs: () => uptime() * 1_000,
 };
 
 export class SleepAwareClock {
   readonly #sources: TimeSources;
-  readonly #bootAheadMs: number;
-  #wallAheadMs: number;
+  readonly #bootOffsetMs: number;
+  #wallOffsetMs: number;
   #sleptMs = 0;
 
   constructor(sources: TimeSources = systemTimeSources) {
     this.#sources = sources;
-    this.#bootAheadMs = sources.sinceBoot() - sources.awake();
-    this.#wallAheadMs = sources.wall() - sources.awake();
+    this.#bootOffsetMs = sources.sinceBootMs() - sources.awake();
+    this.#wallOffsetMs = sources.wall() - sources.awake();
   }
 
   nowMs(): number {
-    const { awake, wall, sinceBoot } = this.#sources;
+    const { awake, wall, sinceBootMs: sinceBoot } = this.#sources;
     const wallAheadMs = wall() - awake();
-    if (Math.abs(wallAheadMs - this.#wallAheadMs) > CLOCK_JUMP_THRESHOLD_MS) {
-      this.#wallAheadMs = wallAheadMs;
-      this.#sleptMs = Math.max(this.#sleptMs, sinceBoot() - awake() - this.#bootAheadMs);
+    if (Math.abs(wallAheadMs - this.#wallOffsetMs) > CLOCK_JUMP_THRESHOLD_MS) {
+      this.#wallOffsetMs = wallAheadMs;
+      this.#sleptMs = Math.max(this.#sleptMs, sinceBoot() - awake() - this.#bootOffsetMs);
     }
     return awake() + this.#sleptMs;
   }

@@ -10,13 +10,13 @@ export const SIGNAL_DEBOUNCE_MS = 1_000;
 export type Signals = Pick<NodeJS.EventEmitter, 'on' | 'off'>;
 
 /** Distinguishes new stop requests from repeated signals. */
-export class StopRequests {
-  #last: { readonly name: NodeJS.Signals; readonly atMs: number } | undefined;
+export class StopSignalDebouncer {
+  #lastSignal: { readonly name: NodeJS.Signals; readonly atMs: number } | undefined;
 
   /** Whether a signal that arrived at `atMs` is a new request. */
   isNew(name: NodeJS.Signals, atMs = performance.now()): boolean {
-    const isRepeated = this.#last?.name === name && atMs - this.#last.atMs < SIGNAL_DEBOUNCE_MS;
-    if (!isRepeated) this.#last = { name, atMs };
+    const isRepeated = this.#lastSignal?.name === name && atMs - this.#lastSignal.atMs < SIGNAL_DEBOUNCE_MS;
+    if (!isRepeated) this.#lastSignal = { name, atMs };
     return !isRepeated;
   }
 }
@@ -39,7 +39,7 @@ export function onStopRequest(
   listener: (count: number, name: NodeJS.Signals) => void,
   { signals = process, names = listStopSignals() }: { signals?: Signals; names?: readonly NodeJS.Signals[] } = {},
 ): () => void {
-  const requests = new StopRequests();
+  const requests = new StopSignalDebouncer();
   let count = 0;
   const removers = names.map((name) => {
     const handler = (): void => {

@@ -4,7 +4,7 @@
  */
 import { X509Certificate } from 'node:crypto';
 
-const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
+const CERTIFICATE_PATTERN = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
 const ANY_PURPOSE = '2.5.29.37.0';
 /** The extended key usages of TLS, with their DER encodings. */
 const PURPOSES = {
@@ -28,7 +28,7 @@ export function buildTrustOptions(pem: string): TrustOptions {
   const cached = cache.get(pem);
   if (cached !== undefined) return cached;
   if (cache.size === CACHED_BUNDLES_MAX) cache.clear();
-  const options = { ca: pem.replace(CERTIFICATE, markTrusted), allowPartialTrustChain: true } as const;
+  const options = { ca: pem.replace(CERTIFICATE_PATTERN, markTrusted), allowPartialTrustChain: true } as const;
   cache.set(pem, options);
   return options;
 }

@@ -5,7 +5,7 @@ import { type Logger, toErrorMessage } from '../host/log.ts';
 import { buildTrustOptions } from '../host/trust-anchors.ts';
 
 /** How often the files are reread, in milliseconds. */
-const REREAD_MS = 10_000;
+const RELOAD_INTERVAL_MS = 10_000;
 
 /** Paths of PEM files. */
 export interface TlsFiles {
@@ -52,7 +52,7 @@ export function watchTlsFiles(server: Server, files: TlsFiles, log: Logger): voi
       if (reason !== lastError) log.warn({ reason }, 'cannot load the new certificate; still using the previous one');
       lastError = reason;
     }
-  }, REREAD_MS);
+  }, RELOAD_INTERVAL_MS);
   timer.unref();
   server.once('close', () => clearInterval(timer));
 }

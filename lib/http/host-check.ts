@@ -15,7 +15,7 @@ const PRIVATE_DOMAINS = /\.(?:localhost|local|internal|home\.arpa)$/;
  * subdomains.
  */
 export function withHostCheck(handler: RequestListener, allowed: readonly string[] = []): RequestListener {
-  const names = [...listOwnNames(), ...allowed.map(normalizeName)];
+  const names = [...listLocalHostnames(), ...allowed.map(normalizeName)];
   return (request, response) => {
     const reason = findRejection(request.headers.host ?? 'localhost', request.headers.origin, names);
     if (reason === undefined) return handler(request, response);
@@ -40,7 +40,7 @@ function isPrivateName(name: string): boolean {
 }
 
 /** Returns the hostname, alone and qualified with each of the host's DNS search domains. */
-function listOwnNames(): string[] {
+function listLocalHostnames(): string[] {
   const own = normalizeName(hostname());
   return [own, ...readSearchDomains().map((domain) => `${own.split('.')[0]}.${normalizeName(domain)}`)];
 }

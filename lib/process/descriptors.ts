@@ -7,7 +7,7 @@ import { readProcFile } from './process-table.ts';
 /** The first descriptor of socket activation; see sd_listen_fds(3). */
 const FIRST_DESCRIPTOR = 3;
 
-function readTargets(): Map<number, string> {
+function readDescriptorTargets(): Map<number, string> {
   const targets = new Map<number, string>();
   for (const name of existsSync('/proc/self/fd') ? readdirSync('/proc/self/fd') : []) {
     try {
@@ -24,7 +24,7 @@ function readTargets(): Map<number, string> {
  * The runtime's own descriptors are event sources, /dev/null, and pipes of which it holds both ends.
  */
 export function listInheritedDescriptors(): number[] {
-  const targets = readTargets();
+  const targets = readDescriptorTargets();
   const isRuntimePipe = (target: string): boolean => {
     const ends = [...targets].filter(([, other]) => other === target).map(([descriptor]) => readAccessMode(descriptor));
     return target.startsWith('pipe:') && new Set(ends).size > 1;

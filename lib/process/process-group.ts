@@ -57,7 +57,7 @@ export function isStillMember(member: ProcessInfo): boolean {
 }
 
 export class ProcessGroup {
-  static readonly #tracked = new Set<ProcessGroup>();
+  static readonly #trackedGroups = new Set<ProcessGroup>();
 
   /** The command's PID. Undefined if it could not be started. */
   readonly pid: number | undefined;
@@ -67,7 +67,7 @@ export class ProcessGroup {
   readonly exited: Promise<Exit>;
   readonly #findMembers: GroupOptions['findMembers'];
   /** Members that were running at the last scan of the process table. */
-  #lastSeen: readonly ProcessInfo[] = [];
+  #lastSeenMembers: readonly ProcessInfo[] = [];
 
   constructor(command: Command, { stdio, env, findMembers }: GroupOptions) {
     const [file = '', ...args] = typeof command === 'string' ? ['/bin/sh', '-c', command] : command;
@@ -83,8 +83,8 @@ export class ProcessGroup {
     this.output = [child?.stdout, child?.stderr].flatMap((stream) => stream ?? []);
     this.#findMembers = findMembers;
     if (this.pid === undefined) return;
-    if (ProcessGroup.#tracked.size === 0) process.on('exit', ProcessGroup.#stopAll);
-    ProcessGroup.#tracked.add(this);
+    if (ProcessGroup.#trackedGroups.size === 0) process.on('exit', ProcessGroup.#stopAll);
+    ProcessGroup.#trackedGroups.add(this);
   }
 
   /** The running members. Empty on systems without a process table. */
@@ -118,19 +118,19 @@ export class ProcessGroup {
     // Even SIGKILL takes time, and a process holds its ports and locks until it has exited.
     do {
       this.signalAll('SIGKILL');
-      while (this.#lastSeen.some(isStillMember)) await sleep(POLL_MS);
-    } while (this.#isAlive() && this.#lastSeen.length > 0);
+      while (this.#lastSeenMembers.some(isStillMember)) await sleep(POLL_MS);
+    } while (this.#isAlive() && this.#lastSeenMembers.length > 0);
     this.release();
   }
 
   /** Stops tracking the group. Its members keep running and receive no more signals. */
   release(): void {
-    const tracked = ProcessGroup.#tracked;
+    const tracked = ProcessGroup.#trackedGroups;
     if (tracked.delete(this) && tracked.size === 0) process.off('exit', ProcessGroup.#stopAll);
   }
 
   get #isTracked(): boolean {
-    return ProcessGroup.#tracked.has(this);
+    return ProcessGroup.#trackedGroups.has(this);
   }
 
   #scan(): ProcessInfo[] {
@@ -140,16 +140,16 @@ export class ProcessGroup {
 
   #isAlive(): boolean {
     if (!this.#isTracked) return false;
-    if (this.#lastSeen.some(isStillMember)) return true;
+    if (this.#lastSeenMembers.some(isStillMember)) return true;
     const found = this.#scan();
-    this.#lastSeen = found.filter(({ isZombie }) => !isZombie);
+    this.#lastSeenMembers = found.filter(({ isZombie }) => !isZombie);
     // Signal 0 also counts zombies, which linger forever in a container without an init process.
-    return found.length > 0 ? this.#lastSeen.length > 0 : sendSignal(-this.pid!, 0);
+    return found.length > 0 ? this.#lastSeenMembers.length > 0 : sendSignal(-this.pid!, 0);
   }
 
   /** Runs when this process exits without an orderly shutdown, so it has to block. */
   static #stopAll(this: void): void {
-    const groups = [...ProcessGroup.#tracked];
+    const groups = [...ProcessGroup.#trackedGroups];
     const deadline = performance.now() + EXIT_GRACE_MS;
     const blocker = new Int32Array(new SharedArrayBuffer(4));
     for (const group of groups) group.signalAll('SIGTERM');

@@ -16,7 +16,7 @@ import {
   sendSignal,
 } from './process-group.ts';
 import { listProcesses, type ProcessInfo } from './process-table.ts';
-import { type Routing, routeSignal, type SignalScope } from './signal-routing.ts';
+import { type RoutingOptions, routeSignal, type SignalScope } from './signal-routing.ts';
 
 /** Graceful shutdown timeout when no service manager enforces one. */
 export const STOP_TIMEOUT_MS = 30_000;
@@ -24,7 +24,7 @@ export const STOP_TIMEOUT_MS = 30_000;
 const LEFTOVER_GRACE_MS = 5_000;
 const POLL_MS = 20;
 
-export interface ProgramOptions extends GroupOptions, Routing {
+export interface ProgramOptions extends GroupOptions, RoutingOptions {
   readonly log: Logger;
   /** The scope of signals on systems without a process table. */
   readonly fallbackScope: Exclude<SignalScope, 'program'>;
@@ -39,7 +39,7 @@ export class Program {
   readonly #options: ProgramOptions;
   readonly #group: ProcessGroup;
   /** Members that received a stop signal and have a handler for it. */
-  readonly #stopping: ProcessInfo[] = [];
+  readonly #stoppingMembers: ProcessInfo[] = [];
   #isStopRequested = false;
   #hasExited = false;
   #hasEnded = false;
@@ -76,7 +76,7 @@ export class Program {
   stop(name: NodeJS.Signals, killAfterMs: number | undefined): void {
     if (this.#hasEnded) return;
     this.#isStopRequested = true;
-    this.#trackStopping(
+    this.#trackStoppingMembers(
       this.#group.members().filter((member) => !this.#group.isNested(member)),
       name,
     );
@@ -93,8 +93,8 @@ export class Program {
     this.#group.signalAll('SIGKILL');
   }
 
-  #trackStopping(members: readonly ProcessInfo[], name: NodeJS.Signals): void {
-    this.#stopping.push(...members.filter(({ pid }) => readDisposition(pid, name) === 'handled'));
+  #trackStoppingMembers(members: readonly ProcessInfo[], name: NodeJS.Signals): void {
+    this.#stoppingMembers.push(...members.filter(({ pid }) => readDisposition(pid, name) === 'handled'));
   }
 
   /** A shell or npm exits immediately on a stop signal, while the server behind it is still finishing its requests. */
@@ -104,12 +104,12 @@ export class Program {
     const deadline = performance.now() + STOP_TIMEOUT_MS;
     const hasTime = (): boolean => this.#killTimer !== undefined || performance.now() < deadline;
     const waitForHandlers = async (): Promise<void> => {
-      while (this.#stopping.some(isStillMember) && hasTime()) await sleep(POLL_MS);
+      while (this.#stoppingMembers.some(isStillMember) && hasTime()) await sleep(POLL_MS);
     };
     await waitForHandlers();
     // No process is left to forward the signal to nested groups, which also need time to shut down.
     const nested = this.#isStopRequested ? this.#group.members().filter((member) => this.#group.isNested(member)) : [];
-    this.#trackStopping(nested, 'SIGTERM');
+    this.#trackStoppingMembers(nested, 'SIGTERM');
     for (const { pid } of nested) sendSignal(pid, 'SIGTERM');
     await waitForHandlers();
     this.#hasEnded = true;

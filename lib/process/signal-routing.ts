@@ -6,9 +6,9 @@
  * 2. Programs that handle it and shells that trap it receive it. Others, such as `tee` in a pipeline, are skipped.
  * 3. If nothing handles it, all of them get its default action, so the whole command exits.
  *
- * {@link Routing.traps} refines this for shells that trap the signal.
+ * {@link RoutingOptions.traps} refines this for shells that trap the signal.
  */
-import { type Disposition, type Role, readDisposition, readRole } from './disposition.ts';
+import { type Disposition, type ProcessRole, readDisposition, readRole } from './disposition.ts';
 import type { ProcessInfo } from './process-table.ts';
 import { managesSignal, readScript } from './traps.ts';
 
@@ -16,7 +16,7 @@ import { managesSignal, readScript } from './traps.ts';
 export const SIGNAL_SCOPES = ['program', 'process', 'group'] as const;
 export type SignalScope = (typeof SIGNAL_SCOPES)[number];
 
-export interface Routing {
+export interface RoutingOptions {
   /**
    * Trap semantics. They differ because `roster exec` used to signal the group, while `exec_cmd` signaled the command.
    *
@@ -35,7 +35,7 @@ export interface Route {
 
 interface Candidate {
   readonly pid: number;
-  readonly role: Role;
+  readonly role: ProcessRole;
   readonly disposition: Disposition;
 }
 
@@ -43,7 +43,7 @@ export function routeSignal(
   command: number,
   table: readonly ProcessInfo[],
   name: NodeJS.Signals,
-  { traps }: Routing,
+  { traps }: RoutingOptions,
 ): Route {
   const ownGroup = table.find(({ pid }) => pid === command)?.group;
   /** Lists parents before their children, so that a trap is pending by the time the foreground command exits. */

@@ -41,7 +41,7 @@ export class SharedTerminal {
    */
   #sentinel: ChildProcess | undefined;
   #lastGroupSignal: { readonly name: NodeJS.Signals; readonly atMs: number } | undefined;
-  #known: readonly ProcessInfo[] = [];
+  #knownMembers: readonly ProcessInfo[] = [];
 
   constructor() {
     this.#startSentinel();
@@ -58,10 +58,10 @@ export class SharedTerminal {
     const ownSession = readProcess(process.pid)?.session;
     const candidates = table.filter(({ pid, session }) => session === ownSession && pid !== this.#sentinel?.pid);
     const isKnown = ({ pid, startTime }: ProcessInfo): boolean =>
-      this.#known.some((known) => known.pid === pid && known.startTime === startTime);
+      this.#knownMembers.some((known) => known.pid === pid && known.startTime === startTime);
     const members = new Set(candidates.filter((candidate) => candidate.parent === process.pid || isKnown(candidate)));
     for (const { pid } of members) for (const child of candidates) if (child.parent === pid) members.add(child);
-    this.#known = [...members];
+    this.#knownMembers = [...members];
     return [...members];
   }
 

@@ -5,7 +5,7 @@ import { resolve } from 'node:path';
 import { readArguments } from './process-table.ts';
 
 const SCRIPT_BYTES_MAX = 256 * 1024;
-const TRAP = /\btrap\s+(?:--\s+)?('[^']*'|"[^"]*"|[^\s;]+)((?:[ \t]+\w+)+)/g;
+const TRAP_PATTERN = /\btrap\s+(?:--\s+)?('[^']*'|"[^"]*"|[^\s;]+)((?:[ \t]+\w+)+)/g;
 /** An action that does nothing, or only logs. */
 const INERT_ACTION = /^(["']?)(?::|true|(?:echo|printf|logger)\b(?:[^;&|>`(\n]|>&)*);?\1$/;
 /** A loop around `wait` can forward the signal itself, after an inert trap has interrupted the wait. */
@@ -20,7 +20,9 @@ export function readScript(pid: number): string {
 
 /** Accepts the signal's name anywhere, because traps are often set in a loop or a function. */
 export function mayTrap(script: string, name: NodeJS.Signals): boolean {
-  return new RegExp(`\\b(?:SIG|TRAP)?${name.slice(3)}\\b`, 'i').test(script) || listActions(script, name).length > 0;
+  return (
+    new RegExp(`\\b(?:SIG|TRAP)?${name.slice(3)}\\b`, 'i').test(script) || listTrapActions(script, name).length > 0
+  );
 }
 
 /**
@@ -28,17 +30,17 @@ export function mayTrap(script: string, name: NodeJS.Signals): boolean {
  * control it.
  */
 export function managesSignal(script: string, name: NodeJS.Signals): boolean {
-  const actions = listActions(script, name);
+  const actions = listTrapActions(script, name);
   // The trap is set in a form we cannot parse or a file we cannot read.
   if (actions.length === 0) return true;
   const hasEffect =
-    !actions.every((action) => INERT_ACTION.test(action)) || RELOAD_COMMAND.test(script.replace(TRAP, ''));
+    !actions.every((action) => INERT_ACTION.test(action)) || RELOAD_COMMAND.test(script.replace(TRAP_PATTERN, ''));
   return hasEffect && BACKGROUND_JOB.test(script);
 }
 
-function listActions(script: string, name: NodeJS.Signals): string[] {
+function listTrapActions(script: string, name: NodeJS.Signals): string[] {
   const spellings = [name, name.slice(3), String(constants.signals[name])];
-  return [...script.matchAll(TRAP)].flatMap(([, action, signals]) =>
+  return [...script.matchAll(TRAP_PATTERN)].flatMap(([, action, signals]) =>
     signals!.split(/\s+/).some((signal) => spellings.includes(signal.toUpperCase())) ? action! : [],
   );
 }

@@ -35,32 +35,42 @@ export interface Grant {
 export interface Rule {
   readonly prefixes: readonly string[];
   /** The part of the scope that is appended to each prefix. */
-  readonly per?: keyof Scope;
+  readonly scopedBy?: keyof Scope;
   /** These keys may quote values from any prefix, so a team may read them only for the nodes named in its scope. */
   readonly mayContainValues?: true;
   readonly read?: readonly Preset[];
   readonly readwrite?: readonly Preset[];
 }
 
-const SUBSCRIBERS = ['renderer', 'application'] as const;
-const READERS = [...SUBSCRIBERS, 'viewer'] as const;
-const LAYOUTS = Object.values(DEFAULT_PREFIXES).map((prefix) => `${prefix}/`);
+const SUBSCRIBER_PRESETS = ['renderer', 'application'] as const;
+const READER_PRESETS = [...SUBSCRIBER_PRESETS, 'viewer'] as const;
+const LAYOUT_PREFIXES = Object.values(DEFAULT_PREFIXES).map((prefix) => `${prefix}/`);
 
 export const RULES: readonly Rule[] = [
-  { prefixes: [''], per: 'prefix', read: READERS, readwrite: ['agent', 'publisher'] },
-  { prefixes: [CONFIGURATIONS_PREFIX, RELEASES_PREFIX], per: 'prefix', read: READERS, readwrite: ['publisher'] },
-  { prefixes: [SUBSCRIBERS_PREFIX], per: 'prefix', read: ['publisher', 'viewer'], readwrite: SUBSCRIBERS },
-  { prefixes: [SCHEMAS_PREFIX], per: 'prefix', read: ['application', 'viewer'], readwrite: ['publisher'] },
-  { prefixes: [DEFAULT_APPLIED_PREFIX], per: 'prefix', read: ['viewer'], readwrite: ['publisher'] },
-  { prefixes: LAYOUTS, per: 'service', read: [...READERS, 'publisher'], readwrite: ['agent'] },
-  { prefixes: [FAILURES_PREFIX, READS_PREFIX, MARKERS_PREFIX], per: 'service', read: ['viewer'], readwrite: ['agent'] },
+  { prefixes: [''], scopedBy: 'prefix', read: READER_PRESETS, readwrite: ['agent', 'publisher'] },
+  {
+    prefixes: [CONFIGURATIONS_PREFIX, RELEASES_PREFIX],
+    scopedBy: 'prefix',
+    read: READER_PRESETS,
+    readwrite: ['publisher'],
+  },
+  { prefixes: [SUBSCRIBERS_PREFIX], scopedBy: 'prefix', read: ['publisher', 'viewer'], readwrite: SUBSCRIBER_PRESETS },
+  { prefixes: [SCHEMAS_PREFIX], scopedBy: 'prefix', read: ['application', 'viewer'], readwrite: ['publisher'] },
+  { prefixes: [DEFAULT_APPLIED_PREFIX], scopedBy: 'prefix', read: ['viewer'], readwrite: ['publisher'] },
+  { prefixes: LAYOUT_PREFIXES, scopedBy: 'service', read: [...READER_PRESETS, 'publisher'], readwrite: ['agent'] },
+  {
+    prefixes: [FAILURES_PREFIX, READS_PREFIX, MARKERS_PREFIX],
+    scopedBy: 'service',
+    read: ['viewer'],
+    readwrite: ['agent'],
+  },
   { prefixes: [ADDRESSES_PREFIX, WRITERS_PREFIX], readwrite: ['agent'] },
   // Not scoped per service, because a reader of many services watches these prefixes in full.
-  { prefixes: [HOLDS_PREFIX, OVERRIDES_PREFIX], read: ['agent', ...READERS] },
+  { prefixes: [HOLDS_PREFIX, OVERRIDES_PREFIX], read: ['agent', ...READER_PRESETS] },
   // Lets an agent lift the node drain from an instance that has moved.
-  { prefixes: [OVERRIDES_PREFIX, DRAINS_PREFIX], per: 'service', readwrite: ['agent'] },
-  { prefixes: [NODES_PREFIX], per: 'node', readwrite: ['agent', 'renderer'] },
-  { prefixes: [PUBLISHED_PREFIX], per: 'node', mayContainValues: true, read: ['viewer'], readwrite: ['renderer'] },
+  { prefixes: [OVERRIDES_PREFIX, DRAINS_PREFIX], scopedBy: 'service', readwrite: ['agent'] },
+  { prefixes: [NODES_PREFIX], scopedBy: 'node', readwrite: ['agent', 'renderer'] },
+  { prefixes: [PUBLISHED_PREFIX], scopedBy: 'node', mayContainValues: true, read: ['viewer'], readwrite: ['renderer'] },
   { prefixes: [NODES_PREFIX, DRAINS_PREFIX, NAME_KEY], read: ['viewer'] },
   { prefixes: [BACKUPS_PREFIX], readwrite: ['backup'] },
   { prefixes: [''], read: ['backup'] },
@@ -77,13 +87,13 @@ export function listGrants(preset: Preset, scope: Scope = {}): Grant[] {
     const full = findAccess(rule, preset);
     const access = rule.mayContainValues && !mayReadQuotes ? withoutRead(full) : full;
     if (access === undefined) return [];
-    const endings = rule.per === undefined ? [''] : suffixes[rule.per];
+    const endings = rule.scopedBy === undefined ? [''] : suffixes[rule.scopedBy];
     return rule.prefixes.flatMap((prefix) => endings.map((ending) => ({ prefix: prefix + ending, access })));
   });
 }
 
 export function isScopedBy(preset: Preset, part: keyof Scope): boolean {
-  return RULES.some((rule) => rule.per === part && findAccess(rule, preset) !== undefined);
+  return RULES.some((rule) => rule.scopedBy === part && findAccess(rule, preset) !== undefined);
 }
 
 const withoutRead = (access: Grant['access'] | undefined): Grant['access'] | undefined =>

@@ -4,9 +4,9 @@ import {
   formatPropertyName,
   isIndexStep,
   type KeyPath,
+  type PathStep,
   parseKey,
   parsePropertyName,
-  type Step,
   toStep,
 } from './key-path.ts';
 
@@ -21,7 +21,7 @@ export interface Entry extends KeyPath {
 /** `names` controls whether `a.b[0]` is a single name, or a path as in Java properties and Spring. */
 export function listEntries(root: DocumentNode, names: 'literal' | 'paths'): Entry[] {
   const entries: Entry[] = [];
-  const visit = (node: DocumentNode, steps: readonly Step[]): void => {
+  const visit = (node: DocumentNode, steps: readonly PathStep[]): void => {
     if (typeof node === 'string') entries.push({ steps, value: node });
     else if (node === null) entries.push({ steps, marker: 'null', value: '' });
     else if (Array.isArray(node)) {
@@ -32,7 +32,7 @@ export function listEntries(root: DocumentNode, names: 'literal' | 'paths'): Ent
       for (const [name, child] of node)
         visit(child, names === 'literal' ? [...steps, toStep(name)] : extend(steps, name));
   };
-  const extend = (parent: readonly Step[], name: string): Step[] => {
+  const extend = (parent: readonly PathStep[], name: string): PathStep[] => {
     const steps = [...parent];
     for (const step of parsePropertyName(name)) {
       // Only `a[0]` implies a list: `a[404]` may be a map key.
@@ -49,10 +49,10 @@ export function listEntries(root: DocumentNode, names: 'literal' | 'paths'): Ent
  * A tree cannot hold both `a.b` and `a.b.c`, so, like Spring's server, this makes `b.c` a sibling of `b`. `all`
  * includes the other layers. Returns a function that converts an entry.
  */
-export function createValueSeparator(all: readonly Entry[]): (entry: Entry) => Entry {
+export function createCollisionResolver(all: readonly Entry[]): (entry: Entry) => Entry {
   const values = new Set(all.filter(({ marker }) => !marker).map(({ steps }) => formatPropertyName(steps)));
   return (entry) => {
-    const steps: Step[] = [];
+    const steps: PathStep[] = [];
     for (const step of entry.steps) {
       const parent = steps.at(-1);
       const canJoin = parent !== undefined && parent.form !== 'bracketed' && !isIndexStep(parent) && !isIndexStep(step);
@@ -64,8 +64,8 @@ export function createValueSeparator(all: readonly Entry[]): (entry: Entry) => E
 }
 
 /** Returns a value that a reader would lose, because other entries are nested under it or have the same name. */
-export function findHiddenValue(entries: readonly Entry[]): Entry | undefined {
-  const encodePath = (steps: readonly Step[]): string => JSON.stringify(steps.map(({ name }) => name));
+export function findShadowedValue(entries: readonly Entry[]): Entry | undefined {
+  const encodePath = (steps: readonly PathStep[]): string => JSON.stringify(steps.map(({ name }) => name));
   const parents = new Set(entries.flatMap(({ steps }) => steps.map((_, at) => encodePath(steps.slice(0, at)))));
   const leaves = entries.filter(({ marker }) => marker !== 'list');
   const byPath = new Map(leaves.map(({ steps }) => [encodePath(steps), formatKey({ steps })]));
@@ -87,7 +87,7 @@ type KeyValuePair = { readonly key: string; readonly value: { readonly length: n
  * shrunk, or the old form of a setting whose type has changed. Without `includesParents`, keys shadowed by `pairs` do
  * not count.
  */
-export function createConflictTest(
+export function createConflictPredicate(
   pairs: Iterable<KeyValuePair>,
   includesParents = true,
 ): (leftover: KeyValuePair) => boolean {

@@ -11,7 +11,7 @@
  */
 import { isListIndex, type Marker, splitKey } from './tree.ts';
 
-export interface Step {
+export interface PathStep {
   readonly name: string;
   /** Each reader applies its own rules to a `plain` step: digits may be an index, and dots may separate names. */
   readonly form: 'plain' | 'literal' | 'bracketed';
@@ -20,18 +20,18 @@ export interface Step {
 const SUFFIXES = { list: '[]', map: '{}', null: '[null]' } as const;
 
 export interface KeyPath {
-  readonly steps: readonly Step[];
+  readonly steps: readonly PathStep[];
   readonly marker?: Marker | undefined;
 }
 
 const MARKERS = Object.keys(SUFFIXES) as Marker[];
 const PLAIN_NAME = /^(?!\(")[^./[\]{}\p{Cc}]+$/u;
-const QUOTED = /^(?:\["([^"]*)"\]|\("([^"]*)"\))$/;
+const QUOTED_NAME = /^(?:\["([^"]*)"\]|\("([^"]*)"\))$/;
 
-export const isIndexStep = ({ name, form }: Step): boolean => form === 'plain' && isListIndex(name);
+export const isIndexStep = ({ name, form }: PathStep): boolean => form === 'plain' && isListIndex(name);
 
 /** The step for a name in a map. */
-export function toStep(name: string, quoted: Step['form'] = 'bracketed'): Step {
+export function toStep(name: string, quoted: PathStep['form'] = 'bracketed'): PathStep {
   return { name, form: isListIndex(name) ? 'literal' : PLAIN_NAME.test(name) ? 'plain' : quoted };
 }
 
@@ -48,7 +48,7 @@ export function parseKey(key: string, isValueEmpty: boolean): KeyPath {
 }
 
 /** Spring's name for a path, such as `cors.mappings[/api].origins[0]`. */
-export function formatPropertyName(steps: readonly Step[]): string {
+export function formatPropertyName(steps: readonly PathStep[]): string {
   const parts = steps.map((step, at) => {
     if (step.form === 'bracketed' || (at > 0 && isPropertyIndex(step))) return `[${step.name}]`;
     return at === 0 ? step.name : `.${step.name}`;
@@ -57,12 +57,12 @@ export function formatPropertyName(steps: readonly Step[]): string {
 }
 
 /** The inverse of {@link formatPropertyName}. A name with unbalanced brackets is a single step. */
-export function parsePropertyName(name: string): Step[] {
+export function parsePropertyName(name: string): PathStep[] {
   const steps = Array.from(
     name.matchAll(/\[([^[\]]*)\]|(?:^(?!\.)|\.)([^.[\]]*)/g),
-    ([, inner, word = ''], at): Step => {
+    ([, inner, word = ''], at): PathStep => {
       if (inner === undefined) return toStep(word, 'literal');
-      const index: Step = { name: inner, form: 'plain' };
+      const index: PathStep = { name: inner, form: 'plain' };
       return at > 0 && isPropertyIndex(index) ? index : { name: inner, form: 'bracketed' };
     },
   );
@@ -70,16 +70,16 @@ export function parsePropertyName(name: string): Step[] {
 }
 
 /** Spring parses an index as a 32-bit integer. */
-const isPropertyIndex = (step: Step): boolean => step.name.length <= 9 && isIndexStep(step);
+const isPropertyIndex = (step: PathStep): boolean => step.name.length <= 9 && isIndexStep(step);
 
-function formatStep({ name, form }: Step): string {
+function formatStep({ name, form }: PathStep): string {
   if (form === 'plain') return name;
   const escaped = name.replace(/["%/]|[^ -~\u0080-\uffff]/g, encodeURIComponent);
   return form === 'literal' ? `("${escaped}")` : `["${escaped}"]`;
 }
 
-function parseStep(text: string): Step {
-  const [, bracketed, literal] = QUOTED.exec(text) ?? [];
+function parseStep(text: string): PathStep {
+  const [, bracketed, literal] = QUOTED_NAME.exec(text) ?? [];
   const name = (bracketed ?? literal)?.replace(/%[0-7][\dA-F]/g, decodeURIComponent);
   if (name === undefined) return { name: text, form: 'plain' };
   return { name, form: bracketed === undefined ? 'literal' : 'bracketed' };

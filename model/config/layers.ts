@@ -4,7 +4,7 @@
  * and its values shadow earlier directories and vice versa. Within a layer, a directory shadows a value. A marker
  * (key-path.ts) replaces whatever earlier layers have at its path.
  */
-import { formatPropertyName, isIndexStep, type KeyPath, parseKey, type Step } from './key-path.ts';
+import { formatPropertyName, isIndexStep, type KeyPath, type PathStep, parseKey } from './key-path.ts';
 import { type Directory, isDirectory, setValue, type TreeNode } from './tree.ts';
 
 export interface ConfigLayer {
@@ -16,7 +16,7 @@ export interface ConfigLayer {
  * Whether `key`, which starts with `prefix`, is an option of that layer. If another layer is nested inside it, such as
  * `/web/prod/` inside `/web/`, the nested keys belong only to the inner layer.
  */
-export function isOption(key: string, prefix: string, prefixes: readonly string[]): boolean {
+export function belongsToLayer(key: string, prefix: string, prefixes: readonly string[]): boolean {
   return !prefixes.some((other) => other.length > prefix.length && other.startsWith(prefix) && key.startsWith(other));
 }
 
@@ -42,8 +42,8 @@ export function sortMarkersFirst<T extends Pick<KeyPath, 'marker'> & { readonly 
 }
 
 /** If an earlier layer has both `log` and `log.file`, then `log/file` overrides the latter instead of hiding the former. */
-export function resolveSteps<V>(root: Directory<V>, given: readonly Step[]): readonly Step[] {
-  const steps: Step[] = [];
+export function resolveSteps<V>(root: Directory<V>, given: readonly PathStep[]): readonly PathStep[] {
+  const steps: PathStep[] = [];
   let parent: Directory<V> | undefined = root;
   for (const step of given) {
     const last = steps.at(-1);

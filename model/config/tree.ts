@@ -51,7 +51,7 @@ export function findNode<V>(root: Directory<V>, path: readonly string[]): TreeNo
 }
 
 /** Returns the items in order if the names are 0, 1, 2 and so on without a gap, and otherwise undefined. */
-export function readList<V>(directory: Directory<V>): TreeNode<V>[] | undefined {
+export function toListItems<V>(directory: Directory<V>): TreeNode<V>[] | undefined {
   const items: TreeNode<V>[] = [];
   for (let item = directory.get('0'); item !== undefined; item = directory.get(`${items.length}`)) items.push(item);
   const canBeList = directory.marker === 'list' || (directory.marker !== 'map' && items.length > 0);
@@ -73,12 +73,12 @@ export function listValues<V>(node: TreeNode<V> | undefined): V[] {
 }
 
 /** Converts a tree to plain objects, using arrays for marked lists and for the directories in `lists`. */
-export function toPlain(node: TreeNode<string>, lists?: ReadonlySet<Directory<string>>): unknown {
+export function toPlainObject(node: TreeNode<string>, lists?: ReadonlySet<Directory<string>>): unknown {
   if (!isDirectory(node)) return node;
   if (isNull(node)) return null;
-  const items = node.marker === 'list' || lists?.has(node) ? readList(node) : undefined;
-  if (items !== undefined) return items.map((item) => toPlain(item, lists));
-  return Object.fromEntries([...node].map(([name, child]) => [name, toPlain(child, lists)]));
+  const items = node.marker === 'list' || lists?.has(node) ? toListItems(node) : undefined;
+  if (items !== undefined) return items.map((item) => toPlainObject(item, lists));
+  return Object.fromEntries([...node].map(([name, child]) => [name, toPlainObject(child, lists)]));
 }
 
 /** The keys of a document, each with a leading slash. As in confd, a name may be a path that includes `.` and `..`. */

@@ -1,5 +1,5 @@
 /** Serializes a configuration as JSON, YAML or Java properties, in chunks that are each quick to produce. */
-import { type Directory, isDirectory, isListIndex, isNull, readList } from './tree.ts';
+import { type Directory, isDirectory, isListIndex, isNull, toListItems } from './tree.ts';
 import { escapeYaml, quoteYamlKeyIfNeeded } from './yaml-text.ts';
 
 /** A value is a string, unless a schema has given it a type. */
@@ -55,7 +55,7 @@ function sortChildren(tree: Tree): { isList: boolean; children: Child[] } {
   for (const child of tree) (child[0].length <= 9 && isListIndex(child[0]) ? numbered : named).push(child);
   numbered.sort(([a], [b]) => Number(a) - Number(b));
   named.sort(([a], [b]) => (a < b ? -1 : 1));
-  return { isList: readList(tree) !== undefined, children: numbered.concat(named) };
+  return { isList: toListItems(tree) !== undefined, children: numbered.concat(named) };
 }
 
 const hasChildren = (node: unknown): node is Tree => isDirectory(node) && node.size > 0;

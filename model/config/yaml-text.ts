@@ -4,7 +4,7 @@
 const UNPRINTABLE = /[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]/g;
 const WORD = /^[A-Za-z_][\w-]*$/;
 /** Words that some parsers read as a boolean, null or number. */
-const RESERVED = /^(?:y|n|yes|no|on|off|true|false|null|e-?\d+|_[\d_]*(?:e-?\d+)?)$/i;
+const RESERVED_WORD = /^(?:y|n|yes|no|on|off|true|false|null|e-?\d+|_[\d_]*(?:e-?\d+)?)$/i;
 
 /** Returns the content of a double-quoted scalar, without the quotes. */
 export function escapeYaml(text: string): string {
@@ -14,5 +14,5 @@ export function escapeYaml(text: string): string {
 }
 
 export function quoteYamlKeyIfNeeded(name: string): string {
-  return WORD.test(name) && !RESERVED.test(name) ? name : `"${escapeYaml(name)}"`;
+  return WORD.test(name) && !RESERVED_WORD.test(name) ? name : `"${escapeYaml(name)}"`;
 }

@@ -9,10 +9,10 @@ const isServing = ({ state, weight, override }: InstanceStatus): boolean =>
   state === 'up' && override.state === undefined && weight !== 0 && override.weight !== 0;
 
 /** The healthy instances of one service that still receive traffic without `targets`. */
-export function listRemaining(instances: Instances, targets: Targets): InstanceStatus[] {
+export function listRemainingHealthy(instances: Instances, targets: Targets): InstanceStatus[] {
   const ids = new Set(targets.map(({ id }) => id));
   return instances.filter((instance) => isServing(instance) && !ids.has(instance.id));
 }
 
 export const removesLastHealthy = (instances: Instances, targets: Targets): boolean =>
-  instances.some(isServing) && listRemaining(instances, targets).length === 0;
+  instances.some(isServing) && listRemainingHealthy(instances, targets).length === 0;

@@ -1,10 +1,10 @@
 /** The services and nodes described by a set of keys. Shown by both the CLI and the console. */
 import { append, compareNames } from '../grouping.ts';
 import type { InstanceHold, InstanceStatus } from './instance-status.ts';
-import { listNamedServices } from './named-services.ts';
+import { listReferencedServices } from './named-services.ts';
 import { EVERY_SERVICE } from './node-record.ts';
-import { buildNodeStatus, isRegistered, type NodeStatus, readProcesses } from './node-status.ts';
-import { type FleetRecord, type InstancePart, isInstancePart, type NodePart, readWriterNode } from './records.ts';
+import { buildNodeStatus, buildProcessStatuses, isRegistered, type NodeStatus } from './node-status.ts';
+import { type FleetRecord, type InstancePart, isInstancePart, type NodePart, parseWriterNode } from './records.ts';
 import { buildInstances, buildServiceStatus, type LostInstances, type ServiceStatus } from './service-status.ts';
 
 export interface Fleet {
@@ -52,9 +52,9 @@ function dropSupersededMarkers(
   const described = new Set(parts.flatMap(({ kind, id }) => (kind === 'marker' ? [] : id)));
   return parts.filter((part) => {
     if (part.kind !== 'marker' || described.has(part.id) || holds?.has(part.id)) return true;
-    const node = readWriterNode(part.writer);
+    const node = parseWriterNode(part.writer);
     if (node === undefined || part.writer !== `${node}/${part.name}/${part.id}`) return true;
-    return readProcesses(nodeParts.get(node) ?? []).some(
+    return buildProcessStatuses(nodeParts.get(node) ?? []).some(
       ({ state, services }) => state === 'unreachable' && Object.hasOwn(services, part.name),
     );
   });
@@ -65,8 +65,8 @@ function collectConsumers(nodeParts: ReadonlyMap<string, readonly NodePart[]>): 
   const consumers = new Map<string, string[]>();
   for (const [node, parts] of nodeParts) {
     const names = new Set([
-      ...readProcesses(parts).flatMap(({ state, uses }) => (state === 'alive' ? uses : [])),
-      ...parts.flatMap((part) => (part.kind === 'file' && part.record ? listNamedServices(part.record) : [])),
+      ...buildProcessStatuses(parts).flatMap(({ state, uses }) => (state === 'alive' ? uses : [])),
+      ...parts.flatMap((part) => (part.kind === 'file' && part.record ? listReferencedServices(part.record) : [])),
     ]);
     names.delete(EVERY_SERVICE);
     for (const name of names) append(consumers, name, node);
@@ -78,7 +78,7 @@ function collectConsumers(nodeParts: ReadonlyMap<string, readonly NodePart[]>): 
 function collectHolds(nodeParts: ReadonlyMap<string, readonly NodePart[]>): Map<string, Map<string, InstanceHold[]>> {
   const services = new Map<string, Map<string, InstanceHold[]>>();
   for (const [node, parts] of nodeParts) {
-    const holds = readProcesses(parts).flatMap((process) => (process.state === 'alive' ? process.holds : []));
+    const holds = buildProcessStatuses(parts).flatMap((process) => (process.state === 'alive' ? process.holds : []));
     for (const { service, instances, since } of holds) {
       const byId = services.get(service) ?? new Map<string, InstanceHold[]>();
       services.set(service, byId);

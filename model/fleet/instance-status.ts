@@ -6,13 +6,13 @@ import {
   formatEndpoint,
   type Instance,
   type InstanceName,
+  parseWeightAttribute,
   readNodeFromId,
-  readWeightAttribute,
   type ServiceState,
 } from '../services/instance.ts';
 import type { InstanceRecord } from '../services/layout.ts';
 import type { Override } from '../services/override.ts';
-import { type InstancePart, readWriterNode } from './records.ts';
+import { type InstancePart, parseWriterNode } from './records.ts';
 
 /**
  * - `invalid`: the instance has keys, but no output can parse any of them.
@@ -82,7 +82,7 @@ export function buildInstanceStatus(
   holds: readonly InstanceHold[] = [],
 ): InstanceStatus | undefined {
   const facts = collectFacts(parts);
-  const { records, stored, failure, override, errors } = facts;
+  const { records, storedParts: stored, failure, override, errors } = facts;
   const record = records.length > 1 ? mergeRecords(records)[0] : records[0];
   const instance = record?.instance;
   const state = chooseState(facts, instance, holds.length > 0);
@@ -99,11 +99,11 @@ export function buildInstanceStatus(
     addresses,
     zone: attrs.zone ?? failure?.zone,
     // An unusable instance is stored with weight 0, so show the weight it will have once it is usable again.
-    weight: record?.layout !== 'json' ? undefined : isInUse ? record.instance.weight : readWeightAttribute(attrs),
+    weight: record?.layout !== 'json' ? undefined : isInUse ? record.instance.weight : parseWeightAttribute(attrs),
     tags,
     attrs,
     state,
-    since: readTime(state === 'failing' ? failure?.since : state === 'held' ? holds[0]?.since : undefined),
+    since: parseTime(state === 'failing' ? failure?.since : state === 'held' ? holds[0]?.since : undefined),
     detail: '',
     instance,
     isInUse,
@@ -121,7 +121,7 @@ export function buildInstanceStatus(
 
 interface InstanceFacts {
   readonly records: InstanceRecord[];
-  readonly stored: InstancePart[];
+  readonly storedParts: InstancePart[];
   readonly errors: InstanceStatus['errors'][number][];
   failure?: FailureRecord;
   override: Override;
@@ -131,16 +131,16 @@ interface InstanceFacts {
 }
 
 function collectFacts(parts: readonly InstancePart[]): InstanceFacts {
-  const facts: InstanceFacts = { records: [], stored: [], errors: [], override: {}, isMarked: false };
+  const facts: InstanceFacts = { records: [], storedParts: [], errors: [], override: {}, isMarked: false };
   for (const part of parts) {
     if (part.kind === 'marker') {
       facts.isMarked = true;
       facts.remoteNode = part.remoteNode;
-      facts.writerNode = readWriterNode(part.writer);
+      facts.writerNode = parseWriterNode(part.writer);
       continue;
     }
     const { kind, record, key } = part;
-    if (kind === 'instance') facts.stored.push(part);
+    if (kind === 'instance') facts.storedParts.push(part);
     if (record instanceof InvalidRecord) facts.errors.push({ key, reason: record.reason });
     else if (kind === 'instance') facts.records.push(record);
     else if (kind === 'override') facts.override = record;
@@ -150,7 +150,7 @@ function collectFacts(parts: readonly InstancePart[]): InstanceFacts {
 }
 
 function chooseState(facts: InstanceFacts, instance: Instance | undefined, isHeld: boolean): InstanceState | undefined {
-  const { stored, failure, override, isMarked } = facts;
+  const { storedParts: stored, failure, override, isMarked } = facts;
   if (instance !== undefined && isUsable(instance)) return failure === undefined ? 'up' : 'failing';
   if (instance !== undefined) return override.state ?? instance.state;
   if (stored.length > 0) return 'invalid';
@@ -178,7 +178,7 @@ function describeState(status: InstanceStatus): string {
 
 const takeFirstLine = (text: string): string => text.split('\n', 1)[0] ?? '';
 
-export function readTime(iso: string | undefined): number | undefined {
+export function parseTime(iso: string | undefined): number | undefined {
   const ms = iso === undefined ? Number.NaN : Date.parse(iso);
   return Number.isNaN(ms) ? undefined : ms;
 }

@@ -20,7 +20,8 @@ export interface KubernetesRecord {
 
 export const formatKubernetesKey = (cluster: string): string => `${formatNodePrefix(cluster)}kubernetes/leases`;
 
-export const formatKubernetesElection = (cluster: string): string => `${formatNodePrefix(cluster)}kubernetes/election`;
+export const formatKubernetesElectionKey = (cluster: string): string =>
+  `${formatNodePrefix(cluster)}kubernetes/election`;
 
 /** The name under which the leader writes hold markers. */
 export const formatKubernetesWriter = (cluster: string): string => `${cluster}/kubernetes`;
@@ -30,11 +31,11 @@ export const formatKubernetesWriter = (cluster: string): string => `${cluster}/k
  */
 export const formatClusterNameKey = (uid: string): string => `${ADDRESSES_PREFIX}clusters/${encodeURIComponent(uid)}`;
 
-export function writeKubernetesRecord({ uid, leader, leases }: KubernetesRecord): string {
+export function serializeKubernetesRecord({ uid, leader, leases }: KubernetesRecord): string {
   return JSON.stringify({ uid, leader, leases: leases.map((id) => id.toString(16)) });
 }
 
-export function readKubernetesRecord(text: string): KubernetesRecord | undefined {
+export function parseKubernetesRecord(text: string): KubernetesRecord | undefined {
   const { uid, leader, leases } = parseObjectOrEmpty(text);
   if (!isString(uid) || !isString(leader) || !Array.isArray(leases) || leases.length > LEASES_MAX) return undefined;
   return leases.every(isLeaseId) ? { uid, leader, leases: leases.map((id) => BigInt(`0x${id}`)) } : undefined;

@@ -8,7 +8,7 @@ const isEmpty = (applied: AppliedList): boolean =>
   INSTANCE_LAYOUTS.every((layout) => (applied[layout] ?? EMPTY_DIGEST) === EMPTY_DIGEST);
 
 /** Lists the services that the file references by name, whose absence is therefore a problem. */
-export function listNamedServices({
+export function listReferencedServices({
   services = {},
   otherServices,
   servicesTruncated,

@@ -1,7 +1,7 @@
 /** Node details exposed to discovery clients, taken from the agent's record or from an agentless registration. */
 import { InvalidRecord, parseObject } from '../invalid-record.ts';
 import { isObject, isOptionalString, isRecordOf, isString } from '../json.ts';
-import { type CheckResult, readCheckResults } from '../services/check-result.ts';
+import { type CheckResult, parseCheckResults } from '../services/check-result.ts';
 import { isHostname } from '../services/consul-details.ts';
 import { isInstanceAddress } from '../services/ip-address.ts';
 
@@ -27,22 +27,22 @@ export interface NodeDetails {
 export const isNodeAddress = (text: string): boolean => isInstanceAddress(text) || isHostname(text);
 
 /** Returns undefined for malformed details, which do not invalidate the node record. */
-export function readNodeDetails(value: unknown): NodeDetails | undefined {
+export function parseNodeDetails(value: unknown): NodeDetails | undefined {
   if (!isObject(value)) return undefined;
   const { address, meta = {}, id, taggedAddresses } = value;
-  const checks = readCheckResults(value.checks ?? []);
+  const checks = parseCheckResults(value.checks ?? []);
   if (address !== undefined && !(isString(address) && isNodeAddress(address))) return undefined;
   if (!isStringMap(meta) || !isOptionalString(id) || checks === undefined) return undefined;
   if (taggedAddresses !== undefined && !isStringMap(taggedAddresses)) return undefined;
   return { address, meta, checks, isServer: value.isServer === true || undefined, id, taggedAddresses };
 }
 
-export function readExternalNode(text: string): NodeDetails | undefined {
+export function parseExternalNode(text: string): NodeDetails | undefined {
   const fields = parseObject(text);
-  return fields instanceof InvalidRecord ? undefined : readNodeDetails(fields);
+  return fields instanceof InvalidRecord ? undefined : parseNodeDetails(fields);
 }
 
-export function writeExternalNode({ id, address, taggedAddresses, meta, checks }: NodeDetails): string {
+export function serializeExternalNode({ id, address, taggedAddresses, meta, checks }: NodeDetails): string {
   return JSON.stringify({ id, address, taggedAddresses, meta, checks });
 }
 

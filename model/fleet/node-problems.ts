@@ -11,7 +11,10 @@ const SERVICE_ROOTS = [...DEFAULT_ROOTS, FAILURES_PREFIX];
 export function findNodeProblems({ processes }: NodeStatus): ReportedProblem[] {
   const alive = processes.filter(({ state }) => state === 'alive');
   const byProcessName = groupBy(alive, ({ process }) => process.replace(/#\d+$/, ''));
-  return [...[...byProcessName.values()].flatMap(findClones), ...alive.flatMap(({ problems = [] }) => problems)];
+  return [
+    ...[...byProcessName.values()].flatMap(findNodeNameConflicts),
+    ...alive.flatMap(({ problems = [] }) => problems),
+  ];
 }
 
 /**
@@ -27,7 +30,7 @@ export function findTeamProblems(node: NodeStatus, mayRead: (prefix: string) => 
 }
 
 /** Agents that register the same service from different addresses under one node name overwrite each other's keys. */
-function findClones(processes: readonly ProcessStatus[]): ReportedProblem[] {
+function findNodeNameConflicts(processes: readonly ProcessStatus[]): ReportedProblem[] {
   const claims = processes.flatMap(({ services, details: { address } = {} }) =>
     address === undefined ? [] : Object.keys(services).map((service) => ({ service, address })),
   );

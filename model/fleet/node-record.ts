@@ -3,15 +3,15 @@
  * and a liveness key with a short lease. A clean shutdown removes both, so a record without a liveness key means that
  * the process has vanished.
  */
-import { InvalidRecord, parseObject, rejectField } from '../invalid-record.ts';
+import { InvalidRecord, invalidField, parseObject } from '../invalid-record.ts';
 import { isIntegerUpTo, isObject, isOneOf, isOptionalString, isRecordOf, isString, isStringList } from '../json.ts';
-import { type NodeDetails, readNodeDetails } from './node-details.ts';
+import { type NodeDetails, parseNodeDetails } from './node-details.ts';
 
 /** Followed by `<node>/<process>` for the record, and by `<node>/<process>/alive` for the liveness key. */
 export const NODES_PREFIX = '/_roster/nodes/';
-const ALIVE = 'alive';
+const LIVENESS_SUFFIX = 'alive';
 /** Suffix after `<node>/` for a node without an agent. This key has no lease and does not belong to a process. */
-const EXTERNAL = 'consul/external';
+const EXTERNAL_NODE_SUFFIX = 'consul/external';
 
 export const NODE_RECORD_TTL_SECONDS = 3 * 86_400;
 /** A running process renews its record's lease at least this often, so the remaining TTL shows when it disappeared. */
@@ -78,29 +78,33 @@ export interface NodeKey {
 export const formatNodePrefix = (node: string): string => `${NODES_PREFIX}${encodeURIComponent(node)}/`;
 
 export function formatNodeKey({ node, process, isLiveness }: NodeKey): string {
-  return `${formatNodePrefix(node)}${encodeURIComponent(process)}${isLiveness ? `/${ALIVE}` : ''}`;
+  return `${formatNodePrefix(node)}${encodeURIComponent(process)}${isLiveness ? `/${LIVENESS_SUFFIX}` : ''}`;
 }
 
-export function readNodeKey(key: string): NodeKey | undefined {
+export function parseNodeKey(key: string): NodeKey | undefined {
   const [node, process, suffix, extra] = key.slice(NODES_PREFIX.length).split('/', 4);
-  if (!node || !process || (suffix ?? ALIVE) !== ALIVE || extra !== undefined) return undefined;
+  if (!node || !process || (suffix ?? LIVENESS_SUFFIX) !== LIVENESS_SUFFIX || extra !== undefined) return undefined;
   try {
-    return { node: decodeURIComponent(node), process: decodeURIComponent(process), isLiveness: suffix === ALIVE };
+    return {
+      node: decodeURIComponent(node),
+      process: decodeURIComponent(process),
+      isLiveness: suffix === LIVENESS_SUFFIX,
+    };
   } catch {
     return undefined;
   }
 }
 
-export const formatExternalNodeKey = (node: string): string => `${formatNodePrefix(node)}${EXTERNAL}`;
+export const formatExternalNodeKey = (node: string): string => `${formatNodePrefix(node)}${EXTERNAL_NODE_SUFFIX}`;
 
 /** Returns the name of the node. */
 export function readExternalNodeKey(key: string): string | undefined {
-  const node = readNodeKey(key.slice(0, key.lastIndexOf('/')))?.node;
+  const node = parseNodeKey(key.slice(0, key.lastIndexOf('/')))?.node;
   return node !== undefined && key === formatExternalNodeKey(node) ? node : undefined;
 }
 
 /** Sorts and limits the entries, so that an unchanged process causes no write. */
-export function writeNodeRecord({
+export function serializeNodeRecord({
   role,
   version,
   instances,
@@ -141,18 +145,18 @@ function limitProblems(problems: readonly ReportedProblem[]): ReportedProblem[] 
 }
 
 /** Ignores unknown fields, which newer versions may add. */
-export function readNodeRecord(text: string): NodeRecord | InvalidRecord {
+export function parseNodeRecord(text: string): NodeRecord | InvalidRecord {
   const fields = parseObject(text);
   if (fields instanceof InvalidRecord) return fields;
   const { role, version, instances = 0, services = {}, uses = [], stale = [], holds = [] } = fields;
-  if (!isOneOf(role, ROLES)) return rejectField('role', ROLES.join(' or '));
-  if (!isString(version)) return rejectField('version', 'a string');
-  if (!isCount(instances)) return rejectField('instances', 'a non-negative integer');
-  if (!isRecordOf(services, isCount)) return rejectField('services', 'an object with integer values');
-  if (!isStringList(uses)) return rejectField('uses', 'a list of strings');
-  if (!Array.isArray(stale) || !stale.every(isStaleness)) return rejectField('stale', 'a list of stale readers');
-  if (!Array.isArray(holds) || !holds.every(isHold)) return rejectField('holds', 'a list of holds');
-  const details = readNodeDetails(fields.details);
+  if (!isOneOf(role, ROLES)) return invalidField('role', ROLES.join(' or '));
+  if (!isString(version)) return invalidField('version', 'a string');
+  if (!isCount(instances)) return invalidField('instances', 'a non-negative integer');
+  if (!isRecordOf(services, isCount)) return invalidField('services', 'an object with integer values');
+  if (!isStringList(uses)) return invalidField('uses', 'a list of strings');
+  if (!Array.isArray(stale) || !stale.every(isStaleness)) return invalidField('stale', 'a list of stale readers');
+  if (!Array.isArray(holds) || !holds.every(isHold)) return invalidField('holds', 'a list of holds');
+  const details = parseNodeDetails(fields.details);
   return {
     role,
     version,

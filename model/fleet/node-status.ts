@@ -42,7 +42,7 @@ export interface NodeStatus {
  * Reports each process as `alive` or `unreachable`. A process becomes `unknown` only once the node's instances are
  * considered.
  */
-export function readProcesses(parts: readonly NodePart[]): ProcessStatus[] {
+export function buildProcessStatuses(parts: readonly NodePart[]): ProcessStatus[] {
   const live = new Set(parts.flatMap((part) => (part.kind === 'liveness' ? part.process : [])));
   return parts.flatMap((part): ProcessStatus | [] => {
     if (part.kind !== 'process' || part.record instanceof InvalidRecord) return [];
@@ -58,7 +58,7 @@ export function buildNodeStatus(
   instances: readonly InstanceStatus[],
 ): NodeStatus {
   const registered = instances.filter(isRegistered);
-  const processes = markPossiblyReplaced(readProcesses(parts), registered);
+  const processes = markPossiblyReplaced(buildProcessStatuses(parts), registered);
   const alive = processes.filter(({ state }) => state === 'alive');
   const vanished = processes.filter(({ state }) => state === 'unreachable');
   const runs = new Set(processes.map(({ role }) => role));
@@ -75,7 +75,7 @@ export function buildNodeStatus(
     ),
     draining: instances.filter(({ override }) => override.state === 'draining').length,
     hadInstances: vanished.reduce((sum, { instances: had }) => sum + had, 0),
-    lost: countMissing(processes, instances),
+    lost: countMissingInstances(processes, instances),
     stale: alive.flatMap(({ stale }) => stale),
     holds: alive.flatMap(({ holds }) => holds),
     processes,
@@ -88,7 +88,7 @@ export const isRegistered = ({ keys, checks }: InstanceStatus): boolean => keys.
 /** If all of a vanished agent's instances are still registered, an agent that writes no record may have replaced it. */
 function markPossiblyReplaced(processes: ProcessStatus[], registered: readonly InstanceStatus[]): ProcessStatus[] {
   if (processes.every(({ state }) => state === 'alive')) return processes;
-  const missing = countMissing(processes, registered);
+  const missing = countMissingInstances(processes, registered);
   return processes.map((process) => {
     const names = Object.keys(process.services);
     const isReplaced = process.state === 'unreachable' && names.length > 0 && !names.some((name) => missing.has(name));
@@ -97,7 +97,10 @@ function markPossiblyReplaced(processes: ProcessStatus[], registered: readonly I
 }
 
 /** Counts the instances of unreachable processes that `listed` does not account for, by service. */
-function countMissing(processes: readonly ProcessStatus[], listed: readonly InstanceStatus[]): Map<string, number> {
+function countMissingInstances(
+  processes: readonly ProcessStatus[],
+  listed: readonly InstanceStatus[],
+): Map<string, number> {
   const missing = new Map<string, number>();
   if (!processes.some(({ state }) => state === 'unreachable')) return missing;
   const add = (counts: Map<string, number>, name: string, count: number) =>

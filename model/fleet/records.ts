@@ -1,11 +1,16 @@
 /** Parses the keys that describe a fleet. A live view can cache the result for each key. */
 import { InvalidRecord } from '../invalid-record.ts';
-import { PUBLISHED_PREFIX, type PublishedTemplate, parsePublisherNode, readPublished } from '../renderer-report.ts';
-import { FAILURES_PREFIX, type FailureRecord, readFailure } from '../services/failure.ts';
-import { MARKERS_PREFIX, readMarker } from '../services/hold-marker.ts';
-import { DEFAULT_PREFIXES, type InstanceRecord, readInstance } from '../services/layout.ts';
-import { OVERRIDES_PREFIX, type Override, readOverride } from '../services/override.ts';
-import { NODES_PREFIX, type NodeRecord, readNodeKey, readNodeRecord } from './node-record.ts';
+import {
+  PUBLISHED_PREFIX,
+  type PublishedTemplate,
+  parsePublishedTemplate,
+  parsePublisherNode,
+} from '../renderer-report.ts';
+import { FAILURES_PREFIX, type FailureRecord, parseFailureRecord } from '../services/failure.ts';
+import { MARKERS_PREFIX, parseMarker } from '../services/hold-marker.ts';
+import { DEFAULT_PREFIXES, type InstanceRecord, parseInstanceRecord } from '../services/layout.ts';
+import { OVERRIDES_PREFIX, type Override, parseOverride } from '../services/override.ts';
+import { NODES_PREFIX, type NodeRecord, parseNodeKey, parseNodeRecord } from './node-record.ts';
 
 /** The prefixes of the default layouts, with their trailing slashes. */
 export const DEFAULT_ROOTS: readonly string[] = Object.values(DEFAULT_PREFIXES).map((prefix) => `${prefix}/`);
@@ -39,34 +44,34 @@ export type FleetRecord = InstancePart | NodePart;
 export const isInstancePart = (record: FleetRecord): record is InstancePart => 'id' in record;
 
 /** An agent writes markers as `<node>`, `exec` as `<node>/<name>/<id>`, and `client.register` as `program/<name>/<id>`. */
-export const readWriterNode = (writer: string): string | undefined =>
+export const parseWriterNode = (writer: string): string | undefined =>
   writer.startsWith('program/') ? undefined : writer.split('/', 1)[0];
 
 /** `roots` are the layout prefixes, with trailing slashes. Returns undefined for an irrelevant key. */
-export function readFleetKey(stored: FleetKey, roots: readonly string[] = DEFAULT_ROOTS): FleetRecord | undefined {
+export function parseFleetKey(stored: FleetKey, roots: readonly string[] = DEFAULT_ROOTS): FleetRecord | undefined {
   const { key, value, lease } = stored;
-  if (key.startsWith(NODES_PREFIX)) return readNodePart(stored);
+  if (key.startsWith(NODES_PREFIX)) return parseNodePart(stored);
   if (key.startsWith(PUBLISHED_PREFIX)) {
-    return { kind: 'file', key, lease, node: parsePublisherNode(key), record: readPublished(value) };
+    return { kind: 'file', key, lease, node: parsePublisherNode(key), record: parsePublishedTemplate(value) };
   }
   const root = findRoot(key, RECORD_ROOTS) ?? findRoot(key, roots);
   const slash = key.lastIndexOf('/');
   if (root === undefined || slash <= root.length || slash === key.length - 1) return undefined;
   const name = key.slice(root.length, slash);
   const id = key.slice(slash + 1);
-  if (root === OVERRIDES_PREFIX) return { kind: 'override', key, lease, name, id, record: readOverride(value) };
+  if (root === OVERRIDES_PREFIX) return { kind: 'override', key, lease, name, id, record: parseOverride(value) };
   if (root === FAILURES_PREFIX) {
-    const record = readFailure(value);
+    const record = parseFailureRecord(value);
     return record && { kind: 'failure', key, lease, name, id, record };
   }
   if (root === MARKERS_PREFIX) {
-    const marker = readMarker(value);
+    const marker = parseMarker(value);
     // An instance under another prefix is never listed here, and must not look expired.
     if (marker instanceof InvalidRecord || !roots.some((prefix) => Object.hasOwn(marker.leases, prefix)))
       return undefined;
     return { kind: 'marker', key, lease, name, id, writer: marker.writer, remoteNode: marker.node };
   }
-  return { kind: 'instance', key, lease, name, id, record: readInstance(key.slice(root.length), value) };
+  return { kind: 'instance', key, lease, name, id, record: parseInstanceRecord(key.slice(root.length), value) };
 }
 
 const RECORD_ROOTS = [OVERRIDES_PREFIX, FAILURES_PREFIX, MARKERS_PREFIX];
@@ -78,10 +83,10 @@ function findRoot(key: string, roots: readonly string[]): string | undefined {
   return found;
 }
 
-function readNodePart({ key, value, lease }: FleetKey): NodePart | undefined {
-  const nodeKey = readNodeKey(key);
+function parseNodePart({ key, value, lease }: FleetKey): NodePart | undefined {
+  const nodeKey = parseNodeKey(key);
   if (nodeKey === undefined) return undefined;
   const { node, process } = nodeKey;
   if (nodeKey.isLiveness) return { kind: 'liveness', key, lease, node, process };
-  return { kind: 'process', key, lease, node, process, record: readNodeRecord(value) };
+  return { kind: 'process', key, lease, node, process, record: parseNodeRecord(value) };
 }

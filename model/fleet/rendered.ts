@@ -12,14 +12,14 @@ export type RenderedState =
  * keeps the state `pending`; if `removedIds` is given, only those instances do. The report does not indicate whether
  * its renderer is alive.
  */
-export function checkRendered(
+export function computeRenderedState(
   report: PublishedTemplate,
   service: string,
   records: readonly InstanceRecord[],
   removedIds?: readonly string[],
 ): RenderedState {
   const { services, otherServices, servicesTruncated } = report;
-  if (services === undefined) return checkUnreported(report, service);
+  if (services === undefined) return computeUnreportedState(report, service);
   const listed = Object.hasOwn(services, service) ? services[service] : undefined;
   if (listed === undefined && servicesTruncated) {
     return toUnappliedState(report, `only the ${PUBLISHED_SERVICES_MAX} most recently changed services are reported`);
@@ -35,7 +35,7 @@ export function checkRendered(
 }
 
 /** The IDs of the unhealthy or drained instances that the file was rendered with. */
-export function listUnusable({ services = {} }: PublishedTemplate, service: string): readonly string[] {
+export function listUnusableIds({ services = {} }: PublishedTemplate, service: string): readonly string[] {
   return (Object.hasOwn(services, service) && services[service]?.unusable) || [];
 }
 
@@ -51,7 +51,7 @@ function toUnappliedState({ state, error }: PublishedTemplate, reason: string): 
 }
 
 /** The template has not run yet, or the renderer is older than 0.3.0. */
-function checkUnreported(report: PublishedTemplate, service: string): RenderedState {
+function computeUnreportedState(report: PublishedTemplate, service: string): RenderedState {
   const { reads, prefixes, state, renderedAt } = report;
   if (state === 'waiting' && renderedAt === undefined)
     return toUnappliedState(report, 'the file has not been rendered yet');

@@ -1,6 +1,6 @@
 /** Finds the write that set an override's state, even if a later weight change masks it. */
 import { InvalidRecord } from '../invalid-record.ts';
-import { type Override, readOverride } from '../services/override.ts';
+import { type Override, parseOverride } from '../services/override.ts';
 
 /** Limit on the earlier versions that are read for one override. */
 const VERSIONS_MAX = 20;
@@ -11,8 +11,8 @@ export interface OverrideVersion {
   readonly version: number;
 }
 
-function parse({ value }: OverrideVersion): Override {
-  const override = readOverride(value);
+function parseOverrideVersion({ value }: OverrideVersion): Override {
+  const override = parseOverride(value);
   return override instanceof InvalidRecord ? {} : override;
 }
 
@@ -26,11 +26,11 @@ export async function findStateRevision(
 ): Promise<number | undefined> {
   let later = current;
   for (let read = 0; read < VERSIONS_MAX; read++) {
-    const { state, weight } = parse(later);
+    const { state, weight } = parseOverrideVersion(later);
     if (later.version === 1 || state === undefined) return later.modRevision;
     const earlier = await readAt(later.modRevision - 1);
     if (earlier === undefined) return weight === undefined ? later.modRevision : undefined;
-    if (parse(earlier).state !== state) return later.modRevision;
+    if (parseOverrideVersion(earlier).state !== state) return later.modRevision;
     later = earlier;
   }
   return undefined;

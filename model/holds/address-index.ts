@@ -53,7 +53,7 @@ export class AddressIndex {
 /** Whether the agent of `other` now covers the address of `missing`, in every group that `missing` belonged to. */
 function isReplacement(other: TrackedInstance, missing: TrackedInstance, nowMs: number): boolean {
   if (other.record.lease === missing.record.lease) return false;
-  if (other.isFromDisk || other.isUnproven || other.isSuperseded(nowMs)) return false;
+  if (other.isFromDisk || other.isOnProbation || other.isSuperseded(nowMs)) return false;
   // `other` may be about to expire in the same outage.
   if (isUsable(other.instance) && (other.mark?.state !== 'present' || other.mark.fixedMs === 0)) return false;
   const groups = listServedGroups(other.instance);

@@ -6,7 +6,7 @@
 import { InvalidRecord } from '../invalid-record.ts';
 import { isUsable } from '../services/catalog.ts';
 import { MARKERS_PREFIX, type MarkerOrigin } from '../services/hold-marker.ts';
-import { readInstance } from '../services/layout.ts';
+import { parseInstanceRecord } from '../services/layout.ts';
 import { AddressIndex, formatAddress } from './address-index.ts';
 import { ALL_SERVICES, HoldRecords, type RecordPrefix, type RecordRange } from './hold-records.ts';
 import { InstanceList } from './instance-list.ts';
@@ -52,9 +52,12 @@ export function splitInstanceKey(key: string): InstanceKey | undefined {
     : { prefix: key.slice(0, nameAt), name: key.slice(nameAt, idAt - 1), id: key.slice(idAt) };
 }
 
-export function readRegistration({ prefix, name, id }: InstanceKey, stored: StoredValue): Registration | InvalidRecord {
+export function parseRegistration(
+  { prefix, name, id }: InstanceKey,
+  stored: StoredValue,
+): Registration | InvalidRecord {
   const { value, lease, created, modified } = stored;
-  const record = readInstance(`${name}/${id}`, value);
+  const record = parseInstanceRecord(`${name}/${id}`, value);
   return record instanceof InvalidRecord ? record : { ...record, prefix, value, lease, created, modified };
 }
 
@@ -65,9 +68,9 @@ export class CatalogState {
   readonly #mergesLayouts: boolean;
   readonly #lists = new Map<string, InstanceList[]>();
   readonly #addresses = new AddressIndex();
-  readonly #dirty = new Map<InstanceList, Set<TrackedInstance>>();
+  readonly #dirtyInstances = new Map<InstanceList, Set<TrackedInstance>>();
   /** Lists that have a deadline, mapped to those of their instances that have their own deadline. */
-  readonly #withDeadline = new Map<InstanceList, Set<TrackedInstance>>();
+  readonly #instancesWithDeadline = new Map<InstanceList, Set<TrackedInstance>>();
 
   /** Without `mergesLayouts`, each prefix has its own lists, matching the view of a template that reads raw keys. */
   constructor(policy: HoldPolicy, mergesLayouts: boolean) {
@@ -78,7 +81,7 @@ export class CatalogState {
   /** When {@link settle} must next be called, even if nothing changes. */
   get dueMs(): number {
     let dueMs = Number.POSITIVE_INFINITY;
-    for (const [list, instances] of this.#withDeadline) {
+    for (const [list, instances] of this.#instancesWithDeadline) {
       dueMs = Math.min(dueMs, list.dueMs);
       for (const tracked of instances) dueMs = Math.min(dueMs, tracked.dueMs);
     }
@@ -86,10 +89,10 @@ export class CatalogState {
   }
 
   get listsWithHolds(): InstanceList[] {
-    return [...this.#withDeadline.keys()].filter(({ held }) => held.length > 0);
+    return [...this.#instancesWithDeadline.keys()].filter(({ held }) => held.length > 0);
   }
 
-  lists(name = ALL_SERVICES): readonly InstanceList[] {
+  getLists(name = ALL_SERVICES): readonly InstanceList[] {
     return name === ALL_SERVICES ? [...this.#lists.values()].flat() : (this.#lists.get(name) ?? []);
   }
 
@@ -115,7 +118,7 @@ export class CatalogState {
       return;
     }
     const [list, tracked] = this.track(record);
-    if (isReset && !isKnownAlive(known)) tracked.requireProof(this.horizon.read(nowMs), nowMs);
+    if (isReset && !isKnownAlive(known)) tracked.startRestoreProbation(this.horizon.read(nowMs), nowMs);
     const isNewAddress = known === undefined || formatAddress(known.instance) !== formatAddress(instance);
     if (!isReset && isNewAddress) {
       for (const [other, owner] of this.#addresses.findPredecessors(record)) {
@@ -153,7 +156,7 @@ export class CatalogState {
     let list = this.findList({ prefix: record.prefix, name });
     if (list === undefined) {
       list = new InstanceList(name, this.#mergesLayouts ? '' : record.prefix, this.#policy);
-      this.#lists.set(name, [...this.lists(name), list]);
+      this.#lists.set(name, [...this.getLists(name), list]);
     }
     let tracked = list.instances.get(id);
     if (tracked === undefined) {
@@ -191,23 +194,23 @@ export class CatalogState {
   setRecord(prefix: RecordPrefix, key: string, value: string | undefined): void {
     const [name, id] = this.records.set(prefix, key, value);
     if (name === ALL_SERVICES) return;
-    for (const list of this.lists(name)) {
+    for (const list of this.getLists(name)) {
       const tracked = list.instances.get(id);
       if (tracked !== undefined) this.#markDirty(list, tracked);
       else if (id === '') for (const instance of list.instances.values()) this.#markDirty(list, instance);
     }
   }
 
-  /** Returns the markers that are missing from `pairs`. Each stays in effect until it is passed to {@link retract}. */
+  /** Returns the markers that are missing from `pairs`. Each stays in effect until it is passed to {@link retractMarker}. */
   replaceRecords(range: RecordRange, pairs: Iterable<readonly [string, string]>): LostMarker[] {
     this.records.replace(range, pairs);
     const lost: LostMarker[] = [];
-    for (const list of this.lists(range.name)) {
+    for (const list of this.getLists(range.name)) {
       for (const [id, tracked] of list.instances) {
         this.#markDirty(list, tracked);
         const { mark } = tracked;
         if (range.prefix !== MARKERS_PREFIX || mark === undefined || mark.state === 'retracted') continue;
-        if (this.records.describeMarker(list.name, id).marker !== undefined) continue;
+        if (this.records.getMarkerFacts(list.name, id).marker !== undefined) continue;
         tracked.setMarkState('lost');
         lost.push({ list, tracked, origin: mark });
       }
@@ -218,10 +221,10 @@ export class CatalogState {
   /** Hides the saved holds of a range that has never been readable, because nothing would end them. */
   suspendHolds(range: RecordRange): void {
     this.records.suspend(range);
-    for (const list of this.lists(range.name)) this.#markDirty(list);
+    for (const list of this.getLists(range.name)) this.#markDirty(list);
   }
 
-  retract(lost: LostMarker): void {
+  retractMarker(lost: LostMarker): void {
     if (!isStillLost(lost)) return;
     lost.tracked.setMarkState('retracted');
     this.#markDirty(lost.list, lost.tracked);
@@ -229,14 +232,14 @@ export class CatalogState {
 
   /** Applies the changes since the last call, and the deadlines that have passed. */
   settle(nowMs: number): SettleResult {
-    for (const [list, instances] of this.#withDeadline) {
+    for (const [list, instances] of this.#instancesWithDeadline) {
       if (list.dueMs <= nowMs) this.#markDirty(list);
       for (const tracked of instances) if (tracked.dueMs <= nowMs) this.#markDirty(list, tracked);
     }
     const changes: InstanceChange[] = [];
     const lists = new Set<InstanceList>();
-    for (const [list, instances] of this.#dirty) {
-      this.#dirty.delete(list);
+    for (const [list, instances] of this.#dirtyInstances) {
+      this.#dirtyInstances.delete(list);
       lists.add(list);
       this.#settleList(list, instances, nowMs, changes);
       for (const tracked of instances) {
@@ -252,9 +255,9 @@ export class CatalogState {
     const arrived = new Set<TrackedInstance>();
     for (const tracked of dirty) {
       if (!list.has(tracked)) continue;
-      if (tracked.published?.state !== 'up' || tracked.published.held) arrived.add(tracked);
+      if (tracked.publishedView?.state !== 'up' || tracked.publishedView.held) arrived.add(tracked);
       const { instance } = tracked;
-      tracked.update(this.records.describeMarker(list.name, instance.id), nowMs);
+      tracked.update(this.records.getMarkerFacts(list.name, instance.id), nowMs);
       list.recordUpdate(tracked);
       if (tracked.mark !== undefined) this.horizon.observe(tracked.mark.writtenMs, nowMs);
       if (tracked.instance === instance) continue;
@@ -262,10 +265,10 @@ export class CatalogState {
       this.#addresses.add(list, tracked);
     }
     for (const duplicate of this.#addresses.findDuplicates(list, dirty, nowMs)) duplicate.supersede(nowMs);
-    const facts = this.records.describeList(list.name);
+    const facts = this.records.getListFacts(list.name);
     for (const tracked of list.applyRules(facts, arrived, nowMs)) dirty.add(tracked);
 
-    const timed = this.#withDeadline.get(list) ?? new Set<TrackedInstance>();
+    const timed = this.#instancesWithDeadline.get(list) ?? new Set<TrackedInstance>();
     for (const tracked of dirty) {
       const isReleased = !list.has(tracked);
       const change = tracked.publish(isReleased || (facts.isSuspended && tracked.isMissing));
@@ -274,18 +277,18 @@ export class CatalogState {
       if (!isReleased && Number.isFinite(tracked.dueMs)) timed.add(tracked);
       else timed.delete(tracked);
     }
-    if (timed.size > 0 || Number.isFinite(list.dueMs)) this.#withDeadline.set(list, timed);
-    else this.#withDeadline.delete(list);
+    if (timed.size > 0 || Number.isFinite(list.dueMs)) this.#instancesWithDeadline.set(list, timed);
+    else this.#instancesWithDeadline.delete(list);
     if (list.instances.size > 0) return;
-    const others = this.lists(list.name).filter((other) => other !== list);
+    const others = this.getLists(list.name).filter((other) => other !== list);
     if (others.length > 0) this.#lists.set(list.name, others);
     else this.#lists.delete(list.name);
   }
 
   #markDirty(list: InstanceList, tracked?: TrackedInstance): void {
-    const dirty = this.#dirty.get(list) ?? new Set<TrackedInstance>();
+    const dirty = this.#dirtyInstances.get(list) ?? new Set<TrackedInstance>();
     if (tracked !== undefined) dirty.add(tracked);
-    this.#dirty.set(list, dirty);
+    this.#dirtyInstances.set(list, dirty);
   }
 }
 

@@ -1,7 +1,7 @@
 /** A reader's copy of the hold markers and of the overrides that take instances out of service. */
 import { InvalidRecord } from '../invalid-record.ts';
-import { type HoldMarker, MARKERS_PREFIX, readMarker } from '../services/hold-marker.ts';
-import { OVERRIDES_PREFIX, readOverride } from '../services/override.ts';
+import { type HoldMarker, MARKERS_PREFIX, parseMarker } from '../services/hold-marker.ts';
+import { OVERRIDES_PREFIX, parseOverride } from '../services/override.ts';
 import type { MarkerFacts } from './mark.ts';
 import type { ListFacts } from './retention.ts';
 
@@ -33,7 +33,7 @@ export class HoldRecords {
   };
   readonly #access = new Map<string, Access>();
   /** By `<name>/<id>`, oldest first. */
-  readonly #deleted = new Map<string, string>();
+  readonly #deletedMarkers = new Map<string, string>();
   /** Keyed by service. Outlives the key, so that an old `forget` has no effect if a restore brings it back. */
   readonly #forgottenAt = new Map<string, string>();
 
@@ -77,19 +77,19 @@ export class HoldRecords {
     return RECORD_PREFIXES.every((prefix) => this.#findAccess(prefix, name) !== undefined);
   }
 
-  describeMarker(name: string, id: string): MarkerFacts {
+  getMarkerFacts(name: string, id: string): MarkerFacts {
     const values = this.#values[MARKERS_PREFIX].get(name);
     const isKnown = this.#findAccess(MARKERS_PREFIX, name) === 'listed';
     const marker = toMarker(values?.get(id));
-    const deleted = marker === undefined ? toMarker(this.#deleted.get(`${name}/${id}`)) : undefined;
-    return { marker, deleted, isKnown, forgottenAt: this.#forgottenAt.get(name) ?? '' };
+    const deleted = marker === undefined ? toMarker(this.#deletedMarkers.get(`${name}/${id}`)) : undefined;
+    return { marker, deletedMarker: deleted, isKnown, forgottenAt: this.#forgottenAt.get(name) ?? '' };
   }
 
-  describeList(name: string): ListFacts {
+  getListFacts(name: string): ListFacts {
     const access = RECORD_PREFIXES.map((prefix) => this.#findAccess(prefix, name));
     const isSuspended = access.includes('suspended');
     return {
-      isInformed: !isSuspended && !access.includes('denied'),
+      canReadRecords: !isSuspended && !access.includes('denied'),
       isSuspended,
       isDrained: (id) => isDraining(this.#values[OVERRIDES_PREFIX].get(name)?.get(id)),
     };
@@ -98,11 +98,11 @@ export class HoldRecords {
   #trackMarkerChange(name: string, id: string, previous: string | undefined, next: string | undefined): void {
     if (id === '' && next !== undefined && next > (this.#forgottenAt.get(name) ?? ''))
       this.#forgottenAt.set(name, next);
-    this.#deleted.delete(`${name}/${id}`);
+    this.#deletedMarkers.delete(`${name}/${id}`);
     if (previous === undefined || next !== undefined) return;
-    this.#deleted.set(`${name}/${id}`, previous);
-    const [oldest = ''] = this.#deleted.keys();
-    if (this.#deleted.size > DELETED_MARKERS_MAX) this.#deleted.delete(oldest);
+    this.#deletedMarkers.set(`${name}/${id}`, previous);
+    const [oldest = ''] = this.#deletedMarkers.keys();
+    if (this.#deletedMarkers.size > DELETED_MARKERS_MAX) this.#deletedMarkers.delete(oldest);
   }
 
   #findAccess(prefix: RecordPrefix, name: string): Access | undefined {
@@ -111,11 +111,11 @@ export class HoldRecords {
 }
 
 function toMarker(text: string | undefined): HoldMarker | undefined {
-  const marker = text === undefined ? undefined : readMarker(text);
+  const marker = text === undefined ? undefined : parseMarker(text);
   return marker instanceof InvalidRecord ? undefined : marker;
 }
 
 function isDraining(text: string | undefined): boolean {
-  const override = text === undefined ? undefined : readOverride(text);
+  const override = text === undefined ? undefined : parseOverride(text);
   return !(override instanceof InvalidRecord) && override?.state !== undefined;
 }

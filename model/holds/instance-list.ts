@@ -18,11 +18,11 @@ export class InstanceList {
   /** The instances that were serving before the current outage, by ID. Empty if there is no outage. */
   readonly baseline = new Map<string, Instance>();
   readonly #policy: retention.HoldPolicy;
-  readonly #missing = new Set<TrackedInstance>();
+  readonly #missingInstances = new Set<TrackedInstance>();
   /** The time at which each unholdable instance was lost, oldest first. */
-  readonly #unholdable = new Map<Instance, number>();
-  #held: readonly TrackedInstance[] = [];
-  #guarded: readonly TrackedInstance[] = [];
+  readonly #unholdableLossTimes = new Map<Instance, number>();
+  #heldInstances: readonly TrackedInstance[] = [];
+  #guardedInstances: readonly TrackedInstance[] = [];
   #dueMs = Number.POSITIVE_INFINITY;
 
   constructor(name: string, prefix: string, policy: retention.HoldPolicy) {
@@ -35,11 +35,11 @@ export class InstanceList {
    * Includes reserves and temporarily hidden instances. Vacancies go to the most recent expiry, then to the lowest ID.
    */
   get held(): readonly TrackedInstance[] {
-    return this.#held;
+    return this.#heldInstances;
   }
 
   get hasMissing(): boolean {
-    return this.#missing.size > 0;
+    return this.#missingInstances.size > 0;
   }
 
   /** When {@link applyRules} must next be called, even if nothing changes. */
@@ -63,9 +63,9 @@ export class InstanceList {
 
   /** The filter is applied first, so an instance can be in the list for its tag or zone but not in the full list. */
   selectHeld(filter = MATCH_ALL): TrackedInstance[] {
-    if (this.#held.length === 0) return [];
+    if (this.#heldInstances.length === 0) return [];
     const serving = this.#listServing().filter(filter);
-    const visible = this.#held.filter(({ isHidden, instance }) => !isHidden && filter(instance));
+    const visible = this.#heldInstances.filter(({ isHidden, instance }) => !isHidden && filter(instance));
     const candidates = visible.filter(({ isReserve }) => !isReserve);
     const reserves = visible.filter(({ isReserve }) => isReserve);
     const held = rules.fillVacancies(candidates, [...this.baseline.values()].filter(filter), serving);
@@ -76,7 +76,7 @@ export class InstanceList {
   /** Returns the held instances that appear in the full list, or in the list for one of their tags or their zone. */
   selectVisibleHeld(): TrackedInstance[] {
     const listed = new Set(this.selectHeld());
-    const others = this.#held.filter((tracked) => !tracked.isHidden && !listed.has(tracked));
+    const others = this.#heldInstances.filter((tracked) => !tracked.isHidden && !listed.has(tracked));
     for (const group of new Set(others.flatMap(({ instance }) => listServedGroups(instance)))) {
       for (const tracked of this.selectHeld((instance) => listServedGroups(instance).includes(group)))
         listed.add(tracked);
@@ -90,7 +90,7 @@ export class InstanceList {
    */
   selectGuarded(filter = MATCH_ALL): CatalogInstance[] {
     const usable = this.select(filter).filter(isUsable);
-    const missing = this.#guarded.filter(({ instance }) => filter(instance));
+    const missing = this.#guardedInstances.filter(({ instance }) => filter(instance));
     return rules.shouldShowGuarded(missing.length, usable.length)
       ? [...usable, ...missing.map(({ view }) => view)]
       : usable;
@@ -102,13 +102,13 @@ export class InstanceList {
 
   /** Must be called after each update of an instance. */
   recordUpdate(tracked: TrackedInstance): void {
-    if (tracked.isMissing) this.#missing.add(tracked);
-    else this.#missing.delete(tracked);
+    if (tracked.isMissing) this.#missingInstances.add(tracked);
+    else this.#missingInstances.delete(tracked);
   }
 
   /** Permanently forgets an instance. */
   release(tracked: TrackedInstance): void {
-    this.#missing.delete(tracked);
+    this.#missingInstances.delete(tracked);
     this.instances.delete(tracked.instance.id);
   }
 
@@ -117,10 +117,12 @@ export class InstanceList {
    * Returns the instances that were or still are missing.
    */
   applyRules(facts: retention.ListFacts, arrived: ReadonlySet<TrackedInstance>, nowMs: number): TrackedInstance[] {
-    const missing = [...this.#missing];
+    const missing = [...this.#missingInstances];
     const hasLoss = this.#recordLosses(nowMs);
     const hasAged = this.#applyRetention(facts, nowMs);
-    const holdable = [...this.#missing].filter((tracked) => retention.isHoldable(tracked, facts, this.#policy, nowMs));
+    const holdable = [...this.#missingInstances].filter((tracked) =>
+      retention.isHoldable(tracked, facts, this.#policy, nowMs),
+    );
     const expired = holdable.filter(({ state }) => state.kind !== 'agedReserve');
     // Deregistrations never tip the balance, but losing an unholdable instance does.
     const hasExpiry = hasLoss || expired.some(({ isUndecided }) => isUndecided);
@@ -131,8 +133,8 @@ export class InstanceList {
       this.#applyVacancies(holdable.filter(isInMajority));
       this.#applyReserves(holdable.filter(isInMinority), serving, hasExpiry, nowMs);
     }
-    this.#held = holdable.filter((tracked) => tracked.isHeld && this.has(tracked)).sort(compareByExpiry);
-    this.#guarded = [...this.#missing].filter(
+    this.#heldInstances = holdable.filter((tracked) => tracked.isHeld && this.has(tracked)).sort(compareByExpiry);
+    this.#guardedInstances = [...this.#missingInstances].filter(
       (tracked) => nowMs < retention.computeGuardDeadlineMs(tracked, this.#policy),
     );
     this.#dueMs = this.#findDueMs(facts);
@@ -141,15 +143,15 @@ export class InstanceList {
 
   /** Returns whether a healthy instance has just gone missing without being deregistered. */
   #recordLosses(nowMs: number): boolean {
-    for (const [instance, lostMs] of this.#unholdable) {
+    for (const [instance, lostMs] of this.#unholdableLossTimes) {
       if (nowMs - lostMs <= retention.EXPIRY_WINDOW_MS + rules.SAME_OUTAGE_MS) break;
-      this.#unholdable.delete(instance);
+      this.#unholdableLossTimes.delete(instance);
     }
-    const losses = [...this.#missing].filter(({ missingSinceMs, mark, instance }) => {
+    const losses = [...this.#missingInstances].filter(({ missingSinceMs, mark, instance }) => {
       return missingSinceMs === nowMs && mark?.state !== 'retracted' && isUsable(instance);
     });
-    for (const { instance, mark, isUnproven } of losses) {
-      if ((mark === undefined || mark.fixedMs === 0) && !isUnproven) this.#unholdable.set(instance, nowMs);
+    for (const { instance, mark, isOnProbation: isUnproven } of losses) {
+      if ((mark === undefined || mark.fixedMs === 0) && !isUnproven) this.#unholdableLossTimes.set(instance, nowMs);
     }
     return losses.length > 0;
   }
@@ -158,7 +160,7 @@ export class InstanceList {
   #applyRetention(facts: retention.ListFacts, nowMs: number): boolean {
     const isOverdue = (tracked: TrackedInstance): boolean =>
       nowMs >= retention.computeRetentionDeadlineMs(tracked, facts, this.#policy);
-    const overdue = [...this.#missing].filter(isOverdue);
+    const overdue = [...this.#missingInstances].filter(isOverdue);
     const hasAged = overdue.some(({ state }) => state.kind === 'removed' || state.kind === 'recentReserve');
     for (const tracked of overdue) {
       tracked.apply({ kind: 'aged' });
@@ -188,7 +190,8 @@ export class InstanceList {
   #applyMajority(expired: readonly TrackedInstance[], serving: readonly Instance[], nowMs: number): void {
     const isMajority = rules.isMajority(expired.length, this.baseline.size, serving.length);
     if (isMajority && !expired.some(isInMajority)) {
-      for (const instance of rules.findUnholdable(this.#unholdable, expired)) this.#addToBaseline(instance);
+      for (const instance of rules.findUnholdableInstances(this.#unholdableLossTimes, expired))
+        this.#addToBaseline(instance);
     }
     const kind = isMajority ? 'majority' : 'minority';
     for (const tracked of expired) tracked.apply({ kind, nowMs, needsProbe: this.needsProbe(tracked) });
@@ -198,7 +201,8 @@ export class InstanceList {
   #applyVacancies(held: readonly TrackedInstance[]): void {
     if (held.length === 0) return;
     const serving = this.#listServing(held.some(hasDetails) ? hasDetails : undefined);
-    for (const tracked of rules.findDisplaced(held, [...this.baseline.values()], serving)) this.release(tracked);
+    for (const tracked of rules.findDisplacedInstances(held, [...this.baseline.values()], serving))
+      this.release(tracked);
   }
 
   /**
@@ -207,8 +211,8 @@ export class InstanceList {
    */
   #applyReserves(minority: TrackedInstance[], serving: readonly Instance[], hasExpiry: boolean, nowMs: number): void {
     if (minority.length === 0) return;
-    const needed = rules.findNeeded(minority, serving, hasExpiry);
-    const hasHoldEnded = this.#held.some((tracked) => !this.has(tracked) || !tracked.isMissing);
+    const needed = rules.findNeededReserves(minority, serving, hasExpiry);
+    const hasHoldEnded = this.#heldInstances.some((tracked) => !this.has(tracked) || !tracked.isMissing);
     for (const tracked of minority) {
       if (needed.has(tracked)) tracked.apply({ kind: 'shortage', nowMs, needsProbe: this.needsProbe(tracked) });
       else if (tracked.state.kind === 'recentReserve' && hasHoldEnded) tracked.apply({ kind: 'unneeded' });
@@ -218,9 +222,9 @@ export class InstanceList {
 
   #findDueMs(facts: retention.ListFacts): number {
     let dueMs = Number.POSITIVE_INFINITY;
-    for (const tracked of this.#missing)
+    for (const tracked of this.#missingInstances)
       dueMs = Math.min(dueMs, retention.computeRetentionDeadlineMs(tracked, facts, this.#policy));
-    for (const tracked of this.#guarded)
+    for (const tracked of this.#guardedInstances)
       dueMs = Math.min(dueMs, retention.computeGuardDeadlineMs(tracked, this.#policy));
     return dueMs;
   }

@@ -13,7 +13,7 @@ import type { TrackedInstance } from './tracked-instance.ts';
  */
 export const SAME_OUTAGE_MS = 10_000;
 /** Smaller groups of unmarked instances often stop together on purpose, as in a restart. */
-const GUARDED_MIN = 3;
+const GUARDED_INSTANCES_MIN = 3;
 
 type Instances = readonly Instance[];
 type MissingInstances = readonly TrackedInstance[];
@@ -32,7 +32,10 @@ export function isMajority(expired: number, baseline: number, serving: number): 
  * Finds the unholdable instances that were lost just before the first expiry. They belong in the baseline, or their
  * return would displace a held instance. Instances lost later are already in the baseline.
  */
-export function findUnholdable(lostAtMs: ReadonlyMap<Instance, number>, expired: MissingInstances): Instance[] {
+export function findUnholdableInstances(
+  lostAtMs: ReadonlyMap<Instance, number>,
+  expired: MissingInstances,
+): Instance[] {
   const firstMs = expired.reduce((ms, { missingSinceMs }) => Math.min(ms, missingSinceMs), Number.POSITIVE_INFINITY);
   return [...lostAtMs].filter(([, ms]) => firstMs - SAME_OUTAGE_MS <= ms && ms <= firstMs).map(([lost]) => lost);
 }
@@ -40,9 +43,15 @@ export function findUnholdable(lostAtMs: ReadonlyMap<Instance, number>, expired:
 // Vacancies: `held` instances only fill a group up to its size in the baseline, so replacements take their places.
 
 /** Finds the held instances that have no room in any of their groups. These are released. */
-export function findDisplaced(held: MissingInstances, baseline: Instances, serving: Instances): TrackedInstance[] {
+export function findDisplacedInstances(
+  held: MissingInstances,
+  baseline: Instances,
+  serving: Instances,
+): TrackedInstance[] {
   const [sizes, filled] = [countByGroup(baseline), countByGroup(serving)];
-  return held.filter(({ instance }) => !listGroups(instance).some((group) => hasRoom(instance, group, sizes, filled)));
+  return held.filter(
+    ({ instance }) => !listGroups(instance).some((group) => hasVacancy(instance, group, sizes, filled)),
+  );
 }
 
 /**
@@ -53,7 +62,7 @@ export function findDisplaced(held: MissingInstances, baseline: Instances, servi
 export function fillVacancies(held: MissingInstances, baseline: Instances, serving: Instances): TrackedInstance[] {
   const [sizes, filled] = [countByGroup(baseline), countByGroup(serving)];
   return held.filter(({ instance }) => {
-    const fits = listGroups(instance).every((group) => isZone(group) || hasRoom(instance, group, sizes, filled));
+    const fits = listGroups(instance).every((group) => isZone(group) || hasVacancy(instance, group, sizes, filled));
     if (fits) countByGroup([instance], filled);
     return fits;
   });
@@ -73,7 +82,7 @@ function countByGroup(instances: Instances, counts?: GroupCounts): GroupCounts {
  * An instance with weight 0 cannot replace one that receives traffic. A group newer than the baseline has room for one
  * instance.
  */
-function hasRoom({ weight }: Instance, group: Group, sizes: GroupCounts, filled: GroupCounts): boolean {
+function hasVacancy({ weight }: Instance, group: Group, sizes: GroupCounts, filled: GroupCounts): boolean {
   const kind = weight === 0 ? 'all' : 'weighted';
   return (filled[kind].get(group) ?? 0) < (sizes[kind].get(group) ?? 1);
 }
@@ -84,7 +93,11 @@ function hasRoom({ weight }: Instance, group: Group, sizes: GroupCounts, filled:
  * Finds the minority instances that outnumber the serving instances in one of their groups. A tag or zone gains
  * reserves only on an expiry; otherwise, draining a new primary would bring back the old one.
  */
-export function findNeeded(minority: MissingInstances, serving: Instances, hasExpiry: boolean): Set<TrackedInstance> {
+export function findNeededReserves(
+  minority: MissingInstances,
+  serving: Instances,
+  hasExpiry: boolean,
+): Set<TrackedInstance> {
   const lost = countGroups(minority.flatMap(({ instance }) => listServedGroups(instance)));
   const left = countGroups(serving.flatMap(listServedGroups));
   const isNeeded = ({ instance, isReserve }: TrackedInstance): boolean =>
@@ -103,5 +116,5 @@ export function shouldShowReserves(reserves: number, others: Instances): boolean
 // probes.
 
 export function shouldShowGuarded(undecided: number, usable: number): boolean {
-  return undecided > usable && (undecided >= GUARDED_MIN || usable === 0);
+  return undecided > usable && (undecided >= GUARDED_INSTANCES_MIN || usable === 0);
 }

@@ -25,7 +25,7 @@ export interface Mark extends MarkerOrigin {
 export interface MarkerFacts {
   readonly marker: HoldMarker | undefined;
   /** The previous marker, if it was deleted recently. */
-  readonly deleted: HoldMarker | undefined;
+  readonly deletedMarker: HoldMarker | undefined;
   /** Whether the service's markers have been read. */
   readonly isKnown: boolean;
   readonly forgottenAt: string;
@@ -39,7 +39,7 @@ export function updateMark(
   records: readonly LeasedRecord[],
   facts: MarkerFacts,
 ): Mark | undefined {
-  const { marker, deleted, isKnown, forgottenAt } = facts;
+  const { marker, deletedMarker: deleted, isKnown, forgottenAt } = facts;
   const latest = marker ?? deleted;
   if (latest !== undefined && records.every(({ prefix, lease }) => latest.leases[prefix] === lease)) {
     const { fixedMs, writer, writtenMs } = latest;

@@ -16,7 +16,7 @@ export interface HoldPolicy {
 
 export interface ListFacts {
   /** False if the reader cannot read the markers or overrides, and so could hold a deregistered or drained instance. */
-  readonly isInformed: boolean;
+  readonly canReadRecords: boolean;
   /** The reader has been denied access to them since startup. Saved holds are not listed until it can check them. */
   readonly isSuspended: boolean;
   isDrained(id: string): boolean;
@@ -31,13 +31,13 @@ export function isHoldable(tracked: TrackedInstance, facts: ListFacts, policy: H
   const { state, mark, instance } = tracked;
   if (facts.isSuspended) return false;
   if (state.kind === 'held' || state.kind === 'agedReserve') return true;
-  if (mark === undefined || !facts.isInformed || nowMs >= computeHoldDeadlineMs(tracked, policy)) return false;
+  if (mark === undefined || !facts.canReadRecords || nowMs >= computeHoldDeadlineMs(tracked, policy)) return false;
   return !needsProbe(tracked, policy) || (instance.protocol === 'tcp' && instance.port !== 0);
 }
 
 /** When the instance leaves its current state: a recent reserve ages, and any other instance is released. */
 export function computeRetentionDeadlineMs(tracked: TrackedInstance, facts: ListFacts, policy: HoldPolicy): number {
-  if (isRuledOut(tracked, facts)) return 0;
+  if (isIneligible(tracked, facts)) return 0;
   const { kind } = tracked.state;
   const windowEndMs = tracked.missingSinceMs + EXPIRY_WINDOW_MS;
   if (kind === 'held' || kind === 'agedReserve') return computeHoldDeadlineMs(tracked, policy);
@@ -56,7 +56,7 @@ function computeHoldDeadlineMs({ missingSinceMs, mark }: TrackedInstance, { maxM
 }
 
 /** A ruled-out instance is released immediately, from any state, and not even the guard lists it. */
-function isRuledOut(tracked: TrackedInstance, facts: ListFacts): boolean {
+function isIneligible(tracked: TrackedInstance, facts: ListFacts): boolean {
   const { instance, mark } = tracked;
   // A saved instance without a marker may have been deregistered while the reader was stopped.
   const isDeregistered = mark === undefined ? tracked.isFromDisk : mark.state === 'retracted';
@@ -64,7 +64,7 @@ function isRuledOut(tracked: TrackedInstance, facts: ListFacts): boolean {
     isDeregistered ||
     mark?.fixedMs === 0 ||
     !isUsable(instance) ||
-    tracked.isUnproven ||
+    tracked.isOnProbation ||
     tracked.isSuperseded(tracked.missingSinceMs) ||
     facts.isDrained(instance.id)
   );

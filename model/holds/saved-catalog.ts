@@ -1,15 +1,15 @@
 /** Serializes a reader's catalog as JSON, so that the reader can resume after a restart. */
-import { InvalidRecord, rejectField } from '../invalid-record.ts';
+import { InvalidRecord, invalidField } from '../invalid-record.ts';
 import { isIntegerUpTo, isObject, isOneOf, isString, isStringList } from '../json.ts';
 import { isWriter } from '../services/hold-marker.ts';
-import { type Instance, readDocument } from '../services/instance.ts';
-import { type CatalogState, type InstanceKey, readRegistration } from './catalog-state.ts';
+import { type Instance, parseInstanceDocument } from '../services/instance.ts';
+import { type CatalogState, type InstanceKey, parseRegistration } from './catalog-state.ts';
 import type { InstanceList } from './instance-list.ts';
 import { type InstanceState, REGISTERED } from './instance-state.ts';
 import type { Mark } from './mark.ts';
 import type { Registration, StoredValue, TrackedInstance } from './tracked-instance.ts';
 
-const FORMAT = 1;
+const FORMAT_VERSION = 1;
 export const CHUNK_CHARS = 128 * 1024;
 
 type SavedRecord = StoredValue & { readonly prefix: string };
@@ -45,7 +45,7 @@ interface SavedList {
 }
 
 export interface SavedCatalog {
-  readonly format: typeof FORMAT;
+  readonly format: typeof FORMAT_VERSION;
   readonly revision: number;
   /** When the store last confirmed the catalog, in Unix milliseconds. */
   readonly confirmedMs: number;
@@ -57,24 +57,24 @@ export interface SavedCatalog {
   readonly deniedDirectories?: Readonly<Record<string, number>>;
 }
 
-export function saveCatalog(state: CatalogState, revision: number, confirmedMs: number): SavedCatalog {
-  return { format: FORMAT, revision, confirmedMs, lists: state.lists().map(saveList) };
+export function toSavedCatalog(state: CatalogState, revision: number, confirmedMs: number): SavedCatalog {
+  return { format: FORMAT_VERSION, revision, confirmedMs, lists: state.getLists().map(toSavedList) };
 }
 
-function saveList({ name, instances, baseline }: InstanceList): SavedList {
+function toSavedList({ name, instances, baseline }: InstanceList): SavedList {
   const kept = [...instances.values()].filter(({ isMissing, isMarked }) => !isMissing || isMarked);
-  return { name, instances: kept.map(saveInstance), before: [...baseline.values()] };
+  return { name, instances: kept.map(toSavedInstance), before: [...baseline.values()] };
 }
 
-function saveInstance(tracked: TrackedInstance): SavedInstance {
-  const { instance, record, lastRecords, mark, isUnproven } = tracked;
-  const records = [saveRecord(record)];
-  for (const other of lastRecords) if (other.prefix !== record.prefix) records.push(saveRecord(other));
-  const absence = saveState(tracked);
+function toSavedInstance(tracked: TrackedInstance): SavedInstance {
+  const { instance, record, lastRecords, mark, isOnProbation: isUnproven } = tracked;
+  const records = [toSavedRecord(record)];
+  for (const other of lastRecords) if (other.prefix !== record.prefix) records.push(toSavedRecord(other));
+  const absence = toSavedAbsence(tracked);
   return { id: instance.id, records, mark: mark && { ...mark }, absence, isUnproven: isUnproven || undefined };
 }
 
-function saveState({ state, isHidden, isReserve }: TrackedInstance): SavedAbsence | undefined {
+function toSavedAbsence({ state, isHidden, isReserve }: TrackedInstance): SavedAbsence | undefined {
   if (state.kind === 'registered') return undefined;
   return { sinceMs: state.sinceMs, phase: PHASES[state.kind], isListed: !isHidden, ...(isReserve && { isReserve }) };
 }
@@ -90,14 +90,14 @@ function restoreState(absence: SavedAbsence | undefined, nowMs: number): Instanc
   return { kind, sinceMs, isHidden: !isListed, isProbed: false };
 }
 
-function saveRecord({ prefix, value, lease, created, modified }: Registration): SavedRecord {
+function toSavedRecord({ prefix, value, lease, created, modified }: Registration): SavedRecord {
   return { prefix, value, lease, created, modified };
 }
 
 /**
  * Yields the JSON in chunks of whole services, because serializing a large catalog in one go would stall the reader.
  */
-export function* writeSavedCatalog({ lists, ...header }: SavedCatalog): Iterable<string> {
+export function* serializeSavedCatalog({ lists, ...header }: SavedCatalog): Iterable<string> {
   let chunk = `${JSON.stringify(header).slice(0, -1)},"lists":[`;
   for (const [index, list] of lists.entries()) {
     chunk += `${index > 0 ? ',' : ''}${JSON.stringify(list)}`;
@@ -108,8 +108,8 @@ export function* writeSavedCatalog({ lists, ...header }: SavedCatalog): Iterable
   yield `${chunk}]}\n`;
 }
 
-export function readSavedCatalog(json: unknown): SavedCatalog | InvalidRecord {
-  if (!isObject(json) || json.format !== FORMAT) return rejectField('format', String(FORMAT));
+export function parseSavedCatalog(json: unknown): SavedCatalog | InvalidRecord {
+  if (!isObject(json) || json.format !== FORMAT_VERSION) return invalidField('format', String(FORMAT_VERSION));
   const isValid =
     isCount(json.revision) &&
     isCount(json.confirmedMs) &&
@@ -131,7 +131,7 @@ export function restoreCatalog(
     for (const { id, records, mark, absence, isUnproven } of instances) {
       const registrations = records
         .filter(({ prefix }) => isRead({ prefix, name, id }))
-        .map((stored) => readRegistration({ prefix: stored.prefix, name, id }, stored))
+        .map((stored) => parseRegistration({ prefix: stored.prefix, name, id }, stored))
         .filter((registration): registration is Registration => !(registration instanceof InvalidRecord));
       const [first] = registrations;
       if (first === undefined) continue;
@@ -141,7 +141,7 @@ export function restoreCatalog(
       tracked.restore(registrations, mark && { ...mark }, restoreState(absence, nowMs));
     }
     for (const saved of before) {
-      const instance = readDocument({ name, id: saved.id }, JSON.stringify(saved));
+      const instance = parseInstanceDocument({ name, id: saved.id }, JSON.stringify(saved));
       if (!(instance instanceof InvalidRecord)) restored?.baseline.set(saved.id, instance);
     }
   }

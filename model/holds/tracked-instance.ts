@@ -13,9 +13,9 @@ const DETAILS_GRACE_MS = 10_000;
 /**
  * How long a new registration at the same address prevents a hold. That registration can precede the expiry by a TTL.
  */
-const SUPERSEDED_MS = 120_000;
+const SUPERSEDE_WINDOW_MS = 120_000;
 /** An instance brought back by a restore counts only if it survives this long, which is several TTLs. */
-const UNPROVEN_MS = 120_000;
+const RESTORE_PROBATION_MS = 120_000;
 
 /** The value and metadata of an instance's key. */
 export interface StoredValue {
@@ -52,13 +52,13 @@ export class TrackedInstance {
   #lastRecords: readonly Registration[];
   #record: Registration;
   #isFromDisk = false;
-  #unproven: { readonly untilMs: number; readonly horizonMs: number } | undefined;
+  #restoreProbation: { readonly untilMs: number; readonly horizonMs: number } | undefined;
   #suspectRecord: Registration | undefined;
   #supersededMs = Number.NEGATIVE_INFINITY;
   #wasMarked = false;
   #detailsUntilMs = 0;
   #view: CatalogInstance | undefined;
-  #published: CatalogInstance | undefined;
+  #publishedView: CatalogInstance | undefined;
 
   constructor(record: Registration) {
     this.#record = record;
@@ -102,14 +102,14 @@ export class TrackedInstance {
   }
 
   /** The view last published to listeners. */
-  get published(): CatalogInstance | undefined {
-    return this.#published;
+  get publishedView(): CatalogInstance | undefined {
+    return this.#publishedView;
   }
 
   /** When {@link update} must next be called, even if nothing changes. */
   get dueMs(): number {
     const detailsUntilMs = this.#detailsUntilMs || Number.POSITIVE_INFINITY;
-    return Math.min(detailsUntilMs, this.#unproven?.untilMs ?? Number.POSITIVE_INFINITY);
+    return Math.min(detailsUntilMs, this.#restoreProbation?.untilMs ?? Number.POSITIVE_INFINITY);
   }
 
   get isMarked(): boolean {
@@ -152,18 +152,18 @@ export class TrackedInstance {
   }
 
   /** The instance may be a dead one that a restore brought back. It is listed, but fills no vacancy and is not held. */
-  get isUnproven(): boolean {
-    return this.#unproven !== undefined;
+  get isOnProbation(): boolean {
+    return this.#restoreProbation !== undefined;
   }
 
   /** Registered, healthy and not drained, regardless of weight. */
   get isServing(): boolean {
-    return !this.isMissing && isUsable(this.instance) && !this.isUnproven;
+    return !this.isMissing && isUsable(this.instance) && !this.isOnProbation;
   }
 
   /** Whether its address was taken in the two minutes before `atMs`, or at any time since. */
   isSuperseded(atMs: number): boolean {
-    return this.#supersededMs > atMs - SUPERSEDED_MS;
+    return this.#supersededMs > atMs - SUPERSEDE_WINDOW_MS;
   }
 
   /** Applies a state transition. Apart from {@link restore}, this is the only way the state changes. */
@@ -184,7 +184,7 @@ export class TrackedInstance {
 
   /** `isReset` is true if the record may come from a backup. Any other write proves that the instance is alive. */
   put(record: Registration, isReset: boolean): void {
-    if (!isReset) this.#unproven = undefined;
+    if (!isReset) this.#restoreProbation = undefined;
     this.delete(record.prefix);
     this.#records = [...this.#records, record];
     this.#supersededMs = Number.NEGATIVE_INFINITY;
@@ -211,8 +211,8 @@ export class TrackedInstance {
   }
 
   /** A marker that was written after `horizonMs` is not from the backup, and proves that the instance is alive. */
-  requireProof(horizonMs: number, nowMs: number): void {
-    this.#unproven = { untilMs: nowMs + UNPROVEN_MS, horizonMs };
+  startRestoreProbation(horizonMs: number, nowMs: number): void {
+    this.#restoreProbation = { untilMs: nowMs + RESTORE_PROBATION_MS, horizonMs };
   }
 
   /** Defers a failure or drain record that a restore may have brought back, until the store changes that key. */
@@ -228,10 +228,10 @@ export class TrackedInstance {
 
   /** Returns the change to report to listeners, if any. */
   publish(isExcluded: boolean): InstanceChange | undefined {
-    const previous = this.#published;
+    const previous = this.#publishedView;
     const isVisible = !isExcluded && (!this.isMissing || (this.isHeld && !this.isHidden));
-    this.#published = isVisible ? this.view : undefined;
-    return this.#published === previous ? undefined : [previous, this.#published];
+    this.#publishedView = isVisible ? this.view : undefined;
+    return this.#publishedView === previous ? undefined : [previous, this.#publishedView];
   }
 
   /** Derives the state from the records and the marker, which may arrive in any order. */
@@ -250,9 +250,10 @@ export class TrackedInstance {
       }
     }
     this.#mark = updateMark(this.#mark, this.#lastRecords, facts);
-    if (this.#unproven === undefined) return;
-    const { untilMs, horizonMs } = this.#unproven;
-    if (nowMs >= untilMs || (this.#mark !== undefined && this.#mark.writtenMs > horizonMs)) this.#unproven = undefined;
+    if (this.#restoreProbation === undefined) return;
+    const { untilMs, horizonMs } = this.#restoreProbation;
+    if (nowMs >= untilMs || (this.#mark !== undefined && this.#mark.writtenMs > horizonMs))
+      this.#restoreProbation = undefined;
   }
 
   #shouldKeepDetails(latest: Registration, nowMs: number): boolean {

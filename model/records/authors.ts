@@ -1,5 +1,5 @@
 /** Distinguishes user changes from automated changes. */
-import { isReport } from './system-keys.ts';
+import { isReportKey } from './system-keys.ts';
 
 /**
  * Whether a client identifies itself as an agent or renderer, as both have since version 0.2.0. The store records the
@@ -18,5 +18,5 @@ export interface RecordedAuthor {
 
 export function isUserChange(key: string, { name, claimed, automated }: RecordedAuthor): boolean {
   // Version 0.2.0 members did not record `automated`, but kept the client's name while authentication was disabled.
-  return name !== '' && !automated && !(claimed && isAgentClient(name)) && !isReport(key);
+  return name !== '' && !automated && !(claimed && isAgentClient(name)) && !isReportKey(key);
 }

@@ -25,7 +25,7 @@ export const REPORT_PREFIXES = [
   SUBSCRIBERS_PREFIX,
 ] as const;
 
-export function isReport(key: string): boolean {
+export function isReportKey(key: string): boolean {
   return REPORT_PREFIXES.some((prefix) => key.startsWith(prefix));
 }
 

@@ -23,7 +23,7 @@ export const formatPrunedKey = (name: string, prefix: ByteText): ByteText =>
 /** `hash` is the value's SHA-256. `written` is false if the key already had that value when `apply` first saw it. */
 export const formatAppliedRecord = (hash: string, written: boolean): string => JSON.stringify({ hash, written });
 
-export function recordOwnership(name: string, prefix: ByteText, { key, value }: Write): Write {
+export function buildOwnershipWrite(name: string, prefix: ByteText, { key, value }: Write): Write {
   return {
     key: formatAppliedPrefix(name, prefix) + key.slice(prefix.length),
     value: value === undefined ? undefined : formatAppliedRecord(sha256(value), true),

@@ -57,7 +57,7 @@ export async function loadCanaryChanges(
  * Replaces the reason in one configuration's report if it might quote another configuration, which may belong to
  * another team.
  */
-export const HIDDEN_REASON = "the reason may quote another configuration, so it is only in the instance's log";
+export const REDACTED_REASON = "the reason may quote another configuration, so it is only in the instance's log";
 
 /** A profile such as `/config/web,prod/` belongs to the team that owns `/config/web/`. */
 export function isSameApplication(prefix: string, other: string): boolean {
@@ -78,7 +78,7 @@ export interface Outcome {
   readonly rejection: Rejection | undefined;
 }
 
-export function describeOutcome({ stable, canary }: Assignment, { canaryError, error }: Attempt): Outcome {
+export function buildOutcome({ stable, canary }: Assignment, { canaryError, error }: Attempt): Outcome {
   const active = canaryError === undefined ? (canary ?? stable) : stable;
   const why = canary === undefined ? error : (canaryError ?? error);
   return {

@@ -20,7 +20,7 @@ export type CanaryVerdict =
   | { readonly kind: 'waiting'; readonly names: readonly string[] }
   | { readonly kind: 'healthy'; readonly sinceMs: number };
 
-type Names = Pick<ReadonlySet<string>, 'has'>;
+type NameSet = Pick<ReadonlySet<string>, 'has'>;
 
 /** An interruption is tolerated once, while the instance applies the release. */
 interface Interruption {
@@ -65,9 +65,9 @@ export class CanaryMonitor {
    */
   observe(
     subscribers: readonly Subscriber[],
-    unhealthy: Names,
+    unhealthy: NameSet,
     nowMs: number,
-    inRollout: Names = new Set(),
+    inRollout: NameSet = new Set(),
   ): CanaryVerdict {
     for (const { name, rejection } of subscribers) {
       if (rejection?.release === this.#release)

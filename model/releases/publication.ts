@@ -4,10 +4,10 @@
  * that is not allowed.
  */
 import { type ByteText, encodeUtf8 } from '../byte-text.ts';
-import { OPERATIONS_MAX, splitEvery } from '../nested-writes.ts';
+import { OPERATIONS_MAX, splitIntoChunks } from '../nested-writes.ts';
 import { sha256 } from '../sha256.ts';
 import type { Condition, Store, Transaction, Write } from '../store.ts';
-import { recordOwnership } from './applied.ts';
+import { buildOwnershipWrite } from './applied.ts';
 import type { CanarySelection } from './canary.ts';
 import { ReleaseError } from './errors.ts';
 import { formatCanaryKey, formatConfigurationKey, formatReleaseKey } from './key-layout.ts';
@@ -15,17 +15,17 @@ import { applyChanges, type Change } from './plan.ts';
 import type { Configuration, StoredState } from './reader.ts';
 import type { ConfigurationRecord, Release, ReleaseRecord } from './release.ts';
 import { type CanaryState, getNextRelease, getStableRelease, type ReleaseState, type StableState } from './state.ts';
-import { decodeValues, encodeReplaced, encodeValues } from './values.ts';
+import { decodeValues, encodeReplacedValues, encodeValues } from './values.ts';
 
 /** Number of releases retained per configuration. */
-export const RELEASES_KEPT = 50;
+export const RETAINED_RELEASES_MAX = 50;
 const RELEASE_BYTES_MAX = 512 * 1024;
 /** Limit on changes per release. Each change can also write an ownership record. */
 export const CHANGES_MAX = 1_000;
 /** Keeps a rollback within the default request limit of 1.5 MiB, with room for the encoding. */
 const ROLLBACK_BYTES_MAX = 1_400 * 1024;
 /** A batch has a condition for each key, and conditions cannot be nested. */
-const BATCH_CHANGES = 60;
+const CHANGES_PER_BATCH = 60;
 
 export interface Draft {
   readonly changes: readonly Change[];
@@ -41,7 +41,7 @@ export interface Publication extends Transaction {
   readonly prefix: ByteText;
   readonly release: number;
   /** The writes that a promotion will make. They are validated before the canary starts. */
-  readonly deferred?: readonly Write[];
+  readonly deferredWrites?: readonly Write[];
   /** The keys of a large rollback, which are written before its records. */
   readonly batches?: readonly Batch[];
 }
@@ -58,10 +58,10 @@ interface Batch extends Transaction {
 
 /** Rejects if the store would reject the publication, or the promotion of its canary. Writes nothing. */
 export async function validatePublication(store: Store, publication: Publication): Promise<void> {
-  const { deferred, batches = [], writes } = publication;
+  const { deferredWrites: deferred, batches = [], writes } = publication;
   for (const batchWrites of [deferred ?? [], ...batches.map((batch) => batch.writes), writes]) {
     // etcd 3.4 checks neither permissions nor its quota inside nested transactions.
-    for (const part of splitEvery(batchWrites, OPERATIONS_MAX)) await store.validate(part);
+    for (const part of splitIntoChunks(batchWrites, OPERATIONS_MAX)) await store.validate(part);
     if (batchWrites.length > OPERATIONS_MAX) await store.validate(batchWrites);
   }
 }
@@ -75,7 +75,7 @@ export async function commit(
   publication: Publication,
   onProgress?: (written: number, changes: number) => void,
 ): Promise<boolean> {
-  const { prefix, deferred, batches = [], writes } = publication;
+  const { prefix, deferredWrites: deferred, batches = [], writes } = publication;
   if (deferred !== undefined || batches.length > 0 || writes.length > OPERATIONS_MAX)
     await validatePublication(store, publication);
   const changes = batches.reduce((sum, batch) => sum + batch.changes, 0);
@@ -99,19 +99,19 @@ export function prepareRelease(configuration: Configuration, draft: Draft): Publ
   const next = { release, previous: getStableRelease(configuration), last: release };
   const owner = findOwner(prefix, draft);
   const records = [
-    ...writeConfiguration(configuration, next),
-    put(formatReleaseKey(prefix, release), buildRecord(configuration, draft, {})),
+    ...buildConfigurationWrites(configuration, next),
+    buildPut(formatReleaseKey(prefix, release), buildRecord(configuration, draft, {})),
     // Only a damaged canary record can exist here.
-    ...(canaryRevision === 0 ? [] : [remove(formatCanaryKey(prefix))]),
+    ...(canaryRevision === 0 ? [] : [buildDelete(formatCanaryKey(prefix))]),
   ];
   const { changes, source } = draft;
-  const writes = [...writeChanges(prefix, changes, owner), ...records];
+  const writes = [...buildChangeWrites(prefix, changes, owner), ...records];
   if (source !== undefined && (changes.length > CHANGES_MAX || countBytes(writes) > ROLLBACK_BYTES_MAX)) {
     const batches = splitIntoBatches(configuration, changes, owner);
-    return { prefix, release, batches, writes: records, conditions: requireSameRecords(configuration) };
+    return { prefix, release, batches, writes: records, conditions: buildRecordConditions(configuration) };
   }
   assertChangeCount(prefix, changes);
-  return { prefix, release, writes, conditions: requireCurrent(configuration, changes) };
+  return { prefix, release, writes, conditions: buildCurrentStateConditions(configuration, changes) };
 }
 
 const countBytes = (writes: readonly Write[]): number =>
@@ -119,12 +119,12 @@ const countBytes = (writes: readonly Write[]): number =>
 
 /** Rerunning an interrupted rollback resumes it, because the keys already written no longer differ from the target. */
 function splitIntoBatches(state: StoredState, changes: readonly Change[], owner: Owner | undefined): Batch[] {
-  return splitEvery(changes, BATCH_CHANGES).map((part, index) => {
+  return splitIntoChunks(changes, CHANGES_PER_BATCH).map((part, index) => {
     const conditions = [
-      ...(index === 0 ? requireUnchanged(state) : requireSameRecords(state)),
-      ...part.map(requireKey),
+      ...(index === 0 ? buildUnchangedConditions(state) : buildRecordConditions(state)),
+      ...part.map(buildKeyCondition),
     ];
-    return { conditions, writes: writeChanges(state.prefix, part, owner), changes: part.length };
+    return { conditions, writes: buildChangeWrites(state.prefix, part, owner), changes: part.length };
   });
 }
 
@@ -141,22 +141,22 @@ export function prepareCanary(
   assertChangeCount(prefix, draft.changes);
   const owner = findOwner(prefix, draft);
   const ownership = owner && { applied: owner.name, hashes: hashChanges(prefix, draft.changes.filter(owner.owns)) };
-  const replaces = encodeReplaced(
+  const replaces = encodeReplacedValues(
     draft.changes.map(({ key, before }) => [key, before?.value]),
     prefix,
   );
   const record = buildRecord(configuration, draft, { ...ownership, canary: size, replaces });
-  const promoted = put(formatReleaseKey(prefix, release), endCanary(record, 'everyone'));
+  const promoted = buildPut(formatReleaseKey(prefix, release), endCanary(record, 'everyone'));
   return {
     prefix,
     release,
-    deferred: [...writeChanges(prefix, draft.changes, owner), promoted],
+    deferredWrites: [...buildChangeWrites(prefix, draft.changes, owner), promoted],
     writes: [
-      ...writeConfiguration(configuration, { ...configuration.record, last: release }),
-      put(formatReleaseKey(prefix, release), record),
-      { ...put(formatCanaryKey(prefix), canary), lease },
+      ...buildConfigurationWrites(configuration, { ...configuration.record, last: release }),
+      buildPut(formatReleaseKey(prefix, release), record),
+      { ...buildPut(formatCanaryKey(prefix), canary), lease },
     ],
-    conditions: requireCurrent(configuration, draft.changes),
+    conditions: buildCurrentStateConditions(configuration, draft.changes),
   };
 }
 
@@ -173,10 +173,10 @@ export function prepareRetarget(
     prefix,
     release,
     writes: [
-      put(formatReleaseKey(prefix, release), { ...record, canary: size }),
-      { ...put(formatCanaryKey(prefix), canary), lease },
+      buildPut(formatReleaseKey(prefix, release), { ...record, canary: size }),
+      { ...buildPut(formatCanaryKey(prefix), canary), lease },
     ],
-    conditions: requireUnchanged(state),
+    conditions: buildUnchangedConditions(state),
   };
 }
 
@@ -189,13 +189,13 @@ export function preparePromotion(
   const { prefix } = state;
   const { release } = state.canary;
   const records = [
-    ...writeConfiguration(state, { release, previous: state.record.release, last: state.record.last }),
-    put(formatReleaseKey(prefix, release), endCanary(record, 'everyone')),
-    remove(formatCanaryKey(prefix)),
+    ...buildConfigurationWrites(state, { release, previous: state.record.release, last: state.record.last }),
+    buildPut(formatReleaseKey(prefix, release), endCanary(record, 'everyone')),
+    buildDelete(formatCanaryKey(prefix)),
   ];
   assertChangeCount(prefix, changes);
-  const writes = [...writeChanges(prefix, changes, findCanaryOwner(prefix, record)), ...records];
-  return { prefix, release, writes, conditions: requireUnchanged(state) };
+  const writes = [...buildChangeWrites(prefix, changes, findCanaryOwner(prefix, record)), ...records];
+  return { prefix, release, writes, conditions: buildUnchangedConditions(state) };
 }
 
 function endCanary(record: ReleaseRecord, ended: 'everyone' | 'back'): ReleaseRecord {
@@ -207,12 +207,12 @@ function endCanary(record: ReleaseRecord, ended: 'everyone' | 'back'): ReleaseRe
 export function prepareAbort(state: StoredState & CanaryState, record: ReleaseRecord | undefined): Publication {
   const { prefix } = state;
   const { release } = state.canary;
-  const ended = record === undefined ? [] : [put(formatReleaseKey(prefix, release), endCanary(record, 'back'))];
+  const ended = record === undefined ? [] : [buildPut(formatReleaseKey(prefix, release), endCanary(record, 'back'))];
   return {
     prefix,
     release,
-    writes: [...ended, remove(formatCanaryKey(prefix))],
-    conditions: requireSameRecords(state),
+    writes: [...ended, buildDelete(formatCanaryKey(prefix))],
+    conditions: buildRecordConditions(state),
   };
 }
 
@@ -270,57 +270,57 @@ function buildRecord(
   return record;
 }
 
-function writeChanges(prefix: ByteText, changes: readonly Change[], owner: Owner | undefined): Write[] {
+function buildChangeWrites(prefix: ByteText, changes: readonly Change[], owner: Owner | undefined): Write[] {
   return changes.flatMap((change) => {
     const { key, before, value, lease } = change;
     const keepsLease = before !== undefined && (lease === undefined || lease === before.leaseId);
     const write: Write = { key, value, lease: keepsLease ? 'keep' : (lease ?? 0n) };
-    return owner?.owns(change) ? [write, recordOwnership(owner.name, prefix, write)] : [write];
+    return owner?.owns(change) ? [write, buildOwnershipWrite(owner.name, prefix, write)] : [write];
   });
 }
 
 /**
  * Also deletes expired releases: the one that just aged out, and older ones that were retained as stable or previous.
  */
-function writeConfiguration(state: ReleaseState, next: ConfigurationRecord): Write[] {
-  const oldest = next.last - RELEASES_KEPT;
+function buildConfigurationWrites(state: ReleaseState, next: ConfigurationRecord): Write[] {
+  const oldest = next.last - RETAINED_RELEASES_MAX;
   const pinned = state.kind === 'unreleased' ? [] : [state.record.release, state.record.previous];
   const expired = [...new Set([oldest, ...pinned])].filter((release) => {
     return release > 0 && release <= oldest && release !== next.release && release !== next.previous;
   });
   return [
-    put(formatConfigurationKey(state.prefix), next),
-    ...expired.map((release) => remove(formatReleaseKey(state.prefix, release))),
+    buildPut(formatConfigurationKey(state.prefix), next),
+    ...expired.map((release) => buildDelete(formatReleaseKey(state.prefix, release))),
   ];
 }
 
-function requireSameRecords({ prefix, recordRevision, canaryRevision }: StoredState): Condition[] {
+function buildRecordConditions({ prefix, recordRevision, canaryRevision }: StoredState): Condition[] {
   return [
-    requireRevision(formatConfigurationKey(prefix), recordRevision),
-    requireRevision(formatCanaryKey(prefix), canaryRevision),
+    buildRevisionCondition(formatConfigurationKey(prefix), recordRevision),
+    buildRevisionCondition(formatCanaryKey(prefix), canaryRevision),
   ];
 }
 
 /** Changes can be planned before the configuration is read. One outdated change is enough to fail the transaction. */
-function requireCurrent(configuration: Configuration, changes: readonly Change[]): Condition[] {
+function buildCurrentStateConditions(configuration: Configuration, changes: readonly Change[]): Condition[] {
   const outdated = changes.find(
     ({ key, before }) => before?.modRevision !== configuration.entries.get(key)?.modRevision,
   );
-  return [...requireUnchanged(configuration), ...(outdated === undefined ? [] : [requireKey(outdated)])];
+  return [...buildUnchangedConditions(configuration), ...(outdated === undefined ? [] : [buildKeyCondition(outdated)])];
 }
 
 /** The condition on the prefix does not detect deletions, but a write that keeps the lease of a deleted key fails. */
-function requireUnchanged(state: StoredState): Condition[] {
+function buildUnchangedConditions(state: StoredState): Condition[] {
   const { prefix, ancestors = [] } = state;
   const conditions: Condition[] = [
-    ...requireSameRecords(state),
+    ...buildRecordConditions(state),
     { key: prefix, isPrefix: true, operator: 'less', modRevision: state.revision + 1 },
   ];
   if (state.kind === 'unreleased') {
     // Configurations cannot be nested.
     conditions.push(
-      { ...requireRevision(formatConfigurationKey(prefix), 0), isPrefix: true },
-      ...ancestors.map((ancestor) => requireRevision(formatConfigurationKey(ancestor), 0)),
+      { ...buildRevisionCondition(formatConfigurationKey(prefix), 0), isPrefix: true },
+      ...ancestors.map((ancestor) => buildRevisionCondition(formatConfigurationKey(ancestor), 0)),
     );
   }
   return conditions;
@@ -331,7 +331,11 @@ function assertChangeCount(prefix: ByteText, { length }: readonly Change[]): voi
     throw new ReleaseError(prefix, { kind: 'too-many-changes', changes: length, max: CHANGES_MAX });
 }
 
-const requireRevision = (key: ByteText, modRevision: number): Condition => ({ key, operator: 'equals', modRevision });
-const requireKey = ({ key, before }: Change): Condition => requireRevision(key, before?.modRevision ?? 0);
-const put = (key: ByteText, record: object): Write => ({ key, value: encodeUtf8(JSON.stringify(record)) });
-const remove = (key: ByteText): Write => ({ key, value: undefined });
+const buildRevisionCondition = (key: ByteText, modRevision: number): Condition => ({
+  key,
+  operator: 'equals',
+  modRevision,
+});
+const buildKeyCondition = ({ key, before }: Change): Condition => buildRevisionCondition(key, before?.modRevision ?? 0);
+const buildPut = (key: ByteText, record: object): Write => ({ key, value: encodeUtf8(JSON.stringify(record)) });
+const buildDelete = (key: ByteText): Write => ({ key, value: undefined });

@@ -107,7 +107,7 @@ export class ReleaseReader {
   /** Reads the state and checks it against the stored releases, rebuilding a damaged configuration record from them. */
   async readStatus(prefix: ByteText): Promise<ReleaseStatus> {
     let state = await this.readState(prefix);
-    const [last = 0] = await this.#listNumbers(prefix, state.revision);
+    const [last = 0] = await this.#listReleaseNumbers(prefix, state.revision);
     // If the record was deleted or reset, the next release would overwrite a stored release.
     if (last >= getNextRelease(state) || (state.kind === 'unreleased' && state.isDamaged)) {
       const rebuilt = { record: await this.#rebuildRecord(prefix, last, state.revision), isDamaged: true };
@@ -149,12 +149,12 @@ export class ReleaseReader {
   /** The valid releases, newest first. */
   async readHistory(prefix: ByteText, revision = 0): Promise<StoredRelease[]> {
     const releases: StoredRelease[] = [];
-    for await (const page of this.pageHistory(prefix, revision)) releases.push(...page);
+    for await (const page of this.readHistoryPages(prefix, revision)) releases.push(...page);
     return releases;
   }
 
-  async *pageHistory(prefix: ByteText, revision = 0): AsyncGenerator<StoredRelease[], void> {
-    const numbers = await this.#listNumbers(prefix, revision);
+  async *readHistoryPages(prefix: ByteText, revision = 0): AsyncGenerator<StoredRelease[], void> {
+    const numbers = await this.#listReleaseNumbers(prefix, revision);
     for (let at = 0; at < numbers.length; at += RELEASES_PER_PAGE) {
       yield await this.#readReleases(prefix, numbers.slice(at, at + RELEASES_PER_PAGE), revision);
     }
@@ -228,7 +228,7 @@ export class ReleaseReader {
   }
 
   /** Newest first, including damaged releases. */
-  async #listNumbers(prefix: ByteText, revision: number): Promise<number[]> {
+  async #listReleaseNumbers(prefix: ByteText, revision: number): Promise<number[]> {
     const start = RELEASES_PREFIX + prefix;
     return (await this.#listKeys(start, revision))
       .map((key) => key.slice(start.length))

@@ -75,8 +75,8 @@ export function parseRelease(value: ByteText): ReleaseRecord | undefined {
   const { message, by, at, on, again, applied, hashes = {}, canary, ended, replaces, values } = parseFields(value);
   if (![message, by].every(isString) || !isString(at) || Number.isNaN(Date.parse(at))) return undefined;
   if (!isCount(on) || (again !== undefined && !isCount(again))) return undefined;
-  if (![applied, canary, ended].every(isOptionalString) || !areValues(values) || !areValues(hashes)) return undefined;
-  if (replaces !== undefined && !areValues(replaces, true)) return undefined;
+  if (![applied, canary, ended].every(isOptionalString) || !isValueMap(values) || !isValueMap(hashes)) return undefined;
+  if (replaces !== undefined && !isValueMap(replaces, true)) return undefined;
   const ownership = applied === undefined ? {} : { applied, hashes };
   const record = { message, by, at, on, again, ...ownership, canary, ended, replaces, values };
   return Object.fromEntries(
@@ -88,7 +88,7 @@ export function parseRelease(value: ByteText): ReleaseRecord | undefined {
 const isCount = (value: unknown): value is number =>
   typeof value === 'number' && Number.isInteger(value) && value >= 0 && value < 1e9;
 
-function areValues(values: unknown, allowsNull = false): boolean {
+function isValueMap(values: unknown, allowsNull = false): boolean {
   const isValid = (value: unknown): boolean => isValue(value) || (allowsNull && value === null);
   return isObject(values) && Object.entries(values).every(([name, value]) => isName(name) && isValid(value));
 }

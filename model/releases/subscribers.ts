@@ -48,7 +48,7 @@ export interface Subscriber extends Instance {
 export function parseReport({ key, value, modRevision, leaseId = 0n }: Entry): InstanceReport | undefined {
   const path = decodeUtf8(key) ?? key;
   const text = decodeUtf8(value) ?? '';
-  const report = key.startsWith(SUBSCRIBERS_PREFIX) ? parseScoped(path, text) : parseShared(path, text);
+  const report = key.startsWith(SUBSCRIBERS_PREFIX) ? parseScopedReport(path, text) : parseSharedReport(path, text);
   if (report === undefined) return undefined;
   const { process = leaseId.toString(16), node, service, restartsAtOnce, ...rest } = report;
   const reporter = { key, process, leaseId, node, service, ...(restartsAtOnce && { restartsAtOnce }) };
@@ -59,7 +59,7 @@ type ReportContent = Instance &
   ReleaseReport &
   Partial<Pick<Reporter, 'process' | 'node' | 'service' | 'restartsAtOnce'>>;
 
-function parseScoped(path: string, text: string): ReportContent | undefined {
+function parseScopedReport(path: string, text: string): ReportContent | undefined {
   const report = parseSubscriberReport(text);
   if (report === undefined) return undefined;
   const { runs, rejection, labels, process, node, service } = report;
@@ -79,7 +79,7 @@ function parseScoped(path: string, text: string): ReportContent | undefined {
   };
 }
 
-function parseShared(path: string, text: string): ReportContent | undefined {
+function parseSharedReport(path: string, text: string): ReportContent | undefined {
   const fields = parseObjectOrEmpty(text);
   const isApplication = path.startsWith(PROGRAMS_PREFIX);
   // A renderer omits empty fields, and has no labels.

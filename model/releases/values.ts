@@ -25,7 +25,7 @@ export function decodeValues(release: ReleaseRecord | undefined, prefix: ByteTex
   return new Map(pairs.sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
-export function encodeReplaced(
+export function encodeReplacedValues(
   replaced: readonly (readonly [key: ByteText, before: ByteText | undefined])[],
   prefix: ByteText,
 ): NonNullable<ReleaseRecord['replaces']> {

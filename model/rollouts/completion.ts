@@ -1,7 +1,7 @@
 /** Decides for `--wait` whether a change has reached every reporting instance. Has no clock and does no I/O. */
 import { isInSync, type Subscriber } from '../releases/subscribers.ts';
 import { isCanaryTrack, matchesStamps, type Stamps } from './change.ts';
-import { type GroupProgress, listUnpaced, type ReportedHalt } from './progress.ts';
+import { type GroupProgress, listUnpacedSubscribers, type ReportedHalt } from './progress.ts';
 import type { Member } from './records.ts';
 
 /** Reports that predate the change count only after this delay, which gives instances time to replace them. */
@@ -28,7 +28,7 @@ export type Completion =
   /** All other instances are updated. */
   | { readonly kind: 'unhealthy' | 'unconfirmable' };
 
-export interface Tally {
+export interface RolloutTally {
   readonly completion: Completion;
   /** `total` and `updated` count processes. */
   readonly total: number;
@@ -41,7 +41,7 @@ export interface Tally {
   readonly unpaced: number;
 }
 
-export function tallyRollout(observation: Observation): Tally {
+export function tallyRollout(observation: Observation): RolloutTally {
   const { groups, canary, stamps, hasDrift } = observation;
   const subscribers = observation.subscribers.filter(({ due }) => canary === undefined || due === canary);
   const byName = new Map(subscribers.map((subscriber) => [subscriber.name, subscriber]));
@@ -54,7 +54,7 @@ export function tallyRollout(observation: Observation): Tally {
   const behind = groups
     .flatMap(({ records }) => records)
     .filter((record) => isAwaited(record) && !(record.state === 'current' && hasRead(record)));
-  const unpaced = listUnpaced(subscribers, groups);
+  const unpaced = listUnpacedSubscribers(subscribers, groups);
   const unconfirmable = hasDrift ? unpaced : [];
   const lagging = subscribers.filter((subscriber) => !isInSync(subscriber));
   const pending = [

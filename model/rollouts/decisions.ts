@@ -16,7 +16,7 @@ export interface StoredHalt extends Halt {
 export interface Group {
   readonly members: number;
   readonly unhealthy: number;
-  readonly turns: number;
+  readonly turnCount: number;
   readonly halts: readonly StoredHalt[];
   /** By track. */
   readonly baselines: ReadonlyMap<string, Baseline>;
@@ -70,7 +70,9 @@ export function decideAction(state: InstanceState<Values>, group: Group, nowMs: 
   if (nowMs < wantedSinceMs) return { kind: 'stay', untilMs: wantedSinceMs };
   if (holdsTurn(state)) {
     // Several healthy instances must not move to an untested change together.
-    return health.kind !== 'healthy' || group.turns === 0 || isTested(state, group) ? { kind: 'continue' } : STAY;
+    return health.kind !== 'healthy' || group.turnCount === 0 || isChangeTested(state, group)
+      ? { kind: 'continue' }
+      : STAY;
   }
   if (health.kind === 'healthy') return { kind: 'queue' };
   // A restart with these values has already failed to cure the instance.
@@ -93,13 +95,13 @@ export function decideTurn(
   policy: RolloutPolicy,
   nowMs: number,
 ): TurnDecision {
-  const allowed = isTested(state, group) ? countAllowedTurns(policy.maxParallel, group.members + 1) : 1;
-  if (group.turns >= allowed) return { kind: 'wait' };
+  const allowed = isChangeTested(state, group) ? countAllowedTurns(policy.maxParallel, group.members + 1) : 1;
+  if (group.turnCount >= allowed) return { kind: 'wait' };
   const untilMs = state.wantedSinceMs + YIELD_MS;
   return group.unhealthy > 0 && nowMs < untilMs ? { kind: 'wait', untilMs } : { kind: 'take' };
 }
 
-function isTested({ wanted, target }: InstanceState<Values>, { baselines }: Group): boolean {
+function isChangeTested({ wanted, target }: InstanceState<Values>, { baselines }: Group): boolean {
   const baseline = wanted.change && baselines.get(wanted.change.track);
   // If the stamps do not explain the difference, the cause is local, so results from other instances do not apply.
   return (
@@ -146,7 +148,7 @@ export function decideStart(newest: Change, stableTrack: string, group: Group): 
   return group.members === 0 ? { kind: 'newest', isFirst: true } : { kind: 'baseline', change };
 }
 
-export function describeState(state: InstanceState<Values>, group: Pick<Group, 'halts'>): MemberState {
+export function toMemberState(state: InstanceState<Values>, group: Pick<Group, 'halts'>): MemberState {
   const { phase, wanted, target, health, failure } = state;
   const isBehind = wanted.id !== target.id;
   if ((isBehind || failure !== undefined) && findHalt(group, wanted.change)) return 'halted';

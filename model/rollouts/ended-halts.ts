@@ -2,8 +2,8 @@
 import { type ByteText, encodeUtf8 } from '../byte-text.ts';
 import type { Entry } from '../store.ts';
 import { type Change, matchesStamps, type Stamps } from './change.ts';
-import { type GroupProgress, withoutResumed } from './progress.ts';
-import { formatResumeKey, parseResumed } from './records.ts';
+import { type GroupProgress, withoutResumedHalts } from './progress.ts';
+import { formatResumeKey, parseResumedHalts } from './records.ts';
 
 export interface RangeSource {
   /** The current stamps. Omits the ranges that cannot be read. */
@@ -20,9 +20,9 @@ export interface HaltSource extends RangeSource {
 /** Omits the halts that were resumed or replaced by a newer change. */
 export async function withoutEndedHalts(source: HaltSource, group: GroupProgress): Promise<GroupProgress> {
   if (group.halts.length === 0) return group;
-  const resumed = parseResumed((await source.readValue(encodeUtf8(formatResumeKey(group.prefix)))) ?? '');
+  const resumed = parseResumedHalts((await source.readValue(encodeUtf8(formatResumeKey(group.prefix)))) ?? '');
   const halts = [];
-  for (const halt of withoutResumed(group, resumed).halts) {
+  for (const halt of withoutResumedHalts(group, resumed).halts) {
     if (halt.record === undefined || !(await hasNewerValues(source, halt.record.change))) halts.push(halt);
   }
   return { ...group, halts };

@@ -122,7 +122,7 @@ export function createInstance<V extends Values>(wanted: V, target: V, nowMs: nu
 }
 
 /** The application must be started or restarted with `target` whenever the result has no `startedMs`. */
-export function step<V extends Values>(
+export function transition<V extends Values>(
   state: InstanceState<V>,
   event: InstanceEvent<V>,
   policy: RolloutPolicy,
@@ -131,13 +131,17 @@ export function step<V extends Values>(
   const { phase, failure, health } = state;
   switch (event.kind) {
     case 'offer':
-      return offer(state, event.values, nowMs);
+      return offerValues(state, event.values, nowMs);
     case 'turn':
-      return moveTo(state, state.wanted, { kind: 'restarting', previous: findPrevious(state), isAlone: event.isAlone });
+      return moveToTarget(state, state.wanted, {
+        kind: 'restarting',
+        previous: findPreviousValues(state),
+        isAlone: event.isAlone,
+      });
     case 'cure':
-      return moveTo(state, state.wanted, { kind: 'curing', previous: findPrevious(state) });
+      return moveToTarget(state, state.wanted, { kind: 'curing', previous: findPreviousValues(state) });
     case 'bypass':
-      return moveTo(state, state.wanted, { kind: 'running' });
+      return moveToTarget(state, state.wanted, { kind: 'running' });
     case 'started':
       return { ...state, startedMs: nowMs, health: { kind: 'unknown' } };
     case 'health':
@@ -185,20 +189,20 @@ export function findNextTickMs(state: InstanceState<Values>, policy: RolloutPoli
   return startedMs + policy.healthyDeadlineMs;
 }
 
-function offer<V extends Values>(state: InstanceState<V>, values: V, nowMs: number): InstanceState<V> {
+function offerValues<V extends Values>(state: InstanceState<V>, values: V, nowMs: number): InstanceState<V> {
   const target = values.id === state.target.id ? values : state.target;
   if (values.id === state.wanted.id) return { ...state, wanted: values, target };
-  const failure = keepPending(state);
+  const failure = keepPendingFailure(state);
   return { ...state, wanted: values, wantedSinceMs: nowMs, isFirstWanted: false, target, failure, hasPassed: false };
 }
 
 /** Keeps only a pending failure. Any other failure applies only to the wanted values. */
-function keepPending<V>({ failure }: InstanceState<V>): Failure<V> | undefined {
+function keepPendingFailure<V>({ failure }: InstanceState<V>): Failure<V> | undefined {
   return failure?.halt === 'pending' ? failure : undefined;
 }
 
-function moveTo<V extends Values>(state: InstanceState<V>, target: V, phase: Phase<V>): InstanceState<V> {
-  const failure = keepPending(state);
+function moveToTarget<V extends Values>(state: InstanceState<V>, target: V, phase: Phase<V>): InstanceState<V> {
+  const failure = keepPendingFailure(state);
   return { ...state, phase, target, startedMs: undefined, health: { kind: 'unknown' }, failure, hasPassed: false };
 }
 
@@ -206,7 +210,7 @@ function giveUp<V>(state: InstanceState<V>): InstanceState<V> {
   return { ...state, phase: { kind: 'running' }, health: { kind: 'unhealthy' } };
 }
 
-function findPrevious<V extends Values>({ phase, target }: InstanceState<V>): V {
+function findPreviousValues<V extends Values>({ phase, target }: InstanceState<V>): V {
   return phase.kind === 'restarting' || phase.kind === 'curing' ? phase.previous : target;
 }
 
@@ -215,7 +219,7 @@ function fail<V extends Values>(state: InstanceState<V>, previous: V, cause: str
   // The instance was already reverting to these values, so it has nothing else to try.
   if (previous.id === values.id) return giveUp(state);
   const failure: Failure<V> = { values, previous, reason: `${cause} ${REVERTED_SUFFIX}`, halt: 'pending' };
-  return { ...moveTo(state, previous, { kind: 'recovering' }), failure };
+  return { ...moveToTarget(state, previous, { kind: 'recovering' }), failure };
 }
 
 function isCausedByChange(
@@ -237,7 +241,7 @@ function attributeExit<V extends Values>(
   const { previous } = phase;
   if (phase.kind === 'curing') {
     const failure: Failure<V> = { values: target, previous, reason: `${exit.reason} ${REVERTED_SUFFIX}`, halt: 'none' };
-    const reverted = moveTo(state, previous, phase);
+    const reverted = moveToTarget(state, previous, phase);
     return exit.isClean
       ? undefined
       : { ...reverted, failure: reverted.failure ?? (target.id === state.wanted.id ? failure : undefined) };
@@ -257,8 +261,8 @@ function recoverFromExit<V extends Values>(state: InstanceState<V>, { isClean, i
   const { phase, target, wanted, failure } = state;
   if (isClean || wanted.id === target.id || wanted.id === failure?.values.id) return giveUp(state);
   if (phase.kind === 'starting' && phase.isFallback)
-    return moveTo(state, wanted, { kind: 'starting', isFallback: false });
-  return isHalted ? giveUp(state) : moveTo(state, wanted, { kind: 'curing', previous: target });
+    return moveToTarget(state, wanted, { kind: 'starting', isFallback: false });
+  return isHalted ? giveUp(state) : moveToTarget(state, wanted, { kind: 'curing', previous: target });
 }
 
 function tick<V extends Values>(state: InstanceState<V>, policy: RolloutPolicy, nowMs: number): InstanceState<V> {
@@ -273,6 +277,6 @@ function tick<V extends Values>(state: InstanceState<V>, policy: RolloutPolicy, 
   }
   if (phase.kind === 'restarting') return fail(state, phase.previous, 'did not become healthy in time');
   if (phase.kind === 'starting' && phase.isFallback && wanted.id !== target.id)
-    return moveTo(state, wanted, { kind: 'starting', isFallback: false });
+    return moveToTarget(state, wanted, { kind: 'starting', isFallback: false });
   return giveUp(state);
 }

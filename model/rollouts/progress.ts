@@ -51,7 +51,7 @@ type StoredEntry = Pick<Entry, 'key' | 'value' | 'modRevision'>;
 
 const toText = (bytes: ByteText): string => decodeUtf8(bytes) ?? '';
 
-/** Skips entries that are not valid rollout records. The result includes resumed halts; see {@link withoutResumed}. */
+/** Skips entries that are not valid rollout records. The result includes resumed halts; see {@link withoutResumedHalts}. */
 export function summarizeRollouts(entries: Iterable<StoredEntry>): GroupProgress[] {
   const groups = new Map<string, GroupAccumulator>();
   const findOrCreateGroup = ({ prefix, group }: GroupName): GroupAccumulator => {
@@ -125,7 +125,7 @@ function toProgress({
 }
 
 /** Omits resumed halts. Instances delete these, but there may be no instance running. */
-export function withoutResumed(group: GroupProgress, resumed: readonly string[]): GroupProgress {
+export function withoutResumedHalts(group: GroupProgress, resumed: readonly string[]): GroupProgress {
   return { ...group, halts: group.halts.filter(({ record }) => record === undefined || !resumed.includes(record.id)) };
 }
 
@@ -134,11 +134,14 @@ export function isRollingOut({ members, turns }: GroupProgress): boolean {
   return turns > 0 || members.some(({ state }) => state === 'waiting' || state === 'restarting');
 }
 
-export const countUpdated = ({ members }: GroupProgress): number =>
+export const countUpdatedMembers = ({ members }: GroupProgress): number =>
   members.filter(({ state }) => state === 'current').length;
 
 /** Lists the subscribers that do not take turns. */
-export function listUnpaced(subscribers: readonly Subscriber[], groups: readonly GroupProgress[]): Subscriber[] {
+export function listUnpacedSubscribers(
+  subscribers: readonly Subscriber[],
+  groups: readonly GroupProgress[],
+): Subscriber[] {
   const paced = new Set(groups.flatMap(({ members }) => members.map(({ instance }) => instance)));
   return subscribers.filter(({ name }) => !paced.has(name));
 }
@@ -147,9 +150,12 @@ export function listUnpaced(subscribers: readonly Subscriber[], groups: readonly
  * Lists the subscribers known to restart immediately: they either report this, or are missing from their service's
  * group.
  */
-export function listUncoordinated(subscribers: readonly Subscriber[], groups: readonly GroupProgress[]): Subscriber[] {
+export function listUncoordinatedSubscribers(
+  subscribers: readonly Subscriber[],
+  groups: readonly GroupProgress[],
+): Subscriber[] {
   const names = new Set(groups.filter(({ members }) => members.length > 0).map(({ group }) => group));
-  return listUnpaced(subscribers, groups).filter(({ reporters }) =>
+  return listUnpacedSubscribers(subscribers, groups).filter(({ reporters }) =>
     reporters.some(({ restartsAtOnce, service }) => restartsAtOnce || (service !== undefined && names.has(service))),
   );
 }

@@ -74,9 +74,9 @@ export function parseRecordKey(key: string): RecordKey | undefined {
 /** Publishers cannot write under the reports prefix, so they list resumed halts next to the releases. */
 export const formatResumeKey = (prefix: string): string => RELEASES_PREFIX + prefix + RESUME_NAME;
 
-export const formatResumed = (ids: readonly string[]): string => JSON.stringify({ halts: ids });
+export const formatResumedHalts = (ids: readonly string[]): string => JSON.stringify({ halts: ids });
 
-export function parseResumed(text: string): readonly string[] {
+export function parseResumedHalts(text: string): readonly string[] {
   const { halts } = parseObjectOrEmpty(text);
   return isStringList(halts) ? (halts as string[]) : [];
 }

@@ -1,6 +1,6 @@
 /** Validates all values of a release together. The caller supplies the JSON Schema checker. */
 import { type ByteText, decodeUtf8, encodeUtf8 } from '../byte-text.ts';
-import { createConflictTest } from '../config/document.ts';
+import { createConflictPredicate } from '../config/document.ts';
 import type { Marker } from '../config/tree.ts';
 import { isStringList, parseObjectOrEmpty } from '../json.ts';
 import { listAncestors } from '../releases/key-layout.ts';
@@ -10,7 +10,7 @@ import {
   findSchemaPrefix,
   formatSchemaKey,
   KEY_SYNTAX,
-  readSchemaKey,
+  parseSchemaKey,
   sliceSchemaName,
   stripProfile,
 } from './schema.ts';
@@ -48,7 +48,7 @@ export async function listSchemaPrefixes(store: Store, prefix: ByteText): Promis
   ]);
   const lists = await Promise.all(reads.map((read) => readIfPermitted(store, read)));
   return new Set(
-    lists.flatMap((entries) => entries ?? []).flatMap((entry) => (entry && readSchemaKey(entry.key)) ?? []),
+    lists.flatMap((entries) => entries ?? []).flatMap((entry) => (entry && parseSchemaKey(entry.key)) ?? []),
   );
 }
 
@@ -71,7 +71,7 @@ export async function findSchemaViolation(
     const expandedPaths: string[][] = [];
     for (const [key, bytes] of values) {
       if (![key, stripProfile(key)].some((candidate) => candidate.startsWith(owner))) continue;
-      const { names: all, marker } = parse(sliceSchemaName(key, owner), bytes === '');
+      const { names: all, marker } = parseKey(sliceSchemaName(key, owner), bytes === '');
       const path = all.slice(names.length);
       if (owners.get(key) === owner) addValue(directory, path, bytes, marker);
       else addExternal(directory, path);
@@ -96,8 +96,8 @@ async function mergeProfile(store: Store, prefix: ByteText, values: Values): Pro
   const inherited = ((await readIfPermitted(store, listEntries(store, base))) ?? []).map(
     ({ key, value }) => [prefix + key.slice(base.length), value] as const,
   );
-  const markers = [...values].filter(([key, value]) => parse(key, value === '').marker);
-  const isReplaced = createConflictTest(markers.map(([key, value]) => ({ key, value })));
+  const markers = [...values].filter(([key, value]) => parseKey(key, value === '').marker);
+  const isReplaced = createConflictPredicate(markers.map(([key, value]) => ({ key, value })));
   const kept = inherited.filter(([key, value]) => !isReplaced({ key, value }));
   return new Map([...kept, ...values]);
 }
@@ -116,8 +116,8 @@ async function readLayers(store: Store, { text, names }: SchemaSubject): Promise
   return paths;
 }
 
-const parse = (key: ByteText, isValueEmpty: boolean) => KEY_SYNTAX.parseKey(decodeUtf8(key) ?? key, isValueEmpty);
-const toNames = (key: ByteText): string[] => parse(key, true).names;
+const parseKey = (key: ByteText, isValueEmpty: boolean) => KEY_SYNTAX.parseKey(decodeUtf8(key) ?? key, isValueEmpty);
+const toNames = (key: ByteText): string[] => parseKey(key, true).names;
 const createDirectory = (): SchemaDirectory => ({ children: new Map(), external: new Set() });
 
 /** A directory hides a value of the same name, as in model/config/layers.ts. */

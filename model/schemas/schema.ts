@@ -33,7 +33,7 @@ export const formatSchemaKey = (prefix: string): string => SCHEMAS_PREFIX + pref
  * Returns the prefix that the schema at `key` applies to. Returns undefined for an invalid prefix, which etcd and older
  * members accept.
  */
-export function readSchemaKey(key: string): string | undefined {
+export function parseSchemaKey(key: string): string | undefined {
   const prefix = key.slice(SCHEMAS_PREFIX.length);
   return key.startsWith(SCHEMAS_PREFIX) && validateSchemaPrefix(prefix) === undefined ? prefix : undefined;
 }

@@ -24,7 +24,7 @@ export interface CheckResult {
 }
 
 /** Returns undefined unless `value` is a list of check results. */
-export function readCheckResults(value: unknown): CheckResult[] | undefined {
+export function parseCheckResults(value: unknown): CheckResult[] | undefined {
   if (!Array.isArray(value)) return undefined;
   const checks: CheckResult[] = [];
   for (const check of value) {

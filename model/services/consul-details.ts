@@ -1,6 +1,6 @@
 /** The parts of a Consul registration that the other fields of an instance cannot express. */
 import { isIntegerUpTo, isObject, isOptionalString, isRecordOf, isString } from '../json.ts';
-import { type CheckResult, readCheckResults } from './check-result.ts';
+import { type CheckResult, parseCheckResults } from './check-result.ts';
 
 export const CONSUL_WEIGHT_MAX = 65_535;
 
@@ -29,10 +29,10 @@ export interface ConsulDetails {
 }
 
 /** Returns undefined for malformed details, which do not invalidate the instance. */
-export function readConsulDetails(value: unknown): ConsulDetails | undefined {
+export function parseConsulDetails(value: unknown): ConsulDetails | undefined {
   if (!isObject(value)) return undefined;
   const { id, formerId, hostname, meta = {}, warningWeight = 1, reason } = value;
-  const checks = readCheckResults(value.checks ?? []);
+  const checks = parseCheckResults(value.checks ?? []);
   if (!isString(id) || id === '' || !isOptionalString(formerId) || !isOptionalString(reason)) return undefined;
   if (hostname !== undefined && !(isString(hostname) && isHostname(hostname))) return undefined;
   if (!isRecordOf(meta, isString) || !isIntegerUpTo(warningWeight, CONSUL_WEIGHT_MAX) || !checks) return undefined;

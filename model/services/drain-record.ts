@@ -32,7 +32,7 @@ export function hasLeftNode({ id, node }: Pick<InstanceDefinition, 'id' | 'node'
 /**
  * The override's `state` takes precedence over a conflicting record, because other clients change only the override.
  */
-export function readDrainReasons(state: OverrideState | undefined, text = '{}'): DrainReasons {
+export function parseDrainReasons(state: OverrideState | undefined, text = '{}'): DrainReasons {
   const { state: recorded, service, node } = parseObjectOrEmpty(text);
   const isMaintenance = state === 'maintenance';
   if (state === undefined || recorded !== state) return { isMaintenance, isServiceDrain: state === 'draining' };
@@ -40,7 +40,7 @@ export function readDrainReasons(state: OverrideState | undefined, text = '{}'):
 }
 
 /** Returns undefined if the override alone is sufficient. */
-export function writeDrainReasons(reasons: DrainReasons): string | undefined {
+export function serializeDrainReasons(reasons: DrainReasons): string | undefined {
   const { isMaintenance, isServiceDrain, node } = reasons;
   if (node === undefined && !(isMaintenance && isServiceDrain)) return undefined;
   return JSON.stringify({ state: toOverrideState(reasons), service: isServiceDrain || undefined, node });

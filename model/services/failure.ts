@@ -44,7 +44,7 @@ export interface FailureRecord {
  * Returns undefined if `text` is not a failure record. Missing strings default to '', so that the failure is still
  * shown.
  */
-export function readFailure(text: string): FailureRecord | undefined {
+export function parseFailureRecord(text: string): FailureRecord | undefined {
   const { since, address, agent, host, zone, held, checks } = parseObjectOrEmpty(text);
   if (!Array.isArray(checks)) return undefined;
   return {

@@ -6,7 +6,7 @@
  * A restore or rebuild also removes markers. The owner's {@link WriterRecord} distinguishes that case from a deliberate
  * deletion.
  */
-import { InvalidRecord, parseObject, rejectField } from '../invalid-record.ts';
+import { InvalidRecord, invalidField, parseObject } from '../invalid-record.ts';
 import { isIntegerUpTo, isRecordOf, isString, isStringList, parseObjectOrEmpty } from '../json.ts';
 import { formatEndpoint, type Instance } from './instance.ts';
 
@@ -62,29 +62,29 @@ const isCount = (value: unknown): value is number => isIntegerUpTo(value, Number
 
 export const formatWriterPrefix = (writer: string): string => `${WRITERS_PREFIX}${encodeURIComponent(writer)}/`;
 
-export function writeMarker({ leases, fixedMs, node, writer, writtenMs }: HoldMarker): string {
+export function serializeMarker({ leases, fixedMs, node, writer, writtenMs }: HoldMarker): string {
   return JSON.stringify({ leases, fixedMs, node, writer, writtenMs });
 }
 
-export function readMarker(text: string): HoldMarker | InvalidRecord {
+export function parseMarker(text: string): HoldMarker | InvalidRecord {
   const fields = parseObject(text);
   if (fields instanceof InvalidRecord) return fields;
   const { leases, fixedMs, node, writer, writtenMs } = fields;
-  if (!isRecordOf(leases, isString)) return rejectField('leases', 'an object with string values');
-  if (fixedMs !== undefined && !isCount(fixedMs)) return rejectField('fixedMs', 'a non-negative integer');
-  if (!isWriter(writer)) return rejectField('writer', 'a string');
-  if (!isCount(writtenMs)) return rejectField('writtenMs', 'a non-negative integer');
+  if (!isRecordOf(leases, isString)) return invalidField('leases', 'an object with string values');
+  if (fixedMs !== undefined && !isCount(fixedMs)) return invalidField('fixedMs', 'a non-negative integer');
+  if (!isWriter(writer)) return invalidField('writer', 'a string');
+  if (!isCount(writtenMs)) return invalidField('writtenMs', 'a non-negative integer');
   return { leases: leases as HoldMarker['leases'], fixedMs, writer, writtenMs, ...(isString(node) && { node }) };
 }
 
 /** A lone surrogate cannot be encoded in a key. */
 export const isWriter = (value: unknown): value is string => isString(value) && !/\p{Surrogate}/u.test(value);
 
-export function writeWriterRecord({ sinceMs, writtenMs, digest }: WriterRecord): string {
+export function serializeWriterRecord({ sinceMs, writtenMs, digest }: WriterRecord): string {
   return JSON.stringify({ sinceMs, writtenMs, digest });
 }
 
-export function readWriterRecord(text: string): WriterRecord | undefined {
+export function parseWriterRecord(text: string): WriterRecord | undefined {
   const { sinceMs, writtenMs, digest } = parseObjectOrEmpty(text);
   return isCount(sinceMs) && isCount(writtenMs)
     ? { sinceMs, writtenMs, ...(isString(digest) && { digest }) }
@@ -110,11 +110,11 @@ export function formatAddressKey(instance: Pick<Instance, 'ip' | 'port' | 'proto
 export const formatSentinelKey = (lease: bigint): string => `${ADDRESSES_PREFIX}sentinels/${lease.toString(16)}`;
 
 /** Instances are named `<name>/<id>`. */
-export function writeAddressRecord(instances: readonly string[]): string {
+export function serializeAddressRecord(instances: readonly string[]): string {
   return JSON.stringify({ instances: [...instances].sort() });
 }
 
-export function readAddressRecord(text: string): readonly string[] {
+export function parseAddressRecord(text: string): readonly string[] {
   const { instances } = parseObjectOrEmpty(text);
   return isStringList(instances) ? (instances as string[]) : [];
 }

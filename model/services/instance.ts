@@ -1,8 +1,8 @@
 /** The service instance type and its encoding in the `address` and `json` layouts. */
-import { InvalidRecord, parseObject, rejectField } from '../invalid-record.ts';
+import { InvalidRecord, invalidField, parseObject } from '../invalid-record.ts';
 import { isIntegerUpTo, isObject, isOneOf, isString } from '../json.ts';
-import { type CheckResult, readCheckResults } from './check-result.ts';
-import { type ConsulDetails, readConsulDetails } from './consul-details.ts';
+import { type CheckResult, parseCheckResults } from './check-result.ts';
+import { type ConsulDetails, parseConsulDetails } from './consul-details.ts';
 import { isInstanceAddress } from './ip-address.ts';
 
 export const PROTOCOLS = ['tcp', 'udp', 'sctp'] as const;
@@ -74,30 +74,33 @@ export type InstanceName = Pick<Instance, 'name' | 'id'>;
 /** The field order is fixed, so that an unchanged instance causes no write. */
 export function toDocument(definition: InstanceDefinition): object {
   const { name, id, ip, port, protocol, state, tags, attrs, addresses, origin, host, node, consul } = definition;
-  const weight = state === 'up' ? readWeightAttribute(attrs) : 0;
+  const weight = state === 'up' ? parseWeightAttribute(attrs) : 0;
   return { name, id, ip, port, protocol, state, weight, tags, attrs, addresses, origin, host, node, consul };
 }
 
 /** Ignores unknown fields, which newer agents and other writers may add. */
-export function readDocument({ name, id }: InstanceName, text: string): Instance | InvalidRecord {
+export function parseInstanceDocument({ name, id }: InstanceName, text: string): Instance | InvalidRecord {
   const fields = parseObject(text);
-  return fields instanceof InvalidRecord ? fields : readFields({ name, id }, fields);
+  return fields instanceof InvalidRecord ? fields : parseInstanceFields({ name, id }, fields);
 }
 
-function readFields({ name, id }: InstanceName, fields: Readonly<Record<string, unknown>>): Instance | InvalidRecord {
+function parseInstanceFields(
+  { name, id }: InstanceName,
+  fields: Readonly<Record<string, unknown>>,
+): Instance | InvalidRecord {
   const { ip, port, protocol = 'tcp', state = 'up', weight = 1, tags = [] } = fields;
-  const attrs = readStringMap(fields.attrs);
-  const addresses = readStringMap(fields.addresses);
-  if (!isString(ip) || !isInstanceAddress(ip)) return rejectField('ip', 'an IP address without a zone');
-  if (!isIntegerUpTo(port, PORT_MAX)) return rejectField('port', `an integer from 0 to ${PORT_MAX}`);
-  if (!isOneOf(protocol, PROTOCOLS)) return rejectField('protocol', `one of ${PROTOCOLS.join(', ')}`);
-  if (!isOneOf(state, STATES)) return rejectField('state', `one of ${STATES.join(', ')}`);
-  if (!isIntegerUpTo(weight, Number.MAX_SAFE_INTEGER)) return rejectField('weight', 'a non-negative integer');
-  if (!Array.isArray(tags) || !tags.every(isString)) return rejectField('tags', 'a list of strings');
-  if (attrs === undefined) return rejectField('attrs', 'an object with string values');
-  if (addresses === undefined) return rejectField('addresses', 'an object with string values');
-  const host = readHostHealth(fields.host);
-  const consul = readConsulDetails(fields.consul);
+  const attrs = parseStringMap(fields.attrs);
+  const addresses = parseStringMap(fields.addresses);
+  if (!isString(ip) || !isInstanceAddress(ip)) return invalidField('ip', 'an IP address without a zone');
+  if (!isIntegerUpTo(port, PORT_MAX)) return invalidField('port', `an integer from 0 to ${PORT_MAX}`);
+  if (!isOneOf(protocol, PROTOCOLS)) return invalidField('protocol', `one of ${PROTOCOLS.join(', ')}`);
+  if (!isOneOf(state, STATES)) return invalidField('state', `one of ${STATES.join(', ')}`);
+  if (!isIntegerUpTo(weight, Number.MAX_SAFE_INTEGER)) return invalidField('weight', 'a non-negative integer');
+  if (!Array.isArray(tags) || !tags.every(isString)) return invalidField('tags', 'a list of strings');
+  if (attrs === undefined) return invalidField('attrs', 'an object with string values');
+  if (addresses === undefined) return invalidField('addresses', 'an object with string values');
+  const host = parseHostHealth(fields.host);
+  const consul = parseConsulDetails(fields.consul);
   const node = isString(fields.node) && fields.node !== '' ? fields.node : readNodeFromId(id);
   return {
     name,
@@ -117,7 +120,7 @@ function readFields({ name, id }: InstanceName, fields: Readonly<Record<string, 
 }
 
 /** Drops the `__proto__` key, which is unsafe for callers that copy the map. */
-function readStringMap(value: unknown = {}): Readonly<Record<string, string>> | undefined {
+function parseStringMap(value: unknown = {}): Readonly<Record<string, string>> | undefined {
   if (!isObject(value)) return undefined;
   const { __proto__: _, ...map } = value;
   return Object.values(map).every(isString) ? (map as Record<string, string>) : undefined;
@@ -126,9 +129,9 @@ function readStringMap(value: unknown = {}): Readonly<Record<string, string>> | 
 /**
  * Other writers store a hostname in `host`, so an unrecognized value is ignored instead of invalidating the instance.
  */
-function readHostHealth(value: unknown): HostHealth | undefined {
+function parseHostHealth(value: unknown): HostHealth | undefined {
   if (!isObject(value) || !isOneOf(value.state, STATES)) return undefined;
-  const checks = readCheckResults(value.checks);
+  const checks = parseCheckResults(value.checks);
   return checks && { state: value.state, checks };
 }
 
@@ -138,10 +141,10 @@ export function formatEndpoint({ ip, port }: Pick<Instance, 'ip' | 'port'>): str
 }
 
 /** The protocol comes from the ID; see {@link formatDefaultId}. */
-export function readEndpoint({ name, id }: InstanceName, text: string): Instance | InvalidRecord {
+export function parseEndpointRecord({ name, id }: InstanceName, text: string): Instance | InvalidRecord {
   const [, v6, v4, digits] = /^(?:\[(.+)\]|([^:]+)):(\d+)$/.exec(text) ?? [];
   const protocol = PROTOCOLS.find((candidate) => id.endsWith(`:${candidate}`));
-  const instance = readFields({ name, id }, { ip: v6 ?? v4, port: Number(digits), protocol });
+  const instance = parseInstanceFields({ name, id }, { ip: v6 ?? v4, port: Number(digits), protocol });
   if (instance instanceof InvalidRecord || instance.port === 0) {
     return new InvalidRecord('the value must be ip:port, with an IP address and a port from 1 to 65535');
   }
@@ -159,7 +162,7 @@ export function readNodeFromId(id: string): string | undefined {
 }
 
 /** The weight that an instance has while it is `up`. */
-export function readWeightAttribute(attrs: Instance['attrs']): number {
+export function parseWeightAttribute(attrs: Instance['attrs']): number {
   const weight = Number(attrs.weight ?? 1);
   return Number.isInteger(weight) && weight >= 0 ? weight : 1;
 }

@@ -8,8 +8,8 @@ import {
   type Instance,
   type InstanceDefinition,
   type InstanceName,
-  readDocument,
-  readEndpoint,
+  parseEndpointRecord,
+  parseInstanceDocument,
   toDocument,
 } from './instance.ts';
 
@@ -34,7 +34,7 @@ export function formatInstanceKey(prefix: string, { name, id }: InstanceName): s
 }
 
 /** Returns undefined if the layout omits the instance: `address` can express neither a state nor a missing port. */
-export function writeInstance(layout: InstanceLayout, definition: InstanceDefinition): string | undefined {
+export function serializeInstance(layout: InstanceLayout, definition: InstanceDefinition): string | undefined {
   if (layout === 'json') return JSON.stringify(toDocument(definition));
   return definition.state === 'up' && definition.port !== 0 ? formatEndpoint(definition) : undefined;
 }
@@ -42,10 +42,10 @@ export function writeInstance(layout: InstanceLayout, definition: InstanceDefini
 /**
  * `path` is the key without its prefix: `<name>/<id>`. The layout is inferred from the value, regardless of the prefix.
  */
-export function readInstance(path: string, value: string): InstanceRecord | InvalidRecord {
+export function parseInstanceRecord(path: string, value: string): InstanceRecord | InvalidRecord {
   const [name, id, extra] = path.split('/', 3);
   if (!name || !id || extra !== undefined) return new InvalidRecord('the key must be <prefix>/<name>/<id>');
   const layout = value.startsWith('{') ? 'json' : 'address';
-  const instance = (layout === 'json' ? readDocument : readEndpoint)({ name, id }, value);
+  const instance = (layout === 'json' ? parseInstanceDocument : parseEndpointRecord)({ name, id }, value);
   return instance instanceof InvalidRecord ? instance : { layout, instance };
 }

@@ -1,5 +1,5 @@
 /** An override changes an instance's state or weight remotely. The instance's agent applies it. */
-import { InvalidRecord, parseObject, rejectField } from '../invalid-record.ts';
+import { InvalidRecord, invalidField, parseObject } from '../invalid-record.ts';
 import { isIntegerUpTo, isOneOf } from '../json.ts';
 
 /** Followed by `<name>/<id>`. */
@@ -16,20 +16,20 @@ export interface Override {
   readonly weight?: number | undefined;
 }
 
-export function readOverride(text: string): Override | InvalidRecord {
+export function parseOverride(text: string): Override | InvalidRecord {
   const fields = parseObject(text);
   if (fields instanceof InvalidRecord) return fields;
   const { state, weight, ...others } = fields;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) return new InvalidRecord(`unknown field ${JSON.stringify(unknown.slice(0, 100))}`);
-  if (state !== undefined && !isOneOf(state, STATES)) return rejectField('state', STATES.join(' or '));
+  if (state !== undefined && !isOneOf(state, STATES)) return invalidField('state', STATES.join(' or '));
   if (weight !== undefined && !isIntegerUpTo(weight, OVERRIDE_WEIGHT_MAX)) {
-    return rejectField('weight', `an integer from 0 to ${OVERRIDE_WEIGHT_MAX}`);
+    return invalidField('weight', `an integer from 0 to ${OVERRIDE_WEIGHT_MAX}`);
   }
   return { state, weight };
 }
 
 /** Returns undefined if nothing is overridden, in which case the key is deleted. */
-export function writeOverride({ state, weight }: Override): string | undefined {
+export function serializeOverride({ state, weight }: Override): string | undefined {
   return state === undefined && weight === undefined ? undefined : JSON.stringify({ state, weight });
 }

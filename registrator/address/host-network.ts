@@ -23,23 +23,23 @@ export interface NetworkState {
 const readNetwork = (): NetworkState => ({ interfaces: networkInterfaces(), routes: readDefaultRoutes() });
 
 export class HostNetwork {
-  readonly #read: () => NetworkState;
+  readonly #readNetwork: () => NetworkState;
   #addresses: readonly HostAddress[] = [];
-  #departed: readonly string[] = [];
-  #changes = 0;
+  #removedAddresses: readonly string[] = [];
+  #changeCount = 0;
   /** Default routes of the first interface that had any. That interface is preferred again after an outage. */
-  #homeRoutes: readonly DefaultRoute[] = [];
+  #preferredRoutes: readonly DefaultRoute[] = [];
   #currentRoutes: readonly DefaultRoute[] = [];
 
   constructor(read = readNetwork) {
-    this.#read = read;
+    this.#readNetwork = read;
   }
 
   /** Returns the host's addresses in order of preference. */
   addresses(): readonly HostAddress[] {
     let state: NetworkState;
     try {
-      state = this.#read();
+      state = this.#readNetwork();
     } catch {
       // Listing interfaces requires a file descriptor, so it can fail.
       return this.#addresses;
@@ -55,35 +55,35 @@ export class HostNetwork {
   }
 
   /** Restores a previous process's {@link routedIp}, if the host still has that address. */
-  resume(ip: string): void {
+  restoreRoutedIp(ip: string): void {
     const address = this.addresses().find((each) => each.ip === ip);
     if (address === undefined) return;
-    this.#homeRoutes = [{ interface: address.interface, family: isIPv4(ip) ? 4 : 6, metric: 0 }];
+    this.#preferredRoutes = [{ interface: address.interface, family: isIPv4(ip) ? 4 : 6, metric: 0 }];
     this.#addresses = [address, ...this.#addresses.filter((each) => each !== address)];
   }
 
   /** Addresses that the host has lost but that remain listed because there is no replacement. */
   get removedAddresses(): readonly string[] {
-    return this.#departed;
+    return this.#removedAddresses;
   }
 
   /** Calls `listener` whenever the addresses change. Returns an unsubscribe function. */
   watch(listener: () => void): () => void {
     this.addresses();
-    let seen = this.#changes;
+    let seen = this.#changeCount;
     const timer = setInterval(() => {
       this.addresses();
-      if (seen === this.#changes) return;
-      seen = this.#changes;
+      if (seen === this.#changeCount) return;
+      seen = this.#changeCount;
       listener();
     }, POLL_MS).unref();
     return () => clearInterval(timer);
   }
 
   #update({ interfaces, routes: live }: NetworkState): void {
-    const home = this.#homeRoutes[0]?.interface;
+    const home = this.#preferredRoutes[0]?.interface;
     // IPv4 may come up later than IPv6.
-    const homeRoutes = mergeRoutes(this.#homeRoutes, live, home);
+    const homeRoutes = mergeRoutes(this.#preferredRoutes, live, home);
     const routes = [...homeRoutes, ...this.#currentRoutes, ...live];
     const found = hostAddresses(this.#preserveOrder(interfaces), routes);
     const [best, previous] = [found[0], this.#addresses[0]];
@@ -93,13 +93,13 @@ export class HostNetwork {
     // reach.
     const lacksAddress = best === undefined || (!isRouted && isVirtualInterface(best.interface));
     if (previous !== undefined && isGone(previous) && lacksAddress) {
-      this.#departed = this.#addresses.filter(isGone).map(({ ip }) => ip);
+      this.#removedAddresses = this.#addresses.filter(isGone).map(({ ip }) => ip);
       return;
     }
-    this.#departed = [];
+    this.#removedAddresses = [];
     this.#currentRoutes = isRouted ? mergeRoutes([], routes, best.interface) : [];
-    this.#homeRoutes = home === undefined ? this.#currentRoutes : homeRoutes;
-    if (JSON.stringify(found) !== JSON.stringify(this.#addresses)) this.#changes++;
+    this.#preferredRoutes = home === undefined ? this.#currentRoutes : homeRoutes;
+    if (JSON.stringify(found) !== JSON.stringify(this.#addresses)) this.#changeCount++;
     this.#addresses = found;
   }
 

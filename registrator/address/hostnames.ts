@@ -2,7 +2,7 @@
 import type { Logger } from '../../lib/host/log.ts';
 import { withTimeout } from '../../lib/host/wait.ts';
 import type { Service } from '../service/service.ts';
-import { chooseAddress, LOOKUP_WAIT_MS, type Lookup, lookupAll, withResolved } from './resolve-hostname.ts';
+import { chooseAddress, LOOKUP_WAIT_MS, type Lookup, lookupAll, withResolvedAddress } from './resolve-hostname.ts';
 
 export const REFRESH_MS = 30_000;
 export const RETRY_MS = 5_000;
@@ -27,7 +27,7 @@ export interface HostnameResolverDeps {
 
 export class HostnameResolver {
   readonly #deps: HostnameResolverDeps;
-  readonly #names = new Map<string, HostnameResolution>();
+  readonly #resolutions = new Map<string, HostnameResolution>();
 
   constructor(deps: HostnameResolverDeps) {
     this.#deps = deps;
@@ -36,42 +36,42 @@ export class HostnameResolver {
   add({ consul }: Service): void {
     const name = consul?.hostname;
     if (name === undefined) return;
-    const resolution = this.#names.get(name) ?? { sinceMs: Date.now(), users: 0 };
-    this.#names.set(name, resolution);
+    const resolution = this.#resolutions.get(name) ?? { sinceMs: Date.now(), users: 0 };
+    this.#resolutions.set(name, resolution);
     if (++resolution.users > 1) return;
     resolution.pending = withTimeout(this.#refresh(name, resolution), LOOKUP_WAIT_MS).then(() => {
       resolution.pending = undefined;
-      if (this.#names.get(name) === resolution) this.#deps.onChange(name);
+      if (this.#resolutions.get(name) === resolution) this.#deps.onChange(name);
     });
   }
 
   delete({ consul }: Service): void {
     const name = consul?.hostname ?? '';
-    const resolution = this.#names.get(name);
+    const resolution = this.#resolutions.get(name);
     if (resolution === undefined || --resolution.users > 0) return;
     clearTimeout(resolution.timer);
-    this.#names.delete(name);
+    this.#resolutions.delete(name);
   }
 
   /** Returns a promise while the first lookup for this service is in progress. */
   pending({ consul }: Service): Promise<void> | undefined {
-    return this.#names.get(consul?.hostname ?? '')?.pending;
+    return this.#resolutions.get(consul?.hostname ?? '')?.pending;
   }
 
   apply(service: Service): Service {
-    const { ip, sinceMs } = this.#names.get(service.consul?.hostname ?? '') ?? {};
-    return withResolved(service, ip, sinceMs);
+    const { ip, sinceMs } = this.#resolutions.get(service.consul?.hostname ?? '') ?? {};
+    return withResolvedAddress(service, ip, sinceMs);
   }
 
   close(): void {
-    for (const { timer } of this.#names.values()) clearTimeout(timer);
-    this.#names.clear();
+    for (const { timer } of this.#resolutions.values()) clearTimeout(timer);
+    this.#resolutions.clear();
   }
 
   async #refresh(name: string, resolution: HostnameResolution): Promise<void> {
     const { ownAddress, log, onChange, lookup = lookupAll } = this.#deps;
     const ip = chooseAddress(await lookup(name), ownAddress(), resolution.ip);
-    if (this.#names.get(name) !== resolution) return;
+    if (this.#resolutions.get(name) !== resolution) return;
     resolution.timer = setTimeout(() => void this.#refresh(name, resolution), ip === undefined ? RETRY_MS : REFRESH_MS);
     if (ip === undefined && !resolution.isFailing) {
       log.warn({ name, lastAddress: resolution.ip }, 'cannot resolve the host name of a service; retrying');

@@ -41,7 +41,7 @@ export async function resolveHostname(name: string, ownAddress: string | undefin
 }
 
 /** Applies a lookup result. An unresolved service is visible only to clients that resolve the hostname themselves. */
-export function withResolved(service: Service, ip: string | undefined, sinceMs = Date.now()): Service {
+export function withResolvedAddress(service: Service, ip: string | undefined, sinceMs = Date.now()): Service {
   const { consul } = service;
   if (consul?.hostname === undefined) return service;
   if (ip !== undefined) return { ...service, ip };

@@ -23,18 +23,18 @@ export function explainMissingAddress(
   }
   if (has('interface', 'cidr')) {
     const interfaces = formatList(hosts.map((host) => `${host.interface} (${host.ip})`));
-    facts.push(bindings.published.length === 0 ? NOT_PUBLISHED : `the host's interfaces are ${interfaces}`);
+    facts.push(bindings.published.length === 0 ? NOT_PUBLISHED_MESSAGE : `the host's interfaces are ${interfaces}`);
   }
   if (has('label'))
     facts.push('label rules require a published port and a container label whose value is an IP address');
   return `no address rule applies (${rules.map(formatAddressRule).join(', ')}): ${facts.join('; ')}`;
 }
 
-const NOT_PUBLISHED = 'the port is not published on the host (docker run -p)';
+const NOT_PUBLISHED_MESSAGE = 'the port is not published on the host (docker run -p)';
 const formatList = (names: readonly string[]): string => names.join(', ') || 'none';
 
 function explainUnreachablePort({ published }: PortBindings): string {
-  if (published.length === 0) return `${NOT_PUBLISHED} and no address rule applies`;
+  if (published.length === 0) return `${NOT_PUBLISHED_MESSAGE} and no address rule applies`;
   if (published.every(({ ip }) => isLoopback(ip))) {
     return (
       `the port is published only on ${published[0]!.ip}, which other hosts cannot reach; use --allow-loopback to ` +

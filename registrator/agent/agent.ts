@@ -21,10 +21,10 @@ import type { TaggedRules } from '../address/tagged.ts';
 import { LocalNode } from '../catalog/local-node.ts';
 import type { SuffixPolicy } from '../definitions/labels/naming.ts';
 import type { SourceContext } from '../definitions/source-context.ts';
-import { type FindUsable, FlapDamper } from '../health/flap-damper.ts';
+import { FlapDamper, type UsableInstanceFinder } from '../health/flap-damper.ts';
 import { HealthMonitor } from '../health/monitor.ts';
 import { WithdrawalGuard } from '../health/withdrawal-guard.ts';
-import { buildEntries, createFaultReporter } from '../layouts/entries.ts';
+import { buildEntries, createEncodeErrorLogger } from '../layouts/entries.ts';
 import type { Layout } from '../layouts/layout.ts';
 import { parseLayout } from '../layouts/layouts.ts';
 import { sanitizeText } from '../service/sanitize-text.ts';
@@ -45,8 +45,8 @@ import { flush, type Writer, type WriteStatus, type WriteTarget } from '../write
 import { DesiredState } from './desired/desired.ts';
 import { createUsableFinder } from './find-usable.ts';
 import { NameWarnings } from './name-warnings.ts';
-import { Reports } from './reports.ts';
-import { AgentMemory } from './state/agent-memory.ts';
+import { ReportSource } from './reports.ts';
+import { AgentStatePersister } from './state/agent-memory.ts';
 import { handOverLeases, inheritLeases } from './state/lease-handover.ts';
 import { persistAddress } from './state/saved-address.ts';
 import { StateFile } from './state/state-file.ts';
@@ -217,7 +217,7 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
   const layouts = options.layouts ?? AGENT_DEFAULTS.layouts.map(parseLayout);
   const callTimeoutMs = options.callTimeoutMs ?? AGENT_DEFAULTS.callTimeoutMs;
   const ttlSeconds = options.ttlSeconds ?? AGENT_DEFAULTS.ttlSeconds;
-  const onFault = createFaultReporter(log);
+  const onFault = createEncodeErrorLogger(log);
   const withRecords = 'registry' in deps ? deps.records : true;
   const markerClient = 'registry' in deps ? deps.markers : deps.client;
   let isReady = false;
@@ -257,9 +257,9 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
         log,
         desired: (permitted) => buildEntries(state.services().values(), permitted, onFault),
         remoteInput: () => overrideSource,
-        isComplete: () => isReady && state.complete,
+        isComplete: () => isReady && state.isComplete,
         onChange: options.onChange,
-        records: withRecords ? new Reports(options.hostname, () => permittedServices().values(), log) : undefined,
+        records: withRecords ? new ReportSource(options.hostname, () => permittedServices().values(), log) : undefined,
         markers: target.markerClient && {
           client: target.markerClient,
           writer: options.markerWriter ?? options.hostname,
@@ -300,7 +300,10 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
       return writer.written();
     }),
     loaded: Promise.race([collector.sourcesReported, gatherTimeout]).then(async () => {
-      await Promise.all([options.api?.registrations.idle(), options.api?.hostChecks.registrations.idle()]);
+      await Promise.all([
+        options.api?.registrations.waitUntilIdle(),
+        options.api?.hostChecks.registrations.waitUntilIdle(),
+      ]);
     }),
     services: () => state.services(),
     permittedServices,
@@ -310,7 +313,7 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
     get writes() {
       return writer.status;
     },
-    heartbeat: (service, failure) => collector.heartbeats.beat(service, failure),
+    heartbeat: (service, failure) => collector.heartbeats.recordHeartbeat(service, failure),
     setMaintenance: (service, on, reason) => state.setMaintenance(service, on, reason),
     setOverrides: (overrides) => state.setOverrides(overrides),
     setOverrideSource(source) {
@@ -375,7 +378,7 @@ export function gatherServices(
   options: AgentOptions,
   log: Logger,
   onChange: () => void,
-  findUsable?: FindUsable,
+  findUsable?: UsableInstanceFinder,
 ): ServiceCollector {
   const { withdrawPercentMax: percent = 100, stateDir, ttlSeconds = AGENT_DEFAULTS.ttlSeconds } = options;
   const guard = percent < 100 ? new WithdrawalGuard(percent, log, () => memory?.noteChange()) : undefined;
@@ -386,7 +389,8 @@ export function gatherServices(
   };
   const state = new DesiredState(log, onStateChange, guard, damper);
   const stateFile = stateDir === undefined ? undefined : new StateFile(stateDir, log);
-  const memory: AgentMemory | undefined = stateFile && new AgentMemory(stateFile, ttlSeconds * 1_000, { state, guard });
+  const memory: AgentStatePersister | undefined =
+    stateFile && new AgentStatePersister(stateFile, ttlSeconds * 1_000, { state, guard });
   const saveAddress =
     stateDir === undefined ? undefined : persistAddress(stateDir, options.address ?? HOST_RULES, hostNetwork);
   const monitor = new HealthMonitor((...report) => state.set(...report), log, memory);
@@ -454,7 +458,7 @@ export function gatherServices(
     definitionErrors: () => sources.flatMap(({ errors = [] }) => errors),
     problems: () =>
       [
-        ...findDepartedAddresses(state),
+        ...findRemovedAddressProblems(state),
         ...findLostState(),
         ...[monitor, ...sources].flatMap(({ problems = [] }) => problems),
       ].map(({ subject, reason, services }) => ({
@@ -472,7 +476,7 @@ export function gatherServices(
   };
 }
 
-function findDepartedAddresses(state: DesiredState): ReportedProblem[] {
+function findRemovedAddressProblems(state: DesiredState): ReportedProblem[] {
   return hostNetwork.removedAddresses.flatMap((gone) => {
     const services = [...state.services().values()].filter(({ ip }) => ip === gone).map(({ name }) => name);
     const reason = 'the host no longer has this address, and has no other reachable address';
@@ -535,7 +539,10 @@ function createSources(options: AgentOptions, checks: CheckContext, log: Logger)
     const crashHoldsMs = options.deregister === 'on-success' ? ttlSeconds * 1_000 : 0;
     const engine = parseEngineAddress(docker, options.dockerTls);
     sources.push(
-      new DockerSource({ ...resolveContainerOptions(options), engine, checks, resyncMs, crashHoldsMs }, log),
+      new DockerSource(
+        { ...resolveContainerOptions(options), engine, checks, resyncMs, crashGraceMs: crashHoldsMs },
+        log,
+      ),
     );
     if (options.swarm) sources.push(new SwarmSource({ ...resolveContainerOptions(options), engine, checks }, log));
   }

@@ -9,12 +9,12 @@ import type { Service } from '../service/service.ts';
  */
 const SAFE_NAME = /^[\w.:@[\]-]+$/;
 /** Maximum number of services tracked to deduplicate warnings. */
-const WARNED_MAX = 10_000;
+const WARNED_SERVICES_MAX = 10_000;
 
 /** Logs one warning per service whose name or ID contains unsafe characters. The service is still registered. */
 export class NameWarnings {
   readonly #log: Logger;
-  readonly #warned = new Set<string>();
+  readonly #warnedServices = new Set<string>();
 
   constructor(log: Logger) {
     this.#log = log;
@@ -24,9 +24,9 @@ export class NameWarnings {
     for (const { name, id, origin } of services) {
       if (SAFE_NAME.test(name) && SAFE_NAME.test(id)) continue;
       const service = `${name}/${id}`;
-      if (this.#warned.has(service)) continue;
-      if (this.#warned.size >= WARNED_MAX) this.#warned.clear();
-      this.#warned.add(service);
+      if (this.#warnedServices.has(service)) continue;
+      if (this.#warnedServices.size >= WARNED_SERVICES_MAX) this.#warnedServices.clear();
+      this.#warnedServices.add(service);
       const [field, text] = SAFE_NAME.test(name) ? ['id', id] : ['name', name];
       const [hidden] = findInvisibleCharacters(text);
       const reason = `the ${field} ${JSON.stringify(text)} ${hidden === undefined ? 'contains special characters' : `contains a ${hidden.name}`}`;

@@ -11,7 +11,7 @@ import { decodeText, type KeyRange, keyBytes, prefixRange } from '../../client/k
 import type { KeyCalls } from '../../client/kv/key-calls.ts';
 import { get } from '../../client/kv/txn.ts';
 import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
-import { type RangeList, readConfirmed, toLists, waitForChange } from '../../client/mirror/mirror.ts';
+import { type RangeList, readAndConfirm, toLists, waitForChange } from '../../client/mirror/mirror.ts';
 import { trackFreshness } from '../../client/mirror/report.ts';
 import { RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
@@ -19,7 +19,7 @@ import type { Logger } from '../../lib/host/log.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { parseObjectOrEmpty } from '../../model/json.ts';
 import { stripPort } from '../../model/services/former-id.ts';
-import { OVERRIDES_PREFIX, type Override, readOverride } from '../../model/services/override.ts';
+import { OVERRIDES_PREFIX, type Override, parseOverride } from '../../model/services/override.ts';
 import type { Service } from '../service/service.ts';
 import type { RemoteInput } from '../write/reconcile.ts';
 import type { RunningAgent } from './agent.ts';
@@ -74,7 +74,7 @@ function parseOverrides(
 ): Map<string, Override> {
   const overrides = new Map<string, Override>();
   for (const [service, text] of values) {
-    const found = readOverride(text);
+    const found = parseOverride(text);
     if (!(found instanceof InvalidRecord)) overrides.set(service, found);
     else if (known?.get(service) !== text) log.warn({ service, reason: found.reason }, 'invalid override ignored');
   }
@@ -101,17 +101,17 @@ export class OverrideWatch implements RemoteInput {
   readonly #agent: OverrideTarget;
   readonly #log: Logger;
   readonly #tracker: FreshnessTracker;
-  readonly #running: Promise<void>;
+  readonly #runLoop: Promise<void>;
   /** Cancels the current watches. */
-  #round = new AbortController();
+  #watchController = new AbortController();
   /** Results read by {@link refresh} that the next round will watch. */
-  #unwatched: RangeResults | undefined;
+  #unwatchedResults: RangeResults | undefined;
   /** The scope of the latest read, even if that read was denied. */
   #scope = IDLE_SCOPE;
   #isScopeDenied = false;
   #values: ReadonlyMap<string, string> = new Map();
   /** Serializes reads, so that an older result never overwrites a newer one. */
-  #reading: Promise<unknown> = Promise.resolve();
+  #readQueue: Promise<unknown> = Promise.resolve();
   #isDenied = false;
   #isClosed = false;
 
@@ -121,7 +121,7 @@ export class OverrideWatch implements RemoteInput {
     this.#log = log;
     this.#tracker = trackFreshness('overrides', log);
     agent.setOverrideSource(this);
-    this.#running = this.#run();
+    this.#runLoop = this.#run();
   }
 
   /** Undefined if the agent has never had permission to read the overrides. */
@@ -130,7 +130,7 @@ export class OverrideWatch implements RemoteInput {
   }
 
   /** Lists the agent's instances that have a state override, keyed by `<name>/<id>`. */
-  listWithdrawn(): Map<string, Service> {
+  listDrainedInstances(): Map<string, Service> {
     if (this.#values.size === 0) return new Map();
     const services = this.#agent.permittedServices();
     return new Map(
@@ -148,16 +148,16 @@ export class OverrideWatch implements RemoteInput {
   async refresh(options: CallOptions): Promise<void> {
     if (this.#isClosed) return;
     await this.#read(options, (lists) => {
-      this.#unwatched = lists;
-      this.#round.abort();
+      this.#unwatchedResults = lists;
+      this.#watchController.abort();
     }).catch(ignoreDenial);
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#round.abort();
+    this.#watchController.abort();
     this.#tracker.close();
-    await this.#running;
+    await this.#runLoop;
   }
 
   #covers(scope: Scope): boolean {
@@ -181,18 +181,18 @@ export class OverrideWatch implements RemoteInput {
       return DENIED_RETRY_MS;
     };
     while (!this.#isClosed) {
-      this.#round = new AbortController();
-      const { signal } = this.#round;
+      this.#watchController = new AbortController();
+      const { signal } = this.#watchController;
       const options = { signal, tracker: this.#tracker, onConfirmed, onDenied };
-      const unwatched = this.#unwatched;
-      this.#unwatched = undefined;
-      const lists = await readConfirmed(options, async () => unwatched ?? this.#read({ signal }));
+      const unwatched = this.#unwatchedResults;
+      this.#unwatchedResults = undefined;
+      const lists = await readAndConfirm(options, async () => unwatched ?? this.#read({ signal }));
       if (lists !== undefined) await waitForChange(this.#client, lists, { ...options, endsOnReconnect: true });
     }
   }
 
   #read(options: CallOptions, onWidened?: (lists?: RangeResults) => void): Promise<RangeResults> {
-    const reading = this.#reading.then(async () => {
+    const reading = this.#readQueue.then(async () => {
       const services = this.#agent.permittedServices();
       // A user with only per-service permissions would be denied the idle scope.
       const scope = services.size === 0 ? this.#scope : findScope(services);
@@ -209,7 +209,7 @@ export class OverrideWatch implements RemoteInput {
       this.#apply(toValues(lists));
       return lists;
     });
-    this.#reading = reading.catch(() => {});
+    this.#readQueue = reading.catch(() => {});
     return reading;
   }
 

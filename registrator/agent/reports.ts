@@ -13,9 +13,9 @@ import { sanitizeText } from '../service/sanitize-text.ts';
 import { fullName, type Service } from '../service/service.ts';
 import type { RecordSource } from '../write/records.ts';
 
-export class Reports implements RecordSource {
-  readonly #agent: string;
-  readonly #services: () => Iterable<Service>;
+export class ReportSource implements RecordSource {
+  readonly #agentName: string;
+  readonly #listServices: () => Iterable<Service>;
   readonly #log: Logger;
   /** Failure records by key, for services that are failing or have not passed their checks since this agent started. */
   #failures: ReadonlyMap<string, string> = new Map();
@@ -23,13 +23,13 @@ export class Reports implements RecordSource {
 
   /** `agent` is the agent's node ID. */
   constructor(agent: string, services: () => Iterable<Service>, log: Logger) {
-    this.#agent = agent;
-    this.#services = services;
+    this.#agentName = agent;
+    this.#listServices = services;
     this.#log = log;
   }
 
   listRestorableKeys(): string[] {
-    return [...this.#services()].map((service) => `${FAILURES_PREFIX}${fullName(service)}`);
+    return [...this.#listServices()].map((service) => `${FAILURES_PREFIX}${fullName(service)}`);
   }
 
   restore(found: ReadonlyMap<string, string>): void {
@@ -37,7 +37,7 @@ export class Reports implements RecordSource {
   }
 
   listDesired(): Map<string, { readonly value: string }> {
-    const services = [...this.#services()];
+    const services = [...this.#listServices()];
     const previousFailures = this.#failures;
     const failures = new Map<string, string>();
     const records = new Map<string, { readonly value: string }>();
@@ -48,14 +48,14 @@ export class Reports implements RecordSource {
       const previous = previousFailures.get(key);
       if ((service.failures ?? []).length > 0) {
         if (++failing > FAILURES_MAX) continue;
-        const value = JSON.stringify(mergeWithPrevious(previous, buildFailureRecord(service, this.#agent)));
+        const value = JSON.stringify(mergeWithPrevious(previous, buildFailureRecord(service, this.#agentName)));
         failures.set(key, value);
         records.set(key, { value });
       } else if (service.state === 'starting' && previous !== undefined) failures.set(key, previous);
     }
     this.#failures = failures;
     this.#warnIfOverLimit(failing);
-    for (const [key, value] of buildReadsRecords(this.#agent, services)) records.set(key, { value });
+    for (const [key, value] of buildReadsRecords(this.#agentName, services)) records.set(key, { value });
     return records;
   }
 

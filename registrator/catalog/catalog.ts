@@ -32,7 +32,7 @@ export type CatalogStore = MirrorClient & Partial<Pick<KeyCalls, 'requestProgres
 export type CatalogRoot = Pick<Layout, 'root' | 'isImplicit'>;
 
 /** How long to wait for the store before serving the saved catalog, which may be outdated. */
-const SAVED_DELAY_MS = 500;
+const SAVED_CATALOG_DELAY_MS = 500;
 
 export interface CatalogOptions {
   readonly hold?: HoldOptions;
@@ -47,7 +47,7 @@ export interface CatalogOptions {
   };
 }
 
-export const DETAILS_DENIED =
+export const DETAILS_DENIED_MESSAGE =
   "cannot read tags and metadata: the agent's user needs read permission on the json layout (/catalog/)";
 
 export const findRequiredRoot = (roots: readonly CatalogRoot[]): string =>
@@ -63,17 +63,17 @@ export class Catalog implements ServiceLookup {
   readonly #feed: CatalogFeed;
   readonly #stop = new AbortController();
   /** Instance lists, keyed by the service name's {@link dnsLabel}. */
-  readonly #byLabel = new SetIndex<InstanceList>();
+  readonly #listsByLabel = new SetIndex<InstanceList>();
   /** Names of services with listed instances, keyed by lowercase name. */
-  readonly #spellings = new SetIndex<string>();
+  readonly #namesByLowercase = new SetIndex<string>();
   /** Instances, keyed by address ({@link addressToHex}). */
-  readonly #byAddress = new SetIndex<ListedInstance>();
-  #running: Promise<void> | undefined;
+  readonly #instancesByAddress = new SetIndex<ListedInstance>();
+  #runLoop: Promise<void> | undefined;
   #revision = 0;
   #isListed = false;
   readonly #listeners: CatalogListener[] = [];
   readonly #subscribers = new SetIndex<() => void>();
-  readonly #progress = new Notifier();
+  readonly #progressNotifier = new Notifier();
 
   /** Each root must belong to an `address` or `json` layout. Instances from all roots are merged. */
   constructor(
@@ -97,7 +97,7 @@ export class Catalog implements ServiceLookup {
     const layouts = this.#roots.map(({ root, isImplicit = false }) => ({ root, isOptional: isImplicit }));
     this.#feed = new CatalogFeed(only?.service ?? ALL_SERVICES, layouts, {
       reader: this.#reader,
-      skipped: new SkippedKeys((skipped) => log.warn(skipped, 'invalid service record skipped')),
+      skippedKeys: new SkippedKeys((skipped) => log.warn(skipped, 'invalid service record skipped')),
       mirrorOptions: { tracker: this.tracker },
       onUpdate: () => this.#update(),
       reportsProgress: true,
@@ -107,7 +107,7 @@ export class Catalog implements ServiceLookup {
 
   /** Undefined before {@link start}. */
   get freshness(): Freshness | undefined {
-    return this.#running && this.tracker.freshness;
+    return this.#runLoop && this.tracker.freshness;
   }
 
   get holds(): HoldStatus[] {
@@ -123,7 +123,7 @@ export class Catalog implements ServiceLookup {
   }
 
   get isEmpty(): boolean {
-    return this.#reader.state.lists(this.#feed.name).length === 0;
+    return this.#reader.state.getLists(this.#feed.name).length === 0;
   }
 
   get revision(): number {
@@ -137,7 +137,7 @@ export class Catalog implements ServiceLookup {
   /** If `name` is omitted, checks every service. */
   hidesDetails(name?: string): boolean {
     if (this.#reader.deniedDirectories.size === 0) return false;
-    const lists = name === undefined ? this.#reader.state.lists() : this.#findLists(name);
+    const lists = name === undefined ? this.#reader.state.getLists() : this.#findLists(name);
     return lists.some((list) => this.#feed.hidesDetails(list));
   }
 
@@ -153,19 +153,22 @@ export class Catalog implements ServiceLookup {
 
   /** Starts watching the store. Subsequent calls have no effect. */
   start(): void {
-    this.#running ??= this.#run();
+    this.#runLoop ??= this.#run();
   }
 
   /**
    * Resolves when {@link revision} exceeds the given revision, after `timeoutMs`, on close, or when `signal` aborts.
    */
   waitPastRevision(revision: number, timeoutMs: number, signal?: AbortSignal): Promise<void> {
-    return this.#progress.until(() => this.#revision > revision || this.#stop.signal.aborted, { signal, timeoutMs });
+    return this.#progressNotifier.waitUntil(() => this.#revision > revision || this.#stop.signal.aborted, {
+      signal,
+      timeoutMs,
+    });
   }
 
   /** Resolves after the initial sync, or when the catalog is closed. */
   waitForInitialSync(): Promise<void> {
-    return this.#progress.until(() => this.#revision > 0, { signal: this.#stop.signal });
+    return this.#progressNotifier.waitUntil(() => this.#revision > 0, { signal: this.#stop.signal });
   }
 
   /**
@@ -188,14 +191,14 @@ export class Catalog implements ServiceLookup {
    * responding.
    */
   ensureLoaded(name?: string): Promise<void> | undefined {
-    return this.#reader.demand(name === undefined ? undefined : this.#findLists(name));
+    return this.#reader.markRequested(name === undefined ? undefined : this.#findLists(name));
   }
 
   async close(): Promise<void> {
     this.#stop.abort();
     if (!this.isPartial) this.tracker.close();
-    this.#progress.notify();
-    await Promise.all([this.#reader.close(), this.#running]);
+    this.#progressNotifier.notify();
+    await Promise.all([this.#reader.close(), this.#runLoop]);
   }
 
   /**
@@ -203,7 +206,7 @@ export class Catalog implements ServiceLookup {
    * result.
    */
   listAll(filter?: InstanceFilter): ListedInstance[] {
-    return this.#reader.state.lists().flatMap((list) => list.select(filter));
+    return this.#reader.state.getLists().flatMap((list) => list.select(filter));
   }
 
   listByName(name: string, filter?: InstanceFilter): ListedInstance[] {
@@ -211,8 +214,8 @@ export class Catalog implements ServiceLookup {
   }
 
   /** Returns the listed service names that match `name` case-insensitively. */
-  findSpellings(name: string): ReadonlySet<string> {
-    return this.#spellings.get(name.toLowerCase());
+  findNamesIgnoringCase(name: string): ReadonlySet<string> {
+    return this.#namesByLowercase.get(name.toLowerCase());
   }
 
   instancesOf(name: string, filter?: InstanceFilter): ListedInstance[] {
@@ -220,60 +223,60 @@ export class Catalog implements ServiceLookup {
   }
 
   listGuarded(name: string, filter: InstanceFilter): ListedInstance[] {
-    return this.#reader.state.lists(name).flatMap((list) => list.selectGuarded(filter));
+    return this.#reader.state.getLists(name).flatMap((list) => list.selectGuarded(filter));
   }
 
   at(hex: string): Iterable<ListedInstance> {
-    return this.#byAddress.get(hex);
+    return this.#instancesByAddress.get(hex);
   }
 
   /** Whether a process keeps the instance registered with a lease, or did so until the lease expired. */
   isLeased({ name, id }: ListedInstance): boolean {
-    return this.#reader.state.lists(name).some((list) => (list.instances.get(id)?.record.lease ?? '0') !== '0');
+    return this.#reader.state.getLists(name).some((list) => (list.instances.get(id)?.record.lease ?? '0') !== '0');
   }
 
   #findLists(name: string): InstanceList[] {
-    return [...this.#byLabel.get(dnsLabel(name))];
+    return [...this.#listsByLabel.get(dnsLabel(name))];
   }
 
   async #run(): Promise<void> {
     const saved = await this.#reader.load(({ prefix }) => this.#roots.some(({ root }) => root === prefix));
-    await Promise.all([this.#feed.watch(this.#stop.signal), saved && this.#serveSaved(saved)]);
+    await Promise.all([this.#feed.watch(this.#stop.signal), saved && this.#serveSavedCatalog(saved)]);
   }
 
-  async #serveSaved(revision: number): Promise<void> {
-    await this.waitPastRevision(0, SAVED_DELAY_MS);
+  async #serveSavedCatalog(revision: number): Promise<void> {
+    await this.waitPastRevision(0, SAVED_CATALOG_DELAY_MS);
     if (this.#revision > 0 || this.isDenied || this.#stop.signal.aborted) return;
     this.#log.warn(
       { confirmedAt: this.tracker.freshness.confirmedAt },
       'serving the saved catalog until the store responds',
     );
-    this.#advance(revision);
+    this.#advanceRevision(revision);
   }
 
   #update(): void {
     // Notify subscribers when the service becomes readable again, even if it has not changed.
     if (this.isDenied) this.#isListed = false;
-    else this.#advance(this.#feed.revision);
+    else this.#advanceRevision(this.#feed.revision);
   }
 
-  #advance(revision: number): void {
+  #advanceRevision(revision: number): void {
     this.#revision = revision;
     this.#publish(this.#reader.settle());
     this.#isListed = true;
-    this.#progress.notify();
+    this.#progressNotifier.notify();
   }
 
   #publish(settled: SettleResult): void {
     for (const list of settled.lists) {
-      if (hasPublishedInstances(list)) this.#spellings.add(list.name.toLowerCase(), list.name);
-      else this.#spellings.delete(list.name.toLowerCase(), list.name);
-      if (list.instances.size > 0) this.#byLabel.add(dnsLabel(list.name), list);
-      else this.#byLabel.delete(dnsLabel(list.name), list);
+      if (hasPublishedInstances(list)) this.#namesByLowercase.add(list.name.toLowerCase(), list.name);
+      else this.#namesByLowercase.delete(list.name.toLowerCase(), list.name);
+      if (list.instances.size > 0) this.#listsByLabel.add(dnsLabel(list.name), list);
+      else this.#listsByLabel.delete(dnsLabel(list.name), list);
     }
     for (const [before, after] of settled.changes) {
-      if (before !== undefined) this.#byAddress.delete(addressToHex(before.ip), before);
-      if (after !== undefined) this.#byAddress.add(addressToHex(after.ip), after);
+      if (before !== undefined) this.#instancesByAddress.delete(addressToHex(before.ip), before);
+      if (after !== undefined) this.#instancesByAddress.add(addressToHex(after.ip), after);
     }
     const changed = this.#isListed ? settled.lists.map(({ name }) => name) : this.#subscribers.keys();
     if (this.isKnown()) for (const name of changed) for (const listener of this.#subscribers.get(name)) listener();
@@ -283,6 +286,6 @@ export class Catalog implements ServiceLookup {
 }
 
 function hasPublishedInstances({ instances }: InstanceList): boolean {
-  for (const { published } of instances.values()) if (published !== undefined) return true;
+  for (const { publishedView: published } of instances.values()) if (published !== undefined) return true;
   return false;
 }

@@ -4,8 +4,8 @@ import { decodeText } from '../../client/kv/key.ts';
 import type { MirrorUpdate } from '../../client/mirror/mirror.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
-import { type NodeDetails, readExternalNode } from '../../model/fleet/node-details.ts';
-import { readExternalNodeKey, readNodeKey, readNodeRecord } from '../../model/fleet/node-record.ts';
+import { type NodeDetails, parseExternalNode } from '../../model/fleet/node-details.ts';
+import { parseNodeKey, parseNodeRecord, readExternalNodeKey } from '../../model/fleet/node-record.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 
 export interface RecordedAgent {
@@ -16,20 +16,20 @@ export interface RecordedAgent {
 export class NodeRecords {
   /** Keyed by node, then by process. Renderers and `exec` report no details, so they are omitted. */
   readonly #agents = new Map<string, Map<string, NodeDetails>>();
-  readonly #externals = new Map<string, NodeDetails>();
+  readonly #externalNodes = new Map<string, NodeDetails>();
   /** Live processes, as `<node>/<process>`. */
-  readonly #alive = new Set<string>();
+  readonly #liveProcesses = new Set<string>();
 
   /** Prefers a running agent over a record left behind by a stopped agent. */
   findAgent(node: string): RecordedAgent | undefined {
     const agents = [...(this.#agents.get(node) ?? [])]
       .sort(([a], [b]) => (a < b ? -1 : 1))
-      .map(([process, details]) => ({ details, isAlive: this.#alive.has(`${node}/${process}`) }));
+      .map(([process, details]) => ({ details, isAlive: this.#liveProcesses.has(`${node}/${process}`) }));
     return agents.find(({ isAlive }) => isAlive) ?? agents[0];
   }
 
   findExternal(node: string): NodeDetails | undefined {
-    return this.#externals.get(node);
+    return this.#externalNodes.get(node);
   }
 
   /** Returns the nodes that may have changed. */
@@ -37,8 +37,8 @@ export class NodeRecords {
     if (update.kind === 'events') {
       return update.events.flatMap(({ type, kv }) => this.#store(kv, type === EventType.values.DELETE) ?? []);
     }
-    const previousNodes = [...this.#agents.keys(), ...this.#externals.keys()];
-    for (const collection of [this.#agents, this.#externals, this.#alive]) collection.clear();
+    const previousNodes = [...this.#agents.keys(), ...this.#externalNodes.keys()];
+    for (const collection of [this.#agents, this.#externalNodes, this.#liveProcesses]) collection.clear();
     return [...previousNodes, ...update.kvs.flatMap((kv) => this.#store(kv, false) ?? [])];
   }
 
@@ -46,19 +46,19 @@ export class NodeRecords {
     const key = byteStringToUtf8(kv.key);
     const external = readExternalNodeKey(key);
     if (external !== undefined) {
-      setOrDelete(this.#externals, external, isDeleted ? undefined : readExternalNode(decodeText(kv.value)));
+      setOrDelete(this.#externalNodes, external, isDeleted ? undefined : parseExternalNode(decodeText(kv.value)));
       return external;
     }
-    const parsedKey = readNodeKey(key);
+    const parsedKey = parseNodeKey(key);
     if (parsedKey === undefined) return undefined;
     const { node, process, isLiveness } = parsedKey;
     if (!isLiveness) {
-      const record = isDeleted ? undefined : readNodeRecord(decodeText(kv.value));
+      const record = isDeleted ? undefined : parseNodeRecord(decodeText(kv.value));
       const agents = this.#agents.get(node) ?? new Map<string, NodeDetails>();
       setOrDelete(agents, process, record instanceof InvalidRecord ? undefined : record?.details);
       setOrDelete(this.#agents, node, agents.size > 0 ? agents : undefined);
-    } else if (isDeleted) this.#alive.delete(`${node}/${process}`);
-    else this.#alive.add(`${node}/${process}`);
+    } else if (isDeleted) this.#liveProcesses.delete(`${node}/${process}`);
+    else this.#liveProcesses.add(`${node}/${process}`);
     return node;
   }
 }

@@ -56,14 +56,14 @@ export function identifyNode(name: string, { agent, external, instances, isLease
   };
 }
 
-export function assessNode({ agent, external, instances, isLeased }: NodeFacts): NodeHealth {
+export function computeNodeHealth({ agent, external, instances, isLeased }: NodeFacts): NodeHealth {
   const isAlive =
     (agent?.isAlive ?? external !== undefined) ||
     instances.some((instance) => !instance.held && (agent === undefined || isLeased(instance)));
   const checked = instances.filter(({ host }) => host !== undefined);
   // A dead agent's record does not reflect the health of instances that are still in use.
   const recorded = agent?.isAlive === false && instances.length > 0 ? undefined : (agent?.details ?? external);
-  const checks = recorded?.checks ?? findFirst(checked)?.host?.checks ?? [];
+  const checks = recorded?.checks ?? findFirstInstance(checked)?.host?.checks ?? [];
   // `--max-withdrawn` can keep instances in use even though a check is critical.
   const isOverruled = ({ id }: CheckResult): boolean =>
     checked.some(
@@ -79,12 +79,12 @@ export function assessNode({ agent, external, instances, isLeased }: NodeFacts):
 const isCritical = ({ status }: CheckResult): boolean => status === 'critical';
 
 function guessAddress(instances: readonly ListedInstance[]): string {
-  const first = findFirst(instances);
+  const first = findFirstInstance(instances);
   return first === undefined ? '127.0.0.1' : resolveConsulAddress(first);
 }
 
 /** Picks the same instance on every reader, regardless of the order in which the instances arrived. */
-function findFirst(instances: readonly ListedInstance[]): ListedInstance | undefined {
+function findFirstInstance(instances: readonly ListedInstance[]): ListedInstance | undefined {
   const precedes = (a: ListedInstance, b: ListedInstance): boolean => (a.id === b.id ? a.name < b.name : a.id < b.id);
   return instances.length === 0 ? undefined : instances.reduce((first, each) => (precedes(each, first) ? each : first));
 }

@@ -10,7 +10,7 @@ import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
 import type { InstanceChange, SettleResult } from '../../model/holds/catalog-state.ts';
 import type { Catalog, ListedInstance } from './catalog.ts';
 import type { LocalNode } from './local-node.ts';
-import { assessNode, type CatalogNode, identifyNode, type NodeFacts, resolveNodeName } from './node.ts';
+import { type CatalogNode, computeNodeHealth, identifyNode, type NodeFacts, resolveNodeName } from './node.ts';
 import { NodeRecords } from './node-records.ts';
 
 /** How long the first responses wait for the node records. */
@@ -46,16 +46,16 @@ export class NodeDirectory {
   readonly #records = new NodeRecords();
   readonly #nodes = new Map<string, CatalogNode>();
   /** Node names, keyed by lowercase name. */
-  readonly #spellings = new SetIndex<string>();
+  readonly #namesByLowercase = new SetIndex<string>();
   readonly #instances = new SetIndex<ListedInstance>();
   /** Held instances in the unfiltered list, keyed by service. */
-  readonly #held = new SetIndex<ListedInstance>();
+  readonly #heldInstances = new SetIndex<ListedInstance>();
   /** Services with a held instance under any filter. */
-  readonly #holding = new Set<string>();
+  readonly #servicesWithHolds = new Set<string>();
   readonly #listeners: ((change: DirectoryChange) => void)[] = [];
-  readonly #progress = new Notifier();
+  readonly #progressNotifier = new Notifier();
   readonly #stop = new AbortController();
-  #running: Promise<void> | undefined;
+  #runLoop: Promise<void> | undefined;
   #recordsRevision = 0;
   #isReady = false;
 
@@ -76,7 +76,7 @@ export class NodeDirectory {
   /** Also starts the catalog. Subsequent calls have no effect. */
   start(): void {
     this.#catalog.start();
-    this.#running ??= this.#run();
+    this.#runLoop ??= this.#run();
   }
 
   /** Starts the directory and resolves once {@link isReady} is true or `timeoutMs` has elapsed. */
@@ -93,7 +93,7 @@ export class NodeDirectory {
   /** The caller must also close the catalog. */
   async close(): Promise<void> {
     this.#stop.abort();
-    await this.#running;
+    await this.#runLoop;
   }
 
   onChange(listener: (change: DirectoryChange) => void): void {
@@ -102,7 +102,9 @@ export class NodeDirectory {
 
   /** Ignores case, unless several names differ only in case. Returns the same object until the node changes. */
   get(name: string): CatalogNode | undefined {
-    return this.#nodes.get(name) ?? this.#nodes.get([...this.#spellings.get(name.toLowerCase())].sort()[0] ?? '');
+    return (
+      this.#nodes.get(name) ?? this.#nodes.get([...this.#namesByLowercase.get(name.toLowerCase())].sort()[0] ?? '')
+    );
   }
 
   listAll(): CatalogNode[] {
@@ -121,7 +123,7 @@ export class NodeDirectory {
     const facts = { instances: [instance], isLeased: () => true };
     return {
       ...identifyNode(name, facts),
-      ...assessNode(facts),
+      ...computeNodeHealth(facts),
       created: instance.created,
       modified: instance.created,
     };
@@ -132,7 +134,7 @@ export class NodeDirectory {
     await this.#catalog.waitForInitialSync();
     const instances = this.#catalog.listAll();
     for (const instance of instances) this.#add(instance);
-    for (const { service } of this.#catalog.holds) this.#holding.add(service);
+    for (const { service } of this.#catalog.holds) this.#servicesWithHolds.add(service);
     this.#update([...instances.map(resolveNodeName), ...(local ? [local.name] : [])]);
     this.#catalog.onChange((settled) => this.#applyInstances(settled));
     local?.onChange(() => this.#update([local.name]));
@@ -168,10 +170,10 @@ export class NodeDirectory {
     }
     const all = [...changes];
     for (const list of lists) {
-      if (list.held.length > 0) this.#holding.add(list.name);
-      else this.#holding.delete(list.name);
+      if (list.held.length > 0) this.#servicesWithHolds.add(list.name);
+      else this.#servicesWithHolds.delete(list.name);
       const added = new Set(list.selectHeld().map(({ view }) => view));
-      for (const instance of this.#held.get(list.name)) {
+      for (const instance of this.#heldInstances.get(list.name)) {
         if (added.delete(instance)) continue;
         this.#remove(instance);
         all.push([instance, undefined]);
@@ -188,18 +190,18 @@ export class NodeDirectory {
 
   #add(instance: ListedInstance): void {
     this.#instances.add(resolveNodeName(instance), instance);
-    if (instance.held) this.#held.add(instance.name, instance);
+    if (instance.held) this.#heldInstances.add(instance.name, instance);
   }
 
   #remove(instance: ListedInstance): void {
     this.#instances.delete(resolveNodeName(instance), instance);
-    this.#held.delete(instance.name, instance);
+    this.#heldInstances.delete(instance.name, instance);
   }
 
   #update(names: readonly string[], instances: readonly InstanceChange[] = [], holding: readonly string[] = []): void {
     const nodes = [...new Set(names)].flatMap((name) => this.#rebuild(name) ?? []);
     if (nodes.length + instances.length + holding.length === 0) return;
-    const change = { nodes, instances, holding: nodes.length > 0 ? [...this.#holding] : holding };
+    const change = { nodes, instances, holding: nodes.length > 0 ? [...this.#servicesWithHolds] : holding };
     for (const listener of this.#listeners) listener(change);
   }
 
@@ -208,16 +210,16 @@ export class NodeDirectory {
     const facts = this.gatherFacts(name);
     if (!facts.agent && !facts.external && facts.instances.length === 0) {
       this.#nodes.delete(name);
-      this.#spellings.delete(name.toLowerCase(), name);
+      this.#namesByLowercase.delete(name.toLowerCase(), name);
       return before && { before, after: undefined, isHealthOnly: false };
     }
-    const [identity, health] = [identifyNode(name, facts), assessNode(facts)];
+    const [identity, health] = [identifyNode(name, facts), computeNodeHealth(facts)];
     const isHealthOnly = before !== undefined && matchesFields(before, identity);
     if (isHealthOnly && matchesFields(before, health)) return undefined;
     const modified = isHealthOnly ? before.modified : this.revision;
     const after = { ...identity, ...health, created: before?.created ?? modified, modified };
     this.#nodes.set(name, after);
-    this.#spellings.add(name.toLowerCase(), name);
+    this.#namesByLowercase.add(name.toLowerCase(), name);
     return { before, after, isHealthOnly };
   }
 
@@ -233,11 +235,11 @@ export class NodeDirectory {
 
   #noteProgress(): void {
     this.#isReady = this.#catalog.revision > 0;
-    this.#progress.notify();
+    this.#progressNotifier.notify();
   }
 
   #waitUntil(isDone: () => boolean, timeoutMs: number): Promise<void> {
-    return this.#progress.until(isDone, { signal: this.#stop.signal, timeoutMs });
+    return this.#progressNotifier.waitUntil(isDone, { signal: this.#stop.signal, timeoutMs });
   }
 }
 

@@ -16,8 +16,8 @@ import type { ServiceLookup } from './service-lookup.ts';
 /** Each service uses four watches. */
 export const WATCHED_SERVICES_MAX = 500;
 /** Maximum number of requests waiting for an initial sync. */
-export const WAITING_MAX = 1_000;
-export const UNUSED_MS_MAX = 24 * 3_600_000;
+export const WAITING_REQUESTS_MAX = 1_000;
+export const IDLE_MS_MAX = 24 * 3_600_000;
 /** Idle timeout for a name with no instances, which is often a typo or an entry from a resolver's search list. */
 export const UNUSED_EMPTY_MS_MAX = 60_000;
 /** This wait plus the wait for the first probes must stay below DNS client timeouts. */
@@ -37,8 +37,8 @@ interface WatchedService {
   readonly catalog: Catalog;
   readonly file: string | undefined;
   /** Set while requests still wait for the initial sync. */
-  starting: Promise<void> | undefined;
-  usedMs: number;
+  initialSync: Promise<void> | undefined;
+  lastUsedMs: number;
 }
 
 export class OnDemandCatalog implements ServiceLookup {
@@ -49,14 +49,14 @@ export class OnDemandCatalog implements ServiceLookup {
   readonly #log: Logger;
   readonly #options: OnDemandOptions;
   readonly #tracker: FreshnessTracker;
-  readonly #watched = new Map<string, WatchedService>();
+  readonly #watchedServices = new Map<string, WatchedService>();
   readonly #subscribers = new SetIndex<() => void>();
-  readonly #closing = new Set<Promise<void>>();
+  readonly #pendingCloses = new Set<Promise<void>>();
   readonly #timer = setInterval(() => this.#sweep(), SWEEP_INTERVAL_MS).unref();
-  readonly #restoring: Promise<void> | undefined;
-  #denialWarnings = 0;
+  readonly #pendingRestore: Promise<void> | undefined;
+  #denialWarningCount = 0;
   #revision = 0;
-  #waiting = 0;
+  #waitingRequests = 0;
   #isFull = false;
   #isClosed = false;
 
@@ -67,7 +67,7 @@ export class OnDemandCatalog implements ServiceLookup {
     this.#log = log;
     this.#options = options;
     this.#tracker = trackFreshness('services', log);
-    if (options.directory !== undefined) this.#restoring = this.#watchSaved(options.directory);
+    if (options.directory !== undefined) this.#pendingRestore = this.#watchSavedServices(options.directory);
   }
 
   get revision(): number {
@@ -76,7 +76,9 @@ export class OnDemandCatalog implements ServiceLookup {
 
   /** Undefined while no permitted service is watched. */
   get freshness(): Freshness | undefined {
-    return [...this.#watched.values()].some(({ catalog }) => !catalog.isDenied) ? this.#tracker.freshness : undefined;
+    return [...this.#watchedServices.values()].some(({ catalog }) => !catalog.isDenied)
+      ? this.#tracker.freshness
+      : undefined;
   }
 
   get warning(): string | undefined {
@@ -84,79 +86,82 @@ export class OnDemandCatalog implements ServiceLookup {
   }
 
   get holds(): HoldStatus[] {
-    return [...this.#watched.values()].flatMap(({ catalog }) => catalog.holds);
+    return [...this.#watchedServices.values()].flatMap(({ catalog }) => catalog.holds);
   }
 
   isKnown(name: string): boolean {
-    return !isServiceName(name) || (this.#watched.get(name)?.catalog.isKnown() ?? false);
+    return !isServiceName(name) || (this.#watchedServices.get(name)?.catalog.isKnown() ?? false);
   }
 
   hidesDetails(name: string): boolean {
-    return this.#watched.get(name)?.catalog.hidesDetails(name) ?? false;
+    return this.#watchedServices.get(name)?.catalog.hidesDetails(name) ?? false;
   }
 
   ensureLoaded(name: string): Promise<void> | undefined {
-    const starting = this.#use(name)?.starting;
-    if (starting === undefined || this.#waiting >= WAITING_MAX) return undefined;
-    this.#waiting++;
-    return starting.finally(() => this.#waiting--);
+    const starting = this.#touchService(name)?.initialSync;
+    if (starting === undefined || this.#waitingRequests >= WAITING_REQUESTS_MAX) return undefined;
+    this.#waitingRequests++;
+    return starting.finally(() => this.#waitingRequests--);
   }
 
   subscribe(name: string, listener: () => void): () => void {
     this.#subscribers.add(name, listener);
-    this.#use(name);
+    this.#touchService(name);
     return () => this.#subscribers.delete(name, listener);
   }
 
   listByName(name: string, filter?: InstanceFilter): ListedInstance[] {
-    return this.#use(name)?.catalog.listByName(name, filter) ?? [];
+    return this.#touchService(name)?.catalog.listByName(name, filter) ?? [];
   }
 
   listGuarded(name: string, filter: InstanceFilter): ListedInstance[] {
-    return this.#use(name)?.catalog.listGuarded(name, filter) ?? [];
+    return this.#touchService(name)?.catalog.listGuarded(name, filter) ?? [];
   }
 
   *at(hex: string): Iterable<ListedInstance> {
-    for (const { catalog } of this.#watched.values()) if (!catalog.isDenied) yield* catalog.at(hex);
+    for (const { catalog } of this.#watchedServices.values()) if (!catalog.isDenied) yield* catalog.at(hex);
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
     clearInterval(this.#timer);
     this.#tracker.close();
-    await this.#restoring;
-    await Promise.all([...Array.from(this.#watched.values(), ({ catalog }) => catalog.close()), ...this.#closing]);
+    await this.#pendingRestore;
+    await Promise.all([
+      ...Array.from(this.#watchedServices.values(), ({ catalog }) => catalog.close()),
+      ...this.#pendingCloses,
+    ]);
   }
 
   /**
    * Resumes watching the saved services. Otherwise, they would be outdated by the time they are needed in an outage.
    */
-  async #watchSaved(directory: string): Promise<void> {
+  async #watchSavedServices(directory: string): Promise<void> {
     for (const entry of await readdir(directory).catch(() => [])) {
       if (this.#isClosed) return;
       if (!entry.endsWith('.json')) continue;
       const file = join(directory, entry);
       const saved = await loadCatalog(createCatalogFileStorage(file), this.#log);
-      for (const { name } of saved?.lists ?? []) this.#use(name);
+      for (const { name } of saved?.lists ?? []) this.#touchService(name);
       // A file with no instances does not identify its service.
       if (saved?.lists.length === 0) await rm(file).catch(() => {});
     }
   }
 
   #warnDenied(service: string, prefix: string): void {
-    if (++this.#denialWarnings > DENIAL_WARNINGS_MAX) return;
+    if (++this.#denialWarningCount > DENIAL_WARNINGS_MAX) return;
     const reason = `permission denied: the user needs read permission on ${prefix}`;
     this.#log.warn({ service, reason }, 'cannot watch the requested service');
   }
 
-  #use(name: string): WatchedService | undefined {
-    const watched = this.#watched.get(name) ?? this.#watch(name);
-    if (watched !== undefined) watched.usedMs = performance.now();
+  #touchService(name: string): WatchedService | undefined {
+    const watched = this.#watchedServices.get(name) ?? this.#watch(name);
+    if (watched !== undefined) watched.lastUsedMs = performance.now();
     return watched;
   }
 
   #watch(service: string): WatchedService | undefined {
-    if (this.#isClosed || !isServiceName(service) || !this.#makeRoom(service)) return undefined;
+    if (this.#isClosed || !isServiceName(service) || !this.#evictIfFull(service)) return undefined;
     const { directory, hold } = this.#options;
     const file = directory && join(directory, `${createHash('sha256').update(service).digest('hex')}.json`);
     const catalog = new Catalog(this.#client, this.#roots, this.#log, {
@@ -170,18 +175,19 @@ export class OnDemandCatalog implements ServiceLookup {
     catalog.start();
     const starting = catalog.waitPastRevision(0, INITIAL_SYNC_TIMEOUT_MS).then(async () => {
       await catalog.ensureLoaded();
-      watched.starting = undefined;
+      watched.initialSync = undefined;
     });
-    const watched: WatchedService = { catalog, file, starting, usedMs: 0 };
-    this.#watched.set(service, watched);
+    const watched: WatchedService = { catalog, file, initialSync: starting, lastUsedMs: 0 };
+    this.#watchedServices.set(service, watched);
     return watched;
   }
 
   /** Evicts only empty services, so that a flood of unknown names cannot displace real ones. */
-  #makeRoom(service: string): boolean {
-    if (this.#watched.size < WATCHED_SERVICES_MAX) return true;
-    for (const [name, watched] of this.#watched) {
-      if (watched.starting !== undefined || !watched.catalog.isEmpty || this.#subscribers.get(name).size > 0) continue;
+  #evictIfFull(service: string): boolean {
+    if (this.#watchedServices.size < WATCHED_SERVICES_MAX) return true;
+    for (const [name, watched] of this.#watchedServices) {
+      if (watched.initialSync !== undefined || !watched.catalog.isEmpty || this.#subscribers.get(name).size > 0)
+        continue;
       this.#drop(name, watched);
       return true;
     }
@@ -191,26 +197,26 @@ export class OnDemandCatalog implements ServiceLookup {
   }
 
   #sweep(): void {
-    this.#denialWarnings = 0;
+    this.#denialWarningCount = 0;
     // Also retries subscribed services that previously exceeded the watch limit.
-    for (const name of this.#subscribers.keys()) this.#use(name);
+    for (const name of this.#subscribers.keys()) this.#touchService(name);
     // Keep services during an outage, because they could not be fetched again.
-    const limitMs = this.freshness?.state === 'current' ? UNUSED_MS_MAX : Number.POSITIVE_INFINITY;
-    for (const [name, watched] of this.#watched) {
+    const limitMs = this.freshness?.state === 'current' ? IDLE_MS_MAX : Number.POSITIVE_INFINITY;
+    for (const [name, watched] of this.#watchedServices) {
       const { isEmpty, isDenied } = watched.catalog;
-      if (performance.now() - watched.usedMs < (isEmpty || isDenied ? UNUSED_EMPTY_MS_MAX : limitMs)) continue;
+      if (performance.now() - watched.lastUsedMs < (isEmpty || isDenied ? UNUSED_EMPTY_MS_MAX : limitMs)) continue;
       this.#drop(name, watched);
       this.#isFull = false;
     }
   }
 
   #drop(name: string, { catalog, file }: WatchedService): void {
-    this.#watched.delete(name);
+    this.#watchedServices.delete(name);
     const closing = catalog.close().then(async () => {
-      if (file !== undefined && !this.#watched.has(name)) await rm(file).catch(() => {});
-      this.#closing.delete(closing);
+      if (file !== undefined && !this.#watchedServices.has(name)) await rm(file).catch(() => {});
+      this.#pendingCloses.delete(closing);
     });
-    this.#closing.add(closing);
+    this.#pendingCloses.add(closing);
   }
 }
 

@@ -5,7 +5,7 @@ export const PRIORITY_DEFAULT = 1;
 /**
  * Returns the `priority` attribute. Clients prefer the instances with the lowest value as long as they are reachable.
  */
-export function readPriority({ attrs }: Pick<Instance, 'attrs'>): number {
+export function parsePriority({ attrs }: Pick<Instance, 'attrs'>): number {
   return toUint16(attrs.priority, PRIORITY_DEFAULT);
 }
 

@@ -12,7 +12,7 @@ import type { AgentCliContext } from './context.ts';
 import { parseRegistryUri, translateLegacyFlags } from './flags/registry-uri.ts';
 import { addServiceFlags } from './flags/service-flags.ts';
 import { type AgentFlags, addAgentFlags, createFilesFormatOption, runAgent } from './run-agent.ts';
-import { addExecFlags, type ExecFlags, runWrapped } from './run-exec.ts';
+import { addExecFlags, type ExecFlags, runWrappedCommand } from './run-exec.ts';
 import { runExplain } from './run-explain.ts';
 import { runValidate } from './run-validate.ts';
 
@@ -71,7 +71,7 @@ export function createRegistratorCommand(context: AgentCliContext, done: (status
   redirectCommandOutput(exec, context);
   addExecFlags(addServiceFlags(addStoreFlags(exec))).action(
     async (words: [string, ...string[]], flags: ExecFlags, self: Command) => {
-      done(await runWrapped(words, mergeParentFlags(self, flags), self, env, context));
+      done(await runWrappedCommand(words, mergeParentFlags(self, flags), self, env, context));
     },
   );
   const explain = new Command('explain')

@@ -14,7 +14,7 @@ export interface PreviewOptions extends SweepOptions {
 }
 
 /** Treats every lease as live, so that the preview shows only changed values and unleased keys. */
-const anyLease: LeaseLookup = { isOwn: () => false, isLive: (id) => id !== 0n };
+const ALL_LEASES_LIVE: LeaseLookup = { isOwn: () => false, isLive: (id) => id !== 0n };
 
 /** Returns one line for each key that would be added (`+`), changed (`~`) or removed (`-`). */
 export async function previewWrites(
@@ -23,7 +23,7 @@ export async function previewWrites(
   registry: Registry,
   log: Logger,
 ): Promise<string[]> {
-  const stored = new StoredKeys(registry, options.hostname, anyLease, log);
+  const stored = new StoredKeys(registry, options.hostname, ALL_LEASES_LIVE, log);
   // Even with no services, verify that the store accepts the agent's requests.
   if (entries.size === 0)
     await registry.read(
@@ -31,10 +31,10 @@ export async function previewWrites(
       {},
     );
   await stored.verify(entries, {});
-  const previous = new PreviousRun(registry, options, anyLease);
+  const previous = new PreviousRun(registry, options, ALL_LEASES_LIVE);
   previous.recordLeases(stored.pairs);
   const removals = (await previous.planSweep(options.layouts, entries, {})).filter(({ key }) => !isRecordKey(key));
-  const writes = [...planWrites(entries, stored.pairs, anyLease), ...removals];
+  const writes = [...planWrites(entries, stored.pairs, ALL_LEASES_LIVE), ...removals];
   const lines = writes.map((write) => {
     if (write.kind !== 'put') return `- ${write.key}`;
     const current = stored.pairs.get(write.key)?.value;

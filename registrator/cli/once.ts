@@ -26,7 +26,7 @@ export function checkFilesDirectory(directory: string | undefined): string | und
  * Wraps a logger and counts errors and ports with no address. The agent logs one error for each service that it cannot
  * register.
  */
-export class CountingLog implements Logger {
+export class CountingLogger implements Logger {
   readonly #log: Logger;
   errors = 0;
   portsWithoutAddress = 0;

@@ -18,10 +18,10 @@ import { waitForAbort } from '../../lib/host/wait.ts';
 import { formatKubernetesWriter } from '../../model/fleet/kubernetes-record.ts';
 import { parseTaggedRules } from '../address/tagged.ts';
 import { type AgentOptions, gatherServices, type StopPolicy, startAgent } from '../agent/agent.ts';
-import { NodeDrains } from '../agent/node-drains.ts';
+import { NodeDrainMonitor } from '../agent/node-drains.ts';
 import { OverrideWatch, readOverrides } from '../agent/overrides.ts';
 import { SUFFIX_POLICIES, type SuffixPolicy } from '../definitions/labels/naming.ts';
-import { buildEntries, createFaultReporter } from '../layouts/entries.ts';
+import { buildEntries, createEncodeErrorLogger } from '../layouts/entries.ts';
 import type { Layout } from '../layouts/layout.ts';
 import type { Service } from '../service/service.ts';
 import { type ContainerFilter, parseFilter } from '../sources/docker/filter.ts';
@@ -35,7 +35,7 @@ import { addKubernetesFlags, findClusterName, type KubernetesFlags, openKubernet
 import { buildServiceOptions, type ServiceFlags } from './flags/service-flags.ts';
 import { parseHostOrDomain, parseListenFlag, parseStopPolicy } from './flags/values.ts';
 import type { KubernetesCluster } from './kubernetes/cluster.ts';
-import { CountingLog, checkFilesDirectory, describeOmittedServices } from './once.ts';
+import { CountingLogger, checkFilesDirectory, describeOmittedServices } from './once.ts';
 import { type OpenedRegistry, openRegistry } from './startup/open-registry.ts';
 import { openServers } from './startup/open-servers.ts';
 import { RESTART_SIGNAL, runUntilSignal, StopSignals } from './startup/stop-signals.ts';
@@ -204,7 +204,7 @@ function resolveEngine({ docker }: AgentFlags, env: Environment): LocatedEngine 
 }
 
 export async function runAgent(flags: AgentFlags, env: Environment, context: AgentCliContext): Promise<number> {
-  const log = new CountingLog(createCliLogger(context, flags));
+  const log = new CountingLogger(createCliLogger(context, flags));
   const options = buildAgentOptions(flags, env, context, log);
   const directoryError = checkFilesDirectory(options.files);
   // A long-running agent waits for the directory to appear.
@@ -220,7 +220,7 @@ export async function runAgent(flags: AgentFlags, env: Environment, context: Age
   try {
     if (kubernetes && !store.client) throw new UsageError('--kubernetes requires an etcd v3 store, not Redis');
     if (flags.dryRun) {
-      const run = (signal: AbortSignal) => preview(flags, options, store, log, context, signal);
+      const run = (signal: AbortSignal) => runDryRun(flags, options, store, log, context, signal);
       return await runUntilSignal(context.signals ?? process, run);
     }
     return await runUntilStopped(flags, options, { store, kubernetes }, log, context);
@@ -230,7 +230,7 @@ export async function runAgent(flags: AgentFlags, env: Environment, context: Age
   }
 }
 
-async function preview(
+async function runDryRun(
   flags: AgentFlags,
   options: AgentOptions,
   { registry, client }: OpenedRegistry,
@@ -250,7 +250,7 @@ async function preview(
   } finally {
     await collector.close();
   }
-  const onFault = createFaultReporter(log);
+  const onFault = createEncodeErrorLogger(log);
   const compare = (permitted: readonly Layout[]): Promise<string[]> => {
     const settings = { layouts: permitted, hostname, sweepUnleased: docker !== undefined, scansAll };
     return previewWrites(buildEntries(services, permitted, onFault), settings, registry, log);
@@ -283,7 +283,7 @@ async function runUntilStopped(
   flags: AgentFlags,
   options: AgentOptions,
   { store, kubernetes }: { store: OpenedRegistry; kubernetes: KubernetesCluster | undefined },
-  log: CountingLog,
+  log: CountingLogger,
   context: AgentCliContext,
 ): Promise<number> {
   const signals = context.signals ?? process;
@@ -300,7 +300,7 @@ async function runUntilStopped(
   const reporter = flags.once
     ? undefined
     : markers && new NodeReporter(markers, { node, role: 'agent', identity, ttlSeconds, log });
-  let drains: NodeDrains | undefined;
+  let drains: NodeDrainMonitor | undefined;
   const agent = await startAgent(
     { ...options, api, stateDir, isTransient: flags.once === true },
     {
@@ -319,7 +319,7 @@ async function runUntilStopped(
   const overrides = client && new OverrideWatch(client, agent, log);
   const root = options.layouts?.find(({ kind }) => kind === 'json')?.root;
   if (client && overrides && root !== undefined && !flags.once) {
-    drains = new NodeDrains({ client, root, listWithdrawn: () => overrides.listWithdrawn(), log });
+    drains = new NodeDrainMonitor({ client, root, listDrainedInstances: () => overrides.listDrainedInstances(), log });
   }
   const deps = { agent, api, store: store.client, connect: store.connect, overrides, reporter, kubernetes, log };
   const closeServers = await openServers(flags, options, deps).catch(async (error) => {
@@ -340,8 +340,8 @@ async function runUntilStopped(
   // Service managers send SIGHUP to request a reload. In a terminal, it means that the terminal was closed.
   if (!process.stderr.isTTY) signals.on('SIGHUP', onHangup);
   const stopSignal = flags.once
-    ? await Promise.race([stop.first, agent.ready.then(() => undefined)])
-    : await stop.first;
+    ? await Promise.race([stop.firstSignal, agent.ready.then(() => undefined)])
+    : await stop.firstSignal;
   const policy = chooseStopPolicy(stopSignal, flags);
   const services = [...agent.services().values()];
   const omitted = describeOmittedServices(services, options.layouts ?? []);
@@ -349,7 +349,7 @@ async function runUntilStopped(
   const hasUnmatchedRules = log.portsWithoutAddress > 0 && !services.some(({ origin }) => origin.startsWith('docker:'));
   log.info({ signal: stopSignal, policy }, 'stopping');
   await Promise.all([overrides?.close(), drains?.close()]);
-  await agent.close(policy, stop.second);
+  await agent.close(policy, stop.secondSignal);
   await closeServers();
   signals.off('SIGHUP', onHangup);
   stop.dispose();

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { parseKeyPart } from '../../client/flags/key-part.ts';
 import { resolveStoreSettings, type StoreFlags } from '../../client/flags/store-flags.ts';
 import { NodeReporter } from '../../client/presence/node-reporter.ts';
-import { addCheckFlags, type CheckFlags, readChecks } from '../../exec/cli/check-flags.ts';
+import { addCheckFlags, type CheckFlags, parseCheckFlags } from '../../exec/cli/check-flags.ts';
 import {
   addConfigFlags,
   type ConfigFlags,
@@ -55,7 +55,7 @@ export function addExecFlags(command: Command): Command {
   return addCheckFlags(command);
 }
 
-export async function runWrapped(
+export async function runWrappedCommand(
   command: [string, ...string[]],
   flags: ExecFlags,
   self: Command,
@@ -75,7 +75,7 @@ export async function runWrapped(
     attrs: flags.attr,
     drainMs: flags.drain,
     signalScope: flags.signalScope,
-    checks: readChecks(flags, self),
+    checks: parseCheckFlags(flags, self),
   };
   if (flags.name !== undefined) options.name = flags.name;
   if (flags.id !== undefined) options.id = flags.id;

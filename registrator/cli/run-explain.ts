@@ -17,7 +17,7 @@ import { fetchLiveStates } from '../explain/live-states.ts';
 import { isInContainerNetwork } from '../sources/docker/agent-container.ts';
 import { findNetworkPeer } from '../sources/docker/ports.ts';
 import { createScriptProbe } from '../sources/docker/script.ts';
-import { deriveContainerState, describeContainer, getContainerName } from '../sources/docker/services.ts';
+import { deriveContainerState, evaluateContainer, getContainerName } from '../sources/docker/services.ts';
 import { describeStoreError } from '../write/store-errors.ts';
 import { openKubernetes } from './flags/kubernetes-flags.ts';
 import { type AgentFlags, buildAgentOptions } from './run-agent.ts';
@@ -80,7 +80,7 @@ async function explainDocker(
     const checks = { heartbeats: new Heartbeats(), resolve: createGuardedResolver() };
     const facts = { container, state: state ?? 'up', peer, checks, script: createScriptProbe(engine, container.Id) };
     const isAgentIsolated = isInContainerNetwork(hostAddresses(), await engine.list(signal));
-    const description = describeContainer({ ...facts, isAgentIsolated }, resolveContainerOptions(options));
+    const description = evaluateContainer({ ...facts, isAgentIsolated }, resolveContainerOptions(options));
     const live = flags.listen === undefined ? undefined : await fetchLiveStates(flags.listen);
     const explained = { name: getContainerName(container), node: options.hostname, state, account: description, live };
     print(explainContainer(explained, options.layouts ?? []), context);

@@ -7,15 +7,20 @@ import { dirname, join } from 'node:path';
 import { UsageError } from '../../core/util/usage-error.ts';
 import type { CliContext } from '../../lib/cli/context.ts';
 import { toErrorMessage } from '../../lib/host/log.ts';
-import { ANY_HOST, type ConsulFile, type FileProblem, mergeFiles } from '../definitions/consul/config-file.ts';
-import { listOmissions } from '../definitions/consul/schema.ts';
+import {
+  type ConsulFile,
+  type FileProblem,
+  mergeFiles,
+  PLACEHOLDER_CONTEXT,
+} from '../definitions/consul/config-file.ts';
+import { listUnsupportedFields } from '../definitions/consul/schema.ts';
 import { sanitizeText } from '../service/sanitize-text.ts';
 import { HOST_CHECKS_MAX } from '../sources/api/host-checks.ts';
 import { type Dialect, inferDefaultDialect } from '../sources/files/dialect.ts';
-import { EMPTY_FILE, isDefinitionFile, isEmpty, parseDefinitions } from '../sources/files/format.ts';
+import { EMPTY_FILE_MESSAGE, isDefinitionFile, isEmpty, parseDefinitions } from '../sources/files/format.ts';
 import { FILES_MAX, readDefinitionText, resolveDefinitions } from '../sources/files/read.ts';
 
-interface Findings {
+interface ValidationResult {
   readonly errors: FileProblem[];
   readonly warnings: FileProblem[];
   readonly services: number;
@@ -24,7 +29,7 @@ interface Findings {
 /** Resolves to 1 if any definition would be rejected. */
 export async function runValidate(path: string, dialect: Dialect | undefined, context: CliContext): Promise<number> {
   const files = await listFiles(path);
-  const { errors, warnings, services } = await validate(files, dialect ?? inferDefaultDialect(dirname(files[0]!)));
+  const { errors, warnings, services } = await validateFiles(files, dialect ?? inferDefaultDialect(dirname(files[0]!)));
   const lines = files.flatMap((file) => {
     const describe = (level: string, problems: readonly FileProblem[]): string[] =>
       problems
@@ -53,7 +58,7 @@ async function listFiles(path: string): Promise<string[]> {
   return files.filter(isDefinitionFile).sort();
 }
 
-async function validate(files: readonly string[], dialect: Dialect): Promise<Findings> {
+async function validateFiles(files: readonly string[], dialect: Dialect): Promise<ValidationResult> {
   const errors = files.slice(FILES_MAX).map((file) => ({ file, reason: `only the first ${FILES_MAX} files are read` }));
   const warnings: FileProblem[] = [];
   const consulFiles = new Map<string, ConsulFile>();
@@ -61,9 +66,9 @@ async function validate(files: readonly string[], dialect: Dialect): Promise<Fin
   for (const file of files.slice(0, FILES_MAX)) {
     try {
       const text = await readDefinitionText(file);
-      if (isEmpty(text)) warnings.push({ file, reason: EMPTY_FILE });
+      if (isEmpty(text)) warnings.push({ file, reason: EMPTY_FILE_MESSAGE });
       const found = parseDefinitions(file, text, dialect);
-      services += resolveDefinitions(found.services, file, ANY_HOST).length;
+      services += resolveDefinitions(found.services, file, PLACEHOLDER_CONTEXT).length;
       errors.push(...found.errors.map((reason) => ({ file, reason })));
       warnings.push(...found.warnings.map((reason) => ({ file, reason })));
       if (found.consul !== undefined) consulFiles.set(file, found.consul);
@@ -77,7 +82,7 @@ async function validate(files: readonly string[], dialect: Dialect): Promise<Fin
   const merged = mergeFiles(consulFiles);
   for (const [id, { definition, file }] of merged.services) {
     warnings.push(
-      ...listOmissions(definition).map((text) => ({ file, reason: `service ${JSON.stringify(id)}: ${text}` })),
+      ...listUnsupportedFields(definition).map((text) => ({ file, reason: `service ${JSON.stringify(id)}: ${text}` })),
     );
   }
   for (const { file, check } of [...merged.nodeChecks.values()].slice(HOST_CHECKS_MAX)) {

@@ -1,6 +1,6 @@
 import type { CheckContext } from '../../health-checks/definition.ts';
 import type { Logger } from '../../lib/host/log.ts';
-import type { CheckMemory } from '../health/monitor.ts';
+import type { CheckStateStore } from '../health/monitor.ts';
 
 /** Agent settings and dependencies shared by all service sources. */
 export interface SourceContext {
@@ -13,6 +13,6 @@ export interface SourceContext {
   /** Context for building a service's `checks` (see health-checks/definition.ts). */
   readonly checks: CheckContext;
   /** For sources that run their own checks. Undefined if there is no state directory. */
-  readonly memory?: CheckMemory | undefined;
+  readonly memory?: CheckStateStore | undefined;
   readonly log: Logger;
 }

@@ -13,19 +13,19 @@ import {
   SLICES,
 } from '../sources/kubernetes/api/resources.ts';
 import {
-  describeService,
+  evaluateService,
   type InstanceOptions,
   isContainerSetting,
   type PortOutcome,
 } from '../sources/kubernetes/instances.ts';
 import type { ServiceObjects } from '../sources/kubernetes/targets.ts';
 import { describeLiveState, type LiveStates } from './live-states.ts';
-import { type CheckedStore, diagnoseMissingInstances } from './store-check.ts';
+import { diagnoseMissingInstances, type StoreCheckTarget } from './store-check.ts';
 
 /** The running agent's states and the store to check, if the flags specify them. */
 export interface ExplainSources {
   readonly live?: LiveStates | undefined;
-  readonly store?: CheckedStore | undefined;
+  readonly store?: StoreCheckTarget | undefined;
 }
 
 /** Rejects with a UsageError if the Service cannot be read. */
@@ -39,7 +39,7 @@ export async function explainService(
     throw error instanceof ApiError ? new UsageError(error.message) : error;
   });
   const title = `${objects.service.namespace}/${objects.service.name}`;
-  const { omission, ports: defined, warnings } = describeService(objects, options);
+  const { omission, ports: defined, warnings } = evaluateService(objects, options);
   if (omission !== undefined) return { text: `${title} is not registered: ${omission.reason}\n`, isRegistered: false };
   const { store, cluster } = options;
   const verify = async (port: PortOutcome): Promise<PortOutcome> => {

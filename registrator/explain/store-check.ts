@@ -6,20 +6,20 @@ import { ignoreDenial } from '../../client/kv/denial.ts';
 import type { Layout } from '../layouts/layout.ts';
 import { findNameConflict, readSharedState } from '../replication/shared-state.ts';
 import type { Service } from '../service/service.ts';
-import { withoutImplicit, withPermittedLayouts } from '../write/permissions/permitted-layouts.ts';
+import { withoutImplicitLayout, withPermittedLayouts } from '../write/permissions/permitted-layouts.ts';
 import { explainDenial, listKeys } from '../write/permissions/permitted-services.ts';
 import { toBatches } from '../write/plan.ts';
 import { EtcdRegistry } from '../write/registries/etcd-registry.ts';
 import { isWritable } from '../write/registries/registry.ts';
 
-export interface CheckedStore {
+export interface StoreCheckTarget {
   readonly client: Client;
   readonly layouts: readonly Layout[];
 }
 
 /** `instances` must all belong to one service. Resolves to undefined if any of them is registered. */
 export async function diagnoseMissingInstances(
-  { client, layouts }: CheckedStore,
+  { client, layouts }: StoreCheckTarget,
   { cluster, uid }: { cluster: string; uid: string },
   instances: readonly Service[],
   options: CallOptions,
@@ -37,7 +37,7 @@ export async function diagnoseMissingInstances(
   if (await withPermittedLayouts(layouts, isStored).catch(ignoreDenial)) return undefined;
   if (shared?.candidates.length === 0) return `no agent is the leader of cluster "${cluster}"`;
   const first = instances[0]!;
-  return (await isWritable(registry, listKeys(first, withoutImplicit(layouts)), options))
+  return (await isWritable(registry, listKeys(first, withoutImplicitLayout(layouts)), options))
     ? `the store has no instance of ${first.name} from this cluster; check the leader's /ready`
     : explainDenial(first, layouts);
 }

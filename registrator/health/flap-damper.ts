@@ -18,7 +18,7 @@ export const PEER_POLL_MS = 1_000;
 /**
  * Resolves to a service's usable instances across all nodes, or to an empty list if they are unknown. Never rejects.
  */
-export type FindUsable = (
+export type UsableInstanceFinder = (
   name: string,
   signal: AbortSignal,
 ) => Promise<readonly Pick<Instance, 'id' | 'tags' | 'attrs' | 'weight'>[]>;
@@ -29,7 +29,7 @@ interface Delay {
   readonly timer: NodeJS.Timeout;
 }
 
-interface History {
+interface FlapHistory {
   /** As last reported, without damping. */
   service: Service;
   /** When the state of `service` last changed. */
@@ -39,17 +39,17 @@ interface History {
 }
 
 export class FlapDamper {
-  readonly #findUsable: FindUsable;
+  readonly #findUsable: UsableInstanceFinder;
   readonly #onChange: () => void;
   readonly #log: Logger;
   /** Keyed by `<name>/<id>`. */
-  readonly #histories = new Map<string, History>();
+  readonly #histories = new Map<string, FlapHistory>();
   /** Names of the services being polled. */
-  readonly #polled = new Set<string>();
-  readonly #closing = new AbortController();
+  readonly #polledServices = new Set<string>();
+  readonly #closeController = new AbortController();
 
   /** `onChange` is called when a delay ends. */
-  constructor(findUsable: FindUsable, onChange: () => void, log: Logger) {
+  constructor(findUsable: UsableInstanceFinder, onChange: () => void, log: Logger) {
     this.#findUsable = findUsable;
     this.#onChange = onChange;
     this.#log = log;
@@ -71,11 +71,11 @@ export class FlapDamper {
   }
 
   close(): void {
-    this.#closing.abort();
+    this.#closeController.abort();
     for (const history of this.#histories.values()) clearTimeout(history.delay?.timer);
   }
 
-  #observe(key: string, service: Service): History {
+  #observe(key: string, service: Service): FlapHistory {
     const history = this.#histories.get(key);
     if (history === undefined || history.service.ip !== service.ip || history.service.port !== service.port) {
       if (history !== undefined) cancelDelay(history);
@@ -96,17 +96,17 @@ export class FlapDamper {
     return history;
   }
 
-  #startDelay(history: History): void {
+  #startDelay(history: FlapHistory): void {
     const ms = FLAP_DELAYS_MS[history.failures - 1] ?? 0;
-    if (ms === 0 || this.#closing.signal.aborted) return;
+    if (ms === 0 || this.#closeController.signal.aborted) return;
     const { name, id } = history.service;
     const timer = setTimeout(() => this.#readmit(history, 'it stayed healthy'), ms);
     history.delay = { sinceMs: Date.now(), ms, timer };
     this.#log.warn({ name, id, delayMs: ms }, 'instance is flapping; delaying its readmission');
-    if (!this.#polled.has(name)) void this.#poll(name);
+    if (!this.#polledServices.has(name)) void this.#poll(name);
   }
 
-  #readmit(history: History, reason: string): void {
+  #readmit(history: FlapHistory, reason: string): void {
     const { name, id } = history.service;
     cancelDelay(history);
     this.#log.info({ name, id, reason }, 'flapping instance readmitted');
@@ -115,10 +115,10 @@ export class FlapDamper {
 
   /** Ends a delay as soon as the service, or one of the instance's tags or its zone, has no other usable instance. */
   async #poll(name: string): Promise<void> {
-    const { signal } = this.#closing;
-    const findDelayed = (): History[] =>
+    const { signal } = this.#closeController;
+    const findDelayed = (): FlapHistory[] =>
       [...this.#histories.values()].filter(({ service, delay }) => delay !== undefined && service.name === name);
-    this.#polled.add(name);
+    this.#polledServices.add(name);
     do {
       const usable = await this.#findUsable(name, signal);
       if (signal.aborted) return;
@@ -133,11 +133,11 @@ export class FlapDamper {
       }
       if (findDelayed().length > 0) await sleep(PEER_POLL_MS, signal);
     } while (!signal.aborted && findDelayed().length > 0);
-    this.#polled.delete(name);
+    this.#polledServices.delete(name);
   }
 }
 
-function cancelDelay(history: History): void {
+function cancelDelay(history: FlapHistory): void {
   clearTimeout(history.delay?.timer);
   history.delay = undefined;
 }

@@ -5,7 +5,7 @@ import type { HostCheck, ServiceState } from '../../model/services/instance.ts';
 import type { Service } from '../service/service.ts';
 
 /** The `type` of the check that fails while the whole host is in maintenance mode. */
-export const MAINTENANCE = 'maintenance';
+export const MAINTENANCE_CHECK_TYPE = 'maintenance';
 
 export class HostState {
   readonly checks: readonly HostCheck[];
@@ -13,15 +13,19 @@ export class HostState {
   readonly #state: ServiceState;
   readonly #failures: readonly CheckFailure[];
   /** Memoizes results by source service, so that the same input returns the same object. */
-  readonly #applied = new WeakMap<Service, Service>();
+  readonly #resultCache = new WeakMap<Service, Service>();
 
   constructor(checks: readonly HostCheck[]) {
     const failing = checks.filter(({ status }) => status === 'critical');
     const sinceMs = Date.now();
     this.checks = checks;
-    this.#state = failing.some(({ type }) => type === MAINTENANCE) ? 'maintenance' : failing[0] ? 'failing' : 'up';
+    this.#state = failing.some(({ type }) => type === MAINTENANCE_CHECK_TYPE)
+      ? 'maintenance'
+      : failing[0]
+        ? 'failing'
+        : 'up';
     this.#failures = failing
-      .filter(({ type }) => type !== MAINTENANCE)
+      .filter(({ type }) => type !== MAINTENANCE_CHECK_TYPE)
       .map(({ name, output }) => ({ check: `${name} (host)`, sinceMs, output }));
   }
 
@@ -31,7 +35,7 @@ export class HostState {
 
   apply(service: Service): Service {
     if (this.checks.length === 0) return service;
-    const cached = this.#applied.get(service);
+    const cached = this.#resultCache.get(service);
     if (cached !== undefined) return cached;
     const failures = [...(service.failures ?? []), ...this.#failures];
     const applied = {
@@ -40,7 +44,7 @@ export class HostState {
       host: { state: service.state, checks: this.checks },
       ...(failures.length === 0 ? {} : { failures }),
     };
-    this.#applied.set(service, applied);
+    this.#resultCache.set(service, applied);
     return applied;
   }
 

@@ -14,7 +14,7 @@ import type { Sink } from '../service/sink.ts';
 const WARNING_INTERVAL_MS = 60_000;
 
 /** Persists check state across agent restarts, keyed by IDs that the monitor assigns. */
-export interface CheckMemory {
+export interface CheckStateStore {
   /** Registers a function that returns the states to save. */
   track(states: () => Iterable<readonly [string, CheckState]>): void;
   /** Removes and returns the state saved by the previous agent process. */
@@ -28,40 +28,40 @@ interface Group {
   complete: boolean;
   readonly checks: Map<string, RunningCheck>;
   /** The same checks, keyed by the ID under which they are saved. */
-  saved: Map<string, RunningCheck>;
+  checksBySavedId: Map<string, RunningCheck>;
   /** The checks of each service, in the order of `services`. */
-  running: readonly (readonly RunningCheck[])[];
+  checksByService: readonly (readonly RunningCheck[])[];
   /** The services as last reported, with their health applied. */
-  reported: readonly Service[];
+  reportedServices: readonly Service[];
 }
 
 /** Receives services from all sources and forwards them with their health applied. */
 export class HealthMonitor {
   readonly #log: Logger;
   readonly #set: Sink['set'];
-  readonly #memory: CheckMemory | undefined;
+  readonly #stateStore: CheckStateStore | undefined;
   readonly #groups = new Map<string, Group>();
-  #warnedMs = Number.NEGATIVE_INFINITY;
+  #lastWarningMs = Number.NEGATIVE_INFINITY;
 
   /** Calls `set` with a group's services whenever the services or their health change. */
-  constructor(set: Sink['set'], log: Logger, memory?: CheckMemory) {
+  constructor(set: Sink['set'], log: Logger, memory?: CheckStateStore) {
     this.#set = set;
     this.#log = log;
-    this.#memory = memory;
+    this.#stateStore = memory;
     memory?.track(() => this.#listStates());
   }
 
   set(name: string, services: readonly Service[], complete = true): void {
     const group = this.#groups.get(name) ?? createGroup();
     const activeKeys = new Set<string>();
-    group.saved = new Map();
-    group.running = services.map((service) =>
+    group.checksBySavedId = new Map();
+    group.checksByService = services.map((service) =>
       (service.checks ?? []).map((check) => {
         const key = toCheckKey(service, check);
         activeKeys.add(key);
-        const id = this.#memory && computeSavedId(name, service, key);
+        const id = this.#stateStore && computeSavedId(name, service, key);
         const running = group.checks.get(key) ?? this.#start(name, service, check, id);
-        if (id !== undefined) group.saved.set(id, running);
+        if (id !== undefined) group.checksBySavedId.set(id, running);
         group.checks.set(key, running);
         return running;
       }),
@@ -72,18 +72,18 @@ export class HealthMonitor {
       group.checks.delete(key);
     }
     group.services = services;
-    group.reported = services.map((service, at) => withHealth(service, group.running[at]!));
+    group.reportedServices = services.map((service, at) => withHealth(service, group.checksByService[at]!));
     group.complete = complete;
     if (services.length === 0 && complete) this.#groups.delete(name);
     else this.#groups.set(name, group);
-    this.#memory?.noteChange();
-    this.#set(name, group.reported, complete);
+    this.#stateStore?.noteChange();
+    this.#set(name, group.reportedServices, complete);
   }
 
   /** Reruns the selected services' checks. The services do not return to `up` until there is a new result. */
   recheck(isSelected: (service: Service) => boolean): void {
     for (const [name, group] of this.#groups) {
-      const checks = new Set(group.running.filter((_, at) => isSelected(group.services[at]!)).flat());
+      const checks = new Set(group.checksByService.filter((_, at) => isSelected(group.services[at]!)).flat());
       for (const check of checks) check.recheck();
       if (checks.size > 0) this.#reportChanges(name, checks);
     }
@@ -98,7 +98,7 @@ export class HealthMonitor {
   /** One problem for each error that prevents checks from running. */
   get problems(): ReportedProblem[] {
     const affected = new Map<string, Set<string>>();
-    for (const { running, services } of this.#groups.values()) {
+    for (const { checksByService: running, services } of this.#groups.values()) {
       for (const [at, checks] of running.entries()) {
         for (const { localError: code } of checks) {
           if (code !== undefined) affected.set(code, (affected.get(code) ?? new Set<string>()).add(services[at]!.name));
@@ -117,12 +117,13 @@ export class HealthMonitor {
   }
 
   *#listStates(): Iterable<readonly [string, CheckState]> {
-    for (const group of this.#groups.values()) for (const [id, check] of group.saved) yield [id, check.save()];
+    for (const group of this.#groups.values())
+      for (const [id, check] of group.checksBySavedId) yield [id, check.save()];
   }
 
   #start(name: string, service: Service, check: Check, id: string | undefined): RunningCheck {
     const fields = { name: service.name, id: service.id, check: check.probe.text };
-    const saved = id === undefined ? undefined : this.#memory?.take(id);
+    const saved = id === undefined ? undefined : this.#stateStore?.take(id);
     const onChange = (): void => {
       if (running.health === 'up') this.#log.info(fields, 'health check passed');
       else this.#log.warn({ ...fields, reason: running.reason }, 'health check failed');
@@ -130,13 +131,13 @@ export class HealthMonitor {
       check.onHealth?.(running.health);
     };
     const running = new RunningCheck(check, onChange, {
-      saved,
-      onNews: () => this.#memory?.noteHeartbeat(),
+      savedState: saved,
+      onNews: () => this.#stateStore?.noteHeartbeat(),
       onLocalError: (code) => this.#logLocalError(code),
     });
     void running.initialResult.then(() => {
       // The first result confirms a restored state.
-      if (saved !== undefined) this.#memory?.noteChange();
+      if (saved !== undefined) this.#stateStore?.noteChange();
       const { health, reason } = running;
       if (health === 'starting' && reason !== '')
         this.#log.warn({ ...fields, reason }, 'health check has not passed yet');
@@ -145,21 +146,21 @@ export class HealthMonitor {
   }
 
   #logLocalError(code: string): void {
-    if (performance.now() - this.#warnedMs < WARNING_INTERVAL_MS) return;
-    this.#warnedMs = performance.now();
+    if (performance.now() - this.#lastWarningMs < WARNING_INTERVAL_MS) return;
+    this.#lastWarningMs = performance.now();
     this.#log.warn({ reason: describeLocalError(code) }, 'cannot run health checks; keeping the previous results');
   }
 
   /** Reports the whole group after some of its checks change. Only the affected services are recomputed. */
   #reportChanges(name: string, checks: ReadonlySet<RunningCheck>): void {
     const group = this.#groups.get(name)!;
-    group.reported = group.reported.map((service, at) =>
-      group.running[at]!.some((check) => checks.has(check))
-        ? withHealth(group.services[at]!, group.running[at]!)
+    group.reportedServices = group.reportedServices.map((service, at) =>
+      group.checksByService[at]!.some((check) => checks.has(check))
+        ? withHealth(group.services[at]!, group.checksByService[at]!)
         : service,
     );
-    this.#memory?.noteChange();
-    this.#set(name, group.reported, group.complete);
+    this.#stateStore?.noteChange();
+    this.#set(name, group.reportedServices, group.complete);
   }
 }
 
@@ -176,7 +177,14 @@ function withHealth(service: Service, checks: readonly RunningCheck[]): Service 
 }
 
 function createGroup(): Group {
-  return { services: [], complete: true, checks: new Map(), saved: new Map(), running: [], reported: [] };
+  return {
+    services: [],
+    complete: true,
+    checks: new Map(),
+    checksBySavedId: new Map(),
+    checksByService: [],
+    reportedServices: [],
+  };
 }
 
 function toCheckKey({ name, id }: Service, check: Check): string {

@@ -13,12 +13,12 @@ export class WithdrawalGuard {
   readonly #percentMax: number;
   readonly #log: Logger;
   /** Services (`<name>/<id>`) that have been `up` at least once since they started. */
-  readonly #proven = new Set<string>();
+  readonly #onceHealthyServices = new Set<string>();
   /** Failing services that were withdrawn. They stay withdrawn until they recover. */
-  readonly #withdrawn = new Set<string>();
-  readonly #held = new Set<string>();
+  readonly #withdrawnServices = new Set<string>();
+  readonly #heldServices = new Set<string>();
   /** The previous agent process's decisions for services that have not been reported yet. */
-  #restored = new Map<string, GuardState[string]>();
+  #restoredDecisions = new Map<string, GuardState[string]>();
   #isRestoredValid = (): boolean => false;
   readonly #onChange: () => void;
 
@@ -31,8 +31,8 @@ export class WithdrawalGuard {
 
   save(): GuardState {
     const decisions = [
-      ...[...this.#withdrawn].map((key) => [key, 'withdrawn'] as const),
-      ...[...this.#held].map((key) => [key, 'held'] as const),
+      ...[...this.#withdrawnServices].map((key) => [key, 'withdrawn'] as const),
+      ...[...this.#heldServices].map((key) => [key, 'held'] as const),
     ];
     return Object.fromEntries(decisions);
   }
@@ -40,14 +40,14 @@ export class WithdrawalGuard {
   /** The decisions apply to services that are first reported while `isValid` returns true. */
   restore(state: GuardState, isValid: () => boolean): void {
     this.#isRestoredValid = isValid;
-    this.#restored = new Map(Object.entries(state));
+    this.#restoredDecisions = new Map(Object.entries(state));
   }
 
   /**
    * Returns the services, marking those that must not be withdrawn as `up`. The same input produces the same result.
    */
   apply(services: ReadonlyMap<string, Service>): Map<string, Service> {
-    if (!this.#isRestoredValid()) this.#restored.clear();
+    if (!this.#isRestoredValid()) this.#restoredDecisions.clear();
     const instances = new Map<string, [string, Service][]>();
     for (const entry of services) {
       const group = instances.get(entry[1].name);
@@ -62,40 +62,40 @@ export class WithdrawalGuard {
 
   #applyTo(group: readonly (readonly [string, Service])[], result: Map<string, Service>): void {
     for (const [key, { state }] of group) {
-      if (this.#restored.get(key) === 'withdrawn') this.#withdrawn.add(key);
-      if (this.#restored.delete(key)) this.#proven.add(key);
-      if (state === 'up') this.#proven.add(key);
-      else if (state !== 'failing') this.#proven.delete(key);
-      if (state !== 'failing') this.#withdrawn.delete(key);
+      if (this.#restoredDecisions.get(key) === 'withdrawn') this.#withdrawnServices.add(key);
+      if (this.#restoredDecisions.delete(key)) this.#onceHealthyServices.add(key);
+      if (state === 'up') this.#onceHealthyServices.add(key);
+      else if (state !== 'failing') this.#onceHealthyServices.delete(key);
+      if (state !== 'failing') this.#withdrawnServices.delete(key);
     }
-    const proven = group.filter(([key]) => this.#proven.has(key));
+    const proven = group.filter(([key]) => this.#onceHealthyServices.has(key));
     const failing = proven.filter(([, { state }]) => state === 'failing');
     // One instance may always be withdrawn, because other agents may be running more.
     const allowed = Math.max(1, Math.floor((proven.length * this.#percentMax) / 100));
-    let withdrawn = failing.filter(([key]) => this.#withdrawn.has(key)).length;
+    let withdrawn = failing.filter(([key]) => this.#withdrawnServices.has(key)).length;
     for (const [key, service] of failing) {
-      if (!this.#withdrawn.has(key) && withdrawn < allowed) {
-        this.#withdrawn.add(key);
+      if (!this.#withdrawnServices.has(key) && withdrawn < allowed) {
+        this.#withdrawnServices.add(key);
         withdrawn++;
       }
-      if (!this.#withdrawn.has(key)) result.set(key, { ...service, state: 'up', held: true });
+      if (!this.#withdrawnServices.has(key)) result.set(key, { ...service, state: 'up', held: true });
     }
     for (const [key, service] of group)
       this.#updateHeld(key, result.get(key)!.held === true, service, failing.length, proven);
   }
 
   #updateHeld(key: string, held: boolean, service: Service, failing: number, proven: readonly unknown[]): void {
-    if (held === this.#held.has(key)) return;
+    if (held === this.#heldServices.has(key)) return;
     this.#onChange();
     const fields = { name: service.name, id: service.id, failing, instances: proven.length };
     if (held) {
-      this.#held.add(key);
+      this.#heldServices.add(key);
       this.#log.warn(
         fields,
         'keeping an unhealthy instance registered because too many instances of the service are failing at once',
       );
     } else {
-      this.#held.delete(key);
+      this.#heldServices.delete(key);
       this.#log.info(
         { ...fields, state: service.state },
         '--max-withdrawn no longer applies to this instance; using its health check status again',
@@ -104,7 +104,7 @@ export class WithdrawalGuard {
   }
 
   #pruneRemoved(services: ReadonlyMap<string, Service>): void {
-    for (const keys of [this.#proven, this.#withdrawn, this.#held]) {
+    for (const keys of [this.#onceHealthyServices, this.#withdrawnServices, this.#heldServices]) {
       for (const key of keys) if (!services.has(key)) keys.delete(key);
     }
   }

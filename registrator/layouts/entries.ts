@@ -14,10 +14,10 @@ export interface Entry {
 }
 
 /** Called when a layout cannot encode a service. */
-export type OnFault = (service: Service, reason: string) => void;
+export type EncodeErrorHandler = (service: Service, reason: string) => void;
 
 /** Returns a callback that logs once per service, until its source reports it again. */
-export function createFaultReporter(log: Logger): OnFault {
+export function createEncodeErrorLogger(log: Logger): EncodeErrorHandler {
   const reported = new WeakSet<Service>();
   return (service, reason) => {
     if (reported.has(service)) return;
@@ -30,7 +30,7 @@ export function createFaultReporter(log: Logger): OnFault {
 /** Cached by object identity, so that a change to one service does not reserialize all the others. */
 const cache = new WeakMap<Service, { readonly layouts: readonly Layout[]; readonly entries: readonly Entry[] }>();
 
-function listEntries(service: Service, layouts: readonly Layout[], onFault: OnFault): readonly Entry[] {
+function listEntries(service: Service, layouts: readonly Layout[], onFault: EncodeErrorHandler): readonly Entry[] {
   const cached = cache.get(service);
   if (cached?.layouts === layouts) return cached.entries;
   const entries: Entry[] = [];
@@ -56,7 +56,7 @@ function listEntries(service: Service, layouts: readonly Layout[], onFault: OnFa
 export function buildEntries(
   services: Iterable<Service>,
   layouts: readonly Layout[],
-  onFault: OnFault = () => {},
+  onFault: EncodeErrorHandler = () => {},
 ): Map<string, Entry> {
   const entries = new Map<string, Entry>();
   for (const service of services) {

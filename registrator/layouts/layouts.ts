@@ -4,16 +4,16 @@
  */
 import { createHash } from 'node:crypto';
 import { isUsable } from '../../model/services/catalog.ts';
-import { formatEndpoint, readWeightAttribute, toDocument } from '../../model/services/instance.ts';
+import { formatEndpoint, parseWeightAttribute, toDocument } from '../../model/services/instance.ts';
 import {
   DEFAULT_PREFIXES,
   formatInstanceKey,
   type InstanceLayout,
   normalizePrefix,
-  writeInstance,
+  serializeInstance,
 } from '../../model/services/layout.ts';
 import type { Service } from '../service/service.ts';
-import type { Layout, Pair } from './layout.ts';
+import type { KeyValuePair, Layout } from './layout.ts';
 import { parseTemplateLayout } from './template-layout.ts';
 
 interface LayoutKind {
@@ -31,8 +31,8 @@ const SKYDNS_TTL_SECONDS = 5;
 const LABEL_CHARS_MAX = 63;
 
 const upOnly =
-  (pair: (service: Service) => Pair | undefined) =>
-  (service: Service): Pair | undefined =>
+  (pair: (service: Service) => KeyValuePair | undefined) =>
+  (service: Service): KeyValuePair | undefined =>
     isUsable(service) ? pair(service) : undefined;
 
 function defineInstanceLayout(layout: InstanceLayout): LayoutKind {
@@ -40,8 +40,8 @@ function defineInstanceLayout(layout: InstanceLayout): LayoutKind {
     place: DEFAULT_PREFIXES[layout],
     create(place) {
       const prefix = normalizePrefix(place);
-      const pair = (service: Service): Pair | undefined => {
-        const value = writeInstance(layout, service);
+      const pair = (service: Service): KeyValuePair | undefined => {
+        const value = serializeInstance(layout, service);
         return value === undefined ? undefined : { key: formatInstanceKey(prefix, service), value };
       };
       return { root: `${prefix}/`, endsWithId: true, kind: layout, toKeyValue: pair };
@@ -63,7 +63,7 @@ const LAYOUT_KINDS: Readonly<Record<string, LayoutKind>> = {
           host,
           port,
           ttl: SKYDNS_TTL_SECONDS,
-          ...(attrs.weight === undefined ? {} : { weight: readWeightAttribute(attrs) }),
+          ...(attrs.weight === undefined ? {} : { weight: parseWeightAttribute(attrs) }),
         };
         return { key: `${root}${dnsLabel(service.name)}/${dnsLabel(service.id)}`, value: JSON.stringify(record) };
       });
@@ -128,7 +128,7 @@ export const PUBLIC_CONTAINER_ATTRIBUTES = new Set(['weight', 'priority', 'zone'
 /** Returns the layouts to use when none are configured. */
 export function createDefaultLayouts(): Layout[] {
   const json = parseLayout('json');
-  const pair = (service: Service): Pair | undefined => {
+  const pair = (service: Service): KeyValuePair | undefined => {
     if (!/^(?:docker|swarm):/.test(service.origin)) return json.toKeyValue(service);
     const attrs = Object.entries(service.attrs).filter(([name]) => PUBLIC_CONTAINER_ATTRIBUTES.has(name));
     return json.toKeyValue({ ...service, attrs: Object.fromEntries(attrs) });

@@ -4,9 +4,9 @@
  */
 import type { LastWrite } from './shared-state.ts';
 
-export class Coverage {
+export class WriteCoverage {
   /** The newest write observed. Retained across a restore, like the instances that readers hold. */
-  #latest: LastWrite | undefined;
+  #latestWrite: LastWrite | undefined;
   #highestRevision = 0;
   #isComplete = false;
   #isStoreBehind = false;
@@ -25,16 +25,16 @@ export class Coverage {
    * `ownDigest` remains valid until the next write.
    */
   observe(stored: LastWrite | undefined, ownDigest: string | undefined): void {
-    const advanceMs = (stored?.writtenMs ?? 0) - (this.#latest?.writtenMs ?? 0);
+    const advanceMs = (stored?.writtenMs ?? 0) - (this.#latestWrite?.writtenMs ?? 0);
     const revision = stored?.revision ?? 0;
     // Neither value is reliable alone: a restore rewinds revisions, and a new leader's clock may be behind.
     const isNewer = advanceMs > 0 || revision > this.#highestRevision;
     this.#highestRevision = Math.max(this.#highestRevision, revision);
     this.#isStoreBehind = !isNewer && advanceMs < 0;
     if (isNewer) {
-      this.#latest = stored;
+      this.#latestWrite = stored;
       this.#isComplete = false;
     }
-    this.#isComplete ||= ownDigest !== undefined && ownDigest === this.#latest?.digest;
+    this.#isComplete ||= ownDigest !== undefined && ownDigest === this.#latestWrite?.digest;
   }
 }

@@ -17,21 +17,21 @@ import { campaign, type Leadership } from '../../client/recipes/election.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { onAbort, sleep, waitForAbort } from '../../lib/host/wait.ts';
-import { formatKubernetesElection } from '../../model/fleet/kubernetes-record.ts';
+import { formatKubernetesElectionKey } from '../../model/fleet/kubernetes-record.ts';
 import { formatNodePrefix } from '../../model/fleet/node-record.ts';
 import type { KubernetesSource } from '../sources/kubernetes/source.ts';
 import type { Reconciler } from '../write/reconcile.ts';
 import { EtcdRegistry } from '../write/registries/etcd-registry.ts';
 import { describeStoreError } from '../write/store-errors.ts';
 import type { Writer, WriteStatus, WriteTarget } from '../write/writer.ts';
-import { Coverage } from './coverage.ts';
+import { WriteCoverage } from './coverage.ts';
 import { type FencedClient, fenceClient } from './fence.ts';
 import {
   findNameConflict,
   publishRecord,
   readLastWrite,
   readSharedState,
-  recordName,
+  recordClusterName,
   type SharedState,
 } from './shared-state.ts';
 
@@ -75,15 +75,15 @@ export class Replica implements Writer {
   readonly #deps: ReplicaDeps;
   /** The UUID distinguishes this process from earlier ones on the same host, whose caches it does not share. */
   readonly #name = `${hostname()}/${randomUUID()}`;
-  readonly #stopping = new AbortController();
+  readonly #stopController = new AbortController();
   /** Resolvers for pending {@link written} calls. */
-  readonly #waiting = new Set<() => void>();
-  readonly #polling: Promise<void>;
+  readonly #writeWaiters = new Set<() => void>();
+  readonly #pollLoop: Promise<void>;
   #candidacy: Candidacy | undefined;
   #term: Term | undefined;
-  #shared: SharedState | undefined;
+  #sharedState: SharedState | undefined;
   readonly #errors = { poll: '', election: '' };
-  readonly #coverage = new Coverage();
+  readonly #coverage = new WriteCoverage();
   /** Whether this replica was the most recent leader, in which case no other replica has written since. */
   #isLastLeader = false;
   #yieldAtMs = 0;
@@ -92,7 +92,7 @@ export class Replica implements Writer {
   /** Starts polling immediately, because the leases may be about to expire. */
   constructor(deps: ReplicaDeps) {
     this.#deps = deps;
-    this.#polling = this.#run();
+    this.#pollLoop = this.#run();
   }
 
   get isLeader(): boolean {
@@ -115,21 +115,21 @@ export class Replica implements Writer {
 
   /** On a standby, resolves once it is ready to take over. */
   written(): Promise<void> {
-    const written = new Promise<void>((resolve) => this.#waiting.add(resolve));
+    const written = new Promise<void>((resolve) => this.#writeWaiters.add(resolve));
     if (this.#term !== undefined) void this.#awaitWrite(this.#term);
     return written;
   }
 
   /** Always leaves the instances and their hold markers in place, because the pods outlive the agent. */
   async close(): Promise<bigint[]> {
-    this.#stopping.abort();
+    this.#stopController.abort();
     this.#candidacy?.end.abort();
-    await Promise.all([this.#polling, this.#candidacy?.ended]);
+    await Promise.all([this.#pollLoop, this.#candidacy?.ended]);
     return [];
   }
 
   async #run(): Promise<void> {
-    const { signal } = this.#stopping;
+    const { signal } = this.#stopController;
     while (!signal.aborted) {
       await this.#poll().catch((error: unknown) => this.#handleError('poll', error));
       this.#updateCandidacy();
@@ -139,7 +139,7 @@ export class Replica implements Writer {
 
   async #poll(): Promise<void> {
     const term = this.#term;
-    const { record, candidates } = await this.#readShared(this.#stopping.signal);
+    const { record, candidates } = await this.#readShared(this.#stopController.signal);
     const conflict = this.#findConflict();
     // Do not renew leases that belong to another Kubernetes cluster with the same name.
     if (conflict !== undefined) return this.#setError('poll', conflict);
@@ -156,16 +156,17 @@ export class Replica implements Writer {
   }
 
   #standBy(): void {
-    if (this.#waiting.size > 0) this.#deps.log.info({ leader: this.#shared?.candidates[0]?.replica }, 'standing by');
+    if (this.#writeWaiters.size > 0)
+      this.#deps.log.info({ leader: this.#sharedState?.candidates[0]?.replica }, 'standing by');
     this.#errors.election = '';
-    this.#resolve([...this.#waiting]);
+    this.#resolveWaiters([...this.#writeWaiters]);
   }
 
   async #renew(leases: readonly bigint[]): Promise<void> {
     const { client, ttlSeconds } = this.#deps;
     const nowMs = performance.now();
     if (nowMs < this.#renewAtMs) return;
-    const options = this.#callOptions(this.#stopping.signal);
+    const options = this.#callOptions(this.#stopController.signal);
     await Promise.all(leases.map((id) => client.leaseKeepAliveOnce(id, options).catch(ignoreDenial)));
     this.#renewAtMs = nowMs + (ttlSeconds * 1_000) / RENEWALS_PER_TTL;
   }
@@ -175,13 +176,13 @@ export class Replica implements Writer {
    * candidates and it would not revert any write.
    */
   #updateCandidacy(): void {
-    if (this.#shared === undefined || this.#stopping.signal.aborted) return;
+    if (this.#sharedState === undefined || this.#stopController.signal.aborted) return;
     if (this.#findConflict() !== undefined) this.#candidacy?.end.abort();
     else if (this.#deps.source.freshness.state === 'current') {
       this.#yieldAtMs = performance.now() + YIELD_AFTER_MS;
       this.#startCampaign(false);
     } else if (!this.#deps.source.isResyncing) {
-      const hasRival = this.#shared.candidates.some(({ replica }) => replica !== this.#name);
+      const hasRival = this.#sharedState.candidates.some(({ replica }) => replica !== this.#name);
       if (this.isLeader) {
         if (hasRival && performance.now() > this.#yieldAtMs) this.#candidacy?.end.abort();
       } else if (this.#mayResume && !hasRival && (this.#candidacy?.isResuming ?? true)) this.#startCampaign(true);
@@ -206,7 +207,7 @@ export class Replica implements Writer {
     const { client, cluster } = this.#deps;
     try {
       const options = { signal: end.signal, ttlSeconds: ELECTION_TTL_SECONDS };
-      const leadership = await campaign(client, formatKubernetesElection(cluster), this.#name, options);
+      const leadership = await campaign(client, formatKubernetesElectionKey(cluster), this.#name, options);
       this.#errors.election = '';
       onAbort(leadership.lost, () => end.abort());
       try {
@@ -257,7 +258,7 @@ export class Replica implements Writer {
 
   async #warnIfRenamed(options: CallOptions): Promise<void> {
     const { client, source, cluster, log } = this.#deps;
-    const previous = source.uid && (await recordName(client, source.uid, cluster, options));
+    const previous = source.uid && (await recordClusterName(client, source.uid, cluster, options));
     if (previous)
       log.warn(
         { previous, cluster },
@@ -267,14 +268,14 @@ export class Replica implements Writer {
 
   async #awaitWrite(term: Term): Promise<void> {
     // Take a snapshot, because callers that arrive later must wait for a later write.
-    const waiting = [...this.#waiting];
+    const waiting = [...this.#writeWaiters];
     await term.reconciler.written();
     await this.#publish(term, term.end.signal).catch((error: unknown) => this.#handleError('poll', error));
-    this.#resolve(waiting);
+    this.#resolveWaiters(waiting);
   }
 
-  #resolve(waiting: readonly (() => void)[]): void {
-    for (const resolve of waiting) if (this.#waiting.delete(resolve)) resolve();
+  #resolveWaiters(waiting: readonly (() => void)[]): void {
+    for (const resolve of waiting) if (this.#writeWaiters.delete(resolve)) resolve();
   }
 
   /** Publishes the leader's lease IDs, so that standbys can renew them and the next leader can adopt them. */
@@ -282,27 +283,27 @@ export class Replica implements Writer {
     const { cluster, source } = this.#deps;
     if (source.uid === undefined || reconciler.status.leases === 0) return;
     const record = { uid: source.uid, leader: this.#name, leases: reconciler.leaseIds };
-    if (isDeepStrictEqual(record, this.#shared?.record)) return;
+    if (isDeepStrictEqual(record, this.#sharedState?.record)) return;
     await publishRecord(client, cluster, record, this.#callOptions(signal));
   }
 
   async #readShared(signal: AbortSignal): Promise<SharedState> {
     const { client, cluster, source } = this.#deps;
     this.#coverage.observe(await readLastWrite(client, cluster, this.#callOptions(signal)), source.digest);
-    this.#shared = await readSharedState(client, cluster, this.#callOptions(signal));
-    const { record } = this.#shared;
+    this.#sharedState = await readSharedState(client, cluster, this.#callOptions(signal));
+    const { record } = this.#sharedState;
     if (record !== undefined && !this.isLeader) this.#isLastLeader = record.leader === this.#name;
-    return this.#shared;
+    return this.#sharedState;
   }
 
   #describeVacancy(): string {
     const { freshness } = this.#deps.source;
-    const isVacant = freshness.state === 'stale' && this.#shared?.candidates.length === 0;
+    const isVacant = freshness.state === 'stale' && this.#sharedState?.candidates.length === 0;
     return isVacant ? `no replica can lead while kubernetes is stale: ${freshness.reason}` : '';
   }
 
   #findConflict(): string | undefined {
-    return this.#shared && findNameConflict(this.#deps.cluster, this.#deps.source.uid, this.#shared);
+    return this.#sharedState && findNameConflict(this.#deps.cluster, this.#deps.source.uid, this.#sharedState);
   }
 
   #handleError(step: 'poll' | 'election', error: unknown): void {

@@ -4,17 +4,17 @@ import type { Client } from '../../client/etcd/client.ts';
 import type { CallOptions } from '../../client/kv/api.ts';
 import { ignoreDenial } from '../../client/kv/denial.ts';
 import { decodeText, encodeValue, prefixRange } from '../../client/kv/key.ts';
-import { get, hasValue, keyValueAt, put } from '../../client/kv/txn.ts';
+import { get, getKeyValueAt, hasValue, put } from '../../client/kv/txn.ts';
 import {
   formatClusterNameKey,
-  formatKubernetesElection,
+  formatKubernetesElectionKey,
   formatKubernetesKey,
   formatKubernetesWriter,
   type KubernetesRecord,
-  readKubernetesRecord,
-  writeKubernetesRecord,
+  parseKubernetesRecord,
+  serializeKubernetesRecord,
 } from '../../model/fleet/kubernetes-record.ts';
-import { formatWriterPrefix, readWriterRecord, type WriterRecord } from '../../model/services/hold-marker.ts';
+import { formatWriterPrefix, parseWriterRecord, type WriterRecord } from '../../model/services/hold-marker.ts';
 import type { FencedClient } from './fence.ts';
 
 export interface SharedState {
@@ -24,13 +24,13 @@ export interface SharedState {
 }
 
 export async function readSharedState(client: Client, cluster: string, options: CallOptions): Promise<SharedState> {
-  const success = [get(formatKubernetesKey(cluster)), get(prefixRange(`${formatKubernetesElection(cluster)}/`))];
+  const success = [get(formatKubernetesKey(cluster)), get(prefixRange(`${formatKubernetesElectionKey(cluster)}/`))];
   const response = await client.txn({ success }, options);
-  const stored = keyValueAt(response, 0);
+  const stored = getKeyValueAt(response, 0);
   const candidates = (response.responses[1]?.response_range?.kvs ?? [])
     .toSorted((a, b) => a.create_revision - b.create_revision)
     .map(({ key, value }) => ({ key, replica: decodeText(value) }));
-  return { record: stored && readKubernetesRecord(decodeText(stored.value)), candidates };
+  return { record: stored && parseKubernetesRecord(decodeText(stored.value)), candidates };
 }
 
 export interface LastWrite extends WriterRecord {
@@ -46,12 +46,12 @@ export async function readLastWrite(
   const prefix = formatWriterPrefix(formatKubernetesWriter(cluster));
   const { kvs = [] } = (await client.getPrefix(prefix, options).catch(ignoreDenial)) ?? {};
   const last = kvs.toSorted((a, b) => a.mod_revision - b.mod_revision).at(-1);
-  const record = last && readWriterRecord(decodeText(last.value));
+  const record = last && parseWriterRecord(decodeText(last.value));
   return record && { ...record, revision: last.mod_revision };
 }
 
 /** Stores the cluster's name under its UID. Resolves to the previous name if the cluster has been renamed. */
-export async function recordName(
+export async function recordClusterName(
   client: Client,
   uid: string,
   cluster: string,
@@ -61,7 +61,7 @@ export async function recordName(
   const value = encodeValue(cluster);
   const request = { compare: [hasValue(key, value)], failure: [get(key), put(key, value)] };
   const response = await client.txn(request, options).catch(ignoreDenial);
-  const previous = response && keyValueAt(response, 0);
+  const previous = response && getKeyValueAt(response, 0);
   return previous && decodeText(previous.value);
 }
 
@@ -71,7 +71,7 @@ export async function publishRecord(
   record: KubernetesRecord,
   options: CallOptions,
 ): Promise<void> {
-  const value = encodeValue(writeKubernetesRecord(record));
+  const value = encodeValue(serializeKubernetesRecord(record));
   // Attach the record to an instance lease, so that the cluster name is freed when the instances expire.
   await client.txn({ success: [put(formatKubernetesKey(cluster), value, record.leases[0])] }, options);
 }

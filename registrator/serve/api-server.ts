@@ -12,12 +12,12 @@ import type { ListMembers } from './consul/catalog/access.ts';
 import { BLOCKING_QUERIES_MAX, type BlockingQueryLimiter } from './consul/protocol/blocking-query-limiter.ts';
 import { provideDatacenter } from './consul/protocol/datacenter.ts';
 import { rejectOtherTenants } from './consul/protocol/tenancy.ts';
-import { consulRoutes } from './consul/routes.ts';
-import { unavailableRoutes } from './consul/unavailable.ts';
+import { createConsulRoutes } from './consul/routes.ts';
+import { createUnavailableRoutes } from './consul/unavailable.ts';
 import { defaultBodyLimit } from './http/body.ts';
 import { serveApp } from './http/listen.ts';
 import { Pacer } from './http/pacer.ts';
-import { type MonitoringSources, monitoringRoutes } from './monitoring/routes.ts';
+import { createMonitoringRoutes, type MonitoringSources } from './monitoring/routes.ts';
 
 const HELP = `GET, POST      /services
 GET, DELETE    /services/NAME/ID
@@ -74,10 +74,10 @@ export function serveApi(
   // Heartbeats must not wait behind a flood of reads.
   app.on(['PUT', 'POST', 'DELETE'], PACED_ROUTES, paceWith(new Pacer()));
   app.route('/', createServiceRoutes(agent, sources.registrations));
-  app.route('/', consulRoutes(agent, sources, { waits, hasLeader, listMembers, dnsAddress }));
-  app.route('/', monitoringRoutes(agent, observed));
+  app.route('/', createConsulRoutes(agent, sources, { waits, hasLeader, listMembers, dnsAddress }));
+  app.route('/', createMonitoringRoutes(agent, observed));
   app.route('/', extraRoutes);
-  app.route('/', unavailableRoutes(extraRoutes.routes.some(({ path }) => path === '/v1/catalog/services')));
+  app.route('/', createUnavailableRoutes(extraRoutes.routes.some(({ path }) => path === '/v1/catalog/services')));
   app.get('/', (context) => context.text(HELP));
   app.notFound((context) => {
     const { method, path } = context.req;

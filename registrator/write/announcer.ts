@@ -5,10 +5,10 @@ import type { Entry } from '../layouts/entries.ts';
 import type { Service, ServiceChange } from '../service/service.ts';
 import type { StoredPair } from './plan.ts';
 
-export class Announcer {
+export class ChangeAnnouncer {
   readonly #log: Logger;
   readonly #onChange: ((change: ServiceChange) => void) | undefined;
-  readonly #announced = new Map<string, { service: Service; value: string }>();
+  readonly #announcedEntries = new Map<string, { service: Service; value: string }>();
 
   constructor(log: Logger, onChange: ((change: ServiceChange) => void) | undefined) {
     this.#log = log;
@@ -17,17 +17,17 @@ export class Announcer {
 
   /** Reports the differences between the keys known to be in the store and the keys announced so far. */
   compare(entries: ReadonlyMap<string, Entry>, stored: ReadonlyMap<string, StoredPair>): void {
-    for (const [key, { service, value }] of this.#announced) {
+    for (const [key, { service, value }] of this.#announcedEntries) {
       if (entries.has(key) || stored.has(key)) continue;
-      this.#announced.delete(key);
+      this.#announcedEntries.delete(key);
       this.#announce({ kind: 'down', service, key, value }, 'service down');
     }
     for (const [key, { value, service, told }] of entries) {
       const pair = stored.get(key);
-      const known = this.#announced.get(key);
+      const known = this.#announcedEntries.get(key);
       const previousValue = known?.value;
       if (!told || pair === undefined || pair.yielded || pair.value !== value || previousValue === value) continue;
-      this.#announced.set(key, { service, value });
+      this.#announcedEntries.set(key, { service, value });
       const text = describeChange(service, known?.service);
       if (previousValue === undefined) this.#announce({ kind: 'up', service, key, value }, text);
       else this.#announce({ kind: 'moved', service, key, value, previous: previousValue }, text);

@@ -25,13 +25,13 @@ export class Leases {
   readonly #log: Logger;
   readonly #onPossibleLoss: () => void;
   readonly #onUnreachable: KeepLeaseOptions['onUnreachable'];
-  readonly #kept = new Map<bigint, KeptLease>();
-  readonly #own = new Set<bigint>();
+  readonly #activeLeases = new Map<bigint, KeptLease>();
+  readonly #ownIds = new Set<bigint>();
   /** Leases that are being renewed but may have expired. */
-  readonly #suspect = new Set<bigint>();
+  readonly #suspectIds = new Set<bigint>();
   #keyCounts = new Map<bigint, number>();
   /** Lost leases that have not been logged yet. */
-  #unreported: bigint[] = [];
+  #unreportedLostIds: bigint[] = [];
 
   /**
    * `onPossibleLoss` is called when keys may be missing because a lease was lost or the connection was interrupted.
@@ -53,39 +53,39 @@ export class Leases {
 
   /** Returns whether the lease was granted to this agent, even if it has expired. */
   isOwn(id: bigint): boolean {
-    return this.#own.has(id);
+    return this.#ownIds.has(id);
   }
 
   isLive(id: bigint): boolean {
-    return this.#kept.has(id);
+    return this.#activeLeases.has(id);
   }
 
   /** Includes lost leases. */
   get ids(): ReadonlySet<bigint> {
-    return this.#own;
+    return this.#ownIds;
   }
 
   get live(): readonly KeptLease[] {
-    return [...this.#kept.values()];
+    return [...this.#activeLeases.values()];
   }
 
   /** Drops lost leases and recounts the keys on the rest. Grants a new lease if none remain. */
   async refresh(keys: Iterable<{ readonly lease: bigint }>, signal: AbortSignal): Promise<void> {
     for (const lease of this.live) if (lease.lost.aborted) this.drop(lease.id);
-    for (const id of this.#suspect) {
+    for (const id of this.#suspectIds) {
       const options = { signal, timeoutMs: this.#options.callTimeoutMs };
       if (this.isLive(id) && (await this.#registry.readLeaseTtlMs(id, options)) === undefined) this.drop(id);
-      this.#suspect.delete(id);
+      this.#suspectIds.delete(id);
     }
     this.#keyCounts = new Map();
     for (const { lease } of keys) this.#keyCounts.set(lease, (this.#keyCounts.get(lease) ?? 0) + 1);
-    if (this.#kept.size === 0) await this.#grant(signal);
-    this.#reportLost();
+    if (this.#activeLeases.size === 0) await this.#grant(signal);
+    this.#reportLostLeases();
   }
 
   /** Makes the next {@link refresh} verify that the leases still exist. */
   markSuspect(): void {
-    for (const id of this.#kept.keys()) this.#suspect.add(id);
+    for (const id of this.#activeLeases.keys()) this.#suspectIds.add(id);
     this.#onPossibleLoss();
   }
 
@@ -99,20 +99,20 @@ export class Leases {
 
   /** Drops a lease that no longer exists in the store. Its keys must move to another lease. */
   drop(id: bigint): void {
-    const lease = this.#kept.get(id);
+    const lease = this.#activeLeases.get(id);
     if (lease === undefined) return;
     lease.close();
-    this.#kept.delete(id);
+    this.#activeLeases.delete(id);
     this.#onPossibleLoss();
-    this.#unreported.push(id);
+    this.#unreportedLostIds.push(id);
   }
 
   /**
    * Called once the cluster responds. Until then, the log should show the cause of the loss rather than the loss
    * itself.
    */
-  #reportLost(): void {
-    for (const id of this.#unreported.splice(0))
+  #reportLostLeases(): void {
+    for (const id of this.#unreportedLostIds.splice(0))
       this.#log.warn({ lease: id.toString(16) }, 'lease lost; rewriting its keys');
   }
 
@@ -120,14 +120,14 @@ export class Leases {
   async revoke(): Promise<void> {
     const { callTimeoutMs: timeoutMs } = this.#options;
     const leases = this.live;
-    this.#kept.clear();
+    this.#activeLeases.clear();
     await Promise.all(leases.map((lease) => lease.revoke({ timeoutMs })));
   }
 
   /** Stops renewing the leases. The keys remain until the leases expire. */
   close(): void {
     for (const lease of this.live) lease.close();
-    this.#kept.clear();
+    this.#activeLeases.clear();
   }
 
   /** Resumes a lease from the previous process. Resolves to false if it has expired or has a different TTL. */
@@ -140,7 +140,7 @@ export class Leases {
 
   async #grant(signal: AbortSignal): Promise<KeptLease> {
     const lease = await this.#registry.keepLease(this.#options.ttlSeconds, this.#buildKeepOptions(signal));
-    this.#reportLost();
+    this.#reportLostLeases();
     this.#add(lease, 'lease granted');
     return lease;
   }
@@ -159,10 +159,10 @@ export class Leases {
   }
 
   #add(lease: KeptLease, message: string): void {
-    this.#kept.set(lease.id, lease);
-    this.#own.add(lease.id);
-    const [oldest] = this.#own;
-    if (this.#own.size > OWN_LEASES_MAX) this.#own.delete(oldest!);
+    this.#activeLeases.set(lease.id, lease);
+    this.#ownIds.add(lease.id);
+    const [oldest] = this.#ownIds;
+    if (this.#ownIds.size > OWN_LEASES_MAX) this.#ownIds.delete(oldest!);
     lease.lost.addEventListener('abort', this.#onPossibleLoss, { once: true });
     this.#log.info({ lease: lease.id.toString(16), ttlSeconds: lease.ttlSeconds }, message);
   }

@@ -55,7 +55,7 @@ export class Markers {
   #isOverdue: boolean;
   readonly #isReplica: boolean;
   readonly #readDigest: MarkerOptions['readDigest'];
-  readonly #transient: MarkerClient | undefined;
+  readonly #transientClient: MarkerClient | undefined;
 
   constructor(
     { client, writer, isTransient, isReplica = false, readDigest }: MarkerOptions,
@@ -69,7 +69,7 @@ export class Markers {
       );
     this.#createWriter = () => new MarkerWriter(client, writer, { onReset, onDuplicates });
     this.#writer = this.#createWriter();
-    this.#transient = isTransient ? client : undefined;
+    this.#transientClient = isTransient ? client : undefined;
     this.#isOverdue = isReplica;
     this.#isReplica = isReplica;
     this.#readDigest = readDigest;
@@ -88,7 +88,7 @@ export class Markers {
     isComplete: boolean,
     options: CallOptions,
   ): Promise<void> {
-    if (this.#transient !== undefined) return;
+    if (this.#transientClient !== undefined) return;
     const usable = new Set<string>();
     let last: Service | undefined;
     for (const entry of desired.values()) {
@@ -116,13 +116,16 @@ export class Markers {
     options: CallOptions,
   ): Promise<void> {
     if (this.#isRejected && !isVerifying) return;
-    if (this.#transient !== undefined) {
-      await releaseAddresses(this.#transient, this.#findUsable(desired, stored), options).catch(ignoreRejection);
+    if (this.#transientClient !== undefined) {
+      await releaseAddresses(this.#transientClient, this.#findUsableInstances(desired, stored), options).catch(
+        ignoreRejection,
+      );
       return;
     }
     await this.#tolerateRejection(async () => {
       this.#writer.setDigest(this.#readDigest?.());
-      if (!(await this.#writer.publish(this.#findUsable(desired, stored), isComplete, options))) this.#onRetry();
+      if (!(await this.#writer.publish(this.#findUsableInstances(desired, stored), isComplete, options)))
+        this.#onRetry();
       this.#isRejected = false;
       if (isComplete) this.#isOverdue = false;
     });
@@ -146,7 +149,7 @@ export class Markers {
     this.#writer.close();
   }
 
-  #findUsable(desired: DesiredEntries, stored: StoredEntries): Map<string, MarkedInstance> {
+  #findUsableInstances(desired: DesiredEntries, stored: StoredEntries): Map<string, MarkedInstance> {
     const usable = new Map<string, MarkedInstance & { leases: Map<string, bigint> }>();
     for (const entry of desired.values()) {
       const { key, service, layout } = entry;

@@ -16,10 +16,10 @@ export interface PassTiming {
 export class PassScheduler {
   readonly #timing: PassTiming;
   readonly #signal: AbortSignal;
-  readonly #waiting: (() => void)[] = [];
+  readonly #waiters: (() => void)[] = [];
   readonly #triggers = new Notifier();
   /** How many callers were already waiting when the current pass began. */
-  #covered = 0;
+  #coveredWaiterCount = 0;
   #onTrigger: (() => void) | undefined;
   #isDirty = true;
 
@@ -36,7 +36,7 @@ export class PassScheduler {
 
   /** Resolves when a pass that begins after this call has succeeded. */
   waitForPass(): Promise<void> {
-    const passed = new Promise<void>((resolve) => this.#waiting.push(resolve));
+    const passed = new Promise<void>((resolve) => this.#waiters.push(resolve));
     this.trigger();
     return passed;
   }
@@ -46,9 +46,9 @@ export class PassScheduler {
     await this.#waitUntil(() => this.#isDirty, this.#timing.verifyMs);
     const cause = this.#isDirty ? 'change' : 'periodic';
     // Skip the coalescing delay if a caller is waiting. Changes that arrive during the write still form one batch.
-    if (this.#isDirty) await this.#waitUntil(() => this.#waiting.length > 0, this.#timing.coalesceMs);
+    if (this.#isDirty) await this.#waitUntil(() => this.#waiters.length > 0, this.#timing.coalesceMs);
     this.#isDirty = false;
-    this.#covered = this.#waiting.length;
+    this.#coveredWaiterCount = this.#waiters.length;
     return cause;
   }
 
@@ -69,10 +69,10 @@ export class PassScheduler {
   }
 
   completePass(): void {
-    for (const resolve of this.#waiting.splice(0, this.#covered)) resolve();
+    for (const resolve of this.#waiters.splice(0, this.#coveredWaiterCount)) resolve();
   }
 
   #waitUntil(isDue: () => boolean, timeoutMs: number): Promise<void> {
-    return this.#triggers.until(isDue, { signal: this.#signal, timeoutMs });
+    return this.#triggers.waitUntil(isDue, { signal: this.#signal, timeoutMs });
   }
 }

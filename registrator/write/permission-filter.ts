@@ -9,9 +9,9 @@ import type { Entry } from '../layouts/entries.ts';
 import type { Layout } from '../layouts/layout.ts';
 import type { Leases } from './leases.ts';
 import type { Markers } from './markers.ts';
-import { PermittedLayouts, withoutImplicit } from './permissions/permitted-layouts.ts';
+import { PermittedLayouts, withoutImplicitLayout } from './permissions/permitted-layouts.ts';
 import { listKeys, PermittedServices } from './permissions/permitted-services.ts';
-import type { Records } from './records.ts';
+import type { RecordWriter } from './records.ts';
 import { isWritable, type Registry } from './registries/registry.ts';
 import type { StoredKeys } from './stored-keys.ts';
 
@@ -23,10 +23,10 @@ export interface PermissionDeps {
   readonly stored: StoredKeys;
   readonly leases: Leases;
   readonly markers: Markers | undefined;
-  readonly records: Records | undefined;
+  readonly records: RecordWriter | undefined;
 }
 
-export class Permissions {
+export class PermissionFilter {
   readonly layouts: PermittedLayouts;
   readonly services: PermittedServices;
   readonly #deps: PermissionDeps;
@@ -45,10 +45,10 @@ export class Permissions {
   async handleDenial(denial: RosterError, options: CallOptions): Promise<boolean> {
     const { current } = this.layouts;
     return (
-      (await this.#dropServices(withoutImplicit(current), options)) ||
+      (await this.#dropServices(withoutImplicitLayout(current), options)) ||
       (await this.#dropLayout(denial, options)) ||
       (await this.#dropServices(current, options)) ||
-      (await this.#dropLeftovers(options))
+      (await this.#dropOrphanedKeys(options))
     );
   }
 
@@ -67,7 +67,7 @@ export class Permissions {
   }
 
   /** If a service loses its permission and its definition at the same time, its keys can no longer be deleted. */
-  async #dropLeftovers(options: CallOptions): Promise<boolean> {
+  async #dropOrphanedKeys(options: CallOptions): Promise<boolean> {
     const desired = this.listEntries();
     const keys = new Set<string>();
     for (const key of this.#deps.stored.pairs.keys()) {

@@ -9,7 +9,7 @@ import type { CallOptions } from '../../client/kv/api.ts';
 import { ignoreDenial } from '../../client/kv/denial.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { FAILURES_PREFIX } from '../../model/services/failure.ts';
-import { readInstance } from '../../model/services/layout.ts';
+import { parseInstanceRecord } from '../../model/services/layout.ts';
 import type { Layout } from '../layouts/layout.ts';
 import { isGeneratedByHost } from '../service/service.ts';
 import { type LeaseLookup, type StoredPair, toBatches } from './plan.ts';
@@ -34,27 +34,27 @@ export interface SweepOptions {
 export class PreviousRun {
   readonly #registry: Registry;
   readonly #options: SweepOptions;
-  readonly #own: LeaseLookup;
+  readonly #ownLeases: LeaseLookup;
   /** Includes 0 if a desired key had no lease. */
   readonly #leases: Set<bigint>;
   /**
    * Leases that hold another node's instance. That node may be using this host's IDs or a copy of its state directory.
    */
-  readonly #foreign = new Set<bigint>();
+  readonly #foreignLeases = new Set<bigint>();
 
   constructor(registry: Registry, options: SweepOptions, own: LeaseLookup) {
     this.#registry = registry;
     this.#options = options;
-    this.#own = own;
+    this.#ownLeases = own;
     this.#leases = new Set(options.inheritedLeases);
   }
 
   /** Must be called before the desired keys are taken over. */
   recordLeases(stored: ReadonlyMap<string, StoredPair>): void {
     for (const [key, { value = '', lease }] of stored) {
-      if (this.#own.isOwn(lease)) continue;
+      if (this.#ownLeases.isOwn(lease)) continue;
       if (this.#belongsToHost(key)) this.#leases.add(lease);
-      if (this.#belongsToOtherNode(key, value)) this.#foreign.add(lease);
+      if (this.#belongsToOtherNode(key, value)) this.#foreignLeases.add(lease);
     }
   }
 
@@ -71,24 +71,24 @@ export class PreviousRun {
   ): Promise<Write[]> {
     const roots = [FAILURES_PREFIX, ...layouts.map(({ root }) => root)];
     const isLeftover = (key: string): boolean => !desired.has(key) && roots.some((root) => key.startsWith(root));
-    const isCurrent = (lease: bigint): boolean => this.#own.isOwn(lease) && this.#own.isLive(lease);
+    const isCurrent = (lease: bigint): boolean => this.#ownLeases.isOwn(lease) && this.#ownLeases.isLive(lease);
     const leases = [...this.#leases].filter((lease) => lease !== 0n && !isCurrent(lease));
-    const found = (await this.#listUnleased(layouts, options)).filter(
+    const found = (await this.#listUnleasedKeys(layouts, options)).filter(
       ({ key }) => isLeftover(key) && this.#belongsToHost(key),
     );
     for (const batch of toBatches((await listLeasedKeys(this.#registry, leases, options)).filter(isLeftover))) {
       for (const seen of (await this.#registry.read(batch, options).catch(ignoreDenial)) ?? []) {
         if (seen === undefined || !leases.includes(seen.lease)) continue;
-        if (this.#belongsToOtherNode(seen.key, seen.value)) this.#foreign.add(seen.lease);
+        if (this.#belongsToOtherNode(seen.key, seen.value)) this.#foreignLeases.add(seen.lease);
         found.push(seen);
       }
     }
     return found
-      .filter(({ lease }) => lease === 0n || !this.#foreign.has(lease))
+      .filter(({ lease }) => lease === 0n || !this.#foreignLeases.has(lease))
       .map((seen) => ({ kind: 'sweep', key: seen.key, seen }));
   }
 
-  async #listUnleased(layouts: readonly Layout[], options: CallOptions): Promise<StoredKey[]> {
+  async #listUnleasedKeys(layouts: readonly Layout[], options: CallOptions): Promise<StoredKey[]> {
     const { sweepUnleased, scansAll } = this.#options;
     if (!sweepUnleased) return [];
     const limit = scansAll || this.#leases.has(0n) ? undefined : SCANNED_KEYS_MAX;
@@ -101,7 +101,7 @@ export class PreviousRun {
   }
 
   #belongsToOtherNode(key: string, value: string): boolean {
-    const record = readInstance(key.split('/').slice(-2).join('/'), value);
+    const record = parseInstanceRecord(key.split('/').slice(-2).join('/'), value);
     if (record instanceof InvalidRecord) return false;
     const { hostname } = this.#options;
     const { id, node } = record.instance;

@@ -13,20 +13,20 @@ import { isUsable } from '../../model/services/catalog.ts';
 import type { Entry } from '../layouts/entries.ts';
 import type { Layout } from '../layouts/layout.ts';
 import type { ServiceChange } from '../service/service.ts';
-import { Announcer } from './announcer.ts';
+import { ChangeAnnouncer } from './announcer.ts';
 import { KeyWatches } from './key-watches.ts';
 import { Leases } from './leases.ts';
 import { type MarkerOptions, Markers } from './markers.ts';
 import { PassScheduler, type PassTiming } from './pass-scheduler.ts';
-import { Permissions } from './permission-filter.ts';
+import { PermissionFilter } from './permission-filter.ts';
 import { type PlannedWrite, planWrites } from './plan.ts';
 import { PreviousRun, type SweepOptions } from './previous-run.ts';
-import { isRecordKey, type RecordSource, Records } from './records.ts';
+import { isRecordKey, type RecordSource, RecordWriter } from './records.ts';
 import { listLeasedKeys, type Registry } from './registries/registry.ts';
-import { RivalDetector } from './rivals.ts';
+import { AgentConflictDetector } from './rivals.ts';
 import { describeStoreError } from './store-errors.ts';
 import { StoredKeys } from './stored-keys.ts';
-import { Transactions } from './transactions.ts';
+import { TransactionWriter } from './transactions.ts';
 import type { CloseMode, Writer, WriteStatus } from './writer.ts';
 
 export interface ReconcilerOptions extends SweepOptions, PassTiming {
@@ -90,25 +90,25 @@ const BLOCKING_VERIFY_KEYS_MAX = 1_000;
 export const UNVERIFIED_MS_MAX = 300_000;
 
 /** Excludes the shared node record, which Kubernetes agents attach to one of the reconciler's leases. */
-const isManaged = (key: string): boolean => !key.startsWith(NODES_PREFIX);
+const isManagedKey = (key: string): boolean => !key.startsWith(NODES_PREFIX);
 
 export class Reconciler implements Writer {
   readonly #options: ReconcilerOptions;
   readonly #deps: ReconcilerDeps;
-  readonly #stopping = new AbortController();
+  readonly #stopController = new AbortController();
   readonly #scheduler: PassScheduler;
   readonly #leases: Leases;
-  readonly #stored: StoredKeys;
+  readonly #storedKeys: StoredKeys;
   readonly #watches: KeyWatches;
   /** Detects evicted markers and deletion of the hold prefix. Periodic verification finds any other damage. */
   readonly #markerWatch: KeyWatches;
-  readonly #announcer: Announcer;
-  readonly #rivals: RivalDetector;
-  readonly #transactions: Transactions;
-  readonly #records: Records | undefined;
+  readonly #announcer: ChangeAnnouncer;
+  readonly #conflictDetector: AgentConflictDetector;
+  readonly #transactions: TransactionWriter;
+  readonly #records: RecordWriter | undefined;
   readonly #markers: Markers | undefined;
-  readonly #permissions: Permissions;
-  readonly #inherited: Set<bigint>;
+  readonly #permissions: PermissionFilter;
+  readonly #inheritedLeases: Set<bigint>;
   readonly #previousRun: PreviousRun;
   readonly #states = new Set<SyncState>(['unverified', 'unswept']);
   /**
@@ -116,15 +116,15 @@ export class Reconciler implements Writer {
    * applied or never will be.
    */
   #relistAtMs: number | undefined;
-  #verifiedMs = performance.now();
+  #lastVerifiedMs = performance.now();
   #lastError = '';
-  #finished: Promise<void> | undefined;
+  #runLoop: Promise<void> | undefined;
 
   constructor(options: ReconcilerOptions, deps: ReconcilerDeps) {
     const { registry, log, onChange } = deps;
     this.#options = options;
     this.#deps = deps;
-    this.#scheduler = new PassScheduler(options, this.#stopping.signal);
+    this.#scheduler = new PassScheduler(options, this.#stopController.signal);
     const requestVerification = (): void => {
       this.#states.add('unverified');
       this.trigger();
@@ -137,22 +137,22 @@ export class Reconciler implements Writer {
       () => this.#leases.markSuspect(),
     );
     this.#markerWatch = new KeyWatches(registry, () => true, requestVerification);
-    this.#rivals = new RivalDetector(registry, options.hostname, log);
-    this.#stored = new StoredKeys(registry, options.hostname, this.#leases, log);
-    this.#inherited = new Set(options.inheritedLeases);
+    this.#conflictDetector = new AgentConflictDetector(registry, options.hostname, log);
+    this.#storedKeys = new StoredKeys(registry, options.hostname, this.#leases, log);
+    this.#inheritedLeases = new Set(options.inheritedLeases);
     this.#previousRun = new PreviousRun(registry, options, this.#leases);
     const onReset = (): void => void this.#states.add('reset');
     const onRetry = (): void => this.trigger();
     this.#markers = deps.markers && new Markers(deps.markers, log, { onReset, onRetry });
-    this.#announcer = new Announcer(log, onChange);
-    const { signal } = this.#stopping;
+    this.#announcer = new ChangeAnnouncer(log, onChange);
+    const { signal } = this.#stopController;
     const { callTimeoutMs, hostname } = options;
     const onUncertain = (): void => {
       this.#states.add('unlisted');
       this.#relistAtMs = Date.now() + 2 * callTimeoutMs;
     };
-    const stored = this.#stored;
-    this.#transactions = new Transactions({
+    const stored = this.#storedKeys;
+    this.#transactions = new TransactionWriter({
       registry,
       leases: this.#leases,
       stored,
@@ -161,8 +161,8 @@ export class Reconciler implements Writer {
       onUncertain,
     });
     this.#records =
-      deps.records && new Records(deps.records, registry, this.#leases, log, signal, { hostname, callTimeoutMs });
-    this.#permissions = new Permissions(options.layouts, {
+      deps.records && new RecordWriter(deps.records, registry, this.#leases, log, signal, { hostname, callTimeoutMs });
+    this.#permissions = new PermissionFilter(options.layouts, {
       ...deps,
       isUserVerified: options.isUserVerified ?? false,
       stored,
@@ -173,11 +173,11 @@ export class Reconciler implements Writer {
   }
 
   get status(): WriteStatus {
-    const keys = this.#stored.pairs.size;
+    const keys = this.#storedKeys.pairs.size;
     return {
       trouble: this.#lastError,
       denials: this.#permissions.services.denials,
-      contested: this.#rivals.contestedServices,
+      contested: this.#conflictDetector.contestedServices,
       transactions: this.#transactions.count,
       keys,
       leases: this.#leases.live.length,
@@ -186,11 +186,11 @@ export class Reconciler implements Writer {
 
   /** The live leases, followed by the inherited leases that have not been examined yet. */
   get leaseIds(): bigint[] {
-    return [...this.#leases.live.map(({ id }) => id), ...this.#inherited];
+    return [...this.#leases.live.map(({ id }) => id), ...this.#inheritedLeases];
   }
 
   start(): void {
-    this.#finished ??= this.#run();
+    this.#runLoop ??= this.#run();
   }
 
   trigger(): void {
@@ -202,8 +202,8 @@ export class Reconciler implements Writer {
   }
 
   async close(mode: CloseMode = 'release'): Promise<bigint[]> {
-    this.#stopping.abort();
-    await this.#finished;
+    this.#stopController.abort();
+    await this.#runLoop;
     this.#watches.close();
     this.#markerWatch.close();
     // A write that is still in flight could add a key that the successor never learns about.
@@ -218,8 +218,8 @@ export class Reconciler implements Writer {
       if (mode !== 'restart') await this.#markers?.release({ timeoutMs: this.#options.callTimeoutMs });
       if (mode !== 'release' || this.#leases.live.length === 0) return;
       await this.#leases.revoke();
-      this.#stored.forgetAll();
-      this.#announcer.compare(new Map(), this.#stored.pairs);
+      this.#storedKeys.forgetAll();
+      this.#announcer.compare(new Map(), this.#storedKeys.pairs);
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;
       this.#deps.log.warn(
@@ -234,25 +234,25 @@ export class Reconciler implements Writer {
 
   /** Reports an outage that would otherwise go unnoticed because there is nothing to write. */
   #handleUnreachable(error: RosterError): void {
-    if (this.#lastError !== '' || this.#stopping.signal.aborted) return;
+    if (this.#lastError !== '' || this.#stopController.signal.aborted) return;
     this.#lastError = describeStoreError(error);
     this.#deps.log.warn({ reason: this.#lastError }, 'the cluster is unreachable; retrying');
     // Force the next pass to read, because only a response proves that the outage is over.
-    this.#states.add(this.#stored.pairs.size > 0 ? 'unverified' : 'unlisted');
+    this.#states.add(this.#storedKeys.pairs.size > 0 ? 'unverified' : 'unlisted');
     this.trigger();
   }
 
   async #run(): Promise<void> {
-    const { signal } = this.#stopping;
+    const { signal } = this.#stopController;
     const backoff = new Backoff();
     for (;;) {
       const isPeriodic = (await this.#scheduler.next()) === 'periodic';
       if (signal.aborted) return;
-      const isOverdue = performance.now() - this.#verifiedMs > this.#options.verifyMs + UNVERIFIED_MS_MAX;
+      const isOverdue = performance.now() - this.#lastVerifiedMs > this.#options.verifyMs + UNVERIFIED_MS_MAX;
       if (isOverdue) this.#states.add('unverified');
       const verify = isPeriodic || this.#states.has('unverified') || this.#states.has('unlisted');
       try {
-        if (isPeriodic && this.#stored.pairs.size > BLOCKING_VERIFY_KEYS_MAX) await this.#verifyWhileIdle();
+        if (isPeriodic && this.#storedKeys.pairs.size > BLOCKING_VERIFY_KEYS_MAX) await this.#verifyWhileIdle();
         else if (isPeriodic) this.#states.add('unverified');
         await this.#runPassSkippingDenied(verify);
         backoff.reset();
@@ -287,8 +287,8 @@ export class Reconciler implements Writer {
   }
 
   async #runPass(isVerifying: boolean): Promise<void> {
-    const { signal } = this.#stopping;
-    const { pairs } = this.#stored;
+    const { signal } = this.#stopController;
+    const { pairs } = this.#storedKeys;
     await this.#resumeLeases();
     await this.#leases
       .refresh([...pairs.values(), ...(this.#records?.pairs.values() ?? [])], signal)
@@ -311,9 +311,10 @@ export class Reconciler implements Writer {
       await this.#deps.remoteInput?.()?.refresh(this.#callOptions());
       const known = desired;
       ({ isComplete, desired } = await this.#readDesired());
-      if ([...desired.keys()].some((key) => !known.has(key))) await this.#stored.verify(desired, this.#callOptions());
+      if ([...desired.keys()].some((key) => !known.has(key)))
+        await this.#storedKeys.verify(desired, this.#callOptions());
     }
-    this.#stored.forgetForeign(desired);
+    this.#storedKeys.forgetForeignKeys(desired);
     await this.#markers?.retract(desired, pairs, isComplete, this.#callOptions());
     try {
       await this.#write(desired, isComplete);
@@ -331,7 +332,7 @@ export class Reconciler implements Writer {
    * expire, and the desired keys move to a new lease, as they do after a crash.
    */
   async #resumeLeases(): Promise<void> {
-    for (const id of this.#inherited) {
+    for (const id of this.#inheritedLeases) {
       const keys = await listLeasedKeys(this.#deps.registry, [id], this.#callOptions());
       const { desired } = await this.#readDesired();
       const isDesired = (key: string): boolean =>
@@ -339,10 +340,11 @@ export class Reconciler implements Writer {
       const isCurrent = this.#options.adoptsLeases
         ? keys.length > 0
         : keys.some((key) => desired.has(key)) && keys.every(isDesired);
-      if (isCurrent && (await this.#leases.resume(id, this.#stopping.signal).catch(ignoreDenial))) {
-        for (const key of keys.filter(isManaged)) (isRecordKey(key) ? this.#records : this.#stored)?.assume(key, id);
+      if (isCurrent && (await this.#leases.resume(id, this.#stopController.signal).catch(ignoreDenial))) {
+        for (const key of keys.filter(isManagedKey))
+          (isRecordKey(key) ? this.#records : this.#storedKeys)?.assume(key, id);
       }
-      this.#inherited.delete(id);
+      this.#inheritedLeases.delete(id);
     }
   }
 
@@ -372,31 +374,31 @@ export class Reconciler implements Writer {
       for (let attempts = 1; !(await this.#transactions.write(this.#plan(desired, isComplete))); attempts++) {
         if (attempts === ATTEMPTS_MAX)
           throw otherError(GrpcStatus.ABORTED, "cannot update this agent's keys: too many conflicting writes");
-        await this.#stored.verify(desired, this.#callOptions());
+        await this.#storedKeys.verify(desired, this.#callOptions());
       }
     } catch (error) {
-      if (error instanceof RosterError && error.code === 'NoSpace') await this.#removeUnusable(desired);
+      if (error instanceof RosterError && error.code === 'NoSpace') await this.#removeUnusableInstances(desired);
       throw error;
     }
   }
 
   /** A full store rejects any transaction that contains a put, but unhealthy instances must still be removed. */
-  async #removeUnusable(desired: ReadonlyMap<string, Entry>): Promise<void> {
-    await this.#stored.verify(desired, this.#callOptions());
+  async #removeUnusableInstances(desired: ReadonlyMap<string, Entry>): Promise<void> {
+    await this.#storedKeys.verify(desired, this.#callOptions());
     const kept = [...desired].filter(([key, { service, value }]) => {
-      return isUsable(service) || this.#stored.pairs.get(key)?.value === value;
+      return isUsable(service) || this.#storedKeys.pairs.get(key)?.value === value;
     });
-    const writes = planWrites(new Map(kept), this.#stored.pairs, this.#leases);
+    const writes = planWrites(new Map(kept), this.#storedKeys.pairs, this.#leases);
     await this.#transactions.write(writes.filter(({ kind }) => kind === 'delete'));
   }
 
   #plan(desired: ReadonlyMap<string, Entry>, isComplete: boolean): PlannedWrite[] {
-    if (this.#states.has('unswept')) this.#previousRun.recordLeases(this.#stored.pairs);
-    return planWrites(desired, this.#stored.pairs, this.#leases).filter((write) => {
+    if (this.#states.has('unswept')) this.#previousRun.recordLeases(this.#storedKeys.pairs);
+    return planWrites(desired, this.#storedKeys.pairs, this.#leases).filter((write) => {
       if (write.kind !== 'put' || write.holder === 0n || this.#leases.isOwn(write.holder)) return true;
       // Keep the previous run's record until the checks have a result.
       if (!isComplete && desired.get(write.key)?.service.state === 'starting') return false;
-      this.#rivals.add(write.holder, write.key, desired.get(write.key)?.service);
+      this.#conflictDetector.add(write.holder, write.key, desired.get(write.key)?.service);
       return true;
     });
   }
@@ -422,21 +424,21 @@ export class Reconciler implements Writer {
     if (this.#states.delete('reset')) {
       this.#states.add('unlisted').add('unswept');
       this.#previousRun.addLeases(this.#leases.ids);
-      this.#stored.forgetAll();
+      this.#storedKeys.forgetAll();
     }
     if (this.#states.has('unlisted') || relist) {
       const leases = this.#leases.live.map(({ id }) => id);
       const keys = (await listLeasedKeys(this.#deps.registry, leases, options)).filter(
-        (key) => isManaged(key) && !isRecordKey(key) && this.#roots.some((root) => key.startsWith(root)),
+        (key) => isManagedKey(key) && !isRecordKey(key) && this.#roots.some((root) => key.startsWith(root)),
       );
-      await this.#stored.verify(desired, options, keys);
+      await this.#storedKeys.verify(desired, options, keys);
       this.#states.delete('unlisted');
       if (relist) this.#relistAtMs = undefined;
     } else if (verify) {
-      await this.#stored.verify(desired, options);
-      await this.#rivals.check(options);
+      await this.#storedKeys.verify(desired, options);
+      await this.#conflictDetector.check(options);
     }
-    if (verify) this.#verifiedMs = performance.now();
+    if (verify) this.#lastVerifiedMs = performance.now();
   }
 
   async #sweep(desired: ReadonlyMap<string, Entry>): Promise<void> {
@@ -457,7 +459,7 @@ export class Reconciler implements Writer {
     return this.#permissions.layouts.current.map(({ root }) => root);
   }
 
-  #callOptions(signal = this.#stopping.signal): CallOptions {
+  #callOptions(signal = this.#stopController.signal): CallOptions {
     return { signal, timeoutMs: this.#options.callTimeoutMs };
   }
 }

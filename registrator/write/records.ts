@@ -13,7 +13,7 @@ import { planWrites, type StoredPair, toBatches } from './plan.ts';
 import type { Registry } from './registries/registry.ts';
 import { describeStoreError } from './store-errors.ts';
 import { StoredKeys } from './stored-keys.ts';
-import { Transactions } from './transactions.ts';
+import { TransactionWriter } from './transactions.ts';
 
 export const isRecordKey = (key: string): boolean => key.startsWith(FAILURES_PREFIX) || key.startsWith(READS_PREFIX);
 
@@ -32,18 +32,18 @@ export interface RecordOptions {
   readonly callTimeoutMs: number;
 }
 
-export class Records {
+export class RecordWriter {
   readonly #source: RecordSource;
   readonly #registry: Registry;
   readonly #leases: Leases;
   readonly #log: Logger;
   readonly #signal: AbortSignal;
   readonly #options: RecordOptions;
-  readonly #stored: StoredKeys;
-  readonly #transactions: Transactions;
+  readonly #storedKeys: StoredKeys;
+  readonly #transactions: TransactionWriter;
   #isRestored = false;
-  #verifyDue = false;
-  #warned = false;
+  #needsVerification = false;
+  #hasWarned = false;
   #pausedUntilMs = 0;
 
   constructor(
@@ -61,38 +61,38 @@ export class Records {
     this.#signal = signal;
     this.#options = options;
     // Conflicts over these records are not worth logging.
-    this.#stored = new StoredKeys(registry, options.hostname, leases, silentLogger);
+    this.#storedKeys = new StoredKeys(registry, options.hostname, leases, silentLogger);
     const { callTimeoutMs } = options;
-    this.#transactions = new Transactions({ registry, leases, stored: this.#stored, signal, callTimeoutMs });
+    this.#transactions = new TransactionWriter({ registry, leases, stored: this.#storedKeys, signal, callTimeoutMs });
   }
 
   get pairs(): ReadonlyMap<string, StoredPair> {
-    return this.#stored.pairs;
+    return this.#storedKeys.pairs;
   }
 
   /** Adopts a record attached to a lease inherited from the previous process. */
   assume(key: string, lease: bigint): void {
-    this.#stored.assume(key, lease);
-    this.#verifyDue = true;
+    this.#storedKeys.assume(key, lease);
+    this.#needsVerification = true;
   }
 
   /** Drops the records of a denied service and returns their leases. */
   forget(name: string): Set<bigint> {
-    return this.#stored.forget((key) =>
+    return this.#storedKeys.forget((key) =>
       [FAILURES_PREFIX, READS_PREFIX].some((root) => key.startsWith(`${root}${name}/`)),
     );
   }
 
   /** Writes any differences. With `verify`, rereads the store first. Rejects only on a bug. */
   async update(verify: boolean): Promise<void> {
-    this.#verifyDue ||= verify;
+    this.#needsVerification ||= verify;
     if (performance.now() < this.#pausedUntilMs) return;
     try {
       await this.#write();
-      this.#warned = false;
+      this.#hasWarned = false;
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;
-      this.#verifyDue = true;
+      this.#needsVerification = true;
       if (!this.#signal.aborted) this.#handleFailure(error);
     }
   }
@@ -109,24 +109,26 @@ export class Records {
     }
     const desired = this.#source.listDesired();
     const added = [...desired.keys()].filter((key) => !this.pairs.has(key));
-    await (this.#verifyDue ? this.#stored.verify(desired, options) : this.#stored.read(added, desired, options));
-    this.#verifyDue = false;
-    this.#stored.forgetForeign(desired);
+    await (this.#needsVerification
+      ? this.#storedKeys.verify(desired, options)
+      : this.#storedKeys.read(added, desired, options));
+    this.#needsVerification = false;
+    this.#storedKeys.forgetForeignKeys(desired);
     const isWritten = await this.#transactions.write(planWrites(desired, this.pairs, this.#leases));
     // Another agent is writing the same keys. The next verification cedes them to that agent.
-    if (!isWritten) this.#verifyDue = true;
+    if (!isWritten) this.#needsVerification = true;
   }
 
   /** Warns once about a denial. Outages are logged only at debug level, because the reconciler reports them. */
   #handleFailure(error: RosterError): void {
     const isDenied = isDenial(error);
     if (isDenied) this.#pausedUntilMs = performance.now() + DENIED_RETRY_MS;
-    const level = isDenied && !this.#warned ? 'warn' : 'debug';
+    const level = isDenied && !this.#hasWarned ? 'warn' : 'debug';
     const prefixes = `${FAILURES_PREFIX} and ${READS_PREFIX}`;
     const reason = isDenied
       ? `permission denied: the user needs readwrite permission on ${prefixes}`
       : describeStoreError(error);
     this.#log[level]({ reason }, 'cannot publish health check failures; service registration is not affected');
-    this.#warned ||= isDenied;
+    this.#hasWarned ||= isDenied;
   }
 }

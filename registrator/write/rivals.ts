@@ -9,14 +9,14 @@ import type { Service } from '../service/service.ts';
 import type { Registry } from './registries/registry.ts';
 
 /** Maximum number of leases to monitor. One is enough to detect another agent. */
-export const RIVALS_MAX = 10;
+export const CONFLICTING_LEASES_MAX = 10;
 /**
  * A lease whose expiry has moved this much later has been renewed. The margin is needed because TTLs are reported in
  * whole seconds.
  */
-const RENEWED_MS = 2_000;
+const RENEWAL_THRESHOLD_MS = 2_000;
 
-interface Rival {
+interface ConflictingLease {
   /** A key that was taken over from the lease. */
   readonly key: string;
   /**
@@ -25,15 +25,15 @@ interface Rival {
    */
   readonly services: Set<string>;
   /** When the lease expires unless it is renewed, in Unix milliseconds. */
-  endsAtMs: number;
+  expiresAtMs: number;
   isAlive: boolean;
 }
 
-export class RivalDetector {
+export class AgentConflictDetector {
   readonly #registry: Registry;
   readonly #hostname: string;
   readonly #log: Logger;
-  readonly #leases = new Map<bigint, Rival>();
+  readonly #leases = new Map<bigint, ConflictingLease>();
 
   constructor(registry: Registry, hostname: string, log: Logger) {
     this.#registry = registry;
@@ -48,8 +48,8 @@ export class RivalDetector {
 
   /** Records that `key` was taken over from the lease of an unknown agent. */
   add(lease: bigint, key: string, service: Service | undefined): void {
-    if (this.#leases.size < RIVALS_MAX && !this.#leases.has(lease))
-      this.#leases.set(lease, { key, services: new Set(), endsAtMs: 0, isAlive: false });
+    if (this.#leases.size < CONFLICTING_LEASES_MAX && !this.#leases.has(lease))
+      this.#leases.set(lease, { key, services: new Set(), expiresAtMs: 0, isAlive: false });
     if (service?.id.startsWith(`${this.#hostname}:`)) this.#leases.get(lease)?.services.add(service.name);
   }
 
@@ -64,8 +64,8 @@ export class RivalDetector {
       }
       const endsAtMs = Date.now() + (remainingMs ?? 0);
       if (remainingMs === undefined) this.#leases.delete(lease);
-      else if (rival.endsAtMs === 0) rival.endsAtMs = endsAtMs;
-      else if (!rival.isAlive && endsAtMs > rival.endsAtMs + RENEWED_MS) {
+      else if (rival.expiresAtMs === 0) rival.expiresAtMs = endsAtMs;
+      else if (!rival.isAlive && endsAtMs > rival.expiresAtMs + RENEWAL_THRESHOLD_MS) {
         rival.isAlive = true;
         if (rival.services.size === 0) this.#leases.delete(lease);
         this.#log.warn(

@@ -3,7 +3,7 @@
 import type { CallOptions } from '../../client/kv/api.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
-import { readInstance } from '../../model/services/layout.ts';
+import { parseInstanceRecord } from '../../model/services/layout.ts';
 import { type LeaseLookup, type StoredPair, toBatches } from './plan.ts';
 import type { Registry, StoredKey, Write } from './registries/registry.ts';
 
@@ -64,7 +64,7 @@ export class StoredKeys {
   }
 
   /** Drops other agents' keys that this agent no longer needs. */
-  forgetForeign(desired: DesiredKeys): void {
+  forgetForeignKeys(desired: DesiredKeys): void {
     for (const [key, { lease }] of this.#pairs) {
       if (!desired.has(key) && !this.#leases.isOwn(lease)) this.#pairs.delete(key);
     }
@@ -113,7 +113,7 @@ export class StoredKeys {
 
   /** An ID that starts with a node's name belongs to that node. Any other ID may move between nodes. */
   #belongsToOtherNode({ key, value }: StoredKey): boolean {
-    const record = readInstance(key.split('/').slice(-2).join('/'), value);
+    const record = parseInstanceRecord(key.split('/').slice(-2).join('/'), value);
     if (record instanceof InvalidRecord) return false;
     const { id, node } = record.instance;
     return node !== undefined && node !== this.#hostname && id.startsWith(`${node}:`);

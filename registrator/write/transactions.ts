@@ -22,7 +22,7 @@ export interface TransactionDeps {
 const estimateSize = (write: Write): number =>
   write.key.length + (write.kind === 'put' ? Buffer.byteLength(write.value) : 0);
 
-export class Transactions {
+export class TransactionWriter {
   readonly #deps: TransactionDeps;
   #count = 0;
 

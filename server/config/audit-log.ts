@@ -26,11 +26,11 @@ export class AuditLog implements AuditSink {
   readonly #path: string;
   readonly #log: Pick<Logger, 'warn'>;
   #file: FileHandle;
-  #waiting: string[] = [];
-  #length = 0;
+  #bufferedLines: string[] = [];
+  #bufferedChars = 0;
   /** Number of lines dropped because the buffer was full. */
-  #lost = 0;
-  /** The batch taken from `#waiting`. Bytes before `#offset` have already been written. */
+  #droppedLineCount = 0;
+  /** The batch taken from `#bufferedLines`. Bytes before `#offset` have already been written. */
   #batch: Buffer = Buffer.alloc(0);
   #offset = 0;
   /** Length of the batch, in characters. */
@@ -38,7 +38,7 @@ export class AuditLog implements AuditSink {
   #reopening = false;
   #failing = false;
   #closing = false;
-  #writing: Promise<void> | undefined;
+  #pendingWrite: Promise<void> | undefined;
 
   private constructor(path: string, file: FileHandle, log: Pick<Logger, 'warn'>) {
     this.#path = path;
@@ -60,11 +60,11 @@ export class AuditLog implements AuditSink {
 
   add(entry: object): void {
     const line = `${JSON.stringify({ ts: new Date().toISOString(), ...entry })}\n`;
-    if (this.#length + line.length > BUFFERED_CHARS_MAX || this.#closing) {
-      this.#lost++;
+    if (this.#bufferedChars + line.length > BUFFERED_CHARS_MAX || this.#closing) {
+      this.#droppedLineCount++;
       return;
     }
-    if (this.#lost > 0) this.#reportLost();
+    if (this.#droppedLineCount > 0) this.#reportDroppedLines();
     this.#enqueue(line);
     this.#write();
   }
@@ -77,31 +77,31 @@ export class AuditLog implements AuditSink {
 
   /** Flushes buffered lines, subject to a timeout. */
   async close(): Promise<void> {
-    if (this.#lost > 0) this.#reportLost();
+    if (this.#droppedLineCount > 0) this.#reportDroppedLines();
     this.#write();
     this.#closing = true;
-    await Promise.race([this.#writing, pause(CLOSE_TIMEOUT_MS)]);
+    await Promise.race([this.#pendingWrite, pause(CLOSE_TIMEOUT_MS)]);
     await this.#file.close();
   }
 
-  #reportLost(): void {
-    this.#enqueue(`${JSON.stringify({ ts: new Date().toISOString(), lost: this.#lost })}\n`);
-    this.#lost = 0;
+  #reportDroppedLines(): void {
+    this.#enqueue(`${JSON.stringify({ ts: new Date().toISOString(), lost: this.#droppedLineCount })}\n`);
+    this.#droppedLineCount = 0;
   }
 
   #enqueue(line: string): void {
-    this.#waiting.push(line);
-    this.#length += line.length;
+    this.#bufferedLines.push(line);
+    this.#bufferedChars += line.length;
   }
 
   #write(): void {
-    this.#writing ??= this.#writeAll().finally(() => {
-      this.#writing = undefined;
+    this.#pendingWrite ??= this.#writeAll().finally(() => {
+      this.#pendingWrite = undefined;
     });
   }
 
   async #writeAll(): Promise<void> {
-    while (this.#reopening || this.#offset < this.#batch.length || this.#waiting.length > 0) {
+    while (this.#reopening || this.#offset < this.#batch.length || this.#bufferedLines.length > 0) {
       try {
         if (this.#reopening) await this.#reopenFile();
         await this.#writeBatch();
@@ -127,16 +127,16 @@ export class AuditLog implements AuditSink {
 
   async #writeBatch(): Promise<void> {
     if (this.#offset === this.#batch.length) {
-      this.#batch = Buffer.from(this.#waiting.join(''));
+      this.#batch = Buffer.from(this.#bufferedLines.join(''));
       this.#offset = 0;
-      this.#waiting = [];
-      this.#batchLength = this.#length;
+      this.#bufferedLines = [];
+      this.#batchLength = this.#bufferedChars;
     }
     while (this.#offset < this.#batch.length) {
       const { bytesWritten } = await this.#file.write(this.#batch, this.#offset);
       this.#offset += bytesWritten;
     }
-    this.#length -= this.#batchLength;
+    this.#bufferedChars -= this.#batchLength;
     this.#batchLength = 0;
   }
 }

@@ -31,7 +31,7 @@ const openSslNames: Readonly<Record<string, string>> = {
 };
 
 /** TLS 1.3 suites. As in Go, they are always enabled regardless of the flag. */
-const TLS13 = ['TLS_AES_256_GCM_SHA384', 'TLS_CHACHA20_POLY1305_SHA256', 'TLS_AES_128_GCM_SHA256'];
+const TLS13_CIPHER_SUITES = ['TLS_AES_256_GCM_SHA384', 'TLS_CHACHA20_POLY1305_SHA256', 'TLS_AES_128_GCM_SHA256'];
 
 /**
  * Returns the OpenSSL cipher list for `names`, or undefined (OpenSSL's default) if `names` is empty. Throws UsageError.
@@ -40,17 +40,17 @@ export function toOpenSslCiphers(names: readonly string[]): string | undefined {
   if (names.length === 0) return undefined;
   const available = new Set(getCiphers());
   const list = names
-    .filter((name) => !TLS13.includes(name))
+    .filter((name) => !TLS13_CIPHER_SUITES.includes(name))
     .map((name) => {
       const openSslName = Object.hasOwn(openSslNames, name) ? openSslNames[name] : undefined;
       if (openSslName === undefined) {
         throw new UsageError(
-          `--cipher-suites: unexpected TLS cipher suite ${JSON.stringify(name)}; supported suites: ${[...TLS13, ...Object.keys(openSslNames)].join(', ')}`,
+          `--cipher-suites: unexpected TLS cipher suite ${JSON.stringify(name)}; supported suites: ${[...TLS13_CIPHER_SUITES, ...Object.keys(openSslNames)].join(', ')}`,
         );
       }
       if (!available.has(openSslName.toLowerCase()))
         throw new UsageError(`--cipher-suites: ${name} is no longer supported by OpenSSL`);
       return openSslName;
     });
-  return [...TLS13, ...list].join(':');
+  return [...TLS13_CIPHER_SUITES, ...list].join(':');
 }

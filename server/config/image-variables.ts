@@ -5,11 +5,11 @@
 import { readFileSync } from 'node:fs';
 import { UsageError } from '../../core/util/usage-error.ts';
 
-const PASSWORD = 'ETCD_ROOT_PASSWORD';
-const PASSWORD_FILE = 'ETCD_ROOT_PASSWORD_FILE';
-const ALLOW_NONE = 'ALLOW_NONE_AUTHENTICATION';
+const PASSWORD_VARIABLE = 'ETCD_ROOT_PASSWORD';
+const PASSWORD_FILE_VARIABLE = 'ETCD_ROOT_PASSWORD_FILE';
+const ALLOW_NO_AUTH_VARIABLE = 'ALLOW_NONE_AUTHENTICATION';
 
-export const imageVariables = [PASSWORD, PASSWORD_FILE, ALLOW_NONE] as const;
+export const imageVariables = [PASSWORD_VARIABLE, PASSWORD_FILE_VARIABLE, ALLOW_NO_AUTH_VARIABLE] as const;
 
 export interface AuthBootstrapOptions {
   /** The root user's password. A new cluster sets it and enables authentication on first start. */
@@ -20,8 +20,8 @@ export interface AuthBootstrapOptions {
 
 /** Throws UsageError. */
 export function readImageVariables(variables: ReadonlyMap<string, string>): AuthBootstrapOptions {
-  const openOnPurpose = /^(?:1|yes|true)$/i.test(variables.get(ALLOW_NONE)?.trim() ?? '');
-  const rootPassword = variables.get(PASSWORD) ?? readPasswordFile(variables.get(PASSWORD_FILE));
+  const openOnPurpose = /^(?:1|yes|true)$/i.test(variables.get(ALLOW_NO_AUTH_VARIABLE)?.trim() ?? '');
+  const rootPassword = variables.get(PASSWORD_VARIABLE) ?? readPasswordFile(variables.get(PASSWORD_FILE_VARIABLE));
   return { openOnPurpose, ...(rootPassword === undefined ? {} : { rootPassword }) };
 }
 
@@ -32,8 +32,8 @@ function readPasswordFile(path: string | undefined): string | undefined {
   try {
     password = readFileSync(path, 'utf8').replace(/\r?\n$/, '');
   } catch (error) {
-    throw new UsageError(`${PASSWORD_FILE}: ${(error as Error).message}`);
+    throw new UsageError(`${PASSWORD_FILE_VARIABLE}: ${(error as Error).message}`);
   }
-  if (password === '') throw new UsageError(`${PASSWORD_FILE}: ${path} is empty`);
+  if (password === '') throw new UsageError(`${PASSWORD_FILE_VARIABLE}: ${path} is empty`);
   return password;
 }

@@ -55,11 +55,11 @@ export function resolveInitialMembers(flags: InitialFlags): { members: InitialMe
   if (new Set(urls).size < urls.length) {
     throw new UsageError(`initial cluster ${flags['initial-cluster']} has duplicate url`);
   }
-  checkAdvertised(flags, own);
+  checkAdvertisedUrls(flags, own);
   return { members, self: own };
 }
 
-function checkAdvertised(flags: InitialFlags, own: InitialMember): void {
+function checkAdvertisedUrls(flags: InitialFlags, own: InitialMember): void {
   const advertised = flags['initial-advertise-peer-urls'];
   const formatEntries = (urls: readonly string[]) => urls.map((url) => `${own.name}=${url}`).join(',');
   const unknown = own.peerUrls.filter((url) => !advertised.includes(url));

@@ -76,10 +76,10 @@ const wrapInFunction = (text: string): string => `(function (exports, require, m
 
 /** Returns the executable and leading arguments that start `roster` the same way this process was started. */
 export function resolveRosterCommand(): [program: string, ...args: string[]] {
-  return isExecutable() ? [process.execPath] : [process.execPath, resolvePackagePath('dist/server/main.js')];
+  return isStandaloneBinary() ? [process.execPath] : [process.execPath, resolvePackagePath('dist/server/main.js')];
 }
 
 /** Whether Roster is running as a standalone binary that bundles Node.js. */
-export function isExecutable(): boolean {
+export function isStandaloneBinary(): boolean {
   return loadSea() !== undefined;
 }

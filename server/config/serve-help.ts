@@ -16,7 +16,7 @@ const GROUPS: readonly (readonly [title: string, names: RegExp])[] = [
   ['Features', /corrupt|^watch-|^feature-gates$|^snapshot-catchup|^quota-(?:manual|compaction)/],
   ['Unsafe', /^force-new-cluster$/],
 ];
-const MEMBER = 'Member';
+const MEMBER_GROUP = 'Member';
 export const SERVE_INTRODUCTION = `usage: roster serve [flags]
 
 Runs a cluster member. Without flags, starts a single-member cluster on
@@ -58,8 +58,8 @@ export function formatServeHelp(): string {
 }
 
 export function groupServeFlags(): [title: string, flags: FlagTable][] {
-  const findGroup = (name: string): string => GROUPS.find(([, names]) => names.test(name))?.[0] ?? MEMBER;
-  const groups = [MEMBER, ...GROUPS.map(([title]) => title)].map((title): [string, FlagTable] => [
+  const findGroup = (name: string): string => GROUPS.find(([, names]) => names.test(name))?.[0] ?? MEMBER_GROUP;
+  const groups = [MEMBER_GROUP, ...GROUPS.map(([title]) => title)].map((title): [string, FlagTable] => [
     title,
     Object.fromEntries(Object.entries(serveFlags).filter(([name]) => findGroup(name) === title)),
   ]);

@@ -14,7 +14,7 @@ import {
   formatSuggestion,
   getDefaultValues,
   parseValue,
-  readArguments,
+  splitArguments,
 } from '../../lib/flags/table.ts';
 import { type FileSetting, parseConfigFile } from './config-file.ts';
 import { parseEnvironmentFile } from './environment-file.ts';
@@ -78,8 +78,8 @@ class FlagReader<Table extends FlagTable> {
   readonly #names: FlagNames<Table>;
   readonly #values: Record<string, unknown>;
   readonly #origins = new Map<string, string>();
-  readonly #ignored: string[] = [];
-  readonly #legacy: string[] = [];
+  readonly #ignoredFlags: string[] = [];
+  readonly #legacyFlags: string[] = [];
   readonly #warnings: string[] = [];
   readonly #variables = new Map<string, string>();
 
@@ -89,7 +89,7 @@ class FlagReader<Table extends FlagTable> {
   }
 
   read(args: readonly string[], environment: Environment): Sources<Table> {
-    const parsedArgs = readArguments(args, (name) => this.#requireArgumentKind(name));
+    const parsedArgs = splitArguments(args, (name) => this.#requireArgumentKind(name));
     const last = (name: string) => parsedArgs.findLast((argument) => argument.name === name)?.text ?? '';
     const configFile = last(CONFIG_FILE) || (environment[toEnvVarName(CONFIG_FILE)] ?? '');
     const envFile = last(ENV_FILE);
@@ -102,13 +102,13 @@ class FlagReader<Table extends FlagTable> {
     if (configFile === '') for (const setting of [...variables, ...settings]) this.#set(setting);
     else {
       for (const setting of this.#readConfigFile(configFile)) this.#set(setting);
-      this.#warnAboutOverridden(configFile, [...settings, ...variables]);
+      this.#warnAboutOverriddenSettings(configFile, [...settings, ...variables]);
     }
     return {
       values: this.#values as FlagValues<Table>,
       origins: this.#origins,
-      ignored: [...new Set(this.#ignored)],
-      older: [...new Set(this.#legacy)],
+      ignored: [...new Set(this.#ignoredFlags)],
+      older: [...new Set(this.#legacyFlags)],
       variables: this.#variables,
       warnings: this.#warnings,
     };
@@ -123,13 +123,13 @@ class FlagReader<Table extends FlagTable> {
     }
     const older = Object.hasOwn(olderNames, name) ? olderNames[name] : undefined;
     if (older !== undefined) {
-      this.#legacy.push(`${written} (now ${older.now})`);
-      for (const [currentName, translated] of translate(older, text, source)) {
+      this.#legacyFlags.push(`${written} (now ${older.now})`);
+      for (const [currentName, translated] of translateLegacyFlag(older, text, source)) {
         this.#set({ name: currentName, text: translated, source, written });
       }
     } else if (Object.hasOwn(ignored, name)) {
       parseValue(ignored[name]!, text, source);
-      this.#ignored.push(written);
+      this.#ignoredFlags.push(written);
     } else if (text !== '')
       throw new UsageError(`${source} is not supported: ${refused[name] ?? `there is no --${name}`}`);
   }
@@ -166,7 +166,7 @@ class FlagReader<Table extends FlagTable> {
       if (text === undefined || text === '') continue;
       settings.push({ name, text, source: `environment variable ${variable}`, written: variable });
     }
-    this.#warnAboutUnknown(Object.keys(environment), () => 'environment variable');
+    this.#warnAboutUnknownVariables(Object.keys(environment), () => 'environment variable');
     return settings;
   }
 
@@ -181,7 +181,7 @@ class FlagReader<Table extends FlagTable> {
       if (found === undefined || found.value === '' || (environment[variable] ?? '') !== '') continue;
       settings.push({ name, text: found.value, source: `${variable} (${path}:${found.line})`, written: variable });
     }
-    this.#warnAboutUnknown(variables.keys(), (variable) => `${path}:${variables.get(variable)!.line}:`);
+    this.#warnAboutUnknownVariables(variables.keys(), (variable) => `${path}:${variables.get(variable)!.line}:`);
     return settings;
   }
 
@@ -193,7 +193,7 @@ class FlagReader<Table extends FlagTable> {
     }
   }
 
-  #warnAboutUnknown(variables: Iterable<string>, where: (variable: string) => string): void {
+  #warnAboutUnknownVariables(variables: Iterable<string>, where: (variable: string) => string): void {
     const known = new Set([...this.#listAllNames(), ...Object.keys(FILE_FLAGS)].map((name) => toEnvVarName(name)));
     for (const variable of this.#names.variables) known.add(variable);
     for (const variable of variables) {
@@ -210,14 +210,14 @@ class FlagReader<Table extends FlagTable> {
   }
 
   /** As in etcd, a config file replaces all other sources. */
-  #warnAboutOverridden(path: string, overridden: readonly Setting[]): void {
+  #warnAboutOverriddenSettings(path: string, overridden: readonly Setting[]): void {
     if (overridden.length === 0) return;
     const written = [...new Set(overridden.map((setting) => setting.written))].join(', ');
     this.#warnings.push(`the config file ${path} overrides all flags and environment variables; ignoring ${written}`);
   }
 }
 
-function translate(older: LegacyFlag, text: string, source: string): ReturnType<LegacyFlag['translate']> {
+function translateLegacyFlag(older: LegacyFlag, text: string, source: string): ReturnType<LegacyFlag['translate']> {
   const flag = { initial: [] as ReturnType<LegacyFlag['translate']>, help: older.help, parse: older.translate };
   return parseValue(flag, text, source);
 }

@@ -70,7 +70,7 @@ interface ListenUrls {
 /** Throws UsageError. */
 export function checkTlsFlags(values: TlsFlags & ListenUrls): void {
   for (const prefix of ['', 'peer-'] as const) {
-    checkPairs(values, prefix);
+    checkCertKeyPairs(values, prefix);
     const [listen, cert, ca, auth, crl] = [
       prefix === '' ? 'listen-client-urls' : 'listen-peer-urls',
       `${prefix}cert-file`,
@@ -91,7 +91,7 @@ export function checkTlsFlags(values: TlsFlags & ListenUrls): void {
   checkVersions(values);
 }
 
-function checkPairs(values: TlsFlags, prefix: '' | 'peer-'): void {
+function checkCertKeyPairs(values: TlsFlags, prefix: '' | 'peer-'): void {
   for (const [cert, key] of [
     [`${prefix}cert-file`, `${prefix}key-file`],
     [`${prefix}client-cert-file`, `${prefix}client-key-file`],

@@ -32,7 +32,7 @@ export function buildLocalStatus(context: RpcContext, traffic: Traffic): MemberS
   const recent = traffic.samples.slice(-DISK_SAMPLES).flatMap(({ disk }) => disk ?? []);
   return {
     appliedIndex: context.node.status().appliedIndex,
-    bytes: computeStoreSize(context).total,
+    bytes: computeStoreSize(context).totalBytes,
     diskMs: recent.length === 0 ? null : Math.max(...recent),
     upSeconds: Math.floor(process.uptime()),
     release: ROSTER_VERSION,
@@ -43,7 +43,7 @@ export function buildLocalStatus(context: RpcContext, traffic: Traffic): MemberS
 export class ClusterState {
   readonly presence: Presence;
   readonly #options: ClusterOptions;
-  #cached: Promise<MemberStatuses> | undefined;
+  #cachedStatuses: Promise<MemberStatuses> | undefined;
   #cachedAtMs = Number.NEGATIVE_INFINITY;
   #cachedVersion = 0;
 
@@ -74,7 +74,7 @@ export class ClusterState {
           address: (member.clientURLs[0] ?? member.peerURLs[0] ?? '').replace(/^https?:\/\//, ''),
           role: member.ID === leader ? 'leader' : member.isLearner ? 'learner' : 'follower',
           reachable: this.presence.isReachable(member.ID),
-          silentSince: this.presence.unreachableSince(member.ID),
+          silentSince: this.presence.getUnreachableSince(member.ID),
           behind: state === undefined ? null : Math.max(0, commitIndex - state.appliedIndex),
           bytes: state?.bytes ?? null,
           diskMs: state?.diskMs ?? null,
@@ -87,7 +87,7 @@ export class ClusterState {
       alarms: machine.alarms.list().map(formatAlarm),
       store: {
         keys: machine.store.keyCount,
-        bytes: computeStoreSize(context).total,
+        bytes: computeStoreSize(context).totalBytes,
         quota: Math.max(0, context.quota?.bytesMax ?? 0),
         firstRevision: Math.max(1, machine.store.compactRevision),
       },
@@ -98,7 +98,7 @@ export class ClusterState {
   #fetchStatuses(members: readonly Member[]): Promise<MemberStatuses> {
     const now = performance.now();
     const { version } = this.presence;
-    if (this.#cached === undefined || now - this.#cachedAtMs > CACHE_MS || version !== this.#cachedVersion) {
+    if (this.#cachedStatuses === undefined || now - this.#cachedAtMs > CACHE_MS || version !== this.#cachedVersion) {
       this.#cachedVersion = version;
       const { context, traffic, ask } = this.#options;
       const { memberId } = context.identity;
@@ -109,8 +109,8 @@ export class ClusterState {
           ID === memberId ? buildLocalStatus(context, traffic) : await ask(peerURLs, TIMEOUT_MS).catch(() => undefined);
         return status === undefined ? [] : [[ID, status] as const];
       });
-      this.#cached = Promise.all(responses).then((known) => new Map(known.flat()));
+      this.#cachedStatuses = Promise.all(responses).then((known) => new Map(known.flat()));
     }
-    return this.#cached;
+    return this.#cachedStatuses;
   }
 }

@@ -10,7 +10,7 @@ import { RosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { parseObjectOrEmpty } from '../../model/json.ts';
 import { BodyTooLarge, readBody } from '../api/http/request-body.ts';
-import { describeHttpError } from '../api/kv/errors.ts';
+import { buildErrorResponseParts } from '../api/kv/errors.ts';
 import { ROSTER_VERSION } from '../config/version.ts';
 import { Assets } from './assets.ts';
 import {
@@ -40,11 +40,11 @@ export interface ConsoleOptions extends StoreApiOptions {
   /** Allowed Host header values; see listKnownHosts. */
   readonly allowedHosts: ReadonlySet<string>;
   /** Called when a request is rejected because of its Host header. */
-  readonly onRefused: (host: string) => void;
+  readonly onHostRejected: (host: string) => void;
 }
 
-const ROOT = '/console/';
-const API = '/console/api';
+const ROOT_PATH = '/console/';
+const API_PATH = '/console/api';
 const LOGIN_BYTES_MAX = 4096;
 
 const HEADERS: Readonly<Record<string, string>> = {
@@ -61,16 +61,16 @@ export function mountConsole(app: Hono, options: ConsoleOptions): void {
   const console = new Console(options);
   const { guard } = console;
   // Non-browser clients also request `/` and expect etcd's response.
-  app.get('/', (c, next) => (c.req.header('accept')?.includes('text/html') ? c.redirect(ROOT.slice(1)) : next()));
-  app.get('/console', (c) => c.redirect(ROOT.slice(1)));
-  app.use(`${ROOT}*`, guard);
-  app.get(`${API}/session`, (c) => console.serveSession(c));
-  app.get(`${API}/answering`, (c) => console.serveReachability(c));
-  app.post(`${API}/login`, (c) => console.login(c));
-  app.post(`${API}/logout`, (c) => console.logout(c));
-  app.all(`${API}/*`, (c) => console.store(c));
-  app.get(`${ROOT}*`, (c) => console.servePage(c));
-  app.all(`${ROOT}*`, (c) => c.text('method not allowed\n', 405));
+  app.get('/', (c, next) => (c.req.header('accept')?.includes('text/html') ? c.redirect(ROOT_PATH.slice(1)) : next()));
+  app.get('/console', (c) => c.redirect(ROOT_PATH.slice(1)));
+  app.use(`${ROOT_PATH}*`, guard);
+  app.get(`${API_PATH}/session`, (c) => console.serveSession(c));
+  app.get(`${API_PATH}/answering`, (c) => console.serveReachability(c));
+  app.post(`${API_PATH}/login`, (c) => console.login(c));
+  app.post(`${API_PATH}/logout`, (c) => console.logout(c));
+  app.all(`${API_PATH}/*`, (c) => console.store(c));
+  app.get(`${ROOT_PATH}*`, (c) => console.servePage(c));
+  app.all(`${ROOT_PATH}*`, (c) => c.text('method not allowed\n', 405));
 }
 
 class Console {
@@ -81,23 +81,23 @@ class Console {
     else c.res = rejection;
     for (const [name, value] of Object.entries(HEADERS)) c.res.headers.set(name, value);
     // One user's data must not stay in the browser cache for the next user.
-    if (c.req.path.startsWith(`${API}/`)) c.res.headers.set('Cache-Control', 'no-store');
+    if (c.req.path.startsWith(`${API_PATH}/`)) c.res.headers.set('Cache-Control', 'no-store');
   });
   readonly #options: ConsoleOptions;
   readonly #assets = new Assets();
   readonly #logins: Logins;
   readonly #api: StoreApi;
-  readonly #cookie: string;
+  readonly #cookieName: string;
 
   constructor(options: ConsoleOptions) {
     this.#options = options;
     this.#logins = new Logins(options.context);
     this.#api = new StoreApi(options, this.#logins);
-    this.#cookie = buildCookieName(options.context.identity.clusterId);
+    this.#cookieName = buildCookieName(options.context.identity.clusterId);
   }
 
   async servePage(c: Context): Promise<Response> {
-    const path = c.req.path.slice(ROOT.length);
+    const path = c.req.path.slice(ROOT_PATH.length);
     const response = await this.#assets.serve(c, path === '' ? 'index.html' : path);
     return response ?? c.text('not found\n', 404);
   }
@@ -106,8 +106,8 @@ class Console {
   async serveSession(c: Context): Promise<Response> {
     const { context, mode } = this.#options;
     const { enabled } = context.machine.auth;
-    const existing = readSession(c, this.#cookie);
-    const session = existing ?? startSession(c, this.#cookie);
+    const existing = readSession(c, this.#cookieName);
+    const session = existing ?? startSession(c, this.#cookieName);
     const { clusterId, memberId } = context.identity;
     const user = enabled ? await this.#logins.resolveUser(session.login?.token) : undefined;
     return c.json({
@@ -128,14 +128,14 @@ class Console {
 
   /** Reports how many voters are reachable, so that a user who cannot log in can see why. */
   async serveReachability(c: Context): Promise<Response> {
-    if (!this.#hasRequestToken(c, readSession(c, this.#cookie))) return rejectBadToken(c);
+    if (!this.#hasRequestToken(c, readSession(c, this.#cookieName))) return rejectBadToken(c);
     const { members } = (await this.#options.cluster.read()) as { members: readonly MemberReachability[] };
     const voters = members.filter(({ role }) => role !== 'learner');
     return c.json({ all: voters.length, answering: voters.filter(({ reachable }) => reachable).length });
   }
 
   async login(c: Context): Promise<Response> {
-    const session = readSession(c, this.#cookie);
+    const session = readSession(c, this.#cookieName);
     if (!this.#hasRequestToken(c, session)) return rejectBadToken(c);
     const body = await readBody(c, LOGIN_BYTES_MAX);
     const { name, password } = body instanceof BodyTooLarge ? {} : parseObjectOrEmpty(body.toString('utf8'));
@@ -147,21 +147,21 @@ class Console {
     // Revoke the previous login, which other tabs may still be using.
     if (session.login !== undefined) await this.#logins.end(session.login.token);
     const token = String(result.token);
-    return c.json({ token: deriveRequestToken(startSession(c, this.#cookie, { user: name, token })) });
+    return c.json({ token: deriveRequestToken(startSession(c, this.#cookieName, { user: name, token })) });
   }
 
   async logout(c: Context): Promise<Response> {
-    const session = readSession(c, this.#cookie);
+    const session = readSession(c, this.#cookieName);
     if (!this.#hasRequestToken(c, session)) return rejectBadToken(c);
     if (session.login !== undefined) await this.#logins.end(session.login.token);
-    return c.json({ token: deriveRequestToken(startSession(c, this.#cookie)) });
+    return c.json({ token: deriveRequestToken(startSession(c, this.#cookieName)) });
   }
 
   /** Forwards all other `/console/api/` requests to the store API. */
   async store(c: Context): Promise<Response> {
     const { context, mode } = this.#options;
     const connection = readConnection(c);
-    const session = readSession(c, this.#cookie);
+    const session = readSession(c, this.#cookieName);
     const target = extractApiTarget(c);
     const path = target.split('?', 1)[0]!;
     if (session === undefined) return rejectBadToken(c);
@@ -193,7 +193,7 @@ class Console {
   }
 
   #checkOrigin(c: Context): Response | undefined {
-    const { allowedHosts: names, onRefused } = this.#options;
+    const { allowedHosts: names, onHostRejected: onRefused } = this.#options;
     if (!isKnownHost(c, names)) {
       const host = parseRequestHost(c);
       onRefused(host);
@@ -204,7 +204,7 @@ class Console {
       );
     }
     // Other sites may link to the pages but must not call the API.
-    if (c.req.path.startsWith(`${API}/`) && isCrossOrigin(c)) {
+    if (c.req.path.startsWith(`${API_PATH}/`) && isCrossOrigin(c)) {
       return c.json({ error: 'cross-origin requests are not allowed', code: 'OtherSite' }, 403);
     }
     return undefined;
@@ -223,7 +223,7 @@ const READ_ONLY_MESSAGES = {
 
 /** Also sets `message`, which earlier versions sent instead of `error`. */
 function renderError(c: Context, error: RosterError): Response {
-  const { status, body } = describeHttpError(error, 0);
+  const { status, body } = buildErrorResponseParts(error, 0);
   return c.json({ error: body.error, code: body.code, message: body.error }, status as 500);
 }
 
@@ -239,7 +239,7 @@ function rejectBadToken(c: Context): Response {
 function extractApiTarget(c: Context): string {
   const { incoming, target } = readConnection(c);
   const raw = incoming?.url ?? target ?? '';
-  if (raw.startsWith(`${API}/`)) return raw.slice(API.length);
+  if (raw.startsWith(`${API_PATH}/`)) return raw.slice(API_PATH.length);
   const { pathname, search } = new URL(c.req.url);
-  return pathname.slice(API.length) + search;
+  return pathname.slice(API_PATH.length) + search;
 }

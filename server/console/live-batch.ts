@@ -7,81 +7,88 @@ import { toJson } from '../../core/wire/json.ts';
 import { Event, WatchResponse } from '../../core/wire/messages.ts';
 
 /** Maximum total size of a watch's latest events. One event is always kept, regardless of its size. */
-const NEWEST_BYTES_MAX = 256 * 1024;
+const LATEST_EVENTS_BYTES_MAX = 256 * 1024;
 
 /** Selects the events that a page needs even if many newer events follow. */
 export type KeepFilter = (events: readonly Event[]) => readonly Event[];
 
 /** The latest events of a watch, merged into one response. */
 class LatestEvents {
-  readonly #newest: number;
+  readonly #maxEvents: number;
   readonly #keepFilter: KeepFilter | undefined;
   /** Events retained from the dropped lists. */
-  #kept: readonly Event[] = [];
-  #last: WatchResponse;
+  #retainedEvents: readonly Event[] = [];
+  #lastResponse: WatchResponse;
   /** The events of each response, oldest first. Pages that watch the same keys share these lists. */
-  readonly #lists: (readonly Event[])[] = [];
-  #count = 0;
+  readonly #eventLists: (readonly Event[])[] = [];
+  #eventCount = 0;
   #bytes = 0;
-  #skipped = 0;
+  #skippedCount = 0;
 
   constructor(first: WatchResponse, { maxEvents: newest, keepFilter: keeps }: EventLimit) {
-    this.#newest = newest;
+    this.#maxEvents = newest;
     this.#keepFilter = keeps;
-    this.#last = first;
+    this.#lastResponse = first;
     this.add(first);
   }
 
   add(response: WatchResponse): void {
     const { events } = response;
-    this.#last = response;
-    this.#lists.push(events);
-    this.#count += events.length;
+    this.#lastResponse = response;
+    this.#eventLists.push(events);
+    this.#eventCount += events.length;
     this.#bytes += measureEvents(events);
-    while (this.#canDrop(this.#lists[0]!)) {
-      const oldest = this.#lists.shift()!;
-      this.#count -= oldest.length;
+    while (this.#canDrop(this.#eventLists[0]!)) {
+      const oldest = this.#eventLists.shift()!;
+      this.#eventCount -= oldest.length;
       this.#bytes -= measureEvents(oldest);
-      this.#skipped += oldest.length;
-      this.#keep(oldest);
+      this.#skippedCount += oldest.length;
+      this.#retainEvents(oldest);
     }
   }
 
   /** Whether any response has been dropped entirely. */
   get hasSkipped(): boolean {
-    return this.#skipped > 0;
+    return this.#skippedCount > 0;
   }
 
   toJson(): string {
-    const events = this.#lists.flat();
+    const events = this.#eventLists.flat();
     let from = events.length - 1;
     let bytes = measureEvent(events[from]!);
-    const first = Math.max(0, events.length - this.#newest);
-    while (from > first && bytes + measureEvent(events[from - 1]!) <= NEWEST_BYTES_MAX)
+    const first = Math.max(0, events.length - this.#maxEvents);
+    while (from > first && bytes + measureEvent(events[from - 1]!) <= LATEST_EVENTS_BYTES_MAX)
       bytes += measureEvent(events[--from]!);
-    this.#keep(events.slice(0, from));
-    return encodeResponse(this.#last, [...this.#kept, ...events.slice(from)], this.#skipped + from - this.#kept.length);
+    this.#retainEvents(events.slice(0, from));
+    return encodeResponse(
+      this.#lastResponse,
+      [...this.#retainedEvents, ...events.slice(from)],
+      this.#skippedCount + from - this.#retainedEvents.length,
+    );
   }
 
-  #keep(events: readonly Event[]): void {
+  #retainEvents(events: readonly Event[]): void {
     if (this.#keepFilter === undefined) return;
     const found = this.#keepFilter(events);
-    if (found.length > 0) this.#kept = [...this.#kept, ...found].slice(-this.#newest);
+    if (found.length > 0) this.#retainedEvents = [...this.#retainedEvents, ...found].slice(-this.#maxEvents);
   }
 
   /** Whether the lists after `oldest` already reach the limit. */
   #canDrop(oldest: readonly Event[]): boolean {
-    return this.#count - oldest.length >= this.#newest || this.#bytes - measureEvents(oldest) >= NEWEST_BYTES_MAX;
+    return (
+      this.#eventCount - oldest.length >= this.#maxEvents ||
+      this.#bytes - measureEvents(oldest) >= LATEST_EVENTS_BYTES_MAX
+    );
   }
 }
 
-const sizes = new WeakMap<readonly Event[], number>();
+const eventListSizes = new WeakMap<readonly Event[], number>();
 
 function measureEvents(events: readonly Event[]): number {
-  let bytes = sizes.get(events);
+  let bytes = eventListSizes.get(events);
   if (bytes === undefined) {
     bytes = events.reduce((sum, event) => sum + measureEvent(event), 0);
-    sizes.set(events, bytes);
+    eventListSizes.set(events, bytes);
   }
   return bytes;
 }
@@ -94,19 +101,19 @@ interface EventLimit {
 export class LiveBatch {
   /** Keyed by watch ID. */
   readonly #limits = new Map<bigint, EventLimit>();
-  #waiting: (WatchResponse | LatestEvents)[] = [];
+  #pendingResponses: (WatchResponse | LatestEvents)[] = [];
   /** The latest events of each limited watch. An entry is closed when a response without events follows it. */
-  readonly #open = new Map<bigint, LatestEvents>();
+  readonly #latestEventsByWatch = new Map<bigint, LatestEvents>();
   /** Total size of the events from unlimited watches. */
   bytes = 0;
 
   get isEmpty(): boolean {
-    return this.#waiting.length === 0;
+    return this.#pendingResponses.length === 0;
   }
 
   /** Whether the next message omits any response entirely. */
   get hasSkipped(): boolean {
-    for (const latest of this.#open.values()) if (latest.hasSkipped) return true;
+    for (const latest of this.#latestEventsByWatch.values()) if (latest.hasSkipped) return true;
     return false;
   }
 
@@ -122,28 +129,28 @@ export class LiveBatch {
     const { watch_id: watch, events } = response;
     const limit = this.#limits.get(watch);
     if (limit === undefined || events.length === 0) {
-      this.#open.delete(watch);
-      this.#waiting.push(response);
+      this.#latestEventsByWatch.delete(watch);
+      this.#pendingResponses.push(response);
       for (const event of events) this.bytes += measureEvent(event);
       return;
     }
-    const open = this.#open.get(watch);
+    const open = this.#latestEventsByWatch.get(watch);
     if (open !== undefined) {
       open.add(response);
       return;
     }
     const latest = new LatestEvents(response, limit);
-    this.#open.set(watch, latest);
-    this.#waiting.push(latest);
+    this.#latestEventsByWatch.set(watch, latest);
+    this.#pendingResponses.push(latest);
   }
 
   /** Returns the pending responses as a JSON array and resets the batch. */
   take(): string {
-    const texts = this.#waiting.map((entry) =>
+    const texts = this.#pendingResponses.map((entry) =>
       entry instanceof LatestEvents ? entry.toJson() : encodeResponse(entry, entry.events, 0),
     );
-    this.#waiting = [];
-    this.#open.clear();
+    this.#pendingResponses = [];
+    this.#latestEventsByWatch.clear();
     this.bytes = 0;
     return `[${texts.join(',')}]`;
   }

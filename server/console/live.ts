@@ -16,7 +16,7 @@ import * as m from '../../core/wire/messages.ts';
 import type { LocalRpcClient } from '../../lib/grpc/call/local-rpc-client.ts';
 import type { Responder, StreamHandler, StreamMethod } from '../../lib/grpc/call/service.ts';
 import { isUserChange } from '../../model/records/authors.ts';
-import { JsonSequence } from '../api/gateway/json-sequence.ts';
+import { JsonStreamSplitter } from '../api/gateway/json-sequence.ts';
 import { HttpCall } from '../api/http/http-call.ts';
 import { StreamingBody } from '../api/http/streaming-body.ts';
 import type { RpcContext } from '../api/rpc/context.ts';
@@ -29,12 +29,12 @@ const FLUSH_INTERVAL_MS = 100;
 /** Interval after a batch that skipped changes, since changes are already arriving faster than a user can read them. */
 const BUSY_FLUSH_INTERVAL_MS = 300;
 /** Interval at which the store revision is sent, if it has changed. */
-const REVISION_MS = 1000;
+const REVISION_INTERVAL_MS = 1000;
 /**
  * After this long, the revision is sent even if unchanged, because the page treats an idle connection as broken
  * (console/store/live.ts).
  */
-const SILENCE_MAX_MS = 5000;
+const HEARTBEAT_INTERVAL_MS = 5000;
 /** Maximum size of batched events before backpressure is applied to the watches. */
 const BATCH_BYTES_MAX = 384 * 1024;
 const REQUEST_BYTES_MAX = 64 * 1024;
@@ -93,7 +93,7 @@ async function run(
   responder.onCancel = () => handler?.cancel();
   call.onCancel(() => responder.onDisconnect());
   try {
-    const sequence = new JsonSequence(REQUEST_BYTES_MAX);
+    const sequence = new JsonStreamSplitter(REQUEST_BYTES_MAX);
     for await (const chunk of (c.req.raw.body ?? []) as unknown as AsyncIterable<Uint8Array>) {
       for (const text of sequence.push(chunk)) {
         if (handler !== undefined) {
@@ -133,7 +133,7 @@ class LiveResponder implements Responder<m.WatchResponse> {
   readonly #onClose: () => void;
   readonly #batch = new LiveBatch();
   #paused = false;
-  #flushedMs = 0;
+  #lastFlushMs = 0;
   #intervalMs = FLUSH_INTERVAL_MS;
   #revision = -1;
   /** The presence version that the page last received. */
@@ -155,7 +155,7 @@ class LiveResponder implements Responder<m.WatchResponse> {
 
   start(): void {
     this.#sendRevision();
-    this.#ticker = setInterval(() => this.#sendRevision(), REVISION_MS);
+    this.#ticker = setInterval(() => this.#sendRevision(), REVISION_INTERVAL_MS);
     this.#ticker.unref();
   }
 
@@ -163,7 +163,7 @@ class LiveResponder implements Responder<m.WatchResponse> {
     if (this.#closed) return true;
     this.#batch.add(response);
     this.#timer ??= setTimeout(() => this.#flush(), this.#computeDelayMs());
-    this.#paused = this.#batch.bytes > BATCH_BYTES_MAX || this.body.full;
+    this.#paused = this.#batch.bytes > BATCH_BYTES_MAX || this.body.isFull;
     return !this.#paused;
   }
 
@@ -198,13 +198,13 @@ class LiveResponder implements Responder<m.WatchResponse> {
   /** Returns 0 for the first response after an idle period. */
   #computeDelayMs(): number {
     const now = performance.now();
-    return now - this.#flushedMs >= this.#intervalMs ? 0 : this.#intervalMs - (now % this.#intervalMs);
+    return now - this.#lastFlushMs >= this.#intervalMs ? 0 : this.#intervalMs - (now % this.#intervalMs);
   }
 
   #flush(): void {
     this.#timer = undefined;
     if (this.#closed || this.#batch.isEmpty) return;
-    this.#flushedMs = performance.now();
+    this.#lastFlushMs = performance.now();
     this.#intervalMs = this.#batch.hasSkipped ? BUSY_FLUSH_INTERVAL_MS : FLUSH_INTERVAL_MS;
     if (this.body.write(`{"responses":${this.#batch.take()}}\n`)) this.#resume();
   }
@@ -216,7 +216,7 @@ class LiveResponder implements Responder<m.WatchResponse> {
   }
 
   #sendRevision(): void {
-    if (this.body.full) return;
+    if (this.body.isFull) return;
     const { version } = this.#presence;
     if (version !== this.#presenceVersion) {
       this.#presenceVersion = version;
@@ -224,7 +224,7 @@ class LiveResponder implements Responder<m.WatchResponse> {
     }
     const { revision } = this.#context.machine.store;
     const now = performance.now();
-    if (revision === this.#revision && now - this.#revisionMs < SILENCE_MAX_MS) return;
+    if (revision === this.#revision && now - this.#revisionMs < HEARTBEAT_INTERVAL_MS) return;
     [this.#revision, this.#revisionMs] = [revision, now];
     this.body.write(`{"revision":${revision}}\n`);
   }

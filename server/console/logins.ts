@@ -60,7 +60,7 @@ export class Logins {
   }
 
   /** Wraps the RPC methods so that each stream closes when its caller's login ends. */
-  bind(methods: readonly Method[]): Method[] {
+  wrapMethods(methods: readonly Method[]): Method[] {
     return methods.map((method) =>
       method.kind === 'unary'
         ? method

@@ -9,7 +9,7 @@ const content = (type: string, schema: Json): Json => ({ content: { [type]: { sc
 const json = (properties: Json): Json => content('application/json', { type: 'object', properties });
 const text = (description: string): Json => ({ type: 'string', description });
 const number = (description: string): Json => ({ type: 'number', description });
-const orNull = (type: string, description: string): Json => ({ type: [type, 'null'], description });
+const nullableSchema = (type: string, description: string): Json => ({ type: [type, 'null'], description });
 
 const TOKEN = {
   name: 'X-Roster-Token',
@@ -18,14 +18,14 @@ const TOKEN = {
   schema: { type: 'string' },
   description: 'The token returned by /console/api/session. The session cookie is also required.',
 };
-const query = (name: string, description: string, schema: Json = { type: 'string' }): Json => ({
+const queryParameter = (name: string, description: string, schema: Json = { type: 'string' }): Json => ({
   name,
   in: 'query',
   description,
   schema,
 });
 
-const MEMBER = {
+const MEMBER_SCHEMA = {
   type: 'object',
   properties: {
     id: text('Member ID in hexadecimal.'),
@@ -33,24 +33,27 @@ const MEMBER = {
     address: text('Address that clients connect to.'),
     role: { enum: ['leader', 'follower', 'learner'] },
     reachable: { type: 'boolean' },
-    silentSince: orNull('integer', 'When the member became unreachable, in Unix milliseconds. Null if unknown.'),
-    behind: orNull('integer', 'Number of log entries the member has not yet applied.'),
-    bytes: orNull('integer', 'Store size on this member, in bytes.'),
-    diskMs: orNull('number', '99th percentile disk sync latency over the last minute, in milliseconds.'),
-    upSeconds: orNull('integer', 'Uptime in seconds.'),
+    silentSince: nullableSchema(
+      'integer',
+      'When the member became unreachable, in Unix milliseconds. Null if unknown.',
+    ),
+    behind: nullableSchema('integer', 'Number of log entries the member has not yet applied.'),
+    bytes: nullableSchema('integer', 'Store size on this member, in bytes.'),
+    diskMs: nullableSchema('number', '99th percentile disk sync latency over the last minute, in milliseconds.'),
+    upSeconds: nullableSchema('integer', 'Uptime in seconds.'),
     release: text('Roster version the member is running. Empty if unknown.'),
     commit: text('Commit the member was built from.'),
   },
 };
-const SAMPLE = {
+const SAMPLE_SCHEMA = {
   type: 'object',
   description: 'Load on the responding member over a five-second interval.',
   properties: {
     reads: number('Reads per second.'),
     writes: number('Writes per second.'),
-    p50: orNull('number', 'Median request latency in milliseconds.'),
-    p99: orNull('number', '99th percentile request latency in milliseconds.'),
-    disk: orNull('number', '99th percentile sync latency of the write-ahead log.'),
+    p50: nullableSchema('number', 'Median request latency in milliseconds.'),
+    p99: nullableSchema('number', '99th percentile request latency in milliseconds.'),
+    disk: nullableSchema('number', '99th percentile sync latency of the write-ahead log.'),
   },
 };
 
@@ -82,12 +85,12 @@ export const CONSOLE_PATHS: Json = {
       json({
         token: text('Value for the X-Roster-Token header.'),
         auth: { type: 'boolean', description: 'Whether authentication is enabled.' },
-        user: orNull('string', 'The logged-in user.'),
+        user: nullableSchema('string', 'The logged-in user.'),
         expired: { type: 'boolean', description: 'Whether the login has expired or been revoked.' },
         root: { type: 'boolean', description: 'Whether the user has full access.' },
         reads: rangesSchema('Key ranges the user can read.'),
         writes: rangesSchema('Key ranges the user can write.'),
-        readOnly: orNull(
+        readOnly: nullableSchema(
           'string',
           'Why the console is read-only: `flag` (--console=read-only) or `remote` (remote client with authentication disabled).',
         ),
@@ -116,7 +119,7 @@ export const CONSOLE_PATHS: Json = {
     get: operation(
       'Returns the members, alarms, store size, and load over the last 15 minutes.',
       json({
-        members: { type: 'array', items: MEMBER },
+        members: { type: 'array', items: MEMBER_SCHEMA },
         quorum: {
           type: 'object',
           properties: {
@@ -124,7 +127,7 @@ export const CONSOLE_PATHS: Json = {
             voters: number('Number of voting members.'),
             answering: number('Number of reachable voting members.'),
             needed: number('Number of voting members required for quorum.'),
-            since: orNull('integer', 'When writes became unavailable, in Unix milliseconds.'),
+            since: nullableSchema('integer', 'When writes became unavailable, in Unix milliseconds.'),
           },
         },
         alarms: { type: 'array', items: { type: 'string' } },
@@ -137,7 +140,7 @@ export const CONSOLE_PATHS: Json = {
             firstRevision: number('Earliest revision that can be read.'),
           },
         },
-        samples: { type: 'array', items: SAMPLE },
+        samples: { type: 'array', items: SAMPLE_SCHEMA },
       }),
     ),
   },
@@ -160,12 +163,15 @@ export const CONSOLE_PATHS: Json = {
         parameters: [
           TOKEN,
           {
-            ...query('q', 'Words to find in the key or value, in any order. Use quotes to match a phrase.'),
+            ...queryParameter('q', 'Words to find in the key or value, in any order. Use quotes to match a phrase.'),
             required: true,
           },
-          query('in', 'Where to search. Defaults to `both`.', { enum: ['keys', 'values', 'both'] }),
-          { ...query('regex', 'Treats `q` as a regular expression.', { type: 'boolean' }), allowEmptyValue: true },
-          query('prefix', 'Limits the search to keys under this base64-encoded prefix.'),
+          queryParameter('in', 'Where to search. Defaults to `both`.', { enum: ['keys', 'values', 'both'] }),
+          {
+            ...queryParameter('regex', 'Treats `q` as a regular expression.', { type: 'boolean' }),
+            allowEmptyValue: true,
+          },
+          queryParameter('prefix', 'Limits the search to keys under this base64-encoded prefix.'),
         ],
       },
     ),

@@ -32,7 +32,7 @@ export class Presence {
   version = 0;
   readonly #options: PresenceOptions;
   /** Members reached since startup. For any other member, an unreachable-since time would be a guess. */
-  readonly #seen = new Set<bigint>();
+  readonly #seenMembers = new Set<bigint>();
   readonly #unreachableSince = new Map<bigint, number>();
   #leaderlessSince: number | undefined;
   #quorum: Quorum = { accepts: true, voters: 1, answering: 1, needed: 1, since: null };
@@ -57,7 +57,7 @@ export class Presence {
    * When the member became unreachable, in Unix milliseconds. Null if it is reachable or has not been reached since
    * startup.
    */
-  unreachableSince(id: bigint): number | null {
+  getUnreachableSince(id: bigint): number | null {
     return this.#unreachableSince.get(id) ?? null;
   }
 
@@ -66,9 +66,9 @@ export class Presence {
     const before = this.#computeFingerprint();
     for (const { ID } of members) {
       if (this.isReachable(ID)) {
-        this.#seen.add(ID);
+        this.#seenMembers.add(ID);
         this.#unreachableSince.delete(ID);
-      } else if (this.#seen.has(ID) && !this.#unreachableSince.has(ID)) this.#unreachableSince.set(ID, now);
+      } else if (this.#seenMembers.has(ID) && !this.#unreachableSince.has(ID)) this.#unreachableSince.set(ID, now);
     }
     this.#leaderlessSince = this.#options.leader() === 0n ? (this.#leaderlessSince ?? now) : undefined;
     this.#quorum = this.#computeQuorum(members, now);

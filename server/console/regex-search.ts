@@ -37,15 +37,15 @@ const THREAD_CODE = `() => ({ source, texts }) => {
 
 export class RegexSearchPool {
   readonly #threads = new JobThreads<Job, readonly MatchSpan[]>({ code: THREAD_CODE, threadsMax: THREADS_MAX });
-  #open = 0;
+  #activeSearchCount = 0;
 
   /**
    * Starts a case-insensitive search, or returns undefined if too many are in progress. `source` must be a valid
    * regular expression.
    */
   search(source: string): Matcher | undefined {
-    if (this.#open >= EXPRESSION_SEARCHES_MAX) return undefined;
-    this.#open++;
+    if (this.#activeSearchCount >= EXPRESSION_SEARCHES_MAX) return undefined;
+    this.#activeSearchCount++;
     let cancelTask = () => {};
     return {
       find: (texts) =>
@@ -58,7 +58,7 @@ export class RegexSearchPool {
           cancelTask = () => this.#threads.cancel(task, false);
         }),
       close: () => {
-        this.#open--;
+        this.#activeSearchCount--;
         cancelTask();
       },
     };

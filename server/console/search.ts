@@ -74,10 +74,10 @@ class Search implements Responder<m.RangeStreamResponse> {
   readonly #matchers: readonly Matcher[];
   readonly #scope: string;
   #cancel: () => void = () => {};
-  #matches = 0;
-  #searched = 0;
+  #matchCount = 0;
+  #searchedKeyCount = 0;
   /** Promise chain that processes chunks sequentially. */
-  #pending: Promise<void> = Promise.resolve();
+  #pendingChunks: Promise<void> = Promise.resolve();
   #finished = false;
 
   constructor(matchers: readonly Matcher[], scope: string) {
@@ -106,11 +106,11 @@ class Search implements Responder<m.RangeStreamResponse> {
   send(response: m.RangeStreamResponse): boolean {
     const kvs = response.range_response?.kvs ?? [];
     if (kvs.length === 0) return true;
-    this.#pending = this.#pending
+    this.#pendingChunks = this.#pendingChunks
       .then(() => this.#search(kvs))
       .then(
         () => {
-          if (!this.#finished && !this.body.full) this.onDrain?.();
+          if (!this.#finished && !this.body.isFull) this.onDrain?.();
         },
         (error: Error) => {
           this.#cancel();
@@ -121,7 +121,7 @@ class Search implements Responder<m.RangeStreamResponse> {
   }
 
   end(error?: RosterError): void {
-    void this.#pending.then(() => this.#finish(error === undefined ? { more: false } : { error: error.message }));
+    void this.#pendingChunks.then(() => this.#finish(error === undefined ? { more: false } : { error: error.message }));
   }
 
   async #search(kvs: readonly m.KeyValue[]): Promise<void> {
@@ -136,7 +136,7 @@ class Search implements Responder<m.RangeStreamResponse> {
       });
     }
     if (this.#finished) return;
-    this.#searched += kvs.length;
+    this.#searchedKeyCount += kvs.length;
     let lines = '';
     for (const [i, kv] of kvs.entries()) {
       if (!found.every(({ inKeys, inValues }) => (inKeys[i] ?? inValues[i]) !== undefined)) continue;
@@ -153,10 +153,10 @@ class Search implements Responder<m.RangeStreamResponse> {
               after: values[i]!.slice(at + length, at + length + CONTEXT_CHARS),
             }),
       })}\n`;
-      if (++this.#matches === MATCHES_MAX) break;
+      if (++this.#matchCount === MATCHES_MAX) break;
     }
     this.body.write(lines);
-    if (this.#matches < MATCHES_MAX) return;
+    if (this.#matchCount < MATCHES_MAX) return;
     this.#cancel();
     this.#finish({ more: true });
   }
@@ -170,7 +170,7 @@ class Search implements Responder<m.RangeStreamResponse> {
   #finish(summary: object): void {
     if (this.#finished) return;
     this.#finished = true;
-    this.body.write(`${JSON.stringify({ ...summary, searched: this.#searched })}\n`);
+    this.body.write(`${JSON.stringify({ ...summary, searched: this.#searchedKeyCount })}\n`);
     this.body.end();
     for (const matcher of this.#matchers) matcher.close();
   }

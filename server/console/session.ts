@@ -81,7 +81,7 @@ export function describePermissions(authEnabled: boolean, permit: Permit | undef
     ranges.map(({ from, to }) => [from, to].map((key) => (key === undefined ? null : toBase64(fromByteString(key)))));
   return {
     root: !authEnabled || permit?.isRoot === true,
-    reads: encodeRanges(authEnabled ? (permit?.readable ?? []) : ALL_KEYS),
-    writes: encodeRanges(authEnabled ? (permit?.writable ?? []) : ALL_KEYS),
+    reads: encodeRanges(authEnabled ? (permit?.readableRanges ?? []) : ALL_KEYS),
+    writes: encodeRanges(authEnabled ? (permit?.writableRanges ?? []) : ALL_KEYS),
   };
 }

@@ -70,7 +70,7 @@ export class StoreApi {
   constructor(options: StoreApiOptions, logins: Logins) {
     const { context, maxRequestBytes, cluster, onBug } = options;
     this.#context = context;
-    const methods = logins.bind(options.methods);
+    const methods = logins.wrapMethods(options.methods);
     const own = new LocalRpcClient(methods);
     this.#app = createApp({
       features: [

@@ -6,8 +6,8 @@ import type { DurationHistogram } from '../member/measurements/duration-histogra
 export const SAMPLE_MS = 5000;
 export const SAMPLES_MAX = 180;
 
-const READS = [rpcs.range, rpcs.rangeStream].map(({ path }) => path);
-const WRITES = [rpcs.put, rpcs.deleteRange, rpcs.txn].map(({ path }) => path);
+const READ_RPC_PATHS = [rpcs.range, rpcs.rangeStream].map(({ path }) => path);
+const WRITE_RPC_PATHS = [rpcs.put, rpcs.deleteRange, rpcs.txn].map(({ path }) => path);
 
 export interface Sample {
   /** Requests per second. */
@@ -22,15 +22,15 @@ export interface Sample {
 
 export class Traffic {
   readonly #calls: RpcCounts;
-  readonly #disk: DurationHistogram;
+  readonly #diskLatency: DurationHistogram;
   readonly #samples: Sample[] = [];
   readonly #ticker: NodeJS.Timeout;
-  #previous: Totals;
+  #previousTotals: Totals;
 
   constructor(calls: RpcCounts, disk: DurationHistogram, stopping?: AbortSignal) {
     this.#calls = calls;
-    this.#disk = disk;
-    this.#previous = this.#readTotals();
+    this.#diskLatency = disk;
+    this.#previousTotals = this.#readTotals();
     this.#ticker = setInterval(() => this.sample(SAMPLE_MS), SAMPLE_MS);
     this.#ticker.unref();
     stopping?.addEventListener('abort', () => clearInterval(this.#ticker));
@@ -43,8 +43,8 @@ export class Traffic {
 
   /** Records a sample covering the `elapsedMs` since the previous sample. */
   sample(elapsedMs: number): void {
-    const [previous, now] = [this.#previous, this.#readTotals()];
-    this.#previous = now;
+    const [previous, now] = [this.#previousTotals, this.#readTotals()];
+    this.#previousTotals = now;
     const seconds = elapsedMs / 1000;
     const durations = now.durations.map((count, i) => count - previous.durations[i]!);
     const disk = now.disk.map((count, i) => count - previous.disk[i]!);
@@ -53,7 +53,7 @@ export class Traffic {
       writes: (now.writes - previous.writes) / seconds,
       p50: estimateQuantile(now.boundsMs, durations, 0.5),
       p99: estimateQuantile(now.boundsMs, durations, 0.99),
-      disk: estimateQuantile(this.#disk.boundsMs, disk, 0.99),
+      disk: estimateQuantile(this.#diskLatency.boundsMs, disk, 0.99),
     });
     if (this.#samples.length > SAMPLES_MAX) this.#samples.shift();
   }
@@ -61,12 +61,20 @@ export class Traffic {
   #readTotals(): Totals {
     const count = (paths: readonly string[]) =>
       paths.reduce((sum, path) => sum + (this.#calls.get(path)?.started ?? 0), 0);
-    const histograms = [...READS, ...WRITES].flatMap((path) => this.#calls.get(path)?.succeeded ?? []);
+    const histograms = [...READ_RPC_PATHS, ...WRITE_RPC_PATHS].flatMap(
+      (path) => this.#calls.get(path)?.succeeded ?? [],
+    );
     const boundsMs = histograms[0]?.boundsMs ?? [];
     const durations = Array.from({ length: boundsMs.length + 1 }, (_, i) =>
       histograms.reduce((sum, { counts }) => sum + (counts[i] ?? 0), 0),
     );
-    return { reads: count(READS), writes: count(WRITES), boundsMs, durations, disk: [...this.#disk.counts] };
+    return {
+      reads: count(READ_RPC_PATHS),
+      writes: count(WRITE_RPC_PATHS),
+      boundsMs,
+      durations,
+      disk: [...this.#diskLatency.counts],
+    };
   }
 }
 

@@ -7,7 +7,7 @@ import { UsageError } from '../../core/util/usage-error.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import { formatFlagValue } from '../../lib/flags/help.ts';
 import type { Flag } from '../../lib/flags/table.ts';
-import { readAuthToken } from '../api/security/auth-token.ts';
+import { loadAuthTokenConfig } from '../api/security/auth-token.ts';
 import { redactFlagValue } from '../config/secrets.ts';
 import { readServeConfiguration, type ServeConfiguration, serveFlags } from '../config/serve-flags.ts';
 
@@ -27,7 +27,7 @@ export function runConfigCommand(args: readonly string[], environment: Environme
   if (action !== 'check')
     throw new UsageError(`unknown command config ${JSON.stringify(action)}; use roster config check`);
   const configuration = readServeConfiguration(rest, environment);
-  readAuthToken(configuration.flags['auth-token']);
+  loadAuthTokenConfig(configuration.flags['auth-token']);
   return formatReport(configuration);
 }
 

@@ -8,7 +8,7 @@ import { UsageError } from '../../core/util/usage-error.ts';
 import { describeFlags } from '../../lib/flags/help.ts';
 import { type FlagTable, parseFlags, splitOperands } from '../../lib/flags/table.ts';
 import { flag, list, text } from '../../lib/flags/values.ts';
-import { MARKER } from '../storage/disk/marker.ts';
+import { MARKER_FILE } from '../storage/disk/marker.ts';
 import type { BuildResult } from '../storage/etcd/build.ts';
 import { dryRun, type TakeOverOptions, takeOver } from '../storage/etcd/take-over.ts';
 import { parseVersion } from '../storage/etcd/version.ts';
@@ -65,7 +65,7 @@ export async function runConvertCommand(args: readonly string[], onNote: (line: 
     onRead() {},
   };
   const throwNotEtcd = (): never => {
-    const reason = existsSync(join(dataDir, MARKER))
+    const reason = existsSync(join(dataDir, MARKER_FILE))
       ? 'is already a Roster data directory'
       : 'is not an etcd data directory';
     throw otherError(GrpcStatus.FAILED_PRECONDITION, `${dataDir} ${reason}`);

@@ -13,7 +13,7 @@ import { stageRootPassword } from '../api/security/root-password-reset.ts';
 import { createLogger } from '../config/log.ts';
 import { openStorage } from '../member/start/open-storage.ts';
 import { fromCallback } from '../storage/disk/from-callback.ts';
-import { MARKER } from '../storage/disk/marker.ts';
+import { MARKER_FILE } from '../storage/disk/marker.ts';
 import { readNewPassword } from './new-password.ts';
 
 export const recoverFlags = {
@@ -45,7 +45,7 @@ export async function runRecoverCommand(args: readonly string[]): Promise<string
     throw otherError(GrpcStatus.FAILED_PRECONDITION, `${dataDir}: ${reason}`);
   };
   const throwNotDataDir = failWith('not a Roster data directory');
-  if (!fs.existsSync(join(dataDir, MARKER))) throwNotDataDir();
+  if (!fs.existsSync(join(dataDir, MARKER_FILE))) throwNotDataDir();
   const password = values['reset-root-password'] ? await readNewPassword('root') : undefined;
   const storage = await openStorage({
     dataDir,
@@ -54,7 +54,7 @@ export async function runRecoverCommand(args: readonly string[]): Promise<string
       'the database is missing. If the write-ahead log has the full history, start the member to rebuild the database',
     ),
     forceNewCluster: false,
-    acceptLoss: values['accept-loss'],
+    acceptDataLoss: values['accept-loss'],
     limits: {},
     clock: { nowMs: () => performance.now() },
     log: createLogger({ level: 'warn', format: 'console' }),

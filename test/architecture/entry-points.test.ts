@@ -20,25 +20,27 @@ import { DISCARDED_BYTES_MAX } from '../../server/api/http/request-body.ts';
 import { HealthCounts } from '../../server/api/monitoring/health-counts.ts';
 import { ReadBudget, type Reservation, SMALL_READ_BYTES } from '../../server/api/rpc/read-budget.ts';
 import { type ClientAppOptions, createClientApp } from '../../server/programs/serve/http-apps.ts';
-import { json, startFixedCatalog } from '../registrator/serve/dns/fake-catalog.ts';
-import { AdsClient, ENDPOINTS } from '../registrator/serve/xds/ads.ts';
+import { jsonPair, startFixedCatalog } from '../registrator/serve/dns/fake-catalog.ts';
+import { AdsClient, ENDPOINTS_TYPE_URL } from '../registrator/serve/xds/ads.ts';
 import { eventually } from '../registrator/wait.ts';
 import { PendingCall, RpcHarness } from '../server/api/rpc/harness.ts';
 
-const ALL = { key: '\0', range_end: '\0' };
-const LEASE = 5n;
-const KEYS = 3000;
+const ALL_KEYS = { key: '\0', range_end: '\0' };
+const LEASE_ID = 5n;
+const KEY_COUNT = 3000;
 /** The test keys also form this application's configuration. */
 const APP = 'long'.repeat(50);
 
 /** Creates a member whose keys exceed the small-read limit and whose budget for larger reads is exhausted. */
 function createExhaustedMember(): RpcHarness {
-  const r = new RpcHarness({ reads: new ReadBudget({ bytesMax: 2 ** 20, waitMs: 600_000, waitingMax: 1000 }) });
-  r.ok('/etcdserverpb.Lease/LeaseGrant', { ID: LEASE, TTL: 1_000_000n });
-  for (let i = 0; i < KEYS; i += 100) {
+  const r = new RpcHarness({ reads: new ReadBudget({ bytesMax: 2 ** 20, waitMs: 600_000, queuedReadsMax: 1000 }) });
+  r.ok('/etcdserverpb.Lease/LeaseGrant', { ID: LEASE_ID, TTL: 1_000_000n });
+  for (let i = 0; i < KEY_COUNT; i += 100) {
     const success = Array.from({ length: 100 }, (_, j) => {
       const key = `/config/${APP}/${i + j}`;
-      return { request_put: { ...createDefaultMessage(m.PutRequest), key, value: Buffer.alloc(1000), lease: LEASE } };
+      return {
+        request_put: { ...createDefaultMessage(m.PutRequest), key, value: Buffer.alloc(1000), lease: LEASE_ID },
+      };
     });
     r.ok('/etcdserverpb.KV/Txn', { success });
   }
@@ -48,9 +50,9 @@ function createExhaustedMember(): RpcHarness {
 
 /** Worst-case requests that cannot be derived from the field names alone. */
 const LARGEST_REQUEST_OVERRIDES: Readonly<Record<string, object>> = {
-  '/etcdserverpb.KV/Txn': { success: [{ request_range: { ...createDefaultMessage(m.RangeRequest), ...ALL } }] },
+  '/etcdserverpb.KV/Txn': { success: [{ request_range: { ...createDefaultMessage(m.RangeRequest), ...ALL_KEYS } }] },
   '/etcdserverpb.Watch/Watch': {
-    create_request: { ...createDefaultMessage(m.WatchCreateRequest), ...ALL, start_revision: 1 },
+    create_request: { ...createDefaultMessage(m.WatchCreateRequest), ...ALL_KEYS, start_revision: 1 },
   },
 };
 
@@ -59,7 +61,7 @@ function buildLargestRequest({ path, request }: Method): object {
   const fields: Record<string, unknown> = {};
   for (const { name, kind } of resolvePlan(request).fields) {
     if (name === 'key' || name === 'range_end') fields[name] = '\0';
-    else if (name === 'ID') fields[name] = LEASE;
+    else if (name === 'ID') fields[name] = LEASE_ID;
     else if (kind === 'bool' && name !== 'count_only' && name !== 'keys_only') fields[name] = true;
   }
   return { ...createDefaultMessage(request), ...fields, ...LARGEST_REQUEST_OVERRIDES[path] };
@@ -69,7 +71,7 @@ function buildLargestRequest({ path, request }: Method): object {
 const sortReadsFirst = <M extends Method>(methods: readonly M[]) =>
   methods.toSorted((a, b) => Number(a.writes) - Number(b.writes)).map((method) => [method.path, method] as const);
 
-describe('when the read budget is exhausted, an RPC waits, is rejected or sends a small response', () => {
+describe('RPCs when the read budget is exhausted', () => {
   const r = createExhaustedMember();
   const streams = r.methods.filter((method) => method.kind === 'stream');
   const unary = r.methods.filter((method) => method.kind === 'unary');
@@ -192,7 +194,7 @@ describe('agent xDS server', () => {
   let server: XdsServer;
   const usage = new XdsUsage();
   beforeAll(async () => {
-    catalog = await startFixedCatalog([json('web', 'a')]);
+    catalog = await startFixedCatalog([jsonPair('web', 'a')]);
     server = await serveXds({ host: '127.0.0.1', port: 0 }, { catalog, log: silentLogger, usage });
   });
   afterAll(async () => {
@@ -203,7 +205,7 @@ describe('agent xDS server', () => {
   /** Subscribes to `names` and resolves with the stream's final status. */
   async function subscribeAndGetStatus(names: readonly string[]): Promise<string> {
     const client = new AdsClient(server.port);
-    client.send({ type_url: ENDPOINTS, resource_names: [...names] });
+    client.send({ type_url: ENDPOINTS_TYPE_URL, resource_names: [...names] });
     const end = await eventually('the end', () => client.finalStatus);
     client.close();
     return `${end.code} ${end.details}`;

@@ -32,33 +32,39 @@ function findGoalRow(measurements: readonly Measurement[], label: string): GoalR
   return found;
 }
 
-const put100 = { nodes: 1, clients: 100, valueBytes: 256 };
+const putWith100Clients = { nodes: 1, clients: 100, valueBytes: 256 };
 
 describe('goals', () => {
   it('are evaluated against the median ratio across rounds', () => {
     const rates = (values: number[]): Metrics[] => values.map((perSecond) => ({ perSecond }));
-    const measurements = buildMeasurements('put', put100, rates([100, 200, 1000]), rates([190, 400, 3000]));
+    const measurements = buildMeasurements('put', putWith100Clients, rates([100, 200, 1000]), rates([190, 400, 3000]));
     expect(findGoalRow(measurements, 'put, 1 node, 100 clients')).toMatchObject({
       reached: 2,
       verdict: 'met',
     });
-    const slower = buildMeasurements('put', put100, rates([100]), rates([199]));
+    const slower = buildMeasurements('put', putWith100Clients, rates([100]), rates([199]));
     expect(findGoalRow(slower, 'put, 1 node, 100 clients').verdict).toBe('missed');
   });
 
-  it('require no worse p99.9 latency and a fraction of the CPU time', () => {
+  it('require p99.9 latency to be no worse, at a fraction of the CPU time', () => {
     const used = (p999Ms: number, cpuSecondsPer10k: number): Metrics[] => [{ p999Ms, cpuSecondsPer10k }];
-    const better = buildMeasurements('put', put100, used(10, 4), used(10, 1));
+    const better = buildMeasurements('put', putWith100Clients, used(10, 4), used(10, 1));
     expect(findGoalRow(better, 'p99.9 of put, 1 node, 100').verdict).toBe('met');
     expect(findGoalRow(better, 'CPU time per put, 1 node, 100').verdict).toBe('met');
-    const worse = buildMeasurements('put', put100, used(10, 4), used(10.1, 1.1));
+    const worse = buildMeasurements('put', putWith100Clients, used(10, 4), used(10.1, 1.1));
     expect(findGoalRow(worse, 'p99.9 of put, 1 node, 100').verdict).toBe('missed');
     expect(findGoalRow(worse, 'CPU time per put, 1 node, 100').verdict).toBe('missed');
   });
 
   it('distinguish failed measurements from missing ones', () => {
-    const error = { ...createWorkload('put', put100), server: 'roster' as const, round: 0, figures: {}, error: 'gone' };
-    const measurements = [...buildMeasurements('put', put100, [{ perSecond: 1 }], []), error];
+    const error = {
+      ...createWorkload('put', putWith100Clients),
+      server: 'roster' as const,
+      round: 0,
+      figures: {},
+      error: 'gone',
+    };
+    const measurements = [...buildMeasurements('put', putWith100Clients, [{ perSecond: 1 }], []), error];
     expect(findGoalRow(measurements, 'put, 1 node, 100 clients').verdict).toBe('failed');
     expect(findGoalRow(measurements, 'put, 1 node, 1 client').verdict).toBe('not measured');
   });
@@ -93,8 +99,8 @@ describe('goals', () => {
 describe('benchmark report', () => {
   const rates = (perSecond: number): Metrics[] => [{ perSecond, p50Ms: 1, p99Ms: 2, p999Ms: 3, generatorCpuPart: 0.5 }];
   const measurements = [
-    ...buildMeasurements('put', { ...put100, clients: 1 }, rates(10), rates(20)),
-    ...buildMeasurements('put', put100, rates(100), rates(300)),
+    ...buildMeasurements('put', { ...putWith100Clients, clients: 1 }, rates(10), rates(20)),
+    ...buildMeasurements('put', putWith100Clients, rates(100), rates(300)),
     { ...createWorkload('delete'), server: 'etcd' as const, round: 0, figures: {}, error: 'the server <ended>' },
   ];
   const results: Results = {
@@ -147,7 +153,7 @@ describe('benchmark report', () => {
   });
 
   it('has no ratio if only one server was measured', () => {
-    const alone = buildMeasurements('put', put100, [], rates(5));
+    const alone = buildMeasurements('put', putWith100Clients, [], rates(5));
     expect(compareServers(alone, { work: 'put' }, 'perSecond')).toEqual({
       etcd: undefined,
       roster: 5,

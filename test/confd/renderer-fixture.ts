@@ -20,7 +20,7 @@ export class RendererFixture {
   readonly reloads: ReloadEvent[] = [];
   readonly failures: FailureEvent[] = [];
   #store: RunningRoster | undefined;
-  #running: { stop: AbortController; done: Promise<unknown> }[] = [];
+  #runningRenderers: { stop: AbortController; done: Promise<unknown> }[] = [];
 
   constructor() {
     beforeAll(async () => {
@@ -83,7 +83,7 @@ export class RendererFixture {
   start(options: Partial<RendererOptions> = {}, intervalMs = 600_000): Renderer {
     const renderer = this.createRenderer(options);
     const stop = new AbortController();
-    this.#running.push({ stop, done: renderer.run({ mode: 'watch', intervalMs }, stop.signal) });
+    this.#runningRenderers.push({ stop, done: renderer.run({ mode: 'watch', intervalMs }, stop.signal) });
     return renderer;
   }
 
@@ -102,8 +102,8 @@ export class RendererFixture {
   }
 
   async stop(): Promise<void> {
-    const running = this.#running;
-    this.#running = [];
+    const running = this.#runningRenderers;
+    this.#runningRenderers = [];
     for (const { stop } of running) stop.abort();
     await Promise.all(running.map(({ done }) => done));
   }

@@ -23,7 +23,7 @@ export interface Store {
 export const listEndpoints = ({ endpoint, endpoints }: Pick<Store, 'endpoint' | 'endpoints'>): readonly string[] =>
   endpoints ?? [endpoint];
 
-type Events = Extract<WatchItem, { kind: 'events' }>;
+type EventBatch = Extract<WatchItem, { kind: 'events' }>;
 
 export const decodeText = (bytes: Uint8Array | undefined) => Buffer.from(bytes ?? []).toString();
 
@@ -37,7 +37,7 @@ async function captureError(promise: Promise<unknown>): Promise<RosterError> {
 }
 
 /** Returns the next watch item, which must be a batch of events. */
-async function nextEvents(watch: AsyncIterator<WatchItem>): Promise<Events> {
+async function nextEvents(watch: AsyncIterator<WatchItem>): Promise<EventBatch> {
   const { value, done } = await watch.next();
   if (done || value.kind !== 'events') throw new Error(`expected events, got ${JSON.stringify(value)}`);
   return value;

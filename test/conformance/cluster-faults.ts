@@ -43,8 +43,8 @@ class Workload {
   readonly #client: RosterClient<Client>;
   readonly #observer: RosterClient<Client>;
   readonly #stop = new AbortController();
-  #watching: Promise<void> | undefined;
-  #writing: Promise<unknown> | undefined;
+  #watchTask: Promise<void> | undefined;
+  #writeTask: Promise<unknown> | undefined;
   #attempts = 0;
   readonly acknowledgedWrites: Write[] = [];
   readonly seen: Write[] = [];
@@ -80,10 +80,10 @@ class Workload {
         if (change.value === LAST_VALUE) break;
       }
     };
-    this.#watching = collectChanges();
+    this.#watchTask = collectChanges();
     // Use two writers so that a fault usually hits an in-flight write.
-    this.#writing = Promise.all([this.#write(), this.#write()]);
-    for (const work of [this.#watching, this.#writing]) {
+    this.#writeTask = Promise.all([this.#write(), this.#write()]);
+    for (const work of [this.#watchTask, this.#writeTask]) {
       work.catch((error: unknown) => this.problems.push(String(error)));
     }
   }
@@ -119,9 +119,9 @@ class Workload {
   /** Stops writing and compares what the client observed with the store's history. */
   async finish(): Promise<void> {
     this.#stop.abort();
-    await this.#writing;
+    await this.#writeTask;
     await this.#observer.put(this.#key, LAST_VALUE);
-    await this.#watching;
+    await this.#watchTask;
     const history = await this.#readHistory();
     expect(this.seen).toEqual(history);
     const revisions = new Map(history.map(({ revision, value }) => [value, revision]));

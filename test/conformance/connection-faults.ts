@@ -6,7 +6,7 @@ import { byTier, readEnvInteger } from '../support/tier.ts';
 import { listEndpoints, type Store } from './client.ts';
 
 /** Number of write rounds, each with one fault. Set `ROSTER_LINE_ROUNDS` to run more. */
-const ROUNDS = readEnvInteger('ROSTER_LINE_ROUNDS', byTier({ ci: 6, soak: 100 }));
+const ROUND_COUNT = readEnvInteger('ROSTER_LINE_ROUNDS', byTier({ ci: 6, soak: 100 }));
 const WRITES_PER_ROUND = 15;
 const TTL_SECONDS = 3;
 
@@ -67,7 +67,7 @@ export function connectionFaultsSuite(startStore: () => Promise<Store>): void {
     const put = async (key: string, value: string) => {
       written.push({ revision: await writer.put(key, value), value });
     };
-    for (let round = 0; round < ROUNDS; round++) {
+    for (let round = 0; round < ROUND_COUNT; round++) {
       for (let i = 0; i < WRITES_PER_ROUND; i++) {
         await put(`line/${i % 4}`, `${round}:${i}`);
         if (i === round % WRITES_PER_ROUND) faults[round % faults.length]!(round);

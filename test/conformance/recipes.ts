@@ -278,7 +278,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
       await gate.pass();
     });
 
-    it('a meeting starts when all participants have arrived and ends when all have left', async () => {
+    it('a double barrier opens when all participants have arrived and closes when all have left', async () => {
       const events: string[] = [];
       const participate = async (name: string, workMs: number) => {
         const participant = await meet(connect(), 'meet/a', 3);

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../client/etcd/client.ts';
-import { formatPublishedKey, readPublished } from '../../model/renderer-report.ts';
+import { formatPublishedKey, parsePublishedTemplate } from '../../model/renderer-report.ts';
 import { TestProcess } from '../e2e/discovery/harness.ts';
 import { TestMember } from '../server/api/security/member.ts';
 import { findPeer } from '../support/peers.ts';
@@ -43,7 +43,7 @@ describe.skipIf(chromiumPath === undefined)('change attribution in the console',
     );
   const open = (hash: string) => page.goto(`${member.url}/console/#/${hash}`);
   const read = async (key: string) => Buffer.from((await client.get(key))?.value ?? '').toString();
-  const readReport = async () => readPublished(await read(formatPublishedKey('lb-1', 'lb.toml')));
+  const readReport = async () => parsePublishedTemplate(await read(formatPublishedKey('lb-1', 'lb.toml')));
   const expectRendered = (state: string, output: RegExp) =>
     expect.poll(readReport).toMatchObject({ state, output: expect.stringMatching(output) });
   const activity = (text: string) =>
@@ -160,7 +160,9 @@ check_cmd = "grep -q server {{src}}"\nreload_cmd = "true"\nconfirm_reload = "sta
       join(directory, 'conf.d/geo.toml'),
       `[template]\nsrc = "geo.tmpl"\ndest = "${directory}/geo.conf"\ncheck_cmd = "grep -q server {{src}}"\n`,
     );
-    await expect.poll(async () => readPublished(await read(formatPublishedKey('lb-1', 'geo.toml')))?.state).toBe('ok');
+    await expect
+      .poll(async () => parsePublishedTemplate(await read(formatPublishedKey('lb-1', 'geo.toml')))?.state)
+      .toBe('ok');
     await open('overview');
     await client.put(GEO_OVERRIDE, '{"state":"draining"}');
     await activity('geo geo-1').getByText('Failed to update geo.conf on lb-1').waitFor();

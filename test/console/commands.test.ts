@@ -8,7 +8,7 @@ import { type RunningRoster, rosterctlMain, startRoster } from '../support/roste
 /** Commands from "Copy as" must have the same effect as the console action. */
 
 /** Browser modules are imported dynamically because their types are not available to the tests. */
-const load = (name: string) => import(`../../console/store/${name}.ts`);
+const importModule = (name: string) => import(`../../console/store/${name}.ts`);
 const KEYS = ['/app/port', "it's a key", '-flag', 'ключ\n', '\xff\0'];
 const VALUES = ['8080', '-1 "$HOME" \\', '', '@a\nb\n', 'x'];
 
@@ -41,7 +41,11 @@ const bytes = (text: string) => Buffer.from(text, [...text].some((unit) => unit 
 
 it('saves, reads and deletes keys with arbitrary names and values', async (context) => {
   requirePeers(context, 'curl');
-  const { saveCommands, deleteCommands, readCommands } = await load('commands');
+  const {
+    formatSaveCommands: saveCommands,
+    formatDeleteCommands: deleteCommands,
+    formatReadCommands: readCommands,
+  } = await importModule('commands');
   for (const [i, name] of KEYS.entries()) {
     const [key, value] = [bytes(name).toString('latin1'), bytes(VALUES[i]!).toString('latin1')];
     const readStored = async () => (await client.get(bytes(name)))?.value;
@@ -60,7 +64,7 @@ it('saves, reads and deletes keys with arbitrary names and values', async (conte
 
 it('records the reason for a change in the history', async (context) => {
   requirePeers(context, 'curl');
-  const { saveCommands } = await load('commands');
+  const { formatSaveCommands: saveCommands } = await importModule('commands');
   for (const format of ['rosterctl', 'curl', 'TypeScript']) {
     const reason = `it's a new disk: 磁盘 (${format})`;
     await (format === 'TypeScript' ? runTypeScript : runShell)(saveCommands(format, 'x', 0, reason)[format]);
@@ -72,7 +76,7 @@ it('records the reason for a change in the history', async (context) => {
 
 it('generates commands with the same effect as the API request', async (context) => {
   requirePeers(context, 'curl');
-  const { callCommands } = await load('call-commands');
+  const { formatCallCommands: callCommands } = await importModule('call-commands');
   const transaction = {
     path: 'kv/txn',
     request: {

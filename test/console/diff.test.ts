@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { computeDiff, merge } from '../../console/components/diff.ts';
+import { computeDiff, mergeThreeWay } from '../../console/components/diff.ts';
 
 it('merge() handles very large changes', () => {
   const many = 'line\n'.repeat(200_000);
-  expect(merge('a\nb\nc', `a\nb\n${many}c`, 'A\nb\nc') === `A\nb\n${many}c`).toBe(true);
+  expect(mergeThreeWay('a\nb\nc', `a\nb\n${many}c`, 'A\nb\nc') === `A\nb\n${many}c`).toBe(true);
 });
 
 const texts = fc

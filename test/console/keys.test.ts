@@ -9,7 +9,7 @@ import { openTab, startChromium, type Tab } from './chromium.ts';
 /** End-to-end tests of the Keys screen, with a real store and a real browser. */
 
 const chromiumPath = findPeer('chromium');
-const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
+const axeSource = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 const toBase64 = (text: string) => Buffer.from(text).toString('base64');
 
 describe.skipIf(chromiumPath === undefined)('the Keys screen', () => {
@@ -266,7 +266,7 @@ describe.skipIf(chromiumPath === undefined)('the Keys screen', () => {
       for (const width of [390, 1440]) {
         await page.setViewportSize({ width, height: 844 });
         await page.waitForLoadState('networkidle');
-        await page.evaluate(axe);
+        await page.evaluate(axeSource);
         const violations = await page.evaluate(async () => {
           const { violations: all } = await (globalThis as unknown as Dom).axe.run();
           return all.map(({ id, nodes }) => [id, nodes.map(({ html }) => html)]);

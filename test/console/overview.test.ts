@@ -38,7 +38,7 @@ describe.skipIf(chromium === undefined || nginx === undefined || haproxy === und
     await cluster?.stop();
   });
 
-  it('reports all services healthy, with a wire for each service and file', async () => {
+  it('reports all services healthy and draws a connector for each service and file', async () => {
     await expect.poll(() => fleet.fetchBody()).toBe('web');
     await heading().getByText('All services healthy').waitFor();
     await page.getByRole('region', { name: 'Services' }).getByRole('link', { name: 'web', exact: true }).waitFor();

@@ -1,5 +1,12 @@
 import { beforeEach, expect, it } from 'vitest';
-import { isRoot, mayRead, mayReadKey, mayWriteKey, readable, writable } from '../../console/store/permissions.ts';
+import {
+  isRoot,
+  mayRead,
+  mayReadKey,
+  mayWriteKey,
+  readableRanges,
+  writableRanges,
+} from '../../console/store/permissions.ts';
 import { type Session, session, type WireKeyRange } from '../../console/store/session.ts';
 
 const range = (from: string, to: string | null): WireKeyRange => [btoa(from), to === null ? null : btoa(to)];
@@ -11,12 +18,12 @@ beforeEach(() => setPermissions([]));
 
 it('allows nothing without a session', () => {
   session.value = undefined;
-  expect([readable.value, writable.value, mayRead(''), isRoot()]).toEqual([[], [], false, false]);
+  expect([readableRanges.value, writableRanges.value, mayRead(''), isRoot()]).toEqual([[], [], false, false]);
 });
 
 it('reports which prefixes and keys a user can read', () => {
   setPermissions([range('/one', '/one\0'), range('/team/', '/team0')]);
-  expect(readable.value.map(({ prefix }) => prefix)).toEqual([undefined, '/team/']);
+  expect(readableRanges.value.map(({ prefix }) => prefix)).toEqual([undefined, '/team/']);
   expect([mayRead('/team/'), mayRead('/team/a/'), mayReadKey('/team/a'), mayReadKey('/one')]).toEqual(
     Array(4).fill(true),
   );
@@ -28,10 +35,15 @@ it('reports which prefixes and keys a user can read', () => {
 it('treats both encodings of "all keys" as the empty prefix', () => {
   for (const first of ['', '\0']) {
     setPermissions([range(first, null)]);
-    expect([readable.value[0]!.prefix, mayRead(''), mayRead('\xff'), mayReadKey('/x')]).toEqual(['', true, true, true]);
+    expect([readableRanges.value[0]!.prefix, mayRead(''), mayRead('\xff'), mayReadKey('/x')]).toEqual([
+      '',
+      true,
+      true,
+      true,
+    ]);
   }
   setPermissions([range('b', null)]);
-  expect([readable.value[0]!.prefix, mayRead(''), mayRead('c')]).toEqual([undefined, false, true]);
+  expect([readableRanges.value[0]!.prefix, mayRead(''), mayRead('c')]).toEqual([undefined, false, true]);
 });
 
 it('allows no writes while the console is read-only', () => {

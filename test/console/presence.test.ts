@@ -35,11 +35,11 @@ it('accepts writes while a majority of voters is reachable, and records when quo
   presence.poll(3000);
   presence.poll(4000);
   expect(presence.quorum).toEqual({ accepts: false, voters: 3, answering: 1, needed: 2, since: 3000 });
-  expect([presence.unreachableSince(2n), presence.unreachableSince(3n), presence.unreachableSince(4n)]).toEqual([
-    2000,
-    3000,
-    null,
-  ]);
+  expect([
+    presence.getUnreachableSince(2n),
+    presence.getUnreachableSince(3n),
+    presence.getUnreachableSince(4n),
+  ]).toEqual([2000, 3000, null]);
   expect(presence.version).toBe(version + 2);
   reached.add(3n);
   presence.poll(5000);
@@ -58,6 +58,6 @@ it('allows a grace period for leader election', () => {
 it('shows no last-seen time for a member never reached', () => {
   const members = [1n, 2n].map((ID) => ({ ID, name: '', peerURLs: [], clientURLs: [], isLearner: false }));
   const presence = new Presence({ ownId: 1n, members: () => members, isReachable: () => false, leader: () => 0n });
-  expect(presence.unreachableSince(2n)).toBeNull();
+  expect(presence.getUnreachableSince(2n)).toBeNull();
   expect(presence.quorum).toMatchObject({ accepts: false, answering: 1, needed: 2 });
 });

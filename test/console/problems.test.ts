@@ -1,10 +1,10 @@
 import { beforeEach, expect, it } from 'vitest';
-import { processKeys } from '../model/fleet/keys.ts';
+import { buildProcessKeys } from '../model/fleet/keys.ts';
 
 /** Tests the problems that the console derives from the keys written by agents and renderers. */
 
 /** Browser modules are imported dynamically because their types are not available to the tests. */
-const load = (name: string) => import(`../../console/fleet/${name}.ts`);
+const importModule = (name: string) => import(`../../console/fleet/${name}.ts`);
 const loadStore = (name: string) => import(`../../console/store/${name}.ts`);
 const [
   { cluster },
@@ -13,7 +13,7 @@ const [
   { failures, markers, nodeRecords, reads },
   { mirror: registered, services },
   files,
-] = await Promise.all(['members', 'phrase', 'problems', 'records', 'services', 'files'].map(load));
+] = await Promise.all(['members', 'phrase', 'problems', 'records', 'services', 'files'].map(importModule));
 const templates = files.filesMirror;
 const { mirror: overrides } = await loadStore('overrides');
 
@@ -85,7 +85,7 @@ it('reports no problems for a healthy service', () => {
 });
 
 it('reports a service that is used by a renderer but has no instances', () => {
-  populate(nodeRecords, processKeys('lb', { role: 'renderer', uses: ['geo'] }));
+  populate(nodeRecords, buildProcessKeys('lb', { role: 'renderer', uses: ['geo'] }));
   expect(problems.value).toMatchObject([
     { level: 'bad', title: 'geo has no instances', why: 'Templates on lb use it.' },
   ]);

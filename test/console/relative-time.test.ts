@@ -1,9 +1,9 @@
 import { afterEach, expect, it } from 'vitest';
 
 /** Browser modules are imported dynamically because their types are not available to the tests. */
-const load = (name: string) => import(`../../console/text/${name}.ts`);
+const importModule = (name: string) => import(`../../console/text/${name}.ts`);
 const [{ language }, { formatDayOrTime: day, formatDayAndTime: when }] = await Promise.all(
-  ['text', 'relative-time'].map(load),
+  ['text', 'relative-time'].map(importModule),
 );
 
 afterEach(() => {

@@ -17,7 +17,7 @@ import { openTab, startChromium, type Tab } from './chromium.ts';
  */
 
 const chromiumPath = findPeer('chromium');
-const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
+const axeSource = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 const PREFIX = '/config/web/';
 
 describe.skipIf(chromiumPath === undefined)('the Releases screen', () => {
@@ -192,7 +192,7 @@ describe.skipIf(chromiumPath === undefined)('the Releases screen', () => {
     await phone.page.getByRole('heading', { level: 1, name: '版本 6 已全量发布，3/3 个实例正在运行。' }).waitFor();
     await phone.page.getByRole('link', { name: 'By hand' }).waitFor();
     for (const target of [phone.page, page]) {
-      await target.evaluate(axe);
+      await target.evaluate(axeSource);
       const violations = await target.evaluate(async () => {
         const { violations: all } = await (globalThis as unknown as Dom).axe.run();
         return all.map(({ id, nodes }) => [id, nodes.map(({ html }) => html)]);

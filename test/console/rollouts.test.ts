@@ -6,8 +6,8 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../client/etcd/client.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
-import { buildChange, haltKeys, memberKeys, turnKeys } from '../e2e/fleet/rollout-records.ts';
-import { instanceKeys, type Keys, processKeys } from '../model/fleet/keys.ts';
+import { buildChange, buildHaltKeys, buildMemberKeys, buildTurnKeys } from '../e2e/fleet/rollout-records.ts';
+import { buildInstanceKeys, buildProcessKeys, type Keys } from '../model/fleet/keys.ts';
 import { findPeer } from '../support/peers.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
 import { openTab, startChromium, type Tab } from './chromium.ts';
@@ -49,10 +49,10 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
     const values = await change(WEB, '20');
     await ctl('config', 'publish', WEB.prefix, '-m', 'first');
     await put({
-      ...memberKeys(WEB, 'web-1', { state: 'current' }),
-      ...memberKeys(WEB, 'web-2', { state: 'restarting' }),
-      ...memberKeys(WEB, 'web-3', { state: 'waiting' }),
-      ...turnKeys(WEB, 'web-2', values, true),
+      ...buildMemberKeys(WEB, 'web-1', { state: 'current' }),
+      ...buildMemberKeys(WEB, 'web-2', { state: 'restarting' }),
+      ...buildMemberKeys(WEB, 'web-3', { state: 'waiting' }),
+      ...buildTurnKeys(WEB, 'web-2', values, true),
     });
     await waitForRolloutText('Rolling out web: 1 of 3 instances updated');
     await waitForRolloutText('Restarting: web-2');
@@ -67,8 +67,8 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
     await page.goto(url('overview'));
     await waitForTitle('Cluster healthy');
     await put({
-      ...memberKeys(WEB, 'web-2', { state: 'halted' }),
-      ...haltKeys(WEB, 'web-2', await change(WEB, 'none'), 'exited with <b>status 1</b>'),
+      ...buildMemberKeys(WEB, 'web-2', { state: 'halted' }),
+      ...buildHaltKeys(WEB, 'web-2', await change(WEB, 'none'), 'exited with <b>status 1</b>'),
     });
     await waitForTitle('The rollout of web is halted after 1 of 3 instances.');
     await page.getByText('web-2 exited with <b>status 1</b>.').waitFor();
@@ -77,8 +77,8 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
     await waitForRolloutText(`rosterctl --endpoints ${store.endpoint} config resume ${WEB.prefix}`);
   });
 
-  it('shows an abandoned turn for a prefix that has no releases', async () => {
-    await put(turnKeys(DB, 'db-1', await change(DB, 'none'), false));
+  it('shows an abandoned rollout turn for a prefix that has no releases', async () => {
+    await put(buildTurnKeys(DB, 'db-1', await change(DB, 'none'), false));
     await page.goto(url(`releases/${DB.prefix}`));
     await waitForTitle(`${DB.prefix} has no releases`);
     await waitForRolloutText('db-1 disappeared during its restart.');
@@ -94,14 +94,16 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
   });
 
   it('lists agent problems on the overview and under their node', async () => {
-    await put(processKeys('app-1', { problems: [{ subject: 'web.toml', reason: 'the file is empty', services: [] }] }));
+    await put(
+      buildProcessKeys('app-1', { problems: [{ subject: 'web.toml', reason: 'the file is empty', services: [] }] }),
+    );
     await waitForTitle('The agent on app-1 has a problem with web.toml.');
     await page.getByRole('link', { name: 'View app-1' }).click();
     await page.getByRole('row', { name: /app-1 .*web.toml: the file is empty/ }).waitFor();
   });
 
   it('warns before draining the last healthy instance', async () => {
-    await put({ ...instanceKeys('shop', 'app-1'), ...instanceKeys('shop', 'app-2', { ip: '10.0.0.2' }) });
+    await put({ ...buildInstanceKeys('shop', 'app-1'), ...buildInstanceKeys('shop', 'app-2', { ip: '10.0.0.2' }) });
     await page.goto(url('services/shop'));
     const dialog = page.getByRole('dialog');
     const warning = dialog.getByText('No healthy instance of shop will remain in use.');

@@ -136,7 +136,9 @@ it('expires a session unless the user is active on the page', () => {
   harness.settle();
 
   const logins = new Logins(context);
-  const watch = logins.bind(harness.methods).find(({ path }) => path === '/etcdserverpb.Watch/Watch') as StreamMethod;
+  const watch = logins
+    .wrapMethods(harness.methods)
+    .find(({ path }) => path === '/etcdserverpb.Watch/Watch') as StreamMethod;
   const call = { metadata: () => `Bearer ${token}`, remote: '', cancelled: false, onCancel: () => {} };
   const errors: unknown[] = [];
   watch.open(call, { send: () => true, onDrain: undefined, end: (error) => errors.push(error?.message) });

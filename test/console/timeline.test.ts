@@ -17,7 +17,7 @@ function describeTimeline(changes: readonly object[], completeSince = 0): [strin
   return [spans.map(({ kind, from, to }: Record<string, unknown>) => `${kind} ${from}-${to}`).join(', '), since];
 }
 
-it('shows an expiry as a gap and reports the instance healthy since the gap ended', () => {
+it('shows an expiration as a gap and reports that the instance has been healthy since the gap ended', () => {
   const inBothLayouts = (change: typeof create, time: number) => [change(ADDRESS, time), change(JSON_KEY, time)];
   const changes = [
     ...inBothLayouts(create, 10),
@@ -28,7 +28,7 @@ it('shows an expiry as a gap and reports the instance healthy since the gap ende
   expect(describeTimeline(changes)).toEqual(['ok 100-120, off 120-160, ok 160-200', 160]);
 });
 
-it('reports the instance healthy since a gap that is too old to be drawn', () => {
+it('reports uptime from the end of a gap even if the gap is too old to be drawn', () => {
   expect(describeTimeline([create(ADDRESS, 10), remove(ADDRESS, 20), create(ADDRESS, 30)])).toEqual(['ok 100-200', 30]);
 });
 

@@ -15,10 +15,10 @@ type Keys = Readonly<Record<string, string>>;
 interface Case {
   readonly title: string;
   /** The keys of the lower layer. */
-  readonly shared?: Keys;
+  readonly sharedKeys?: Keys;
   readonly ownKeys: Keys;
   /** The keys that remain after the merge. Default: `own`. */
-  readonly effective?: Keys;
+  readonly effectiveKeys?: Keys;
   /** The expected result of both `client.config` with `schema` and `/config/APP-PROFILE.json`. */
   readonly document: object;
   /** The store validates the keys against the same schema. */
@@ -40,9 +40,9 @@ const list = z.array(text);
 const CASES: readonly Case[] = [
   {
     title: 'the later layer wins',
-    shared: { 'db/host': 'a', 'db/port': '1' },
+    sharedKeys: { 'db/host': 'a', 'db/port': '1' },
     ownKeys: { 'db/host': 'b' },
-    effective: { 'db/host': 'b', 'db/port': '1' },
+    effectiveKeys: { 'db/host': 'b', 'db/port': '1' },
     document: { db: { host: 'b', port: '1' } },
     schema: z.object({ db: z.object({ host: text, port: text }) }),
   },
@@ -86,16 +86,16 @@ const CASES: readonly Case[] = [
   },
   {
     title: 'lists in two layers',
-    shared: { 'hosts/0': 'a', 'hosts/1': 'b' },
+    sharedKeys: { 'hosts/0': 'a', 'hosts/1': 'b' },
     ownKeys: { 'hosts/0': 'c' },
-    effective: { 'hosts/0': 'c', 'hosts/1': 'b' },
+    effectiveKeys: { 'hosts/0': 'c', 'hosts/1': 'b' },
     document: { hosts: ['c', 'b'] },
     schema: z.object({ hosts: list }),
     spring: { yaml: { hosts: ['c'] }, properties: { 'hosts/0': 'c' } },
   },
   {
     title: 'a value over a directory',
-    shared: { 'db/host': 'a' },
+    sharedKeys: { 'db/host': 'a' },
     ownKeys: { db: 'off' },
     document: { db: 'off' },
     schema: z.object({ db: text }),
@@ -103,7 +103,7 @@ const CASES: readonly Case[] = [
   },
   {
     title: 'a directory over a value',
-    shared: { db: 'off' },
+    sharedKeys: { db: 'off' },
     ownKeys: { 'db/host': 'a' },
     document: { db: { host: 'a' } },
     schema: z.object({ db: z.object({ host: text }) }),
@@ -112,7 +112,7 @@ const CASES: readonly Case[] = [
   {
     title: 'a value and a directory in one layer',
     ownKeys: { db: 'off', 'db/host': 'a' },
-    effective: { 'db/host': 'a' },
+    effectiveKeys: { 'db/host': 'a' },
     document: { db: { host: 'a' } },
     schema: z.object({ db: z.union([text, z.object({ host: text })]) }),
     spring: { yaml: { db: { host: 'a' } }, properties: { db: 'off', 'db/host': 'a' } },
@@ -177,7 +177,7 @@ beforeAll(async () => {
   const levels = ['/*', '/*/*', '/*/*/*', '/*/*/*/*'];
   const template = levels.map((level) => `{{range gets "${level}"}}{{slice .Key 1}}: {{.Value}}\n{{end}}`);
   await writeFile(join(directory, 'templates/keys'), template.join(''));
-  for (const [i, { shared = {}, ownKeys: own, schema }] of CASES.entries()) {
+  for (const [i, { sharedKeys: shared = {}, ownKeys: own, schema }] of CASES.entries()) {
     await setSchema(`/config/app${i},prod/`, schema);
     for (const [key, value] of Object.entries(shared)) await client.put(`/config/app${i}/${key}`, value);
     for (const [key, value] of Object.entries(own)) await client.put(`/config/app${i},prod/${key}`, value);
@@ -195,7 +195,16 @@ afterAll(async () => {
 });
 
 describe.for(CASES.map((row, i) => [row.title, row, `app${i}`] as const))('%s', ([, row, app]) => {
-  const { shared, ownKeys: own, effective = own, document, schema, error, json = document, spring } = row;
+  const {
+    sharedKeys: shared,
+    ownKeys: own,
+    effectiveKeys: effective = own,
+    document,
+    schema,
+    error,
+    json = document,
+    spring,
+  } = row;
   const prefixes = [`/config/${app}/`, `/config/${app},prod/`];
 
   it('client.config without a schema returns lists as objects', async () => {

@@ -13,7 +13,7 @@ import { rosterctl } from '../ctl/run-ctl.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
 import { byTier, readEnvInteger } from '../support/tier.ts';
 
-const RUNS = { numRuns: readEnvInteger('ROSTER_DOCUMENTS', byTier({ ci: 25, soak: 1_000 })) };
+const RUN_OPTIONS = { numRuns: readEnvInteger('ROSTER_DOCUMENTS', byTier({ ci: 25, soak: 1_000 })) };
 let store: RunningRoster;
 let client: ReturnType<typeof connect>;
 let directory: string;
@@ -99,7 +99,7 @@ describe('a generated document', () => {
         for (const tree of await readTrees(app)) expect(tree).toEqual(expected);
         for (const flat of await readFlat(app)) expect(collectStrings(flat)).toEqual(collectStrings(expected));
       }),
-      RUNS,
+      RUN_OPTIONS,
     ),
   );
 
@@ -123,7 +123,7 @@ describe('a generated document', () => {
           for (const tree of await readTrees(app)) expect(collectStrings(tree)).toEqual(collectStrings(data));
         },
       ),
-      RUNS,
+      RUN_OPTIONS,
     ));
 
   it('round-trips through .env, including when sourced by a shell', () =>
@@ -136,7 +136,7 @@ describe('a generated document', () => {
         expect(execFileSync('sh', ['-c', `${exported}printf %s "$A|$B_1"`]).toString()).toBe(`${A}|${B_1}`);
         expect(await apply(app, 'env', exported)).toContain('Nothing to change.');
       }),
-      RUNS,
+      RUN_OPTIONS,
     ));
 });
 

@@ -7,14 +7,14 @@ import type { Subscriber } from '../../model/releases/subscribers.ts';
 import { RendererFixture } from '../confd/renderer-fixture.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 
-const P = '/config/web/';
-const CONFIGURATION = `/_roster/config/${P}`;
-const CANARY = `${CONFIGURATION}canary`;
-const RELEASE_1 = `/_roster/releases/${P}1`;
-const RELEASE_2 = `/_roster/releases/${P}2`;
-const APPLICATION = '/_roster/programs/app-1';
-const RENDERER = '/_roster/renderers/lb-1/a.toml';
-const SUBSCRIBER = `/_roster/subscribers/${P}app-1`;
+const PREFIX = '/config/web/';
+const CONFIGURATION_KEY = `/_roster/config/${PREFIX}`;
+const CANARY_KEY = `${CONFIGURATION_KEY}canary`;
+const RELEASE_1 = `/_roster/releases/${PREFIX}1`;
+const RELEASE_2 = `/_roster/releases/${PREFIX}2`;
+const APPLICATION_KEY = '/_roster/programs/app-1';
+const RENDERER_KEY = '/_roster/renderers/lb-1/a.toml';
+const SUBSCRIBER_KEY = `/_roster/subscribers/${PREFIX}app-1`;
 const SECOND_TEMPLATE = '/_roster/renderers/lb-1/b.toml';
 
 /** Objects are stored as JSON; undefined omits the key. */
@@ -22,30 +22,30 @@ type Keys = Readonly<Record<string, string | object | undefined>>;
 
 const release = (pool: string) => ({ message: 'why', by: 'ann', at: '2026-01-01T00:00:00Z', on: 0, values: { pool } });
 const report = (runs: number, rejects?: number) => ({
-  runs: { [P]: runs },
-  refuses: rejects === undefined ? {} : { [P]: { release: rejects, why: 'too large' } },
+  runs: { [PREFIX]: runs },
+  refuses: rejects === undefined ? {} : { [PREFIX]: { release: rejects, why: 'too large' } },
 });
 const application = (runs: number, rejects?: number) => ({ ...report(runs, rejects), labels: { zone: 'a' } });
-const renderer = (runs: number, rejects?: number) => ({ ...report(runs, rejects), state: 'ok', prefixes: [P] });
+const renderer = (runs: number, rejects?: number) => ({ ...report(runs, rejects), state: 'ok', prefixes: [PREFIX] });
 
 const subscriber = (runs: number, rejects?: number) => ({
   runs,
-  rejection: report(runs, rejects).refuses[P],
+  rejection: report(runs, rejects).refuses[PREFIX],
   labels: {},
   process: '1',
   node: 'host-1',
 });
 
-const STABLE: Keys = {
-  [`${P}pool`]: '10',
-  [CONFIGURATION]: { release: 1, previous: 0, last: 1 },
+const STABLE_KEYS: Keys = {
+  [`${PREFIX}pool`]: '10',
+  [CONFIGURATION_KEY]: { release: 1, previous: 0, last: 1 },
   [RELEASE_1]: release('10'),
 };
 const inCanary = (selector: object): Keys => ({
-  ...STABLE,
-  [CONFIGURATION]: { release: 1, previous: 0, last: 2 },
+  ...STABLE_KEYS,
+  [CONFIGURATION_KEY]: { release: 1, previous: 0, last: 2 },
   [RELEASE_2]: { ...release('20'), on: 1, canary: '1 of 2' },
-  [CANARY]: { release: 2, ...selector },
+  [CANARY_KEY]: { release: 2, ...selector },
 });
 const canaryOn = (instance: string): Keys => inCanary({ labels: { instance } });
 
@@ -80,7 +80,7 @@ const RUNS_KEYS: Outcome = { pool: '10', runs: 0 };
 const CASES: readonly Case[] = [
   {
     name: 'a stable release',
-    keys: { ...STABLE, [APPLICATION]: application(1), [RENDERER]: renderer(1) },
+    keys: { ...STABLE_KEYS, [APPLICATION_KEY]: application(1), [RENDERER_KEY]: renderer(1) },
     status: { release: 1, subscribers: ['app-1 1/1', 'lb-1 1/1'] },
     instance: RUNS_STABLE,
   },
@@ -93,19 +93,19 @@ const CASES: readonly Case[] = [
   {
     // SHA-256 of `/config/web/ 2 NAME` starts with 9311 for web-1, bd13 for lb-1 and bd39 for app-1.
     name: 'a canary selected by hash',
-    keys: { ...inCanary({ upTo: 'bd13a231' }), [APPLICATION]: application(1), [RENDERER]: renderer(1) },
+    keys: { ...inCanary({ upTo: 'bd13a231' }), [APPLICATION_KEY]: application(1), [RENDERER_KEY]: renderer(1) },
     status: { release: 1, canary: 2, subscribers: ['app-1 1/1', 'lb-1 1/2'] },
     instance: RUNS_CANARY,
   },
   {
     name: 'an application that runs the canary',
-    keys: { ...inCanary({ labels: { zone: 'a' } }), [APPLICATION]: application(2), [RENDERER]: renderer(1) },
+    keys: { ...inCanary({ labels: { zone: 'a' } }), [APPLICATION_KEY]: application(2), [RENDERER_KEY]: renderer(1) },
     status: { release: 1, canary: 2, subscribers: ['app-1 2/2', 'lb-1 1/1'] },
     instance: RUNS_STABLE,
   },
   {
     name: 'an application that rejects the canary',
-    keys: { ...canaryOn('app-1'), [APPLICATION]: application(1, 2) },
+    keys: { ...canaryOn('app-1'), [APPLICATION_KEY]: application(1, 2) },
     status: { release: 1, canary: 2, subscribers: ['app-1 1/2 rejects 2'] },
     isCanaryRejected: true,
     instance: RUNS_STABLE,
@@ -114,11 +114,11 @@ const CASES: readonly Case[] = [
     name: 'reports for one configuration, merged with shared ones',
     keys: {
       ...canaryOn('app-1'),
-      [SUBSCRIBER]: subscriber(1, 2),
-      [APPLICATION]: application(1),
-      [`/_roster/subscribers/${P}lb-2@a`]: subscriber(1),
+      [SUBSCRIBER_KEY]: subscriber(1, 2),
+      [APPLICATION_KEY]: application(1),
+      [`/_roster/subscribers/${PREFIX}lb-2@a`]: subscriber(1),
       '/_roster/subscribers//config/pay/pay-1': subscriber(1),
-      [RENDERER]: renderer(1),
+      [RENDERER_KEY]: renderer(1),
     },
     status: { release: 1, canary: 2, subscribers: ['app-1 1/2 rejects 2', 'lb-1 1/1', 'lb-2 1/1'] },
     isCanaryRejected: true,
@@ -126,33 +126,33 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'an application that has not reported the canary',
-    keys: { ...canaryOn('app-1'), [APPLICATION]: application(1) },
+    keys: { ...canaryOn('app-1'), [APPLICATION_KEY]: application(1) },
     status: { release: 1, canary: 2, subscribers: ['app-1 1/2'] },
     instance: RUNS_STABLE,
   },
   {
     name: 'a renderer that runs the canary',
-    keys: { ...canaryOn('lb-1'), [RENDERER]: renderer(2), [SECOND_TEMPLATE]: renderer(2) },
+    keys: { ...canaryOn('lb-1'), [RENDERER_KEY]: renderer(2), [SECOND_TEMPLATE]: renderer(2) },
     status: { release: 1, canary: 2, subscribers: ['lb-1 2/2'] },
     instance: RUNS_STABLE,
   },
   {
     name: 'a renderer that rejects the canary',
-    keys: { ...canaryOn('lb-1'), [APPLICATION]: application(1), [RENDERER]: renderer(1, 2) },
+    keys: { ...canaryOn('lb-1'), [APPLICATION_KEY]: application(1), [RENDERER_KEY]: renderer(1, 2) },
     status: { release: 1, canary: 2, subscribers: ['app-1 1/1', 'lb-1 1/2 rejects 2'] },
     isCanaryRejected: true,
     instance: RUNS_STABLE,
   },
   {
     name: 'a renderer whose templates reject different releases',
-    keys: { ...canaryOn('lb-1'), [RENDERER]: renderer(1, 2), [SECOND_TEMPLATE]: renderer(1, 1) },
+    keys: { ...canaryOn('lb-1'), [RENDERER_KEY]: renderer(1, 2), [SECOND_TEMPLATE]: renderer(1, 1) },
     status: { release: 1, canary: 2, subscribers: ['lb-1 1/2 rejects 2'] },
     isCanaryRejected: true,
     instance: RUNS_STABLE,
   },
   {
     name: 'a renderer with a template that has not reported the canary',
-    keys: { ...canaryOn('lb-1'), [RENDERER]: renderer(2), [SECOND_TEMPLATE]: renderer(1) },
+    keys: { ...canaryOn('lb-1'), [RENDERER_KEY]: renderer(2), [SECOND_TEMPLATE]: renderer(1) },
     status: { release: 1, canary: 2, subscribers: ['lb-1 1/2'] },
     instance: RUNS_STABLE,
   },
@@ -160,47 +160,52 @@ const CASES: readonly Case[] = [
     name: 'unknown fields in every record',
     keys: {
       ...inCanary({ labels: { instance: 'web-1' }, future: 1 }),
-      [CONFIGURATION]: { release: 1, previous: 0, last: 2, future: 1 },
+      [CONFIGURATION_KEY]: { release: 1, previous: 0, last: 2, future: 1 },
       [RELEASE_2]: { ...release('20'), on: 1, canary: '1 of 2', future: 1 },
-      [APPLICATION]: { ...application(1), future: 1 },
-      [RENDERER]: { ...renderer(1), future: 1 },
+      [APPLICATION_KEY]: { ...application(1), future: 1 },
+      [RENDERER_KEY]: { ...renderer(1), future: 1 },
     },
     status: { release: 1, canary: 2, subscribers: ['app-1 1/1', 'lb-1 1/1'] },
     instance: RUNS_CANARY,
   },
   {
     name: 'damaged reports',
-    keys: { ...STABLE, [APPLICATION]: 'junk', [RENDERER]: { runs: { [P]: 'one' } }, [SECOND_TEMPLATE]: renderer(1) },
+    keys: {
+      ...STABLE_KEYS,
+      [APPLICATION_KEY]: 'junk',
+      [RENDERER_KEY]: { runs: { [PREFIX]: 'one' } },
+      [SECOND_TEMPLATE]: renderer(1),
+    },
     status: { release: 1, subscribers: ['lb-1 1/1'] },
     instance: RUNS_STABLE,
   },
   {
     name: 'a damaged configuration record',
-    keys: { ...STABLE, [CONFIGURATION]: 'junk' },
+    keys: { ...STABLE_KEYS, [CONFIGURATION_KEY]: 'junk' },
     status: { release: 1, isDamaged: true },
     instance: RUNS_KEYS,
   },
   {
     name: 'a damaged configuration record during a canary',
-    keys: { ...canaryOn('web-1'), [CONFIGURATION]: 'junk' },
+    keys: { ...canaryOn('web-1'), [CONFIGURATION_KEY]: 'junk' },
     status: { release: 1, isDamaged: true },
     instance: RUNS_KEYS,
   },
   {
     name: 'a missing configuration record during a canary',
-    keys: { ...canaryOn('web-1'), [CONFIGURATION]: undefined },
+    keys: { ...canaryOn('web-1'), [CONFIGURATION_KEY]: undefined },
     status: { release: 1, isDamaged: true },
     instance: RUNS_KEYS,
   },
   {
     name: 'a damaged canary record',
-    keys: { ...canaryOn('web-1'), [CANARY]: { release: 2 } },
+    keys: { ...canaryOn('web-1'), [CANARY_KEY]: { release: 2 } },
     status: { release: 1, isDamaged: true },
     instance: RUNS_STABLE,
   },
   {
     name: 'a missing stable release',
-    keys: { ...STABLE, [RELEASE_1]: undefined },
+    keys: { ...STABLE_KEYS, [RELEASE_1]: undefined },
     status: { release: 1, isDamaged: true },
     instance: RUNS_STABLE,
   },
@@ -221,7 +226,8 @@ const CASES: readonly Case[] = [
 const fixture = new RendererFixture();
 const ctl = (...args: string[]) => rosterctl(['--endpoints', fixture.endpoint, ...args]);
 /** The console has its own compiler settings, so its modules are loaded without types. */
-const load = (name: string) => import(/* @vite-ignore */ new URL(`../../console/${name}.ts`, import.meta.url).pathname);
+const importModule = (name: string) =>
+  import(/* @vite-ignore */ new URL(`../../console/${name}.ts`, import.meta.url).pathname);
 
 async function putKeys(keys: Keys): Promise<void> {
   for (const [key, value] of Object.entries(keys)) {
@@ -239,7 +245,7 @@ function formatSubscriber({ name, runs, due, rejection }: Omit<Subscriber, 'entr
 }
 
 async function readWithRosterctl(): Promise<Status> {
-  const { stdout, stderr } = await ctl('config', 'status', P, '-w', 'json');
+  const { stdout, stderr } = await ctl('config', 'status', PREFIX, '-w', 'json');
   const { release: stable, canary, programs } = JSON.parse(stdout);
   const subscribers = programs.map((program: Subscriber & { refuses: Subscriber['rejection'] }) =>
     formatSubscriber({ ...program, rejection: program.refuses }),
@@ -248,11 +254,16 @@ async function readWithRosterctl(): Promise<Status> {
 }
 
 async function readWithConsole(): Promise<Status & { isCanaryRejected: boolean }> {
-  const live = await load('releases/configurations');
-  const { reader } = await load('releases/reader');
-  const { isCanaryRejected } = await load('screens/releases/summary');
-  const { subscribers: reports } = await load('fleet/records');
-  const mirrors = [live.configurationsMirror, live.reportsMirror, reports, (await load('store/templates')).mirror];
+  const live = await importModule('releases/configurations');
+  const { reader } = await importModule('releases/reader');
+  const { isCanaryRejected } = await importModule('screens/releases/summary');
+  const { subscribers: reports } = await importModule('fleet/records');
+  const mirrors = [
+    live.configurationsMirror,
+    live.reportsMirror,
+    reports,
+    (await importModule('store/templates')).mirror,
+  ];
   onTestFinished(() => {
     for (const mirror of mirrors) {
       mirror.state.value = 'reading';
@@ -263,8 +274,8 @@ async function readWithConsole(): Promise<Status & { isCanaryRejected: boolean }
   onTestFinished(live.watchReports());
   await vi.waitUntil(() => mirrors.every((mirror) => mirror.state.value !== 'reading'), { timeout: 30_000 });
   expect(mirrors.flatMap((mirror) => mirror.error.value ?? [])).toEqual([]);
-  const status = await reader.readStatus(P);
-  const state = live.resolveState(P, status);
+  const status = await reader.readStatus(PREFIX);
+  const state = live.resolveState(PREFIX, status);
   const subscribers = live.findSubscribers(state);
   return {
     release: state.record.release,
@@ -281,7 +292,7 @@ async function readOutcome(reportKey: string, pool: string | undefined): Promise
   if (text === undefined) return undefined;
   const { runs, refuses } = JSON.parse(text);
   // A renderer omits configurations without a record; an application reports 0.
-  return { pool, runs: runs?.[P] ?? 0, rejects: refuses?.[P]?.release };
+  return { pool, runs: runs?.[PREFIX] ?? 0, rejects: refuses?.[PREFIX]?.release };
 }
 
 describe('release records', () => {
@@ -298,10 +309,10 @@ describe('release records', () => {
     });
     // Node.js 20 has no global WebSocket. The test reads only initial lists, so no socket is opened.
     vi.stubGlobal('WebSocket', WebSocket);
-    await (await load('store/session')).loadSession();
+    await (await importModule('store/session')).loadSession();
   });
   afterAll(async () => {
-    (await load('store/session')).session.value = undefined;
+    (await importModule('store/session')).session.value = undefined;
     vi.unstubAllGlobals();
   });
 
@@ -313,7 +324,7 @@ describe('release records', () => {
 
     const client = connect(fixture.endpoint);
     const stop = new AbortController();
-    await fixture.writeTemplate('pool', `{{getv "${P}pool"}}`);
+    await fixture.writeTemplate('pool', `{{getv "${PREFIX}pool"}}`);
     await fixture.writeResource('pool', '[template]\nsrc = "pool"\ndest = "OUT/pool"\nkeys = ["/config/web"]');
     const flags = ['--watch', '--confdir', fixture.directory, '--publish', 'state', '--node-name', 'web-1'];
     const rendering = runConfd([...flags, '--log-level', 'error'], stop.signal, {
@@ -321,7 +332,7 @@ describe('release records', () => {
       client: fixture.client,
     });
     try {
-      const config = await client.config<{ pool: string }>(P, { instance: 'web-1' });
+      const config = await client.config<{ pool: string }>(PREFIX, { instance: 'web-1' });
       const readBoth = async () => ({
         application: await readOutcome('/_roster/programs/web-1', config.value.pool),
         renderer: await readOutcome('/_roster/renderers/web-1/pool.toml', fixture.read('pool')),
@@ -335,10 +346,10 @@ describe('release records', () => {
   });
 
   it('lists a configuration whose record is missing until an overlapping configuration replaces it', async () => {
-    await putKeys({ ...STABLE, [CONFIGURATION]: undefined });
-    const { reader } = await load('releases/reader');
-    expect(await reader.listConfigurations()).toEqual([P]);
-    expect(await ctl('config', 'status')).toMatchObject({ code: 2, stdout: expect.stringContaining(P) });
+    await putKeys({ ...STABLE_KEYS, [CONFIGURATION_KEY]: undefined });
+    const { reader } = await importModule('releases/reader');
+    expect(await reader.listConfigurations()).toEqual([PREFIX]);
+    expect(await ctl('config', 'status')).toMatchObject({ code: 2, stdout: expect.stringContaining(PREFIX) });
     await ctl('config', 'publish', '/config/', '-m', 'replace');
     expect(await reader.listConfigurations()).toEqual(['/config/']);
     expect(await ctl('config', 'status')).toMatchObject({ code: 0 });
@@ -346,43 +357,43 @@ describe('release records', () => {
 
   it('reports a damaged canary release instead of promoting it', async () => {
     await putKeys({ ...canaryOn('web-1'), [RELEASE_2]: 'junk' });
-    const { stderr } = await ctl('config', 'publish', `${P}@2`);
-    expect(stderr).toContain(`release 2 of ${P} is missing or damaged`);
-    expect(stderr).toContain(`abort the canary first: rosterctl config abort ${P}`);
+    const { stderr } = await ctl('config', 'publish', `${PREFIX}@2`);
+    expect(stderr).toContain(`release 2 of ${PREFIX} is missing or damaged`);
+    expect(stderr).toContain(`abort the canary first: rosterctl config abort ${PREFIX}`);
   });
 
   it('require force to overwrite drift in a console rollback', async () => {
-    await putKeys({ ...STABLE, [`${P}pool`]: '11' });
-    const { reader } = await load('releases/reader');
-    const { rollBack } = await load('releases/publish');
-    const [configuration, record] = [await reader.readConfiguration(P), await reader.readRelease(P, 1)];
+    await putKeys({ ...STABLE_KEYS, [`${PREFIX}pool`]: '11' });
+    const { reader } = await importModule('releases/reader');
+    const { rollBack } = await importModule('releases/publish');
+    const [configuration, record] = [await reader.readConfiguration(PREFIX), await reader.readRelease(PREFIX, 1)];
     await expect(rollBack(configuration, { number: 1, record }, '', false)).rejects.toThrow('overwrite drift in pool');
-    expect(await getText(`${P}pool`)).toBe('11');
+    expect(await getText(`${PREFIX}pool`)).toBe('11');
     await rollBack(configuration, { number: 1, record }, '', true);
-    expect(await getText(`${P}pool`)).toBe('10');
+    expect(await getText(`${PREFIX}pool`)).toBe('10');
   });
 
   it('reports which schema to remove when it blocks a console rollback', async () => {
     await putKeys({
-      ...STABLE,
-      [`${P}pool`]: '11',
-      [`/_roster/schemas/${P}`]: { properties: { pool: { type: 'integer', minimum: 11 } } },
+      ...STABLE_KEYS,
+      [`${PREFIX}pool`]: '11',
+      [`/_roster/schemas/${PREFIX}`]: { properties: { pool: { type: 'integer', minimum: 11 } } },
     });
-    const { reader } = await load('releases/reader');
-    const { rollBack } = await load('releases/publish');
-    const source = { number: 1, record: await reader.readRelease(P, 1) };
-    await expect(rollBack(await reader.readConfiguration(P), source, '', true)).rejects.toMatchObject({
+    const { reader } = await importModule('releases/reader');
+    const { rollBack } = await importModule('releases/publish');
+    const source = { number: 1, record: await reader.readRelease(PREFIX, 1) };
+    await expect(rollBack(await reader.readConfiguration(PREFIX), source, '', true)).rejects.toMatchObject({
       message: expect.stringContaining('expected at least 11'),
-      hint: expect.stringContaining(`schema at /_roster/schemas/${P},`),
+      hint: expect.stringContaining(`schema at /_roster/schemas/${PREFIX},`),
     });
   });
 
   const aborters = {
-    rosterctl: async () => expect(await ctl('config', 'publish', `${P}@1`)).toMatchObject({ code: 0 }),
+    rosterctl: async () => expect(await ctl('config', 'publish', `${PREFIX}@1`)).toMatchObject({ code: 0 }),
     'the console': async () => {
-      const { reader } = await load('releases/reader');
-      const { abortCanary } = await load('releases/publish');
-      await abortCanary(await reader.readConfiguration(P), 2, await reader.readRelease(P, 2));
+      const { reader } = await importModule('releases/reader');
+      const { abortCanary } = await importModule('releases/publish');
+      await abortCanary(await reader.readConfiguration(PREFIX), 2, await reader.readRelease(PREFIX, 2));
     },
   };
 
@@ -390,15 +401,19 @@ describe('release records', () => {
     it.each([RELEASE_1, RELEASE_2])('aborts a canary even if %s is damaged', async (key) => {
       await putKeys({ ...canaryOn('web-1'), [key]: 'junk' });
       await abort();
-      expect([await getText(CANARY), await getText(`${P}pool`)]).toEqual([undefined, '10']);
+      expect([await getText(CANARY_KEY), await getText(`${PREFIX}pool`)]).toEqual([undefined, '10']);
     });
   });
 
   const publishers = {
-    rosterctl: async () => expect(await ctl('config', 'publish', P, '-m', 'repair')).toMatchObject({ code: 0 }),
+    rosterctl: async () => expect(await ctl('config', 'publish', PREFIX, '-m', 'repair')).toMatchObject({ code: 0 }),
     'the console': async () => {
-      const { reader } = await load('releases/reader');
-      await (await load('releases/publish')).publishEdits(await reader.readConfiguration(P), new Map(), 'repair');
+      const { reader } = await importModule('releases/reader');
+      await (await importModule('releases/publish')).publishEdits(
+        await reader.readConfiguration(PREFIX),
+        new Map(),
+        'repair',
+      );
     },
   };
 

@@ -4,12 +4,12 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { Client, connect } from '../../client/index.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import { TestProcess } from '../e2e/discovery/harness.ts';
-import { AdsClient, ENDPOINTS, formatEndpointsByService } from '../registrator/serve/xds/ads.ts';
+import { AdsClient, ENDPOINTS_TYPE_URL, formatEndpointsByService } from '../registrator/serve/xds/ads.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
 
-const A = '127.0.0.1:80';
-const B = '127.0.0.2:80';
+const ADDRESS_A = '127.0.0.1:80';
+const ADDRESS_B = '127.0.0.2:80';
 const DOCUMENT = { ip: '127.0.0.1', port: 80 };
 
 type Reader = 'resolve' | 'dns' | 'consul' | 'prometheus' | 'xds';
@@ -40,26 +40,26 @@ const invalidCase = (title: string, records: Partial<InstanceCase>, error: strin
 });
 
 const INSTANCES: readonly InstanceCase[] = [
-  { title: 'an address', address: A, endpoints: [A], state: 'up' },
+  { title: 'an address', address: ADDRESS_A, endpoints: [ADDRESS_A], state: 'up' },
   { title: 'an IPv6 address', address: '[::1]:80', endpoints: ['[::1]:80'], state: 'up' },
-  { title: 'a minimal document', json: DOCUMENT, endpoints: [A], state: 'up' },
-  { title: 'unknown fields', json: { ...DOCUMENT, rack: 7, host: 'web-1' }, endpoints: [A], state: 'up' },
-  { title: 'both layouts', address: B, json: DOCUMENT, endpoints: [A], state: 'up' },
+  { title: 'a minimal document', json: DOCUMENT, endpoints: [ADDRESS_A], state: 'up' },
+  { title: 'unknown fields', json: { ...DOCUMENT, rack: 7, host: 'web-1' }, endpoints: [ADDRESS_A], state: 'up' },
+  { title: 'both layouts', address: ADDRESS_B, json: DOCUMENT, endpoints: [ADDRESS_A], state: 'up' },
   ...['starting', 'failing', 'draining', 'maintenance'].map((state) => ({
     title: `the state ${state}, and a leftover address`,
-    address: A,
+    address: ADDRESS_A,
     json: { ...DOCUMENT, state },
     endpoints: [],
     // Prometheus scrapes every instance and receives the state as a label.
-    except: { prometheus: [A] },
+    except: { prometheus: [ADDRESS_A] },
     state,
   })),
   // xDS does not allow a weight of 0.
-  { title: 'weight 0', json: { ...DOCUMENT, weight: 0 }, endpoints: [A], except: { xds: [] }, state: 'up' },
+  { title: 'weight 0', json: { ...DOCUMENT, weight: 0 }, endpoints: [ADDRESS_A], except: { xds: [] }, state: 'up' },
   {
     title: 'UDP',
     json: { ...DOCUMENT, protocol: 'udp' },
-    endpoints: [A],
+    endpoints: [ADDRESS_A],
     except: { prometheus: [], xds: [] },
     state: 'up',
   },
@@ -73,9 +73,9 @@ const INSTANCES: readonly InstanceCase[] = [
   },
   {
     title: 'a valid address and an invalid document',
-    address: A,
+    address: ADDRESS_A,
     json: '{',
-    endpoints: [A],
+    endpoints: [ADDRESS_A],
     // An agent reads only one layout, here `json`.
     except: { dns: [], consul: [], prometheus: [], xds: [] },
     state: 'up',
@@ -115,12 +115,12 @@ const OVERRIDES: readonly OverrideCase[] = [
 ];
 
 /** Loads a console module. Types for browser modules are not available to the tests. */
-const load = (directory: string, name: string) => import(`../../console/${directory}/${name}.ts`);
+const importModule = (directory: string, name: string) => import(`../../console/${directory}/${name}.ts`);
 const [fleet, records, overrides, steps] = await Promise.all([
-  load('fleet', 'services'),
-  load('fleet', 'records'),
-  load('store', 'overrides'),
-  load('store', 'override-steps'),
+  importModule('fleet', 'services'),
+  importModule('fleet', 'records'),
+  importModule('store', 'overrides'),
+  importModule('store', 'override-steps'),
 ]);
 /** The console shows no services until all of these are ready. */
 const mirrors = [fleet.mirror, overrides.mirror, records.failures, records.markers, records.nodeRecords];
@@ -182,7 +182,7 @@ const READERS: Record<Reader, (name: string, agent: Agent) => Promise<string[]>>
   async xds(name, { xdsPort }) {
     const ads = new AdsClient(xdsPort);
     try {
-      ads.send({ type_url: ENDPOINTS, resource_names: [name] });
+      ads.send({ type_url: ENDPOINTS_TYPE_URL, resource_names: [name] });
       const localities = formatEndpointsByService(await ads.waitForResponse(1))[name] ?? [];
       return [...localities.join(' ').matchAll(/(127[\d.]+|::1):(\d+)/g)].map(([, ip, port]) =>
         joinHostPort(ip!, Number(port)),
@@ -229,8 +229,8 @@ beforeAll(async () => {
   for (const [i, { value }] of OVERRIDES.entries()) await client.put(`${OVERRIDES_PREFIX}o${i}/json:o${i}:80`, value);
   await client.put(`${OVERRIDES_PREFIX}ready/json:ready:80`, '{"weight":7}');
   agents = { address: await startAgent('address'), json: await startAgent('json') };
-  await waitFor(async () => expect(await READERS.dns('s0', agents.address)).toEqual([A]));
-  await waitFor(async () => expect(await READERS.dns('s2', agents.json)).toEqual([A]));
+  await waitFor(async () => expect(await READERS.dns('s0', agents.address)).toEqual([ADDRESS_A]));
+  await waitFor(async () => expect(await READERS.dns('s2', agents.json)).toEqual([ADDRESS_A]));
   for (const agent of Object.values(agents))
     await waitFor(() => expect(agent.process.stderr).toContain('--xds-listen'));
 });
@@ -279,7 +279,7 @@ describe('overrides', () => {
     const { state, weight, error } = row;
     await register(name);
     await expect.poll(() => readPublished(name)).toEqual({ state, weight });
-    await expect.poll(() => READERS.dns(name, agents.json)).toEqual(state === 'up' ? [A] : []);
+    await expect.poll(() => READERS.dns(name, agents.json)).toEqual(state === 'up' ? [ADDRESS_A] : []);
     expect(await readConsole(`${name}/json:${name}:80`)).toMatchObject({
       state,
       weight,
@@ -290,20 +290,23 @@ describe('overrides', () => {
   it.for([
     ['drain', { state: 'draining' }, { state: 'draining', weight: 1 }],
     ['weigh', { weight: 3 }, { state: 'up', weight: 3 }],
-  ] as const)('are replaced by the console with a valid override if invalid (%s)', async ([name, change, result]) => {
-    const fullName = `${name}/json:${name}:80`;
-    await client.put(OVERRIDES_PREFIX + fullName, '{"state":"maintenance","reason":"disk swap"}');
-    await register(name);
-    await readConsole(fullName);
-    const { key, value } = steps.planOverride(fullName, change);
-    await client.put(key, value);
-    await expect.poll(() => readPublished(name)).toEqual(result);
-  });
+  ] as const)(
+    'can be replaced from the console when the stored override is invalid (%s)',
+    async ([name, change, result]) => {
+      const fullName = `${name}/json:${name}:80`;
+      await client.put(OVERRIDES_PREFIX + fullName, '{"state":"maintenance","reason":"disk swap"}');
+      await register(name);
+      await readConsole(fullName);
+      const { key, value } = steps.planOverride(fullName, change);
+      await client.put(key, value);
+      await expect.poll(() => readPublished(name)).toEqual(result);
+    },
+  );
 
   it('are not shown as drained in the console until an agent has applied them', async () => {
-    await client.put('/services/static/i', A);
+    await client.put('/services/static/i', ADDRESS_A);
     await client.put(`${OVERRIDES_PREFIX}static/i`, '{"state":"draining"}');
-    expect(await READERS.resolve('static', agents.address)).toEqual([A]);
+    expect(await READERS.resolve('static', agents.address)).toEqual([ADDRESS_A]);
     expect(await readConsole('static/i')).toMatchObject({ state: 'up', isOverridePending: true });
   });
 });

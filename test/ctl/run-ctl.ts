@@ -38,7 +38,7 @@ export interface RunOptions {
   /** Makes standard output a terminal. */
   isTerminal?: boolean;
   /** Keeps stdin open after `stdin` has been written. */
-  stdinOpen?: boolean;
+  keepStdinOpen?: boolean;
   /** Text written to stdin every 100 ms until the command exits. */
   repeatedInput?: string;
   env?: Record<string, string>;
@@ -60,7 +60,7 @@ export async function rosterctl(args: readonly string[], options: RunOptions = {
   });
   if (options.answer !== undefined) Object.assign(stdin, { isTTY: true });
   stdin.write(options.stdin ?? '');
-  if (options.stdinOpen !== true && options.answer === undefined) stdin.end();
+  if (options.keepStdinOpen !== true && options.answer === undefined) stdin.end();
   const typing = setInterval(() => {
     if (options.repeatedInput !== undefined) stdin.write(options.repeatedInput);
   }, 100);
@@ -77,7 +77,7 @@ export async function rosterctl(args: readonly string[], options: RunOptions = {
 }
 
 /** Runs the steps of test/e2e/etcdctl-script.ts with rosterctl. */
-export const rosterctlRun: CommandRunner = async (endpoint, args, step, whenStarted) => {
+export const rosterctlRunner: CommandRunner = async (endpoint, args, step, whenStarted) => {
   const interrupt = new AbortController();
   const texts = { stdout: '', stderr: '' };
   let concurrentSteps: Promise<void> | undefined;
@@ -89,7 +89,7 @@ export const rosterctlRun: CommandRunner = async (endpoint, args, step, whenStar
   };
   checkOutput();
   const outcome = await rosterctl(args, {
-    stdinOpen: args.includes('--interactive'),
+    keepStdinOpen: args.includes('--interactive'),
     env: { ETCDCTL_ENDPOINTS: endpoint },
     signal: AbortSignal.any([interrupt.signal, AbortSignal.timeout(20_000)]),
     ...(step.stdin !== undefined && { stdin: step.stdin }),
@@ -107,7 +107,7 @@ export const rosterctlRun: CommandRunner = async (endpoint, args, step, whenStar
 };
 
 /** Runs steps with Debian's etcdctl in v2 mode. */
-export const etcdctl2Run =
+export const etcdctlV2Runner =
   (binary: string): CommandRunner =>
   (endpoint, args, step, whenStarted) =>
     new Promise((resolve, reject) => {
@@ -140,7 +140,7 @@ export const etcdctl2Run =
     });
 
 /** Runs steps with rosterctl in v2 mode. */
-export const rosterctl2Run: CommandRunner = async (endpoint, args, step, whenStarted) => {
+export const rosterctlV2Runner: CommandRunner = async (endpoint, args, step, whenStarted) => {
   const interrupt = new AbortController();
   let concurrentSteps: Promise<void> | undefined;
   const begin = () => {

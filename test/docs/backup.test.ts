@@ -1,14 +1,16 @@
 import { it } from 'vitest';
 import { freePort } from '../support/ports.ts';
 import { startRoster } from '../support/roster.ts';
-import { followPage, waitFor } from './pages.ts';
+import { followPage, formatWaitLoop } from './pages.ts';
 
 it('the commands on the backup page work as written', async () => {
   const store = await startRoster();
   const putAndAwaitArchive = (value: string) =>
-    `rosterctl put color ${value} > /dev/null; ${waitFor(`grep -q ${value} /backups/changes-*`)}`;
+    `rosterctl put color ${value} > /dev/null; ${formatWaitLoop(`grep -q ${value} /backups/changes-*`)}`;
   // The timestamp in a snapshot's name is rounded up to a whole second.
-  const waitPastSnapshotTime = waitFor('[[ snapshot-$(date -u +%Y%m%dT%H%M%SZ) > $(cd /backups; ls snapshot-*) ]]');
+  const waitPastSnapshotTime = formatWaitLoop(
+    '[[ snapshot-$(date -u +%Y%m%dT%H%M%SZ) > $(cd /backups; ls snapshot-*) ]]',
+  );
   try {
     await followPage('docs/backup.md', {
       endpoint: store.endpoint,

@@ -1,7 +1,7 @@
 import { it } from 'vitest';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
-import { followPage, readPage, waitFor } from './pages.ts';
+import { followPage, formatWaitLoop, readPage } from './pages.ts';
 
 const CTL_FIRST_MEMBER = 'rosterctl --endpoints 10.0.0.1:2379';
 
@@ -25,7 +25,7 @@ cd ..`;
   }
   const stop = (n: number) => `kill $etcd${n}; wait $etcd${n} || true`;
   const put = (key: string) =>
-    `${waitFor(`${CTL_FIRST_MEMBER} endpoint health`)}\n${CTL_FIRST_MEMBER} put ${key} blue > /dev/null`;
+    `${formatWaitLoop(`${CTL_FIRST_MEMBER} endpoint health`)}\n${CTL_FIRST_MEMBER} put ${key} blue > /dev/null`;
   await followPage('docs/etcd-directory.md', {
     timeoutMs: 500_000,
     replace: { '/etc/default/etcd': './etcd.env', '/var/lib/etcd/': './etcd-', ...addresses },
@@ -64,7 +64,7 @@ ${CTL_FIRST_MEMBER} member add db3 --peer-urls http://10.0.0.3:2380 > /dev/null
 mv /var/lib/etcd/default /var/lib/etcd/before
 roster serve --env-file /etc/default/etcd --initial-cluster-state existing --initial-cluster ${initialCluster} 2> roster.log &
 third=$!
-${waitFor('rosterctl --endpoints 10.0.0.3:2379 endpoint health')}
+${formatWaitLoop('rosterctl --endpoints 10.0.0.3:2379 endpoint health')}
 rosterctl --endpoints 10.0.0.3:2379 get shape --print-value-only
 kill $third; wait $third || true`,
         expectedOutput: 'blue\nblue\n',

@@ -3,7 +3,7 @@ import { it } from 'vitest';
 import { pem } from '../server/member/peer/certificates.ts';
 import { freePort } from '../support/ports.ts';
 import { startRoster } from '../support/roster.ts';
-import { followPage, waitFor } from './pages.ts';
+import { followPage, formatWaitLoop } from './pages.ts';
 
 const GRPC_PACKAGES_DIR = fileURLToPath(new URL('../../node_modules/@grpc', import.meta.url));
 
@@ -24,7 +24,7 @@ it('the gRPC clients page shows the actual output of its commands', async () => 
       steps: {
         'GRPC_XDS_BOOTSTRAP=xds.json node client.mjs': {
           // The service is registered shortly after it starts.
-          before: waitFor('GRPC_XDS_BOOTSTRAP=xds.json node client.mjs | grep -q hello'),
+          before: formatWaitLoop('GRPC_XDS_BOOTSTRAP=xds.json node client.mjs | grep -q hello'),
           expectedOutput: `hello Ada, from port ${service}\n`,
         },
         'roster registrator --no-docker --layout json --xds-listen 0.0.0.0:8502': {

@@ -5,10 +5,10 @@ import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, it } from 'vitest';
 import { buildCloneScript } from '../packaging/checkout.ts';
 import { requireNamespaces } from '../support/namespaces.ts';
-import { NPM_OFFLINE, requireDownload } from '../support/offline.ts';
+import { NPM_OFFLINE_ENV, requireDownload } from '../support/offline.ts';
 import { freePort } from '../support/ports.ts';
 import { byTier } from '../support/tier.ts';
-import { allocateMemberPorts, followPage, parseCommandBlocks, readPage, waitFor } from './pages.ts';
+import { allocateMemberPorts, followPage, formatWaitLoop, parseCommandBlocks, readPage } from './pages.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const TIMEOUT_MS = byTier({ ci: 180_000, soak: 1_200_000 });
@@ -25,7 +25,7 @@ afterEach(() => rmSync(prefix, { recursive: true, force: true }));
 const buildNpmEnv = () => ({
   PATH: `${prefix}/bin:${process.env.PATH}`,
   npm_config_prefix: prefix,
-  ...NPM_OFFLINE,
+  ...NPM_OFFLINE_ENV,
 });
 
 // The page clones and compiles the package twice.
@@ -39,7 +39,7 @@ it('every command on the install page works', { timeout: 3 * TIMEOUT_MS + TIMEOU
       GIT_CONFIG_KEY_0: `url.file://${ROOT}.insteadOf`,
       GIT_CONFIG_VALUE_0: 'https://git.example.org/roster.git',
     },
-    isBare: true,
+    skipInstall: true,
     timeoutMs: 3 * TIMEOUT_MS,
     steps: {
       'git clone': { expectedOutput: /^rosterd-\d+\.\d+\.\d+\.tgz$/m },
@@ -60,7 +60,7 @@ it('every command in the README works in a fresh clone', {
   await followPage('README.md', {
     endpoint,
     env: { ...buildNpmEnv(), ...env },
-    isBare: true,
+    skipInstall: true,
     timeoutMs: TIMEOUT_MS,
     replace: {
       // The demo uses port 2379, so run it in its own network namespace. Only npm receives the termination signal.
@@ -72,7 +72,7 @@ it('every command in the README works in a fresh clone', {
         // Copy an up-to-date `dist` to avoid recompiling.
         before: `${buildCloneScript('clone')}; cd clone; cp -r ${ROOT}dist .`,
         background: { 'npm start': "grep '# web-1' $out" },
-        after: `finish; ${waitFor('! kill -0 -- -$!')}; ls -d roster-dev-* 2> /dev/null || echo nothing left`,
+        after: `finish; ${formatWaitLoop('! kill -0 -- -$!')}; ls -d roster-dev-* 2> /dev/null || echo nothing left`,
         expectedOutput: /server 127\.0\.0\.1:\d+; # web-1[\s\S]*\nnothing left\n$/,
       },
       'npm pack': {

@@ -6,7 +6,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { RendererFixture } from '../confd/renderer-fixture.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
-import { followPage, readPage, waitFor } from './pages.ts';
+import { followPage, formatWaitLoop, readPage } from './pages.ts';
 
 const page = readPage('docs/load-balancing.md');
 
@@ -124,7 +124,7 @@ it('the deploy script restarts each node only while it is absent from the render
   roster registrator ${store} --no-docker --hostname app-$n --files $n &
 done
 roster confd --watch --publish state --log-level warn --confdir ${fixture.directory} &
-${waitFor('rosterctl service wait web --healthy 3 --rendered')}
+${formatWaitLoop('rosterctl service wait web --healthy 3 --rendered')}
 ssh() { echo "restarting $1 beside $(cat ${fixture.outPath('web')})"; }`,
         expectedOutput: /app-1 beside app-2 app-3 $.*app-2 beside app-1 app-3 $.*app-3 beside app-1 app-2 $/ms,
       },

@@ -15,7 +15,7 @@ export async function allocateMemberAddresses(): Promise<Record<string, string>>
  * Returns commands that start `b` and `c`. The page starts only `a`, and says to run the same command on the other
  * members with their own addresses.
  */
-export function startOtherMembers(flags: string): string {
+export function formatOtherMemberCommands(flags: string): string {
   const commands = NAMES.slice(1).map((name, i) => {
     const [peer, client] = [`http://10.0.0.${i + 2}:2380`, `http://10.0.0.${i + 2}:2379`];
     return `roster serve --name ${name} --data-dir member-${name} \\
@@ -27,4 +27,4 @@ export function startOtherMembers(flags: string): string {
 
 export const INITIAL_CLUSTER = `--initial-cluster ${NAMES.map((name, i) => `${name}=http://10.0.0.${i + 1}:2380`).join(',')}`;
 /** A command that succeeds once all three members are healthy. */
-export const ALL_HEALTHY = 'rosterctl --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379 endpoint health';
+export const HEALTH_CHECK_COMMAND = 'rosterctl --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379 endpoint health';

@@ -1,12 +1,12 @@
 import { it } from 'vitest';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
-import { followPage, parseCommandBlocks, readPage, waitFor } from './pages.ts';
+import { followPage, formatWaitLoop, parseCommandBlocks, readPage } from './pages.ts';
 
 const CTL_PRIMARY = 'rosterctl --endpoints 10.0.0.1:2379';
 const CTL_SECONDARY = 'rosterctl --endpoints 10.0.0.1:4379';
 
-it('the migration page moves all data from etcd to Roster and back', async (context) => {
+it('the commands on the migration page move all data from etcd to Roster and back', async (context) => {
   requirePeers(context, 'etcd', 'etcdctl');
   const page = readPage('docs/migration.md');
   const [, settings] = /^```conf\n(.*?)^```$/ms.exec(page)!;
@@ -17,7 +17,7 @@ it('the migration page moves all data from etcd to Roster and back', async (cont
     dataDir: string,
   ) => `(set -a; . /etc/default/etcd; ETCD_DATA_DIR=${dataDir}; exec etcd 2> etcd.log) &
 etcd=$!
-${waitFor(`${CTL_PRIMARY} endpoint health`)}`;
+${formatWaitLoop(`${CTL_PRIMARY} endpoint health`)}`;
   const start = `unset ETCDCTL_ENDPOINTS
 cat > /etc/default/etcd <<'END'
 ${settings}END
@@ -48,7 +48,7 @@ ${startEtcd('/var/lib/etcd/default')}
         expectedOutput: /\nCopied 1 user and \d roles?\.\nEQUAL: [\s\S]*\ngreen\n$/,
       },
       'rosterctl migrate --from 10.0.0.1:2379 --to 10.0.0.1:4379 --follow': {
-        before: `stop_others; rm -r /var/lib/roster; ${serveSecondary} &\n${waitFor(`${CTL_SECONDARY} endpoint health`)}`,
+        before: `stop_others; rm -r /var/lib/roster; ${serveSecondary} &\n${formatWaitLoop(`${CTL_SECONDARY} endpoint health`)}`,
         background: {
           'rosterctl migrate': `grep EQUAL $out && ${CTL_PRIMARY} put color blue && ${CTL_SECONDARY} get color | grep blue`,
         },
@@ -57,7 +57,7 @@ ${startEtcd('/var/lib/etcd/default')}
       },
       'rosterctl --endpoints 10.0.0.1:2379 snapshot save etcd.db\nroster snapshot restore': {
         after: `${CTL_PRIMARY} put color red; ${serveSecondary} &
-${waitFor(`${CTL_SECONDARY} endpoint health`)}
+${formatWaitLoop(`${CTL_SECONDARY} endpoint health`)}
 rosterctl migrate --from 10.0.0.1:2379 --to 10.0.0.1:4379 --overwrite
 ${CTL_SECONDARY} get color --print-value-only; stop_others`,
         expectedOutput: /\nMigration complete\.[\s\S]*\nred\n$/,

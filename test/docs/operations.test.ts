@@ -5,12 +5,17 @@ import { it } from 'vitest';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { startRoster } from '../support/roster.ts';
-import { ALL_HEALTHY, allocateMemberAddresses, INITIAL_CLUSTER, startOtherMembers } from './members.ts';
+import {
+  allocateMemberAddresses,
+  formatOtherMemberCommands,
+  HEALTH_CHECK_COMMAND,
+  INITIAL_CLUSTER,
+} from './members.ts';
 import { allocateMemberPorts, followPage } from './pages.ts';
 
-const DISCOVERY = '--discovery-token TOKEN --discovery-endpoints http://meet.example.org:2379';
+const DISCOVERY_FLAGS = '--discovery-token TOKEN --discovery-endpoints http://meet.example.org:2379';
 
-it('the operations page starts a member, a cluster, a learner, and a cluster bootstrapped through a discovery service', async (context) => {
+it('the commands on the operations page start a member, a cluster, a learner, and a discovery-bootstrapped cluster', async (context) => {
   requirePeers(context, 'etcdctl', 'curl');
   const socketDir = mkdtempSync(join(tmpdir(), 'roster-socket-'));
   const { env } = await allocateMemberPorts();
@@ -33,8 +38,8 @@ it('the operations page starts a member, a cluster, a learner, and a cluster boo
           expectedOutput: 'a\n1\n',
         },
         'roster serve --name a --data-dir /var/lib/roster \\\n  --listen-peer-urls': {
-          before: startOtherMembers(INITIAL_CLUSTER),
-          background: { 'roster serve': ALL_HEALTHY },
+          before: formatOtherMemberCommands(INITIAL_CLUSTER),
+          background: { 'roster serve': HEALTH_CHECK_COMMAND },
         },
         'roster serve --listen-client-urls unix:': {
           before: 'unset ETCDCTL_ENDPOINTS',
@@ -50,8 +55,8 @@ it('the operations page starts a member, a cluster, a learner, and a cluster boo
         },
         etcdctl: {
           // etcdctl rejects a flag if the corresponding environment variable is also set.
-          before: `unset ETCDCTL_ENDPOINTS; rm -r /var/lib/roster member-*\n${startOtherMembers(DISCOVERY)}`,
-          background: { 'roster serve': ALL_HEALTHY },
+          before: `unset ETCDCTL_ENDPOINTS; rm -r /var/lib/roster member-*\n${formatOtherMemberCommands(DISCOVERY_FLAGS)}`,
+          background: { 'roster serve': HEALTH_CHECK_COMMAND },
           expectedOutput: 'OK\n',
         },
       },

@@ -123,14 +123,17 @@ function applyStep(commands: string, step: Step): string {
     block = block.slice(0, offset) + change(command) + block.slice(offset + command.length);
   };
   for (const [begins, condition] of Object.entries(step.background ?? {})) {
-    changeCommand(begins, (command) => `${command.replace(/\s+# .*$/, '')} &\n${waitFor(condition, 'kill -0 $!')}`);
+    changeCommand(
+      begins,
+      (command) => `${command.replace(/\s+# .*$/, '')} &\n${formatWaitLoop(condition, 'kill -0 $!')}`,
+    );
   }
   for (const [begins, condition] of Object.entries(step.until ?? {})) {
-    changeCommand(begins, (command) => `${command}\n${waitFor(condition)}`);
+    changeCommand(begins, (command) => `${command}\n${formatWaitLoop(condition)}`);
   }
   for (const [begins, answers] of Object.entries(step.answers ?? {})) {
     const typed = Object.entries(answers).map(
-      ([question, answer]) => `${waitFor(`grep --fixed-strings '${question}' $out`)}; echo '${answer}'`,
+      ([question, answer]) => `${formatWaitLoop(`grep --fixed-strings '${question}' $out`)}; echo '${answer}'`,
     );
     changeCommand(
       begins,
@@ -141,7 +144,7 @@ function applyStep(commands: string, step: Step): string {
 }
 
 /** Returns a shell loop that waits until `condition` holds, and fails if `guard` fails. */
-export function waitFor(condition: string, guard = ':'): string {
+export function formatWaitLoop(condition: string, guard = ':'): string {
   return `until { ${condition}; } > /dev/null 2>&1; do ${guard}; sleep 0.1; done`;
 }
 
@@ -165,7 +168,7 @@ export interface PageOptions {
   env?: Readonly<Record<string, string>>;
   timeoutMs?: number;
   /** Starts the page with nothing installed. */
-  isBare?: boolean;
+  skipInstall?: boolean;
   /** A command that wraps the shell, such as `unshare --mount`. */
   wrapper?: readonly string[];
 }
@@ -178,7 +181,7 @@ export async function runPage(
 ): Promise<string[]> {
   const dir = await mkdtemp(join(tmpdir(), 'roster-page-'));
   try {
-    if (options.isBare) await mkdir(join(dir, 'work'));
+    if (options.skipInstall) await mkdir(join(dir, 'work'));
     else await installPackage(dir);
     const script = [
       'set -e',

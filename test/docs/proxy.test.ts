@@ -5,7 +5,7 @@ import { followPage } from './pages.ts';
 
 const THROUGH_PROXY = 'rosterctl --endpoints 127.0.0.1:23790';
 
-it('the proxy page reaches a cluster through both the gateway and the gRPC proxy', async () => {
+it('the commands on the proxy page reach a cluster through both the gateway and the gRPC proxy', async () => {
   const cluster = await startCluster(3);
   try {
     await followPage('docs/proxy.md', {

@@ -2,7 +2,7 @@ import { it } from 'vitest';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { startRoster } from '../support/roster.ts';
-import { followPage, waitFor } from './pages.ts';
+import { followPage, formatWaitLoop } from './pages.ts';
 
 it('the agent API page shows the actual output of its commands', async (context) => {
   requirePeers(context, 'dig', 'curl');
@@ -20,7 +20,7 @@ it('the agent API page shows the actual output of its commands', async (context)
       },
       steps: {
         // DNS lags slightly behind the store, and a service's state lags slightly behind its health reports.
-        dig: { before: waitFor('dig @127.0.0.1 -p 8600 +short shop.service.roster | grep -q .') },
+        dig: { before: formatWaitLoop('dig @127.0.0.1 -p 8600 +short shop.service.roster | grep -q .') },
         'curl -s localhost:8500/services -d \'{"name": "worker"': {
           until: {
             'curl -s -X PUT "localhost:8500/services/worker/w1/fail':

@@ -1,6 +1,6 @@
 import { it } from 'vitest';
 import { startRoster } from '../support/roster.ts';
-import { followPage, waitFor } from './pages.ts';
+import { followPage, formatWaitLoop } from './pages.ts';
 
 it('the releases page shows the actual output of its commands', async () => {
   const store = await startRoster();
@@ -9,7 +9,7 @@ it('the releases page shows the actual output of its commands', async () => {
     await followPage('docs/releases.md', {
       endpoint: store.endpoint,
       steps: {
-        'for name in': { after: waitFor(grepStatus('^Release 1: running on 2 of 2')) },
+        'for name in': { after: formatWaitLoop(grepStatus('^Release 1: running on 2 of 2')) },
         'rosterctl config publish /config/web/ pool=20': {
           until: { 'rosterctl config publish': grepStatus('^Release 3 (canary): running on 1 of 1') },
         },

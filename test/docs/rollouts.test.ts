@@ -1,6 +1,6 @@
 import { it } from 'vitest';
 import { startRoster } from '../support/roster.ts';
-import { followPage, waitFor } from './pages.ts';
+import { followPage, formatWaitLoop } from './pages.ts';
 
 it('the rollouts page shows the actual output of its commands', async () => {
   const store = await startRoster();
@@ -9,7 +9,7 @@ it('the rollouts page shows the actual output of its commands', async () => {
       endpoint: store.endpoint,
       steps: {
         'rosterctl config publish /config/shop/ pool=10': {
-          after: waitFor("rosterctl config status /config/shop/ | grep '^Release 1: running on 3 of 3'"),
+          after: formatWaitLoop("rosterctl config status /config/shop/ | grep '^Release 1: running on 3 of 3'"),
         },
         'rosterctl config publish /config/shop/ pool=20': {
           expectedOutput: /^Rolled out to \/config\/shop\/: 3 of 3 instances updated \(\d+s\)\.\n$/,

@@ -2,7 +2,7 @@ import { it } from 'vitest';
 import { startRoster } from '../support/roster.ts';
 import { allocateMemberPorts, followPage } from './pages.ts';
 
-it('the security page starts a server with a root password, and enables authentication on a running server', async () => {
+it('the commands on the security page start a server with a root password and enable authentication on a running server', async () => {
   const { endpoint, env } = await allocateMemberPorts();
   const running = await startRoster();
   const asRoot = `rosterctl --endpoints ${endpoint} --user root:... put a 1`;

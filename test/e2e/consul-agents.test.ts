@@ -83,12 +83,12 @@ class FailoverClient {
 }
 
 /** Operations completed by all clients, so that the test can wait for progress. */
-const completed = { reads: 0, locks: 0 };
+const completedCounts = { reads: 0, locks: 0 };
 const violations: string[] = [];
 
 async function readServices(clientIndex: number, signal: AbortSignal): Promise<void> {
   const client = new FailoverClient(clientIndex);
-  for (let last = 0; !signal.aborted; completed.reads++) {
+  for (let last = 0; !signal.aborted; completedCounts.reads++) {
     const { index, body } = await client.send(`health/service/web?passing&index=${last}&wait=100ms`);
     if ((body as unknown[]).length === 0) violations.push(`an empty list at ${index}`);
     if (index < last) violations.push(`the index went from ${last} back to ${index}`);
@@ -114,7 +114,7 @@ async function contendForLock(clientIndex: number, signal: AbortSignal): Promise
     if ((body as Lock)[0]!.Session !== session) violations.push('the lock belongs to somebody else');
     owners.delete(clientIndex);
     await client.put(`kv/lock?release=${session}`, `${clientIndex}`);
-    completed.locks++;
+    completedCounts.locks++;
   }
   await client.put(`session/destroy/${session}`);
 }
@@ -126,10 +126,10 @@ it('clients never see an empty list, a decreasing index, or a lock with two owne
     ...Array.from({ length: CONTENDERS }, (_, at) => contendForLock(at, controller.signal)),
   ];
   const waitForProgress = async (): Promise<void> => {
-    const before = { ...completed };
+    const before = { ...completedCounts };
     await eventually(
       'all go on',
-      () => completed.reads >= before.reads + 5 * READERS && completed.locks >= before.locks + 5,
+      () => completedCounts.reads >= before.reads + 5 * READERS && completedCounts.locks >= before.locks + 5,
     );
   };
   await waitForProgress();

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Client } from '../../client/etcd/client.ts';
 import { Prng } from '../../core/util/prng.ts';
-import { Ledger, WatchRecord } from '../support/ledger.ts';
+import { Ledger, WatchRecorder } from '../support/ledger.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
 import { byTier } from '../support/tier.ts';
 
@@ -45,7 +45,7 @@ async function write(client: Client, key: string, ledger: Ledger, stop: AbortSig
   }
 }
 
-async function recordEvents(client: Client, record: WatchRecord, stop: AbortSignal): Promise<void> {
+async function recordEvents(client: Client, record: WatchRecorder, stop: AbortSignal): Promise<void> {
   for await (const item of client.watch('/crash/', { prefix: true, start_revision: 1, signal: stop })) {
     if (item.kind === 'events') record.recordEvents(item.events);
     else if (item.kind === 'compacted') record.problems.push('compacted');
@@ -55,7 +55,7 @@ async function recordEvents(client: Client, record: WatchRecord, stop: AbortSign
 it(`loses no acknowledged writes across ${KILLS} kills`, async () => {
   const prng = new Prng(SEED);
   const ledger = new Ledger();
-  const records = Array.from({ length: WATCHERS }, () => new WatchRecord());
+  const records = Array.from({ length: WATCHERS }, () => new WatchRecorder());
   const clients = Array.from({ length: CLIENTS }, () => new Client({ endpoints: [server.endpoint] }));
   const stopWriting = new AbortController();
   const stopWatching = new AbortController();
@@ -72,7 +72,7 @@ it(`loses no acknowledged writes across ${KILLS} kills`, async () => {
       // The read that follows must return everything acknowledged before it.
       const checkpoint = new Ledger();
       for (const entry of ledger.acknowledged) checkpoint.acknowledge(entry.key, entry.value, entry.revision);
-      for (const [key, values] of ledger.attempted) checkpoint.attempted.set(key, values);
+      for (const [key, values] of ledger.attemptedValues) checkpoint.attemptedValues.set(key, values);
       const { kvs, revision } = await reader.getPrefix('/crash/');
       expect(checkpoint.findProblems(kvs, revision), `after kill ${kill + 1}`).toEqual([]);
     }
@@ -91,7 +91,7 @@ it(`loses no acknowledged writes across ${KILLS} kills`, async () => {
       .toEqual(records.map(() => 0));
     for (const record of records) {
       expect(record.problems).toEqual([]);
-      expect(record.findMissing(ledger)).toEqual([]);
+      expect(record.findMissingWrites(ledger)).toEqual([]);
       expect(record.seen).toEqual(records[0]!.seen);
     }
     expect(ledger.acknowledged.length).toBeGreaterThan(KILLS * 10);

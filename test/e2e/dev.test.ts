@@ -10,7 +10,7 @@ import { findPeer } from '../support/peers.ts';
 import { rosterMain } from '../support/roster.ts';
 
 const chromium = findPeer('chromium');
-const READY = /Open the console at (\S+)/;
+const READY_PATTERN = /Open the console at (\S+)/;
 
 /** Starts the demo, as `npm start` does. */
 function startDemo() {
@@ -37,7 +37,7 @@ function startDemo() {
 it('roster dev suggests commands that work in the order given, and cleans up on Ctrl-C', async () => {
   const { child, gone, says, kill, output } = startDemo();
   try {
-    const [, url] = await says(READY);
+    const [, url] = await says(READY_PATTERN);
     const [, file] = await says(/file rendered +(\S+)/);
     await says(/\| {3}server 127\.0\.0\.1:\d+; # web-1\n\s+\| {3}server 127\.0\.0\.1:\d+; # web-2/);
     await says(/instance healthy +web\/web-2 at 127\.0\.0\.1:\d+, tags: green/);
@@ -98,7 +98,7 @@ it.skipIf(chromium === undefined)(
     const browser = await startChromium(chromium!);
     const { child, gone, says } = startDemo();
     try {
-      const [, url] = await says(READY);
+      const [, url] = await says(READY_PATTERN);
       const { page, errors: faults } = await openTab(browser, url!);
       await page.getByRole('heading', { name: 'All services healthy' }).waitFor();
       for (const name of ['Services 24', 'Rendered files 3']) await page.getByRole('heading', { name }).waitFor();

@@ -12,7 +12,7 @@ import { TIER } from '../support/tier.ts';
 const etcd = findPeer('etcd') ?? '';
 const etcdctl = findPeer('etcdctl') ?? '';
 /** Off by default, because the load test takes a minute and its result depends on the machine. */
-const PERF = process.env.ROSTER_CHECK_PERF === '1';
+const SHOULD_CHECK_PERF = process.env.ROSTER_CHECK_PERF === '1';
 const COMMAND_TIMEOUT_MS = 30_000;
 /** Poll infrequently, because each attempt spawns etcdctl. */
 const POLL_OPTIONS = { timeout: 30_000, interval: 500 };
@@ -260,7 +260,7 @@ describe.skipIf(etcdctl === '')('etcdctl', () => {
   });
 });
 
-describe.skipIf(etcdctl === '' || !PERF)('etcdctl check perf', () => {
+describe.skipIf(etcdctl === '' || !SHOULD_CHECK_PERF)('etcdctl check perf', () => {
   it.each(['s', 'm'])('runs load %s to completion and removes its keys', async (load) => {
     const server = await start('roster');
     const { stdout, stderr } = await run(

@@ -12,8 +12,8 @@ import { TestProcess } from './discovery/harness.ts';
 const PREFIX = '/config/web/';
 const SECRET = 'correct-horse';
 const ALL_PARALLEL = ['--max-parallel', '100%'];
-const SHELL = 'echo $POOL $DB_PASSWORD; test $POOL -le 40 || exit 3; exec sleep 600';
-const PYTHON = `import os, sys, time
+const SHELL_SCRIPT = 'echo $POOL $DB_PASSWORD; test $POOL -le 40 || exit 3; exec sleep 600';
+const PYTHON_SCRIPT = `import os, sys, time
 print(os.environ['POOL'], os.environ['DB_PASSWORD'], flush=True)
 if int(os.environ['POOL']) > 40: sys.exit(3)
 time.sleep(600)`;
@@ -63,17 +63,22 @@ afterEach(async () => {
   await store.stop();
 });
 
-it('runs a Python and a shell command through a crashing canary, a healthy canary, and a start without the store', async (context) => {
+it('runs Python and shell commands through a crashing canary, a healthy canary, and startup with the store down', async (context) => {
   const { python3 } = requirePeers(context, 'python3');
   const directory = await createTempDir();
   const keyFile = join(directory, 'team.key');
   await addSecretKey(keyFile, 'k1');
   await publish('pool=10', `db/password=${(await readSecretKeys(keyFile)).encrypt(SECRET)}`);
   const startAll = () =>
-    Object.entries({ python: [python3, '-c', PYTHON], shell: ['sh', '-c', SHELL] }).map(([name, command]) => {
-      const flags = ['--instance', name, '--label', 'zone=a', '--snapshot', join(directory, name)];
-      return { name, wrapper: new Wrapper(['exec', ...ALL_PARALLEL, '--secret-key-file', keyFile, ...flags], command) };
-    });
+    Object.entries({ python: [python3, '-c', PYTHON_SCRIPT], shell: ['sh', '-c', SHELL_SCRIPT] }).map(
+      ([name, command]) => {
+        const flags = ['--instance', name, '--label', 'zone=a', '--snapshot', join(directory, name)];
+        return {
+          name,
+          wrapper: new Wrapper(['exec', ...ALL_PARALLEL, '--secret-key-file', keyFile, ...flags], command),
+        };
+      },
+    );
   const startupLines = (...pools: number[]) => pools.map((pool) => `${pool} ${SECRET}`);
   const programs = startAll();
   await poll(readRunningReleases).toEqual([1, 1]);
@@ -112,7 +117,7 @@ it('runs a Python and a shell command through a crashing canary, a healthy canar
 
 it('promotes and aborts PREFIX@N only if N is the canary', async () => {
   await publish('pool=10');
-  await new Wrapper(['exec'], ['sh', '-c', SHELL]).expectOutput('10');
+  await new Wrapper(['exec'], ['sh', '-c', SHELL_SCRIPT]).expectOutput('10');
   await poll(readRunningReleases).toEqual([1]);
   for (const [command, release] of [
     ['abort', 2],
@@ -129,7 +134,7 @@ it('promotes and aborts PREFIX@N only if N is the canary', async () => {
 
 it('reverts to the stable release if a canary crashes during an outage', async () => {
   await publish('pool=10');
-  const wrapper = new Wrapper(['exec'], ['sh', '-c', SHELL]);
+  const wrapper = new Wrapper(['exec'], ['sh', '-c', SHELL_SCRIPT]);
   await poll(readRunningReleases).toEqual([1]);
   await wrapper.expectOutput('10');
   await publish('pool=20', '--canary', '1');
@@ -152,7 +157,7 @@ it('reverts the command and its snapshot to the release if drifted keys prevent 
   await publish('pool=10');
   await ctl('put', `${PREFIX}pool`, '50');
   const snapshot = join(await createTempDir(), 'snapshot');
-  const wrapper = new Wrapper(['exec', '--snapshot', snapshot], ['sh', '-c', SHELL]);
+  const wrapper = new Wrapper(['exec', '--snapshot', snapshot], ['sh', '-c', SHELL_SCRIPT]);
   await wrapper.expectOutput('50', '10');
   expect(await readFile(snapshot, 'utf8')).toMatch(/"pool": ?"10"/);
   await poll(async () => (await ctl('config', 'status', PREFIX)).stdout).toContain('exited with status 3');
@@ -164,7 +169,7 @@ it('neither starts nor restarts with an invalid configuration', async () => {
   expect(await new Wrapper(['exec'], ['true']).exited).toBe(125);
   expect(await new Wrapper(['exec', '--allow-empty'], ['/no/such/program']).exited).toBe(127);
   await publish('pool=10');
-  const wrapper = new Wrapper(['exec', '--kill-after', '50ms'], ['sh', '-c', `trap '' TERM; ${SHELL}`]);
+  const wrapper = new Wrapper(['exec', '--kill-after', '50ms'], ['sh', '-c', `trap '' TERM; ${SHELL_SCRIPT}`]);
   await wrapper.expectOutput('10');
   await publish('pool=20', 'token=sealed(k1.abc)');
   await wrapper.waitForLog('TOKEN is encrypted');

@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { parseCommandBlocks } from '../docs/pages.ts';
 import { buildCloneScript } from '../packaging/checkout.ts';
-import { NPM_OFFLINE, requireDownload } from '../support/offline.ts';
+import { NPM_OFFLINE_ENV, requireDownload } from '../support/offline.ts';
 
 const PACKAGE_ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const BUILD_OPTIONS = { timeout: 180_000 };
@@ -23,7 +23,7 @@ it(
   BUILD_OPTIONS,
   async (context) => {
     requireDownload(context, 'npm');
-    const options = { ...BUILD_OPTIONS, cwd: directory, env: { ...process.env, ...NPM_OFFLINE } };
+    const options = { ...BUILD_OPTIONS, cwd: directory, env: { ...process.env, ...NPM_OFFLINE_ENV } };
     await promisify(execFile)('bash', ['-ec', `${buildCloneScript('clone')}\ncd clone\nnpm ci --omit=dev`], options);
     const clone = join(directory, 'clone');
     expect(existsSync(join(clone, 'node_modules/typescript'))).toBe(false);
@@ -48,7 +48,7 @@ node --input-type=module -e "import { Client } from 'rosterd'; console.log(typeo
     cwd: home,
     encoding: 'utf8',
     // Stay offline, and do not rebuild this checkout, because other tests are using it.
-    env: { ...process.env, ...NPM_OFFLINE, HOME: home, npm_config_ignore_scripts: 'true' },
+    env: { ...process.env, ...NPM_OFFLINE_ENV, HOME: home, npm_config_ignore_scripts: 'true' },
   });
   const bin = join(home, 'shop', 'node_modules', '.bin');
   expect(output.trim().split('\n').slice(-3)).toEqual([join(bin, 'roster'), join(bin, 'rosterctl'), 'function']);

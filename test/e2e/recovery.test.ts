@@ -7,7 +7,7 @@ import { freePort } from '../support/ports.ts';
 import { createRosterServer, rosterMain, startCluster, startRoster } from '../support/roster.ts';
 
 const WAIT_OPTIONS = { timeout: 60_000 };
-const NOBODY = 65534;
+const NOBODY_UID = 65534;
 
 interface Member {
   readonly endpoint: string;
@@ -100,7 +100,7 @@ it.skipIf(process.getuid?.() !== 0)("tools run as root create files owned by the
   const [data, wal, copy] = owned;
   for (const directory of owned) {
     fs.mkdirSync(directory, 0o700);
-    fs.chownSync(directory, NOBODY, NOBODY);
+    fs.chownSync(directory, NOBODY_UID, NOBODY_UID);
   }
   const listRootFiles = () => execFileSync('find', [...owned, '-uid', '0'], { encoding: 'utf8' });
   await ctlOk(source, 'user add root:old');

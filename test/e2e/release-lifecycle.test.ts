@@ -6,7 +6,7 @@ import { type Store, stores } from '../ctl/stores.ts';
 import { rosterctlMain } from '../support/roster.ts';
 
 const PREFIX = '/config/web/';
-const WATCHER = fileURLToPath(new URL('release-watcher.mjs', import.meta.url));
+const WATCHER_SCRIPT = fileURLToPath(new URL('release-watcher.mjs', import.meta.url));
 
 /** The applications run in real child processes, as they do in production. */
 describe.each(stores)('releases to 20 instances on %s', (_name, start) => {
@@ -40,7 +40,7 @@ describe.each(stores)('releases to 20 instances on %s', (_name, start) => {
     expect(await publish(PREFIX, 'pool=10', '-m', 'First')).toMatchObject({ code: 0 });
     for (let group = 0; group < 4; group++) {
       const names = Array.from({ length: 5 }, (_, i) => `web-${group * 5 + i}`);
-      const child = spawn(process.execPath, [WATCHER, store.endpoint, PREFIX, ...names], {
+      const child = spawn(process.execPath, [WATCHER_SCRIPT, store.endpoint, PREFIX, ...names], {
         stdio: ['ignore', 'pipe', 'ignore'],
       });
       children.push(child);

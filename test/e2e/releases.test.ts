@@ -11,13 +11,13 @@ import { byTier } from '../support/tier.ts';
  */
 const PREFIX = '/config/web/';
 const ROUNDS = byTier({ ci: 3, soak: 24 });
-const WATCHER = fileURLToPath(new URL('release-watcher.mjs', import.meta.url));
+const WATCHER_SCRIPT = fileURLToPath(new URL('release-watcher.mjs', import.meta.url));
 
 let cluster: RunningCluster;
 const children = new Set<ChildProcess>();
-/** The latest value that each instance saw. `mixed` collects the states that match no release. */
-const latest = new Map<string, string>();
-const mixed: string[] = [];
+/** The latest value that each instance saw. `mixedStates` collects the states that match no release. */
+const latestValues = new Map<string, string>();
+const mixedStates: string[] = [];
 
 beforeAll(async () => {
   cluster = await startCluster(3);
@@ -41,11 +41,11 @@ function start(script: string, args: readonly string[]): { child: ChildProcess; 
 
 function startInstances(group: number): ChildProcess {
   const names = Array.from({ length: 5 }, (_, i) => `web-${group}-${i}`);
-  const { child } = start(WATCHER, [cluster.endpoints.join(','), PREFIX, ...names]);
+  const { child } = start(WATCHER_SCRIPT, [cluster.endpoints.join(','), PREFIX, ...names]);
   createInterface({ input: child.stdout! }).on('line', (line) => {
     const { instance, value } = JSON.parse(line);
-    if (value.a !== value.b || value.b !== value.c) mixed.push(line);
-    latest.set(instance, value.a);
+    if (value.a !== value.b || value.b !== value.c) mixedStates.push(line);
+    latestValues.set(instance, value.a);
   });
   return child;
 }
@@ -65,7 +65,7 @@ it('no instance ever sees a partial release, regardless of which process is kill
   const assignAll = (n: number) => ['a', 'b', 'c'].map((name) => `${name}=${n}`);
   expect(await publish([PREFIX, ...assignAll(0), '-m', 'first'])).toBe(0);
   const groups = [0, 1, 2, 3].map(startInstances);
-  await expect.poll(() => latest.size).toBe(20);
+  await expect.poll(() => latestValues.size).toBe(20);
 
   for (let n = 1; n <= ROUNDS; n++) {
     const member = cluster.members[n % 3]!;
@@ -80,7 +80,7 @@ it('no instance ever sees a partial release, regardless of which process is kill
     const canary = `${PREFIX}@${n + 1}`;
     if ((await publish([canary, '-m', 'for everyone'])) !== 0)
       expect(await publish([PREFIX, ...assignAll(n), '-m', `${n}`])).toBe(0);
-    await expect.poll(() => [...new Set(latest.values())]).toEqual([String(n)]);
+    await expect.poll(() => [...new Set(latestValues.values())]).toEqual([String(n)]);
   }
-  expect(mixed).toEqual([]);
+  expect(mixedStates).toEqual([]);
 });

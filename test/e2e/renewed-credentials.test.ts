@@ -53,8 +53,8 @@ async function kill(child: ChildProcess): Promise<void> {
 
 const spawnRoster = (command: string, env?: object) => start(process.execPath, `${rosterMain} ${command}`, env);
 const CREDENTIAL_FLAGS = '--cacert ca --cert cert --key key --password-file password';
-const AGENT = `registrator --no-docker --files services --hostname h --ip 127.0.0.1 --allow-loopback ${CREDENTIAL_FLAGS}`;
-const RENDERER =
+const AGENT_COMMAND = `registrator --no-docker --files services --hostname h --ip 127.0.0.1 --allow-loopback ${CREDENTIAL_FLAGS}`;
+const RENDERER_COMMAND =
   'confd --watch --confdir . --client-ca-keys ca --client-cert cert --client-key key --password-file password';
 
 it('the agent, the renderer, rosterctl and the library reconnect to the store', async () => {
@@ -64,8 +64,8 @@ it('the agent, the renderer, rosterctl and the library reconnect to the store', 
   const tls = readTlsFiles({ ca: path('ca'), cert: path('cert'), key: path('key') });
   const client = connect({ url, user: 'root', password: readPasswordFile(path('password')), tls });
   try {
-    spawnRoster(`${AGENT} --endpoints ${url} --user root`);
-    spawnRoster(`${RENDERER} --node ${url} --username root`);
+    spawnRoster(`${AGENT_COMMAND} --endpoints ${url} --user root`);
+    spawnRoster(`${RENDERER_COMMAND} --node ${url} --username root`);
     await expect.poll(readRendered).toBe('before ');
     const watch = start(
       process.execPath,
@@ -99,8 +99,8 @@ it.skipIf(redisServer === undefined)('the agent and the renderer reconnect to Re
       `--bind 127.0.0.1 --port 0 --tls-port ${port} --tls-cert-file cert --tls-key-file key --tls-ca-cert-file ca --requirepass ${password}`,
     );
   const redis = serve('old');
-  spawnRoster(`${AGENT} --endpoints rediss://127.0.0.1:${port} --user default`);
-  spawnRoster(`${RENDERER} --backend redis --node rediss://127.0.0.1:${port}`);
+  spawnRoster(`${AGENT_COMMAND} --endpoints rediss://127.0.0.1:${port} --user default`);
+  spawnRoster(`${RENDERER_COMMAND} --backend redis --node rediss://127.0.0.1:${port}`);
   await expect.poll(readRendered).toBe('before ');
 
   await kill(redis.child);

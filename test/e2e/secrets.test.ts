@@ -15,7 +15,7 @@ import { type RunningRoster, rosterMain, startRoster } from '../support/roster.t
 import { TestProcess } from './discovery/harness.ts';
 
 const SECRET = 'correct-horse-battery-staple';
-const PLAIN = 'anyone-may-read-this-value';
+const PLAIN_VALUE = 'anyone-may-read-this-value';
 const PREFIX = '/config/web/';
 
 /** Checks whether the content contains `text` verbatim, as hex, or as base64 at any of the three offsets. */
@@ -31,7 +31,7 @@ let store: RunningRoster;
 let proxy: FaultProxy;
 let client: RosterClient;
 let renderer: TestProcess;
-let monitor: string;
+let monitoringAddress: string;
 /** The bytes sent by each side of each connection. */
 const wireTraffic = new Map<object, string>();
 let ctlOutput = '';
@@ -77,7 +77,7 @@ beforeAll(async () => {
     'publish',
     PREFIX,
     `password=${await ctl(encryptArgs, SECRET)}`,
-    `user=${PLAIN}`,
+    `user=${PLAIN_VALUE}`,
     'port=80',
     '-m',
     'First',
@@ -97,8 +97,8 @@ check_cmd = "cat {{src}}; grep -q port=80 {{src}}"
 reload_cmd = "cat {{dest}}"
 `,
   });
-  monitor = `127.0.0.1:${await freePort()}`;
-  const flags = ['--watch', '--publish', 'output', '--log-level', 'debug', '--listen', monitor];
+  monitoringAddress = `127.0.0.1:${await freePort()}`;
+  const flags = ['--watch', '--publish', 'output', '--log-level', 'debug', '--listen', monitoringAddress];
   const sourceFlags = ['--node', proxy.endpoint, '--confdir', directory, '--secret-key-file', secretKeyFile];
   renderer = new TestProcess(process.execPath, [rosterMain, 'confd', ...flags, ...sourceFlags]);
 });
@@ -117,7 +117,7 @@ it('a secret appears only in the application and the rendered file', async () =>
     snapshot: join(directory, 'web.json'),
   };
   const config = await client.config(PREFIX, options);
-  expect(config.value).toEqual({ password: SECRET, user: PLAIN, port: '80' });
+  expect(config.value).toEqual({ password: SECRET, user: PLAIN_VALUE, port: '80' });
   await expect.poll(() => read('web.conf')).toContain(`password=${SECRET}\nbasic=${btoa(SECRET)}\n`);
 
   // After a failed check, the renderer publishes the error, its output and the file on disk.
@@ -135,21 +135,21 @@ it('a secret appears only in the application and the rendered file', async () =>
    * name.
    */
   const locations: [name: string, content: string, control: string][] = [
-    ['snapshot of the store', await read('store.db'), PLAIN],
-    ['snapshot of the program', await read('web.json'), PLAIN],
-    ['output of rosterctl', ctlOutput, PLAIN],
-    ['console', await readConsole(), PLAIN],
-    ['/config', await get(proxy.endpoint, '/config/web/default'), PLAIN],
+    ['snapshot of the store', await read('store.db'), PLAIN_VALUE],
+    ['snapshot of the program', await read('web.json'), PLAIN_VALUE],
+    ['output of rosterctl', ctlOutput, PLAIN_VALUE],
+    ['console', await readConsole(), PLAIN_VALUE],
+    ['/config', await get(proxy.endpoint, '/config/web/default'), PLAIN_VALUE],
     ['metrics of the store', await get(proxy.endpoint, '/metrics'), 'etcd_server_has_leader'],
-    ['metrics of the renderer', await get(monitor, '/metrics'), 'roster_confd_'],
-    ['status of the renderer', await get(monitor, '/status'), 'exit status 1'],
+    ['metrics of the renderer', await get(monitoringAddress, '/metrics'), 'roster_confd_'],
+    ['status of the renderer', await get(monitoringAddress, '/status'), 'exit status 1'],
   ];
   config.close();
   await renderer.kill('SIGTERM');
   await store.terminate();
   locations.push(
-    ['data directory', await readDataDirectory(), PLAIN],
-    ['wire', [...wireTraffic.values()].join(), PLAIN],
+    ['data directory', await readDataDirectory(), PLAIN_VALUE],
+    ['wire', [...wireTraffic.values()].join(), PLAIN_VALUE],
     ['audit log', await read('audit.log'), `${PREFIX}password`],
     ['log of the store', store.log, store.endpoint],
     ['log of the renderer', renderer.stderr, 'exit status 1'],

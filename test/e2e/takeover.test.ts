@@ -16,19 +16,19 @@ import { readEnvInteger, scaleRuns } from '../support/tier.ts';
  */
 const TAKEOVERS = readEnvInteger('ROSTER_TAKEOVERS', scaleRuns(2));
 const WRITERS = 16;
-const WAITING = /in use by .*; waiting for it to exit/;
-const SERVING = 'serving clients';
+const WAITING_PATTERN = /in use by .*; waiting for it to exit/;
+const SERVING_MESSAGE = 'serving clients';
 
 let directory: string;
 let endpoint: string;
-let started: NamespacedProcess[];
+let startedProcesses: NamespacedProcess[];
 beforeEach(async () => {
   directory = mkdtempSync(join(tmpdir(), 'roster-takeover-'));
   endpoint = `127.0.0.1:${await freePort()}`;
-  started = [];
+  startedProcesses = [];
 });
 afterEach(async () => {
-  await Promise.all(started.map((server) => server.end('SIGKILL')));
+  await Promise.all(startedProcesses.map((server) => server.end('SIGKILL')));
   rmSync(directory, { recursive: true, force: true });
 });
 
@@ -49,7 +49,7 @@ function start(...namespaces: Namespace[]): NamespacedProcess {
     '--listen-peer-urls',
     'http://127.0.0.1:0',
   ]);
-  started.push(server);
+  startedProcesses.push(server);
   return server;
 }
 
@@ -72,20 +72,20 @@ describe('two containers sharing a data directory', () => {
     const ledger = new Ledger();
     const stop = new AbortController();
     let owner = start('pid', 'mount');
-    await expect.poll(() => owner.output).toContain(SERVING);
+    await expect.poll(() => owner.output).toContain(SERVING_MESSAGE);
     const clients = Array.from({ length: WRITERS }, () => new Client({ endpoints: [endpoint], dialTimeoutMs: 200 }));
     const writing = clients.map((client, i) => write(client, `/takeover/${i}`, ledger, stop.signal));
     let slowestMs = 0;
     try {
       for (let round = 0; round < TAKEOVERS; round++) {
         const next = start('pid', 'mount');
-        await expect.poll(() => next.output).toMatch(WAITING);
+        await expect.poll(() => next.output).toMatch(WAITING_PATTERN);
         const before = ledger.acknowledged.length;
         await expect.poll(() => ledger.acknowledged.length).toBeGreaterThan(before + 100);
-        expect(next.output).not.toContain(SERVING);
+        expect(next.output).not.toContain(SERVING_MESSAGE);
         const startMs = performance.now();
         await owner.end(round % 2 === 0 ? 'SIGTERM' : 'SIGKILL');
-        await expect.poll(() => next.output, { interval: 10 }).toContain(SERVING);
+        await expect.poll(() => next.output, { interval: 10 }).toContain(SERVING_MESSAGE);
         slowestMs = Math.max(slowestMs, performance.now() - startMs);
         owner = next;
       }
@@ -108,11 +108,11 @@ describe('two containers sharing a data directory', () => {
   it('detect each other without a shared network, and the waiting container exits on SIGTERM', async (context) => {
     requireNamespaces(context, 'pid', 'mount', 'net');
     const owner = start('pid', 'mount', 'net');
-    await expect.poll(() => owner.output).toContain(SERVING);
+    await expect.poll(() => owner.output).toContain(SERVING_MESSAGE);
     const next = start('pid', 'mount', 'net');
-    await expect.poll(() => next.output).toMatch(WAITING);
+    await expect.poll(() => next.output).toMatch(WAITING_PATTERN);
     expect(await next.end('SIGTERM')).toBe(0);
-    expect(next.output).not.toContain(SERVING);
+    expect(next.output).not.toContain(SERVING_MESSAGE);
     expect(await owner.end('SIGTERM')).toBe(0);
   });
 });

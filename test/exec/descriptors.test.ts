@@ -12,7 +12,7 @@ import { rosterctl } from '../ctl/run-ctl.ts';
 import { startStore } from '../registrator/store.ts';
 import { freePort } from '../support/ports.ts';
 
-const POLL = { timeout: 30_000 };
+const POLL_OPTIONS = { timeout: 30_000 };
 const DESCRIPTORS_MAX = 128;
 const MAIN = fileURLToPath(new URL('../../dist/server/main.js', import.meta.url));
 /**
@@ -49,7 +49,7 @@ async function startLimitedAgent(checks: Record<string, object>) {
   const run = async (...args: string[]) => (await rosterctl(['--endpoints', store.endpoint, ...args])).stdout;
   const listServiceKeys = async () =>
     (await run('get', '--prefix', '/services/', '--keys-only')).split('\n').filter(Boolean);
-  await expect.poll(listServiceKeys, POLL).toHaveLength(services.length);
+  await expect.poll(listServiceKeys, POLL_OPTIONS).toHaveLength(services.length);
   return { agent, api, run, listed: listServiceKeys };
 }
 
@@ -83,15 +83,17 @@ it('preserves the results of every check type while the agent is out of file des
     Check: { TCP: `127.0.0.1:${port}`, Interval: '100ms' },
   });
   await fetch(`http://127.0.0.1:${api}/v1/agent/service/register`, { method: 'PUT', body });
-  await expect.poll(listed, POLL).toHaveLength(6);
+  await expect.poll(listed, POLL_OPTIONS).toHaveLength(6);
   const readCatalog = async () => JSON.parse(await run('get', '--prefix', '/catalog/', '-w', 'json')).kvs;
   const before = await readCatalog();
   agent.kill('SIGWINCH');
   for (const name of [...Object.keys(checks), 'consul-api']) {
-    await expect.poll(() => run('failing', name), POLL).toMatch(/^health checks on h1\n.*file descriptors \(EMFILE\)/m);
+    await expect
+      .poll(() => run('failing', name), POLL_OPTIONS)
+      .toMatch(/^health checks on h1\n.*file descriptors \(EMFILE\)/m);
   }
   agent.kill('SIGWINCH');
-  await expect.poll(() => run('failing'), POLL).not.toContain('health checks');
+  await expect.poll(() => run('failing'), POLL_OPTIONS).not.toContain('health checks');
   expect(await readCatalog()).toEqual(before);
 });
 
@@ -113,10 +115,10 @@ it('rejects blocking queries and connections before they exhaust the file descri
     socket.write(`GET ${path}?index=${index} HTTP/1.1\r\nHost: localhost\r\n\r\n`);
   }
   await expect
-    .poll(() => responses, POLL)
+    .poll(() => responses, POLL_OPTIONS)
     .toEqual(Array(5).fill(expect.stringMatching(/^HTTP\/1.1 429 .*limit of 76 /s)));
   let closed = 0;
   for (let count = 0; count < 25; count++) open().on('close', () => closed++);
-  await expect.poll(() => closed, POLL).toBeGreaterThanOrEqual(5);
+  await expect.poll(() => closed, POLL_OPTIONS).toBeGreaterThanOrEqual(5);
   expect(await run('failing')).toBe('No failing services reported.\n');
 });

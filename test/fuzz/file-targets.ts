@@ -36,7 +36,7 @@ function generateSnapshot(gen: InputGenerator): { bytes: Buffer; pieces: Uint8Ar
   return { bytes: buildFormat1File(gen.message(SnapshotFacts), pieces), pieces, isIntact: isIntact };
 }
 
-const snapshots: Target = {
+const snapshotTarget: Target = {
   name: 'snapshots',
   executions: 2000,
   weight: 1,
@@ -92,7 +92,7 @@ function generateDatabase(gen: InputGenerator): Buffer {
   return buildDatabaseFile(buckets);
 }
 
-const bbolt: Target = {
+const bboltTarget: Target = {
   name: 'bbolt',
   executions: 300,
   weight: 0.3,
@@ -131,7 +131,7 @@ function buildSampleLog(): Map<string, Uint8Array> {
 
 let log: Map<string, Uint8Array> | undefined;
 
-const wal: Target = {
+const walTarget: Target = {
   name: 'wal',
   executions: 1000,
   weight: 0.3,
@@ -159,4 +159,4 @@ const wal: Target = {
   },
 };
 
-export const fileTargets: readonly Target[] = [snapshots, bbolt, wal];
+export const fileTargets: readonly Target[] = [snapshotTarget, bboltTarget, walTarget];

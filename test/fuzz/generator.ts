@@ -6,8 +6,23 @@ import { Prng } from '../../core/util/prng.ts';
 import type { Field, MessageType } from '../../core/wire/schema.ts';
 
 /** Boundary values for varint and field lengths, signs, and integer limits. */
-const EDGES = [0, 1, 2, 127, 128, 255, 256, 16_383, 16_384, 65_535, 65_536, 2 ** 31 - 1, 2 ** 31, 2 ** 32 - 1];
-const BIG_EDGES = [-(2n ** 63n), -1n, 0n, 1n, 2n ** 31n, 2n ** 53n, 2n ** 63n - 1n];
+const BOUNDARY_VALUES = [
+  0,
+  1,
+  2,
+  127,
+  128,
+  255,
+  256,
+  16_383,
+  16_384,
+  65_535,
+  65_536,
+  2 ** 31 - 1,
+  2 ** 31,
+  2 ** 32 - 1,
+];
+const BIGINT_BOUNDARY_VALUES = [-(2n ** 63n), -1n, 0n, 1n, 2n ** 31n, 2n ** 53n, 2n ** 63n - 1n];
 /** Bytes that have a special meaning in at least one of the formats. */
 const SPECIAL_BYTES = [
   0x00, 0x01, 0x0a, 0x0d, 0x1a, 0x20, 0x22, 0x2c, 0x3a, 0x5b, 0x5c, 0x5d, 0x7b, 0x7d, 0x7f, 0x80, 0xc0, 0xff,
@@ -115,7 +130,7 @@ export class InputGenerator {
         return Buffer.concat([bytes.subarray(0, at), piece, bytes.subarray(at)]);
       }
       default:
-        if (bytes.length - at >= 4) bytes.writeUInt32BE(this.pick(EDGES), at);
+        if (bytes.length - at >= 4) bytes.writeUInt32BE(this.pick(BOUNDARY_VALUES), at);
         return bytes;
     }
   }
@@ -165,17 +180,17 @@ export class InputGenerator {
   #generateValue(field: Field, depth: number): unknown {
     switch (field.kind) {
       case 'int64':
-        return this.pick(BIG_EDGES);
+        return this.pick(BIGINT_BOUNDARY_VALUES);
       case 'uint64':
-        return BigInt.asUintN(64, this.pick(BIG_EDGES));
+        return BigInt.asUintN(64, this.pick(BIGINT_BOUNDARY_VALUES));
       case 'revision':
-        return this.pick([...EDGES, -1, Number.MAX_SAFE_INTEGER, Number.MIN_SAFE_INTEGER]);
+        return this.pick([...BOUNDARY_VALUES, -1, Number.MAX_SAFE_INTEGER, Number.MIN_SAFE_INTEGER]);
       case 'counter':
-        return this.pick([...EDGES, Number.MAX_SAFE_INTEGER]);
+        return this.pick([...BOUNDARY_VALUES, Number.MAX_SAFE_INTEGER]);
       case 'int32':
         return this.pick([0, 1, -1, 2 ** 31 - 1, -(2 ** 31)]);
       case 'uint32':
-        return this.pick(EDGES);
+        return this.pick(BOUNDARY_VALUES);
       case 'enum':
         return this.pick([0, 1, 2, 3, 7, -1]);
       case 'bool':

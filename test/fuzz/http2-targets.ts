@@ -11,7 +11,15 @@ import { HpackDecoder, HpackEncoder, HpackError } from '../../lib/grpc/http2/hpa
 import type { Http2Stream } from '../../lib/grpc/http2/stream.ts';
 import { createGrpcHandler } from '../../lib/grpc/server/server.ts';
 import { mountGateway } from '../../server/api/gateway/gateway.ts';
-import { Client, POST, REQUEST, type RecordedStream, record, settings, settle } from '../lib/grpc/http2/support.ts';
+import {
+  Client,
+  POST,
+  REQUEST,
+  type RecordedStream,
+  recordStream,
+  settings,
+  settle,
+} from '../lib/grpc/http2/support.ts';
 import { RpcHarness } from '../server/api/rpc/harness.ts';
 import type { InputGenerator } from './generator.ts';
 import type { Target } from './runner.ts';
@@ -45,7 +53,7 @@ function generateHeaders(gen: InputGenerator): HeaderField[] {
   return [...gen.pick([REQUEST, POST]), ...extra];
 }
 
-const hpack: Target = {
+const hpackTarget: Target = {
   name: 'hpack',
   executions: 4000,
   weight: 1,
@@ -153,7 +161,7 @@ async function fuzzConnection(
     const bytes = Buffer.concat([gen.oneIn(20) ? gen.mutate(start) : start, gen.oneIn(3) ? gen.mutate(tail) : tail]);
     for (let at = 0; at < bytes.length; ) {
       const size = 1 + gen.int(200);
-      client.wire.push(Buffer.from(bytes.subarray(at, at + size)));
+      client.socket.push(Buffer.from(bytes.subarray(at, at + size)));
       at += size;
       assertThat(client.connection.streamCount <= STREAMS_MAX, `${client.connection.streamCount} streams`);
     }
@@ -168,7 +176,7 @@ async function fuzzConnection(
   assertThat(client.connection.queuedBytes === 0, 'a closed connection has queued bytes');
 }
 
-const http2: Target = {
+const http2Target: Target = {
   name: 'http2',
   executions: 800,
   weight: 0.5,
@@ -177,7 +185,7 @@ const http2: Target = {
     const serve = (stream: Http2Stream) => {
       const behavior = gen.pick(['now', 'end', 'never', 'reset', 'large']);
       const respond = () => stream.respond(Buffer.from([0x88]), Buffer.from('body'), Buffer.from([0x89]));
-      seen.push(record(stream, behavior === 'end' ? { end: respond } : {}));
+      seen.push(recordStream(stream, behavior === 'end' ? { end: respond } : {}));
       if (behavior === 'now') respond();
       else if (behavior === 'reset') stream.reset(2);
       else if (behavior === 'large') {
@@ -214,7 +222,7 @@ function generateGrpcCall(harness: RpcHarness, gen: InputGenerator): [HeaderFiel
   return [list, Buffer.concat([prefix, body])];
 }
 
-const grpc: Target = {
+const grpcTarget: Target = {
   name: 'grpc',
   executions: 150,
   weight: 0.05,
@@ -236,7 +244,7 @@ const grpc: Target = {
   },
 };
 
-const gateway: Target = {
+const gatewayTarget: Target = {
   name: 'gateway',
   executions: 60,
   weight: 0.02,
@@ -284,4 +292,4 @@ async function post(app: Hono, harness: RpcHarness, path: string, body: string |
   harness.settle();
 }
 
-export const http2Targets: readonly Target[] = [hpack, http2, grpc, gateway];
+export const http2Targets: readonly Target[] = [hpackTarget, http2Target, grpcTarget, gatewayTarget];

@@ -26,7 +26,7 @@ export interface Report {
 }
 
 /** CPU time above which an execution counts as a hang. Under load, the same work takes several times as long. */
-const HANG_MS = 5000;
+const HANG_THRESHOLD_MS = 5000;
 /**
  * Wall-clock time after which an execution is considered stuck. The limit is generous because other processes may
  * compete for the CPU.
@@ -36,7 +36,7 @@ const WATCHDOG_TIMEOUT_MS = 60_000;
 const FAILURES_MAX = 5;
 
 /** Runs in its own thread, because a stuck execution blocks this one. Prints the seed and kills the process. */
-const WATCHDOG = `
+const WATCHDOG_SCRIPT = `
   const { workerData, parentPort } = require('node:worker_threads');
   const { name, state, limitMs } = workerData;
   let last = -1n, since = Date.now();
@@ -50,12 +50,17 @@ const WATCHDOG = `
 `;
 
 /** Runs `target` with consecutive seeds, starting at `seed`. */
-export async function fuzz(target: Target, seed: number, executions: number, hangMs = HANG_MS): Promise<Report> {
+export async function fuzz(
+  target: Target,
+  seed: number,
+  executions: number,
+  hangMs = HANG_THRESHOLD_MS,
+): Promise<Report> {
   const report: Report = { executions: 0, crashes: [], hangs: [], slowestMs: 0 };
   // The current seed; 0 between runs.
   const state = new BigInt64Array(new SharedArrayBuffer(8));
   const workerData = { name: target.name, state, limitMs: WATCHDOG_TIMEOUT_MS };
-  const watchdog = new Worker(WATCHDOG, { eval: true, workerData, stderr: false });
+  const watchdog = new Worker(WATCHDOG_SCRIPT, { eval: true, workerData, stderr: false });
   try {
     for (let i = 0; i < executions && report.crashes.length + report.hangs.length < FAILURES_MAX; i++) {
       Atomics.store(state, 0, BigInt(seed + i));

@@ -6,7 +6,7 @@ import { checkTxn, TXN_DEPTH_MAX } from '../../core/rpc/validate.ts';
 import { decode, encode } from '../../core/wire/binary.ts';
 import { fromJson, toJson } from '../../core/wire/json.ts';
 import { RequestOp, TxnRequest } from '../../core/wire/messages.ts';
-import { JsonSequence } from '../../server/api/gateway/json-sequence.ts';
+import { JsonStreamSplitter } from '../../server/api/gateway/json-sequence.ts';
 import { decodeFrame, encodeFrame, isUrgent } from '../../server/member/peer/peer-frame.ts';
 import { type AnyType, allTypes } from '../core/wire/oracle.ts';
 import type { InputGenerator } from './generator.ts';
@@ -61,7 +61,7 @@ function checkProtobufRoundTrip(type: AnyType, bytes: Uint8Array): void {
   if (type === (TxnRequest as AnyType)) checkTxn(message as TxnRequest, LIMITS);
 }
 
-const protobuf: Target = {
+const protobufTarget: Target = {
   name: 'protobuf',
   executions: 6000,
   weight: 1,
@@ -93,7 +93,7 @@ function checkJsonRoundTrip(type: AnyType, text: string): void {
   assertThat(toJson(type, fromJson(type, encoded)) === encoded, `${type.name} changes when it is written`);
 }
 
-const json: Target = {
+const jsonTarget: Target = {
   name: 'json',
   executions: 4000,
   weight: 1,
@@ -127,7 +127,7 @@ function checkJsonSequence(gen: InputGenerator, text: string): void {
   const bytes = Buffer.from(`${text}${gen.pick(['', ' ', '\n', '{}'])}${text}`);
   const parseInChunks = (nextSize: () => number): string[] => {
     const found: string[] = [];
-    const parser = new JsonSequence(SEQUENCE_BYTES_MAX);
+    const parser = new JsonStreamSplitter(SEQUENCE_BYTES_MAX);
     ignoreRosterError(() => {
       for (let at = 0; at < bytes.length; ) {
         const size = nextSize();
@@ -144,7 +144,7 @@ function checkJsonSequence(gen: InputGenerator, text: string): void {
   );
 }
 
-const peerFrames: Target = {
+const peerFrameTarget: Target = {
   name: 'peer-frames',
   executions: 3000,
   weight: 0.5,
@@ -158,4 +158,4 @@ const peerFrames: Target = {
   },
 };
 
-export const wireTargets: readonly Target[] = [protobuf, json, peerFrames];
+export const wireTargets: readonly Target[] = [protobufTarget, jsonTarget, peerFrameTarget];

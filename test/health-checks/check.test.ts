@@ -10,7 +10,7 @@ import { Heartbeats } from '../../health-checks/heartbeats.ts';
 import { createGuardedResolver } from '../../health-checks/resolver.ts';
 import { RunningCheck } from '../../health-checks/running-check.ts';
 import { parseStatuses } from '../../health-checks/statuses.ts';
-import { isForbidden } from '../../lib/host/forbidden-address.ts';
+import { isForbiddenAddress } from '../../lib/host/forbidden-address.ts';
 import { eventually } from '../registrator/wait.ts';
 import { pem } from '../server/member/peer/certificates.ts';
 
@@ -236,10 +236,10 @@ describe('probes', () => {
 
   it('heartbeat: passes while heartbeats arrive within the TTL', async () => {
     await expect(runProbe({ ttl: 60_000 })).rejects.toThrow('no heartbeat yet');
-    context.heartbeats.beat('web/a');
+    context.heartbeats.recordHeartbeat('web/a');
     await runProbe({ ttl: 60_000 });
     await expect(runProbe({ ttl: -1 })).rejects.toThrow('no heartbeat for -1 ms');
-    context.heartbeats.beat('web/a', 'disk full');
+    context.heartbeats.recordHeartbeat('web/a', 'disk full');
     await expect(runProbe({ ttl: 60_000 })).rejects.toThrow('disk full');
   });
 
@@ -252,7 +252,7 @@ describe('probes', () => {
     ['127.0.0.1', false],
     ['2001:db8::1', false],
   ])('%s is forbidden by default: %s', (address, forbidden) => {
-    expect(isForbidden(address)).toBe(forbidden);
+    expect(isForbiddenAddress(address)).toBe(forbidden);
   });
 
   it('rejects a forbidden address before connecting', async () => {
@@ -315,9 +315,9 @@ describe('RunningCheck', () => {
     const seen: string[] = [];
     const running = new RunningCheck(check, () => seen.push(running.health));
     try {
-      heartbeats.beat('web');
+      heartbeats.recordHeartbeat('web');
       await eventually('up', () => running.health === 'up');
-      heartbeats.beat('web', 'disk full');
+      heartbeats.recordHeartbeat('web', 'disk full');
       await eventually('failing', () => running.health === 'failing');
       expect({ seen, reason: running.reason }).toEqual({ seen: ['up', 'failing'], reason: 'disk full' });
     } finally {
@@ -359,7 +359,7 @@ describe('RunningCheck', () => {
     const running = new RunningCheck(createCheck({ ttl: 60_000, interval: 3_600_000, fall: 1 }), () => {});
     const states = [];
     for (const failure of ['', 'disk full', '']) {
-      context.heartbeats.beat('web/a', failure);
+      context.heartbeats.recordHeartbeat('web/a', failure);
       await new Promise(setImmediate);
       states.push(running.health);
     }

@@ -14,17 +14,17 @@ import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { Client, connect } from '../../client/index.ts';
 import { openTab, startChromium } from '../console/chromium.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
-import { AdsClient, ENDPOINTS, formatEndpointsByService } from '../registrator/serve/xds/ads.ts';
+import { AdsClient, ENDPOINTS_TYPE_URL, formatEndpointsByService } from '../registrator/serve/xds/ads.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
 import { byTier, readEnvInteger } from '../support/tier.ts';
-import { type Kind, mutation, RELEASE, VALID } from './mutations.ts';
+import { arbitraryMutation, RELEASE, type RecordKind, VALID_RECORDS } from './mutations.ts';
 
 const MUTATIONS = readEnvInteger('ROSTER_MUTATIONS', byTier({ ci: 10, soak: 250 }));
 const RELEASE_KINDS = ['configuration', 'canary', 'release'] as const;
 
-const KEYS: Record<Kind, (i: number) => string> = {
+const KEYS: Record<RecordKind, (i: number) => string> = {
   address: (i) => `/catalog/shop/address-${i}`,
   instance: (i) => `/catalog/shop/h${i}:shop:80`,
   override: (i) => `/_roster/overrides/${i === 0 ? 'own/h:own:80' : `shop/h${i}:shop:80`}`,
@@ -61,8 +61,8 @@ function start(command: string): { log: string } {
 async function putCanary(prefix: string): Promise<void> {
   await Promise.all([
     client.put(`${prefix}pool`, '10'),
-    put(`/_roster/config/${prefix}`, VALID.configuration),
-    put(`/_roster/config/${prefix}canary`, VALID.canary),
+    put(`/_roster/config/${prefix}`, VALID_RECORDS.configuration),
+    put(`/_roster/config/${prefix}canary`, VALID_RECORDS.canary),
     put(`/_roster/releases/${prefix}1`, { ...RELEASE, values: { pool: '10' } }),
     put(`/_roster/releases/${prefix}2`, { ...RELEASE, values: { pool: '20' } }),
   ]);
@@ -76,7 +76,9 @@ beforeAll(async () => {
   for (const [kind, formatKey] of Object.entries(KEYS)) {
     // Reports and instances are cheap to read.
     const count = RELEASE_KINDS.includes(kind as never) ? MUTATIONS : 4 * MUTATIONS;
-    await Promise.all(fc.sample(mutation(kind as Kind), count).map((value, i) => client.put(formatKey(i), value)));
+    await Promise.all(
+      fc.sample(arbitraryMutation(kind as RecordKind), count).map((value, i) => client.put(formatKey(i), value)),
+    );
   }
   await putCanary('/config/good/');
   await put('/catalog/shop/good', { ip: '127.0.0.9', port: 81, tags: ['good'] });
@@ -104,7 +106,7 @@ it('the agent serves DNS, xDS, Prometheus and the Consul API', async () => {
   await expect.poll(() => agent.log).toContain('invalid service record skipped');
 
   // Deliver the same kinds of mutations through the watch.
-  const live = fc.sample(fc.oneof(mutation('address'), mutation('instance')), 4 * MUTATIONS);
+  const live = fc.sample(fc.oneof(arbitraryMutation('address'), arbitraryMutation('instance')), 4 * MUTATIONS);
   await Promise.all(live.map((value, i) => client.put(`/catalog/shop/live-${i}`, value)));
   await put('/catalog/shop/last', { ip: '127.0.0.10', port: 81 });
   await expect.poll(() => get('/v1/health/service/shop?passing')).toContain('127.0.0.10');
@@ -119,7 +121,7 @@ it('the agent serves DNS, xDS, Prometheus and the Consul API', async () => {
 
   const ads = new AdsClient(xds);
   try {
-    ads.send({ type_url: ENDPOINTS, resource_names: ['shop'] });
+    ads.send({ type_url: ENDPOINTS_TYPE_URL, resource_names: ['shop'] });
     expect(formatEndpointsByService(await ads.waitForResponse(1)).shop!.join()).toContain('127.0.0.10:81');
   } finally {
     ads.close();

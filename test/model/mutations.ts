@@ -17,7 +17,7 @@ export const RELEASE = {
   values: { pool: '10', 'base64:/w==': { base64: '/w==' } },
 };
 
-export const VALID = {
+export const VALID_RECORDS = {
   address: '[fd00::1]:80',
   instance: {
     ip: '127.0.0.1',
@@ -75,7 +75,7 @@ export const VALID = {
   applied: { hash: 'ab', written: true },
 };
 
-export type Kind = keyof typeof VALID;
+export type RecordKind = keyof typeof VALID_RECORDS;
 
 /** Stored as JSON strings, because some values are too deep or too large for JSON.stringify. */
 const HOSTILE_VALUES = [
@@ -138,16 +138,16 @@ function replaceAtPath(record: unknown, path: readonly string[], json: string | 
 }
 
 /** Yields the records that differ from the valid record in a single field. */
-export function* singleMutations(kind: Kind): Generator<string> {
+export function* generateSingleMutations(kind: RecordKind): Generator<string> {
   if (kind === 'address') yield* ADDRESSES;
-  for (const path of listPaths(VALID[kind])) {
-    for (const json of [undefined, ...HOSTILE_VALUES]) yield replaceAtPath(VALID[kind], path, json);
+  for (const path of listPaths(VALID_RECORDS[kind])) {
+    for (const json of [undefined, ...HOSTILE_VALUES]) yield replaceAtPath(VALID_RECORDS[kind], path, json);
   }
 }
 
 /** Generates records with one field replaced, or with the encoding truncated or overwritten by arbitrary bytes. */
-export function mutation(kind: Kind): fc.Arbitrary<Buffer> {
-  const record = VALID[kind];
+export function arbitraryMutation(kind: RecordKind): fc.Arbitrary<Buffer> {
+  const record = VALID_RECORDS[kind];
   const text = Buffer.from(typeof record === 'string' ? record : JSON.stringify(record));
   const value = fc.oneof(
     { arbitrary: fc.constantFrom(undefined, ...HOSTILE_VALUES), weight: 5 },

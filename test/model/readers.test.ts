@@ -9,17 +9,17 @@ import { encodeUtf8 } from '../../model/byte-text.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { parseRelease } from '../../model/releases/release.ts';
 import { decodeValues } from '../../model/releases/values.ts';
-import { readInstance } from '../../model/services/layout.ts';
+import { parseInstanceRecord } from '../../model/services/layout.ts';
 import { RecordCache } from '../../registrator/serve/dns/records.ts';
-import { singleMutations } from './mutations.ts';
+import { generateSingleMutations } from './mutations.ts';
 
 /** The start of a DNS response with one answer to a query for the root name. */
 const RESPONSE_HEAD = Buffer.from([0, 0, 128, 0, 0, 1, 0, 1, 0, 0, 0, 0, 0, 0, 16, 0, 1]);
 
 it('every accepted instance has valid DNS records', () => {
-  const texts = [...singleMutations('address'), ...singleMutations('instance')];
+  const texts = [...generateSingleMutations('address'), ...generateSingleMutations('instance')];
   const accepted = texts.flatMap((text) => {
-    const record = readInstance('shop/a', text);
+    const record = parseInstanceRecord('shop/a', text);
     return record instanceof InvalidRecord ? [] : record.instance;
   });
   expect(accepted.length).toBeGreaterThan(100);
@@ -32,7 +32,7 @@ it('every accepted instance has valid DNS records', () => {
 });
 
 it('every accepted release can be decoded', () => {
-  const accepted = [...singleMutations('release')].flatMap((text) => parseRelease(encodeUtf8(text)) ?? []);
+  const accepted = [...generateSingleMutations('release')].flatMap((text) => parseRelease(encodeUtf8(text)) ?? []);
   expect(accepted.length).toBeGreaterThan(50);
   for (const release of accepted) {
     expect(() => decodeValues(release, '/a/')).not.toThrow();

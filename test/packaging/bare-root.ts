@@ -9,13 +9,13 @@ import { basename, dirname, join } from 'node:path';
 import { TestProcess } from '../e2e/discovery/harness.ts';
 
 /** The glibc libraries and the three GCC runtime libraries. */
-const LIBRARIES = /^(?:ld-linux-.*|lib(?:c|m|dl|pthread|stdc\+\+|gcc_s|atomic))\.so/;
+const LIBRARY_PATTERN = /^(?:ld-linux-.*|lib(?:c|m|dl|pthread|stdc\+\+|gcc_s|atomic))\.so/;
 /** `$0` is the root directory. The executable loads native addons through /proc. */
 const CHROOT_SCRIPT = 'mount --bind /proc "$0/proc" && exec env -i PATH=/usr/bin "$(command -v chroot)" "$0" "$@"';
 
 export class BareRoot {
   readonly directory = mkdtempSync(join(tmpdir(), 'roster-root-'));
-  readonly #actors: TestProcess[] = [];
+  readonly #processes: TestProcess[] = [];
 
   constructor(executable: string) {
     for (const path of ['usr/bin', 'proc', 'data', 'run', 'tmp'])
@@ -23,7 +23,7 @@ export class BareRoot {
     cpSync(executable, join(this.directory, 'usr/bin/roster'));
     symlinkSync('roster', join(this.directory, 'usr/bin/rosterctl'));
     for (const [path] of execFileSync('ldd', [executable], { encoding: 'utf8' }).matchAll(/\/\S+(?= \()/g)) {
-      if (!LIBRARIES.test(basename(path))) throw new Error(`the executable needs ${path}, too`);
+      if (!LIBRARY_PATTERN.test(basename(path))) throw new Error(`the executable needs ${path}, too`);
       mkdirSync(join(this.directory, dirname(path)), { recursive: true });
       cpSync(realpathSync(path), join(this.directory, path));
     }
@@ -38,7 +38,7 @@ export class BareRoot {
 
   start(...command: string[]): TestProcess {
     const actor = new TestProcess('unshare', this.#buildUnshareArgs(command));
-    this.#actors.push(actor);
+    this.#processes.push(actor);
     return actor;
   }
 
@@ -54,7 +54,7 @@ export class BareRoot {
   }
 
   async remove(): Promise<void> {
-    for (const actor of this.#actors.reverse()) await actor.kill('SIGKILL');
+    for (const actor of this.#processes.reverse()) await actor.kill('SIGKILL');
     rmSync(this.directory, { recursive: true, force: true });
   }
 

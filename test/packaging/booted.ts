@@ -60,12 +60,12 @@ function makeCgroups(name: string): string[] {
 }
 
 export class BootedSystemd {
-  static #count = 0;
-  readonly #unshare: ChildProcess;
+  static #bootCount = 0;
+  readonly #unshareProcess: ChildProcess;
   readonly #cgroups: readonly string[];
 
   private constructor(unshare: ChildProcess, cgroups: readonly string[]) {
-    this.#unshare = unshare;
+    this.#unshareProcess = unshare;
     this.#cgroups = cgroups;
   }
 
@@ -78,7 +78,7 @@ export class BootedSystemd {
 
   /** `root` is either the host's root directory or a directory that contains another system. */
   static async boot(program: string, root = '/'): Promise<BootedSystemd> {
-    const cgroups = makeCgroups(`roster-test-${process.pid}-${++BootedSystemd.#count}`);
+    const cgroups = makeCgroups(`roster-test-${process.pid}-${++BootedSystemd.#bootCount}`);
     const enter = cgroups.map((cgroup) => `echo $$ > ${cgroup}/cgroup.procs`).join('; ');
     const namespaces = ['--mount', '--pid', '--fork', '--kill-child', '--uts', '--ipc', '--net', '--cgroup'];
     const command = `${enter}; exec unshare ${namespaces.join(' ')} bash -c "$0" bash "$1" "$2"`;
@@ -88,7 +88,7 @@ export class BootedSystemd {
 
   /** The PID of systemd in the host's namespace. */
   get pid(): number {
-    return findChildPid(this.#unshare.pid!);
+    return findChildPid(this.#unshareProcess.pid!);
   }
 
   /** Runs a shell script in the booted system. Resolves with its output, or rejects if it fails. */
@@ -98,11 +98,11 @@ export class BootedSystemd {
   }
 
   async stop(): Promise<void> {
-    const exited = new Promise((resolve) => this.#unshare.once('exit', resolve));
-    if (this.#unshare.exitCode === null) {
+    const exited = new Promise((resolve) => this.#unshareProcess.once('exit', resolve));
+    if (this.#unshareProcess.exitCode === null) {
       // Killing systemd terminates every process in its namespace, and `unshare` waits for that. Until `unshare` has
       // forked, the PID is 0, which would signal our own process group.
-      process.kill(this.pid || this.#unshare.pid!, 'SIGKILL');
+      process.kill(this.pid || this.#unshareProcess.pid!, 'SIGKILL');
       await exited;
     }
     for (const cgroup of this.#cgroups)

@@ -50,13 +50,13 @@ function commit(): void {
 }
 
 /** Runs the build and returns the steps that ran. */
-function build(failing?: string): string[] {
-  const env = { ...process.env, FAILING_STEP: failing };
+function build(failingStep?: string): string[] {
+  const env = { ...process.env, FAILING_STEP: failingStep };
   const { status, stdout, stderr } = spawnSync(process.execPath, [resolvePath('packaging/build.mjs')], {
     env,
     encoding: 'utf8',
   });
-  expect({ status, stderr }).toEqual({ status: failing === undefined ? 0 : 3, stderr: '' });
+  expect({ status, stderr }).toEqual({ status: failingStep === undefined ? 0 : 3, stderr: '' });
   return stdout.split('\n').slice(0, -1);
 }
 

@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 
-const PACKAGE = fileURLToPath(new URL('../..', import.meta.url));
-const { exports } = JSON.parse(readFileSync(join(PACKAGE, 'package.json'), 'utf8'));
+const PACKAGE_ROOT = fileURLToPath(new URL('../..', import.meta.url));
+const { exports } = JSON.parse(readFileSync(join(PACKAGE_ROOT, 'package.json'), 'utf8'));
 /** Resolves the entry point for tools, such as Jest, that support neither `module-sync` nor `require` of ES modules. */
-const resolveCommonJsEntry = (entry: string): string => join(PACKAGE, exports[entry].require.default);
+const resolveCommonJsEntry = (entry: string): string => join(PACKAGE_ROOT, exports[entry].require.default);
 
 it('CommonJS-only tools can load the client and the embedded store', async () => {
   const require = createRequire(import.meta.url);
@@ -33,7 +33,7 @@ it('CommonJS-only tools can load the client and the embedded store', async () =>
 it('require and import return the same classes in Node.js', () => {
   const script = `const { RosterError } = require('rosterd');
     import('rosterd').then((module) => console.log(module.RosterError === RosterError));`;
-  const { stdout, stderr } = spawnSync(process.execPath, ['-e', script], { cwd: PACKAGE, encoding: 'utf8' });
+  const { stdout, stderr } = spawnSync(process.execPath, ['-e', script], { cwd: PACKAGE_ROOT, encoding: 'utf8' });
   expect({ stdout, stderr: stderr.replace(/.*(?:ExperimentalWarning|trace-warnings).*\n/g, '') }).toEqual({
     stdout: 'true\n',
     stderr: '',

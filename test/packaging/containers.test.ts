@@ -10,7 +10,7 @@ import { parse } from 'yaml';
 import { parseCommandBlocks, runPage } from '../docs/pages.ts';
 import { buildHttpServerCommand, findDockerSkipReason, type RunningDocker, startDocker } from '../support/docker.ts';
 import { findExecutable, releaseDir } from '../support/executable.ts';
-import { NPM_OFFLINE, requireDownload } from '../support/offline.ts';
+import { NPM_OFFLINE_ENV, requireDownload } from '../support/offline.ts';
 import { findPeer, requirePeers } from '../support/peers.ts';
 import { copyCheckout } from './checkout.ts';
 import { findVolumePath, inspect, NETWORK, startServices, toContainerName } from './compose.ts';
@@ -70,7 +70,7 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('container imag
     const build = 'npm pack --silent && docker build --quiet --file packaging/docker/Dockerfile --tag roster-npm .';
     const use = 'docker run --rm --entrypoint rosterctl roster-npm version';
     const env = {
-      ...NPM_OFFLINE,
+      ...NPM_OFFLINE_ENV,
       DOCKER_HOST: engine.host,
       DOCKER_BUILDKIT: '0',
       HOME: directory,

@@ -24,13 +24,13 @@ const runShell = (script: string) => execFileSync('sh', ['-ec', `PATH=$PATH:/usr
 export class DebianHosts {
   /** Contains `ssh` and `scp`. */
   readonly bin: string;
-  readonly #shared: string;
+  readonly #sharedDir: string;
   readonly #root: string;
   readonly #hosts = new Map<string, BootedSystemd>();
 
   constructor(directory: string, root: string) {
     this.bin = join(directory, 'bin');
-    this.#shared = join(directory, 'shared');
+    this.#sharedDir = join(directory, 'shared');
     this.#root = root;
     mkdirSync(this.bin);
     for (const [name, text] of Object.entries(SSH_STUBS)) {
@@ -38,7 +38,7 @@ export class DebianHosts {
     }
     const suffix = process.arch === 'x64' ? '_amd64.deb' : '_arm64.deb';
     const archive = readdirSync(dirname(releaseDir)).find((name) => name.endsWith(suffix))!;
-    cpSync(join(dirname(releaseDir), archive), join(this.#shared, 'roster.deb'));
+    cpSync(join(dirname(releaseDir), archive), join(this.#sharedDir, 'roster.deb'));
     // Pin the MAC address. Otherwise the bridge changes it when a host leaves.
     runShell(`ip link add ${BRIDGE} address 02:00:00:00:01:00 type bridge
       ip address add 10.0.0.100/24 dev ${BRIDGE}; ip link set ${BRIDGE} up`);
@@ -46,7 +46,7 @@ export class DebianHosts {
 
   /** `address` must be in the range 10.0.0.1 to 10.0.0.9. */
   async boot(address: string): Promise<void> {
-    const host = await BootedSystemd.boot(this.#shared, this.#root);
+    const host = await BootedSystemd.boot(this.#sharedDir, this.#root);
     this.#hosts.set(address, host);
     const state = () => host.run('systemctl is-system-running || true').catch(() => '');
     await vi.waitUntil(async () => /running|degraded/.test(await state()), { timeout: 60_000, interval: 200 });

@@ -11,7 +11,7 @@ import type { RunningDocker } from '../support/docker.ts';
 
 const run = promisify(execFile);
 const APPLETS = ['sh', 'mkdir', 'chown', 'ls', 'ln', 'cp', 'grep', 'dirname', 'hostname', 'httpd', 'sleep'];
-const BYTES_MAX = 1 << 30;
+const BUFFER_BYTES_MAX = 1 << 30;
 
 /** Imports an image named `name` that contains the libraries required by `executable`, and optionally the program. */
 export async function importBaseImage(
@@ -33,7 +33,7 @@ export async function importBaseImage(
       await cp(await realpath(path), join(root, path));
     }
     const [repository, tag] = name.split(':') as [string, string];
-    const { stdout } = await run('tar', ['-C', root, '-c', '.'], { encoding: 'buffer', maxBuffer: BYTES_MAX });
+    const { stdout } = await run('tar', ['-C', root, '-c', '.'], { encoding: 'buffer', maxBuffer: BUFFER_BYTES_MAX });
     await docker.api('POST', `/images/create?fromSrc=-&repo=${repository}&tag=${tag}`, stdout);
   } finally {
     await rm(root, { recursive: true, force: true });

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { findDownload, NPM_OFFLINE } from '../support/offline.ts';
+import { findDownload, NPM_OFFLINE_ENV } from '../support/offline.ts';
 import { installOffline, packArchive } from './archive.ts';
 
 const MODULES = fileURLToPath(new URL('../../node_modules', import.meta.url));
@@ -60,7 +60,7 @@ describe.skipIf(findDownload('npm') === undefined)('npm tarball installed in an 
     // A terminal sends the signal to the whole process group.
     const child = spawn('npx', ['roster', 'dev'], {
       cwd: project,
-      env: { ...process.env, ...NPM_OFFLINE },
+      env: { ...process.env, ...NPM_OFFLINE_ENV },
       detached: true,
       stdio: ['ignore', 'pipe', 'inherit'],
     });

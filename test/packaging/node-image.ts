@@ -11,7 +11,7 @@ import type { RunningDocker } from '../support/docker.ts';
 
 const run = promisify(execFile);
 const APPLETS = ['sh', 'env', 'mkdir', 'chown', 'ls', 'cat', 'rm', 'sed', 'uname', 'dirname', 'basename'];
-const BYTES_MAX = 1 << 30;
+const BUFFER_BYTES_MAX = 1 << 30;
 
 /** Imports an image named `name` that contains Node.js, npm, and a copy of the npm cache at `cache`. */
 export async function importNodeImage(
@@ -23,9 +23,9 @@ export async function importNodeImage(
   const directory = await mkdtemp(join(tmpdir(), 'roster-image-'));
   try {
     const root = join(directory, 'root');
-    await makeRoot(root, cache, busybox);
+    await buildRootFileSystem(root, cache, busybox);
     const [repository, tag] = name.split(':') as [string, string];
-    const { stdout } = await run('tar', ['-C', root, '-c', '.'], { encoding: 'buffer', maxBuffer: BYTES_MAX });
+    const { stdout } = await run('tar', ['-C', root, '-c', '.'], { encoding: 'buffer', maxBuffer: BUFFER_BYTES_MAX });
     await docker.api('POST', `/images/create?fromSrc=-&repo=${repository}&tag=${tag}`, stdout);
   } finally {
     await rm(directory, { recursive: true, force: true });
@@ -36,7 +36,7 @@ export async function importNodeImage(
  * Builds a root file system with Node.js and its libraries, a shell, and npm with all of the tarball's dependencies
  * cached.
  */
-async function makeRoot(root: string, cache: string, busybox: string): Promise<void> {
+async function buildRootFileSystem(root: string, cache: string, busybox: string): Promise<void> {
   for (const path of ['bin', 'usr/bin', 'usr/local/bin', 'usr/local/lib/node_modules', 'etc', 'root', 'tmp', 'var/lib'])
     await mkdir(join(root, path), { recursive: true });
   await cp(busybox, join(root, 'bin/busybox'));

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
 import { ROSTER_VERSION } from '../../server/config/version.ts';
-import { buildRelease, hasRelease } from '../e2e/cluster/releases.ts';
+import { buildVersion, hasCommit } from '../e2e/cluster/releases.ts';
 import { findExecutable, releaseDir } from '../support/executable.ts';
 import { requirePeers } from '../support/peers.ts';
 import { TIER } from '../support/tier.ts';
@@ -71,7 +71,7 @@ systemctl enable --now ${UNITS.join(' ')}`;
 
 /** Returns a directory with old.deb and new.deb. */
 async function buildPackages(commit: string, version: string): Promise<string> {
-  const { folder, remove } = buildRelease(commit);
+  const { folder, remove } = buildVersion(commit);
   onTestFinished(remove);
   const output = join(folder, 'release');
   mkdirSync(output);
@@ -127,7 +127,7 @@ async function startLoad(systemd: BootedSystemd, name: string, command: string) 
 const canRun =
   TIER === 'soak' &&
   BootedSystemd.findSkipReason() === undefined &&
-  PREVIOUS_VERSIONS.every(({ commit }) => hasRelease(commit)) &&
+  PREVIOUS_VERSIONS.every(({ commit }) => hasCommit(commit)) &&
   findExecutable() !== undefined;
 
 it.skipIf(!canRun).for(PREVIOUS_VERSIONS)(

@@ -1,7 +1,7 @@
 import { freePort } from '../support/ports.ts';
 
 /** Matches only Roster's ports. Other numbers after a colon are not treated as addresses. */
-const ADDRESS = /([\w][\w.-]*):(2379|2380|2381|8090|8091)\b/g;
+const ADDRESS_PATTERN = /([\w][\w.-]*):(2379|2380|2381|8090|8091)\b/g;
 
 /** Maps a deployment's addresses to free ports on 127.0.0.1, so that its commands can run on a single host. */
 export class PortMap {
@@ -11,7 +11,7 @@ export class PortMap {
   async translate(text: string, host: string): Promise<string> {
     let translated = '';
     let end = 0;
-    for (const match of text.matchAll(ADDRESS)) {
+    for (const match of text.matchAll(ADDRESS_PATTERN)) {
       const [address, name, port] = match as unknown as [string, string, string];
       const target = name === '0.0.0.0' || name === '127.0.0.1' ? host : name;
       translated += `${text.slice(end, match.index)}${await this.at(target, Number(port))}`;

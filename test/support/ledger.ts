@@ -14,13 +14,13 @@ export class Ledger {
   /** Every acknowledged put, in acknowledgment order. */
   readonly acknowledged: AcknowledgedWrite[] = [];
   /** Every value ever sent, by key, whether or not the outcome is known. */
-  readonly attempted = new Map<string, Set<string>>();
-  readonly #latest = new Map<string, AcknowledgedWrite>();
+  readonly attemptedValues = new Map<string, Set<string>>();
+  readonly #latestWrites = new Map<string, AcknowledgedWrite>();
   revisionMax = 0;
 
   recordAttempt(key: string, value: string): void {
-    const values = this.attempted.get(key);
-    if (values === undefined) this.attempted.set(key, new Set([value]));
+    const values = this.attemptedValues.get(key);
+    if (values === undefined) this.attemptedValues.set(key, new Set([value]));
     else values.add(value);
   }
 
@@ -28,7 +28,7 @@ export class Ledger {
     const entry = { key, value, revision };
     this.acknowledged.push(entry);
     // Each key has a single writer, so its acknowledgments arrive in order.
-    this.#latest.set(key, entry);
+    this.#latestWrites.set(key, entry);
     this.revisionMax = Math.max(this.revisionMax, revision);
   }
 
@@ -37,14 +37,14 @@ export class Ledger {
     const problems: string[] = [];
     if (revision < this.revisionMax) problems.push(`revision went back from ${this.revisionMax} to ${revision}`);
     const found = new Map(kvs.map((kv) => [kv.key, kv]));
-    for (const { key, value, revision: promised } of this.#latest.values()) {
+    for (const { key, value, revision: promised } of this.#latestWrites.values()) {
       const kv = found.get(key);
       if (kv === undefined) problems.push(`${key} = ${value} of revision ${promised} is gone`);
       else if (kv.mod_revision < promised)
         problems.push(`${key} is back at ${kv.mod_revision}, ${promised} was acknowledged`);
       else if (kv.mod_revision === promised && decodeValue(kv) !== value)
         problems.push(`${key} is ${decodeValue(kv)}, not ${value}`);
-      else if (!this.attempted.get(key)!.has(decodeValue(kv)))
+      else if (!this.attemptedValues.get(key)!.has(decodeValue(kv)))
         problems.push(`${key} is ${decodeValue(kv)}, which was never written`);
     }
     return problems;
@@ -52,27 +52,27 @@ export class Ledger {
 }
 
 /** Records one watcher's events and checks their order. */
-export class WatchRecord {
+export class WatchRecorder {
   readonly problems: string[] = [];
   /** `key=value` by revision. */
   readonly seen = new Map<number, string>();
-  #last = 0;
+  #lastRevision = 0;
 
   recordEvents(events: readonly Event[]): void {
     for (const { kv } of events) {
       const revision = kv!.mod_revision;
-      if (revision <= this.#last) this.problems.push(`revision ${revision} after ${this.#last}`);
-      this.#last = revision;
+      if (revision <= this.#lastRevision) this.problems.push(`revision ${revision} after ${this.#lastRevision}`);
+      this.#lastRevision = revision;
       this.seen.set(revision, `${kv!.key}=${decodeValue(kv!)}`);
     }
   }
 
   get last(): number {
-    return this.#last;
+    return this.#lastRevision;
   }
 
   /** Returns the acknowledged puts that the watcher has not seen. */
-  findMissing(ledger: Ledger): string[] {
+  findMissingWrites(ledger: Ledger): string[] {
     return ledger.acknowledged
       .filter(({ key, value, revision }) => this.seen.get(revision) !== `${key}=${value}`)
       .map(({ key, revision }) => `${key} at ${revision}`);

@@ -56,8 +56,8 @@ export class MemoryDisk implements LogDisk {
   /** The directory entries that reads see, followed by the entries that survive a power loss. */
   readonly #files = new Map<string, MemoryFile>();
   readonly #durableNames = new Map<string, MemoryFile>();
-  readonly #pending: PendingOperation[] = [];
-  readonly #unreadable = new Set<string>();
+  readonly #pendingOperations: PendingOperation[] = [];
+  readonly #unreadableFiles = new Set<string>();
   #failure: { kind: DiskOperation['kind']; error: Error; after: number } | undefined;
 
   constructor(options: MemoryDiskOptions = {}) {
@@ -77,7 +77,7 @@ export class MemoryDisk implements LogDisk {
   }
 
   read(name: string, offset: number, into: Uint8Array): number {
-    if (this.#unreadable.has(name)) throw new Error('input/output error');
+    if (this.#unreadableFiles.has(name)) throw new Error('input/output error');
     const bytes = this.#requireFile(name).cache.subarray(offset, offset + into.length);
     into.set(bytes);
     return bytes.length;
@@ -118,18 +118,20 @@ export class MemoryDisk implements LogDisk {
 
   write(name: string, offset: number, bytes: Uint8Array, _hint: WriteHint, done: Done): void {
     assert(offset + bytes.length <= this.size(name), `memory disk: write beyond the end of ${name}`);
-    const busy = this.#pending.some(({ operation }) => operation?.kind === 'write' && operation.name === name);
+    const busy = this.#pendingOperations.some(
+      ({ operation }) => operation?.kind === 'write' && operation.name === name,
+    );
     assert(!busy, `memory disk: two writes to ${name} in flight`);
     this.#start({ kind: 'write', name, offset, bytes: bytes.slice() }, done);
   }
 
   close(done: Done): void {
-    this.#enqueue(undefined, () => (this.#pending.length > 0 ? this.close(done) : done()));
+    this.#enqueue(undefined, () => (this.#pendingOperations.length > 0 ? this.close(done) : done()));
   }
 
   /** Pending operations, oldest first. */
   get pending(): readonly DiskOperation[] {
-    return this.#pending.flatMap(({ operation }) => operation ?? []);
+    return this.#pendingOperations.flatMap(({ operation }) => operation ?? []);
   }
 
   /**
@@ -137,7 +139,7 @@ export class MemoryDisk implements LogDisk {
    * set.
    */
   step(position = 0): boolean {
-    const next = this.#pending[position];
+    const next = this.#pendingOperations[position];
     next?.finish();
     return next !== undefined;
   }
@@ -164,7 +166,7 @@ export class MemoryDisk implements LogDisk {
 
   /** Makes all subsequent reads of the file fail. */
   makeUnreadable(name: string): void {
-    this.#unreadable.add(name);
+    this.#unreadableFiles.add(name);
   }
 
   /** Truncates the file, or extends it with zeros. */
@@ -234,11 +236,11 @@ export class MemoryDisk implements LogDisk {
     const pending: PendingOperation = {
       operation,
       finish: () => {
-        this.#pending.splice(this.#pending.indexOf(pending), 1);
+        this.#pendingOperations.splice(this.#pendingOperations.indexOf(pending), 1);
         finish();
       },
     };
-    this.#pending.push(pending);
+    this.#pendingOperations.push(pending);
     this.#defer?.(pending.finish);
   }
 
@@ -272,11 +274,11 @@ export class MemoryDisk implements LogDisk {
       this.#files.delete(operation.name);
       if (operation.kind === 'rename') this.#files.set(operation.to, file);
     }
-    if (durable) this.#syncNames();
+    if (durable) this.#syncDirectory();
   }
 
   /** Syncing the directory makes all name changes durable, not just the latest. */
-  #syncNames(): void {
+  #syncDirectory(): void {
     this.#durableNames.clear();
     for (const [name, file] of this.#files) this.#durableNames.set(name, file);
   }

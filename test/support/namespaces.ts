@@ -22,11 +22,11 @@ export function requireNamespaces(context: Pick<TestContext, 'skip'>, ...kinds: 
 export class SmallDisk {
   /** The path as seen by processes whose command is prefixed with {@link enterCommand}. */
   readonly mountPoint: string;
-  readonly #holder: ChildProcess;
+  readonly #namespaceHolder: ChildProcess;
 
   private constructor(mountPoint: string, holder: ChildProcess) {
     this.mountPoint = mountPoint;
-    this.#holder = holder;
+    this.#namespaceHolder = holder;
   }
 
   /** `mountPoint` must be an empty directory. */
@@ -44,12 +44,12 @@ export class SmallDisk {
   }
 
   get enterCommand(): string[] {
-    return ['nsenter', `--mount=/proc/${this.#holder.pid}/ns/mnt`];
+    return ['nsenter', `--mount=/proc/${this.#namespaceHolder.pid}/ns/mnt`];
   }
 
   /** The path as seen by this process. */
   get path(): string {
-    return `/proc/${this.#holder.pid}/root${this.mountPoint}`;
+    return `/proc/${this.#namespaceHolder.pid}/root${this.mountPoint}`;
   }
 
   /** Consumes all free space with a file named `name`. Remove the file to free the space. */
@@ -70,28 +70,28 @@ export class SmallDisk {
   }
 
   async close(): Promise<void> {
-    const exited = new Promise((resolve) => this.#holder.once('exit', resolve));
-    if (this.#holder.exitCode === null && this.#holder.kill('SIGKILL')) await exited;
+    const exited = new Promise((resolve) => this.#namespaceHolder.once('exit', resolve));
+    if (this.#namespaceHolder.exitCode === null && this.#namespaceHolder.kill('SIGKILL')) await exited;
   }
 }
 
 /** A process running in new namespaces. */
 export class NamespacedProcess {
   readonly gone: Promise<number | null>;
-  readonly #unshare: ChildProcess;
+  readonly #unshareProcess: ChildProcess;
   #output = '';
 
   constructor(kinds: readonly Namespace[], command: readonly string[]) {
     const options = kinds.flatMap((kind) => UNSHARE_FLAGS[kind]);
-    this.#unshare = spawn('unshare', [...options, ...command], { stdio: ['ignore', 'pipe', 'pipe'] });
-    for (const stream of [this.#unshare.stdout!, this.#unshare.stderr!]) {
+    this.#unshareProcess = spawn('unshare', [...options, ...command], { stdio: ['ignore', 'pipe', 'pipe'] });
+    for (const stream of [this.#unshareProcess.stdout!, this.#unshareProcess.stderr!]) {
       stream.setEncoding('utf8').on('data', (chunk: string) => {
         this.#output += chunk;
       });
     }
     this.gone = new Promise((resolve) => {
-      this.#unshare.once('exit', resolve);
-      this.#unshare.once('error', () => resolve(null));
+      this.#unshareProcess.once('exit', resolve);
+      this.#unshareProcess.once('error', () => resolve(null));
     });
   }
 
@@ -102,10 +102,10 @@ export class NamespacedProcess {
 
   /** Sends SIGTERM to the process itself, or kills everything with SIGKILL. Resolves to the exit code. */
   end(signal: 'SIGTERM' | 'SIGKILL'): Promise<number | null> {
-    const { pid } = this.#unshare;
+    const { pid } = this.#unshareProcess;
     const children = `/proc/${pid}/task/${pid}/children`;
     const child = fs.existsSync(children) ? Number.parseInt(fs.readFileSync(children, 'latin1'), 10) : Number.NaN;
-    if (Number.isNaN(child)) this.#unshare.kill('SIGKILL');
+    if (Number.isNaN(child)) this.#unshareProcess.kill('SIGKILL');
     else process.kill(child, signal);
     return this.gone;
   }

@@ -5,7 +5,7 @@ import { DOWNLOADS } from './download-cache.mjs';
 type Download = keyof typeof DOWNLOADS;
 
 /** Environment variables that make npm use only its cache. */
-export const NPM_OFFLINE = {
+export const NPM_OFFLINE_ENV = {
   npm_config_offline: 'true',
   npm_config_audit: 'false',
   npm_config_update_notifier: 'false',

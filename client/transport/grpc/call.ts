@@ -20,7 +20,7 @@ export interface CallOptions {
 
 export interface CallEvents {
   /** Called with each message's length before its body arrives. Throwing a GrpcError aborts the call. */
-  expect?(bytes: number): void;
+  onMessageLength?(bytes: number): void;
   message(bytes: Buffer): void;
   /** Called once, after the last message. */
   ended(error: GrpcError | undefined): void;
@@ -30,7 +30,7 @@ export class Call {
   readonly #stream: ClientHttp2Stream;
   readonly #options: CallOptions;
   readonly #events: CallEvents;
-  readonly #deadline: NodeJS.Timeout | undefined;
+  readonly #deadlineTimer: NodeJS.Timeout | undefined;
   #outcome: Outcome | undefined;
   #isFinished = false;
 
@@ -39,7 +39,7 @@ export class Call {
     this.#options = options;
     this.#events = events;
     const sink: MessageSink = {
-      announce: (bytes) => events.expect?.(bytes),
+      onMessageLength: (bytes) => events.onMessageLength?.(bytes),
       message: (bytes, start, end) => {
         if (this.#isFinished) return false;
         // Decoded values are views of the message, and must not keep the rest of a chunk alive.
@@ -62,7 +62,7 @@ export class Call {
       try {
         if (!this.#isFinished) reader.push(chunk, 0, chunk.length);
       } catch (error) {
-        // The reader throws RosterError, and `events.expect` throws GrpcError.
+        // The reader throws RosterError, and `events.onMessageLength` throws GrpcError.
         if (!(error instanceof RosterError || error instanceof GrpcError)) throw error;
         this.#abort(new GrpcError(error.status, error.message));
       }
@@ -75,7 +75,7 @@ export class Call {
     // Handled by the `close` event, which follows and has more context.
     stream.on('error', () => {});
     stream.once('close', () => this.#end(this.#outcome ?? this.#createStreamLostError()));
-    this.#deadline = this.#startDeadlineTimer(options.deadline);
+    this.#deadlineTimer = this.#startDeadlineTimer(options.deadline);
   }
 
   /** Sends a message. If `last` is set, also ends the request. */
@@ -128,7 +128,7 @@ export class Call {
   #end(outcome: Outcome): void {
     if (this.#isFinished) return;
     this.#isFinished = true;
-    clearTimeout(this.#deadline);
+    clearTimeout(this.#deadlineTimer);
     this.#events.ended(outcome === 'ok' ? undefined : outcome);
   }
 

@@ -134,7 +134,7 @@ export class Channel {
       let releaseBudget = (): void => {};
       const { responseBudget } = this.#options;
       const call = this.call(request, {
-        expect: (bytes) => {
+        onMessageLength: (bytes) => {
           if (responseBudget !== undefined) releaseBudget = responseBudget.reserve(bytes);
         },
         message: (bytes) => {

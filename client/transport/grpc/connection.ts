@@ -61,8 +61,8 @@ export class Connection {
   readonly #keepalive: Keepalive;
   /** Called once, when no more calls can be made. */
   onLost: () => void = () => {};
-  #lost: string | undefined;
-  #calls = 0;
+  #disconnectReason: string | undefined;
+  #activeCallCount = 0;
   /** Whether the most recently closed call received no response at all. */
   #isUnresponsive = false;
   #pingTimer: NodeJS.Timeout | undefined;
@@ -81,7 +81,10 @@ export class Connection {
 
   /** Why the connection is unusable, or undefined while it is usable. */
   get disconnectReason(): string | undefined {
-    return this.#lost ?? (this.#session.closed || this.#session.destroyed ? 'the connection was lost' : undefined);
+    return (
+      this.#disconnectReason ??
+      (this.#session.closed || this.#session.destroyed ? 'the connection was lost' : undefined)
+    );
   }
 
   /** Opens a stream for one call. Throws if the connection is lost. */
@@ -91,10 +94,10 @@ export class Connection {
     stream.once('response', () => {
       hasResponse = true;
     });
-    if (this.#calls++ === 0) this.#markActive();
+    if (this.#activeCallCount++ === 0) this.#markActive();
     stream.once('close', () => {
       this.#isUnresponsive = !hasResponse;
-      if (--this.#calls === 0) this.#markIdle();
+      if (--this.#activeCallCount === 0) this.#markIdle();
     });
     return stream;
   }
@@ -108,8 +111,8 @@ export class Connection {
   }
 
   #markLost(reason: string): void {
-    if (this.#lost !== undefined) return;
-    this.#lost = reason;
+    if (this.#disconnectReason !== undefined) return;
+    this.#disconnectReason = reason;
     this.onLost();
   }
 
@@ -127,7 +130,7 @@ export class Connection {
     const onAck = (): void => {
       cancel();
       this.#isUnresponsive = false;
-      if (this.#calls === 0) this.#stopPings();
+      if (this.#activeCallCount === 0) this.#stopPings();
     };
     if (this.#session.destroyed || !this.#session.ping(onAck)) cancel();
   }

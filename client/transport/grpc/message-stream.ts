@@ -21,7 +21,7 @@ export class MessageStream<Req, Res> extends EventEmitter<Events<Res>> {
   readonly #codec: Codec<Req, Res>;
   #call: Call | undefined;
   /** Responses received while paused. */
-  #buffered: Buffer[] = [];
+  #bufferedResponses: Buffer[] = [];
   #paused = false;
   #end: { readonly error: GrpcError | undefined } | undefined;
   #isFinished = false;
@@ -33,7 +33,7 @@ export class MessageStream<Req, Res> extends EventEmitter<Events<Res>> {
     try {
       this.#call = open({
         message: (bytes) => {
-          this.#buffered.push(bytes);
+          this.#bufferedResponses.push(bytes);
           this.#deliver();
         },
         ended: (error) => {
@@ -70,7 +70,7 @@ export class MessageStream<Req, Res> extends EventEmitter<Events<Res>> {
 
   /** Ends the call with status CANCELLED, unless it has already finished. */
   cancel(): void {
-    this.#buffered = [];
+    this.#bufferedResponses = [];
     this.#paused = false;
     this.#call?.cancel();
     this.#deliver();
@@ -112,8 +112,8 @@ export class MessageStream<Req, Res> extends EventEmitter<Events<Res>> {
   }
 
   #deliver(): void {
-    while (!this.#paused && this.#buffered.length > 0) {
-      const response = this.#decode(this.#buffered.shift()!);
+    while (!this.#paused && this.#bufferedResponses.length > 0) {
+      const response = this.#decode(this.#bufferedResponses.shift()!);
       if (response !== undefined) this.emit('data', response);
     }
     if (this.#paused || this.#end === undefined || this.#isFinished) return;
@@ -127,7 +127,7 @@ export class MessageStream<Req, Res> extends EventEmitter<Events<Res>> {
     try {
       return this.#codec.decode(bytes);
     } catch (cause) {
-      this.#buffered = [];
+      this.#bufferedResponses = [];
       this.#end = { error: new GrpcError(GrpcStatus.INTERNAL, 'the server sent a malformed response', { cause }) };
       this.#call?.cancel();
       return undefined;

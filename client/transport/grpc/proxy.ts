@@ -21,7 +21,8 @@ export interface Target {
  */
 export function findProxy(host: string, env: NodeJS.ProcessEnv = process.env): Proxy | undefined {
   const text = env.grpc_proxy || env.https_proxy || env.http_proxy;
-  if (!text || !URL.canParse(text) || isListed(host, env.no_grpc_proxy || env.no_proxy || '')) return undefined;
+  if (!text || !URL.canParse(text) || matchesNoProxyList(host, env.no_grpc_proxy || env.no_proxy || ''))
+    return undefined;
   const { protocol, hostname, port, username, password } = new URL(text);
   if (protocol !== 'http:') return undefined;
   const login = [username, password].filter((part) => part !== '').map(decodeURIComponent);
@@ -33,7 +34,7 @@ export function findProxy(host: string, env: NodeJS.ProcessEnv = process.env): P
 }
 
 /** Entries are hostnames, hostname suffixes, IP addresses, IPv4 networks such as 10.0.0.0/8, or `*`. */
-function isListed(host: string, list: string): boolean {
+function matchesNoProxyList(host: string, list: string): boolean {
   const entries = list.split(',').map((entry) => entry.trim());
   return entries.some((entry) => {
     if (entry === '*') return true;

@@ -43,7 +43,7 @@ export interface Backend {
 }
 
 /** Collects the key-value pairs from one read and throws if they exceed the limits. */
-export class PairList {
+export class KeyValueCollector {
   readonly pairs = new Map<string, KeyValueText>();
   readonly #backendName: string;
   #bytes = 0;

@@ -4,7 +4,7 @@
  */
 import { REPLACEMENT_CHARACTER, readEnvBytes } from '../../../lib/host/raw-process.ts';
 import { decodeValue } from '../../../lib/text/byte-text.ts';
-import { type Backend, PairList, type ReadResult } from './backend.ts';
+import { type Backend, KeyValueCollector, type ReadResult } from './backend.ts';
 
 /** Converts an environment variable name to a key. */
 export function variableNameToKey(name: string): string {
@@ -35,7 +35,7 @@ export class EnvironmentBackend implements Backend {
   }
 
   async read(): Promise<ReadResult> {
-    const list = new PairList(this.name);
+    const list = new KeyValueCollector(this.name);
     for (const [name, value] of Object.entries(this.#environment)) {
       if (value === undefined) continue;
       const bytes = value.includes(REPLACEMENT_CHARACTER) ? readEnvBytes(name, value) : undefined;

@@ -12,7 +12,7 @@ import { isMountInternal, SETTLE_MS, waitUntilSettled } from '../../../lib/host/
 import type { KeyValueText } from '../../../lib/text/byte-text.ts';
 import { compileGlob, type Glob } from '../../../lib/text/glob.ts';
 import { flattenTree } from '../../../model/config/tree.ts';
-import { type Backend, BackendError, PairList, type ReadResult } from './backend.ts';
+import { type Backend, BackendError, KeyValueCollector, type ReadResult } from './backend.ts';
 
 /** Maximum size of a single file. */
 export const FILE_BYTES_MAX = 4 * 1024 * 1024;
@@ -45,7 +45,7 @@ export class FilesBackend implements Backend {
   readonly #paths: readonly string[];
   readonly #filter: Glob;
   readonly #log: Logger;
-  readonly #parsed = new Map<string, { stamp: string; pairs: ReadonlyMap<string, KeyValueText> }>();
+  readonly #parsedFiles = new Map<string, { stamp: string; pairs: ReadonlyMap<string, KeyValueText> }>();
   /** The paths and stamps of the files from the last successful read. */
   #lastStamp = '';
   #watcher: FSWatcher | undefined;
@@ -62,11 +62,11 @@ export class FilesBackend implements Backend {
   }
 
   async read(): Promise<ReadResult> {
-    const files = await this.#find();
-    const list = new PairList(this.name);
+    const files = await this.#findFiles();
+    const list = new KeyValueCollector(this.name);
     for (const file of files) for (const [key, value] of await this.#load(file)) list.set(key, value);
     const found = new Set(files.map(({ path }) => path));
-    for (const path of this.#parsed.keys()) if (!found.has(path)) this.#parsed.delete(path);
+    for (const path of this.#parsedFiles.keys()) if (!found.has(path)) this.#parsedFiles.delete(path);
     this.#lastStamp = combineStamps(files);
     return { whole: true, pairs: list.pairs };
   }
@@ -108,17 +108,17 @@ export class FilesBackend implements Backend {
 
   #rescan(onChange: () => void): void {
     clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => void this.#compare(onChange), this.#rescanMs);
+    this.#timer = setTimeout(() => void this.#detectChanges(onChange), this.#rescanMs);
   }
 
-  async #compare(onChange: () => void): Promise<void> {
-    const now = await this.#find().then(combineStamps, () => '');
+  async #detectChanges(onChange: () => void): Promise<void> {
+    const now = await this.#findFiles().then(combineStamps, () => '');
     if (this.#closed) return;
     if (now !== this.#lastStamp) onChange();
     this.#rescan(onChange);
   }
 
-  async #find(): Promise<FoundFile[]> {
+  async #findFiles(): Promise<FoundFile[]> {
     const files: FoundFile[] = [];
     const add = async (path: string, isExplicit: boolean) => {
       const found = await this.#stat(path);
@@ -137,7 +137,7 @@ export class FilesBackend implements Backend {
   async #stat(path: string): Promise<Stats> {
     try {
       const found = await stat(path);
-      const known = this.#parsed.get(path);
+      const known = this.#parsedFiles.get(path);
       // A file that was read before and has changed may be half-written.
       return known === undefined || known.stamp === formatStamp(found) ? found : await waitUntilSettled(path);
     } catch (error) {
@@ -155,7 +155,7 @@ export class FilesBackend implements Backend {
   }
 
   async #load({ path, stamp, size }: FoundFile): Promise<ReadonlyMap<string, KeyValueText>> {
-    const known = this.#parsed.get(path);
+    const known = this.#parsedFiles.get(path);
     if (known?.stamp === stamp) return known.pairs;
     // A full disk, or a process that is about to write, also leaves an empty file.
     if (size === 0 && known !== undefined && known.pairs.size > 0) {
@@ -171,7 +171,7 @@ export class FilesBackend implements Backend {
       throw new BackendError(`cannot read ${path}: ${toErrorMessage(error)}`);
     }
     const pairs = flattenTree<KeyValueText>(parseValues(path, bytes));
-    this.#parsed.set(path, { stamp, pairs });
+    this.#parsedFiles.set(path, { stamp, pairs });
     return pairs;
   }
 }

@@ -13,7 +13,7 @@ import { type Change, isCleanKey, KeyTree } from '../key-tree.ts';
 import { inScope } from '../scope.ts';
 import type { Backend, ReadResult } from './backend.ts';
 
-export class ListedKeys implements KeySource {
+export class BackendKeySource implements KeySource {
   readonly tree = new KeyTree();
   readonly watching: boolean;
   readonly retainedKeys = 0;
@@ -31,7 +31,7 @@ export class ListedKeys implements KeySource {
   #confirmedAt: Date | undefined;
   #isReadDue = false;
   #watchLoop: Promise<void> | undefined;
-  #reading: Promise<unknown> = Promise.resolve();
+  #pendingRead: Promise<unknown> = Promise.resolve();
 
   constructor(backend: Backend, log: Logger, options: { watch: boolean }) {
     this.#backend = backend;
@@ -69,8 +69,8 @@ export class ListedKeys implements KeySource {
 
   async refresh(signal: AbortSignal): Promise<void> {
     const scopes = this.#scopes;
-    const reading = this.#reading.then(() => this.#backend.read(scopes, signal));
-    this.#reading = reading.catch(() => {});
+    const reading = this.#pendingRead.then(() => this.#backend.read(scopes, signal));
+    this.#pendingRead = reading.catch(() => {});
     try {
       this.#apply(await reading, scopes);
       this.#failure = undefined;
@@ -105,7 +105,7 @@ export class ListedKeys implements KeySource {
     // Close the backend first to abort any pending read.
     await this.#backend.close();
     await this.#watchLoop;
-    await this.#reading;
+    await this.#pendingRead;
   }
 
   #isInScope(key: string): boolean {

@@ -7,7 +7,7 @@ import type { Freshness } from '../../../client/mirror/freshness.ts';
 import type { ChangeListener, KeySource } from '../key-source.ts';
 import { type Change, KeyTree } from '../key-tree.ts';
 
-export class MergedKeys implements KeySource {
+export class MergedKeySource implements KeySource {
   readonly tree = new KeyTree();
   readonly watching: boolean;
   readonly #sources: readonly KeySource[];

@@ -8,12 +8,12 @@ import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import { onAbort } from '../../../lib/host/wait.ts';
 import { decodeValue, type KeyValueText } from '../../../lib/text/byte-text.ts';
 import { inScope } from '../scope.ts';
-import { type Backend, BackendError, PairList, type Pairs, type ReadResult } from './backend.ts';
+import { type Backend, BackendError, KeyValueCollector, type Pairs, type ReadResult } from './backend.ts';
 
 /** Keys per round trip. */
 const BATCH_KEYS = 500;
 /** Maximum number of changed keys to read individually. Beyond that, all keys are reread. */
-const TOUCHED_MAX = 1_000;
+const CHANGED_KEYS_MAX = 1_000;
 /** Maximum size of a string value. */
 export const STRING_BYTES_MAX = 16 * 1024 * 1024;
 /**
@@ -59,12 +59,12 @@ export class RedisBackend implements Backend {
   /** Scopes of the last full read, or undefined if the next read must be a full one. */
   #scopes: readonly string[] | undefined;
   /** Scopes for which the connections were opened. */
-  #connectedFor: readonly string[] | undefined;
-  readonly #touched = new Set<string>();
+  #connectedScopes: readonly string[] | undefined;
+  readonly #changedKeys = new Set<string>();
   #client: Redis | undefined;
-  #listener: Redis | undefined;
+  #subscriber: Redis | undefined;
   /** The client whose connection attempt is in progress. */
-  #connecting: Redis | undefined;
+  #connectingClient: Redis | undefined;
   #onChange: (() => void) | undefined;
   #timer: NodeJS.Timeout | undefined;
   #notificationSupport: NotificationSupport | undefined;
@@ -87,8 +87,8 @@ export class RedisBackend implements Backend {
     try {
       const client = await this.#ensureConnected(scopes, signal);
       const isIncremental = this.#onChange !== undefined && this.#scopes === scopes;
-      if (isIncremental && this.#touched.size <= TOUCHED_MAX) return await this.#readTouched(client);
-      this.#touched.clear();
+      if (isIncremental && this.#changedKeys.size <= CHANGED_KEYS_MAX) return await this.#readChangedKeys(client);
+      this.#changedKeys.clear();
       return { whole: true, pairs: await this.#readAll(client, scopes) };
     } catch (error) {
       this.#disconnect();
@@ -106,20 +106,20 @@ export class RedisBackend implements Backend {
   #disconnect(): void {
     clearTimeout(this.#timer);
     this.#scopes = undefined;
-    for (const client of [this.#client, this.#listener, this.#connecting]) client?.disconnect();
+    for (const client of [this.#client, this.#subscriber, this.#connectingClient]) client?.disconnect();
     this.#client = undefined;
-    this.#listener = undefined;
-    this.#connecting = undefined;
+    this.#subscriber = undefined;
+    this.#connectingClient = undefined;
   }
 
   async #ensureConnected(scopes: readonly string[], signal: AbortSignal): Promise<Redis> {
-    if (this.#client !== undefined && this.#connectedFor === scopes) return this.#client;
+    if (this.#client !== undefined && this.#connectedScopes === scopes) return this.#client;
     this.#disconnect();
     const failures: string[] = [];
     for (const { label, ...node } of this.#options.nodes) {
       if (this.#closed || signal.aborted) break;
       const client = this.#open(node);
-      this.#connecting = client;
+      this.#connectingClient = client;
       // The rejection from connect() does not include the cause.
       let cause: unknown;
       client.once('error', (error) => {
@@ -129,9 +129,9 @@ export class RedisBackend implements Backend {
         await client.connect();
         await client.ping();
         this.#client = client;
-        this.#connecting = undefined;
-        this.#connectedFor = scopes;
-        if (this.#onChange !== undefined) await this.#listen(client, node, scopes);
+        this.#connectingClient = undefined;
+        this.#connectedScopes = scopes;
+        if (this.#onChange !== undefined) await this.#subscribe(client, node, scopes);
         return client;
       } catch (error) {
         client.disconnect();
@@ -145,7 +145,7 @@ export class RedisBackend implements Backend {
     const client = this.#options.connect(node);
     client.on('error', (error) => this.#log.debug({ error: toErrorMessage(error) }, 'Redis connection failed'));
     client.on('end', () => {
-      if (this.#closed || (client !== this.#client && client !== this.#listener)) return;
+      if (this.#closed || (client !== this.#client && client !== this.#subscriber)) return;
       this.#disconnect();
       this.#onChange?.();
     });
@@ -153,18 +153,18 @@ export class RedisBackend implements Backend {
   }
 
   /** Subscribes to notifications. Runs before the first read, so that no change is missed. */
-  async #listen(client: Redis, node: RedisOptions, scopes: readonly string[]): Promise<void> {
+  async #subscribe(client: Redis, node: RedisOptions, scopes: readonly string[]): Promise<void> {
     const listener = this.#open(node);
-    this.#listener = listener;
+    this.#subscriber = listener;
     await listener.connect();
     const channelPrefix = `__keyspace@${node.db ?? 0}__:`;
     listener.on('pmessage', (_pattern: string, channel: string) =>
-      this.#markTouched(channel.slice(channelPrefix.length)),
+      this.#markChanged(channel.slice(channelPrefix.length)),
     );
     const patterns = scopes.flatMap((scope) => this.#buildPatterns(scope)).map((pattern) => channelPrefix + pattern);
     const allowed = patterns.length === 0 || (await trySubscribe(listener, patterns));
     if (!allowed) {
-      this.#listener = undefined;
+      this.#subscriber = undefined;
       listener.disconnect();
     }
     const support = allowed ? await detectNotificationSupport(client) : 'refused';
@@ -174,8 +174,8 @@ export class RedisBackend implements Backend {
     this.#notificationSupport = support;
   }
 
-  #markTouched(key: string): void {
-    if (this.#touched.size <= TOUCHED_MAX) this.#touched.add(key);
+  #markChanged(key: string): void {
+    if (this.#changedKeys.size <= CHANGED_KEYS_MAX) this.#changedKeys.add(key);
     this.#onChange?.();
   }
 
@@ -199,7 +199,7 @@ export class RedisBackend implements Backend {
 
   async #readAll(client: Redis, scopes: readonly string[]): Promise<Pairs> {
     const entries = new Map<string, Entry>();
-    const limits = new PairList(this.name);
+    const limits = new KeyValueCollector(this.name);
     const wanted = new Set(scopes.filter((scope) => scope !== '').map((scope) => this.#toRedisKey(scope)));
     const [first = '', ...others] = scopes;
     // SCAN visits every key on the server anyway, so a single scan covers all scopes.
@@ -247,11 +247,11 @@ export class RedisBackend implements Backend {
     return (await client.dbsize().catch(() => Number.POSITIVE_INFINITY)) < this.#entries.size;
   }
 
-  async #readTouched(client: Redis): Promise<ReadResult> {
-    const keys = [...this.#touched];
-    this.#touched.clear();
+  async #readChangedKeys(client: Redis): Promise<ReadResult> {
+    const keys = [...this.#changedKeys];
+    this.#changedKeys.clear();
     const fresh = new Map<string, Entry>();
-    await this.#fetch(client, keys, fresh, new PairList(this.name));
+    await this.#fetch(client, keys, fresh, new KeyValueCollector(this.name));
     const affected = new Set<string>();
     for (const path of keys.map((key) => this.#toPath(key))) {
       for (const entry of [this.#entries.get(path), fresh.get(path)]) {
@@ -277,7 +277,12 @@ export class RedisBackend implements Backend {
   }
 
   /** Reads the strings and hashes among `keys`. Skips missing keys and other types. */
-  async #fetch(client: Redis, keys: readonly string[], into: Map<string, Entry>, limits: PairList): Promise<void> {
+  async #fetch(
+    client: Redis,
+    keys: readonly string[],
+    into: Map<string, Entry>,
+    limits: KeyValueCollector,
+  ): Promise<void> {
     const types = await Promise.all(keys.map((key) => client.type(key)));
     const strings = keys.filter((_, i) => types[i] === 'string');
     const sizes = await Promise.all(strings.map((key) => client.strlen(key)));

@@ -28,7 +28,7 @@ export interface Configuration {
 
 /** The settings that a section inherits from `defaults`. */
 interface Settings {
-  isUnderstood: boolean;
+  isSupported: boolean;
   isHttp: boolean;
   algorithm?: string;
   usesAllBackups: boolean;
@@ -45,8 +45,13 @@ interface Section {
   readonly lines: Line[];
 }
 
-const BUILT_IN: Readonly<Settings> = { isUnderstood: true, isHttp: false, usesAllBackups: false, defaultServer: [] };
-const UNKNOWN: Readonly<Settings> = { ...BUILT_IN, isUnderstood: false };
+const BUILT_IN_SETTINGS: Readonly<Settings> = {
+  isSupported: true,
+  isHttp: false,
+  usesAllBackups: false,
+  defaultServer: [],
+};
+const UNKNOWN_SETTINGS: Readonly<Settings> = { ...BUILT_IN_SETTINGS, isSupported: false };
 const PROXY_SECTIONS = new Set(['defaults', 'backend', 'listen']);
 /**
  * Matches a word that means the same in the file and on the socket: no quotes, escapes, variables or command
@@ -64,16 +69,16 @@ export function parseConfiguration(text: string): Configuration | undefined {
   const parsed = new Set<Line>();
   const namedDefaults = new Map<string, Readonly<Settings>>();
   // A file that starts with a backend is one of several, and inherits its defaults from another file.
-  let lastDefaults = sections[0]?.header.words[0] === 'global' ? BUILT_IN : UNKNOWN;
+  let lastDefaults = sections[0]?.header.words[0] === 'global' ? BUILT_IN_SETTINGS : UNKNOWN_SETTINGS;
   for (const { header, lines: body } of sections) {
     const { kind, name, from } = parseHeader(header);
     if (!PROXY_SECTIONS.has(kind)) continue;
-    const implicit = kind === 'defaults' ? BUILT_IN : lastDefaults;
-    const settings = { ...(from === undefined ? implicit : (namedDefaults.get(from) ?? UNKNOWN)) };
+    const implicit = kind === 'defaults' ? BUILT_IN_SETTINGS : lastDefaults;
+    const settings = { ...(from === undefined ? implicit : (namedDefaults.get(from) ?? UNKNOWN_SETTINGS)) };
     if (kind === 'defaults') {
       for (const { words } of body) applyDirective(settings, words);
       lastDefaults = settings;
-      namedDefaults.set(name, namedDefaults.has(name) ? UNKNOWN : settings);
+      namedDefaults.set(name, namedDefaults.has(name) ? UNKNOWN_SETTINGS : settings);
     } else if (backends.has(name)) return undefined;
     else backends.set(name, parseBackend(name, body, settings, parsed));
   }
@@ -96,7 +101,7 @@ function splitSections(lines: readonly Line[]): Section[] | undefined {
     const keyword = line.words[0]!;
     // A conditional (`.if`), or a quoted or variable keyword, could hide a section header.
     if (!/^\w[\w.-]*$/.test(keyword)) return undefined;
-    if (PROXY_SECTIONS.has(keyword) && !arePlain(line.words)) return undefined;
+    if (PROXY_SECTIONS.has(keyword) && !arePlainWords(line.words)) return undefined;
     if (PROXY_SECTIONS.has(keyword) || OTHER_SECTIONS.has(keyword)) sections.push({ header: line, lines: [] });
     else sections.at(-1)?.lines.push(line);
   }
@@ -122,16 +127,16 @@ function parseBackend(backend: string, lines: readonly Line[], settings: Setting
   for (const line of lines) {
     const [keyword, name = '', address = '', ...options] = line.words;
     if (keyword !== 'server') applyDirective(settings, line.words);
-    else if (declared.has(name) || !PLAIN_WORD.test(name)) settings.isUnderstood = false;
+    else if (declared.has(name) || !PLAIN_WORD.test(name)) settings.isSupported = false;
     else {
       // `default-server` applies only to the servers after it.
       const words = [...settings.defaultServer, ...options];
-      declared.set(name, { line, server: arePlain(words) ? parseServer(address, words) : undefined });
+      declared.set(name, { line, server: arePlainWords(words) ? parseServer(address, words) : undefined });
     }
   }
   const servers = new Map<string, Server>();
   const rankedBackups: string[] = [];
-  const { isUnderstood, isHttp, algorithm } = settings;
+  const { isSupported: isUnderstood, isHttp, algorithm } = settings;
   const isSupported = isUnderstood && (algorithm === undefined || UNORDERED_ALGORITHMS.has(algorithm));
   for (const [name, { line, server }] of isSupported ? declared : []) {
     if (!settings.usesAllBackups && (server?.options.has('backup') ?? true)) rankedBackups.push(name);
@@ -149,11 +154,11 @@ function applyDirective(settings: Settings, words: readonly string[]): void {
   if (keyword === 'default-server') settings.defaultServer = [...settings.defaultServer, ...args];
   else if (keyword === 'mode' && (first === 'http' || first === 'tcp')) settings.isHttp = first === 'http';
   else if (keyword === 'option' && first === 'allbackups') settings.usesAllBackups = !isNegated;
-  else if (keyword === 'option') settings.isUnderstood &&= NEUTRAL_OPTIONS.has(first);
+  else if (keyword === 'option') settings.isSupported &&= NEUTRAL_OPTIONS.has(first);
   else if (keyword === 'balance') settings.algorithm = first.replace(/\(\d+\)$/, '');
-  else settings.isUnderstood &&= NEUTRAL_DIRECTIVES.has(keyword);
+  else settings.isSupported &&= NEUTRAL_DIRECTIVES.has(keyword);
 }
 
-function arePlain(words: readonly string[]): boolean {
+function arePlainWords(words: readonly string[]): boolean {
   return words.every((word) => PLAIN_WORD.test(word));
 }

@@ -11,11 +11,11 @@ interface Step {
 }
 
 const EMPTY_RESPONSE = /^$/;
-const GONE = /Server deleted|No such server/;
-const BUSY = /still has connections/;
-const GONE_OR_BUSY = new RegExp(`${GONE.source}|${BUSY.source}`);
+const DELETED_RESPONSE = /Server deleted|No such server/;
+const BUSY_RESPONSE = /still has connections/;
+const DELETED_OR_BUSY_RESPONSE = new RegExp(`${DELETED_RESPONSE.source}|${BUSY_RESPONSE.source}`);
 /** Maximum number of removed servers waiting for their connections to close. A reload clears them. */
-export const DRAINING_MAX = 10_000;
+export const DRAINING_SERVERS_MAX = 10_000;
 /** Maximum number of server deletions retried per update, because each attempt pauses all HAProxy threads. */
 const RETRIES_MAX = 8;
 /** Maximum time to wait for a reload that overlaps an update. */
@@ -28,7 +28,7 @@ export class HaproxyRuntime {
    * Removed servers, by ID, that HAProxy could not delete yet because they had connections. They are in maintenance
    * mode.
    */
-  readonly #draining = new Map<string, Server>();
+  readonly #drainingServers = new Map<string, Server>();
 
   constructor(socketPath: string) {
     this.#socketPath = socketPath;
@@ -43,7 +43,10 @@ export class HaproxyRuntime {
       await session.open();
       const worker = await readWorker(session);
       await this.#add(session, filterByKind('add'));
-      await runSteps(session, [...filterByKind('move').map(addressStep), ...filterByKind('weigh').map(weightStep)]);
+      await runSteps(session, [
+        ...filterByKind('move').map(buildAddressStep),
+        ...filterByKind('weigh').map(buildWeightStep),
+      ]);
       await resetHealth(session, filterByKind('move'));
       await verifyMoves(session, filterByKind('move'));
       await this.#deleteDrained(session);
@@ -59,11 +62,11 @@ export class HaproxyRuntime {
 
   /** Servers that are still busy go to the end of the queue. */
   async #deleteDrained(session: Session): Promise<void> {
-    const oldest = [...this.#draining].slice(0, RETRIES_MAX);
+    const oldest = [...this.#drainingServers].slice(0, RETRIES_MAX);
     const responses = await session.run(oldest.map(([id]) => `del server ${id}`));
     for (const [index, [id, server]] of oldest.entries()) {
-      this.#draining.delete(id);
-      if (BUSY.test(responses[index]!)) this.#draining.set(id, server);
+      this.#drainingServers.delete(id);
+      if (BUSY_RESPONSE.test(responses[index]!)) this.#drainingServers.set(id, server);
     }
   }
 
@@ -78,27 +81,27 @@ export class HaproxyRuntime {
     const moved: ServerChange[] = [];
     for (const [index, change] of changes.entries()) {
       const { id, server } = change;
-      const draining = BUSY.test(responses[index]!) ? this.#draining.get(id) : undefined;
-      this.#draining.delete(id);
-      if (draining === undefined) steps.push(addStep(change, numbers.get(change)));
+      const draining = BUSY_RESPONSE.test(responses[index]!) ? this.#drainingServers.get(id) : undefined;
+      this.#drainingServers.delete(id);
+      if (draining === undefined) steps.push(buildAddStep(change, numbers.get(change)));
       else if (haveSameOptions(draining, server)) {
-        steps.push(addressStep(change), weightStep(change));
+        steps.push(buildAddressStep(change), buildWeightStep(change));
         if (!haveSameAddress(draining, server)) moved.push(change);
       } else throw new Error(`${id}: cannot re-add the server with different options while it still has connections`);
     }
     await runSteps(session, steps);
     await verifyMoves(session, moved);
-    await runSteps(session, changes.flatMap(startSteps));
+    await runSteps(session, changes.flatMap(buildStartSteps));
   }
 
   async #remove(session: Session, changes: readonly ServerChange[]): Promise<void> {
-    await runSteps(session, changes.flatMap(stopSteps));
-    const responses = await runSteps(session, changes.map(deleteStep));
+    await runSteps(session, changes.flatMap(buildStopSteps));
+    const responses = await runSteps(session, changes.map(buildDeleteStep));
     for (const [index, { id, server }] of changes.entries()) {
-      if (BUSY.test(responses[index]!)) this.#draining.set(id, server);
+      if (BUSY_RESPONSE.test(responses[index]!)) this.#drainingServers.set(id, server);
     }
-    if (this.#draining.size > DRAINING_MAX) {
-      throw new Error(`more than ${DRAINING_MAX} removed servers still have connections`);
+    if (this.#drainingServers.size > DRAINING_SERVERS_MAX) {
+      throw new Error(`more than ${DRAINING_SERVERS_MAX} removed servers still have connections`);
     }
   }
 }
@@ -111,11 +114,11 @@ async function runSteps(session: Session, steps: readonly Step[]): Promise<strin
   return responses;
 }
 
-function silentStep(command: string): Step {
+function buildSilentStep(command: string): Step {
   return { command, wanted: EMPTY_RESPONSE };
 }
 
-function addStep({ id, server }: ServerChange, number: number | undefined): Step {
+function buildAddStep({ id, server }: ServerChange, number: number | undefined): Step {
   const command = `add server ${id} ${formatServer(server)}${number === undefined ? '' : ` id ${number}`}`;
   return { command, wanted: /New server registered/ };
 }
@@ -124,15 +127,15 @@ function addStep({ id, server }: ServerChange, number: number | undefined): Step
  * A server declared in the file starts healthy, with checks running. A server added at runtime starts in maintenance
  * mode, with checks disabled.
  */
-function startSteps({ id, server: { options } }: ServerChange): Step[] {
+function buildStartSteps({ id, server: { options } }: ServerChange): Step[] {
   return [
     ...(options.has('check') ? [`enable health ${id}`] : []),
     ...(options.has('agent-check') ? [`enable agent ${id}`, `set server ${id} agent up`] : []),
     `set server ${id} state ready`,
-  ].map(silentStep);
+  ].map(buildSilentStep);
 }
 
-function addressStep({ id, server: { host, port } }: ServerChange): Step {
+function buildAddressStep({ id, server: { host, port } }: ServerChange): Step {
   return {
     command: `set server ${id} addr ${host} port ${port}`,
     wanted: /changed from|no need to change|nothing changed/,
@@ -151,15 +154,15 @@ async function resetHealth(session: Session, moves: readonly ServerChange[]): Pr
     const commands = moves
       .filter(({ id }) => down.has(id))
       .flatMap(({ id }) => [`set server ${id} state maint`, `set server ${id} state ready`]);
-    await runSteps(session, commands.map(silentStep));
+    await runSteps(session, commands.map(buildSilentStep));
   }
 }
 
-function weightStep({ id, server }: ServerChange): Step {
-  return silentStep(`set server ${id} weight ${server.weight}`);
+function buildWeightStep({ id, server }: ServerChange): Step {
+  return buildSilentStep(`set server ${id} weight ${server.weight}`);
 }
 
-function stopSteps({ id, server }: ServerChange): Step[] {
+function buildStopSteps({ id, server }: ServerChange): Step[] {
   const commands = [
     ...(server.options.has('agent-check') ? [`disable agent ${id}`] : []),
     `set server ${id} state maint`,
@@ -168,8 +171,11 @@ function stopSteps({ id, server }: ServerChange): Step[] {
 }
 
 /** A server with an agent check must be deleted, because a late `ready` reply would take it out of maintenance mode. */
-function deleteStep({ id, server }: ServerChange): Step {
-  return { command: `del server ${id}`, wanted: server.options.has('agent-check') ? GONE : GONE_OR_BUSY };
+function buildDeleteStep({ id, server }: ServerChange): Step {
+  return {
+    command: `del server ${id}`,
+    wanted: server.options.has('agent-check') ? DELETED_RESPONSE : DELETED_OR_BUSY_RESPONSE,
+  };
 }
 
 /**

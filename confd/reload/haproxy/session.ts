@@ -10,7 +10,7 @@ const PROMPT = '\n> ';
 export class Session {
   readonly #path: string;
   readonly #socket: Socket;
-  readonly #waiting: ((response: string) => void)[] = [];
+  readonly #responseCallbacks: ((response: string) => void)[] = [];
   #buffer = '';
   #rejectPending: (error: Error) => void = () => {};
   /** Rejects when the connection fails. */
@@ -39,7 +39,7 @@ export class Session {
 
   /** Pipelines the commands and returns their responses, which are empty for most successful commands. */
   async run(commands: readonly string[]): Promise<string[]> {
-    const responses = commands.map(() => new Promise<string>((resolve) => void this.#waiting.push(resolve)));
+    const responses = commands.map(() => new Promise<string>((resolve) => void this.#responseCallbacks.push(resolve)));
     this.#socket.write(commands.map((command) => `${command}\n`).join(''));
     return Promise.race([Promise.all(responses), this.#failure]);
   }
@@ -68,7 +68,7 @@ export class Session {
   #receive(chunk: string): void {
     const responses = (this.#buffer + chunk).split(PROMPT);
     this.#buffer = responses.pop()!;
-    for (const response of responses) this.#waiting.shift()?.(response.trim());
+    for (const response of responses) this.#responseCallbacks.shift()?.(response.trim());
     if (this.#buffer.length > RESPONSE_CHARS_MAX) this.#fail('the response is too large');
   }
 }

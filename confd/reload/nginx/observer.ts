@@ -73,7 +73,7 @@ function evaluateNewMaster({ pid, isBusy, workers }: Master, earlier: readonly n
 /** Tracks one master's workers through a reload. */
 class WorkerTracker {
   readonly errors = new LoggedErrors();
-  readonly #previous: readonly number[];
+  readonly #previousWorkerPids: readonly number[];
   readonly #log: LogTail;
   /**
    * Whether a new worker was seen alongside all the previous workers, which rules out that it replaced a crashed one.
@@ -87,7 +87,7 @@ class WorkerTracker {
   #baseline: Master;
 
   constructor(master: Master, log: LogTail) {
-    this.#previous = master.workers;
+    this.#previousWorkerPids = master.workers;
     this.#baseline = master;
     this.#log = log;
   }
@@ -99,15 +99,15 @@ class WorkerTracker {
 
   /** Whether new workers are running while old workers are still accepting connections. */
   isRetiring({ workers }: Master): boolean {
-    return this.#hasOverlapped && workers.some((pid) => this.#previous.includes(pid));
+    return this.#hasOverlapped && workers.some((pid) => this.#previousWorkerPids.includes(pid));
   }
 
   /** Returns undefined while the result is still undetermined. */
   async evaluate(master: Master): Promise<CommandResult | undefined> {
     const { isBusy, workers, retiring } = master;
-    const added = workers.filter((pid) => !this.#previous.includes(pid));
+    const added = workers.filter((pid) => !this.#previousWorkerPids.includes(pid));
     this.#hasOverlapped ||=
-      added.length > 0 && this.#previous.every((pid) => workers.includes(pid) || retiring.includes(pid));
+      added.length > 0 && this.#previousWorkerPids.every((pid) => workers.includes(pid) || retiring.includes(pid));
     // A single busy poll may only mean that the master is reaping a retired worker.
     this.#hasReacted ||= isBusy && this.#wasBusy;
     this.#wasBusy = isBusy;

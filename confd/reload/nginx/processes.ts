@@ -9,9 +9,9 @@ import {
   readStatus,
 } from '../../../lib/process/process-table.ts';
 
-const MASTER = 'nginx: master process';
-const WORKER = 'nginx: worker process';
-const RETIRING_WORKER = 'nginx: worker process is shutting down';
+const MASTER_TITLE = 'nginx: master process';
+const WORKER_TITLE = 'nginx: worker process';
+const RETIRING_WORKER_TITLE = 'nginx: worker process is shutting down';
 
 export interface Master {
   readonly pid: number;
@@ -50,7 +50,7 @@ function isBusy(state: string, masks: readonly string[]): boolean {
 
 /** A worker briefly has the master's title after the fork. */
 function findMaster<T extends TitledProcess>(processes: readonly T[]): T | undefined {
-  const titled = processes.filter(({ title }) => title.startsWith(MASTER));
+  const titled = processes.filter(({ title }) => title.startsWith(MASTER_TITLE));
   return titled.find(({ parent }) => !titled.some(({ pid }) => pid === parent));
 }
 
@@ -61,11 +61,18 @@ function describeMaster(
 ): Master {
   const listChildPids = (role: string): number[] =>
     processes.filter((each) => each.parent === pid && each.title === role).map((each) => each.pid);
-  return { pid, parent, title, isBusy: busy, workers: listChildPids(WORKER), retiring: listChildPids(RETIRING_WORKER) };
+  return {
+    pid,
+    parent,
+    title,
+    isBusy: busy,
+    workers: listChildPids(WORKER_TITLE),
+    retiring: listChildPids(RETIRING_WORKER_TITLE),
+  };
 }
 
 /** `select` returns the processes that may be the master. */
-function readLocal(select: (table: readonly ProcessInfo[]) => ProcessInfo[]): NginxProcesses {
+function readLocalProcesses(select: (table: readonly ProcessInfo[]) => ProcessInfo[]): NginxProcesses {
   const table = listProcesses();
   if (table.length === 0) throw new Error('confirm_reload = "nginx" requires Linux with /proc; use probe_cmd instead');
   const withTitle = ({ pid, parent }: { pid: number; parent: number }): TitledProcess => ({
@@ -87,19 +94,19 @@ function readLocal(select: (table: readonly ProcessInfo[]) => ProcessInfo[]): Ng
 export async function readByPidFile(path: string): Promise<NginxProcesses> {
   // The file is missing while nginx is stopped.
   const masterPid = Number.parseInt(await readFile(path, 'utf8').catch(() => ''), 10);
-  return readLocal((table) => table.filter(({ pid }) => pid === masterPid));
+  return readLocalProcesses((table) => table.filter(({ pid }) => pid === masterPid));
 }
 
 /** Searches the leader's group and its descendants, because a launcher such as tini starts a new group. */
 export function readByProcessGroup(leader: number | undefined): NginxProcesses {
-  return readLocal((table) => {
+  return readLocalProcesses((table) => {
     const found = new Set(table.filter(({ group }) => group === leader));
     for (const { pid } of found) for (const candidate of table) if (candidate.parent === pid) found.add(candidate);
     return [...found];
   });
 }
 
-export async function readInContainer(
+export async function readContainerProcesses(
   engine: DockerEngine,
   name: string,
   signal: AbortSignal,

@@ -2,7 +2,7 @@
 import { signal } from '@preact/signals';
 import { type Access, type Permission, type PermissionType, readAccess } from '../../store/access.ts';
 import { prefixEnd, toDisplayText } from '../../store/bytes.ts';
-import { type Call, PASSWORD } from '../../store/call-commands.ts';
+import { type Call, PASSWORD_PLACEHOLDER } from '../../store/call-commands.ts';
 import { rpc } from '../../store/session.ts';
 import { t } from '../../text/text.ts';
 
@@ -20,7 +20,7 @@ export async function refresh(): Promise<void> {
   }
 }
 
-const call = (path: string, request: object): Call => ({ path: `auth/${path}`, request });
+const buildAuthCall = (path: string, request: object): Call => ({ path: `auth/${path}`, request });
 
 /** Runs the calls sequentially, then reloads users and roles, even if a call fails. */
 export async function runCalls(calls: readonly Call[]): Promise<void> {
@@ -35,7 +35,7 @@ export async function runCalls(calls: readonly Call[]): Promise<void> {
 export function redactPasswords(calls: readonly Call[]): readonly Call[] {
   return calls.map(({ path, request }) => ({
     path,
-    request: 'password' in request ? { ...request, password: PASSWORD } : request,
+    request: 'password' in request ? { ...request, password: PASSWORD_PLACEHOLDER } : request,
   }));
 }
 
@@ -51,10 +51,12 @@ export function buildUserCalls(
 ): readonly Call[] {
   const currentRoles = user?.roles ?? [];
   return [
-    ...(user === undefined ? [call('user/add', { name, password })] : []),
-    ...(user !== undefined && password !== '' ? [call('user/changepw', { name, password })] : []),
-    ...currentRoles.filter((role) => !roles.includes(role)).map((role) => call('user/revoke', { name, role })),
-    ...roles.filter((role) => !currentRoles.includes(role)).map((role) => call('user/grant', { user: name, role })),
+    ...(user === undefined ? [buildAuthCall('user/add', { name, password })] : []),
+    ...(user !== undefined && password !== '' ? [buildAuthCall('user/changepw', { name, password })] : []),
+    ...currentRoles.filter((role) => !roles.includes(role)).map((role) => buildAuthCall('user/revoke', { name, role })),
+    ...roles
+      .filter((role) => !currentRoles.includes(role))
+      .map((role) => buildAuthCall('user/grant', { user: name, role })),
   ];
 }
 
@@ -68,33 +70,33 @@ export function buildRoleCalls(
   const findByRange = (list: readonly Permission[], { key, end }: Permission) =>
     list.find((each) => each.key === key && each.end === end);
   return [
-    ...(role === undefined ? [call('role/add', { name })] : []),
+    ...(role === undefined ? [buildAuthCall('role/add', { name })] : []),
     ...currentPermissions
       .filter((each) => findByRange(permissions, each) === undefined)
-      .map(({ key, end }) => call('role/revoke', { role: name, key: btoa(key), range_end: btoa(end) })),
+      .map(({ key, end }) => buildAuthCall('role/revoke', { role: name, key: btoa(key), range_end: btoa(end) })),
     ...permissions
       .filter((each) => findByRange(currentPermissions, each)?.right !== each.right)
       .map(({ right, key, end }) =>
-        call('role/grant', { name, perm: { permType: right, key: btoa(key), range_end: btoa(end) } }),
+        buildAuthCall('role/grant', { name, perm: { permType: right, key: btoa(key), range_end: btoa(end) } }),
       ),
   ];
 }
 
 export const buildDeleteCall = (kind: 'user' | 'role', name: string): Call =>
-  kind === 'user' ? call('user/delete', { name }) : call('role/delete', { role: name });
+  kind === 'user' ? buildAuthCall('user/delete', { name }) : buildAuthCall('role/delete', { role: name });
 
 /** Returns the calls that enable authentication. `password` is for the `root` user, if it does not exist yet. */
 export function buildEnableAuthCalls({ users, roles }: Access, password: string): readonly Call[] {
   const root = users.find(({ name }) => name === ROOT);
   return [
-    ...(roles.some(({ name }) => name === ROOT) ? [] : [call('role/add', { name: ROOT })]),
-    ...(root === undefined ? [call('user/add', { name: ROOT, password })] : []),
-    ...(root?.roles.includes(ROOT) === true ? [] : [call('user/grant', { user: ROOT, role: ROOT })]),
-    call('enable', {}),
+    ...(roles.some(({ name }) => name === ROOT) ? [] : [buildAuthCall('role/add', { name: ROOT })]),
+    ...(root === undefined ? [buildAuthCall('user/add', { name: ROOT, password })] : []),
+    ...(root?.roles.includes(ROOT) === true ? [] : [buildAuthCall('user/grant', { user: ROOT, role: ROOT })]),
+    buildAuthCall('enable', {}),
   ];
 }
 
-export const DISABLE_AUTH_CALL = call('disable', {});
+export const DISABLE_AUTH_CALL = buildAuthCall('disable', {});
 
 /** Formats a permission's key range. A trailing slash denotes a prefix. */
 export function formatKeyRange({ key, end }: Pick<Permission, 'key' | 'end'>): string {

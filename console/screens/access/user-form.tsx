@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { Confirm } from '../../components/confirm.tsx';
 import { FormDialog } from '../../components/form-dialog.tsx';
-import { callCommands, joinCallCommands } from '../../store/call-commands.ts';
+import { formatCallCommands, joinCallCommands } from '../../store/call-commands.ts';
 import { t } from '../../text/text.ts';
 import {
   access,
@@ -92,7 +92,7 @@ export function DeleteDialog({ kind, name, onClose }: DeleteDialogProps): JSX.El
     <Confirm
       title={t('Delete {name}?', { name })}
       button={t('Delete')}
-      commands={() => callCommands(removal)}
+      commands={() => formatCallCommands(removal)}
       onConfirm={() =>
         void runCalls([removal]).catch((error: unknown) => {
           failure.value = error;

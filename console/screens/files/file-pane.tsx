@@ -2,19 +2,19 @@
 import type { JSX } from 'preact';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
 import { CopyAs } from '../../components/copy-as.tsx';
-import { DiffView, formatDiffStats, useDifference } from '../../components/diff-view.tsx';
+import { DiffView, formatDiffStats, useDiff } from '../../components/diff-view.tsx';
 import { Editor } from '../../components/editor.tsx';
 import { detectFormat } from '../../components/format.ts';
 import { Icon } from '../../components/icon.tsx';
 import { getFileName, type RenderedFile, readsService } from '../../fleet/files.ts';
-import { formatMoment } from '../../fleet/phrase.ts';
+import { formatPastTime } from '../../fleet/phrase.ts';
 import { ProblemBanner } from '../../fleet/problem-banner.tsx';
 import { problems } from '../../fleet/problems.ts';
 import { services } from '../../fleet/services.ts';
 import { explainUnknownFiles } from '../../fleet/unknown.ts';
 import { buildHref } from '../../routing/route.ts';
 import { type Bytes, fromText, toDisplayText, toText } from '../../store/bytes.ts';
-import { readCommands } from '../../store/commands.ts';
+import { formatReadCommands } from '../../store/commands.ts';
 import { formatNumber, pluralize, t } from '../../text/text.ts';
 import { FileTrail, findServiceProblem } from './file-trail.tsx';
 
@@ -81,8 +81,8 @@ function HealthyFileSummary({ file }: { file: RenderedFile }): JSX.Element {
   const times = {
     host,
     program: program ?? t('the application'),
-    written: writtenAt === undefined ? '' : formatMoment(writtenAt),
-    reloaded: reloadedAt === undefined ? '' : formatMoment(reloadedAt),
+    written: writtenAt === undefined ? '' : formatPastTime(writtenAt),
+    reloaded: reloadedAt === undefined ? '' : formatPastTime(reloadedAt),
   };
   const written =
     writtenAt === undefined
@@ -142,7 +142,7 @@ function Content({ file, report }: ContentProps): JSX.Element {
 }
 
 function PendingChanges({ current, output }: { current: string; output: string }): JSX.Element {
-  const change = useDifference(current, output);
+  const change = useDiff(current, output);
   return (
     <section class="part">
       <h2>
@@ -154,7 +154,7 @@ function PendingChanges({ current, output }: { current: string; output: string }
 }
 
 /** Maximum number of services and keys listed. */
-const SHOWN_MAX = 12;
+const LISTED_ITEMS_MAX = 12;
 
 function FileDetails({ file }: { file: RenderedFile }): JSX.Element {
   const { host, path, resource, report, keys, key } = file;
@@ -174,18 +174,18 @@ function FileDetails({ file }: { file: RenderedFile }): JSX.Element {
       <h2>{t('Details')}</h2>
       <dl class="facts">
         {facts.map(([name, value]) =>
-          value === undefined || value === '' ? null : <Fact key={name} {...{ name, value }} />,
+          value === undefined || value === '' ? null : <DetailRow key={name} {...{ name, value }} />,
         )}
         {keys.length === 0 ? null : (
           <>
             <dt>{t('Keys')}</dt>
             <dd class="mono">
-              {keys.slice(0, SHOWN_MAX).map((each) => (
+              {keys.slice(0, LISTED_ITEMS_MAX).map((each) => (
                 <a key={each} href={buildHref('keys', fromText(each))}>
                   {each}
                 </a>
               ))}
-              <More n={keys.length - SHOWN_MAX} />
+              <MoreCount n={keys.length - LISTED_ITEMS_MAX} />
             </dd>
           </>
         )}
@@ -193,22 +193,22 @@ function FileDetails({ file }: { file: RenderedFile }): JSX.Element {
           <>
             <dt>{t('Services')}</dt>
             <dd>
-              {used.slice(0, SHOWN_MAX).map(({ name }) => (
+              {used.slice(0, LISTED_ITEMS_MAX).map(({ name }) => (
                 <a key={name} href={buildHref('services', fromText(name))}>
                   {name}
                 </a>
               ))}
-              <More n={used.length - SHOWN_MAX} />
+              <MoreCount n={used.length - LISTED_ITEMS_MAX} />
             </dd>
           </>
         )}
       </dl>
-      <CopyAs commands={() => readCommands(key)} />
+      <CopyAs commands={() => formatReadCommands(key)} />
     </section>
   );
 }
 
-function Fact({ name, value }: { name: string; value: string }): JSX.Element {
+function DetailRow({ name, value }: { name: string; value: string }): JSX.Element {
   return (
     <>
       <dt>{name}</dt>
@@ -217,7 +217,7 @@ function Fact({ name, value }: { name: string; value: string }): JSX.Element {
   );
 }
 
-const More = ({ n }: { n: number }): JSX.Element | null =>
+const MoreCount = ({ n }: { n: number }): JSX.Element | null =>
   n <= 0 ? null : <span class="soft">{t('and {n} more', { n })}</span>;
 
-const formatIsoTime = (iso: string | undefined) => (iso === undefined ? undefined : formatMoment(Date.parse(iso)));
+const formatIsoTime = (iso: string | undefined) => (iso === undefined ? undefined : formatPastTime(Date.parse(iso)));

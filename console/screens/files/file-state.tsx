@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { Icon, type Shape } from '../../components/icon.tsx';
 import type { RenderedFile } from '../../fleet/files.ts';
-import { formatMoment } from '../../fleet/phrase.ts';
+import { formatPastTime } from '../../fleet/phrase.ts';
 import { t } from '../../text/text.ts';
 
 /** The labels here are translated by passing their values to `t`. */
@@ -18,7 +18,7 @@ const STATE_LABELS: Readonly<Record<string, readonly [Shape, string, string]>> =
 /** Shows when the file was written, or its state if it is not up to date. */
 export function FileState({ file }: { file: RenderedFile }): JSX.Element {
   const { state, refused, writtenAt } = file;
-  if (state === 'ok') return <span>{writtenAt === undefined ? t('Never written') : formatMoment(writtenAt)}</span>;
+  if (state === 'ok') return <span>{writtenAt === undefined ? t('Never written') : formatPastTime(writtenAt)}</span>;
   const [shape, label, color] = STATE_LABELS[isReloadFailed(file) ? 'reload' : state]!;
   return (
     <span class={`state ${color}`} title={refused?.message}>
@@ -37,5 +37,5 @@ export function describeActiveVersion(file: RenderedFile): string {
   const { state, host, writtenAt } = file;
   if (state !== 'failed' || isReloadFailed(file)) return '';
   if (writtenAt === undefined) return t('The file has never been written.');
-  return t('{host} is still using the version from {time}.', { host, time: formatMoment(writtenAt) });
+  return t('{host} is still using the version from {time}.', { host, time: formatPastTime(writtenAt) });
 }

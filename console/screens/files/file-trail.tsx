@@ -6,7 +6,7 @@ import type { JSX } from 'preact';
 import { type Step, Trail } from '../../components/trail.tsx';
 import { findCause, findFailedService } from '../../fleet/causes.ts';
 import { getFileName, type RenderedFile } from '../../fleet/files.ts';
-import { formatMoment } from '../../fleet/phrase.ts';
+import { formatPastTime } from '../../fleet/phrase.ts';
 import { formatAuthorName, type Problem, problems } from '../../fleet/problems.ts';
 import { toDisplayText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
@@ -19,15 +19,15 @@ export function FileTrail({ file, problem }: { file: RenderedFile; problem: Prob
   if (change?.time !== undefined) {
     const key = toDisplayText(change.key);
     const values = { who: formatAuthorName(change.author), key: key.slice(key.lastIndexOf('/') + 1) };
-    steps.push({ title: t('{who} changed {key}', values), detail: formatMoment(change.time) });
+    steps.push({ title: t('{who} changed {key}', values), detail: formatPastTime(change.time) });
   }
-  if (service?.since !== undefined) steps.push({ title: service.title, detail: formatMoment(service.since) });
+  if (service?.since !== undefined) steps.push({ title: service.title, detail: formatPastTime(service.since) });
   if (steps.length === 0 || since === undefined) return null;
   const title =
     program === undefined
       ? t('{file} failed to update', { file: getFileName(file) })
       : t('{program} rejected the file', { program });
-  return <Trail steps={[...steps, { title, detail: formatMoment(since), state: 'bad' }]} />;
+  return <Trail steps={[...steps, { title, detail: formatPastTime(since), state: 'bad' }]} />;
 }
 
 /** Finds the service problem that caused the file to fail. */

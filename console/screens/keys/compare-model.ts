@@ -1,7 +1,7 @@
 /** Compares a value with other values: setting by setting if all are structured documents, otherwise line by line. */
 import { parseSettings } from '../../components/document.ts';
 import type { Format } from '../../components/format.ts';
-import { type Bytes, CONTROL, toText } from '../../store/bytes.ts';
+import { type Bytes, CONTROL_CHARACTERS, toText } from '../../store/bytes.ts';
 
 export interface SettingRow {
   readonly name: string;
@@ -17,7 +17,7 @@ export interface SettingTable {
 }
 
 /** Maximum length of a value shown in a table cell. */
-const CELL_MAX = 200;
+const CELL_LENGTH_MAX = 200;
 
 /**
  * Returns undefined if the values must be compared as text. An undefined entry in `others` is a key that does not
@@ -43,9 +43,10 @@ export function buildSettingTable(
 /** Treats a short single-line value as one unnamed setting. */
 function readSettings(value: Bytes, format: Format): ReadonlyMap<string, string> | undefined {
   const text = toText(value);
-  if (text === undefined || CONTROL.test(text)) return undefined;
+  if (text === undefined || CONTROL_CHARACTERS.test(text)) return undefined;
   const line = text.replace(/\r?\n$/, '');
   return (
-    parseSettings(text, format) ?? (line.length <= CELL_MAX && !line.includes('\n') ? new Map([['', line]]) : undefined)
+    parseSettings(text, format) ??
+    (line.length <= CELL_LENGTH_MAX && !line.includes('\n') ? new Map([['', line]]) : undefined)
   );
 }

@@ -1,16 +1,16 @@
 /** Compares a value with an earlier version and with the same key under another prefix. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { DiffView, formatDiffStats, useDifference } from '../../components/diff-view.tsx';
+import { DiffView, formatDiffStats, useDiff } from '../../components/diff-view.tsx';
 import { readField } from '../../components/form-fields.ts';
-import { type Format, findCommonFormat, toEditor } from '../../components/format.ts';
+import { type Format, findCommonFormat, toEditorText } from '../../components/format.ts';
 import { Menu } from '../../components/menu.tsx';
 import { buildHref, navigate } from '../../routing/route.ts';
 import { type Bytes, fromText, toDisplayText } from '../../store/bytes.ts';
 import { setDraft } from '../../store/drafts.ts';
 import { type Pair, readKey } from '../../store/keys.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
-import { readAt } from '../../store/point-in-time.ts';
+import { readKeyAtTime } from '../../store/point-in-time.ts';
 import { findSiblings, type Sibling } from '../../store/siblings.ts';
 import { formatDayAndTime } from '../../text/relative-time.ts';
 import { t } from '../../text/text.ts';
@@ -150,7 +150,7 @@ export function restoreVersion(open: OpenKey, { title, pair }: PastValue, format
   const value = pair?.value ?? '';
   const common = findCommonFormat(format, value);
   open.setDraft({
-    text: toEditor(value, common),
+    text: toEditorText(value, common),
     format: common,
     base: open.pair.value,
     why: t('Restore the version from {time}', { time: title }),
@@ -161,7 +161,7 @@ export function restoreVersion(open: OpenKey, { title, pair }: PastValue, format
 function copyTo({ key, own }: Sibling, base: Pair | undefined, { value }: Pair, format: Format): void {
   const common = findCommonFormat(format, value, base?.value ?? '');
   setDraft(key, {
-    text: toEditor(value, common),
+    text: toEditorText(value, common),
     format: common,
     base,
     why: own === '' ? '' : t('Copied from {place}', { place: own }),
@@ -188,8 +188,8 @@ function VersionPicker(props: {
       })}
       <TimeField
         label={t('As of')}
-        onTime={async (time) =>
-          onPick({ title: formatDayAndTime(time.getTime()), pair: (await readAt(open.key, time)).pair })
+        onSelect={async (time) =>
+          onPick({ title: formatDayAndTime(time.getTime()), pair: (await readKeyAtTime(open.key, time)).pair })
         }
       />
     </Menu>
@@ -321,7 +321,7 @@ function LineComparison({
 function TargetDiff({ own, other, format }: { own: Pair; other: ComparisonTarget; format: Format }): JSX.Element {
   const value = other.pair?.value ?? '';
   const common = findCommonFormat(format, own.value, value);
-  const change = useDifference(toEditor(value, common), toEditor(own.value, common));
+  const change = useDiff(toEditorText(value, common), toEditorText(own.value, common));
   return (
     <>
       <span class="soft">{change === undefined ? '' : formatDiffStats(change)}</span>

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
-import { merge } from '../../components/diff.ts';
-import { DiffView, formatDiffStats, useDifference } from '../../components/diff-view.tsx';
-import { type Format, findCommonFormat, fromEditor, toEditor } from '../../components/format.ts';
+import { mergeThreeWay } from '../../components/diff.ts';
+import { DiffView, formatDiffStats, useDiff } from '../../components/diff-view.tsx';
+import { type Format, findCommonFormat, fromEditorText, toEditorText } from '../../components/format.ts';
 import type { Draft } from '../../store/drafts.ts';
 import type { Pair } from '../../store/keys.ts';
 import { t } from '../../text/text.ts';
@@ -22,10 +22,10 @@ export interface ConflictProps {
 export function Conflict({ open, draft, pair, format }: ConflictProps): JSX.Element {
   const values = [draft.base?.value ?? '', pair?.value ?? ''] as const;
   const common = findCommonFormat(format, ...values);
-  const [base, theirs] = [toEditor(values[0], common), toEditor(values[1], common)];
-  const mine = common === format ? draft.text : toEditor(fromEditor(draft.text, format) ?? '', common);
-  const [theirDiff, myDiff] = [useDifference(base, theirs), useDifference(base, mine)];
-  const merged = common === format ? merge(base, mine, theirs) : undefined;
+  const [base, theirs] = [toEditorText(values[0], common), toEditorText(values[1], common)];
+  const mine = common === format ? draft.text : toEditorText(fromEditorText(draft.text, format) ?? '', common);
+  const [theirDiff, myDiff] = [useDiff(base, theirs), useDiff(base, mine)];
+  const merged = common === format ? mergeThreeWay(base, mine, theirs) : undefined;
   const resolve = (text: string) => open.setDraft({ ...draft, text, format, base: pair });
   return (
     <section class="before conflict" aria-label={t('Conflict')}>

@@ -8,15 +8,15 @@ import { KeyName } from '../../components/name.tsx';
 import { type Change, readChanges } from '../../fleet/changes.ts';
 import { formatAuthorName } from '../../fleet/problems.ts';
 import type { Bytes } from '../../store/bytes.ts';
-import { readable } from '../../store/permissions.ts';
+import { readableRanges } from '../../store/permissions.ts';
 import { formatDayAndTime } from '../../text/relative-time.ts';
 import { pluralize, t } from '../../text/text.ts';
 import { buildKeyUrl } from './tree-model.ts';
 
 /** Page size, maximum number of changes searched, and maximum number of deleted keys shown. */
 const PAGE_SIZE = 1000;
-const SEARCHED_MAX = 20_000;
-const SHOWN_MAX = 200;
+const SEARCHED_CHANGES_MAX = 20_000;
+const SHOWN_KEYS_MAX = 200;
 
 export function DeletedKeys({ chosen: selected }: { chosen: Bytes | undefined }): JSX.Element {
   const [deleted, setDeleted] = useState<readonly Change[]>();
@@ -24,7 +24,7 @@ export function DeletedKeys({ chosen: selected }: { chosen: Bytes | undefined })
   const [includeAutomated, setIncludeAutomated] = useState(false);
   useEffect(() => {
     let isCurrent = true;
-    findDeleted(() => isCurrent).then(
+    findDeletedKeys(() => isCurrent).then(
       (found) => isCurrent && setDeleted(found),
       (reason: unknown) => isCurrent && setError(reason),
     );
@@ -44,7 +44,7 @@ export function DeletedKeys({ chosen: selected }: { chosen: Bytes | undefined })
             ? t('No recent deletions by users.')
             : t('Keys deleted by users, newest first:')}
       </p>
-      {[...byUsers, ...(includeAutomated ? automated : [])].slice(0, SHOWN_MAX).map((change) => (
+      {[...byUsers, ...(includeAutomated ? automated : [])].slice(0, SHOWN_KEYS_MAX).map((change) => (
         <a
           key={change.key}
           class="match"
@@ -74,18 +74,18 @@ export function DeletedKeys({ chosen: selected }: { chosen: Bytes | undefined })
   );
 }
 
-async function findDeleted(shouldContinue: () => boolean): Promise<Change[]> {
-  const prefixes = readable.value.flatMap(({ prefix }) => prefix ?? []);
-  const found = await Promise.all(prefixes.map((prefix) => findDeletedUnder(prefix, shouldContinue)));
+async function findDeletedKeys(shouldContinue: () => boolean): Promise<Change[]> {
+  const prefixes = readableRanges.value.flatMap(({ prefix }) => prefix ?? []);
+  const found = await Promise.all(prefixes.map((prefix) => findDeletedKeysUnder(prefix, shouldContinue)));
   return found.flat().sort((a, b) => b.revision - a.revision);
 }
 
 /** Returns the latest change to each deleted key under `prefix`. */
-async function findDeletedUnder(prefix: Bytes, shouldContinue: () => boolean): Promise<Change[]> {
+async function findDeletedKeysUnder(prefix: Bytes, shouldContinue: () => boolean): Promise<Change[]> {
   const seen = new Set<Bytes>();
   const found: Change[] = [];
   let cursor = '';
-  for (let searched = 0; searched < SEARCHED_MAX && shouldContinue(); searched += PAGE_SIZE) {
+  for (let searched = 0; searched < SEARCHED_CHANGES_MAX && shouldContinue(); searched += PAGE_SIZE) {
     const { changes, next } = await readChanges(prefix, { limit: PAGE_SIZE, cursor });
     for (const change of changes) {
       if (!seen.has(change.key) && change.type === 'delete') found.push(change);

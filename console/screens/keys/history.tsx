@@ -1,7 +1,7 @@
 /** A key's version history: author, time, reason and change summary. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { type Format, fromEditor } from '../../components/format.ts';
+import { type Format, fromEditorText } from '../../components/format.ts';
 import { compareValues } from '../../fleet/compare-values.ts';
 import { formatAuthorName } from '../../fleet/problems.ts';
 import type { Bytes } from '../../store/bytes.ts';
@@ -11,7 +11,7 @@ import { findVersionAt, type OpenKey, type Version } from './open-key.ts';
 import { buildKeyUrl } from './tree-model.ts';
 
 /** Values above this size are not compared in the list. */
-const COMPARED_MAX = 50_000;
+const COMPARED_SIZE_MAX = 50_000;
 
 export function History({ open, shown: revision }: { open: OpenKey; shown: number }): JSX.Element {
   const versions = open.versions.value;
@@ -30,7 +30,7 @@ export function History({ open, shown: revision }: { open: OpenKey; shown: numbe
                 <b>{t('Draft')}</b>
                 <time>{t('Unsaved')}</time>
               </span>
-              <ChangeSummary before={draft.base?.value} after={fromEditor(draft.text, draft.format as Format)} />
+              <ChangeSummary before={draft.base?.value} after={fromEditorText(draft.text, draft.format as Format)} />
             </a>
           </li>
         )}
@@ -46,7 +46,7 @@ export function History({ open, shown: revision }: { open: OpenKey; shown: numbe
         ))}
       </ol>
       {end === 'more' ? (
-        <button type="button" class="link" onClick={() => void open.readOlder()}>
+        <button type="button" class="link" onClick={() => void open.loadOlderVersions()}>
           {t('Show older versions')}
         </button>
       ) : end === 'compacted' ? (
@@ -95,7 +95,7 @@ function ChangeSummary(props: {
 }): JSX.Element | null {
   const { before, after, isDeleted = false } = props;
   const difference = useMemo(
-    () => ((before ?? '').length + (after ?? '').length > COMPARED_MAX ? undefined : compareValues(before, after)),
+    () => ((before ?? '').length + (after ?? '').length > COMPARED_SIZE_MAX ? undefined : compareValues(before, after)),
     [before, after],
   );
   if (isDeleted) return <p>{t('Deleted')}</p>;

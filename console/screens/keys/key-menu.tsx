@@ -4,11 +4,11 @@ import { useState } from 'preact/hooks';
 import { Confirm } from '../../components/confirm.tsx';
 import { CopyItems } from '../../components/copy-as.tsx';
 import { ErrorMessage } from '../../components/error-message.tsx';
-import { type Format, fromEditor } from '../../components/format.ts';
+import { type Format, fromEditorText } from '../../components/format.ts';
 import { Menu } from '../../components/menu.tsx';
 import type { Change } from '../../fleet/changes.ts';
 import { toDisplayText } from '../../store/bytes.ts';
-import { type Commands, deleteCommands, readCommands, saveCommands } from '../../store/commands.ts';
+import { type Commands, formatDeleteCommands, formatReadCommands, formatSaveCommands } from '../../store/commands.ts';
 import type { Pair } from '../../store/keys.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
 import { deleteKey } from '../../store/save-key.ts';
@@ -40,7 +40,7 @@ export function KeyMenu({ open, revision }: { open: OpenKey; revision: number })
       <Menu title={copyStatus ?? t('More')} buttonClass="btn small" kind="about">
         {pair === undefined ? null : <KeyMetadata pair={pair} change={version?.change} />}
         <CopyItems
-          verb={t('Copy as')}
+          labelPrefix={t('Copy as')}
           commands={() => buildKeyCommands(open, modRevision, revision)}
           onDone={setCopyStatus}
         />
@@ -55,7 +55,7 @@ export function KeyMenu({ open, revision }: { open: OpenKey; revision: number })
         <Confirm
           title={t('Delete this key?')}
           button={t('Delete')}
-          commands={() => deleteCommands(open.key, modRevision)}
+          commands={() => formatDeleteCommands(open.key, modRevision)}
           onConfirm={() => void remove()}
           onClose={() => setIsConfirming(false)}
         >
@@ -95,8 +95,8 @@ function KeyMetadata({ pair, change }: { pair: Pair; change: Change | undefined 
 /** Returns the commands that save the draft if there is one, or that read the key otherwise. */
 function buildKeyCommands(open: OpenKey, modRevision: number, revision: number): Commands {
   const draft = open.draft.value;
-  const value = draft === undefined ? undefined : fromEditor(draft.text, draft.format as Format);
+  const value = draft === undefined ? undefined : fromEditorText(draft.text, draft.format as Format);
   return value === undefined || revision > 0
-    ? readCommands(open.key, revision)
-    : saveCommands(open.key, value, modRevision);
+    ? formatReadCommands(open.key, revision)
+    : formatSaveCommands(open.key, value, modRevision);
 }

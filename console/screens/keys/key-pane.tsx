@@ -11,7 +11,7 @@ import { KeyMenu } from './key-menu.tsx';
 import { LatestChange } from './latest-change.tsx';
 import { OldVersion } from './old-version.tsx';
 import { OpenKey } from './open-key.ts';
-import { ReadBy } from './read-by.tsx';
+import { KeyConsumers } from './read-by.tsx';
 import { buildKeyUrl, viewedRevision } from './tree-model.ts';
 import { Value } from './value.tsx';
 
@@ -37,7 +37,7 @@ export function KeyPane({ name }: { name: Bytes }): JSX.Element {
       {state === 'ready' ? (
         <aside class="pane aside" aria-label={t('History')}>
           <History open={open} shown={revision} />
-          <ReadBy name={open.key} />
+          <KeyConsumers name={open.key} />
         </aside>
       ) : null}
     </>

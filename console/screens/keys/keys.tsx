@@ -6,7 +6,7 @@ import { readField } from '../../components/form-fields.ts';
 import { Menu } from '../../components/menu.tsx';
 import { buildHref, navigate, route } from '../../routing/route.ts';
 import { type Bytes, fromText, toText } from '../../store/bytes.ts';
-import { mayWrite, writable } from '../../store/permissions.ts';
+import { mayWrite, writableRanges } from '../../store/permissions.ts';
 import { readRevisionAt } from '../../store/point-in-time.ts';
 import { formatDayAndTime } from '../../text/relative-time.ts';
 import { t } from '../../text/text.ts';
@@ -39,7 +39,7 @@ export function Screen(): JSX.Element {
             <SelectionToolbar />
           ) : (
             <>
-              {writable.value.length > 0 ? <NewKey beside={chosen} /> : null}
+              {writableRanges.value.length > 0 ? <NewKey beside={chosen} /> : null}
               <ViewMenu />
             </>
           )}
@@ -73,13 +73,13 @@ function ViewMenu(): JSX.Element {
   };
   return (
     <Menu title={t('View')} buttonClass="pick" kind="picker">
-      {writable.value.length > 0 && pointInTime.value === '' ? (
+      {writableRanges.value.length > 0 && pointInTime.value === '' ? (
         <button type="button" onClick={startSelection}>
           {t('Select keys…')}
         </button>
       ) : null}
       <a href={buildHref('keys', undefined, { list: 'deleted' })}>{t('Deleted keys')}</a>
-      <TimeField label={t('Browse keys as of')} onTime={show} />
+      <TimeField label={t('Browse keys as of')} onSelect={show} />
       <form
         onSubmit={(event) => {
           event.preventDefault();
@@ -127,7 +127,8 @@ function NewKey({ beside: selectedKey }: { beside: Bytes | undefined }): JSX.Ele
     );
   }
   const currentDirectory = (selectedKey ?? '').replace(/[^/]*$/, '');
-  const directory = toText(mayWrite(currentDirectory) ? currentDirectory : (writable.value[0]?.prefix ?? '')) ?? '';
+  const directory =
+    toText(mayWrite(currentDirectory) ? currentDirectory : (writableRanges.value[0]?.prefix ?? '')) ?? '';
   return (
     <form
       class="new"

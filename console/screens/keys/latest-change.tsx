@@ -1,7 +1,7 @@
 /** Shows the effects of a key's latest change, with an undo button. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { readTime } from '../../../model/fleet/instance-status.ts';
+import { parseTime } from '../../../model/fleet/instance-status.ts';
 import { Icon } from '../../components/icon.tsx';
 import { type Step, Trail } from '../../components/trail.tsx';
 import { findCause } from '../../fleet/causes.ts';
@@ -64,7 +64,7 @@ function formatStepTime(ms: number): string {
 function buildFileSteps({ failed, written }: Effects): Step[] {
   const reloaded = written.filter(isReloaded);
   const last = (effects: readonly Effect[], field: 'writtenAt' | 'reloadedAt') =>
-    formatStepTime(Math.max(...effects.map(({ report }) => readTime(report[field]) ?? 0)));
+    formatStepTime(Math.max(...effects.map(({ report }) => parseTime(report[field]) ?? 0)));
   const hosts = (effects: readonly Effect[]) => formatUniqueList(effects.map(({ file }) => file.host));
   const names = (effects: readonly Effect[]) => formatUniqueList(effects.map(({ file }) => getFileName(file)));
   const steps: Step[] = [];

@@ -1,6 +1,6 @@
 import { useEffect, useState } from 'preact/hooks';
 import { blameLines } from '../../components/blame.ts';
-import { type Format, findCommonFormat, toEditor } from '../../components/format.ts';
+import { type Format, findCommonFormat, toEditorText } from '../../components/format.ts';
 import type { Note, Notes } from '../../components/line-notes.ts';
 import { formatAuthorName } from '../../fleet/problems.ts';
 import { formatDayOrTime } from '../../text/relative-time.ts';
@@ -38,7 +38,7 @@ function buildNotes(
   const sinceCreation = deletionIndex < 0 ? versions : versions.slice(0, deletionIndex);
   const texts = sinceCreation.map(({ pair }) => pair!.value);
   if (format === 'hex' || findCommonFormat(format, ...texts) === 'hex' || sinceCreation.length === 0) return [];
-  const all = [...(isDraft ? [text] : []), ...texts.map((value) => toEditor(value, format))];
+  const all = [...(isDraft ? [text] : []), ...texts.map((value) => toEditorText(value, format))];
   const writers = blameLines(all, hasFullHistory || deletionIndex >= 0);
   const lines = all[0]!.split('\n');
   let last: number | undefined;

@@ -1,10 +1,10 @@
 /** Shows an earlier version: its value, the changes since then, and a restore button. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { DiffView, formatDiffStats, useDifference } from '../../components/diff-view.tsx';
+import { DiffView, formatDiffStats, useDiff } from '../../components/diff-view.tsx';
 import { Editor } from '../../components/editor.tsx';
 import { ErrorMessage } from '../../components/error-message.tsx';
-import { detectFormat, findCommonFormat, toEditor } from '../../components/format.ts';
+import { detectFormat, findCommonFormat, toEditorText } from '../../components/format.ts';
 import { formatAuthorName } from '../../fleet/problems.ts';
 import { buildHref } from '../../routing/route.ts';
 import { type Pair, readKey } from '../../store/keys.ts';
@@ -41,7 +41,7 @@ export function OldVersion({ open, revision }: { open: OpenKey; revision: number
   const current = open.pair.value;
   const [value, now] = [pair?.value ?? '', current?.value ?? ''];
   const common = findCommonFormat(detectFormat(open.key, value), value, now);
-  const change = useDifference(toEditor(value, common), toEditor(now, common));
+  const change = useDiff(toEditorText(value, common), toEditorText(now, common));
   if (error !== undefined) return <ErrorMessage what={t('Failed to load this revision.')} error={error} />;
   if (pair === undefined) {
     if (!isKnown && read?.revision !== at) return <p class="empty">{t('Loading…')}</p>;
@@ -60,7 +60,13 @@ export function OldVersion({ open, revision }: { open: OpenKey; revision: number
         <a href={buildHref('keys', open.key)}>{t('Back to latest')}</a>
       </p>
       <div class="edit-pane old">
-        <Editor text={toEditor(value, format)} format={format} label={t('Previous value')} readOnly onSave={restore} />
+        <Editor
+          text={toEditorText(value, format)}
+          format={format}
+          label={t('Previous value')}
+          readOnly
+          onSave={restore}
+        />
       </div>
       <section class="part before" aria-label={t('Changes since this version')}>
         <h2>

@@ -62,7 +62,7 @@ export class OpenKey {
         onChanges: (changes) => this.#applyChanges(changes),
         onRefused: (reason) => fail(new StoreError(403, { error: reason })),
       });
-      await this.readOlder();
+      await this.loadOlderVersions();
     };
     read().catch(fail);
     return () => {
@@ -90,7 +90,7 @@ export class OpenKey {
     );
   }
 
-  async readOlder(): Promise<void> {
+  async loadOlderVersions(): Promise<void> {
     this.end.value = 'busy';
     const size = this.pair.value?.value.length ?? 0;
     const limit = Math.max(2, Math.min(PAGE_SIZE, Math.floor(PAGE_BYTES / (size + 1))));

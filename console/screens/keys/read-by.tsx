@@ -6,7 +6,7 @@ import { pluralize, t } from '../../text/text.ts';
 import { useDependentFiles, useDependentServices } from './key-readers.ts';
 
 /** Lists the rendered files that use this key and the services that read it directly. */
-export function ReadBy({ name }: { name: Bytes }): JSX.Element | null {
+export function KeyConsumers({ name }: { name: Bytes }): JSX.Element | null {
   const [files, services] = [useDependentFiles(name), useDependentServices(name)];
   if (files.length + services.length === 0) return null;
   return (

@@ -1,6 +1,6 @@
 /** The review step before a save: the diff, the affected files and the reason for the change. */
 import type { JSX, RefObject } from 'preact';
-import { DiffView, formatDiffStats, useDifference } from '../../components/diff-view.tsx';
+import { DiffView, formatDiffStats, useDiff } from '../../components/diff-view.tsx';
 import { getFileName, type RenderedFile } from '../../fleet/files.ts';
 import type { Draft } from '../../store/drafts.ts';
 import { formatTime as clock, t } from '../../text/text.ts';
@@ -16,18 +16,18 @@ export interface ReviewChangesProps {
   readonly why: RefObject<HTMLInputElement | null>;
   /** The audience of the release that the save publishes, or '' for no release. */
   readonly audience: Audience;
-  readonly onAudience: (audience: Audience) => void;
+  readonly onAudienceChange: (audience: Audience) => void;
   readonly isValid: boolean;
   readonly onSave: () => void;
   readonly onDiscard: () => void;
 }
 
 /** In characters, chosen so that the reason never exceeds the store's byte limit. */
-const REASON_MAX = 170;
+const REASON_LENGTH_MAX = 170;
 
 export function ReviewChanges(props: ReviewChangesProps): JSX.Element {
-  const { open, draft, before, why, audience, onAudience, isValid, onSave, onDiscard } = props;
-  const change = useDifference(before, draft.text);
+  const { open, draft, before, why, audience, onAudienceChange: onAudience, isValid, onSave, onDiscard } = props;
+  const change = useDiff(before, draft.text);
   const pair = open.pair.value;
   const since = findVersionAt(open, 0)?.change.time;
   return (
@@ -54,7 +54,7 @@ export function ReviewChanges(props: ReviewChangesProps): JSX.Element {
           class="field why"
           placeholder={t('Reason')}
           aria-label={t('Reason')}
-          maxLength={REASON_MAX}
+          maxLength={REASON_LENGTH_MAX}
           required={audience !== ''}
           value={draft.why}
           onInput={(event) => open.setDraft({ ...draft, why: event.currentTarget.value })}

@@ -4,10 +4,10 @@ import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { ErrorMessage } from '../../components/error-message.tsx';
 import { KeyName } from '../../components/name.tsx';
-import { Rows, useRowHeight } from '../../components/rows.tsx';
+import { useRowHeight, VirtualRows } from '../../components/rows.tsx';
 import { buildHref } from '../../routing/route.ts';
 import { type Bytes, fromText, toText } from '../../store/bytes.ts';
-import { mayRead, readable } from '../../store/permissions.ts';
+import { mayRead, readableRanges } from '../../store/permissions.ts';
 import { type SearchMatch, search } from '../../store/search.ts';
 import { pluralize, t } from '../../text/text.ts';
 
@@ -111,7 +111,7 @@ export function SearchResults({ chosen: selected }: { chosen: Bytes | undefined 
       </div>
       <div class="found" ref={scroller} role="group" aria-label={t('Matches')} onKeyDown={moveInList}>
         {error === undefined ? null : <ErrorMessage what={t('Search failed.')} error={error} />}
-        <Rows
+        <VirtualRows
           scroller={scroller}
           count={found.length}
           height={height}
@@ -129,7 +129,7 @@ export function SearchResults({ chosen: selected }: { chosen: Bytes | undefined 
 function listSearchablePrefixes(prefix: Bytes): readonly Bytes[] {
   return mayRead(prefix)
     ? [prefix]
-    : readable.value.flatMap((range) => range.prefix ?? []).filter((each) => each.startsWith(prefix));
+    : readableRanges.value.flatMap((range) => range.prefix ?? []).filter((each) => each.startsWith(prefix));
 }
 
 async function runSearch(signal: AbortSignal): Promise<void> {

@@ -159,14 +159,14 @@ function CopyKeys({ items: all, onClose, onDone }: DialogProps): JSX.Element {
       </label>
       <label>
         {t('Reason')}
-        <input class="field" name="why" maxLength={REASON_MAX} />
+        <input class="field" name="why" maxLength={REASON_LENGTH_MAX} />
       </label>
     </FormDialog>
   );
 }
 
 /** In characters, chosen so that the reason never exceeds the store's byte limit. */
-const REASON_MAX = 170;
+const REASON_LENGTH_MAX = 170;
 const NAMES_MAX = 5;
 
 function formatKeyNames(keys: readonly Bytes[]): string {
@@ -203,7 +203,7 @@ function DeleteKeys({ items: all, onClose, onDone }: DialogProps): JSX.Element {
       )}
       <label>
         {t('Reason')}
-        <input class="field" name="why" maxLength={REASON_MAX} />
+        <input class="field" name="why" maxLength={REASON_LENGTH_MAX} />
       </label>
     </FormDialog>
   );

@@ -6,11 +6,11 @@ import { t } from '../../text/text.ts';
 export interface TimeFieldProps {
   readonly label: string;
   /** Rejects if no history exists for that time. */
-  readonly onTime: (time: Date) => Promise<void> | void;
+  readonly onSelect: (time: Date) => Promise<void> | void;
 }
 
 /** Picker for a past time. Stays open and shows the error if the store has no history for that time. */
-export function TimeField({ label, onTime }: TimeFieldProps): JSX.Element {
+export function TimeField({ label, onSelect: onTime }: TimeFieldProps): JSX.Element {
   const [error, setError] = useState<string>();
   const submit = async (form: HTMLFormElement) => {
     const time = new Date(readField(form, 'time'));

@@ -5,7 +5,7 @@ import { buildHref, route } from '../../routing/route.ts';
 import { type Bytes, fromText } from '../../store/bytes.ts';
 import { type Child, readChildren } from '../../store/children.ts';
 import { readPrefix } from '../../store/keys.ts';
-import { type KeyRange, mayRead, readable } from '../../store/permissions.ts';
+import { type KeyRange, mayRead, readableRanges } from '../../store/permissions.ts';
 import { readRevisionAt } from '../../store/point-in-time.ts';
 
 export interface Level {
@@ -100,7 +100,7 @@ function resetTree(): void {
   void readLevel('');
 }
 
-export function toggle(prefix: Bytes, expand = !expandedPrefixes.value.has(prefix)): void {
+export function toggleExpanded(prefix: Bytes, expand = !expandedPrefixes.value.has(prefix)): void {
   const next = new Set(expandedPrefixes.value);
   if (expand) next.add(prefix);
   else next.delete(prefix);
@@ -130,12 +130,14 @@ export async function readLevel(prefix: Bytes, more = false): Promise<void> {
   const isCurrent = () => by === separator.value && revision === viewedRevision.value;
   try {
     if (prefix === '' && !mayRead('')) {
-      const children = (await Promise.all(readable.value.map((range) => readRangeChildren(range, revision)))).flat();
+      const children = (
+        await Promise.all(readableRanges.value.map((range) => readRangeChildren(range, revision)))
+      ).flat();
       if (!isCurrent()) return;
       setLevel('', { children, next: undefined, busy: false });
       // Expand the only group automatically.
       if (previous === undefined && children.length === 1 && children[0]!.keys !== undefined)
-        toggle(children[0]!.at, true);
+        toggleExpanded(children[0]!.at, true);
       return;
     }
     const page = await readChildren(prefix, {

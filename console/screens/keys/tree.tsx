@@ -3,12 +3,12 @@ import { useSignal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { TruncatedName } from '../../components/name.tsx';
-import { Rows, scrollRowIntoView, useRowHeight } from '../../components/rows.tsx';
+import { scrollRowIntoView, useRowHeight, VirtualRows } from '../../components/rows.tsx';
 import { navigate } from '../../routing/route.ts';
 import { type Bytes, fromText, toDisplayText } from '../../store/bytes.ts';
 import { drafts } from '../../store/drafts.ts';
 import { revision } from '../../store/live.ts';
-import { readable } from '../../store/permissions.ts';
+import { readableRanges } from '../../store/permissions.ts';
 import { formatNumber, t } from '../../text/text.ts';
 import { searchUnderPrefix } from './search.tsx';
 import { selection, toggleSelection } from './selection.tsx';
@@ -22,7 +22,7 @@ import {
   readLevel,
   scheduleRefresh,
   separator,
-  toggle,
+  toggleExpanded,
 } from './tree-model.ts';
 
 const ROW_HEIGHT = 26;
@@ -58,7 +58,7 @@ export function Tree({ chosen: selected }: { chosen: Bytes | undefined }): JSX.E
   };
   const activate = (row: Row) => {
     if (selection.value !== undefined && row.kind === 'key') return mark(row);
-    if (row.kind === 'group') toggle(row.child.at);
+    if (row.kind === 'group') toggleExpanded(row.child.at);
     else if (row.kind === 'key') navigate(buildKeyUrl(row.child.at));
     else if (row.kind === 'find') searchUnderPrefix(row.level);
     else if (row.kind === 'more') void readLevel(row.level, true);
@@ -86,9 +86,9 @@ export function Tree({ chosen: selected }: { chosen: Bytes | undefined }): JSX.E
     else if (event.key === 'Enter' || event.key === ' ') activate(row);
     else if (event.key === 'ArrowRight' && row.kind === 'group') {
       if (row.open) move(active.value + 1);
-      else toggle(row.child.at, true);
+      else toggleExpanded(row.child.at, true);
     } else if (event.key === 'ArrowLeft') {
-      if (row.kind === 'group' && row.open) toggle(row.child.at, false);
+      if (row.kind === 'group' && row.open) toggleExpanded(row.child.at, false);
       else move(rows.findLastIndex((other, i) => i < active.value && other.depth < row.depth));
     } else return;
     event.preventDefault();
@@ -104,7 +104,7 @@ export function Tree({ chosen: selected }: { chosen: Bytes | undefined }): JSX.E
       aria-activedescendant={rows[active.value] === undefined ? undefined : `row-${active.value}`}
       onKeyDown={onKeyDown}
     >
-      <Rows
+      <VirtualRows
         scroller={scroller}
         count={rows.length}
         height={height}
@@ -180,7 +180,7 @@ function getPlaceholderText(row: Row): string {
   if (row.kind === 'find') return t('Search in {folder}…', { folder: toDisplayText(row.level) });
   if (row.kind === 'empty') {
     if (row.depth > 1) return t('No keys under this prefix');
-    return readable.value.length === 0 ? t('You do not have read access to any keys') : t('No keys yet');
+    return readableRanges.value.length === 0 ? t('You do not have read access to any keys') : t('No keys yet');
   }
   return t('Failed to load: {reason}', { reason: 'error' in row ? (row.error as Error).message : '' });
 }

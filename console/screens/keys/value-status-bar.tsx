@@ -12,7 +12,7 @@ export interface ValueStatusBarProps {
   /** Validation error, if any. */
   readonly problem: string | undefined;
   /** Whether the format selector is locked. */
-  readonly isFixed: boolean;
+  readonly isFormatLocked: boolean;
   readonly isUnchanged: boolean;
   readonly onPick: (format: Format) => void;
 }
@@ -21,7 +21,7 @@ export function ValueStatusBar({
   text,
   format,
   problem,
-  isFixed,
+  isFormatLocked: isFixed,
   isUnchanged,
   onPick,
 }: ValueStatusBarProps): JSX.Element {

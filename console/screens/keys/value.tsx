@@ -9,10 +9,10 @@ import {
   type Format,
   findCommonFormat,
   findJsonError,
-  fromEditor,
-  toEditor,
+  fromEditorText,
+  toEditorText,
 } from '../../components/format.ts';
-import { saveCommands } from '../../store/commands.ts';
+import { formatSaveCommands } from '../../store/commands.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
 import { saveKey } from '../../store/save-key.ts';
 import { t } from '../../text/text.ts';
@@ -38,7 +38,8 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
   const format = (draft?.format as Format | undefined) ?? (guessed === 'hex' ? guessed : (picked ?? guessed));
   // Undefined if another user has written binary data, which conflicts with the draft.
   const stored = useMemo(
-    () => (findCommonFormat(format, pair?.value ?? '') === format ? toEditor(pair?.value ?? '', format) : undefined),
+    () =>
+      findCommonFormat(format, pair?.value ?? '') === format ? toEditorText(pair?.value ?? '', format) : undefined,
     [pair, format],
   );
   const text = draft?.text ?? stored ?? '';
@@ -48,7 +49,7 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
   const conflict = draft !== undefined && draft.base?.modRevision !== pair?.modRevision;
 
   const save = async () => {
-    const value = fromEditor(text, format);
+    const value = fromEditorText(text, format);
     if (value === undefined) return;
     try {
       const [at, message] = [pair?.modRevision ?? 0, draft?.why.trim() ?? ''];
@@ -94,7 +95,7 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
         text={text}
         format={format}
         problem={problem}
-        isFixed={draft !== undefined || guessed === 'hex'}
+        isFormatLocked={draft !== undefined || guessed === 'hex'}
         isUnchanged={mayWriteKey(open.key) && !changed}
         onPick={pick}
       />
@@ -108,7 +109,7 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
           before={stored}
           why={reasonInput}
           audience={audience}
-          onAudience={chooseAudience}
+          onAudienceChange={chooseAudience}
           isValid={format !== 'hex' || problem === undefined}
           onSave={() => (problem === undefined || format === 'hex' ? void save() : setIsConfirming(true))}
           onDiscard={discard}
@@ -120,7 +121,7 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
         <Confirm
           title={t('Save invalid {format}?', { format: format.toUpperCase() })}
           button={t('Save anyway')}
-          commands={() => saveCommands(open.key, fromEditor(text, format) ?? '', pair?.modRevision ?? 0)}
+          commands={() => formatSaveCommands(open.key, fromEditorText(text, format) ?? '', pair?.modRevision ?? 0)}
           onConfirm={() => void save()}
           onClose={() => setIsConfirming(false)}
         >
@@ -144,7 +145,7 @@ function useFormat({ key, pair, versions }: OpenKey): Format {
 function findSyntaxError(text: string, format: Format): string | undefined {
   if (text === '') return undefined;
   if (format === 'json') return findJsonError(text);
-  return format === 'hex' && fromEditor(text, format) === undefined
+  return format === 'hex' && fromEditorText(text, format) === undefined
     ? t('expected pairs of hexadecimal digits')
     : undefined;
 }

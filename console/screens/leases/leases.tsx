@@ -6,10 +6,10 @@ import { Confirm } from '../../components/confirm.tsx';
 import { ErrorMessage } from '../../components/error-message.tsx';
 import { Icon } from '../../components/icon.tsx';
 import { KeyName } from '../../components/name.tsx';
-import { Countdown, formatTimeLeft, isLow, type TimeLeft } from '../../components/time-left.tsx';
+import { Countdown, formatTimeLeft, isTtlLow, type TimeLeft } from '../../components/time-left.tsx';
 import { buildHref, navigate, route } from '../../routing/route.ts';
 import { type Bytes, toDisplayText } from '../../store/bytes.ts';
-import { callCommands } from '../../store/call-commands.ts';
+import { formatCallCommands } from '../../store/call-commands.ts';
 import type { Pair } from '../../store/keys.ts';
 import {
   findLockPrefix,
@@ -26,7 +26,7 @@ import './leases.css';
 
 const REFRESH_MS = 5000;
 /** Maximum number of leases shown. Each one needs a separate request. */
-const SHOWN_MAX = 60;
+const SHOWN_LEASES_MAX = 60;
 /** Maximum number of keys listed per lease. */
 const KEYS_MAX = 200;
 
@@ -39,7 +39,7 @@ async function refresh(): Promise<void> {
   try {
     const all = await readLeaseIds();
     const { selected: chosen } = route.value;
-    const read = new Set([...all.slice(0, SHOWN_MAX), ...all.filter((id) => formatLeaseId(id) === chosen)]);
+    const read = new Set([...all.slice(0, SHOWN_LEASES_MAX), ...all.filter((id) => formatLeaseId(id) === chosen)]);
     const known = await Promise.all([...read].map(async (id) => [id, await readLease(id)] as const));
     ids.value = all;
     leases.value = new Map(known.filter(([, { left }]) => left >= 0));
@@ -115,7 +115,7 @@ function Headline(): JSX.Element {
 
 const toTimeLeft = ({ left, granted, at }: Lease): TimeLeft => ({ seconds: left, granted, at });
 /** Leases without keys are ignored. */
-const isExpiring = (lease: Lease): boolean => lease.keys.length > 0 && isLow(toTimeLeft(lease));
+const isExpiring = (lease: Lease): boolean => lease.keys.length > 0 && isTtlLow(toTimeLeft(lease));
 
 function List({ chosen: selected }: { chosen: string | undefined }): JSX.Element | null {
   const all = ids.value;
@@ -144,9 +144,11 @@ function List({ chosen: selected }: { chosen: string | undefined }): JSX.Element
           ))}
         </tbody>
       </table>
-      {all.length > SHOWN_MAX ? (
+      {all.length > SHOWN_LEASES_MAX ? (
         <p class="empty">
-          {t('Showing the first {n} leases. To find the lease of a specific key, open the key.', { n: SHOWN_MAX })}
+          {t('Showing the first {n} leases. To find the lease of a specific key, open the key.', {
+            n: SHOWN_LEASES_MAX,
+          })}
         </p>
       ) : null}
     </>
@@ -228,7 +230,7 @@ function LeasePane({ name, lease }: { name: string; lease: Lease | undefined }):
         <Confirm
           title={t('Revoke this lease?')}
           button={t('Revoke')}
-          commands={() => callCommands({ path: 'lease/revoke', request: { ID: lease!.id } })}
+          commands={() => formatCallCommands({ path: 'lease/revoke', request: { ID: lease!.id } })}
           onConfirm={() => void revoke()}
           onClose={() => setIsConfirming(false)}
         >

@@ -5,7 +5,7 @@ import { computeMinUnreachableSeconds } from '../../../model/fleet/node-record.t
 import type { NodeStatus } from '../../../model/fleet/node-status.ts';
 import { Icon } from '../../components/icon.tsx';
 import { createLookup } from '../../components/lookup.ts';
-import { formatMoment } from '../../fleet/phrase.ts';
+import { formatPastTime } from '../../fleet/phrase.ts';
 import { describeStaleness } from '../../fleet/summaries.ts';
 import { escapeInvisible } from '../../store/bytes.ts';
 import { readLease } from '../../store/leases.ts';
@@ -15,7 +15,7 @@ export function NodeState({ node }: { node: NodeStatus }): JSX.Element {
   const { name, state, stale, holds, hadInstances } = node;
   const since = findUnreachableSince(node);
   const details = [
-    ...(since === undefined ? [] : [t('Since {time} or earlier.', { time: formatMoment(since) })]),
+    ...(since === undefined ? [] : [t('Since {time} or earlier.', { time: formatPastTime(since) })]),
     ...(hadInstances === 0 ? [] : [pluralize(hadInstances, 'It had {n} instance.', 'It had {n} instances.')]),
     ...(state === 'unreachable'
       ? [t('If it was removed on purpose, run rosterctl node forget {name}.', { name: shell`${[name]}` })]

@@ -4,7 +4,7 @@ import { Icon } from '../../components/icon.tsx';
 import { KeyName } from '../../components/name.tsx';
 import { type Change, changes, changesState } from '../../fleet/changes.ts';
 import { usePausedChanges } from '../../fleet/paused-changes.ts';
-import { formatMoment } from '../../fleet/phrase.ts';
+import { formatPastTime } from '../../fleet/phrase.ts';
 import { buildHref } from '../../routing/route.ts';
 import { formatNumber, pluralize, t } from '../../text/text.ts';
 import './store-page.css';
@@ -64,7 +64,7 @@ function Row({ change }: { change: Change }): JSX.Element {
   const name = <KeyName name={key} />;
   return (
     <tr>
-      <td class="soft nb">{time === undefined ? '' : formatMoment(time)}</td>
+      <td class="soft nb">{time === undefined ? '' : formatPastTime(time)}</td>
       <td class="clip">{author}</td>
       <td>
         <a class="mono" href={buildHref('keys', key, type === 'delete' ? { rev: revision } : undefined)}>

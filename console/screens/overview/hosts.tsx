@@ -2,11 +2,11 @@
 import type { JSX } from 'preact';
 import { Icon } from '../../components/icon.tsx';
 import { describeLastReload, getFileName, type RenderedFile, readsService } from '../../fleet/files.ts';
-import { formatMoment } from '../../fleet/phrase.ts';
+import { formatPastTime } from '../../fleet/phrase.ts';
 import { explainUnknownFiles } from '../../fleet/unknown.ts';
 import { buildHref } from '../../routing/route.ts';
 import { pluralize, t } from '../../text/text.ts';
-import { createHoverProps, hovered } from './hover.ts';
+import { createHoverProps, hoverTarget } from './hover.ts';
 import type { FileRow, HostRow, Layout } from './layout.ts';
 
 export function Hosts({ layout: { hosts, moreHosts } }: { layout: Layout }): JSX.Element {
@@ -66,7 +66,7 @@ function Host({ row: { host, files, rows, height }, gap }: { row: HostRow; gap: 
 function ReloadStatus({ files }: { files: readonly RenderedFile[] }): JSX.Element | null {
   const old = files.find(({ state, writtenAt }) => state === 'failed' && writtenAt !== undefined);
   if (old !== undefined)
-    return <span class="warn">{t('Stale: updated {time}', { time: formatMoment(old.writtenAt!) })}</span>;
+    return <span class="warn">{t('Stale: updated {time}', { time: formatPastTime(old.writtenAt!) })}</span>;
   const reloaded = describeLastReload(files);
   return reloaded === undefined ? null : <span class="soft">{reloaded}</span>;
 }
@@ -92,7 +92,7 @@ function File({ row: { file, problem } }: { row: FileRow }): JSX.Element {
         {getFileName(file)}
       </a>
       {problem === undefined || state === 'ok' || state === 'waiting' ? (
-        <time>{writtenAt === undefined ? '' : formatMoment(writtenAt)}</time>
+        <time>{writtenAt === undefined ? '' : formatPastTime(writtenAt)}</time>
       ) : (
         <span class={`state ${problem.level}`}>
           <Icon shape="fail" />
@@ -106,7 +106,7 @@ function File({ row: { file, problem } }: { row: FileRow }): JSX.Element {
 }
 
 function isHighlighted(file: RenderedFile): boolean {
-  const { value } = hovered;
+  const { value } = hoverTarget;
   if (value === undefined) return false;
   return 'file' in value ? value.file === file.id : readsService(file, value.service);
 }

@@ -4,14 +4,14 @@ import { signal } from '@preact/signals';
 export type HoverTarget = { readonly service: string } | { readonly file: string };
 
 /** The hovered service or file. Its wires are highlighted end to end. */
-export const hovered = signal<HoverTarget | undefined>(undefined);
+export const hoverTarget = signal<HoverTarget | undefined>(undefined);
 
 /** Returns the hover handlers for an element that represents a service or file. */
 export const createHoverProps = (target: HoverTarget) => ({
   onMouseEnter: () => {
-    hovered.value = target;
+    hoverTarget.value = target;
   },
   onMouseLeave: () => {
-    hovered.value = undefined;
+    hoverTarget.value = undefined;
   },
 });

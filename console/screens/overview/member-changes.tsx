@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import { Confirm } from '../../components/confirm.tsx';
 import { CopyAs } from '../../components/copy-as.tsx';
 import { ErrorMessage } from '../../components/error-message.tsx';
-import { type Call, callCommands } from '../../store/call-commands.ts';
+import { type Call, formatCallCommands } from '../../store/call-commands.ts';
 import type { Member } from '../../store/cluster.ts';
 import { rpc, session } from '../../store/session.ts';
 import { t } from '../../text/text.ts';
@@ -83,7 +83,7 @@ export function MemberChanges({ members, onChanged }: MemberChangesProps): JSX.E
         <button type="submit" class="btn">
           {t('Add learner')}
         </button>
-        <CopyAs requiresInput commands={(form) => callCommands(buildAddMemberCall(form.get('url') as string))} />
+        <CopyAs requiresInput commands={(form) => formatCallCommands(buildAddMemberCall(form.get('url') as string))} />
       </form>
       <p class="soft">
         {t('After adding a learner, start it with --initial-cluster-state existing, then promote it to a voter.')}
@@ -108,7 +108,7 @@ interface ConfirmChangeProps {
 
 function ConfirmChange({ change, member, onConfirm, onClose }: ConfirmChangeProps): JSX.Element {
   const name = member.name || member.id;
-  const common = { commands: () => callCommands(CALLS[change](member.id)), onConfirm, onClose };
+  const common = { commands: () => formatCallCommands(CALLS[change](member.id)), onConfirm, onClose };
   if (change === 'promote') {
     return (
       <Confirm

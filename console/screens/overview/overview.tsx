@@ -2,7 +2,7 @@
 import type { ComponentType, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { ErrorMessage } from '../../components/error-message.tsx';
-import { blindSpots, isHealthUnknown, isLoading } from '../../fleet/coverage.ts';
+import { coverageWarning, isHealthUnknown, isLoading } from '../../fleet/coverage.ts';
 import { files } from '../../fleet/files.ts';
 import { cluster, clusterError } from '../../fleet/members.ts';
 import { ProblemBanner } from '../../fleet/problem-banner.tsx';
@@ -56,7 +56,7 @@ function Overview(): JSX.Element {
       {worst === undefined ? (
         <HealthyStatus />
       ) : (
-        <ProblemBanner problem={worst} others={others} note={blindSpots.value} />
+        <ProblemBanner problem={worst} others={others} note={coverageWarning.value} />
       )}
       {deferred === undefined ? null : (
         <>
@@ -74,7 +74,7 @@ function HealthyStatus(): JSX.Element {
   return (
     <section class="lede" aria-label={t('Status')}>
       <h1>{describeHealth()}</h1>
-      {blindSpots.value !== '' ? <p class="warn">{blindSpots.value}</p> : null}
+      {coverageWarning.value !== '' ? <p class="warn">{coverageWarning.value}</p> : null}
       {unknown === 0 || isLoading.value || isHealthUnknown.value ? null : (
         <p>
           <a href={buildHref('nodes')}>

@@ -14,7 +14,7 @@ import { type Difference, lookupDifference } from '../../fleet/differences.ts';
 import { LazyUndo } from '../../fleet/lazy-undo.tsx';
 import { quorum } from '../../fleet/members.ts';
 import { usePausedChanges } from '../../fleet/paused-changes.ts';
-import { formatClockTime, formatMoment, formatTimeSpan } from '../../fleet/phrase.ts';
+import { formatClockTime, formatPastTime, formatTimeSpan } from '../../fleet/phrase.ts';
 import { formatAuthorName, problems } from '../../fleet/problems.ts';
 import { describePropagation } from '../../fleet/propagation.ts';
 import { buildHref } from '../../routing/route.ts';
@@ -23,12 +23,12 @@ import { mayRead, mayWriteKey } from '../../store/permissions.ts';
 import { language, pluralize, t } from '../../text/text.ts';
 import './recent-activity.css';
 
-const SHOWN_MAX = 20;
+const SHOWN_CHANGES_MAX = 20;
 
 export function RecentActivity(): JSX.Element {
   const [changeToUndo, setChangeToUndo] = useState<Change>();
   const { visible: shown, newerCount: newer, showNewer: show, hold } = usePausedChanges(userChanges.value);
-  const all = shown.slice(0, SHOWN_MAX);
+  const all = shown.slice(0, SHOWN_CHANGES_MAX);
   const days = new Map<string, Change[]>();
   for (const change of all) {
     const day = formatDay(change.time);
@@ -104,7 +104,7 @@ function Entry({ change, isNewest: canUndo, onUndo }: EntryProps): JSX.Element {
   const person = formatAuthorName(author);
   return (
     <li>
-      <time title={time === undefined ? undefined : formatMoment(time)}>
+      <time title={time === undefined ? undefined : formatPastTime(time)}>
         {time === undefined ? '' : formatClockTime(time)}
       </time>
       <span class="what">

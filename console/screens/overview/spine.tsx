@@ -8,26 +8,28 @@ import { readsService } from '../../fleet/files.ts';
 import { cluster, type Member } from '../../fleet/members.ts';
 import { formatClockTime } from '../../fleet/phrase.ts';
 import { t } from '../../text/text.ts';
-import { hovered } from './hover.ts';
+import { hoverTarget } from './hover.ts';
 import { type FileRow, getHostWireY, isBand, type Layout, type ServiceRow } from './layout.ts';
 
 const WIDTH = 64;
 /** Spacing between member lines, and the width allotted to each line when the lines are labeled. */
-const PITCH = 9;
-const LABELED_PITCH = 80;
+const MEMBER_SPACING = 9;
+const LABELED_MEMBER_SPACING = 80;
 const LABELED_WIDTH_MAX = 400;
 /** Height of the member labels. */
 const LABELS_HEIGHT = 62;
 const CORNER_RADIUS = 5;
 /** Spacing between the wires of unlabeled services. */
-const THIN_WIRE_PITCH = 3;
+const THIN_WIRE_SPACING = 3;
 
 /** When `isStuck` is set (no quorum), the store expands to show its members and no wires connect to it. */
 export function Spine({ layout, isStuck }: { layout: Layout; isStuck: boolean }): JSX.Element {
   const members = cluster.value?.members ?? [];
   const n = Math.max(1, members.length);
-  const width = isStuck ? Math.min(n * LABELED_PITCH, LABELED_WIDTH_MAX) : Math.max(WIDTH, (n + 3) * PITCH);
-  const distance = isStuck ? width / n : PITCH;
+  const width = isStuck
+    ? Math.min(n * LABELED_MEMBER_SPACING, LABELED_WIDTH_MAX)
+    : Math.max(WIDTH, (n + 3) * MEMBER_SPACING);
+  const distance = isStuck ? width / n : MEMBER_SPACING;
   const lines = members.map((_, i) => Math.floor(width / 2 + (i - (n - 1) / 2) * distance) + 0.5);
   const height = Math.max(layout.height, 120) + (isStuck ? LABELS_HEIGHT : 0);
   const top = isStuck ? LABELS_HEIGHT : 0;
@@ -53,7 +55,7 @@ function buildHealthyWiresPath({ services, hosts }: Layout, width: number, lines
   const [first = width / 2, last = width / 2] = [lines[0], lines.at(-1)];
   const left = services.flatMap((row) => {
     if (!isBand(row)) return row.problem === undefined ? [row.wire] : [];
-    return Array.from({ length: row.height / THIN_WIRE_PITCH }, (_, i) => row.top + i * THIN_WIRE_PITCH + 0.5);
+    return Array.from({ length: row.height / THIN_WIRE_SPACING }, (_, i) => row.top + i * THIN_WIRE_SPACING + 0.5);
   });
   const right = hosts.flatMap((host) =>
     host.rows.length === 0
@@ -107,7 +109,7 @@ interface HoverConnectorsProps {
 
 /** Connects the hovered service to the files that use it, or the hovered file to the services that it uses. */
 function HoverConnectors({ rows, files, center, width }: HoverConnectorsProps): JSX.Element | null {
-  const { value } = hovered;
+  const { value } = hoverTarget;
   if (value === undefined) return null;
   const pairs =
     'service' in value

@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { buildHref } from '../../routing/route.ts';
 import { pluralize } from '../../text/text.ts';
-import { hovered } from './hover.ts';
+import { hoverTarget } from './hover.ts';
 import type { Band } from './layout.ts';
 import './thin-wires.css';
 import { buildServiceUrl, InstanceTicks } from './service-parts.tsx';
@@ -29,11 +29,11 @@ export function ThinWires({ band: { services, height } }: { band: Band }): JSX.E
           Math.max(0, Math.floor(((clientY - top) / height) * services.length)),
         );
         setHoverIndex(next);
-        hovered.value = { service: services[next]!.name };
+        hoverTarget.value = { service: services[next]!.name };
       }}
       onMouseLeave={() => {
         setHoverIndex(undefined);
-        hovered.value = undefined;
+        hoverTarget.value = undefined;
       }}
     >
       <a href={hoverIndex === undefined ? buildHref('services') : buildServiceUrl(services[hoverIndex]!)}>

@@ -5,7 +5,7 @@ import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { files } from '../../fleet/files.ts';
 import { cluster, quorum } from '../../fleet/members.ts';
-import { formatMoment } from '../../fleet/phrase.ts';
+import { formatPastTime } from '../../fleet/phrase.ts';
 import { problems } from '../../fleet/problems.ts';
 import { type Service, services } from '../../fleet/services.ts';
 import { explainUnknownFiles, explainUnknownServices } from '../../fleet/unknown.ts';
@@ -66,7 +66,7 @@ function ServiceHeadings({
         {isKnown ? (
           <small>
             {typeof since === 'number'
-              ? t('as of {time}', { time: formatMoment(since) })
+              ? t('as of {time}', { time: formatPastTime(since) })
               : formatFraction(passing, total)}
           </small>
         ) : null}

@@ -22,7 +22,7 @@ import {
   buildPublishCommands,
   buildRepublishCommands,
   buildRollbackCommands,
-  ONLY_ROSTERCTL,
+  ROSTERCTL_ONLY,
 } from '../../releases/commands.ts';
 import { preconditionFailed } from '../../releases/errors.ts';
 import { formatKeys } from '../../releases/format.ts';
@@ -35,7 +35,7 @@ import { t } from '../../text/text.ts';
 import { Differences } from './differences.tsx';
 
 /** Maximum reason length in characters, chosen to stay within the store's byte limit. */
-export const REASON_MAX = 170;
+export const REASON_LENGTH_MAX = 170;
 
 export type ReleaseActionRequest =
   | { readonly kind: 'promote' | 'abort' | 'rollback'; readonly release: number }
@@ -158,7 +158,7 @@ export function ActionDialog({ prefix, request: question, onClose }: ActionDialo
       title={titles[kind]}
       button={buttons[kind]}
       waits={action === undefined}
-      languages={ONLY_ROSTERCTL}
+      languages={ROSTERCTL_ONLY}
       commands={(form) => getCommands(prefix, question, action, form)}
       onSubmit={submit}
       onClose={onClose}
@@ -169,7 +169,7 @@ export function ActionDialog({ prefix, request: question, onClose }: ActionDialo
       {kind === 'rollback' || kind === 'record' ? (
         <label>
           {t('Reason')}
-          <input class="field" name="why" maxLength={REASON_MAX} required={kind === 'record'} placeholder=" " />
+          <input class="field" name="why" maxLength={REASON_LENGTH_MAX} required={kind === 'record'} placeholder=" " />
         </label>
       ) : null}
       {progress === undefined ? null : (

@@ -3,14 +3,14 @@ import type { JSX } from 'preact';
 import { findReservedPrefix } from '../../../model/prefixes.ts';
 import { FormDialog } from '../../components/form-dialog.tsx';
 import { readFormText } from '../../components/form-fields.ts';
-import { buildPublishCommands, ONLY_ROSTERCTL } from '../../releases/commands.ts';
+import { buildPublishCommands, ROSTERCTL_ONLY } from '../../releases/commands.ts';
 import { preconditionFailed } from '../../releases/errors.ts';
 import { publishEdits } from '../../releases/publish.ts';
 import { loadConfiguration } from '../../releases/reader.ts';
 import { buildHref, navigate } from '../../routing/route.ts';
 import { type Bytes, fromText, toDisplayText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
-import { REASON_MAX } from './action-dialog.tsx';
+import { REASON_LENGTH_MAX } from './action-dialog.tsx';
 
 /** Returns the prefix with a trailing slash. */
 const readPrefixField = (form: FormData): Bytes => fromText(readFormText(form, 'prefix').replace(/\/*$/, '/'));
@@ -20,11 +20,11 @@ export function FirstRelease({ onClose }: { onClose: () => void }): JSX.Element 
     <FormDialog
       title={t('Publish the first release')}
       button={t('Publish')}
-      languages={ONLY_ROSTERCTL}
+      languages={ROSTERCTL_ONLY}
       commands={(form) => buildPublishCommands(readPrefixField(form), readFormText(form, 'why'))}
       onSubmit={async (form) => {
         const prefix = readPrefixField(form);
-        await publishFirst(prefix, readFormText(form, 'why'));
+        await publishFirstRelease(prefix, readFormText(form, 'why'));
         navigate(buildHref('releases', prefix));
       }}
       onClose={onClose}
@@ -38,13 +38,13 @@ export function FirstRelease({ onClose }: { onClose: () => void }): JSX.Element 
       </label>
       <label>
         {t('Reason')}
-        <input class="field" name="why" maxLength={REASON_MAX} placeholder=" " required />
+        <input class="field" name="why" maxLength={REASON_LENGTH_MAX} placeholder=" " required />
       </label>
     </FormDialog>
   );
 }
 
-async function publishFirst(prefix: Bytes, message: string): Promise<void> {
+async function publishFirstRelease(prefix: Bytes, message: string): Promise<void> {
   const reservedPrefix = findReservedPrefix(prefix);
   if (reservedPrefix !== undefined)
     throw preconditionFailed(t('Keys under {prefix} are reserved for Roster.', { prefix: reservedPrefix }));

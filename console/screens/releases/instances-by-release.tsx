@@ -4,7 +4,7 @@ import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import { t } from '../../text/text.ts';
 import { formatNames, type Group } from './summary.ts';
 
-const PITCH = 15;
+const MARK_SPACING = 15;
 /** Above this many subscribers, the marks are scaled proportionally. */
 const MARKS_MAX = 48;
 
@@ -57,8 +57,8 @@ function Details({ group: { kind, subscribers }, all: total }: { group: Group; a
 }
 
 function Marks({ n, look: markClass }: { n: number; look: string }): JSX.Element {
-  const width = n * PITCH - 3;
-  const path = Array.from({ length: n }, (_, i) => `M${i * PITCH + 6} 0v22`).join('');
+  const width = n * MARK_SPACING - 3;
+  const path = Array.from({ length: n }, (_, i) => `M${i * MARK_SPACING + 6} 0v22`).join('');
   return (
     <svg class={`many ${markClass}`} viewBox={`0 0 ${width} 22`} width={width} height="22" aria-hidden="true">
       <path d={path} />

@@ -44,7 +44,7 @@ export function ReleasePane({
       <Comparison
         key={`${chosen} ${against}`}
         release={release}
-        other={others.find(({ number }) => number === against)}
+        baseline={others.find(({ number }) => number === against)}
         others={others}
         prefix={prefix}
         entries={isLive ? entries : undefined}
@@ -58,13 +58,13 @@ interface ComparisonProps {
   readonly prefix: string;
   readonly release: PastRelease;
   /** Undefined if there is no baseline, in which case every key is new. */
-  readonly other: PastRelease | undefined;
+  readonly baseline: PastRelease | undefined;
   readonly others: readonly PastRelease[];
   /** Compares the canary with these live keys instead of with `other`. */
   readonly entries: Configuration['entries'] | undefined;
 }
 
-function compare({ prefix, release: { record }, other, entries }: ComparisonProps) {
+function computeComparison({ prefix, release: { record }, baseline: other, entries }: ComparisonProps) {
   if (entries === undefined) {
     return { before: decodeValues(other?.record, prefix), after: decodeValues(record, prefix), overridden: [] };
   }
@@ -75,8 +75,8 @@ function compare({ prefix, release: { record }, other, entries }: ComparisonProp
 }
 
 function Comparison(props: ComparisonProps): JSX.Element {
-  const { prefix, release, other, others, entries } = props;
-  const { before, after, overridden } = useMemo(() => compare(props), [release, other, entries]);
+  const { prefix, release, baseline: other, others, entries } = props;
+  const { before, after, overridden } = useMemo(() => computeComparison(props), [release, other, entries]);
   const baseline = other === undefined ? t('an empty configuration') : t('release {n}', { n: other.number });
   const keys = useMemo(() => diffKeys(before, after), [before, after]);
   const all = new Set([...before.keys(), ...after.keys()]).size;

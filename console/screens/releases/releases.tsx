@@ -18,7 +18,7 @@ import {
 import { formatKeys } from '../../releases/format.ts';
 import { buildHref, route } from '../../routing/route.ts';
 import { type Bytes, toDisplayText } from '../../store/bytes.ts';
-import { listReadable, mayWrite, writable } from '../../store/permissions.ts';
+import { listReadablePrefixes, mayWrite, writableRanges } from '../../store/permissions.ts';
 import { t } from '../../text/text.ts';
 import { ActionDialog, type ReleaseActionRequest } from './action-dialog.tsx';
 import { FirstRelease } from './first-release.tsx';
@@ -27,13 +27,13 @@ import { ReleaseList } from './release-list.tsx';
 import { ReleasePane } from './release-pane.tsx';
 import { Rollouts } from './rollouts.tsx';
 import { groupSubscribers, isCanaryRejected, summarize } from './summary.ts';
-import { type LoadedReleases, useEntries, useOrphans, useReleases } from './use-releases.ts';
+import { type LoadedReleases, useEntries, useOrphanedPrefixes, useReleases } from './use-releases.ts';
 import './releases.css';
 
 export function Screen(): JSX.Element {
   useEffect(watchConfigurations, []);
   useEffect(watchReports, []);
-  const isListed = useOrphans() && configurationsMirror.state.value !== 'reading';
+  const isListed = useOrphanedPrefixes() && configurationsMirror.state.value !== 'reading';
   const all = configurations.value;
   const prefix = route.value.selected ?? (all.find(({ kind }) => kind === 'canary') ?? all[0])?.prefix;
   if (prefix !== undefined) return <PrefixReleases key={prefix} prefix={prefix} />;
@@ -80,7 +80,7 @@ function EmptyState(): JSX.Element {
   const { selected: chosen } = route.value;
   const { state, error } = configurationsMirror;
   if (state.value === 'failed') return <ErrorMessage what={t('Failed to load releases.')} error={error.value} />;
-  if (listReadable(CONFIGURATIONS_PREFIX).length === 0) {
+  if (listReadablePrefixes(CONFIGURATIONS_PREFIX).length === 0) {
     return (
       <section class="lede">
         <p>{t('You do not have permission to read {prefixes}.', { prefixes: CONFIGURATIONS_PREFIX })}</p>
@@ -100,7 +100,7 @@ function EmptyState(): JSX.Element {
           'A release is a numbered version of all keys under a prefix, with an author, time and reason. You can test a release as a canary and roll back to an earlier one.',
         )}
       </p>
-      {writable.value.length === 0 ? null : (
+      {writableRanges.value.length === 0 ? null : (
         <div class="acts">
           <button type="button" class="btn main" onClick={() => setDialogOpen(true)}>
             {t('Publish first release…')}
@@ -120,7 +120,7 @@ function PrefixMenu({ name, onNew }: { name: string; onNew: () => void }): JSX.E
           {toDisplayText(prefix)}
         </a>
       ))}
-      {writable.value.length === 0 ? null : (
+      {writableRanges.value.length === 0 ? null : (
         <button type="button" onClick={onNew}>
           {t('New configuration…')}
         </button>

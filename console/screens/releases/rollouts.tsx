@@ -1,6 +1,6 @@
 /** Shows the in-progress and halted rollouts under a prefix, and any groups with unhealthy instances. */
 import type { JSX } from 'preact';
-import { countUpdated, type GroupProgress, isRollingOut } from '../../../model/rollouts/progress.ts';
+import { countUpdatedMembers, type GroupProgress, isRollingOut } from '../../../model/rollouts/progress.ts';
 import type { MemberState } from '../../../model/rollouts/records.ts';
 import { PhraseText } from '../../fleet/problem-banner.tsx';
 import { describeHalt, describeHaltedRollout } from '../../fleet/rollout-text.ts';
@@ -36,7 +36,7 @@ const readsPrefix = (stamps: object, prefix: Bytes): boolean =>
 function Rollout({ group }: { group: GroupProgress }): JSX.Element {
   const { halts, members } = group;
   const isHalted = halts.length > 0;
-  const values = { name: escapeInvisible(group.group), n: countUpdated(group), all: members.length };
+  const values = { name: escapeInvisible(group.group), n: countUpdatedMembers(group), all: members.length };
   const text = isRollingOut(group)
     ? t('Rolling out {name}: {n} of {all} instances updated', values)
     : t('{name}: {n} of {all} instances healthy', values);

@@ -18,7 +18,7 @@ export interface Group {
 export function groupSubscribers(state: ReleasedState, subscribers: readonly Subscriber[]): readonly Group[] {
   const groups = new Map<string, Group & { subscribers: Subscriber[] }>();
   for (const subscriber of subscribers) {
-    const kind = classify(state, subscriber);
+    const kind = classifySubscriber(state, subscriber);
     const release = subscriber.rejection?.release ?? subscriber.runs;
     const group = groups.get(`${kind} ${release}`) ?? { kind, release, subscribers: [] };
     group.subscribers.push(subscriber);
@@ -27,7 +27,7 @@ export function groupSubscribers(state: ReleasedState, subscribers: readonly Sub
   return [...groups.values()].sort((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind) || b.release - a.release);
 }
 
-function classify(state: ReleasedState, { runs, rejection }: Subscriber): Group['kind'] {
+function classifySubscriber(state: ReleasedState, { runs, rejection }: Subscriber): Group['kind'] {
   if (rejection !== undefined) return 'rejected';
   if (runs === getCanaryRelease(state)) return 'canary';
   return runs === state.record.release ? 'stable' : 'outdated';

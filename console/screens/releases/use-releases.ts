@@ -2,7 +2,7 @@
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { formatCanaryKey, formatConfigurationKey } from '../../../model/releases/key-layout.ts';
 import type { Configuration, ReleaseStatus } from '../../../model/releases/reader.ts';
-import { configurationsMirror, orphans } from '../../releases/configurations.ts';
+import { configurationsMirror, orphanedPrefixes } from '../../releases/configurations.ts';
 import { listReadableConfigurations, type PastRelease, pagePastReleases, reader } from '../../releases/reader.ts';
 import type { Bytes } from '../../store/bytes.ts';
 import { Mirror } from '../../store/mirror.ts';
@@ -52,9 +52,9 @@ export function useReleases(prefix: Bytes): LoadedReleases {
 }
 
 /**
- * Looks for {@link orphans} whenever a configuration record changes. Returns false until the first search completes.
+ * Looks for {@link orphanedPrefixes} whenever a configuration record changes. Returns false until the first search completes.
  */
-export function useOrphans(): boolean {
+export function useOrphanedPrefixes(): boolean {
   const [isKnown, setKnown] = useState(false);
   const { value: pairs } = configurationsMirror.pairs;
   useEffect(() => {
@@ -63,7 +63,7 @@ export function useOrphans(): boolean {
       // The configurations mirror already reports these errors.
       const all = await listReadableConfigurations().catch(() => []);
       if (isObsolete) return;
-      orphans.value = all.filter((prefix) => !pairs.has(formatConfigurationKey(prefix)));
+      orphanedPrefixes.value = all.filter((prefix) => !pairs.has(formatConfigurationKey(prefix)));
       setKnown(true);
     };
     void search();

@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { Icon } from '../../components/icon.tsx';
 import { IncrementalList } from '../../components/incremental-list.tsx';
-import { formatMoment } from '../../fleet/phrase.ts';
+import { formatPastTime } from '../../fleet/phrase.ts';
 import { formatAuthorName } from '../../fleet/problems.ts';
 import type { Instance } from '../../fleet/services.ts';
 import { describeError } from '../../fleet/summaries.ts';
@@ -82,7 +82,7 @@ export function Instances({ instances, history: past, onAsk, isOff }: InstancesP
               <Row
                 key={instance.id}
                 {...{ instance, has, now, at, onAsk, isOff }}
-                isOdd={findWeight(instance) !== weight}
+                isWeightOutlier={findWeight(instance) !== weight}
                 course={buildTimeline(instance, past, from, now)}
               />
             ))}
@@ -114,11 +114,11 @@ interface RowProps extends Pick<InstancesProps, 'onAsk' | 'isOff'> {
   readonly now: number;
   /** Position of the last user change on the timeline, from 0 to 1. */
   readonly at: number | undefined;
-  readonly isOdd: boolean;
+  readonly isWeightOutlier: boolean;
   readonly course: HealthTimeline;
 }
 
-function Row({ instance, has, now, at, isOdd, course, onAsk, isOff }: RowProps): JSX.Element {
+function Row({ instance, has, now, at, isWeightOutlier: isOdd, course, onAsk, isOff }: RowProps): JSX.Element {
   const { id, keys, zone, tags, state, checks } = instance;
   const weight = findWeight(instance);
   const isOut = state === 'draining' || state === 'maintenance' || instance.isOverridePending;
@@ -167,12 +167,14 @@ function Row({ instance, has, now, at, isOdd, course, onAsk, isOff }: RowProps):
         {has.release ? <td class="release">{getInstanceVersion(instance)}</td> : null}
         {has.weight ? (
           <td class="n weight" data-label={t('Weight')}>
-            {weight === undefined ? null : <Weight {...{ instance, weight, isOdd, onAsk, isOff }} />}
+            {weight === undefined ? null : <Weight {...{ instance, weight, isWeightOutlier: isOdd, onAsk, isOff }} />}
           </td>
         ) : null}
         <td class="st">
           <StateBadge instance={instance} />
-          {course.since === undefined ? null : <small>{t('since {time}', { time: formatMoment(course.since) })}</small>}
+          {course.since === undefined ? null : (
+            <small>{t('since {time}', { time: formatPastTime(course.since) })}</small>
+          )}
         </td>
         <td class="span">
           <Timeline {...{ course, now, at }} />
@@ -204,10 +206,10 @@ function Row({ instance, has, now, at, isOdd, course, onAsk, isOff }: RowProps):
 interface WeightProps extends Pick<InstancesProps, 'onAsk' | 'isOff'> {
   readonly instance: Instance;
   readonly weight: number;
-  readonly isOdd: boolean;
+  readonly isWeightOutlier: boolean;
 }
 
-function Weight({ instance, weight, isOdd, onAsk, isOff }: WeightProps): JSX.Element {
+function Weight({ instance, weight, isWeightOutlier: isOdd, onAsk, isOff }: WeightProps): JSX.Element {
   const look = isOdd ? 'weigh odd' : 'weigh';
   if (onAsk === undefined || isOff) return <span class={look}>{formatNumber(weight)}</span>;
   return (

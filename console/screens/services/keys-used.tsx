@@ -1,7 +1,7 @@
 /** Lists the keys that a service reports reading, each with its latest change. */
 import type { JSX } from 'preact';
 import { DifferenceSummary } from '../../fleet/difference-summary.tsx';
-import { formatMoment } from '../../fleet/phrase.ts';
+import { formatPastTime } from '../../fleet/phrase.ts';
 import { formatAuthorName } from '../../fleet/problems.ts';
 import { buildHref } from '../../routing/route.ts';
 import { toDisplayText } from '../../store/bytes.ts';
@@ -9,7 +9,7 @@ import { pluralize, t } from '../../text/text.ts';
 import type { ServiceHistory } from './service-history.ts';
 
 /** Maximum number of keys to list, and of keys to show a change summary for. */
-const SHOWN_MAX = 10;
+const SHOWN_KEYS_MAX = 10;
 const SUMMARIES_MAX = 3;
 
 export function KeysUsed({ history: { reads, readsMore } }: { history: ServiceHistory }): JSX.Element | null {
@@ -23,7 +23,7 @@ export function KeysUsed({ history: { reads, readsMore } }: { history: ServiceHi
         </small>
       </h2>
       <ul class="uses">
-        {reads.slice(0, SHOWN_MAX).map((change, i) => {
+        {reads.slice(0, SHOWN_KEYS_MAX).map((change, i) => {
           const name = toDisplayText(change.key);
           return (
             <li key={change.key}>
@@ -31,7 +31,7 @@ export function KeysUsed({ history: { reads, readsMore } }: { history: ServiceHi
                 {name.slice(name.lastIndexOf('/') + 1)}
               </a>
               <span class="clip">{formatAuthorName(change.author)}</span>
-              <span>{change.time === undefined ? null : formatMoment(change.time)}</span>
+              <span>{change.time === undefined ? null : formatPastTime(change.time)}</span>
               {i < SUMMARIES_MAX && !change.created ? (
                 <p>
                   <DifferenceSummary change={change} />

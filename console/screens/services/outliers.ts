@@ -5,7 +5,7 @@
 
 import { computed } from '@preact/signals';
 import { hasOnlyZeroWeights } from '../../../model/fleet/service-status.ts';
-import { buildPhrase, formatMoment, type Phrase } from '../../fleet/phrase.ts';
+import { buildPhrase, formatPastTime, type Phrase } from '../../fleet/phrase.ts';
 import { formatAuthorName } from '../../fleet/problems.ts';
 import {
   countByState,
@@ -40,8 +40,8 @@ const KINDS = [
 export type Kind = (typeof KINDS)[number];
 
 /** Kinds that indicate a deliberate or harmless difference in a healthy service. */
-const HARMLESS_KINDS: readonly Kind[] = ['release', 'weight', 'zone', 'single'];
-export const isHealthy = ({ kind }: Outlier): boolean => HARMLESS_KINDS.includes(kind);
+const BENIGN_KINDS: readonly Kind[] = ['release', 'weight', 'zone', 'single'];
+export const isHealthy = ({ kind }: Outlier): boolean => BENIGN_KINDS.includes(kind);
 
 /** Returns the `release` attribute, falling back to `version`. */
 export const getInstanceVersion = ({ attrs }: Instance): string | undefined => attrs.release ?? attrs.version;
@@ -59,9 +59,9 @@ export interface ClassifiedServices {
 interface Traits {
   /** The service's problem, or the way in which its instances differ. */
   readonly kind: Kind | undefined;
-  readonly isSingle: boolean;
+  readonly hasSingleInstance: boolean;
   /** Undefined if no instance declares a zone. */
-  readonly zones: number | undefined;
+  readonly zoneCount: number | undefined;
 }
 
 /** Classification of all services, computed once and shared by the screen and its list. */
@@ -76,13 +76,13 @@ export function classifyServices(found: readonly Service[]): ClassifiedServices 
     const group = all.filter(({ traits }) => among(traits));
     return 2 * group.filter(({ traits }) => test(traits)).length < group.length;
   };
-  const isSpread = ({ isSingle, zones }: Traits) => !isSingle && zones !== undefined;
-  const isSingleRare = isRare(({ isSingle }) => isSingle);
-  const isOneZoneRare = isRare(({ zones }) => zones === 1, isSpread);
+  const isSpread = ({ hasSingleInstance: isSingle, zoneCount: zones }: Traits) => !isSingle && zones !== undefined;
+  const isSingleRare = isRare(({ hasSingleInstance: isSingle }) => isSingle);
+  const isOneZoneRare = isRare(({ zoneCount: zones }) => zones === 1, isSpread);
   const unlike: Outlier[] = [];
   const alike: Service[] = [];
   for (const { service, traits } of all) {
-    const { kind, isSingle, zones } = traits;
+    const { kind, hasSingleInstance: isSingle, zoneCount: zones } = traits;
     const other =
       isSingleRare && isSingle ? 'single' : isOneZoneRare && isSpread(traits) && zones === 1 ? 'zone' : undefined;
     const found = kind ?? other;
@@ -99,8 +99,8 @@ function getTraits(service: Service): Traits {
     const zones = new Set(instances.flatMap(({ zone }) => zone ?? [])).size;
     traits = {
       kind: findOutlierKind(service),
-      isSingle: instances.length === 1,
-      zones: zones === 0 ? undefined : zones,
+      hasSingleInstance: instances.length === 1,
+      zoneCount: zones === 0 ? undefined : zones,
     };
     traitsCache.set(service, traits);
   }
@@ -154,12 +154,12 @@ export function describeOutlier({ service, kind }: Outlier, authors: ReadonlyMap
     case 'gone':
       return goneAt === undefined
         ? buildPhrase(t('*No instances*'))
-        : buildPhrase(t('*No instances* since {time}'), { time: formatMoment(goneAt) });
+        : buildPhrase(t('*No instances* since {time}'), { time: formatPastTime(goneAt) });
     case 'weightless':
       return buildPhrase(t('*All weights are 0*'));
     case 'down':
     case 'fails':
-      return describeFailing(service, kind === 'down');
+      return describeFailingInstances(service, kind === 'down');
     case 'held':
       return buildPhrase(t('*{n} of {all} held*'), { n: countByState(service, 'held'), all });
     case 'expired':
@@ -194,13 +194,13 @@ export function describeOutlier({ service, kind }: Outlier, authors: ReadonlyMap
   }
 }
 
-function describeFailing({ instances, total }: Service, isDown: boolean): Phrase {
+function describeFailingInstances({ instances, total }: Service, isDown: boolean): Phrase {
   const failed = instances.filter(({ state }) => state === 'failing');
   const times = failed.flatMap(({ since }) => since ?? []);
   const values = {
     n: failed.length,
     all: total,
-    time: times.length === 0 ? '' : formatMoment(Math.min(...times)),
+    time: times.length === 0 ? '' : formatPastTime(Math.min(...times)),
   };
   const texts = isDown
     ? [t('*Down*'), t('*Down since {time}*')]
@@ -218,7 +218,7 @@ function describeOutOfService({ name, instances }: Service, authors: ReadonlyMap
     : buildPhrase(t('{n} of {all} drained'), values);
   const by = out.flatMap(({ id }) => authors.get(`${name}/${id}`) ?? [])[0];
   if (by === undefined) return start;
-  const who = { who: formatAuthorName(by.name), time: formatMoment(by.time.getTime()) };
+  const who = { who: formatAuthorName(by.name), time: formatPastTime(by.time.getTime()) };
   const when = by.name === '' ? buildPhrase(t(' since {time}'), who) : buildPhrase(t(' since {time} ({who})'), who);
   return [...start, ...when, ...(by.reason === '' ? [] : buildPhrase(t(': “{reason}”'), { reason: by.reason }))];
 }
@@ -251,7 +251,7 @@ function describeGroups(
 /** Lists the traits shared by all non-outlier services, such as `each in at least 2 zones` and `weight 10`. */
 export function listCommonTraits(alike: readonly Service[]): string[] {
   const found: string[] = [];
-  const zones = Math.min(...alike.map((service) => getTraits(service).zones ?? 0));
+  const zones = Math.min(...alike.map((service) => getTraits(service).zoneCount ?? 0));
   if (zones > 1) found.push(t('each in at least {n} zones', { n: zones }));
   const weight = alike[0]?.instances[0]?.weight;
   const isCommon = alike.every(({ instances }) => instances.every((instance) => instance.weight === weight));

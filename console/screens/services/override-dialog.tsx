@@ -5,7 +5,7 @@ import { removesLastHealthy } from '../../../model/fleet/capacity.ts';
 import { OVERRIDE_WEIGHT_MAX, type Override, type OverrideState } from '../../../model/services/override.ts';
 import { Confirm } from '../../components/confirm.tsx';
 import type { Instance } from '../../fleet/services.ts';
-import { applyOverrideStep, planOverride, stepCommands } from '../../store/override-steps.ts';
+import { applyOverrideStep, formatOverrideCommands, planOverride } from '../../store/override-steps.ts';
 import { t } from '../../text/text.ts';
 
 export interface OverrideRequest {
@@ -54,7 +54,7 @@ export function OverrideDialog({
       {...getDialogLabels(question, name, decision)}
       harmless={kind !== 'stop'}
       commands={() => {
-        const commands = planSteps().map((step) => stepCommands(step, reason.trim()));
+        const commands = planSteps().map((step) => formatOverrideCommands(step, reason.trim()));
         const join = (pick: 'rosterctl' | 'curl' | 'TypeScript') => commands.map((each) => each[pick]).join('\n');
         return { rosterctl: join('rosterctl'), curl: join('curl'), TypeScript: join('TypeScript') };
       }}
@@ -89,7 +89,7 @@ export function OverrideDialog({
         <input
           class="field"
           value={reason}
-          maxLength={REASON_MAX}
+          maxLength={REASON_LENGTH_MAX}
           autofocus={kind !== 'weight'}
           onInput={(event) => setReason(event.currentTarget.value)}
         />
@@ -99,7 +99,7 @@ export function OverrideDialog({
 }
 
 /** Maximum reason length in characters, chosen to stay within the store's byte limit. */
-const REASON_MAX = 120;
+const REASON_LENGTH_MAX = 120;
 
 function StopModePicker({
   decision,

@@ -3,7 +3,7 @@
  * stops.
  */
 import type { Change } from '../../fleet/changes.ts';
-import { readHealthyAt } from '../../fleet/past-instances.ts';
+import { readHealthyInstancesAt } from '../../fleet/past-instances.ts';
 import { type Bytes, toLossyText } from '../../store/bytes.ts';
 
 /** An agent writes an instance and its failure record separately, in either order, at most this far apart. */
@@ -38,7 +38,7 @@ export function markRecoveries(
           revision < (next?.revision ?? Number.POSITIVE_INFINITY) &&
           time - (change.time ?? 0) <= WRITE_GAP_MS,
       );
-      const reads = [change, rewrite ?? []].flat().map(({ revision }) => readHealthyAt(name, revision, id));
+      const reads = [change, rewrite ?? []].flat().map(({ revision }) => readHealthyInstancesAt(name, revision, id));
       const recovered = await Promise.all(reads).then(
         (found) => found.flat().length > 0,
         () => undefined,

@@ -5,7 +5,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { DifferenceSummary } from '../../fleet/difference-summary.tsx';
 import { files, getFileName, readsService } from '../../fleet/files.ts';
-import { formatMoment, formatTimeSpan } from '../../fleet/phrase.ts';
+import { formatPastTime, formatTimeSpan } from '../../fleet/phrase.ts';
 import { formatAuthorName } from '../../fleet/problems.ts';
 import { describeFileFailure } from '../../fleet/summaries.ts';
 import { buildHref } from '../../routing/route.ts';
@@ -24,7 +24,7 @@ interface ServiceEvent {
   readonly isBad?: boolean;
 }
 
-const SHOWN_MAX = 12;
+const SHOWN_EVENTS_MAX = 12;
 /** Health transitions within this window of each other are grouped into one event. */
 const GROUPING_WINDOW_MS = 10_000;
 
@@ -36,7 +36,7 @@ export function ServiceEvents({ name, past: history }: { name: string; past: Ser
     ...history.decided.flatMap(toOverrideEvents),
   ]
     .sort((a, b) => b.time - a.time)
-    .slice(0, SHOWN_MAX);
+    .slice(0, SHOWN_EVENTS_MAX);
   if (events.length === 0) return null;
   return (
     <section class="part">
@@ -44,7 +44,7 @@ export function ServiceEvents({ name, past: history }: { name: string; past: Ser
       <ul class="happened">
         {events.map(({ id, time, who, what, more, isBad }) => (
           <li key={id} class={isBad === true ? 'bad' : undefined}>
-            <time>{formatMoment(time)}</time>
+            <time>{formatPastTime(time)}</time>
             <b class="clip">{who}</b>
             <span>
               {what} {more === undefined || more === '' ? null : <span class="soft">{more}</span>}
@@ -66,7 +66,7 @@ const TRANSITIONS = {
 };
 type Transition = keyof typeof TRANSITIONS;
 
-function classify({ type, created, recovered }: FailureChange): Transition | undefined {
+function classifyTransition({ type, created, recovered }: FailureChange): Transition | undefined {
   if (type === 'put') return created ? 'failed' : undefined;
   if (recovered === undefined) return undefined;
   return recovered ? 'recovered' : 'unreported';
@@ -76,7 +76,7 @@ function listHealthEvents(name: string, { failures }: ServiceHistory): ServiceEv
   const groups: { kind: Transition; times: number[]; revision: number }[] = [];
   for (const change of failures) {
     const { time, revision } = change;
-    const kind = classify(change);
+    const kind = classifyTransition(change);
     if (time === undefined || kind === undefined) continue;
     const last = groups.at(-1);
     if (last?.kind === kind && last.times.at(-1)! - time <= GROUPING_WINDOW_MS) last.times.push(time);

@@ -9,7 +9,7 @@ import { readChangeValues } from '../../fleet/change-details.ts';
 import { type Change, readChanges, userChanges } from '../../fleet/changes.ts';
 import { prefixes, type Service } from '../../fleet/services.ts';
 import { type Bytes, fromText, toText } from '../../store/bytes.ts';
-import { readEffectiveOverride } from '../../store/overrides.ts';
+import { parseEffectiveOverride } from '../../store/overrides.ts';
 import { type FailureChange, markRecoveries } from './recoveries.ts';
 
 /** An operator's change to an override, with the effective override before and after it. */
@@ -46,7 +46,7 @@ const EMPTY_HISTORY: ServiceHistory = {
   readsMore: false,
 };
 /** Maximum number of changes to read of each kind. */
-const LIMIT = 200;
+const CHANGES_PER_KIND_MAX = 200;
 /** Maximum number of override changes to load values for, and of `reads` entries to track. */
 const OVERRIDE_CHANGES_MAX = 10;
 const PREFIXES_MAX = 10;
@@ -103,7 +103,7 @@ const mergeNewestFirst = (pages: readonly Page[]): Change[] =>
 
 /** Returns an empty page if the user lacks read permission or the store keeps no history. */
 async function readChangePage(prefix: Bytes, isKey = false): Promise<Page> {
-  return readChanges(prefix, { limit: LIMIT }, isKey).then(
+  return readChanges(prefix, { limit: CHANGES_PER_KIND_MAX }, isKey).then(
     (page) => ({ ...page, completeSince: page.next === '' ? 0 : (page.changes.at(-1)?.time ?? NEVER) }),
     () => ({ changes: [], next: '', completeSince: NEVER }),
   );
@@ -116,8 +116,8 @@ async function readOverrideChange(change: Change): Promise<OverrideChange | unde
     return {
       change,
       id: key.slice(key.lastIndexOf('/') + 1),
-      before: readEffectiveOverride(before),
-      after: readEffectiveOverride(after),
+      before: parseEffectiveOverride(before),
+      after: parseEffectiveOverride(after),
     };
   } catch {
     // The earlier value was compacted.

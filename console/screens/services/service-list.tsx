@@ -132,7 +132,7 @@ function Group({
 function OutlierRow({ entry, isOpen }: { entry: Outlier; isOpen: boolean }): JSX.Element {
   const isBroken = entry.kind === 'down' || entry.kind === 'gone' || entry.kind === 'weightless';
   return (
-    <Row service={entry.service} isOpen={isOpen} isBroken={isBroken}>
+    <Row service={entry.service} isOpen={isOpen} isFailing={isBroken}>
       <PhraseText phrase={describeOutlier(entry, overrideAuthors.value)} />
     </Row>
   );
@@ -141,11 +141,11 @@ function OutlierRow({ entry, isOpen }: { entry: Outlier; isOpen: boolean }): JSX
 interface RowProps {
   readonly service: Service;
   readonly isOpen: boolean;
-  readonly isBroken?: boolean;
+  readonly isFailing?: boolean;
   readonly children: ComponentChildren;
 }
 
-function Row({ service, isOpen, isBroken = false, children }: RowProps): JSX.Element {
+function Row({ service, isOpen, isFailing: isBroken = false, children }: RowProps): JSX.Element {
   const { name } = service;
   const classes = [isOpen && 'on', isBroken && 'broken'].filter(Boolean).join(' ');
   return (

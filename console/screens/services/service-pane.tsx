@@ -5,7 +5,7 @@ import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { CopyAs } from '../../components/copy-as.tsx';
 import { ErrorMessage } from '../../components/error-message.tsx';
 import { Icon } from '../../components/icon.tsx';
-import { blindSpots, isHealthUnknown } from '../../fleet/coverage.ts';
+import { coverageWarning, isHealthUnknown } from '../../fleet/coverage.ts';
 import { keysRead } from '../../fleet/keys-read.ts';
 import { quorum } from '../../fleet/members.ts';
 import { toPlainText } from '../../fleet/phrase.ts';
@@ -15,7 +15,7 @@ import type { Service } from '../../fleet/services.ts';
 import { explainUnknownServices } from '../../fleet/unknown.ts';
 import { buildHref } from '../../routing/route.ts';
 import { fromText, toDisplayText } from '../../store/bytes.ts';
-import { rangeCommands } from '../../store/commands.ts';
+import { formatRangeCommands } from '../../store/commands.ts';
 import { overrideAuthors } from '../../store/override-authors.ts';
 import { mayWrite } from '../../store/permissions.ts';
 import { pluralize, t } from '../../text/text.ts';
@@ -92,7 +92,7 @@ function ServiceStatus({ name, service, onAsk }: ServiceStatusProps): JSX.Elemen
       </button>
     );
   const outlier = classifiedServices.value.unlike.find((each) => each.service === service && each.kind !== 'single');
-  const note = service !== undefined && isHealthUnknown.value ? blindSpots.value : '';
+  const note = service !== undefined && isHealthUnknown.value ? coverageWarning.value : '';
   if (problem !== undefined) {
     return (
       <ProblemBanner problem={problem} note={note} isOpen>
@@ -153,7 +153,7 @@ function ServiceAttributes({ service: { instances } }: { service: Service }): JS
           </dd>
         </div>
       </dl>
-      <CopyAs commands={() => rangeCommands(prefix)} />
+      <CopyAs commands={() => formatRangeCommands(prefix)} />
     </section>
   );
 }

@@ -7,7 +7,7 @@ import { pluralize, t } from '../../text/text.ts';
 import { describeActiveVersion, FileState } from '../files/file-state.tsx';
 
 /** Maximum number of files to list. */
-const SHOWN_MAX = 20;
+const SHOWN_FILES_MAX = 20;
 
 export function UsedBy({ name }: { name: string }): JSX.Element | null {
   const dependents = files.value.filter((file) => readsService(file, name));
@@ -26,7 +26,7 @@ export function UsedBy({ name }: { name: string }): JSX.Element | null {
         </small>
       </h2>
       <ul class="uses">
-        {sorted.slice(0, SHOWN_MAX).map((file) => (
+        {sorted.slice(0, SHOWN_FILES_MAX).map((file) => (
           <li key={file.id}>
             <a class="clip" href={buildHref('files', file.id)} title={file.path}>
               {getFileName(file)}
@@ -41,9 +41,9 @@ export function UsedBy({ name }: { name: string }): JSX.Element | null {
           </li>
         ))}
       </ul>
-      {sorted.length > SHOWN_MAX ? (
+      {sorted.length > SHOWN_FILES_MAX ? (
         <p class="soft">
-          <a href={buildHref('files')}>{t('and {n} more', { n: sorted.length - SHOWN_MAX })}</a>
+          <a href={buildHref('files')}>{t('and {n} more', { n: sorted.length - SHOWN_FILES_MAX })}</a>
         </p>
       ) : null}
     </section>

@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { Confirm } from '../../components/confirm.tsx';
 import { type Bytes, fromText, prefixEnd } from '../../store/bytes.ts';
-import { deleteRangeCommands } from '../../store/commands.ts';
+import { formatDeleteRangeCommands } from '../../store/commands.ts';
 import { readPrefix } from '../../store/keys.ts';
 import { rpc } from '../../store/session.ts';
 import { pluralize, t } from '../../text/text.ts';
@@ -54,7 +54,7 @@ export function DeletePrefix(): JSX.Element {
           title={pluralize(pending.keys, 'Delete {n} key?', 'Delete {n} keys?')}
           button={t('Delete')}
           typed={pending.text}
-          commands={() => deleteRangeCommands(fromText(pending.text))}
+          commands={() => formatDeleteRangeCommands(fromText(pending.text))}
           onConfirm={() => remove(pending)}
           onClose={() => setPending(undefined)}
         >

@@ -5,7 +5,7 @@ import { ErrorMessage } from '../../components/error-message.tsx';
 import { t } from '../../text/text.ts';
 
 /** Maximum reason length in characters, chosen to stay within the store's byte limit. */
-const REASON_MAX = 170;
+const REASON_LENGTH_MAX = 170;
 
 export interface Task {
   readonly state: string;
@@ -42,7 +42,7 @@ export function ReasonInput({ onChange }: { onChange: (why: string) => void }): 
   return (
     <input
       class="field"
-      maxLength={REASON_MAX}
+      maxLength={REASON_LENGTH_MAX}
       placeholder={t('Reason')}
       aria-label={t('Reason')}
       onInput={(event) => onChange(event.currentTarget.value)}

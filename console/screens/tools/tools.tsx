@@ -4,10 +4,10 @@ import { useState } from 'preact/hooks';
 import { Confirm } from '../../components/confirm.tsx';
 import { CopyAs } from '../../components/copy-as.tsx';
 import { fromText, toDisplayText } from '../../store/bytes.ts';
-import { type Call, callCommands, joinCallCommands } from '../../store/call-commands.ts';
-import { exportCommands } from '../../store/commands.ts';
+import { type Call, formatCallCommands, joinCallCommands } from '../../store/call-commands.ts';
+import { formatExportCommands } from '../../store/commands.ts';
 import { revision } from '../../store/live.ts';
-import { isRoot, readable, writable } from '../../store/permissions.ts';
+import { isRoot, readableRanges, writableRanges } from '../../store/permissions.ts';
 import { rpc } from '../../store/session.ts';
 import {
   buildImportCalls,
@@ -29,11 +29,11 @@ export function Screen(): JSX.Element {
       <h1 class="title">{t('Tools')}</h1>
       <div class="halves">
         <div>
-          {readable.value.length > 0 ? <Export /> : null}
+          {readableRanges.value.length > 0 ? <Export /> : null}
           {isRoot() ? <Snapshot /> : null}
-          {writable.value.length > 0 ? <Import /> : null}
+          {writableRanges.value.length > 0 ? <Import /> : null}
         </div>
-        {writable.value.length > 0 ? (
+        {writableRanges.value.length > 0 ? (
           <div>
             <Transaction />
             <DeletePrefix />
@@ -68,7 +68,7 @@ function Export(): JSX.Element {
         <button type="submit" class="btn" disabled={work.busy}>
           {t('Export')}
         </button>
-        <CopyAs commands={(form) => exportCommands(fromText(form.get('prefix') as string))} />
+        <CopyAs commands={(form) => formatExportCommands(fromText(form.get('prefix') as string))} />
       </form>
     </Tool>
   );
@@ -167,7 +167,7 @@ function Snapshot(): JSX.Element {
         <button type="button" class="btn" disabled={work.busy} onClick={download}>
           {t('Download')}
         </button>
-        <CopyAs commands={() => callCommands({ path: 'maintenance/snapshot', request: {} })} />
+        <CopyAs commands={() => formatCallCommands({ path: 'maintenance/snapshot', request: {} })} />
       </div>
     </Tool>
   );
@@ -215,7 +215,7 @@ function Compaction(): JSX.Element {
         <Confirm
           title={t('Compact the history before revision {n}?', { n: Number(pendingForm.get('revision')) })}
           button={t('Compact')}
-          commands={() => callCommands(buildCompactionCall(pendingForm))}
+          commands={() => formatCallCommands(buildCompactionCall(pendingForm))}
           onConfirm={() => compact(pendingForm)}
           onClose={() => setPendingForm(undefined)}
         >

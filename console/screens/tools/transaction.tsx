@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { CopyAs } from '../../components/copy-as.tsx';
 import { fromText, toDisplayText } from '../../store/bytes.ts';
-import { callCommands } from '../../store/call-commands.ts';
+import { formatCallCommands } from '../../store/call-commands.ts';
 import { decodeKeyValue, type WirePair } from '../../store/keys.ts';
 import { rpc } from '../../store/session.ts';
 import { t } from '../../text/text.ts';
@@ -57,7 +57,10 @@ export function Transaction(): JSX.Element {
           <button type="submit" class="btn" disabled={work.busy}>
             {t('Run')}
           </button>
-          <CopyAs requiresInput commands={() => callCommands({ path: 'kv/txn', request: parseTransaction(text) })} />
+          <CopyAs
+            requiresInput
+            commands={() => formatCallCommands({ path: 'kv/txn', request: parseTransaction(text) })}
+          />
         </div>
       </form>
     </Tool>
@@ -65,8 +68,8 @@ export function Transaction(): JSX.Element {
 }
 
 const CONDITION = /^(version|mod|create|value)\((\S+)\)\s*(=|!=|<|>)\s*(.+)$/;
-const RESULTS = { '=': 'EQUAL', '!=': 'NOT_EQUAL', '<': 'LESS', '>': 'GREATER' } as const;
-const FIELDS = { version: 'version', mod: 'mod_revision', create: 'create_revision', value: 'value' } as const;
+const COMPARE_RESULTS = { '=': 'EQUAL', '!=': 'NOT_EQUAL', '<': 'LESS', '>': 'GREATER' } as const;
+const COMPARE_FIELDS = { version: 'version', mod: 'mod_revision', create: 'create_revision', value: 'value' } as const;
 
 /** Throws an Error that identifies the invalid line. */
 export function parseTransaction(text: string): object {
@@ -92,8 +95,8 @@ function parseCondition(text: string): object | undefined {
   return {
     key: btoa(fromText(key!)),
     target: target.toUpperCase(),
-    result: RESULTS[sign as keyof typeof RESULTS],
-    [FIELDS[target as keyof typeof FIELDS]]: target === 'value' ? btoa(fromText(operand!)) : operand,
+    result: COMPARE_RESULTS[sign as keyof typeof COMPARE_RESULTS],
+    [COMPARE_FIELDS[target as keyof typeof COMPARE_FIELDS]]: target === 'value' ? btoa(fromText(operand!)) : operand,
   };
 }
 

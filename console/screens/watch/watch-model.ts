@@ -24,24 +24,24 @@ export const prefix = signal<Bytes>('');
 /** When the watch started, from `Date.now()`. */
 export const startedMs = signal(0);
 /** The watch's start revision. Undefined if it started at the current revision. */
-export const from = signal<number | undefined>(undefined);
+export const requestedRevision = signal<number | undefined>(undefined);
 export const running = signal(false);
 /** Whether the watch has caught up with all earlier changes. */
-export const isCurrent = signal(false);
+export const isCaughtUp = signal(false);
 export const paused = signal(false);
 /** Newest first. */
 export const events = signal<readonly Event[]>([]);
-export const waiting = signal(0);
-export const total = signal(0);
+export const pendingCount = signal(0);
+export const totalCount = signal(0);
 /** Changes that were counted but not received, because there were too many. */
-export const skipped = signal(0);
+export const skippedCount = signal(0);
 export const rate = signal(0);
-export const note = signal<{ kind: 'compacted'; revision: number } | { kind: 'refused'; reason: string } | undefined>(
-  undefined,
-);
+export const watchNotice = signal<
+  { kind: 'compacted'; revision: number } | { kind: 'refused'; reason: string } | undefined
+>(undefined);
 
 /** Events that have not been displayed yet, newest first. */
-let buffered: Event[] = [];
+let bufferedEvents: Event[] = [];
 /** Number of changes since the last screen update. */
 let bufferedCount = 0;
 /** Number of changes skipped since the last screen update. */
@@ -51,17 +51,23 @@ let flushTimer: ReturnType<typeof setTimeout> | undefined;
 let lastId = 0;
 let startRevision = 0;
 let stop: (() => void) | undefined;
-let counts: { at: number; n: number }[] = [];
+let rateSamples: { at: number; n: number }[] = [];
 let ticker: ReturnType<typeof setInterval> | undefined;
 
 export function start(key: Bytes, first: number | undefined): void {
   stopWatch();
   startRevision = revision.value;
   startedMs.value = Date.now();
-  isCurrent.value = first === undefined;
-  [prefix.value, from.value, running.value, paused.value, note.value] = [key, first, true, false, undefined];
-  [events.value, total.value, skipped.value, waiting.value, rate.value] = [[], 0, 0, 0, 0];
-  [buffered, bufferedCount, bufferedSkipped, counts] = [[], 0, 0, []];
+  isCaughtUp.value = first === undefined;
+  [prefix.value, requestedRevision.value, running.value, paused.value, watchNotice.value] = [
+    key,
+    first,
+    true,
+    false,
+    undefined,
+  ];
+  [events.value, totalCount.value, skippedCount.value, pendingCount.value, rate.value] = [[], 0, 0, 0, 0];
+  [bufferedEvents, bufferedCount, bufferedSkipped, rateSamples] = [[], 0, 0, []];
   ticker = setInterval(updateRate, 1000);
   stop = watch({
     key,
@@ -69,14 +75,14 @@ export function start(key: Bytes, first: number | undefined): void {
     ...(first === undefined ? { newest: EVENTS_PER_MESSAGE_MAX } : { from: first }),
     onChanges: bufferChanges,
     onCurrent: () => {
-      isCurrent.value = true;
+      isCaughtUp.value = true;
     },
     onCompacted: (compacted) => {
-      note.value = { kind: 'compacted', revision: compacted };
+      watchNotice.value = { kind: 'compacted', revision: compacted };
     },
     onRefused: (reason) => {
       stopWatch();
-      note.value = { kind: 'refused', reason };
+      watchNotice.value = { kind: 'refused', reason };
     },
   });
 }
@@ -87,12 +93,12 @@ function stopWatch(): void {
   stop?.();
   stop = undefined;
   clearInterval(ticker);
-  pause(false);
+  setPaused(false);
   running.value = false;
   rate.value = 0;
 }
 
-export function pause(on: boolean): void {
+export function setPaused(on: boolean): void {
   paused.value = on;
   if (!on) flush();
 }
@@ -100,12 +106,12 @@ export function pause(on: boolean): void {
 function bufferChanges(changes: readonly Change[], _revision: number, omitted: number): void {
   const now = Date.now();
   const isNew = ({ pair }: Change) => pair.modRevision > startRevision;
-  counts.push({ at: now, n: changes.filter(isNew).length + omitted });
+  rateSamples.push({ at: now, n: changes.filter(isNew).length + omitted });
   const latest = changes
     .slice(-EVENTS_MAX)
     .map((change) => ({ ...change, id: ++lastId, at: isNew(change) ? now : undefined }))
     .reverse();
-  buffered = [...latest, ...buffered].slice(0, EVENTS_MAX);
+  bufferedEvents = [...latest, ...bufferedEvents].slice(0, EVENTS_MAX);
   bufferedCount += changes.length + omitted;
   bufferedSkipped += omitted;
   if (flushTimer === undefined) flushTimer = setTimeout(onFlushTimer, Math.max(0, flushedAt + FLUSH_INTERVAL_MS - now));
@@ -113,23 +119,23 @@ function bufferChanges(changes: readonly Change[], _revision: number, omitted: n
 
 function onFlushTimer(): void {
   flushTimer = undefined;
-  if (paused.value) waiting.value = bufferedCount;
+  if (paused.value) pendingCount.value = bufferedCount;
   else flush();
 }
 
 function flush(): void {
   flushedAt = Date.now();
-  total.value += bufferedCount;
-  skipped.value += bufferedSkipped;
-  events.value = [...buffered, ...events.value].slice(0, EVENTS_MAX);
-  [buffered, bufferedCount, bufferedSkipped, waiting.value] = [[], 0, 0, 0];
+  totalCount.value += bufferedCount;
+  skippedCount.value += bufferedSkipped;
+  events.value = [...bufferedEvents, ...events.value].slice(0, EVENTS_MAX);
+  [bufferedEvents, bufferedCount, bufferedSkipped, pendingCount.value] = [[], 0, 0, 0];
 }
 
 /** Caches each event's searchable text, because the filter rescans all events whenever a new one arrives. */
 const searchTextCache = new WeakMap<Event, string>();
 
 /** `query` must be lowercase. */
-export function matches(event: Event, query: string): boolean {
+export function matchesQuery(event: Event, query: string): boolean {
   let text = searchTextCache.get(event);
   if (text === undefined) {
     text = `${toDisplayText(event.pair.key)} ${event.pair.value}`.toLowerCase();
@@ -140,6 +146,6 @@ export function matches(event: Event, query: string): boolean {
 
 function updateRate(): void {
   const now = Date.now();
-  counts = counts.filter(({ at }) => now - at < RATE_WINDOW_MS);
-  rate.value = counts.reduce((sum, { n }) => sum + n, 0) / (RATE_WINDOW_MS / 1000);
+  rateSamples = rateSamples.filter(({ at }) => now - at < RATE_WINDOW_MS);
+  rate.value = rateSamples.reduce((sum, { n }) => sum + n, 0) / (RATE_WINDOW_MS / 1000);
 }

@@ -4,31 +4,31 @@ import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { CopyAs } from '../../components/copy-as.tsx';
 import { KeyName } from '../../components/name.tsx';
-import { Rows, useRowHeight } from '../../components/rows.tsx';
+import { useRowHeight, VirtualRows } from '../../components/rows.tsx';
 import { buildHref, navigate, route } from '../../routing/route.ts';
 import { fromText, toDisplayText, toText } from '../../store/bytes.ts';
-import { watchCommands } from '../../store/commands.ts';
-import { readable } from '../../store/permissions.ts';
+import { formatWatchCommands } from '../../store/commands.ts';
+import { readableRanges } from '../../store/permissions.ts';
 import { formatIsoTimeOrDate, formatNumber, formatTime, pluralize, t } from '../../text/text.ts';
 import { getAuthorship, queueAuthorLookup } from './authors.ts';
 import {
   EVENTS_MAX,
   type Event,
   events,
-  from,
-  isCurrent,
-  matches,
-  note,
-  pause,
+  isCaughtUp,
+  matchesQuery,
   paused,
+  pendingCount,
   prefix,
   rate,
+  requestedRevision,
   running,
-  skipped,
+  setPaused,
+  skippedCount,
   start,
   startedMs,
-  total,
-  waiting,
+  totalCount,
+  watchNotice,
 } from './watch-model.ts';
 import './watch.css';
 
@@ -42,16 +42,16 @@ export function Screen(): JSX.Element {
   const height = useRowHeight(ROW_HEIGHT, 56);
   const filterText = filter.value.toLowerCase();
   const list = useMemo(
-    () => (filterText === '' ? events.value : events.value.filter((event) => matches(event, filterText))),
+    () => (filterText === '' ? events.value : events.value.filter((event) => matchesQuery(event, filterText))),
     [events.value, filterText],
   );
   // The watch starts when the screen opens, using the URL's parameters, and keeps running while another screen is open.
   const { selected: chosen, query } = route.value;
   const first = Number(query.get('from') ?? 0) || undefined;
   useEffect(() => {
-    const isNew = !running.value && total.value === 0 && note.value === undefined;
-    if (chosen === undefined ? isNew : chosen !== prefix.value || first !== from.value) {
-      start(chosen ?? readable.value[0]?.prefix ?? '', first);
+    const isNew = !running.value && totalCount.value === 0 && watchNotice.value === undefined;
+    if (chosen === undefined ? isNew : chosen !== prefix.value || first !== requestedRevision.value) {
+      start(chosen ?? readableRanges.value[0]?.prefix ?? '', first);
     }
   }, [chosen, first]);
   return (
@@ -64,7 +64,7 @@ export function Screen(): JSX.Element {
       </div>
       <Controls />
       <div class="events" ref={scroller} role="table" aria-label={t('Changes')} aria-rowcount={list.length}>
-        <Rows
+        <VirtualRows
           scroller={scroller}
           count={list.length}
           height={height}
@@ -81,8 +81,8 @@ function Controls(): JSX.Element {
   useEffect(() => {
     const fields = form.current!.elements;
     (fields.namedItem('prefix') as HTMLInputElement).value = toText(prefix.value) ?? '';
-    (fields.namedItem('from') as HTMLInputElement).value = from.value?.toString() ?? '';
-  }, [prefix.value, from.value]);
+    (fields.namedItem('from') as HTMLInputElement).value = requestedRevision.value?.toString() ?? '';
+  }, [prefix.value, requestedRevision.value]);
   return (
     <form
       ref={form}
@@ -108,11 +108,13 @@ function Controls(): JSX.Element {
         <button type="submit" class="btn main">
           {t('Watch')}
         </button>
-        <button type="button" class="btn" disabled={!running.value} onClick={() => pause(!paused.value)}>
+        <button type="button" class="btn" disabled={!running.value} onClick={() => setPaused(!paused.value)}>
           {paused.value ? t('Resume') : t('Pause')}
         </button>
         <CopyAs
-          commands={(form) => watchCommands(fromText(form.get('prefix') as string), Number(form.get('from') ?? 0))}
+          commands={(form) =>
+            formatWatchCommands(fromText(form.get('prefix') as string), Number(form.get('from') ?? 0))
+          }
         />
       </div>
       <input
@@ -130,14 +132,16 @@ function Controls(): JSX.Element {
 }
 
 function Headline(): JSX.Element {
-  if (note.value?.kind === 'refused') return <em class="bad">{t('The server rejected the watch.')}</em>;
+  if (watchNotice.value?.kind === 'refused') return <em class="bad">{t('The server rejected the watch.')}</em>;
   const values = {
-    changes: pluralize(total.value, '{n} change', '{n} changes'),
+    changes: pluralize(totalCount.value, '{n} change', '{n} changes'),
     keys: prefix.value === '' ? t('all keys') : toDisplayText(prefix.value),
   };
-  if (!isCurrent.value && total.value === 0) return <>{t('Loading…')}</>;
+  if (!isCaughtUp.value && totalCount.value === 0) return <>{t('Loading…')}</>;
   if (paused.value) {
-    return <>{t('Paused, {changes} pending', { changes: pluralize(waiting.value, '{n} change', '{n} changes') })}</>;
+    return (
+      <>{t('Paused, {changes} pending', { changes: pluralize(pendingCount.value, '{n} change', '{n} changes') })}</>
+    );
   }
   return (
     <>
@@ -149,16 +153,20 @@ function Headline(): JSX.Element {
 }
 
 const formatWatchStart = (): string =>
-  from.value === undefined ? formatTime(startedMs.value) : t('revision {n}', { n: String(from.value) });
+  requestedRevision.value === undefined
+    ? formatTime(startedMs.value)
+    : t('revision {n}', { n: String(requestedRevision.value) });
 
 function describeWatchState(): string {
-  const { value } = note;
+  const { value } = watchNotice;
   if (value?.kind === 'refused') return value.reason;
   const parts = [
     ...(value === undefined ? [] : [t('Changes before revision {n} have been compacted', { n: value.revision })]),
     t('{n} per second', { n: formatNumber(rate.value, { maximumFractionDigits: 1 }) }),
-    ...(skipped.value > 0 ? [t('{n} skipped because of high volume', { n: formatNumber(skipped.value) })] : []),
-    ...(total.value - skipped.value > EVENTS_MAX ? [t('showing the latest {n}', { n: EVENTS_MAX })] : []),
+    ...(skippedCount.value > 0
+      ? [t('{n} skipped because of high volume', { n: formatNumber(skippedCount.value) })]
+      : []),
+    ...(totalCount.value - skippedCount.value > EVENTS_MAX ? [t('showing the latest {n}', { n: EVENTS_MAX })] : []),
   ];
   return parts.join(' · ');
 }

@@ -9,7 +9,7 @@ import { prefixRange } from '../../../client/kv/key.ts';
 import { toEntry } from '../../../client/kv/model-store.ts';
 import { readPages } from '../../../client/kv/pages.ts';
 import { type ByteString, fromByteString, toByteString } from '../../../core/util/bytes.ts';
-import { createConflictTest } from '../../../model/config/document.ts';
+import { createConflictPredicate } from '../../../model/config/document.ts';
 import { APPLY_PREFIX } from '../../../model/prefixes.ts';
 import { applyChanges, EMPTY_PLAN, findDrift, needsRelease } from '../../../model/releases/plan.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
@@ -22,18 +22,23 @@ import { createIntegerParser } from '../../input/numbers.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
 import { ensureTrailingSeparator } from '../../queries/children.ts';
-import { type AutoPromoteFlags, addAutoPromoteFlags, autoPromote, readPromoteAfter } from '../releases/auto-promote.ts';
+import {
+  type AutoPromoteFlags,
+  addAutoPromoteFlags,
+  autoPromote,
+  parseAutoPromoteFlags,
+} from '../releases/auto-promote.ts';
 import { rethrowForUser } from '../releases/errors.ts';
 import type { Outcome } from '../releases/outcome.ts';
 import { getAuthor, publishDraft } from '../releases/publish.ts';
 import { loadConfiguration } from '../releases/releases.ts';
 import { addWaitFlags, type WaitFlags, waitForRollout } from '../releases/wait.ts';
 import { assertMatchesSchemas, checkRelease } from '../schema/schema-check.ts';
-import { type Decision, decide } from './decide.ts';
+import { type ApplyPlan, computeApplyPlan } from './decide.ts';
 import { addMappingFlags, isLossless, type MappingFlags, readPairs } from './mapping.ts';
 import { ApplyOutput } from './output.ts';
-import { Ownership } from './ownership.ts';
-import { PrunedKeys } from './pruned-keys.ts';
+import { OwnershipStore } from './ownership.ts';
+import { PrunedKeyList } from './pruned-keys.ts';
 
 interface ApplyFlags extends MappingFlags, ShowFlags, AutoPromoteFlags, WaitFlags {
   prefix: string;
@@ -115,9 +120,9 @@ async function apply(context: Context, args: readonly string[], flags: ApplyFlag
     failure.hint = 'if this is intended, use --force to delete all previously applied keys';
     throw failure;
   }
-  const ownership = new Ownership(flags.name, prefix);
+  const ownership = new OwnershipStore(flags.name, prefix);
   context.setDefaultReason(`applied from ${args[0]!}`);
-  const pruned = await PrunedKeys.read(context, flags.name, prefix);
+  const pruned = await PrunedKeyList.read(context, flags.name, prefix);
   const decision = await planApply(context, prefix, desired, { ownership, pruned }, flags);
   const { changes, conflicts, records } = decision;
   const { maxTxnOps } = flags;
@@ -145,7 +150,7 @@ async function apply(context: Context, args: readonly string[], flags: ApplyFlag
     const recordWriter = new ChangeWriter(context.client, context.call, maxTxnOps);
     await recordWriter.write(records);
     await recordWriter.finish();
-    await pruned.add(decision.pruned);
+    await pruned.add(decision.prunedKeys);
   };
   const publish = message === '' ? undefined : await prepareRelease(context, prefix, changes, flags);
   if (publish === undefined) {
@@ -160,7 +165,7 @@ async function apply(context: Context, args: readonly string[], flags: ApplyFlag
     await writeRecords();
     return outcome;
   };
-  const promoteAfter = readPromoteAfter(flags);
+  const promoteAfter = parseAutoPromoteFlags(flags);
   if (promoteAfter === undefined) await start(0n);
   else await autoPromote(context, prefix, promoteAfter, start);
 }
@@ -169,7 +174,7 @@ function checkCanaryFlags({ globals }: Context, flags: ApplyFlags): void {
   if (flags.canary !== undefined && globals.message === '') {
     throw new CommandError('--canary requires a release message; add -m MESSAGE', Exit.BAD_ARGUMENTS);
   }
-  readPromoteAfter(flags);
+  parseAutoPromoteFlags(flags);
 }
 
 /**
@@ -212,28 +217,28 @@ async function planApply(
   context: Context,
   prefix: ByteString,
   desired: readonly DesiredEntry[],
-  { ownership, pruned }: { ownership: Ownership; pruned: PrunedKeys },
+  { ownership, pruned }: { ownership: OwnershipStore; pruned: PrunedKeyList },
   flags: ApplyFlags,
-): Promise<Decision> {
+): Promise<ApplyPlan> {
   const range = prefixRange(fromByteString(prefix));
   const { header } = await context.client.range({ ...range, count_only: true }, context.call);
   const revision = header?.revision ?? 0;
   const owned = await ownership.read(context, revision);
   const relevantKeys = new Set([...owned.keys(), ...pruned.keys, ...desired.map(({ key }) => key)]);
-  const contradicts = isLossless(flags) ? createConflictTest(desired, false) : () => false;
+  const contradicts = isLossless(flags) ? createConflictPredicate(desired, false) : () => false;
   const present = new Map<ByteString, KeyValue>();
   for await (const { kvs } of readPages(context.client, range, { ...context.call, revision })) {
     for (const pair of kvs) if (relevantKeys.has(pair.key) || contradicts(pair)) present.set(pair.key, pair);
   }
   const unowned = [...present.values()].filter(({ key }) => !owned.has(key));
   for (const [key, record] of await pruned.findRestored(unowned.map(toEntry), revision)) owned.set(key, record);
-  const isPruned = !flags.prune && isLossless(flags) ? createConflictTest(desired) : () => flags.prune === true;
-  return decide({
+  const isPruned = !flags.prune && isLossless(flags) ? createConflictPredicate(desired) : () => flags.prune === true;
+  return computeApplyPlan({
     wanted: desired,
     current: present,
     owned,
     ownership,
-    isPruned,
+    shouldPrune: isPruned,
     contradicts,
     force: flags.force === true,
   });

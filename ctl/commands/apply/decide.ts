@@ -6,53 +6,53 @@ import type { KeyValue } from '../../../client/index.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { type Change, computeChange, type DesiredEntry } from '../../changes/changes.ts';
 import type { Conflict } from '../../changes/conflicts.ts';
-import { hashValue, type Ownership, type OwnershipRecord } from './ownership.ts';
+import { hashValue, type OwnershipRecord, type OwnershipStore } from './ownership.ts';
 
-export interface Decision {
+export interface ApplyPlan {
   changes: Change[];
   conflicts: Conflict[];
   /** Ownership record updates for keys that are themselves unchanged. */
   records: Change[];
   /** Keys written by `apply` whose ownership record is being removed. */
-  pruned: ByteString[];
+  prunedKeys: ByteString[];
   unchanged: number;
   /** Number of previously applied keys that are no longer in the directory but are not being pruned. */
-  unpruned: number;
+  unprunedCount: number;
   /** Number of keys that are no longer in the directory and were never written by `apply`. */
-  unmanaged: number;
+  unmanagedCount: number;
 }
 
-export interface DecisionInput {
+export interface ApplyPlanInput {
   wanted: readonly DesiredEntry[];
   /** Current key-value pairs for the keys in `wanted` or `owned`, plus any that contradict them. */
   current: ReadonlyMap<ByteString, KeyValue>;
   owned: ReadonlyMap<ByteString, OwnershipRecord>;
-  ownership: Ownership;
+  ownership: OwnershipStore;
   /** Whether to delete a key that is no longer in the directory. */
-  isPruned: (pair: KeyValue) => boolean;
+  shouldPrune: (pair: KeyValue) => boolean;
   /** Whether an extra key, such as an additional list item, would change how readers interpret the desired keys. */
   contradicts: (pair: KeyValue) => boolean;
   /** Applies conflicting changes instead of reporting them. */
   force: boolean;
 }
 
-export function decide({
+export function computeApplyPlan({
   wanted,
   current: present,
   owned,
   ownership,
-  isPruned,
+  shouldPrune: isPruned,
   contradicts,
   force,
-}: DecisionInput): Decision {
-  const decision: Decision = {
+}: ApplyPlanInput): ApplyPlan {
+  const decision: ApplyPlan = {
     changes: [],
     conflicts: [],
     records: [],
-    pruned: [],
+    prunedKeys: [],
     unchanged: 0,
-    unpruned: 0,
-    unmanaged: 0,
+    unprunedCount: 0,
+    unmanagedCount: 0,
   };
   const add = (change: Change, conflictReason: string | undefined) => {
     if (conflictReason === undefined || force) decision.changes.push(change);
@@ -81,15 +81,15 @@ export function decide({
     if (desiredKeys.has(key) || contradicting.has(key)) continue;
     const before = present.get(key);
     if (before !== undefined && !isPruned(before)) {
-      decision.unpruned++;
+      decision.unprunedCount++;
       if (record.pair === undefined) decision.records.push(ownership.buildRecordChange(key, record, record.hash));
       continue;
     }
-    if (record.written) decision.pruned.push(key);
+    if (record.written) decision.prunedKeys.push(key);
     if (before !== undefined && record.written) {
       add({ key, before, after: undefined }, findConflictReason(before, record));
     } else {
-      if (before !== undefined) decision.unmanaged++;
+      if (before !== undefined) decision.unmanagedCount++;
       decision.records.push(ownership.buildRecordChange(key, record, undefined));
     }
   }

@@ -9,14 +9,14 @@ import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
 import { byteStringToText, textToByteString } from '../../../lib/text/byte-text.ts';
 import { isInternalRecord } from '../../../model/records/system-keys.ts';
 import { changeToJson, formatChangeLines, getChangeSign } from '../../changes/change-format.ts';
-import { computeChanges, type DesiredEntry, type Step } from '../../changes/changes.ts';
+import { computeChanges, type DesiredEntry, type DiffBatch } from '../../changes/changes.ts';
 import { getTerminalWidth } from '../../changes/plan.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { toPrefixRange } from '../../input/key-range.ts';
 import { createIntegerParser } from '../../input/numbers.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
-import { AT_HELP, resolveRevision } from '../../queries/at.ts';
+import { AT_FLAG_HELP, resolveRevision } from '../../queries/at.ts';
 import { ensureTrailingSeparator } from '../../queries/children.ts';
 import { readPagesAtRevision } from '../../queries/historical-reads.ts';
 import { releaseToPairs, resolveRelease } from '../releases/releases.ts';
@@ -57,7 +57,7 @@ export function addDiffCommand(program: Command, context: Context): void {
       'after',
       `
 Exit codes: 0 if there are no differences, 1 if there are, 2 on error.
-${AT_HELP}
+${AT_FLAG_HELP}
 
 Examples:
   $ rosterctl diff /config/staging/ /config/prod/
@@ -164,7 +164,7 @@ function toDesiredSource({ name, pairs }: DiffSource<KeyValue>): DiffSource<Desi
 
 async function printChanges(
   context: Context,
-  steps: AsyncIterable<Step>,
+  steps: AsyncIterable<DiffBatch>,
   { from, to, keysOnly }: { from: string; to: string; keysOnly: boolean },
 ): Promise<void> {
   const width = getTerminalWidth(context);
@@ -186,7 +186,7 @@ async function printChanges(
   } else if (equal === 0) context.warn('no keys found on either side');
 }
 
-async function printJson(context: Context, steps: AsyncIterable<Step>, keysOnly: boolean): Promise<void> {
+async function printJson(context: Context, steps: AsyncIterable<DiffBatch>, keysOnly: boolean): Promise<void> {
   const rows: object[] = [];
   for await (const { changes } of steps) {
     for (const change of changes) rows.push(changeToJson(change, keysOnly));

@@ -37,13 +37,13 @@ function collectGlob(pattern: string, previous: Glob[] = []): Glob[] {
 }
 
 /** `path` may be a directory or a single file. On failure, throws a CommandError that includes the file name. */
-export function listFiles(path: string, flags: DirectoryFlags): Listing {
+export function listFiles(path: string, flags: DirectoryFlags): FileListing {
   return new DirectoryReader(utf8ToByteString(resolve(path)), flags).read();
 }
 
 const invalidInputError = (message: string) => new CommandError(message, Exit.INVALID_INPUT);
 
-interface Listing {
+interface FileListing {
   readonly files: SourceFile[];
   /** Paths of hidden files and editor backups. */
   readonly ignored: string[];
@@ -61,7 +61,7 @@ class DirectoryReader {
   readonly #start: ByteString;
   readonly #flags: DirectoryFlags;
   readonly #files: SourceFile[] = [];
-  readonly #ignored: string[] = [];
+  readonly #ignoredPaths: string[] = [];
   #root: ByteString = '';
   #bytes = 0;
 
@@ -70,7 +70,7 @@ class DirectoryReader {
     this.#flags = flags;
   }
 
-  read(): Listing {
+  read(): FileListing {
     try {
       this.#root = resolveRealPath(this.#start);
       const stats = statSync(toPathBuffer(this.#start));
@@ -82,7 +82,7 @@ class DirectoryReader {
       if ((error as NodeJS.ErrnoException).syscall === undefined) throw error;
       throw invalidInputError(`cannot read ${formatPath(this.#start)}: ${(error as Error).message}`);
     }
-    return { files: this.#files, ignored: this.#ignored };
+    return { files: this.#files, ignored: this.#ignoredPaths };
   }
 
   /** `ancestors` holds the real paths of the parent directories, to detect symlink cycles. */
@@ -95,7 +95,7 @@ class DirectoryReader {
       if (this.#flags.exclude?.some((glob) => glob.match(formatPath(name)))) continue;
       const child = `${path}/${name}`;
       if (isIgnored(name)) {
-        this.#ignored.push(formatPath(child));
+        this.#ignoredPaths.push(formatPath(child));
         continue;
       }
       let stats = lstatSync(toPathBuffer(child));

@@ -1,19 +1,19 @@
 /** Converts a configuration file to keys, either losslessly or by confd's rules with a warning for each lost value. */
 import { detectDocumentFormat } from '../../../lib/formats/documents/format.ts';
-import { readDocuments } from '../../../lib/formats/documents/read.ts';
+import { parseSourceDocuments } from '../../../lib/formats/documents/read.ts';
 import { parseValues } from '../../../lib/formats/value-file.ts';
 import { toErrorMessage } from '../../../lib/host/log.ts';
-import { createValueSeparator, type Entry, listEntries, toKeys } from '../../../model/config/document.ts';
+import { createCollisionResolver, type Entry, listEntries, toKeys } from '../../../model/config/document.ts';
 import { flattenTree } from '../../../model/config/tree.ts';
 import { CommandError, Exit } from '../../context/context.ts';
-import { checkEntries, readFile, rejectAt, type Warn } from './documents.ts';
+import { checkEntries, parseDocuments, throwAtLine, type WarningCallback } from './documents.ts';
 import { isActivation } from './spring-document.ts';
 
-export function flattenLossless(path: string, bytes: Uint8Array, warn: Warn): Map<string, string> {
-  const documents = readFile(path, bytes, false);
+export function flattenLossless(path: string, bytes: Uint8Array, warn: WarningCallback): Map<string, string> {
+  const documents = parseDocuments(path, bytes, false);
   const conditional = documents.find(({ root }) => listEntries(root, 'paths').some(isActivation));
   if (conditional !== undefined) {
-    rejectAt(path, conditional.line, 'the document applies only to some Spring profiles; import it with --spring');
+    throwAtLine(path, conditional.line, 'the document applies only to some Spring profiles; import it with --spring');
   }
   const names = detectDocumentFormat(path) === 'properties' ? 'paths' : 'literal';
   const roots = documents.map(({ root }) => root);
@@ -24,10 +24,10 @@ export function flattenLossless(path: string, bytes: Uint8Array, warn: Warn): Ma
       `${path}: has shell-style placeholders, which /config resolves by Spring's rules unless you add ?resolvePlaceholders=false`,
     );
   }
-  return toKeys(names === 'literal' ? entries : checkEntries(entries, path, 1).map(createValueSeparator(entries)));
+  return toKeys(names === 'literal' ? entries : checkEntries(entries, path, 1).map(createCollisionResolver(entries)));
 }
 
-export function flattenLikeConfd(path: string, bytes: Uint8Array, warn: Warn): Map<string, string> {
+export function flattenLikeConfd(path: string, bytes: Uint8Array, warn: WarningCallback): Map<string, string> {
   let keys: Map<string, string>;
   try {
     keys = new Map(
@@ -37,15 +37,15 @@ export function flattenLikeConfd(path: string, bytes: Uint8Array, warn: Warn): M
     if ((error as Error).name !== 'ValueFileError') throw error;
     throw new CommandError(toErrorMessage(error), Exit.INVALID_INPUT);
   }
-  for (const loss of findLosses(path, bytes, keys)) warn(`${path}: ${loss}`);
+  for (const loss of describeDataLoss(path, bytes, keys)) warn(`${path}: ${loss}`);
   return keys;
 }
 
 /** The messages omit values because warnings end up in CI logs. */
-function findLosses(path: string, bytes: Uint8Array, keys: ReadonlyMap<string, unknown>): string[] {
-  let documents: ReturnType<typeof readDocuments>;
+function describeDataLoss(path: string, bytes: Uint8Array, keys: ReadonlyMap<string, unknown>): string[] {
+  let documents: ReturnType<typeof parseSourceDocuments>;
   try {
-    documents = readDocuments(detectDocumentFormat(path)!, bytes);
+    documents = parseSourceDocuments(detectDocumentFormat(path)!, bytes);
   } catch (error) {
     return [`values may be lost: ${toErrorMessage(error)}`];
   }

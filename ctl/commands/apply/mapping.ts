@@ -14,7 +14,7 @@ import {
   type SourceFile,
   trimTrailingNewline,
 } from './directory-reader.ts';
-import type { Warn } from './documents.ts';
+import type { WarningCallback } from './documents.ts';
 
 const WARNINGS_SHOWN_MAX = 50;
 
@@ -54,7 +54,7 @@ export async function readPairs(
 ): Promise<DesiredEntry[]> {
   if (flags.profiles && !flags.spring) throw new CommandError('--profiles requires --spring', Exit.BAD_ARGUMENTS);
   const warnings: string[] = [];
-  const warn: Warn = (message) => void warnings.push(message);
+  const warn: WarningCallback = (message) => void warnings.push(message);
   const { files, ignored } = listFiles(path, flags);
   for (const file of flags.lossless ? ignored : []) {
     if (detectDocumentFormat(file) === 'env') warn(`${file}: skipped, because it is hidden; apply it as a single file`);
@@ -78,7 +78,7 @@ export const isLossless = ({ lossless, spring }: MappingFlags): boolean => lossl
 async function* mapFiles(
   files: readonly SourceFile[],
   { lossless, flatten, trim }: MappingFlags,
-  warn: Warn,
+  warn: WarningCallback,
 ): AsyncGenerator<Pair> {
   const parsers = lossless || flatten ? await import('./flatten.ts') : undefined;
   const [convert, findFormat] = lossless
@@ -102,7 +102,7 @@ async function* mapFiles(
 async function* mapSpringFiles(
   files: readonly SourceFile[],
   { profiles }: MappingFlags,
-  warn: Warn,
+  warn: WarningCallback,
 ): AsyncGenerator<Pair> {
   const { importSpringRepository } = await import('./spring-repository.ts');
   const sources = new Map<string, Uint8Array>();

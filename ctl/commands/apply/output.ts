@@ -7,25 +7,25 @@ import { pluralize, type ShowFlags, showPlan } from '../../changes/plan.ts';
 import type { Context } from '../../context/context.ts';
 import { encodeJsonKey } from '../../output/text.ts';
 import { type Outcome, showOutcome } from '../releases/outcome.ts';
-import type { Decision } from './decide.ts';
+import type { ApplyPlan } from './decide.ts';
 
 export class ApplyOutput {
   readonly #context: Context;
   readonly #prefix: ByteString;
-  readonly #decision: Decision;
+  readonly #plan: ApplyPlan;
   readonly #flags: ShowFlags;
   readonly #isJson: boolean;
 
-  constructor(context: Context, prefix: ByteString, decision: Decision, flags: ShowFlags) {
+  constructor(context: Context, prefix: ByteString, decision: ApplyPlan, flags: ShowFlags) {
     this.#context = context;
     this.#prefix = prefix;
-    this.#decision = decision;
+    this.#plan = decision;
     this.#flags = flags;
     this.#isJson = context.globals.format === 'json';
   }
 
   async showPlan(isAtomic: boolean): Promise<void> {
-    const { changes, conflicts, unchanged, unpruned: left, unmanaged: foreign } = this.#decision;
+    const { changes, conflicts, unchanged, unprunedCount: left, unmanagedCount: foreign } = this.#plan;
     const notes = [
       left > 0 &&
         `No longer in the directory: ${pluralize(left, 'key')}. Use --prune to delete previously applied keys.`,
@@ -56,8 +56,8 @@ export class ApplyOutput {
 
   #printJson(release: number | null, canary: readonly string[]): void {
     const { keysOnly } = this.#flags;
-    const changes = this.#decision.changes.map((change) => changeToJson(change, keysOnly));
-    const conflicts = this.#decision.conflicts.map(({ change, why }) => ({
+    const changes = this.#plan.changes.map((change) => changeToJson(change, keysOnly));
+    const conflicts = this.#plan.conflicts.map(({ change, why }) => ({
       ...changeToJson(change, keysOnly),
       reason: why,
     }));

@@ -23,7 +23,7 @@ export interface OwnershipRecord {
   pair: KeyValue | undefined;
 }
 
-export class Ownership {
+export class OwnershipStore {
   readonly #prefix: ByteString;
   readonly #recordPrefix: ByteString;
 

@@ -26,7 +26,7 @@ interface Rollback {
   readonly origin: number;
 }
 
-export class PrunedKeys {
+export class PrunedKeyList {
   /** Newest first. */
   readonly #releases: ReadonlyMap<ByteString, number>;
   readonly #context: Context;
@@ -40,10 +40,10 @@ export class PrunedKeys {
     this.#prefix = prefix;
   }
 
-  static async read(context: Context, name: string, prefix: ByteString): Promise<PrunedKeys> {
+  static async read(context: Context, name: string, prefix: ByteString): Promise<PrunedKeyList> {
     const store = openStore(context);
     const lookup = await readIfPermitted(store, store.get([formatPrunedKey(name, prefix)]));
-    return new PrunedKeys(context, name, prefix, parseList(lookup?.entries[0]?.value ?? '[]'));
+    return new PrunedKeyList(context, name, prefix, parseList(lookup?.entries[0]?.value ?? '[]'));
   }
 
   get keys(): Iterable<ByteString> {

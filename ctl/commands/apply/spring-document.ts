@@ -1,7 +1,7 @@
 /** Parses one document of a Spring configuration file into its settings and the profiles that activate it. */
 import { type Entry, listEntries } from '../../../model/config/document.ts';
 import { formatKey, formatPropertyName } from '../../../model/config/key-path.ts';
-import { checkEntries, readFile, rejectAt, type Warn } from './documents.ts';
+import { checkEntries, parseDocuments, throwAtLine, type WarningCallback } from './documents.ts';
 
 /** Settings indexed by key. A list counts as a single setting because Spring never merges lists. */
 export type Settings = ReadonlyMap<string, readonly Entry[]>;
@@ -14,20 +14,20 @@ export interface SpringDocument {
 }
 
 /** Also matches `spring.profiles`, the syntax used before Spring Boot 2.4. */
-const ON_PROFILE = /^spring\.(?:config\.activate\.on[-_]?profile|profiles)(?:\[\d+\])?$/i;
-const ON_PLATFORM = /^spring\.config\.activate\.on[-_]?cloud[-_]?platform$/i;
+const ON_PROFILE_PATTERN = /^spring\.(?:config\.activate\.on[-_]?profile|profiles)(?:\[\d+\])?$/i;
+const ON_CLOUD_PLATFORM_PATTERN = /^spring\.config\.activate\.on[-_]?cloud[-_]?platform$/i;
 const IMPORT_DIRECTIVE = /^spring\.(?:config\.import|profiles\.(?:include|group))\b/;
 const PROFILE_NAME = /^[\p{L}\p{N}_.+@-]+$/u;
 
-export const isActivation = ({ steps }: Entry): boolean => ON_PROFILE.test(formatPropertyName(steps));
+export const isActivation = ({ steps }: Entry): boolean => ON_PROFILE_PATTERN.test(formatPropertyName(steps));
 
-export function readSpringDocuments(path: string, bytes: Uint8Array, warn: Warn): SpringDocument[] {
-  return readFile(path, bytes, true).map(({ root, line }) => {
-    if (Array.isArray(root)) rejectAt(path, line, 'expected a map, not a list');
+export function parseSpringDocuments(path: string, bytes: Uint8Array, warn: WarningCallback): SpringDocument[] {
+  return parseDocuments(path, bytes, true).map(({ root, line }) => {
+    if (Array.isArray(root)) throwAtLine(path, line, 'expected a map, not a list');
     const entries = checkEntries(listEntries(root, 'paths'), path, line);
     const names = entries.map(({ steps }) => formatPropertyName(steps));
-    if (names.some((name) => ON_PLATFORM.test(name)))
-      rejectAt(path, line, 'on-cloud-platform is not supported; use a profile');
+    if (names.some((name) => ON_CLOUD_PLATFORM_PATTERN.test(name)))
+      throwAtLine(path, line, 'on-cloud-platform is not supported; use a profile');
     for (const name of new Set(names.flatMap((each) => IMPORT_DIRECTIVE.exec(each) ?? []))) {
       warn(
         `${path}, line ${line}: ${name} is passed to the application, and does not make Roster serve additional sources`,
@@ -40,7 +40,7 @@ export function readSpringDocuments(path: string, bytes: Uint8Array, warn: Warn)
       .filter(Boolean);
     const expression = profiles.find((name) => !PROFILE_NAME.test(name));
     if (expression !== undefined) {
-      rejectAt(
+      throwAtLine(
         path,
         line,
         `the profile expression ${JSON.stringify(expression)} is not supported; list the profiles to which the document applies`,

@@ -1,20 +1,20 @@
 /** Converts a Spring Cloud Config repository to the prefixes `APP/` and `APP,PROFILE/`. */
 import { basename, extname } from 'node:path';
-import { createValueSeparator, toKeys } from '../../../model/config/document.ts';
-import { rejectAt, type Warn } from './documents.ts';
-import { readSpringDocuments, type Settings, type SpringDocument } from './spring-document.ts';
+import { createCollisionResolver, toKeys } from '../../../model/config/document.ts';
+import { throwAtLine, type WarningCallback } from './documents.ts';
+import { parseSpringDocuments, type Settings, type SpringDocument } from './spring-document.ts';
 
 const SHARED_APP = 'application';
 /** In increasing order of precedence. */
 const SUFFIXES = ['.yaml', '.yml', '.properties'];
 const COMMON_PROFILES = 'default dev development local test qa uat stage staging prod production docker'.split(' ');
 
-interface Target {
+interface SpringTarget {
   readonly app: string;
   readonly profile?: string;
 }
 
-interface Source extends SpringDocument {
+interface SpringSource extends SpringDocument {
   readonly app: string;
   readonly isProfileFile: boolean;
 }
@@ -23,29 +23,29 @@ interface Source extends SpringDocument {
 export function importSpringRepository(
   files: ReadonlyMap<string, Uint8Array>,
   profiles: readonly string[] | undefined,
-  warn: Warn,
+  warn: WarningCallback,
 ): Map<string, string> {
   const keys = new Map<string, string>();
-  const sources = readSources(files, profiles, warn);
-  const separate = createValueSeparator(sources.flatMap(({ settings }) => [...settings.values()].flat()));
+  const sources = parseSources(files, profiles, warn);
+  const separate = createCollisionResolver(sources.flatMap(({ settings }) => [...settings.values()].flat()));
   for (const [layer, settings] of buildLayers(sources)) {
     for (const [key, value] of toKeys([...settings.values()].flat().map(separate))) keys.set(`${layer}/${key}`, value);
   }
   return keys;
 }
 
-function readSources(
+function parseSources(
   files: ReadonlyMap<string, Uint8Array>,
   explicitProfiles: readonly string[] | undefined,
-  warn: Warn,
-): Source[] {
+  warn: WarningCallback,
+): SpringSource[] {
   const rank = (path: string): number => SUFFIXES.indexOf(extname(path).toLowerCase());
   const parsedFiles = [...files]
     .sort(([a], [b]) => rank(a) - rank(b))
     .map(([path, bytes]) => ({
       path,
       stem: basename(path, extname(path)),
-      documents: readSpringDocuments(path, bytes, warn),
+      documents: parseSpringDocuments(path, bytes, warn),
     }));
   const stems = new Set(parsedFiles.map(({ stem }) => stem));
   const known = explicitProfiles ?? [
@@ -53,9 +53,9 @@ function readSources(
     ...[...stems].flatMap(splitName).flatMap(({ app, profile }) => (app === SHARED_APP ? profile : [])),
     ...parsedFiles.flatMap(({ documents }) => documents.flatMap(({ profiles }) => profiles)),
   ];
-  const findProfile = (stem: string): Required<Target> | undefined =>
+  const findProfile = (stem: string): Required<SpringTarget> | undefined =>
     splitName(stem).find(({ app, profile }) => app === SHARED_APP || known.includes(profile));
-  const findTargets = (path: string, stem: string): Target[] => {
+  const findTargets = (path: string, stem: string): SpringTarget[] => {
     const match = findProfile(stem);
     if (match !== undefined) {
       // The name may be ambiguous: `load-test.yml` could also be an application.
@@ -77,14 +77,14 @@ function readSources(
   };
   return parsedFiles.flatMap(({ path, stem, documents }) =>
     findTargets(path, stem).flatMap(({ app, profile }, at) =>
-      documents.flatMap((document): Source | [] => {
+      documents.flatMap((document): SpringSource | [] => {
         if (profile === undefined) return { ...document, app, isProfileFile: false };
         if (document.profiles.length === 0 || document.profiles.includes(profile)) {
           return { ...document, app, profiles: [profile], isProfileFile: true };
         }
         return at > 0
           ? []
-          : rejectAt(
+          : throwAtLine(
               path,
               document.line,
               `a document that requires both ${profile} and another profile is not supported`,
@@ -95,7 +95,7 @@ function readSources(
 }
 
 /** Returns every possible split of a file name into `APP-PROFILE`. */
-function splitName(stem: string): Required<Target>[] {
+function splitName(stem: string): Required<SpringTarget>[] {
   return Array.from(stem.matchAll(/(?<=.)-(?=.)/g), ({ index }) => ({
     app: stem.slice(0, index),
     profile: stem.slice(index + 1),
@@ -106,14 +106,14 @@ function splitName(stem: string): Required<Target>[] {
  * Roster ranks every profile above every base prefix, whereas Spring ranks a file's documents together. Where the two
  * orders disagree, the value that wins in Spring is repeated under the profile's prefix.
  */
-function buildLayers(sources: readonly Source[]): Map<string, Settings> {
-  const rank = ({ app, isProfileFile }: Source): number => 2 * Number(isProfileFile) + Number(app !== SHARED_APP);
+function buildLayers(sources: readonly SpringSource[]): Map<string, Settings> {
+  const rank = ({ app, isProfileFile }: SpringSource): number => 2 * Number(isProfileFile) + Number(app !== SHARED_APP);
   const ranked = sources.toSorted((a, b) => rank(a) - rank(b));
-  const select = (test: (source: Source) => boolean): Settings =>
-    merge(ranked.filter(test).map(({ settings }) => settings));
+  const select = (test: (source: SpringSource) => boolean): Settings =>
+    mergeSettings(ranked.filter(test).map(({ settings }) => settings));
   const layers = new Map<string, Settings>();
   for (const app of new Set([SHARED_APP, ...sources.map((source) => source.app)])) {
-    const applies = (source: Source): boolean => source.app === app || source.app === SHARED_APP;
+    const applies = (source: SpringSource): boolean => source.app === app || source.app === SHARED_APP;
     layers.set(
       app,
       select((source) => source.app === app && source.profiles.length === 0),
@@ -122,7 +122,9 @@ function buildLayers(sources: readonly Source[]): Map<string, Settings> {
       const expected = select(
         (source) => applies(source) && (source.profiles.length === 0 || source.profiles.includes(profile)),
       );
-      const inherited = merge([SHARED_APP, app, `${SHARED_APP},${profile}`].flatMap((name) => layers.get(name) ?? []));
+      const inherited = mergeSettings(
+        [SHARED_APP, app, `${SHARED_APP},${profile}`].flatMap((name) => layers.get(name) ?? []),
+      );
       layers.set(
         `${app},${profile}`,
         new Map([...expected].filter(([key, entries]) => inherited.get(key) !== entries)),
@@ -132,4 +134,4 @@ function buildLayers(sources: readonly Source[]): Map<string, Settings> {
   return layers;
 }
 
-const merge = (all: readonly Settings[]): Settings => new Map(all.flatMap((settings) => [...settings]));
+const mergeSettings = (all: readonly Settings[]): Settings => new Map(all.flatMap((settings) => [...settings]));

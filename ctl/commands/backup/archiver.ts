@@ -6,16 +6,16 @@ import { access, type FileHandle, open } from 'node:fs/promises';
 import type { WatchEvent, WatchItem } from '../../../client/index.ts';
 import { prefixRange } from '../../../client/kv/key.ts';
 import type { FreshnessTracker } from '../../../client/mirror/freshness.ts';
-import { readConfirmed, type TailOptions, tail } from '../../../client/mirror/mirror.ts';
+import { readAndConfirm, type TailOptions, tail } from '../../../client/mirror/mirror.ts';
 import { Checkpoint } from '../../../client/watch/checkpoint.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { CHANGES_MAX } from '../../../core/wire/history.ts';
 import type { KeyValue } from '../../../core/wire/messages.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import {
+  archiveBackups,
   formatBackupPath,
   listBackupFiles,
-  setAsideBackups,
 } from '../../../server/storage/snapshot/backup-directory.ts';
 import {
   type ArchivedChanges,
@@ -41,7 +41,7 @@ export class ChangeArchiver {
   readonly #directory: string;
   readonly #tracker: FreshnessTracker;
   #resolveStarted!: () => void;
-  #incomplete = new AbortController();
+  #gapController = new AbortController();
   /** The last archived revision, or 0 if not yet known. */
   #revision = 0;
   /** The last archived event, used to detect a store with a different history. */
@@ -50,7 +50,7 @@ export class ChangeArchiver {
    * Time of the first store failure since the last confirmation. Snapshots taken after it may belong to a different
    * history.
    */
-  #interruptedMs: number | undefined;
+  #interruptedAtMs: number | undefined;
   /** The minimum revision that a snapshot needs to cover the lost changes. */
   #snapshotRevisionMin = 0;
   /** Number of gaps so far. Ensures that a snapshot started before a gap is not treated as covering it. */
@@ -76,8 +76,8 @@ export class ChangeArchiver {
   }
 
   /** Aborted when changes have been lost and a new snapshot is needed. */
-  get incomplete(): AbortSignal {
-    return this.#incomplete.signal;
+  get gapSignal(): AbortSignal {
+    return this.#gapController.signal;
   }
 
   /**
@@ -89,13 +89,13 @@ export class ChangeArchiver {
     const revision = await save();
     this.#shouldRotate = true;
     const isCovered = revision >= this.#snapshotRevisionMin && gapCount === this.#gapCount;
-    if (isCovered && this.incomplete.aborted) this.#incomplete = new AbortController();
+    if (isCovered && this.gapSignal.aborted) this.#gapController = new AbortController();
   }
 
   #requestSnapshot(revisionMin: number): void {
     this.#snapshotRevisionMin = revisionMin;
     this.#gapCount++;
-    this.#incomplete.abort();
+    this.#gapController.abort();
   }
 
   /** Runs until interrupted, reporting errors and retrying. */
@@ -139,8 +139,8 @@ export class ChangeArchiver {
       for await (const item of tail(client, checkpoint, this.#buildTailOptions(signal))) {
         if (item.kind === 'compacted') {
           await write();
-          if (item.reset) await this.#startOver(item.compactRevision);
-          else this.#reportLost(item.compactRevision);
+          if (item.reset) await this.#resetArchive(item.compactRevision);
+          else this.#reportLostChanges(item.compactRevision);
           return;
         }
         if (item.revision <= this.#revision) {
@@ -168,10 +168,10 @@ export class ChangeArchiver {
       signal,
       tracker: this.#tracker,
       onError: () => {
-        this.#interruptedMs ??= Date.now();
+        this.#interruptedAtMs ??= Date.now();
       },
       onConfirmed: () => {
-        this.#interruptedMs = undefined;
+        this.#interruptedAtMs = undefined;
       },
     };
   }
@@ -184,14 +184,14 @@ export class ChangeArchiver {
     while (!io.signal.aborted) {
       if (this.#revision === 0) {
         const read = () => client.range({ key: ALL_KEYS.key, count_only: true }, { signal: io.signal });
-        this.#revision = (await readConfirmed(options, read))?.header?.revision ?? 0;
+        this.#revision = (await readAndConfirm(options, read))?.header?.revision ?? 0;
         continue;
       }
       const checkpoint = new Checkpoint(client, ALL_KEYS, { revision: this.#revision });
       if (this.#lastEvent !== undefined) checkpoint.record(this.#revision, [this.#lastEvent]);
-      const current = await readConfirmed(options, () => checkpoint.findReset(io.signal));
+      const current = await readAndConfirm(options, () => checkpoint.findReset(io.signal));
       if (io.signal.aborted) break;
-      if (current !== undefined) await this.#startOver(current);
+      if (current !== undefined) await this.#resetArchive(current);
       else if (this.#lastEvent !== undefined) return checkpoint;
       // Start one revision back so that the store replays its latest change, which identifies its history.
       else return new Checkpoint(client, ALL_KEYS, { revision: this.#revision - 1 });
@@ -203,8 +203,8 @@ export class ChangeArchiver {
    * Moves the existing backups aside. Otherwise a restore would mix two histories, and snapshots of a new, empty store
    * would rotate out every backup.
    */
-  async #startOver(revision: number): Promise<void> {
-    const movedTo = await setAsideBackups(this.#directory, this.#interruptedMs);
+  async #resetArchive(revision: number): Promise<void> {
+    const movedTo = await archiveBackups(this.#directory, this.#interruptedAtMs);
     this.#context.warn(`the store was restored or rebuilt; moved the earlier backups to ${movedTo}; saving a snapshot`);
     this.#revision = revision;
     this.#lastEvent = undefined;
@@ -220,7 +220,7 @@ export class ChangeArchiver {
       this.#pendingBytes += RECORD_BYTES + measureKeyValue(kv) + measureKeyValue(prev_kv);
   }
 
-  #reportLost(compacted: number): void {
+  #reportLostChanges(compacted: number): void {
     this.#context.warn(
       `revisions ${this.#revision + 1} to ${compacted} were compacted before they could be archived; saving a snapshot`,
     );

@@ -9,7 +9,7 @@ import type { FreshnessTracker } from '../../../client/mirror/freshness.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
 import { sleep } from '../../../lib/host/wait.ts';
-import { BACKUP_REPORT_KEY, writeBackupReport } from '../../../model/backup-report.ts';
+import { BACKUP_REPORT_KEY, serializeBackupReport } from '../../../model/backup-report.ts';
 import { type DirectoryLock, lockDirectory } from '../../../server/storage/disk/directory-lock.ts';
 import { formatBackupPath, listBackupFiles } from '../../../server/storage/snapshot/backup-directory.ts';
 import { readSnapshotStatus } from '../../../server/storage/snapshot/status.ts';
@@ -36,7 +36,7 @@ const INTERVAL_MS_MIN = 1_000;
 /** Delay before retrying a failed snapshot, capped at the --every interval. */
 const RETRY_MS = 60_000;
 /** Matches the temporary file of an in-progress snapshot. */
-const PARTIAL_SNAPSHOT = /^\.snapshot-\d+\.part$/;
+const PARTIAL_SNAPSHOT_PATTERN = /^\.snapshot-\d+\.part$/;
 
 export function addBackupCommand(program: Command, context: Context): void {
   program
@@ -110,7 +110,7 @@ async function openBackupDirectory(directory: string): Promise<DirectoryLock> {
     await mkdir(directory, { recursive: true, mode: 0o700 });
     // Backups often live on file systems without socket support, where the lock is only effective within one host.
     lock = await lockDirectory(directory, { what: 'backup directory', warn: () => {} });
-    await removeStalePartials(directory);
+    await removeStalePartialSnapshots(directory);
     return lock;
   } catch (error) {
     lock?.release();
@@ -135,7 +135,7 @@ async function runBackups(
   const archived = archiver?.run();
   // Start archiving before the first snapshot so that there is no gap between them.
   await archiver?.started;
-  if (archiver?.incomplete.aborted !== true) await printNextSnapshotTime(context, directory, flags.every);
+  if (archiver?.gapSignal.aborted !== true) await printNextSnapshotTime(context, directory, flags.every);
   await runSchedule(context, directory, { ...flags, every: flags.every }, archiver);
   await archived;
   context.exitCode = Exit.OK;
@@ -160,8 +160,8 @@ async function runSchedule(
   while (!signal.aborted) {
     const last = (await listBackupFiles(directory, 'snapshot')).at(-1);
     const remainingMs = last === undefined ? 0 : last.timeMs + flags.every - Date.now();
-    if (remainingMs > 0 && archiver?.incomplete.aborted !== true) {
-      const wakeSignal = archiver === undefined ? signal : AbortSignal.any([signal, archiver.incomplete]);
+    if (remainingMs > 0 && archiver?.gapSignal.aborted !== true) {
+      const wakeSignal = archiver === undefined ? signal : AbortSignal.any([signal, archiver.gapSignal]);
       // Timers are limited to about 24 days.
       await sleep(Math.min(remainingMs, DAY_MS), wakeSignal);
       continue;
@@ -207,7 +207,7 @@ async function takeSnapshot(context: Context, backupDirectory: string): Promise<
 /** A cluster that rejects writes can still be backed up, so a failure is only a warning. */
 async function reportBackup(context: Context): Promise<void> {
   try {
-    await context.client.put(BACKUP_REPORT_KEY, writeBackupReport({ savedMs: Date.now() }), context.call);
+    await context.client.put(BACKUP_REPORT_KEY, serializeBackupReport({ savedMs: Date.now() }), context.call);
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
     context.warn(`the snapshot was saved, but cannot be reported in ${BACKUP_REPORT_KEY}: ${error.message}`);
@@ -232,10 +232,10 @@ async function prune(context: Context, directory: string, { keep, keepFor }: Bac
 }
 
 /** Removes partial snapshots left behind by killed runs. */
-async function removeStalePartials(directory: string): Promise<void> {
+async function removeStalePartialSnapshots(directory: string): Promise<void> {
   for (const name of await readdir(directory)) {
     const path = join(directory, name);
-    if (PARTIAL_SNAPSHOT.test(name) && (await stat(path)).mtimeMs < Date.now() - DAY_MS)
+    if (PARTIAL_SNAPSHOT_PATTERN.test(name) && (await stat(path)).mtimeMs < Date.now() - DAY_MS)
       await rm(path, { force: true });
   }
 }

@@ -9,7 +9,7 @@ import { prefixRange } from '../../../client/kv/key.ts';
 import { readAll } from '../../../client/kv/pages.ts';
 import { type ByteString, byteStringToUtf8, fromByteString } from '../../../core/util/bytes.ts';
 import { formatKey, parseKey } from '../../../model/config/key-path.ts';
-import { isOption, resolveSteps, sortMarkersFirst, writeEntry } from '../../../model/config/layers.ts';
+import { belongsToLayer, resolveSteps, sortMarkersFirst, writeEntry } from '../../../model/config/layers.ts';
 import { type Directory, findNode, isDirectory, listValues } from '../../../model/config/tree.ts';
 import { formatDisplayKey, formatValuePreview } from '../../changes/change-format.ts';
 import { getTerminalWidth } from '../../changes/plan.ts';
@@ -19,7 +19,7 @@ import { createIntegerParser } from '../../input/numbers.ts';
 import { formatFieldLine, formatQuotedField } from '../../output/fields.ts';
 import { printListing } from '../../output/print.ts';
 import { toJsonValue } from '../../output/text.ts';
-import { AT_DESCRIPTION, resolveRevision } from '../../queries/at.ts';
+import { AT_FLAG_DESCRIPTION, resolveRevision } from '../../queries/at.ts';
 import { ensureTrailingSeparator } from '../../queries/children.ts';
 import { addPublishCommand } from '../releases/publish-command.ts';
 import { type ResolvedRelease, releaseToPairs, resolveRelease } from '../releases/releases.ts';
@@ -62,7 +62,7 @@ export function addConfigCommand(program: Command, context: Context): void {
     .option('--typed', 'with -w json or -w yaml, print a document with the types of the schema')
     .option('--keep-case', 'with -w env, do not convert names to uppercase')
     .option('--rev <n>', 'revision to read at; 0 for the latest', createIntegerParser('rev'), 0)
-    .option('--at <time>', AT_DESCRIPTION)
+    .option('--at <time>', AT_FLAG_DESCRIPTION)
     .addHelpText(
       'after',
       `
@@ -146,7 +146,7 @@ async function readOptions(
   const markers = new Map<unknown, { option: Option; path: string[] }>();
   const add = (layer: ByteString, pairs: readonly KeyValue[]) => {
     const entries = pairs
-      .filter(({ key }) => isOption(key, layer, layers))
+      .filter(({ key }) => belongsToLayer(key, layer, layers))
       .map(({ key, value }) => ({ ...parseKey(key.slice(layer.length), value.length === 0), key, value }));
     for (const entry of sortMarkersFirst(entries)) {
       const steps = resolveSteps(tree, entry.steps);

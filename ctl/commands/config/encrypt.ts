@@ -6,8 +6,8 @@ import type { Command } from 'commander';
 import { addSecretKey, readSecretKeys } from '../../../client/secrets/key-file.ts';
 import { containsCiphertext } from '../../../model/config/encrypted-value.ts';
 import { CommandError, type Context, Exit, type Io } from '../../context/context.ts';
-import { readLimited } from '../../input/limited-input.ts';
-import { askSecret } from '../../input/prompt.ts';
+import { readStreamWithLimit } from '../../input/limited-input.ts';
+import { promptSecret } from '../../input/prompt.ts';
 
 /** Maximum input size. Larger values do not fit in the store. */
 const INPUT_BYTES_MAX = 8 * 2 ** 20;
@@ -19,12 +19,12 @@ interface EncryptFlags {
   renew?: boolean;
 }
 
-const KEY_FILE = ['--secret-key-file <file>', 'path to the key file (required)'] as const;
-const NEW_KEY = [
+const KEY_FILE_OPTION = ['--secret-key-file <file>', 'path to the key file (required)'] as const;
+const NEW_KEY_OPTION = [
   '--new-key <name>',
   'add a key to the key file, creating the file if needed; new values are encrypted with this key',
 ] as const;
-const RENEW = ['--renew', 're-encrypt every encrypted value in the input with the newest key'] as const;
+const RENEW_OPTION = ['--renew', 're-encrypt every encrypted value in the input with the newest key'] as const;
 
 const ENCRYPT_HELP = `
 Reads the secret from standard input, or prompts for it on a terminal. The
@@ -70,22 +70,22 @@ export function addEncryptionCommands(config: Command, context: Context): void {
   config
     .command('encrypt')
     .description('Encrypts a secret with a key file')
-    .option(...KEY_FILE)
-    .option(...NEW_KEY)
-    .option(...RENEW)
+    .option(...KEY_FILE_OPTION)
+    .option(...NEW_KEY_OPTION)
+    .option(...RENEW_OPTION)
     .addHelpText('after', ENCRYPT_HELP)
     .action((flags: EncryptFlags) => run(context, flags, isJson()));
   config
     .command('decrypt')
     .description('Decrypts encrypted values with a key file')
-    .option(...KEY_FILE)
+    .option(...KEY_FILE_OPTION)
     .addHelpText('after', DECRYPT_HELP)
     .action((flags: EncryptFlags) => run(context, { ...flags, open: true }, isJson()));
   config
     .command('reencrypt')
     .description('Re-encrypts the secrets under a prefix with the newest key')
     .argument('<prefix>')
-    .option(...KEY_FILE)
+    .option(...KEY_FILE_OPTION)
     .option('--plan', 'list the keys without changing them; exit with 2 if there are any')
     .addHelpText('after', REENCRYPT_HELP)
     .action(async (prefix: string, flags: EncryptFlags & { plan?: true }) => {
@@ -96,10 +96,10 @@ export function addEncryptionCommands(config: Command, context: Context): void {
   config
     .command('seal', { hidden: true })
     .description('Alias for config encrypt and config decrypt')
-    .option(...KEY_FILE)
-    .option(...NEW_KEY)
+    .option(...KEY_FILE_OPTION)
+    .option(...NEW_KEY_OPTION)
     .option('--open', 'decrypt the input, like config decrypt')
-    .option(...RENEW)
+    .option(...RENEW_OPTION)
     .action((flags: EncryptFlags) => run(context, flags, isJson()));
 }
 
@@ -143,9 +143,9 @@ async function run(context: Context, flags: EncryptFlags, isJson: boolean): Prom
   context.print(JSON.stringify({ value: output.slice(0, output.length - lineEnd) }));
 }
 
-async function readInput(io: Io, question: string): Promise<string> {
-  if ((io.stdin as { isTTY?: boolean }).isTTY === true) return `${await askSecret(io, question)}\n`;
-  const input = await readLimited(io.stdin, INPUT_BYTES_MAX);
+async function readInput(io: Io, prompt: string): Promise<string> {
+  if ((io.stdin as { isTTY?: boolean }).isTTY === true) return `${await promptSecret(io, prompt)}\n`;
+  const input = await readStreamWithLimit(io.stdin, INPUT_BYTES_MAX);
   if (input === undefined) throw new CommandError('the input exceeds the limit of 8 MiB', Exit.BAD_ARGUMENTS);
   try {
     return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(input);

@@ -2,13 +2,13 @@
 import { decodeText, prefixRange } from '../../../client/kv/key.ts';
 import { readAll } from '../../../client/kv/pages.ts';
 import { type ByteString, byteStringToUtf8, fromByteString, utf8ToText } from '../../../core/util/bytes.ts';
-import { DEPTH_MAX, TOO_DEEP } from '../../../lib/formats/depth.ts';
+import { DEPTH_MAX, TOO_DEEP_MESSAGE } from '../../../lib/formats/depth.ts';
 import { SchemaError } from '../../../lib/formats/schema/schema.ts';
 import { applyTypes, type SchemaLayer } from '../../../lib/formats/schema/typing.ts';
 import { EnvironmentError, formatAssignment, toEnvironment } from '../../../model/config/environment.ts';
 import { formatPropertyName, parseKey } from '../../../model/config/key-path.ts';
 import { mergeLayers } from '../../../model/config/layers.ts';
-import { splitKey, toPlain } from '../../../model/config/tree.ts';
+import { splitKey, toPlainObject } from '../../../model/config/tree.ts';
 import { writeJson, writeProperties, writeYaml } from '../../../model/config/writers.ts';
 import { KEY_SYNTAX, listSchemaLayers } from '../../../model/schemas/schema.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
@@ -38,7 +38,7 @@ export async function exportConfiguration(
     if (text === undefined)
       throw new CommandError(`cannot export ${formatDisplayKey(key)}: its value is not valid UTF-8`);
     if (splitKey(key).length > DEPTH_MAX)
-      throw new CommandError(`cannot export ${formatDisplayKey(key)}: it has ${TOO_DEEP}`);
+      throw new CommandError(`cannot export ${formatDisplayKey(key)}: it has ${TOO_DEEP_MESSAGE}`);
     return [byteStringToUtf8(key), text] as const;
   });
   const layers = merged.layers.map((layer) => ({
@@ -53,7 +53,7 @@ export async function exportConfiguration(
     else if (format === 'env')
       write(
         Array.from(
-          toEnvironment(toPlain(tree) as object, layers, keepCase),
+          toEnvironment(toPlainObject(tree) as object, layers, keepCase),
           ([name, value]) => `${formatAssignment(name, value)}\n`,
         ),
       );

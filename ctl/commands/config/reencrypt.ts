@@ -3,7 +3,7 @@ import type { SecretKeys } from '../../../client/secrets/secret-keys.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import type { ByteText } from '../../../model/byte-text.ts';
 import { SEALED_PATTERN } from '../../../model/config/encrypted-value.ts';
-import { splitEvery } from '../../../model/nested-writes.ts';
+import { splitIntoChunks } from '../../../model/nested-writes.ts';
 import { findReservedPrefix } from '../../../model/prefixes.ts';
 import { loadManagedPredicate } from '../../../model/releases/applied.ts';
 import { listAncestors } from '../../../model/releases/key-layout.ts';
@@ -51,7 +51,7 @@ export async function reencrypt(context: Context, text: string, keys: SecretKeys
   const releases: { prefix: string; release: number }[] = [];
   for (const releasedPrefix of released) {
     const changes = renewals.filter(({ key }) => key.startsWith(releasedPrefix));
-    for (const part of splitEvery(changes, CHANGES_MAX)) {
+    for (const part of splitIntoChunks(changes, CHANGES_MAX)) {
       const { release, drift } = await publish(context, releasedPrefix, part, message, isPlan).catch(rethrowForUser);
       if (isPlan) continue;
       releases.push({ prefix: toJsonKey(releasedPrefix), release });

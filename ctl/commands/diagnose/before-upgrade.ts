@@ -13,14 +13,14 @@ const LAG_MAX = 1_000;
 export const SNAPSHOT_AGE_MS_MAX = 24 * 60 * 60 * 1000;
 export const HOUR_MS = 60 * 60 * 1000;
 
-export function checkUpgradeReadiness(examination: ClusterReport, nowMs: number = Date.now()): Note[] {
-  const members = listVoters(examination);
+export function checkUpgradeReadiness(report: ClusterReport, nowMs: number = Date.now()): Note[] {
+  const members = listVoters(report);
   return [
     ...checkQuorum(members),
     ...checkPeerConnectivity(members),
-    ...checkDiskSpace(examination.examined),
-    ...checkSnapshotAge(examination.examined, nowMs),
-    ...describeVersions(examination.examined),
+    ...checkDiskSpace(report.examined),
+    ...checkSnapshotAge(report.examined, nowMs),
+    ...describeVersions(report.examined),
   ];
 }
 

@@ -7,16 +7,16 @@ import type { Command } from 'commander';
 import type { Member } from '../../../client/index.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
-import { getDate, getText } from '../../connection/http.ts';
+import { fetchServerTime, fetchText } from '../../connection/http.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
 import { wrapText } from '../../output/wrap.ts';
 import { checkUpgradeReadiness, type Note } from './before-upgrade.ts';
 import { type ClusterReport, collectFindings, type EndpointReport } from './findings.ts';
-import { examineNodes } from './node-checks.ts';
-import { isRoster, parseMemberReadiness, readProblems, readProductionSettings } from './problems.ts';
+import { checkNodes } from './node-checks.ts';
+import { isRoster, parseMemberReadiness, parseProblems, parseProductionSettings } from './problems.ts';
 import { checkProduction, formatChecklist } from './production.ts';
-import { examineRollouts } from './rollout-checks.ts';
+import { checkRollouts } from './rollout-checks.ts';
 
 interface DoctorFlags {
   readonly beforeUpgrade?: boolean;
@@ -24,10 +24,11 @@ interface DoctorFlags {
 }
 
 /** Number of reads per member. The fastest read is taken as the member's latency. */
-const PROBES = 3;
+const PROBE_COUNT = 3;
 
-const READY = 'Ready to upgrade. Upgrade one member at a time, and run rosterctl doctor after each one.';
-const NOT_READY = 'Not ready to upgrade. Fix the errors above before you upgrade any member.';
+const UPGRADE_READY_MESSAGE =
+  'Ready to upgrade. Upgrade one member at a time, and run rosterctl doctor after each one.';
+const UPGRADE_NOT_READY_MESSAGE = 'Not ready to upgrade. Fix the errors above before you upgrade any member.';
 
 export function addDoctorCommand(program: Command, context: Context): void {
   program
@@ -53,12 +54,12 @@ async function doctor(context: Context, { beforeUpgrade: upgrade, production }: 
   // Check user-supplied endpoints even if no member advertises them, because the user's applications connect to them.
   const known = new Set(advertised.map(normalizeEndpoint));
   const targets = [...endpoints.filter((endpoint) => !known.has(normalizeEndpoint(endpoint))), ...new Set(advertised)];
-  const examined = dropAliases(await Promise.all(targets.map((endpoint) => examine(context, endpoint))));
+  const examined = dedupeEndpoints(await Promise.all(targets.map((endpoint) => probeEndpoint(context, endpoint))));
   const examination = { members, examined, given: endpoints, certificate: inspectClientCertificate(context) };
   const found: Note[] = [...collectFindings(examination), ...(upgrade ? checkUpgradeReadiness(examination) : [])];
   // If no member is readable, the findings above already explain the problem.
   if (examined.some(({ status, readError: readProblem }) => status !== undefined && readProblem === undefined)) {
-    found.push(...(await examineNodes(context)), ...(await examineRollouts(context)));
+    found.push(...(await checkNodes(context)), ...(await checkRollouts(context)));
   }
   const hasErrors = found.some(({ severity }) => severity === 'wrong');
   const checklist = production ? checkProduction(examination, await readAuthStatus(context)) : [];
@@ -71,7 +72,7 @@ async function doctor(context: Context, { beforeUpgrade: upgrade, production }: 
       const what = 'disk space, certificate and address checks';
       context.print(`Skipped the ${what} for ${older.join(', ')}: they require a newer Roster version.`);
     }
-    if (upgrade) context.print(hasErrors ? NOT_READY : READY);
+    if (upgrade) context.print(hasErrors ? UPGRADE_NOT_READY_MESSAGE : UPGRADE_READY_MESSAGE);
     if (production) context.print(['', 'Production checklist:', ...formatChecklist(checklist)].join('\n'));
   }
   if (hasErrors || checklist.some(({ result }) => result !== 'pass')) throw new CommandError('');
@@ -81,7 +82,7 @@ async function doctor(context: Context, { beforeUpgrade: upgrade, production }: 
  * Deduplicates endpoints that reach the same member, such as 127.0.0.1 and localhost. Among endpoints with the same
  * outcome, keeps the last one that served metrics, which is an advertised URL rather than a load balancer.
  */
-function dropAliases(examined: readonly EndpointReport[]): EndpointReport[] {
+function dedupeEndpoints(examined: readonly EndpointReport[]): EndpointReport[] {
   const identify = ({ endpoint, status, readError: readProblem }: EndpointReport) =>
     status?.header ? [status.header.cluster_id, status.header.member_id, readProblem === undefined].join() : endpoint;
   const withMetrics = examined.filter(({ problems }) => problems !== undefined);
@@ -109,7 +110,7 @@ async function listMembers(context: Context): Promise<Member[]> {
   }
 }
 
-async function examine(context: Context, endpoint: string): Promise<EndpointReport> {
+async function probeEndpoint(context: Context, endpoint: string): Promise<EndpointReport> {
   const target = { endpoint, ...context.call };
   const examined: EndpointReport = { endpoint, alarms: [] };
   try {
@@ -121,7 +122,7 @@ async function examine(context: Context, endpoint: string): Promise<EndpointRepo
   }
   try {
     const times: number[] = [];
-    for (let i = 0; i < PROBES; i++) {
+    for (let i = 0; i < PROBE_COUNT; i++) {
       const started = performance.now();
       await context.client.range({ key: 'health' }, target);
       times.push(performance.now() - started);
@@ -136,10 +137,10 @@ async function examine(context: Context, endpoint: string): Promise<EndpointRepo
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
   }
-  const metrics = await getText(context, endpoint, '/metrics').catch(() => '');
+  const metrics = await fetchText(context, endpoint, '/metrics').catch(() => '');
   const { roster } = examined.status;
-  examined.problems = readProblems(metrics);
-  examined.settings = readProductionSettings(metrics);
+  examined.problems = parseProblems(metrics);
+  examined.settings = parseProductionSettings(metrics);
   examined.readiness = parseMemberReadiness(metrics);
   if (roster !== undefined) examined.release = `Roster ${roster.release}`;
   else if (isRoster(metrics)) examined.release = 'Roster 0.1.0';
@@ -161,19 +162,19 @@ function inspectClientCertificate({ globals }: Context): ClusterReport['certific
  */
 async function measureClockSkew(context: Context, endpoint: string): Promise<number | undefined> {
   const startedMs = Date.now();
-  const date = await getDate(context, endpoint, '/version').catch(() => undefined);
+  const date = await fetchServerTime(context, endpoint, '/version').catch(() => undefined);
   const midpointMs = (startedMs + Date.now()) / 2;
   return date === undefined ? undefined : date - midpointMs;
 }
 
-const LABELS = { wrong: 'Error', warning: 'Warning', note: 'Note' };
+const SEVERITY_LABELS = { wrong: 'Error', warning: 'Warning', note: 'Note' };
 
 function printFindings(context: Context, found: readonly Note[], reached: number, members: number): void {
-  const order = Object.keys(LABELS);
+  const order = Object.keys(SEVERITY_LABELS);
   for (const { severity, text, remedy } of found.toSorted(
     (a, b) => order.indexOf(a.severity) - order.indexOf(b.severity),
   )) {
-    const finding = `${LABELS[severity]}: ${text}. ${remedy}`.trimEnd();
+    const finding = `${SEVERITY_LABELS[severity]}: ${text}. ${remedy}`.trimEnd();
     // When output is piped, keep each finding on one line for grep.
     const { columns } = context.io.stdout as { columns?: number };
     context.print(columns ? wrapText(finding, columns - 2).join('\n  ') : finding);

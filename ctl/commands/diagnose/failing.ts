@@ -7,22 +7,28 @@ import type { Command } from 'commander';
 import { shell } from '../../../core/util/shell-words.ts';
 import { findTeamProblems } from '../../../model/fleet/node-problems.ts';
 import { DEFAULT_ROOTS } from '../../../model/fleet/records.ts';
-import { checkRendered } from '../../../model/fleet/rendered.ts';
+import { computeRenderedState } from '../../../model/fleet/rendered.ts';
 import { hasOnlyZeroWeights, type ServiceStatus } from '../../../model/fleet/service-status.ts';
 import { SUBSCRIBERS_PREFIX } from '../../../model/releases/report.ts';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
 import type { GroupProgress } from '../../../model/rollouts/progress.ts';
-import { FAILURES_PREFIX, readFailure } from '../../../model/services/failure.ts';
+import { FAILURES_PREFIX, parseFailureRecord } from '../../../model/services/failure.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
 import { warnPartialResult } from '../../queries/own-permissions.ts';
 import { readRecords } from '../../queries/read-records.ts';
 import { describeHalt, describeMember, suggestResume } from '../rollouts/format.ts';
-import { listNames, quote } from '../services/format.ts';
-import { readFleet, type View, warnIfFilesUnreadable, warnPermissionDenied, wasRead } from '../services/read-fleet.ts';
+import { formatNameList, quote } from '../services/format.ts';
+import {
+  type FleetView,
+  readFleet,
+  warnIfFilesUnreadable,
+  warnPermissionDenied,
+  wasRead,
+} from '../services/read-fleet.ts';
 import { STATUS_SOURCES } from '../services/show.ts';
-import { describeUnreachable, measureUnreachable } from '../services/unreachable.ts';
+import { describeUnreachable, measureUnreachableSeconds } from '../services/unreachable.ts';
 import { readNodes } from './node-checks.ts';
 import { readRollouts } from './rollout-checks.ts';
 
@@ -81,7 +87,7 @@ async function listFailures(context: Context, service: string | undefined): Prom
   // An unknown service is only a warning, because an older agent with a different prefix or layout leaves no trace of a
   // healthy service.
   const isFound = issues.length > 0 || groups.length > 0;
-  if (service !== undefined && isComplete(service) && !isFound && !isKnown(view, service)) {
+  if (service !== undefined && isComplete(service) && !isFound && !isKnownService(view, service)) {
     context.warn(`Warning: service ${quote(service)} not found; check the name with "rosterctl service list"`);
   }
   if (format === 'json') context.print(JSON.stringify(issues));
@@ -90,7 +96,7 @@ async function listFailures(context: Context, service: string | undefined): Prom
   if (format === 'simple') context.print(`No failing ${service === undefined ? 'services' : 'instances'} reported.`);
 }
 
-const isKnown = ({ services, nodes }: View, name: string): boolean =>
+const isKnownService = ({ services, nodes }: FleetView, name: string): boolean =>
   services.length > 0 || nodes.some(({ processes }) => processes.some((each) => Object.hasOwn(each.services, name)));
 
 /**
@@ -112,9 +118,9 @@ function findOutages({ name, instances, total, usedBy }: ServiceStatus, nodes: r
   ];
 }
 
-function findFailedFiles({ records }: View, service: string | undefined): Issue[] {
+function findFailedFiles({ records }: FleetView, service: string | undefined): Issue[] {
   const isInScope = (record: PublishedTemplate): boolean =>
-    service === undefined || checkRendered(record, service, []).state !== 'unused';
+    service === undefined || computeRenderedState(record, service, []).state !== 'unused';
   return records.flatMap((part) =>
     part.kind === 'file' && part.record !== undefined && isInScope(part.record)
       ? describeFailedFile(part.node, part.record)
@@ -146,7 +152,7 @@ function findRolloutIssues(group: GroupProgress, failures: readonly Issue[]): Is
 }
 
 function parseInstanceFailure(key: string, text: string): Issue | undefined {
-  const record = readFailure(text);
+  const record = parseFailureRecord(text);
   if (record === undefined) return undefined;
   const [name = '', id = ''] = key.slice(FAILURES_PREFIX.length).split('/');
   const { agent, address, since, checks } = record;
@@ -176,7 +182,7 @@ function formatIssue(issue: Issue): string[] {
 }
 
 /** If `service` is set, includes only the nodes that ran the service, and only its holds and problems. */
-async function findNodeIssues(context: Context, view: View, service: string | undefined): Promise<Issue[]> {
+async function findNodeIssues(context: Context, view: FleetView, service: string | undefined): Promise<Issue[]> {
   const nodes = await readNodes(context);
   if (nodes === undefined) return [];
   const unreachable = nodes.filter(({ processes }) =>
@@ -184,7 +190,7 @@ async function findNodeIssues(context: Context, view: View, service: string | un
       ({ state, services }) => state === 'unreachable' && (service === undefined || Object.hasOwn(services, service)),
     ),
   );
-  const seconds = await measureUnreachable(context, unreachable);
+  const seconds = await measureUnreachableSeconds(context, unreachable);
   return [
     ...unreachable.map((node): Issue => {
       const { name } = node;
@@ -194,7 +200,13 @@ async function findNodeIssues(context: Context, view: View, service: string | un
       holds
         .filter((hold) => service === undefined || hold.service === service)
         .map(({ service: name, instances, since }): Issue => {
-          return { kind: 'hold', name, host, since, reasons: [`holding expired instances: ${listNames(instances)}`] };
+          return {
+            kind: 'hold',
+            name,
+            host,
+            since,
+            reasons: [`holding expired instances: ${formatNameList(instances)}`],
+          };
         }),
     ),
     ...nodes.flatMap((node) =>

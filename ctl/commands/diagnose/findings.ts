@@ -61,7 +61,7 @@ const LEARNER_LAG_MAX = 1_000;
 const CERTIFICATE_WARNING_MS = 14 * 24 * 60 * 60 * 1000;
 const CERTIFICATE_WARNING_RATIO = 1 / 5;
 
-export function collectFindings(examination: ClusterReport): Finding[] {
+export function collectFindings(report: ClusterReport): Finding[] {
   return [
     checkReachability,
     checkLeadership,
@@ -75,7 +75,7 @@ export function collectFindings(examination: ClusterReport): Finding[] {
     checkClockSkew,
     checkApplyLag,
     checkCertificate,
-  ].flatMap((check) => check(examination));
+  ].flatMap((check) => check(report));
 }
 
 const errorFinding = (text: string, fix: string): Finding => ({ severity: 'wrong', text, remedy: fix });
@@ -89,7 +89,7 @@ function formatMemberName({ members }: ClusterReport, id: bigint): string {
   return name ? `${name} (${formatShortHexId(id)})` : formatShortHexId(id);
 }
 
-const listReachable = ({ examined }: ClusterReport) =>
+const listReachableEndpoints = ({ examined }: ClusterReport) =>
   examined.flatMap(({ status, ...rest }) => (status === undefined ? [] : [{ ...rest, status }]));
 
 function checkReachability({ members, examined }: ClusterReport): Finding[] {
@@ -130,7 +130,7 @@ function checkReachability({ members, examined }: ClusterReport): Finding[] {
 
 /** Before 0.3.0, members do not report whether their peer port accepts user certificates. */
 function findUncheckedPeerPorts(examination: ClusterReport): Finding[] {
-  return listReachable(examination).flatMap(({ endpoint, status, release = '' }) => {
+  return listReachableEndpoints(examination).flatMap(({ endpoint, status, release = '' }) => {
     const member = examination.members.find(({ ID }) => ID === status.header?.member_id);
     if (!/^Roster 0\.[12]\./.test(release) || !member?.peerURLs.some((url) => url.startsWith('https:'))) return [];
     return warningFinding(
@@ -140,10 +140,10 @@ function findUncheckedPeerPorts(examination: ClusterReport): Finding[] {
   });
 }
 
-function checkLeadership(examination: ClusterReport): Finding[] {
+function checkLeadership(report: ClusterReport): Finding[] {
   const found: Finding[] = [];
   const leaders = new Set<bigint>();
-  for (const { endpoint, status } of listReachable(examination)) {
+  for (const { endpoint, status } of listReachableEndpoints(report)) {
     if (status.leader === 0n) {
       const text = `${endpoint} has no leader and cannot serve reads or writes`;
       found.push(
@@ -152,13 +152,13 @@ function checkLeadership(examination: ClusterReport): Finding[] {
     } else leaders.add(status.leader);
   }
   if (leaders.size > 1) {
-    const names = [...leaders].map((id) => formatMemberName(examination, id)).join(' and ');
+    const names = [...leaders].map((id) => formatMemberName(report, id)).join(' and ');
     const text = `members disagree on the leader: ${names}`;
     found.push(
       warningFinding(text, 'An election may be in progress. If this persists, check the network between the members.'),
     );
   }
-  const clusters = new Set(listReachable(examination).map(({ status }) => status.header?.cluster_id));
+  const clusters = new Set(listReachableEndpoints(report).map(({ status }) => status.header?.cluster_id));
   if (clusters.size > 1) {
     const text = `the endpoints belong to ${clusters.size} different clusters`;
     found.push(
@@ -171,13 +171,13 @@ function checkLeadership(examination: ClusterReport): Finding[] {
   return found;
 }
 
-function checkAlarms(examination: ClusterReport): Finding[] {
+function checkAlarms(report: ClusterReport): Finding[] {
   const raised = new Map<string, AlarmMember>();
-  for (const entry of examination.examined.flatMap((examined) => examined.alarms)) {
+  for (const entry of report.examined.flatMap((examined) => examined.alarms)) {
     raised.set(`${entry.memberID} ${entry.alarm}`, entry);
   }
   return [...raised.values()].map(({ memberID, alarm }) => {
-    const name = formatMemberName(examination, memberID);
+    const name = formatMemberName(report, memberID);
     if (alarm === AlarmType.values.NOSPACE) {
       return errorFinding(
         `member ${name} is out of space, so the cluster is rejecting writes`,
@@ -242,8 +242,8 @@ function checkReads({ examined }: ClusterReport): Finding[] {
   });
 }
 
-function checkQuotas(examination: ClusterReport): Finding[] {
-  return listReachable(examination).flatMap(({ endpoint, status }) => {
+function checkQuotas(report: ClusterReport): Finding[] {
+  return listReachableEndpoints(report).flatMap(({ endpoint, status }) => {
     const { dbSize, dbSizeInUse, dbSizeQuota } = status;
     const found: Finding[] = [];
     if (dbSizeQuota > 0 && dbSizeInUse > dbSizeQuota * QUOTA_USAGE_MAX) {
@@ -266,9 +266,9 @@ function checkQuotas(examination: ClusterReport): Finding[] {
   });
 }
 
-function checkVersions(examination: ClusterReport): Finding[] {
+function checkVersions(report: ClusterReport): Finding[] {
   const seen = new Map<string, string[]>();
-  for (const { endpoint, status, release = status.version } of listReachable(examination)) {
+  for (const { endpoint, status, release = status.version } of listReachableEndpoints(report)) {
     seen.set(release, [...(seen.get(release) ?? []), endpoint]);
   }
   const found: Finding[] = [];
@@ -281,7 +281,7 @@ function checkVersions(examination: ClusterReport): Finding[] {
       ),
     );
   }
-  const downgrading = listReachable(examination).find(({ status }) => status.downgradeInfo?.enabled === true);
+  const downgrading = listReachableEndpoints(report).find(({ status }) => status.downgradeInfo?.enabled === true);
   if (downgrading !== undefined) {
     const target = downgrading.status.downgradeInfo!.targetVersion;
     found.push(
@@ -291,9 +291,9 @@ function checkVersions(examination: ClusterReport): Finding[] {
   return found;
 }
 
-function checkLearners(examination: ClusterReport): Finding[] {
-  const newest = Math.max(0, ...listReachable(examination).map(({ status }) => status.raftIndex));
-  return listReachable(examination).flatMap(({ endpoint, status }) => {
+function checkLearners(report: ClusterReport): Finding[] {
+  const newest = Math.max(0, ...listReachableEndpoints(report).map(({ status }) => status.raftIndex));
+  return listReachableEndpoints(report).flatMap(({ endpoint, status }) => {
     if (!status.isLearner) return [];
     const behind = newest - status.raftAppliedIndex;
     const id = formatShortHexId(status.header?.member_id ?? 0n);
@@ -322,8 +322,8 @@ function checkClockSkew({ examined }: ClusterReport): Finding[] {
   });
 }
 
-function checkApplyLag(examination: ClusterReport): Finding[] {
-  return listReachable(examination).flatMap(({ endpoint, status }) => {
+function checkApplyLag(report: ClusterReport): Finding[] {
+  return listReachableEndpoints(report).flatMap(({ endpoint, status }) => {
     const lag = status.raftIndex - status.raftAppliedIndex;
     const found: Finding[] = [];
     if (lag > APPLY_LAG_MAX) {

@@ -5,15 +5,15 @@ import { findNodeProblems } from '../../../model/fleet/node-problems.ts';
 import { NODES_PREFIX } from '../../../model/fleet/node-record.ts';
 import type { NodeStatus } from '../../../model/fleet/node-status.ts';
 import type { Context } from '../../context/context.ts';
-import { listNames } from '../services/format.ts';
+import { formatNameList } from '../services/format.ts';
 import { readSources } from '../services/read-fleet.ts';
 import type { Note } from './before-upgrade.ts';
 
-const NODES_DENIED = `cannot check nodes without read permission on ${NODES_PREFIX}`;
+const NODES_DENIED_MESSAGE = `cannot check nodes without read permission on ${NODES_PREFIX}`;
 
 /** Returns undefined if the user lacks read permission. */
 export async function readNodes(context: Context): Promise<readonly NodeStatus[] | undefined> {
-  const { records, denied } = await readSources(context, { required: [], optional: ['nodes'] });
+  const { records, deniedPrefixes: denied } = await readSources(context, { required: [], optional: ['nodes'] });
   if (denied.length > 0) return undefined;
   const { nodes } = buildFleet(records);
   if (nodes.every(({ state }) => state !== 'unreachable')) return nodes;
@@ -24,7 +24,7 @@ export async function readNodes(context: Context): Promise<readonly NodeStatus[]
 }
 
 /** Reports node problems as warnings, because they do not affect the cluster itself. */
-export async function examineNodes(context: Context): Promise<Note[]> {
+export async function checkNodes(context: Context): Promise<Note[]> {
   let nodes: readonly NodeStatus[] | undefined;
   try {
     nodes = await readNodes(context);
@@ -32,13 +32,13 @@ export async function examineNodes(context: Context): Promise<Note[]> {
     if (!(error instanceof RosterError)) throw error;
     return [{ severity: 'note', text: `cannot check nodes: ${error.message}`, remedy: '' }];
   }
-  if (nodes === undefined) return [{ severity: 'note', text: NODES_DENIED, remedy: '' }];
+  if (nodes === undefined) return [{ severity: 'note', text: NODES_DENIED_MESSAGE, remedy: '' }];
   const unreachable = nodes.filter(({ state }) => state === 'unreachable').map(({ name }) => name);
   const held = [...new Set(nodes.flatMap(({ holds }) => holds.map(({ service }) => service)))];
   const stale = nodes.filter((node) => node.stale.length > 0).map(({ name }) => name);
   const withProblems = nodes.filter((node) => findNodeProblems(node).length > 0).map(({ name }) => name);
   const warn = (names: readonly string[], text: string, remedy: string): Note[] =>
-    names.length === 0 ? [] : [{ severity: 'warning', text: `${text}: ${listNames(names)}`, remedy }];
+    names.length === 0 ? [] : [{ severity: 'warning', text: `${text}: ${formatNameList(names)}`, remedy }];
   return [
     ...warn(unreachable, 'unreachable nodes', 'Restart their agents or renderers, or run rosterctl node forget NAME.'),
     ...warn(held, 'services with held instances', 'Check their agents, or run rosterctl service forget NAME.'),

@@ -10,7 +10,7 @@ export interface MemberProblem {
 /**
  * Returns `older` for a Roster version that predates problem reporting, and undefined for other servers such as etcd.
  */
-export function readProblems(metrics: string): readonly MemberProblem[] | 'older' | undefined {
+export function parseProblems(metrics: string): readonly MemberProblem[] | 'older' | undefined {
   if (!/^roster_member_problems /m.test(metrics)) return isRoster(metrics) ? 'older' : undefined;
   return [...metrics.matchAll(/^roster_member_problem\{(.*)\} 1$/gm)].map(([, labels]) => {
     const { severity, text = '', remedy = '' } = parseLabels(labels!);
@@ -18,7 +18,7 @@ export function readProblems(metrics: string): readonly MemberProblem[] | 'older
   });
 }
 
-export function readProductionSettings(metrics: string): Partial<ProductionSettings> {
+export function parseProductionSettings(metrics: string): Partial<ProductionSettings> {
   const lines = metrics.matchAll(new RegExp(`^${PRODUCTION_SETTING_METRIC}\\{(.*)\\} (\\d)$`, 'gm'));
   return Object.fromEntries([...lines].map(([, labels, value]) => [parseLabels(labels!).name, value === '1']));
 }

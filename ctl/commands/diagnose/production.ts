@@ -4,12 +4,12 @@ import { formatShortHexId } from '../../output/text.ts';
 import { HOUR_MS, type Note, SNAPSHOT_AGE_MS_MAX } from './before-upgrade.ts';
 import type { ClusterReport } from './findings.ts';
 
-interface Verdict {
+interface CheckResult {
   readonly result: 'pass' | 'fail' | 'unknown';
   readonly detail?: string;
 }
 
-export interface ChecklistItem extends Note, Pick<Verdict, 'result'> {
+export interface ChecklistItem extends Note, Pick<CheckResult, 'result'> {
   readonly check: keyof typeof CHECKS;
 }
 
@@ -24,10 +24,10 @@ const CHECKS = {
   voters: ['Odd number of voters, at least 3', 'Run three or five voting members.'],
 } as const;
 
-const UNKNOWN: Verdict = { result: 'unknown' };
+const UNKNOWN_RESULT: CheckResult = { result: 'unknown' };
 const UNKNOWN_REMEDY = 'This check needs an answer from members that run Roster 0.3 or later.';
 
-const passIf = (condition: boolean): Verdict => ({ result: condition ? 'pass' : 'fail' });
+const passIf = (condition: boolean): CheckResult => ({ result: condition ? 'pass' : 'fail' });
 
 export function checkProduction(
   examination: ClusterReport,
@@ -36,7 +36,7 @@ export function checkProduction(
 ): ChecklistItem[] {
   const settings = ['client_tls', 'peer_tls', 'peer_trust', 'compaction'] as const;
   return [
-    toItem('authentication', isAuthEnabled === undefined ? UNKNOWN : passIf(isAuthEnabled)),
+    toItem('authentication', isAuthEnabled === undefined ? UNKNOWN_RESULT : passIf(isAuthEnabled)),
     ...settings.map((setting) => toItem(setting, checkSetting(examination, setting))),
     toItem('backup', checkBackup(examination, nowMs)),
     toItem('voters', checkVoters(examination)),
@@ -50,7 +50,7 @@ export function formatChecklist(items: readonly ChecklistItem[]): string[] {
   );
 }
 
-function toItem(check: ChecklistItem['check'], { result, detail }: Verdict): ChecklistItem {
+function toItem(check: ChecklistItem['check'], { result, detail }: CheckResult): ChecklistItem {
   const [title, remedy] = CHECKS[check];
   return {
     check,
@@ -61,8 +61,8 @@ function toItem(check: ChecklistItem['check'], { result, detail }: Verdict): Che
   };
 }
 
-function checkSetting({ members, examined }: ClusterReport, setting: keyof ProductionSettings): Verdict {
-  if (members.length === 0) return UNKNOWN;
+function checkSetting({ members, examined }: ClusterReport, setting: keyof ProductionSettings): CheckResult {
+  if (members.length === 0) return UNKNOWN_RESULT;
   const listMembers = (value: boolean | undefined) =>
     members
       .filter(
@@ -76,9 +76,9 @@ function checkSetting({ members, examined }: ClusterReport, setting: keyof Produ
   return unreported === '' ? { result: 'pass' } : { result: 'unknown', detail: `not reported by ${unreported}` };
 }
 
-function checkBackup({ examined }: ClusterReport, nowMs: number): Verdict {
+function checkBackup({ examined }: ClusterReport, nowMs: number): CheckResult {
   const times = examined.flatMap(({ readiness: reserves }) => reserves?.backupAtMs ?? []);
-  if (times.length === 0) return UNKNOWN;
+  if (times.length === 0) return UNKNOWN_RESULT;
   const savedMs = Math.max(...times);
   if (savedMs === 0) return { result: 'fail', detail: 'none has been reported' };
   const ageMs = nowMs - savedMs;
@@ -87,7 +87,7 @@ function checkBackup({ examined }: ClusterReport, nowMs: number): Verdict {
   return { ...passIf(ageMs <= SNAPSHOT_AGE_MS_MAX), detail };
 }
 
-function checkVoters({ members }: ClusterReport): Verdict {
+function checkVoters({ members }: ClusterReport): CheckResult {
   const voters = members.filter(({ isLearner }) => !isLearner).length;
-  return voters === 0 ? UNKNOWN : { ...passIf(voters >= 3 && voters % 2 === 1), detail: `found ${voters}` };
+  return voters === 0 ? UNKNOWN_RESULT : { ...passIf(voters >= 3 && voters % 2 === 1), detail: `found ${voters}` };
 }

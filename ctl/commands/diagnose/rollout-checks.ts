@@ -6,7 +6,7 @@ import type { GroupProgress } from '../../../model/rollouts/progress.ts';
 import { readIfPermitted } from '../../../model/store.ts';
 import type { Context } from '../../context/context.ts';
 import { ReadableStore } from '../../queries/readable-store.ts';
-import { listNames } from '../services/format.ts';
+import { formatNameList } from '../services/format.ts';
 import type { Note } from './before-upgrade.ts';
 
 export interface Rollouts {
@@ -23,7 +23,7 @@ export async function readRollouts(context: Context): Promise<Rollouts> {
 }
 
 /** Reports rollout problems as warnings, because they do not affect the cluster itself. */
-export async function examineRollouts(context: Context): Promise<Note[]> {
+export async function checkRollouts(context: Context): Promise<Note[]> {
   let rollouts: Rollouts;
   try {
     rollouts = await readRollouts(context);
@@ -34,7 +34,7 @@ export async function examineRollouts(context: Context): Promise<Note[]> {
   const warn = (text: string, isAffected: (group: GroupProgress) => boolean): Note[] => {
     const names = [...new Set(rollouts.groups.filter(isAffected).map(({ group }) => group))];
     const remedy = 'Run rosterctl failing for the causes.';
-    return names.length === 0 ? [] : [{ severity: 'warning', text: `${text}: ${listNames(names)}`, remedy }];
+    return names.length === 0 ? [] : [{ severity: 'warning', text: `${text}: ${formatNameList(names)}`, remedy }];
   };
   const denied = `cannot check all rollouts without read permission on ${SUBSCRIBERS_PREFIX}`;
   return [

@@ -6,7 +6,7 @@ import type { Command } from 'commander';
 import { formatTableLines } from '../../../core/util/text-table.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
 import { sleep } from '../../../lib/host/wait.ts';
-import { getText } from '../../connection/http.ts';
+import { fetchText } from '../../connection/http.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { resolveEndpoints } from '../../etcdctl/v3/endpoint.ts';
 import { createIntegerParser } from '../../input/numbers.ts';
@@ -86,7 +86,7 @@ async function sampleMembers(
 
 async function sampleMember(context: Context, endpoint: string): Promise<MemberSample> {
   const status = await context.client.status(endpoint, context.call);
-  const text = await getText(context, endpoint, '/metrics').catch(() => '');
+  const text = await fetchText(context, endpoint, '/metrics').catch(() => '');
   const role = status.isLearner ? 'learner' : status.leader === status.header?.member_id ? 'leader' : 'follower';
   return {
     atMs: performance.now(),

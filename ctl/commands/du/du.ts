@@ -10,7 +10,7 @@ import { createIntegerParser } from '../../input/numbers.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { printListing } from '../../output/print.ts';
 import { encodeJsonKey, humanizeBytes } from '../../output/text.ts';
-import { AT_DESCRIPTION, resolveRevision } from '../../queries/at.ts';
+import { AT_FLAG_DESCRIPTION, resolveRevision } from '../../queries/at.ts';
 import { ensureTrailingSeparator } from '../../queries/children.ts';
 
 export function addDuCommand(program: Command, context: Context): void {
@@ -19,7 +19,7 @@ export function addDuCommand(program: Command, context: Context): void {
     .description('Shows key counts and sizes under a prefix, grouped by child')
     .option('--separator <text>', 'separator between key segments', '/')
     .option('--rev <n>', 'revision to read at', createIntegerParser('rev'), 0)
-    .option('--at <time>', AT_DESCRIPTION)
+    .option('--at <time>', AT_FLAG_DESCRIPTION)
     .addHelpText('after', '\nExamples:\n  $ rosterctl du\n  $ rosterctl du /services -w table')
     .action((args: string[], flags: DuFlags) => du(context, args, flags));
 }

@@ -12,7 +12,7 @@ import type { ChangeWithValue } from './values.ts';
 
 /** Minimum width for displaying a value next to its key. */
 const VALUE_WIDTH_MIN = 12;
-const GAP = '  ';
+const COLUMN_GAP = '  ';
 
 export function formatHistoryTable(changes: readonly ChangeWithValue[], width: number, withKeys: boolean): string[] {
   if (changes.length === 0) return [];
@@ -25,7 +25,7 @@ export function formatHistoryTable(changes: readonly ChangeWithValue[], width: n
   const head = ['REVISION', 'TIME', 'AUTHOR'];
   const widths = head.map((title, i) => Math.max(title.length, ...rows.map(({ cells }) => cells[i]!.length)));
   const padCells = (cells: readonly string[]) =>
-    cells.map((cell, i) => (i === 0 ? cell.padStart(widths[i]!) : cell.padEnd(widths[i]!)) + GAP).join('');
+    cells.map((cell, i) => (i === 0 ? cell.padStart(widths[i]!) : cell.padEnd(widths[i]!)) + COLUMN_GAP).join('');
   const indent = padCells(['', '', '']);
   const room = Math.max(width - indent.length, VALUE_WIDTH_MIN);
   const lines = [`${padCells(head)}CHANGE`];
@@ -35,8 +35,8 @@ export function formatHistoryTable(changes: readonly ChangeWithValue[], width: n
     for (const line of more) lines.push(indent + line);
     // Print the reason only once per transaction.
     if (changes[index + 1]?.revision === change.revision) continue;
-    for (const line of wrapText(sanitizeForTerminal(change.author.reason ?? ''), room - GAP.length))
-      lines.push(`${indent}${GAP}${line}`);
+    for (const line of wrapText(sanitizeForTerminal(change.author.reason ?? ''), room - COLUMN_GAP.length))
+      lines.push(`${indent}${COLUMN_GAP}${line}`);
   }
   return lines;
 }
@@ -51,9 +51,9 @@ function formatChangeCell(
   const head = withKeys ? `${sign} ${formatDisplayKey(key)}` : sign;
   if (type === 'delete') return withKeys ? splitByWidth(head, room) : ['- deleted'];
   if (value === undefined) return splitByWidth(head, room);
-  const inlineWidth = room - head.length - GAP.length;
-  const valueText = formatValuePreview(value, room - GAP.length);
-  if (valueText.length <= inlineWidth) return [head + (withKeys ? GAP : ' ') + valueText];
-  if (withKeys) return [...splitByWidth(head, room), GAP + valueText];
+  const inlineWidth = room - head.length - COLUMN_GAP.length;
+  const valueText = formatValuePreview(value, room - COLUMN_GAP.length);
+  if (valueText.length <= inlineWidth) return [head + (withKeys ? COLUMN_GAP : ' ') + valueText];
+  if (withKeys) return [...splitByWidth(head, room), COLUMN_GAP + valueText];
   return [`${head} ${formatValuePreview(value, room - 2)}`];
 }

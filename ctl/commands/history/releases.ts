@@ -22,7 +22,7 @@ import { formatShortTime } from '../../output/time.ts';
 import { wrapText } from '../../output/wrap.ts';
 import { describeSource, hasReleases, loadConfiguration, openReader } from '../releases/releases.ts';
 
-interface Row {
+interface ReleaseRow {
   readonly release: number;
   readonly author: Author;
   /** Other users who rewrote the release record, for example by ending its canary. */
@@ -36,7 +36,7 @@ interface Row {
   readonly only: string;
 }
 
-const GAP = '  ';
+const COLUMN_GAP = '  ';
 /** Minimum width of the message column. With less space, each message is printed below its row. */
 const MESSAGE_WIDTH_MIN = 20;
 
@@ -53,7 +53,7 @@ export async function printReleases(context: Context, prefix: ByteString): Promi
   );
   const editors = await Promise.all(found.map((release, i) => findEditors(context, reader, release, authors[i]!)));
   const records = new Map(found.map(({ number, record }) => [number, record]));
-  const rows = found.map(({ number: release, record }, i): Row => {
+  const rows = found.map(({ number: release, record }, i): ReleaseRow => {
     const { message, by, at, again, canary = '', ended } = record;
     const known = authors[i]!;
     // Stores other than Roster do not track authors, so fall back to the release record.
@@ -87,7 +87,12 @@ async function findEditors(
   return [...named.map(({ author }) => author), ...(hasUnknown ? [UNKNOWN_WRITER] : [])];
 }
 
-function printTable(context: Context, prefix: ByteString, rows: readonly Row[], drifted: readonly ByteString[]): void {
+function printTable(
+  context: Context,
+  prefix: ByteString,
+  rows: readonly ReleaseRow[],
+  drifted: readonly ByteString[],
+): void {
   const now = new Date();
   const cells = rows.map(({ release, author, current, only }) => [
     `${current ? '* ' : ''}${release}`,
@@ -98,11 +103,11 @@ function printTable(context: Context, prefix: ByteString, rows: readonly Row[], 
   const head = ['RELEASE', 'TIME', 'AUTHOR', 'TARGET'];
   const widths = head.map((title, i) => Math.max(title.length, ...cells.map((row) => row[i]!.length)));
   const padCells = (row: readonly string[]) =>
-    row.map((cell, i) => (i === 0 ? cell.padStart(widths[i]!) : cell.padEnd(widths[i]!)) + GAP).join('');
+    row.map((cell, i) => (i === 0 ? cell.padStart(widths[i]!) : cell.padEnd(widths[i]!)) + COLUMN_GAP).join('');
   const width = getTerminalWidth(context);
   const messageColumn = padCells(head).length;
   const isInline = width - messageColumn >= MESSAGE_WIDTH_MIN;
-  const indent = ' '.repeat(isInline ? messageColumn : widths[0]! + 2 * GAP.length);
+  const indent = ' '.repeat(isInline ? messageColumn : widths[0]! + 2 * COLUMN_GAP.length);
   context.print(isInline ? `${padCells(head)}MESSAGE` : padCells(head).trimEnd());
   for (const [i, { message, source, editors }] of rows.entries()) {
     const edited = editors.length === 0 ? '' : `(also written by ${editors.map(formatAuthor).join(', ')})`;
@@ -120,7 +125,12 @@ function printTable(context: Context, prefix: ByteString, rows: readonly Row[], 
   context.print(`* Stable release. For per-key changes: rosterctl history ${shellQuoteKey(prefix)} --changes`);
 }
 
-function printJson(context: Context, prefix: ByteString, rows: readonly Row[], drifted: readonly ByteString[]): void {
+function printJson(
+  context: Context,
+  prefix: ByteString,
+  rows: readonly ReleaseRow[],
+  drifted: readonly ByteString[],
+): void {
   const name = (key: ByteString) => encodeJsonKey(byteStringToText(key));
   const releases = rows.map(({ release, author: { time, name: by, kind }, editors, message, again, current, only }) => {
     const more = {

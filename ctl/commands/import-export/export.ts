@@ -13,7 +13,7 @@ import { toPrefixRange } from '../../input/key-range.ts';
 import { createIntegerParser, expectArguments } from '../../input/numbers.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
-import { AT_DESCRIPTION, resolveRevision } from '../../queries/at.ts';
+import { AT_FLAG_DESCRIPTION, resolveRevision } from '../../queries/at.ts';
 import { EXPORT_FOOTER, formatExportEntry, formatExportHeader } from './export-text.ts';
 
 interface ExportFlags {
@@ -29,7 +29,7 @@ export function addExportCommand(program: Command, context: Context): void {
     .description('Exports keys and values as readable JSON')
     .option('--prefix <prefix>', 'export only keys with this prefix')
     .option('--rev <n>', 'revision to export; 0 for the latest', createIntegerParser('rev'), 0)
-    .option('--at <time>', AT_DESCRIPTION)
+    .option('--at <time>', AT_FLAG_DESCRIPTION)
     .option('--leases', 'include the lease and TTL of each key')
     .addHelpText(
       'after',

@@ -13,7 +13,7 @@ import type { KeyValue } from '../../../client/index.ts';
 import { prefixRange } from '../../../client/kv/key.ts';
 import { readPages } from '../../../client/kv/pages.ts';
 import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
-import { computeChange, computeChanges, type Step } from '../../changes/changes.ts';
+import { computeChange, computeChanges, type DiffBatch } from '../../changes/changes.ts';
 import { executePlan, type PlanFlags } from '../../changes/plan.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { createIntegerParser } from '../../input/numbers.ts';
@@ -110,7 +110,7 @@ async function importFrom(context: Context, file: ValidatedFile, flags: ImportFl
 }
 
 /** Compares the file's keys with the same keys in the store, without scanning the whole prefix. */
-async function* diffByLookup(context: Context, file: ValidatedFile, revision: number): AsyncGenerator<Step, void> {
+async function* diffByLookup(context: Context, file: ValidatedFile, revision: number): AsyncGenerator<DiffBatch, void> {
   for await (const entries of file.entries()) {
     if (entries.length === 0) continue;
     const current = await readCurrentPairs(context, entries, revision);

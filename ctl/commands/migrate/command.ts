@@ -153,12 +153,12 @@ async function prepareTarget(migration: Migration): Promise<number> {
   }
   if (!canResume || standing.revision === 0) return 0;
   // A lease that is missing on the target may have expired there and taken its keys with it.
-  if (from.prefix !== '' || (await leases.adoptAll()) > 0) return 0;
+  if (from.prefix !== '' || (await leases.mirrorAll()) > 0) return 0;
   context.print(`Resuming from revision ${standing.revision}.`);
   return standing.revision;
 }
 
-async function syncAndVerify(migration: Migration, start: number, shouldFollow: boolean): Promise<void> {
+async function syncAndVerify(migration: Migration, start: number, shouldWatch: boolean): Promise<void> {
   const { context, from, to, mark } = migration;
   const { signal } = context.io;
   const reached = await catchUp(migration, start);
@@ -166,13 +166,13 @@ async function syncAndVerify(migration: Migration, start: number, shouldFollow: 
   const passwordsCopied = auth === undefined || (await copyUsers(migration, auth));
   const compare = () => withRetries(signal, () => verifyMigration(migration, reached.revision));
   let equal = await compare();
-  if (!equal && migration.leases.lost > 0) {
+  if (!equal && migration.leases.lostLeaseCount > 0) {
     context.print('Leases expired on the target before they could be renewed. Comparing and copying again.');
     reached.revision = (await catchUp(migration, 0)).revision;
     equal = await compare();
   }
   if (!equal) throw new CommandError('the stores differ');
-  if (shouldFollow) {
+  if (shouldWatch) {
     context.print(`Replicating changes from ${from.name} until interrupted.`);
     for (let at = reached.revision; !signal.aborted; ) {
       const { revision, compacted } = await replicate(migration, at, undefined, signal);

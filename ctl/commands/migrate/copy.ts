@@ -4,7 +4,7 @@
  */
 import { ChangeWriter } from '../../changes/change-writer.ts';
 import { computeChanges, type DesiredEntry } from '../../changes/changes.ts';
-import { formatCount, type Migration, Progress } from './migration.ts';
+import { formatCount, type Migration, ProgressReporter } from './migration.ts';
 import { buildReasons } from './origins.ts';
 import { readSidePairs, readSideStatus, rewriteKey } from './side.ts';
 
@@ -21,13 +21,13 @@ export async function copyAll(migration: Migration): Promise<number> {
   const { context, from, to, mark, leases, source } = migration;
   const { revision, keys } = await readSideStatus(from);
   await mark.write({ source, revision: 0 });
-  if (from.prefix === '') await leases.adoptAll();
+  if (from.prefix === '') await leases.mirrorAll();
   const writer = new ChangeWriter(to.client, to.call, migration.opsMax, undefined, TRANSACTION_CONCURRENCY);
-  const progress = new Progress(context, 'copying');
+  const progress = new ProgressReporter(context, 'copying');
   let read = 0;
   const readSource = async function* (): AsyncGenerator<DesiredEntry[], void> {
     for await (const { pairs } of readSidePairs(from, revision, to.prefix)) {
-      await leases.adopt(pairs.map(({ lease }) => lease));
+      await leases.mirror(pairs.map(({ lease }) => lease));
       const sources = pairs.map(({ key, mod_revision }) => ({ key: rewriteKey(to, from.prefix, key), mod_revision }));
       const reasons = await buildReasons(from, sources, to.call.reason ?? '');
       read += pairs.length;
@@ -48,7 +48,7 @@ export async function copyAll(migration: Migration): Promise<number> {
   }
   await mark.write({ source, revision });
   context.print(
-    `Copied revision ${revision}: ${formatCount(read, 'key')}, ${writer.written.toLocaleString('en-US')} written.`,
+    `Copied revision ${revision}: ${formatCount(read, 'key')}, ${writer.writtenCount.toLocaleString('en-US')} written.`,
   );
   return revision;
 }

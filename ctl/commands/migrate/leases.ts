@@ -19,19 +19,19 @@ interface MirroredLease {
   ttlSeconds: number;
   /** When the lease would expire on the target, in performance.now() time. */
   expiresAt: number;
-  dueAt: number;
+  nextCheckAt: number;
 }
 
 export class LeaseMirror {
-  readonly #from: MigrationSide;
-  readonly #to: MigrationSide;
+  readonly #source: MigrationSide;
+  readonly #target: MigrationSide;
   readonly #leases = new Map<bigint, MirroredLease>();
   /** Number of leases that expired on the target, taking their keys with them. */
-  lost = 0;
+  lostLeaseCount = 0;
 
   constructor(from: MigrationSide, to: MigrationSide) {
-    this.#from = from;
-    this.#to = to;
+    this.#source = from;
+    this.#target = to;
   }
 
   get size(): number {
@@ -39,17 +39,17 @@ export class LeaseMirror {
   }
 
   /** Grants all of the source's leases on the target. Returns the number that were missing. */
-  async adoptAll(): Promise<number> {
-    const { leases } = await this.#from.client.leases(this.#from.call);
-    return this.adopt(leases.map(({ ID }) => ID));
+  async mirrorAll(): Promise<number> {
+    const { leases } = await this.#source.client.leases(this.#source.call);
+    return this.mirror(leases.map(({ ID }) => ID));
   }
 
   /** Grants the given leases on the target. Afterward, `has` returns false for any that have expired on the source. */
-  async adopt(ids: Iterable<bigint>): Promise<number> {
+  async mirror(ids: Iterable<bigint>): Promise<number> {
     let granted = 0;
     const unknown = [...new Set(ids)].filter((id) => id !== 0n && !this.#leases.has(id));
     await forEachConcurrently(unknown, async (id) => {
-      const { client, call } = this.#from;
+      const { client, call } = this.#source;
       const { TTL, grantedTTL } = await withRetries(call.signal, () => client.leaseTimeToLive(id, call));
       if (TTL <= 0) return;
       if (await withRetries(call.signal, () => this.#grant(id, grantedTTL))) granted++;
@@ -62,7 +62,7 @@ export class LeaseMirror {
     return this.#leases.has(id);
   }
 
-  /** Must be called when the target reports a lease as missing, so that `adopt` grants it again. */
+  /** Must be called when the target reports a lease as missing, so that `mirror` grants it again. */
   forget(id: bigint): void {
     this.#leases.delete(id);
   }
@@ -71,7 +71,7 @@ export class LeaseMirror {
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const now = performance.now();
-      const due = [...this.#leases].filter(([, { dueAt }]) => dueAt <= now);
+      const due = [...this.#leases].filter(([, { nextCheckAt: dueAt }]) => dueAt <= now);
       await forEachConcurrently(due, ([id, lease]) =>
         withRetries(signal, () => this.#checkLease(id, lease), isStoreError),
       );
@@ -83,10 +83,10 @@ export class LeaseMirror {
   async countMismatches(): Promise<number> {
     let mismatches = 0;
     await forEachConcurrently([...this.#leases], async ([id, { ttlSeconds }]) => {
-      const onTarget = await this.#to.client.leaseTimeToLive(id, this.#to.call);
+      const onTarget = await this.#target.client.leaseTimeToLive(id, this.#target.call);
       if (onTarget.TTL > 0 && onTarget.grantedTTL >= ttlSeconds) return;
       // The lease may have expired on the source too.
-      const onSource = await this.#from.client.leaseTimeToLive(id, this.#from.call);
+      const onSource = await this.#source.client.leaseTimeToLive(id, this.#source.call);
       if (onSource.TTL > 0) mismatches++;
       else this.#leases.delete(id);
     });
@@ -96,17 +96,17 @@ export class LeaseMirror {
   /** Returns false if the lease already exists on the target. */
   async #grant(id: bigint, ttlSeconds: number): Promise<boolean> {
     try {
-      await this.#to.client.leaseGrant(ttlSeconds, { id, ...this.#to.call });
+      await this.#target.client.leaseGrant(ttlSeconds, { id, ...this.#target.call });
       return true;
     } catch (error) {
       if (!(error instanceof RosterError) || error.code !== 'LeaseExist') throw error;
-      await this.#to.client.leaseKeepAliveOnce(id, this.#to.call);
+      await this.#target.client.leaseKeepAliveOnce(id, this.#target.call);
       return false;
     }
   }
 
   async #checkLease(id: bigint, lease: MirroredLease): Promise<void> {
-    const onSource = await this.#from.client.leaseTimeToLive(id, this.#from.call);
+    const onSource = await this.#source.client.leaseTimeToLive(id, this.#source.call);
     if (onSource.TTL <= 0) {
       // Delete events for the lease's keys will arrive through the watch. The target keeps the keys until then.
       this.#leases.delete(id);
@@ -114,13 +114,13 @@ export class LeaseMirror {
     }
     const now = performance.now();
     if (now + onSource.TTL * 1_000 <= lease.expiresAt) {
-      lease.dueAt = computeNextCheck(onSource.TTL);
+      lease.nextCheckAt = computeNextCheck(onSource.TTL);
       return;
     }
-    const { TTL } = await this.#to.client.leaseKeepAliveOnce(id, this.#to.call);
+    const { TTL } = await this.#target.client.leaseKeepAliveOnce(id, this.#target.call);
     if (TTL > 0) this.#leases.set(id, createMirroredLease(lease.ttlSeconds));
     else {
-      this.lost++;
+      this.lostLeaseCount++;
       this.#leases.delete(id);
     }
   }
@@ -135,7 +135,7 @@ const computeNextCheck = (seconds: number): number =>
 const createMirroredLease = (ttlSeconds: number): MirroredLease => ({
   ttlSeconds,
   expiresAt: performance.now() + ttlSeconds * 1_000,
-  dueAt: computeNextCheck(ttlSeconds),
+  nextCheckAt: computeNextCheck(ttlSeconds),
 });
 
 async function forEachConcurrently<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<void> {

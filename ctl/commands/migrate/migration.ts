@@ -27,7 +27,7 @@ export const formatCount = (number: number, noun: string): string =>
   `${number.toLocaleString('en-US')} ${noun}${number === 1 ? '' : 's'}`;
 
 /** Shows a progress bar on a terminal, or prints periodic log lines otherwise. */
-export class Progress {
+export class ProgressReporter {
   readonly #context: Context;
   readonly #label: string;
   readonly #bar: ProgressBar;

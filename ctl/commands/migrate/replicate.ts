@@ -14,35 +14,35 @@ import type { ByteString } from '../../../core/util/bytes.ts';
 import { EventType } from '../../../core/wire/messages.ts';
 import { Notifier } from '../../../lib/host/notifier.ts';
 import { MIGRATION_PREFIX } from '../../../model/prefixes.ts';
-import { Batcher, type BatchItem, OP_BYTES } from '../../changes/batches.ts';
+import { Batcher, type BatchItem, OP_OVERHEAD_BYTES } from '../../changes/batches.ts';
 import { CommandError } from '../../context/context.ts';
 import { formatCount, type Migration } from './migration.ts';
 import { buildReasons } from './origins.ts';
 import { rewriteKey } from './side.ts';
 
 /** Above this backlog, pending revisions with the same reason are merged. */
-const BEHIND_REVISIONS = 50;
+const MERGE_BACKLOG_REVISIONS = 50;
 /** Above this backlog, all revisions that fit in a transaction are merged, and authors are not copied. */
-const FAR_BEHIND_REVISIONS = 500;
+const FULL_MERGE_BACKLOG_REVISIONS = 500;
 /** Maximum number of watch items buffered for the target. Additional changes stay on the source until there is room. */
 const PENDING_ITEMS_MAX = 2_000;
 const PENDING_BYTES_MAX = 32 * 1024 * 1024;
 const COMBINED_BYTES_MAX = 512 * 1024;
 /** Interval between watch progress requests to the source. */
-const PROGRESS_MS = 200;
+const PROGRESS_INTERVAL_MS = 200;
 /**
  * Before 3.5, etcd may report progress ahead of earlier events, so progress is trusted only after this long without
  * events.
  */
-const QUIET_MS = 1_000;
-const REPORT_MS = 30_000;
+const QUIET_PERIOD_MS = 1_000;
+const REPORT_INTERVAL_MS = 30_000;
 /** The migration is reported as stale if writing one revision to the target takes longer than this. */
-const STALL_MS = 8_000;
+const STALL_THRESHOLD_MS = 8_000;
 
 type Change = BatchItem & { event: Event };
 
 /** One or more revisions to write in a single transaction. */
-interface Step {
+interface ReplicationStep {
   revision: number;
   changes: Map<ByteString, Change>;
   bytes: number;
@@ -90,10 +90,10 @@ export async function replicate(
       }
       const now = performance.now();
       if (steps.length > 0) quietSince = now;
-      else if (last.kind === 'progress' && now - quietSince >= QUIET_MS)
+      else if (last.kind === 'progress' && now - quietSince >= QUIET_PERIOD_MS)
         result.revision = Math.max(result.revision, last.revision);
       if (goal !== undefined && result.revision >= goal) break;
-      if (now - lastReport.at < REPORT_MS || result.revision === lastReport.revision) continue;
+      if (now - lastReport.at < REPORT_INTERVAL_MS || result.revision === lastReport.revision) continue;
       lastReport = { at: now, revision: result.revision };
       const backlog = buffer.size > 0 ? `, ${formatCount(buffer.size, 'revision')} pending` : '';
       context.print(`Replicated ${from.name} up to revision ${result.revision}${backlog}.`);
@@ -109,8 +109,11 @@ export async function replicate(
 /** Reports a slow write as lag. The source can confirm only that the watch is current, not that the target is. */
 async function reportStall({ tracker, to }: Migration, writing: Promise<void>): Promise<void> {
   const stall = () =>
-    tracker.fail(to, new LagError(`the target ${to.name} has not completed a write for ${STALL_MS / 1_000} s`));
-  const timer = setTimeout(stall, STALL_MS);
+    tracker.fail(
+      to,
+      new LagError(`the target ${to.name} has not completed a write for ${STALL_THRESHOLD_MS / 1_000} s`),
+    );
+  const timer = setTimeout(stall, STALL_THRESHOLD_MS);
   try {
     await writing;
   } finally {
@@ -143,15 +146,15 @@ class WatchBuffer {
   #ended = false;
   #failure: { error: unknown } | undefined;
   #bytes = 0;
-  readonly #arrived = new Notifier();
-  readonly #taken = new Notifier();
+  readonly #itemsAdded = new Notifier();
+  readonly #itemsTaken = new Notifier();
 
   /** With `isEndless`, keeps retrying even if the source rejects the requests. */
   constructor({ from, tracker }: Migration, after: number, isEndless: boolean, signal: AbortSignal) {
     // Start one revision early, because the change at `after` identifies the source's history.
     const checkpoint = new Checkpoint(from.client, from.range, { revision: after - 1 });
     const options = { signal: AbortSignal.any([signal, this.#stop.signal]), tracker, isFatal: () => !isEndless };
-    this.#timer = setInterval(() => from.client.requestProgress(), PROGRESS_MS);
+    this.#timer = setInterval(() => from.client.requestProgress(), PROGRESS_INTERVAL_MS);
     this.#pump = this.#run(tail(from.client, checkpoint, options), after);
   }
 
@@ -161,10 +164,10 @@ class WatchBuffer {
 
   /** Waits for at least one item and drains the buffer. Returns an empty array once the watch has ended. */
   async take(): Promise<WatchItem[]> {
-    await this.#arrived.until(() => this.#items.length > 0 || this.#ended);
+    await this.#itemsAdded.waitUntil(() => this.#items.length > 0 || this.#ended);
     if (this.#items.length === 0 && this.#failure !== undefined) throw this.#failure.error;
     this.#bytes = 0;
-    this.#taken.notify();
+    this.#itemsTaken.notify();
     return this.#items.splice(0);
   }
 
@@ -180,31 +183,31 @@ class WatchBuffer {
         if (item.kind === 'events' && item.revision <= after) continue;
         this.#items.push(item);
         if (item.kind === 'events') this.#bytes += item.events.reduce((sum, { kv }) => sum + kv!.value.length, 0);
-        this.#arrived.notify();
+        this.#itemsAdded.notify();
         const isFull = this.#items.length >= PENDING_ITEMS_MAX || this.#bytes >= PENDING_BYTES_MAX;
-        if (isFull) await this.#taken.next({ signal: this.#stop.signal });
+        if (isFull) await this.#itemsTaken.next({ signal: this.#stop.signal });
       }
     } catch (error) {
       this.#failure = { error };
     }
     this.#ended = true;
-    this.#arrived.notify();
+    this.#itemsAdded.notify();
   }
 }
 
-async function buildSteps({ from, to, opsMax }: Migration, items: readonly WatchItem[]): Promise<Step[]> {
-  const shouldMerge = items.length > BEHIND_REVISIONS;
+async function buildSteps({ from, to, opsMax }: Migration, items: readonly WatchItem[]): Promise<ReplicationStep[]> {
+  const shouldMerge = items.length > MERGE_BACKLOG_REVISIONS;
   const received = items.filter((item) => item.kind === 'events');
   const firstEvents = received.map(({ revision, events }) => ({ key: events[0]!.kv!.key, mod_revision: revision }));
   const reasons =
-    items.length > FAR_BEHIND_REVISIONS ? [] : await buildReasons(from, firstEvents, to.call.reason ?? '');
-  const steps: Step[] = [];
+    items.length > FULL_MERGE_BACKLOG_REVISIONS ? [] : await buildReasons(from, firstEvents, to.call.reason ?? '');
+  const steps: ReplicationStep[] = [];
   for (const [i, item] of received.entries()) {
-    const step: Step = { revision: item.revision, changes: new Map(), bytes: 0, reason: reasons[i] };
+    const step: ReplicationStep = { revision: item.revision, changes: new Map(), bytes: 0, reason: reasons[i] };
     for (const event of item.events) {
       if (event.kv!.key.startsWith(MIGRATION_PREFIX)) continue;
       const key = rewriteKey(from, to.prefix, event.kv!.key);
-      const change = { key, event, bytes: key.length + event.kv!.value.length + OP_BYTES };
+      const change = { key, event, bytes: key.length + event.kv!.value.length + OP_OVERHEAD_BYTES };
       step.changes.set(key, change);
       step.bytes += change.bytes;
     }
@@ -230,7 +233,7 @@ async function buildSteps({ from, to, opsMax }: Migration, items: readonly Watch
  * Writes a step, splitting it into several transactions if the target requires it. The last transaction marks the
  * revision as complete.
  */
-async function write(migration: Migration, step: Step): Promise<void> {
+async function write(migration: Migration, step: ReplicationStep): Promise<void> {
   const { mark, source, opsMax, context } = migration;
   const previousRevision = mark.position?.revision ?? 0;
   let written = 0;
@@ -258,7 +261,7 @@ async function withLeases(
 ): Promise<void> {
   const ids = batch.map(({ event }) => event.kv!.lease);
   for (let attempt = 1; ; attempt++) {
-    await leases.adopt(ids);
+    await leases.mirror(ids);
     try {
       return await send(batch.map((change) => toOperation(change, leases.has(change.event.kv!.lease))));
     } catch (error) {

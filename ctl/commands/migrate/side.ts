@@ -11,7 +11,7 @@ import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
 import { splitEndpoints } from '../../../lib/flags/connection.ts';
 import { textToByteString } from '../../../lib/text/byte-text.ts';
 import { MIGRATION_PREFIX } from '../../../model/prefixes.ts';
-import { readCredentials, readTls } from '../../connection/credentials.ts';
+import { loadTlsOptions, readCredentials } from '../../connection/credentials.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { toPrefixRange } from '../../input/key-range.ts';
 import { withRetries } from './retry.ts';
@@ -56,7 +56,7 @@ export async function connectSide(
   }
   const user = flag('User');
   const question = `Password for ${user} (--${side}): `;
-  const tls = readTls({ cacert: flag('Cacert'), cert: flag('Cert'), key: flag('Key') }, { prefix: `${side}-` });
+  const tls = loadTlsOptions({ cacert: flag('Cacert'), cert: flag('Cert'), key: flag('Key') }, { prefix: `${side}-` });
   const client = context.createClient({
     endpoints: splitEndpoints(name),
     tls,

@@ -13,7 +13,7 @@ import { toBase64 } from '../../../core/util/bytes.ts';
 import { quoteShellWord } from '../../../core/util/shell-words.ts';
 import type { Permission, User } from '../../../core/wire/messages.ts';
 import type { SnapshotAuth } from '../../../server/storage/snapshot/auth.ts';
-import { formatCount, type Migration, Progress } from './migration.ts';
+import { formatCount, type Migration, ProgressReporter } from './migration.ts';
 import type { MigrationSide } from './side.ts';
 
 /** Returns undefined if the source has no users or roles. */
@@ -22,7 +22,7 @@ export async function readSourceAuth({ context, from }: Migration): Promise<Snap
   const { roles } = await from.client.call(rpcs.roleList, {}, from.call);
   if (users.length + roles.length === 0) return undefined;
   const directory = await mkdtemp(join(tmpdir(), 'rosterctl-migrate-'));
-  const progress = new Progress(context, 'reading users from a snapshot');
+  const progress = new ProgressReporter(context, 'reading users from a snapshot');
   try {
     const path = join(directory, 'snapshot.db');
     const file = await open(path, 'wx', 0o600);

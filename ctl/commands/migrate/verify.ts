@@ -7,7 +7,7 @@ import type { KeyValue } from '../../../client/index.ts';
 import { bytesEqual, fromByteString } from '../../../core/util/bytes.ts';
 import { formatChangeLines } from '../../changes/change-format.ts';
 import { mergeJoin } from '../../changes/changes.ts';
-import { formatCount, type Migration, Progress } from './migration.ts';
+import { formatCount, type Migration, ProgressReporter } from './migration.ts';
 import { type MigrationSide, readSidePairs, readSideStatus } from './side.ts';
 
 const REPORTED_KEYS_MAX = 10;
@@ -19,7 +19,7 @@ export async function verifyMigration(migration: Migration, revision: number): P
   const { context, from, to, leases } = migration;
   const targetStatus = await readSideStatus(to);
   const [sourceHash, targetHash] = [createHash('sha256'), createHash('sha256')];
-  const progress = new Progress(context, 'comparing');
+  const progress = new ProgressReporter(context, 'comparing');
   const width = (context.io.stdout as { columns?: number }).columns ?? 80;
   const differences: string[] = [];
   let mismatches = 0;

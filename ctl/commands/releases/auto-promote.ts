@@ -24,7 +24,7 @@ export interface AutoPromoteFlags {
   service?: string | false;
 }
 
-interface PromoteAfter {
+interface AutoPromoteSettings {
   readonly check: string | undefined;
   readonly service: string | false | undefined;
   readonly periodMs: number;
@@ -43,7 +43,7 @@ export function addAutoPromoteFlags(command: Command): Command {
 }
 
 /** Returns undefined if the flag is not set. Throws a CommandError for an invalid combination of flags. */
-export function readPromoteAfter(flags: AutoPromoteFlags): PromoteAfter | undefined {
+export function parseAutoPromoteFlags(flags: AutoPromoteFlags): AutoPromoteSettings | undefined {
   const { canary, promoteAfter, everyoneAfter, check, service } = flags;
   if (promoteAfter !== undefined && everyoneAfter !== undefined) {
     throw new CommandError('--everyone-after is an alias of --promote-after; specify only one', Exit.BAD_ARGUMENTS);
@@ -68,7 +68,7 @@ export function readPromoteAfter(flags: AutoPromoteFlags): PromoteAfter | undefi
 export async function autoPromote(
   context: Context,
   prefix: ByteString,
-  options: PromoteAfter,
+  options: AutoPromoteSettings,
   start: (lease: bigint) => Promise<Outcome | undefined>,
 ): Promise<void> {
   const { periodMs } = options;
@@ -78,8 +78,8 @@ export async function autoPromote(
     if (started?.kind !== 'canary') return;
     const bar = new ProgressBar(context.io.stderr, 'canary healthy for');
     const onProgress = (ms: number) => bar.show(ms, periodMs, (valueMs) => `${Math.floor(valueMs / 1_000)}s`);
-    const watch = new CanaryWatch(context, { ...options, ...started, prefix, lost: lease.lost, onProgress });
-    const { state, problem } = await watch.decide().finally(() => bar.end());
+    const watch = new CanaryWatch(context, { ...options, ...started, prefix, leaseLostSignal: lease.lost, onProgress });
+    const { state, problem } = await watch.waitForVerdict().finally(() => bar.end());
     await endCanary(context, state, problem === undefined ? started.release : state.record.release, { known: true });
     if (problem !== undefined) throw new CommandError(sanitizeForTerminal(problem));
   } finally {

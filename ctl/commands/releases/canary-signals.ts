@@ -5,14 +5,14 @@ import { InvalidRecord } from '../../../model/invalid-record.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import { mergeRecords } from '../../../model/services/catalog.ts';
 import type { Instance } from '../../../model/services/instance.ts';
-import { DEFAULT_PREFIXES, type InstanceRecord, readInstance } from '../../../model/services/layout.ts';
+import { DEFAULT_PREFIXES, type InstanceRecord, parseInstanceRecord } from '../../../model/services/layout.ts';
 import { listEntries } from '../../../model/store.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { openStore } from './releases.ts';
 
 /** A new leader extends all leases by about one election timeout, which must not be mistaken for a renewal. */
-const LEADER_CHANGE_MS = 3_000;
+const LEADER_CHANGE_GRACE_MS = 3_000;
 
 /** Tracks the health checks of each canary's service on that canary's node. */
 export class ServiceHealth {
@@ -74,7 +74,7 @@ export class ServiceHealth {
         },
       );
       for (const { key, value } of entries) {
-        const record = readInstance(decodeUtf8(key.slice(root.length + 1)) ?? '', decodeUtf8(value) ?? '');
+        const record = parseInstanceRecord(decodeUtf8(key.slice(root.length + 1)) ?? '', decodeUtf8(value) ?? '');
         if (!(record instanceof InvalidRecord)) records.push(record);
       }
     }
@@ -99,10 +99,10 @@ function unknownHealthError(reason: string): CommandError {
 /**
  * A killed process's report remains until its lease expires, so only a lease renewal proves that the process is alive.
  */
-export class Liveness {
+export class CanaryLivenessTracker {
   readonly #context: Context;
   /** Lower bound on the last renewal time of each lease. */
-  readonly #renewedMs = new Map<bigint, number>();
+  readonly #lastRenewalMsByLease = new Map<bigint, number>();
   #term: number | undefined;
   #trustedFromMs = 0;
 
@@ -115,16 +115,16 @@ export class Liveness {
     const leases = new Set(canaries.flatMap(({ reporters }) => reporters.map(({ leaseId }) => leaseId)));
     // A script may write its report without a lease.
     leases.delete(0n);
-    const isProven = (lease: bigint): boolean => (this.#renewedMs.get(lease) ?? 0) >= sinceMs;
+    const isProven = (lease: bigint): boolean => (this.#lastRenewalMsByLease.get(lease) ?? 0) >= sinceMs;
     for (const lease of leases) {
       if (isProven(lease)) continue;
       const requestedMs = performance.now();
       const { TTL, grantedTTL, header } = await client.leaseTimeToLive(lease, call);
       if (this.#term !== undefined && header?.raft_term !== this.#term)
-        this.#trustedFromMs = requestedMs + LEADER_CHANGE_MS;
+        this.#trustedFromMs = requestedMs + LEADER_CHANGE_GRACE_MS;
       this.#term = header?.raft_term;
       const renewedMs = requestedMs - 1_000 * (Number(grantedTTL) - Number(TTL));
-      if (TTL > 0 && renewedMs >= this.#trustedFromMs) this.#renewedMs.set(lease, renewedMs);
+      if (TTL > 0 && renewedMs >= this.#trustedFromMs) this.#lastRenewalMsByLease.set(lease, renewedMs);
     }
     return [...leases].every(isProven);
   }

@@ -12,14 +12,14 @@ import type { MemberState } from '../../../model/rollouts/records.ts';
 import { readIfPermitted } from '../../../model/store.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
 import { CommandError, type Context } from '../../context/context.ts';
-import { Liveness, ServiceHealth } from './canary-signals.ts';
+import { CanaryLivenessTracker, ServiceHealth } from './canary-signals.ts';
 import { openReader, openStore } from './releases.ts';
 
-const POLL_MS = 500;
+const POLL_INTERVAL_MS = 500;
 const CHECK_INTERVAL_MS = 10_000;
 const CHECK_TIMEOUT_MS = 30_000;
 const CHECK_OUTPUT_MAX = 200;
-const IN_ROLLOUT: readonly MemberState[] = ['starting', 'waiting', 'restarting'];
+const ROLLOUT_IN_PROGRESS_STATES: readonly MemberState[] = ['starting', 'waiting', 'restarting'];
 
 export interface WatchedCanary {
   readonly prefix: ByteString;
@@ -30,11 +30,11 @@ export interface WatchedCanary {
   /** False disables health checks. */
   readonly service: string | false | undefined;
   /** Aborted when the canary's lease is lost. */
-  readonly lost: AbortSignal;
+  readonly leaseLostSignal: AbortSignal;
   onProgress(healthyMs: number): void;
 }
 
-export interface Decision {
+export interface CanaryVerdict {
   readonly state: CanaryState;
   /** Undefined if the canaries stayed healthy for the whole period and are known to have been alive at its end. */
   readonly problem: string | undefined;
@@ -45,7 +45,7 @@ export class CanaryWatch {
   readonly #canary: WatchedCanary;
   readonly #monitor: CanaryMonitor;
   readonly #health: ServiceHealth;
-  readonly #liveness: Liveness;
+  readonly #liveness: CanaryLivenessTracker;
   /** The latest report from each canary, by name. */
   readonly #subscribers: Map<string, Subscriber>;
   #changes: Awaited<ReturnType<typeof loadCanaryChanges>> | undefined;
@@ -57,18 +57,18 @@ export class CanaryWatch {
     this.#canary = canary;
     this.#monitor = new CanaryMonitor(canary.release, canary.canaries, canary.periodMs);
     this.#health = new ServiceHealth(context, canary.service);
-    this.#liveness = new Liveness(context);
+    this.#liveness = new CanaryLivenessTracker(context);
     this.#subscribers = new Map(canary.canaries.map((each) => [each.name, each]));
   }
 
-  async decide(): Promise<Decision> {
+  async waitForVerdict(): Promise<CanaryVerdict> {
     const { signal } = this.#context.call;
     for (;;) {
       const startMs = performance.now();
       const decision = await this.#poll(startMs).catch((error: unknown) => this.#handlePollError(error));
       if (decision !== undefined) return decision;
       const pollMs = performance.now() - Math.max(startMs, this.#lastCheck.endMs);
-      await sleep(Math.min(Math.max(POLL_MS, 2 * pollMs), CHECK_INTERVAL_MS), signal);
+      await sleep(Math.min(Math.max(POLL_INTERVAL_MS, 2 * pollMs), CHECK_INTERVAL_MS), signal);
       signal.throwIfAborted();
     }
   }
@@ -76,7 +76,7 @@ export class CanaryWatch {
   /** Time without observations does not count as healthy. */
   #handlePollError(error: unknown): undefined {
     if (!isTransient(error)) throw error;
-    const { lost, release } = this.#canary;
+    const { leaseLostSignal: lost, release } = this.#canary;
     if (lost.aborted) {
       throw new CommandError(
         `lost contact with the cluster, so the canary for release ${release} ends when its lease expires`,
@@ -87,7 +87,7 @@ export class CanaryWatch {
     return undefined;
   }
 
-  async #poll(startMs: number): Promise<Decision | undefined> {
+  async #poll(startMs: number): Promise<CanaryVerdict | undefined> {
     const { prefix, release, periodMs, check, onProgress } = this.#canary;
     const reader = openReader(this.#context);
     const state = await reader.readState(prefix);
@@ -108,7 +108,7 @@ export class CanaryWatch {
       (await readIfPermitted(openStore(this.#context), new ProgressReader(client, call).read(prefix))) ?? [];
     const members = groups.flatMap((group) => group.members).filter(({ instance }) => this.#subscribers.has(instance));
     const inRollout = new Set(
-      members.filter(({ state }) => IN_ROLLOUT.includes(state)).map(({ instance }) => instance),
+      members.filter(({ state }) => ROLLOUT_IN_PROGRESS_STATES.includes(state)).map(({ instance }) => instance),
     );
     const verdict = this.#monitor.observe(subscribers, unhealthy, performance.now(), inRollout);
     const halt = members.find((member) => member.release === release && member.halt !== undefined)?.halt;

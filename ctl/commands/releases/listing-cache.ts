@@ -8,15 +8,15 @@ import { ReadableStore } from '../../queries/readable-store.ts';
  * come from the same revision.
  */
 export class ListingCache extends ReadableStore {
-  #last: { readonly prefix: ByteString; readonly pages: Entry[][] } | undefined;
+  #lastListing: { readonly prefix: ByteString; readonly pages: Entry[][] } | undefined;
 
   override async *list(prefix: ByteString, options?: ListOptions): AsyncGenerator<Entry[], void> {
     if (options !== undefined || !prefix.startsWith(SUBSCRIBERS_PREFIX)) return yield* super.list(prefix, options);
-    if (this.#last?.prefix !== prefix) {
+    if (this.#lastListing?.prefix !== prefix) {
       const pages: Entry[][] = [];
       for await (const page of super.list(prefix)) pages.push(page);
-      this.#last = { prefix, pages };
+      this.#lastListing = { prefix, pages };
     }
-    yield* this.#last.pages;
+    yield* this.#lastListing.pages;
   }
 }

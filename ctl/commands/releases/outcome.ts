@@ -36,7 +36,7 @@ export type Outcome =
 
 const NAMES_MAX = 10;
 
-export function showPlanned(context: Context, prefix: ByteString, plan: Plan, flags: PrintFlags): void {
+export function showPlan(context: Context, prefix: ByteString, plan: Plan, flags: PrintFlags): void {
   context.exitCode = EXIT_HAS_CHANGES;
   if (context.globals.format === 'json') {
     printJson(context, prefix, { release: null, names: [], plan }, flags);

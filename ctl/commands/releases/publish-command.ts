@@ -9,7 +9,7 @@ import { formatDisplayKey } from '../../changes/change-format.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
-import { type AutoPromoteFlags, addAutoPromoteFlags, autoPromote, readPromoteAfter } from './auto-promote.ts';
+import { type AutoPromoteFlags, addAutoPromoteFlags, autoPromote, parseAutoPromoteFlags } from './auto-promote.ts';
 import { type EditFlags, readEdits } from './edits.ts';
 import { rejectMistypedPrefix } from './prefix-typos.ts';
 import { type PublishFlags, publish } from './publish.ts';
@@ -58,7 +58,7 @@ async function runPublish(context: Context, args: readonly string[], flags: Comm
   if (isRepublish && options.length + flags.delete.length > 0) {
     throw new CommandError(`cannot modify ${name}; publish the changes as a new release`, Exit.BAD_ARGUMENTS);
   }
-  const promoteAfter = readPromoteAfter(flags);
+  const promoteAfter = parseAutoPromoteFlags(flags);
   if (!isRepublish) await rejectMistypedPrefix(context, name);
   const edits = isRepublish ? new Map() : await readEdits(context, place.prefix, options, flags);
   const start = (lease: bigint) => publish(context, { place, edits, flags, lease });

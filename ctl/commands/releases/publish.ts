@@ -38,19 +38,12 @@ import { formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts'
 import { pluralize } from '../../changes/plan.ts';
 import { warnIfDenied } from '../../changes/preview.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { askLine } from '../../input/prompt.ts';
+import { promptLine } from '../../input/prompt.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { assertMatchesSchemas, checkRelease } from '../schema/schema-check.ts';
 import { rethrowForUser } from './errors.ts';
-import {
-  type Outcome,
-  type PrintFlags,
-  showDriftConflicts,
-  showOutcome,
-  showPlanned,
-  toPairChange,
-} from './outcome.ts';
+import { type Outcome, type PrintFlags, showDriftConflicts, showOutcome, showPlan, toPairChange } from './outcome.ts';
 import { type ConfigRef, loadConfiguration, openReader, openStore, requireRelease } from './releases.ts';
 
 export interface PublishFlags extends PrintFlags {
@@ -123,7 +116,7 @@ async function publishWithRetries(context: Context, request: PublishRequest): Pr
       outcome = { kind: 'unchanged', release: getStableRelease(current) };
     else if (flags.plan === true) {
       if (plan.conflicts.length === 0) await warnIfDenied(context, submit(context.globals.message));
-      showPlanned(context, prefix, plan, flags);
+      showPlan(context, prefix, plan, flags);
       return undefined;
     } else if (plan.conflicts.length > 0) throw reportConflicts(context, plan, request);
     else {
@@ -234,7 +227,7 @@ async function resolveSelector(
 async function promptForMessage({ globals, io }: Context, { release }: ConfigRef): Promise<string> {
   const { message } = globals;
   if (message !== '' || release !== undefined) return message;
-  const answer = (await askLine(io, 'Release message: '))?.trim() ?? '';
+  const answer = (await promptLine(io, 'Release message: '))?.trim() ?? '';
   if (answer !== '') return answer;
   throw new CommandError('a release requires a message; add -m MESSAGE', Exit.BAD_ARGUMENTS);
 }

@@ -8,7 +8,7 @@ import { CONFIGURATIONS_PREFIX } from '../../../model/releases/prefixes.ts';
 import type { Configuration } from '../../../model/releases/reader.ts';
 import { getCanaryRelease, getStableRelease } from '../../../model/releases/state.ts';
 import { isInSync, type Subscriber } from '../../../model/releases/subscribers.ts';
-import { type GroupProgress, isRollingOut, listUncoordinated } from '../../../model/rollouts/progress.ts';
+import { type GroupProgress, isRollingOut, listUncoordinatedSubscribers } from '../../../model/rollouts/progress.ts';
 import { readIfPermitted } from '../../../model/store.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
@@ -18,7 +18,7 @@ import { unsupportedFormatError } from '../../output/print.ts';
 import { encodeJsonKey } from '../../output/text.ts';
 import { warnPartialResult } from '../../queries/own-permissions.ts';
 import { describeGroup, toGroupJson } from '../rollouts/format.ts';
-import { listNames } from '../services/format.ts';
+import { formatNameList } from '../services/format.ts';
 import { ListingCache } from './listing-cache.ts';
 import { rejectMistypedPrefix } from './prefix-typos.ts';
 import { loadConfiguration, openReader, parseConfigRef } from './releases.ts';
@@ -63,7 +63,7 @@ async function showStatus(context: Context, args: readonly string[], all: boolea
       continue;
     }
     if (configuration.kind === 'unreleased')
-      throw explainUnreleased(prefix, (await readIfPermitted(store, reader.listConfigurations())) ?? []);
+      throw noReleasesError(prefix, (await readIfPermitted(store, reader.listConfigurations())) ?? []);
     findSubscribers ??= await reader.readReports(isOverview ? '' : prefix);
     const subscribers = findSubscribers(configuration);
     if (!subscribers.every(isInSync)) context.exitCode = EXIT_OUT_OF_SYNC;
@@ -73,10 +73,10 @@ async function showStatus(context: Context, args: readonly string[], all: boolea
       const lines = [...formatLines(configuration, subscribers, all), ...groups.flatMap(describeGroup)];
       for (const line of lines) context.print(isOverview ? `  ${line}` : line);
     }
-    const uncoordinated = listUncoordinated(subscribers, allGroups).map(({ name }) => name);
+    const uncoordinated = listUncoordinatedSubscribers(subscribers, allGroups).map(({ name }) => name);
     if (uncoordinated.length > 0)
       context.warn(
-        `Warning: these instances of ${sanitizeForTerminal(formatDisplayKey(prefix))} restart without taking turns:\n  ${listNames(uncoordinated)}`,
+        `Warning: these instances of ${sanitizeForTerminal(formatDisplayKey(prefix))} restart without taking turns:\n  ${formatNameList(uncoordinated)}`,
       );
   }
   // A prefix can have a rollout without having any releases.
@@ -104,7 +104,7 @@ async function loadOrWarn(context: Context, prefix: ByteString): Promise<Configu
   }
 }
 
-function explainUnreleased(prefix: ByteString, released: readonly ByteString[]): CommandError {
+function noReleasesError(prefix: ByteString, released: readonly ByteString[]): CommandError {
   const failure = new CommandError(`${formatDisplayKey(prefix)} has no releases yet`, Exit.INVALID_INPUT);
   if (released.length > 0)
     failure.hint = `prefixes with releases: ${released.slice(0, 5).map(formatDisplayKey).join(', ')}`;

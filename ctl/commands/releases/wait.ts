@@ -7,7 +7,7 @@ import { sleep } from '../../../lib/host/wait.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import { findDrift } from '../../../model/releases/plan.ts';
 import { getCanaryRelease, getStableRelease, type ReleaseState } from '../../../model/releases/state.ts';
-import { REPORT_DELAY_MS, type Tally, tallyRollout } from '../../../model/rollouts/completion.ts';
+import { REPORT_DELAY_MS, type RolloutTally, tallyRollout } from '../../../model/rollouts/completion.ts';
 import { InstanceTracker } from '../../../model/rollouts/instance-tracker.ts';
 import type { GroupProgress } from '../../../model/rollouts/progress.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
@@ -18,7 +18,7 @@ import { ProgressBar } from '../../output/progress-bar.ts';
 import { encodeJsonKey } from '../../output/text.ts';
 import { describeHalt, formatCount, suggestResume } from '../rollouts/format.ts';
 import { suggestUndo } from '../rollouts/undo.ts';
-import { listNames } from '../services/format.ts';
+import { formatNameList } from '../services/format.ts';
 import { createTimeoutOption } from '../services/wait-until.ts';
 import { openReader } from './releases.ts';
 
@@ -34,7 +34,7 @@ export interface WaitFlags {
   canary?: string;
 }
 
-interface Result extends Tally {
+interface RolloutResult extends RolloutTally {
   readonly state: ReleaseState;
   readonly groups: readonly GroupProgress[];
   readonly lost: readonly string[];
@@ -60,7 +60,7 @@ export async function waitForRollout(context: Context, prefix: ByteString, flags
   const failure = explainFailure(prefix, result);
   if (result.lost.length > 0)
     context.warn(
-      `Warning: these instances stopped reporting, and may run the previous values:\n  ${sanitizeForTerminal(listNames(result.lost))}`,
+      `Warning: these instances stopped reporting, and may run the previous values:\n  ${sanitizeForTerminal(formatNameList(result.lost))}`,
     );
   if (context.globals.format === 'json') context.print(JSON.stringify(toJson(prefix, result, elapsedMs)));
   else if (failure === undefined) for (const line of describeSuccess(result, elapsedMs)) context.print(line);
@@ -68,7 +68,7 @@ export async function waitForRollout(context: Context, prefix: ByteString, flags
 }
 
 /** Resolves with a pending result on timeout. */
-async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar: ProgressBar): Promise<Result> {
+async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar: ProgressBar): Promise<RolloutResult> {
   const { client, call } = context;
   const reader = openReader(context);
   const progress = new ProgressReader(client, call);
@@ -78,7 +78,7 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
   const canary = flags.canary === undefined ? undefined : getCanaryRelease(initial);
   const hasDrift = initial.kind === 'unreleased' || findDrift(initial).length > 0;
   const attendance = new InstanceTracker();
-  const observe = async (): Promise<Result> => {
+  const observe = async (): Promise<RolloutResult> => {
     const state = await reader.readState(prefix);
     if (getStableRelease(state) !== getStableRelease(initial) || getCanaryRelease(state) !== getCanaryRelease(initial))
       throw new CommandError(
@@ -99,7 +99,8 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
     });
     const exited = attendance.observe(tally, subscribers, elapsedMs);
     // Instances that do not take turns only start reporting with the first release, so give them time to appear.
-    const isEarly = (getStableRelease(state) === 1 && elapsedMs < REPORT_DELAY_MS) || !attendance.areStable(elapsedMs);
+    const isEarly =
+      (getStableRelease(state) === 1 && elapsedMs < REPORT_DELAY_MS) || !attendance.areRestartsStable(elapsedMs);
     const mayBeTransient = !attendance.isRejectionPersistent(tally, elapsedMs) && groups.length > 0;
     let { completion } = tally;
     if (exited !== undefined)
@@ -108,7 +109,7 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
       completion = { kind: 'pending' };
     return { ...tally, completion, state, groups, lost: [...attendance.lost] };
   };
-  let last: Result | undefined;
+  let last: RolloutResult | undefined;
   for (;;) {
     const pollStartMs = performance.now();
     const result = await observe().catch((error: unknown) => {
@@ -124,7 +125,12 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
   }
 }
 
-function showProgress(context: Context, bar: ProgressBar, result: Result, last: Result | undefined): void {
+function showProgress(
+  context: Context,
+  bar: ProgressBar,
+  result: RolloutResult,
+  last: RolloutResult | undefined,
+): void {
   const { updated: done, total } = result;
   if (total === 0) return;
   bar.show(done, total, String);
@@ -134,21 +140,21 @@ function showProgress(context: Context, bar: ProgressBar, result: Result, last: 
     context.warn(`Waiting: ${formatCount(done, total)} updated.`);
 }
 
-function describeSuccess({ groups, total, unpaced }: Result, elapsedMs: number): string[] {
+function describeSuccess({ groups, total, unpaced }: RolloutResult, elapsedMs: number): string[] {
   const names = groups.filter(({ members }) => members.length > 0).map(({ group }) => group);
   const seconds = Math.round(elapsedMs / 1_000);
   const time = seconds < 60 ? `${seconds}s` : `${Math.floor(seconds / 60)}m ${seconds % 60}s`;
-  const subject = names.length === 0 ? 'Rolled out' : `Rolled out to ${sanitizeForTerminal(listNames(names))}`;
+  const subject = names.length === 0 ? 'Rolled out' : `Rolled out to ${sanitizeForTerminal(formatNameList(names))}`;
   return [
     `${subject}: ${formatCount(total, total)} updated (${time}).`,
     ...(unpaced === 0 ? [] : [`Not coordinated: ${pluralize(unpaced, 'instance')}, which applied the change at once.`]),
   ];
 }
 
-function explainFailure(prefix: ByteString, result: Result): string | undefined {
+function explainFailure(prefix: ByteString, result: RolloutResult): string | undefined {
   const { completion, state, total, pending } = result;
   const count = formatCount(result.updated, total);
-  const names = sanitizeForTerminal(listNames(pending));
+  const names = sanitizeForTerminal(formatNameList(pending));
   const steps = suggestUndo(state, completion.kind === 'halted' ? completion.halt.record : undefined);
   const undo = steps.map((step, index) => `\n  ${(index === 0 ? 'To undo:' : '').padEnd(14)}${step}`).join('');
   switch (completion.kind) {
@@ -170,7 +176,7 @@ function explainFailure(prefix: ByteString, result: Result): string | undefined 
   }
 }
 
-function toJson(prefix: ByteString, result: Result, elapsedMs: number): object {
+function toJson(prefix: ByteString, result: RolloutResult, elapsedMs: number): object {
   const { completion, state, total, pending, unpaced } = result;
   const { instance, reason } =
     completion.kind === 'halted'

@@ -14,7 +14,7 @@ import { toPrefixRange } from '../../input/key-range.ts';
 import { createIntegerParser } from '../../input/numbers.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
-import { AT_HELP, resolveRevision } from '../../queries/at.ts';
+import { AT_FLAG_HELP, resolveRevision } from '../../queries/at.ts';
 import { explainRevisionError, readPagesAtRevision } from '../../queries/historical-reads.ts';
 
 interface RestoreFlags extends PlanFlags {
@@ -48,7 +48,7 @@ export function addRestoreCommand(program: Command, context: Context): void {
 Shows the planned changes and asks for confirmation. Keys that another client
 changes in the meantime are skipped (exit code 1). Compacted revisions cannot be
 restored.
-${AT_HELP}
+${AT_FLAG_HELP}
 
 Examples:
   $ rosterctl history /app/port                  # find the revision

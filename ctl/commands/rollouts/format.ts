@@ -1,12 +1,17 @@
 /** Formats rollout status for rosterctl. */
 import { utf8ToByteString } from '../../../core/util/bytes.ts';
-import { countUpdated, type GroupProgress, isRollingOut, type ReportedHalt } from '../../../model/rollouts/progress.ts';
+import {
+  countUpdatedMembers,
+  type GroupProgress,
+  isRollingOut,
+  type ReportedHalt,
+} from '../../../model/rollouts/progress.ts';
 import type { Member, MemberState } from '../../../model/rollouts/records.ts';
 import { shellQuoteKey } from '../../changes/change-format.ts';
 import { pluralize } from '../../changes/plan.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 
-const MEMBERS_MAX = 10;
+const LISTED_MEMBERS_MAX = 10;
 
 export const describeHalt = ({ instance, reason }: ReportedHalt): string =>
   sanitizeForTerminal(`${instance} ${reason}`);
@@ -23,12 +28,12 @@ export const suggestResume = ({ prefix }: GroupProgress): string =>
 export function describeGroup(group: GroupProgress): string[] {
   const { members, halts } = group;
   const name = sanitizeForTerminal(group.group);
-  const count = formatCount(countUpdated(group), members.length);
+  const count = formatCount(countUpdatedMembers(group), members.length);
   const formatMembers = (states: readonly MemberState[]): string[] => {
     const found = members.filter(({ state }) => states.includes(state));
     const lines = found.map((member) => `  ${describeMember(member)}`);
-    return found.length > MEMBERS_MAX
-      ? [...lines.slice(0, MEMBERS_MAX), `  and ${found.length - MEMBERS_MAX} more`]
+    return found.length > LISTED_MEMBERS_MAX
+      ? [...lines.slice(0, LISTED_MEMBERS_MAX), `  and ${found.length - LISTED_MEMBERS_MAX} more`]
       : lines;
   };
   if (halts.length > 0)
@@ -50,7 +55,7 @@ export function toGroupJson(group: GroupProgress): object {
     group: group.group,
     prefix,
     state: halts.length > 0 ? 'halted' : isRollingOut(group) ? 'in-progress' : 'idle',
-    updated: countUpdated(group),
+    updated: countUpdatedMembers(group),
     instances: members.map(({ instance: name, state, reason }) => ({ name, state, reason })),
     halts: halts.map(({ instance, reason }) => ({ instance, reason })),
   };

@@ -9,11 +9,11 @@ import { parseYaml } from '../../../lib/formats/yaml.ts';
 import { toErrorMessage } from '../../../lib/host/log.ts';
 import { KEY_SYNTAX, SCHEMA_BYTES_MAX } from '../../../model/schemas/schema.ts';
 import { CommandError, Exit, type Io } from '../../context/context.ts';
-import { readLimited } from '../../input/limited-input.ts';
+import { readStreamWithLimit } from '../../input/limited-input.ts';
 
 /** Comments and indentation are not stored, so the file may exceed the schema size limit. */
 const FILE_BYTES_MAX = 16 * SCHEMA_BYTES_MAX;
-const TOO_LARGE = `schemas are limited to ${SCHEMA_BYTES_MAX / 1024} KiB; use separate schemas for nested prefixes`;
+const SCHEMA_TOO_LARGE_MESSAGE = `schemas are limited to ${SCHEMA_BYTES_MAX / 1024} KiB; use separate schemas for nested prefixes`;
 
 const FILE_ERRORS: Readonly<Record<string, string>> = {
   ENOENT: 'no such file; specify the prefix first, then the file',
@@ -23,14 +23,14 @@ const FILE_ERRORS: Readonly<Record<string, string>> = {
 /** The returned `text` is the JSON to store. */
 export async function readSchemaFile(io: Io, file: string): Promise<{ schema: Schema; text: Uint8Array }> {
   try {
-    const bytes = await readLimited(file === '-' ? io.stdin : createReadStream(file), FILE_BYTES_MAX);
-    if (bytes === undefined) throw new Error(TOO_LARGE);
+    const bytes = await readStreamWithLimit(file === '-' ? io.stdin : createReadStream(file), FILE_BYTES_MAX);
+    if (bytes === undefined) throw new Error(SCHEMA_TOO_LARGE_MESSAGE);
     const source = decodeText(bytes);
     if (source.trim() === '') throw new Error('the file is empty');
     const data = parse(file, source);
     const forms = [JSON.stringify(data ?? null, undefined, 2), JSON.stringify(data ?? null)];
     const text = forms.find((form) => Buffer.byteLength(form) <= SCHEMA_BYTES_MAX);
-    if (text === undefined) throw new Error(TOO_LARGE);
+    if (text === undefined) throw new Error(SCHEMA_TOO_LARGE_MESSAGE);
     return { schema: requireRules(Schema.parse(text, KEY_SYNTAX)), text: Buffer.from(text) };
   } catch (error) {
     const cause = FILE_ERRORS[(error as NodeJS.ErrnoException).code ?? ''] ?? toErrorMessage(error);

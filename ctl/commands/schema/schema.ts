@@ -11,7 +11,7 @@ import { listSchemaPrefixes } from '../../../model/schemas/release-check.ts';
 import {
   findSchemaPrefix,
   formatSchemaKey,
-  readSchemaKey,
+  parseSchemaKey,
   SCHEMAS_PREFIX,
   stripProfile,
   validateSchemaPrefix,
@@ -88,7 +88,7 @@ async function run(context: Context, args: readonly string[], flags: SchemaFlags
 async function listSchemas(context: Context): Promise<void> {
   const store = new ReadableStore(context);
   const entries = await listEntries(store, SCHEMAS_PREFIX, { keysOnly: true });
-  const prefixes = new Set(entries.flatMap(({ key }) => readSchemaKey(key) ?? []));
+  const prefixes = new Set(entries.flatMap(({ key }) => parseSchemaKey(key) ?? []));
   if (store.partialPrefixes.size > 0) warnPartialResult(context, 'schemas');
   if (context.globals.format === 'json') return context.print(JSON.stringify([...prefixes].map(toJsonKey)));
   if (prefixes.size === 0) context.warn('no schemas found');

@@ -8,15 +8,15 @@ import {
   formatEndpoint,
   type Instance,
   type InstanceName,
-  readWeightAttribute,
+  parseWeightAttribute,
 } from '../../../model/services/instance.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { printText, sanitizeForTerminal } from '../../output/columns.ts';
-import { listNames } from './format.ts';
-import type { Scope, View } from './read-fleet.ts';
-import { checkRemaining, type RemainingFlags } from './remaining.ts';
+import { formatNameList } from './format.ts';
+import type { FleetReadScope, FleetView } from './read-fleet.ts';
+import { checkMinRemaining, type MinRemainingFlags } from './remaining.ts';
 import {
-  describeApplied,
+  describeAppliedFiles,
   evaluateFiles,
   filesToJson,
   listInstanceRecords,
@@ -29,13 +29,13 @@ import { type Edit, type OverrideResult, writeOverrides } from './write-override
 /** Above this many services, a single watch on all services is cheaper. */
 const WATCHED_SERVICES_MAX = 32;
 
-export interface ChangeFlags extends RemainingFlags {
+export interface ChangeFlags extends MinRemainingFlags {
   /** Also wait for the renderers. */
   readonly wait?: boolean;
   readonly timeout?: number;
 }
 
-export interface Change {
+export interface OverrideChange {
   readonly edit: Edit;
   readonly stopsTraffic?: boolean;
   /** Whether an instance record shows that the agent has applied the override. */
@@ -43,27 +43,27 @@ export interface Change {
   /** Whether the change applies to the instance, even if it leaves the instance unchanged. */
   readonly affects: (written: OverrideResult) => boolean;
   /** Whether the instance stays out of service because of an earlier override, which the output mentions. */
-  readonly isKept?: (written: OverrideResult) => boolean;
+  readonly remainsOutOfService?: (written: OverrideResult) => boolean;
   readonly describe: (ids: string) => string;
   /** Appended to the error message if no agent applies the change. */
-  readonly advice?: string;
+  readonly timeoutHint?: string;
 }
 
 export const AGENT_MAINTENANCE_HINT = 'end it on that node, for example with "consul maint -disable [-service ID]"';
 
 const isOutOfService = ({ state }: Instance): boolean => state === 'draining' || state === 'maintenance';
 
-export const DRAIN: Change = {
+export const DRAIN_CHANGE: OverrideChange = {
   edit: { update: (before) => ({ ...before, isServiceDrain: true }) },
   stopsTraffic: true,
   // Being unhealthy is not enough, because a template that fails open still lists unhealthy instances.
   isApplied: isOutOfService,
   affects: ({ after }) => after.state === 'draining',
-  isKept: ({ after }) => after.state === 'maintenance',
+  remainsOutOfService: ({ after }) => after.state === 'maintenance',
   describe: (ids) => `Draining ${ids}.`,
 };
 
-export const MAINTENANCE: Change = {
+export const MAINTENANCE_CHANGE: OverrideChange = {
   edit: { update: ({ node }) => ({ isMaintenance: true, node }) },
   stopsTraffic: true,
   isApplied: isOutOfService,
@@ -72,7 +72,7 @@ export const MAINTENANCE: Change = {
 };
 
 /** Undoes the first of these that applies: `service drain`, `service maintenance`, `node drain`. */
-export const RESUME: Change = {
+export const RESUME_CHANGE: OverrideChange = {
   edit: {
     isResume: true,
     update: (before) => {
@@ -82,23 +82,26 @@ export const RESUME: Change = {
   },
   isApplied: (instance) => !isOutOfService(instance),
   affects: ({ before, after }) => before.state !== undefined && after.state === undefined,
-  isKept: ({ after }) => after.state !== undefined,
+  remainsOutOfService: ({ after }) => after.state !== undefined,
   describe: (ids) => `Resumed ${ids}.`,
-  advice: `; if the maintenance was started through the agent's API, ${AGENT_MAINTENANCE_HINT}`,
+  timeoutHint: `; if the maintenance was started through the agent's API, ${AGENT_MAINTENANCE_HINT}`,
 };
 
-export const drainNode = (node: string): Change => ({ ...DRAIN, edit: { update: (before) => ({ ...before, node }) } });
+export const createNodeDrainChange = (node: string): OverrideChange => ({
+  ...DRAIN_CHANGE,
+  edit: { update: (before) => ({ ...before, node }) },
+});
 
-export const RESUME_NODE: Change = {
-  ...RESUME,
+export const RESUME_NODE_CHANGE: OverrideChange = {
+  ...RESUME_CHANGE,
   edit: { isResume: true, update: (before) => ({ ...before, node: undefined }) },
 };
 
 /** Passing undefined restores the weight from the service definition, which only the agent knows. */
-export const changeWeight = (weight: number | undefined): Change => ({
+export const createWeightChange = (weight: number | undefined): OverrideChange => ({
   edit: { weight },
   stopsTraffic: weight === 0,
-  isApplied: ({ attrs }, layout) => weight === undefined || layout !== 'json' || readWeightAttribute(attrs) === weight,
+  isApplied: ({ attrs }, layout) => weight === undefined || layout !== 'json' || parseWeightAttribute(attrs) === weight,
   affects: () => true,
   describe: (ids) =>
     weight === undefined ? `Removed the weight override of ${ids}.` : `Set the weight of ${ids} to ${weight}.`,
@@ -110,10 +113,11 @@ export type Target = Pick<InstanceStatus, 'name' | 'id' | 'node'>;
 export async function applyChange(
   context: Context,
   targets: readonly Target[],
-  change: Change,
+  change: OverrideChange,
   flags: ChangeFlags,
 ): Promise<void> {
-  const guard = change.stopsTraffic && flags.minRemaining ? () => checkRemaining(context, targets, flags) : undefined;
+  const guard =
+    change.stopsTraffic && flags.minRemaining ? () => checkMinRemaining(context, targets, flags) : undefined;
   const written = await writeOverrides(context, targets, change.edit, guard);
   const affected = written.filter(change.affects);
   // Instances that were already in maintenance may still appear in a rendered file.
@@ -125,7 +129,7 @@ export async function applyChange(
     },
   );
   for (const [address, others] of groupBy(duplicates, formatEndpoint)) {
-    const ids = listNames([...new Set(others.map(({ id }) => id))]);
+    const ids = formatNameList([...new Set(others.map(({ id }) => id))]);
     context.warn(`Warning: ${sanitizeForTerminal(address)} may still receive traffic: it is also registered as ${ids}`);
   }
   const stillListing = files.filter(({ unusable }) => unusable !== undefined || duplicates.length > 0);
@@ -133,7 +137,7 @@ export async function applyChange(
     if (unusable === undefined) continue;
     const file = sanitizeForTerminal(`${path} on ${node}`);
     context.warn(
-      `Warning: ${file} may still send traffic to ${listNames(unusable)}: its template selects drained instances`,
+      `Warning: ${file} may still send traffic to ${formatNameList(unusable)}: its template selects drained instances`,
     );
   }
   if (context.globals.format === 'json') {
@@ -148,20 +152,20 @@ export async function applyChange(
   }
   const removed = files.filter((file) => !stillListing.includes(file));
   const sentences = [
-    affected.length > 0 && change.describe(listNames(affected.map(({ id }) => id))),
+    affected.length > 0 && change.describe(formatNameList(affected.map(({ id }) => id))),
     ...[
       ...groupBy(
-        written.filter((each) => change.isKept?.(each)),
-        describeKept,
+        written.filter((each) => change.remainsOutOfService?.(each)),
+        describeRemainingOverride,
       ),
-    ].map(([state, kept]) => `Still ${state}: ${listNames(kept.map(({ id }) => id))}.`),
-    ...describeApplied('Removed from', removed),
-    ...describeApplied('Applied to', stillListing),
+    ].map(([state, kept]) => `Still ${state}: ${formatNameList(kept.map(({ id }) => id))}.`),
+    ...describeAppliedFiles('Removed from', removed),
+    ...describeAppliedFiles('Applied to', stillListing),
   ];
   printText(context, sentences.filter(Boolean).join(' ') || 'No selected instance is drained or in maintenance.');
 }
 
-function describeKept({ after, drainedNode }: OverrideResult): string {
+function describeRemainingOverride({ after, drainedNode }: OverrideResult): string {
   if (after.state === 'maintenance') return 'in maintenance';
   return drainedNode === undefined ? 'drained by "service drain"' : 'drained by "node drain"';
 }
@@ -175,7 +179,7 @@ interface Outcome {
 async function waitUntilApplied(
   context: Context,
   targets: readonly InstanceName[],
-  change: Change,
+  change: OverrideChange,
   flags: ChangeFlags,
 ): Promise<Outcome> {
   if (targets.length === 0) return { files: [], duplicates: [] };
@@ -184,7 +188,7 @@ async function waitUntilApplied(
     ids: instances.map(({ id }) => id),
   }));
   const names = byService.map(({ name }) => name);
-  const scope: Scope = {
+  const scope: FleetReadScope = {
     prefix: flags.prefix,
     services: names.length > WATCHED_SERVICES_MAX ? undefined : names,
     required: flags.wait ? ['instances', 'files', 'nodes'] : ['instances'],
@@ -193,11 +197,11 @@ async function waitUntilApplied(
   let duplicates: Instance[] = [];
   const files = await waitUntil(context, scope, timeoutMs, (view) => {
     duplicates = byService.flatMap(({ name, ids }) => findDuplicates(view, name, new Set(ids)));
-    const unchanged = byService.flatMap(({ name, ids }) => findUnchanged(view, name, new Set(ids), change));
+    const unchanged = byService.flatMap(({ name, ids }) => findUnchangedInstances(view, name, new Set(ids), change));
     const pending =
       unchanged.length === 0
         ? undefined
-        : `no agent has applied the change to ${listNames(unchanged)}${change.advice ?? ''}`;
+        : `no agent has applied the change to ${formatNameList(unchanged)}${change.timeoutHint ?? ''}`;
     if (flags.wait)
       return evaluateFiles(
         byService.flatMap(({ name, ids }) => listRenderedFiles(view, name, ids)),
@@ -209,14 +213,19 @@ async function waitUntilApplied(
   return { files, duplicates };
 }
 
-function findDuplicates(view: View, service: string, ids: ReadonlySet<string>): Instance[] {
+function findDuplicates(view: FleetView, service: string, ids: ReadonlySet<string>): Instance[] {
   const instances = listInstanceRecords(view, service).map(({ instance }) => instance);
   const outOfService = instances.filter((each) => ids.has(each.id) && isOutOfService(each));
   const addresses = new Set(outOfService.map(formatAddressKey));
   return instances.filter((each) => !ids.has(each.id) && isUsable(each) && addresses.has(formatAddressKey(each)));
 }
 
-function findUnchanged(view: View, service: string, ids: ReadonlySet<string>, { isApplied }: Change): string[] {
+function findUnchangedInstances(
+  view: FleetView,
+  service: string,
+  ids: ReadonlySet<string>,
+  { isApplied }: OverrideChange,
+): string[] {
   const records = listInstanceRecords(view, service).filter(
     ({ instance, layout }) => ids.has(instance.id) && !isApplied(instance, layout),
   );

@@ -9,12 +9,12 @@ import { CommandError, type Context, Exit } from '../../context/context.ts';
 import {
   AGENT_MAINTENANCE_HINT,
   applyChange,
-  type Change,
   type ChangeFlags,
-  changeWeight,
-  DRAIN,
-  MAINTENANCE,
-  RESUME,
+  createWeightChange,
+  DRAIN_CHANGE,
+  MAINTENANCE_CHANGE,
+  type OverrideChange,
+  RESUME_CHANGE,
 } from './change.ts';
 import { explainService } from './explain.ts';
 import {
@@ -26,7 +26,7 @@ import {
   UNCONFIRMED_HELP,
 } from './flags.ts';
 import { forgetService } from './forget.ts';
-import { isJson, listNames, quote } from './format.ts';
+import { formatNameList, isJson, quote } from './format.ts';
 import type { PrefixFlags } from './read-fleet.ts';
 import { warnIfLastHealthy } from './remaining.ts';
 import { type SelectFlags, selectInstances } from './select.ts';
@@ -37,7 +37,7 @@ import { watchService } from './watch.ts';
 
 type Flags = SelectFlags & ChangeFlags;
 
-const UNKNOWN_HELP = 'Exits with code 1 if the service is unknown, and 0 whatever its health.';
+const UNKNOWN_SERVICE_HELP = 'Exits with code 1 if the service is unknown, and 0 whatever its health.';
 const TAG_HELP = 'include only the instances with this tag';
 const formatExample = (line: string): string => `\n\nExample:\n  $ rosterctl service ${line}`;
 
@@ -50,7 +50,7 @@ export function addServiceCommand(program: Command, context: Context): void {
     service,
     'get <name>',
     'Shows the instances of a service',
-    `SINCE is a lower bound. On etcd, it is known only for unhealthy and held\ninstances.\n${UNKNOWN_HELP}`,
+    `SINCE is a lower bound. On etcd, it is known only for unhealthy and held\ninstances.\n${UNKNOWN_SERVICE_HELP}`,
   )
     .option('--tag <tag>', TAG_HELP)
     .action((name: string, flags: ShowFlags) => getService(context, name, flags));
@@ -71,9 +71,12 @@ export function addServiceCommand(program: Command, context: Context): void {
     .option('--rendered', 'also wait until every renderer has applied the current instances')
     .addOption(createTimeoutOption())
     .action((name: string, flags: WaitFlags) => waitForService(context, name, flags));
-  addSubcommand(service, 'explain <name> [id]', 'Explains why instances are or are not in use', UNKNOWN_HELP).action(
-    (name: string, id: string | undefined, flags: PrefixFlags) => explainService(context, name, id, flags),
-  );
+  addSubcommand(
+    service,
+    'explain <name> [id]',
+    'Explains why instances are or are not in use',
+    UNKNOWN_SERVICE_HELP,
+  ).action((name: string, id: string | undefined, flags: PrefixFlags) => explainService(context, name, id, flags));
   service
     .command('forget <name> [id]')
     .description('Releases held instances in every reader')
@@ -89,7 +92,7 @@ function addChangeCommands(service: Command, context: Context): void {
     addSubcommand(service, usage, description, `${UNCONFIRMED_HELP}${help}`)
       .option('--node <node>', 'select the instances of this node or Kubernetes cluster')
       .option('--all', 'select all instances');
-  const run = (change: Change) => async (name: string, ids: string[], flags: Flags) => {
+  const run = (change: OverrideChange) => async (name: string, ids: string[], flags: Flags) => {
     isJson(context);
     const { service, targets } = await selectInstances(context, name, ids, flags);
     const { edit } = change;
@@ -98,8 +101,8 @@ function addChangeCommands(service: Command, context: Context): void {
     if (weight !== undefined && !flags.minRemaining && leavesOnlyZeroWeights(service, targets, weight))
       context.warn(`Warning: all weights of ${quote(service.name)} will be 0, so it will receive no traffic`);
     else if (change.stopsTraffic) warnIfLastHealthy(context, [service], targets, flags);
-    const all = change === RESUME ? withFormerIds(service, targets) : targets;
-    if (change === RESUME) rejectAgentMaintenance(all);
+    const all = change === RESUME_CHANGE ? withFormerIds(service, targets) : targets;
+    if (change === RESUME_CHANGE) rejectAgentMaintenance(all);
     await applyChange(context, all, change, flags);
   };
   addWaitFlags(
@@ -110,17 +113,17 @@ function addChangeCommands(service: Command, context: Context): void {
     ),
   )
     .addOption(minRemainingOption())
-    .action(run(DRAIN));
+    .action(run(DRAIN_CHANGE));
   addWaitFlags(
     add('maintenance <name> [id...]', 'Puts instances in maintenance until they are resumed', `\n${RENDERED_HELP}`),
   )
     .addOption(minRemainingOption())
-    .action(run(MAINTENANCE));
+    .action(run(MAINTENANCE_CHANGE));
   add(
     'resume <name> [id...]',
     'Ends a drain or maintenance, and keeps the weight',
     '\nUndoes only a "service drain" if the instance is also in maintenance or its node\nis drained; run it again to end those.',
-  ).action(run(RESUME));
+  ).action(run(RESUME_CHANGE));
   add(
     'weight <name> <weight...>',
     'Sets the weight of instances, and keeps their state',
@@ -129,14 +132,14 @@ function addChangeCommands(service: Command, context: Context): void {
     .usage('[options] <name> [id...] <weight>')
     .addOption(minRemainingOption())
     .action((name: string, words: string[], flags: Flags) =>
-      run(changeWeight(parseWeight(words.at(-1)!)))(name, words.slice(0, -1), flags),
+      run(createWeightChange(parseWeight(words.at(-1)!)))(name, words.slice(0, -1), flags),
     );
 }
 
 function warnIfUnweighted(context: Context, targets: readonly InstanceStatus[]): void {
   const unweighted = targets.filter((target) => target.instance !== undefined && target.weight === undefined);
   if (unweighted.length > 0) {
-    const names = listNames(unweighted.map(({ id }) => id));
+    const names = formatNameList(unweighted.map(({ id }) => id));
     context.warn(`Warning: ${names}: no record in the json layout, so readers cannot see the weight`);
   }
 }
@@ -170,7 +173,7 @@ function withFormerIds({ instances }: ServiceStatus, targets: readonly InstanceS
       each === former ? each.keys.length > 0 : hasFormerId(former.id)(each) && !each.override.state,
     );
     if (affected.length === 0) continue;
-    const names = listNames(affected.map(({ id }) => id));
+    const names = formatNameList(affected.map(({ id }) => id));
     const error = new CommandError(
       `cannot resume: the override of the former ID ${quote(former.id)} also applies to ${names}`,
     );
@@ -185,7 +188,7 @@ function rejectAgentMaintenance(targets: readonly InstanceStatus[]): void {
   const agentManaged = targets.filter(({ state, override }) => state === 'maintenance' && override.state === undefined);
   if (agentManaged.length === 0 || targets.some(({ override }) => override.state !== undefined)) return;
   const error = new CommandError(
-    `cannot resume ${listNames(agentManaged.map(({ id }) => id))}: the maintenance was started through the agent's API`,
+    `cannot resume ${formatNameList(agentManaged.map(({ id }) => id))}: the maintenance was started through the agent's API`,
   );
   error.hint = AGENT_MAINTENANCE_HINT;
   throw error;

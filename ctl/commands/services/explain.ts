@@ -5,12 +5,18 @@ import { summarizeService } from '../../../model/fleet/service-status.ts';
 import { PUBLISHED_PREFIX } from '../../../model/renderer-report.ts';
 import type { Context } from '../../context/context.ts';
 import { printText } from '../../output/columns.ts';
-import { isJson, listNames } from './format.ts';
+import { formatNameList, isJson } from './format.ts';
 import { addHistory } from './history.ts';
 import { findService, type PrefixFlags, readFleet, warnIfFilesUnreadable, wasRead } from './read-fleet.ts';
 import { describeFile, listRenderedFiles, type RenderedFile, summarizeFiles } from './rendered-files.ts';
 import { findInstance } from './select.ts';
-import { buildServiceScope, describeLost, describeMissing, instanceToJson, serviceToJson } from './show.ts';
+import {
+  buildServiceScope,
+  describeLostInstances,
+  describeMissingService,
+  instanceToJson,
+  serviceToJson,
+} from './show.ts';
 
 export async function explainService(
   context: Context,
@@ -39,11 +45,11 @@ export async function explainService(
     `${name}: ${service.healthy}/${service.total} healthy${summary === 'healthy' ? '' : `, ${summary}`}`,
     '',
     ...explained.flatMap(({ instance, reasons }) => [
-      describeUse(instance, files),
+      describeTrafficStatus(instance, files),
       ...reasons.map((reason) => `  ${reason}`),
     ]),
-    ...service.lost.map(describeLost),
-    ...(service.total === 0 ? [describeMissing(service)] : []),
+    ...service.lost.map(describeLostInstances),
+    ...(service.total === 0 ? [describeMissingService(service)] : []),
     '',
     ...(files.length === 0 && wasRead(view, PUBLISHED_PREFIX)
       ? ['No renderer reports this service. Renderers report with --publish.']
@@ -52,10 +58,10 @@ export async function explainService(
   for (const line of lines) printText(context, line);
 }
 
-function describeUse({ id, state, isInUse, heldBy }: InstanceStatus, files: readonly RenderedFile[]): string {
+function describeTrafficStatus({ id, state, isInUse, heldBy }: InstanceStatus, files: readonly RenderedFile[]): string {
   const listing = isInUse ? [] : files.filter(({ unusable }) => unusable?.includes(id));
   if (listing.length > 0) return `${id}: in use by ${summarizeFiles(listing)} (${STATE_LABELS[state]})`;
-  const use = heldBy.length > 0 ? `in use on ${listNames(heldBy)}` : isInUse ? 'in use' : 'not in use';
+  const use = heldBy.length > 0 ? `in use on ${formatNameList(heldBy)}` : isInUse ? 'in use' : 'not in use';
   return `${id}: ${use} (${STATE_LABELS[state]})`;
 }
 

@@ -15,7 +15,7 @@ import { printText } from '../../output/columns.ts';
 import { readRecords } from '../../queries/read-records.ts';
 import { formatQuantity, isJson, quote } from './format.ts';
 import { findNode } from './nodes.ts';
-import { readFleet, type View } from './read-fleet.ts';
+import { type FleetView, readFleet } from './read-fleet.ts';
 
 export async function forgetNode(context: Context, name: string): Promise<void> {
   const json = isJson(context);
@@ -42,7 +42,7 @@ export async function forgetNode(context: Context, name: string): Promise<void> 
   printText(context, `Forgot ${removed.join(' and ')} on ${name}.`);
 }
 
-async function removeProcesses({ client, call }: Context, { records }: View, name: string): Promise<number> {
+async function removeProcesses({ client, call }: Context, { records }: FleetView, name: string): Promise<number> {
   let removed = 0;
   for (const part of records) {
     if (part.kind !== 'process' || part.node !== name) continue;
@@ -53,7 +53,11 @@ async function removeProcesses({ client, call }: Context, { records }: View, nam
   return removed;
 }
 
-async function removeOverrides(context: Context, { nodes, services, records }: View, name: string): Promise<number> {
+async function removeOverrides(
+  context: Context,
+  { nodes, services, records }: FleetView,
+  name: string,
+): Promise<number> {
   const instances = new Map(
     services.flatMap((each) => each.instances).map((each) => [`${each.name}/${each.id}`, each]),
   );

@@ -12,7 +12,7 @@ export const quote = (text: string): string => sanitizeForTerminal(JSON.stringif
 export const formatQuantity = (number: number, noun: string): string => `${number} ${noun}${number === 1 ? '' : 's'}`;
 
 /** Formats names as `a`, `a and b`, or `a, b, c, d, e and 7 more`. */
-export function listNames(names: readonly string[]): string {
+export function formatNameList(names: readonly string[]): string {
   const items =
     names.length > LISTED_NAMES_MAX
       ? [...names.slice(0, LISTED_NAMES_MAX), `${names.length - LISTED_NAMES_MAX} more`]

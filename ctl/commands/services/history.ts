@@ -11,7 +11,7 @@ import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import type { Context } from '../../context/context.ts';
 import { formatAuthor } from '../../output/author.ts';
-import type { StoredRecord, View } from './read-fleet.ts';
+import type { FleetView, StoredRecord } from './read-fleet.ts';
 
 /**
  * For an instance without an override, `since` can be later than the actual state change if its key was modified
@@ -19,7 +19,7 @@ import type { StoredRecord, View } from './read-fleet.ts';
  */
 export async function addHistory(
   context: Context,
-  view: View,
+  view: FleetView,
   instances: readonly InstanceStatus[],
 ): Promise<InstanceStatus[]> {
   const records = new Map(view.records.map((record) => [record.key, record]));

@@ -7,12 +7,12 @@ import { DRAINS_PREFIX } from '../../../model/services/drain-record.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { type Column, printColumns, printText } from '../../output/columns.ts';
 import { readRecords } from '../../queries/read-records.ts';
-import { applyChange, type ChangeFlags, drainNode, RESUME_NODE, type Target } from './change.ts';
-import { createNotFoundError, formatQuantity, isJson, listNames, quote } from './format.ts';
-import { type PrefixFlags, readFleet, resolveLayoutRoots, type View } from './read-fleet.ts';
+import { applyChange, type ChangeFlags, createNodeDrainChange, RESUME_NODE_CHANGE, type Target } from './change.ts';
+import { createNotFoundError, formatNameList, formatQuantity, isJson, quote } from './format.ts';
+import { type FleetView, type PrefixFlags, readFleet, resolveLayoutRoots } from './read-fleet.ts';
 import { warnIfLastHealthy } from './remaining.ts';
 import { selectOnNode } from './select.ts';
-import { describeUnreachable, measureUnreachable } from './unreachable.ts';
+import { describeUnreachable, measureUnreachableSeconds } from './unreachable.ts';
 
 export async function listNodes(context: Context, { prefix }: PrefixFlags): Promise<void> {
   const json = isJson(context);
@@ -21,7 +21,7 @@ export async function listNodes(context: Context, { prefix }: PrefixFlags): Prom
     required: ['nodes'],
     optional: ['instances', 'failures', 'overrides', 'files'],
   });
-  const seconds = await measureUnreachable(context, nodes);
+  const seconds = await measureUnreachableSeconds(context, nodes);
   const columns: Column<NodeStatus>[] = [
     { title: 'NODE', cell: ({ name }) => name },
     { title: 'RUNS', cell: ({ runs }) => runs.join(','), isOptional: true },
@@ -51,7 +51,7 @@ function describeNode(node: NodeStatus, seconds: number | undefined): string {
     ...(held === 0
       ? []
       : [
-          `holding ${formatQuantity(held, 'instance')} of ${listNames([...new Set(holds.map(({ service }) => service))])}`,
+          `holding ${formatQuantity(held, 'instance')} of ${formatNameList([...new Set(holds.map(({ service }) => service))])}`,
         ]),
   ].join(', ');
 }
@@ -80,7 +80,7 @@ function nodeToJson(node: NodeStatus, minUnreachableSeconds: number | undefined)
   };
 }
 
-export function findNode({ nodes }: View, name: string): NodeStatus {
+export function findNode({ nodes }: FleetView, name: string): NodeStatus {
   const found = nodes.find((node) => node.name === name);
   if (found !== undefined) return found;
   throw createNotFoundError(
@@ -91,7 +91,7 @@ export function findNode({ nodes }: View, name: string): NodeStatus {
   );
 }
 
-async function readInstances(context: Context, name: string, { prefix }: PrefixFlags) {
+async function readNodeInstances(context: Context, name: string, { prefix }: PrefixFlags) {
   const view = await readFleet(context, {
     prefix,
     needsAllServices: true,
@@ -114,16 +114,16 @@ function printNoInstances(context: Context, name: string, verb: string): void {
 
 export async function drainInstances(context: Context, name: string, flags: ChangeFlags): Promise<void> {
   isJson(context);
-  const { view, instances } = await readInstances(context, name, flags);
+  const { view, instances } = await readNodeInstances(context, name, flags);
   // Only check that the node exists if it has no instances, because a cleanly stopped node is known only from its
   // overrides.
   if (instances.length === 0) findNode(view, name);
   warnIfLastHealthy(context, view.services, instances, flags);
-  if (instances.length > 0) await applyChange(context, instances, drainNode(name), flags);
+  if (instances.length > 0) await applyChange(context, instances, createNodeDrainChange(name), flags);
   const missed = findUnlistedServices(view, name);
   if (missed.length > 0) {
     const error = new CommandError(
-      `cannot drain ${listNames(missed)} on node ${quote(name)}: its agent reports instances that are not under ${listNames(resolveLayoutRoots(flags))}`,
+      `cannot drain ${formatNameList(missed)} on node ${quote(name)}: its agent reports instances that are not under ${formatNameList(resolveLayoutRoots(flags))}`,
     );
     error.hint = "pass the agent's --prefix; an agent with another layout, such as traefik, also needs --layout json";
     throw error;
@@ -132,7 +132,7 @@ export async function drainInstances(context: Context, name: string, flags: Chan
 }
 
 /** Returns the services for which the node's running agents report more instances than the view contains. */
-function findUnlistedServices({ nodes, services }: View, name: string): string[] {
+function findUnlistedServices({ nodes, services }: FleetView, name: string): string[] {
   const processes = nodes.find((node) => node.name === name)?.processes ?? [];
   const reported = processes.flatMap(({ state, services }) => (state === 'alive' ? Object.entries(services) : []));
   return [...groupBy(reported, ([service]) => service)].flatMap(([service, counts]) => {
@@ -147,7 +147,7 @@ function findUnlistedServices({ nodes, services }: View, name: string): string[]
 
 export async function resumeInstances(context: Context, name: string, flags: ChangeFlags): Promise<void> {
   isJson(context);
-  const { view, instances } = await readInstances(context, name, flags);
+  const { view, instances } = await readNodeInstances(context, name, flags);
   // Drain records also cover instances whose node cannot be determined from any other key.
   const recorded = await readRecords(context, DRAINS_PREFIX, (key, text): Target[] => {
     const [service = '', id = ''] = key.slice(DRAINS_PREFIX.length).split('/');
@@ -155,7 +155,7 @@ export async function resumeInstances(context: Context, name: string, flags: Cha
   });
   const overridden = instances.filter(({ override }) => override.state !== undefined);
   const targets = new Map([...recorded.flat(), ...overridden].map((target) => [`${target.name}/${target.id}`, target]));
-  if (targets.size > 0) return applyChange(context, [...targets.values()], RESUME_NODE, flags);
+  if (targets.size > 0) return applyChange(context, [...targets.values()], RESUME_NODE_CHANGE, flags);
   if (instances.length === 0) findNode(view, name);
   printNoInstances(context, name, 'resume');
 }

@@ -6,7 +6,7 @@ import { byteStringToUtf8, utf8ToByteString } from '../../../core/util/bytes.ts'
 import type { KeyValue } from '../../../core/wire/messages.ts';
 import { buildFleet, type Fleet } from '../../../model/fleet/fleet.ts';
 import { NODES_PREFIX } from '../../../model/fleet/node-record.ts';
-import { DEFAULT_ROOTS, type FleetRecord, readFleetKey } from '../../../model/fleet/records.ts';
+import { DEFAULT_ROOTS, type FleetRecord, parseFleetKey } from '../../../model/fleet/records.ts';
 import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { PUBLISHED_PREFIX } from '../../../model/renderer-report.ts';
@@ -15,9 +15,9 @@ import { MARKERS_PREFIX } from '../../../model/services/hold-marker.ts';
 import { normalizePrefix } from '../../../model/services/layout.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { CommandError, type Context } from '../../context/context.ts';
-import { listReadable, warnPartialResult } from '../../queries/own-permissions.ts';
+import { listReadablePrefixes, warnPartialResult } from '../../queries/own-permissions.ts';
 import { warnInvalidRecord } from '../../queries/read-records.ts';
-import { createNotFoundError, listNames, quote } from './format.ts';
+import { createNotFoundError, formatNameList, quote } from './format.ts';
 
 export interface PrefixFlags {
   /** Layout prefixes to use instead of the defaults. */
@@ -33,7 +33,7 @@ const SOURCES = {
 } as const;
 export type Source = keyof typeof SOURCES | 'instances';
 
-export interface Scope extends PrefixFlags {
+export interface FleetReadScope extends PrefixFlags {
   /** Undefined for all services. */
   readonly services?: readonly string[] | undefined;
   /**
@@ -49,40 +49,40 @@ export interface Scope extends PrefixFlags {
 
 export type StoredRecord = FleetRecord & { readonly pair: KeyValue };
 
-export interface View extends Fleet {
+export interface FleetView extends Fleet {
   readonly records: readonly StoredRecord[];
   /** The prefixes that were read successfully. */
   readonly prefixes: readonly string[];
 }
 
-interface ReadResult extends Pick<View, 'records' | 'prefixes'> {
+interface ReadResult extends Pick<FleetView, 'records' | 'prefixes'> {
   /** Prefixes that could not be read at all. */
-  readonly denied: readonly string[];
+  readonly deniedPrefixes: readonly string[];
   /** Prefixes that could be read only in part. */
-  readonly partiallyRead: readonly string[];
+  readonly partiallyReadPrefixes: readonly string[];
   readonly revision: number;
 }
 
 /** Whether `prefix` was read in full, so that a key missing from the view is known not to exist. */
-export const wasRead = ({ prefixes }: Pick<View, 'prefixes'>, prefix: string): boolean =>
+export const wasRead = ({ prefixes }: Pick<FleetView, 'prefixes'>, prefix: string): boolean =>
   prefixes.some((each) => prefix.startsWith(each));
 
 export const resolveLayoutRoots = ({ prefix }: PrefixFlags): readonly string[] =>
   prefix === undefined ? DEFAULT_ROOTS : [...new Set(prefix.map((each) => `${normalizePrefix(each)}/`))];
 
-function listSourcePrefixes(source: Source, scope: Scope): readonly string[] {
+function listSourcePrefixes(source: Source, scope: FleetReadScope): readonly string[] {
   if (source !== 'instances' && !SOURCES[source].isPerService) return [SOURCES[source].prefix];
   const roots = source === 'instances' ? resolveLayoutRoots(scope) : [SOURCES[source].prefix];
   return roots.flatMap((root) => scope.services?.map((name) => `${root}${name}/`) ?? root);
 }
 
 /** Node records are never read partially, because they determine which renderers exist. */
-function allowsPartialRead(source: Source, { services, needsAllServices }: Scope): boolean {
+function allowsPartialRead(source: Source, { services, needsAllServices }: FleetReadScope): boolean {
   return source === 'files' || (source !== 'nodes' && services === undefined && !needsAllServices);
 }
 
-export function readPair(pair: KeyValue, roots: readonly string[]): StoredRecord | undefined {
-  const record = readFleetKey(
+export function parseStoredRecord(pair: KeyValue, roots: readonly string[]): StoredRecord | undefined {
+  const record = parseFleetKey(
     { key: byteStringToUtf8(pair.key), value: decodeText(pair.value), lease: String(pair.lease) },
     roots,
   );
@@ -93,7 +93,10 @@ export function readPair(pair: KeyValue, roots: readonly string[]): StoredRecord
  * Node records mention every service, so drop services whose instances were not read. Renderers use the default
  * layouts, so a service that a renderer finds empty may still have instances under other prefixes.
  */
-export function buildView({ records, prefixes }: Pick<View, 'records' | 'prefixes'>, scope: Scope): View {
+export function buildView(
+  { records, prefixes }: Pick<FleetView, 'records' | 'prefixes'>,
+  scope: FleetReadScope,
+): FleetView {
   const { services, nodes } = buildFleet(records);
   const roots = resolveLayoutRoots(scope);
   const isDefault = roots.some((root) => DEFAULT_ROOTS.includes(root));
@@ -104,7 +107,7 @@ export function buildView({ records, prefixes }: Pick<View, 'records' | 'prefixe
   return { records, prefixes, nodes, services: services.filter(isInScope) };
 }
 
-export async function readFleet(context: Context, scope: Scope): Promise<View> {
+export async function readFleet(context: Context, scope: FleetReadScope): Promise<FleetView> {
   const result = await readSources(context, scope);
   warnIfIncomplete(context, result);
   return buildView(result, scope);
@@ -114,22 +117,25 @@ export async function readFleet(context: Context, scope: Scope): Promise<View> {
  * Node records also list the services that each renderer uses, so only commands that show files warn about unreadable
  * file records.
  */
-function warnIfIncomplete(context: Context, { denied, partiallyRead: narrowed }: ReadResult): void {
+function warnIfIncomplete(
+  context: Context,
+  { deniedPrefixes: denied, partiallyReadPrefixes: narrowed }: ReadResult,
+): void {
   const isRelevant = (prefix: string): boolean => prefix !== PUBLISHED_PREFIX;
   if (denied.some(isRelevant)) warnPermissionDenied(context, denied.filter(isRelevant));
   if (narrowed.some(isRelevant)) warnPartialResult(context, 'services');
 }
 
-export function warnIfFilesUnreadable(context: Context, view: View): void {
+export function warnIfFilesUnreadable(context: Context, view: FleetView): void {
   if (!wasRead(view, PUBLISHED_PREFIX)) warnPermissionDenied(context, [PUBLISHED_PREFIX]);
 }
 
 export function warnPermissionDenied(context: Context, prefixes: readonly string[]): void {
-  context.warnOnce(`Warning: the result may be incomplete without read permission on ${listNames(prefixes)}`);
+  context.warnOnce(`Warning: the result may be incomplete without read permission on ${formatNameList(prefixes)}`);
 }
 
 /** Like {@link readFleet}, but leaves it to the caller to report what could not be read. */
-export async function readSources(context: Context, scope: Scope): Promise<ReadResult> {
+export async function readSources(context: Context, scope: FleetReadScope): Promise<ReadResult> {
   const roots = resolveLayoutRoots(scope);
   const records: StoredRecord[] = [];
   const prefixes: string[] = [];
@@ -141,7 +147,7 @@ export async function readSources(context: Context, scope: Scope): Promise<ReadR
       for await (const page of readPages(context.client, prefixRange(prefix), { ...context.call, revision })) {
         ({ revision } = page);
         for (const pair of page.kvs) {
-          const record = readPair(pair, roots);
+          const record = parseStoredRecord(pair, roots);
           if (record === undefined) continue;
           if (isUnreadable(record)) warnInvalidRecord(context, pair.key);
           records.push(record);
@@ -156,7 +162,8 @@ export async function readSources(context: Context, scope: Scope): Promise<ReadR
   };
   const readParts = async (prefix: string): Promise<boolean> => {
     const { length: previousCount } = prefixes;
-    for (const part of await listReadable(context, utf8ToByteString(prefix))) await read(byteStringToUtf8(part));
+    for (const part of await listReadablePrefixes(context, utf8ToByteString(prefix)))
+      await read(byteStringToUtf8(part));
     return prefixes.length > previousCount;
   };
   for (const source of [...scope.required, ...(scope.optional ?? [])]) {
@@ -167,10 +174,10 @@ export async function readSources(context: Context, scope: Scope): Promise<ReadR
       else denied.push(prefix);
     }
     if (scope.required.includes(source) && sourcePrefixes.every((prefix) => denied.includes(prefix))) {
-      throw new CommandError(`permission denied: the user needs read permission on ${listNames(sourcePrefixes)}`);
+      throw new CommandError(`permission denied: the user needs read permission on ${formatNameList(sourcePrefixes)}`);
     }
   }
-  return { records, prefixes, denied, partiallyRead: narrowed, revision };
+  return { records, prefixes, deniedPrefixes: denied, partiallyReadPrefixes: narrowed, revision };
 }
 
 /** Excludes invalid instance records, which are reported in the instance's status instead. */
@@ -183,7 +190,7 @@ function isUnreadable(part: FleetRecord): boolean {
 /** Rejects with a suggestion if the view has no such service. */
 export async function findService(
   context: Context,
-  view: View,
+  view: FleetView,
   name: string,
   flags: PrefixFlags,
 ): Promise<ServiceStatus> {

@@ -5,13 +5,13 @@
 import { shell } from '../../../core/util/shell-words.ts';
 import { EVERY_SERVICE } from '../../../model/fleet/node-record.ts';
 import type { NodeStatus } from '../../../model/fleet/node-status.ts';
-import { checkRendered, listUnusable } from '../../../model/fleet/rendered.ts';
+import { computeRenderedState, listUnusableIds } from '../../../model/fleet/rendered.ts';
 import { groupBy } from '../../../model/grouping.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { formatPublishedKey, isReloadConfirmed } from '../../../model/renderer-report.ts';
 import type { InstanceRecord } from '../../../model/services/layout.ts';
-import { listNames } from './format.ts';
-import { type View, wasRead } from './read-fleet.ts';
+import { formatNameList } from './format.ts';
+import { type FleetView, wasRead } from './read-fleet.ts';
 import type { Verdict } from './wait-until.ts';
 
 export interface RenderedFile {
@@ -28,24 +28,24 @@ export interface RenderedFile {
 }
 
 /** Returns a service's valid instance records across all layouts. */
-export function listInstanceRecords({ records }: View, service: string): InstanceRecord[] {
+export function listInstanceRecords({ records }: FleetView, service: string): InstanceRecord[] {
   return records.flatMap((part) =>
     part.kind !== 'instance' || part.name !== service || part.record instanceof InvalidRecord ? [] : part.record,
   );
 }
 
 /** If `removedIds` is given, other held instances are allowed to remain in the files. */
-export function listRenderedFiles(view: View, service: string, removedIds?: readonly string[]): RenderedFile[] {
+export function listRenderedFiles(view: FleetView, service: string, removedIds?: readonly string[]): RenderedFile[] {
   const instances = listInstanceRecords(view, service);
   const reporting = new Set<string>();
   const files = view.records.flatMap((part): RenderedFile | [] => {
     if (part.kind !== 'file' || part.record === undefined) return [];
     const { node, record } = part;
     reporting.add(node);
-    const rendered = checkRendered(record, service, instances, removedIds);
+    const rendered = computeRenderedState(record, service, instances, removedIds);
     if (rendered.state === 'unused') return [];
     const isUnreported = rendered.state === 'failed' && record.services === undefined;
-    const unusable = listUnusable(record, service).filter((id) => removedIds?.includes(id) ?? true);
+    const unusable = listUnusableIds(record, service).filter((id) => removedIds?.includes(id) ?? true);
     return {
       node,
       ...(unusable.length > 0 && { unusable }),
@@ -63,7 +63,7 @@ export function listRenderedFiles(view: View, service: string, removedIds?: read
 }
 
 function checkRenderers(
-  view: View,
+  view: FleetView,
   { name: node, processes }: NodeStatus,
   service: string,
   hasFile: boolean,
@@ -105,7 +105,7 @@ export function evaluateFiles(
   if (files.length === 0) {
     return {
       state: 'failed',
-      reason: `no renderer reports ${listNames(services)}; start the renderers with --publish`,
+      reason: `no renderer reports ${formatNameList(services)}; start the renderers with --publish`,
     };
   }
   const waiting = find('failed') ?? find('pending');
@@ -116,12 +116,12 @@ export function evaluateFiles(
 export function summarizeFiles(files: readonly RenderedFile[]): string {
   const byName = groupBy(files, ({ path = '' }) => path.slice(path.lastIndexOf('/') + 1));
   return [...byName]
-    .map(([name, group]) => `${name} on ${listNames([...new Set(group.map(({ node }) => node))])}`)
+    .map(([name, group]) => `${name} on ${formatNameList([...new Set(group.map(({ node }) => node))])}`)
     .join('; ');
 }
 
 /** Returns up to two sentences. `label`, such as `Applied to`, is used only for files that are confirmed to be live. */
-export function describeApplied(label: string, files: readonly RenderedFile[]): string[] {
+export function describeAppliedFiles(label: string, files: readonly RenderedFile[]): string[] {
   const unconfirmed = files.filter(({ reloadConfirmed }) => reloadConfirmed === false);
   const live = files.filter(({ reloadConfirmed }) => reloadConfirmed !== false);
   return [

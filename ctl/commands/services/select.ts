@@ -3,7 +3,7 @@ import { shell } from '../../../core/util/shell-words.ts';
 import type { InstanceStatus } from '../../../model/fleet/instance-status.ts';
 import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { checkNames, createNotFoundError, listNames, quote } from './format.ts';
+import { checkNames, createNotFoundError, formatNameList, quote } from './format.ts';
 import { findService, type PrefixFlags, readFleet } from './read-fleet.ts';
 
 export interface SelectFlags extends PrefixFlags {
@@ -51,7 +51,9 @@ export function selectOnNode(instances: readonly InstanceStatus[], name: string)
     selected.flatMap(({ node, cluster }) => (cluster && node === name ? `${cluster}/${node}` : [])),
   );
   if (qualified.size < 2) return selected;
-  throw new CommandError(`several clusters have a node ${quote(name)}; specify one of ${listNames([...qualified])}`);
+  throw new CommandError(
+    `several clusters have a node ${quote(name)}; specify one of ${formatNameList([...qualified])}`,
+  );
 }
 
 export function findInstance({ name, instances }: ServiceStatus, id: string): InstanceStatus {

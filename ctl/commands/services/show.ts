@@ -8,9 +8,16 @@ import {
 } from '../../../model/fleet/service-status.ts';
 import type { Context } from '../../context/context.ts';
 import { type Column, printColumns, printText } from '../../output/columns.ts';
-import { checkNames, formatAge, formatQuantity, isJson, listNames, quote } from './format.ts';
+import { checkNames, formatAge, formatNameList, formatQuantity, isJson, quote } from './format.ts';
 import { addHistory } from './history.ts';
-import { findService, type PrefixFlags, readFleet, resolveLayoutRoots, type Scope, wasRead } from './read-fleet.ts';
+import {
+  type FleetReadScope,
+  findService,
+  type PrefixFlags,
+  readFleet,
+  resolveLayoutRoots,
+  wasRead,
+} from './read-fleet.ts';
 
 export interface ShowFlags extends PrefixFlags {
   readonly tag?: string;
@@ -48,7 +55,7 @@ function filterByTag(service: ServiceStatus, tag: string | undefined): ServiceSt
 export const STATUS_SOURCES = ['failures', 'overrides', 'markers', 'nodes', 'files'] as const;
 
 /** Builds a scope that covers every source for one service. */
-export function buildServiceScope(name: string, { prefix }: PrefixFlags): Scope {
+export function buildServiceScope(name: string, { prefix }: PrefixFlags): FleetReadScope {
   checkNames(name);
   return { prefix, services: [name], required: ['instances'], optional: STATUS_SOURCES };
 }
@@ -80,15 +87,15 @@ export async function getService(context: Context, name: string, flags: ShowFlag
     return;
   }
   if (instances.length > 0) printColumns(context, INSTANCE_COLUMNS, instances);
-  else if (found.total === 0) printText(context, describeMissing(found));
+  else if (found.total === 0) printText(context, describeMissingService(found));
   else if (flags.tag !== undefined) printText(context, `${name} has no instances with the tag ${quote(flags.tag)}.`);
-  for (const lost of service.lost) printText(context, describeLost(lost));
+  for (const lost of service.lost) printText(context, describeLostInstances(lost));
 }
 
-export const describeMissing = ({ name, usedBy }: ServiceStatus): string =>
-  `${name} has no instances, but templates on ${listNames(usedBy)} use it. Start the application, or correct the name.`;
+export const describeMissingService = ({ name, usedBy }: ServiceStatus): string =>
+  `${name} has no instances, but templates on ${formatNameList(usedBy)} use it. Start the application, or correct the name.`;
 
-export const describeLost = (lost: LostInstances): string =>
+export const describeLostInstances = (lost: LostInstances): string =>
   `Node ${lost.node} is unreachable and had ${formatQuantity(lost.count, 'unlisted instance')}.`;
 
 export function serviceToJson(service: ServiceStatus): object {

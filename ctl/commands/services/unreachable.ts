@@ -8,7 +8,10 @@ import { formatAge, formatQuantity } from './format.ts';
 const PARALLEL_CALLS_MAX = 32;
 
 /** Returns a lower bound in seconds for each node. The value is missing or 0 if no bound can be established. */
-export async function measureUnreachable(context: Context, nodes: readonly NodeStatus[]): Promise<Map<string, number>> {
+export async function measureUnreachableSeconds(
+  context: Context,
+  nodes: readonly NodeStatus[],
+): Promise<Map<string, number>> {
   const queue = nodes.flatMap(({ name, processes }) =>
     processes.flatMap(({ state, lease }) => (state === 'unreachable' ? { name, lease: BigInt(lease) } : [])),
   );

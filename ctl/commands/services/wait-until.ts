@@ -3,7 +3,7 @@ import { InvalidArgumentError, Option } from 'commander';
 import { formatDuration, parseDuration } from '../../../lib/flags/duration.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
-import { readFleet, type Scope, type View } from './read-fleet.ts';
+import { type FleetReadScope, type FleetView, readFleet } from './read-fleet.ts';
 import { watchFleet } from './watch-fleet.ts';
 
 export const WAIT_TIMEOUT_MS = 120_000;
@@ -30,9 +30,9 @@ export function createTimeoutOption(
  */
 export async function waitUntil<T>(
   context: Context,
-  scope: Scope,
+  scope: FleetReadScope,
   timeoutMs: number,
-  evaluate: (view: View) => Verdict<T>,
+  evaluate: (view: FleetView) => Verdict<T>,
 ): Promise<T> {
   const timeout = new AbortController();
   const timer = setTimeout(() => timeout.abort(), timeoutMs);

@@ -3,8 +3,8 @@ import { hasOnlyZeroWeights } from '../../../model/fleet/service-status.ts';
 import type { Context } from '../../context/context.ts';
 import { printText } from '../../output/columns.ts';
 import { checkNames, formatQuantity, isJson } from './format.ts';
-import type { PrefixFlags, Scope } from './read-fleet.ts';
-import { describeApplied, evaluateFiles, filesToJson, listRenderedFiles } from './rendered-files.ts';
+import type { FleetReadScope, PrefixFlags } from './read-fleet.ts';
+import { describeAppliedFiles, evaluateFiles, filesToJson, listRenderedFiles } from './rendered-files.ts';
 import { WAIT_TIMEOUT_MS, waitUntil } from './wait-until.ts';
 
 export interface WaitFlags extends PrefixFlags {
@@ -16,7 +16,7 @@ export interface WaitFlags extends PrefixFlags {
 export async function waitForService(context: Context, name: string, flags: WaitFlags): Promise<void> {
   const json = isJson(context);
   checkNames(name);
-  const scope: Scope = {
+  const scope: FleetReadScope = {
     prefix: flags.prefix,
     services: [name],
     required: flags.rendered ? ['instances', 'files', 'nodes'] : ['instances'],
@@ -34,5 +34,5 @@ export async function waitForService(context: Context, name: string, flags: Wait
     return pending === undefined ? { state: 'done', result: [] } : { state: 'pending', reason: pending };
   });
   if (json) context.print(JSON.stringify({ service: name, healthy, files: filesToJson(files) }));
-  else printText(context, [`${describe()}.`, ...describeApplied('Applied to', files)].join(' '));
+  else printText(context, [`${describe()}.`, ...describeAppliedFiles('Applied to', files)].join(' '));
 }

@@ -6,10 +6,17 @@ import { describeFreshness } from '../../../client/mirror/report.ts';
 import { EventType, type KeyValue } from '../../../core/wire/messages.ts';
 import { sleep, waitForAbort } from '../../../lib/host/wait.ts';
 import type { Context } from '../../context/context.ts';
-import { buildView, readPair, resolveLayoutRoots, type Scope, type StoredRecord, type View } from './read-fleet.ts';
+import {
+  buildView,
+  type FleetReadScope,
+  type FleetView,
+  parseStoredRecord,
+  resolveLayoutRoots,
+  type StoredRecord,
+} from './read-fleet.ts';
 
 /** The keys for a single change arrive on separate watches. This delay coalesces them into one update. */
-const SETTLE_MS = 50;
+const DEBOUNCE_MS = 50;
 
 /**
  * Yields a view once all `prefixes` have been listed, then again after every change, until `signal` aborts. Prints a
@@ -17,10 +24,10 @@ const SETTLE_MS = 50;
  */
 export async function* watchFleet(
   context: Context,
-  scope: Scope,
+  scope: FleetReadScope,
   prefixes: readonly string[],
   signal: AbortSignal,
-): AsyncGenerator<View, void, void> {
+): AsyncGenerator<FleetView, void, void> {
   const stop = new AbortController();
   const combinedSignal = AbortSignal.any([signal, stop.signal]);
   const warn = (freshness: Freshness) =>
@@ -36,7 +43,7 @@ export async function* watchFleet(
   const watchPrefix = async (prefix: string): Promise<void> => {
     let copy = new Map<string, StoredRecord>();
     const set = (pair: KeyValue, isDeleted = false): void => {
-      const record = isDeleted ? undefined : readPair(pair, roots);
+      const record = isDeleted ? undefined : parseStoredRecord(pair, roots);
       if (record === undefined) copy.delete(pair.key);
       else copy.set(pair.key, record);
     };
@@ -64,7 +71,7 @@ export async function* watchFleet(
   try {
     while (!combinedSignal.aborted) {
       await waitForAbort(changed.signal);
-      await sleep(SETTLE_MS, combinedSignal);
+      await sleep(DEBOUNCE_MS, combinedSignal);
       changed = new AbortController();
       if (combinedSignal.aborted || copies.size < prefixes.length) continue;
       const records = [...copies.values()].flatMap((copy) => [...copy.values()]);

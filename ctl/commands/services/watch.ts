@@ -4,7 +4,7 @@ import type { Context } from '../../context/context.ts';
 import { printText } from '../../output/columns.ts';
 import { formatShortTime } from '../../output/time.ts';
 import { isJson, quote } from './format.ts';
-import { type PrefixFlags, readFleet, type View } from './read-fleet.ts';
+import { type FleetView, type PrefixFlags, readFleet } from './read-fleet.ts';
 import { buildServiceScope, instanceToJson } from './show.ts';
 import { watchFleet } from './watch-fleet.ts';
 
@@ -19,12 +19,12 @@ export async function watchService(context: Context, name: string, flags: Prefix
   let known = new Map<string, InstanceStatus>();
   /** IDs of listed instances that have had a hold marker. If such an instance expires, its marker keeps it listed. */
   const marked = new Set<string>();
-  const printChanges = (view: View): void => {
+  const printChanges = (view: FleetView): void => {
     const current = new Map(view.services[0]?.instances.map((instance) => [instance.id, instance]));
     for (const [id, instance] of current) {
       const before = known.get(id);
-      if (before === undefined || describe(before) !== describe(instance))
-        print(instanceToJson(instance), describe(instance));
+      if (before === undefined || describeInstance(before) !== describeInstance(instance))
+        print(instanceToJson(instance), describeInstance(instance));
     }
     for (const [id, before] of known) {
       if (current.has(id)) continue;
@@ -45,7 +45,7 @@ export async function watchService(context: Context, name: string, flags: Prefix
   for await (const view of watchFleet(context, scope, first.prefixes, context.io.signal)) printChanges(view);
 }
 
-function describe({ id, address, weight, tags, state, detail }: InstanceStatus): string {
+function describeInstance({ id, address, weight, tags, state, detail }: InstanceStatus): string {
   const facts = [id, address, weight !== undefined && `weight ${weight}`, tags.join(','), STATE_LABELS[state]];
   return facts.filter(Boolean).join('  ') + (detail === '' ? '' : `: ${detail}`);
 }

@@ -3,19 +3,19 @@
  */
 
 import { decodeText } from '../../../client/kv/key.ts';
-import { del, get, keyValueAt, nested, put, unchanged } from '../../../client/kv/txn.ts';
+import { del, get, getKeyValueAt, nested, put, unchanged } from '../../../client/kv/txn.ts';
 import type { Compare, KeyValue } from '../../../core/wire/messages.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { nestWrites } from '../../../model/nested-writes.ts';
 import {
   DRAINS_PREFIX,
   type DrainReasons,
-  readDrainReasons,
+  parseDrainReasons,
+  serializeDrainReasons,
   toOverrideState,
-  writeDrainReasons,
 } from '../../../model/services/drain-record.ts';
 import type { InstanceName } from '../../../model/services/instance.ts';
-import { OVERRIDES_PREFIX, type Override, readOverride, writeOverride } from '../../../model/services/override.ts';
+import { OVERRIDES_PREFIX, type Override, parseOverride, serializeOverride } from '../../../model/services/override.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 
 /** Each instance has two keys, so this stays within etcd's default limit of 128 operations per transaction. */
@@ -74,7 +74,7 @@ async function writeBatch(
   for (let at = 0; at < keys.length; at += 2 * BATCH_INSTANCES_MAX) {
     const success = keys.slice(at, at + 2 * BATCH_INSTANCES_MAX).map((key) => get(key));
     const read = await client.txn({ success }, call);
-    pairs.push(...success.map((_, index) => keyValueAt(read, index)));
+    pairs.push(...success.map((_, index) => getKeyValueAt(read, index)));
   }
   const plans = instances.map((instance, at) => planWrites(instance, pairs[2 * at], pairs[2 * at + 1], edit));
   const keyConditions = keys.map((key, index) => unchanged(key, pairs[index]?.mod_revision ?? 0));
@@ -98,19 +98,19 @@ function planWrites(
   drain: KeyValue | undefined,
   edit: Edit,
 ) {
-  const stored = readOverride(override === undefined ? '{}' : decodeText(override.value));
+  const stored = parseOverride(override === undefined ? '{}' : decodeText(override.value));
   const before = stored instanceof InvalidRecord ? {} : stored;
   // A drain record older than the override belongs to a previous override that another client has since deleted.
   const isCurrent = drain !== undefined && drain.mod_revision >= (override?.create_revision ?? 0);
-  const previous = readDrainReasons(before.state, isCurrent ? decodeText(drain.value) : undefined);
+  const previous = parseDrainReasons(before.state, isCurrent ? decodeText(drain.value) : undefined);
   const isStateEdit = 'update' in edit;
   const withdrawal = isStateEdit ? edit.update(previous) : previous;
   const after = { state: toOverrideState(withdrawal), weight: isStateEdit ? before.weight : edit.weight };
   // A weight change or a partial resume must not make a temporary drain permanent, and a new drain must not expire.
   const lease = isStateEdit && !edit.isResume ? 0n : (override?.lease ?? 0n);
   const writes = [
-    ...buildUpdateOps(`${OVERRIDES_PREFIX}${name}/${id}`, override, writeOverride(after), lease),
-    ...buildUpdateOps(`${DRAINS_PREFIX}${name}/${id}`, drain, writeDrainReasons(withdrawal), 0n, !isCurrent),
+    ...buildUpdateOps(`${OVERRIDES_PREFIX}${name}/${id}`, override, serializeOverride(after), lease),
+    ...buildUpdateOps(`${DRAINS_PREFIX}${name}/${id}`, drain, serializeDrainReasons(withdrawal), 0n, !isCurrent),
   ];
   return { writes, written: { name, id, before, after, drainedNode: withdrawal.node } };
 }

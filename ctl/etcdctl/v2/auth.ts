@@ -2,10 +2,10 @@
 import type { Command } from 'commander';
 import { readUserAndPassword } from '../../connection/credentials.ts';
 import { type Context, PlainError } from '../../context/context.ts';
-import { askSecret } from '../../input/prompt.ts';
+import { promptSecret } from '../../input/prompt.ts';
 import { getStore } from './current-store.ts';
-import { Exit2 } from './exit.ts';
-import { extractErrorMessage, parseJsonReply, type V2Request } from './store.ts';
+import { V2ExitCode } from './exit.ts';
+import { extractErrorMessage, parseJsonResponse, type V2Request } from './store.ts';
 
 interface Role {
   role: string;
@@ -55,13 +55,13 @@ export function addAuthCommands(program: Command, context: Context): void {
     .action(() => toggleAuth(context, 'DELETE', 'Authentication Disabled'));
 }
 
-const usageError = (text: string) => new PlainError(text, Exit2.BAD_ARGUMENTS);
+const usageError = (text: string) => new PlainError(text, V2ExitCode.BAD_ARGUMENTS);
 
 /** Calls /v2/auth and returns the parsed response body. Throws if the request fails. */
 async function callAuth(context: Context, request: V2Request): Promise<unknown> {
   const reply = await getStore(context).call(request);
   if (reply.status !== 200 && reply.status !== 201) throw usageError(extractErrorMessage(reply));
-  return reply.text.trim() === '' ? undefined : parseJsonReply(reply);
+  return reply.text.trim() === '' ? undefined : parseJsonResponse(reply);
 }
 
 async function toggleAuth(context: Context, method: 'PUT' | 'DELETE', message: string): Promise<void> {
@@ -126,7 +126,7 @@ async function changeRoles(
 async function changePassword(context: Context, args: readonly string[]): Promise<void> {
   const user = requireName(args, 'username');
   await callAuth(context, { method: 'GET', path: userPath(user) });
-  const password = await askSecret(context.io, 'New password: ');
+  const password = await promptSecret(context.io, 'New password: ');
   await callAuth(context, { method: 'PUT', path: userPath(user), body: { user, password } });
   context.print('Password updated');
 }

@@ -7,9 +7,9 @@ import { RosterError } from '../../../core/errors.ts';
 import { type Context, PlainError } from '../../context/context.ts';
 import { createIntegerParser } from '../../input/numbers.ts';
 import { getStore } from './current-store.ts';
-import { badArguments, Exit2, v2Error } from './exit.ts';
+import { badArgumentsError, V2ExitCode, v2Error } from './exit.ts';
 import { keyPath, toKeyError } from './keys-api.ts';
-import { type Entry04, parseSnapshotEntries } from './snapshot-04.ts';
+import { type LegacySnapshotEntry, parseSnapshotEntries } from './snapshot-04.ts';
 
 interface ImportFlags {
   snap: string;
@@ -43,27 +43,28 @@ export function addBackupCommands(program: Command, context: Context): void {
 }
 
 async function backup(context: Context, flags: { dataDir: string; backupDir: string }): Promise<void> {
-  if (flags.dataDir === '' || flags.backupDir === '') throw badArguments('--data-dir and --backup-dir are required');
+  if (flags.dataDir === '' || flags.backupDir === '')
+    throw badArgumentsError('--data-dir and --backup-dir are required');
   const { backupDataDir } = await import('../../../server/storage/snapshot/backup.ts');
   try {
     await backupDataDir(flags.dataDir, flags.backupDir);
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
-    throw v2Error(error.message, Exit2.BAD_ARGUMENTS);
+    throw v2Error(error.message, V2ExitCode.BAD_ARGUMENTS);
   }
   context.print(`backed up ${flags.dataDir} to ${flags.backupDir}`);
 }
 
 async function importSnapshot(context: Context, flags: ImportFlags): Promise<void> {
-  if (flags.c < 1 || flags.c > CLIENTS_MAX) throw badArguments(`-c must be between 1 and ${CLIENTS_MAX}`);
+  if (flags.c < 1 || flags.c > CLIENTS_MAX) throw badArgumentsError(`-c must be between 1 and ${CLIENTS_MAX}`);
   const text = await readFile(flags.snap, 'utf8').catch(() => {
-    throw new PlainError(`cannot read snapshot file ${flags.snap}`, Exit2.BAD_ARGUMENTS);
+    throw new PlainError(`cannot read snapshot file ${flags.snap}`, V2ExitCode.BAD_ARGUMENTS);
   });
   const entries = parseSnapshotEntries(text, flags.hidden, Date.now());
   if (entries === undefined) {
     throw new PlainError(
       `cannot recover the snapshot file: ${flags.snap} is not an etcd 0.4 snapshot`,
-      Exit2.BAD_ARGUMENTS,
+      V2ExitCode.BAD_ARGUMENTS,
     );
   }
   context.print(`starting to import snapshot ${flags.snap} with ${flags.c} clients`);
@@ -75,7 +76,7 @@ async function importSnapshot(context: Context, flags: ImportFlags): Promise<voi
   context.print(`finished importing ${entries.length} keys`);
 }
 
-async function importEntry(context: Context, { key, value, ttlSeconds }: Entry04): Promise<void> {
+async function importEntry(context: Context, { key, value, ttlSeconds }: LegacySnapshotEntry): Promise<void> {
   const ttl = ttlSeconds === undefined ? undefined : Math.max(ttlSeconds, TTL_SECONDS_MIN);
   const form = { value, ...(ttl !== undefined && { ttl: String(ttl) }) };
   const reply = await getStore(context).call({ method: 'PUT', path: keyPath(key), form });

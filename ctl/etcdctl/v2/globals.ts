@@ -11,7 +11,7 @@ import { discoverEndpoints } from '../../connection/srv-discovery.ts';
 import type { Context } from '../../context/context.ts';
 import { expectText } from '../../input/raw-input.ts';
 import { setStore } from './current-store.ts';
-import { badArguments } from './exit.ts';
+import { badArgumentsError } from './exit.ts';
 import { V2Client } from './store.ts';
 
 const DEFAULT_ENDPOINTS = 'http://127.0.0.1:2379,http://127.0.0.1:4001';
@@ -85,7 +85,7 @@ async function createStore(program: Command, context: Context): Promise<V2Client
   for (const value of Object.values(flags)) if (typeof value === 'string') expectText(value);
   const { output } = flags;
   if (output !== 'simple' && output !== 'extended' && output !== 'json') {
-    throw badArguments(`unsupported output format ${JSON.stringify(output)}: use simple, extended or json`);
+    throw badArgumentsError(`unsupported output format ${JSON.stringify(output)}: use simple, extended or json`);
   }
   return new V2Client(context, {
     endpoints: await resolveEndpoints(flags),
@@ -95,9 +95,9 @@ async function createStore(program: Command, context: Context): Promise<V2Client
     timeoutMs: parseDurationFlag(flags.timeout),
     totalTimeoutMs: parseDurationFlag(flags.totalTimeout),
     tls: loadTls(flags),
-    authorship: buildAuthorshipHeaders(
+    authorHeaders: buildAuthorshipHeaders(
       { author: flags.author ?? formatDefaultAuthor(), reason: flags.message?.trim() },
-      badArguments,
+      badArgumentsError,
     ),
     credentials:
       flags.username === undefined ? undefined : await readUserAndPassword(context.io, flags.username, 'Password: '),
@@ -107,14 +107,14 @@ async function createStore(program: Command, context: Context): Promise<V2Client
 function parseDurationFlag(text: string): number {
   const ms = parseDuration(text);
   if (ms !== undefined) return ms;
-  throw badArguments(`invalid duration ${JSON.stringify(text)}: use a value such as 500ms, 2s or 1m30s`);
+  throw badArgumentsError(`invalid duration ${JSON.stringify(text)}: use a value such as 500ms, 2s or 1m30s`);
 }
 
 function loadTls({ caFile: ca, certFile: cert, keyFile: key }: Flags): Pem {
   try {
     return readTlsFiles({ ca, cert, key });
   } catch (error) {
-    throw badArguments((error as Error).message);
+    throw badArgumentsError((error as Error).message);
   }
 }
 

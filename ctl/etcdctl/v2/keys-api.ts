@@ -4,8 +4,8 @@ import type { Context } from '../../context/context.ts';
 import { PlainError } from '../../context/context.ts';
 import { toGoJsonString } from '../../output/go-json.ts';
 import { getStore } from './current-store.ts';
-import { Exit2, v2Error } from './exit.ts';
-import { parseJsonReply, type V2Request, type V2Response } from './store.ts';
+import { V2ExitCode, v2Error } from './exit.ts';
+import { parseJsonResponse, type V2Request, type V2Response } from './store.ts';
 
 export interface V2Node {
   key?: string;
@@ -48,15 +48,15 @@ export async function callKeys(context: Context, call: V2Request): Promise<V2Eve
 
 /** Parses an event from a response. The body must not be empty, as it is when the server closes a watch. */
 export function parseEvent(reply: V2Response): V2Event {
-  const event = parseJsonReply(reply) as Omit<V2Event, 'index'>;
+  const event = parseJsonResponse(reply) as Omit<V2Event, 'index'>;
   return { ...event, index: Number(reply.headers['x-etcd-index'] ?? 0) };
 }
 
 export function toKeyError(reply: V2Response): Error {
-  const { errorCode, message, cause, index } = parseJsonReply(reply) as Partial<KeyError>;
+  const { errorCode, message, cause, index } = parseJsonResponse(reply) as Partial<KeyError>;
   const outdated = errorCode === EVENT_INDEX_CLEARED;
   const text = `${errorCode}: ${message} (${cause ?? ''}) [${index ?? 0}]`;
-  const error = v2Error(errorCode === undefined ? reply.text.trim() : text, Exit2.SERVER_ERROR);
+  const error = v2Error(errorCode === undefined ? reply.text.trim() : text, V2ExitCode.SERVER_ERROR);
   if (errorCode === UNAUTHORIZED) error.hint = 'pass --username NAME[:PASSWORD] or set ETCDCTL_USERNAME';
   if (outdated)
     error.hint = `that index is no longer in the event history; to watch from now on, pass --after-index ${index}`;
@@ -107,5 +107,5 @@ function formatNodeJson(node: V2Node | undefined): string {
   return `{${fields.join(',')}}`;
 }
 
-export const isDirectoryError = (key: string): PlainError =>
-  new PlainError(`${key}: is a directory`, Exit2.BAD_ARGUMENTS);
+export const createIsDirectoryError = (key: string): PlainError =>
+  new PlainError(`${key}: is a directory`, V2ExitCode.BAD_ARGUMENTS);

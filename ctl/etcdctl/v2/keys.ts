@@ -6,8 +6,15 @@ import type { Context } from '../../context/context.ts';
 import { parseInteger } from '../../input/go-text.ts';
 import { expectText } from '../../input/raw-input.ts';
 import { getStore } from './current-store.ts';
-import { badArguments } from './exit.ts';
-import { callKeys, isDirectoryError, keyPath, printEvent, printUnlessPlainDirectory, type V2Node } from './keys-api.ts';
+import { badArgumentsError } from './exit.ts';
+import {
+  callKeys,
+  createIsDirectoryError,
+  keyPath,
+  printEvent,
+  printUnlessPlainDirectory,
+  type V2Node,
+} from './keys-api.ts';
 
 interface WriteFlags {
   ttl: string;
@@ -117,14 +124,14 @@ function addDirectoryCommands(program: Command, context: Context): void {
 }
 
 function requireKey(args: readonly string[]): string {
-  if (args[0] === undefined) throw badArguments('key required');
+  if (args[0] === undefined) throw badArgumentsError('key required');
   return args[0];
 }
 
 /** Parses `text` as an integer and returns it as a request parameter. Omits the parameter if the value is 0. */
 function nonZeroParam(name: string, text: string): Record<string, string> {
   const value = parseInteger(text);
-  if (typeof value !== 'bigint') throw badArguments(`invalid value "${text}" for ${name}: ${value.complaint}`);
+  if (typeof value !== 'bigint') throw badArgumentsError(`invalid value "${text}" for ${name}: ${value.complaint}`);
   return value === 0n ? {} : { [name]: String(value) };
 }
 
@@ -137,7 +144,7 @@ async function write(
 ): Promise<void> {
   const key = requireKey(args);
   const value = args[1] ?? expectText(bytesToText(await buffer(context.io.stdin)));
-  if (args[1] === undefined && value === '') throw badArguments('value required');
+  if (args[1] === undefined && value === '') throw badArgumentsError('value required');
   const form = { value, ...nonZeroParam('ttl', ttl) };
   printEvent(context, await callKeys(context, { method, path: keyPath(key), query, form }));
 }
@@ -146,7 +153,7 @@ async function get(context: Context, args: readonly string[], flags: ListFlags):
   const key = requireKey(args);
   const query = { sorted: String(flags.sort === true), quorum: String(flags.quorum === true), recursive: 'false' };
   const event = await callKeys(context, { method: 'GET', path: keyPath(key), query });
-  if (event.node.dir === true) throw isDirectoryError(event.node.key ?? key);
+  if (event.node.dir === true) throw createIsDirectoryError(event.node.key ?? key);
   printEvent(context, event);
 }
 

@@ -5,8 +5,8 @@ import { CommandError, type Context, PlainError } from '../../context/context.ts
 import { goQuote } from '../../input/go-text.ts';
 import { checkMovedMember, checkNewMember, formatInitialCluster, formatListenUrls } from '../members.ts';
 import { getStore } from './current-store.ts';
-import { Exit2, v2Error } from './exit.ts';
-import { extractErrorMessage, parseJsonReply, type V2Member } from './store.ts';
+import { V2ExitCode, v2Error } from './exit.ts';
+import { extractErrorMessage, parseJsonResponse, type V2Member } from './store.ts';
 
 const FORCE_OPTION = ['--force', 'proceed even if the members appear unable to reach each other'] as const;
 const HEALTH_INTERVAL_MS = 10_000;
@@ -30,7 +30,7 @@ export function addMemberCommands(program: Command, context: Context): void {
     .action((args: string[], flags: { force?: boolean }) => update(context, args, flags.force === true));
 }
 
-const usageError = (text: string) => new PlainError(text, Exit2.BAD_ARGUMENTS);
+const usageError = (text: string) => new PlainError(text, V2ExitCode.BAD_ARGUMENTS);
 
 async function checkClusterHealth(context: Context, forever: boolean): Promise<void> {
   const members = await getStore(context)
@@ -38,7 +38,7 @@ async function checkClusterHealth(context: Context, forever: boolean): Promise<v
     .catch((error: unknown) => {
       if (!(error instanceof CommandError)) throw error;
       context.print('cluster may be unhealthy: failed to list members');
-      const failed = v2Error(error.message.trim(), Exit2.SERVER_ERROR);
+      const failed = v2Error(error.message.trim(), V2ExitCode.SERVER_ERROR);
       failed.hint = error.hint;
       throw failed;
     });
@@ -48,7 +48,7 @@ async function checkClusterHealth(context: Context, forever: boolean): Promise<v
     const allHealthy = healthy === members.length;
     context.print(`cluster is ${allHealthy ? 'healthy' : healthy === 0 ? 'unavailable' : 'degraded'}`);
     if (!forever) {
-      if (!allHealthy) throw new CommandError('', Exit2.UNHEALTHY);
+      if (!allHealthy) throw new CommandError('', V2ExitCode.UNHEALTHY);
       return;
     }
     context.print('\nnext check after 10 second...\n');
@@ -82,7 +82,7 @@ async function isHealthy(context: Context, { id, clientURLs }: V2Member): Promis
 async function fetchMembers(context: Context): Promise<V2Member[]> {
   const reply = await getStore(context).call({ method: 'GET', path: '/v2/members' });
   if (reply.status !== 200) throw usageError(extractErrorMessage(reply));
-  return (parseJsonReply(reply) as { members: V2Member[] }).members;
+  return (parseJsonResponse(reply) as { members: V2Member[] }).members;
 }
 
 async function list(context: Context, args: readonly string[]): Promise<void> {
@@ -90,7 +90,7 @@ async function list(context: Context, args: readonly string[]): Promise<void> {
   const members = await fetchMembers(context);
   const reply = await getStore(context).call({ method: 'GET', path: '/v2/members/leader' });
   if (reply.status !== 200) throw usageError(`Failed to get leader:  ${extractErrorMessage(reply)}`);
-  const leader = (parseJsonReply(reply) as V2Member).id;
+  const leader = (parseJsonResponse(reply) as V2Member).id;
   for (const { id, name, peerURLs, clientURLs } of members) {
     const peers = peerURLs.join(',');
     if (name === '') context.print(`${id}[unstarted]: peerURLs=${peers}`);
@@ -108,7 +108,7 @@ async function add(context: Context, args: readonly string[], force: boolean): P
   await checkNewMember(context, await fetchMembers(context), { name, urls: [url] }, { force });
   const reply = await getStore(context).call({ method: 'POST', path: '/v2/members', body: { peerURLs: [url] } });
   if (reply.status !== 201) throw usageError(extractErrorMessage(reply));
-  const { id } = parseJsonReply(reply) as V2Member;
+  const { id } = parseJsonResponse(reply) as V2Member;
   context.print(`Added member named ${name} with ID ${id} to cluster`);
   const members = await fetchMembers(context);
   context.print('');

@@ -8,7 +8,7 @@ import { buildTlsOptions, type Pem } from '../../../lib/host/pem.ts';
 import { parseObjectOrEmpty, stringifyScalar } from '../../../model/json.ts';
 import type { CommandError, Context } from '../../context/context.ts';
 import { findErrorHint } from '../../context/hints.ts';
-import { Exit2, v2Error } from './exit.ts';
+import { V2ExitCode, v2Error } from './exit.ts';
 
 export interface V2Settings {
   endpoints: string[];
@@ -20,7 +20,7 @@ export interface V2Settings {
   tls: Pem;
   credentials: { user: string; password: string } | undefined;
   /** Headers that identify the author of a write and the reason for it. */
-  authorship: Readonly<Record<string, string>>;
+  authorHeaders: Readonly<Record<string, string>>;
 }
 
 export interface V2Request {
@@ -106,13 +106,13 @@ export class V2Client {
       const { name, message, code } = error as NodeJS.ErrnoException;
       const tlsFailure = name === 'TimeoutError' ? undefined : await this.#diagnoseTlsFailure(endpoint, code);
       const problem = name === 'TimeoutError' ? 'request timed out' : (tlsFailure ?? message);
-      return { problem, sent: tlsFailure === undefined && !NEVER_CONNECTED.has(code ?? '') };
+      return { problem, sent: tlsFailure === undefined && !CONNECT_FAILURE_CODES.has(code ?? '') };
     }
   }
 
   /** Returns the reason for a TLS-related connection failure, or undefined if TLS was not the cause. */
   async #diagnoseTlsFailure(endpoint: string, code = ''): Promise<string | undefined> {
-    if (NEVER_CONNECTED.has(code) || this.#context.io.signal.aborted) return undefined;
+    if (CONNECT_FAILURE_CODES.has(code) || this.#context.io.signal.aborted) return undefined;
     const { diagnoseConnectionFailure: whyNotConnected } = await import(
       '../../../client/transport/connection-probe.ts'
     );
@@ -145,7 +145,7 @@ export class V2Client {
   }
 
   async #send(url: URL, call: V2Request, socketPath?: string): Promise<V2Response> {
-    const { credentials, tls, authorship } = this.settings;
+    const { credentials, tls, authorHeaders: authorship } = this.settings;
     const body = encodeBody(call);
     const request = url.protocol === 'https:' ? secureRequest : plainRequest;
     const signals = [this.#context.io.signal];
@@ -198,7 +198,7 @@ const PROBE_TIMEOUT_MS = 1_000;
 const TLS_ERROR_PATTERN = /TLS|certificate|PEM/;
 
 /** Error codes for connections that were never established. */
-const NEVER_CONNECTED = new Set([
+const CONNECT_FAILURE_CODES = new Set([
   'ENOENT',
   'EACCES',
   'ECONNREFUSED',
@@ -209,14 +209,14 @@ const NEVER_CONNECTED = new Set([
 ]);
 
 function unknownOutcomeError(problems: readonly string[]): CommandError {
-  const failed = v2Error(`no response received: ${problems.join('; ')}`, Exit2.BAD_CONNECTION);
+  const failed = v2Error(`no response received: ${problems.join('; ')}`, V2ExitCode.BAD_CONNECTION);
   failed.hint = 'the change may still have been applied; check before you retry';
   return failed;
 }
 
 function unavailableError(problems: readonly string[]): CommandError {
   const text = `no cluster member is reachable: ${problems.join('; ')}`;
-  const failed = v2Error(text, Exit2.BAD_CONNECTION);
+  const failed = v2Error(text, V2ExitCode.BAD_CONNECTION);
   const flag: Readonly<Record<string, string>> = { cacert: 'ca-file', cert: 'cert-file', key: 'key-file' };
   failed.hint = TLS_ERROR_PATTERN.test(text)
     ? findErrorHint(otherError(GrpcStatus.UNAVAILABLE, text))?.replace(
@@ -228,11 +228,11 @@ function unavailableError(problems: readonly string[]): CommandError {
 }
 
 /** Parses a JSON response. Throws a CommandError for anything else, which indicates that the server is not etcd. */
-export function parseJsonReply(reply: V2Response): unknown {
+export function parseJsonResponse(reply: V2Response): unknown {
   try {
     return JSON.parse(reply.text);
   } catch {
-    const failed = v2Error(`the response is not JSON (HTTP ${reply.status})`, Exit2.SERVER_ERROR);
+    const failed = v2Error(`the response is not JSON (HTTP ${reply.status})`, V2ExitCode.SERVER_ERROR);
     failed.hint = 'check that the server has the v2 API enabled (etcd: --enable-v2)';
     throw failed;
   }
@@ -244,6 +244,6 @@ export function extractErrorMessage(reply: V2Response): string {
 }
 
 function parseMembers(reply: V2Response): V2Member[] {
-  if (reply.status !== 200) throw v2Error(extractErrorMessage(reply), Exit2.SERVER_ERROR);
-  return (parseJsonReply(reply) as { members: V2Member[] }).members;
+  if (reply.status !== 200) throw v2Error(extractErrorMessage(reply), V2ExitCode.SERVER_ERROR);
+  return (parseJsonResponse(reply) as { members: V2Member[] }).members;
 }

@@ -8,7 +8,7 @@ import { CommandError, type Context } from '../../context/context.ts';
 import { parseInteger } from '../../input/go-text.ts';
 import { runForChange } from '../child.ts';
 import { getStore } from './current-store.ts';
-import { badArguments } from './exit.ts';
+import { badArgumentsError } from './exit.ts';
 import { keyPath, parseEvent, printEvent, toKeyError, type V2Event } from './keys-api.ts';
 
 interface WatchFlags {
@@ -50,7 +50,7 @@ Example:
 /** Yields the changes after the given index, or from now on if no index is given. */
 async function* watchChanges(context: Context, key: string, flags: WatchFlags): AsyncGenerator<V2Event> {
   const index = parseInteger(flags.afterIndex);
-  if (typeof index !== 'bigint') throw badArguments(`invalid value "${flags.afterIndex}" for --after-index`);
+  if (typeof index !== 'bigint') throw badArgumentsError(`invalid value "${flags.afterIndex}" for --after-index`);
   const { signal } = context.io;
   let next = index > 0n ? Number(index) + 1 : 0;
   while (!signal.aborted) {
@@ -74,7 +74,7 @@ async function* watchChanges(context: Context, key: string, flags: WatchFlags): 
 }
 
 async function watch(context: Context, args: readonly string[], flags: WatchFlags): Promise<void> {
-  if (args[0] === undefined) throw badArguments('key required');
+  if (args[0] === undefined) throw badArgumentsError('key required');
   for await (const event of watchChanges(context, args[0], flags)) {
     if (event.node.dir === true) continue;
     if (flags.recursive) context.print(`[${event.action}] ${event.node.key}`);
@@ -85,7 +85,7 @@ async function watch(context: Context, args: readonly string[], flags: WatchFlag
 
 async function execWatch(context: Context, args: readonly string[], flags: WatchFlags): Promise<void> {
   const [key, ...command] = args;
-  if (key === undefined || command.length === 0) throw badArguments('key and command to exec required');
+  if (key === undefined || command.length === 0) throw badArgumentsError('key and command to exec required');
   for await (const event of watchChanges(context, key, flags)) {
     if (event.node.dir === true) context.warn(`Ignored dir ${event.node.key} change`);
     else await execute(context, command, event);

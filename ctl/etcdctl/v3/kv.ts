@@ -12,7 +12,7 @@ import { sleep } from '../../../lib/host/wait.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { goQuote } from '../../input/go-text.ts';
 import { createIntegerParser } from '../../input/numbers.ts';
-import { AT_DESCRIPTION, resolveRevision } from '../../queries/at.ts';
+import { AT_FLAG_DESCRIPTION, resolveRevision } from '../../queries/at.ts';
 import { printChildren } from '../../queries/children.ts';
 import { printDelete, printPut, printRange } from './kv-output.ts';
 import {
@@ -53,7 +53,7 @@ export function addKvCommands(program: Command, context: Context): void {
     )
     .action((args: string[], flags: PutCommandFlags) => put(context, args, flags));
   addGetFlags(program.command('get [args...]').description('Reads a key or a range of keys'))
-    .option('--at <time>', AT_DESCRIPTION)
+    .option('--at <time>', AT_FLAG_DESCRIPTION)
     .option('--stream', 'stream the result in chunks (requires Roster or etcd 3.7)')
     .option('--children', 'list only the direct children of <key> (sends one request per child)')
     .option('--separator <text>', 'separator between key segments', '/')

@@ -6,7 +6,7 @@ import { sleep } from '../../../lib/host/wait.ts';
  * to catch up.
  */
 export class Pacer {
-  readonly #started = performance.now();
+  readonly #startedAtMs = performance.now();
   readonly #intervalMs: number;
   readonly #endMs: number;
   #nextMs = 0;
@@ -17,12 +17,12 @@ export class Pacer {
   }
 
   get elapsedSeconds(): number {
-    return (performance.now() - this.#started) / 1_000;
+    return (performance.now() - this.#startedAtMs) / 1_000;
   }
 
   /** Waits for the next slot. Returns false once the duration has elapsed. */
   async next(signal: AbortSignal): Promise<boolean> {
-    const now = performance.now() - this.#started;
+    const now = performance.now() - this.#startedAtMs;
     const at = Math.max(this.#nextMs, now - 1_000);
     if (at >= this.#endMs || signal.aborted) return false;
     this.#nextMs = at + this.#intervalMs;

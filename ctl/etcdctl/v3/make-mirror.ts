@@ -13,7 +13,7 @@ import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
 import { EventType } from '../../../core/wire/messages.ts';
 import { splitEndpoints } from '../../../lib/flags/connection.ts';
 import { textToByteString } from '../../../lib/text/byte-text.ts';
-import { readCredentials, readTls } from '../../connection/credentials.ts';
+import { loadTlsOptions, readCredentials } from '../../connection/credentials.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { createDefaultTrueOption } from '../../input/arguments.ts';
 import { createIntegerParser } from '../../input/numbers.ts';
@@ -69,7 +69,7 @@ async function mirror(context: Context, args: readonly string[], flags: MirrorFl
   if (args.length !== 1) throw new CommandError('make-mirror takes one destination argument', Exit.BAD_ARGUMENTS);
   context.setDefaultReason(`mirrored from ${context.globals.endpoints.join(',')}`);
   const files = { cert: flags.destCert, key: flags.destKey, cacert: flags.destCacert };
-  const tls = readTls(files, { prefix: 'dest-', forceTls: !flags.destInsecureTransport });
+  const tls = loadTlsOptions(files, { prefix: 'dest-', forceTls: !flags.destInsecureTransport });
   const login = { user: flags.destUser, password: flags.destPassword, passwordFile: flags.destPasswordFile };
   const destination = context.createClient({
     endpoints: splitEndpoints(args[0]!),
@@ -90,7 +90,7 @@ class Mirror {
   readonly #context: Context;
   readonly #destination: Client;
   readonly #flags: MirrorFlags;
-  readonly #copied: { keys: number };
+  readonly #copyCounts: { keys: number };
   readonly #sourcePrefix: ByteString;
   readonly #destinationPrefix: ByteString;
 
@@ -98,7 +98,7 @@ class Mirror {
     this.#context = context;
     this.#destination = destination;
     this.#flags = flags;
-    this.#copied = copied;
+    this.#copyCounts = copied;
     this.#sourcePrefix = textToByteString(flags.prefix);
     const to = typeof flags.destPrefix === 'string' && flags.destPrefix !== '' ? flags.destPrefix : flags.prefix;
     this.#destinationPrefix = (flags.destPrefix as unknown) === false ? '' : textToByteString(to);
@@ -149,7 +149,7 @@ class Mirror {
     for (let offset = 0; offset < ops.length; offset += size) {
       const success = ops.slice(offset, offset + size);
       await this.#destination.txn({ success }, this.#context.call);
-      this.#copied.keys += success.length;
+      this.#copyCounts.keys += success.length;
     }
   }
 }

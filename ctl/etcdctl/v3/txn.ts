@@ -8,7 +8,7 @@ import { asBuffer, fromByteString } from '../../../core/util/bytes.ts';
 import { type Compare, CompareResult, CompareTarget, type RequestOp } from '../../../core/wire/messages.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { normalizeArgs } from '../../input/arguments.ts';
-import { argify, goQuote, goUnquote, parseInteger } from '../../input/go-text.ts';
+import { goQuote, goUnquote, parseInteger, splitCommandLine } from '../../input/go-text.ts';
 import { createLineReader, type LineSource } from '../../input/lines.ts';
 import { clampToSafeInteger } from '../../input/numbers.ts';
 import { printTxn } from './kv-output.ts';
@@ -138,7 +138,7 @@ function parseOperand(target: string, text: string, line: string): Pick<Compare,
 
 /** Parses `put KEY VALUE`, `get KEY` or `del KEY` with the flags of those commands. */
 export function parseRequest(line: string): RequestOp {
-  const words = argify(line);
+  const words = splitCommandLine(line);
   if (words.length < 2) throw invalidInputError(`invalid txn compare request: ${line}`);
   let op: RequestOp | undefined;
   const program = new Command('txn').exitOverride().configureOutput({ writeErr: () => {}, writeOut: () => {} });

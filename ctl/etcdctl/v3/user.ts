@@ -7,7 +7,7 @@ import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { createDefaultTrueOption } from '../../input/arguments.ts';
 import { createLineReader } from '../../input/lines.ts';
 import { expectArguments } from '../../input/numbers.ts';
-import { askNewPassword } from '../../input/prompt.ts';
+import { promptNewPassword } from '../../input/prompt.ts';
 import { expectText } from '../../input/raw-input.ts';
 import { applyChange } from '../../output/apply-change.ts';
 import { formatFieldLine, formatHeaderFields } from '../../output/fields.ts';
@@ -155,7 +155,7 @@ function parseNewUser(text: string, flags: AddFlags): { name: string; password?:
 }
 
 async function readPassword(context: Context, user: string, interactive: boolean): Promise<string> {
-  if (interactive) return askNewPassword(context.io, user);
+  if (interactive) return promptNewPassword(context.io, user);
   const lines = createLineReader(context.io.stdin);
   // Reads one word, like Go's Scanf.
   const word = (await lines.next())?.trim().split(/\s/)[0] ?? '';

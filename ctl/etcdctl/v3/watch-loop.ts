@@ -28,7 +28,7 @@ export interface WatchSpec {
   command: readonly string[];
 }
 
-type Events = Extract<WatchItem, { kind: 'events' }>;
+type EventsItem = Extract<WatchItem, { kind: 'events' }>;
 
 /** Runs until interrupted. Rejects if the server cancels the watch or a command fails. */
 export async function runWatch(context: Context, spec: WatchSpec): Promise<void> {
@@ -130,7 +130,7 @@ async function catchUp(context: Context, spec: WatchSpec, from: number, compacte
   return compacted + 1;
 }
 
-async function handleEvents(context: Context, { command }: WatchSpec, item: Events): Promise<void> {
+async function handleEvents(context: Context, { command }: WatchSpec, item: EventsItem): Promise<void> {
   printEvents(context, item);
   for (const event of command.length === 0 ? [] : item.events) {
     await execute(context, command, event, item.header?.revision ?? item.revision);
@@ -139,7 +139,7 @@ async function handleEvents(context: Context, { command }: WatchSpec, item: Even
 
 const formatEventType = (event: WatchEvent): string => (event.type === EventType.values.PUT ? 'PUT' : 'DELETE');
 
-function printEvents(context: Context, { events, header }: Events): void {
+function printEvents(context: Context, { events, header }: EventsItem): void {
   const { format } = context.globals;
   if (format === 'json') {
     const list = events.map((event) => toGoJson(Event, event)).join(',');

@@ -6,7 +6,7 @@ import { Command } from 'commander';
 import { fromByteString } from '../../../core/util/bytes.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { normalizeArgs } from '../../input/arguments.ts';
-import { argify, goQuote } from '../../input/go-text.ts';
+import { goQuote, splitCommandLine } from '../../input/go-text.ts';
 import { parseKeyRange } from '../../input/key-range.ts';
 import { createLineReader } from '../../input/lines.ts';
 import { createIntegerParser } from '../../input/numbers.ts';
@@ -44,7 +44,7 @@ export function addWatchCommand(program: Command, context: Context): void {
       const keys = afterDashes === undefined ? args : args.slice(0, args.length - afterDashes.length);
       const [key, end] = [context.io.env.ETCDCTL_WATCH_KEY ?? '', context.io.env.ETCDCTL_WATCH_RANGE_END ?? ''];
       if (key === '' && end !== '') {
-        throw badArguments(`ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END=${goQuote(end)}`);
+        throw badArgumentsError(`ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END=${goQuote(end)}`);
       }
       return flags.interactive
         ? runInteractive(context)
@@ -63,7 +63,7 @@ function addWatchFlags(command: Command): Command {
     .option('--resume', 'continue if --rev has been compacted, and report the missed revisions');
 }
 
-const badArguments = (text: string) => new CommandError(text, Exit.BAD_ARGUMENTS);
+const badArgumentsError = (text: string) => new CommandError(text, Exit.BAD_ARGUMENTS);
 
 /** Builds the watch spec. The keys come from the command line or the environment. */
 function buildWatchSpec(
@@ -72,12 +72,12 @@ function buildWatchSpec(
   flags: WatchFlags,
   command: readonly string[] | undefined,
 ): WatchSpec {
-  if (command?.length === 0) throw badArguments('bad number of arguments (found separator --, but no commands)');
+  if (command?.length === 0) throw badArgumentsError('bad number of arguments (found separator --, but no commands)');
   const { ETCDCTL_WATCH_KEY: envKey, ETCDCTL_WATCH_RANGE_END: envEnd } = env;
-  if (args.length > 0 && envKey) throw badArguments('bad number of arguments (found conflicting environment key)');
+  if (args.length > 0 && envKey) throw badArgumentsError('bad number of arguments (found conflicting environment key)');
   const keys = envKey ? [envKey, ...(envEnd ? [envEnd] : [])] : args;
-  if (keys.length === 0 || keys.length > 2) throw badArguments('bad number of arguments');
-  if (keys.length === 2 && flags.prefix) throw badArguments('`range_end` and `--prefix` are mutually exclusive');
+  if (keys.length === 0 || keys.length > 2) throw badArgumentsError('bad number of arguments');
+  if (keys.length === 2 && flags.prefix) throw badArgumentsError('`range_end` and `--prefix` are mutually exclusive');
   const { key, range_end } = parseKeyRange(keys, flags);
   return {
     key: fromByteString(key),
@@ -107,7 +107,7 @@ async function runInteractive(context: Context): Promise<void> {
       if (line === undefined) {
         throw new CommandError('error reading watch request line: EOF', Exit.INVALID_INPUT);
       }
-      const [name] = argify(line);
+      const [name] = splitCommandLine(line);
       if (name === undefined) context.warn(`Invalid command: ${line} (watch and progress supported)`);
       else if (name === 'progress') context.client.requestProgress();
       else if (name === 'watch') startWatchFromLine(context, line, onError);
@@ -119,7 +119,7 @@ async function runInteractive(context: Context): Promise<void> {
 }
 
 function startWatchFromLine(context: Context, line: string, onError: (error: unknown) => void): void {
-  const words = argify(line).slice(1);
+  const words = splitCommandLine(line).slice(1);
   if (words.length === 0 && !context.io.env.ETCDCTL_WATCH_KEY) {
     context.warn(`Invalid command ${line} (command type or key is not provided)`);
     return;
@@ -136,6 +136,6 @@ function startWatchFromLine(context: Context, line: string, onError: (error: unk
     parser.parse(normalizeArgs(parser, watchArgs), { from: 'user' });
   } catch (error) {
     if (error instanceof CommandError) throw error;
-    throw badArguments((error as Error).message.replace(/^error: /, ''));
+    throw badArgumentsError((error as Error).message.replace(/^error: /, ''));
   }
 }

@@ -8,7 +8,7 @@ import type { DocumentMap, SourceDocument } from './document.ts';
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t' };
 
 /** @throws FormatError */
-export function readEnvDocuments(text: string): SourceDocument[] {
+export function parseEnvDocuments(text: string): SourceDocument[] {
   const root: DocumentMap = new Map();
   let offset = 0;
   const take = (pattern: RegExp): string | undefined => {

@@ -1,13 +1,13 @@
 /** Reads JSON with comments and trailing commas, as used by .NET and VS Code. */
 import { getNodeValue, type Node, parseTree, printParseErrorCode, visit } from 'jsonc-parser';
-import { DEPTH_MAX, TOO_DEEP } from '../depth.ts';
+import { DEPTH_MAX, TOO_DEEP_MESSAGE } from '../depth.ts';
 import { FormatError } from '../format-error.ts';
 import { checkUnicode, type DocumentMap, type DocumentNode, type SourceDocument } from './document.ts';
 
 const OPTIONS = { allowTrailingComma: true, allowEmptyContent: true };
 
 /** @throws FormatError */
-export function readJsonDocuments(text: string): SourceDocument[] {
+export function parseJsonDocuments(text: string): SourceDocument[] {
   const convert = ({ type, value, offset, length, children = [] }: Node): DocumentNode => {
     if (type === 'null') return null;
     if (type === 'string') return checkUnicode(value as string, text, offset);
@@ -21,13 +21,13 @@ export function readJsonDocuments(text: string): SourceDocument[] {
     }
     return map;
   };
-  const tree = parseChecked(text);
+  const tree = validateAndParse(text);
   return tree === undefined ? [] : [{ root: convert(tree), line: 1 }];
 }
 
 /** Returns typed values, like `JSON.parse`. @throws FormatError */
 export function parseJsonWithComments(text: string): unknown {
-  const tree = parseChecked(text);
+  const tree = validateAndParse(text);
   return tree && getNodeValue(tree);
 }
 
@@ -35,10 +35,10 @@ export function parseJsonWithComments(text: string): unknown {
  * The parser is recursive and tolerates errors, so a validation pass runs first and stops at the first error or the
  * depth limit.
  */
-function parseChecked(text: string): Node | undefined {
+function validateAndParse(text: string): Node | undefined {
   let depth = 0;
   const enter = (offset: number): void => {
-    if (++depth > DEPTH_MAX) throw new FormatError(TOO_DEEP, text, offset);
+    if (++depth > DEPTH_MAX) throw new FormatError(TOO_DEEP_MESSAGE, text, offset);
   };
   const leave = (): void => void depth--;
   const onError = (code: number, offset: number): never => {

@@ -7,7 +7,7 @@ import { checkUnicode, type DocumentMap, type SourceDocument } from './document.
 const SEPARATOR = /^[#!]---\s*$/;
 
 /** @throws FormatError */
-export function readPropertiesDocuments(text: string): SourceDocument[] {
+export function parsePropertiesDocuments(text: string): SourceDocument[] {
   const documents: { root: DocumentMap; line: number }[] = [{ root: new Map(), line: 1 }];
   const nodes = parseLines(text, true) as (Comment | EmptyLine | Pair)[];
   for (const [index, node] of nodes.entries()) {

@@ -3,29 +3,29 @@ import { isUtf8 } from 'node:buffer';
 import { decodeText } from '../../../core/util/decode-text.ts';
 import { FormatError } from '../format-error.ts';
 import type { DocumentNode, SourceDocument } from './document.ts';
-import { readEnvDocuments } from './env.ts';
+import { parseEnvDocuments } from './env.ts';
 import type { DocumentFormat } from './format.ts';
-import { readJsonDocuments } from './json.ts';
-import { readPropertiesDocuments } from './properties.ts';
-import { readTomlDocuments } from './toml.ts';
-import { readYamlDocuments } from './yaml.ts';
+import { parseJsonDocuments } from './json.ts';
+import { parsePropertiesDocuments } from './properties.ts';
+import { parseTomlDocuments } from './toml.ts';
+import { parseYamlDocuments } from './yaml.ts';
 
-const READERS = {
-  env: readEnvDocuments,
-  json: readJsonDocuments,
-  properties: readPropertiesDocuments,
-  toml: readTomlDocuments,
-  yaml: readYamlDocuments,
+const PARSERS = {
+  env: parseEnvDocuments,
+  json: parseJsonDocuments,
+  properties: parsePropertiesDocuments,
+  toml: parseTomlDocuments,
+  yaml: parseYamlDocuments,
 };
 
 /** Omits empty documents. Errors include the line number; the caller adds the filename. */
-export function readDocuments(format: DocumentFormat, bytes: Uint8Array, isSpring = false): SourceDocument[] {
+export function parseSourceDocuments(format: DocumentFormat, bytes: Uint8Array, isSpring = false): SourceDocument[] {
   const isCodePage = !isUtf8(bytes) && !bytes.includes(0);
   // Java's default encoding for properties files is ISO 8859-1. Bytes in its control range suggest a different code
   // page.
   const isLatin1 = isCodePage && format === 'properties' && !bytes.some((byte) => byte >= 0x80 && byte < 0xa0);
   const text = (isLatin1 ? Buffer.from(bytes).toString('latin1') : decodeText(bytes)).replaceAll('\r\n', '\n');
-  const documents = READERS[format](text, isSpring).filter(({ root }) =>
+  const documents = PARSERS[format](text, isSpring).filter(({ root }) =>
     root instanceof Map ? root.size > 0 : root !== null,
   );
   for (const { root, line } of documents) {

@@ -5,7 +5,7 @@ import { parseToml } from '../toml.ts';
 import type { DocumentMap, DocumentNode, SourceDocument } from './document.ts';
 
 /** @throws FormatError */
-export function readTomlDocuments(text: string): SourceDocument[] {
+export function parseTomlDocuments(text: string): SourceDocument[] {
   const convert = (node: AST.TOMLContentNode): DocumentNode => {
     if (node.type === 'TOMLArray') return node.elements.map(convert);
     if (node.type === 'TOMLInlineTable') return assign(new Map(), node.body);

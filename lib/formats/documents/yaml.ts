@@ -37,17 +37,17 @@ const SPRING_OPTIONS: YamlOptions = {
 };
 
 /** @throws FormatError */
-export function readYamlDocuments(text: string, isSpring: boolean): SourceDocument[] {
+export function parseYamlDocuments(text: string, isSpring: boolean): SourceDocument[] {
   return Array.from(parseYaml(text, isSpring ? SPRING_OPTIONS : VERBATIM_OPTIONS), ({ data, line }) => ({
-    root: convert(data),
+    root: toDocumentNode(data),
     line,
   }));
 }
 
-function convert(data: unknown): DocumentNode {
+function toDocumentNode(data: unknown): DocumentNode {
   if (data === null || typeof data === 'string') return data;
-  if (Array.isArray(data)) return data.map(convert);
-  return new Map(Object.entries(data as object).map(([name, child]) => [name, convert(child)]));
+  if (Array.isArray(data)) return data.map(toDocumentNode);
+  return new Map(Object.entries(data as object).map(([name, child]) => [name, toDocumentNode(child)]));
 }
 
 function formatInteger(text: string): string {

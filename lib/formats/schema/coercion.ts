@@ -59,27 +59,27 @@ export function inferTypes(schema: Schema, rules: Rules | undefined): Type[] {
 
 const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 /** The values that zod's `stringbool` accepts. */
-const TRUE = /^(?:true|1|yes|on|y|enabled)$/i;
-const FALSE = /^(?:false|0|no|off|n|disabled)$/i;
+const TRUE_PATTERN = /^(?:true|1|yes|on|y|enabled)$/i;
+const FALSE_PATTERN = /^(?:false|0|no|off|n|disabled)$/i;
 
 /**
  * Parses `text` as `type`, or returns undefined if it is not of that type. Throws {@link FormatError} for a malformed
  * document.
  */
-function readAs(schema: Schema, type: Type, text: string, name: string): unknown {
+function parseAsType(schema: Schema, type: Type, text: string, name: string): unknown {
   switch (type) {
     case 'string':
       return text;
     case 'null':
       return text === 'null' ? null : undefined;
     case 'boolean':
-      return TRUE.test(text) ? true : FALSE.test(text) ? false : undefined;
+      return TRUE_PATTERN.test(text) ? true : FALSE_PATTERN.test(text) ? false : undefined;
     case 'integer':
       return /^[+-]?\d+$/.test(text) ? parseFinite(text) : undefined;
     case 'number':
       return DECIMAL.test(text) ? parseFinite(text) : undefined;
     default: {
-      const data = readDocument(schema, text, name);
+      const data = parseDocumentValue(schema, text, name);
       return getJsonType(data) === type ? data : undefined;
     }
   }
@@ -87,7 +87,7 @@ function readAs(schema: Schema, type: Type, text: string, name: string): unknown
 
 const parseFinite = (text: string): number | undefined => (Number.isFinite(Number(text)) ? Number(text) : undefined);
 
-function readDocument(schema: Schema, text: string, name: string): unknown {
+function parseDocumentValue(schema: Schema, text: string, name: string): unknown {
   if (detectFormat(name) === 'yaml') return [...parseYaml(text, { merge: true })][0]?.data;
   return parseJson(schema.secrets.quote(text).replace(/^\ufeff/, ''));
 }
@@ -96,11 +96,11 @@ function readDocument(schema: Schema, text: string, name: string): unknown {
  * Returns `text` unchanged if strings are allowed, if it matches none of the types, or if it is an integer that JSON
  * parsers would round.
  */
-export function readTyped(schema: Schema, types: ReadonlySet<Type>, text: string): unknown {
+export function parseTypedValue(schema: Schema, types: ReadonlySet<Type>, text: string): unknown {
   if (types.has('string') || (/^[+-]?\d+$/.test(text) && !Number.isSafeInteger(Number(text)))) return text;
   for (const type of ['integer', 'number', 'boolean', 'null', 'array', 'object'] as const) {
     try {
-      const value = types.has(type) ? readAs(schema, type, text, '') : undefined;
+      const value = types.has(type) ? parseAsType(schema, type, text, '') : undefined;
       if (value !== undefined) return value;
     } catch (error) {
       if (!(error instanceof FormatError)) throw error;
@@ -110,7 +110,7 @@ export function readTyped(schema: Schema, types: ReadonlySet<Type>, text: string
 }
 
 /** Returns the documents after the first, if the value is valid YAML and its key has a YAML extension. */
-export function readAdditionalDocuments({ name, bytes }: StoredValue): unknown[] {
+export function parseAdditionalDocuments({ name, bytes }: StoredValue): unknown[] {
   if (detectFormat(name) !== 'yaml' || !/\n(?:---|\.\.\.)/.test(bytes)) return [];
   return Array.from(parseYaml(decodeStrict(bytes) ?? '', { merge: true }), ({ data }) => data)
     .slice(1)
@@ -125,9 +125,10 @@ export function coerceValue(schema: Schema, type: Type, { name, bytes }: StoredV
   if (text === undefined) return { expected: 'a UTF-8 string' };
   const description = TYPE_DESCRIPTIONS[type];
   try {
-    const value = readAs(schema, type, text, name);
+    const value = parseAsType(schema, type, text, name);
     if (value !== undefined) return { value };
-    const isPadded = type !== 'array' && type !== 'object' && readAs(schema, type, text.trim(), name) !== undefined;
+    const isPadded =
+      type !== 'array' && type !== 'object' && parseAsType(schema, type, text.trim(), name) !== undefined;
     return { expected: isPadded ? `${description} without surrounding whitespace or a trailing newline` : description };
   } catch (error) {
     if (!(error instanceof FormatError)) throw error;

@@ -10,12 +10,12 @@ import {
   getDeclaredTypes,
   getJsonType,
   inferTypes,
-  readAdditionalDocuments,
+  parseAdditionalDocuments,
   type StoredValue,
   TYPE_DESCRIPTIONS,
 } from './coercion.ts';
 import type { Keywords, Rules, Type } from './keywords.ts';
-import { findRelaxedMatches, foldName } from './relaxed-binding.ts';
+import { findRelaxedMatches, normalizeName } from './relaxed-binding.ts';
 import { validateCount, validateNumber, validateString } from './scalars.ts';
 import type { Schema } from './schema.ts';
 import { isViolation, prependPath, requireAll, requireAny, typeMismatch, type Verdict, violation } from './verdict.ts';
@@ -35,12 +35,12 @@ export class KeyPath {
   readonly names: readonly string[];
   readonly value: StoredValue | DirectoryNode;
   /** Whether `names` is an alternate spelling of the key, in which case only the value can be invalid. */
-  readonly isRespelled: boolean;
+  readonly isAlternateSpelling: boolean;
 
   constructor(names: readonly string[], value: StoredValue | DirectoryNode, isRespelled = false) {
     this.names = names;
     this.value = value;
-    this.isRespelled = isRespelled;
+    this.isAlternateSpelling = isRespelled;
   }
 }
 
@@ -89,7 +89,11 @@ function* evaluateCombinators(schema: Schema, rules: Keywords, subject: unknown)
 // ---- keys
 
 /** Never returns a definite match, because the other keys in the directory are unknown. */
-function evaluateKeyPath(schema: Schema, rules: Keywords, { names, value, isRespelled }: KeyPath): Verdict {
+function evaluateKeyPath(
+  schema: Schema,
+  rules: Keywords,
+  { names, value, isAlternateSpelling: isRespelled }: KeyPath,
+): Verdict {
   const name = names[0]!;
   const types = getDeclaredTypes(rules);
   const isList = schema.syntax.isListIndex(name) && types?.includes('array') !== false;
@@ -158,8 +162,8 @@ function evaluateDirectory(schema: Schema, rules: Keywords, { children, external
         );
       }
     }
-    const folded = new Set([...names].map(foldName));
-    const has = (name: string): boolean => folded.has(foldName(name));
+    const folded = new Set([...names].map(normalizeName));
+    const has = (name: string): boolean => folded.has(normalizeName(name));
     if (!isList) return yield* evaluatePropertySet(schema, rules, { size: names.size, has }, { children, external });
     const gap = [...names].findIndex((_, index) => !names.has(String(index)));
     yield toVerdict(gap < 0 ? validateCount(names.size, rules.minItems, undefined, 'item') : `missing item ${gap}`);
@@ -187,7 +191,7 @@ function evaluateStoredValue(schema: Schema, rules: Rules, stored: StoredValue):
   if (types.size === 0 && 'expected' in readings[0]!) return evaluate(schema, rules, stored.bytes);
   const evaluateParsed = (value: unknown): Verdict => {
     const documents =
-      typeof value === 'object' && value !== null ? [value, ...readAdditionalDocuments(stored)] : [value];
+      typeof value === 'object' && value !== null ? [value, ...parseAdditionalDocuments(stored)] : [value];
     return requireAll(documents.map((document) => evaluate(schema, rules, document)));
   };
   return requireAny(
@@ -280,13 +284,13 @@ function* evaluateObject(
   yield* evaluatePropertySet(schema, rules, new Set(names), object);
 }
 
-type Names = Pick<ReadonlySet<string>, 'has' | 'size'>;
+type NameSet = Pick<ReadonlySet<string>, 'has' | 'size'>;
 
 /** Evaluates the rules that constrain which properties an object or directory has. */
 function* evaluatePropertySet(
   schema: Schema,
   rules: Keywords,
-  names: Names,
+  names: NameSet,
   subject: object,
 ): Generator<Verdict, void> {
   const { required = [], minProperties, maxProperties } = rules;
@@ -300,7 +304,7 @@ function* evaluatePropertySet(
   }
 }
 
-function evaluateRequired(required: readonly string[], names: Names): Verdict {
+function evaluateRequired(required: readonly string[], names: NameSet): Verdict {
   const missing = required.find((name) => !names.has(name));
   return missing === undefined ? 'fits' : violation(`missing required property ${JSON.stringify(missing)}`);
 }

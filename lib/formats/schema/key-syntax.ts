@@ -10,30 +10,30 @@ export interface KeySyntax {
 }
 
 export class SecretMatcher {
-  readonly #part: RegExp;
-  readonly #whole: RegExp;
-  readonly #stringOrPart: RegExp;
+  readonly #secretPattern: RegExp;
+  readonly #wholeSecretPattern: RegExp;
+  readonly #stringOrSecretPattern: RegExp;
 
   constructor({ secret }: KeySyntax) {
-    this.#part = secret;
-    this.#whole = new RegExp(`^(?:${secret.source})\\s*$`);
-    this.#stringOrPart = new RegExp(`"(?:[^"\\\\]|\\\\.)*"|${secret.source}`, 'g');
+    this.#secretPattern = secret;
+    this.#wholeSecretPattern = new RegExp(`^(?:${secret.source})\\s*$`);
+    this.#stringOrSecretPattern = new RegExp(`"(?:[^"\\\\]|\\\\.)*"|${secret.source}`, 'g');
   }
 
   isSecret(text: string): boolean {
-    return this.#whole.test(text);
+    return this.#wholeSecretPattern.test(text);
   }
 
   hasSecret(text: string): boolean {
-    return text.search(this.#part) >= 0;
+    return text.search(this.#secretPattern) >= 0;
   }
 
   replace(text: string, placeholder: string): string {
-    return text.replace(this.#part, placeholder);
+    return text.replace(this.#secretPattern, placeholder);
   }
 
   /** Quotes each secret that is not already inside a string, so that the JSON can be parsed. */
   quote(json: string): string {
-    return json.replace(this.#stringOrPart, (found) => (found.startsWith('"') ? found : `"${found}"`));
+    return json.replace(this.#stringOrSecretPattern, (found) => (found.startsWith('"') ? found : `"${found}"`));
   }
 }

@@ -171,7 +171,7 @@ export const findKeywordSpec = (keyword: string): KeywordSpec | undefined =>
   Object.hasOwn(KEYWORD_SPECS, keyword) ? KEYWORD_SPECS[keyword as keyof Keywords] : undefined;
 
 /** Keywords that Roster cannot enforce. Schemas that use them are rejected, so that users do not rely on them. */
-export const UNSUPPORTED = ['unevaluatedProperties', 'unevaluatedItems', '$dynamicRef', '$recursiveRef'];
+export const UNSUPPORTED_KEYWORDS = ['unevaluatedProperties', 'unevaluatedItems', '$dynamicRef', '$recursiveRef'];
 
 /** Keywords with no effect on validation. Other unknown keywords are also ignored, unless they look like typos. */
 export const ANNOTATIONS = [

@@ -12,22 +12,22 @@ export interface RelaxedMatch {
   readonly rest: readonly string[];
 }
 
-const split = (name: string): string[] => name.split(/[.[\]]+/).filter((part) => part !== '');
-const fold = (part: string): string => part.toLowerCase().replace(/[-_]/g, '');
+const splitName = (name: string): string[] => name.split(/[.[\]]+/).filter((part) => part !== '');
+const normalizeSegment = (part: string): string => part.toLowerCase().replace(/[-_]/g, '');
 
 /** Normalizes a name so that all of its spellings compare equal. */
-export const foldName = (name: string): string => split(name).map(fold).join('.');
+export const normalizeName = (name: string): string => splitName(name).map(normalizeSegment).join('.');
 
-const foldedNames = new WeakMap<Properties, (readonly [parts: string[], rules: Rules])[]>();
+const normalizedNameCache = new WeakMap<Properties, (readonly [parts: string[], rules: Rules])[]>();
 
 /** Returns the properties that match the start of `names` in any spelling. */
 export function findRelaxedMatches(properties: Properties, names: readonly string[]): RelaxedMatch[] {
   const declared =
-    foldedNames.get(properties) ??
-    Object.entries(properties).map(([name, rules]) => [split(name).map(fold), rules] as const);
-  foldedNames.set(properties, declared);
-  const parts = names.flatMap(split);
-  const folded = parts.map(fold);
+    normalizedNameCache.get(properties) ??
+    Object.entries(properties).map(([name, rules]) => [splitName(name).map(normalizeSegment), rules] as const);
+  normalizedNameCache.set(properties, declared);
+  const parts = names.flatMap(splitName);
+  const folded = parts.map(normalizeSegment);
   return declared
     .filter(([segments]) => segments.length > 0 && segments.every((part, index) => part === folded[index]))
     .map(([segments, rules]) => ({ rules, rest: parts.slice(segments.length) }));

@@ -57,7 +57,7 @@ function validateFormatAndPattern(
   return undefined;
 }
 
-const matches = (pattern: RegExp) => (text: string) => pattern.test(text);
+const createMatcher = (pattern: RegExp) => (text: string) => pattern.test(text);
 
 /** Like `net.isIPv6`, accepts a zone such as `%eth0`. */
 function isIPv6(text: string): boolean {
@@ -67,13 +67,13 @@ function isIPv6(text: string): boolean {
 
 /** Other formats are ignored, as the spec prescribes. */
 const FORMATS = new Map<string, (text: string) => boolean>([
-  ['date', matches(regexes.date)],
-  ['date-time', matches(regexes.datetime({ offset: true }))],
-  ['duration', matches(regexes.duration)],
-  ['email', matches(regexes.html5Email)],
-  ['hostname', matches(regexes.hostname)],
-  ['ipv4', matches(regexes.ipv4)],
+  ['date', createMatcher(regexes.date)],
+  ['date-time', createMatcher(regexes.datetime({ offset: true }))],
+  ['duration', createMatcher(regexes.duration)],
+  ['email', createMatcher(regexes.html5Email)],
+  ['hostname', createMatcher(regexes.hostname)],
+  ['ipv4', createMatcher(regexes.ipv4)],
   ['ipv6', isIPv6],
   ['uri', (text) => !/\s/.test(text) && URL.canParse(text)],
-  ['uuid', matches(regexes.guid)],
+  ['uuid', createMatcher(regexes.guid)],
 ]);

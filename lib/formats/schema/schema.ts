@@ -3,11 +3,18 @@ import { findSimilarNames } from '../../../core/util/similar-names.ts';
 import { FormatError } from '../format-error.ts';
 import { isObject, parseJson } from '../json.ts';
 import { type KeySyntax, SecretMatcher } from './key-syntax.ts';
-import { ANNOTATIONS, findKeywordSpec, KEYWORD_SPECS, type Keywords, type Rules, UNSUPPORTED } from './keywords.ts';
+import {
+  ANNOTATIONS,
+  findKeywordSpec,
+  KEYWORD_SPECS,
+  type Keywords,
+  type Rules,
+  UNSUPPORTED_KEYWORDS,
+} from './keywords.ts';
 import { decodeLenient } from './utf8.ts';
 
 /** Maximum length of a chain of schemas that apply to the same value via `$ref`, `allOf` and similar keywords. */
-const CHAIN_MAX = 20;
+const SCHEMA_CHAIN_LENGTH_MAX = 20;
 
 /** The message includes the location in the schema. */
 export class SchemaError extends Error {
@@ -19,7 +26,7 @@ export class Schema {
   readonly syntax: KeySyntax;
   readonly secrets: SecretMatcher;
   readonly #patterns = new Map<string, RegExp>();
-  readonly #targets = new Map<string, Rules>();
+  readonly #refTargets = new Map<string, Rules>();
   /** Maps each subschema to its JSON Pointer. */
   readonly #pointers = new Map<Keywords, string>();
 
@@ -40,7 +47,7 @@ export class Schema {
     this.secrets = new SecretMatcher(syntax);
     this.#read(data, '#');
     // The loop also visits the schemas that it adds. Recursion could overflow the stack on a long chain.
-    for (const [{ $ref }, pointer] of this.#pointers) if ($ref !== undefined) this.#link($ref, pointer);
+    for (const [{ $ref }, pointer] of this.#pointers) if ($ref !== undefined) this.#linkRef($ref, pointer);
     const heights = new Map<Keywords, number>();
     for (const rules of this.#pointers.keys()) this.#measureChain(rules, heights, 0);
   }
@@ -50,7 +57,7 @@ export class Schema {
   }
 
   target($ref: string): Rules {
-    return this.#targets.get($ref)!;
+    return this.#refTargets.get($ref)!;
   }
 
   #read(rules: unknown, pointer: string): void {
@@ -78,14 +85,14 @@ export class Schema {
     this.#patterns.set(source, pattern);
   }
 
-  #link($ref: string, pointer: string): void {
+  #linkRef($ref: string, pointer: string): void {
     if (!/^#(?:\/|$)/.test($ref)) {
       throw new SchemaError(`${pointer}/$ref must refer to a location in this schema, such as #/$defs/NAME`);
     }
     const target = resolvePointer(this.root, $ref);
     if (target === undefined) throw new SchemaError(`${pointer}/$ref: ${$ref} is not defined in the schema`);
     this.#read(target, $ref);
-    this.#targets.set($ref, target as Rules);
+    this.#refTargets.set($ref, target as Rules);
   }
 
   /**
@@ -95,9 +102,9 @@ export class Schema {
   #measureChain(rules: Rules | undefined, heights: Map<Keywords, number>, depth: number): number {
     if (typeof rules !== 'object') return 0;
     let height = heights.get(rules);
-    if (depth + (height ?? 0) > CHAIN_MAX) {
+    if (depth + (height ?? 0) > SCHEMA_CHAIN_LENGTH_MAX) {
       throw new SchemaError(
-        `${this.#pointers.get(rules)!} has a circular reference or a chain of more than ${CHAIN_MAX} references`,
+        `${this.#pointers.get(rules)!} has a circular reference or a chain of more than ${SCHEMA_CHAIN_LENGTH_MAX} references`,
       );
     }
     if (height !== undefined) return height;
@@ -113,7 +120,7 @@ export class Schema {
 }
 
 function checkUnknownKeyword(keyword: string, pointer: string): void {
-  if (UNSUPPORTED.includes(keyword)) throw new SchemaError(`${pointer}: this keyword is not supported`);
+  if (UNSUPPORTED_KEYWORDS.includes(keyword)) throw new SchemaError(`${pointer}: this keyword is not supported`);
   if (ANNOTATIONS.includes(keyword) || keyword.startsWith('x-')) return;
   const [suggestion] = findSimilarNames(keyword, Object.keys(KEYWORD_SPECS));
   if (suggestion === undefined) return;

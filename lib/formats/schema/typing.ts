@@ -3,11 +3,11 @@
  * string.
  */
 
-import { getDeclaredTypes, getJsonType, readTyped } from './coercion.ts';
+import { getDeclaredTypes, getJsonType, parseTypedValue } from './coercion.ts';
 import { getItemRules } from './evaluate.ts';
 import type { KeySyntax } from './key-syntax.ts';
 import type { Keywords, Rules, Type } from './keywords.ts';
-import { foldName } from './relaxed-binding.ts';
+import { normalizeName } from './relaxed-binding.ts';
 import { Schema, SchemaError } from './schema.ts';
 
 type Tree = Map<string, unknown> & { marker?: string | undefined };
@@ -32,7 +32,7 @@ export function* applyTypes(tree: Tree, layers: readonly SchemaLayer[], syntax: 
     const start = syntax
       .parseKey(rest, false)
       .names.reduce<unknown>((node, name) => (node instanceof Map ? node.get(name) : undefined), tree);
-    if (start instanceof Map) yield* convert(schema, expand(schema, [schema.root]), start, converted);
+    if (start instanceof Map) yield* convert(schema, collectApplicableSchemas(schema, [schema.root]), start, converted);
     yield;
   }
 }
@@ -48,7 +48,7 @@ function* convert(
   const done = converted.get(tree) ?? new Set();
   converted.set(tree, done);
   for (const [name, child] of tree) {
-    const inner = expand(
+    const inner = collectApplicableSchemas(
       schema,
       rules.flatMap((keywords) => findPropertyRules(schema, keywords, name)),
     );
@@ -56,14 +56,14 @@ function* convert(
     if (child instanceof Map && inner.length > 0) yield* convert(schema, inner, child, converted);
     else if (typeof child === 'string' && types.size > 0 && !done.has(name)) {
       done.add(name);
-      tree.set(name, readTyped(schema, types, child));
+      tree.set(name, parseTypedValue(schema, types, child));
     }
     yield;
   }
 }
 
 /** Returns all schemas that may apply to the same value. */
-function expand(schema: Schema, initial: readonly (Rules | undefined)[]): Keywords[] {
+function collectApplicableSchemas(schema: Schema, initial: readonly (Rules | undefined)[]): Keywords[] {
   const all = new Set(initial);
   for (const rules of all) {
     if (typeof rules !== 'object') continue;
@@ -77,10 +77,10 @@ function expand(schema: Schema, initial: readonly (Rules | undefined)[]): Keywor
 /** Assumes that every pattern matches, because running a pattern could block the cluster member. */
 function findPropertyRules(schema: Schema, rules: Keywords, name: string): (Rules | undefined)[] {
   const { properties = {}, patternProperties = {}, additionalProperties } = rules;
-  const folded = foldName(name);
+  const folded = normalizeName(name);
   const declared = Object.hasOwn(properties, name)
     ? name
-    : Object.keys(properties).find((property) => foldName(property) === folded);
+    : Object.keys(properties).find((property) => normalizeName(property) === folded);
   if (declared !== undefined) return [properties[declared]];
   const item = schema.syntax.isListIndex(name) ? getItemRules(rules, Number(name)) : undefined;
   return [item, additionalProperties, ...Object.values(patternProperties)];

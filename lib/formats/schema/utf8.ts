@@ -3,10 +3,10 @@
 /** One character (0 to 255) per byte. */
 export type ByteString = string;
 
-const lenient = new TextDecoder('utf-8', { ignoreBOM: true });
-const strict = new TextDecoder('utf-8', { ignoreBOM: true, fatal: true });
+const lenientDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
+const strictDecoder = new TextDecoder('utf-8', { ignoreBOM: true, fatal: true });
 
-function decode(decoder: typeof strict, text: ByteString): string {
+function decode(decoder: typeof strictDecoder, text: ByteString): string {
   if (!/[\x80-\xff]/.test(text)) return text;
   const bytes = new Uint8Array(text.length);
   for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i);
@@ -14,12 +14,12 @@ function decode(decoder: typeof strict, text: ByteString): string {
 }
 
 /** Malformed sequences become U+FFFD. */
-export const decodeLenient = (text: ByteString): string => decode(lenient, text);
+export const decodeLenient = (text: ByteString): string => decode(lenientDecoder, text);
 
 /** Returns undefined if the bytes are not UTF-8. */
 export function decodeStrict(text: ByteString): string | undefined {
   try {
-    return decode(strict, text);
+    return decode(strictDecoder, text);
   } catch {
     return undefined;
   }

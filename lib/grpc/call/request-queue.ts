@@ -26,7 +26,7 @@ export class RequestQueue {
   #last: Entry | undefined;
   #length = 0;
   #bytes = 0;
-  #untimed = 0;
+  #untimedRequests = 0;
   /** Set while `#drain` is scheduled. */
   #sliceEndMs: number | undefined;
 
@@ -37,8 +37,8 @@ export class RequestQueue {
   /** Whether a request may run now. If not, the caller must {@link add} it. */
   admit(): boolean {
     if (this.#sliceEndMs !== undefined) return this.#length === 0 && this.#nowMs() < this.#sliceEndMs;
-    if (++this.#untimed === UNTIMED_REQUESTS) {
-      this.#untimed = 0;
+    if (++this.#untimedRequests === UNTIMED_REQUESTS) {
+      this.#untimedRequests = 0;
       this.#sliceEndMs = this.#nowMs() + SLICE_MS;
       setImmediate(this.#drain);
     }

@@ -53,7 +53,7 @@ export interface CallContext {
 }
 
 /** Receives the rejection error, or `undefined` if the call may proceed. */
-export type CheckDone = (error: RosterError | undefined) => void;
+export type CheckCallback = (error: RosterError | undefined) => void;
 
 /**
  * Permission checks for the caller of one call. A check calls `done` at the moment of its decision, possibly before it
@@ -67,16 +67,16 @@ export interface Admission {
   /** The user on whose behalf the caller writes, once a proposal has verified its token. */
   readonly author: string | undefined;
   /** Checks against this member's state. */
-  check(request: object, done: CheckDone): void;
+  check(request: object, done: CheckCallback): void;
   /** Like `check`, but rejects only after a ReadIndex, because this member may lag behind. */
-  checkConfirmed(request: object, done: CheckDone): void;
+  checkConfirmed(request: object, done: CheckCallback): void;
   /** Checks whether the caller may see `response`, if that depends on its content. */
-  checkResponse(response: object, done: CheckDone): void;
+  checkResponse(response: object, done: CheckCallback): void;
   /**
    * Repeats the check for an open stream as the previously identified user. Fails if that user was deleted or has a new
    * password.
    */
-  recheck(request: object, done: CheckDone): void;
+  recheck(request: object, done: CheckCallback): void;
   /** Proposes a request on behalf of the caller. Permissions are checked when the entry is applied. */
   propose<R extends ProposedRequest>(request: R, done: (result: ResultOf<R>) => void): void;
 }
@@ -85,7 +85,7 @@ export interface Admission {
 export interface UnaryMethod<Req extends object = object, Res extends object = object> extends Rpc<Req, Res> {
   readonly kind: 'unary';
   /** Calls `done` exactly once. Throws only because of a bug. */
-  handle(call: CallContext, request: Req, done: UnaryDone<Res>): void;
+  handle(call: CallContext, request: Req, done: UnaryCallback<Res>): void;
 }
 
 export function unary<Req extends object, Res extends object>(
@@ -95,7 +95,7 @@ export function unary<Req extends object, Res extends object>(
   return { ...rpc, kind: 'unary', handle };
 }
 
-export type UnaryDone<Res> = (result: Res | RosterError) => void;
+export type UnaryCallback<Res> = (result: Res | RosterError) => void;
 
 /** Sends the responses of a streaming call. */
 export interface Responder<Res extends object> {

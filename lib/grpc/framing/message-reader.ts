@@ -22,7 +22,7 @@ export class AssemblyMemory {
   }
 
   /** Returns false if not enough memory is left. */
-  take(bytes: number): boolean {
+  tryReserve(bytes: number): boolean {
     if (this.#bytes + bytes > this.#bytesMax) return false;
     this.#bytes += bytes;
     return true;
@@ -38,7 +38,7 @@ export type Decompress = (bytes: Buffer, bytesMax: number) => Buffer;
 
 export interface MessageSink {
   /** Reports the length of the next message before it is read. */
-  announce?(bytes: number): void;
+  onMessageLength?(bytes: number): void;
   /** Receives one decompressed message in `bytes[start..end]`. Returning false pauses the reader. */
   message(bytes: Uint8Array, start: number, end: number): boolean;
 }
@@ -68,7 +68,7 @@ export class MessageReader {
   }
 
   /** True while a message is incomplete. */
-  get midMessage(): boolean {
+  get hasPartialMessage(): boolean {
     return this.#prefixBytes > 0;
   }
 
@@ -86,7 +86,7 @@ export class MessageReader {
         if (this.#prefixBytes < PREFIX_BYTES) return at;
         this.#declaredBytes = this.#prefix.readUInt32BE(1);
         this.#validatePrefix();
-        this.#sink.announce?.(this.#declaredBytes);
+        this.#sink.onMessageLength?.(this.#declaredBytes);
       }
       const missing = this.#declaredBytes - this.#bodyBytes;
       if (this.#bodyBytes === 0 && end - at >= missing) {
@@ -131,7 +131,7 @@ export class MessageReader {
       // memory for a whole message.
       const size = Math.min(this.#declaredBytes, Math.max(BUFFER_BYTES_MIN, 2 * needed));
       const extraBytes = size - (this.#body?.length ?? 0);
-      if (!this.#memory.take(extraBytes)) {
+      if (!this.#memory.tryReserve(extraBytes)) {
         throw otherError(GrpcStatus.RESOURCE_EXHAUSTED, 'too many concurrent incoming requests');
       }
       const larger = Buffer.allocUnsafeSlow(size);

@@ -2,24 +2,24 @@
  * A token bucket: limits events to a burst and a sustained rate per second. The caller decides what happens when it is
  * empty.
  */
-export class Budget {
+export class TokenBucket {
   readonly #burst: number;
-  readonly #perMs: number;
+  readonly #tokensPerMs: number;
   #tokens: number;
-  #filledAtMs: number;
+  #refilledAtMs: number;
 
   constructor(burst: number, perSecond: number) {
     this.#burst = burst;
-    this.#perMs = perSecond / 1000;
+    this.#tokensPerMs = perSecond / 1000;
     this.#tokens = burst;
-    this.#filledAtMs = performance.now();
+    this.#refilledAtMs = performance.now();
   }
 
   /** Takes `cost` tokens. Returns false if not enough are available. */
   spend(cost: number): boolean {
     const nowMs = performance.now();
-    this.#tokens = Math.min(this.#burst, this.#tokens + (nowMs - this.#filledAtMs) * this.#perMs);
-    this.#filledAtMs = nowMs;
+    this.#tokens = Math.min(this.#burst, this.#tokens + (nowMs - this.#refilledAtMs) * this.#tokensPerMs);
+    this.#refilledAtMs = nowMs;
     if (this.#tokens < cost) return false;
     this.#tokens -= cost;
     return true;

@@ -5,11 +5,11 @@
 import type { Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
 
-const ignored = new WeakSet<Duplex>();
+const ignoredSockets = new WeakSet<Duplex>();
 
 /** Marks a connection whose certificate grants access but does not identify a user. */
 export function ignoreCommonName(socket: Duplex): void {
-  ignored.add(socket);
+  ignoredSockets.add(socket);
 }
 
 /**
@@ -17,7 +17,7 @@ export function ignoreCommonName(socket: Duplex): void {
  * common names, where the user would be ambiguous.
  */
 export function readCommonName(socket: Duplex): string | undefined {
-  if (!(socket instanceof TLSSocket) || !socket.authorized || ignored.has(socket)) return undefined;
+  if (!(socket instanceof TLSSocket) || !socket.authorized || ignoredSockets.has(socket)) return undefined;
   const name: unknown = socket.getPeerCertificate().subject?.CN;
   return typeof name === 'string' && name !== '' ? name : undefined;
 }

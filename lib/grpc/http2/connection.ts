@@ -14,7 +14,7 @@ import {
   Setting,
   STREAM_ID_MAX,
 } from './frames.ts';
-import { Guard } from './guard.ts';
+import { FloodGuard } from './guard.ts';
 import { type Http2Limits, resolveLimits } from './limits.ts';
 import { Receiver, type ReceiverOwner } from './receiver.ts';
 import { type ConnectionTotals, Sender } from './sender.ts';
@@ -59,10 +59,10 @@ export class Http2Connection {
    * The count of complete frames when a tick first saw the current partial frame (-1 if there is none), and the time of
    * that tick.
    */
-  #partialFrame = -1;
+  #partialFrameIndex = -1;
   #partialSinceMs = 0;
   #writtenBytes = 0;
-  #writtenMs: number;
+  #lastWriteProgressMs: number;
 
   #shutdownMs: number | undefined;
   #goawayReceived = false;
@@ -70,7 +70,7 @@ export class Http2Connection {
   #ended = false;
   /** Deadline for the peer to read the last frame. Set once that frame is written. */
   #lingerUntilMs: number | undefined;
-  #end: ConnectionEnd = { code: ErrorCode.NO_ERROR, text: 'closed by the peer' };
+  #endReason: ConnectionEnd = { code: ErrorCode.NO_ERROR, text: 'closed by the peer' };
 
   /** Takes over a socket whose next bytes should be the client's preface. */
   constructor(socket: Duplex, options: Http2Options) {
@@ -79,9 +79,9 @@ export class Http2Connection {
     this.#socket = socket;
     this.#limits = limits;
     this.#startedMs = nowMs;
-    this.#writtenMs = nowMs;
+    this.#lastWriteProgressMs = nowMs;
     this.remote = formatRemoteAddress(socket);
-    const guard = new Guard(limits);
+    const guard = new FloodGuard(limits);
     this.#sender = new Sender(socket, limits, guard, options.totals);
     const owner: ReceiverOwner = {
       remote: this.remote,
@@ -146,7 +146,7 @@ export class Http2Connection {
     this.#socket.destroy();
     const onClose = this.onClose;
     this.onClose = undefined;
-    onClose?.(this.#end);
+    onClose?.(this.#endReason);
   }
 
   // ---- input and output
@@ -228,7 +228,7 @@ export class Http2Connection {
     if (this.#ended) return;
     this.#ended = true;
     this.#receiver.stop();
-    for (const stream of this.#receiver.streams.all()) stream.abandon(reason);
+    for (const stream of this.#receiver.streams.listOpen()) stream.abandon(reason);
   }
 
   #close(): void {
@@ -242,7 +242,7 @@ export class Http2Connection {
   }
 
   #recordEndReason(code: ErrorCode, text: string): void {
-    if (!this.#ended) this.#end = { code, text };
+    if (!this.#ended) this.#endReason = { code, text };
   }
 
   // ---- timeouts
@@ -265,7 +265,7 @@ export class Http2Connection {
       return;
     }
     if (this.#sender.queuedBytes > 0) {
-      for (const stream of this.#receiver.streams.all()) {
+      for (const stream of this.#receiver.streams.listOpen()) {
         // INTERNAL_ERROR, so that gRPC clients treat it as a transport failure and retry.
         if (stream.isStalled(nowMs)) stream.reset(ErrorCode.INTERNAL_ERROR);
       }
@@ -273,19 +273,19 @@ export class Http2Connection {
     if (this.#shutdownMs !== undefined && nowMs - this.#shutdownMs >= this.#limits.shutdownNoticeMs) {
       this.#sendFinalGoaway();
     }
-    this.#checkPeer(nowMs);
+    this.#checkKeepalive(nowMs);
   }
 
   /** Describes the timeout that the peer has exceeded while sending its preface, a header block or a frame, if any. */
   #findExpiredTimeout(nowMs: number): string | undefined {
     const limits = this.#limits;
-    const { settingsReceived: greeted, block, reader } = this.#receiver;
+    const { settingsReceived: greeted, headerBlock: block, reader } = this.#receiver;
     if (!greeted && nowMs - this.#startedMs >= limits.prefaceTimeoutMs) return 'timeout waiting for the client preface';
     if (block !== undefined && nowMs - block.startedMs >= limits.headerTimeoutMs) {
       return 'timeout waiting for the end of a header block';
     }
-    if (!reader.midFrame || reader.frames !== this.#partialFrame) {
-      this.#partialFrame = reader.midFrame ? reader.frames : -1;
+    if (!reader.hasPartialFrame || reader.frames !== this.#partialFrameIndex) {
+      this.#partialFrameIndex = reader.hasPartialFrame ? reader.frames : -1;
       this.#partialSinceMs = nowMs;
       return undefined;
     }
@@ -297,13 +297,13 @@ export class Http2Connection {
     const written = this.#sender.output.flushedBytes - waiting;
     if (waiting === 0 || written !== this.#writtenBytes) {
       this.#writtenBytes = written;
-      this.#writtenMs = nowMs;
+      this.#lastWriteProgressMs = nowMs;
       return false;
     }
-    return nowMs - this.#writtenMs >= this.#limits.writeStallTimeoutMs;
+    return nowMs - this.#lastWriteProgressMs >= this.#limits.writeStallTimeoutMs;
   }
 
-  #checkPeer(nowMs: number): void {
+  #checkKeepalive(nowMs: number): void {
     const { keepalive } = this.#receiver;
     if (this.#receivedSinceTick) {
       this.#receivedSinceTick = false;

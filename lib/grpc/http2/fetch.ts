@@ -47,8 +47,8 @@ class Exchange implements StreamEvents {
   #body: ReadableStreamDefaultController<Uint8Array> | undefined;
   #bodyBytes = 0;
   /** Sizes of the request body chunks that are queued but not yet read. */
-  #unread: number[] = [];
-  #drained: (() => void) | undefined;
+  #unreadChunkSizes: number[] = [];
+  #resolveDrain: (() => void) | undefined;
 
   constructor(stream: Http2Stream, limits: FetchLimits) {
     this.#stream = stream;
@@ -92,7 +92,7 @@ class Exchange implements StreamEvents {
           this.#body = controller;
         },
         pull: () => {
-          for (const bytes of this.#unread.splice(0)) this.#stream.markConsumed(bytes);
+          for (const bytes of this.#unreadChunkSizes.splice(0)) this.#stream.markConsumed(bytes);
         },
         cancel: () => {
           this.#body = undefined;
@@ -114,7 +114,7 @@ class Exchange implements StreamEvents {
       this.#stream.markConsumed(size); // the handler does not read the body
     else {
       this.#body.enqueue(bytes.subarray(start, end));
-      if ((this.#body.desiredSize ?? 0) < 0) this.#unread.push(size);
+      if ((this.#body.desiredSize ?? 0) < 0) this.#unreadChunkSizes.push(size);
       else this.#stream.markConsumed(size);
     }
   }
@@ -152,15 +152,15 @@ class Exchange implements StreamEvents {
       }
       if (!stream.sendData(value)) {
         await new Promise<void>((resolve) => {
-          this.#drained = resolve;
+          this.#resolveDrain = resolve;
         });
       }
     }
   }
 
   drain(): void {
-    this.#drained?.();
-    this.#drained = undefined;
+    this.#resolveDrain?.();
+    this.#resolveDrain = undefined;
   }
 
   close(reason: CloseReason): void {

@@ -9,9 +9,9 @@ export interface FrameSink {
    * Receives one frame. Its payload is `bytes[start..end]`, and the sink may keep views of it. Returning false stops
    * the reader permanently.
    */
-  frame(type: number, flags: number, streamId: number, bytes: Buffer, start: number, end: number): boolean;
+  onFrame(type: number, flags: number, streamId: number, bytes: Buffer, start: number, end: number): boolean;
   /** Called when a frame declares a payload above the limit. The payload is not read and the reader stops. */
-  oversizedFrame(type: number, streamId: number, payloadBytes: number): void;
+  onOversizedFrame(type: number, streamId: number, payloadBytes: number): void;
 }
 
 export class FrameReader {
@@ -33,7 +33,7 @@ export class FrameReader {
   }
 
   /** True while a frame is incomplete. */
-  get midFrame(): boolean {
+  get hasPartialFrame(): boolean {
     return this.#headerBytes > 0 || this.#payload !== undefined;
   }
 
@@ -51,7 +51,7 @@ export class FrameReader {
       if (payloadBytes > this.#payloadBytesMax || start + payloadBytes > length) break;
       at = start + payloadBytes;
       this.frames++;
-      if (!this.#sink.frame(chunk[start - 6]!, chunk[start - 5]!, readUint31(chunk, start - 4), chunk, start, at)) {
+      if (!this.#sink.onFrame(chunk[start - 6]!, chunk[start - 5]!, readUint31(chunk, start - 4), chunk, start, at)) {
         this.#stopped = true;
         return;
       }
@@ -71,7 +71,7 @@ export class FrameReader {
       const declaredBytes = (header[0]! << 16) | (header[1]! << 8) | header[2]!;
       if (declaredBytes > this.#payloadBytesMax) {
         this.#stopped = true;
-        this.#sink.oversizedFrame(header[3]!, readUint31(header, 5), declaredBytes);
+        this.#sink.onOversizedFrame(header[3]!, readUint31(header, 5), declaredBytes);
         return -1;
       }
       this.#payload = Buffer.allocUnsafe(declaredBytes);
@@ -85,7 +85,7 @@ export class FrameReader {
     this.#payload = undefined;
     this.#headerBytes = 0;
     this.frames++;
-    if (!this.#sink.frame(header[3]!, header[4]!, readUint31(header, 5), payload, 0, payload.length)) {
+    if (!this.#sink.onFrame(header[3]!, header[4]!, readUint31(header, 5), payload, 0, payload.length)) {
       this.#stopped = true;
       return -1;
     }

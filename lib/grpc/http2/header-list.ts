@@ -31,7 +31,7 @@ export class HeaderList {
 
   /** The request that these headers describe, or undefined if they are malformed. */
   get request(): RequestHeaders | undefined {
-    if (this.#request === undefined) this.#request = this.malformed ? null : (readRequest(this.fields) ?? null);
+    if (this.#request === undefined) this.#request = this.malformed ? null : (parseRequestHeaders(this.fields) ?? null);
     return this.#request ?? undefined;
   }
 
@@ -86,11 +86,11 @@ interface PseudoHeaders {
   authority: string | undefined;
 }
 
-function readRequest(all: readonly string[]): RequestHeaders | undefined {
+function parseRequestHeaders(all: readonly string[]): RequestHeaders | undefined {
   const pseudo: PseudoHeaders = { method: undefined, path: undefined, scheme: undefined, authority: undefined };
   let at = 0;
   for (; at < all.length && all[at]!.startsWith(':'); at += 2) {
-    if (!setPseudo(pseudo, all[at]!, all[at + 1]!)) return undefined;
+    if (!setPseudoHeader(pseudo, all[at]!, all[at + 1]!)) return undefined;
   }
   const fields = all.slice(at);
   let contentLength = -1;
@@ -114,7 +114,7 @@ function readRequest(all: readonly string[]): RequestHeaders | undefined {
 }
 
 /** False if the pseudo-header is unknown, belongs to responses, or occurs twice (RFC 9113 section 8.3). */
-function setPseudo(pseudo: PseudoHeaders, name: string, value: string): boolean {
+function setPseudoHeader(pseudo: PseudoHeaders, name: string, value: string): boolean {
   switch (name) {
     case ':method':
       if (pseudo.method !== undefined) return false;

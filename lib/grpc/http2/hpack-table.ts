@@ -11,15 +11,15 @@ const ENTRIES =
 
 export const STATIC_NAMES: string[] = [''];
 export const STATIC_VALUES: string[] = [''];
-export const STATIC_ENTRIES = 61;
+export const STATIC_ENTRY_COUNT = 61;
 
 /** Added to the length of each field when table sizes are computed (RFC 7541 section 4.1). */
 export const FIELD_OVERHEAD_BYTES = 32;
 /** The dynamic table's size before any settings are exchanged (RFC 9113 section 6.5.2). */
 export const DEFAULT_TABLE_BYTES = 4096;
 
-const byField = new Map<string, number>();
-const byName = new Map<string, number>();
+const staticIndexByField = new Map<string, number>();
+const staticIndexByName = new Map<string, number>();
 
 for (const entry of ENTRIES.split('|')) {
   const space = entry.indexOf(' ');
@@ -28,16 +28,16 @@ for (const entry of ENTRIES.split('|')) {
   const index = STATIC_NAMES.length;
   STATIC_NAMES.push(name);
   STATIC_VALUES.push(value);
-  byField.set(`${name}\0${value}`, index);
-  if (!byName.has(name)) byName.set(name, index);
+  staticIndexByField.set(`${name}\0${value}`, index);
+  if (!staticIndexByName.has(name)) staticIndexByName.set(name, index);
 }
 
 /** The index of the field in the static table, or 0. */
 export function findStaticField(name: string, value: string): number {
-  return byField.get(`${name}\0${value}`) ?? 0;
+  return staticIndexByField.get(`${name}\0${value}`) ?? 0;
 }
 
 /** The first index of the name in the static table, or 0. */
 export function findStaticName(name: string): number {
-  return byName.get(name) ?? 0;
+  return staticIndexByName.get(name) ?? 0;
 }

@@ -8,7 +8,7 @@ import {
   FIELD_OVERHEAD_BYTES,
   findStaticField,
   findStaticName,
-  STATIC_ENTRIES,
+  STATIC_ENTRY_COUNT,
   STATIC_NAMES,
   STATIC_VALUES,
 } from './hpack-table.ts';
@@ -27,7 +27,7 @@ const SIZE_UPDATES_MAX = 2;
 /** Limit on integers in a block: valid lengths, indexes and sizes are far smaller. */
 const INTEGER_MAX = 0x0fffffff;
 
-const CACHED_BLOCKS = 4;
+const CACHED_BLOCKS_MAX = 4;
 const CACHED_BLOCK_BYTES_MAX = 96;
 
 interface CachedBlock {
@@ -48,17 +48,17 @@ export class HpackDecoder {
   readonly #mask: number;
   readonly #names: string[];
   readonly #values: string[];
-  readonly #invalid: Uint8Array;
-  #newest = 0;
-  #entries = 0;
+  readonly #invalidFlags: Uint8Array;
+  #newestSlot = 0;
+  #entryCount = 0;
   /** Incremented when the table changes: the same bytes may then decode differently. */
   #generation = 0;
-  readonly #cache: (CachedBlock | undefined)[] = new Array(CACHED_BLOCKS).fill(undefined);
-  #cacheNext = 0;
+  readonly #cache: (CachedBlock | undefined)[] = new Array(CACHED_BLOCKS_MAX).fill(undefined);
+  #nextCacheSlot = 0;
 
   // The block being decoded.
   #bytes: Buffer = scratch;
-  #at = 0;
+  #offset = 0;
   #end = 0;
   #fields: string[] = [];
   #listBytes = 0;
@@ -79,7 +79,7 @@ export class HpackDecoder {
     this.#mask = capacity - 1;
     this.#names = new Array(capacity).fill('');
     this.#values = new Array(capacity).fill('');
-    this.#invalid = new Uint8Array(capacity);
+    this.#invalidFlags = new Uint8Array(capacity);
   }
 
   /** Size of the dynamic table as RFC 7541 counts it. */
@@ -98,24 +98,28 @@ export class HpackDecoder {
     }
     const generation = this.#generation;
     this.#bytes = bytes;
-    this.#at = start;
+    this.#offset = start;
     this.#end = end;
     this.#fields = [];
     this.#listBytes = 0;
     this.#malformed = false;
     this.#readSizeUpdates();
-    while (this.#at < end) this.#readField();
+    while (this.#offset < end) this.#readField();
     const list = new HeaderList(this.#fields, this.#malformed, this.#listBytes > this.#listBytesMax);
     if (cacheable && generation === this.#generation) {
-      this.#cache[this.#cacheNext] = { bytes: Uint8Array.prototype.slice.call(bytes, start, end), generation, list };
-      this.#cacheNext = (this.#cacheNext + 1) % CACHED_BLOCKS;
+      this.#cache[this.#nextCacheSlot] = {
+        bytes: Uint8Array.prototype.slice.call(bytes, start, end),
+        generation,
+        list,
+      };
+      this.#nextCacheSlot = (this.#nextCacheSlot + 1) % CACHED_BLOCKS_MAX;
     }
     this.#bytes = scratch; // do not keep the received chunk in memory
     return list;
   }
 
   #findCached(bytes: Buffer, start: number, end: number): HeaderList | undefined {
-    next: for (let i = 0; i < CACHED_BLOCKS; i++) {
+    next: for (let i = 0; i < CACHED_BLOCKS_MAX; i++) {
       const entry = this.#cache[i];
       if (entry === undefined || entry.generation !== this.#generation || entry.bytes.length !== end - start) continue;
       const known = entry.bytes;
@@ -127,7 +131,7 @@ export class HpackDecoder {
 
   /** Reads dynamic table size updates, which are allowed only at the beginning of a block. */
   #readSizeUpdates(): void {
-    for (let updates = 1; this.#at < this.#end && (this.#bytes[this.#at]! & 0xe0) === 0x20; updates++) {
+    for (let updates = 1; this.#offset < this.#end && (this.#bytes[this.#offset]! & 0xe0) === 0x20; updates++) {
       if (updates > SIZE_UPDATES_MAX) throw new HpackError('too many dynamic table size updates');
       const size = this.#readInteger(0x1f);
       if (size > this.#tableBytesLimit) throw new HpackError('dynamic table size update exceeds the advertised limit');
@@ -139,15 +143,15 @@ export class HpackDecoder {
   }
 
   #readField(): void {
-    const first = this.#bytes[this.#at]!;
+    const first = this.#bytes[this.#offset]!;
     if ((first & 0x80) !== 0) {
       const index = this.#readInteger(0x7f);
-      if (index <= STATIC_ENTRIES) {
+      if (index <= STATIC_ENTRY_COUNT) {
         if (index === 0) throw new HpackError('index 0 is invalid');
-        this.#add(STATIC_NAMES[index]!, STATIC_VALUES[index]!, false);
+        this.#addField(STATIC_NAMES[index]!, STATIC_VALUES[index]!, false);
       } else {
         const slot = this.#resolveSlot(index);
-        this.#add(this.#names[slot]!, this.#values[slot]!, this.#invalid[slot] === 1);
+        this.#addField(this.#names[slot]!, this.#values[slot]!, this.#invalidFlags[slot] === 1);
       }
       return;
     }
@@ -159,28 +163,28 @@ export class HpackDecoder {
     if (nameIndex === 0) {
       name = this.#readString(true);
       bad = this.#lastLiteralInvalid;
-    } else if (nameIndex <= STATIC_ENTRIES) name = STATIC_NAMES[nameIndex]!;
+    } else if (nameIndex <= STATIC_ENTRY_COUNT) name = STATIC_NAMES[nameIndex]!;
     else {
       const slot = this.#resolveSlot(nameIndex);
       name = this.#names[slot]!;
-      bad = this.#invalid[slot] === 1;
+      bad = this.#invalidFlags[slot] === 1;
     }
     const value = this.#readString(false);
     bad ||= this.#lastLiteralInvalid;
     if (indexing) this.#insert(name, value, bad);
-    this.#add(name, value, bad);
+    this.#addField(name, value, bad);
   }
 
-  #add(name: string, value: string, bad: boolean): void {
+  #addField(name: string, value: string, bad: boolean): void {
     this.#listBytes += name.length + value.length + FIELD_OVERHEAD_BYTES;
     if (bad) this.#malformed = true;
     if (this.#listBytes <= this.#listBytesMax) this.#fields.push(name, value);
   }
 
   #resolveSlot(index: number): number {
-    const age = index - STATIC_ENTRIES - 1;
-    if (age >= this.#entries) throw new HpackError('index outside the dynamic table');
-    return (this.#newest - age) & this.#mask;
+    const age = index - STATIC_ENTRY_COUNT - 1;
+    if (age >= this.#entryCount) throw new HpackError('index outside the dynamic table');
+    return (this.#newestSlot - age) & this.#mask;
   }
 
   #insert(name: string, value: string, bad: boolean): void {
@@ -188,34 +192,34 @@ export class HpackDecoder {
     const size = name.length + value.length + FIELD_OVERHEAD_BYTES;
     this.#evict(this.#tableBytesMax - size);
     if (size > this.#tableBytesMax) return; // clears the table and is not an error (RFC 7541 section 4.4)
-    this.#newest = (this.#newest + 1) & this.#mask;
-    this.#names[this.#newest] = name;
-    this.#values[this.#newest] = value;
-    this.#invalid[this.#newest] = bad ? 1 : 0;
-    this.#entries++;
+    this.#newestSlot = (this.#newestSlot + 1) & this.#mask;
+    this.#names[this.#newestSlot] = name;
+    this.#values[this.#newestSlot] = value;
+    this.#invalidFlags[this.#newestSlot] = bad ? 1 : 0;
+    this.#entryCount++;
     this.#tableBytes += size;
   }
 
   /** Drops the oldest entries until the table holds at most `bytes` octets. */
   #evict(bytes: number): void {
-    while (this.#entries > 0 && this.#tableBytes > bytes) {
-      const slot = (this.#newest - this.#entries + 1) & this.#mask;
+    while (this.#entryCount > 0 && this.#tableBytes > bytes) {
+      const slot = (this.#newestSlot - this.#entryCount + 1) & this.#mask;
       this.#tableBytes -= this.#names[slot]!.length + this.#values[slot]!.length + FIELD_OVERHEAD_BYTES;
       this.#names[slot] = '';
       this.#values[slot] = '';
-      this.#entries--;
+      this.#entryCount--;
     }
   }
 
   /** Reads an integer (RFC 7541 section 5.1); `mask` selects the prefix bits of the first byte. */
   #readInteger(mask: number): number {
     const bytes = this.#bytes;
-    const small = bytes[this.#at++]! & mask;
+    const small = bytes[this.#offset++]! & mask;
     if (small < mask) return small;
     let value = mask;
     for (let shift = 0; shift <= 21; shift += 7) {
-      if (this.#at >= this.#end) throw new HpackError('truncated integer in header block');
-      const byte = bytes[this.#at++]!;
+      if (this.#offset >= this.#end) throw new HpackError('truncated integer in header block');
+      const byte = bytes[this.#offset++]!;
       value += (byte & 0x7f) << shift;
       if (byte < 0x80) return value;
     }
@@ -224,13 +228,13 @@ export class HpackDecoder {
 
   /** Reads a string (RFC 7541 section 5.2). Sets #lastLiteralInvalid. */
   #readString(isName: boolean): string {
-    if (this.#at >= this.#end) throw new HpackError('missing string in header block');
-    const huffman = (this.#bytes[this.#at]! & 0x80) !== 0;
+    if (this.#offset >= this.#end) throw new HpackError('missing string in header block');
+    const huffman = (this.#bytes[this.#offset]! & 0x80) !== 0;
     const length = this.#readInteger(0x7f);
-    const start = this.#at;
+    const start = this.#offset;
     const end = start + length;
     if (end > this.#end) throw new HpackError('truncated string in header block');
-    this.#at = end;
+    this.#offset = end;
     if (!huffman) return this.#validateAndDecode(this.#bytes, start, end, isName);
     const capacity = Math.ceil((length * 8) / 5);
     if (capacity > scratch.length) scratch = Buffer.allocUnsafe(capacity);
@@ -311,9 +315,9 @@ export class HpackEncoder {
   #tableBytesMax: number;
   #tableBytes = 0;
   /** Field -> number of insertions before it. */
-  readonly #inserted = new Map<string, number>();
+  readonly #insertionIndexByField = new Map<string, number>();
   #insertions = 0;
-  #sizeUpdate = false;
+  #hasPendingSizeUpdate = false;
 
   constructor(tableBytesMax = DEFAULT_TABLE_BYTES) {
     this.#tableBytesMax = tableBytesMax;
@@ -322,7 +326,7 @@ export class HpackEncoder {
   /** Applies the peer's SETTINGS_HEADER_TABLE_SIZE; the next block announces the change. */
   resize(tableBytesMax: number): void {
     this.#tableBytesMax = tableBytesMax;
-    this.#sizeUpdate = true;
+    this.#hasPendingSizeUpdate = true;
     this.#evict(tableBytesMax);
   }
 
@@ -331,17 +335,17 @@ export class HpackEncoder {
     for (const [name, value] of fields) capacity += computeLiteralBytesMax(name, value);
     const out = Buffer.allocUnsafe(capacity);
     let at = 0;
-    if (this.#sizeUpdate) {
-      this.#sizeUpdate = false;
+    if (this.#hasPendingSizeUpdate) {
+      this.#hasPendingSizeUpdate = false;
       at = putInteger(out, at, 0x20, 0x1f, this.#tableBytesMax);
     }
     for (const [name, value] of fields) {
       const key = `${name}\0${value}`;
-      const insertionIndex = this.#inserted.get(key);
+      const insertionIndex = this.#insertionIndexByField.get(key);
       const index =
         insertionIndex === undefined
           ? findStaticField(name, value)
-          : STATIC_ENTRIES + this.#insertions - insertionIndex;
+          : STATIC_ENTRY_COUNT + this.#insertions - insertionIndex;
       if (index > 0) at = putInteger(out, at, 0x80, 0x7f, index);
       else {
         at = putLiteral(out, at, 0x40, 0x3f, findStaticName(name), name, value);
@@ -354,14 +358,14 @@ export class HpackEncoder {
   #insert(key: string, size: number): void {
     this.#evict(this.#tableBytesMax - size);
     if (size > this.#tableBytesMax) return;
-    this.#inserted.set(key, this.#insertions++);
+    this.#insertionIndexByField.set(key, this.#insertions++);
     this.#tableBytes += size;
   }
 
   #evict(bytes: number): void {
-    for (const key of this.#inserted.keys()) {
+    for (const key of this.#insertionIndexByField.keys()) {
       if (this.#tableBytes <= bytes) return;
-      this.#inserted.delete(key); // oldest first: a Map preserves insertion order
+      this.#insertionIndexByField.delete(key); // oldest first: a Map preserves insertion order
       this.#tableBytes -= key.length - 1 + FIELD_OVERHEAD_BYTES;
     }
   }

@@ -16,10 +16,10 @@ const codes = new Uint32Array(257);
 
 /** state * 16 + nibble -> next state | symbol << 8 | EMITS, or FAIL. */
 const transitions = new Int32Array(256 * 16);
-const EMITS = 1 << 16;
+const EMIT_FLAG = 1 << 16;
 const FAIL = -1;
 /** 1 for states in which a string may end: at most seven bits, all ones (the padding), follow the last symbol. */
-const accepting = new Uint8Array(256);
+const acceptingStates = new Uint8Array(256);
 
 assignCodes();
 buildStateMachine();
@@ -53,22 +53,23 @@ function buildStateMachine(): void {
     }
   }
   for (let state = 0; state < 256; state++) {
-    for (let nibble = 0; nibble < 16; nibble++) transitions[state * 16 + nibble] = step(children, state, nibble);
+    for (let nibble = 0; nibble < 16; nibble++)
+      transitions[state * 16 + nibble] = computeTransition(children, state, nibble);
   }
   for (let node = 0, bits = 0; bits < 8; bits++) {
-    accepting[node] = 1;
+    acceptingStates[node] = 1;
     node = children[node * 2 + 1]!;
   }
 }
 
-function step(children: Int32Array, state: number, nibble: number): number {
+function computeTransition(children: Int32Array, state: number, nibble: number): number {
   let node = state;
   let emitted = 0;
   for (let bit = 3; bit >= 0; bit--) {
     node = children[node * 2 + ((nibble >>> bit) & 1)]!;
     if (node >= 0) continue;
     if (~node === EOS) return FAIL;
-    emitted = EMITS | (~node << 8); // codes have at least five bits, so a nibble completes at most one symbol
+    emitted = EMIT_FLAG | (~node << 8); // codes have at least five bits, so a nibble completes at most one symbol
     node = 0;
   }
   return emitted | node;
@@ -85,13 +86,13 @@ export function huffmanDecode(bytes: Uint8Array, start: number, end: number, out
     const byte = bytes[at]!;
     let next = transitions[(state << 4) | (byte >>> 4)]!;
     if (next < 0) return -1;
-    if (next >= EMITS) out[length++] = next >>> 8;
+    if (next >= EMIT_FLAG) out[length++] = next >>> 8;
     next = transitions[((next & 0xff) << 4) | (byte & 0xf)]!;
     if (next < 0) return -1;
-    if (next >= EMITS) out[length++] = next >>> 8;
+    if (next >= EMIT_FLAG) out[length++] = next >>> 8;
     state = next & 0xff;
   }
-  return accepting[state] === 1 ? length : -1;
+  return acceptingStates[state] === 1 ? length : -1;
 }
 
 /** Number of bytes that {@link huffmanEncode} writes for a latin1 string. */

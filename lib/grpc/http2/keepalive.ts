@@ -12,7 +12,7 @@ export class Keepalive {
   #strikes = 0;
   #lastPingMs = Number.NEGATIVE_INFINITY;
   #lastReceivedMs: number;
-  #pingedMs: number | undefined;
+  #pingSentMs: number | undefined;
 
   constructor(limits: Http2Limits, nowMs: number) {
     this.#limits = limits;
@@ -38,16 +38,16 @@ export class Keepalive {
   /** Records that data has arrived from the client. */
   recordActivity(nowMs: number): void {
     this.#lastReceivedMs = nowMs;
-    this.#pingedMs = undefined;
+    this.#pingSentMs = undefined;
   }
 
   /** Decides how to handle an idle client. Returns `recordPing` once per idle period. */
   check(nowMs: number): 'nothing' | 'ping' | 'close' {
-    if (this.#pingedMs !== undefined) {
-      return nowMs - this.#pingedMs >= this.#limits.keepaliveTimeoutMs ? 'close' : 'nothing';
+    if (this.#pingSentMs !== undefined) {
+      return nowMs - this.#pingSentMs >= this.#limits.keepaliveTimeoutMs ? 'close' : 'nothing';
     }
     if (nowMs - this.#lastReceivedMs < this.#limits.keepaliveTimeMs) return 'nothing';
-    this.#pingedMs = nowMs;
+    this.#pingSentMs = nowMs;
     return 'ping';
   }
 }

@@ -23,11 +23,11 @@ const EMPTY_BUFFER = Buffer.alloc(0);
  * `setImmediate` would delay the first response of a poll phase until its last request was handled; a microtask would
  * run before other microtasks that also write responses.
  */
-const dirty: Output[] = [];
+const dirtyOutputs: Output[] = [];
 
-function flushDirty(): void {
-  for (let i = 0; i < dirty.length; i++) dirty[i]!.flushScheduled();
-  dirty.length = 0;
+function flushDirtyOutputs(): void {
+  for (let i = 0; i < dirtyOutputs.length; i++) dirtyOutputs[i]!.flushScheduled();
+  dirtyOutputs.length = 0;
 }
 
 export class Output {
@@ -38,7 +38,7 @@ export class Output {
   #scheduled = false;
   #closed = false;
   /** Full buffers and payloads kept by reference, in order; `buffer` follows them. */
-  #sealed: Uint8Array[] = [];
+  #sealedChunks: Uint8Array[] = [];
   #sealedBytes = 0;
   /** The buffer that {@link reserve} allocated space in; valid until the next call. */
   buffer: Buffer = EMPTY_BUFFER;
@@ -82,7 +82,7 @@ export class Output {
       return;
     }
     this.#seal();
-    this.#sealed.push(payload);
+    this.#sealedChunks.push(payload);
     this.#sealedBytes += payload.length;
     if (!this.#scheduled) this.#schedule();
   }
@@ -104,7 +104,7 @@ export class Output {
 
   #seal(): void {
     if (this.#length === 0) return;
-    this.#sealed.push(this.buffer.subarray(0, this.#length));
+    this.#sealedChunks.push(this.buffer.subarray(0, this.#length));
     this.#sealedBytes += this.#length;
     this.buffer = EMPTY_BUFFER;
     this.#length = 0;
@@ -113,7 +113,7 @@ export class Output {
   #schedule(): void {
     if (this.#closed) return;
     this.#scheduled = true;
-    if (dirty.push(this) === 1) process.nextTick(flushDirty);
+    if (dirtyOutputs.push(this) === 1) process.nextTick(flushDirtyOutputs);
   }
 
   /** Called at the end of an event loop iteration in which something was written. */
@@ -124,11 +124,11 @@ export class Output {
 
   /** Writes everything to the socket now. */
   flush(): void {
-    if (this.#closed) this.#drop();
+    if (this.#closed) this.#discardPending();
     if (this.#length + this.#sealedBytes === 0) return;
     const socket = this.#socket;
     this.flushedBytes += this.#length + this.#sealedBytes;
-    if (this.#sealed.length === 0) {
+    if (this.#sealedChunks.length === 0) {
       const all = this.#length === this.buffer.length ? this.buffer : this.buffer.subarray(0, this.#length);
       this.#length = 0;
       if (!socket.write(all)) this.blocked = true;
@@ -136,8 +136,8 @@ export class Output {
         this.buffer = EMPTY_BUFFER;
     } else {
       this.#seal();
-      const pieces = this.#sealed;
-      this.#sealed = [];
+      const pieces = this.#sealedChunks;
+      this.#sealedChunks = [];
       this.#sealedBytes = 0;
       socket.cork();
       for (const piece of pieces) if (!socket.write(piece)) this.blocked = true;
@@ -149,11 +149,11 @@ export class Output {
   /** Discards pending output; later writes are ignored. */
   close(): void {
     this.#closed = true;
-    this.#drop();
+    this.#discardPending();
   }
 
-  #drop(): void {
-    this.#sealed = [];
+  #discardPending(): void {
+    this.#sealedChunks = [];
     this.#sealedBytes = 0;
     this.#length = 0;
     this.buffer = EMPTY_BUFFER;

@@ -14,14 +14,14 @@ import {
   readUint32,
   WINDOW_BYTES_MAX,
 } from './frames.ts';
-import type { Guard } from './guard.ts';
+import type { FloodGuard } from './guard.ts';
 import { HeaderBlock } from './header-block.ts';
 import type { HeaderList } from './header-list.ts';
 import { encodeHeaderBlock, HpackDecoder, HpackError } from './hpack.ts';
 import { Keepalive } from './keepalive.ts';
 import type { Http2Limits } from './limits.ts';
 import type { ConnectionTotals, Sender } from './sender.ts';
-import { readSettings } from './settings.ts';
+import { parseSettings } from './settings.ts';
 import { type CloseReason, Http2Stream, type StreamOwner } from './stream.ts';
 import { StreamTable } from './stream-table.ts';
 
@@ -49,14 +49,14 @@ const HEADERS_TOO_LARGE = encodeHeaderBlock([
 
 export class Receiver implements FrameSink, StreamOwner {
   readonly sender: Sender;
-  readonly guard: Guard;
+  readonly guard: FloodGuard;
   readonly keepalive: Keepalive;
   readonly streams: StreamTable;
   coarseNowMs: number;
   /** The client's SETTINGS have arrived. */
   settingsReceived = false;
   /** The header block being assembled, if any. */
-  block: HeaderBlock | undefined;
+  headerBlock: HeaderBlock | undefined;
   readonly reader: FrameReader;
 
   readonly #owner: ReceiverOwner;
@@ -69,7 +69,7 @@ export class Receiver implements FrameSink, StreamOwner {
   #streamWindow: number;
   #settingsAcknowledged = false;
 
-  constructor(owner: ReceiverOwner, sender: Sender, guard: Guard, limits: Http2Limits, nowMs: number) {
+  constructor(owner: ReceiverOwner, sender: Sender, guard: FloodGuard, limits: Http2Limits, nowMs: number) {
     this.#owner = owner;
     this.streams = new StreamTable(owner.totals);
     this.sender = sender;
@@ -97,12 +97,15 @@ export class Receiver implements FrameSink, StreamOwner {
   }
 
   /** Called by the FrameReader. */
-  frame(type: number, flags: number, streamId: number, bytes: Buffer, start: number, end: number): boolean {
+  onFrame(type: number, flags: number, streamId: number, bytes: Buffer, start: number, end: number): boolean {
     try {
       if (!this.settingsReceived && (type !== FrameType.SETTINGS || (flags & Flag.ACK) !== 0)) {
         throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'the first frame is not SETTINGS');
       }
-      if (this.block !== undefined && (type !== FrameType.CONTINUATION || streamId !== this.block.streamId)) {
+      if (
+        this.headerBlock !== undefined &&
+        (type !== FrameType.CONTINUATION || streamId !== this.headerBlock.streamId)
+      ) {
         throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'expected a CONTINUATION frame');
       }
       this.#dispatch(type, flags, streamId, bytes, start, end);
@@ -115,7 +118,7 @@ export class Receiver implements FrameSink, StreamOwner {
   }
 
   /** Called by the FrameReader. */
-  oversizedFrame(): void {
+  onOversizedFrame(): void {
     this.#owner.fail(ErrorCode.FRAME_SIZE_ERROR, 'frame larger than SETTINGS_MAX_FRAME_SIZE');
   }
 
@@ -169,13 +172,13 @@ export class Receiver implements FrameSink, StreamOwner {
     const stream = this.streams.get(streamId);
     if (stream === undefined) {
       this.#onClosedStream(streamId, 'DATA');
-      this.credit(flowBytes);
+      this.returnCredit(flowBytes);
       return;
     }
     stream.receiveWindow -= flowBytes;
     stream.receivedBytes += end - start;
     // No handler consumes padding, so its credit is returned here.
-    if (flowBytes > end - start) this.credit(flowBytes - (end - start));
+    if (flowBytes > end - start) this.returnCredit(flowBytes - (end - start));
     const { contentLength } = stream.headers;
     let error: ErrorCode | undefined;
     if (stream.requestEnded) error = ErrorCode.STREAM_CLOSED;
@@ -186,7 +189,7 @@ export class Receiver implements FrameSink, StreamOwner {
     )
       error = ErrorCode.PROTOCOL_ERROR;
     if (error !== undefined) {
-      this.credit(end - start);
+      this.returnCredit(end - start);
       this.#rejectStream(stream, error);
       return;
     }
@@ -212,21 +215,21 @@ export class Receiver implements FrameSink, StreamOwner {
       return;
     }
     const first = bytes.subarray(start, end);
-    this.block = new HeaderBlock(this.#limits, streamId, endStream, selfDependent, first, performance.now());
+    this.headerBlock = new HeaderBlock(this.#limits, streamId, endStream, selfDependent, first, performance.now());
   }
 
   #onContinuation(flags: number, bytes: Buffer, start: number, end: number): void {
-    const block = this.block;
+    const block = this.headerBlock;
     if (block === undefined) throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'CONTINUATION without HEADERS');
     block.add(bytes.subarray(start, end));
     if ((flags & Flag.END_HEADERS) === 0) return;
-    this.block = undefined;
+    this.headerBlock = undefined;
     this.#onHeaderList(block.streamId, this.#decoder.decode(block.join()), block.endStream, block.selfDependent);
   }
 
   #onHeaderList(streamId: number, list: HeaderList, endStream: boolean, selfDependent: boolean): void {
     if (streamId > this.streams.lastId) {
-      this.#open(streamId, list, endStream, selfDependent);
+      this.#openStream(streamId, list, endStream, selfDependent);
       return;
     }
     const stream = this.streams.get(streamId);
@@ -251,7 +254,7 @@ export class Receiver implements FrameSink, StreamOwner {
   }
 
   /** Opens a stream for a new request (RFC 9113 section 5.1.1). */
-  #open(streamId: number, list: HeaderList, endStream: boolean, selfDependent: boolean): void {
+  #openStream(streamId: number, list: HeaderList, endStream: boolean, selfDependent: boolean): void {
     this.streams.lastId = streamId;
     if (streamId > this.streams.maxServedId) {
       this.guard.chargeControl(1); // the GOAWAY already told the peer that this stream is ignored
@@ -341,7 +344,7 @@ export class Receiver implements FrameSink, StreamOwner {
       throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'too many settings in one frame');
     }
     this.settingsReceived = true;
-    const { initialWindow } = readSettings(bytes, start, end);
+    const { initialWindow } = parseSettings(bytes, start, end);
     // A window change affects every stream, so its cost grows with the stream count.
     this.guard.chargeControl(1 + length / 6 + (initialWindow === undefined ? 0 : this.streams.size >>> 5));
     if (initialWindow !== undefined) this.#changeInitialWindow(initialWindow);
@@ -354,7 +357,7 @@ export class Receiver implements FrameSink, StreamOwner {
     const difference = initialWindow - this.sender.initialWindow;
     this.sender.initialWindow = initialWindow;
     if (difference === 0) return;
-    for (const stream of this.streams.all()) {
+    for (const stream of this.streams.listOpen()) {
       if (stream.sendWindow + difference > WINDOW_BYTES_MAX) {
         throw new ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, 'stream window above 2^31-1');
       }
@@ -369,7 +372,7 @@ export class Receiver implements FrameSink, StreamOwner {
     const difference = this.#limits.streamWindowBytes - this.#streamWindow;
     this.#streamWindow = this.#limits.streamWindowBytes;
     if (difference === 0) return;
-    for (const stream of this.streams.all()) stream.receiveWindow += difference;
+    for (const stream of this.streams.listOpen()) stream.receiveWindow += difference;
   }
 
   #onPriority(streamId: number, bytes: Buffer, start: number, end: number): void {
@@ -428,7 +431,7 @@ export class Receiver implements FrameSink, StreamOwner {
   /**
    * Returns bytes to the connection's receive window. Sends WINDOW_UPDATE once half of the window has been returned.
    */
-  credit(bytes: number): void {
+  returnCredit(bytes: number): void {
     this.#unannouncedBytes += bytes;
     if (this.#unannouncedBytes * 2 < this.#limits.connectionWindowBytes || this.#stopped) return;
     this.#window += this.#unannouncedBytes;

@@ -12,7 +12,7 @@ import {
   putFrameHeader,
   putUint32,
 } from './frames.ts';
-import type { Guard } from './guard.ts';
+import type { FloodGuard } from './guard.ts';
 import type { Http2Limits } from './limits.ts';
 import { Output, REFERENCE_BYTES_MIN } from './output.ts';
 
@@ -52,13 +52,13 @@ export class Sender {
   /** HEADERS or DATA were written since the client's last ping, so it may ping again. */
   repliedSincePing = false;
   /** Streams blocked on the connection window or the socket rather than on their own window. Served round-robin. */
-  readonly #ready = new Set<QueuedStream>();
-  readonly #guard: Guard;
+  readonly #readyStreams = new Set<QueuedStream>();
+  readonly #guard: FloodGuard;
   #pumping = false;
   #pumpScheduled = false;
   #closed = false;
 
-  constructor(socket: Duplex, limits: Http2Limits, guard: Guard, totals?: ConnectionTotals) {
+  constructor(socket: Duplex, limits: Http2Limits, guard: FloodGuard, totals?: ConnectionTotals) {
     this.#totals = totals;
     this.limits = limits;
     this.#guard = guard;
@@ -168,23 +168,23 @@ export class Sender {
 
   /** Adds a stream that has queued output and a positive window; it sends when its turn comes. */
   enqueue(stream: QueuedStream): void {
-    this.#ready.add(stream);
+    this.#readyStreams.add(stream);
     this.#schedulePump();
   }
 
   dequeue(stream: QueuedStream): void {
-    this.#ready.delete(stream);
+    this.#readyStreams.delete(stream);
   }
 
   /** Sends one frame per waiting stream, round-robin, as far as the connection window and the socket allow. */
   pump(): void {
     if (this.#pumping || this.#closed) return;
     this.#pumping = true;
-    for (const stream of this.#ready) {
+    for (const stream of this.#readyStreams) {
       if (this.window <= 0 || !this.isWritable) break;
-      this.#ready.delete(stream);
+      this.#readyStreams.delete(stream);
       stream.sendQueued();
-      if (stream.queuedBytes > 0 && stream.sendWindow > 0) this.#ready.add(stream); // to the back of the queue
+      if (stream.queuedBytes > 0 && stream.sendWindow > 0) this.#readyStreams.add(stream); // to the back of the queue
     }
     this.#pumping = false;
   }
@@ -203,7 +203,7 @@ export class Sender {
 
   /** Defers the pump to a later event loop iteration, so that one large response never blocks the loop. */
   #schedulePump(): void {
-    if (this.#pumpScheduled || this.#ready.size === 0 || this.window <= 0 || this.output.blocked) return;
+    if (this.#pumpScheduled || this.#readyStreams.size === 0 || this.window <= 0 || this.output.blocked) return;
     this.#pumpScheduled = true;
     setImmediate(() => {
       this.#pumpScheduled = false;
@@ -213,7 +213,7 @@ export class Sender {
 
   close(): void {
     this.#closed = true;
-    this.#ready.clear();
+    this.#readyStreams.clear();
     this.output.close();
   }
 }

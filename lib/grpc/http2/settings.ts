@@ -12,7 +12,7 @@ export interface PeerSettings {
 }
 
 /** Reads a SETTINGS payload, whose length must be a multiple of six. Throws {@link ConnectionError}. */
-export function readSettings(bytes: Uint8Array, start: number, end: number): PeerSettings {
+export function parseSettings(bytes: Uint8Array, start: number, end: number): PeerSettings {
   let initialWindow: number | undefined;
   for (let at = start; at < end; at += 6) {
     const value = readUint32(bytes, at + 2);

@@ -5,16 +5,16 @@ import type { ConnectionTotals } from './sender.ts';
 import type { Http2Stream } from './stream.ts';
 
 /** How many locally reset streams are remembered. Late frames on them are ignored. */
-const RESET_STREAMS_REMEMBERED = 4096;
+const RECENT_RESET_STREAMS_MAX = 4096;
 /** How many other closed streams are remembered, so that a late frame gets the right error code. */
-const ENDED_STREAMS_REMEMBERED = 32;
+const RECENT_ENDED_STREAMS_MAX = 32;
 
 export class StreamTable {
   readonly #totals: ConnectionTotals | undefined;
-  readonly #open = new IdTable<number, Http2Stream>((id) => id);
-  readonly #reset = new Set<number>();
-  readonly #ended = new Int32Array(ENDED_STREAMS_REMEMBERED);
-  #endedNext = 0;
+  readonly #openStreams = new IdTable<number, Http2Stream>((id) => id);
+  readonly #resetIds = new Set<number>();
+  readonly #endedIds = new Int32Array(RECENT_ENDED_STREAMS_MAX);
+  #nextEndedSlot = 0;
   /** Highest stream id that the peer has used. */
   lastId = 0;
   /** Streams above this id are ignored, as announced by a GOAWAY. */
@@ -30,39 +30,39 @@ export class StreamTable {
   }
 
   get size(): number {
-    return this.#open.size;
+    return this.#openStreams.size;
   }
 
   get(id: number): Http2Stream | undefined {
-    return this.#open.get(id);
+    return this.#openStreams.get(id);
   }
 
   add(stream: Http2Stream): void {
-    this.#open.add(stream);
+    this.#openStreams.add(stream);
     if (this.#totals !== undefined) this.#totals.streams++;
   }
 
   /** Returns a snapshot of the open streams, oldest first. */
-  all(): Http2Stream[] {
-    return this.#open.all().sort((a, b) => a.id - b.id);
+  listOpen(): Http2Stream[] {
+    return this.#openStreams.all().sort((a, b) => a.id - b.id);
   }
 
   /** Removes a closed stream. `reset` is true if we ended it with RST_STREAM. */
   remove(id: number, reset: boolean): void {
-    this.#open.delete(id);
+    this.#openStreams.delete(id);
     if (this.#totals !== undefined) this.#totals.streams--;
     if (reset) this.rememberReset(id);
     else {
-      this.#ended[this.#endedNext] = id;
-      this.#endedNext = (this.#endedNext + 1) % ENDED_STREAMS_REMEMBERED;
+      this.#endedIds[this.#nextEndedSlot] = id;
+      this.#nextEndedSlot = (this.#nextEndedSlot + 1) % RECENT_ENDED_STREAMS_MAX;
     }
   }
 
   rememberReset(id: number): void {
-    this.#reset.add(id);
-    if (this.#reset.size <= RESET_STREAMS_REMEMBERED) return;
-    for (const oldest of this.#reset) {
-      this.#reset.delete(oldest);
+    this.#resetIds.add(id);
+    if (this.#resetIds.size <= RECENT_RESET_STREAMS_MAX) return;
+    for (const oldest of this.#resetIds) {
+      this.#resetIds.delete(oldest);
       break;
     }
   }
@@ -74,11 +74,11 @@ export class StreamTable {
 
   /** True for a closed stream that may still receive frames: we have reset it, or a GOAWAY has excluded it. */
   mayReceiveLateFrames(id: number): boolean {
-    return this.#reset.has(id) || id > this.maxServedId;
+    return this.#resetIds.has(id) || id > this.maxServedId;
   }
 
   /** True if the stream ended recently, other than by our reset. */
   endedRecently(id: number): boolean {
-    return this.#ended.includes(id);
+    return this.#endedIds.includes(id);
   }
 }

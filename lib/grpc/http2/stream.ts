@@ -40,7 +40,7 @@ export interface StreamOwner {
   /** Monotonic time in milliseconds, as of the last tick. */
   readonly coarseNowMs: number;
   /** Returns `bytes` to the connection's receive window. */
-  credit(bytes: number): void;
+  returnCredit(bytes: number): void;
   /** Called when the stream has closed. `reset` is true if we ended it with RST_STREAM. */
   onStreamClosed(stream: Http2Stream, reason: CloseReason, reset: boolean): void;
 }
@@ -81,15 +81,15 @@ export class Http2Stream {
   #ended = false;
   #queue: Uint8Array[] = [];
   /** Index of the chunk being sent, and how much of it has been sent. */
-  #front = 0;
-  #frontSent = 0;
+  #frontIndex = 0;
+  #frontSentBytes = 0;
   #queuedBytes = 0;
   #endsWithData = false;
   #trailers: Uint8Array | undefined;
   #drainPending = false;
   /** Stall detection: the last checkpoint, and how much had been sent by then. */
-  #markMs = 0;
-  #markBytes = 0;
+  #checkpointMs = 0;
+  #checkpointBytes = 0;
   #sentBytes = 0;
 
   constructor(owner: StreamOwner, id: number, headers: RequestHeaders, receiveWindow: number) {
@@ -117,7 +117,7 @@ export class Http2Stream {
   }
 
   /** True from the `sendData` that returned false until `drain`. */
-  get full(): boolean {
+  get isQueueFull(): boolean {
     return this.#drainPending;
   }
 
@@ -132,7 +132,7 @@ export class Http2Stream {
     assert(bytes <= this.#unconsumedBytes, 'consumed: more bytes than were delivered');
     if (this.closed) return; // its credit was returned when the stream closed
     this.#unconsumedBytes -= bytes;
-    this.#owner.credit(bytes);
+    this.#owner.returnCredit(bytes);
     if (this.requestEnded) return;
     this.#unannouncedBytes += bytes;
     if (this.#unannouncedBytes * 2 < this.#sender.limits.streamWindowBytes) return;
@@ -275,19 +275,19 @@ export class Http2Stream {
     const bytes = Math.min(this.#queuedBytes, this.sendWindow, sender.window, FRAME_BYTES_MAX);
     if (bytes <= 0) return;
     const last = bytes === this.#queuedBytes;
-    const front = this.#queue[this.#front]!;
+    const front = this.#queue[this.#frontIndex]!;
     this.sendWindow -= bytes;
     this.#sentBytes += bytes;
     const endStream = last && this.#endsWithData;
-    if (bytes >= REFERENCE_BYTES_MIN && front.length - this.#frontSent >= bytes) {
-      sender.writeData(this.id, front, this.#frontSent, this.#frontSent + bytes, endStream);
+    if (bytes >= REFERENCE_BYTES_MIN && front.length - this.#frontSentBytes >= bytes) {
+      sender.writeData(this.id, front, this.#frontSentBytes, this.#frontSentBytes + bytes, endStream);
       this.#advanceQueue(bytes);
     } else {
       let at = sender.reserveDataFrame(this.id, bytes, endStream);
       for (let left = bytes; left > 0; ) {
-        const chunk = this.#queue[this.#front]!;
-        const part = Math.min(left, chunk.length - this.#frontSent);
-        sender.output.buffer.set(chunk.subarray(this.#frontSent, this.#frontSent + part), at);
+        const chunk = this.#queue[this.#frontIndex]!;
+        const part = Math.min(left, chunk.length - this.#frontSentBytes);
+        sender.output.buffer.set(chunk.subarray(this.#frontSentBytes, this.#frontSentBytes + part), at);
         at += part;
         left -= part;
         this.#advanceQueue(part);
@@ -306,9 +306,9 @@ export class Http2Stream {
   isStalled(nowMs: number): boolean {
     if (this.#queuedBytes === 0) return false;
     const limits = this.#sender.limits;
-    if (nowMs - this.#markMs < limits.streamStallTimeoutMs) return false;
-    if (this.#sentBytes - this.#markBytes < limits.streamStallBytesMin) return true;
-    this.#mark(nowMs);
+    if (nowMs - this.#checkpointMs < limits.streamStallTimeoutMs) return false;
+    if (this.#sentBytes - this.#checkpointBytes < limits.streamStallBytesMin) return true;
+    this.#recordCheckpoint(nowMs);
     return false;
   }
 
@@ -343,7 +343,7 @@ export class Http2Stream {
       this.reset(ErrorCode.INTERNAL_ERROR);
       return true;
     }
-    if (this.#queuedBytes === 0) this.#mark(this.#owner.coarseNowMs);
+    if (this.#queuedBytes === 0) this.#recordCheckpoint(this.#owner.coarseNowMs);
     this.#queue.push(chunk);
     this.#queuedBytes += chunk.length;
     sender.addQueuedBytes(chunk.length);
@@ -354,17 +354,17 @@ export class Http2Stream {
   }
 
   #advanceQueue(bytes: number): void {
-    this.#frontSent += bytes;
-    if (this.#frontSent < this.#queue[this.#front]!.length) return;
-    this.#queue[this.#front] = EMPTY_CHUNK;
-    this.#front++;
-    this.#frontSent = 0;
-    if (this.#front === this.#queue.length) {
+    this.#frontSentBytes += bytes;
+    if (this.#frontSentBytes < this.#queue[this.#frontIndex]!.length) return;
+    this.#queue[this.#frontIndex] = EMPTY_CHUNK;
+    this.#frontIndex++;
+    this.#frontSentBytes = 0;
+    if (this.#frontIndex === this.#queue.length) {
       this.#queue = [];
-      this.#front = 0;
-    } else if (this.#front >= 1024 && this.#front * 2 > this.#queue.length) {
-      this.#queue = this.#queue.slice(this.#front);
-      this.#front = 0;
+      this.#frontIndex = 0;
+    } else if (this.#frontIndex >= 1024 && this.#frontIndex * 2 > this.#queue.length) {
+      this.#queue = this.#queue.slice(this.#frontIndex);
+      this.#frontIndex = 0;
     }
   }
 
@@ -375,9 +375,9 @@ export class Http2Stream {
     } else if (this.#endsWithData) this.#finish();
   }
 
-  #mark(nowMs: number): void {
-    this.#markMs = nowMs;
-    this.#markBytes = this.#sentBytes;
+  #recordCheckpoint(nowMs: number): void {
+    this.#checkpointMs = nowMs;
+    this.#checkpointBytes = this.#sentBytes;
   }
 
   /** Ends our side. If the client is still sending the request, RST_STREAM tells it to stop (RFC 9113 section 8.1). */
@@ -395,7 +395,7 @@ export class Http2Stream {
       this.#queue = [];
       this.#sender.dequeue(this);
     }
-    if (this.#unconsumedBytes > 0) this.#owner.credit(this.#unconsumedBytes);
+    if (this.#unconsumedBytes > 0) this.#owner.returnCredit(this.#unconsumedBytes);
     this.#owner.onStreamClosed(this, reason, reset);
     this.events.close(reason);
   }

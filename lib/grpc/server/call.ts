@@ -10,7 +10,7 @@ import type { Admission, CallContext } from '../call/service.ts';
 import { type AssemblyMemory, MessageReader, type MessageSink } from '../framing/message-reader.ts';
 import { PREFIX_BYTES } from '../framing/prefix.ts';
 import type { CloseReason, Http2Stream, StreamEvents } from '../http2/stream.ts';
-import { DeadlineEntry, type Deadlines } from './deadlines.ts';
+import { DeadlineEntry, type DeadlineWheel } from './deadlines.ts';
 import { chooseDecompressor } from './decompress.ts';
 import { encodeTrailers, encodeTrailersOnly } from './status.ts';
 
@@ -24,7 +24,7 @@ export interface Traffic {
 export interface CallEnvironment {
   readonly maxRequestBytes: number;
   readonly memory: AssemblyMemory;
-  readonly deadlines: Deadlines;
+  readonly deadlines: DeadlineWheel;
   readonly queue: RequestQueue | undefined;
   readonly traffic: Traffic;
   readonly onBug: (error: unknown) => void;
@@ -38,8 +38,8 @@ export abstract class Call extends DeadlineEntry implements StreamEvents, CallCo
   cancelled = false;
   cancelStatus: GrpcStatus = Status.CANCELLED;
   admission: Admission | undefined = undefined;
-  #listeners: (() => void)[] | undefined;
-  #whenSent: (() => void) | undefined;
+  #cancelListeners: (() => void)[] | undefined;
+  #onSent: (() => void) | undefined;
   #reader: MessageReader | undefined;
 
   constructor(environment: CallEnvironment, stream: Http2Stream) {
@@ -64,13 +64,13 @@ export abstract class Call extends DeadlineEntry implements StreamEvents, CallCo
 
   onCancel(listener: () => void): void {
     if (this.cancelled) listener();
-    else if (this.#listeners === undefined) this.#listeners = [listener];
-    else this.#listeners.push(listener);
+    else if (this.#cancelListeners === undefined) this.#cancelListeners = [listener];
+    else this.#cancelListeners.push(listener);
   }
 
   whenSent(free: () => void): void {
     if (this.stream.closed) free();
-    else this.#whenSent = free;
+    else this.#onSent = free;
   }
 
   // ---- StreamEvents
@@ -116,14 +116,14 @@ export abstract class Call extends DeadlineEntry implements StreamEvents, CallCo
 
   end(): void {
     if (this.finished) return;
-    if (this.#reader?.midMessage === true) this.fail(Status.INTERNAL, 'unexpected EOF');
+    if (this.#reader?.hasPartialMessage === true) this.fail(Status.INTERNAL, 'unexpected EOF');
     else this.onHalfClose();
   }
 
   close(reason: CloseReason): void {
     this.#reader?.release();
     this.environment.deadlines.clear(this);
-    this.#whenSent?.();
+    this.#onSent?.();
     if (this.finished || reason.by === 'complete') return;
     this.finished = true;
     // We reset the stream because the client left too much output unread for too long.
@@ -173,8 +173,8 @@ export abstract class Call extends DeadlineEntry implements StreamEvents, CallCo
   #cancel(): void {
     this.cancelled = true;
     this.release();
-    const listeners = this.#listeners;
-    this.#listeners = undefined;
+    const listeners = this.#cancelListeners;
+    this.#cancelListeners = undefined;
     if (listeners !== undefined) for (const listener of listeners) listener();
   }
 }

@@ -3,22 +3,25 @@
  */
 
 import type { MessageType } from '../../../core/wire/schema.ts';
-import { Stencil } from '../../../core/wire/stencil.ts';
+import { MessageTemplate } from '../../../core/wire/stencil.ts';
 import type { FanOutResponse } from '../call/fan-out-response.ts';
 import { PREFIX_BYTES, writePrefix } from '../framing/prefix.ts';
 
 const stencil: unique symbol = Symbol('stencil');
 
 interface StencilHolder {
-  [stencil]?: Stencil<object>;
+  [stencil]?: MessageTemplate<object>;
 }
 
 /**
  * Returns the response's cached stencil for length-prefixed messages. All copies of a response must vary the same
  * field.
  */
-export function getOrCreateStencil(type: MessageType<object>, { response, field }: FanOutResponse): Stencil<object> {
+export function getOrCreateStencil(
+  type: MessageType<object>,
+  { response, field }: FanOutResponse,
+): MessageTemplate<object> {
   const holder = response as StencilHolder;
-  holder[stencil] ??= new Stencil(type, response, field as never, PREFIX_BYTES, writePrefix);
+  holder[stencil] ??= new MessageTemplate(type, response, field as never, PREFIX_BYTES, writePrefix);
   return holder[stencil];
 }

@@ -5,7 +5,7 @@
 
 export const DEADLINE_TICK_MS = 20;
 /** Deadlines beyond one rotation of the wheel (10.24 s) stay in their slot for several rotations. */
-const SLOTS = 512;
+const SLOT_COUNT = 512;
 /** The timer stops after this many ticks without a deadline, so that it is not restarted for every call. */
 const IDLE_TICKS_MAX = 50;
 
@@ -24,8 +24,8 @@ export abstract class DeadlineEntry {
   abstract expire(): void;
 }
 
-export class Deadlines {
-  readonly #slots: (DeadlineEntry | undefined)[] = new Array(SLOTS).fill(undefined);
+export class DeadlineWheel {
+  readonly #slots: (DeadlineEntry | undefined)[] = new Array(SLOT_COUNT).fill(undefined);
   #count = 0;
   #lastTick = 0;
   #idleTicks = 0;
@@ -46,7 +46,7 @@ export class Deadlines {
     }
     this.#idleTicks = 0;
     timed.dueTick = Math.max(Math.ceil((nowMs + afterMs) / DEADLINE_TICK_MS), this.#lastTick + 1);
-    const slot = timed.dueTick % SLOTS;
+    const slot = timed.dueTick % SLOT_COUNT;
     const first = this.#slots[slot];
     timed.next = first;
     if (first !== undefined) first.previous = timed;
@@ -56,7 +56,7 @@ export class Deadlines {
 
   clear(timed: DeadlineEntry): void {
     if (timed.dueTick < 0) return;
-    if (timed.previous === undefined) this.#slots[timed.dueTick % SLOTS] = timed.next;
+    if (timed.previous === undefined) this.#slots[timed.dueTick % SLOT_COUNT] = timed.next;
     else timed.previous.next = timed.next;
     if (timed.next !== undefined) timed.next.previous = timed.previous;
     timed.next = undefined;
@@ -68,8 +68,8 @@ export class Deadlines {
   #advance(): void {
     const tick = Math.floor(performance.now() / DEADLINE_TICK_MS);
     const due: DeadlineEntry[] = [];
-    for (let at = Math.max(this.#lastTick + 1, tick - SLOTS + 1); at <= tick; at++) {
-      for (let timed = this.#slots[at % SLOTS]; timed !== undefined; timed = timed.next) {
+    for (let at = Math.max(this.#lastTick + 1, tick - SLOT_COUNT + 1); at <= tick; at++) {
+      for (let timed = this.#slots[at % SLOT_COUNT]; timed !== undefined; timed = timed.next) {
         if (timed.dueTick <= tick) due.push(timed);
       }
     }

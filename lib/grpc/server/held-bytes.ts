@@ -5,14 +5,14 @@
 
 const BLOCK_BYTES = 16 * 1024;
 
-export class HeldBytes {
+export class PausedRequestBuffer {
   #blocks: Buffer[] = [];
   /** Read position in the first block. */
   #start = 0;
   /** Write position in the last block. */
-  #end = 0;
+  #writeOffset = 0;
 
-  get empty(): boolean {
+  get isEmpty(): boolean {
     return this.#blocks.length === 0;
   }
 
@@ -21,13 +21,13 @@ export class HeldBytes {
     let from = start;
     const last = this.#blocks.at(-1);
     if (last !== undefined) {
-      const copied = bytes.copy(last, this.#end, from, end);
-      this.#end += copied;
+      const copied = bytes.copy(last, this.#writeOffset, from, end);
+      this.#writeOffset += copied;
       from += copied;
     }
     if (from === end) return;
     const block = Buffer.allocUnsafeSlow(Math.max(BLOCK_BYTES, end - from));
-    this.#end = bytes.copy(block, 0, from, end);
+    this.#writeOffset = bytes.copy(block, 0, from, end);
     this.#blocks.push(block);
   }
 
@@ -37,7 +37,7 @@ export class HeldBytes {
   read(read: (bytes: Buffer, start: number, end: number) => number): void {
     const block = this.#blocks[0];
     if (block === undefined) return;
-    const end = this.#blocks.length === 1 ? this.#end : block.length;
+    const end = this.#blocks.length === 1 ? this.#writeOffset : block.length;
     this.#start = read(block, this.#start, end);
     if (this.#start < end) return;
     this.#blocks.shift();

@@ -12,7 +12,7 @@ import { AssemblyMemory } from '../framing/message-reader.ts';
 import type { RequestHeaders } from '../http2/header-list.ts';
 import type { Http2Stream } from '../http2/stream.ts';
 import type { Call, CallEnvironment, Traffic } from './call.ts';
-import { Deadlines, parseTimeout } from './deadlines.ts';
+import { DeadlineWheel, parseTimeout } from './deadlines.ts';
 import { encodeTrailersOnly } from './status.ts';
 import { StreamCall } from './stream-call.ts';
 import { UnaryCall } from './unary-call.ts';
@@ -60,7 +60,7 @@ export function createGrpcHandler(methods: readonly Method[], options: GrpcOptio
   const environment: CallEnvironment = {
     maxRequestBytes: options.maxRequestBytes,
     memory: new AssemblyMemory(options.assemblyBytesMax ?? ASSEMBLY_BYTES_MAX),
-    deadlines: new Deadlines(),
+    deadlines: new DeadlineWheel(),
     queue: options.queue,
     traffic: { received: 0, sent: 0 },
     onBug: options.onBug,

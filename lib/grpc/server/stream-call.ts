@@ -15,7 +15,7 @@ import { Call, type CallEnvironment } from './call.ts';
 import { missingRequestError, multipleRequestsError } from './cardinality.ts';
 import { getOrCreateStencil } from './copies.ts';
 import { decodeRequest } from './decode.ts';
-import { HeldBytes } from './held-bytes.ts';
+import { PausedRequestBuffer } from './held-bytes.ts';
 import { RESPONSE_HEADERS } from './status.ts';
 
 /** Limit on requests handled per stream in one event loop iteration. */
@@ -46,12 +46,12 @@ export class StreamCall extends Call {
   readonly #activeCalls: Set<StreamCall>;
   readonly #responder: CallResponder;
   readonly requests = new RequestGate();
-  readonly #unreadResponses = this.requests.hold();
-  readonly #yielding = this.requests.hold();
-  readonly #queued = this.requests.hold();
-  readonly #held = new HeldBytes();
+  readonly #backpressureHold = this.requests.hold();
+  readonly #yieldHold = this.requests.hold();
+  readonly #queueHold = this.requests.hold();
+  readonly #pausedBuffer = new PausedRequestBuffer();
   #handler: StreamHandler<object> | undefined;
-  #messages = 0;
+  #messageCount = 0;
   #messagesThisTurn = 0;
   #reading = false;
   /** The client has half-closed, but earlier requests are still buffered. */
@@ -63,7 +63,7 @@ export class StreamCall extends Call {
     this.#method = method;
     this.#activeCalls = open;
     this.#responder = new CallResponder(this);
-    this.requests.onOpen = () => this.#readHeld();
+    this.requests.onOpen = () => this.#readBuffered();
   }
 
   /** Passes the call to the method. Separate from the constructor, because the method may respond immediately. */
@@ -86,30 +86,30 @@ export class StreamCall extends Call {
     }
     this.#messagesThisTurn = 0;
     if (this.requests.open) this.#queueIfOverloaded();
-    const at = this.#held.empty && this.requests.open ? this.#readMessages(bytes, start, end) : start;
-    if (at < end && !this.finished) this.#held.add(bytes, at, end);
+    const at = this.#pausedBuffer.isEmpty && this.requests.open ? this.#readMessages(bytes, start, end) : start;
+    if (at < end && !this.finished) this.#pausedBuffer.add(bytes, at, end);
   }
 
   #queueIfOverloaded(): void {
     const { queue } = this.environment;
     if (queue === undefined || this.#method.isUrgent || queue.admit()) return;
-    this.#queued.set(true);
-    queue.add(() => this.#queued.set(false));
+    this.#queueHold.set(true);
+    queue.add(() => this.#queueHold.set(false));
   }
 
   override end(): void {
-    if (this.#held.empty) super.end();
+    if (this.#pausedBuffer.isEmpty) super.end();
     else this.#endPending = true;
   }
 
-  #readHeld(): void {
+  #readBuffered(): void {
     // If called while a request is being handled, the loop that delivered that request continues reading.
     if (this.#reading) return;
-    while (!this.finished && this.requests.open && !this.#held.empty) {
-      this.#held.read((bytes, start, end) => this.#readMessages(bytes, start, end));
+    while (!this.finished && this.requests.open && !this.#pausedBuffer.isEmpty) {
+      this.#pausedBuffer.read((bytes, start, end) => this.#readMessages(bytes, start, end));
     }
-    if (this.finished) this.#held.clear();
-    else if (this.#endPending && this.#held.empty) {
+    if (this.finished) this.#pausedBuffer.clear();
+    else if (this.#endPending && this.#pausedBuffer.isEmpty) {
       this.#endPending = false;
       super.end();
     }
@@ -125,23 +125,23 @@ export class StreamCall extends Call {
   }
 
   message(bytes: Uint8Array, start: number, end: number): boolean {
-    if (++this.#messages > 1 && this.#method.streaming === 'responses') throw multipleRequestsError();
+    if (++this.#messageCount > 1 && this.#method.streaming === 'responses') throw multipleRequestsError();
     this.#handler?.message(decodeRequest(this.#method.request, bytes, start, end));
-    if (++this.#messagesThisTurn === REQUESTS_PER_TURN_MAX) this.#endTurn();
+    if (++this.#messagesThisTurn === REQUESTS_PER_TURN_MAX) this.#yieldToEventLoop();
     return !this.finished && this.requests.open;
   }
 
   /** Yields until the next event loop iteration, so that a burst from one client does not block the loop. */
-  #endTurn(): void {
-    this.#yielding.set(true);
+  #yieldToEventLoop(): void {
+    this.#yieldHold.set(true);
     setImmediate(() => {
       this.#messagesThisTurn = 0;
-      this.#yielding.set(false);
+      this.#yieldHold.set(false);
     });
   }
 
   protected override onHalfClose(): void {
-    if (this.#messages === 0 && this.#method.streaming === 'responses') {
+    if (this.#messageCount === 0 && this.#method.streaming === 'responses') {
       const { status, message } = missingRequestError();
       this.fail(status, message);
       return;
@@ -155,7 +155,7 @@ export class StreamCall extends Call {
 
   override close(reason: CloseReason): void {
     this.#activeCalls.delete(this);
-    this.#held.clear();
+    this.#pausedBuffer.clear();
     super.close(reason);
   }
 
@@ -163,7 +163,7 @@ export class StreamCall extends Call {
     if (this.finished) return;
     this.#responder.onDrain?.();
     // The method may have filled the queue again.
-    this.#unreadResponses.set(this.stream.full);
+    this.#backpressureHold.set(this.stream.isQueueFull);
   }
 
   protected override release(): void {
@@ -177,7 +177,7 @@ export class StreamCall extends Call {
   send(response: object): boolean {
     if (this.finished) return true;
     if (!this.stream.headersSent) this.stream.sendHeaders(RESPONSE_HEADERS);
-    if (response instanceof FanOutResponse) return this.#sendCopies(response);
+    if (response instanceof FanOutResponse) return this.#sendFanOut(response);
     const bytes = writePrefix(encodeBorrowed(this.#method.response, response, PREFIX_BYTES));
     this.environment.traffic.sent += bytes.length;
     return this.#applyBackpressure(this.stream.sendBorrowed(bytes));
@@ -185,11 +185,11 @@ export class StreamCall extends Call {
 
   /** Stops reading requests when there is no room for more responses. */
   #applyBackpressure(hasRoom: boolean): boolean {
-    if (!hasRoom) this.#unreadResponses.set(true);
+    if (!hasRoom) this.#backpressureHold.set(true);
     return hasRoom;
   }
 
-  #sendCopies(copies: FanOutResponse): boolean {
+  #sendFanOut(copies: FanOutResponse): boolean {
     const stencil = getOrCreateStencil(this.#method.response, copies);
     const bytes = stencil.measure(copies.values);
     this.environment.traffic.sent += bytes;

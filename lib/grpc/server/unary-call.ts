@@ -21,7 +21,7 @@ export class UnaryCall extends Call {
   #start = 0;
   #end = 0;
   #done = false;
-  #pieces: ChunkedReply | undefined;
+  #chunkedReply: ChunkedReply | undefined;
   readonly onlyEncodes = true;
   readonly takesPieces = true;
 
@@ -75,11 +75,11 @@ export class UnaryCall extends Call {
   }
 
   drain(): void {
-    if (!this.finished) this.#pieces?.drained();
+    if (!this.finished) this.#chunkedReply?.drained();
   }
 
   protected override release(): void {
-    this.#pieces?.cancel();
+    this.#chunkedReply?.cancel();
   }
 
   #respond(result: object): void {
@@ -94,7 +94,7 @@ export class UnaryCall extends Call {
       return;
     }
     if (isChunkedReply(result)) {
-      this.#sendPieces(result);
+      this.#sendChunkedReply(result);
       return;
     }
     this.finished = true;
@@ -103,7 +103,7 @@ export class UnaryCall extends Call {
     this.stream.respond(RESPONSE_HEADERS, bytes, OK_TRAILERS);
   }
 
-  #sendPieces(reply: ChunkedReply): void {
+  #sendChunkedReply(reply: ChunkedReply): void {
     if (reply.bytes > MESSAGE_BYTES_MAX) {
       reply.cancel();
       this.finish(
@@ -112,7 +112,7 @@ export class UnaryCall extends Call {
       );
       return;
     }
-    this.#pieces = reply;
+    this.#chunkedReply = reply;
     const { stream } = this;
     const prefix = new Uint8Array(PREFIX_BYTES);
     new DataView(prefix.buffer).setUint32(1, reply.bytes);

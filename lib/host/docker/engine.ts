@@ -7,16 +7,16 @@ import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
 import { buildTlsOptions, type Pem } from '../pem.ts';
 
 /** The newest API version that this client supports. Older engines are used with their own version. */
-const API_NEWEST = '1.51';
+const API_VERSION_MAX = '1.51';
 /** Timeout for any call other than the event stream, in milliseconds. */
 const CALL_TIMEOUT_MS = 10_000;
 /** Limits on the body of a response and on a line of the event stream. */
 export const BODY_BYTES_MAX = 16 * 1024 * 1024;
 export const EVENT_CHARS_MAX = 1024 * 1024;
 /** Maximum number of images whose exposed ports are cached. */
-const IMAGES_MAX = 1_000;
+const CACHED_IMAGES_MAX = 1_000;
 /** Limit on concurrent inspections. */
-export const INSPECTIONS_MAX = 16;
+export const CONCURRENT_INSPECTIONS_MAX = 16;
 
 export type EngineAddress =
   | { readonly socketPath: string }
@@ -153,7 +153,7 @@ export function parseEngineAddress(text: string, tls?: Pem): EngineAddress {
 /** Returns the newest API version that both sides support, or undefined if the engine reports no version. */
 export function negotiateApiVersion(offered: string | undefined): string | undefined {
   if (offered === undefined || !/^\d+\.\d+$/.test(offered)) return undefined;
-  return toVersionNumber(offered) < toVersionNumber(API_NEWEST) ? offered : API_NEWEST;
+  return toVersionNumber(offered) < toVersionNumber(API_VERSION_MAX) ? offered : API_VERSION_MAX;
 }
 
 function toVersionNumber(version: string): number {
@@ -178,7 +178,7 @@ export class DockerEngine {
   constructor(address: EngineAddress, callTimeoutMs = CALL_TIMEOUT_MS) {
     this.#address = address;
     this.#tls = 'tls' in address ? address.tls : undefined;
-    const pool = { keepAlive: true, maxSockets: INSPECTIONS_MAX };
+    const pool = { keepAlive: true, maxSockets: CONCURRENT_INSPECTIONS_MAX };
     this.#agent = this.#tls === undefined ? new Agent(pool) : new TlsAgent(pool);
     this.#callTimeoutMs = callTimeoutMs;
   }
@@ -262,7 +262,7 @@ export class DockerEngine {
   ): Promise<EventStream> {
     const query = new URLSearchParams({ filters: JSON.stringify(filters) });
     if (sinceSeconds !== undefined) query.set('since', String(sinceSeconds));
-    const { call, response } = await this.#open(`${this.#versionPrefix}/events?${query}`, signal, false);
+    const { call, response } = await this.#sendRequest(`${this.#versionPrefix}/events?${query}`, signal, false);
     if (response.statusCode !== 200) {
       throw statusError('cannot subscribe to events', response, await readBody(response));
     }
@@ -288,7 +288,7 @@ export class DockerEngine {
     );
     const { Config: config } = parseJson(body) as Pick<Partial<ContainerInspect>, 'Config'>;
     const ports = config?.ExposedPorts ?? {};
-    if (this.#imagePorts.size >= IMAGES_MAX) this.#imagePorts.clear();
+    if (this.#imagePorts.size >= CACHED_IMAGES_MAX) this.#imagePorts.clear();
     this.#imagePorts.set(image, ports);
     return ports;
   }
@@ -313,7 +313,7 @@ export class DockerEngine {
    */
   async startExec(execId: string, onOutput: (chunk: Buffer) => void, signal: AbortSignal): Promise<void> {
     const path = `${this.#versionPrefix}/exec/${encodeURIComponent(execId)}/start`;
-    const { response } = await this.#open(path, signal, false, { Detach: false, Tty: false });
+    const { response } = await this.#sendRequest(path, signal, false, { Detach: false, Tty: false });
     if (response.statusCode !== 200) throw statusError(path, response, await readBody(response));
     try {
       for await (const chunk of response as AsyncIterable<Buffer>) onOutput(chunk);
@@ -360,7 +360,7 @@ export class DockerEngine {
     pooled: boolean,
     json?: object,
   ): Promise<{ response: IncomingMessage; body: string }> {
-    const { call, response } = await this.#open(path, signal, pooled, json);
+    const { call, response } = await this.#sendRequest(path, signal, pooled, json);
     const timer = setTimeout(
       () => call.destroy(new EngineError(`${path}: no response within ${this.#callTimeoutMs} ms`)),
       this.#callTimeoutMs,
@@ -375,7 +375,7 @@ export class DockerEngine {
   }
 
   /** Sends a request. Resolves when the response headers arrive. */
-  #open(
+  #sendRequest(
     path: string,
     signal: AbortSignal,
     pooled: boolean,

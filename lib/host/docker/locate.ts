@@ -10,7 +10,7 @@ import { readTlsFiles } from '../credential-files.ts';
 import type { Pem } from '../pem.ts';
 import { EngineError, parseEngineAddress } from './engine.ts';
 
-const SOCKETS = ['/var/run/docker.sock', '/tmp/docker.sock', '/run/podman/podman.sock'];
+const DEFAULT_SOCKET_PATHS = ['/var/run/docker.sock', '/tmp/docker.sock', '/run/podman/podman.sock'];
 
 export interface LocatedEngine {
   /** An address for `parseEngineAddress`. */
@@ -36,10 +36,10 @@ export function locateEngine(env: Environment, explicit?: string, find = findFir
   }
   if (context && context !== 'default') return readContext(configDirectory, context);
   const userSockets = run ? [join(run, 'docker.sock'), join(run, 'podman/podman.sock')] : [];
-  const socket = find([...SOCKETS, ...userSockets]);
+  const socket = find([...DEFAULT_SOCKET_PATHS, ...userSockets]);
   if (socket !== undefined) return { docker: socket };
   const current = context ? undefined : readCurrentContext(configDirectory);
-  return current === undefined ? { docker: SOCKETS[0]! } : readContext(configDirectory, current);
+  return current === undefined ? { docker: DEFAULT_SOCKET_PATHS[0]! } : readContext(configDirectory, current);
 }
 
 /** Falls back to a socket in a directory that this user cannot access, so that the log names the right socket. */

@@ -24,7 +24,7 @@ export class DesiredState {
   readonly #guard: WithdrawalGuard | undefined;
   readonly #damper: FlapDamper | undefined;
   readonly #groups = new Map<string, readonly Service[]>();
-  readonly #incomplete = new Set<string>();
+  readonly #incompleteGroups = new Set<string>();
   /** Maintenance reasons, keyed by service. */
   #maintenanceReasons = new Map<string, string>();
   #host = new HostState([]);
@@ -32,7 +32,7 @@ export class DesiredState {
   #conflicts: ReadonlySet<string> = new Set();
   #draining = false;
   /** The merged services, before the damper and the guard are applied. Cached until the next update. */
-  #merged: ReadonlyMap<string, Service> | undefined;
+  #mergedServices: ReadonlyMap<string, Service> | undefined;
   /** Called just before a drain or maintenance ends for the selected services. */
   onResume: (isResumed: (service: Service) => boolean) => void = () => {};
 
@@ -42,21 +42,21 @@ export class DesiredState {
     this.#guard = guard;
     this.#log = log;
     this.#onChange = () => {
-      this.#merged = undefined;
+      this.#mergedServices = undefined;
       onChange();
     };
   }
 
   /** Whether every group was read in full. */
-  get complete(): boolean {
-    return this.#incomplete.size === 0;
+  get isComplete(): boolean {
+    return this.#incompleteGroups.size === 0;
   }
 
   set(group: string, services: readonly Service[], complete = true): void {
     const previous = this.#groups.get(group) ?? [];
-    if (complete !== this.#incomplete.has(group) && areServicesEqual(previous, services)) return;
-    if (complete) this.#incomplete.delete(group);
-    else this.#incomplete.add(group);
+    if (complete !== this.#incompleteGroups.has(group) && areServicesEqual(previous, services)) return;
+    if (complete) this.#incompleteGroups.delete(group);
+    else this.#incompleteGroups.add(group);
     if (services.length === 0) this.#groups.delete(group);
     else this.#groups.set(group, services);
     this.#onChange();
@@ -108,7 +108,7 @@ export class DesiredState {
   /** Replaces the overrides, keyed by `<name>/<id>`. */
   setOverrides(overrides: ReadonlyMap<string, Override>): void {
     const index = new OverrideIndex(overrides, (name) =>
-      [...this.#listReported()].some((each) => fullName(each) === name),
+      [...this.#listReportedServices()].some((each) => fullName(each) === name),
     );
     this.onResume(
       (service) => this.#overrides.find(service).state !== undefined && index.find(service).state === undefined,
@@ -121,20 +121,20 @@ export class DesiredState {
    * Returns the services, keyed by `<name>/<id>`. If two groups define the same service, the group added first wins.
    */
   services(): ReadonlyMap<string, Service> {
-    this.#merged ??= this.#merge();
+    this.#mergedServices ??= this.#merge();
     // The guard comes last, so that delayed instances count toward its limit.
-    const damped = this.#damper?.apply(this.#merged) ?? this.#merged;
+    const damped = this.#damper?.apply(this.#mergedServices) ?? this.#mergedServices;
     return this.#guard?.apply(damped) ?? damped;
   }
 
-  *#listReported(): Iterable<Service> {
+  *#listReportedServices(): Iterable<Service> {
     for (const group of this.#groups.values()) yield* group;
   }
 
   #merge(): Map<string, Service> {
     const merged = new Map<string, Service>();
     const conflicts = new Set<string>();
-    for (const service of this.#listReported()) {
+    for (const service of this.#listReportedServices()) {
       const name = fullName(service);
       const holder = merged.get(name);
       if (holder === undefined) merged.set(name, this.#host.apply(this.#applyOverrides(service)));

@@ -6,7 +6,7 @@
 import type { CheckState } from '../../../health-checks/check.ts';
 import { monotonicMs } from '../../../lib/host/boot.ts';
 import { ScheduledTask } from '../../../lib/host/scheduled-task.ts';
-import type { CheckMemory } from '../../health/monitor.ts';
+import type { CheckStateStore } from '../../health/monitor.ts';
 import type { WithdrawalGuard } from '../../health/withdrawal-guard.ts';
 import type { DesiredState } from '../desired/desired.ts';
 import { type AgentState, EMPTY_STATE, type StateFile } from './state-file.ts';
@@ -24,22 +24,22 @@ export interface PersistedComponents {
   readonly guard?: WithdrawalGuard | undefined;
 }
 
-export class AgentMemory implements CheckMemory {
+export class AgentStatePersister implements CheckStateStore {
   readonly #file: Pick<StateFile, 'load' | 'save'>;
   readonly #components: PersistedComponents;
-  readonly #tracked: CheckStateProvider[] = [];
+  readonly #stateProviders: CheckStateProvider[] = [];
   /** Saved checks that no source has reported yet. */
-  readonly #unclaimed: Map<string, CheckState>;
+  readonly #unclaimedChecks: Map<string, CheckState>;
   /** After this time, the previous process's registrations may have expired, and its services may be long dead. */
   readonly #trustedUntilMs: number;
-  readonly #saves = new ScheduledTask(() => this.#save());
+  readonly #saveTask = new ScheduledTask(() => this.#save());
 
   /** Loads the file and restores the state of `components`. `ttlMs` is the agent's registration TTL. */
   constructor(file: Pick<StateFile, 'load' | 'save'>, ttlMs: number, components: PersistedComponents) {
     const { maintenance, checks, guard, savedAtMs } = file.load();
     this.#file = file;
     this.#components = components;
-    this.#unclaimed = new Map(Object.entries(checks));
+    this.#unclaimedChecks = new Map(Object.entries(checks));
     this.#trustedUntilMs = savedAtMs + ttlMs;
     components.state.restoreMaintenance(Object.entries(maintenance));
     components.guard?.restore(guard, () => this.#isTrusted);
@@ -50,49 +50,49 @@ export class AgentMemory implements CheckMemory {
   }
 
   track(states: CheckStateProvider): void {
-    this.#tracked.push(states);
+    this.#stateProviders.push(states);
   }
 
   take(id: string): CheckState | undefined {
-    const saved = this.#unclaimed.get(id);
-    this.#unclaimed.delete(id);
+    const saved = this.#unclaimedChecks.get(id);
+    this.#unclaimedChecks.delete(id);
     return saved === undefined || this.#isTrusted ? saved : markUnconfirmed(saved);
   }
 
   /** Called when every source has reported. A check that appears later belongs to a new instance. */
   dropUnclaimed(): void {
-    this.#unclaimed.clear();
+    this.#unclaimedChecks.clear();
     this.noteChange();
   }
 
   noteChange(): void {
-    this.#saves.runIn(CHANGE_DELAY_MS);
+    this.#saveTask.runIn(CHANGE_DELAY_MS);
   }
 
   noteHeartbeat(): void {
-    this.#saves.runIn(HEARTBEAT_DELAY_MS);
+    this.#saveTask.runIn(HEARTBEAT_DELAY_MS);
   }
 
   /** Performs the final save. Unless the services stay registered, saves only the maintenance entries. */
   async close(staysRegistered: boolean): Promise<void> {
-    if (this.#saves.isClosed) return;
-    const state = this.#collect();
+    if (this.#saveTask.isClosed) return;
+    const state = this.#collectState();
     const last = staysRegistered ? state : { ...EMPTY_STATE, maintenance: state.maintenance };
-    await this.#saves.close();
+    await this.#saveTask.close();
     // The next process uses this write's timestamp to determine whether the check state is current.
     await this.#file.save(last, Object.keys(last.checks).length > 0);
   }
 
   async #save(): Promise<void> {
-    if (!(await this.#file.save(this.#collect()))) this.#saves.runIn(RETRY_DELAY_MS);
+    if (!(await this.#file.save(this.#collectState()))) this.#saveTask.runIn(RETRY_DELAY_MS);
   }
 
-  #collect(): AgentState {
+  #collectState(): AgentState {
     const { state, guard } = this.#components;
-    const unclaimed = [...this.#unclaimed].map(([id, saved]) => [id, markUnconfirmed(saved)] as const);
+    const unclaimed = [...this.#unclaimedChecks].map(([id, saved]) => [id, markUnconfirmed(saved)] as const);
     return {
       maintenance: Object.fromEntries(state.maintenance),
-      checks: Object.fromEntries([...unclaimed, ...this.#tracked.flatMap((states) => [...states()])]),
+      checks: Object.fromEntries([...unclaimed, ...this.#stateProviders.flatMap((states) => [...states()])]),
       guard: guard?.save() ?? {},
     };
   }

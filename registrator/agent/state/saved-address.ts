@@ -25,7 +25,7 @@ export function persistAddress(
   const rules = addressRules.map(formatAddressRule).join(',');
   let stored = readFileOrEmpty(path);
   const saved = parseObjectOrEmpty(stored);
-  if (saved.rules === rules && isString(saved.ip)) network.resume(saved.ip);
+  if (saved.rules === rules && isString(saved.ip)) network.restoreRoutedIp(saved.ip);
   const save = (): void => {
     const ip = network.routedIp;
     const text = JSON.stringify({ rules, ip });

@@ -11,7 +11,7 @@ import type { GuardState } from '../../health/withdrawal-guard.ts';
 
 /** Has no `.json` suffix, because agents load every JSON file in this directory as a registration. */
 export const STATE_FILE = 'agent-state';
-const FORMAT = 1;
+const FORMAT_VERSION = 1;
 const CORRUPT_FILE_MESSAGE = 'the file is corrupt or has an unknown format';
 const MAINTENANCE_LOST_MESSAGE = 'maintenance mode was lost; enable it again where needed';
 
@@ -40,7 +40,7 @@ const checkSchema = z.object({
 });
 
 const fileSchema = z.object({
-  format: z.literal(FORMAT),
+  format: z.literal(FORMAT_VERSION),
   boot: z.string(),
   savedAtMs: z.number(),
   maintenance: z.record(z.string(), z.string()),
@@ -51,9 +51,9 @@ const fileSchema = z.object({
 export class StateFile {
   readonly #path: string;
   readonly #log: Logger;
-  readonly #boot = identifyBoot();
+  readonly #bootId = identifyBoot();
   /** The state that is on disk, as JSON; undefined if unknown. */
-  #stored: string | undefined;
+  #storedJson: string | undefined;
   #hasWarned = false;
   /** Set if the file could be neither loaded nor moved aside. */
   #loadError: string | undefined;
@@ -95,12 +95,12 @@ export class StateFile {
       const { boot, savedAtMs, maintenance, checks, guard } = fileSchema.parse(
         JSON.parse(readFileSync(this.#path, 'utf8')),
       );
-      if (boot !== this.#boot || savedAtMs > monotonicMs()) return { ...empty, maintenance };
-      this.#stored = JSON.stringify({ maintenance, checks, guard });
+      if (boot !== this.#bootId || savedAtMs > monotonicMs()) return { ...empty, maintenance };
+      this.#storedJson = JSON.stringify({ maintenance, checks, guard });
       return { maintenance, checks, guard, savedAtMs };
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
-      if (code === 'ENOENT') this.#stored = JSON.stringify(EMPTY_STATE);
+      if (code === 'ENOENT') this.#storedJson = JSON.stringify(EMPTY_STATE);
       else {
         const reason = code === undefined ? CORRUPT_FILE_MESSAGE : toErrorMessage(error);
         if (code !== undefined || !this.#quarantine()) this.#loadError = reason;
@@ -116,8 +116,8 @@ export class StateFile {
   /** Skips the write if the state is unchanged, unless `force` is set. Resolves to false if the write failed. */
   async save(state: AgentState, force = false): Promise<boolean> {
     const text = JSON.stringify(state);
-    if (text === this.#stored && !force) return true;
-    const header = { format: FORMAT, boot: this.#boot, savedAtMs: monotonicMs() };
+    if (text === this.#storedJson && !force) return true;
+    const header = { format: FORMAT_VERSION, boot: this.#bootId, savedAtMs: monotonicMs() };
     try {
       await replaceStateFile(this.#path, JSON.stringify({ ...header, ...state }));
     } catch (error) {
@@ -128,7 +128,7 @@ export class StateFile {
       );
       return false;
     }
-    this.#stored = text;
+    this.#storedJson = text;
     this.#hasWarned = false;
     return true;
   }

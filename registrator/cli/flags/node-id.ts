@@ -15,7 +15,7 @@ import { compareOrigin, type Machine, saveOrigin } from '../../agent/state/origi
 import { ADDRESS_FILE } from '../../agent/state/saved-address.ts';
 import { parseNodeId } from './values.ts';
 
-const FILE = 'node-id';
+const NODE_ID_FILE = 'node-id';
 
 /**
  * Returns `explicitId`, the stored ID or the hostname, in that order of precedence. Saves the result if there is a
@@ -32,7 +32,7 @@ export function resolveNodeId(
   }: { machineId?: Machine['machineId']; log?: Logger | undefined } = {},
 ): string {
   if (stateDir === undefined) return explicitId ?? host;
-  const path = join(stateDir, FILE);
+  const path = join(stateDir, NODE_ID_FILE);
   const stored = readStoredId(path);
   const origin = compareOrigin(stateDir, { host, machineId });
   const id = explicitId ?? (origin === 'copied' ? undefined : stored) ?? host;

@@ -21,7 +21,7 @@ import { OnDemandCatalog } from '../../catalog/on-demand.ts';
 import type { ServiceLookup } from '../../catalog/service-lookup.ts';
 import type { KubernetesStatus } from '../../replication/status.ts';
 import { serveApi } from '../../serve/api-server.ts';
-import { Callers } from '../../serve/consul/access/callers.ts';
+import { CallerCache } from '../../serve/consul/access/callers.ts';
 import { createLocalChecks } from '../../serve/consul/agent/local-checks.ts';
 import { createMemberLister } from '../../serve/consul/catalog/access.ts';
 import { createCatalogRoutes } from '../../serve/consul/catalog/routes.ts';
@@ -34,8 +34,8 @@ import { QueryCounts } from '../../serve/dns/query-counts.ts';
 import { serveDns } from '../../serve/dns/server.ts';
 import { Zone } from '../../serve/dns/zone.ts';
 import { serveApp } from '../../serve/http/listen.ts';
-import { monitoringRoutes } from '../../serve/monitoring/routes.ts';
-import { prometheusRoutes } from '../../serve/prometheus/targets.ts';
+import { createMonitoringRoutes } from '../../serve/monitoring/routes.ts';
+import { createPrometheusRoutes } from '../../serve/prometheus/targets.ts';
 import { serveXds } from '../../serve/xds/server.ts';
 import { XdsUsage } from '../../serve/xds/usage.ts';
 import type { ApiSources } from '../../sources/api/sources.ts';
@@ -94,7 +94,7 @@ export async function openServers(
   const waits = new BlockingQueryLimiter();
   const { layouts = [] } = options;
   checkFlags(flags, deps);
-  const callers = new Callers(store, { connect: deps.connect, requireToken: flags.apiRequireToken ?? false });
+  const callers = new CallerCache(store, { connect: deps.connect, requireToken: flags.apiRequireToken ?? false });
   const kv = openKvIfEnabled(flags, options, deps, waits, callers);
   const open: OpenServer[] = [];
   const { catalog, onDemand } = createCatalogs(flags, options, store, log);
@@ -133,12 +133,12 @@ export async function openServers(
   const queries = dnsListen === undefined ? undefined : new QueryCounts();
   const xds = xdsListen === undefined ? undefined : new XdsUsage();
   const observed = { queries, xds, kubernetes, readers, holds, catalogWarning: () => onDemand?.warning };
-  const targets = catalog === undefined ? new Hono() : prometheusRoutes(catalog);
+  const targets = catalog === undefined ? new Hono() : createPrometheusRoutes(catalog);
   const allowedHosts = hostname === undefined ? allowHost : [hostname, ...allowHost];
   const guard = createRouteGuard({ agent, sources, callers, layouts, catalogRoot: catalog?.root });
   if (listen !== undefined || sources !== undefined) callers.start();
   if (listen !== undefined) {
-    const app = new Hono().route('/', guard).route('/', monitoringRoutes(agent, observed)).route('/', targets);
+    const app = new Hono().route('/', guard).route('/', createMonitoringRoutes(agent, observed)).route('/', targets);
     await add('--listen', serveApp(app, listen, { allowedHosts }));
   }
   if (sources !== undefined) {
@@ -216,7 +216,7 @@ function openKvIfEnabled(
   { hostname: node }: AgentOptions,
   { store, api, log }: AgentServerDeps,
   waits: BlockingQueryLimiter,
-  callers: Callers,
+  callers: CallerCache,
 ): OpenedKv | undefined {
   if (prefix === undefined || store === undefined) return undefined;
   return openKv(store, {

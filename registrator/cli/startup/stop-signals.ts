@@ -19,16 +19,16 @@ export const RESTART_SIGNAL: NodeJS.Signals = 'SIGUSR2';
  */
 export class StopSignals {
   #removeHandlers = (): void => {};
-  readonly #second = new AbortController();
-  readonly first: Promise<NodeJS.Signals>;
+  readonly #secondSignalController = new AbortController();
+  readonly firstSignal: Promise<NodeJS.Signals>;
 
   /** `extraSignals` lists signals to handle in addition to the standard stop signals. */
   constructor(signals: Signals, extraSignals: readonly NodeJS.Signals[] = []) {
-    this.first = new Promise((resolve) => {
+    this.firstSignal = new Promise((resolve) => {
       const stop = (count: number, name: NodeJS.Signals) => {
         resolve(name);
         if (count === 1) return;
-        this.#second.abort();
+        this.#secondSignalController.abort();
         // A duplicate delivery of this signal must not count as a third request.
         setTimeout(() => this.dispose(), SIGNAL_DEBOUNCE_MS).unref();
       };
@@ -36,8 +36,8 @@ export class StopSignals {
     });
   }
 
-  get second(): AbortSignal {
-    return this.#second.signal;
+  get secondSignal(): AbortSignal {
+    return this.#secondSignalController.signal;
   }
 
   dispose(): void {
@@ -52,7 +52,7 @@ export class StopSignals {
 export async function runUntilSignal(signals: Signals, run: (signal: AbortSignal) => Promise<number>): Promise<number> {
   const stop = new StopSignals(signals);
   const abort = new AbortController();
-  const stopped = stop.first.then((name) => {
+  const stopped = stop.firstSignal.then((name) => {
     abort.abort();
     return signalToExitCode(name);
   });

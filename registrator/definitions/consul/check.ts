@@ -23,9 +23,9 @@ export function toRegisteredCheck(
   serviceAddress: { address: string; port: number },
 ): RegisteredCheck {
   const { id, status, header } = check;
-  const { place, ...probe } = readProbe(check, serviceAddress);
-  const intervalMs = readDuration(check, 'interval', TIMER_DAYS_MAX) ?? INTERVAL_DEFAULT_MS;
-  const deregisterAfterMs = readDuration(check, 'deregistercriticalserviceafter');
+  const { place, ...probe } = parseProbe(check, serviceAddress);
+  const intervalMs = parseCheckDuration(check, 'interval', TIMER_DAYS_MAX) ?? INTERVAL_DEFAULT_MS;
+  const deregisterAfterMs = parseCheckDuration(check, 'deregistercriticalserviceafter');
   // Consul does not apply thresholds to TTL checks.
   const thresholds: Partial<ConsulCheck> = probe.ttl === undefined ? check : {};
   return {
@@ -47,7 +47,7 @@ export function toRegisteredCheck(
       tls_skip_verify: check.tlsskipverify || undefined,
       tls_server_name: check.tlsservername || undefined,
       interval: intervalMs < CHECK_INTERVAL_MIN_MS ? CONSUL_INTERVAL_MIN_MS : intervalMs,
-      timeout: readDuration(check, 'timeout', TIMER_DAYS_MAX),
+      timeout: parseCheckDuration(check, 'timeout', TIMER_DAYS_MAX),
       rise: thresholds.successbeforepassing || 1,
       fall: thresholds.failuresbeforecritical || 1,
       grace: 0,
@@ -56,12 +56,12 @@ export function toRegisteredCheck(
   };
 }
 
-function readProbe(
+function parseProbe(
   check: ConsulCheck,
   { address, port }: { address: string; port: number },
 ): CheckDefinition & Pick<RegisteredCheck, 'place'> {
   const { http, tcp, grpc } = check;
-  const [ttl, command] = [readDuration(check, 'ttl'), readCommand(check)];
+  const [ttl, command] = [parseCheckDuration(check, 'ttl'), parseCheckCommand(check)];
   if ([http, tcp, grpc, ttl, command].filter(Boolean).length !== 1) {
     throw invalidCheckError(check, 'expected exactly one of "http", "tcp", "grpc", "args" and "ttl"');
   }
@@ -83,7 +83,7 @@ function readProbe(
   return { http: new URL(url).href };
 }
 
-function readCommand({ args, scriptargs, script }: ConsulCheck): CheckDefinition['command'] {
+function parseCheckCommand({ args, scriptargs, script }: ConsulCheck): CheckDefinition['command'] {
   const [file, ...rest] = args?.length ? args : (scriptargs ?? []);
   // gliderlabs/registrator sends a whole command line as one argument.
   const line = script || (rest.length === 0 && file?.includes(' ') ? file : undefined);
@@ -98,7 +98,7 @@ function parseCheckTarget(check: ConsulCheck, field: string, target: string): Re
 }
 
 /** Returns undefined for zero, which means that the field is not set. */
-function readDuration(
+function parseCheckDuration(
   check: ConsulCheck,
   field: 'ttl' | 'interval' | 'timeout' | 'deregistercriticalserviceafter',
   daysMax = Number.POSITIVE_INFINITY,

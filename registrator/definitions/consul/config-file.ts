@@ -7,10 +7,10 @@ import { type SourcedDefinition, toRegistration } from './form.ts';
 import {
   type ConsulCheck,
   type ConsulService,
-  DECODE_FAILED,
+  DECODE_ERROR_PREFIX,
   normalizeFieldNames,
-  readConsulCheck,
-  readConsulService,
+  parseConsulCheck,
+  parseConsulService,
   withChecks,
 } from './schema.ts';
 
@@ -40,7 +40,7 @@ export interface MergedFiles {
 }
 
 /** Placeholder context for validation, which does not depend on the host. */
-export const ANY_HOST = { hostname: 'host', tags: [], ownAddress: () => '127.0.0.1' };
+export const PLACEHOLDER_CONTEXT = { hostname: 'host', tags: [], ownAddress: () => '127.0.0.1' };
 
 /** Accepts a `consul agent` configuration file, an API request body, or a list of request bodies. */
 export function splitDocument(data: unknown): {
@@ -59,7 +59,7 @@ export function splitDocument(data: unknown): {
 }
 
 /** An invalid definition does not affect the others. */
-export function readConsulFile(data: unknown): { consul: ConsulFile; errors: string[] } {
+export function parseConsulFile(data: unknown): { consul: ConsulFile; errors: string[] } {
   const document = splitDocument(data);
   const faults: string[] = [];
   const readEach = <T>(kind: string, items: readonly unknown[], read: (item: unknown) => T): T[] =>
@@ -68,18 +68,18 @@ export function readConsulFile(data: unknown): { consul: ConsulFile; errors: str
         return [read(item)];
       } catch (error) {
         if (!(error instanceof RequestError)) throw error;
-        faults.push(`${kind}[${at}]: ${error.message.replace(DECODE_FAILED, '')}`);
+        faults.push(`${kind}[${at}]: ${error.message.replace(DECODE_ERROR_PREFIX, '')}`);
         return [];
       }
     });
   const services = readEach('service', document.services, (item) => {
-    const definition = readConsulService(item);
-    toRegistration({ definition }, ANY_HOST, false);
+    const definition = parseConsulService(item);
+    toRegistration({ definition }, PLACEHOLDER_CONTEXT, false);
     return definition;
   });
   const invalid = new Set(document.checks);
   const checks = readEach('check', document.checks, (item) => {
-    const check = readConsulCheck(item);
+    const check = parseConsulCheck(item);
     toRegisteredCheck(check, { address: '', port: 0 });
     invalid.delete(item);
     return check;

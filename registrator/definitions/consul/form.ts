@@ -7,17 +7,17 @@ import { withPort } from '../../address/tagged.ts';
 import { RequestError } from '../../request-error.ts';
 import { NO_PORT } from '../native/definition.ts';
 import {
-  type FormContext,
   parseServiceFields,
   type Registration,
-  type RegistrationForm,
+  type RegistrationContext,
+  type RegistrationParser,
   type RegistrationRequest,
 } from '../native/registration.ts';
 import { toRegisteredCheck } from './check.ts';
-import { type ConsulService, listOmissions, readConsulService } from './schema.ts';
-import { readRegistratorId, toStoreId } from './store-id.ts';
+import { type ConsulService, listUnsupportedFields, parseConsulService } from './schema.ts';
+import { parseRegistratorId, toStoreId } from './store-id.ts';
 
-export const FILE_FORM = 'consul-file';
+export const CONSUL_FILE_FORMAT = 'consul-file';
 
 /** A service definition and its source file. `file` is undefined for API registrations. */
 export interface SourcedDefinition {
@@ -26,7 +26,9 @@ export interface SourcedDefinition {
 }
 
 export function toRequest({ definition, file }: SourcedDefinition): RegistrationRequest {
-  return file === undefined ? { form: 'consul', body: definition } : { form: FILE_FORM, body: { definition, file } };
+  return file === undefined
+    ? { form: 'consul', body: definition }
+    : { form: CONSUL_FILE_FORMAT, body: { definition, file } };
 }
 
 /**
@@ -34,21 +36,21 @@ export function toRequest({ definition, file }: SourcedDefinition): Registration
  * @throws RequestError if the definition is invalid
  */
 export function fromRequest({ form, body }: RegistrationRequest): SourcedDefinition {
-  if (form !== FILE_FORM) return { definition: readConsulService(body) };
+  if (form !== CONSUL_FILE_FORMAT) return { definition: parseConsulService(body) };
   const { definition, file } = Object(body) as Record<string, unknown>;
-  return { definition: readConsulService(definition), file: String(file) };
+  return { definition: parseConsulService(definition), file: String(file) };
 }
 
-export const consulForm: RegistrationForm = (body, context, canKeep) =>
-  toRegistration({ definition: readConsulService(body) }, context, canKeep);
+export const parseConsulRegistration: RegistrationParser = (body, context, canKeep) =>
+  toRegistration({ definition: parseConsulService(body) }, context, canKeep);
 
-export const consulFileForm: RegistrationForm = (body, context, canKeep) =>
-  toRegistration(fromRequest({ form: FILE_FORM, body }), context, canKeep);
+export const parseConsulFileRegistration: RegistrationParser = (body, context, canKeep) =>
+  toRegistration(fromRequest({ form: CONSUL_FILE_FORMAT, body }), context, canKeep);
 
 /** @throws RequestError if the definition is invalid */
 export function toRegistration(
   { definition, file }: SourcedDefinition,
-  context: FormContext,
+  context: RegistrationContext,
   canKeep: boolean,
 ): Registration {
   const { id: alias, name, weights } = definition;
@@ -56,9 +58,9 @@ export function toRegistration(
     address: (definition.address ?? '').replace(/^\[(.*)\]$/, '$1'),
     port: definition.port ?? 0,
   };
-  const hostname = readHostname(serviceAddress.address);
+  const hostname = extractHostname(serviceAddress.address);
   const id = toStoreId(context.hostname, alias, serviceAddress.port);
-  const { protocol = 'tcp' } = readRegistratorId(alias) ?? {};
+  const { protocol = 'tcp' } = parseRegistratorId(alias) ?? {};
   const meta = definition.meta ?? {};
   const fields = {
     name,
@@ -74,7 +76,7 @@ export function toRegistration(
     addresses: formatTaggedAddresses(definition),
   };
   const { service } = parseServiceFields(fields, file === undefined ? 'consul' : `file:${file}`, context);
-  const hadOwnKey = file !== undefined || readRegistratorId(alias) !== undefined;
+  const hadOwnKey = file !== undefined || parseRegistratorId(alias) !== undefined;
   const consul: ConsulDetails = {
     id: alias,
     formerId: hadOwnKey && alias !== id && findNameError(alias) === undefined ? alias : undefined,
@@ -90,11 +92,11 @@ export function toRegistration(
   }));
   // Persist anything registered through the API, as Consul does.
   const keep = canKeep && (file === undefined || checks.some(({ isFromFile }) => !isFromFile));
-  return { service: { ...service, consul }, checks, keep, omissions: listOmissions(definition) };
+  return { service: { ...service, consul }, checks, keep, omissions: listUnsupportedFields(definition) };
 }
 
 /** Returns undefined if the address is empty or an IP address. */
-function readHostname(address: string): string | undefined {
+function extractHostname(address: string): string | undefined {
   if (address === '' || (isInstanceAddress(address) && !isWildcard(address))) return undefined;
   if (isHostname(address)) return address;
   throw new RequestError(

@@ -145,8 +145,8 @@ export type ConsulService = Omit<z.output<typeof service>, 'id' | 'check' | 'che
  * Fills in default IDs as Consul does.
  * @throws RequestError if the definition is invalid
  */
-export function readConsulService(data: unknown): ConsulService {
-  const { check: first, checks: others, ...rest } = read(service, data);
+export function parseConsulService(data: unknown): ConsulService {
+  const { check: first, checks: others, ...rest } = parseWithSchema(service, data);
   const id = rest.id || rest.name;
   const definedChecks = [...(first ?? []), ...(others ?? [])].filter((each) => !isEmpty(each));
   const checks = definedChecks.map((each, at) => ({
@@ -160,8 +160,8 @@ export function readConsulService(data: unknown): ConsulService {
  * Parses a standalone check definition.
  * @throws RequestError if the definition is invalid
  */
-export function readConsulCheck(data: unknown): ConsulCheck {
-  const parsed = read(check, data);
+export function parseConsulCheck(data: unknown): ConsulCheck {
+  const parsed = parseWithSchema(check, data);
   const id = parsed.checkid || parsed.id || parsed.name;
   if (!id) throw new RequestError(400, 'Missing check name');
   return { ...parsed, id };
@@ -174,7 +174,7 @@ export function withChecks(definition: ConsulService, added: readonly ConsulChec
 }
 
 /** Lists the unsupported parts of a definition. The service is still registered without them. */
-export function listOmissions({ connect, token, checks, enabletagoverride }: ConsulService): string[] {
+export function listUnsupportedFields({ connect, token, checks, enabletagoverride }: ConsulService): string[] {
   const { sidecarservice, native } = Object(normalizeFieldNames(mergeBlocks(connect))) as Record<string, unknown>;
   return [
     (sidecarservice || native) && `connect: ${NO_MESH_MESSAGE}, so there is no sidecar and no mutual TLS`,
@@ -184,13 +184,13 @@ export function listOmissions({ connect, token, checks, enabletagoverride }: Con
   ].filter((reason) => typeof reason === 'string');
 }
 
-export const DECODE_FAILED = 'Request decode failed: ';
+export const DECODE_ERROR_PREFIX = 'Request decode failed: ';
 
-function read<T>(schema: z.ZodType<T>, data: unknown): T {
-  if (!isObject(data)) throw new RequestError(400, `${DECODE_FAILED}expected an object`);
+function parseWithSchema<T>(schema: z.ZodType<T>, data: unknown): T {
+  if (!isObject(data)) throw new RequestError(400, `${DECODE_ERROR_PREFIX}expected an object`);
   const result = schema.safeParse(data);
   if (result.success) return result.data;
   const { path, message } = result.error.issues[0]!;
   const field = path.join('.').replace(/^check\.0/, 'check');
-  throw new RequestError(400, `${DECODE_FAILED}${[field, message].filter(Boolean).join(': ')}`);
+  throw new RequestError(400, `${DECODE_ERROR_PREFIX}${[field, message].filter(Boolean).join(': ')}`);
 }

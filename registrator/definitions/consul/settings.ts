@@ -2,7 +2,7 @@
  * Maps Consul agent settings to their Roster equivalents. The agent reads only services and checks from Consul files.
  */
 
-const REPLACEMENTS: Readonly<Record<string, string>> = {
+const SETTING_EQUIVALENTS: Readonly<Record<string, string>> = {
   datacenter: '--datacenter',
   node_name: '--hostname',
   node_meta: '--node-meta',
@@ -49,15 +49,15 @@ const IGNORED_SETTINGS = new Set([
 ]);
 
 export const isKnownSetting = (name: string): boolean =>
-  Object.hasOwn(REPLACEMENTS, name) || IGNORED_SETTINGS.has(name);
+  Object.hasOwn(SETTING_EQUIVALENTS, name) || IGNORED_SETTINGS.has(name);
 
 /** Returns one line for each setting that a migration would lose. Values are omitted because they may be secrets. */
-export function describeSettings(settings: Readonly<Record<string, unknown>>): string[] {
+export function describeIgnoredSettings(settings: Readonly<Record<string, unknown>>): string[] {
   return Object.entries(settings)
     .filter(([name, value]) => value !== false && !IGNORED_SETTINGS.has(name))
     .map(([name]) =>
-      Object.hasOwn(REPLACEMENTS, name)
-        ? `setting "${name}" is not read from files; use ${REPLACEMENTS[name]!}`
+      Object.hasOwn(SETTING_EQUIVALENTS, name)
+        ? `setting "${name}" is not read from files; use ${SETTING_EQUIVALENTS[name]!}`
         : `setting ${JSON.stringify(name)} is not supported`,
     );
 }

@@ -10,14 +10,14 @@ import { findNameError } from '../../../model/services/name-rules.ts';
 const REGISTRATOR_ID = /^([^:]+):[^:]+:\d+(?::(tcp|udp|sctp))?$/;
 const READABLE_CHARS_MAX = 100;
 
-export function readRegistratorId(id: string): { readonly host: string; readonly protocol: Protocol } | undefined {
+export function parseRegistratorId(id: string): { readonly host: string; readonly protocol: Protocol } | undefined {
   const [, host, protocol = 'tcp'] = REGISTRATOR_ID.exec(id) ?? [];
   return host === undefined ? undefined : { host, protocol: protocol as Protocol };
 }
 
 /** The result always starts with `node`, so no ID can address another node's key. */
 export function toStoreId(node: string, id: string, port: number): string {
-  const { host, protocol = 'tcp' } = readRegistratorId(id) ?? {};
+  const { host, protocol = 'tcp' } = parseRegistratorId(id) ?? {};
   const plain = host === node ? id : formatDefaultId(node, id, port, protocol);
   if (findNameError(plain) === undefined && !/\p{Surrogate}/u.test(plain)) return plain;
   // Percent-encoding is not an option, because proxies use IDs as server names. The hash distinguishes `a/b` from

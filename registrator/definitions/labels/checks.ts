@@ -14,7 +14,7 @@ import {
 import { parseStatuses, type StatusRanges } from '../../../health-checks/statuses.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
 import { SettingError } from './naming.ts';
-import { isOn, type Settings } from './settings.ts';
+import { isTruthy, type Settings } from './settings.ts';
 
 /** Consul's defaults. */
 export const LABEL_CHECK_DEFAULTS = { interval: 10_000, timeout: 5_000, fall: 1 } as const;
@@ -34,7 +34,7 @@ export function buildChecksFromSettings(
   script: ScriptProbe,
 ): Check[] {
   const text = (key: string): string | undefined => settings.get(`check_${key}`)?.value || undefined;
-  const isEnabled = (key: string): boolean => isOn(text(key));
+  const isEnabled = (key: string): boolean => isTruthy(text(key));
   const common = {
     interval: readDuration(settings, 'interval', INTERVAL_MIN_MS) ?? LABEL_CHECK_DEFAULTS.interval,
     timeout: readDuration(settings, 'timeout', 10) ?? LABEL_CHECK_DEFAULTS.timeout,

@@ -4,7 +4,7 @@ import { compileDataTemplate } from '../../../lib/go-template/data-template.ts';
 import { GoTemplateError } from '../../../lib/go-template/errors.ts';
 import { formatDefaultId, type Protocol } from '../../../model/services/instance.ts';
 import { findNameError, trimAndUnquote } from '../../../model/services/name-rules.ts';
-import { isOn, type Settings, splitList } from './settings.ts';
+import { isTruthy, type Settings, splitList } from './settings.ts';
 
 /** Thrown for an invalid setting. Only the affected port is skipped. */
 export class SettingError extends Error {
@@ -44,13 +44,13 @@ export const RESERVED_KEYS = new Set(['id', 'name', 'tags', 'ignore', 'address',
 /** Returns the reason that the settings exclude a port, or undefined if they do not. */
 export function findSkipReason(settings: Settings, explicit: boolean): string | undefined {
   const ignore = settings.get('ignore');
-  if (isOn(ignore?.value)) return `${ignore!.source} is set`;
+  if (isTruthy(ignore?.value)) return `${ignore!.source} is set`;
   if (explicit && !settings.get('name')?.value) return 'it does not set SERVICE_NAME, which --explicit requires';
   return undefined;
 }
 
 /** @throws SettingError if a setting is invalid */
-export function nameService(
+export function resolveServiceNaming(
   settings: Settings,
   port: number,
   protocol: Protocol,

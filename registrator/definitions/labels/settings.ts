@@ -19,12 +19,12 @@ export type Settings = ReadonlyMap<string, Setting>;
 
 interface ParsedName {
   readonly key: string;
-  readonly first: number;
+  readonly firstPort: number;
   readonly last: number;
   readonly protocol: string | undefined;
 }
 
-const PREFIX = /^service_/i;
+const ENV_PREFIX_PATTERN = /^service_/i;
 export const LABEL_PREFIX = 'roster.';
 const PORTS_KEY = new RegExp(`^(\\d+)(?:-(\\d+))?_(?:(${PROTOCOLS.join('|')})_)?(.+)$`);
 
@@ -43,10 +43,10 @@ export function readPortSettings(
   const settings = new Map<string, Setting & { rank: number }>();
   const addSetting = (name: string, value: string, sourceKind: string): void => {
     const parsed = parseName(name);
-    if (parsed === undefined || port < parsed.first || port > parsed.last) return;
+    if (parsed === undefined || port < parsed.firstPort || port > parsed.last) return;
     if (parsed.protocol !== undefined && parsed.protocol !== protocol) return;
     const ofPort = parsed.last !== Number.POSITIVE_INFINITY;
-    const rank = ofPort ? (parsed.protocol === undefined ? 0 : 4) + (parsed.first === parsed.last ? 2 : 1) : 0;
+    const rank = ofPort ? (parsed.protocol === undefined ? 0 : 4) + (parsed.firstPort === parsed.last ? 2 : 1) : 0;
     if (rank < (settings.get(parsed.key)?.rank ?? 0)) return;
     settings.set(parsed.key, { value: trimAndUnquote(value), source: `${sourceKind} ${name}`, ofPort, rank });
   };
@@ -65,8 +65,8 @@ export function listConfiguredPorts(env: readonly string[], labels: Readonly<Rec
   const names = [...env.map((pair) => pair.split('=', 1)[0]!), ...Object.keys(labels)];
   return names.flatMap((name) => {
     const parsed = parseName(name);
-    if (parsed === undefined || parsed.first !== parsed.last) return [];
-    return [`${parsed.first}/${parsed.protocol ?? 'tcp'}`];
+    if (parsed === undefined || parsed.firstPort !== parsed.last) return [];
+    return [`${parsed.firstPort}/${parsed.protocol ?? 'tcp'}`];
   });
 }
 
@@ -76,14 +76,14 @@ function parseName(name: string): ParsedName | undefined {
   if (name.startsWith(LABEL_PREFIX)) {
     const words = name.slice(LABEL_PREFIX.length).split('.');
     text = words.map((word) => (/^\d+-\d+$/.test(word) ? word : word.replaceAll('-', '_'))).join('_');
-  } else if (PREFIX.test(name)) text = name.replace(PREFIX, '');
+  } else if (ENV_PREFIX_PATTERN.test(name)) text = name.replace(ENV_PREFIX_PATTERN, '');
   else return undefined;
   text = text.toLowerCase();
   if (text === '') return undefined;
   const match = PORTS_KEY.exec(text);
-  if (match === null) return { key: text, first: 0, last: Number.POSITIVE_INFINITY, protocol: undefined };
+  if (match === null) return { key: text, firstPort: 0, last: Number.POSITIVE_INFINITY, protocol: undefined };
   const first = Number(match[1]);
-  return { key: match[4]!, first, last: Number(match[2] ?? first), protocol: match[3] };
+  return { key: match[4]!, firstPort: first, last: Number(match[2] ?? first), protocol: match[3] };
 }
 
 /**
@@ -91,7 +91,7 @@ function parseName(name: string): ParsedName | undefined {
  * everything else is true. In contrast, gliderlabs/registrator ignores a port if SERVICE_IGNORE has any value, even
  * `false`.
  */
-export function isOn(text: string | undefined): boolean {
+export function isTruthy(text: string | undefined): boolean {
   return text !== undefined && text.trim() !== '' && parseBoolean(text) !== false;
 }
 

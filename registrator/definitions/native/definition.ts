@@ -219,7 +219,7 @@ export class DefinitionError extends Error {
  * Validates one service. Error messages refer to it as `path`.
  * @throws DefinitionError if the service is invalid
  */
-export function readService(data: unknown, path: string, warnings: string[] = []): ServiceDefinition {
+export function parseServiceDefinition(data: unknown, path: string, warnings: string[] = []): ServiceDefinition {
   const result = service.safeParse(canonicalizeFields(data, path, warnings));
   if (result.success) return result.data;
   throw new DefinitionError(result.error.issues.flatMap((issue) => formatIssue(issue, path)).join('\n'));

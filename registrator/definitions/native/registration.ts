@@ -9,7 +9,7 @@ import { RequestError } from '../../request-error.ts';
 import { fullName, type Service } from '../../service/service.ts';
 import type { SourceContext } from '../source-context.ts';
 import { buildService } from './defined-service.ts';
-import { DefinitionError, readService } from './definition.ts';
+import { DefinitionError, parseServiceDefinition } from './definition.ts';
 
 /** Maximum number of checks per service. */
 export const CHECKS_MAX = 20;
@@ -43,16 +43,16 @@ export interface Registration {
 }
 
 export interface RegistrationRequest {
-  /** Name of the {@link RegistrationForm} that parses `body`. */
+  /** Name of the {@link RegistrationParser} that parses `body`. */
   readonly form: string;
   readonly body: unknown;
 }
 
 /** Parses a request body. Throws a {@link RequestError} if it is invalid. */
-export type RegistrationForm = (body: unknown, context: FormContext, canKeep: boolean) => Registration;
+export type RegistrationParser = (body: unknown, context: RegistrationContext, canKeep: boolean) => Registration;
 
 /** Defaults for fields that a registration omits. */
-export type FormContext = Pick<SourceContext, 'hostname' | 'tags' | 'ownAddress'>;
+export type RegistrationContext = Pick<SourceContext, 'hostname' | 'tags' | 'ownAddress'>;
 
 const options = z.object({
   keep: z.boolean({ error: 'keep: expected true or false' }).default(false),
@@ -66,7 +66,7 @@ const options = z.object({
 });
 
 /** Parses the service file format, plus the optional `keep` and `deregister_after` fields. */
-export const nativeForm: RegistrationForm = (body, context, canKeep) => {
+export const parseNativeRegistration: RegistrationParser = (body, context, canKeep) => {
   const data = unwrapService(body);
   const parsed = options.safeParse(data);
   if (!parsed.success) throw new RequestError(400, parsed.error.issues.map(({ message }) => message).join('\n'));
@@ -89,10 +89,10 @@ export const nativeForm: RegistrationForm = (body, context, canKeep) => {
 export function parseServiceFields(
   fields: unknown,
   origin: string,
-  context: FormContext,
+  context: RegistrationContext,
 ): { service: Service; checks: RegisteredCheck[] } {
   try {
-    const definition = readService(fields, 'service');
+    const definition = parseServiceDefinition(fields, 'service');
     const service = buildService(definition, 'service', origin, context);
     const checks = (definition.check ?? []).map((check, i) => ({
       id: `${fullName(service)}/${i + 1}`,

@@ -15,7 +15,7 @@ import { readJson } from '../http/body.ts';
 /** Maximum length of reported check output, in characters. */
 export const OUTPUT_CHARS_MAX = 4_096;
 
-const STATUS = { pass: 'passing', warn: 'warning', fail: 'critical' } as const;
+const STATUS_BY_ACTION = { pass: 'passing', warn: 'warning', fail: 'critical' } as const;
 
 export function createServiceRoutes(agent: RunningAgent, registrations: Registrations): Hono {
   const app = new Hono();
@@ -63,7 +63,7 @@ export function createServiceRoutes(agent: RunningAgent, registrations: Registra
       throw new RequestError(409, `${name}/${id} has no TTL check, so it does not accept heartbeats`);
     }
     const reason = (context.req.query('reason') ?? '').slice(0, OUTPUT_CHARS_MAX);
-    registrations.report(`${name}/${id}`, STATUS[word as keyof typeof STATUS], reason);
+    registrations.report(`${name}/${id}`, STATUS_BY_ACTION[word as keyof typeof STATUS_BY_ACTION], reason);
     return context.text('ok\n', word !== 'fail' || (await waitForStore(agent, name)) ? 200 : 202);
   });
   return app;

@@ -4,13 +4,13 @@
  */
 import { type Context, Hono } from 'hono';
 import type { RunningAgent } from '../../agent/agent.ts';
-import { readConsulCheck } from '../../definitions/consul/schema.ts';
+import { parseConsulCheck } from '../../definitions/consul/schema.ts';
 import type { Layout } from '../../layouts/layout.ts';
 import { fullName, type Service } from '../../service/service.ts';
 import type { ApiSources } from '../../sources/api/sources.ts';
 import { readJson } from '../http/body.ts';
 import { type Access, prefixAccess } from './access/caller.ts';
-import type { Callers } from './access/callers.ts';
+import type { CallerCache } from './access/callers.ts';
 import { listLayoutAccesses, listServiceAccesses } from './access/service-keys.ts';
 import { LocalServices } from './agent/local-services.ts';
 import { toErrorResponse } from './kv/route-helpers.ts';
@@ -29,7 +29,7 @@ export interface GuardDeps {
   readonly agent: RunningAgent;
   /** Undefined unless `--api` is set. */
   readonly sources: ApiSources | undefined;
-  readonly callers: Callers;
+  readonly callers: CallerCache;
   readonly layouts: readonly Layout[];
   /** The prefix from which the agent reads the services of all hosts. */
   readonly catalogRoot: string | undefined;
@@ -132,7 +132,7 @@ function buildApiRules({ agent, sources, layouts }: GuardDeps): Rule[] {
       return writes(service, ...replaced.map((entry) => entry?.service));
     };
   const registerCheck: AccessResolver = async (context) => {
-    const { serviceid } = readConsulCheck(await readJson(context));
+    const { serviceid } = parseConsulCheck(await readJson(context));
     return serviceid ? writes(registrations.findByAlias(serviceid)?.service) : wholeHost();
   };
   const byName: AccessResolver = ({ req }) =>

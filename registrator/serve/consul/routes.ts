@@ -21,7 +21,7 @@ const MUTATING_PATHS = [
   '/agent/reload',
 ];
 
-export function consulRoutes(
+export function createConsulRoutes(
   agent: RunningAgent,
   sources: ApiSources,
   shared: Pick<AgentRouteDeps, 'waits' | 'hasLeader' | 'listMembers' | 'dnsAddress'>,

@@ -4,11 +4,11 @@
  */
 import { Hono } from 'hono';
 
-const NEEDS_CATALOG = /^\/v1\/(?:catalog|health)\//;
-const NEEDS_KV = /^\/v1\/(?:kv|session|txn)(?:\/|$)/;
+const CATALOG_PATH_PATTERN = /^\/v1\/(?:catalog|health)\//;
+const KV_PATH_PATTERN = /^\/v1\/(?:kv|session|txn)(?:\/|$)/;
 
 /** Catch-all routes, to be mounted last. `hasCatalog` is true if the agent tracks services on other hosts. */
-export function unavailableRoutes(hasCatalog: boolean): Hono {
+export function createUnavailableRoutes(hasCatalog: boolean): Hono {
   const app = new Hono().basePath('/v1');
   // Consul's response when no prepared queries are defined.
   app.get('/query', (context) => context.json([]));
@@ -21,10 +21,10 @@ export function unavailableRoutes(hasCatalog: boolean): Hono {
 }
 
 function explainUnavailable(path: string, hasCatalog: boolean): string {
-  if (NEEDS_CATALOG.test(path) && !hasCatalog) {
+  if (CATALOG_PATH_PATTERN.test(path) && !hasCatalog) {
     return 'this agent has no service catalog; start it with --layout json and an etcd v3 store';
   }
-  if (NEEDS_KV.test(path))
+  if (KV_PATH_PATTERN.test(path))
     return 'the KV API is not enabled on this agent; start it with --consul-kv PREFIX and an etcd v3 store';
   if (path.startsWith('/v1/agent/force-leave/')) return 'remove a failed node with "rosterctl node forget"';
   return 'this Consul API endpoint is not supported';

@@ -14,11 +14,11 @@ const LABEL_BYTES_MAX = 63;
 const QUESTION_TAIL_BYTES = 4;
 
 /** Flags in the third byte of the header. */
-const RESPONSE = 0x80;
-const OPCODE = 0x78;
-const AUTHORITATIVE = 0x04;
-const TRUNCATED = 0x02;
-const RECURSION_DESIRED = 0x01;
+const RESPONSE_FLAG = 0x80;
+const OPCODE_MASK = 0x78;
+const AUTHORITATIVE_FLAG = 0x04;
+const TRUNCATED_FLAG = 0x02;
+const RECURSION_DESIRED_FLAG = 0x01;
 const RCODES: Readonly<Record<Rcode | 'FORMERR' | 'NOTIMP', number>> = {
   NOERROR: 0,
   FORMERR: 1,
@@ -43,10 +43,10 @@ export interface Query {
 /**
  * Returns the parsed query, an error response if the query is rejected, or undefined if the packet should be dropped.
  */
-export function readQuery(bytes: Buffer): Query | Buffer | undefined {
+export function parseQuery(bytes: Buffer): Query | Buffer | undefined {
   // Never reply to a response, or two servers could loop forever.
-  if (bytes.length < HEADER_BYTES || (bytes[2]! & RESPONSE) !== 0) return undefined;
-  if ((bytes[2]! & OPCODE) !== 0) return encodeErrorResponse(bytes, 'NOTIMP');
+  if (bytes.length < HEADER_BYTES || (bytes[2]! & RESPONSE_FLAG) !== 0) return undefined;
+  if ((bytes[2]! & OPCODE_MASK) !== 0) return encodeErrorResponse(bytes, 'NOTIMP');
   let packet: Packet;
   try {
     packet = decode(bytes);
@@ -63,9 +63,9 @@ export function readQuery(bytes: Buffer): Query | Buffer | undefined {
 }
 
 /** Omits records that do not fit. If any answers are omitted, sets the TC flag so that the client retries over TCP. */
-export function writeReply(query: Query, reply: Reply, bytesMax: number, client: string): Buffer {
+export function encodeReply(query: Query, reply: Reply, bytesMax: number, client: string): Buffer {
   const { rcode, answers, authorities = [], additionals = [] } = reply;
-  const flags = rcode === 'REFUSED' ? 0 : AUTHORITATIVE;
+  const flags = rcode === 'REFUSED' ? 0 : AUTHORITATIVE_FLAG;
   const room = bytesMax - query.head.length - (query.edns ? OPT_BYTES : 0);
   const spare = room - sumBytes(answers) - sumBytes(authorities);
   if (spare >= 0) {
@@ -75,7 +75,7 @@ export function writeReply(query: Query, reply: Reply, bytesMax: number, client:
       sumBytes(additionals) <= spare ? additionals : [],
     ]);
   }
-  return encodeResponse(query, flags | TRUNCATED, RCODES[rcode], [truncate(reply, room, client), [], []]);
+  return encodeResponse(query, flags | TRUNCATED_FLAG, RCODES[rcode], [truncate(reply, room, client), [], []]);
 }
 
 const sumBytes = (records: readonly Buffer[]): number => records.reduce((sum, { length }) => sum + length, 0);
@@ -95,8 +95,8 @@ function truncate({ answers, rankFor }: Reply, bytesMax: number, client: string)
 }
 
 /** Encodes an empty, truncated response that makes the client retry over TCP. It is no larger than the query. */
-export function writeTruncated(query: Query): Buffer {
-  return encodeResponse(query, TRUNCATED, 0, [[], [], []]);
+export function encodeTruncatedReply(query: Query): Buffer {
+  return encodeResponse(query, TRUNCATED_FLAG, 0, [[], [], []]);
 }
 
 function encodeResponse(
@@ -108,7 +108,7 @@ function encodeResponse(
 ): Buffer {
   const opt = edns ? [encodeOptRecord(extendedRcode)] : [];
   const response = Buffer.concat([head, ...answers, ...authorities, ...additionals, ...opt]);
-  response[2] = RESPONSE | flags | (head[2]! & RECURSION_DESIRED);
+  response[2] = RESPONSE_FLAG | flags | (head[2]! & RECURSION_DESIRED_FLAG);
   response[3] = rcode;
   response.writeUInt16BE(answers.length, 6);
   response.writeUInt16BE(authorities.length, 8);
@@ -136,7 +136,7 @@ function findQuestionEnd(bytes: Buffer): number | undefined {
 function encodeErrorResponse(bytes: Buffer, rcode: 'FORMERR' | 'NOTIMP'): Buffer {
   const header = Buffer.alloc(HEADER_BYTES);
   bytes.copy(header, 0, 0, 3);
-  header[2] = RESPONSE | (header[2]! & (OPCODE | RECURSION_DESIRED));
+  header[2] = RESPONSE_FLAG | (header[2]! & (OPCODE_MASK | RECURSION_DESIRED_FLAG));
   header[3] = RCODES[rcode];
   return header;
 }

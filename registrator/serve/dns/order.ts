@@ -4,7 +4,7 @@ import type { Endpoint } from './records.ts';
 
 /** Weighted shuffle. The order matters because most clients use the first record. */
 export function shuffleByWeight(endpoints: readonly Endpoint[]): Endpoint[] {
-  return sortByDraw(endpoints, () => Math.random());
+  return sortByWeightedRandom(endpoints, () => Math.random());
 }
 
 /**
@@ -13,11 +13,13 @@ export function shuffleByWeight(endpoints: readonly Endpoint[]): Endpoint[] {
  */
 export function rankForClient(endpoints: readonly Endpoint[], client: string): Endpoint[] {
   const seed = crc32(Buffer.from(client));
-  return sortByDraw(endpoints, ({ hash }) => mix(hash ^ seed) / 2 ** 32).sort((a, b) => a.priority - b.priority);
+  return sortByWeightedRandom(endpoints, ({ hash }) => mix(hash ^ seed) / 2 ** 32).sort(
+    (a, b) => a.priority - b.priority,
+  );
 }
 
 /** `draw` returns a number in [0, 1). */
-function sortByDraw(endpoints: readonly Endpoint[], draw: (endpoint: Endpoint) => number): Endpoint[] {
+function sortByWeightedRandom(endpoints: readonly Endpoint[], draw: (endpoint: Endpoint) => number): Endpoint[] {
   return endpoints
     .map((endpoint) => ({ endpoint, rank: -Math.log(1 - draw(endpoint)) / endpoint.weight }))
     .sort((a, b) => a.rank - b.rank || a.endpoint.hash - b.endpoint.hash)

@@ -5,7 +5,7 @@ export type Transport = 'udp' | 'tcp';
 export type QueryOutcome = 'NOERROR' | 'NXDOMAIN' | 'REFUSED' | 'SERVFAIL' | 'LIMITED' | 'INVALID';
 
 /** All other types share one counter, because clients can query thousands of different types. */
-const TYPES: ReadonlySet<string> = new Set(['A', 'AAAA', 'SRV', 'TXT', 'PTR', 'SOA', 'NS', 'ANY']);
+const COUNTED_QUERY_TYPES: ReadonlySet<string> = new Set(['A', 'AAAA', 'SRV', 'TXT', 'PTR', 'SOA', 'NS', 'ANY']);
 
 export interface QueryCount {
   readonly transport: Transport;
@@ -19,7 +19,7 @@ export class QueryCounts {
 
   /** `queryType` is undefined if the query could not be parsed. */
   add(transport: Transport, queryType: string | undefined, outcome: QueryOutcome): void {
-    const type = queryType !== undefined && TYPES.has(queryType) ? queryType : 'other';
+    const type = queryType !== undefined && COUNTED_QUERY_TYPES.has(queryType) ? queryType : 'other';
     const key = `${transport} ${type} ${outcome}`;
     const found = this.#counts.get(key);
     if (found === undefined) this.#counts.set(key, { transport, type, outcome, count: 1 });

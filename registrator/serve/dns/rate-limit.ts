@@ -12,7 +12,7 @@ export const CLIENTS_MAX = 10_000;
 
 interface TokenBucket {
   tokens: number;
-  atMs: number;
+  refilledAtMs: number;
 }
 
 export class RateLimiter {
@@ -31,11 +31,11 @@ export class RateLimiter {
     if (bucket === undefined) {
       const [oldest] = this.#clients.keys();
       if (this.#clients.size >= CLIENTS_MAX) this.#clients.delete(oldest!);
-      bucket = { tokens: CLIENT_RATE, atMs };
+      bucket = { tokens: CLIENT_RATE, refilledAtMs: atMs };
       this.#clients.set(address, bucket);
     }
-    bucket.tokens = Math.min(CLIENT_RATE, bucket.tokens + ((atMs - bucket.atMs) / 1_000) * CLIENT_RATE);
-    bucket.atMs = atMs;
+    bucket.tokens = Math.min(CLIENT_RATE, bucket.tokens + ((atMs - bucket.refilledAtMs) / 1_000) * CLIENT_RATE);
+    bucket.refilledAtMs = atMs;
     if (bucket.tokens < 1) return false;
     bucket.tokens--;
     return true;

@@ -5,9 +5,9 @@ import { isIPv4 } from 'node:net';
 import { type Answer, encode } from 'dns-packet';
 import { crc32 } from '../../../core/util/crc32.ts';
 import { computeConsulStatus } from '../../../model/services/consul-view.ts';
-import { type Instance, readWeightAttribute } from '../../../model/services/instance.ts';
+import { type Instance, parseWeightAttribute } from '../../../model/services/instance.ts';
 import { addressToHex } from '../../catalog/address-hex.ts';
-import { PRIORITY_DEFAULT, readPriority, toUint16 } from '../../catalog/priority.ts';
+import { PRIORITY_DEFAULT, parsePriority, toUint16 } from '../../catalog/priority.ts';
 
 /** How long resolvers may cache an answer, including a negative answer. */
 export const TTL_SECONDS = 1;
@@ -61,7 +61,7 @@ export interface Endpoint {
   readonly priority: number;
   readonly weight: number;
   /** True if the instance's passing weight is 0, regardless of any warning status. */
-  readonly isWeightless: boolean;
+  readonly hasZeroWeight: boolean;
   /** Stable hash of the endpoint, identical on every agent. */
   readonly hash: number;
 }
@@ -87,7 +87,7 @@ export class RecordCache {
     const { id, ip, port, consul } = instance;
     const target = consul?.hostname ?? `${addressToHex(ip)}.addr.${this.#domain}`;
     // Metadata has no effect on Consul's DNS.
-    const priority = instance.consul ? PRIORITY_DEFAULT : readPriority(instance);
+    const priority = instance.consul ? PRIORITY_DEFAULT : parsePriority(instance);
     const weight = computeWeight(instance);
     // Consul also lists instances without a port.
     const hasSrv = port !== 0 || consul !== undefined;
@@ -103,14 +103,14 @@ export class RecordCache {
       txt: encodeRecord({ type: 'TXT', data: buildTxtStrings(instance) }),
       priority,
       weight,
-      isWeightless: getPassingWeight(instance) === 0,
+      hasZeroWeight: getPassingWeight(instance) === 0,
       hash: crc32(Buffer.from(`${id} ${target}`)),
     };
   }
 }
 
 const getPassingWeight = ({ consul, attrs, weight }: Instance): number =>
-  consul?.isUnresolved ? readWeightAttribute(attrs) : weight;
+  consul?.isUnresolved ? parseWeightAttribute(attrs) : weight;
 
 function computeWeight(instance: Instance): number {
   const { consul } = instance;

@@ -3,7 +3,7 @@ import { createServer, type Socket } from 'node:net';
 import { hostname } from 'node:os';
 import { startListening } from '../../../lib/host/listen.ts';
 import { isLoopback } from '../../address/host.ts';
-import { type Query, readQuery, TCP_BYTES_MAX, writeReply, writeTruncated } from './message.ts';
+import { encodeReply, encodeTruncatedReply, parseQuery, type Query, TCP_BYTES_MAX } from './message.ts';
 import { QueryCounts, type Transport } from './query-counts.ts';
 import { RateLimiter } from './rate-limit.ts';
 import { computeUdpLimit } from './udp-size.ts';
@@ -43,9 +43,9 @@ export async function serveDns(
     let udp: UdpSockets;
     try {
       udp = await listenUdp({ host, port: boundPort }, (bytes, client, reply) => {
-        const query = readQuery(bytes);
+        const query = parseQuery(bytes);
         if (query === undefined) return;
-        whenPrepared(query, zone, () => {
+        whenZoneReady(query, zone, () => {
           const response = answerDatagram(query, zone, unmapIpv4(client.address), limit, counts);
           if (response !== undefined) reply(response);
         });
@@ -67,7 +67,7 @@ export async function serveDns(
 }
 
 /** Calls `respond` once the zone is ready to answer. The catalog bounds the number of waiting queries. */
-function whenPrepared(query: Query | Buffer, zone: Zone, respond: () => void): void {
+function whenZoneReady(query: Query | Buffer, zone: Zone, respond: () => void): void {
   const pending = Buffer.isBuffer(query) ? undefined : zone.prepare(query.question.name);
   if (pending === undefined) respond();
   else void pending.then(respond);
@@ -81,17 +81,23 @@ function answerDatagram(
   counts: QueryCounts,
 ): Buffer | undefined {
   if (limit.allow(client)) {
-    const response = answer(query, zone, 'udp', client, counts);
+    const response = answerQuery(query, zone, 'udp', client, counts);
     limit.charge(client, response.length);
     return response;
   }
   counts.add('udp', Buffer.isBuffer(query) ? undefined : query.question.type, 'LIMITED');
   // A legitimate client can retry over TCP.
-  return Buffer.isBuffer(query) ? undefined : writeTruncated(query);
+  return Buffer.isBuffer(query) ? undefined : encodeTruncatedReply(query);
 }
 
 /** `query` is either a parsed query or the error response for a rejected query. */
-function answer(query: Query | Buffer, zone: Zone, transport: Transport, client: string, counts: QueryCounts): Buffer {
+function answerQuery(
+  query: Query | Buffer,
+  zone: Zone,
+  transport: Transport,
+  client: string,
+  counts: QueryCounts,
+): Buffer {
   if (Buffer.isBuffer(query)) {
     counts.add(transport, undefined, 'INVALID');
     return query;
@@ -99,7 +105,7 @@ function answer(query: Query | Buffer, zone: Zone, transport: Transport, client:
   const reply = zone.answer(query.question);
   counts.add(transport, query.question.type, reply.rcode);
   const bytesMax = transport === 'udp' ? computeUdpLimit(client, query.udpBytes) : TCP_BYTES_MAX;
-  return writeReply(query, reply, bytesMax, isLoopback(client) ? LOCAL_CLIENT : client);
+  return encodeReply(query, reply, bytesMax, isLoopback(client) ? LOCAL_CLIENT : client);
 }
 
 /** A dual-stack socket reports IPv4 clients as IPv6 addresses. */
@@ -121,14 +127,14 @@ function handleConnection(socket: Socket, zone: Zone, connections: Set<Socket>, 
         return;
       }
       if (received.length < 2 + length) return;
-      const query = readQuery(received.subarray(2, 2 + length));
+      const query = parseQuery(received.subarray(2, 2 + length));
       received = received.subarray(2 + length);
       if (query === undefined) {
         socket.destroy();
         return;
       }
-      whenPrepared(query, zone, () => {
-        const response = answer(query, zone, 'tcp', unmapIpv4(socket.remoteAddress), counts);
+      whenZoneReady(query, zone, () => {
+        const response = answerQuery(query, zone, 'tcp', unmapIpv4(socket.remoteAddress), counts);
         const head = Buffer.alloc(2);
         head.writeUInt16BE(response.length);
         socket.write(Buffer.concat([head, response]));

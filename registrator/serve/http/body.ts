@@ -7,7 +7,7 @@ import { RequestError } from '../../request-error.ts';
 
 export const BODY_BYTES_MAX = 64 * 1024;
 
-export const limitBodies: MiddlewareHandler = bodyLimit({
+export const bodySizeLimit: MiddlewareHandler = bodyLimit({
   maxSize: BODY_BYTES_MAX,
   onError: (context) => context.text(`the request body exceeds the limit of ${BODY_BYTES_MAX} bytes\n`, 413),
 });
@@ -21,7 +21,7 @@ export const defaultBodyLimit: MiddlewareHandler = (context, next) => {
   const { req } = context;
   const canSkip =
     req.method === 'GET' || Number(req.header('content-length')) <= BODY_BYTES_MAX || LARGE_BODY_ROUTES.test(req.path);
-  return canSkip ? next() : limitBodies(context, next);
+  return canSkip ? next() : bodySizeLimit(context, next);
 };
 
 /** Parses the body as JSON regardless of content type, because curl does not send a JSON content type by default. */

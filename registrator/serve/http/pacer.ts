@@ -3,10 +3,10 @@ import { RequestError } from '../../request-error.ts';
 
 const SLICE_MS = 5;
 /** Exceeds the API's connection limit, so only pipelined requests can reach it. */
-export const QUEUED_MAX = 10_000;
+export const QUEUE_LENGTH_MAX = 10_000;
 
 const overloadedError = () =>
-  new RequestError(429, `this agent has reached the limit of ${QUEUED_MAX} queued requests`);
+  new RequestError(429, `this agent has reached the limit of ${QUEUE_LENGTH_MAX} queued requests`);
 
 export class Pacer {
   readonly #queue: (() => void)[] = [];
@@ -15,13 +15,13 @@ export class Pacer {
   #isAdmitting = false;
 
   /** Whether the time slice is used up, so that a long job should call {@link waitForTurn} again. */
-  get isSpent(): boolean {
+  get isSliceExhausted(): boolean {
     return performance.now() >= (this.#sliceEndMs ?? 0);
   }
 
   /** Admits callers one at a time. A caller's work counts toward the time slice until it waits for I/O. */
   waitForTurn(): Promise<void> {
-    if (this.#queue.length >= QUEUED_MAX) return Promise.reject(overloadedError());
+    if (this.#queue.length >= QUEUE_LENGTH_MAX) return Promise.reject(overloadedError());
     return new Promise((resolve) => {
       this.#queue.push(resolve);
       if (!this.#isAdmitting) this.#admit();
@@ -34,7 +34,7 @@ export class Pacer {
     if (this.#sliceEndMs === undefined) {
       this.#sliceEndMs = performance.now() + SLICE_MS;
       setImmediate(this.#endSlice);
-    } else if (this.isSpent) return;
+    } else if (this.isSliceExhausted) return;
     this.#isAdmitting = true;
     this.#queue.shift()!();
     // A tick scheduled from a microtask runs after all other microtasks, and therefore after the caller's work.
@@ -49,15 +49,15 @@ export class Pacer {
 
 /** Runs jobs one after another. */
 export class SerialQueue {
-  #last: Promise<unknown> = Promise.resolve();
+  #tail: Promise<unknown> = Promise.resolve();
   #length = 0;
 
   run<T>(job: () => Promise<T>): Promise<T> {
-    if (this.#length >= QUEUED_MAX) return Promise.reject(overloadedError());
+    if (this.#length >= QUEUE_LENGTH_MAX) return Promise.reject(overloadedError());
     this.#length++;
-    const result = this.#last.then(job);
+    const result = this.#tail.then(job);
     const leave = () => this.#length--;
-    this.#last = result.then(leave, leave);
+    this.#tail = result.then(leave, leave);
     return result;
   }
 }

@@ -7,13 +7,13 @@ import { Hono } from 'hono';
 import { describeHolds, formatHoldMetrics, type HoldStatus } from '../../../client/catalog/report.ts';
 import type { Freshness } from '../../../client/mirror/freshness.ts';
 import {
-  describeStale,
+  describeStaleReaders,
   formatFreshnessMetrics,
   isVerbose,
   type Readers,
   reportHealth,
 } from '../../../client/mirror/report.ts';
-import { REPORTED_FAILURE } from '../../../health-checks/heartbeats.ts';
+import { REPORTED_FAILURE_MESSAGE } from '../../../health-checks/heartbeats.ts';
 import type { RunningAgent } from '../../agent/agent.ts';
 import { waitForStore } from '../../agent/store-wait.ts';
 import { type ComponentCounters, createAgentMetrics } from './metrics.ts';
@@ -32,7 +32,7 @@ function describeKubernetes(freshness: Freshness | undefined): string | undefine
   return freshness?.state === 'stale' ? `kubernetes is stale: ${freshness.reason}` : undefined;
 }
 
-export function monitoringRoutes(
+export function createMonitoringRoutes(
   agent: RunningAgent,
   { readers = () => ({}), holds = () => [], catalogWarning, ...counts }: MonitoringSources = {},
 ): Hono {
@@ -47,7 +47,7 @@ export function monitoringRoutes(
     const held = holds();
     const { kubernetes, ...storeReaders } = readers();
     const warning =
-      [describeKubernetes(kubernetes), describeStale(storeReaders), describeHolds(held), catalogWarning?.()]
+      [describeKubernetes(kubernetes), describeStaleReaders(storeReaders), describeHolds(held), catalogWarning?.()]
         .filter(Boolean)
         .join('. ') || undefined;
     if (isVerbose(url))
@@ -86,7 +86,7 @@ export function monitoringRoutes(
     if (!agent.services().has(service)) return context.text(`service ${service} not found\n`, 404);
     const reason = (context.req.query('reason') ?? '').slice(0, REASON_CHARS_MAX);
     if (word === 'maintenance') agent.setMaintenance(service, true);
-    else agent.heartbeat(service, word === 'pass' ? '' : reason || REPORTED_FAILURE);
+    else agent.heartbeat(service, word === 'pass' ? '' : reason || REPORTED_FAILURE_MESSAGE);
     return context.text('ok\n', word === 'pass' || (await waitForStore(agent, name)) ? 200 : 202);
   });
   app.delete('/services/:name/:id/maintenance', (context) => {

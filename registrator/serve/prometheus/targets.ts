@@ -1,14 +1,14 @@
 /** `GET /sd/prometheus`: lists the services of all hosts as targets in the Prometheus HTTP service discovery format. */
 import { Hono } from 'hono';
 import { formatEndpoint, type Instance } from '../../../model/services/instance.ts';
-import { type Catalog, DETAILS_DENIED } from '../../catalog/catalog.ts';
+import { type Catalog, DETAILS_DENIED_MESSAGE } from '../../catalog/catalog.ts';
 
 /** How long to wait for the initial service list. */
 const LIST_WAIT_MS = 5_000;
-const PREFIX = '__meta_roster_';
+const LABEL_PREFIX = '__meta_roster_';
 
 /** `?service=NAME` and `?tag=TAG` filter the targets. The catalog starts watching the store on the first request. */
-export function prometheusRoutes(catalog: Catalog): Hono {
+export function createPrometheusRoutes(catalog: Catalog): Hono {
   const app = new Hono();
   app.get('/sd/prometheus', async (context) => {
     catalog.start();
@@ -17,7 +17,7 @@ export function prometheusRoutes(catalog: Catalog): Hono {
     if (catalog.revision === 0) return context.text('the cluster is unreachable\n', 503);
     const { service, tag } = context.req.query();
     await catalog.ensureLoaded(service);
-    if (tag !== undefined && catalog.hidesDetails(service)) return context.text(`${DETAILS_DENIED}\n`, 503);
+    if (tag !== undefined && catalog.hidesDetails(service)) return context.text(`${DETAILS_DENIED_MESSAGE}\n`, 503);
     const found = catalog.listAll(
       ({ name, port, protocol, tags, consul }) =>
         !consul?.isUnresolved &&
@@ -34,16 +34,19 @@ export function prometheusRoutes(catalog: Catalog): Hono {
 
 function buildLabels({ name, id, state, tags, attrs, addresses }: Instance): Record<string, string> {
   const addressLabels = Object.entries(addresses).map(([tag, address]) => [
-    `${PREFIX}address_${toLabelName(tag)}`,
+    `${LABEL_PREFIX}address_${toLabelName(tag)}`,
     address,
   ]);
-  const attributeLabels = Object.entries(attrs).map(([key, value]) => [`${PREFIX}attr_${toLabelName(key)}`, value]);
+  const attributeLabels = Object.entries(attrs).map(([key, value]) => [
+    `${LABEL_PREFIX}attr_${toLabelName(key)}`,
+    value,
+  ]);
   return {
-    [`${PREFIX}service`]: name,
-    [`${PREFIX}id`]: id,
-    [`${PREFIX}state`]: state,
+    [`${LABEL_PREFIX}service`]: name,
+    [`${LABEL_PREFIX}id`]: id,
+    [`${LABEL_PREFIX}state`]: state,
     // Surrounding every tag with commas lets a relabeling rule match `,TAG,`.
-    [`${PREFIX}tags`]: tags.length === 0 ? '' : `,${tags.join(',')},`,
+    [`${LABEL_PREFIX}tags`]: tags.length === 0 ? '' : `,${tags.join(',')},`,
     ...Object.fromEntries([...attributeLabels, ...addressLabels]),
   };
 }

@@ -15,16 +15,16 @@ export type AssignmentListener = (name: string) => void;
 interface Assignment {
   readonly listeners: Set<AssignmentListener>;
   readonly unsubscribe: () => void;
-  usable: readonly Instance[];
+  usableInstances: readonly Instance[];
   zones: ReadonlySet<string>;
   /** Keyed by client zone. Clients in a zone without instances share the entry for ''. */
-  readonly encoded: Map<string, Any>;
+  readonly encodedByZone: Map<string, Any>;
 }
 
 export class Assignments {
   readonly #catalog: ServiceLookup;
   readonly #byName = new Map<string, Assignment>();
-  readonly #changed = new Set<string>();
+  readonly #changedServices = new Set<string>();
 
   constructor(catalog: ServiceLookup) {
     this.#catalog = catalog;
@@ -39,7 +39,13 @@ export class Assignments {
     let assignment = this.#byName.get(name);
     if (assignment === undefined) {
       const unsubscribe = this.#catalog.subscribe(name, () => this.#scheduleUpdate(name));
-      assignment = { listeners: new Set(), unsubscribe, usable: [], zones: new Set(), encoded: new Map() };
+      assignment = {
+        listeners: new Set(),
+        unsubscribe,
+        usableInstances: [],
+        zones: new Set(),
+        encodedByZone: new Map(),
+      };
       this.#byName.set(name, assignment);
       this.#update(name, assignment);
     }
@@ -60,8 +66,8 @@ export class Assignments {
    */
   get(name: string, zone: string): Any | undefined {
     const assignment = this.#byName.get(name);
-    if (assignment === undefined || assignment.encoded.size === 0) return undefined;
-    const { encoded, usable, zones } = assignment;
+    if (assignment === undefined || assignment.encodedByZone.size === 0) return undefined;
+    const { encodedByZone: encoded, usableInstances: usable, zones } = assignment;
     const key = zones.has(zone) ? zone : '';
     const resource = encoded.get(key) ?? encodeEndpoints(name, buildLocalities(usable, key));
     encoded.set(key, resource);
@@ -71,7 +77,7 @@ export class Assignments {
   /** Whether a subscribed service is known to have no usable instances. */
   isEmpty(name: string): boolean {
     const assignment = this.#byName.get(name);
-    return assignment !== undefined && assignment.encoded.size > 0 && assignment.usable.length === 0;
+    return assignment !== undefined && assignment.encodedByZone.size > 0 && assignment.usableInstances.length === 0;
   }
 
   close(): void {
@@ -81,13 +87,13 @@ export class Assignments {
 
   /** Batches changes that arrive in the same event loop iteration. */
   #scheduleUpdate(name: string): void {
-    if (this.#changed.size === 0) setImmediate(() => this.#updateChanged());
-    this.#changed.add(name);
+    if (this.#changedServices.size === 0) setImmediate(() => this.#updateChangedServices());
+    this.#changedServices.add(name);
   }
 
-  #updateChanged(): void {
-    const names = [...this.#changed];
-    this.#changed.clear();
+  #updateChangedServices(): void {
+    const names = [...this.#changedServices];
+    this.#changedServices.clear();
     for (const name of names) {
       const assignment = this.#byName.get(name);
       if (assignment !== undefined && this.#update(name, assignment)) {
@@ -99,7 +105,7 @@ export class Assignments {
   /** Returns whether the endpoints that clients see have changed. */
   #update(name: string, assignment: Assignment): boolean {
     if (!this.#catalog.isKnown(name)) return false;
-    const { encoded } = assignment;
+    const { encodedByZone: encoded } = assignment;
     // gRPC clients connect before sending a request, so the response need not wait for the probes.
     void this.#catalog.ensureLoaded(name);
     const usable = this.#catalog
@@ -108,7 +114,7 @@ export class Assignments {
     const before = encoded.get('');
     const after = encodeEndpoints(name, buildLocalities(usable, ''));
     if (before !== undefined && Buffer.compare(before.value, after.value) === 0) return false;
-    assignment.usable = usable;
+    assignment.usableInstances = usable;
     assignment.zones = new Set(usable.map(({ attrs }) => attrs.zone ?? ''));
     encoded.clear();
     encoded.set('', after);

@@ -33,7 +33,7 @@ interface Subscription {
   readonly type: string;
   readonly names: Set<string>;
   /** The names from the last request. Most ACKs repeat them unchanged. */
-  requested: readonly string[];
+  requestedNames: readonly string[];
   /** Names whose latest resources have not been sent to the client yet. */
   readonly due: Set<string>;
   nonce: string;
@@ -43,7 +43,7 @@ interface Subscription {
   refusal: string;
 }
 
-const ENDPOINTS = toTypeUrl(ClusterLoadAssignment);
+const ENDPOINTS_TYPE_URL = toTypeUrl(ClusterLoadAssignment);
 /** Builders for the resources that depend only on the name. */
 const STATIC_RESOURCES: ReadonlyMap<string, (name: string) => Any> = new Map([
   [toTypeUrl(Listener), encodeListener],
@@ -86,7 +86,7 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
       this.#zone = node.locality?.zone ?? '';
       this.#isEnvoy = node.user_agent_name === 'envoy';
     }
-    if (type !== ENDPOINTS && !STATIC_RESOURCES.has(type)) return;
+    if (type !== ENDPOINTS_TYPE_URL && !STATIC_RESOURCES.has(type)) return;
     if (names.length === 0 && !this.#subscriptions.has(type)) {
       // To Envoy, an empty list is a wildcard subscription. grpc-java sends one for types that it gets from another
       // server.
@@ -109,7 +109,7 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
 
   /** Returns false if a subscription limit was exceeded, in which case the stream has been closed. */
   #updateSubscription(subscription: Subscription, names: readonly string[]): boolean {
-    const { requested } = subscription;
+    const { requestedNames: requested } = subscription;
     if (names.length === requested.length && names.every((name, i) => name === requested[i])) return true;
     const desired = new Set(names);
     if (desired.size > NAMES_MAX) {
@@ -129,7 +129,7 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
       }
       this.#add(subscription, name);
     }
-    subscription.requested = names;
+    subscription.requestedNames = names;
     return true;
   }
 
@@ -149,7 +149,7 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
       subscription = {
         type,
         names: new Set(),
-        requested: [],
+        requestedNames: [],
         due: new Set(),
         nonce: '',
         awaitingAck: false,
@@ -163,7 +163,7 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
   #add({ type, names, due }: Subscription, name: string): void {
     names.add(name);
     due.add(name);
-    if (type !== ENDPOINTS) return;
+    if (type !== ENDPOINTS_TYPE_URL) return;
     const { assignments, log, remote } = this.#options;
     assignments.subscribe(name, this.#onChange);
     // Log the details here, because the client only reports that it has no endpoints.
@@ -177,11 +177,11 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
     names.delete(name);
     due.delete(name);
     this.#options.usage.removeName();
-    if (type === ENDPOINTS) this.#options.assignments.unsubscribe(name, this.#onChange);
+    if (type === ENDPOINTS_TYPE_URL) this.#options.assignments.unsubscribe(name, this.#onChange);
   }
 
   readonly #onChange = (name: string): void => {
-    const subscription = this.#ensureSubscription(ENDPOINTS);
+    const subscription = this.#ensureSubscription(ENDPOINTS_TYPE_URL);
     subscription.due.add(name);
     this.#respond(subscription);
   };

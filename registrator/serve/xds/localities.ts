@@ -1,11 +1,11 @@
 /** Groups a service's instances by priority, zone and weight for gRPC load balancing. */
 import { isIPv6, SocketAddress } from 'node:net';
 import { formatEndpoint, type Instance } from '../../../model/services/instance.ts';
-import { readPriority } from '../../catalog/priority.ts';
+import { parsePriority } from '../../catalog/priority.ts';
 import type { LocalityLbEndpoints } from './messages.ts';
 
 /** Maximum total weight within one priority. Clients reject larger totals. */
-const WEIGHTS_MAX = 2 ** 32 - 1;
+const TOTAL_WEIGHT_MAX = 2 ** 32 - 1;
 
 interface Group {
   readonly zone: string;
@@ -28,7 +28,7 @@ export function buildLocalities(instances: readonly Instance[], clientZone: stri
     // Normalize to the wire encoding: lone surrogates could give two localities the same name, which clients reject.
     const zone = Buffer.from(attrs.zone ?? '').toString();
     const isNear = zone !== '' && zone === clientZone;
-    const rank = 2 * readPriority(instance) + (isNear ? 0 : 1);
+    const rank = 2 * parsePriority(instance) + (isNear ? 0 : 1);
     const groups = getOrAdd(ranks, rank, () => new Map<string, Group>());
     getOrAdd(groups, `${weight} ${zone}`, () => ({ zone, weight, instances: [] })).instances.push(instance);
   }
@@ -40,7 +40,7 @@ export function buildLocalities(instances: readonly Instance[], clientZone: stri
 function withPriority(groups: readonly Group[], priority: number): LocalityLbEndpoints[] {
   const sumWeights = ({ weight, instances }: Group): number => weight * instances.length;
   const total = groups.reduce((sum, group) => sum + sumWeights(group), 0);
-  const scale = Math.min(1, (WEIGHTS_MAX - groups.length) / total);
+  const scale = Math.min(1, (TOTAL_WEIGHT_MAX - groups.length) / total);
   return groups.map((group) => ({
     // Clients keep their connections to an instance as long as its locality name is unchanged.
     locality: { region: '', zone: group.zone, sub_zone: group.weight === 1 ? '' : `weight ${group.weight}` },

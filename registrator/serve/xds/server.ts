@@ -5,7 +5,7 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import { createServer as createSecureServer } from 'node:tls';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
-import { ANYONE } from '../../../core/rpc/access.ts';
+import { PUBLIC_ACCESS } from '../../../core/rpc/access.ts';
 import { rpc } from '../../../core/rpc/rpc.ts';
 import { AssertionError } from '../../../core/util/assert.ts';
 import { stream } from '../../../lib/grpc/call/service.ts';
@@ -27,7 +27,7 @@ export const REQUEST_BYTES_MAX = 256 * 1024;
 export const STREAMS_MAX = 10_000;
 /** grpc-go opens a separate connection, with a single stream, for each service that it calls. */
 const CONNECTIONS_MAX = STREAMS_MAX;
-const HANDSHAKE_MS = 10_000;
+const HANDSHAKE_TIMEOUT_MS = 10_000;
 /** Detects clients whose host has disappeared, so that their connections do not linger for hours. */
 const KEEPALIVE_MS = 60_000;
 
@@ -35,7 +35,7 @@ const RPC = rpc(
   '/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources',
   DiscoveryRequest,
   DiscoveryResponse,
-  { access: ANYONE, streaming: 'both' },
+  { access: PUBLIC_ACCESS, streaming: 'both' },
 );
 
 export interface XdsOptions {
@@ -103,7 +103,7 @@ function createTlsServer(accept: (socket: Socket) => void, files: TlsFiles, log:
       ...readTls(files),
       requestCert: files.clientCa !== undefined,
       ALPNProtocols: ['h2'],
-      handshakeTimeout: HANDSHAKE_MS,
+      handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
     },
     accept,
   );

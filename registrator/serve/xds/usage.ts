@@ -12,16 +12,16 @@ export class XdsUsage {
   responses = 0;
   /** Responses that clients have rejected since startup. */
   rejections = 0;
-  #names = 0;
+  #nameCount = 0;
 
   /** Returns false if the limit has been reached. */
   addName(): boolean {
-    if (this.#names >= TOTAL_NAMES_MAX) return false;
-    this.#names++;
+    if (this.#nameCount >= TOTAL_NAMES_MAX) return false;
+    this.#nameCount++;
     return true;
   }
 
   removeName(): void {
-    this.#names--;
+    this.#nameCount--;
   }
 }

@@ -9,7 +9,7 @@ import {
   type MergedFiles,
   mergeFiles,
 } from '../../definitions/consul/config-file.ts';
-import { FILE_FORM, fromRequest, type SourcedDefinition, toRequest } from '../../definitions/consul/form.ts';
+import { CONSUL_FILE_FORMAT, fromRequest, type SourcedDefinition, toRequest } from '../../definitions/consul/form.ts';
 import { withChecks } from '../../definitions/consul/schema.ts';
 import { RequestError } from '../../request-error.ts';
 import { fullName } from '../../service/service.ts';
@@ -20,7 +20,7 @@ export class FileDefinitions {
   readonly #registrations: Registrations;
   readonly #hostChecks: HostChecks;
   /** The definitions that have been registered, as JSON. */
-  #applied: ReadonlySet<string> = new Set();
+  #appliedDefinitions: ReadonlySet<string> = new Set();
   #onLoaded = (): void => {};
   /** Resolves after the first {@link apply}. */
   readonly loaded = new Promise<void>((resolve) => {
@@ -34,16 +34,16 @@ export class FileDefinitions {
 
   /** Makes the next {@link apply} re-register unchanged definitions too. */
   invalidate(): void {
-    this.#applied = new Set();
+    this.#appliedDefinitions = new Set();
   }
 
   /** `files` is the entire directory, keyed by path. Calls must not overlap. */
   async apply(files: ReadonlyMap<string, ConsulFile>): Promise<Pick<MergedFiles, 'errors' | 'warnings'>> {
     const merged = mergeFiles(files);
     const errors: FileProblem[] = [...merged.errors];
-    const previous = this.#applied;
+    const previous = this.#appliedDefinitions;
     const applied = new Set<string>();
-    this.#applied = applied;
+    this.#appliedDefinitions = applied;
     const attempt = async (
       subject: string,
       item: { file: string },
@@ -90,9 +90,9 @@ export class FileDefinitions {
       from: Registrations,
       isDefined: (registered: RegisteredService) => boolean,
     ): Promise<void> => {
-      await from.idle();
+      await from.waitUntilIdle();
       for (const registered of from.all()) {
-        if (registered.request.form !== FILE_FORM || isDefined(registered)) continue;
+        if (registered.request.form !== CONSUL_FILE_FORMAT || isDefined(registered)) continue;
         await from.deregister(fullName(registered.service), registered);
       }
     };

@@ -2,10 +2,15 @@
 import { createHash } from 'node:crypto';
 import { Heartbeats } from '../../../health-checks/heartbeats.ts';
 import type { CheckResult } from '../../../model/services/check-result.ts';
-import { consulFileForm, consulForm, FILE_FORM, toRequest } from '../../definitions/consul/form.ts';
+import {
+  CONSUL_FILE_FORMAT,
+  parseConsulFileRegistration,
+  parseConsulRegistration,
+  toRequest,
+} from '../../definitions/consul/form.ts';
 import type { ConsulCheck } from '../../definitions/consul/schema.ts';
 import type { SourceContext } from '../../definitions/source-context.ts';
-import { MAINTENANCE } from '../../health/host-state.ts';
+import { MAINTENANCE_CHECK_TYPE } from '../../health/host-state.ts';
 import { HealthMonitor } from '../../health/monitor.ts';
 import { RequestError } from '../../request-error.ts';
 import type { Sink } from '../../service/sink.ts';
@@ -18,7 +23,7 @@ export const HOST_CHECKS_MAX = 20;
 /** The check that is critical while the node is in maintenance mode. */
 const MAINTENANCE_ID = '_node_maintenance';
 /** Used as the format, service name and node name of these registrations in the state directory. */
-const HOST = 'host';
+const HOST_REGISTRATION_NAME = 'host';
 
 export class HostChecks implements Source {
   readonly name = 'host';
@@ -27,12 +32,12 @@ export class HostChecks implements Source {
    */
   readonly registrations: Registrations;
   #monitor: HealthMonitor | undefined;
-  #reported = '[]';
+  #lastReportedJson = '[]';
 
   constructor(options: Pick<RegistrationsOptions, 'state' | 'allowCommands'>) {
     this.registrations = new Registrations({
       ...options,
-      parsers: { [HOST]: consulForm, [FILE_FORM]: consulFileForm },
+      parsers: { [HOST_REGISTRATION_NAME]: parseConsulRegistration, [CONSUL_FILE_FORMAT]: parseConsulFileRegistration },
     });
   }
 
@@ -45,8 +50,8 @@ export class HostChecks implements Source {
         if (!group.endsWith(deriveServiceId(MAINTENANCE_ID))) monitor.set(group, services, complete);
         const checks = this.all();
         const text = JSON.stringify(checks);
-        if (text === this.#reported) return;
-        this.#reported = text;
+        if (text === this.#lastReportedJson) return;
+        this.#lastReportedJson = text;
         sink.setHostChecks(checks);
       },
       setHostChecks() {},
@@ -54,7 +59,7 @@ export class HostChecks implements Source {
     };
     this.registrations.start(innerSink, {
       ...context,
-      hostname: HOST,
+      hostname: HOST_REGISTRATION_NAME,
       // Placeholder: every service needs an address, but these checks specify their own target.
       ownAddress: () => '127.0.0.1',
       checks: { ...context.checks, heartbeats: new Heartbeats() },
@@ -76,7 +81,7 @@ export class HostChecks implements Source {
     return this.registrations
       .all()
       .map(({ checks }) => checks[0]![view])
-      .map((check) => (check.id === MAINTENANCE_ID ? { ...check, type: MAINTENANCE } : check))
+      .map((check) => (check.id === MAINTENANCE_ID ? { ...check, type: MAINTENANCE_CHECK_TYPE } : check))
       .sort((a, b) => (a.id < b.id ? -1 : 1));
   }
 
@@ -96,7 +101,7 @@ export class HostChecks implements Source {
   }
 
   async deregister(id: string): Promise<void> {
-    await this.registrations.deregister(`${HOST}/${deriveServiceId(id)}`);
+    await this.registrations.deregister(`${HOST_REGISTRATION_NAME}/${deriveServiceId(id)}`);
   }
 
   /** Enables or disables maintenance mode for all services of the node, including future ones. */
@@ -108,16 +113,16 @@ export class HostChecks implements Source {
 
   async #register(input: ConsulCheck, file?: string, validate?: () => void): Promise<void> {
     const check = { ...input, name: input.name || input.id, deregistercriticalserviceafter: null };
-    const service = { name: HOST, id: deriveServiceId(check.id) };
+    const service = { name: HOST_REGISTRATION_NAME, id: deriveServiceId(check.id) };
     // Version 0.2.0 reads the saved check from `check`.
     const request =
       file === undefined
-        ? { form: HOST, body: { ...service, check } }
+        ? { form: HOST_REGISTRATION_NAME, body: { ...service, check } }
         : toRequest({ file, definition: { ...service, checks: [check] } });
     await this.registrations.update(() => request, validate);
   }
 }
 
 function deriveServiceId(check: string): string {
-  return `${HOST}:${createHash('sha256').update(check).digest('hex').slice(0, 16)}:0`;
+  return `${HOST_REGISTRATION_NAME}:${createHash('sha256').update(check).digest('hex').slice(0, 16)}:0`;
 }

@@ -11,7 +11,7 @@ import {
   CHECKS_MAX,
   type RegisteredCheck,
   type Registration,
-  type RegistrationForm,
+  type RegistrationParser,
   type RegistrationRequest,
 } from '../../definitions/native/registration.ts';
 import type { SourceContext } from '../../definitions/source-context.ts';
@@ -35,15 +35,15 @@ export interface RegisteredService {
 
 interface Entry extends RegisteredService {
   readonly keep: boolean;
-  /** The result of {@link formatPassingTtls} when the registration was last saved. */
-  saved?: string;
+  /** The result of {@link computePassingTtlsKey} when the registration was last saved. */
+  savedTtlsKey?: string;
   /** Stops listening for heartbeats. */
   unsubscribe?: () => void;
 }
 
 export interface RegistrationsOptions {
   /** Request body parsers, keyed by format name. */
-  readonly parsers: Readonly<Record<string, RegistrationForm>>;
+  readonly parsers: Readonly<Record<string, RegistrationParser>>;
   /** Where registrations with `keep` are saved. */
   readonly state?: StateDirectory | undefined;
   /** Whether a service may have a check that runs a command on this host. */
@@ -104,7 +104,7 @@ export class Registrations implements Source {
   }
 
   /** Resolves when the saved registrations have been restored, and all earlier changes are complete. */
-  async idle(): Promise<void> {
+  async waitUntilIdle(): Promise<void> {
     await this.#queueTail;
   }
 
@@ -286,7 +286,7 @@ export class Registrations implements Source {
       void this.deregister(name, entry).catch((error) =>
         this.#context!.log.warn({ service: name, reason: toErrorMessage(error) }, 'cannot deregister the service'),
       );
-    } else if (entry.keep && tracked.hasTtl && formatPassingTtls(entry) !== entry.saved) {
+    } else if (entry.keep && tracked.hasTtl && computePassingTtlsKey(entry) !== entry.savedTtlsKey) {
       void this.#enqueue(async () => {
         if (this.#entries.get(name) === entry) await this.#save(entry);
       }).catch((error) =>
@@ -296,8 +296,8 @@ export class Registrations implements Source {
   }
 
   async #save(entry: Entry): Promise<void> {
-    const passing = formatPassingTtls(entry);
-    entry.saved = passing;
+    const passing = computePassingTtlsKey(entry);
+    entry.savedTtlsKey = passing;
     try {
       await this.#options.state!.save(fullName(entry.service), {
         ...entry.request,
@@ -378,8 +378,8 @@ export class Registrations implements Source {
         const form = forms[saved?.form ?? ''];
         if (saved === undefined || form === undefined) throw new Error('the file is corrupt');
         const entry = this.#createEntry(form(saved.body, this.#context!, true), saved, true);
-        await state!.claim(file, fullName(entry.service));
-        if (saved.hasDeadlines) entry.saved = saved.passing.join('\n');
+        await state!.renameToService(file, fullName(entry.service));
+        if (saved.hasDeadlines) entry.savedTtlsKey = saved.passing.join('\n');
         // Version 0.2.0 saved no deadlines, so its passing checks get a full TTL.
         const passing = saved.hasDeadlines ? [] : saved.passing;
         for (const check of entry.checks) {
@@ -399,7 +399,7 @@ export class Registrations implements Source {
   }
 }
 
-function formatPassingTtls({ checks }: RegisteredService): string {
+function computePassingTtlsKey({ checks }: RegisteredService): string {
   return checks
     .filter((check) => check.hasTtl && check.status !== 'critical')
     .map(({ id }) => id)

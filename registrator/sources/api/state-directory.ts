@@ -58,7 +58,7 @@ export class StateDirectory {
   }
 
   /** Renames a loaded file if an upgrade has changed the ID of its service. */
-  async claim(file: string, service: string): Promise<void> {
+  async renameToService(file: string, service: string): Promise<void> {
     if (file !== this.resolvePath(service)) await rename(file, this.resolvePath(service));
   }
 

@@ -2,7 +2,7 @@
 
 import { type Check, type CheckState, CheckWarning, HealthTracker, type Probe } from '../../../health-checks/check.ts';
 import { type CheckContext, type CheckDefinition, makeCheck } from '../../../health-checks/definition.ts';
-import { Heartbeats, NO_HEARTBEAT, REPORTED_FAILURE } from '../../../health-checks/heartbeats.ts';
+import { Heartbeats, NO_HEARTBEAT_MESSAGE, REPORTED_FAILURE_MESSAGE } from '../../../health-checks/heartbeats.ts';
 import { findLocalError } from '../../../lib/host/local-errors.ts';
 import { toErrorMessage } from '../../../lib/host/log.ts';
 import type { CheckResult, CheckStatus } from '../../../model/services/check-result.ts';
@@ -37,7 +37,7 @@ export class TrackedCheck {
   readonly #options: TrackedCheckOptions;
   /** Private to this check, so that no heartbeat outlives it. */
   readonly #heartbeats = new Heartbeats();
-  readonly #verdict: HealthTracker;
+  readonly #healthTracker: HealthTracker;
   #resultCount = 0;
   #isInherited = false;
   #isWarning: boolean;
@@ -62,14 +62,14 @@ export class TrackedCheck {
     this.id = id;
     this.registered = registered;
     this.#options = options;
-    this.#verdict = new HealthTracker(check);
+    this.#healthTracker = new HealthTracker(check);
     this.#isWarning = status === 'warning';
     this.check = { ...check, probe: this.#observe(check.probe) };
     this.key = JSON.stringify(this.check);
   }
 
   get status(): CheckStatus {
-    if (this.#verdict.health !== 'up') return 'critical';
+    if (this.#healthTracker.health !== 'up') return 'critical';
     return this.#isWarning || this.#failures >= (this.registered.warnAfter ?? Number.POSITIVE_INFINITY)
       ? 'warning'
       : 'passing';
@@ -104,7 +104,10 @@ export class TrackedCheck {
   /** Records a status reported by the service itself. Has no effect on non-TTL checks. */
   report(status: CheckStatus, output: string): void {
     if (!this.hasTtl) return;
-    this.#heartbeats.beat(fullName(this.#options.service), status === 'critical' ? output || REPORTED_FAILURE : '');
+    this.#heartbeats.recordHeartbeat(
+      fullName(this.#options.service),
+      status === 'critical' ? output || REPORTED_FAILURE_MESSAGE : '',
+    );
     this.#record(status, output, true);
   }
 
@@ -112,7 +115,7 @@ export class TrackedCheck {
   inherit(previous: TrackedCheck): void {
     if (this.hasTtl) this.report(previous.status, previous.output);
     else {
-      this.#adopt(previous.#verdict.health, previous.status === 'warning', previous.output);
+      this.#adopt(previous.#healthTracker.health, previous.status === 'warning', previous.output);
       this.#isInherited = true;
     }
   }
@@ -127,7 +130,7 @@ export class TrackedCheck {
       // Include the ID to distinguish identical checks on one service, so that both get results.
       details: [this.id, probe.details],
       run: (timeoutMs, signal) => this.#run(probe, timeoutMs, signal),
-      inheritedHealth: () => (this.#isInherited ? this.#verdict.health : undefined),
+      inheritedHealth: () => (this.#isInherited ? this.#healthTracker.health : undefined),
       save: () => ({ ...probe.save?.(), result: { warning: this.#isWarning, output: this.#output } }),
       restore: (state) => {
         probe.restore?.(state);
@@ -158,7 +161,7 @@ export class TrackedCheck {
   }
 
   #adopt(health: CheckState['health'], isWarning: boolean, output: string): void {
-    this.#verdict.restore(health);
+    this.#healthTracker.restore(health);
     this.#isWarning = isWarning;
     this.#output = output;
     this.#publishedOutput = sanitizeText(output);
@@ -167,14 +170,14 @@ export class TrackedCheck {
   #record(result: CheckStatus, output: string, isReported = false): void {
     const [status, publishedOutput] = [this.status, this.#publishedOutput];
     const hasFailed = result === 'critical';
-    if (this.#verdict.record(!hasFailed, isReported) && hasFailed) this.#criticalSinceMs = performance.now();
+    if (this.#healthTracker.record(!hasFailed, isReported) && hasFailed) this.#criticalSinceMs = performance.now();
     if (!hasFailed) this.#isWarning = result === 'warning';
     this.#failures = hasFailed ? this.#failures + 1 : 0;
     this.#resultCount++;
     this.#resolveFirstResult();
     // Consul clients expect to read back only the output that they sent.
     const isPlaceholder =
-      this.#options.service.consul !== undefined && [NO_HEARTBEAT, REPORTED_FAILURE].includes(output);
+      this.#options.service.consul !== undefined && [NO_HEARTBEAT_MESSAGE, REPORTED_FAILURE_MESSAGE].includes(output);
     this.#output = isPlaceholder ? '' : output.slice(0, this.registered.outputCharsMax);
     const isFirstOutput = publishedOutput === '' && this.#output !== '' && result === status;
     if (this.status !== status || isFirstOutput) this.#publishedOutput = sanitizeText(this.#output);

@@ -57,9 +57,9 @@ export interface ContainerDeps {
   log: Logger;
   signal: AbortSignal;
   /** How long a crashed container's services stay registered. 0 removes them immediately. */
-  crashHoldsMs: number;
+  crashGraceMs: number;
   /** How long a container is considered draining after its stop signal. */
-  stopHoldsMs: number;
+  stopDrainMs: number;
 }
 
 /** Parses a signal such as `15`, `SIGTERM`, `TERM` or `SIGRTMIN+3`. Returns 0 for any other string. */
@@ -94,10 +94,10 @@ function hasCrashed(container: ContainerInspect): boolean {
 export class TrackedContainer {
   readonly id: string;
   readonly #deps: ContainerDeps;
-  #running: Promise<void> | undefined;
+  #pendingRefresh: Promise<void> | undefined;
   #dirty = false;
   #stop: { signal: number; atNano: bigint; untilMs: number } | undefined;
-  #published: readonly Service[] = [];
+  #publishedServices: readonly Service[] = [];
   #heldUntilMs = 0;
   #timer: NodeJS.Timeout | undefined;
   #state: ServiceState | 'gone' = 'gone';
@@ -119,7 +119,7 @@ export class TrackedContainer {
   }
 
   /** Whether a stop signal or crash is on record, in which case the state can change without an event. */
-  get isUnsettled(): boolean {
+  get isInTransition(): boolean {
     return this.#stop !== undefined || this.#heldUntilMs !== 0;
   }
 
@@ -129,7 +129,7 @@ export class TrackedContainer {
    */
   recordSignal(signal: number, atNano: bigint): void {
     if (this.#stop === undefined || atNano >= this.#stop.atNano) {
-      this.#stop = { signal, atNano, untilMs: Date.now() + this.#deps.stopHoldsMs };
+      this.#stop = { signal, atNano, untilMs: Date.now() + this.#deps.stopDrainMs };
     }
   }
 
@@ -138,8 +138,8 @@ export class TrackedContainer {
    */
   refresh(): Promise<void> {
     this.#dirty = true;
-    this.#running ??= this.#run();
-    return this.#running;
+    this.#pendingRefresh ??= this.#run();
+    return this.#pendingRefresh;
   }
 
   async #run(): Promise<void> {
@@ -167,7 +167,7 @@ export class TrackedContainer {
       }
     }
     // This must follow the last check of #dirty without an `await`: a change in between would be missed.
-    this.#running = undefined;
+    this.#pendingRefresh = undefined;
   }
 
   #applyInspection(container: ContainerInspect | undefined, peer: ContainerInspect | undefined): void {
@@ -218,8 +218,13 @@ export class TrackedContainer {
    * monitoring can see it.
    */
   #holdCrashed(container: ContainerInspect): boolean {
-    const { crashHoldsMs } = this.#deps;
-    if (crashHoldsMs === 0 || this.#published.length === 0 || this.#stop !== undefined || !hasCrashed(container))
+    const { crashGraceMs: crashHoldsMs } = this.#deps;
+    if (
+      crashHoldsMs === 0 ||
+      this.#publishedServices.length === 0 ||
+      this.#stop !== undefined ||
+      !hasCrashed(container)
+    )
       return false;
     if (this.#heldUntilMs === 0) this.#heldUntilMs = Date.now() + crashHoldsMs;
     return Date.now() < this.#heldUntilMs;
@@ -231,7 +236,7 @@ export class TrackedContainer {
   }
 
   #publish(services: readonly Service[]): void {
-    this.#published = services;
+    this.#publishedServices = services;
     this.#deps.publish(services);
   }
 }

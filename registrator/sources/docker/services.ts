@@ -20,7 +20,12 @@ import {
 } from '../../address/rules.ts';
 import { parseTaggedRules, selectTaggedAddresses, type TaggedRules } from '../../address/tagged.ts';
 import { buildChecksFromSettings, type ScriptProbe } from '../../definitions/labels/checks.ts';
-import { findSkipReason, nameService, SettingError, type SuffixPolicy } from '../../definitions/labels/naming.ts';
+import {
+  findSkipReason,
+  resolveServiceNaming,
+  SettingError,
+  type SuffixPolicy,
+} from '../../definitions/labels/naming.ts';
 import { readPortSettings, type Setting, type Settings, splitList } from '../../definitions/labels/settings.ts';
 import { parseImageName, type Service } from '../../service/service.ts';
 import { ISOLATED_AGENT_MESSAGE, runsOnlyAgent } from './agent-container.ts';
@@ -44,7 +49,7 @@ export interface ContainerOptions {
   exclude: readonly ContainerFilter[];
 }
 
-/** The input of {@link describeContainer}. */
+/** The input of {@link evaluateContainer}. */
 export interface ContainerInput {
   readonly container: ContainerInspect;
   readonly state: ServiceState;
@@ -114,14 +119,14 @@ export function getContainerName(container: Pick<ContainerInspect, 'Name'>): str
 }
 
 /** Returns whether this is the infra container that holds the network namespace of a Podman or Kubernetes pod. */
-function isInfra({ Name, Config: { Image = '', Labels } }: ContainerInspect): boolean {
+function isInfraContainer({ Name, Config: { Image = '', Labels } }: ContainerInspect): boolean {
   const isPodmanInfra = /^\/?[0-9a-f]{12}-infra$/.test(Name) || /(?:^|\/)podman-pause(?::|$)/.test(Image);
   return isPodmanInfra || Labels?.['io.kubernetes.docker.type'] === 'podsandbox';
 }
 
-export function describeContainer(facts: ContainerInput, options: ContainerOptions): ContainerReport {
+export function evaluateContainer(facts: ContainerInput, options: ContainerOptions): ContainerReport {
   const { container, peer } = facts;
-  const reason = isInfra(container)
+  const reason = isInfraContainer(container)
     ? "it is a pod's infra container; the pod's other containers are registered individually"
     : findExclusionReason(container, options);
   if (reason !== undefined) return { reason, ports: [] };
@@ -236,7 +241,7 @@ function buildPortServices(
   const unit = getContainerName(container);
   const defaultName = parseImageName(container.Config.Image ?? '', container.Image) || unit;
   const naming = { hostname, unit, defaultName, suffix, severalPorts, extraTags, data: container };
-  const { names, id: firstId, tags, attrs } = nameService(settings, port, protocol, naming);
+  const { names, id: firstId, tags, attrs } = resolveServiceNaming(settings, port, protocol, naming);
   const extras = { ...readHealthFailures(container, state), ...parseReads(attrs) };
   const origin = `docker:${unit}`;
   return names.flatMap((name) =>

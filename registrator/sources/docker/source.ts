@@ -23,7 +23,7 @@ import type { Source } from '../source.ts';
 import { isInContainerNetwork } from './agent-container.ts';
 import { parseSignal, STOP_DRAIN_TIMEOUT_MS, TrackedContainer } from './container.ts';
 import { createScriptProbe } from './script.ts';
-import { type ContainerOptions, describeContainer } from './services.ts';
+import { type ContainerOptions, evaluateContainer } from './services.ts';
 import { SkippedPortLogger } from './skipped-ports.ts';
 
 /** Docker reports container removal as `destroy`, Podman as `remove`. */
@@ -46,7 +46,7 @@ const EVENT_FILTERS = {
 };
 
 /** Fingerprint of a container that is missing from the engine's list. */
-const UNLISTED = '';
+const UNLISTED_FINGERPRINT = '';
 
 /**
  * Podman sends no event when a container starts stopping, but omits it from the container list. Listing costs Podman
@@ -63,9 +63,9 @@ export interface DockerSourceOptions extends ContainerOptions {
   /** Interval between resyncs with the engine's container list, which catch changes whose events were lost. */
   resyncMs: number;
   /** How long a crashed container's services stay registered. 0 with `--deregister always`. */
-  crashHoldsMs: number;
+  crashGraceMs: number;
   /** Default: {@link STOP_DRAIN_TIMEOUT_MS}. */
-  stopHoldsMs?: number;
+  stopDrainMs?: number;
   /** Timeout for a single engine call. */
   callTimeoutMs?: number;
 }
@@ -101,9 +101,9 @@ export class DockerSource implements Source {
   readonly #containers = new Map<string, TrackedContainer>();
   readonly #fingerprints = new Map<string, string>();
   readonly #skippedPorts: SkippedPortLogger;
-  readonly #stopping = new AbortController();
+  readonly #stopController = new AbortController();
   #sink: Sink | undefined;
-  #finished: Promise<void> | undefined;
+  #runLoop: Promise<void> | undefined;
   #ready = false;
   #hasListed = false;
   #isAgentIsolated = false;
@@ -114,13 +114,13 @@ export class DockerSource implements Source {
     this.#log = log;
     this.#skippedPorts = new SkippedPortLogger(log);
     // Every pending inspection and wait adds a listener to this signal.
-    setMaxListeners(0, this.#stopping.signal);
+    setMaxListeners(0, this.#stopController.signal);
     this.#engine = new DockerEngine(options.engine, options.callTimeoutMs);
   }
 
   start(sink: Sink): void {
     this.#sink = sink;
-    this.#finished ??= this.#run();
+    this.#runLoop ??= this.#run();
   }
 
   readdress(): void {
@@ -128,14 +128,14 @@ export class DockerSource implements Source {
   }
 
   async close(): Promise<void> {
-    this.#stopping.abort();
+    this.#stopController.abort();
     for (const container of this.#containers.values()) container.close();
-    await this.#finished;
+    await this.#runLoop;
     this.#engine.close();
   }
 
   async #run(): Promise<void> {
-    const { signal } = this.#stopping;
+    const { signal } = this.#stopController;
     const backoff = new Backoff();
     while (!signal.aborted) {
       const reason = await this.#runSession(backoff);
@@ -151,7 +151,7 @@ export class DockerSource implements Source {
   /** Runs one connection, from the initial ping until the event stream ends. Resolves to the reason that it ended. */
   async #runSession(backoff: Backoff): Promise<string> {
     const session = new AbortController();
-    const signal = AbortSignal.any([session.signal, this.#stopping.signal]);
+    const signal = AbortSignal.any([session.signal, this.#stopController.signal]);
     try {
       // The engine responds to an event request before the subscription is active; `since` covers the time in between.
       const sinceSeconds = await this.#engine.ping(signal);
@@ -202,8 +202,9 @@ export class DockerSource implements Source {
     const inspections: Promise<void>[] = [];
     for (const id of new Set([...listed.keys(), ...this.#containers.keys()])) {
       // A container known only from an event may stop before it appears in any list, which also counts as a change.
-      const current = listed.get(id) ?? UNLISTED;
-      const changed = this.#fingerprints.get(id) !== current || (current !== UNLISTED && !this.#containers.has(id));
+      const current = listed.get(id) ?? UNLISTED_FINGERPRINT;
+      const changed =
+        this.#fingerprints.get(id) !== current || (current !== UNLISTED_FINGERPRINT && !this.#containers.has(id));
       this.#fingerprints.set(id, current);
       if (inspectsAll || changed || (scope === 'unlisted' && this.#canChangeSilently(id)))
         inspections.push(this.#refreshContainer(id));
@@ -234,7 +235,7 @@ export class DockerSource implements Source {
   /** Podman's list omits container health, and its health events can be disabled. */
   #canChangeSilently(id: string): boolean {
     const container = this.#containers.get(id);
-    return container?.isUnsettled === true || (this.#engine.isPodman && container?.hasHealthCheck === true);
+    return container?.isInTransition === true || (this.#engine.isPodman && container?.hasHealthCheck === true);
   }
 
   /**
@@ -243,7 +244,7 @@ export class DockerSource implements Source {
    */
   async #announceReady(inspections: readonly Promise<void>[]): Promise<void> {
     await Promise.all(inspections);
-    if (this.#ready || this.#stopping.signal.aborted) return;
+    if (this.#ready || this.#stopController.signal.aborted) return;
     this.#ready = true;
     this.#sink?.ready();
   }
@@ -275,9 +276,9 @@ export class DockerSource implements Source {
         services: (found, state, peer) => this.#deriveServices(found, state, peer),
         publish: (services) => this.#sink?.set(`docker:${id}`, services),
         log: this.#log,
-        signal: this.#stopping.signal,
-        crashHoldsMs: this.#options.crashHoldsMs,
-        stopHoldsMs: this.#options.stopHoldsMs ?? STOP_DRAIN_TIMEOUT_MS,
+        signal: this.#stopController.signal,
+        crashGraceMs: this.#options.crashGraceMs,
+        stopDrainMs: this.#options.stopDrainMs ?? STOP_DRAIN_TIMEOUT_MS,
       });
       this.#containers.set(id, container);
     }
@@ -288,7 +289,7 @@ export class DockerSource implements Source {
     const { checks } = this.#options;
     const script = createScriptProbe(this.#engine, container.Id);
     const facts = { container, state, peer, checks, script, isAgentIsolated: this.#isAgentIsolated };
-    const { ports } = describeContainer(facts, this.#options);
+    const { ports } = evaluateContainer(facts, this.#options);
     this.#skippedPorts.report(container, ports);
     return ports.flatMap(({ services }) => services);
   }

@@ -18,7 +18,7 @@ import { Backoff, sleep } from '../../../lib/host/wait.ts';
 import type { Sink } from '../../service/sink.ts';
 import type { Source } from '../source.ts';
 import { isInContainerNetwork } from './agent-container.ts';
-import { type ContainerOptions, describeContainer } from './services.ts';
+import { type ContainerOptions, evaluateContainer } from './services.ts';
 import { SkippedPortLogger } from './skipped-ports.ts';
 
 /** Polling is needed because the engine sends no events for tasks on other nodes. */
@@ -36,30 +36,30 @@ export class SwarmSource implements Source {
   readonly #log: Logger;
   readonly #engine: DockerEngine;
   readonly #skippedPorts: SkippedPortLogger;
-  readonly #stopping = new AbortController();
-  #known: ReadonlySet<string> = new Set();
-  #finished: Promise<void> | undefined;
+  readonly #stopController = new AbortController();
+  #knownServiceIds: ReadonlySet<string> = new Set();
+  #runLoop: Promise<void> | undefined;
 
   constructor(options: SwarmSourceOptions, log: Logger) {
     this.#options = options;
     this.#log = log;
     this.#engine = new DockerEngine(options.engine);
     this.#skippedPorts = new SkippedPortLogger(log);
-    setMaxListeners(0, this.#stopping.signal);
+    setMaxListeners(0, this.#stopController.signal);
   }
 
   start(sink: Sink): void {
-    this.#finished ??= this.#run(sink);
+    this.#runLoop ??= this.#run(sink);
   }
 
   async close(): Promise<void> {
-    this.#stopping.abort();
-    await this.#finished;
+    this.#stopController.abort();
+    await this.#runLoop;
     this.#engine.close();
   }
 
   async #run(sink: Sink): Promise<void> {
-    const { signal } = this.#stopping;
+    const { signal } = this.#stopController;
     const backoff = new Backoff();
     let lastError: string | undefined = '';
     let ready = false;
@@ -117,7 +117,7 @@ export class SwarmSource implements Source {
         script: unsupportedScriptProbe,
         isAgentIsolated,
       } as const;
-      const { ports } = describeContainer(facts, this.#options);
+      const { ports } = evaluateContainer(facts, this.#options);
       this.#skippedPorts.report(container, ports);
       const found = ports.flatMap((port) => port.services);
       seen.add(service.ID);
@@ -126,12 +126,12 @@ export class SwarmSource implements Source {
         found.map((instance) => ({ ...instance, origin: `swarm:${service.Spec.Name}` })),
       );
     }
-    for (const id of this.#known) {
+    for (const id of this.#knownServiceIds) {
       if (seen.has(id)) continue;
       sink.set(`swarm:${id}`, []);
       this.#skippedPorts.forget(id);
     }
-    this.#known = seen;
+    this.#knownServiceIds = seen;
   }
 }
 

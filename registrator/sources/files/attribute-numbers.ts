@@ -6,14 +6,14 @@
 import { FormatError } from '../../../lib/formats/format-error.ts';
 
 /** Also matches inside strings and comments, which is harmless because only numbers are compared. */
-const LITERAL = /(?<=[=:]\s{0,100})-?\d+(?:\.\d+)?(?:e[+-]?\d+)?(?![\w.:-])/gi;
+const NUMBER_LITERAL = /(?<=[=:]\s{0,100})-?\d+(?:\.\d+)?(?:e[+-]?\d+)?(?![\w.:-])/gi;
 const MARKER_BASE = 7e14;
 
 /** @throws FormatError */
-export function parseKeepingNumbers(text: string, parse: (text: string) => unknown): unknown {
+export function parsePreservingNumbers(text: string, parse: (text: string) => unknown): unknown {
   const data = parse(text);
   const literals: string[] = [];
-  const marked = text.replace(LITERAL, (literal) =>
+  const marked = text.replace(NUMBER_LITERAL, (literal) =>
     String(Number(literal)) === literal ? literal : String(MARKER_BASE + literals.push(literal) - 1),
   );
   const restore = (original: unknown, twin: unknown, isAttribute: boolean): void => {

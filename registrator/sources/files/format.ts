@@ -8,10 +8,14 @@ import { parseHcl } from '../../../lib/formats/hcl.ts';
 import { parseJson } from '../../../lib/formats/json.ts';
 import { parseToml } from '../../../lib/formats/toml.ts';
 import { parseYaml } from '../../../lib/formats/yaml.ts';
-import { type ConsulFile, readConsulFile } from '../../definitions/consul/config-file.ts';
-import { describeSettings } from '../../definitions/consul/settings.ts';
-import { DefinitionError, readService, type ServiceDefinition } from '../../definitions/native/definition.ts';
-import { parseKeepingNumbers } from './attribute-numbers.ts';
+import { type ConsulFile, parseConsulFile } from '../../definitions/consul/config-file.ts';
+import { describeIgnoredSettings } from '../../definitions/consul/settings.ts';
+import {
+  DefinitionError,
+  parseServiceDefinition,
+  type ServiceDefinition,
+} from '../../definitions/native/definition.ts';
+import { parsePreservingNumbers } from './attribute-numbers.ts';
 import { type Dialect, detectDialect } from './dialect.ts';
 
 /** Maximum number of services per file. */
@@ -23,8 +27,8 @@ export const isDefinitionFile = (name: string): boolean => isHcl(name) || detect
 
 /** Writing to a full disk leaves an empty file, so an empty file does not mean that its services were removed. */
 export const isEmpty = (text: string): boolean => text.trim() === '';
-export const EMPTY_FILE = 'the file is empty; restore it, or delete it to deregister its services';
-export const NO_DEFINITIONS =
+export const EMPTY_FILE_MESSAGE = 'the file is empty; restore it, or delete it to deregister its services';
+export const NO_DEFINITIONS_MESSAGE =
   'the file defines no services; restore it, or to deregister its services, delete it or write an empty list';
 
 export interface Definitions {
@@ -53,8 +57,8 @@ export function parseDefinitions(fileName: string, text: string, fallback: Diale
   const detected = detectFormat(fileName) === 'json' ? detectDialect(data) : isHcl(fileName) ? 'consul' : 'native';
   const isCleared = hasOnlyComments(text) || documents.some(hasEmptyList);
   if ((detected ?? fallback) === 'native')
-    return { ...readNative(documents), isAmbiguous: detected === undefined, isCleared };
-  const { consul, errors: faults } = readConsulFile(data);
+    return { ...parseNativeDefinitions(documents), isAmbiguous: detected === undefined, isCleared };
+  const { consul, errors: faults } = parseConsulFile(data);
   checkCount(consul.services);
   const warnings = consul.services.flatMap(({ id, meta }) => checkAttributes(`service ${JSON.stringify(id)}`, meta));
   return {
@@ -63,7 +67,7 @@ export function parseDefinitions(fileName: string, text: string, fallback: Diale
     consul,
     isCleared,
     errors: [...faults, ...findMisspelledBlocks(consul.settings)],
-    warnings: [...describeSettings(consul.settings), ...warnings],
+    warnings: [...describeIgnoredSettings(consul.settings), ...warnings],
   };
 }
 
@@ -101,7 +105,7 @@ function checkCount({ length }: readonly unknown[]): void {
   throw new DefinitionError(`service: a file is limited to ${FILE_SERVICES_MAX} services; split the file`);
 }
 
-export function readNative(documents: readonly unknown[]): Definitions {
+export function parseNativeDefinitions(documents: readonly unknown[]): Definitions {
   const found = documents.flatMap(extractServices);
   checkCount(found);
   const warnings: string[] = [];
@@ -110,7 +114,7 @@ export function readNative(documents: readonly unknown[]): Definitions {
   const faults: string[] = [];
   for (const [i, data] of found.entries()) {
     try {
-      const service = readService(data, `service[${i}]`, warnings);
+      const service = parseServiceDefinition(data, `service[${i}]`, warnings);
       warnings.push(...checkAttributes(`service[${i}]`, service.attrs));
       services.push(service);
       written.push(data);
@@ -126,10 +130,10 @@ export function readNative(documents: readonly unknown[]): Definitions {
 function parseText(fileName: string, text: string): unknown[] {
   if (isEmpty(text)) return [];
   try {
-    if (isHcl(fileName)) return [parseKeepingNumbers(text, parseHcl)];
+    if (isHcl(fileName)) return [parsePreservingNumbers(text, parseHcl)];
     const format = detectFormat(fileName);
-    if (format === 'toml') return [parseKeepingNumbers(text, parseToml)];
-    if (format === 'json') return [parseKeepingNumbers(text, parseJson)];
+    if (format === 'toml') return [parsePreservingNumbers(text, parseToml)];
+    if (format === 'json') return [parsePreservingNumbers(text, parseJson)];
     // Read every scalar as a string, because YAML would convert version 1.10 to the number 1.1.
     return [...parseYaml(text, { schema: 'failsafe', merge: true })]
       .map(({ data }) => data)

@@ -13,7 +13,7 @@ import type { Dialect } from './dialect.ts';
 export class LastValidDefinitions {
   readonly #path: string | undefined;
   readonly #log: Logger;
-  #saved: Promise<string> | undefined;
+  #savedJson: Promise<string> | undefined;
   #hasWarned = false;
 
   constructor(stateDir: string | undefined, dialect: Dialect, log: Logger) {
@@ -39,7 +39,7 @@ export class LastValidDefinitions {
       const text = JSON.stringify(Object.fromEntries(documents));
       if (text === (await this.#load())) return true;
       await replaceStateFile(this.#path, text);
-      this.#saved = Promise.resolve(text);
+      this.#savedJson = Promise.resolve(text);
       this.#hasWarned = false;
       return true;
     } catch (error) {
@@ -55,8 +55,9 @@ export class LastValidDefinitions {
   }
 
   #load(): Promise<string> {
-    this.#saved ??= this.#path === undefined ? Promise.resolve('{}') : readFile(this.#path, 'utf8').catch(() => '{}');
-    return this.#saved;
+    this.#savedJson ??=
+      this.#path === undefined ? Promise.resolve('{}') : readFile(this.#path, 'utf8').catch(() => '{}');
+    return this.#savedJson;
   }
 }
 
@@ -64,13 +65,13 @@ export class LastValidDefinitions {
  * Builds a placeholder for a file that has never been valid, so that the services it mentions are not registered
  * without their checks.
  */
-export function salvage(text: string): ConsulFile | undefined {
+export function buildPlaceholderFile(text: string): ConsulFile | undefined {
   const unchecked = Array.from(text.matchAll(/service_?id"?\s*[=:]\s*"([^"\n]+)/gi), ([, id]) => id!);
   return unchecked.length === 0 ? undefined : { services: [], checks: [], unchecked, settings: {} };
 }
 
 /** Carries over the previous definitions that are missing from a file with errors. */
-export function keepPrevious(
+export function mergePreviousDefinitions(
   previous: ConsulFile | undefined,
   current: ConsulFile | undefined,
 ): ConsulFile | undefined {

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { decodeText } from '../../../core/util/decode-text.ts';
 import { buildService } from '../../definitions/native/defined-service.ts';
 import { DefinitionError, type ServiceDefinition } from '../../definitions/native/definition.ts';
-import type { FormContext } from '../../definitions/native/registration.ts';
+import type { RegistrationContext } from '../../definitions/native/registration.ts';
 import { fullName, type Service } from '../../service/service.ts';
 
 export const FILE_BYTES_MAX = 1024 * 1024;
@@ -19,7 +19,7 @@ export async function readDefinitionText(path: string): Promise<string> {
 }
 
 /** The symlink to the current version of a Kubernetes ConfigMap or Secret volume. */
-const KUBERNETES_DATA = '..data';
+const KUBERNETES_DATA_LINK = '..data';
 
 /**
  * Given a path that does not resolve to a file, returns the target of the dangling symlink, or undefined if the file
@@ -27,8 +27,8 @@ const KUBERNETES_DATA = '..data';
  */
 export async function findBrokenLink(path: string): Promise<string | undefined> {
   const target = await readlink(path).catch(() => undefined);
-  if (target === undefined || dirname(target) !== KUBERNETES_DATA) return target;
-  return stat(join(dirname(path), KUBERNETES_DATA)).then(
+  if (target === undefined || dirname(target) !== KUBERNETES_DATA_LINK) return target;
+  return stat(join(dirname(path), KUBERNETES_DATA_LINK)).then(
     () => undefined,
     () => target,
   );
@@ -38,7 +38,7 @@ export async function findBrokenLink(path: string): Promise<string | undefined> 
 export function resolveDefinitions(
   definitions: readonly ServiceDefinition[],
   path: string,
-  context: FormContext,
+  context: RegistrationContext,
 ): Service[] {
   const seen = new Set<string>();
   return definitions.map((definition, i) => {

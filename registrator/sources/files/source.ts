@@ -12,7 +12,7 @@ import { detectFormat } from '../../../lib/formats/detect-format.ts';
 import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import { ScheduledTask } from '../../../lib/host/scheduled-task.ts';
 import type { ReportedProblem } from '../../../model/fleet/node-record.ts';
-import { type ConsulFile, type FileProblem, readConsulFile } from '../../definitions/consul/config-file.ts';
+import { type ConsulFile, type FileProblem, parseConsulFile } from '../../definitions/consul/config-file.ts';
 import { DefinitionError } from '../../definitions/native/definition.ts';
 import { fullName, type Service } from '../../service/service.ts';
 import type { Sink } from '../../service/sink.ts';
@@ -22,14 +22,14 @@ import { type Dialect, inferDefaultDialect } from './dialect.ts';
 import {
   DEFINITION_SUFFIXES,
   type Definitions,
-  EMPTY_FILE,
+  EMPTY_FILE_MESSAGE,
   isDefinitionFile,
   isEmpty,
-  NO_DEFINITIONS,
+  NO_DEFINITIONS_MESSAGE,
   parseDefinitions,
-  readNative,
+  parseNativeDefinitions,
 } from './format.ts';
-import { keepPrevious, LastValidDefinitions, salvage } from './last-valid.ts';
+import { buildPlaceholderFile, LastValidDefinitions, mergePreviousDefinitions } from './last-valid.ts';
 import { FILES_MAX, findBrokenLink, readDefinitionText, resolveDefinitions } from './read.ts';
 
 /**
@@ -38,14 +38,14 @@ import { FILES_MAX, findBrokenLink, readDefinitionText, resolveDefinitions } fro
  */
 const SETTLE_MS = 60;
 /** A file that looks incomplete is reread until it is this old, because it may still be being written. */
-const UNFINISHED_MS = 1_000;
+const INCOMPLETE_FILE_GRACE_MS = 1_000;
 /** Rescan interval for changes that the watcher misses, such as on network mounts or in a directory created later. */
 const RESCAN_MS = 10_000;
 /** Rescan interval when there is no watcher because the user's inotify instance or watch limit has been reached. */
 const RESCAN_UNWATCHED_MS = 1_000;
 const RESOURCE_LIMIT_CODES = new Set<unknown>(['EMFILE', 'ENFILE', 'ENOSPC']);
-const NOT_A_FILE = 'not a regular file; restore the file, or delete this path to deregister its services';
-const MAY_BE_TRUNCATED =
+const NOT_A_FILE_MESSAGE = 'not a regular file; restore the file, or delete this path to deregister its services';
+const TRUNCATION_WARNING =
   'the file is empty, and may have defined services before the agent started; restore it, delete it, or set --state-dir';
 
 export interface FileSourceOptions {
@@ -64,7 +64,7 @@ export interface FileSourceOptions {
 
 interface KnownFile {
   /** mtime, size and inode of the last version that was read, valid or not, and the host's address at that time. */
-  stamp: string;
+  fingerprint: string;
   services: readonly Service[];
   /** The raw definition of each entry in `services`. */
   written: readonly unknown[];
@@ -72,7 +72,7 @@ interface KnownFile {
   errors: readonly string[];
   /** A warning, set if the file looks truncated and its previous services are unknown. */
   truncationWarning?: string | undefined;
-  goneSinceMs: number | undefined;
+  missingSinceMs: number | undefined;
 }
 
 export class FileSource implements Source {
@@ -84,7 +84,7 @@ export class FileSource implements Source {
   #skippedFiles: ReadonlySet<string> = new Set();
   #sink: Sink | undefined;
   #watcher: FSWatcher | undefined;
-  readonly #scans = new ScheduledTask(() => this.#scanDirectory());
+  readonly #scanTask = new ScheduledTask(() => this.#scanDirectory());
   #ready = false;
   #directoryError = '';
   /** Whether the Consul files have changed since they were last applied. */
@@ -92,7 +92,7 @@ export class FileSource implements Source {
   #isSaved = false;
   #mergeErrors: readonly FileProblem[] = [];
   /** Resolvers for the reloads that are waiting for the next scan. */
-  readonly #reloads: (() => void)[] = [];
+  readonly #reloadWaiters: (() => void)[] = [];
   #rescanMs = RESCAN_MS;
 
   constructor(options: FileSourceOptions, log: Logger) {
@@ -107,9 +107,9 @@ export class FileSource implements Source {
   start(sink: Sink): void {
     this.#sink = sink;
     this.#watcher = watch(this.#options.folder, { depth: 0, ignoreInitial: true, alwaysStat: false });
-    this.#watcher.on('all', () => this.#scans.runNow());
+    this.#watcher.on('all', () => this.#scanTask.runNow());
     this.#watcher.on('error', (error) => this.#handleWatchError(error));
-    this.#scans.runNow();
+    this.#scanTask.runNow();
   }
 
   get errors(): string[] {
@@ -145,13 +145,13 @@ export class FileSource implements Source {
   }
 
   reload(): Promise<void> {
-    const reloaded = new Promise<void>((resolve) => this.#reloads.push(resolve));
-    this.#scans.runNow();
+    const reloaded = new Promise<void>((resolve) => this.#reloadWaiters.push(resolve));
+    this.#scanTask.runNow();
     return reloaded;
   }
 
   readdress(): void {
-    this.#scans.runNow();
+    this.#scanTask.runNow();
   }
 
   #handleWatchError(error: unknown): void {
@@ -168,23 +168,23 @@ export class FileSource implements Source {
         'inotify instance limit reached; polling service files every second; raise the sysctl ' +
           'fs.inotify.max_user_instances',
       );
-      this.#scans.runIn(this.#rescanMs);
+      this.#scanTask.runIn(this.#rescanMs);
     }
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.#scans.close(), this.#watcher?.close()]);
+    await Promise.all([this.#scanTask.close(), this.#watcher?.close()]);
   }
 
   async #scanDirectory(): Promise<void> {
-    const reloads = this.#reloads.splice(0);
+    const reloads = this.#reloadWaiters.splice(0);
     // An explicit reload implies that the files are fully written.
     const isForced = reloads.length > 0;
     const names = await this.#list();
     if (names !== undefined) await this.#read(names, isForced);
     else if (!this.#ready) await this.#restoreDirectory();
     for (const resolve of reloads) resolve();
-    this.#scans.runIn(this.#rescanMs);
+    this.#scanTask.runIn(this.#rescanMs);
   }
 
   async #read(names: readonly string[], isForced: boolean): Promise<void> {
@@ -194,9 +194,9 @@ export class FileSource implements Source {
     for (const [name, file] of this.#files) {
       if (!names.includes(name)) settled = this.#handleMissingFile(name, file, isForced) && settled;
     }
-    if (this.#scans.isClosed) return;
+    if (this.#scanTask.isClosed) return;
     // A service and its checks can be in different files, so Consul's files are applied together.
-    if (!settled) return this.#scans.runIn(SETTLE_MS);
+    if (!settled) return this.#scanTask.runIn(SETTLE_MS);
     if (isForced) this.#options.consul.invalidate();
     if (this.#isDirty) await this.#applyConsulFiles();
     if (!this.#isSaved) this.#isSaved = await this.#save();
@@ -211,18 +211,18 @@ export class FileSource implements Source {
     for (const path of saved.flat()) {
       const name = basename(path);
       const file = this.#files.get(name) ?? createKnownFile();
-      if (path !== join(this.#options.folder, name) || file.stamp === this.#unreadStamp) continue;
-      file.stamp = this.#unreadStamp;
+      if (path !== join(this.#options.folder, name) || file.fingerprint === this.#unreadableFingerprint) continue;
+      file.fingerprint = this.#unreadableFingerprint;
       this.#files.set(name, file);
       await this.#restore(path, file);
-      if (this.#scans.isClosed) return;
+      if (this.#scanTask.isClosed) return;
       this.#sink?.set(this.#formatGroupName(name), file.services, false);
     }
     if (this.#isDirty && [...this.#files.values()].some(({ consul }) => consul)) await this.#applyConsulFiles();
   }
 
   /** The stamp of a file that could not be read. It matches no version of the file. */
-  get #unreadStamp(): string {
+  get #unreadableFingerprint(): string {
     return `unread/${this.#options.ip()}`;
   }
 
@@ -314,41 +314,41 @@ export class FileSource implements Source {
     }
     if (!stats.isFile()) {
       // Docker creates a directory in place of a bind-mounted file that is missing.
-      if (await this.#hadDefinitions(path, file)) await this.#keepPreviousServices(name, file, NOT_A_FILE);
+      if (await this.#hadDefinitions(path, file)) await this.#keepPreviousServices(name, file, NOT_A_FILE_MESSAGE);
       return true;
     }
     const stamp = `${stats.mtimeMs}/${stats.size}/${stats.ino}/${ip}`;
-    file.goneSinceMs = undefined;
-    if (file.stamp === stamp && !isForced) return true;
+    file.missingSinceMs = undefined;
+    if (file.fingerprint === stamp && !isForced) return true;
     // Round down to whole milliseconds, like the clock. Otherwise a file written in this millisecond would seem to be
     // from the future, and its age would be unknown.
     const ageMs = isForced ? Number.POSITIVE_INFINITY : Date.now() - Math.floor(Math.max(stats.mtimeMs, stats.ctimeMs));
     if (ageMs >= 0 && ageMs < SETTLE_MS) return false;
     this.#files.set(name, file);
-    const mayGrow = ageMs >= 0 && ageMs < UNFINISHED_MS;
+    const mayGrow = ageMs >= 0 && ageMs < INCOMPLETE_FILE_GRACE_MS;
     let text = '';
     try {
       text = await readDefinitionText(path);
-      if (mayGrow && (isEmpty(text) || looksCutOff(name, text))) return false;
+      if (mayGrow && (isEmpty(text) || lacksFinalNewline(name, text))) return false;
       const found = parseDefinitions(name, text, this.#options.dialect ?? inferDefaultDialect(this.#options.folder));
       if (mayGrow && (found.errors.length > 0 || (countDefinitions(found) === 0 && countDefinitions(file) > 0)))
         return false;
       if (found.errors.length > 0) await this.#restore(path, file);
       const isBlank = countDefinitions(found) + found.errors.length === 0 && !found.isCleared;
-      const reason = isEmpty(text) ? EMPTY_FILE : NO_DEFINITIONS;
+      const reason = isEmpty(text) ? EMPTY_FILE_MESSAGE : NO_DEFINITIONS_MESSAGE;
       if (isBlank && (await this.#hadDefinitions(path, file))) throw new DefinitionError(reason);
-      if (!this.#scans.isClosed) this.#adopt(name, file, found);
+      if (!this.#scanTask.isClosed) this.#adopt(name, file, found);
       // A Consul file may legitimately contain only settings.
       const looksTruncated = isEmpty(text) || (isBlank && found.consul === undefined);
       if (looksTruncated) this.#log.warn({ file: path }, 'service file is empty');
       const hasUnknownPast =
         this.#options.stateDir === undefined && (!this.#ready || file.truncationWarning !== undefined);
-      file.truncationWarning = looksTruncated && hasUnknownPast ? MAY_BE_TRUNCATED : undefined;
-      file.stamp = stamp;
+      file.truncationWarning = looksTruncated && hasUnknownPast ? TRUNCATION_WARNING : undefined;
+      file.fingerprint = stamp;
     } catch (error) {
       if (mayGrow) return false;
       await this.#keepPreviousServices(name, file, toErrorMessage(error), text);
-      if (!isSystemError(error)) file.stamp = stamp;
+      if (!isSystemError(error)) file.fingerprint = stamp;
     }
     return true;
   }
@@ -356,13 +356,13 @@ export class FileSource implements Source {
   /** Keeps the previous services of an unusable file, and makes the next scan reread it. */
   async #keepPreviousServices(name: string, file: KnownFile, reason: string, text = ''): Promise<void> {
     const path = join(this.#options.folder, name);
-    const isRepeated = file.stamp === this.#unreadStamp && file.errors[0] === reason;
+    const isRepeated = file.fingerprint === this.#unreadableFingerprint && file.errors[0] === reason;
     this.#files.set(name, file);
-    file.stamp = this.#unreadStamp;
-    file.goneSinceMs = undefined;
+    file.fingerprint = this.#unreadableFingerprint;
+    file.missingSinceMs = undefined;
     if (isRepeated) return;
     await this.#restore(path, file);
-    file.consul ??= salvage(text);
+    file.consul ??= buildPlaceholderFile(text);
     this.#isDirty ||= file.consul !== undefined;
     file.errors = [reason];
     file.truncationWarning = undefined;
@@ -370,7 +370,7 @@ export class FileSource implements Source {
       { file: path, reason, kept: countDefinitions(file) },
       'invalid service file; keeping its existing registrations',
     );
-    if (!this.#scans.isClosed) this.#sink?.set(this.#formatGroupName(name), file.services, false);
+    if (!this.#scanTask.isClosed) this.#sink?.set(this.#formatGroupName(name), file.services, false);
   }
 
   async #hadDefinitions(path: string, file: KnownFile): Promise<boolean> {
@@ -383,10 +383,10 @@ export class FileSource implements Source {
     if (file.consul === undefined && file.written.length === 0) {
       const [native, consul] = await Promise.all([this.#lastValid.native.get(path), this.#lastValid.consul.get(path)]);
       if (Array.isArray(native)) file.written = native;
-      if (consul !== undefined) file.consul = readConsulFile(consul).consul;
+      if (consul !== undefined) file.consul = parseConsulFile(consul).consul;
     }
     try {
-      const found = readNative([file.written]);
+      const found = parseNativeDefinitions([file.written]);
       file.services = this.#resolve(found, path);
       file.written = found.written;
     } catch (error) {
@@ -397,8 +397,8 @@ export class FileSource implements Source {
 
   /** Removes the services of a missing file. Returns false while the file may still be replaced. */
   #handleMissingFile(name: string, file: KnownFile, isForced: boolean): boolean {
-    file.goneSinceMs ??= Date.now();
-    if (!isForced && Date.now() - file.goneSinceMs < SETTLE_MS) return false;
+    file.missingSinceMs ??= Date.now();
+    if (!isForced && Date.now() - file.missingSinceMs < SETTLE_MS) return false;
     this.#files.delete(name);
     this.#isSaved = false;
     this.#isDirty ||= file.consul !== undefined;
@@ -425,7 +425,7 @@ export class FileSource implements Source {
     const { consul, errors: faults, warnings } = found;
     const services = this.#resolve(found, path);
     this.#isDirty ||= (consul ?? file.consul) !== undefined;
-    file.consul = faults.length === 0 ? consul : keepPrevious(file.consul, consul);
+    file.consul = faults.length === 0 ? consul : mergePreviousDefinitions(file.consul, consul);
     file.errors = faults;
     for (const reason of warnings) this.#log.warn({ file: path, reason }, 'part of a service file has no effect');
     const defined = new Set(services.map(fullName));
@@ -450,7 +450,13 @@ export class FileSource implements Source {
   }
 }
 
-const createKnownFile = (): KnownFile => ({ stamp: '', services: [], written: [], errors: [], goneSinceMs: undefined });
+const createKnownFile = (): KnownFile => ({
+  fingerprint: '',
+  services: [],
+  written: [],
+  errors: [],
+  missingSinceMs: undefined,
+});
 
 /** System errors such as EMFILE or EACCES can clear up without the file changing. */
 const isSystemError = (error: unknown): boolean => error instanceof Error && 'syscall' in error;
@@ -460,6 +466,6 @@ function countDefinitions({ services, consul }: KnownFile | Definitions): number
 }
 
 /** TOML and YAML have no terminator, so a file without a trailing newline may be incomplete. */
-function looksCutOff(name: string, text: string): boolean {
+function lacksFinalNewline(name: string, text: string): boolean {
   return text !== '' && !text.endsWith('\n') && ['toml', 'yaml'].includes(detectFormat(name) ?? '');
 }

@@ -5,20 +5,20 @@ import type { Service } from '../../service/service.ts';
 export class InstanceDigest {
   readonly #hashes = new Map<string, bigint>();
   /** XOR of the per-group hashes, so that one group can be replaced without rehashing the rest. */
-  #combined = 0n;
+  #combinedHash = 0n;
 
   get value(): string {
-    return this.#combined.toString(16);
+    return this.#combinedHash.toString(16);
   }
 
   set(group: string, instances: readonly Service[]): void {
-    this.#combined ^= this.#hashes.get(group) ?? 0n;
+    this.#combinedHash ^= this.#hashes.get(group) ?? 0n;
     this.#hashes.delete(group);
     if (instances.length === 0) return;
     // Exclude failures, because each replica records its own failure timestamps.
     const text = JSON.stringify(instances.map((instance) => ({ ...instance, failures: undefined })));
     const hash = createHash('sha256').update(text).digest().readBigUInt64BE();
     this.#hashes.set(group, hash);
-    this.#combined ^= hash;
+    this.#combinedHash ^= hash;
   }
 }

@@ -4,7 +4,7 @@ import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import { ApiError } from './api/client.ts';
 
-const READER = 'kubernetes';
+const READER_NAME = 'kubernetes';
 
 export class ApiFreshness {
   readonly #tracker: FreshnessTracker;
@@ -12,8 +12,8 @@ export class ApiFreshness {
   constructor(log: Logger) {
     this.#tracker = new FreshnessTracker(() => {
       const { state, ...details } = this.read();
-      if (state === 'current') log.info({ reader: READER }, `${READER} is current again`);
-      else log.warn({ reader: READER, ...details }, `${READER} is stale; keeping the registered instances`);
+      if (state === 'current') log.info({ reader: READER_NAME }, `${READER_NAME} is current again`);
+      else log.warn({ reader: READER_NAME, ...details }, `${READER_NAME} is stale; keeping the registered instances`);
     });
   }
 

@@ -4,8 +4,13 @@
  */
 import { parseBoolean } from '../../../lib/flags/boolean.ts';
 import { isOneOf } from '../../../model/json.ts';
-import { formatDefaultId, readWeightAttribute } from '../../../model/services/instance.ts';
-import { findSkipReason, nameService, SettingError, type SuffixPolicy } from '../../definitions/labels/naming.ts';
+import { formatDefaultId, parseWeightAttribute } from '../../../model/services/instance.ts';
+import {
+  findSkipReason,
+  resolveServiceNaming,
+  SettingError,
+  type SuffixPolicy,
+} from '../../definitions/labels/naming.ts';
 import { listConfiguredPorts, readPortSettings, type Settings } from '../../definitions/labels/settings.ts';
 import type { Service } from '../../service/service.ts';
 import { ADDRESS_MODES, type AddressMode } from './address-modes.ts';
@@ -48,7 +53,7 @@ export interface ServiceOutcome {
   readonly warnings: readonly string[];
 }
 
-export function describeService(objects: ServiceObjects, options: InstanceOptions): ServiceOutcome {
+export function evaluateService(objects: ServiceObjects, options: InstanceOptions): ServiceOutcome {
   const { service } = objects;
   const omission = findOmission(service);
   if (omission !== undefined) return { ports: [], omission, warnings: [] };
@@ -79,7 +84,7 @@ export function isInvalid({ omission, ports }: ServiceOutcome): boolean {
 
 function hasInvalidWeight({ instances }: Pick<PortOutcome, 'instances'>): boolean {
   const attrs = instances[0]?.attrs;
-  return attrs?.weight !== undefined && readWeightAttribute(attrs) !== Number(attrs.weight);
+  return attrs?.weight !== undefined && parseWeightAttribute(attrs) !== Number(attrs.weight);
 }
 
 function findOmission({ annotations, labels, type, ports }: KubeService): Omission | undefined {
@@ -109,7 +114,7 @@ function listInstances(
   if (!isOneOf(mode, ADDRESS_MODES)) {
     throw new SettingError(`${settings.get('address')?.source} must be one of ${ADDRESS_MODES.join(', ')}`);
   }
-  const { names, tags, attrs } = nameService(settings, servicePort.port, protocol, {
+  const { names, tags, attrs } = resolveServiceNaming(settings, servicePort.port, protocol, {
     hostname: cluster,
     unit: serviceName,
     defaultName: serviceName,

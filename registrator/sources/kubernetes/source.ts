@@ -26,7 +26,7 @@ import {
 import { InstanceDigest } from './digest.ts';
 import { ApiFreshness } from './freshness.ts';
 import {
-  describeService,
+  evaluateService,
   type InstanceOptions,
   isInvalid,
   REGISTER_ANNOTATION,
@@ -39,7 +39,7 @@ export class KubernetesSource implements Source {
   readonly #api: KubernetesApi;
   readonly #options: InstanceOptions;
   readonly #log: Logger;
-  readonly #stopping = new AbortController();
+  readonly #stopController = new AbortController();
   readonly #freshness: ApiFreshness;
   readonly #services: Reflector<KubeService>;
   readonly #slices: Reflector<KubeSlice>;
@@ -48,20 +48,20 @@ export class KubernetesSource implements Source {
   readonly #namedPorts = new Map<string, NamedPorts>();
   readonly #slicesByService = new SetIndex<KubeSlice>();
   /** The last annotations that were valid, used as a fallback. Kept only in memory, so a restarted replica has none. */
-  readonly #lastValid = new Map<string, KubeService['annotations']>();
-  readonly #reported = new Map<string, readonly Service[]>();
+  readonly #lastValidAnnotations = new Map<string, KubeService['annotations']>();
+  readonly #reportedInstances = new Map<string, readonly Service[]>();
   readonly #problems = new Map<string, readonly string[]>();
   /** Services with configuration errors that drop instances or reset their weight. */
-  readonly #invalid = new Set<string>();
+  readonly #invalidServices = new Set<string>();
   /** Services to recompute in the next flush. */
-  readonly #changed = new Set<string>();
+  readonly #changedServices = new Set<string>();
   readonly #digest = new InstanceDigest();
-  #flushing: NodeJS.Immediate | undefined;
+  #flushHandle: NodeJS.Immediate | undefined;
   #sink: Sink | undefined;
   #onListed: (() => void) | undefined;
   #isReady = false;
   #uid: string | undefined;
-  #running: Promise<void> | undefined;
+  #runLoop: Promise<void> | undefined;
   /** All replicas report under the same node name, so only the leader reports problems. */
   isLeader: () => boolean = () => true;
 
@@ -70,17 +70,17 @@ export class KubernetesSource implements Source {
     this.#options = options;
     this.#log = log;
     this.#freshness = new ApiFreshness(log);
-    this.#services = this.#createReflector(SERVICES, (key) => this.#changed.add(key));
+    this.#services = this.#createReflector(SERVICES, (key) => this.#changedServices.add(key));
     this.#slices = this.#createReflector(SLICES, (_key, before, after) => {
       if (before) this.#slicesByService.delete(before.service, before);
       if (after) this.#slicesByService.add(after.service, after);
-      for (const slice of [before, after]) if (slice) this.#changed.add(slice.service);
+      for (const slice of [before, after]) if (slice) this.#changedServices.add(slice.service);
     });
     this.#nodes = this.#createReflector(NODES, (name) => {
       // Before the first flush, every Service is already marked as changed.
       if (!this.#isReady) return;
       for (const { service, endpoints } of this.#slices.objects.values()) {
-        if (endpoints.some(({ node }) => node === name)) this.#changed.add(service);
+        if (endpoints.some(({ node }) => node === name)) this.#changedServices.add(service);
       }
     });
   }
@@ -111,17 +111,19 @@ export class KubernetesSource implements Source {
   }
 
   get problems(): { subject: string; reason: string; services: string[] }[] {
-    return (this.isLeader() ? [...this.#invalid].sort() : []).map((key) => ({
+    return (this.isLeader() ? [...this.#invalidServices].sort() : []).map((key) => ({
       subject: `Kubernetes Service ${key}`,
       reason: this.#problems.get(key)!.join('; '),
       // A Service without instances is reported under its default name.
-      services: [...new Set(this.#reported.get(key)?.map(({ name }) => name) ?? [key.slice(key.indexOf('/') + 1)])],
+      services: [
+        ...new Set(this.#reportedInstances.get(key)?.map(({ name }) => name) ?? [key.slice(key.indexOf('/') + 1)]),
+      ],
     }));
   }
 
   start(sink: Sink): void {
     this.#sink = sink;
-    this.#running = this.#run(this.#stopping.signal);
+    this.#runLoop = this.#run(this.#stopController.signal);
   }
 
   /**
@@ -136,10 +138,10 @@ export class KubernetesSource implements Source {
   }
 
   async close(): Promise<void> {
-    this.#stopping.abort();
+    this.#stopController.abort();
     this.#freshness.close();
-    await this.#running;
-    clearImmediate(this.#flushing);
+    await this.#runLoop;
+    clearImmediate(this.#flushHandle);
   }
 
   get #reflectors() {
@@ -163,7 +165,7 @@ export class KubernetesSource implements Source {
   #createReflector<T>(resource: Resource<T>, onChange: ReflectorEvents<T>['onChange']): Reflector<T> {
     // Deferring the flush lets a burst of events recompute each Service only once.
     const scheduleFlush = (): void => {
-      this.#flushing ??= setImmediate(() => this.#flush());
+      this.#flushHandle ??= setImmediate(() => this.#flush());
     };
     return new Reflector(this.#api, resource, {
       onChange(...change) {
@@ -182,11 +184,11 @@ export class KubernetesSource implements Source {
   }
 
   #flush(): void {
-    this.#flushing = undefined;
+    this.#flushHandle = undefined;
     // Changes accumulate until every list is complete, so the sink never sees a partial view.
     if (!this.#reflectors.every(({ isListed }) => isListed)) return;
-    for (const key of this.#changed) this.#report(key);
-    this.#changed.clear();
+    for (const key of this.#changedServices) this.#report(key);
+    this.#changedServices.clear();
     if (!this.#isReady) this.#sink?.ready();
     this.#isReady = true;
     this.#onListed?.();
@@ -195,22 +197,23 @@ export class KubernetesSource implements Source {
   #report(key: string): void {
     const service = this.#services.objects.get(key);
     const slices = [...this.#slicesByService.get(key)];
-    if (service?.annotations[REGISTER_ANNOTATION] === undefined) this.#lastValid.delete(key);
+    if (service?.annotations[REGISTER_ANNOTATION] === undefined) this.#lastValidAnnotations.delete(key);
     if (service === undefined) this.#recordProblems(key, []);
-    this.#invalid.delete(key);
+    this.#invalidServices.delete(key);
     const namedPorts =
       service?.annotations[REGISTER_ANNOTATION] === undefined
         ? undefined
         : resolveNamedPorts(service, slices, this.#namedPorts.get(key));
     if (namedPorts?.size) this.#namedPorts.set(key, namedPorts);
     else this.#namedPorts.delete(key);
-    const outcome = service && this.#describe(key, { service, slices, namedPorts, nodes: this.#nodes.objects });
-    const previous = new Map(this.#reported.get(key)?.map((instance) => [fullName(instance), instance]));
+    const outcome =
+      service && this.#evaluateWithFallback(key, { service, slices, namedPorts, nodes: this.#nodes.objects });
+    const previous = new Map(this.#reportedInstances.get(key)?.map((instance) => [fullName(instance), instance]));
     const instances = (outcome?.ports ?? [])
       .flatMap((port) => port.instances)
       .map((instance) => mergeWithPrevious(previous.get(fullName(instance)), instance));
-    if (instances.length > 0) this.#reported.set(key, instances);
-    else if (!this.#reported.delete(key)) return;
+    if (instances.length > 0) this.#reportedInstances.set(key, instances);
+    else if (!this.#reportedInstances.delete(key)) return;
     this.#warnIfRenamed(key, [...previous.values()], instances);
     this.#digest.set(key, instances);
     this.#sink?.set(`kubernetes:${key}`, instances);
@@ -231,13 +234,13 @@ export class KubernetesSource implements Source {
    * Falls back to the last valid annotations if the current annotations are invalid. As with definition files, a typo
    * must not empty a service or send traffic to pods with weight 0.
    */
-  #describe(key: string, objects: ServiceObjects): ServiceOutcome {
-    const outcome = describeService(objects, this.#options);
-    if (isInvalid(outcome)) this.#invalid.add(key);
-    else this.#lastValid.set(key, objects.service.annotations);
-    const annotations = isInvalid(outcome) ? this.#lastValid.get(key) : undefined;
+  #evaluateWithFallback(key: string, objects: ServiceObjects): ServiceOutcome {
+    const outcome = evaluateService(objects, this.#options);
+    if (isInvalid(outcome)) this.#invalidServices.add(key);
+    else this.#lastValidAnnotations.set(key, objects.service.annotations);
+    const annotations = isInvalid(outcome) ? this.#lastValidAnnotations.get(key) : undefined;
     const kept =
-      annotations && describeService({ ...objects, service: { ...objects.service, annotations } }, this.#options);
+      annotations && evaluateService({ ...objects, service: { ...objects.service, annotations } }, this.#options);
     const isKept = kept !== undefined && kept.omission === undefined && !isInvalid(kept);
     this.#recordProblems(key, listProblems(outcome, isKept ? 'keeping its last valid annotations' : 'not registered'));
     return isKept ? kept : outcome;

@@ -88,7 +88,7 @@ function findPods(objects: ServiceObjects, servicePort: KubePort): Target[] {
         unit: POD_NAME.test(pod) ? pod : toUnit(endpoint.ip),
       }));
   });
-  return pickBest(targets);
+  return pickHealthiestTargets(targets);
 }
 
 /**
@@ -114,7 +114,7 @@ function findNodePorts({ service, nodes }: ServiceObjects, { nodePort }: KubePor
     const ip = nodes.get(node)?.addresses.find(matchesFamily);
     return ip === undefined ? [] : { unit: node, ip, port: nodePort, state, node, zone };
   });
-  return pickBest(targets);
+  return pickHealthiestTargets(targets);
 }
 
 function findLoadBalancers({ type, ingress }: KubeService, { port }: KubePort, pods: readonly Target[]) {
@@ -126,14 +126,14 @@ function findLoadBalancers({ type, ingress }: KubeService, { port }: KubePort, p
     throw new SettingError(`its load balancer ${ingress[0]} has no IP address; set roster.address to node-port or pod`);
   }
   const state = pods.toSorted(compareTargets)[0]?.state ?? 'failing';
-  return pickBest(ips.map((ip) => ({ unit: toUnit(ip), ip, port, state })));
+  return pickHealthiestTargets(ips.map((ip) => ({ unit: toUnit(ip), ip, port, state })));
 }
 
 /**
  * Returns the healthiest target for each unit, sorted by unit. An endpoint can appear in two slices while it moves
  * between them.
  */
-function pickBest(targets: readonly Target[]): Target[] {
+function pickHealthiestTargets(targets: readonly Target[]): Target[] {
   return targets
     .toSorted((a, b) => compareStrings(a.unit, b.unit) || compareTargets(a, b))
     .filter(({ unit }, index, sorted) => unit !== sorted[index - 1]?.unit);

@@ -9,9 +9,9 @@ import type { Layout } from '../../layouts/layout.ts';
 import { isWritable, type Registry } from '../registries/registry.ts';
 
 export class PermittedLayouts {
-  readonly #all: readonly Layout[];
-  readonly #explicit: readonly Layout[];
-  readonly #implicit: Layout | undefined;
+  readonly #allLayouts: readonly Layout[];
+  readonly #explicitLayouts: readonly Layout[];
+  readonly #implicitLayout: Layout | undefined;
   readonly #registry: Registry;
   readonly #log: Logger;
   #isDenied = false;
@@ -19,20 +19,20 @@ export class PermittedLayouts {
   #probedService = '';
 
   constructor(layouts: readonly Layout[], registry: Registry, log: Logger) {
-    this.#all = layouts;
-    this.#explicit = withoutImplicit(layouts);
-    this.#implicit = layouts.find(({ isImplicit }) => isImplicit);
+    this.#allLayouts = layouts;
+    this.#explicitLayouts = withoutImplicitLayout(layouts);
+    this.#implicitLayout = layouts.find(({ isImplicit }) => isImplicit);
     this.#registry = registry;
     this.#log = log;
   }
 
   get current(): readonly Layout[] {
-    return this.#isDenied ? this.#explicit : this.#all;
+    return this.#isDenied ? this.#explicitLayouts : this.#allLayouts;
   }
 
   /** If the implicit layout caused `error`, excludes that layout from now on and returns it. */
   async excludeIfDenied(error: unknown, service: string, options: CallOptions): Promise<Layout | undefined> {
-    const [implicit, [first]] = [this.#implicit, this.#all];
+    const [implicit, [first]] = [this.#implicitLayout, this.#allLayouts];
     if (implicit === undefined || first === undefined || this.#isDenied || !isDenial(error)) return undefined;
     this.#probedService = service;
     if ((await this.#isWritable(implicit, options)) || !(await this.#isWritable(first, options))) return undefined;
@@ -46,7 +46,7 @@ export class PermittedLayouts {
 
   /** Resolves to true if the missing permission has since been granted. */
   async recheck(options: CallOptions): Promise<boolean> {
-    if (!this.#isDenied || !(await this.#isWritable(this.#implicit!, options))) return false;
+    if (!this.#isDenied || !(await this.#isWritable(this.#implicitLayout!, options))) return false;
     this.#isDenied = false;
     return true;
   }
@@ -56,7 +56,7 @@ export class PermittedLayouts {
   }
 }
 
-export function withoutImplicit(layouts: readonly Layout[]): Layout[] {
+export function withoutImplicitLayout(layouts: readonly Layout[]): Layout[] {
   return layouts.filter(({ isImplicit }) => !isImplicit);
 }
 
@@ -67,6 +67,6 @@ export function withPermittedLayouts<T>(
 ): Promise<T> {
   return work(layouts).catch((error: unknown) => {
     if (!isDenial(error) || !layouts.some(({ isImplicit }) => isImplicit)) throw error;
-    return work(withoutImplicit(layouts));
+    return work(withoutImplicitLayout(layouts));
   });
 }

@@ -16,8 +16,8 @@ export class PermittedServices {
   readonly #layouts: { readonly current: readonly Layout[] };
   readonly #log: Logger;
   /** One instance of each denied service, keyed by service name. */
-  readonly #denied = new Map<string, Service>();
-  #checkedMs = 0;
+  readonly #deniedServices = new Map<string, Service>();
+  #lastCheckMs = 0;
 
   constructor(layouts: { readonly current: readonly Layout[] }, registry: Registry, log: Logger) {
     this.#layouts = layouts;
@@ -28,16 +28,16 @@ export class PermittedServices {
   /** Denial messages, keyed by service name. */
   get denials(): ReadonlyMap<string, string> {
     return new Map(
-      Array.from(this.#denied, ([name, service]) => [name, explainDenial(service, this.#layouts.current)]),
+      Array.from(this.#deniedServices, ([name, service]) => [name, explainDenial(service, this.#layouts.current)]),
     );
   }
 
   /** Returns the entries of the permitted services, and forgets the denied services that are no longer defined. */
   filter(entries: Entries): Entries {
-    if (this.#denied.size === 0) return entries;
+    if (this.#deniedServices.size === 0) return entries;
     const defined = pickInstances(entries);
-    for (const name of this.#denied.keys()) if (!defined.has(name)) this.#denied.delete(name);
-    return new Map([...entries].filter(([, { service }]) => !this.#denied.has(service.name)));
+    for (const name of this.#deniedServices.keys()) if (!defined.has(name)) this.#deniedServices.delete(name);
+    return new Map([...entries].filter(([, { service }]) => !this.#deniedServices.has(service.name)));
   }
 
   /**
@@ -58,22 +58,22 @@ export class PermittedServices {
     if (denied.length === services.size && !(await verifyUser())) return [];
     for (const service of denied) {
       const { name, origin } = service;
-      this.#denied.set(name, service);
+      this.#deniedServices.set(name, service);
       this.#log.error(
         { name, origin, reason: explainDenial(service, this.#layouts.current) },
         'cannot register the service',
       );
     }
-    return Array.from(entries.values(), ({ service }) => service).filter(({ name }) => this.#denied.has(name));
+    return Array.from(entries.values(), ({ service }) => service).filter(({ name }) => this.#deniedServices.has(name));
   }
 
   /** Readmits services whose permissions have since been granted. Runs at most once per `intervalMs`. */
   async recheck(intervalMs: number, options: CallOptions): Promise<void> {
-    if (performance.now() - this.#checkedMs < intervalMs) return;
-    this.#checkedMs = performance.now();
-    for (const [name, service] of this.#denied) {
+    if (performance.now() - this.#lastCheckMs < intervalMs) return;
+    this.#lastCheckMs = performance.now();
+    for (const [name, service] of this.#deniedServices) {
       if (await isWritable(this.#registry, listKeys(service, this.#layouts.current), options))
-        this.#denied.delete(name);
+        this.#deniedServices.delete(name);
     }
   }
 }

@@ -20,9 +20,9 @@ export class RedisLease implements KeptLease {
   readonly ttlSeconds: number;
   readonly #deps: RedisLeaseDeps;
   readonly #clock = new SleepAwareClock();
-  readonly #lost = new AbortController();
+  readonly #lostController = new AbortController();
   /** The earliest time that the lease can expire, because the server's TTL starts only when the renewal arrives. */
-  #lostAt: number;
+  #expiresAtMs: number;
   #timer: NodeJS.Timeout | undefined;
   #closed = false;
 
@@ -31,12 +31,12 @@ export class RedisLease implements KeptLease {
     this.id = id;
     this.ttlSeconds = ttlSeconds;
     this.#deps = deps;
-    this.#lostAt = this.#clock.nowMs() + this.#ttlMs;
-    withAbortCheck(this.#lost.signal, () => this.#check());
+    this.#expiresAtMs = this.#clock.nowMs() + this.#ttlMs;
+    withAbortCheck(this.#lostController.signal, () => this.#check());
   }
 
   get lost(): AbortSignal {
-    return this.#lost.signal;
+    return this.#lostController.signal;
   }
 
   get #ttlMs(): number {
@@ -71,7 +71,7 @@ export class RedisLease implements KeptLease {
         this.#markLost();
         return;
       }
-      this.#lostAt = sentAt + this.#ttlMs;
+      this.#expiresAtMs = sentAt + this.#ttlMs;
       this.#renewIn(periodMs);
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;
@@ -83,11 +83,11 @@ export class RedisLease implements KeptLease {
   }
 
   #check(): void {
-    if (!this.#closed && this.#clock.nowMs() >= this.#lostAt) this.#markLost();
+    if (!this.#closed && this.#clock.nowMs() >= this.#expiresAtMs) this.#markLost();
   }
 
   #markLost(): void {
     this.close();
-    this.#lost.abort(rosterError('LeaseNotFound'));
+    this.#lostController.abort(rosterError('LeaseNotFound'));
   }
 }

@@ -21,7 +21,7 @@ const SCAN_COUNT = 1_000;
 const LIST_BATCH_SIZE = 500;
 
 /** Returns a key's lease, or '0'. A deleted key has no lease, even if its owner is still recorded. */
-const HOLDER = `
+const HOLDER_SCRIPT = `
 local function holder(key)
   if redis.call('EXISTS', key) == 0 then return '0' end
   return redis.call('GET', '${OWNER_PREFIX}' .. key) or '0'
@@ -29,7 +29,7 @@ end
 `;
 
 /** ARGV has four strings per key: kind, lease, holder and value. */
-const WRITE = `${HOLDER}
+const WRITE_SCRIPT = `${HOLDER_SCRIPT}
 for i, key in ipairs(KEYS) do
   local at = i * 4 - 3
   if ARGV[at] == 'put' then
@@ -51,7 +51,7 @@ for i, key in ipairs(KEYS) do
 end
 return 1`;
 
-const RENEW = `
+const RENEW_SCRIPT = `
 if redis.call('EXISTS', KEYS[1]) == 0 then return 0 end
 redis.call('PEXPIRE', KEYS[1], ARGV[2])
 for _, key in ipairs(redis.call('SMEMBERS', KEYS[1])) do
@@ -64,7 +64,7 @@ for _, key in ipairs(redis.call('SMEMBERS', KEYS[1])) do
 end
 return 1`;
 
-const REVOKE = `
+const REVOKE_SCRIPT = `
 for _, key in ipairs(redis.call('SMEMBERS', KEYS[1])) do
   if redis.call('GET', '${OWNER_PREFIX}' .. key) == ARGV[1] then redis.call('DEL', key, '${OWNER_PREFIX}' .. key) end
 end
@@ -123,8 +123,8 @@ export class RedisRegistry implements Registry {
 
   async write(writes: readonly Write[], options: CallOptions): Promise<boolean> {
     if (writes.length === 0) return true;
-    const result = await this.#run(
-      WRITE,
+    const result = await this.#runScript(
+      WRITE_SCRIPT,
       writes.map(({ key }) => key),
       writes.flatMap(toScriptArguments),
       options,
@@ -138,9 +138,10 @@ export class RedisRegistry implements Registry {
     const ttlMs = ttlSeconds * 1_000;
     const lease = new RedisLease(id, ttlSeconds, {
       renew: async (timeoutMs) =>
-        (await this.#run(RENEW, [LEASE_PREFIX + toHex(id)], [toHex(id), String(ttlMs)], { timeoutMs })) === 1,
+        (await this.#runScript(RENEW_SCRIPT, [LEASE_PREFIX + toHex(id)], [toHex(id), String(ttlMs)], { timeoutMs })) ===
+        1,
       revoke: async (callOptions = {}) =>
-        void (await this.#run(REVOKE, [LEASE_PREFIX + toHex(id)], [toHex(id)], callOptions)),
+        void (await this.#runScript(REVOKE_SCRIPT, [LEASE_PREFIX + toHex(id)], [toHex(id)], callOptions)),
       onUnreachable: options.onUnreachable,
     });
     // The empty member keeps the set alive while the lease has no keys.
@@ -165,7 +166,7 @@ export class RedisRegistry implements Registry {
     return remainingMs < 0 ? undefined : remainingMs;
   }
 
-  async #run(
+  async #runScript(
     script: string,
     keys: readonly string[],
     values: readonly string[],

@@ -26,8 +26,8 @@ class ChunkedJsonWriter implements ChunkSink {
   readonly #type: MessageType<object>;
   readonly #body: StreamingBody;
   /** The opening text of the current list, which the next chunk may continue. */
-  #list: string | undefined;
-  #first = true;
+  #openListPrefix: string | undefined;
+  #isFirstField = true;
 
   constructor(type: MessageType<object>, body: StreamingBody) {
     this.#type = type;
@@ -37,16 +37,17 @@ class ChunkedJsonWriter implements ChunkSink {
   write(piece: Uint8Array): boolean {
     const fields = toJson(this.#type, decode(this.#type, piece)).slice(1, -1);
     const list = LIST_START.exec(fields)?.[0];
-    if (list !== undefined && list === this.#list) return this.#body.write(`,${fields.slice(list.length, -1)}`);
-    if (fields === '') return !this.#body.full;
-    const prefix = this.#first ? '{' : `${this.#closing},`;
-    this.#first = false;
-    this.#list = list;
+    if (list !== undefined && list === this.#openListPrefix)
+      return this.#body.write(`,${fields.slice(list.length, -1)}`);
+    if (fields === '') return !this.#body.isFull;
+    const prefix = this.#isFirstField ? '{' : `${this.#closingText},`;
+    this.#isFirstField = false;
+    this.#openListPrefix = list;
     return this.#body.write(prefix + (list === undefined ? fields : fields.slice(0, -1)));
   }
 
   end(): void {
-    this.#body.write(this.#first ? '{}' : `${this.#closing}}`);
+    this.#body.write(this.#isFirstField ? '{}' : `${this.#closingText}}`);
     this.#body.end();
   }
 
@@ -54,7 +55,7 @@ class ChunkedJsonWriter implements ChunkSink {
     this.#body.abort(error);
   }
 
-  get #closing(): string {
-    return this.#list === undefined ? '' : ']';
+  get #closingText(): string {
+    return this.#openListPrefix === undefined ? '' : ']';
   }
 }

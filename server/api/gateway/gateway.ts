@@ -20,16 +20,16 @@ import { BodyTooLarge, readBody } from '../http/request-body.ts';
 import { GRPC_OVERHEAD_BYTES } from '../rpc/context.ts';
 import { streamChunkedJson } from './chunked-json.ts';
 import { toErrorBody, toHttpStatus } from './grpc-status.ts';
-import { JsonSequence } from './json-sequence.ts';
+import { JsonStreamSplitter } from './json-sequence.ts';
 import { isLegacyPath } from './legacy-prefix.ts';
 import { JSON_HEADERS, LineResponder } from './line-responder.ts';
 
 /** A JSON body is larger than the message it encodes, because of base64 and field names. */
-const JSON_OVERHEAD = 2;
+const JSON_OVERHEAD_FACTOR = 2;
 
 /** Returns the maximum size of one JSON request. */
 export function computeJsonLimit(maxRequestBytes: number): number {
-  return (maxRequestBytes + GRPC_OVERHEAD_BYTES) * JSON_OVERHEAD;
+  return (maxRequestBytes + GRPC_OVERHEAD_BYTES) * JSON_OVERHEAD_FACTOR;
 }
 
 /** Open streams are closed when `stopping` is aborted. */
@@ -80,7 +80,7 @@ function parseRequest(type: MessageType<object>, text: string, messageBytesMax: 
 
 /** Reads the request of a single-request call. */
 async function readRequest(c: Context, type: MessageType<object>, messageBytesMax: number): Promise<object> {
-  const bytesMax = messageBytesMax * JSON_OVERHEAD;
+  const bytesMax = messageBytesMax * JSON_OVERHEAD_FACTOR;
   const body = await readBody(c, bytesMax);
   if (body instanceof BodyTooLarge) {
     throw otherError(GrpcStatus.RESOURCE_EXHAUSTED, `request body larger than max (${body.bytes} vs. ${bytesMax})`);
@@ -147,7 +147,7 @@ function handleDuplex(
   open: Set<LineResponder>,
 ): Promise<Response> {
   return runStream(c, method, open, async (handler, { requests }) => {
-    const sequence = new JsonSequence(messageBytesMax * JSON_OVERHEAD);
+    const sequence = new JsonStreamSplitter(messageBytesMax * JSON_OVERHEAD_FACTOR);
     const body = (c.req.raw.body ?? []) as unknown as AsyncIterable<Uint8Array>;
     for await (const chunk of body) {
       for (const text of sequence.push(chunk)) {

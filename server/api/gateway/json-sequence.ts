@@ -6,14 +6,14 @@ import { isUtf8 } from 'node:buffer';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { scanScalar } from '../../../core/wire/json-scanner.ts';
 
-const OPEN = 0x7b;
-const CLOSE = 0x7d;
-const OPEN_LIST = 0x5b;
-const CLOSE_LIST = 0x5d;
+const OPEN_BRACE = 0x7b;
+const CLOSE_BRACE = 0x7d;
+const OPEN_BRACKET = 0x5b;
+const CLOSE_BRACKET = 0x5d;
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 
-export class JsonSequence {
+export class JsonStreamSplitter {
   readonly #bytesMax: number;
   #parts: Uint8Array[] = [];
   #bytes = 0;
@@ -35,7 +35,7 @@ export class JsonSequence {
     for (let i = 0; i < chunk.length; i++) {
       const byte = chunk[i]!;
       if (this.#depth === 0) {
-        if (byte === OPEN) {
+        if (byte === OPEN_BRACE) {
           this.#depth = 1;
           start = i;
         } else if (byte > 0x20) throw unexpectedTokenError(chunk.subarray(i));
@@ -61,8 +61,8 @@ export class JsonSequence {
       return false;
     }
     if (byte === QUOTE) this.#inString = true;
-    else if (byte === OPEN || byte === OPEN_LIST) this.#depth++;
-    else if (byte === CLOSE || byte === CLOSE_LIST) return --this.#depth === 0;
+    else if (byte === OPEN_BRACE || byte === OPEN_BRACKET) this.#depth++;
+    else if (byte === CLOSE_BRACE || byte === CLOSE_BRACKET) return --this.#depth === 0;
     return false;
   }
 

@@ -89,7 +89,7 @@ export class LineResponder implements Responder<object> {
     body.onDrain = () => {
       this.onDrain?.();
       // The method may have filled the buffer again.
-      this.#backpressure.set(body.full);
+      this.#backpressure.set(body.isFull);
     };
     body.onDisconnect = () => this.handleDisconnect();
     this.#body = body;

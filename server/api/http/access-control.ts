@@ -23,24 +23,30 @@ export interface AccessControl {
   /** Allowed Host header values, or just `*`. Not checked over TLS, where the certificate identifies the server. */
   readonly hostWhitelist: readonly string[];
   /** Called when a request is rejected because of its Host header. */
-  readonly onRefused?: (host: string) => void;
+  readonly onHostRejected?: (host: string) => void;
   /** Whether to reject cross-site requests. Takes precedence over {@link cors}. */
   readonly rejectsCrossSite?: () => boolean;
-  readonly onOtherSite?: (origin: string) => void;
+  readonly onCrossSiteRequest?: (origin: string) => void;
 }
 
 const MISDIRECTED_REQUEST = 421;
 /** Additional headers that pages may send to `/kv/` and read from its responses. */
-const PLAIN_HEADERS = ', if-match, if-none-match, last-event-id, x-roster-author, x-roster-reason';
-const PLAIN_EXPOSED_HEADERS =
+const KV_ALLOWED_HEADERS = ', if-match, if-none-match, last-event-id, x-roster-author, x-roster-reason';
+const KV_EXPOSED_HEADERS =
   'etag, x-roster-revision, x-roster-create-revision, x-roster-version, x-roster-lease, x-roster-count';
 
-const COMMON_NAME_IGNORED =
+const COMMON_NAME_IGNORED_MESSAGE =
   'CommonName of client sending a request against gateway will be ignored and not used as expected';
 
 /** Rejects unknown hosts, responds to OPTIONS and adds the CORS headers (etcd: embed.accessController). */
 export function accessControl(control: AccessControl): MiddlewareHandler {
-  const { cors, hostWhitelist, onRefused, rejectsCrossSite: refusesOtherSites, onOtherSite } = control;
+  const {
+    cors,
+    hostWhitelist,
+    onHostRejected: onRefused,
+    rejectsCrossSite: refusesOtherSites,
+    onCrossSiteRequest: onOtherSite,
+  } = control;
   const matchOrigin = (sent: string | undefined) => {
     if (cors.includes('*')) return '*';
     const origin = sent === undefined ? undefined : parseOrigin(sent);
@@ -75,7 +81,7 @@ export function accessControl(control: AccessControl): MiddlewareHandler {
 export function rejectCommonNames(authEnabled: () => boolean): MiddlewareHandler {
   return async (c, next) => {
     if (authEnabled() && readClientCommonName(c.env as HttpEnvironment | undefined) !== undefined)
-      return c.text(`${COMMON_NAME_IGNORED}\n`, 400);
+      return c.text(`${COMMON_NAME_IGNORED_MESSAGE}\n`, 400);
     await next();
     return undefined;
   };
@@ -86,8 +92,8 @@ function buildCorsHeaders(origin: string, allowsAnyOrigin: boolean, path: string
   return {
     'Access-Control-Allow-Methods': 'POST, GET, OPTIONS, PUT, DELETE',
     'Access-Control-Allow-Origin': origin,
-    'Access-Control-Allow-Headers': `accept, content-type, authorization${plain ? PLAIN_HEADERS : ''}`,
-    ...(plain ? { 'Access-Control-Expose-Headers': PLAIN_EXPOSED_HEADERS } : {}),
+    'Access-Control-Allow-Headers': `accept, content-type, authorization${plain ? KV_ALLOWED_HEADERS : ''}`,
+    ...(plain ? { 'Access-Control-Expose-Headers': KV_EXPOSED_HEADERS } : {}),
     // A cache must not return one origin's response to another.
     ...(allowsAnyOrigin ? {} : { Vary: 'Origin' }),
   };

@@ -22,7 +22,7 @@ export class HttpCall implements CallContext {
   readonly remote: string;
   readonly requests = new RequestGate();
   readonly #context: Context;
-  #listeners: (() => void)[] = [];
+  #cancelListeners: (() => void)[] = [];
   #timer: NodeJS.Timeout | undefined;
 
   constructor(context: Context) {
@@ -46,7 +46,7 @@ export class HttpCall implements CallContext {
 
   onCancel(listener: () => void): void {
     if (this.cancelled) listener();
-    else this.#listeners.push(listener);
+    else this.#cancelListeners.push(listener);
   }
 
   /**
@@ -74,15 +74,15 @@ export class HttpCall implements CallContext {
   /** Called when the call has completed. */
   finish(): void {
     clearTimeout(this.#timer);
-    this.#listeners = [];
+    this.#cancelListeners = [];
     this.requests.end();
   }
 
   cancel(): void {
     if (this.cancelled) return;
     this.cancelled = true;
-    const listeners = this.#listeners;
-    this.#listeners = [];
+    const listeners = this.#cancelListeners;
+    this.#cancelListeners = [];
     for (const listener of listeners) listener();
   }
 }

@@ -17,7 +17,7 @@ export class StreamingBody {
   /** Called when the client disconnects. No callbacks fire afterward. */
   onDisconnect: () => void = () => {};
   #controller!: ReadableStreamDefaultController<Uint8Array>;
-  #full = false;
+  #isFull = false;
   #isClosed = false;
 
   constructor(bytesMax: number = BODY_BYTES_MAX) {
@@ -27,8 +27,8 @@ export class StreamingBody {
           this.#controller = controller;
         },
         pull: () => {
-          if (!this.#full) return;
-          this.#full = false;
+          if (!this.#isFull) return;
+          this.#isFull = false;
           this.onDrain();
         },
         cancel: () => {
@@ -43,8 +43,8 @@ export class StreamingBody {
   }
 
   /** Whether the buffer is full, so that the writer has to wait. */
-  get full(): boolean {
-    return this.#full;
+  get isFull(): boolean {
+    return this.#isFull;
   }
 
   /**
@@ -54,8 +54,8 @@ export class StreamingBody {
   write(text: string | Uint8Array): boolean {
     if (this.#isClosed || text.length === 0) return true;
     this.#controller.enqueue(typeof text === 'string' ? Buffer.from(text, 'utf8') : text);
-    this.#full = (this.#controller.desiredSize ?? 0) <= 0;
-    return !this.#full;
+    this.#isFull = (this.#controller.desiredSize ?? 0) <= 0;
+    return !this.#isFull;
   }
 
   end(): void {

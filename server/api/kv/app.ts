@@ -10,13 +10,13 @@ import type { Method } from '../../../lib/grpc/call/service.ts';
 import type { HttpEnvironment } from '../http/access-control.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import { findRevisionAt, listChanges, NO_AUTHORS, toAuthorJson } from './author-json.ts';
-import { Callers } from './callers.ts';
+import { CallAuthenticator } from './callers.ts';
 import { type ChangeRequest, deleteKey, deletePrefix, putKey, readValue } from './change-key.ts';
 import { createChildrenMethod } from './children-call.ts';
 import { parseConditions } from './conditions.ts';
 import { badRequest, HttpError, toErrorResponse } from './errors.ts';
 import type { KvCall } from './kv-call.ts';
-import { type AuthorField, type ListRequest, listChildren, listPrefix } from './list.ts';
+import { type AuthorFieldProvider, type ListRequest, listChildren, listPrefix } from './list.ts';
 import { buildOpenApiDocument, type OpenApiOptions } from './openapi.ts';
 import { Parameters } from './parameters.ts';
 import { readKey } from './read-key.ts';
@@ -34,7 +34,7 @@ export interface KvAppOptions extends OpenApiOptions {
   readonly watchTimings?: WatchTimings;
 }
 
-const METHODS = 'GET, HEAD, PUT, DELETE';
+const ALLOWED_METHODS = 'GET, HEAD, PUT, DELETE';
 
 /** Fields that a listener adds to a request's environment. */
 interface Connection extends HttpEnvironment {
@@ -54,17 +54,17 @@ export function createKvApp(options: KvAppOptions): Hono {
 class KvHandler {
   readonly #options: KvAppOptions;
   readonly #rpcs: LocalRpcClient;
-  readonly #children: ReturnType<typeof createChildrenMethod>;
+  readonly #childrenMethod: ReturnType<typeof createChildrenMethod>;
   readonly #leases: TtlLeases;
-  readonly #callers: Callers;
+  readonly #callers: CallAuthenticator;
   readonly #watches: Watches;
 
   constructor(options: KvAppOptions) {
     const { context, methods } = options;
     this.#options = options;
     this.#rpcs = new LocalRpcClient(methods);
-    this.#callers = new Callers(this.#rpcs, () => context.machine.auth.enabled);
-    this.#children = createChildrenMethod(context);
+    this.#callers = new CallAuthenticator(this.#rpcs, () => context.machine.auth.enabled);
+    this.#childrenMethod = createChildrenMethod(context);
     this.#leases = new TtlLeases(this.#rpcs, () => context.machine.lessor);
     const times = options.watchTimings ?? WATCH_TIMINGS;
     this.#watches = new Watches(this.#rpcs, times, () => this.#compactRevision, context.stopping);
@@ -96,12 +96,12 @@ class KvHandler {
   #resolveMethod(c: Context): string {
     if ((c.env as Connection | undefined)?.webSocket === true) return 'GET';
     const { method } = c.req.raw;
-    if (METHODS.split(', ').includes(method)) return method;
+    if (ALLOWED_METHODS.split(', ').includes(method)) return method;
     throw new HttpError(`method ${method} is not supported`, {
       status: 405,
       code: 'BadMethod',
-      hint: `Use one of ${METHODS}.`,
-      headers: { Allow: METHODS },
+      hint: `Use one of ${ALLOWED_METHODS}.`,
+      headers: { Allow: ALLOWED_METHODS },
     });
   }
 
@@ -139,7 +139,7 @@ class KvHandler {
   ): Promise<Response> {
     const { use } = rawParameters;
     const parameters = await this.#resolveTimestamp(call, rawParameters);
-    const authors = parameters.flag('authors') ? this.#authors : NO_AUTHORS;
+    const authors = parameters.flag('authors') ? this.#getAuthorField : NO_AUTHORS;
     const accept = c.req.header('accept') ?? '';
     const conditions = parseConditions((name) => c.req.header(name));
     const change: ChangeRequest = { call, key, parameters, conditions };
@@ -148,7 +148,7 @@ class KvHandler {
     if (use === 'delete') return deleteKey(this.#rpcs, this.#leases, change);
     if (use === 'delete-prefix') return deletePrefix(this.#rpcs, change);
     if (use === 'list') return listPrefix(this.#rpcs, list);
-    if (use === 'children') return listChildren(this.#children, list);
+    if (use === 'children') return listChildren(this.#childrenMethod, list);
     if (use === 'history') return listChanges(this.#rpcs, list);
     if (use === 'read') {
       const json = accept.includes('application/json') || authors !== NO_AUTHORS;
@@ -167,7 +167,7 @@ class KvHandler {
   }
 
   /** The caller has already read the key or event, so it is allowed to see the author. */
-  readonly #authors: AuthorField = (revision) => ({
+  readonly #getAuthorField: AuthorFieldProvider = (revision) => ({
     author: toAuthorJson(this.#options.context.machine.store.authors.find(revision)),
   });
 

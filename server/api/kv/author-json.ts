@@ -6,9 +6,9 @@ import type { LocalRpcClient } from '../../../lib/grpc/call/local-rpc-client.ts'
 import { badRequest, HttpError } from './errors.ts';
 import { encodeKeyField } from './key-value-json.ts';
 import type { KvCall } from './kv-call.ts';
-import { type AuthorField, type ListRequest, prefixRange } from './list.ts';
+import { type AuthorFieldProvider, type ListRequest, prefixRange } from './list.ts';
 
-export const NO_AUTHORS: AuthorField = () => ({});
+export const NO_AUTHORS: AuthorFieldProvider = () => ({});
 
 const KINDS: Readonly<Record<number, string>> = Object.fromEntries(
   Object.entries(AuthorKind.values).map(([name, value]) => [value, name.toLowerCase()]),

@@ -6,18 +6,18 @@
 import { createHmac, randomBytes } from 'node:crypto';
 
 /** Maximum number of cached credentials. The least recently used entry is evicted first. */
-export const LOGINS_MAX = 1000;
+export const CACHED_LOGINS_MAX = 1000;
 
 /** Exchanges a password for a token; rejects with a RosterError. */
 export type Login = (name: string, password: string) => Promise<string>;
 
-export class BasicLogins {
+export class BasicAuthTokenCache {
   readonly #secret = randomBytes(32);
   /** Least recently used first. */
   readonly #tokens = new Map<string, Promise<string>>();
   readonly #loginsMax: number;
 
-  constructor(loginsMax: number = LOGINS_MAX) {
+  constructor(loginsMax: number = CACHED_LOGINS_MAX) {
     this.#loginsMax = loginsMax;
   }
 

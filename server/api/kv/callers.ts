@@ -3,7 +3,7 @@ import type { Context } from 'hono';
 import { type ErrorCode, RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type { LocalRpcClient } from '../../../lib/grpc/call/local-rpc-client.ts';
-import { BasicLogins } from './basic-logins.ts';
+import { BasicAuthTokenCache } from './basic-logins.ts';
 import { type Credentials, KvCall, readCredentials } from './kv-call.ts';
 
 /** Errors that can indicate that a cached token has expired. */
@@ -13,10 +13,10 @@ const STALE_TOKEN_ERRORS: ReadonlySet<ErrorCode | 'Other'> = new Set([
   'UserEmpty',
 ]);
 
-export class Callers {
+export class CallAuthenticator {
   readonly #rpcs: LocalRpcClient;
   readonly #authEnabled: () => boolean;
-  readonly #logins = new BasicLogins();
+  readonly #logins = new BasicAuthTokenCache();
 
   constructor(localRpcs: LocalRpcClient, authEnabled: () => boolean) {
     this.#rpcs = localRpcs;

@@ -62,7 +62,7 @@ export function createChildrenMethod(context: RpcContext): StreamMethod<Children
     (call, responder) =>
       new PacedCall<ChildrenCallRequest, ChildrenPiece>(context, call, responder, {
         open: (request) => {
-          const reader = context.machine.childrenReader(request);
+          const reader = context.machine.openChildrenReader(request);
           return reader instanceof RosterError ? reader : { reader, next: () => readNextChunk(reader) };
         },
       }),

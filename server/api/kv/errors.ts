@@ -68,7 +68,7 @@ export interface ErrorResponseParts {
 }
 
 /** `compactRevision` is this member's compact revision, which is included in `Compacted` errors. */
-export function describeHttpError(error: RosterError, compactRevision: number): ErrorResponseParts {
+export function buildErrorResponseParts(error: RosterError, compactRevision: number): ErrorResponseParts {
   const { message } = error;
   if (error instanceof HttpError) {
     const { status, code, hint, details, headers } = error.info;
@@ -89,7 +89,7 @@ export function describeHttpError(error: RosterError, compactRevision: number): 
 }
 
 export function toErrorResponse(error: RosterError, compactRevision: number): Response {
-  const { status, body, headers } = describeHttpError(error, compactRevision);
+  const { status, body, headers } = buildErrorResponseParts(error, compactRevision);
   return new Response(`${JSON.stringify(body)}\n`, {
     status,
     headers: { ...headers, 'Content-Type': 'application/json' },

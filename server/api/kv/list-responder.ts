@@ -18,12 +18,12 @@ export class ListResponder<Res extends object> implements Responder<Res> {
   onDisconnect: () => void = () => {};
   isFinished = false;
   readonly #format: ListFormat;
-  readonly #entries: (response: Res) => Iterable<object>;
-  readonly #summary: () => object;
+  readonly #extractEntries: (response: Res) => Iterable<object>;
+  readonly #buildSummary: () => object;
   readonly #resolve: (response: Response) => void;
   readonly #reject: (error: RosterError) => void;
   #body: StreamingBody | undefined;
-  #first = true;
+  #isFirstEntry = true;
 
   /**
    * `entries` converts each response to JSON objects; `summary` returns the fields that follow the list.
@@ -35,8 +35,8 @@ export class ListResponder<Res extends object> implements Responder<Res> {
     settle: { resolve: (response: Response) => void; reject: (error: RosterError) => void },
   ) {
     this.#format = format;
-    this.#entries = make.entries;
-    this.#summary = make.summary;
+    this.#extractEntries = make.entries;
+    this.#buildSummary = make.summary;
     this.#resolve = settle.resolve;
     this.#reject = settle.reject;
   }
@@ -44,11 +44,11 @@ export class ListResponder<Res extends object> implements Responder<Res> {
   send(response: Res): boolean {
     if (this.isFinished) return true;
     let text = '';
-    for (const entry of this.#entries(response)) {
-      if (!this.#format.lines) text += this.#first ? `{"${this.#format.name}":[\n` : ',\n';
+    for (const entry of this.#extractEntries(response)) {
+      if (!this.#format.lines) text += this.#isFirstEntry ? `{"${this.#format.name}":[\n` : ',\n';
       text += JSON.stringify(entry);
       if (this.#format.lines) text += '\n';
-      this.#first = false;
+      this.#isFirstEntry = false;
     }
     return this.#open().write(text);
   }
@@ -61,10 +61,10 @@ export class ListResponder<Res extends object> implements Responder<Res> {
       else this.#body.abort(error);
       return;
     }
-    const summary = JSON.stringify(this.#summary());
+    const summary = JSON.stringify(this.#buildSummary());
     const body = this.#open();
     if (this.#format.lines) body.write(`${summary}\n`);
-    else body.write(`${this.#first ? `{"${this.#format.name}":[` : '\n'}],${summary.slice(1)}\n`);
+    else body.write(`${this.#isFirstEntry ? `{"${this.#format.name}":[` : '\n'}],${summary.slice(1)}\n`);
     body.end();
   }
 

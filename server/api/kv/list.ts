@@ -29,7 +29,7 @@ export interface ListRequest {
   readonly call: KvCall;
   readonly key: ByteString;
   readonly parameters: Parameters;
-  readonly authors: AuthorField;
+  readonly authors: AuthorFieldProvider;
   /** Whether to send one line per entry (NDJSON). */
   readonly lines: boolean;
 }
@@ -214,4 +214,4 @@ function sendChunks<Res extends object>(
 }
 
 /** Returns the `author` field for the change at a revision, or an empty object if authors were not requested. */
-export type AuthorField = (revision: number) => { author?: object | null };
+export type AuthorFieldProvider = (revision: number) => { author?: object | null };

@@ -32,7 +32,7 @@ const NUMBER_MAX = Number.MAX_SAFE_INTEGER;
 
 const READ_KINDS: readonly RequestKind[] = ['read', 'list', 'children'];
 
-const TABLE = [
+const PARAMETER_TABLE = [
   {
     name: 'prefix',
     kind: 'flag',
@@ -119,9 +119,9 @@ const TABLE = [
   },
 ] as const satisfies readonly Parameter[];
 
-export const PARAMETERS: readonly Parameter[] = TABLE;
+export const PARAMETERS: readonly Parameter[] = PARAMETER_TABLE;
 
-export type ParameterName = (typeof TABLE)[number]['name'];
+export type ParameterName = (typeof PARAMETER_TABLE)[number]['name'];
 
 export class Parameters {
   readonly use: RequestKind;

@@ -9,7 +9,7 @@ import { type Conditions, formatEtag, matches } from './conditions.ts';
 import { HttpError } from './errors.ts';
 import { formatLeaseId, toKeyValueJson } from './key-value-json.ts';
 import type { KvCall } from './kv-call.ts';
-import type { AuthorField } from './list.ts';
+import type { AuthorFieldProvider } from './list.ts';
 import type { Parameters } from './parameters.ts';
 
 export interface ReadRequest {
@@ -18,7 +18,7 @@ export interface ReadRequest {
   readonly parameters: Parameters;
   readonly conditions: Conditions;
   readonly json: boolean;
-  readonly authors: AuthorField;
+  readonly authors: AuthorFieldProvider;
 }
 
 export async function readKey(localRpcs: LocalRpcClient, request: ReadRequest): Promise<Response> {

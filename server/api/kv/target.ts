@@ -6,7 +6,7 @@ import { type ByteString, utf8ToByteString } from '../../../core/util/bytes.ts';
 import { badRequest } from './errors.ts';
 
 /** Prefix of every key path. */
-export const ROOT = '/kv/';
+export const KEY_PATH_PREFIX = '/kv/';
 
 export interface Target {
   /** '' for `/kv/`. */
@@ -32,7 +32,7 @@ export function readKeyTarget(request: Request, environment: unknown): string | 
 }
 
 function isKeyTarget(target: string): boolean {
-  return target === '/kv' || target.startsWith('/kv?') || target.startsWith(ROOT);
+  return target === '/kv' || target.startsWith('/kv?') || target.startsWith(KEY_PATH_PREFIX);
 }
 
 /** Returns only the path of the target, for the router. */
@@ -55,7 +55,7 @@ export function parseTarget(target: string): Target {
         equals < 0 ? '' : percentDecode(part.slice(equals + 1).replaceAll('+', ' ')),
       ] as const;
     });
-  return { key: percentDecode(path.slice(ROOT.length)), query };
+  return { key: percentDecode(path.slice(KEY_PATH_PREFIX.length)), query };
 }
 
 /** Returns the URL path for `key`. Only the keys `.` and `..` have no path that survives URL parsing. */
@@ -65,7 +65,7 @@ export function encodeKeyPath(key: ByteString): string {
   const text = key.replace(dots ? /[^A-Za-z0-9_~-]/g : /[^A-Za-z0-9_.~/-]/g, (unit) => {
     return `%${unit.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`;
   });
-  return `${ROOT}${text}`;
+  return `${KEY_PATH_PREFIX}${text}`;
 }
 
 function percentDecode(text: string): ByteString {

@@ -17,7 +17,7 @@ const RANDOM_BITS = 48n;
  * Maximum attempts to find an unused ID. This many consecutive collisions between random IDs indicate some other
  * problem.
  */
-const GRANT_TRIES_MAX = 8;
+const GRANT_ATTEMPTS_MAX = 8;
 
 /** Errors that leave the outcome of the put unknown. The lease may hold the key, so it is left to expire. */
 const AMBIGUOUS_ERRORS: ReadonlySet<string> = new Set([
@@ -86,7 +86,7 @@ export class TtlLeases {
         return await this.#rpcs.call(rpcs.leaseGrant, call, { ID, TTL: BigInt(ttlSeconds) });
       } catch (error) {
         const taken = error instanceof RosterError && error.code === 'LeaseExist';
-        if (!taken || tries === GRANT_TRIES_MAX) throw error;
+        if (!taken || tries === GRANT_ATTEMPTS_MAX) throw error;
       }
     }
   }

@@ -4,7 +4,7 @@
  */
 import { type Event, EventType } from '../../../core/wire/messages.ts';
 import { encodeKeyField, toKeyValueJson } from './key-value-json.ts';
-import type { AuthorField } from './list.ts';
+import type { AuthorFieldProvider } from './list.ts';
 
 /** `seen` is the revision up to which all changes have been sent, if known. */
 export type WatchFormatter = (message: WatchMessage, seen: number | undefined) => string;
@@ -44,7 +44,7 @@ export const formatServerSentEvent: WatchFormatter = (message, seen) => {
 };
 
 /** Groups events into one message per revision. `events` must contain complete revisions, in order. */
-export function* groupByRevision(events: readonly Event[], authors: AuthorField): Generator<EventsMessage> {
+export function* groupByRevision(events: readonly Event[], authors: AuthorFieldProvider): Generator<EventsMessage> {
   for (let i = 0; i < events.length; ) {
     const revision = events[i]!.kv!.mod_revision;
     const group: object[] = [];

@@ -8,9 +8,9 @@ import type * as m from '../../../core/wire/messages.ts';
 import type { Responder, StreamHandler, StreamMethod } from '../../../lib/grpc/call/service.ts';
 import { DeliveryCache } from '../http/delivery-cache.ts';
 import { StreamingBody, UNBUFFERED_HEADERS } from '../http/streaming-body.ts';
-import { describeHttpError, parseCancelReason } from './errors.ts';
+import { buildErrorResponseParts, parseCancelReason } from './errors.ts';
 import type { KvCall } from './kv-call.ts';
-import type { AuthorField } from './list.ts';
+import type { AuthorFieldProvider } from './list.ts';
 import { groupByRevision, type WatchFormatter, type WatchMessage } from './watch-lines.ts';
 
 export interface WatchTimings {
@@ -27,7 +27,7 @@ export const WATCH_TIMINGS: WatchTimings = { keepAliveMs: 15_000, stallMs: 60_00
 export interface WatchResponderOptions {
   readonly call: KvCall;
   readonly create: m.WatchCreateRequest;
-  readonly authors: AuthorField;
+  readonly authors: AuthorFieldProvider;
   readonly format: WatchFormatter;
   readonly contentType: string;
   readonly timings: WatchTimings;
@@ -37,7 +37,7 @@ export interface WatchResponderOptions {
   readonly cut: () => void;
   /** Settles the HTTP request, with a response or with an error. */
   readonly settle: { resolve: (response: Response) => void; reject: (error: RosterError) => void };
-  readonly onOver: () => void;
+  readonly onFinished: () => void;
 }
 
 const encodedEvents = new DeliveryCache<Buffer[]>();
@@ -82,7 +82,7 @@ export class WatchResponder implements Responder<m.WatchResponse> {
     else if (canceled) this.#fail(parseCancelReason(cancel_reason));
     else if (events.length === 0) this.#sendMessage({ type: 'progress', revision: header!.revision }, header!.revision);
     else for (const line of this.#encode(events)) this.#write(line);
-    return this.#isFinished || this.#body?.full !== true;
+    return this.#isFinished || this.#body?.isFull !== true;
   }
 
   end(error: RosterError = otherError(GrpcStatus.UNAVAILABLE, 'the watch has ended')): void {
@@ -146,7 +146,7 @@ export class WatchResponder implements Responder<m.WatchResponse> {
    * Falls back to a keep-alive if nothing was sent.
    */
   #tick(): void {
-    if (!this.#hasSentSinceTick && this.#body?.full === false) {
+    if (!this.#hasSentSinceTick && this.#body?.isFull === false) {
       this.#handler?.message({ progress_request: {} });
       if (!this.#hasSentSinceTick && !this.#isFinished) this.#sendMessage({ type: 'keep-alive' }, undefined);
     }
@@ -202,7 +202,7 @@ export class WatchResponder implements Responder<m.WatchResponse> {
   }
 
   #finishWithError(body: StreamingBody, error: RosterError): void {
-    const { code, hint } = describeHttpError(error, this.#options.compactRevision()).body;
+    const { code, hint } = buildErrorResponseParts(error, this.#options.compactRevision()).body;
     body.write(this.#options.format({ type: 'failed', error: error.message, code, hint }, undefined));
     this.#finish();
   }
@@ -221,6 +221,6 @@ export class WatchResponder implements Responder<m.WatchResponse> {
     this.#handler = undefined;
     handler?.cancel();
     this.#options.call.finish();
-    this.#options.onOver();
+    this.#options.onFinished();
   }
 }

@@ -8,7 +8,7 @@ import * as m from '../../../core/wire/messages.ts';
 import type { LocalRpcClient } from '../../../lib/grpc/call/local-rpc-client.ts';
 import { badRequest } from './errors.ts';
 import type { KvCall } from './kv-call.ts';
-import { type AuthorField, prefixRange } from './list.ts';
+import { type AuthorFieldProvider, prefixRange } from './list.ts';
 import type { Parameters } from './parameters.ts';
 import { formatJsonLine, formatServerSentEvent } from './watch-lines.ts';
 import { WatchResponder, type WatchTimings } from './watch-responder.ts';
@@ -17,7 +17,7 @@ export interface WatchRequest {
   readonly call: KvCall;
   readonly key: ByteString;
   readonly parameters: Parameters;
-  readonly authors: AuthorField;
+  readonly authors: AuthorFieldProvider;
   /** Server-Sent Events if true, otherwise JSON lines. */
   readonly serverSentEvents: boolean;
   readonly lastEventId: string | undefined;
@@ -26,9 +26,9 @@ export interface WatchRequest {
 
 export class Watches {
   readonly #rpcs: LocalRpcClient;
-  readonly #times: WatchTimings;
-  readonly #compactRevision: () => number;
-  readonly #open = new Set<WatchResponder>();
+  readonly #timings: WatchTimings;
+  readonly #getCompactRevision: () => number;
+  readonly #openWatches = new Set<WatchResponder>();
 
   /** All open watches are closed when `stopping` is aborted. */
   constructor(
@@ -38,15 +38,15 @@ export class Watches {
     stopping: AbortSignal | undefined,
   ) {
     this.#rpcs = localRpcs;
-    this.#times = times;
-    this.#compactRevision = compactRevision;
+    this.#timings = times;
+    this.#getCompactRevision = compactRevision;
     stopping?.addEventListener('abort', () => {
-      for (const responder of [...this.#open]) responder.stop(rosterError('Stopped'));
+      for (const responder of [...this.#openWatches]) responder.stop(rosterError('Stopped'));
     });
   }
 
   get size(): number {
-    return this.#open.size;
+    return this.#openWatches.size;
   }
 
   watch(request: WatchRequest): Promise<Response> {
@@ -66,12 +66,12 @@ export class Watches {
         authors,
         format: sse ? formatServerSentEvent : formatJsonLine,
         contentType: sse ? 'text/event-stream' : 'application/x-ndjson',
-        timings: this.#times,
-        compactRevision: this.#compactRevision,
+        timings: this.#timings,
+        compactRevision: this.#getCompactRevision,
         settle: { resolve, reject },
-        onOver: () => this.#open.delete(responder),
+        onFinished: () => this.#openWatches.delete(responder),
       });
-      this.#open.add(responder);
+      this.#openWatches.add(responder);
       responder.begin(this.#rpcs.stream(rpcs.watch));
     });
   }

@@ -38,7 +38,7 @@ const HEADERS_TIMEOUT_MS = 10_000;
 const IDLE_TIMEOUT_MS = 600_000;
 const HEADERS_CHECK_INTERVAL_MS = 2_000;
 /** Heap budget per open HTTP/2 stream. */
-const STREAM_BYTES = 8 * 1024;
+const HEAP_BYTES_PER_STREAM = 8 * 1024;
 /** Grace period for in-flight HTTP/1.1 requests on shutdown. */
 const HTTP1_GRACE_MS = 1000;
 
@@ -94,10 +94,10 @@ export class ClientListeners {
   #monitoring: HttpFrontend | undefined;
   #webSockets: WebSockets | undefined;
   readonly #listeners: Listener[] = [];
-  readonly #listening = new ListenerGroup();
+  readonly #listenerGroup = new ListenerGroup();
   readonly #totals: ConnectionTotals;
   readonly #rejectionLog: RejectionLog;
-  readonly #requests = new RequestQueue();
+  readonly #requestQueue = new RequestQueue();
   #urls: string[] = [];
 
   constructor({ flags, tls, methods, log }: ClientListenersOptions) {
@@ -105,7 +105,7 @@ export class ClientListeners {
     const { heap_size_limit: heapBytes } = getHeapStatistics();
     this.#totals = {
       streams: 0,
-      streamsMax: Math.floor(heapBytes / STREAM_BYTES),
+      streamsMax: Math.floor(heapBytes / HEAP_BYTES_PER_STREAM),
       queuedBytes: 0,
       queuedBytesMax: heapBytes / 2,
     };
@@ -114,7 +114,7 @@ export class ClientListeners {
     this.#rejectionLog = new RejectionLog(log, 'client');
     this.#grpc = createGrpcHandler(methods, {
       maxRequestBytes: flags['max-request-bytes'] + GRPC_OVERHEAD_BYTES,
-      queue: this.#requests,
+      queue: this.#requestQueue,
       onBug: (error) => {
         // A failed assertion means that the state may be corrupt, so stop the process before it does any damage.
         if (error instanceof AssertionError) throw error;
@@ -187,7 +187,7 @@ export class ClientListeners {
       this.#listeners.push(listener);
       return { url: endpoint.url, server: listener.server, serves: endpoint.serves };
     });
-    return this.#listening.open(opening, (url, error) =>
+    return this.#listenerGroup.open(opening, (url, error) =>
       otherError(GrpcStatus.UNAVAILABLE, `cannot listen on ${url}: ${error.message}`, { cause: error }),
     );
   }
@@ -197,8 +197,8 @@ export class ClientListeners {
     const secure = isSecureUrl(url);
     return createListener({
       ...(secure ? { tls: this.#tls } : {}),
-      ...(endpoint.grpc && { requests: this.#requests }),
-      onRefused: (rejection) => this.#rejectionLog.add(rejection),
+      ...(endpoint.grpc && { requests: this.#requestQueue }),
+      onRejected: (rejection) => this.#rejectionLog.add(rejection),
       http2: {
         onStream: (stream) => this.#onStream(stream, secure, endpoint),
         totals: this.#totals,
@@ -231,7 +231,7 @@ export class ClientListeners {
 
   /** Stops accepting calls, closes streams and lets unary calls finish. */
   async close(): Promise<void> {
-    this.#listening.close();
+    this.#listenerGroup.close();
     const closed = Promise.all(this.#listeners.map((listener) => listener.close()));
     this.#grpc.endStreams(rosterError('Stopped'));
     // Closes idle connections. The callback's error only indicates that the server was not listening.

@@ -43,9 +43,9 @@ export interface WebSocketsOptions {
 }
 
 /** Close codes from RFC 6455, section 7.4.1. */
-const NORMAL = 1000;
-const GOING_AWAY = 1001;
-const INTERNAL = 1011;
+const CLOSE_NORMAL = 1000;
+const CLOSE_GOING_AWAY = 1001;
+const CLOSE_INTERNAL_ERROR = 1011;
 
 /** Whether `request` is a WebSocket upgrade on a supported path. Other requests should be served without an upgrade. */
 export function isWebSocketUpgrade(request: IncomingMessage): boolean {
@@ -57,7 +57,7 @@ export class WebSockets {
   readonly #options: WebSocketsOptions;
   readonly #limits: WebSocketLimits;
   readonly #server: WebSocketServer;
-  readonly #open = new Set<Exchange>();
+  readonly #openExchanges = new Set<Exchange>();
   #timer: NodeJS.Timeout | undefined;
   #closing = false;
 
@@ -77,7 +77,7 @@ export class WebSockets {
   }
 
   get size(): number {
-    return this.#open.size;
+    return this.#openExchanges.size;
   }
 
   /** Handles the `upgrade` event of an HTTP server. */
@@ -87,13 +87,13 @@ export class WebSockets {
       this.#serve(request, socket);
       return;
     }
-    if (this.#closing || this.#open.size >= this.#limits.socketsMax) {
+    if (this.#closing || this.#openExchanges.size >= this.#limits.socketsMax) {
       socket.end('HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
       return;
     }
     this.#server.handleUpgrade(request, socket, head, (webSocket) => {
       const exchange = new Exchange(webSocket, this.#limits);
-      this.#open.add(exchange);
+      this.#openExchanges.add(exchange);
       this.#timer ??= setInterval(() => this.#ping(), this.#limits.pingIntervalMs);
       this.#timer.unref();
       exchange
@@ -101,7 +101,7 @@ export class WebSockets {
           this.#options.fetch(httpRequest, { incoming: { socket, url: request.url }, webSocket: true }),
         )
         .catch((error: unknown) => {
-          webSocket.close(INTERNAL);
+          webSocket.close(CLOSE_INTERNAL_ERROR);
           this.#options.onBug(error);
         })
         .finally(() => this.#onEnded(exchange));
@@ -111,7 +111,7 @@ export class WebSockets {
   /** Closes all sockets. Clients that have not closed their side after `closeGraceMs` are disconnected. */
   async close(): Promise<void> {
     this.#closing = true;
-    const remaining = [...this.#open];
+    const remaining = [...this.#openExchanges];
     const timer = setTimeout(() => {
       for (const exchange of remaining) exchange.terminate();
     }, this.#limits.closeGraceMs);
@@ -121,14 +121,14 @@ export class WebSockets {
   }
 
   #onEnded(exchange: Exchange): void {
-    this.#open.delete(exchange);
-    if (this.#open.size > 0) return;
+    this.#openExchanges.delete(exchange);
+    if (this.#openExchanges.size > 0) return;
     clearInterval(this.#timer);
     this.#timer = undefined;
   }
 
   #ping(): void {
-    for (const exchange of this.#open) exchange.ping();
+    for (const exchange of this.#openExchanges) exchange.ping();
   }
 
   /**
@@ -155,7 +155,7 @@ class Exchange {
   readonly body: ReadableStream<Uint8Array>;
   readonly #socket: WebSocket;
   readonly #limits: WebSocketLimits;
-  readonly #disconnected = new AbortController();
+  readonly #disconnectController = new AbortController();
   readonly #closed: Promise<void>;
   #body!: ReadableStreamDefaultController<Uint8Array>;
   #isBodyClosed = false;
@@ -183,14 +183,14 @@ class Exchange {
     this.#closed = new Promise((resolve) => {
       socket.once('close', () => {
         this.#endBody();
-        this.#disconnected.abort();
+        this.#disconnectController.abort();
         resolve();
       });
     });
   }
 
   get signal(): AbortSignal {
-    return this.#disconnected.signal;
+    return this.#disconnectController.signal;
   }
 
   async run(request: Request, fetch: (request: Request) => Response | Promise<Response>): Promise<void> {
@@ -199,8 +199,8 @@ class Exchange {
     const cancel = () => {
       reader?.cancel().catch(() => {}); // the client has disconnected
     };
-    if (this.#disconnected.signal.aborted) cancel();
-    else this.#disconnected.signal.addEventListener('abort', cancel, { once: true });
+    if (this.#disconnectController.signal.aborted) cancel();
+    else this.#disconnectController.signal.addEventListener('abort', cancel, { once: true });
     /** Buffered chunks of an incomplete line. */
     let partialLine: Uint8Array[] = [];
     for (;;) {
@@ -215,7 +215,7 @@ class Exchange {
       if (from < chunk.length) partialLine.push(chunk.subarray(from));
     }
     await this.#send(partialLine);
-    this.#socket.close(NORMAL);
+    this.#socket.close(CLOSE_NORMAL);
     await this.#closed;
   }
 
@@ -228,7 +228,7 @@ class Exchange {
   }
 
   shutDown(): Promise<void> {
-    this.#socket.close(GOING_AWAY, 'server is shutting down');
+    this.#socket.close(CLOSE_GOING_AWAY, 'server is shutting down');
     return this.#closed;
   }
 
@@ -259,7 +259,7 @@ class Exchange {
   async #send(parts: readonly Uint8Array[]): Promise<void> {
     const line = parts.length === 1 ? parts[0]! : Buffer.concat(parts);
     if (line.length === 0) return;
-    const { signal } = this.#disconnected;
+    const { signal } = this.#disconnectController;
     const sent = new Promise<void>((resolve) => this.#socket.send(line, { binary: false }, () => resolve()));
     if (this.#socket.bufferedAmount > this.#limits.answerBytesMax && !signal.aborted) await sent;
   }

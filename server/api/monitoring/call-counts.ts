@@ -3,18 +3,18 @@
  * only at scrape time.
  */
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
-import type { Streaming } from '../../../core/rpc/rpc.ts';
+import type { StreamingMode } from '../../../core/rpc/rpc.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { FanOutResponse } from '../../../lib/grpc/call/fan-out-response.ts';
 import { GO_STATUS_NAMES } from '../../../lib/grpc/call/go-status.ts';
 import type { CallContext, Method, StreamMethod, UnaryMethod } from '../../../lib/grpc/call/service.ts';
 import type { DurationHistogram } from '../../member/measurements/duration-histogram.ts';
 import { createCallHistogram } from './buckets.ts';
-import { ClientRequests } from './client-requests.ts';
+import { ClientRequestCounter } from './client-requests.ts';
 
 /** Counters for one RPC. `handled` is indexed by gRPC status. */
 export interface CallCounts {
-  readonly streaming: Streaming;
+  readonly streaming: StreamingMode;
   started: number;
   readonly handled: number[];
   received: number;
@@ -31,7 +31,7 @@ export interface CallCounts {
 /** Keyed by RPC path. */
 export type RpcCounts = ReadonlyMap<string, CallCounts>;
 
-/** A unary call that took longer than {@link CountOptions.slowMs}. */
+/** A unary call that took longer than {@link InstrumentOptions.slowMs}. */
 export interface SlowCall {
   readonly method: string;
   readonly tookMs: number;
@@ -41,7 +41,7 @@ export interface SlowCall {
   readonly key?: string;
 }
 
-export interface CountOptions {
+export interface InstrumentOptions {
   /** Unary calls slower than this are reported. 0 disables reporting. */
   readonly slowMs: number;
   readonly onSlow: (call: SlowCall) => void;
@@ -57,15 +57,15 @@ const KEY_LENGTH_MAX = 128;
 /** These calls block on other clients, so long durations are normal. */
 const BLOCKING_RPCS: readonly string[] = [rpcs.lock, rpcs.campaign].map(({ path }) => path);
 
-export interface CountedMethods {
+export interface InstrumentedMethods {
   readonly methods: readonly Method[];
   readonly counts: RpcCounts;
-  readonly clients: ClientRequests;
+  readonly clients: ClientRequestCounter;
 }
 
 /** Wraps the methods with counters. */
-export function instrumentMethods(methods: readonly Method[], options: CountOptions): CountedMethods {
-  const clients = new ClientRequests();
+export function instrumentMethods(methods: readonly Method[], options: InstrumentOptions): InstrumentedMethods {
+  const clients = new ClientRequestCounter();
   const counts = new Map<string, CallCounts>();
   const wrapped = methods.map((method) => {
     const count: CallCounts = {
@@ -80,7 +80,9 @@ export function instrumentMethods(methods: readonly Method[], options: CountOpti
       failed: createCallHistogram(),
     };
     counts.set(method.path, count);
-    return method.kind === 'unary' ? countUnary(method, count, clients, options) : countStream(method, count, clients);
+    return method.kind === 'unary'
+      ? instrumentUnary(method, count, clients, options)
+      : instrumentStream(method, count, clients);
   });
   return { methods: wrapped, counts, clients };
 }
@@ -89,11 +91,11 @@ function recordStatus(count: CallCounts, status: number): void {
   count.handled[status] = (count.handled[status] ?? 0) + 1;
 }
 
-function countUnary(
+function instrumentUnary(
   method: UnaryMethod,
   count: CallCounts,
-  clients: ClientRequests,
-  { slowMs, onSlow }: CountOptions,
+  clients: ClientRequestCounter,
+  { slowMs, onSlow }: InstrumentOptions,
 ): UnaryMethod {
   const limitMs = slowMs > 0 && !BLOCKING_RPCS.includes(method.path) ? slowMs : Number.POSITIVE_INFINITY;
   return {
@@ -143,7 +145,7 @@ function getCancelStatus(call: CallContext): GrpcStatus {
   return call.cancelStatus ?? GrpcStatus.CANCELLED;
 }
 
-function countStream(method: StreamMethod, count: CallCounts, clients: ClientRequests): StreamMethod {
+function instrumentStream(method: StreamMethod, count: CallCounts, clients: ClientRequestCounter): StreamMethod {
   return {
     ...method,
     open(call, responder) {

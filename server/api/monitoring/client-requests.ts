@@ -1,7 +1,7 @@
 /** Counts requests by the version that clients report (metadata `client-api-version`), as etcd does. */
 import type { Registry } from 'prom-client';
 import type { CallContext, Method } from '../../../lib/grpc/call/service.ts';
-import { CLIENT_API_VERSION } from '../rpc/guard.ts';
+import { CLIENT_API_VERSION_KEY } from '../rpc/guard.ts';
 import { createPlainMetrics } from './plain-metrics.ts';
 
 /** Maximum number of distinct versions, because clients can send any value. Additional versions count as `other`. */
@@ -9,11 +9,11 @@ export const CLIENT_VERSIONS_MAX = 100;
 /** Longer values count as `other`. */
 const VERSION_CHARS_MAX = 64;
 
-export class ClientRequests {
+export class ClientRequestCounter {
   readonly #counts = new Map<string, { unary: number; stream: number }>();
 
   add(kind: Method['kind'], call: CallContext): void {
-    this.#getCounts(call.metadata(CLIENT_API_VERSION) ?? 'unknown')[kind]++;
+    this.#getCounts(call.metadata(CLIENT_API_VERSION_KEY) ?? 'unknown')[kind]++;
   }
 
   register(registry: Registry): void {

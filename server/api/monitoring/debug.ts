@@ -7,14 +7,14 @@ import { readDescriptorLimit } from '../../../lib/host/descriptors.ts';
 import { redactArguments } from '../../config/secrets.ts';
 import type { RpcContext } from '../rpc/context.ts';
 
-const NO_PROFILES = `Go profiles are not available. Use the Node.js tools instead: kill -USR1 PID opens the inspector
+const NO_PROFILES_MESSAGE = `Go profiles are not available. Use the Node.js tools instead: kill -USR1 PID opens the inspector
 on 127.0.0.1:9229 (chrome://inspect); node --cpu-prof and node --heap-prof write profiles at exit.
 `;
 
 /** Adds the debugging endpoints to `app`. With `pprof`, requests for Go profiles get an explanation. */
 export function mountDebug(app: Hono, context: RpcContext, pprof: boolean): void {
   app.get('/debug/vars', (c) => c.json(collectDebugVars(context)));
-  if (pprof) app.all('/debug/pprof/*', (c) => c.text(NO_PROFILES, 404));
+  if (pprof) app.all('/debug/pprof/*', (c) => c.text(NO_PROFILES_MESSAGE, 404));
 }
 
 function collectDebugVars({ node, identity }: RpcContext): object {

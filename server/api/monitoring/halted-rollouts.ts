@@ -16,7 +16,7 @@ import { summarizeRollouts } from '../../../model/rollouts/progress.ts';
 import { parseRecordKey, SECTIONS } from '../../../model/rollouts/records.ts';
 
 /** Number of keys to scan before yielding to other requests. */
-const SLICE_KEYS = 2_000;
+const KEYS_PER_SLICE = 2_000;
 /** Larger ranges are not compared, so their halt is counted until an instance removes the record. */
 export const RANGE_KEYS_MAX = 10_000;
 const RANGE_BYTES_MAX = 8 * 1024 * 1024;
@@ -29,7 +29,9 @@ export async function countHaltedRollouts(getStore: () => Store): Promise<number
   let count = 0;
   for (const directory of await findCandidates(getStore)) {
     // Read these synchronously, so that a rollout turn that ends between reads does not look abandoned.
-    const records = [SECTIONS.halts, SECTIONS.held, SECTIONS.alive].map((name) => read(getStore(), directory + name));
+    const records = [SECTIONS.halts, SECTIONS.held, SECTIONS.alive].map((name) =>
+      readRange(getStore(), directory + name),
+    );
     if (records.includes(undefined)) continue;
     for (const group of summarizeRollouts(records.flatMap((entries) => entries ?? []))) {
       if ((await withoutEndedHalts(source, group)).halts.length > 0) count++;
@@ -43,7 +45,7 @@ export async function countHaltedRollouts(getStore: () => Store): Promise<number
 async function findCandidates(getStore: () => Store): Promise<Set<ByteString>> {
   const directories = new Set<ByteString>();
   for (let from: ByteString | undefined = SUBSCRIBERS_PREFIX; from !== undefined; await nextTurn()) {
-    const { keys, next } = getStore().keys(from, prefixEnd(SUBSCRIBERS_PREFIX), SLICE_KEYS);
+    const { keys, next } = getStore().keys(from, prefixEnd(SUBSCRIBERS_PREFIX), KEYS_PER_SLICE);
     for (const key of keys) {
       const at = Math.max(key.lastIndexOf(SECTIONS.halts), key.lastIndexOf(SECTIONS.held));
       if (at > 0 && parseRecordKey(byteStringToUtf8(key)) !== undefined) directories.add(key.slice(0, at));
@@ -55,8 +57,8 @@ async function findCandidates(getStore: () => Store): Promise<Set<ByteString>> {
 
 function createSource(getStore: () => Store): HaltSource {
   return {
-    readValue: async (key) => read(getStore(), key)?.[0]?.value,
-    readRange: async (range, revision) => read(getStore(), utf8ToByteString(range), revision),
+    readValue: async (key) => readRange(getStore(), key)?.[0]?.value,
+    readRange: async (range, revision) => readRange(getStore(), utf8ToByteString(range), revision),
     async readStamps(ranges) {
       const stamps: [string, Stamp][] = [];
       for (const range of ranges) {
@@ -69,7 +71,7 @@ function createSource(getStore: () => Store): HaltSource {
   };
 }
 
-function read(store: Store, range: ByteString, revision = 0) {
+function readRange(store: Store, range: ByteString, revision = 0) {
   return readKeyValues(store, range, revision)?.map(({ key, value, mod_revision: modRevision }) => ({
     key,
     value: toByteString(value),

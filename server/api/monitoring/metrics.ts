@@ -16,7 +16,7 @@ import type { Problem } from '../../member/problems/problem.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import { BOUNDS_MS, rebucket } from './buckets.ts';
 import type { RpcCounts } from './call-counts.ts';
-import type { ClientRequests } from './client-requests.ts';
+import type { ClientRequestCounter } from './client-requests.ts';
 import type { HealthCounts } from './health-counts.ts';
 import { registerHistogram } from './histogram-metric.ts';
 import { type PeerTraffic, registerPeerMetrics, registerSnapshotMetrics } from './peer-metrics.ts';
@@ -33,13 +33,13 @@ export interface Metrics {
   text(): Promise<string>;
 }
 
-interface Bytes {
+interface ByteCounts {
   readonly received: number;
   readonly sent: number;
 }
 
 export interface MetricsSources {
-  readonly clients: ClientRequests;
+  readonly clients: ClientRequestCounter;
   readonly calls: RpcCounts;
   readonly peers: PeerTraffic;
   readonly leaderChanges: { readonly count: number };
@@ -53,9 +53,9 @@ export interface MetricsSources {
   /** Free space on the database disk. */
   readonly diskFreeBytes: () => number;
   /** Bytes transferred on client connections, across all protocols. */
-  readonly clientBytes: () => Bytes;
+  readonly clientBytes: () => ByteCounts;
   /** Bytes of gRPC messages. */
-  readonly grpcBytes: () => Bytes;
+  readonly grpcBytes: () => ByteCounts;
   /** See --metrics. */
   readonly extensive: boolean;
   /** See --feature-gates. */
@@ -215,7 +215,7 @@ function registerProblemMetrics(
     'roster_certificate_end_seconds',
     'Expiration time of each TLS certificate in use, in Unix seconds.',
     ['flag'],
-    () => certificates().map(({ flag, toMs }) => ({ labels: { flag }, value: toMs / 1000 })),
+    () => certificates().map(({ flag, notAfterMs }) => ({ labels: { flag }, value: notAfterMs / 1000 })),
   );
 }
 

@@ -89,7 +89,7 @@ export function registerSnapshotMetrics(registry: Registry, transfers: SnapshotT
       toPeerSeries(label, transfers.get(direction), ({ failed }) => failed),
     );
     gauge(`${name}_inflights_total`, `Total number of inflight snapshot ${direction}s`, [label], () =>
-      toPeerSeries(label, transfers.get(direction), ({ beganMs }) => (beganMs === undefined ? 0 : 1)),
+      toPeerSeries(label, transfers.get(direction), ({ startedAtMs }) => (startedAtMs === undefined ? 0 : 1)),
     );
     registerHistogram(
       registry,

@@ -27,7 +27,7 @@ const READYZ_CHECKS: Readonly<Record<string, Check>> = {
 };
 
 /** etcd has no such check, so it is listed only when it fails or is the only check requested. */
-const DISK_SPACE = 'disk_space';
+const DISK_SPACE_CHECK = 'disk_space';
 
 const ALARM_REASONS: ReadonlyMap<number, string> = new Map([
   [AlarmType.values.NOSPACE, 'NOSPACE'],
@@ -76,7 +76,7 @@ function mountChecks(
 ): void {
   const respond = async (c: Context, names: readonly string[]) => {
     const all = await Promise.all(names.map(async (name) => ({ name, error: await checks[name]!(context) })));
-    const results = all.filter(({ name, error }) => name !== DISK_SPACE || error !== '' || names.length === 1);
+    const results = all.filter(({ name, error }) => name !== DISK_SPACE_CHECK || error !== '' || names.length === 1);
     for (const { name, error } of results) counts.recordCheck(type, name, error === '');
     const lines = results.map(({ name, error }) =>
       error === '' ? `[+]${name} ok\n` : `[-]${name} failed: ${error}\n`,

@@ -3,7 +3,7 @@
  * startup, because computing a rate requires a sample from before the first call.
  */
 import type { Registry } from 'prom-client';
-import type { Streaming } from '../../../core/rpc/rpc.ts';
+import type { StreamingMode } from '../../../core/rpc/rpc.ts';
 import { GO_STATUS_NAMES } from '../../../lib/grpc/call/go-status.ts';
 import { BOUNDS_MS, mergeHistograms, rebucket } from './buckets.ts';
 import type { CallCounts, RpcCounts } from './call-counts.ts';
@@ -68,7 +68,7 @@ export function registerRpcMetrics(registry: Registry, counts: RpcCounts, extens
 }
 
 const GRPC_TYPES = { none: 'unary', responses: 'server_stream', both: 'bidi_stream' } as const satisfies Record<
-  Streaming,
+  StreamingMode,
   string
 >;
 

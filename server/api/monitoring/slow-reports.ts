@@ -10,8 +10,8 @@ export class SlowCallReporter<T extends object> {
   readonly #report: (slow: T & { leftOut?: number }) => void;
   readonly #nowMs: () => number;
   #windowStartMs = Number.NEGATIVE_INFINITY;
-  #reported = 0;
-  #suppressed = 0;
+  #reportedCount = 0;
+  #suppressedCount = 0;
 
   /** `nowMs` must be monotonic. */
   constructor(report: (slow: T & { leftOut?: number }) => void, nowMs: () => number = () => performance.now()) {
@@ -23,14 +23,14 @@ export class SlowCallReporter<T extends object> {
     const nowMs = this.#nowMs();
     if (nowMs - this.#windowStartMs >= 1000) {
       this.#windowStartMs = nowMs;
-      this.#reported = 0;
+      this.#reportedCount = 0;
     }
-    if (this.#reported === SLOW_REPORTS_PER_SECOND_MAX) {
-      this.#suppressed++;
+    if (this.#reportedCount === SLOW_REPORTS_PER_SECOND_MAX) {
+      this.#suppressedCount++;
       return;
     }
-    this.#reported++;
-    this.#report(this.#suppressed === 0 ? slow : { ...slow, leftOut: this.#suppressed });
-    this.#suppressed = 0;
+    this.#reportedCount++;
+    this.#report(this.#suppressedCount === 0 ? slow : { ...slow, leftOut: this.#suppressedCount });
+    this.#suppressedCount = 0;
   }
 }

@@ -8,7 +8,7 @@ import type { Rpc } from '../../../core/rpc/rpc.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { toByteString } from '../../../core/util/bytes.ts';
 import { AlarmType } from '../../../core/wire/messages.ts';
-import { BACKUP_REPORT_KEY, readBackupReport } from '../../../model/backup-report.ts';
+import { BACKUP_REPORT_KEY, parseBackupReport } from '../../../model/backup-report.ts';
 import type { Measurements } from '../../member/measurements/measurements.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import { computeStoreSize } from '../rpc/store-size.ts';
@@ -43,7 +43,7 @@ export function registerStoreMetrics(
   gauge('roster_backup_saved_seconds', 'Unix time of the last rosterctl backup --report, or 0.', () => {
     const found = machine.store.range(BACKUP_REPORT_KEY, '');
     const value = typeof found === 'string' ? undefined : found.kvs[0]?.value;
-    return ((value && readBackupReport(toByteString(value)))?.savedMs ?? 0) / 1000;
+    return ((value && parseBackupReport(toByteString(value)))?.savedMs ?? 0) / 1000;
   });
   gauge('roster_rollouts_halted', 'Number of rollout groups that a failed restart has halted.', () =>
     countHaltedRollouts(() => machine.store),
@@ -117,16 +117,16 @@ function registerSpaceMetrics(registry: Registry, context: RpcContext): void {
   const { machine } = context;
   const size = () => computeStoreSize(context);
   const allocated = 'Database size that counts against the quota, in bytes.';
-  gauge('etcd_mvcc_db_total_size_in_bytes', allocated, () => size().total);
+  gauge('etcd_mvcc_db_total_size_in_bytes', allocated, () => size().totalBytes);
   gauge(
     'etcd_debugging_mvcc_db_total_size_in_bytes',
     'Former name of etcd_mvcc_db_total_size_in_bytes.',
-    () => size().total,
+    () => size().totalBytes,
   );
   gauge(
     'etcd_mvcc_db_total_size_in_use_in_bytes',
     'Total size of the underlying database logically in use in bytes.',
-    () => size().inUse,
+    () => size().inUseBytes,
   );
   // Infinite when there is no quota, so that usage alerts never fire.
   gauge('etcd_server_quota_backend_bytes', 'Current backend storage quota size in bytes.', () => {

@@ -4,7 +4,7 @@ import type { V2Counts } from '../../../core/v2/counts.ts';
 import { createPlainMetrics } from './plain-metrics.ts';
 
 /** Maps etcd's action names to their counters. */
-const WRITES = {
+const WRITE_COUNTERS = {
   set: 'sets',
   delete: 'deletes',
   update: 'updates',
@@ -18,7 +18,7 @@ export function registerV2Metrics(registry: Registry, counts: V2Counts): void {
   const byAction = (name: string, help: string, read: () => readonly (readonly [string, number])[]) =>
     counter(name, help, ['action'], () => read().map(([action, value]) => ({ labels: { action }, value })));
   const writes = (outcome: 'success' | 'fail') => () =>
-    Object.entries(WRITES).map(([action, field]) => [action, counts[field][outcome]] as const);
+    Object.entries(WRITE_COUNTERS).map(([action, field]) => [action, counts[field][outcome]] as const);
   const reads = (outcome: 'success' | 'fail') => () => [['get', counts.gets[outcome]] as const];
   byAction('etcd_debugging_store_reads_total', 'Total number of successful v2 API reads.', reads('success'));
   byAction('etcd_debugging_store_reads_failed_total', 'Total number of failed v2 API reads.', reads('fail'));

@@ -10,14 +10,14 @@ import type { ProposedRequest, ResultOf } from '../../../core/machine/machine.ts
 import type { Access } from '../../../core/rpc/access.ts';
 import { bytesEqual } from '../../../core/util/bytes.ts';
 import { AUTHOR_TOKEN_HEADER } from '../../../core/wire/history.ts';
-import type { Admission, CallContext, CheckDone } from '../../../lib/grpc/call/service.ts';
+import type { Admission, CallContext, CheckCallback } from '../../../lib/grpc/call/service.ts';
 import type { KnownUser } from '../security/tokens.ts';
 import type { RpcContext } from './context.ts';
 
 /** Maximum number of times a request is re-proposed because the auth state changed after its caller was identified. */
 export const AUTH_CHANGED_RETRIES_MAX = 8;
 
-const BEARER = 'Bearer ';
+const BEARER_PREFIX = 'Bearer ';
 
 /** An authenticated user and the password hash in effect at authentication time. */
 interface Session {
@@ -40,20 +40,20 @@ export class CallAdmission implements Admission {
     this.#access = access;
   }
 
-  check(request: object, done: CheckDone): void {
+  check(request: object, done: CheckCallback): void {
     this.#withPermit((permit) =>
       done(this.#decide(permit, (known) => this.#access.checkRequest(known, request, this.#leases))),
     );
   }
 
-  checkConfirmed(request: object, done: CheckDone): void {
+  checkConfirmed(request: object, done: CheckCallback): void {
     this.check(request, (denial) => {
       if (denial === undefined) return done(undefined);
       this.#context.node.linearizableRead((error) => (error === undefined ? this.check(request, done) : done(error)));
     });
   }
 
-  checkResponse(response: object, done: CheckDone): void {
+  checkResponse(response: object, done: CheckCallback): void {
     const access = this.#access;
     if (access.answer === undefined) {
       done(undefined);
@@ -62,7 +62,7 @@ export class CallAdmission implements Admission {
     this.#withPermit((permit) => done(this.#decide(permit, (known) => access.answer!(known, response, this.#leases))));
   }
 
-  recheck(request: object, done: CheckDone): void {
+  recheck(request: object, done: CheckCallback): void {
     const { auth } = this.#context.machine;
     const session = this.#session;
     // Auth was disabled until now, so the caller has not been identified yet.
@@ -211,7 +211,7 @@ export class CallAdmission implements Admission {
       done(user === undefined || user === '' ? undefined : { user, revision: undefined });
       return;
     }
-    const bare = token.startsWith(BEARER) ? token.slice(BEARER.length) : token;
+    const bare = token.startsWith(BEARER_PREFIX) ? token.slice(BEARER_PREFIX.length) : token;
     this.#context.security.tokens.identify(bare, (identity) => done(identity ?? rosterError('InvalidAuthToken')));
   }
 }

@@ -5,7 +5,7 @@
  */
 import { type ErrorCode, GrpcStatus, RosterError } from '../../../core/errors.ts';
 import type { CallContext, Method, StreamMethod, UnaryMethod } from '../../../lib/grpc/call/service.ts';
-import { describeChange, extractKeys, extractSettings } from './audited-change.ts';
+import { describeChange, extractKeys, extractLoggedFields } from './audited-change.ts';
 import type { RpcContext } from './context.ts';
 
 const AUTH_ERROR_CODES: ReadonlySet<ErrorCode | 'Other'> = new Set<ErrorCode>([
@@ -34,7 +34,7 @@ export function auditDenial(
   error: RosterError,
 ): void {
   if (audit === undefined || !AUTH_ERROR_CODES.has(error.code)) return;
-  const target = { ...extractKeys(request, undefined), ...extractSettings(type, request) };
+  const target = { ...extractKeys(request, undefined), ...extractLoggedFields(type, request) };
   audit.add({ ...describeCaller(call), rpc: path.slice(1), ...target, error: error.message });
 }
 
@@ -47,11 +47,11 @@ function wrapUnary(context: RpcContext, method: UnaryMethod): UnaryMethod {
         if (!(result instanceof RosterError)) {
           const change = writes ? describeChange(request, result) : undefined;
           if (change !== undefined) {
-            const settings = extractSettings(type, request, result);
+            const settings = extractLoggedFields(type, request, result);
             context.audit!.add({ ...describeCaller(call), rpc: path.slice(1), ...change, ...settings });
           }
         } else if (writes && UNKNOWN_OUTCOME_STATUSES.has(result.status)) {
-          const target = { ...extractKeys(request, undefined), ...extractSettings(type, request) };
+          const target = { ...extractKeys(request, undefined), ...extractLoggedFields(type, request) };
           context.audit!.add({ ...describeCaller(call), rpc: path.slice(1), ...target, error: result.message });
         } else auditDenial(context, method, call, request, result);
         done(result);

@@ -112,7 +112,7 @@ const LOGGED_FIELDS: ReadonlySet<string> = new Set(
 );
 
 /** IDs are logged in hexadecimal, as in rosterctl. A server-assigned lease ID is taken from the response. */
-export function extractSettings(
+export function extractLoggedFields(
   type: MessageType<object>,
   request: object,
   response: { ID?: bigint } = {},

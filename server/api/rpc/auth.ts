@@ -9,7 +9,7 @@ import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/
 import { rpcs } from '../../../core/rpc/table.ts';
 import { fromBase64 } from '../../../core/util/bytes.ts';
 import * as m from '../../../core/wire/messages.ts';
-import { type CallContext, type Method, type UnaryDone, unary } from '../../../lib/grpc/call/service.ts';
+import { type CallContext, type Method, type UnaryCallback, unary } from '../../../lib/grpc/call/service.ts';
 import { isBcryptHash } from '../security/passwords.ts';
 import { afterReadIndex, createResponseHeader, proposeRequest, type RpcContext } from './context.ts';
 import { createAuthenticateMethod } from './login.ts';
@@ -92,7 +92,7 @@ function withHash<Res extends object>(
   context: RpcContext,
   call: CallContext,
   password: string,
-  done: UnaryDone<Res>,
+  done: UnaryCallback<Res>,
   onHash: (hash: Uint8Array) => void,
 ): void {
   context.security.passwords.hash(password, (hash) => (hash instanceof RosterError ? done(hash) : onHash(hash)), call);
@@ -105,7 +105,7 @@ function createReadMethods(context: RpcContext): Method[] {
   const serveRead = <Req extends object, Res extends { header?: m.ResponseHeader | undefined }>(
     call: CallContext,
     request: Req,
-    done: UnaryDone<Res>,
+    done: UnaryCallback<Res>,
     read: (auth: AuthStore) => Omit<Res, 'header'> | RosterError,
   ): void =>
     afterReadIndex(

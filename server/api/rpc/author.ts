@@ -10,13 +10,13 @@ import type { CallContext } from '../../../lib/grpc/call/service.ts';
 import { isAgentClient } from '../../../model/records/authors.ts';
 
 const ESCAPED_BYTE = /%([0-9A-Fa-f]{2})/g;
-const CONTROL = /[\p{Cc}\u2028\u2029]/u;
+const CONTROL_CHARACTER = /[\p{Cc}\u2028\u2029]/u;
 
 /**
  * Returns undefined if the client sent no author information, and INVALID_ARGUMENT if a header is malformed or too
  * long.
  */
-export function parseSignature(call: CallContext): Signature | RosterError | undefined {
+export function parseAttribution(call: CallContext): Signature | RosterError | undefined {
   const sentName = call.metadata(AUTHOR_HEADER);
   const sentReason = call.metadata(REASON_HEADER);
   const { commonName = '' } = call;
@@ -40,7 +40,7 @@ function decodeHeader(header: string, sent: ByteString | undefined, bytesMax: nu
   const unescaped = sent.replace(ESCAPED_BYTE, (_, digits: string) => String.fromCharCode(Number.parseInt(digits, 16)));
   const text = utf8ToText(fromByteString(unescaped))?.trim();
   if (text === undefined) return invalidHeaderError(header, 'is not valid UTF-8: encode it with encodeURIComponent');
-  if (CONTROL.test(text))
+  if (CONTROL_CHARACTER.test(text))
     return invalidHeaderError(header, 'contains a line break or other control character: use a single line of text');
   const length = utf8Length(text);
   if (length <= bytesMax) return text;

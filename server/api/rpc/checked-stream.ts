@@ -1,7 +1,7 @@
 /** A stream that authorizes each message before passing it to the method handler, preserving message order. */
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
 import type { Hold, RequestGate } from '../../../lib/grpc/call/request-gate.ts';
-import type { CheckDone, Responder } from '../../../lib/grpc/call/service.ts';
+import type { CheckCallback, Responder } from '../../../lib/grpc/call/service.ts';
 import { StreamInterceptor } from './stream-interceptor.ts';
 
 /** Maximum number of messages awaiting a permission check, for transports that cannot apply backpressure. */
@@ -10,14 +10,14 @@ export const PENDING_CHECKS_MAX = 1000;
 const HALF_CLOSE = Symbol('the client has finished sending');
 
 export class CheckedStream extends StreamInterceptor {
-  readonly #check: (request: object, done: CheckDone) => void;
+  readonly #check: (request: object, done: CheckCallback) => void;
   readonly #hold: Hold | undefined;
-  #waiting: (object | typeof HALF_CLOSE)[] = [];
+  #pendingMessages: (object | typeof HALF_CLOSE)[] = [];
   #busy = false;
 
   constructor(
     responder: Responder<object>,
-    check: (request: object, done: CheckDone) => void,
+    check: (request: object, done: CheckCallback) => void,
     requests: RequestGate | undefined,
   ) {
     super(responder);
@@ -26,7 +26,7 @@ export class CheckedStream extends StreamInterceptor {
   }
 
   override message(request: object): void {
-    if (this.#waiting.length >= PENDING_CHECKS_MAX) this.reject(tooManyPendingError());
+    if (this.#pendingMessages.length >= PENDING_CHECKS_MAX) this.reject(tooManyPendingError());
     else this.#enqueue(request);
   }
 
@@ -35,13 +35,14 @@ export class CheckedStream extends StreamInterceptor {
   }
 
   protected override onFinished(): void {
-    this.#waiting = [];
+    this.#pendingMessages = [];
   }
 
   #enqueue(next: object | typeof HALF_CLOSE): void {
-    this.#waiting.push(next);
-    while (!this.#busy && !this.closed && this.#waiting.length > 0) this.#process(this.#waiting.shift()!);
-    this.#hold?.updatePending(this.#waiting.length);
+    this.#pendingMessages.push(next);
+    while (!this.#busy && !this.closed && this.#pendingMessages.length > 0)
+      this.#process(this.#pendingMessages.shift()!);
+    this.#hold?.updatePending(this.#pendingMessages.length);
   }
 
   #process(next: object | typeof HALF_CLOSE): void {
@@ -61,8 +62,9 @@ export class CheckedStream extends StreamInterceptor {
   }
 
   #resume(): void {
-    while (!this.#busy && !this.closed && this.#waiting.length > 0) this.#process(this.#waiting.shift()!);
-    this.#hold?.updatePending(this.#waiting.length);
+    while (!this.#busy && !this.closed && this.#pendingMessages.length > 0)
+      this.#process(this.#pendingMessages.shift()!);
+    this.#hold?.updatePending(this.#pendingMessages.length);
   }
 }
 

@@ -59,8 +59,8 @@ class ChunkedRange implements ChunkedReply {
   readonly #reader: RangeReader;
   /** Bytes left to send before the final chunk. */
   #remainingBytes: number;
-  #first: Uint8Array | undefined;
-  readonly #last: Uint8Array;
+  #firstChunk: Uint8Array | undefined;
+  readonly #lastChunk: Uint8Array;
   readonly #pacer: ReadPacer;
   #sink: ChunkSink | undefined;
 
@@ -70,8 +70,8 @@ class ChunkedRange implements ChunkedReply {
     { first, bytes, last }: { first: Uint8Array; bytes: number; last: Uint8Array },
   ) {
     this.#reader = reader;
-    this.#first = first;
-    this.#last = last;
+    this.#firstChunk = first;
+    this.#lastChunk = last;
     this.bytes = first.length + bytes + last.length;
     this.#remainingBytes = this.bytes - last.length;
     this.#pacer = new ReadPacer(context, {
@@ -96,8 +96,8 @@ class ChunkedRange implements ChunkedReply {
   }
 
   #writeChunk(sink: ChunkSink): boolean {
-    let piece = this.#first;
-    this.#first = undefined;
+    let piece = this.#firstChunk;
+    this.#firstChunk = undefined;
     if (piece === undefined) {
       const error = this.#reader.stepEncoded(CHUNK_LIMITS, addPair);
       piece = pairs.take();
@@ -111,7 +111,7 @@ class ChunkedRange implements ChunkedReply {
     const canWrite = sink.write(piece);
     if (this.#remainingBytes > 0 || this.#pacer.stopped) return canWrite;
     this.#pacer.stop();
-    sink.write(this.#last);
+    sink.write(this.#lastChunk);
     sink.end();
     return false;
   }

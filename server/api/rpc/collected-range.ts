@@ -2,7 +2,7 @@
  * Serves a Range that must be read in full before it can be sent: sorted, filtered or keys-only. Reserves the memory
  * that the result may need, reads the result in slices, and sends it in chunks.
  */
-import { CollectedPairs, KEPT_LIMIT_MAX } from '../../../core/apply/collected-pairs.ts';
+import { PRUNING_LIMIT_MAX, SortedPairCollector } from '../../../core/apply/collected-pairs.ts';
 import type { RangeReader } from '../../../core/apply/range-reader.ts';
 import { RosterError, rosterError } from '../../../core/errors.ts';
 import { decodePair } from '../../../core/mvcc/pairs.ts';
@@ -21,7 +21,7 @@ const PAIR_METADATA_BYTES = 64;
 /** Memory overhead per key-value pair when sorting by value, in addition to its encoded size. */
 const VALUE_SORT_OVERHEAD_BYTES = 200;
 /** Number of key-value pairs measured per event loop turn. */
-const MEASURED_PER_TURN = 2000;
+const PAIRS_MEASURED_PER_TURN = 2000;
 
 /**
  * `done` receives a complete response if the result is small or the transport does not accept chunks, and a ChunkedReply
@@ -47,7 +47,7 @@ export function collectRange(
     if (!measured) return false;
     reserveForOpenRead(context.reads, reader.held, estimate.bytes(reader.measuredKeyBytes), call, (share) => {
       if (share instanceof RosterError) return done(share);
-      readAll(context, call, { request, reader, share }, (result) => {
+      readAll(context, call, { request, reader, reservation: share }, (result) => {
         if (!('pieced' in result)) share.release();
         done(result);
       });
@@ -59,30 +59,30 @@ export function collectRange(
 /** Computes an upper bound on the memory that the result needs. */
 class MemoryEstimate {
   readonly #request: RangeRequest;
-  #pairs = 0;
+  #pairCount = 0;
   #bytes = 0;
-  #largest = 0;
+  #largestPairBytes = 0;
 
   constructor(request: RangeRequest) {
     this.#request = request;
   }
 
   add(bytes: number): void {
-    this.#pairs++;
+    this.#pairCount++;
     this.#bytes += bytes;
-    if (bytes > this.#largest) this.#largest = bytes;
+    if (bytes > this.#largestPairBytes) this.#largestPairBytes = bytes;
   }
 
   bytes(keyBytes: number): number {
     const { limit, keys_only, sort_target } = this.#request;
-    const all = (keys_only ? keyBytes : this.#bytes) + this.#pairs * PAIR_METADATA_BYTES;
+    const all = (keys_only ? keyBytes : this.#bytes) + this.#pairCount * PAIR_METADATA_BYTES;
     const comparesValues = sort_target === SortTarget.values.VALUE;
-    const compared = comparesValues ? this.#bytes + this.#pairs * VALUE_SORT_OVERHEAD_BYTES : 0;
-    if (limit <= 0 || limit > KEPT_LIMIT_MAX) return all + compared;
+    const compared = comparesValues ? this.#bytes + this.#pairCount * VALUE_SORT_OVERHEAD_BYTES : 0;
+    if (limit <= 0 || limit > PRUNING_LIMIT_MAX) return all + compared;
     // The buffer grows to twice the limit plus one slice before it is trimmed back to the top results.
     const kept = 2 * (limit + 1) + CHUNK_LIMITS.pairs;
     const bytesPerPair =
-      (this.#largest + PAIR_METADATA_BYTES) * (comparesValues ? 2 : 1) +
+      (this.#largestPairBytes + PAIR_METADATA_BYTES) * (comparesValues ? 2 : 1) +
       (comparesValues ? VALUE_SORT_OVERHEAD_BYTES : 0);
     return Math.min(all + compared, kept * bytesPerPair);
   }
@@ -91,16 +91,16 @@ class MemoryEstimate {
 interface ReservedRead {
   readonly request: RangeRequest;
   readonly reader: RangeReader;
-  readonly share: Reservation;
+  readonly reservation: Reservation;
 }
 
 function readAll(
   context: RpcContext,
   call: CallContext,
-  { request, reader, share }: ReservedRead,
+  { request, reader, reservation: share }: ReservedRead,
   done: (result: RangeResponse | ChunkedReply | RosterError) => void,
 ): void {
-  const collected = new CollectedPairs(request);
+  const collected = new SortedPairCollector(request);
   const take = (pair: Uint8Array) => collected.add(pair);
   runInSlices(context, () => {
     let error = reader.stepEncoded(CHUNK_LIMITS, take);
@@ -111,7 +111,7 @@ function readAll(
     if (error === undefined && !reader.done) return false;
     reader.held.release();
     if (error !== undefined) done(error);
-    else respond(context, call, { request, reader, share }, collected, done);
+    else respond(context, call, { request, reader, reservation: share }, collected, done);
     return true;
   });
 }
@@ -119,8 +119,8 @@ function readAll(
 function respond(
   context: RpcContext,
   call: CallContext,
-  { reader, share }: ReservedRead,
-  collected: CollectedPairs,
+  { reader, reservation: share }: ReservedRead,
+  collected: SortedPairCollector,
   done: (result: RangeResponse | ChunkedReply) => void,
 ): void {
   const last = { more: collected.more, count: reader.count };
@@ -134,7 +134,7 @@ function respond(
   }
   let bytes = 0;
   runInSlices(context, () => {
-    const measured = collected.measure(MEASURED_PER_TURN, (pairBytes) => {
+    const measured = collected.measure(PAIRS_MEASURED_PER_TURN, (pairBytes) => {
       bytes += computeFieldBytes(pairBytes);
     });
     if (!measured && !call.cancelled) return false;
@@ -150,21 +150,21 @@ const addPair = (pair: Uint8Array): void => pairs.add(pair);
 class CollectedReply implements ChunkedReply {
   readonly pieced = true;
   readonly bytes: number;
-  readonly #collected: CollectedPairs;
-  readonly #last: Uint8Array;
+  readonly #collectedPairs: SortedPairCollector;
+  readonly #lastChunk: Uint8Array;
   readonly #pacer: ReadPacer;
-  #first: Uint8Array | undefined;
+  #firstChunk: Uint8Array | undefined;
   #sink: ChunkSink | undefined;
 
   constructor(
     context: RpcContext,
-    collected: CollectedPairs,
+    collected: SortedPairCollector,
     share: Reservation,
     { first, bytes, last }: { first: Uint8Array; bytes: number; last: Uint8Array },
   ) {
-    this.#collected = collected;
-    this.#first = first;
-    this.#last = last;
+    this.#collectedPairs = collected;
+    this.#firstChunk = first;
+    this.#lastChunk = last;
     this.bytes = first.length + bytes + last.length;
     this.#pacer = new ReadPacer(context, {
       share,
@@ -187,16 +187,16 @@ class CollectedReply implements ChunkedReply {
   }
 
   #writeChunk(sink: ChunkSink): boolean {
-    if (this.#first !== undefined) {
-      const first = this.#first;
-      this.#first = undefined;
+    if (this.#firstChunk !== undefined) {
+      const first = this.#firstChunk;
+      this.#firstChunk = undefined;
       return sink.write(first);
     }
-    const isLast = this.#collected.take(CHUNK_LIMITS, addPair);
+    const isLast = this.#collectedPairs.take(CHUNK_LIMITS, addPair);
     const canWrite = sink.write(pairs.take());
     if (!isLast || this.#pacer.stopped) return canWrite;
     this.#pacer.stop();
-    sink.write(this.#last);
+    sink.write(this.#lastChunk);
     sink.end();
     return false;
   }

@@ -9,13 +9,13 @@ import type { ProposedRequest, ResultOf } from '../../../core/machine/machine.ts
 import type { Node } from '../../../core/node/node.ts';
 import type { Member, ResponseHeader } from '../../../core/wire/messages.ts';
 import { RequestQueue } from '../../../lib/grpc/call/request-queue.ts';
-import type { CallContext, CheckDone, UnaryDone } from '../../../lib/grpc/call/service.ts';
+import type { CallContext, CheckCallback, UnaryCallback } from '../../../lib/grpc/call/service.ts';
 import type { AuditSink } from '../../config/audit-log.ts';
 import type { Identity } from '../../config/identity.ts';
 import type { SpaceQuota } from '../../member/maintenance/quota.ts';
-import { Schemas } from '../schemas/schemas.ts';
+import { SchemaValidator } from '../schemas/schemas.ts';
 import { Security } from '../security/security.ts';
-import { parseSignature } from './author.ts';
+import { parseAttribution } from './author.ts';
 import { ReadBudget } from './read-budget.ts';
 
 export interface RpcContext {
@@ -23,7 +23,7 @@ export interface RpcContext {
   readonly node: Node;
   readonly machine: StateMachine;
   readonly security: Security;
-  readonly schemas: Schemas;
+  readonly schemas: SchemaValidator;
   /** Members of the cluster as known to this member, sorted by ID. */
   members(): Member[];
   /** Whether this member is a learner, which serves only a few RPCs (see guard.ts). */
@@ -74,7 +74,7 @@ export function createRpcContext(
     answers: { count: 0 },
     snapshots: { sentAtMs: 0 },
     security: parts.security ?? new Security(parts),
-    schemas: new Schemas(parts.machine),
+    schemas: new SchemaValidator(parts.machine),
     members: () => membership.members,
     isLearner: () => membership.member(parts.identity.memberId)?.isLearner === true,
   };
@@ -119,7 +119,7 @@ export function proposeRequest<R extends ProposedRequest>(
     proposeNow(context, call, request, done);
     return;
   }
-  const check: CheckDone = (denied) => {
+  const check: CheckCallback = (denied) => {
     if (denied !== undefined) return done(denied);
     context.schemas.check(pairs, (violation) => {
       if (violation !== undefined) done(violation);
@@ -139,7 +139,7 @@ function proposeNow<R extends ProposedRequest>(
   request: R,
   done: (result: ResultOf<R>) => void,
 ): void {
-  const signature = parseSignature(call);
+  const signature = parseAttribution(call);
   if (signature instanceof RosterError) {
     done(signature);
     return;
@@ -161,7 +161,7 @@ export function afterReadIndex<Res extends object>(
   request: object,
   serializable: boolean,
   read: () => Res | RosterError,
-  done: UnaryDone<Res>,
+  done: UnaryCallback<Res>,
 ): void {
   const run = (error?: RosterError) => {
     if (error !== undefined) done(error);
@@ -192,7 +192,7 @@ export function queueLinearizableRead(
 /**
  * Checks the caller's permission for `request` against this member's state. `done` runs before that state can change.
  */
-export function checkPermission(context: RpcContext, call: CallContext, request: object, done: CheckDone): void {
+export function checkPermission(context: RpcContext, call: CallContext, request: object, done: CheckCallback): void {
   if (call.admission !== undefined) call.admission.check(request, done);
   else done(context.machine.auth.enabled ? authJustEnabledError() : undefined);
 }

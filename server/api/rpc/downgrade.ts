@@ -12,7 +12,7 @@ import {
 } from '../../../core/membership/roster-versions.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import * as m from '../../../core/wire/messages.ts';
-import { type Method, type UnaryDone, unary } from '../../../lib/grpc/call/service.ts';
+import { type Method, type UnaryCallback, unary } from '../../../lib/grpc/call/service.ts';
 import { ROSTER_VERSION } from '../../config/version.ts';
 import { completeResponse, createResponseHeader, type RpcContext } from './context.ts';
 
@@ -41,7 +41,7 @@ export function createDowngradeMethod(context: RpcContext): Method {
 function validateTarget(
   context: RpcContext,
   version: string,
-  done: UnaryDone<m.DowngradeResponse>,
+  done: UnaryCallback<m.DowngradeResponse>,
   onValid: (target: string) => void,
 ): void {
   context.node.linearizableRead((error) => {
@@ -74,7 +74,7 @@ export function checkTarget(version: string, clusterVersion: string, enabled: bo
   return enabled ? rosterError('DowngradeInProcess') : `${Number(requested[1])}.${Number(requested[2])}.0`;
 }
 
-function propose(context: RpcContext, version: string, done: UnaryDone<m.DowngradeResponse>): void {
+function propose(context: RpcContext, version: string, done: UnaryCallback<m.DowngradeResponse>): void {
   context.node.propose({ downgrade: { version } }, (result) => {
     const outcome = completeResponse(context, result) as RosterError | m.DowngradeResponse;
     done(outcome instanceof Error ? outcome : buildResponse(context));

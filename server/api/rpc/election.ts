@@ -24,15 +24,15 @@ import {
   releaseClaim,
 } from './lock-queue.ts';
 
-const LEADER_MISSING = '"leader" field must be provided';
-const NOT_LEADER = 'election: not leader';
+const LEADER_MISSING_MESSAGE = '"leader" field must be provided';
+const NOT_LEADER_MESSAGE = 'election: not leader';
 
 export function createElectionMethods(inner: InnerMethods): Method[] {
   return [
     unary(rpcs.campaign, (call, request, done) => respondWith(inner, call, (calls) => campaign(calls, request), done)),
     unary(rpcs.proclaim, (call, request, done) => respondWith(inner, call, (calls) => proclaim(calls, request), done)),
     unary(rpcs.leader, (call, request, done) => respondWith(inner, call, (calls) => findLeader(calls, request), done)),
-    stream(rpcs.observe, (call, responder) => new Observation(new InnerCalls(inner, call), responder)),
+    stream(rpcs.observe, (call, responder) => new LeaderObserver(new InnerCalls(inner, call), responder)),
     unary(rpcs.resign, (call, request, done) => respondWith(inner, call, (calls) => resign(calls, request), done)),
   ];
 }
@@ -57,7 +57,7 @@ async function campaign(calls: InnerCalls, request: m.CampaignRequest): Promise<
     calls.throwIfEnded();
     if (existing !== undefined && !bytesEqual(existing.value, value))
       await proclaim(calls, { leader: leaderKey, value });
-    if (!(await awaitTurn(calls, prefix, claim))) throw plainError(NOT_LEADER);
+    if (!(await awaitTurn(calls, prefix, claim))) throw plainError(NOT_LEADER_MESSAGE);
     calls.throwIfEnded();
     return { header, leader: leaderKey };
   } catch (error) {
@@ -67,13 +67,13 @@ async function campaign(calls: InnerCalls, request: m.CampaignRequest): Promise<
 }
 
 async function proclaim(calls: InnerCalls, { leader: by, value }: m.ProclaimRequest): Promise<m.ProclaimResponse> {
-  if (by === undefined) throw plainError(LEADER_MISSING);
+  if (by === undefined) throw plainError(LEADER_MISSING_MESSAGE);
   const { key, rev, lease } = by;
   const { succeeded, header } = await calls.txn({
     compare: [compareCreateRevision(key, rev)],
     success: [putOp(key, value, lease)],
   });
-  if (!succeeded) throw plainError(NOT_LEADER);
+  if (!succeeded) throw plainError(NOT_LEADER_MESSAGE);
   return { header };
 }
 
@@ -85,7 +85,7 @@ async function findLeader(calls: InnerCalls, { name }: m.LeaderRequest): Promise
 
 /** Succeeds even if the caller is no longer the leader. */
 async function resign(calls: InnerCalls, { leader: by }: m.ResignRequest): Promise<m.ResignResponse> {
-  if (by === undefined) throw plainError(LEADER_MISSING);
+  if (by === undefined) throw plainError(LEADER_MISSING_MESSAGE);
   const { header } = await releaseClaim(calls, { key: by.key, revision: by.rev });
   return { header };
 }
@@ -94,7 +94,7 @@ async function resign(calls: InnerCalls, { leader: by }: m.ResignRequest): Promi
  * Streams the leader's key and every update to it, then does the same for each subsequent leader. Respects client
  * backpressure.
  */
-class Observation implements StreamHandler<m.LeaderRequest> {
+class LeaderObserver implements StreamHandler<m.LeaderRequest> {
   readonly #calls: InnerCalls;
   readonly #responder: Responder<m.LeaderResponse>;
   #started = false;

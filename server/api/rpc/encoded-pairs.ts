@@ -9,10 +9,10 @@ const KVS_TAG = 0x12;
 const LENGTH_BYTES_MAX = 5;
 /** A buffer that grows beyond this size is not reused for the next chunk. */
 const RETAINED_BYTES_MAX = 1024 * 1024;
-const BYTES_MIN = 128 * 1024;
+const BUFFER_BYTES_MIN = 128 * 1024;
 
 export class EncodedPairs {
-  #bytes = new Uint8Array(BYTES_MIN);
+  #bytes = new Uint8Array(BUFFER_BYTES_MIN);
   #length = 0;
 
   /** Copies `pair`, an encoded mvccpb.KeyValue. */
@@ -33,7 +33,7 @@ export class EncodedPairs {
   take(): Uint8Array {
     const piece = this.#bytes.subarray(0, this.#length);
     this.#length = 0;
-    if (this.#bytes.length > RETAINED_BYTES_MAX) this.#bytes = new Uint8Array(BYTES_MIN);
+    if (this.#bytes.length > RETAINED_BYTES_MAX) this.#bytes = new Uint8Array(BUFFER_BYTES_MIN);
     return piece;
   }
 

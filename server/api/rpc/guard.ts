@@ -14,12 +14,12 @@ import type { RangeRequest } from '../../../core/wire/messages.ts';
 import type {
   Admission,
   CallContext,
-  CheckDone,
+  CheckCallback,
   Method,
   Responder,
   StreamHandler,
   StreamMethod,
-  UnaryDone,
+  UnaryCallback,
   UnaryMethod,
 } from '../../../lib/grpc/call/service.ts';
 import { CallAdmission } from './admission.ts';
@@ -35,7 +35,7 @@ export const LEADERLESS_ELECTIONS_MAX = 3;
 const DEFAULT_ELECTION_MS = 1000;
 
 /** Metadata key that identifies the client; etcd clients send their version. Any value is accepted and counted. */
-export const CLIENT_API_VERSION = 'client-api-version';
+export const CLIENT_API_VERSION_KEY = 'client-api-version';
 
 export function withGuards(context: RpcContext, methods: readonly Method[]): Method[] {
   const guard = new Guard(context);
@@ -67,11 +67,11 @@ class Guard {
   }
 
   /** Called only while auth is enabled. */
-  #admit(method: UnaryMethod, call: CallContext, request: object, done: UnaryDone<object>): void {
+  #admit(method: UnaryMethod, call: CallContext, request: object, done: UnaryCallback<object>): void {
     const { access } = method;
     const admission = new CallAdmission(this.#context, call, access);
     call.admission = admission;
-    const respond: UnaryDone<object> = (result) => {
+    const respond: UnaryCallback<object> = (result) => {
       if (result instanceof RosterError) return done(result);
       assert(admission.decided, `${method.path} replied without an authorization check`);
       admission.checkResponse(result, (denial) => done(denial ?? result));
@@ -85,7 +85,7 @@ class Guard {
     }
   }
 
-  #check({ when }: Access, admission: Admission, request: object, done: CheckDone): void {
+  #check({ when }: Access, admission: Admission, request: object, done: CheckCallback): void {
     if (when === 'local') admission.check(request, done);
     else if (when === 'confirmed') admission.checkConfirmed(request, done);
     else {
@@ -102,7 +102,7 @@ class Guard {
         const rejection = this.#checkPreconditions(call, method.learner === 'always');
         if (rejection !== undefined) {
           responder.end(rejection);
-          return IGNORE_ALL;
+          return NOOP_HANDLER;
         }
         if (!requiresLeader(call)) return this.#open(method, call, responder);
         const stream = new RequireLeaderStream(responder, this.#leaderMonitor);
@@ -132,13 +132,13 @@ class Guard {
 
   #checkPreconditions(call: CallContext, forLearner: boolean): RosterError | undefined {
     if (!forLearner && this.#context.isLearner()) return rosterError('NotSupportedForLearner');
-    if (!isUtf8Text(call.metadata(CLIENT_API_VERSION))) return rosterError('InvalidClientAPIVersion');
+    if (!isUtf8Text(call.metadata(CLIENT_API_VERSION_KEY))) return rosterError('InvalidClientAPIVersion');
     if (requiresLeader(call) && !hasLeader(this.#context)) return rosterError('NoLeader');
     return undefined;
   }
 }
 
-const IGNORE_ALL: StreamHandler<object> = { message: () => {}, halfClose: () => {}, cancel: () => {} };
+const NOOP_HANDLER: StreamHandler<object> = { message: () => {}, halfClose: () => {}, cancel: () => {} };
 
 /** `text` has one character per header byte. */
 function isUtf8Text(text: string | undefined): boolean {

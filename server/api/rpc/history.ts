@@ -11,13 +11,13 @@ import { toExclusiveEnd } from '../../../core/util/bytes.ts';
 import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import * as h from '../../../core/wire/history.ts';
 import { EventType } from '../../../core/wire/messages.ts';
-import { type CallContext, type Method, type UnaryDone, unary } from '../../../lib/grpc/call/service.ts';
+import { type CallContext, type Method, type UnaryCallback, unary } from '../../../lib/grpc/call/service.ts';
 import { afterReadIndex, checkPermission, completeResponse, type RpcContext } from './context.ts';
 import { runInSlices } from './slice-pause.ts';
 
 /** Maximum total key size per response. The first key is returned regardless of its size. */
 const KEY_BYTES_MAX = 1024 * 1024;
-const CURSOR = /^([1-9]\d{0,15})\.(\d{1,10})$/;
+const CURSOR_PATTERN = /^([1-9]\d{0,15})\.(\d{1,10})$/;
 
 export function createHistoryMethods(context: RpcContext): Method[] {
   return [
@@ -39,7 +39,7 @@ function listChanges(
   context: RpcContext,
   call: CallContext,
   request: h.ChangesRequest,
-  done: UnaryDone<h.ChangesResponse>,
+  done: UnaryCallback<h.ChangesResponse>,
 ): void {
   const query = parseQuery(request);
   if (query instanceof RosterError) {
@@ -69,14 +69,14 @@ function parseQuery({
   cursor,
 }: h.ChangesRequest): ChangesQuery | RosterError {
   if (key === '') return rosterError('EmptyKey');
-  const [, main, sub] = CURSOR.exec(cursor) ?? [];
+  const [, main, sub] = CURSOR_PATTERN.exec(cursor) ?? [];
   if (cursor !== '' && main === undefined) {
     return otherError(GrpcStatus.INVALID_ARGUMENT, `invalid cursor "${cursor}": use \`next\` from the previous page`);
   }
   return {
     from: key,
     to: toExclusiveEnd(key, end),
-    limit: Math.min(limit > 0 ? limit : h.CHANGES_DEFAULT, h.CHANGES_MAX),
+    limit: Math.min(limit > 0 ? limit : h.CHANGES_LIMIT_DEFAULT, h.CHANGES_MAX),
     since: min_revision,
     before: main === undefined ? undefined : { main: Number(main), sub: Number(sub) },
   };

@@ -14,27 +14,27 @@ import type {
   Responder,
   StreamHandler,
   StreamMethod,
-  UnaryDone,
+  UnaryCallback,
 } from '../../../lib/grpc/call/service.ts';
 
 /** The RPC methods available to inner calls, wrapped in their guards. */
 export class InnerMethods {
-  readonly own: LocalRpcClient;
+  readonly localRpcs: LocalRpcClient;
   /** Callers with calls in progress. */
   readonly callers = new Set<InnerCalls>();
-  readonly #stopping: AbortSignal | undefined;
+  readonly #stopSignal: AbortSignal | undefined;
 
   /** `stopping` is aborted on server shutdown, which cancels all pending waits. */
   constructor(methods: readonly Method[], stopping: AbortSignal | undefined) {
-    this.own = new LocalRpcClient(methods);
-    this.#stopping = stopping;
+    this.localRpcs = new LocalRpcClient(methods);
+    this.#stopSignal = stopping;
     stopping?.addEventListener('abort', () => {
       for (const calls of [...this.callers]) calls.end(rosterError('Stopped'));
     });
   }
 
   get stopped(): boolean {
-    return this.#stopping?.aborted === true;
+    return this.#stopSignal?.aborted === true;
   }
 }
 
@@ -42,9 +42,9 @@ export class InnerMethods {
 export class InnerCalls {
   readonly #methods: InnerMethods;
   readonly #call: CallContext;
-  readonly #ended = new AbortController();
+  readonly #abortController = new AbortController();
   /** The error with which pending waits reject. */
-  #reason: RosterError = rosterError('Canceled');
+  #endReason: RosterError = rosterError('Canceled');
 
   constructor(methods: InnerMethods, call: CallContext) {
     this.#methods = methods;
@@ -59,46 +59,46 @@ export class InnerCalls {
 
   /** Rejects pending and future waits with `reason`. Must be called when the client's call ends for any reason. */
   end(reason: RosterError = rosterError('Canceled')): void {
-    if (this.#ended.signal.aborted) return;
-    this.#reason = reason;
+    if (this.#abortController.signal.aborted) return;
+    this.#endReason = reason;
     this.#methods.callers.delete(this);
-    this.#ended.abort();
+    this.#abortController.abort();
   }
 
   /** Throws the reason if the call has ended. */
   throwIfEnded(): void {
-    if (this.#ended.signal.aborted) throw this.#reason;
+    if (this.#abortController.signal.aborted) throw this.#endReason;
   }
 
   txn(request: Partial<m.TxnRequest>): Promise<m.TxnResponse> {
-    return this.#methods.own.call(rpcs.txn, this.#call, request);
+    return this.#methods.localRpcs.call(rpcs.txn, this.#call, request);
   }
 
   range(request: Partial<m.RangeRequest>): Promise<m.RangeResponse> {
-    return this.#methods.own.call(rpcs.range, this.#call, request);
+    return this.#methods.localRpcs.call(rpcs.range, this.#call, request);
   }
 
   deleteKey(key: ByteString): Promise<m.DeleteRangeResponse> {
-    return this.#methods.own.call(rpcs.deleteRange, this.#call, { key });
+    return this.#methods.localRpcs.call(rpcs.deleteRange, this.#call, { key });
   }
 
   grant(TTL: bigint): Promise<m.LeaseGrantResponse> {
-    return this.#methods.own.call(rpcs.leaseGrant, this.#call, { TTL });
+    return this.#methods.localRpcs.call(rpcs.leaseGrant, this.#call, { TTL });
   }
 
   revoke(ID: bigint): Promise<m.LeaseRevokeResponse> {
-    return this.#methods.own.call(rpcs.leaseRevoke, this.#call, { ID });
+    return this.#methods.localRpcs.call(rpcs.leaseRevoke, this.#call, { ID });
   }
 
   /** Opens a watch. The caller must close it. */
   watch(create: Partial<m.WatchCreateRequest>): InnerWatch {
     const request = { ...createDefaultMessage(m.WatchCreateRequest), ...create };
     return new InnerWatch(
-      this.#methods.own.stream(rpcs.watch),
+      this.#methods.localRpcs.stream(rpcs.watch),
       this.#call,
       request,
-      this.#ended.signal,
-      () => this.#reason,
+      this.#abortController.signal,
+      () => this.#endReason,
     );
   }
 }
@@ -108,9 +108,9 @@ export class InnerWatch implements Responder<m.WatchResponse> {
   onDrain: (() => void) | undefined;
   readonly #handler: StreamHandler<m.WatchRequest>;
   readonly #signal: AbortSignal;
-  readonly #reason: () => RosterError;
+  readonly #getEndReason: () => RosterError;
   readonly #responses: m.WatchResponse[] = [];
-  readonly #abort = () => this.#end(this.#reason());
+  readonly #abort = () => this.#end(this.#getEndReason());
   #endError: RosterError | undefined;
   #wake: (() => void) | undefined;
   #closed = false;
@@ -123,7 +123,7 @@ export class InnerWatch implements Responder<m.WatchResponse> {
     reason: () => RosterError,
   ) {
     this.#signal = signal;
-    this.#reason = reason;
+    this.#getEndReason = reason;
     this.#handler = method.open(call, this);
     if (signal.aborted) this.#abort();
     else {
@@ -194,7 +194,7 @@ export function respondWith<Res extends object>(
   inner: InnerMethods,
   call: CallContext,
   work: (calls: InnerCalls) => Promise<Res>,
-  done: UnaryDone<Res>,
+  done: UnaryCallback<Res>,
 ): void {
   const calls = new InnerCalls(inner, call);
   const run = async () =>

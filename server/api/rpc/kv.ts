@@ -9,7 +9,7 @@ import { type Method, unary } from '../../../lib/grpc/call/service.ts';
 import { afterReadIndex, proposeRequest, type RpcContext } from './context.ts';
 import { handleRange } from './range.ts';
 import { createRangeStreamMethod } from './range-stream.ts';
-import { withMemory } from './read-budget.ts';
+import { withReservedMemory } from './read-budget.ts';
 
 export function createKvMethods(context: RpcContext): Method[] {
   const store = () => context.machine.store;
@@ -28,14 +28,14 @@ export function createKvMethods(context: RpcContext): Method[] {
     unary(rpcs.deleteRange, (call, request, done) => {
       const error = checkDeleteRange(request);
       if (error !== undefined) return done(error);
-      withMemory(context.reads, estimateDeleteReadBytes(store(), request), call, done, (respond) =>
+      withReservedMemory(context.reads, estimateDeleteReadBytes(store(), request), call, done, (respond) =>
         proposeRequest(context, call, { delete_range: request }, respond),
       );
     }),
     unary(rpcs.txn, (call, request, done) => {
       const error = checkTxn(request, { maxTxnOps: context.limits.maxTxnOps });
       if (error !== undefined) return done(error);
-      withMemory(context.reads, estimateTxnReadBytes(store(), request), call, done, (respond) => {
+      withReservedMemory(context.reads, estimateTxnReadBytes(store(), request), call, done, (respond) => {
         if (!isReadOnly(request)) return proposeRequest(context, call, { txn: request }, respond);
         const read = () => context.machine.readTxn(request);
         afterReadIndex(context, call, request, isSerializable(request), read, respond);

@@ -10,11 +10,11 @@ import {
   type Method,
   type Responder,
   type StreamMethod,
-  type UnaryDone,
+  type UnaryCallback,
   unary,
 } from '../../../lib/grpc/call/service.ts';
 import { afterReadIndex, completeResponse, createResponseHeader, proposeRequest, type RpcContext } from './context.ts';
-import { withMemory } from './read-budget.ts';
+import { withReservedMemory } from './read-budget.ts';
 
 /**
  * Maximum number of attempts to find an unused ID. Random 63-bit IDs do not collide this many times in a row, so
@@ -46,7 +46,7 @@ function createGrantMethod(context: RpcContext): Method {
     call: CallContext,
     request: m.LeaseGrantRequest,
     attemptsLeft: number,
-    done: UnaryDone<m.LeaseGrantResponse>,
+    done: UnaryCallback<m.LeaseGrantResponse>,
   ) => {
     // Choose the ID before replicating the request, so that every replica grants the same lease.
     const chosen = request.ID !== 0n ? request : { ...request, ID: randomLeaseId() };
@@ -69,7 +69,7 @@ function createRevokeMethod(context: RpcContext): Method {
  * As in etcd, the header carries the revision from before the renewal. A TTL of 0 means the lease does not exist or has
  * expired.
  */
-function renew(context: RpcContext, ID: bigint, done: UnaryDone<m.LeaseKeepAliveResponse>): void {
+function renewLease(context: RpcContext, ID: bigint, done: UnaryCallback<m.LeaseKeepAliveResponse>): void {
   const before = createResponseHeader(context, context.machine.store.revision);
   context.node.renewLease(ID, (result) =>
     done(result instanceof RosterError ? result : { header: before, ID, TTL: result }),
@@ -83,7 +83,7 @@ function createKeepAliveMethod(context: RpcContext): StreamMethod<m.LeaseKeepAli
     open(call, responder) {
       const responses = new OrderedResponses(responder, call.requests);
       return {
-        message: (request) => renew(context, request.ID, responses.next()),
+        message: (request) => renewLease(context, request.ID, responses.next()),
         halfClose: () => responses.finish(),
         cancel: () => responses.drop(),
       };
@@ -98,7 +98,7 @@ function createKeepAliveMethod(context: RpcContext): StreamMethod<m.LeaseKeepAli
 export class OrderedResponses<Res extends object> {
   readonly #responder: Responder<Res>;
   readonly #hold: Hold | undefined;
-  #waiting: { answer: Res | RosterError | undefined }[] = [];
+  #pendingResponses: { answer: Res | RosterError | undefined }[] = [];
   #finishing = false;
   #closed = false;
 
@@ -108,10 +108,10 @@ export class OrderedResponses<Res extends object> {
   }
 
   /** Reserves a slot for the next response. */
-  next(): UnaryDone<Res> {
+  next(): UnaryCallback<Res> {
     const slot: { answer: Res | RosterError | undefined } = { answer: undefined };
-    this.#waiting.push(slot);
-    this.#hold?.updatePending(this.#waiting.length);
+    this.#pendingResponses.push(slot);
+    this.#hold?.updatePending(this.#pendingResponses.length);
     return (response) => {
       slot.answer = response;
       this.#flush();
@@ -125,19 +125,19 @@ export class OrderedResponses<Res extends object> {
 
   drop(): void {
     this.#closed = true;
-    this.#waiting = [];
+    this.#pendingResponses = [];
   }
 
   #flush(): void {
-    while (!this.#closed && this.#waiting.length > 0) {
-      const { answer } = this.#waiting[0]!;
+    while (!this.#closed && this.#pendingResponses.length > 0) {
+      const { answer } = this.#pendingResponses[0]!;
       if (answer === undefined) break;
-      this.#waiting.shift();
+      this.#pendingResponses.shift();
       if (answer instanceof RosterError) this.#end(answer);
       else this.#responder.send(answer);
     }
-    this.#hold?.updatePending(this.#waiting.length);
-    if (this.#finishing && !this.#closed && this.#waiting.length === 0) this.#end();
+    this.#hold?.updatePending(this.#pendingResponses.length);
+    if (this.#finishing && !this.#closed && this.#pendingResponses.length === 0) this.#end();
   }
 
   #end(error?: RosterError): void {
@@ -149,7 +149,7 @@ export class OrderedResponses<Res extends object> {
 function createTimeToLiveMethod(context: RpcContext): Method {
   return unary(rpcs.leaseTimeToLive, (call, { ID, keys }, done) => {
     const bytes = keys ? context.machine.lessor.getKeys(ID).size * KEY_BYTES : 0;
-    withMemory<m.LeaseTimeToLiveResponse>(context.reads, bytes, call, done, (respond) =>
+    withReservedMemory<m.LeaseTimeToLiveResponse>(context.reads, bytes, call, done, (respond) =>
       context.node.leaseTimeToLive(ID, keys, (result) => respond(completeResponse(context, result))),
     );
   });
@@ -162,7 +162,7 @@ function createLeasesMethod(context: RpcContext): Method {
     leases: machine.lessor.list().map((ID) => ({ ID })),
   });
   return unary(rpcs.leaseLeases, (call, request, done) =>
-    withMemory(context.reads, machine.lessor.size * ID_BYTES, call, done, (respond) =>
+    withReservedMemory(context.reads, machine.lessor.size * ID_BYTES, call, done, (respond) =>
       afterReadIndex(context, call, request, false, read, respond),
     ),
   );

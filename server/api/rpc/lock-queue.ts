@@ -86,10 +86,10 @@ export async function awaitTurn(calls: InnerCalls, prefix: ByteString, claim: Cl
       const predecessor = kvs[0];
       if (predecessor !== undefined)
         await waitForEitherDeletion(own, new DeletionWatch(calls, predecessor.key, header!.revision + 1));
-      const { revision, kv } = await read(calls, claim.key);
+      const { revision, kv } = await readKey(calls, claim.key);
       if (kv?.create_revision !== claim.revision) return false;
       if (predecessor === undefined) return true;
-      if (!own.fired) continue;
+      if (!own.hasFired) continue;
       // A compaction canceled the watch, but the key still exists.
       own.close();
       own = new DeletionWatch(calls, claim.key, revision + 1);
@@ -108,7 +108,7 @@ async function waitForEitherDeletion(own: DeletionWatch, other: DeletionWatch): 
   }
 }
 
-async function read(calls: InnerCalls, key: ByteString): Promise<{ revision: number; kv: m.KeyValue | undefined }> {
+async function readKey(calls: InnerCalls, key: ByteString): Promise<{ revision: number; kv: m.KeyValue | undefined }> {
   const { header, kvs } = await calls.range({ key });
   return { revision: header!.revision, kv: kvs[0] };
 }
@@ -117,13 +117,13 @@ async function read(calls: InnerCalls, key: ByteString): Promise<{ revision: num
 class DeletionWatch {
   /** Resolves when the key is deleted or a compaction cancels the watch. */
   readonly seen: Promise<void>;
-  fired = false;
+  hasFired = false;
   readonly #watch: InnerWatch;
 
   constructor(calls: InnerCalls, key: ByteString, start_revision: number) {
     this.#watch = calls.watch({ key, start_revision, filters: [m.FilterType.values.NOPUT] });
     this.seen = this.#watch.next().then(() => {
-      this.fired = true;
+      this.hasFired = true;
     });
     // Avoids an unhandled rejection if the watch ends after its last waiter is gone.
     this.seen.catch(ignoreRosterError);

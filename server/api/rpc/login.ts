@@ -7,7 +7,7 @@ import { RosterError, rosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { bytesEqual } from '../../../core/util/bytes.ts';
 import type * as m from '../../../core/wire/messages.ts';
-import { type CallContext, type Method, type UnaryDone, unary } from '../../../lib/grpc/call/service.ts';
+import { type CallContext, type Method, type UnaryCallback, unary } from '../../../lib/grpc/call/service.ts';
 import { createResponseHeader, type RpcContext } from './context.ts';
 
 /** Maximum number of attempts to issue a token when the auth state changes after the password was verified. */
@@ -32,7 +32,7 @@ function checkPassword(
   call: CallContext,
   name: string,
   password: string,
-  done: UnaryDone<m.AuthenticateResponse>,
+  done: UnaryCallback<m.AuthenticateResponse>,
 ): void {
   const { security, machine } = context;
   const { remote } = call;
@@ -65,7 +65,7 @@ function issueToken(
   name: string,
   hash: Uint8Array,
   attemptsLeft: number,
-  done: UnaryDone<m.AuthenticateResponse>,
+  done: UnaryCallback<m.AuthenticateResponse>,
 ): void {
   const { security, machine } = context;
   const { auth } = machine;

@@ -34,7 +34,7 @@ function buildStatusResponse(context: RpcContext): m.StatusResponse {
   return {
     header: createResponseHeader(context, context.machine.store.revision),
     version: ETCD_VERSION,
-    dbSize: size.total,
+    dbSize: size.totalBytes,
     leader: node.leader,
     raftIndex: node.commitIndex,
     raftTerm: node.term,
@@ -43,7 +43,7 @@ function buildStatusResponse(context: RpcContext): m.StatusResponse {
       ...(node.leader === 0n ? [rosterError('NoLeader').message] : []),
       ...context.machine.alarms.list().map(formatAlarm),
     ],
-    dbSizeInUse: size.inUse,
+    dbSizeInUse: size.inUseBytes,
     isLearner: context.isLearner(),
     storageVersion: STORAGE_VERSION,
     dbSizeQuota: context.quota?.bytesMax ?? 0,

@@ -21,7 +21,7 @@ import { CHUNK_LIMITS } from './read-pacer.ts';
 /** Number of key-value pairs in the first chunk, as in etcd. The limit doubles with each subsequent chunk. */
 const FIRST_CHUNK_PAIRS = 10;
 
-const pairs = new EncodedPairs();
+const encodedPairs = new EncodedPairs();
 
 export function createRangeStreamMethod(context: RpcContext): StreamMethod<m.RangeRequest, m.RangeStreamResponse> {
   return stream(
@@ -72,8 +72,8 @@ function readEncodedChunk(
   reader: RangeReader,
   limits: GrowingLimits,
 ): { range_response: object } | undefined | RosterError {
-  const error = reader.stepEncoded(limits, (pair) => pairs.add(pair));
-  const piece = pairs.take();
+  const error = reader.stepEncoded(limits, (pair) => encodedPairs.add(pair));
+  const piece = encodedPairs.take();
   if (error !== undefined) return error;
   if (piece.length > 0) limits.grow();
   if (!reader.done) return piece.length === 0 ? undefined : { range_response: withEncoded({}, piece) };

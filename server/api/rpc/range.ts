@@ -5,7 +5,7 @@
 import { computeReadLimit, isStreamable } from '../../../core/apply/range.ts';
 import { RosterError, rosterError } from '../../../core/errors.ts';
 import type { RangeRequest, RangeResponse } from '../../../core/wire/messages.ts';
-import type { CallContext, UnaryDone } from '../../../lib/grpc/call/service.ts';
+import type { CallContext, UnaryCallback } from '../../../lib/grpc/call/service.ts';
 import { measureRange, returnsFullPairs } from './chunked-range.ts';
 import { collectRange } from './collected-range.ts';
 import { checkPermission, completeResponse, queueLinearizableRead, type RpcContext } from './context.ts';
@@ -19,12 +19,12 @@ export function handleRange(
   context: RpcContext,
   call: CallContext,
   request: RangeRequest,
-  done: UnaryDone<RangeResponse>,
+  done: UnaryCallback<RangeResponse>,
 ): void {
   const read = (denial?: RosterError) => {
     if (denial !== undefined) done(denial);
     else {
-      const response = isLarge(context, request) ? undefined : readInOneTurn(context, call, request);
+      const response = isLargeRange(context, request) ? undefined : readInOneTurn(context, call, request);
       if (response === undefined) readInSlices(context, call, request, done);
       else done(completeResponse(context, response));
     }
@@ -41,7 +41,7 @@ export function handleRange(
 /**
  * A read at an older revision counts as large, because it may have to skip any number of keys that did not exist yet.
  */
-function isLarge({ machine }: RpcContext, request: RangeRequest): boolean {
+function isLargeRange({ machine }: RpcContext, request: RangeRequest): boolean {
   const { store } = machine;
   const { key, range_end: end, count_only, revision } = request;
   if (end === '') return false;
@@ -60,7 +60,7 @@ function readInOneTurn(
 ): RangeResponse | RosterError | undefined {
   // A single key is never too large.
   const bytesMax = request.range_end === '' ? Number.POSITIVE_INFINITY : SMALL_READ_BYTES;
-  return machine.rangeWithin(
+  return machine.boundedRange(
     request,
     bytesMax,
     call.onlyEncodes === true && isStreamable(request) && returnsFullPairs(request),
@@ -71,7 +71,7 @@ function readInSlices(
   context: RpcContext,
   call: CallContext,
   request: RangeRequest,
-  done: UnaryDone<RangeResponse>,
+  done: UnaryCallback<RangeResponse>,
 ): void {
   // The cast is safe because only transports that accept chunks receive a chunked reply.
   const respond = done as (result: object) => void;

@@ -6,7 +6,7 @@
 import { getHeapStatistics } from 'node:v8';
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
 import type { HeldStore } from '../../../core/mvcc/held-store.ts';
-import type { CallContext, UnaryDone } from '../../../lib/grpc/call/service.ts';
+import type { CallContext, UnaryCallback } from '../../../lib/grpc/call/service.ts';
 
 /** Responses larger than this must reserve memory. */
 export const SMALL_READ_BYTES = 1024 * 1024;
@@ -19,22 +19,22 @@ export interface ReadLimits {
   /** How long a read waits for its share. */
   readonly waitMs: number;
   /** Maximum number of queued reads. */
-  readonly waitingMax: number;
+  readonly queuedReadsMax: number;
 }
 
 export function computeDefaultReadLimits(): ReadLimits {
-  return { bytesMax: Math.floor(getHeapStatistics().heap_size_limit / 4), waitMs: 10_000, waitingMax: 1000 };
+  return { bytesMax: Math.floor(getHeapStatistics().heap_size_limit / 4), waitMs: 10_000, queuedReadsMax: 1000 };
 }
 
 /** The portion of the budget reserved by one read. */
 export class Reservation {
-  readonly #adjust: (bytes: number) => boolean;
+  readonly #adjustBudget: (bytes: number) => boolean;
   #bytes = 0;
   #released = false;
 
   /** Called only by {@link ReadBudget}. `adjust` reserves or releases bytes, and returns false if there is no room. */
   constructor(adjust: (bytes: number) => boolean) {
-    this.#adjust = adjust;
+    this.#adjustBudget = adjust;
   }
 
   get bytes(): number {
@@ -44,7 +44,7 @@ export class Reservation {
   /** Grows the reservation to `bytes`. Returns false and leaves it unchanged if there is no room. */
   grow(bytes: number): boolean {
     if (bytes <= this.#bytes) return true;
-    if (this.#released || !this.#adjust(bytes - this.#bytes)) return false;
+    if (this.#released || !this.#adjustBudget(bytes - this.#bytes)) return false;
     this.#bytes = bytes;
     return true;
   }
@@ -53,7 +53,7 @@ export class Reservation {
   release(): void {
     if (this.#released) return;
     this.#released = true;
-    this.#adjust(-this.#bytes);
+    this.#adjustBudget(-this.#bytes);
   }
 }
 
@@ -69,7 +69,7 @@ export class ReadBudget {
   readonly limits: ReadLimits;
   #reservedBytes = 0;
   /** In order of arrival. */
-  readonly #waiting = new Set<QueuedRead>();
+  readonly #queuedReads = new Set<QueuedRead>();
 
   constructor(limits: ReadLimits = computeDefaultReadLimits()) {
     this.limits = limits;
@@ -81,8 +81,8 @@ export class ReadBudget {
   }
 
   /** Number of queued reads. */
-  get waiting(): number {
-    return this.#waiting.size;
+  get queueLength(): number {
+    return this.#queuedReads.size;
   }
 
   /**
@@ -90,20 +90,20 @@ export class ReadBudget {
    * that needs more than the whole budget gets all of it once no other read is in flight.
    */
   reserve(bytes: number, caller: Caller, done: (result: Reservation | RosterError) => void): void {
-    const { bytesMax, waitMs, waitingMax } = this.limits;
+    const { bytesMax, waitMs, queuedReadsMax: waitingMax } = this.limits;
     const needed = Math.min(bytes, bytesMax);
     const share = this.share();
     if (share.grow(needed)) {
       done(share);
       return;
     }
-    if (this.#waiting.size >= waitingMax) {
+    if (this.#queuedReads.size >= waitingMax) {
       done(tooManyReadsError());
       return;
     }
     const abandon = (error: RosterError) => {
       clearTimeout(timer);
-      if (this.#waiting.delete(waiting)) done(error);
+      if (this.#queuedReads.delete(waiting)) done(error);
     };
     const timer = setTimeout(() => abandon(tooManyReadsError()), waitMs);
     const waiting: QueuedRead = {
@@ -114,7 +114,7 @@ export class ReadBudget {
         done(share);
       },
     };
-    this.#waiting.add(waiting);
+    this.#queuedReads.add(waiting);
     caller.onCancel(() => abandon(rosterError('Canceled')));
   }
 
@@ -130,9 +130,9 @@ export class ReadBudget {
 
   /** Starts every queued read that now fits. A smaller read may overtake a larger one. */
   #admitQueued(): void {
-    for (const waiting of this.#waiting) {
+    for (const waiting of this.#queuedReads) {
       if (this.#reservedBytes + waiting.bytes > this.limits.bytesMax) continue;
-      this.#waiting.delete(waiting);
+      this.#queuedReads.delete(waiting);
       waiting.begin();
     }
   }
@@ -164,12 +164,12 @@ export function reserveForOpenRead(
  * Calls `work` with `bytes` reserved until its result has been sent. Used for responses that are built in one step and
  * whose size is estimated.
  */
-export function withMemory<Res extends object>(
+export function withReservedMemory<Res extends object>(
   budget: ReadBudget,
   bytes: number,
   call: CallContext,
-  done: UnaryDone<Res>,
-  work: (done: UnaryDone<Res>) => void,
+  done: UnaryCallback<Res>,
+  work: (done: UnaryCallback<Res>) => void,
 ): void {
   const { bytesMax } = budget.limits;
   if (bytes <= SMALL_READ_BYTES) work(done);

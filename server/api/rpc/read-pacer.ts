@@ -1,6 +1,6 @@
 /**
  * Paces a large read: one slice per event loop turn, and none while the client applies backpressure. A slow client can
- * delay compaction by at most HOLD_MS_MAX and pin a fully buffered result in memory for at most STALL_MS_MAX.
+ * delay compaction by at most COMPACTION_BLOCK_MS_MAX and pin a fully buffered result in memory for at most STALL_MS_MAX.
  */
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
 import type { HeldStore } from '../../../core/mvcc/held-store.ts';
@@ -11,7 +11,7 @@ import { SlicePause } from './slice-pause.ts';
 /** Limits on the data read and sent per event loop turn. They bound how long a single-key read may have to wait. */
 export const CHUNK_LIMITS = { pairs: 500, bytes: 64 * 1024 } as const;
 /** How long a stalled client can block compaction. */
-const HOLD_MS_MAX = 5000;
+const COMPACTION_BLOCK_MS_MAX = 5000;
 /** How long a client can stall a response that is buffered in memory. */
 const STALL_MS_MAX = 5 * 60_000;
 
@@ -33,7 +33,7 @@ export class ReadPacer {
   readonly #options: ReadPacerOptions;
   readonly #pause: SlicePause;
   #timer: NodeJS.Timeout | undefined;
-  #waiting = false;
+  #isAwaitingDrain = false;
   #stopped = false;
 
   constructor(context: RpcContext, options: ReadPacerOptions) {
@@ -54,17 +54,17 @@ export class ReadPacer {
       this.#scheduleNext();
       return;
     }
-    this.#waiting = true;
+    this.#isAwaitingDrain = true;
     const { held, share } = this.#options;
-    if (held !== undefined) this.#timer = setTimeout(() => held.release(), HOLD_MS_MAX);
+    if (held !== undefined) this.#timer = setTimeout(() => held.release(), COMPACTION_BLOCK_MS_MAX);
     else if (share.bytes > PACED_READ_BYTES)
       this.#timer = setTimeout(() => this.#fail(clientStalledError()), STALL_MS_MAX);
   }
 
   /** Called when the client accepts data again. */
   drained(): void {
-    if (!this.#waiting) return;
-    this.#waiting = false;
+    if (!this.#isAwaitingDrain) return;
+    this.#isAwaitingDrain = false;
     clearTimeout(this.#timer);
     const error = this.#options.held?.resume();
     if (error === undefined) this.#scheduleNext();
@@ -74,7 +74,7 @@ export class ReadPacer {
   /** Stops the read and releases its resources. */
   stop(): void {
     this.#stopped = true;
-    this.#waiting = false;
+    this.#isAwaitingDrain = false;
     clearTimeout(this.#timer);
     this.#options.held?.release();
     this.#options.share.release();

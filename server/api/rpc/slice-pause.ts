@@ -17,7 +17,7 @@ export class SlicePause {
   readonly #context: Pick<RpcContext, 'machine' | 'answers'>;
   #lastActivity: number;
   #throttleUntilMs = 0;
-  #resumedMs = performance.now();
+  #resumedAtMs = performance.now();
 
   constructor(context: Pick<RpcContext, 'machine' | 'answers'>) {
     this.#context = context;
@@ -32,12 +32,12 @@ export class SlicePause {
       this.#lastActivity = activity;
       this.#throttleUntilMs = nowMs + THROTTLE_WINDOW_MS;
     }
-    if (nowMs >= this.#throttleUntilMs || nowMs - this.#resumedMs < RUN_MS) {
+    if (nowMs >= this.#throttleUntilMs || nowMs - this.#resumedAtMs < RUN_MS) {
       setImmediate(next);
       return;
     }
     setTimeout(() => {
-      this.#resumedMs = performance.now();
+      this.#resumedAtMs = performance.now();
       next();
     }, PAUSE_MS);
   }

@@ -36,7 +36,7 @@ class SnapshotCall implements StreamHandler<m.SnapshotRequest> {
   readonly #context: RpcContext;
   readonly #call: CallContext;
   readonly #responder: Responder<m.SnapshotResponse>;
-  readonly #open: Set<SnapshotCall>;
+  readonly #openCalls: Set<SnapshotCall>;
   #started = false;
   #closed = false;
   #sender: SnapshotSender | undefined;
@@ -51,18 +51,18 @@ class SnapshotCall implements StreamHandler<m.SnapshotRequest> {
     this.#context = context;
     this.#call = call;
     this.#responder = responder;
-    this.#open = open;
+    this.#openCalls = open;
     responder.onDrain = () => this.#onDrain();
   }
 
   message(): void {
     if (this.#started) return;
     this.#started = true;
-    if (this.#open.size >= SNAPSHOTS_OPEN_MAX) {
+    if (this.#openCalls.size >= SNAPSHOTS_OPEN_MAX) {
       this.#end(rosterError('RequestTooManyRequests'));
       return;
     }
-    this.#open.add(this);
+    this.#openCalls.add(this);
     // The snapshot reads the last commit, so everything applied has to be committed first.
     this.#context.machine.commit((error) => {
       if (this.#closed) return;
@@ -140,7 +140,7 @@ class SnapshotCall implements StreamHandler<m.SnapshotRequest> {
   #finish(): void {
     this.#closed = true;
     clearTimeout(this.#stallTimer);
-    this.#open.delete(this);
+    this.#openCalls.delete(this);
     this.#sender?.close();
     this.#sender = undefined;
   }

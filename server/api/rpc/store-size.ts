@@ -2,8 +2,8 @@
 import type { RpcContext } from './context.ts';
 
 export interface StoreSize {
-  readonly total: number;
-  readonly inUse: number;
+  readonly totalBytes: number;
+  readonly inUseBytes: number;
 }
 
 /** Reported for an empty store, because JSON omits zero values and etcd clients expect a size. */
@@ -15,5 +15,5 @@ const PAGE_BYTES = 4096;
  */
 export function computeStoreSize({ machine }: Pick<RpcContext, 'machine'>): StoreSize {
   const bytes = Math.max(machine.usedBytes, PAGE_BYTES);
-  return { total: bytes, inUse: bytes };
+  return { totalBytes: bytes, inUseBytes: bytes };
 }

@@ -45,8 +45,8 @@ class WatchCall implements StreamHandler<m.WatchRequest> {
   readonly #stream: WatchStream;
   readonly #stopListening: () => void;
   readonly #hold: Hold | undefined;
-  #waiting: m.WatchRequest[] = [];
-  #checking = false;
+  #pendingRequests: m.WatchRequest[] = [];
+  #isCheckingPermission = false;
   #closed = false;
 
   constructor(context: RpcContext, call: CallContext, responder: Responder<m.WatchResponse>) {
@@ -61,7 +61,7 @@ class WatchCall implements StreamHandler<m.WatchRequest> {
 
   message(request: m.WatchRequest): void {
     if (this.#closed) return;
-    if (this.#waiting.length >= PENDING_REQUESTS_MAX) {
+    if (this.#pendingRequests.length >= PENDING_REQUESTS_MAX) {
       const error = otherError(
         GrpcStatus.RESOURCE_EXHAUSTED,
         'etcdserver: too many pending requests on one watch stream',
@@ -69,30 +69,30 @@ class WatchCall implements StreamHandler<m.WatchRequest> {
       this.#end(error);
       return;
     }
-    this.#waiting.push(request);
+    this.#pendingRequests.push(request);
     this.#processQueue();
-    this.#hold?.updatePending(this.#waiting.length);
+    this.#hold?.updatePending(this.#pendingRequests.length);
   }
 
   #processQueue(): void {
-    while (!this.#checking && !this.#closed && this.#waiting.length > 0) {
-      const request = this.#waiting.shift()!;
+    while (!this.#isCheckingPermission && !this.#closed && this.#pendingRequests.length > 0) {
+      const request = this.#pendingRequests.shift()!;
       if (request.create_request === undefined) this.#endOnError(this.#handleControlRequest(request));
-      else this.#create(request, request.create_request);
+      else this.#createWatch(request, request.create_request);
     }
   }
 
   /** Later requests wait for the permission check to finish, which preserves their order. */
-  #create(request: m.WatchRequest, create: m.WatchCreateRequest): void {
+  #createWatch(request: m.WatchRequest, create: m.WatchCreateRequest): void {
     const { admission } = this.#call;
     if (admission === undefined) {
       this.#endOnError(this.#stream.create(create));
       return;
     }
-    this.#checking = true;
+    this.#isCheckingPermission = true;
     let isAsync = false;
     admission.checkConfirmed(request, (denial) => {
-      this.#checking = false;
+      this.#isCheckingPermission = false;
       if (this.#closed) return;
       if (denial === undefined) this.#endOnError(this.#stream.create(create));
       else {
@@ -101,7 +101,7 @@ class WatchCall implements StreamHandler<m.WatchRequest> {
       }
       if (!isAsync) return;
       this.#processQueue();
-      this.#hold?.updatePending(this.#waiting.length);
+      this.#hold?.updatePending(this.#pendingRequests.length);
     });
     isAsync = true;
   }
@@ -139,7 +139,7 @@ class WatchCall implements StreamHandler<m.WatchRequest> {
 
   cancel(): void {
     this.#closed = true;
-    this.#waiting = [];
+    this.#pendingRequests = [];
     this.#stopListening();
     this.#stream.close();
   }

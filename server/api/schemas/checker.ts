@@ -12,7 +12,7 @@ import {
 } from '../../../lib/formats/schema/rejection.ts';
 import { readBundleSource } from '../../config/package-files.ts';
 import { JobThreads, JobTimeoutError, type Task } from '../threads/job-threads.ts';
-import type { Finding, Job } from './thread.ts';
+import type { SchemaViolation, ValidationJob } from './thread.ts';
 
 const FAST_TIMEOUT_MS = 100;
 /** Limits on all queued and running checks. */
@@ -34,7 +34,7 @@ const THREAD_CODE = `(text) => {
 
 /** Threads start lazily, so a store without schemas never starts one or loads its code. */
 const createThread = () =>
-  new JobThreads<Job, Finding>({
+  new JobThreads<ValidationJob, SchemaViolation>({
     code: THREAD_CODE,
     data: () => readBundleSource('dist/threads/schemas.cjs'),
     threadsMax: 1,
@@ -44,8 +44,8 @@ export interface Check {
   /** The schema's prefix and the first key being checked. */
   readonly prefix: ByteString;
   readonly key: ByteString;
-  readonly job: Job;
-  readonly done: (result: Finding | RosterError) => void;
+  readonly job: ValidationJob;
+  readonly done: (result: SchemaViolation | RosterError) => void;
 }
 
 interface SlowKeys {
@@ -53,11 +53,11 @@ interface SlowKeys {
   readonly timer: NodeJS.Timeout;
 }
 
-export class Checker {
+export class SchemaChecker {
   readonly #fastThread = createThread();
   readonly #slowThread = createThread();
   /** Checks that are queued or running on the fast thread. */
-  readonly #fastChecks = new Map<Check, Task<Job, Finding>>();
+  readonly #fastChecks = new Map<Check, Task<ValidationJob, SchemaViolation>>();
   readonly #slowKeys = new Map<ByteString, SlowKeys>();
   #bytes = 0;
   #isClosed = false;
@@ -81,7 +81,7 @@ export class Checker {
   }
 
   #runOnFastThread(check: Check): void {
-    const onResult = (result: Finding | Error) => {
+    const onResult = (result: SchemaViolation | Error) => {
       this.#fastChecks.delete(check);
       if (result instanceof JobTimeoutError) this.#onFastTimeout(check);
       else this.#finish(check, result);
@@ -92,7 +92,7 @@ export class Checker {
       FAST_TIMEOUT_MS + computeParseBudgetMs(sumValueBytes(check.job)),
     );
     // If the thread failed to start, the check has already failed and must not be recorded.
-    if (this.#fastThread.jobs > 0) this.#fastChecks.set(check, task);
+    if (this.#fastThread.jobCount > 0) this.#fastChecks.set(check, task);
   }
 
   #onFastTimeout(check: Check): void {
@@ -119,11 +119,11 @@ export class Checker {
   }
 
   #runOnSlowThread(check: Check): void {
-    if (this.#slowThread.jobs >= SLOW_CHECKS_MAX) {
+    if (this.#slowThread.jobCount >= SLOW_CHECKS_MAX) {
       this.#finish(check, rosterError('RequestTooManyRequests'));
       return;
     }
-    const onResult = (result: Finding | Error) => {
+    const onResult = (result: SchemaViolation | Error) => {
       if (result instanceof JobTimeoutError) this.#slowKeys.get(check.prefix)?.timer.refresh();
       else this.#slowKeys.get(check.prefix)?.keys.delete(check.key);
       this.#finish(check, result instanceof JobTimeoutError ? { at: 0, rule: VALIDATION_TIMEOUT_MESSAGE } : result);
@@ -131,15 +131,15 @@ export class Checker {
     this.#slowThread.add(check.job, onResult, CHECK_MS_MAX + computeParseBudgetMs(sumValueBytes(check.job)));
   }
 
-  #finish({ job, done }: Check, result: Finding | Error): void {
+  #finish({ job, done }: Check, result: SchemaViolation | Error): void {
     this.#bytes -= measureJob(job);
     if (!(result instanceof Error) || result instanceof RosterError) done(result);
     else done(otherError(GrpcStatus.INTERNAL, `etcdserver: cannot run schema validation: ${result.message}`));
   }
 }
 
-const sumValueBytes = ({ values }: Job): number =>
+const sumValueBytes = ({ values }: ValidationJob): number =>
   values.reduce((sum, [name, value]) => sum + name.length + value.length, 0);
 
 /** Value checks share their schema's source, so it is not counted. */
-const measureJob = (job: Job): number => (job.values.length === 0 ? job.schema.length : sumValueBytes(job));
+const measureJob = (job: ValidationJob): number => (job.values.length === 0 ? job.schema.length : sumValueBytes(job));

@@ -16,25 +16,25 @@ import {
   sliceSchemaName,
   validateSchemaPrefix,
 } from '../../../model/schemas/schema.ts';
-import { Checker } from './checker.ts';
+import { SchemaChecker } from './checker.ts';
 import { StoredSchemas } from './stored-schemas.ts';
 import { listWrittenPairs, type WrittenPair } from './written-pairs.ts';
 
 /** The first version that validates writes. */
 const SCHEMAS_SINCE = '0.2.0';
 
-const NONE: readonly WrittenPair[] = [];
+const NO_PAIRS: readonly WrittenPair[] = [];
 
-type Done = (error: RosterError | undefined) => void;
+type ValidationCallback = (error: RosterError | undefined) => void;
 
-export class Schemas {
+export class SchemaValidator {
   readonly #machine: StateMachine;
-  readonly #stored: StoredSchemas;
-  readonly #checker = new Checker();
+  readonly #storedSchemas: StoredSchemas;
+  readonly #checker = new SchemaChecker();
 
   constructor(machine: StateMachine) {
     this.#machine = machine;
-    this.#stored = new StoredSchemas(machine);
+    this.#storedSchemas = new StoredSchemas(machine);
   }
 
   /**
@@ -42,30 +42,30 @@ export class Schemas {
    */
   findPairsToCheck(request: ProposedRequest): readonly WrittenPair[] {
     // Fast path for most writes, without allocations.
-    if (request.put !== undefined && !this.#needsCheck(request.put)) return NONE;
+    if (request.put !== undefined && !this.#needsCheck(request.put)) return NO_PAIRS;
     return listWrittenPairs(request, this.#machine.store).filter(this.#needsCheck);
   }
 
   readonly #needsCheck = ({ key }: WrittenPair): boolean => {
-    const { texts } = this.#stored;
+    const { sources: texts } = this.#storedSchemas;
     return key.startsWith(SCHEMAS_PREFIX) || (texts.size > 0 && findSchemaPrefix(key, texts) !== undefined);
   };
 
   /** Calls `done` once, with the first validation error, if any. */
-  check(pairs: readonly WrittenPair[], done: Done): void {
-    const { texts } = this.#stored;
+  check(pairs: readonly WrittenPair[], done: ValidationCallback): void {
+    const { sources: texts } = this.#storedSchemas;
     const schemas = pairs.filter(({ key }) => key.startsWith(SCHEMAS_PREFIX));
     const error = this.#checkSchemaPreconditions(schemas);
     if (error !== undefined) {
       done(error);
       return;
     }
-    const steps = schemas.map((pair) => (next: Done) => this.#checkSchema(pair, next));
+    const steps = schemas.map((pair) => (next: ValidationCallback) => this.#checkSchema(pair, next));
     for (const [prefix, group] of groupBySchema(pairs, texts)) {
       const schema = texts.get(prefix)!;
       steps.push((next) => this.#checkValues(prefix, schema, group, next));
     }
-    const next: Done = (stepError) =>
+    const next: ValidationCallback = (stepError) =>
       stepError !== undefined || steps.length === 0 ? done(stepError) : steps.pop()!(next);
     next(undefined);
   }
@@ -80,7 +80,7 @@ export class Schemas {
       const text = `etcdserver: not capable: schemas require Roster ${SCHEMAS_SINCE} or later on every member`;
       return otherError(GrpcStatus.FAILED_PRECONDITION, text);
     }
-    const { texts } = this.#stored;
+    const { sources: texts } = this.#storedSchemas;
     const added = new Set<ByteString>();
     for (const { key, value } of schemas) {
       const prefix = key.slice(SCHEMAS_PREFIX.length);
@@ -96,7 +96,7 @@ export class Schemas {
     return undefined;
   }
 
-  #checkSchema({ key, value }: WrittenPair, done: Done): void {
+  #checkSchema({ key, value }: WrittenPair, done: ValidationCallback): void {
     this.#checker.add({
       prefix: SCHEMAS_PREFIX,
       key,
@@ -106,7 +106,7 @@ export class Schemas {
     });
   }
 
-  #checkValues(prefix: ByteString, schema: ByteString, pairs: readonly WrittenPair[], done: Done): void {
+  #checkValues(prefix: ByteString, schema: ByteString, pairs: readonly WrittenPair[], done: ValidationCallback): void {
     const values = pairs.map(({ key, value }) => [sliceSchemaName(key, prefix), toByteString(value)] as const);
     this.#checker.add({
       prefix,

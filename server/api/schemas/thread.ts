@@ -9,16 +9,16 @@ import { KEY_SYNTAX } from '../../../model/schemas/schema.ts';
 const CACHED_SCHEMAS_MAX = 200;
 
 /** Values to validate against one schema. If there are none, the schema itself is validated. */
-export interface Job {
+export interface ValidationJob {
   readonly schema: ByteString;
   /** Each key, relative to the schema's prefix, and its value. */
   readonly values: readonly (readonly [name: ByteString, value: ByteString])[];
 }
 
 /** The index of the first invalid value and the rule it violates, or null if all values are valid. */
-export type Finding = { readonly at: number; readonly rule: string } | null;
+export type SchemaViolation = { readonly at: number; readonly rule: string } | null;
 
-export function start(): (job: Job) => Finding {
+export function start(): (job: ValidationJob) => SchemaViolation {
   // Load the parser up front so that loading does not count against a check's timeout.
   parseYaml('').next();
   const cache = new Map<ByteString, Schema | SchemaError>();

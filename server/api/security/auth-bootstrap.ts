@@ -24,7 +24,7 @@ const RETRY_MS = 500;
  * The auth revision after the root user has been added and granted its role. Disabling auth increases the revision
  * further.
  */
-const REVISION_MAX = 3;
+const BOOTSTRAP_REVISION_MAX = 3;
 
 /**
  * Returns a task to run once the cluster has a leader and before clients are accepted, or undefined if there is nothing
@@ -37,7 +37,7 @@ export async function prepareAuthBootstrap(
   deps: AuthBootstrapDeps,
 ): Promise<((signal: AbortSignal) => Promise<void>) | undefined> {
   const { machine, passwords } = deps;
-  if (password === undefined || !isNewCluster || !isUntouched(machine)) return undefined;
+  if (password === undefined || !isNewCluster || !isFreshCluster(machine)) return undefined;
   const hash = await hashPassword(passwords, password);
   return (signal) => enableAuth(hash, deps, signal);
 }
@@ -52,9 +52,9 @@ export function warnOfIgnoredPassword({ machine, log }: AuthBootstrapDeps): void
 }
 
 /** Also true if {@link enableAuth} was interrupted. */
-function isUntouched({ auth, store }: AuthBootstrapDeps['machine']): boolean {
+function isFreshCluster({ auth, store }: AuthBootstrapDeps['machine']): boolean {
   const onlyRoot = auth.userNames().every((name) => name === ROOT_USER);
-  return !auth.enabled && auth.revision <= REVISION_MAX && store.revision === 1 && onlyRoot;
+  return !auth.enabled && auth.revision <= BOOTSTRAP_REVISION_MAX && store.revision === 1 && onlyRoot;
 }
 
 /** Several members may run this concurrently. The first member's password wins. */
@@ -68,7 +68,7 @@ async function enableAuth(
     { auth_user_grant_role: { user: ROOT_USER, role: ROOT_ROLE } },
     { auth_enable: {} },
   ];
-  while (!signal.aborted && isUntouched(machine)) {
+  while (!signal.aborted && isFreshCluster(machine)) {
     // A step that another member has already completed fails harmlessly.
     for (const step of steps) await new Promise<object>((resolve) => node.propose(step, resolve));
     if (!machine.auth.enabled) await sleep(RETRY_MS, signal);

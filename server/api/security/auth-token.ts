@@ -15,7 +15,7 @@ const OPTIONS = ['pub-key', 'priv-key', 'sign-method', 'ttl'] as const;
  * The key type that each signing method requires, using Node's names. `oct` means that the file's raw bytes are the
  * key.
  */
-const METHODS: Readonly<Record<string, { type: string; curve?: string }>> = {
+const SIGNING_METHODS: Readonly<Record<string, { type: string; curve?: string }>> = {
   HS256: { type: 'oct' },
   HS384: { type: 'oct' },
   HS512: { type: 'oct' },
@@ -32,20 +32,20 @@ const METHODS: Readonly<Record<string, { type: string; curve?: string }>> = {
 };
 
 /** Returns `simple` or the JWT options. Throws a UsageError if the flag or one of its key files is invalid. */
-export function readAuthToken(text: string): 'simple' | JwtOptions {
+export function loadAuthTokenConfig(text: string): 'simple' | JwtOptions {
   const [kind, ...parts] = text.split(',');
   if (kind === 'simple' && parts.length === 0) return 'simple';
   if (kind !== 'jwt') throw invalidAuthTokenFlag(`expected "simple" or "jwt,...", got ${JSON.stringify(text)}`);
   const options = parseOptions(parts);
   const method = options.get('sign-method');
   if (method === undefined) throw invalidAuthTokenFlag('jwt requires sign-method, such as sign-method=RS256');
-  const keyType = Object.hasOwn(METHODS, method) ? METHODS[method]! : undefined;
+  const keyType = Object.hasOwn(SIGNING_METHODS, method) ? SIGNING_METHODS[method]! : undefined;
   if (keyType === undefined) {
     throw invalidAuthTokenFlag(
-      `unsupported sign-method ${JSON.stringify(method)}; use one of ${Object.keys(METHODS).join(', ')}`,
+      `unsupported sign-method ${JSON.stringify(method)}; use one of ${Object.keys(SIGNING_METHODS).join(', ')}`,
     );
   }
-  return { method, ttlSeconds: readTtlSeconds(options.get('ttl')), ...readKeys(method, keyType, options) };
+  return { method, ttlSeconds: parseTtlSeconds(options.get('ttl')), ...readKeys(method, keyType, options) };
 }
 
 function parseOptions(parts: readonly string[]): ReadonlyMap<string, string> {
@@ -64,7 +64,7 @@ function parseOptions(parts: readonly string[]): ReadonlyMap<string, string> {
   return options;
 }
 
-function readTtlSeconds(text: string | undefined): number {
+function parseTtlSeconds(text: string | undefined): number {
   const ttlMs = text === undefined ? DEFAULT_TTL_MS : duration(DEFAULT_TTL_MS, 1000, '').parse(text);
   return Math.floor(ttlMs / 1000);
 }

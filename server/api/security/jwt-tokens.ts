@@ -8,7 +8,7 @@ import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.t
 import type { KnownUser, Tokens } from './tokens.ts';
 
 /** Maximum number of cached tokens. A cached token's signature is not verified again. */
-export const VERIFIED_MAX = 4096;
+export const CACHED_TOKENS_MAX = 4096;
 
 export interface JwtOptions {
   /** The only algorithm that is accepted, such as `RS256`. */
@@ -29,22 +29,22 @@ interface VerifiedToken {
 export class JwtTokens implements Tokens {
   readonly #options: JwtOptions;
   /** Oldest first. */
-  readonly #verified = new Map<string, VerifiedToken>();
+  readonly #verifiedTokens = new Map<string, VerifiedToken>();
 
   constructor(options: JwtOptions) {
     this.#options = options;
   }
 
   identify(token: string, done: (identity: KnownUser | undefined) => void): void {
-    const cached = this.#verified.get(token);
+    const cached = this.#verifiedTokens.get(token);
     if (cached !== undefined) {
       const valid = cached.expiresAt > nowSeconds();
-      if (!valid) this.#verified.delete(token);
+      if (!valid) this.#verifiedTokens.delete(token);
       done(valid ? cached.identity : undefined);
       return;
     }
-    void settle(this.#verify(token), (verified) =>
-      done(verified instanceof Error ? undefined : this.#accept(token, verified.payload)),
+    void forwardToCallback(this.#verify(token), (verified) =>
+      done(verified instanceof Error ? undefined : this.#acceptClaims(token, verified.payload)),
     );
   }
 
@@ -55,7 +55,7 @@ export class JwtTokens implements Tokens {
       return;
     }
     const claims = { username: user, revision, exp: nowSeconds() + ttlSeconds };
-    void settle(this.#sign(claims, signKey), (token) => {
+    void forwardToCallback(this.#sign(claims, signKey), (token) => {
       if (token instanceof Error)
         done(otherError(GrpcStatus.INTERNAL, 'cannot sign the authentication token', { cause: token }));
       else done(token);
@@ -64,8 +64,8 @@ export class JwtTokens implements Tokens {
 
   end(token: string, done: () => void): void {
     this.identify(token, () => {
-      const cached = this.#verified.get(token);
-      if (cached !== undefined) this.#verified.set(token, { ...cached, identity: undefined });
+      const cached = this.#verifiedTokens.get(token);
+      if (cached !== undefined) this.#verifiedTokens.set(token, { ...cached, identity: undefined });
       done();
     });
   }
@@ -85,17 +85,17 @@ export class JwtTokens implements Tokens {
   }
 
   /** Other parties may sign with the same key, so the claims can contain anything (etcd PR 15676). */
-  #accept(token: string, { username, revision, exp }: JWTPayload): KnownUser | undefined {
+  #acceptClaims(token: string, { username, revision, exp }: JWTPayload): KnownUser | undefined {
     if (typeof username !== 'string' || username === '') return undefined;
     if (typeof revision !== 'number' || !Number.isSafeInteger(revision) || revision < 0) return undefined;
     const identity = { user: username, revision };
-    if (this.#verified.size >= VERIFIED_MAX) {
-      for (const oldest of this.#verified.keys()) {
-        this.#verified.delete(oldest);
+    if (this.#verifiedTokens.size >= CACHED_TOKENS_MAX) {
+      for (const oldest of this.#verifiedTokens.keys()) {
+        this.#verifiedTokens.delete(oldest);
         break;
       }
     }
-    this.#verified.set(token, { identity, expiresAt: exp ?? Number.POSITIVE_INFINITY });
+    this.#verifiedTokens.set(token, { identity, expiresAt: exp ?? Number.POSITIVE_INFINITY });
     return identity;
   }
 }
@@ -104,7 +104,7 @@ export class JwtTokens implements Tokens {
 const loadJose = () => import('jose');
 
 /** Passes the result or the error of `promise` to `done`. If `done` throws, that is a bug and is not caught. */
-async function settle<T>(promise: Promise<T>, done: (result: T | Error) => void): Promise<void> {
+async function forwardToCallback<T>(promise: Promise<T>, done: (result: T | Error) => void): Promise<void> {
   let result: T | Error;
   try {
     result = await promise;

@@ -13,12 +13,12 @@ export const TRACKED_FAILURES_MAX = 10_000;
 
 interface Failures {
   count: number;
-  atMs: number;
+  lastFailureMs: number;
 }
 
 export class LoginGate {
   readonly #clock: { nowMs(): number };
-  readonly #inFlight = new Map<string, number>();
+  readonly #inFlightCounts = new Map<string, number>();
   /** Least recent failure first. */
   readonly #failures = new Map<string, Failures>();
 
@@ -29,19 +29,19 @@ export class LoginGate {
   /** Returns false if the check is throttled. If it returns true, the caller must call {@link leave}. */
   enter(remote: string, user: string): boolean {
     const address = stripPort(remote);
-    const inFlight = this.#inFlight.get(address) ?? 0;
+    const inFlight = this.#inFlightCounts.get(address) ?? 0;
     if (inFlight >= LOGINS_PER_ADDRESS_MAX) return false;
     const failures = this.#failures.get(buildFailureKey(address, user));
     if (failures !== undefined && this.#countRecentFailures(failures) + inFlight >= FAILURE_BURST_MAX) return false;
-    this.#inFlight.set(address, inFlight + 1);
+    this.#inFlightCounts.set(address, inFlight + 1);
     return true;
   }
 
   leave(remote: string, user: string, failed: boolean): void {
     const address = stripPort(remote);
-    const inFlight = this.#inFlight.get(address)! - 1;
-    if (inFlight === 0) this.#inFlight.delete(address);
-    else this.#inFlight.set(address, inFlight);
+    const inFlight = this.#inFlightCounts.get(address)! - 1;
+    if (inFlight === 0) this.#inFlightCounts.delete(address);
+    else this.#inFlightCounts.set(address, inFlight);
     if (failed) this.#recordFailure(buildFailureKey(address, user));
   }
 
@@ -55,11 +55,11 @@ export class LoginGate {
         break;
       }
     }
-    this.#failures.set(key, { count, atMs: this.#clock.nowMs() });
+    this.#failures.set(key, { count, lastFailureMs: this.#clock.nowMs() });
   }
 
   /** Returns the failure count after decay. */
-  #countRecentFailures({ count, atMs }: Failures): number {
+  #countRecentFailures({ count, lastFailureMs: atMs }: Failures): number {
     return Math.max(0, count - (this.#clock.nowMs() - atMs) / FAILURE_INTERVAL_MS);
   }
 }

@@ -110,11 +110,11 @@ export class WorkerPasswords implements Passwords {
     data: () => readModuleSource('bcryptjs'),
     threadsMax: 1,
   });
-  readonly #pending = new Map<unknown, PendingHash>();
+  readonly #pendingHashes = new Map<unknown, PendingHash>();
   /** Moving average of the time per bcrypt round. */
   #roundMs = 0;
   /** When the thread started its current hash. */
-  #startedMs = 0;
+  #hashStartedAtMs = 0;
   #closed = false;
 
   constructor(cost: number = BCRYPT_COST, jobsMax: number = PASSWORD_JOBS_MAX) {
@@ -153,8 +153,8 @@ export class WorkerPasswords implements Passwords {
   }
 
   isOverloaded({ remainingMs }: PasswordCaller): boolean {
-    const [oldest] = this.#pending.values();
-    return oldest !== undefined && !this.#hasRoom(oldest.rounds, remainingMs);
+    const [oldest] = this.#pendingHashes.values();
+    return oldest !== undefined && !this.#hasCapacity(oldest.rounds, remainingMs);
   }
 
   async close(): Promise<void> {
@@ -166,16 +166,16 @@ export class WorkerPasswords implements Passwords {
   #add(job: Job, done: HashDone, caller: PasswordCaller | undefined, identity: unknown = job): void {
     const cost = parseCost(job.settings);
     // Check capacity even if the hash could be shared. Otherwise a rejection would reveal that a guess is wrong.
-    if (this.#closed || !this.#hasRoom(2 ** cost, caller?.remainingMs)) {
+    if (this.#closed || !this.#hasCapacity(2 ** cost, caller?.remainingMs)) {
       done(rosterError(this.#closed ? 'Stopped' : 'RequestTooManyRequests'));
       return;
     }
-    const pending: PendingHash = this.#pending.get(identity) ?? { callers: new Set(), rounds: 2 ** cost };
-    if (this.#pending.size === 0) this.#startedMs = performance.now();
-    this.#pending.set(identity, pending);
+    const pending: PendingHash = this.#pendingHashes.get(identity) ?? { callers: new Set(), rounds: 2 ** cost };
+    if (this.#pendingHashes.size === 0) this.#hashStartedAtMs = performance.now();
+    this.#pendingHashes.set(identity, pending);
     pending.callers.add(done);
     pending.task ??= this.#thread.add(job, (result) => {
-      this.#pending.delete(identity);
+      this.#pendingHashes.delete(identity);
       this.#finish(pending, result);
     });
     const { task, callers } = pending;
@@ -183,7 +183,7 @@ export class WorkerPasswords implements Passwords {
       if (!callers.has(done)) return;
       if (callers.size === 1) {
         if (!this.#thread.cancel(task, cost >= TERMINATE_COST_MIN)) return;
-        this.#pending.delete(identity);
+        this.#pendingHashes.delete(identity);
       }
       callers.delete(done);
       done(otherError(GrpcStatus.CANCELLED, 'the client canceled the request'));
@@ -191,24 +191,24 @@ export class WorkerPasswords implements Passwords {
   }
 
   /** Also checks the deadline: a queue that outlasts it would only serve callers that are about to give up. */
-  #hasRoom(ownRounds: number, remainingMs = Number.POSITIVE_INFINITY): boolean {
+  #hasCapacity(ownRounds: number, remainingMs = Number.POSITIVE_INFINITY): boolean {
     let [rounds, callers] = [ownRounds, 0];
-    for (const pending of this.#pending.values()) {
+    for (const pending of this.#pendingHashes.values()) {
       rounds += pending.rounds;
       callers += pending.callers.size;
     }
-    const isInTime = this.#pending.size <= 1 || rounds * this.#roundMs <= remainingMs * DEADLINE_FRACTION;
-    return isInTime && this.#pending.size < this.#jobsMax && callers < PASSWORD_CALLERS_MAX;
+    const isInTime = this.#pendingHashes.size <= 1 || rounds * this.#roundMs <= remainingMs * DEADLINE_FRACTION;
+    return isInTime && this.#pendingHashes.size < this.#jobsMax && callers < PASSWORD_CALLERS_MAX;
   }
 
   #finish({ callers, rounds }: PendingHash, result: string | Error): void {
     const nowMs = performance.now();
     // Skip cheaper hashes, whose duration is mostly overhead.
     if (rounds >= 2 ** BCRYPT_COST) {
-      const roundMs = (nowMs - this.#startedMs) / rounds;
+      const roundMs = (nowMs - this.#hashStartedAtMs) / rounds;
       this.#roundMs += (roundMs - this.#roundMs) * SMOOTHING;
     }
-    this.#startedMs = nowMs;
+    this.#hashStartedAtMs = nowMs;
     const outcome =
       result instanceof Error && !(result instanceof RosterError)
         ? otherError(GrpcStatus.INTERNAL, `the password hashing thread failed: ${result.message}`, { cause: result })

@@ -15,7 +15,7 @@ import type { Logger } from '../../config/log.ts';
 import { syncDirectory } from '../../storage/disk/marker.ts';
 import { hashPassword, isBcryptHash, WorkerPasswords } from './passwords.ts';
 
-const FILE = 'root-password-reset';
+const RESET_FILE_NAME = 'root-password-reset';
 const RETRY_MS = 1_000;
 
 export interface PasswordResetDeps {
@@ -37,7 +37,7 @@ export async function stageRootPassword(dataDir: string, auth: AuthStore, passwo
   }
   const passwords = new WorkerPasswords();
   try {
-    await replaceFile(join(dataDir, FILE), Buffer.from(await hashPassword(passwords, password)).toString());
+    await replaceFile(join(dataDir, RESET_FILE_NAME), Buffer.from(await hashPassword(passwords, password)).toString());
   } finally {
     await passwords.close();
   }
@@ -47,7 +47,7 @@ export async function stageRootPassword(dataDir: string, auth: AuthStore, passwo
 /** Retries until the cluster has committed the staged password, if there is one, or `signal` is aborted. */
 export async function commitRootPassword(deps: PasswordResetDeps, signal: AbortSignal): Promise<void> {
   const { dataDir, auth, node, log } = deps;
-  const path = join(dataDir, FILE);
+  const path = join(dataDir, RESET_FILE_NAME);
   if (!existsSync(path)) return;
   const password_hash = await readFile(path);
   const change = { name: ROOT_USER, password_hash, no_password: false };
@@ -55,7 +55,7 @@ export async function commitRootPassword(deps: PasswordResetDeps, signal: AbortS
     const blocker = isBcryptHash(password_hash) ? findResetBlocker(auth) : `${path} is damaged`;
     if (blocker !== undefined) {
       log.error(`discarded the root password from roster recover: ${blocker}`);
-      return discard(dataDir);
+      return discardStagedPassword(dataDir);
     }
     const result = await new Promise<object>((resolve) =>
       node.propose({ auth_user_change_password: change, requester: INTERNAL_REQUESTER }, resolve),
@@ -63,7 +63,7 @@ export async function commitRootPassword(deps: PasswordResetDeps, signal: AbortS
     if (!(result instanceof RosterError)) {
       log.warn('the root password has been reset by roster recover');
       deps.onReset();
-      return discard(dataDir);
+      return discardStagedPassword(dataDir);
     }
     log.warn({ error: result }, 'cannot reset the root password yet; retrying');
     await sleep(RETRY_MS, signal);
@@ -71,8 +71,8 @@ export async function commitRootPassword(deps: PasswordResetDeps, signal: AbortS
 }
 
 /** Syncs the deletion to disk, because a repeated reset would undo later password changes. */
-async function discard(dataDir: string): Promise<void> {
-  await rm(join(dataDir, FILE));
+async function discardStagedPassword(dataDir: string): Promise<void> {
+  await rm(join(dataDir, RESET_FILE_NAME));
   syncDirectory(dataDir);
 }
 

@@ -26,7 +26,7 @@ const LIMIT_REPORT_MS = 60_000;
 
 const LETTERS = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ';
 const SECRET_LETTERS = 16;
-const TOKEN = /^([A-Za-z]{16})\.([1-9][0-9]{0,15})$/;
+const TOKEN_PATTERN = /^([A-Za-z]{16})\.([1-9][0-9]{0,15})$/;
 
 export interface SimpleTokensOptions {
   readonly node: Pick<Node, 'propose' | 'linearizableRead' | 'status'>;
@@ -43,11 +43,11 @@ interface TokenUsage {
   /** The renewal that `reportedMs` belongs to. */
   renewed: number;
   /** When this member received that renewal, or reported the token itself. */
-  reportedMs: number;
+  reportedAtMs: number;
   /**
    * Time of the last use on this member, or 0 if the token has not been used here since this member last reported it.
    */
-  usedMs: number;
+  lastUsedAtMs: number;
 }
 
 export class SimpleTokens implements Tokens {
@@ -64,20 +64,20 @@ export class SimpleTokens implements Tokens {
   }
 
   identify(token: string, done: (identity: KnownUser | undefined) => void, passive = false): void {
-    const match = TOKEN.exec(token);
+    const match = TOKEN_PATTERN.exec(token);
     if (match === null) {
       done(undefined);
       return;
     }
     const hash = hashSecret(match[1]!);
     const index = Number(match[2]);
-    const known = this.#use(hash, index, passive);
+    const known = this.#useToken(hash, index, passive);
     if (known !== undefined || index <= this.#options.machine.appliedIndex) {
       done(known);
       return;
     }
     // Another member issued the token, and this one may lag behind.
-    this.#options.node.linearizableRead(() => done(this.#use(hash, index, passive)));
+    this.#options.node.linearizableRead(() => done(this.#useToken(hash, index, passive)));
   }
 
   issue(user: string, revision: number, done: (token: string | RosterError) => void): void {
@@ -95,7 +95,7 @@ export class SimpleTokens implements Tokens {
   }
 
   end(token: string, done: () => void): void {
-    const match = TOKEN.exec(token);
+    const match = TOKEN_PATTERN.exec(token);
     if (match === null) done();
     else this.#options.node.propose({ auth_tokens_end: { hashes: [hashSecret(match[1]!)] } }, () => done());
   }
@@ -120,7 +120,7 @@ export class SimpleTokens implements Tokens {
     const expired: ByteString[] = [];
     for (const token of tokens.all()) {
       const usage = this.#trackUsage(token, now);
-      if (usage.usedMs > 0 && now - usage.reportedMs >= this.#ttlMs * REPORT_TTL_FRACTION) {
+      if (usage.lastUsedAtMs > 0 && now - usage.reportedAtMs >= this.#ttlMs * REPORT_TTL_FRACTION) {
         if (used.length < TOKENS_PER_ENTRY_MAX) used.push(token.hash);
       } else if (
         now - computeLastUseMs(usage) >= this.#ttlMs * REMOVAL_TTL_FACTOR &&
@@ -129,7 +129,7 @@ export class SimpleTokens implements Tokens {
         expired.push(token.hash);
       }
     }
-    if (used.length > 0) this.#report(used, now);
+    if (used.length > 0) this.#reportUsage(used, now);
     if (expired.length === 0 || this.#removalPending || !node.status().isLeader) return;
     this.#removalPending = true;
     node.propose({ auth_tokens_end: { hashes: expired } }, () => {
@@ -138,33 +138,33 @@ export class SimpleTokens implements Tokens {
   }
 
   /** A lost report is harmless, because the next use is reported after another quarter of the TTL. */
-  #report(hashes: ByteString[], now: number): void {
+  #reportUsage(hashes: ByteString[], now: number): void {
     for (const hash of hashes) {
       const usage = this.#usage.get(hash)!;
-      usage.reportedMs = now;
-      usage.usedMs = 0;
+      usage.reportedAtMs = now;
+      usage.lastUsedAtMs = 0;
     }
     this.#options.node.propose({ auth_tokens_renew: { hashes } }, () => {});
   }
 
-  #use(hash: ByteString, index: number, passive: boolean): KnownUser | undefined {
+  #useToken(hash: ByteString, index: number, passive: boolean): KnownUser | undefined {
     const token = this.#options.machine.auth.tokens.get(hash);
     if (token === undefined || token.index !== index) return undefined;
     const now = this.#options.clock.nowMs();
     const usage = this.#trackUsage(token, now);
     if (now - computeLastUseMs(usage) >= this.#ttlMs) return undefined;
-    if (!passive) usage.usedMs = now;
+    if (!passive) usage.lastUsedAtMs = now;
     return { user: token.user, revision: undefined };
   }
 
   #trackUsage({ hash, renewed }: LoginToken, now: number): TokenUsage {
     let usage = this.#usage.get(hash);
     if (usage === undefined) {
-      usage = { renewed, reportedMs: now, usedMs: 0 };
+      usage = { renewed, reportedAtMs: now, lastUsedAtMs: 0 };
       this.#usage.set(hash, usage);
     } else if (usage.renewed !== renewed) {
       usage.renewed = renewed;
-      usage.reportedMs = now;
+      usage.reportedAtMs = now;
     }
     return usage;
   }
@@ -177,7 +177,7 @@ export class SimpleTokens implements Tokens {
   }
 }
 
-function computeLastUseMs({ reportedMs, usedMs }: TokenUsage): number {
+function computeLastUseMs({ reportedAtMs: reportedMs, lastUsedAtMs: usedMs }: TokenUsage): number {
   return Math.max(reportedMs, usedMs);
 }
 

@@ -6,7 +6,7 @@ import { badRequest, HttpError } from '../kv/errors.ts';
 
 export type DocumentFormat = 'json' | 'yaml' | 'properties';
 
-export interface Address {
+export interface ConfigAddress {
   /** Like `label`, may be a comma-separated list in which later entries take precedence. */
   readonly app: string;
   /** Later profiles take precedence. */
@@ -25,7 +25,7 @@ export interface Address {
 /** Each profile adds up to four ranges to the read transaction. */
 const PROFILES_MAX = 20;
 /** The last hyphen separates the application name from the profiles. */
-const DOCUMENT = /^(.+)-([^-]+)\.(json|ya?ml|properties)$/s;
+const DOCUMENT_NAME_PATTERN = /^(.+)-([^-]+)\.(json|ya?ml|properties)$/s;
 
 /** Spring clients encode a slash as `(_)`. */
 const decodeSlashes = (text: string): string => text.replaceAll('(_)', '/');
@@ -33,13 +33,13 @@ const decodeSlashes = (text: string): string => text.replaceAll('(_)', '/');
 /**
  * `path` starts with `/config/` and is still URL-encoded. Throws a RosterError if it is not a valid configuration path.
  */
-export function parseAddress(path: string, useDefaultLabel: boolean): Address {
+export function parseAddress(path: string, useDefaultLabel: boolean): ConfigAddress {
   const parts = path
     .slice('/config/'.length)
     .split('/')
     .map((part) => decodeSegment(part));
   if (parts.includes('')) throw invalidPathError(path);
-  const document = parts.length <= 2 ? DOCUMENT.exec(parts.at(-1)!) : null;
+  const document = parts.length <= 2 ? DOCUMENT_NAME_PATTERN.exec(parts.at(-1)!) : null;
   if (document !== null) {
     const [, app, profiles, suffix] = document;
     const format = suffix === 'yml' ? 'yaml' : (suffix as DocumentFormat);
@@ -54,7 +54,12 @@ export function parseAddress(path: string, useDefaultLabel: boolean): Address {
   return buildAddress(app, profiles, label, { kind: 'environment' });
 }
 
-function buildAddress(app: string, profiles: string, label: string | undefined, form: Address['form']): Address {
+function buildAddress(
+  app: string,
+  profiles: string,
+  label: string | undefined,
+  form: ConfigAddress['form'],
+): ConfigAddress {
   const names = profiles.split(',').filter((name) => name !== '');
   if (names.length > PROFILES_MAX) {
     throw badRequest(

@@ -8,7 +8,7 @@ import { RosterError, rosterError } from '../../../core/errors.ts';
 import { LocalRpcClient } from '../../../lib/grpc/call/local-rpc-client.ts';
 import type { Method } from '../../../lib/grpc/call/service.ts';
 import { createBufferedBody } from '../http/buffered-body.ts';
-import { Callers } from '../kv/callers.ts';
+import { CallAuthenticator } from '../kv/callers.ts';
 import { badRequest, HttpError, toErrorResponse } from '../kv/errors.ts';
 import { type KvCall, readCredentials } from '../kv/kv-call.ts';
 import type { RpcContext } from '../rpc/context.ts';
@@ -41,7 +41,7 @@ interface RouteDeps {
 
 export function createConfigApp({ context, methods, hasStrictLabels = false }: ConfigAppOptions): Hono {
   const own = new LocalRpcClient(methods);
-  const callers = new Callers(own, () => context.machine.auth.enabled);
+  const callers = new CallAuthenticator(own, () => context.machine.auth.enabled);
   const queues = { small: new WorkQueue(context), large: new WorkQueue(context) };
   const route = { context, own, queues, snapshots: new Snapshots(context, queues) };
   const app = new Hono();

@@ -16,15 +16,15 @@ const queryParameter = (name: string, schema: Json, description: string): Json =
   description,
 });
 
-const APP = pathParameter('app', 'Application name.');
-const NONE_MATCH: Json = {
+const APP_PARAMETER = pathParameter('app', 'Application name.');
+const IF_NONE_MATCH_PARAMETER: Json = {
   name: 'If-None-Match',
   in: 'header',
   schema: { type: 'string' },
   description: 'The ETag from a previous response.',
 };
 const PARAMETERS = [
-  NONE_MATCH,
+  IF_NONE_MATCH_PARAMETER,
   queryParameter('wait', { type: 'integer', maximum: 300 }, 'Seconds to wait for a change. Use with If-None-Match.'),
   queryParameter(
     'resolvePlaceholders',
@@ -51,14 +51,14 @@ const operation = (summary: string, types: readonly string[]): Json => ({
 export const CONFIG_PATHS: Json = {
   '/config/{app}-{profile}.{format}': {
     parameters: [
-      APP,
+      APP_PARAMETER,
       pathParameter('profile', 'Comma-separated list of profiles, or `default`. Later profiles take precedence.'),
       pathParameter('format', 'Output format: `json`, `yaml`, or `properties`.'),
     ],
     get: operation('Returns the merged configuration for an application.', ['application/json', 'text/plain']),
   },
   '/config/{app}/{profiles}': {
-    parameters: [APP, pathParameter('profiles', 'Comma-separated list of profiles.')],
+    parameters: [APP_PARAMETER, pathParameter('profiles', 'Comma-separated list of profiles.')],
     get: operation('Returns all property sources in Spring Cloud Config Server format.', ['application/json']),
   },
 };

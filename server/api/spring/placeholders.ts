@@ -17,7 +17,7 @@ export const PLACEHOLDERS_MAX = 200_000;
 const SCANNED_CHARS_MAX = 16 * 2 ** 20;
 
 export function* resolvePlaceholders(properties: Properties): Work<Properties> {
-  const resolver = new Resolver(properties);
+  const resolver = new PlaceholderResolver(properties);
   const resolved = new Map<string, string>();
   for (const [name, value] of properties) {
     resolved.set(name, resolver.resolve(value, 0));
@@ -26,13 +26,13 @@ export function* resolvePlaceholders(properties: Properties): Work<Properties> {
   return resolved;
 }
 
-class Resolver {
+class PlaceholderResolver {
   readonly #properties: Properties;
   /** Resolved values by name. An entry is undefined while its name is being resolved, which breaks cycles. */
-  readonly #resolved = new Map<string, string | undefined>();
-  #length = 0;
-  #placeholders = 0;
-  #scanned = 0;
+  readonly #resolvedValues = new Map<string, string | undefined>();
+  #resolvedLength = 0;
+  #placeholderCount = 0;
+  #scannedChars = 0;
 
   constructor(properties: Properties) {
     this.#properties = properties;
@@ -44,7 +44,7 @@ class Resolver {
     while (at < text.length) {
       const start = text.indexOf('${', at);
       if (start < 0 || depth === DEPTH_MAX) break;
-      if (++this.#placeholders > PLACEHOLDERS_MAX)
+      if (++this.#placeholderCount > PLACEHOLDERS_MAX)
         throw limitExceededError(`the configuration contains more than ${PLACEHOLDERS_MAX} placeholders`);
       if (text[start - 1] === '\\') {
         result += `${text.slice(at, start - 1)}\${`;
@@ -53,8 +53,8 @@ class Resolver {
       }
       const end = findClosingBrace(text, start + 2);
       // Nested placeholders are scanned once per level.
-      this.#scanned += (end < 0 ? text.length : end) - start;
-      if (this.#scanned > SCANNED_CHARS_MAX)
+      this.#scannedChars += (end < 0 ? text.length : end) - start;
+      if (this.#scannedChars > SCANNED_CHARS_MAX)
         throw limitExceededError('the placeholders are too long or too deeply nested');
       if (end < 0) break;
       result +=
@@ -64,7 +64,7 @@ class Resolver {
       this.#checkLength(result.length);
     }
     result += text.slice(at);
-    this.#length += result.length;
+    this.#resolvedLength += result.length;
     this.#checkLength(0);
     return result;
   }
@@ -78,17 +78,17 @@ class Resolver {
   }
 
   #resolveName(name: string, depth: number): string | undefined {
-    if (this.#resolved.has(name)) return this.#resolved.get(name);
+    if (this.#resolvedValues.has(name)) return this.#resolvedValues.get(name);
     const value = this.#properties.get(name) ?? this.#properties.get(name.replace(/\.(\d+)(?=$|[.[])/g, '[$1]'));
     if (value === undefined) return undefined;
-    this.#resolved.set(name, undefined);
+    this.#resolvedValues.set(name, undefined);
     const result = this.resolve(value, depth + 1);
-    this.#resolved.set(name, result);
+    this.#resolvedValues.set(name, result);
     return result;
   }
 
   #checkLength(extraLength: number): void {
-    if (this.#length + extraLength <= LENGTH_MAX) return;
+    if (this.#resolvedLength + extraLength <= LENGTH_MAX) return;
     throw limitExceededError('the configuration values are too long after resolving placeholders');
   }
 }

@@ -1,8 +1,8 @@
 /** Converts keys to Spring property names: `db/host` becomes `db.host`, and `list/0` becomes `list[0]`. */
 import { utf8ToText } from '../../../core/util/bytes.ts';
-import { DEPTH_MAX, TOO_DEEP } from '../../../lib/formats/depth.ts';
+import { DEPTH_MAX, TOO_DEEP_MESSAGE } from '../../../lib/formats/depth.ts';
 import type { Entry } from '../../../model/config/document.ts';
-import { formatPropertyName, parseKey, type Step } from '../../../model/config/key-path.ts';
+import { formatPropertyName, type PathStep, parseKey } from '../../../model/config/key-path.ts';
 import { sortMarkersFirst, writeEntry } from '../../../model/config/layers.ts';
 import { type Directory, isListIndex } from '../../../model/config/tree.ts';
 import { badRequest } from '../kv/errors.ts';
@@ -95,7 +95,7 @@ export function* buildTree(properties: readonly Property[], values: Properties):
     const steps = splitDots(parseKey(key, marker !== undefined).steps, values);
     if (steps.length > DEPTH_MAX) {
       const hint = 'Shorten the key, or request the .properties format.';
-      throw badRequest('TooDeep', `the property ${name.slice(0, 60)}... has ${TOO_DEEP}`, hint);
+      throw badRequest('TooDeep', `the property ${name.slice(0, 60)}... has ${TOO_DEEP_MESSAGE}`, hint);
     }
     // Two quoted names can have the same Spring name, so a value without placeholders is taken from its own key.
     const resolved = value.includes('${') ? (values.get(name) ?? value) : value;
@@ -108,8 +108,8 @@ export function* buildTree(properties: readonly Property[], values: Properties):
 }
 
 /** As in Spring, a dot stays in the name if the part before it has its own value, which splitting would overwrite. */
-function splitDots(parsedSteps: readonly Step[], values: Properties): Step[] {
-  const steps: Step[] = [];
+function splitDots(parsedSteps: readonly PathStep[], values: Properties): PathStep[] {
+  const steps: PathStep[] = [];
   for (const step of parsedSteps) {
     // The first and the last part can be empty.
     const names = step.form === 'plain' ? step.name.split(/[.[\]]+/, DEPTH_MAX + 2).filter(Boolean) : [step.name];

@@ -17,13 +17,13 @@ export interface Queues {
 }
 
 /** Ratio of total memory (values plus response) to the memory of the values alone. */
-const RESPONSE_FACTOR = 2;
+const RESPONSE_MEMORY_FACTOR = 2;
 
 export class Rendering {
   readonly answer: Promise<ConfigResponse>;
   cancelled = false;
-  #holders = 0;
-  readonly #onCancel: (() => void)[] = [];
+  #holderCount = 0;
+  readonly #cancelListeners: (() => void)[] = [];
 
   /** `estimate` returns the memory needed for the keys that `work` reads. */
   constructor(budget: ReadBudget, queues: Queues, estimate: () => number, work: Work<ConfigResponse>) {
@@ -33,7 +33,7 @@ export class Rendering {
   /** `listener` runs when the last holder releases the response. */
   onCancel(listener: () => void): void {
     if (this.cancelled) listener();
-    else this.#onCancel.push(listener);
+    else this.#cancelListeners.push(listener);
   }
 
   /** Retains the response until `signal` aborts or the returned function is called. */
@@ -43,11 +43,11 @@ export class Rendering {
       if (!held) return;
       held = false;
       signal.removeEventListener('abort', release);
-      if (--this.#holders > 0) return;
+      if (--this.#holderCount > 0) return;
       this.cancelled = true;
-      for (const listener of this.#onCancel.splice(0)) listener();
+      for (const listener of this.#cancelListeners.splice(0)) listener();
     };
-    this.#holders++;
+    this.#holderCount++;
     signal.addEventListener('abort', release);
     return release;
   }
@@ -60,7 +60,7 @@ export class Rendering {
   ): Promise<ConfigResponse> {
     const readBytes = await queues.small.call(estimate, this);
     const { bytesMax } = budget.limits;
-    const bytes = RESPONSE_FACTOR * readBytes;
+    const bytes = RESPONSE_MEMORY_FACTOR * readBytes;
     const isLarge = bytes > SMALL_READ_BYTES;
     if (isLarge && readBytes > bytesMax) throw readTooLargeError(bytesMax);
     const share = isLarge ? await this.#reserve(budget, bytes) : budget.share();

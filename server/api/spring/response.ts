@@ -13,7 +13,7 @@ import {
 } from '../../../model/config/writers.ts';
 import { KEY_SYNTAX, SCHEMAS_PREFIX } from '../../../model/schemas/schema.ts';
 import { badRequest, HttpError } from '../kv/errors.ts';
-import type { Address, DocumentFormat } from './address.ts';
+import type { ConfigAddress, DocumentFormat } from './address.ts';
 import { resolvePlaceholders } from './placeholders.ts';
 import { buildTree, mergeSources, type Properties, type Property, readProperties, toValues } from './properties.ts';
 import { configTooLargeError, listLabelPrefixes, listPrefixes, type Source, type Sources } from './sources.ts';
@@ -40,7 +40,7 @@ export const ENVIRONMENT_MEDIA_TYPE = 'application/vnd.spring-cloud.config-serve
 const BODY_BYTES_MAX = 64 * 2 ** 20;
 const CHUNK_CHARS = 64 * 1024;
 
-export function* renderResponse(address: Address, read: Sources, options: RenderOptions): Work<ConfigResponse> {
+export function* renderResponse(address: ConfigAddress, read: Sources, options: RenderOptions): Work<ConfigResponse> {
   const { form } = address;
   const { sources, revision } = read;
   if (options.requiresLabel) checkLabel(address, sources);
@@ -52,7 +52,7 @@ export function* renderResponse(address: Address, read: Sources, options: Render
 }
 
 /** Spring's client tries its next label only after a 404. */
-function checkLabel(address: Address, sources: readonly Source[]): void {
+function checkLabel(address: ConfigAddress, sources: readonly Source[]): void {
   const labelDirectories = listLabelPrefixes(address);
   const unlabeled = listPrefixes({ ...address, label: undefined });
   const isLabeled = ({ prefix }: Source): boolean =>
@@ -66,7 +66,7 @@ function checkLabel(address: Address, sources: readonly Source[]): void {
 }
 
 function* prepareDocument(
-  address: Address,
+  address: ConfigAddress,
   format: DocumentFormat,
   all: readonly Source[],
   options: RenderOptions,
@@ -88,7 +88,7 @@ function* concatenate(sources: readonly Source[]): Work<Property[]> {
   return layers.flat();
 }
 
-function* applySchemas(tree: Directory<string>, address: Address, sources: readonly Source[]): Work<void> {
+function* applySchemas(tree: Directory<string>, address: ConfigAddress, sources: readonly Source[]): Work<void> {
   const layers = listPrefixes(address)
     .filter((prefix) => prefix.startsWith(SCHEMAS_PREFIX))
     .map((prefix) => {
@@ -112,7 +112,7 @@ function* appendNewline(pieces: TextChunks): TextChunks {
 }
 
 function* renderEnvironment(
-  { app, profiles, label }: Address,
+  { app, profiles, label }: ConfigAddress,
   { sources, revision }: Sources,
   { acceptsEnvironment }: RenderOptions,
 ): Work<ConfigResponse> {

@@ -4,7 +4,7 @@
  * before it sends a body.
  */
 import type { RpcContext } from '../rpc/context.ts';
-import type { Address } from './address.ts';
+import type { ConfigAddress } from './address.ts';
 import { ChangeWatch } from './change-watch.ts';
 import { type Queues, Rendering } from './rendering.ts';
 import { type ConfigResponse, type RenderOptions, renderResponse } from './response.ts';
@@ -15,7 +15,7 @@ import type { Work } from './work-queue.ts';
 export interface Query {
   /** Undefined while authentication is disabled. */
   readonly user: string | undefined;
-  readonly address: Address;
+  readonly address: ConfigAddress;
   readonly options: RenderOptions;
 }
 
@@ -25,7 +25,7 @@ export interface Query {
  */
 export class Snapshot {
   /** Number of requests that have joined. */
-  requests = 0;
+  requestCount = 0;
   /** Set when the first render starts reading. */
   watch: ChangeWatch | undefined;
   /** Set when the first render finishes. */
@@ -73,31 +73,31 @@ export class Snapshot {
 export class Snapshots {
   readonly #context: RpcContext;
   readonly #queues: Queues;
-  readonly #latest = new Map<string, Snapshot>();
+  readonly #latestSnapshots = new Map<string, Snapshot>();
 
   constructor(context: RpcContext, queues: Queues) {
     this.#context = context;
     this.#queues = queues;
     context.stopping?.addEventListener('abort', () => {
-      for (const { watch } of this.#latest.values()) watch?.wakeAll();
+      for (const { watch } of this.#latestSnapshots.values()) watch?.wakeAll();
     });
   }
 
   /** Calls `use` with an up-to-date snapshot. */
   async join<T>(query: Query, use: (snapshot: Snapshot) => Promise<T>): Promise<T> {
     const key = JSON.stringify(query);
-    let snapshot = this.#latest.get(key);
+    let snapshot = this.#latestSnapshots.get(key);
     if (snapshot === undefined || !snapshot.isCurrent) {
       snapshot = new Snapshot(this.#context, this.#queues, query);
-      this.#latest.set(key, snapshot);
+      this.#latestSnapshots.set(key, snapshot);
     }
-    snapshot.requests++;
+    snapshot.requestCount++;
     try {
       return await use(snapshot);
     } finally {
-      if (--snapshot.requests === 0) {
+      if (--snapshot.requestCount === 0) {
         snapshot.watch?.close();
-        if (this.#latest.get(key) === snapshot) this.#latest.delete(key);
+        if (this.#latestSnapshots.get(key) === snapshot) this.#latestSnapshots.delete(key);
       }
     }
   }

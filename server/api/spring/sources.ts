@@ -9,7 +9,7 @@ import { listSchemaLayers } from '../../../model/schemas/schema.ts';
 import { badRequest, HttpError } from '../kv/errors.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import { CHUNK_LIMITS } from '../rpc/read-pacer.ts';
-import type { Address } from './address.ts';
+import type { ConfigAddress } from './address.ts';
 import type { Work } from './work-queue.ts';
 
 /** Size limits for a configuration, which is built in memory. */
@@ -34,7 +34,7 @@ export interface Sources {
 }
 
 /** Returns the prefixes in descending order of precedence. As in Spring, a profile takes precedence over a label. */
-export function listPrefixes(address: Address): string[] {
+export function listPrefixes(address: ConfigAddress): string[] {
   const directories = [...listLabelPrefixes(address), '/config/'];
   const names = [...new Set([...splitList(address.app), SHARED_APP])];
   const suffixes = [...new Set([...address.profiles.toReversed().map((profile) => `,${profile}`), ''])];
@@ -51,7 +51,7 @@ export function listPrefixes(address: Address): string[] {
   return address.isTyped ? [...prefixes, ...listSchemaLayers(prefixes.toReversed())] : prefixes;
 }
 
-export const listLabelPrefixes = ({ label = '' }: Address): string[] =>
+export const listLabelPrefixes = ({ label = '' }: ConfigAddress): string[] =>
   splitList(label).map((name) => `/config/${name}/`);
 
 const splitList = (text: string): string[] => [...new Set(text.split(',').reverse())].filter(Boolean);

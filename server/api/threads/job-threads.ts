@@ -42,7 +42,7 @@ type JobReply<Result> = { readonly result: Result } | { readonly error: string }
 
 export class JobThreads<Job, Result> {
   readonly #options: JobThreadsOptions;
-  readonly #waiting = new Set<Task<Job, Result>>();
+  readonly #queuedTasks = new Set<Task<Job, Result>>();
   readonly #threads = new Set<Thread<Job, Result>>();
 
   constructor(options: JobThreadsOptions) {
@@ -50,16 +50,16 @@ export class JobThreads<Job, Result> {
   }
 
   /** Number of queued and running jobs. */
-  get jobs(): number {
+  get jobCount(): number {
     let running = 0;
     for (const { task } of this.#threads) if (task !== undefined) running++;
-    return this.#waiting.size + running;
+    return this.#queuedTasks.size + running;
   }
 
   /** The caller is responsible for limiting the number of jobs. */
   add(job: Job, done: (result: Result | Error) => void, limitMs?: number): Task<Job, Result> {
     const task = { job, done, limitMs };
-    this.#waiting.add(task);
+    this.#queuedTasks.add(task);
     this.#dispatch();
     return task;
   }
@@ -69,7 +69,7 @@ export class JobThreads<Job, Result> {
    * whether the job was canceled, in which case its `done` is never called.
    */
   cancel(task: Task<Job, Result>, force: boolean): boolean {
-    if (this.#waiting.delete(task)) return true;
+    if (this.#queuedTasks.delete(task)) return true;
     const thread = [...this.#threads].find((candidate) => candidate.task === task);
     if (thread === undefined || !force) return false;
     thread.task = undefined;
@@ -79,18 +79,18 @@ export class JobThreads<Job, Result> {
 
   /** Terminates all threads and fails all jobs with `reason`. */
   async close(reason: Error): Promise<void> {
-    const waiting = [...this.#waiting];
-    this.#waiting.clear();
+    const waiting = [...this.#queuedTasks];
+    this.#queuedTasks.clear();
     const ended = [...this.#threads].map((thread) => this.#terminate(thread, reason));
     for (const { done } of waiting) done(reason);
     await Promise.all(ended);
   }
 
   #dispatch(): void {
-    for (const task of this.#waiting) {
+    for (const task of this.#queuedTasks) {
       const thread = [...this.#threads].find((candidate) => candidate.task === undefined);
       if (thread === undefined && this.#threads.size >= this.#options.threadsMax) return;
-      this.#waiting.delete(task);
+      this.#queuedTasks.delete(task);
       if (thread === undefined) this.#spawn(task);
       else this.#run(thread, task);
     }

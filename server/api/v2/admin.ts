@@ -82,13 +82,13 @@ export class Admin {
 export class AdminRequest {
   readonly method: string;
   readonly call: V2Call;
-  readonly #c: Context;
+  readonly #httpContext: Context;
   readonly #admin: Admin;
 
   constructor(c: Context, call: V2Call, admin: Admin) {
     this.method = c.req.raw.method;
     this.call = call;
-    this.#c = c;
+    this.#httpContext = c;
     this.#admin = admin;
   }
 
@@ -101,7 +101,7 @@ export class AdminRequest {
 
   /** Returns the body if it is a JSON object of at most --max-request-bytes, otherwise undefined. */
   async body(): Promise<Record<string, unknown> | undefined> {
-    const bytes = await readBody(this.#c, this.#admin.context.limits.maxRequestBytes);
+    const bytes = await readBody(this.#httpContext, this.#admin.context.limits.maxRequestBytes);
     if (bytes instanceof BodyTooLarge) return undefined;
     try {
       const value: unknown = JSON.parse(bytes.toString('utf8'));
@@ -114,7 +114,7 @@ export class AdminRequest {
   }
 
   get contentType(): string {
-    return this.#c.req.header('content-type') ?? '';
+    return this.#httpContext.req.header('content-type') ?? '';
   }
 
   json(value: unknown, status = 200): Response {

@@ -31,14 +31,14 @@ export class AuthHandler {
     }
     if (kind !== 'users' && kind !== 'roles') return notFound();
     if (more.length > 0) return this.#admin.renderError(new AdminError(400, 'Invalid path', false));
-    if (name === '') return this.#admin.run(c, ['GET'], (request) => this.#asRoot(request, LIST_HANDLERS[kind]));
+    if (name === '') return this.#admin.run(c, ['GET'], (request) => this.#runAsRoot(request, LIST_HANDLERS[kind]));
     return this.#admin.run(c, ['GET', 'PUT', 'DELETE'], (request) =>
-      this.#asRoot(request, (authorized) => ITEM_HANDLERS[kind](authorized, name)),
+      this.#runAsRoot(request, (authorized) => ITEM_HANDLERS[kind](authorized, name)),
     );
   }
 
   /** Only root may see which users and roles exist. */
-  async #asRoot<T>(request: AdminRequest, work: (request: AdminRequest) => Promise<T>): Promise<T | RosterError> {
+  async #runAsRoot<T>(request: AdminRequest, work: (request: AdminRequest) => Promise<T>): Promise<T | RosterError> {
     const allowed = await request.rpc(this.#admin.v2.admin);
     return allowed instanceof RosterError ? allowed : work(request);
   }
@@ -47,14 +47,16 @@ export class AuthHandler {
     const status = await request.rpc(rpcs.authStatus);
     if (status instanceof RosterError) return status;
     if (request.method === 'GET') return request.json({ enabled: status.enabled });
-    return this.#asRoot(request, () => (request.method === 'PUT' ? enable(request, status) : disable(request, status)));
+    return this.#runAsRoot(request, () =>
+      request.method === 'PUT' ? enableAuth(request, status) : disableAuth(request, status),
+    );
   }
 }
 
 const LIST_HANDLERS = { users: listUsers, roles: listRoles };
 const ITEM_HANDLERS = { users: handleUser, roles: handleRole };
 
-async function enable(
+async function enableAuth(
   request: AdminRequest,
   { enabled }: AuthStatusResponse,
 ): Promise<Response | AdminError | RosterError> {
@@ -66,7 +68,7 @@ async function enable(
     : result;
 }
 
-async function disable(
+async function disableAuth(
   request: AdminRequest,
   { enabled }: AuthStatusResponse,
 ): Promise<Response | AdminError | RosterError> {

@@ -11,7 +11,7 @@ import type { RpcContext } from '../rpc/context.ts';
 /** Maximum number of cached credentials, with LRU eviction. */
 export const CACHED_CREDENTIALS_MAX = 1000;
 
-const BASIC = /^basic +([A-Za-z0-9+/=_-]+) *$/i;
+const BASIC_AUTH_PATTERN = /^basic +([A-Za-z0-9+/=_-]+) *$/i;
 
 export interface BasicCredentials {
   readonly user: string;
@@ -20,7 +20,7 @@ export interface BasicCredentials {
 
 /** Returns undefined if the header has no Basic credentials. */
 export function parseBasicAuth(header: string | undefined): BasicCredentials | undefined {
-  const match = header === undefined ? null : BASIC.exec(header);
+  const match = header === undefined ? null : BASIC_AUTH_PATTERN.exec(header);
   if (match === null) return undefined;
   const text = Buffer.from(match[1]!, 'base64').toString('utf8');
   const at = text.indexOf(':');
@@ -35,7 +35,7 @@ export class CredentialVerifier {
    * Maps a digest of valid credentials, which does not reveal the password, to the password hash they were verified
    * against.
    */
-  readonly #verified = new Map<string, Uint8Array>();
+  readonly #verifiedCredentials = new Map<string, Uint8Array>();
   readonly #secret = randomBytes(32);
 
   constructor(context: Pick<RpcContext, 'machine' | 'node' | 'security'>) {
@@ -45,12 +45,12 @@ export class CredentialVerifier {
   /** May call `done` synchronously. Fails with AuthFailed for invalid credentials, or with RequestTooManyRequests. */
   check(credentials: BasicCredentials, call: Caller, done: (error?: RosterError) => void): void {
     const digest = this.#digest(credentials);
-    const cached = this.#verified.get(digest);
+    const cached = this.#verifiedCredentials.get(digest);
     const stored = this.#findStoredHash(credentials.user);
     if (cached !== undefined && stored !== undefined && bytesEqual(cached, stored)) {
       // Move the entry to the end, because eviction starts at the front.
-      this.#verified.delete(digest);
-      this.#verified.set(digest, cached);
+      this.#verifiedCredentials.delete(digest);
+      this.#verifiedCredentials.set(digest, cached);
       done();
       return;
     }
@@ -84,14 +84,14 @@ export class CredentialVerifier {
   }
 
   #addToCache(digest: string, hash: Uint8Array): void {
-    this.#verified.delete(digest);
-    if (this.#verified.size >= CACHED_CREDENTIALS_MAX) {
-      for (const oldest of this.#verified.keys()) {
-        this.#verified.delete(oldest);
+    this.#verifiedCredentials.delete(digest);
+    if (this.#verifiedCredentials.size >= CACHED_CREDENTIALS_MAX) {
+      for (const oldest of this.#verifiedCredentials.keys()) {
+        this.#verifiedCredentials.delete(oldest);
         break;
       }
     }
-    this.#verified.set(digest, hash);
+    this.#verifiedCredentials.set(digest, hash);
   }
 
   /** Users without a password cannot log in. */

@@ -17,13 +17,13 @@ export class FormError {
 export type Form = ReadonlyMap<string, ByteString>;
 
 /** `query` and `body` are as received, with one character per byte. `body` is undefined if there is none. */
-export function readForm(query: string, body: string | undefined): Form | FormError {
+export function parseForm(query: string, body: string | undefined): Form | FormError {
   const form = new Map<string, ByteString>();
-  const error = (body === undefined ? undefined : readInto(form, body)) ?? readInto(form, query);
+  const error = (body === undefined ? undefined : parseFormInto(form, body)) ?? parseFormInto(form, query);
   return error ?? form;
 }
 
-function readInto(form: Map<string, ByteString>, text: string): FormError | undefined {
+function parseFormInto(form: Map<string, ByteString>, text: string): FormError | undefined {
   if (text === '') return undefined;
   for (const pair of text.split('&')) {
     if (pair === '') continue;

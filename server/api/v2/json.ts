@@ -4,7 +4,7 @@
  */
 import { asBuffer, byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import type { V2Node, V2Result } from '../../../core/v2/node.ts';
-import { ROOT } from '../../../core/v2/paths.ts';
+import { ROOT_PATH } from '../../../core/v2/paths.ts';
 import { V2Action } from '../../../core/wire/stored.ts';
 import type { V2Error } from './errors.ts';
 
@@ -65,7 +65,7 @@ export function* formatReadChunks(node: V2Node, clock: Clock): Generator<string,
 }
 
 /** Whether the response fits in one chunk. */
-export function isSmall({ nodes }: V2Node): boolean {
+export function fitsInOneChunk({ nodes }: V2Node): boolean {
   return nodes === undefined || nodes.length === 0;
 }
 
@@ -94,7 +94,7 @@ function formatNode(node: V2Node, clock: Clock): string {
 /** Formats the fields before "nodes", with a trailing comma. */
 function formatHead(node: V2Node, clock: Clock): string {
   const { path, value, dir } = node;
-  let text = path === ROOT ? '{' : `{"key":${quoteJson(byteStringToUtf8(path))},`;
+  let text = path === ROOT_PATH ? '{' : `{"key":${quoteJson(byteStringToUtf8(path))},`;
   if (value !== undefined) text += `"value":${quoteJson(asBuffer(value).toString('utf8'))},`;
   if (dir) text += '"dir":true,';
   return node.expiresMs === 0 && node.lease === 0n ? text : text + formatExpiration(node, clock);
@@ -123,11 +123,11 @@ export function formatV2Error({ code, message, cause, index }: V2Error): string 
   return `{"errorCode":${code},"message":"${message}","cause":${quoteJson(cause)},"index":${index}}\n`;
 }
 
-const ESCAPED = /[<>&\u2028\u2029]/;
+const HTML_UNSAFE_PATTERN = /[<>&\u2028\u2029]/;
 
 /** Quotes a string as Go's JSON encoder does, which makes it safe to embed in HTML. */
 export function quoteJson(text: string): string {
   const json = JSON.stringify(text);
-  if (!ESCAPED.test(json)) return json;
+  if (!HTML_UNSAFE_PATTERN.test(json)) return json;
   return json.replace(/[<>&\u2028\u2029]/g, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }

@@ -51,7 +51,7 @@ export function parseKeyRequest(
 ): KeyRequest | V2Error {
   if (form instanceof FormError) return new V2Error(V2ErrorCode.INVALID_FORM, form.text);
   // Fast path: two thirds of all requests have no parameters.
-  const fields = form.size === 0 ? DEFAULT_FIELDS : readFields(method, form);
+  const fields = form.size === 0 ? DEFAULT_FIELDS : parseFields(method, form);
   if (fields instanceof V2Error) return fields;
   const clean = cleanPath(path);
   if (!isUtf8(clean)) return new V2Error(V2ErrorCode.INVALID_FIELD, 'the key is not valid UTF-8');
@@ -80,7 +80,7 @@ export function parseKeyRequest(
   };
 }
 
-interface Fields {
+interface KeyRequestFields {
   readonly prevIndex: bigint;
   readonly waitIndex: bigint;
   readonly recursive: boolean;
@@ -97,7 +97,7 @@ interface Fields {
   readonly prevExist: boolean | undefined;
 }
 
-const DEFAULT_FIELDS: Fields = {
+const DEFAULT_FIELDS: KeyRequestFields = {
   prevIndex: 0n,
   waitIndex: 0n,
   recursive: false,
@@ -114,25 +114,25 @@ const DEFAULT_FIELDS: Fields = {
   prevExist: undefined,
 };
 
-function readFields(method: string, form: Form): Fields | V2Error {
+function parseFields(method: string, form: Form): KeyRequestFields | V2Error {
   const reader = new FieldReader(form);
   const { INDEX_NAN, INVALID_FIELD, PREV_VALUE_REQUIRED, TTL_NAN } = V2ErrorCode;
   const prevIndex = reader.number('prevIndex', INDEX_NAN) ?? 0n;
   const waitIndex = reader.number('waitIndex', INDEX_NAN) ?? 0n;
-  const recursive = reader.flag('recursive');
-  const sorted = reader.flag('sorted');
-  const wait = reader.flag('wait');
-  const dir = reader.flag('dir');
-  const quorum = reader.flag('quorum');
-  const stream = reader.flag('stream');
+  const recursive = reader.readFlag('recursive');
+  const sorted = reader.readFlag('sorted');
+  const wait = reader.readFlag('wait');
+  const dir = reader.readFlag('dir');
+  const quorum = reader.readFlag('quorum');
+  const stream = reader.readFlag('stream');
   if (wait && method !== 'GET') reader.fail(INVALID_FIELD, '"wait" can only be used with GET requests');
   const prevValue = form.get('prevValue') ?? '';
   if (prevValue === '' && form.has('prevValue')) reader.fail(PREV_VALUE_REQUIRED, '"prevValue" cannot be empty');
-  const noValue = reader.flag('noValueOnSuccess');
+  const noValue = reader.readFlag('noValueOnSuccess');
   const ttl = (form.get('ttl') ?? '') === '' ? undefined : reader.number('ttl', TTL_NAN);
   if (ttl !== undefined && ttl > LEASE_TTL_SECONDS_MAX) reader.fail(TTL_NAN, 'invalid value for "ttl"');
-  const prevExist = form.has('prevExist') ? reader.flag('prevExist', 'invalid value for prevExist') : undefined;
-  const refresh = reader.flag('refresh', 'invalid value for refresh');
+  const prevExist = form.has('prevExist') ? reader.readFlag('prevExist', 'invalid value for prevExist') : undefined;
+  const refresh = reader.readFlag('refresh', 'invalid value for refresh');
   const value = form.get('value') ?? '';
   if (refresh && value !== '') reader.fail(V2ErrorCode.REFRESH_VALUE, 'A value was provided on a refresh');
   if (refresh && ttl === undefined) reader.fail(V2ErrorCode.REFRESH_TTL_REQUIRED, 'No TTL value set');
@@ -169,7 +169,7 @@ class FieldReader {
     this.error ??= new V2Error(code, cause);
   }
 
-  flag(name: string, cause = `invalid value for "${name}"`): boolean {
+  readFlag(name: string, cause = `invalid value for "${name}"`): boolean {
     const text = this.#form.get(name);
     if (text === undefined) return false;
     const value = parseGoBoolean(text);
@@ -186,7 +186,7 @@ class FieldReader {
   }
 }
 
-function buildWriteRequest(method: string, path: ByteString, fields: Fields, nowMs: number): V2Request {
+function buildWriteRequest(method: string, path: ByteString, fields: KeyRequestFields, nowMs: number): V2Request {
   const { dir, recursive, refresh, ttl, value, prevValue, prevIndex } = fields;
   return {
     op: selectOp(method, fields),
@@ -204,7 +204,7 @@ function buildWriteRequest(method: string, path: ByteString, fields: Fields, now
 }
 
 /** Selects the operation the same way as etcd's applierV2store. */
-function selectOp(method: string, { prevExist, prevIndex, prevValue }: Fields): number {
+function selectOp(method: string, { prevExist, prevIndex, prevValue }: KeyRequestFields): number {
   const { SET, CREATE, POST, UPDATE, COMPARE_AND_SWAP, DELETE, COMPARE_AND_DELETE } = V2Op.values;
   if (method === 'POST') return POST;
   const compares = prevIndex !== 0n || prevValue !== '';

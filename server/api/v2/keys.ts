@@ -12,8 +12,8 @@ import type { RpcContext } from '../rpc/context.ts';
 import { parseRequestTarget, V2Call } from './call.ts';
 import type { CredentialVerifier } from './credentials.ts';
 import { fromRpcError, fromStoreError, toV2Error, V2Error } from './errors.ts';
-import { type Form, FormError, readForm, unescapePath } from './form.ts';
-import { type Clock, formatReadChunks, formatResult, formatV2Error, isCreated, isSmall } from './json.ts';
+import { type Form, FormError, parseForm, unescapePath } from './form.ts';
+import { type Clock, fitsInOneChunk, formatReadChunks, formatResult, formatV2Error, isCreated } from './json.ts';
 import { type KeyRead, type KeyRequest, type KeyWatch, type KeyWrite, parseKeyRequest } from './key-request.ts';
 import type { V2Methods } from './methods.ts';
 import { V2WatchResponder } from './watch-responder.ts';
@@ -21,7 +21,7 @@ import { V2WatchResponder } from './watch-responder.ts';
 export const KEYS_PREFIX = '/v2/keys';
 const METHODS = ['HEAD', 'GET', 'PUT', 'POST', 'DELETE'];
 /** A form can be larger than its content, because each byte may be escaped. */
-const FORM_OVERHEAD = 3;
+const FORM_OVERHEAD_FACTOR = 3;
 const FORM_SLACK_BYTES = 64 * 1024;
 
 export interface KeysOptions {
@@ -45,7 +45,7 @@ export class KeysHandler {
     this.#methods = methods;
     this.#credentials = credentials;
     this.#watches = watches;
-    this.#bodyBytesMax = context.limits.maxRequestBytes * FORM_OVERHEAD + FORM_SLACK_BYTES;
+    this.#bodyBytesMax = context.limits.maxRequestBytes * FORM_OVERHEAD_FACTOR + FORM_SLACK_BYTES;
     this.#clusterId = context.identity.clusterId.toString(16);
   }
 
@@ -79,12 +79,12 @@ export class KeysHandler {
     const { method } = c.req.raw;
     const type = method === 'PUT' || method === 'POST' ? c.req.header('content-type') : undefined;
     if (type === undefined || !/^application\/x-www-form-urlencoded *(?:;|$)/i.test(type)) {
-      return readForm(query, undefined);
+      return parseForm(query, undefined);
     }
     const body = await readBody(c, this.#bodyBytesMax);
     return body instanceof BodyTooLarge
       ? new FormError('http: POST too large')
-      : readForm(query, body.toString('latin1'));
+      : parseForm(query, body.toString('latin1'));
   }
 
   // ---- reads, writes and watches
@@ -95,11 +95,11 @@ export class KeysHandler {
         call.finish();
         if (result instanceof RosterError) return resolve(this.#renderError(fromRpcError(result)));
         const { node, index, share } = result;
-        if (node instanceof V2StoreError || isSmall(node)) share?.release();
+        if (node instanceof V2StoreError || fitsInOneChunk(node)) share?.release();
         if (node instanceof V2StoreError) return resolve(this.#renderError(fromStoreError(node)));
         const headers = this.#buildHeaders(index);
         const clock = this.#createClock(Date.now());
-        if (isSmall(node)) {
+        if (fitsInOneChunk(node)) {
           const [text] = formatReadChunks(node, clock);
           return resolve(new Response(text, { headers }));
         }

@@ -5,7 +5,7 @@
 
 import { authorizeV2Read } from '../../../core/auth/authorization.ts';
 import { RosterError, rosterError } from '../../../core/errors.ts';
-import { type Access, authorizeV2Request, ROOT, USER } from '../../../core/rpc/access.ts';
+import { type Access, AUTHENTICATED_ACCESS, authorizeV2Request, ROOT_ACCESS } from '../../../core/rpc/access.ts';
 import { estimateV2Cost } from '../../../core/rpc/cost.ts';
 import { rpc } from '../../../core/rpc/rpc.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
@@ -19,7 +19,7 @@ import {
   type Method,
   type StreamMethod,
   stream,
-  type UnaryDone,
+  type UnaryCallback,
   type UnaryMethod,
   unary,
 } from '../../../lib/grpc/call/service.ts';
@@ -53,9 +53,13 @@ const v2Rpcs = {
     access: READ_ACCESS,
   }),
   /** Statistics and member addresses. */
-  member: rpc('/roster.V2/Member', internalMessage<object>(), internalMessage<object>(), { access: USER.local }),
+  member: rpc('/roster.V2/Member', internalMessage<object>(), internalMessage<object>(), {
+    access: AUTHENTICATED_ACCESS.local,
+  }),
   /** Users and roles. */
-  admin: rpc('/roster.V2/Admin', internalMessage<object>(), internalMessage<object>(), { access: ROOT.confirmed }),
+  admin: rpc('/roster.V2/Admin', internalMessage<object>(), internalMessage<object>(), {
+    access: ROOT_ACCESS.confirmed,
+  }),
 };
 
 export interface V2Methods {
@@ -111,7 +115,7 @@ function createReadHandler(context: RpcContext): UnaryMethod<KeyRead, V2Read>['h
  * depends on the node type: `subtree` covers everything under the path, and `itself` covers the key with that exact
  * name. Checks again if the node turns out to be of the other type.
  */
-function authorizeAndRead(context: RpcContext, call: CallContext, query: KeyRead, done: UnaryDone<V2Read>): void {
+function authorizeAndRead(context: RpcContext, call: CallContext, query: KeyRead, done: UnaryCallback<V2Read>): void {
   const { path, recursive, asDirectory } = query;
   const authorize = (subtree: boolean, itself: boolean): void =>
     checkPermission(context, call, { path, subtree, itself }, (denial) => {
@@ -125,9 +129,9 @@ function authorizeAndRead(context: RpcContext, call: CallContext, query: KeyRead
   authorize(recursive || asDirectory, !asDirectory);
 }
 
-function readNow(context: RpcContext, call: CallContext, query: KeyRead, done: UnaryDone<V2Read>): void {
+function readNow(context: RpcContext, call: CallContext, query: KeyRead, done: UnaryCallback<V2Read>): void {
   const { machine } = context;
-  const reader = machine.v2Reader(query);
+  const reader = machine.openV2Reader(query);
   let share: Reservation | undefined;
   runInSlices(context, () => {
     let error = reader.step();

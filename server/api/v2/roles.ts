@@ -56,26 +56,26 @@ export async function handleRole(request: AdminRequest, role: string): Promise<O
   if (request.method === 'GET') {
     return existing === undefined ? roleNotFoundError(role) : request.json(toV2Role(role, existing));
   }
-  return request.method === 'PUT' ? put(request, role, existing) : remove(request, role, existing);
+  return request.method === 'PUT' ? putRole(request, role, existing) : deleteRole(request, role, existing);
 }
 
-async function put(request: AdminRequest, role: string, existing: Patterns | undefined): Promise<Outcome> {
+async function putRole(request: AdminRequest, role: string, existing: Patterns | undefined): Promise<Outcome> {
   const body = await request.body();
   if (body === undefined) return new AdminError(400, 'Invalid JSON in request body.');
   if (body.role !== role) return new AdminError(400, 'Role JSON name does not match the name in the URL');
-  const [permissions, grant, revoke] = [body.permissions, body.grant, body.revoke].map(readPatterns);
+  const [permissions, grant, revoke] = [body.permissions, body.grant, body.revoke].map(parsePatterns);
   if (permissions === undefined || grant === undefined || revoke === undefined) {
     return new AdminError(
       400,
       'patterns must start with a slash: /a matches one key, /a* matches all keys with that prefix',
     );
   }
-  if (isEmpty(grant) && isEmpty(revoke)) return create(request, role, existing, permissions);
+  if (isEmpty(grant) && isEmpty(revoke)) return createRole(request, role, existing, permissions);
   if (!isEmpty(permissions)) return new AdminError(400, 'Role JSON contains both permissions and grant/revoke');
-  return update(request, role, existing, grant, revoke);
+  return updateRole(request, role, existing, grant, revoke);
 }
 
-async function create(
+async function createRole(
   request: AdminRequest,
   role: string,
   existing: Patterns | undefined,
@@ -89,7 +89,7 @@ async function create(
   return error ?? request.json(toV2Role(role, permissions), 201);
 }
 
-async function update(
+async function updateRole(
   request: AdminRequest,
   role: string,
   existing: Patterns | undefined,
@@ -103,8 +103,8 @@ async function update(
     if (duplicate !== undefined) return new AdminError(409, `auth: Granting duplicate ${kind} permission ${duplicate}`);
   }
   const merged = {
-    read: merge(existing.read, grant.read, revoke.read),
-    write: merge(existing.write, grant.write, revoke.write),
+    read: mergePatterns(existing.read, grant.read, revoke.read),
+    write: mergePatterns(existing.write, grant.write, revoke.write),
   };
   if (merged.read.join() === existing.read.join() && merged.write.join() === existing.write.join()) {
     return new AdminError(400, 'auth: Role not updated. Use grant/revoke to update the role.');
@@ -133,14 +133,14 @@ async function applyPermissionChanges(
   return undefined;
 }
 
-async function remove(request: AdminRequest, role: string, existing: Patterns | undefined): Promise<Outcome> {
+async function deleteRole(request: AdminRequest, role: string, existing: Patterns | undefined): Promise<Outcome> {
   if (role === ROOT_ROLE) return rootRoleImmutableError();
   if (existing === undefined) return new AdminError(404, `auth: Role ${role} doesn't exist.`);
   const result = await request.rpc(rpcs.roleDelete, { role });
   return result instanceof RosterError ? result : request.emptySuccess();
 }
 
-function merge(existing: readonly string[], grant: readonly string[], revoke: readonly string[]): string[] {
+function mergePatterns(existing: readonly string[], grant: readonly string[], revoke: readonly string[]): string[] {
   return [...new Set([...existing, ...grant])].filter((pattern) => !revoke.includes(pattern)).sort();
 }
 
@@ -157,14 +157,14 @@ function isEmpty({ read, write }: Patterns): boolean {
 }
 
 /** Reads `{"kv":{"read":[],"write":[]}}`. Returns undefined if a pattern is invalid. */
-function readPatterns(value: unknown): Patterns | undefined {
+function parsePatterns(value: unknown): Patterns | undefined {
   const kv = (value as { kv?: { read?: unknown; write?: unknown } } | undefined)?.kv;
-  const read = readList(kv?.read);
-  const write = readList(kv?.write);
+  const read = parsePatternList(kv?.read);
+  const write = parsePatternList(kv?.write);
   return read === undefined || write === undefined ? undefined : { read, write };
 }
 
-function readList(value: unknown): string[] | undefined {
+function parsePatternList(value: unknown): string[] | undefined {
   if (value === undefined || value === null) return [];
   if (
     !Array.isArray(value) ||

@@ -37,7 +37,7 @@ export async function handleUser(request: AdminRequest, user: string): Promise<O
   if (request.method === 'GET') {
     return roles === undefined ? userNotFoundError(user) : request.json(await buildV2User(request, user, roles));
   }
-  return request.method === 'PUT' ? put(request, user, roles) : remove(request, user, roles);
+  return request.method === 'PUT' ? putUser(request, user, roles) : deleteUser(request, user, roles);
 }
 
 /** Returns the names of the user's roles, or undefined if there is no such user. */
@@ -60,32 +60,36 @@ async function buildV2User(request: AdminRequest, user: string, names: readonly 
   return roles.length === 0 ? { user } : { user, roles };
 }
 
-async function put(request: AdminRequest, user: string, currentRoles: readonly string[] | undefined): Promise<Outcome> {
-  const body = readUser(await request.body());
+async function putUser(
+  request: AdminRequest,
+  user: string,
+  currentRoles: readonly string[] | undefined,
+): Promise<Outcome> {
+  const body = parseUserBody(await request.body());
   if (body === undefined) return new AdminError(400, 'Invalid JSON in request body.');
   if (body.user !== user) return new AdminError(400, 'User JSON name does not match the name in the URL');
   const { roles, grant, revoke } = body;
   if (grant.length === 0 && revoke.length === 0) {
-    if (currentRoles === undefined) return create(request, body);
+    if (currentRoles === undefined) return createUser(request, body);
     if (roles.length > 0) return new AdminError(409, `auth: User ${user} already exists.`);
   } else if (roles.length > 0) return new AdminError(400, 'User JSON contains both roles and grant/revoke');
-  return currentRoles === undefined ? userNotFoundError(user) : update(request, body, currentRoles);
+  return currentRoles === undefined ? userNotFoundError(user) : updateUser(request, body, currentRoles);
 }
 
-async function create(request: AdminRequest, { user, password, roles }: UserBody): Promise<Outcome> {
+async function createUser(request: AdminRequest, { user, password, roles }: UserBody): Promise<Outcome> {
   if (password === '') return new AdminError(400, `auth: Cannot create user ${user} with an empty password`);
   const rolesToGrant = user === ROOT_USER ? [...new Set([...roles, ROOT_ROLE])] : roles;
   const missing = await checkRolesExist(request, rolesToGrant);
   if (missing !== undefined) return missing;
   const added = await request.rpc(rpcs.userAdd, { name: user, password, options: undefined, hashedPassword: '' });
   if (added instanceof RosterError) return added;
-  const error = await grantAll(request, user, rolesToGrant);
+  const error = await grantRoles(request, user, rolesToGrant);
   if (error !== undefined) return error;
   // etcd responds with 200 if the user is created with roles.
   return request.json({ user, roles: rolesToGrant.length === 0 ? null : rolesToGrant }, roles.length === 0 ? 201 : 200);
 }
 
-async function update(request: AdminRequest, body: UserBody, currentRoles: readonly string[]): Promise<Outcome> {
+async function updateUser(request: AdminRequest, body: UserBody, currentRoles: readonly string[]): Promise<Outcome> {
   const { user, password, grant, revoke } = body;
   const duplicate = grant.find((role) => currentRoles.includes(role));
   if (duplicate !== undefined)
@@ -100,7 +104,7 @@ async function update(request: AdminRequest, body: UserBody, currentRoles: reado
     const changed = await request.rpc(rpcs.userChangePassword, { name: user, password, hashedPassword: '' });
     if (changed instanceof RosterError) return changed;
   }
-  const error = await grantAll(request, user, grant);
+  const error = await grantRoles(request, user, grant);
   if (error !== undefined) return error;
   for (const role of revoked) {
     const result = await request.rpc(rpcs.userRevokeRole, { name: user, role });
@@ -110,7 +114,7 @@ async function update(request: AdminRequest, body: UserBody, currentRoles: reado
   return request.json({ user, roles });
 }
 
-async function remove(
+async function deleteUser(
   request: AdminRequest,
   user: string,
   currentRoles: readonly string[] | undefined,
@@ -139,7 +143,7 @@ async function checkRolesExist(
   return undefined;
 }
 
-async function grantAll(
+async function grantRoles(
   request: AdminRequest,
   user: string,
   roles: readonly string[],
@@ -159,7 +163,7 @@ function userNotFoundError(user: string): AdminError {
   return new AdminError(404, `auth: User ${user} does not exist.`);
 }
 
-function readUser(body: Record<string, unknown> | undefined): UserBody | undefined {
+function parseUserBody(body: Record<string, unknown> | undefined): UserBody | undefined {
   if (body === undefined) return undefined;
   const { user, password = '' } = body;
   const [roles, grant, revoke] = [body.roles, body.grant, body.revoke].map(parseNames);

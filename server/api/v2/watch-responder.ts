@@ -27,13 +27,13 @@ export class V2WatchResponder implements Responder<V2WatchMessage> {
   onCancel: () => void = () => {};
   /** Called when the watch has ended, for any reason. */
   onClose: () => void = () => {};
-  readonly #stream: boolean;
+  readonly #isStreaming: boolean;
   readonly #deps: WatchResponderDeps;
   #body: StreamingBody | undefined;
   #closed = false;
 
   constructor(stream: boolean, deps: WatchResponderDeps) {
-    this.#stream = stream;
+    this.#isStreaming = stream;
     this.#deps = deps;
   }
 
@@ -73,19 +73,19 @@ export class V2WatchResponder implements Responder<V2WatchMessage> {
   }
 
   #sendEvents(body: StreamingBody, events: Extract<V2WatchMessage, { events: unknown }>['events']): boolean {
-    const sent = this.#stream ? events : events.slice(0, 1);
+    const sent = this.#isStreaming ? events : events.slice(0, 1);
     const lines = encodedEvents.get(sent, '', () => {
       const clock = this.#deps.clock();
       return sent.map((event) => Buffer.from(formatResult(event, clock)));
     });
     for (const line of lines) body.write(line);
-    if (!this.#stream) {
+    if (!this.#isStreaming) {
       this.#finish();
       body.end();
       this.onCancel();
       return true;
     }
-    return !body.full;
+    return !body.isFull;
   }
 
   #begin(index: number): void {

@@ -20,13 +20,13 @@ export const SRV_RECORDS_MAX = 64;
 export class Dns {
   readonly #resolver: Resolver;
   /** Whether to use the system's resolver, which also reads /etc/hosts. */
-  readonly #system: boolean;
+  readonly #usesSystemResolver: boolean;
 
   /** `servers` are addresses with or without a port; an empty list means the system's servers. Throws UsageError. */
   constructor(servers: readonly string[] = []) {
     this.#resolver = new Resolver();
-    this.#system = servers.length === 0;
-    if (this.#system) return;
+    this.#usesSystemResolver = servers.length === 0;
+    if (this.#usesSystemResolver) return;
     try {
       this.#resolver.setServers(servers);
     } catch (error) {
@@ -60,7 +60,7 @@ export class Dns {
     if (isIP(host) !== 0) return [host];
     // localhost resolves without a DNS query (RFC 6761).
     if (host === 'localhost') return ['127.0.0.1', '::1'];
-    if (this.#system) {
+    if (this.#usesSystemResolver) {
       const found = await lookup(host, { all: true }).catch(() => []);
       return found.map(({ address }) => address);
     }

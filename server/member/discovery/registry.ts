@@ -26,11 +26,11 @@ export interface RegistryOptions {
   readonly password: string;
   readonly requestTimeoutMs: number;
   readonly log: Logger;
-  readonly lookMs?: number;
+  readonly pollIntervalMs?: number;
 }
 
 /** A founding member. */
-export interface Founder {
+export interface FoundingMember {
   readonly id: bigint;
   /** `name=url,name=url`, as for --initial-cluster. */
   readonly urls: string;
@@ -59,7 +59,7 @@ export class Registry {
    * Retries while the service is unreachable. Throws a RosterError if the cluster is full, the token is unknown,
    * `signal` is aborted, or the registered founders cannot form a cluster.
    */
-  async join(founder: Founder, signal: AbortSignal): Promise<string> {
+  async join(founder: FoundingMember, signal: AbortSignal): Promise<string> {
     const key = `${this.#prefix}/members/${founder.id.toString(16)}`;
     await this.#retry(signal, () => this.#readState(key, signal));
     await this.#retry(signal, () => this.#register(key, founder.urls, signal));
@@ -75,7 +75,7 @@ export class Registry {
           'waiting for the other members to register with the discovery service',
         );
       }
-      await sleep(this.#options.lookMs ?? REGISTRY_POLL_MS, signal);
+      await sleep(this.#options.pollIntervalMs ?? REGISTRY_POLL_MS, signal);
     }
   }
 

@@ -34,63 +34,63 @@ export interface Schedule {
 export class PeriodicSchedule implements Schedule {
   readonly #periodMs: number;
   readonly #intervalMs: number;
-  readonly #sampleMs: number;
+  readonly #sampleIntervalMs: number;
   readonly #samplesMax: number;
   /** Oldest first. */
   readonly #samples: number[] = [];
   #nextSampleMs: number;
-  #lastDoneMs: number;
+  #lastCompactionMs: number;
   #lastRevision = 0;
-  #first = true;
+  #isFirstCompaction = true;
 
   constructor(periodMs: number, nowMs: number) {
     this.#periodMs = periodMs;
     this.#intervalMs = Math.min(periodMs, PERIOD_INTERVAL_MS_MAX);
-    this.#sampleMs = this.#intervalMs / SAMPLES_PER_INTERVAL;
-    this.#samplesMax = Math.floor(periodMs / this.#sampleMs) + 1;
+    this.#sampleIntervalMs = this.#intervalMs / SAMPLES_PER_INTERVAL;
+    this.#samplesMax = Math.floor(periodMs / this.#sampleIntervalMs) + 1;
     this.#nextSampleMs = nowMs;
-    this.#lastDoneMs = nowMs;
+    this.#lastCompactionMs = nowMs;
   }
 
   due(nowMs: number, revision: number, isLeader: boolean): number | undefined {
     if (nowMs < this.#nextSampleMs) return undefined;
     const oldest = this.#samples[0];
     // After a long suspension, take one sample instead of making up for all the missed ones.
-    this.#nextSampleMs = Math.max(this.#nextSampleMs + this.#sampleMs, nowMs);
+    this.#nextSampleMs = Math.max(this.#nextSampleMs + this.#sampleIntervalMs, nowMs);
     this.#samples.push(revision);
     if (this.#samples.length > this.#samplesMax) this.#samples.shift();
-    const waitMs = this.#first ? this.#periodMs : this.#intervalMs;
-    if (!isLeader || oldest === undefined || nowMs - this.#lastDoneMs < waitMs) return undefined;
+    const waitMs = this.#isFirstCompaction ? this.#periodMs : this.#intervalMs;
+    if (!isLeader || oldest === undefined || nowMs - this.#lastCompactionMs < waitMs) return undefined;
     return oldest === this.#lastRevision ? undefined : oldest;
   }
 
   markCompacted(nowMs: number, revision: number): void {
-    this.#first = false;
-    this.#lastDoneMs = nowMs;
+    this.#isFirstCompaction = false;
+    this.#lastCompactionMs = nowMs;
     this.#lastRevision = revision;
   }
 }
 
 /** Every five minutes, compacts all but the newest `revisions` (etcd: v3compactor.Revision). */
 export class RevisionSchedule implements Schedule {
-  readonly #revisions: number;
-  #nextMs: number;
-  #last = 0;
+  readonly #retainedRevisions: number;
+  #nextCompactionMs: number;
+  #lastRevision = 0;
 
   constructor(revisions: number, nowMs: number) {
-    this.#revisions = revisions;
-    this.#nextMs = nowMs + REVISION_INTERVAL_MS;
+    this.#retainedRevisions = revisions;
+    this.#nextCompactionMs = nowMs + REVISION_INTERVAL_MS;
   }
 
   due(nowMs: number, revision: number, isLeader: boolean): number | undefined {
-    if (nowMs < this.#nextMs) return undefined;
-    this.#nextMs = nowMs + REVISION_INTERVAL_MS;
-    const target = revision - this.#revisions;
-    return isLeader && target > 0 && target !== this.#last ? target : undefined;
+    if (nowMs < this.#nextCompactionMs) return undefined;
+    this.#nextCompactionMs = nowMs + REVISION_INTERVAL_MS;
+    const target = revision - this.#retainedRevisions;
+    return isLeader && target > 0 && target !== this.#lastRevision ? target : undefined;
   }
 
   markCompacted(_nowMs: number, revision: number): void {
-    this.#last = revision;
+    this.#lastRevision = revision;
   }
 }
 

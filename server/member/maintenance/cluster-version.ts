@@ -32,13 +32,13 @@ const BOOTSTRAP_GRACE_MS = 2000;
 export const MIN_CLUSTER_VERSION = '3.0.0';
 
 /** The versions that a member reports for itself. */
-export interface OwnVersion {
+export interface LocalVersions {
   readonly etcdserver: string;
   /** Empty for members older than 0.2.0, which do not know the cluster-wide Roster version either. */
   readonly release: string;
 }
 
-export interface KnownVersion extends OwnVersion {
+export interface KnownVersion extends LocalVersions {
   /** The cluster-wide Roster version, as known to this member. */
   readonly clusterRelease: string;
 }
@@ -47,7 +47,7 @@ export interface ClusterVersionDeps {
   readonly node: Pick<Node, 'propose' | 'status'>;
   readonly selfId: bigint;
   /** The versions of this server. */
-  readonly own: OwnVersion;
+  readonly own: LocalVersions;
   membership(): Pick<Membership, 'members' | 'clusterVersion' | 'downgradeTarget'>;
   agreedRelease(): string;
   /** Fetches a member's versions from its peer URL. Rejects on timeout. */
@@ -104,11 +104,12 @@ async function fetchMemberVersion(member: Member, deps: ClusterVersionDeps): Pro
  * decreases. Patch levels are ignored, because members of one minor version are compatible.
  */
 export function decideClusterVersion(current: string, versions: readonly (string | undefined)[]): string | undefined {
-  const parsed = versions.map((version) => (version === undefined ? undefined : parse(version)));
+  const parsed = versions.map((version) => (version === undefined ? undefined : parseMinorVersion(version)));
   if (parsed.includes(undefined)) return current === '' ? MIN_CLUSTER_VERSION : undefined;
-  const [lowest] = (parsed as MinorVersion[]).sort(compare);
-  const currentMinor = parse(current);
-  if (lowest === undefined || (currentMinor !== undefined && compare(lowest, currentMinor) <= 0)) return undefined;
+  const [lowest] = (parsed as MinorVersion[]).sort(compareMinorVersions);
+  const currentMinor = parseMinorVersion(current);
+  if (lowest === undefined || (currentMinor !== undefined && compareMinorVersions(lowest, currentMinor) <= 0))
+    return undefined;
   return `${lowest.major}.${lowest.minor}.0`;
 }
 
@@ -145,11 +146,11 @@ interface MinorVersion {
   readonly minor: number;
 }
 
-function parse(version: string): MinorVersion | undefined {
+function parseMinorVersion(version: string): MinorVersion | undefined {
   const match = /^(\d+)\.(\d+)\.\d+/.exec(version);
   return match === null ? undefined : { major: Number(match[1]), minor: Number(match[2]) };
 }
 
-function compare(a: MinorVersion, b: MinorVersion): number {
+function compareMinorVersions(a: MinorVersion, b: MinorVersion): number {
   return a.major - b.major || a.minor - b.minor;
 }

@@ -5,14 +5,18 @@
 export interface IdleClock {
   nowMs(): number;
   /** Calls `task` after one turn of the event loop. */
-  immediate(task: () => void): void;
-  later(task: () => void, ms: number): void;
+  scheduleImmediate(task: () => void): void;
+  scheduleAfter(task: () => void, ms: number): void;
 }
 
 /** An event loop turn shorter than this counts as idle. */
-export const QUIET_TURN_MS = 0.25;
+export const IDLE_TURN_MS = 0.25;
 
-const REAL_CLOCK: IdleClock = { nowMs: () => performance.now(), immediate: setImmediate, later: setTimeout };
+const REAL_CLOCK: IdleClock = {
+  nowMs: () => performance.now(),
+  scheduleImmediate: setImmediate,
+  scheduleAfter: setTimeout,
+};
 
 export class IdleScheduler {
   readonly #clock: IdleClock;
@@ -28,20 +32,20 @@ export class IdleScheduler {
   /** Runs `task` once, asynchronously, after at least `delayMs`. */
   readonly schedule = (task: () => void, delayMs = 0): void => {
     if (delayMs > 0) {
-      this.#clock.later(() => this.schedule(task), delayMs);
+      this.#clock.scheduleAfter(() => this.schedule(task), delayMs);
       return;
     }
     this.#tasks.push(task);
     if (this.#scheduled) return;
     this.#scheduled = true;
     const startMs = this.#clock.nowMs();
-    this.#clock.immediate(() => {
+    this.#clock.scheduleImmediate(() => {
       const busyMs = this.#busyMs;
-      if (this.#clock.nowMs() - startMs < QUIET_TURN_MS) this.#busyMs = 0;
+      if (this.#clock.nowMs() - startMs < IDLE_TURN_MS) this.#busyMs = 0;
       // Timers wait for at least one millisecond.
       else if (busyMs >= 1) {
         this.#busyMs = 0;
-        this.#clock.later(() => this.#run(), busyMs);
+        this.#clock.scheduleAfter(() => this.#run(), busyMs);
         return;
       }
       this.#run();

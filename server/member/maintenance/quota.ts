@@ -57,8 +57,8 @@ export class Quota implements SpaceQuota {
   readonly #options: QuotaOptions;
   readonly #limit: number;
   /** Whether a proposal is in flight. */
-  #busy = false;
-  #waiting: (() => void)[] = [];
+  #isProposalInFlight = false;
+  #pendingCallbacks: (() => void)[] = [];
   #lastTransferMs = Number.NEGATIVE_INFINITY;
   /** Whether the alarm was raised for a full disk rather than for the quota. */
   #raisedForDisk = false;
@@ -87,7 +87,7 @@ export class Quota implements SpaceQuota {
   raise(done: () => void): void {
     if (this.#activeAlarm !== undefined || this.isDiskFull) done();
     else {
-      this.#waiting.push(done);
+      this.#pendingCallbacks.push(done);
       this.#propose(ACTIVATE);
     }
   }
@@ -99,7 +99,7 @@ export class Quota implements SpaceQuota {
   tick(): void {
     this.#warn();
     const { manualDisarm, node } = this.#options;
-    if (this.#busy || node.status().leader === 0n) return;
+    if (this.#isProposalInFlight || node.status().leader === 0n) return;
     const raised = this.#activeAlarm;
     const isFull = this.isDiskFull;
     if (raised === undefined) {
@@ -130,9 +130,9 @@ export class Quota implements SpaceQuota {
       return;
     }
     this.#lastTransferMs = nowMs;
-    this.#busy = true;
+    this.#isProposalInFlight = true;
     node.transferToSuccessor(() => {
-      this.#busy = false;
+      this.#isProposalInFlight = false;
     });
   }
 
@@ -141,12 +141,12 @@ export class Quota implements SpaceQuota {
   }
 
   #propose(action: number): void {
-    if (this.#busy) return;
-    this.#busy = true;
+    if (this.#isProposalInFlight) return;
+    this.#isProposalInFlight = true;
     if (action === ACTIVATE) this.#raisedForDisk = this.isDiskFull && this.#fitsQuota(0);
     const { node, memberId, log, machine } = this.#options;
     node.propose({ alarm: { action, memberID: memberId, alarm: NOSPACE, automatic: true } }, (result) => {
-      this.#busy = false;
+      this.#isProposalInFlight = false;
       const fields = { 'used-bytes': machine.usedBytes, 'quota-bytes': this.bytesMax };
       if (result instanceof RosterError) log.warn({ error: result }, 'cannot update the NOSPACE alarm');
       else if (action === ACTIVATE && this.#raisedForDisk) {
@@ -157,7 +157,7 @@ export class Quota implements SpaceQuota {
           'NOSPACE: the storage quota is exhausted, so writes are limited to deletes and compactions. Compact history, delete keys, or raise --quota-backend-bytes',
         );
       } else log.info(fields, 'cleared the NOSPACE alarm: space is available again');
-      for (const done of this.#waiting.splice(0)) done();
+      for (const done of this.#pendingCallbacks.splice(0)) done();
     });
   }
 

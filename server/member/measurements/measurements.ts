@@ -26,17 +26,17 @@ export class Measurements {
   readonly compaction = DurationHistogram.exponential(100, 14);
   /** When the last compaction finished, in Unix milliseconds, or 0 if there has been none. */
   compactedAtMs = 0;
-  #compactingSinceMs: number | undefined;
+  #compactionStartedAtMs: number | undefined;
   readonly loopLag = DurationHistogram.exponential(1, 13);
-  /** See {@link Stages}. */
-  readonly stages: Stages;
+  /** See {@link WriteStages}. */
+  readonly stages: WriteStages;
   /** Number of heartbeats that this member sent, as leader, late enough for followers to have missed one. */
   lateHeartbeats = 0;
-  #tickedMs: number | undefined;
+  #lastTickMs: number | undefined;
   #lagTimer: NodeJS.Timeout | undefined;
 
   constructor(options: StageOptions) {
-    this.stages = new Stages(options);
+    this.stages = new WriteStages(options);
   }
 
   recordWalWrite(ms: number, bytes: number): void {
@@ -47,10 +47,10 @@ export class Measurements {
   /** A compaction that begins during another one is counted as part of it. */
   setCompacting(inProgress: boolean): void {
     const nowMs = performance.now();
-    if (inProgress) this.#compactingSinceMs ??= nowMs;
-    else if (this.#compactingSinceMs !== undefined) {
-      this.compaction.observe(nowMs - this.#compactingSinceMs);
-      this.#compactingSinceMs = undefined;
+    if (inProgress) this.#compactionStartedAtMs ??= nowMs;
+    else if (this.#compactionStartedAtMs !== undefined) {
+      this.compaction.observe(nowMs - this.#compactionStartedAtMs);
+      this.#compactionStartedAtMs = undefined;
       this.compactedAtMs = Date.now();
     }
   }
@@ -58,9 +58,9 @@ export class Measurements {
   /** Must be called at every tick, which should happen every `intervalMs`. */
   recordTick(intervalMs: number, isLeader: boolean): void {
     const nowMs = performance.now();
-    const late = this.#tickedMs !== undefined && nowMs - this.#tickedMs > 2 * intervalMs;
+    const late = this.#lastTickMs !== undefined && nowMs - this.#lastTickMs > 2 * intervalMs;
     if (late && isLeader) this.lateHeartbeats++;
-    this.#tickedMs = nowMs;
+    this.#lastTickMs = nowMs;
   }
 
   /** Samples event loop lag until `close` is called. */
@@ -94,14 +94,14 @@ export interface StageOptions {
 /** A write to the log whose entries have not been applied yet. */
 interface TrackedWrite {
   readonly index: number;
-  readonly beganMs: number;
+  readonly startedAtMs: number;
 }
 
 /**
  * Measures the stages of each write batch: `turn` (waiting for the event loop), `log` (writing the log), `commit`
  * (replicating to a quorum), `apply`, and `answer` (responding to clients).
  */
-export class Stages implements NodeObserver {
+export class WriteStages implements NodeObserver {
   readonly turn = createStageHistogram();
   readonly log = createStageHistogram();
   /** From the start of the write to the start of apply. Includes `log`, which runs in parallel with replication. */
@@ -111,10 +111,10 @@ export class Stages implements NodeObserver {
   slowApplies = 0;
   readonly snapshots = new SnapshotTransfers();
   readonly #options: StageOptions;
-  readonly #tracked: TrackedWrite[] = [];
+  readonly #trackedWrites: TrackedWrite[] = [];
   #lastIndex = 0;
   #applyStartedMs = 0;
-  #appliedMs = 0;
+  #appliedAtMs = 0;
 
   constructor(options: StageOptions) {
     this.#options = options;
@@ -140,13 +140,14 @@ export class Stages implements NodeObserver {
     const nowMs = performance.now();
     this.#applyStartedMs = nowMs;
     this.#lastIndex = lastIndex;
-    const tracked = this.#tracked;
-    while (tracked.length > 0 && tracked[0]!.index <= lastIndex) this.commit.observe(nowMs - tracked.shift()!.beganMs);
+    const tracked = this.#trackedWrites;
+    while (tracked.length > 0 && tracked[0]!.index <= lastIndex)
+      this.commit.observe(nowMs - tracked.shift()!.startedAtMs);
   }
 
   applied(): void {
-    this.#appliedMs = performance.now();
-    const tookMs = this.#appliedMs - this.#applyStartedMs;
+    this.#appliedAtMs = performance.now();
+    const tookMs = this.#appliedAtMs - this.#applyStartedMs;
     this.apply.observe(tookMs);
     const { slowApplyMs, onSlowApply } = this.#options;
     if (slowApplyMs === 0 || tookMs <= slowApplyMs) return;
@@ -155,7 +156,7 @@ export class Stages implements NodeObserver {
   }
 
   responded(): void {
-    this.answer.observe(performance.now() - this.#appliedMs);
+    this.answer.observe(performance.now() - this.#appliedAtMs);
   }
 
   snapshot(direction: TransferDirection, peer: bigint, phase: SnapshotPhase): void {
@@ -177,7 +178,7 @@ export class Stages implements NodeObserver {
       },
       reset: (index, term, hardState, done) => {
         // A snapshot has replaced the earlier entries, so they will never be applied.
-        this.#tracked.length = 0;
+        this.#trackedWrites.length = 0;
         wal.reset(index, term, hardState, done);
       },
       release: (index) => wal.release(index),
@@ -186,9 +187,9 @@ export class Stages implements NodeObserver {
   }
 
   #track(firstIndex: number, index: number, beganMs: number): void {
-    const tracked = this.#tracked;
+    const tracked = this.#trackedWrites;
     // Drop tracked writes that a new leader has overwritten.
     while (tracked.length > 0 && tracked.at(-1)!.index >= firstIndex) tracked.pop();
-    if (tracked.length < TRACKED_WRITES_MAX) tracked.push({ index, beganMs });
+    if (tracked.length < TRACKED_WRITES_MAX) tracked.push({ index, startedAtMs: beganMs });
   }
 }

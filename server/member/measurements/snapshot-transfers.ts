@@ -8,7 +8,7 @@ export interface TransferStats {
   completed: number;
   failed: number;
   /** When the transfer in progress began, on a monotonic clock; undefined if there is none. */
-  beganMs: number | undefined;
+  startedAtMs: number | undefined;
   /** Durations of the completed transfers. */
   readonly duration: DurationHistogram;
 }
@@ -23,8 +23,8 @@ export class SnapshotTransfers {
 
   observe(direction: TransferDirection, peer: bigint, phase: SnapshotPhase): void {
     const transfers = this.#getOrCreate(direction, peer);
-    const { beganMs } = transfers;
-    transfers.beganMs = phase === 'begun' ? performance.now() : undefined;
+    const { startedAtMs: beganMs } = transfers;
+    transfers.startedAtMs = phase === 'begun' ? performance.now() : undefined;
     if (phase === 'failed') transfers.failed++;
     if (phase !== 'complete') return;
     transfers.completed++;
@@ -35,7 +35,7 @@ export class SnapshotTransfers {
     let transfers = this.#byPeer[direction].get(peer);
     if (transfers === undefined) {
       // etcd's buckets.
-      transfers = { completed: 0, failed: 0, beganMs: undefined, duration: DurationHistogram.exponential(100, 10) };
+      transfers = { completed: 0, failed: 0, startedAtMs: undefined, duration: DurationHistogram.exponential(100, 10) };
       this.#byPeer[direction].set(peer, transfers);
     }
     return transfers;

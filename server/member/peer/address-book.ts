@@ -15,30 +15,30 @@ export const ANNOUNCEMENT_TTL_MS = 10_000;
 
 interface Announcement {
   readonly urls: readonly string[];
-  heardMs: number;
+  lastSeenMs: number;
 }
 
 export class AddressBook {
-  readonly #self: bigint;
+  readonly #selfId: bigint;
   readonly #unknownPeersMax: number;
   #members = new Map<bigint, readonly string[]>();
-  #removed: ReadonlySet<bigint> = new Set();
-  readonly #announced = new Map<bigint, Announcement>();
+  #removedIds: ReadonlySet<bigint> = new Set();
+  readonly #announcements = new Map<bigint, Announcement>();
 
   /**
    * `unknownPeersMax` limits how many peers outside the membership can have an announced address. Additional
    * announcements are ignored.
    */
   constructor(self: bigint, unknownPeersMax: number) {
-    this.#self = self;
+    this.#selfId = self;
     this.#unknownPeersMax = unknownPeersMax;
   }
 
   /** Sets the current members and the IDs of all members that have ever been removed. */
   setMembers(members: readonly PeerAddress[], removed: ReadonlySet<bigint>): void {
     this.#members = new Map(members.map(({ id, peerUrls }) => [id, peerUrls]));
-    this.#removed = new Set(removed);
-    for (const id of this.#announced.keys()) if (removed.has(id)) this.#announced.delete(id);
+    this.#removedIds = new Set(removed);
+    for (const id of this.#announcements.keys()) if (removed.has(id)) this.#announcements.delete(id);
   }
 
   /**
@@ -46,15 +46,15 @@ export class AddressBook {
    * true if {@link addresses} changed.
    */
   recordAnnouncement(id: bigint, urls: readonly string[], nowMs: number): boolean {
-    if (id === this.#self || urls.length === 0 || this.#removed.has(id)) return false;
-    const previous = this.#announced.get(id);
+    if (id === this.#selfId || urls.length === 0 || this.#removedIds.has(id)) return false;
+    const previous = this.#announcements.get(id);
     if (previous !== undefined && previous.urls.join() === urls.join()) {
-      previous.heardMs = nowMs;
+      previous.lastSeenMs = nowMs;
       return false;
     }
     if (previous === undefined && !this.#members.has(id) && this.#unknownPeerCount >= this.#unknownPeersMax)
       return false;
-    this.#announced.set(id, { urls: [...urls], heardMs: nowMs });
+    this.#announcements.set(id, { urls: [...urls], lastSeenMs: nowMs });
     return true;
   }
 
@@ -63,11 +63,11 @@ export class AddressBook {
    * any were dropped.
    */
   expire(nowMs: number): boolean {
-    const { size } = this.#announced;
-    for (const [id, { heardMs }] of this.#announced) {
-      if (nowMs - heardMs > ANNOUNCEMENT_TTL_MS) this.#announced.delete(id);
+    const { size } = this.#announcements;
+    for (const [id, { lastSeenMs: heardMs }] of this.#announcements) {
+      if (nowMs - heardMs > ANNOUNCEMENT_TTL_MS) this.#announcements.delete(id);
     }
-    return this.#announced.size < size;
+    return this.#announcements.size < size;
   }
 
   /**
@@ -75,14 +75,14 @@ export class AddressBook {
    * may list an address that the member no longer uses.
    */
   get addresses(): PeerAddress[] {
-    const ids = new Set([...this.#members.keys(), ...this.#announced.keys()]);
+    const ids = new Set([...this.#members.keys(), ...this.#announcements.keys()]);
     return [...ids].map((id) => {
-      const urls = [...(this.#members.get(id) ?? []), ...(this.#announced.get(id)?.urls ?? [])];
+      const urls = [...(this.#members.get(id) ?? []), ...(this.#announcements.get(id)?.urls ?? [])];
       return { id, peerUrls: [...new Set(urls)] };
     });
   }
 
   get #unknownPeerCount(): number {
-    return [...this.#announced.keys()].filter((id) => !this.#members.has(id)).length;
+    return [...this.#announcements.keys()].filter((id) => !this.#members.has(id)).length;
   }
 }

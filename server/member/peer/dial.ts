@@ -13,7 +13,7 @@ import {
   buildHandshakeHeaders,
   type ExclusionReason,
   formatRejection,
-  type Introduction,
+  type HandshakeInfo,
   LANE_PATHS,
   type Lane,
   parseExclusionReason,
@@ -24,7 +24,7 @@ export interface DialTarget {
   readonly url: string;
   readonly lane: Lane;
   readonly to: bigint;
-  readonly introduction: Introduction;
+  readonly handshakeInfo: HandshakeInfo;
 }
 
 export interface DialedConnection {
@@ -84,7 +84,7 @@ export function dial(
     const { url, socketPath } = resolveRequestTarget(target.url, LANE_PATHS[target.lane]);
     const secure = isSecureUrl(target.url) ? dialOptions(tls) : undefined;
     socket = new WebSocket(url, {
-      headers: buildHandshakeHeaders(identity, target.to, target.introduction),
+      headers: buildHandshakeHeaders(identity, target.to, target.handshakeInfo),
       perMessageDeflate: false,
       maxPayload: INCOMING_BYTES_MAX,
       generateMask: generateZeroMask,
@@ -109,13 +109,13 @@ export function dial(
   return cancel;
 }
 
-const RENEW = "renew that member's --peer-cert-file; it is reloaded without a restart";
+const RENEW_CERT_HINT = "renew that member's --peer-cert-file; it is reloaded without a restart";
 
 /** Suggested fixes for the OpenSSL errors that reject a peer's certificate. */
 const REMEDIES: Readonly<Record<string, string>> = {
-  CERT_HAS_EXPIRED: RENEW,
+  CERT_HAS_EXPIRED: RENEW_CERT_HINT,
   CERT_NOT_YET_VALID: 'check the clocks on both hosts',
-  CERT_REVOKED: RENEW,
+  CERT_REVOKED: RENEW_CERT_HINT,
   DEPTH_ZERO_SELF_SIGNED_CERT: 'add the issuing CA to --peer-trusted-ca-file',
   SELF_SIGNED_CERT_IN_CHAIN: 'add the issuing CA to --peer-trusted-ca-file',
   UNABLE_TO_GET_ISSUER_CERT: 'add the issuing CA to --peer-trusted-ca-file',

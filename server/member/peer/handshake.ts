@@ -37,7 +37,7 @@ const ORIGIN_HEADER = 'x-roster-origin';
  */
 const FOREIGN_HEADER = 'x-roster-foreign-member';
 
-const MISMATCH = 'cluster id mismatch';
+const CLUSTER_ID_MISMATCH = 'cluster id mismatch';
 const MISMATCH_REMEDY =
   "If one of the two members is new, stop it, delete its data directory, and restart it with the cluster's --initial-cluster (plus --initial-cluster-state existing if it was added with member add)";
 
@@ -50,20 +50,20 @@ export function formatHexId(id: bigint): string {
 const ANNOUNCED_URLS_MAX = 16;
 
 /** Information that a member announces in addition to its identity. */
-export interface Introduction {
+export interface HandshakeInfo {
   /** URLs at which the member can be reached. */
   readonly peerUrls: readonly string[];
   /** See Membership.origin; undefined for a member without state. */
   readonly origin: string | undefined;
 }
 
-const EMPTY_INTRODUCTION: Introduction = { peerUrls: [], origin: undefined };
+const EMPTY_HANDSHAKE_INFO: HandshakeInfo = { peerUrls: [], origin: undefined };
 
 /** Builds the headers that member `identity` sends when it dials member `to`. */
 export function buildHandshakeHeaders(
   identity: Identity,
   to: bigint,
-  { peerUrls, origin }: Introduction = EMPTY_INTRODUCTION,
+  { peerUrls, origin }: HandshakeInfo = EMPTY_HANDSHAKE_INFO,
 ): Record<string, string> {
   const announced = peerUrls.filter(isAnnounceable).slice(0, ANNOUNCED_URLS_MAX);
   return {
@@ -107,7 +107,7 @@ export interface RejectedHandshake {
 export interface HandshakeState {
   /** True if the member has been removed from the cluster. */
   readonly isRemoved: (id: bigint) => boolean;
-  /** See {@link Introduction}. */
+  /** See {@link HandshakeInfo}. */
   readonly origin?: string | undefined;
   /** Whether this member is the leader or is in contact with the leader. */
   readonly hasLiveLeader?: boolean;
@@ -140,7 +140,7 @@ export function checkHandshake(
   if (cluster !== identity.clusterId) {
     return {
       status: 412,
-      text: `${MISMATCH}: this member belongs to cluster ${formatHexId(identity.clusterId)}, but member ${formatHexId(from)} belongs to cluster ${formatHexId(cluster)}`,
+      text: `${CLUSTER_ID_MISMATCH}: this member belongs to cluster ${formatHexId(identity.clusterId)}, but member ${formatHexId(from)} belongs to cluster ${formatHexId(cluster)}`,
     };
   }
   if (isRemoved(from)) {
@@ -191,7 +191,7 @@ export function parseExclusionReason(
 /** Formats a rejection for the rejected member's log, including a suggested fix. */
 export function formatRejection(status: number | undefined, text: string): string {
   const message = `rejected with status ${status}: ${text.trim()}`;
-  return text.startsWith(MISMATCH) ? `${message}. ${MISMATCH_REMEDY}` : message;
+  return text.startsWith(CLUSTER_ID_MISMATCH) ? `${message}. ${MISMATCH_REMEDY}` : message;
 }
 
 /** Parses a hexadecimal ID. Returns undefined for any other value. */

@@ -20,7 +20,7 @@ export interface ReceivedCounters {
 }
 
 export interface IncomingOptions {
-  readonly self: bigint;
+  readonly selfId: bigint;
   readonly counters: ReceivedCounters;
   readonly limits: PeerLimits;
   readonly log: Logger;
@@ -44,7 +44,7 @@ export class IncomingConnection {
   readonly peerUrls: readonly string[];
   readonly #options: IncomingOptions;
   readonly #socket: WebSocket;
-  readonly #raw: Socket;
+  readonly #rawSocket: Socket;
   /** Bytes read as of the last tick, and the number of consecutive ticks without new data. */
   #bytesRead = 0;
   #idleIntervals = 0;
@@ -55,7 +55,7 @@ export class IncomingConnection {
     this.lane = accepted.lane;
     this.peerUrls = accepted.peerUrls;
     this.#socket = socket;
-    this.#raw = raw;
+    this.#rawSocket = raw;
     this.#options = options;
     socket.on('message', (data, isBinary) => this.#onFrame(data as Buffer, isBinary));
     // An invalid or oversized WebSocket frame. ws has already sent the close code.
@@ -70,7 +70,7 @@ export class IncomingConnection {
 
   /** Must be called every `pingIntervalMs`, the interval at which the dialing member pings. */
   tick(): void {
-    const { bytesRead } = this.#raw;
+    const { bytesRead } = this.#rawSocket;
     this.#idleIntervals = bytesRead === this.#bytesRead ? this.#idleIntervals + 1 : 0;
     this.#bytesRead = bytesRead;
     if (this.#idleIntervals < this.#options.limits.silentIntervalsMax) return;
@@ -112,7 +112,7 @@ export class IncomingConnection {
   }
 
   #hasValidAddresses({ from, to, raft }: PeerMessage): boolean {
-    if (from !== this.from || to !== this.#options.self) return false;
+    if (from !== this.from || to !== this.#options.selfId) return false;
     return raft === undefined || (raft.from === from && raft.to === to);
   }
 

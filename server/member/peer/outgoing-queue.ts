@@ -49,7 +49,7 @@ export interface OutgoingFrame {
 /** Each item is a single-message frame (peer-frame.ts), so items can be concatenated. */
 export class OutgoingQueue {
   readonly #limits: PeerLimits;
-  readonly #urgent = new Fifo();
+  readonly #urgentQueue = new Fifo();
   readonly #backlog = new Fifo();
 
   constructor(limits: PeerLimits) {
@@ -57,11 +57,11 @@ export class OutgoingQueue {
   }
 
   get length(): number {
-    return this.#urgent.length + this.#backlog.length;
+    return this.#urgentQueue.length + this.#backlog.length;
   }
 
   get bytes(): number {
-    return this.#urgent.bytes + this.#backlog.bytes;
+    return this.#urgentQueue.bytes + this.#backlog.bytes;
   }
 
   /**
@@ -69,9 +69,9 @@ export class OutgoingQueue {
    * newer items supersede it.
    */
   pushUrgent(item: Uint8Array): boolean {
-    const full = this.#urgent.length >= this.#limits.urgentMessagesMax;
-    if (full) this.#urgent.shift();
-    this.#urgent.push(item);
+    const full = this.#urgentQueue.length >= this.#limits.urgentMessagesMax;
+    if (full) this.#urgentQueue.shift();
+    this.#urgentQueue.push(item);
     return !full;
   }
 
@@ -89,7 +89,7 @@ export class OutgoingQueue {
     const { frameBytesTarget, frameMessagesMax } = this.#limits;
     const items: Uint8Array[] = [];
     let bytes = 0;
-    for (const fifo of [this.#urgent, this.#backlog]) {
+    for (const fifo of [this.#urgentQueue, this.#backlog]) {
       for (let item = fifo.first; item !== undefined; item = fifo.first) {
         const full = bytes + item.length > frameBytesTarget || items.length === frameMessagesMax;
         if (full && items.length > 0) return concatFrames(items, bytes);
@@ -111,7 +111,7 @@ export class OutgoingQueue {
   /** Drops all messages and returns the number dropped. */
   clear(): number {
     const dropped = this.length;
-    this.#urgent.clear();
+    this.#urgentQueue.clear();
     this.#backlog.clear();
     return dropped;
   }

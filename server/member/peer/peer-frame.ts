@@ -27,7 +27,7 @@ export function decodeFrame(frame: Uint8Array, messagesMax: number): PeerMessage
   const messages: PeerMessage[] = [];
   const reader = new Reader(frame, 0, frame.length);
   while (reader.at < reader.end) {
-    const tag = reader.tag();
+    const tag = reader.readTag();
     if (tag !== MESSAGE_TAG) {
       reader.skip(tag & 7);
       continue;
@@ -35,7 +35,7 @@ export function decodeFrame(frame: Uint8Array, messagesMax: number): PeerMessage
     if (messages.length === messagesMax) {
       throw otherError(GrpcStatus.INTERNAL, `frame contains more than ${messagesMax} messages`);
     }
-    const end = reader.block();
+    const end = reader.readDelimitedEnd();
     messages.push(decode(PeerMessage, frame, reader.at, end));
     reader.at = end;
   }

@@ -10,7 +10,7 @@ import type { Logger } from '../../config/log.ts';
 import type { Tls } from '../../transport/tls/tls.ts';
 import { DurationHistogram } from '../measurements/duration-histogram.ts';
 import { type DialedConnection, type DialFailure, dial } from './dial.ts';
-import { type ExclusionReason, formatHexId, type Introduction, type Lane } from './handshake.ts';
+import { type ExclusionReason, formatHexId, type HandshakeInfo, type Lane } from './handshake.ts';
 import type { PeerLimits } from './limits.ts';
 import { OutgoingQueue } from './outgoing-queue.ts';
 import { encodeSmallFrame, SMALL_FRAME_BYTES_MAX } from './small-frame.ts';
@@ -23,11 +23,11 @@ export interface LinkOptions {
   readonly to: bigint;
   readonly lane: Lane;
   /** Returns the information that this member currently announces. */
-  readonly introduction: () => Introduction;
+  readonly getHandshakeInfo: () => HandshakeInfo;
   /** Called when messages have been or will be lost. Never called synchronously from `send`. */
   readonly onLoss: () => void;
   /** Called when the peer reports that this member must stop. */
-  readonly onVerdict: (verdict: ExclusionReason) => void;
+  readonly onExcluded: (verdict: ExclusionReason) => void;
 }
 
 /** RFC 6455 section 7.4.1. */
@@ -37,7 +37,7 @@ export class PeerLink {
   sentMessages = 0;
   sentBytes = 0;
   /** Messages dropped before they reached a socket. */
-  dropped = 0;
+  droppedMessages = 0;
   /** Number of failed dials. */
   dialsFailed = 0;
   /** Number of established connections that were lost. */
@@ -56,22 +56,22 @@ export class PeerLink {
   /** The URL of the current dial or connection. */
   #url = '';
   /** Consecutive dials that did not lead to a stable connection. */
-  #failures = 0;
+  #consecutiveFailures = 0;
   #reportedFailure = '';
   #redialTimer: NodeJS.Timeout | undefined;
   #cancelDial: (() => void) | undefined;
   #socket: WebSocket | undefined;
   /** The socket underlying `#socket`. */
-  #raw: Socket | undefined;
-  #openedMs = 0;
+  #rawSocket: Socket | undefined;
+  #openedAtMs = 0;
   /** Bytes written to the socket but not yet accepted by the kernel. */
-  #unwritten = 0;
+  #unwrittenBytes = 0;
   #flushScheduled = false;
   #lingerTimer: NodeJS.Timeout | undefined;
   #lossPending = false;
-  #pingedMs: number | undefined;
-  #intervalsUnanswered = 0;
-  #closing: Promise<void> | undefined;
+  #pingSentAtMs: number | undefined;
+  #intervalsWithoutPong = 0;
+  #closePromise: Promise<void> | undefined;
 
   constructor(options: LinkOptions, urls: readonly string[]) {
     this.#options = options;
@@ -83,7 +83,7 @@ export class PeerLink {
 
   /** When the connection was opened, as a `performance.now()` timestamp, or undefined if it is not open. */
   get openSinceMs(): number | undefined {
-    return this.#socket === undefined ? undefined : this.#openedMs;
+    return this.#socket === undefined ? undefined : this.#openedAtMs;
   }
 
   /** The URL of the open connection. */
@@ -92,13 +92,13 @@ export class PeerLink {
   }
 
   /** Messages and bytes in the queue. */
-  get waiting(): { messages: number; bytes: number } {
+  get queueSize(): { messages: number; bytes: number } {
     return { messages: this.#queue.length, bytes: this.#queue.bytes };
   }
 
   /** Queues an encoded message (peer-frame.ts). */
   send(item: Uint8Array, urgent: boolean, pace: SendUrgency = 'soon'): void {
-    if (this.#closing !== undefined) return;
+    if (this.#closePromise !== undefined) return;
     const { limits } = this.#options;
     if (item.length > limits.messageBytesMax) {
       this.#options.log.error(
@@ -107,7 +107,7 @@ export class PeerLink {
       );
       this.#recordLoss(1);
     } else if (urgent && item.length <= limits.urgentMessageBytesMax) {
-      if (!this.#queue.pushUrgent(item)) this.dropped++;
+      if (!this.#queue.pushUrgent(item)) this.droppedMessages++;
     } else if (this.#socket === undefined || !this.#queue.push(item)) this.#recordLoss(1);
     if (pace === 'now') this.#write();
     else if (pace === 'linger') this.#lingerTimer ??= setTimeout(() => this.#onLingerTimeout(), limits.lingerMs);
@@ -119,7 +119,7 @@ export class PeerLink {
     if (urls.join() === this.#urls.join()) return;
     this.#urls = urls;
     this.#urlIndex = 0;
-    this.#failures = 0;
+    this.#consecutiveFailures = 0;
     const idle = this.#socket === undefined && this.#cancelDial === undefined;
     if (!idle && urls.includes(this.#url)) return;
     // The 'close' handler redials.
@@ -133,10 +133,10 @@ export class PeerLink {
    */
   tick(nowMs: number): void {
     const socket = this.#socket;
-    if (socket === undefined || this.#closing !== undefined) return;
+    if (socket === undefined || this.#closePromise !== undefined) return;
     const { lane, limits } = this.#options;
     const { pingsUnansweredMax, bulkPingsUnansweredMax } = limits;
-    if (this.#intervalsUnanswered >= (lane === 'bulk' ? bulkPingsUnansweredMax : pingsUnansweredMax)) {
+    if (this.#intervalsWithoutPong >= (lane === 'bulk' ? bulkPingsUnansweredMax : pingsUnansweredMax)) {
       this.#options.log.warn(
         { ...this.#logFields, url: this.#url },
         'peer is not responding to pings; closing the connection',
@@ -144,17 +144,17 @@ export class PeerLink {
       socket.terminate();
       return;
     }
-    this.#intervalsUnanswered++;
-    if (this.#pingedMs === undefined) {
-      this.#pingedMs = nowMs;
+    this.#intervalsWithoutPong++;
+    if (this.#pingSentAtMs === undefined) {
+      this.#pingSentAtMs = nowMs;
       socket.ping();
     }
   }
 
   /** Sends whatever the connection accepts immediately, then closes it. Terminates it forcibly after `closeGraceMs`. */
   close(): Promise<void> {
-    this.#closing ??= this.#close();
-    return this.#closing;
+    this.#closePromise ??= this.#close();
+    return this.#closePromise;
   }
 
   async #close(): Promise<void> {
@@ -175,9 +175,9 @@ export class PeerLink {
     clearTimeout(this.#redialTimer);
     this.#cancelDial?.();
     this.#url = this.#urls[this.#urlIndex % this.#urls.length] ?? '';
-    const { identity, tls, limits, lane, to, introduction } = this.#options;
+    const { identity, tls, limits, lane, to, getHandshakeInfo: introduction } = this.#options;
     this.#cancelDial = dial(
-      { url: this.#url, lane, to, introduction: introduction() },
+      { url: this.#url, lane, to, handshakeInfo: introduction() },
       identity,
       tls,
       limits,
@@ -190,7 +190,7 @@ export class PeerLink {
   }
 
   #onDialFailed(failure: DialFailure): void {
-    const { lane, log, onVerdict } = this.#options;
+    const { lane, log, onExcluded: onVerdict } = this.#options;
     this.dialsFailed++;
     // Repeated failures and failures on the bulk lane are logged at debug level.
     const level = failure.text === this.#reportedFailure || lane === 'bulk' ? 'debug' : 'warn';
@@ -204,19 +204,19 @@ export class PeerLink {
 
   #onOpen({ socket, raw }: DialedConnection): void {
     this.#socket = socket;
-    this.#raw = raw;
-    this.#openedMs = performance.now();
-    this.#unwritten = 0;
-    this.#intervalsUnanswered = 0;
-    this.#pingedMs = undefined;
+    this.#rawSocket = raw;
+    this.#openedAtMs = performance.now();
+    this.#unwrittenBytes = 0;
+    this.#intervalsWithoutPong = 0;
+    this.#pingSentAtMs = undefined;
     this.#reportedFailure = '';
     socket.on('pong', () => {
-      this.#intervalsUnanswered = 0;
-      if (this.#pingedMs !== undefined) {
-        this.roundTripMs = performance.now() - this.#pingedMs;
+      this.#intervalsWithoutPong = 0;
+      if (this.#pingSentAtMs !== undefined) {
+        this.roundTripMs = performance.now() - this.#pingSentAtMs;
         this.roundTrips.observe(this.roundTripMs);
       }
-      this.#pingedMs = undefined;
+      this.#pingSentAtMs = undefined;
     });
     socket.on('message', () => socket.terminate());
     socket.once('close', (code, reason) => this.#onClose(code, reason.toString()));
@@ -229,29 +229,29 @@ export class PeerLink {
 
   #onClose(code: number, reason: string): void {
     this.#socket = undefined;
-    if (this.#closing !== undefined) return;
+    if (this.#closePromise !== undefined) return;
     this.disconnects++;
     const { lane, limits, log } = this.#options;
     log[lane === 'bulk' ? 'debug' : 'warn']({ ...this.#logFields, code, reason }, 'lost connection to peer');
     this.#recordLoss(this.#queue.clearBacklog());
-    this.#scheduleRedial(performance.now() - this.#openedMs >= limits.stableMs);
+    this.#scheduleRedial(performance.now() - this.#openedAtMs >= limits.stableMs);
   }
 
   /** `wasStable` is true if the last dial produced a stable connection. */
   #scheduleRedial(wasStable: boolean): void {
     const { redialMinMs, redialMaxMs } = this.#options.limits;
-    if (wasStable) this.#failures = 0;
+    if (wasStable) this.#consecutiveFailures = 0;
     else {
-      this.#failures++;
+      this.#consecutiveFailures++;
       this.#urlIndex++;
     }
-    const rounds = Math.ceil(this.#failures / Math.max(1, this.#urls.length)) - 1;
+    const rounds = Math.ceil(this.#consecutiveFailures / Math.max(1, this.#urls.length)) - 1;
     const backoffMs = Math.min(redialMaxMs, redialMinMs * 2 ** Math.max(0, rounds));
     this.#redialTimer = setTimeout(() => this.#dial(), backoffMs * (0.5 + Math.random() / 2));
   }
 
   #recordLoss(messages: number): void {
-    this.dropped += messages;
+    this.droppedMessages += messages;
     this.#lossPending = true;
     this.#scheduleFlush();
   }
@@ -262,7 +262,7 @@ export class PeerLink {
     process.nextTick(() => {
       this.#flushScheduled = false;
       this.#write();
-      if (!this.#lossPending || this.#closing !== undefined) return;
+      if (!this.#lossPending || this.#closePromise !== undefined) return;
       this.#lossPending = false;
       this.#options.onLoss();
     });
@@ -277,7 +277,7 @@ export class PeerLink {
   #write(): void {
     const socket = this.#socket;
     if (socket?.readyState !== WebSocket.OPEN) return;
-    while (this.#unwritten < this.#options.limits.writeHighWaterBytes) {
+    while (this.#unwrittenBytes < this.#options.limits.writeHighWaterBytes) {
       const frame = this.#queue.takeFrame();
       if (frame === undefined) {
         // If left running, the timer would shorten the linger time of a later message.
@@ -289,11 +289,11 @@ export class PeerLink {
       this.sentMessages += frame.messages;
       this.sentBytes += length;
       // At most one such frame can stay in the buffer, so it need not be counted.
-      if (length <= SMALL_FRAME_BYTES_MAX && this.#raw!.writableLength === 0) {
-        this.#raw!.write(encodeSmallFrame(frame.bytes));
+      if (length <= SMALL_FRAME_BYTES_MAX && this.#rawSocket!.writableLength === 0) {
+        this.#rawSocket!.write(encodeSmallFrame(frame.bytes));
         continue;
       }
-      this.#unwritten += length;
+      this.#unwrittenBytes += length;
       socket.send(frame.bytes, (error) => {
         if (socket === this.#socket && !error) this.#onWritten(length);
       });
@@ -303,8 +303,8 @@ export class PeerLink {
   #onWritten(bytes: number): void {
     // When the kernel buffers are full, they drain only if the peer is reading. That proves liveness as well as a pong
     // does, and the pong may itself be queued behind this data.
-    if (this.#unwritten >= this.#options.limits.writeHighWaterBytes) this.#intervalsUnanswered = 0;
-    this.#unwritten -= bytes;
+    if (this.#unwrittenBytes >= this.#options.limits.writeHighWaterBytes) this.#intervalsWithoutPong = 0;
+    this.#unwrittenBytes -= bytes;
     this.#write();
   }
 }

@@ -87,7 +87,7 @@ export class PeerListener {
           handshakePatienceMs: limits.tlsHandshakePatienceMs,
         },
         onSecure: (socket) => this.#http.emit('connection', socket),
-        onRefused: (rejection) => rejections.add(rejection),
+        onRejected: (rejection) => rejections.add(rejection),
       });
     } catch (error) {
       const text = `cannot listen for peers on ${url}: ${(error as Error).message}`;

@@ -42,7 +42,7 @@ export class Peers implements Transport {
   readonly #transport: PeerTransport;
   readonly #server: PeerServer;
   readonly #addresses: AddressBook;
-  readonly #relocated: ReadonlyMap<string, readonly string[]>;
+  readonly #relocatedPeers: ReadonlyMap<string, readonly string[]>;
   readonly #ticker: NodeJS.Timeout;
 
   constructor(options: PeersOptions) {
@@ -50,12 +50,12 @@ export class Peers implements Transport {
     this.#options = options;
     this.#tls = options.tls;
     this.#addresses = new AddressBook(identity.memberId, PEER_DEFAULTS.strangersMax);
-    this.#relocated = findRelocatedPeers(machine.membership.member(identity.memberId), options.flags);
+    this.#relocatedPeers = findRelocatedPeers(machine.membership.member(identity.memberId), options.flags);
     this.#transport = new PeerTransport({
       identity,
       tls: this.#tls,
       log,
-      introduction: () => ({ peerUrls: this.#ownUrls, origin: this.#origin }),
+      getHandshakeInfo: () => ({ peerUrls: this.#ownUrls, origin: this.#origin }),
       hasLiveLeader: () => node.hasLiveLeader,
       onForeign: () => options.onForeign(),
       onUnreachable: (id) => node.reportUnreachable(id),
@@ -154,7 +154,7 @@ export class Peers implements Transport {
     this.#addresses.setMembers(
       members.map(({ ID, name, peerURLs }) => ({
         id: ID,
-        peerUrls: [...peerURLs, ...(this.#relocated.get(name) ?? [])],
+        peerUrls: [...peerURLs, ...(this.#relocatedPeers.get(name) ?? [])],
       })),
       removed,
     );

@@ -48,23 +48,23 @@ export interface PeerServerOptions extends PeerHandlers {
 export class PeerServer {
   readonly #options: PeerServerOptions;
   readonly #limits: PeerLimits;
-  readonly #upgrades: WebSocketServer;
+  readonly #webSocketServer: WebSocketServer;
   readonly #sockets = new Set<Socket>();
   readonly #listeners: PeerListener[] = [];
-  readonly #listening = new ListenerGroup();
+  readonly #listenerGroup = new ListenerGroup();
   #urls: readonly string[] = [];
   /** Keyed by lane and member ID. */
   readonly #connections = new Map<string, IncomingConnection>();
   readonly #counters = new Map<bigint, ReceivedCounters>();
-  readonly #removed = new Set<bigint>();
+  readonly #removedIds = new Set<bigint>();
   #members: ReadonlySet<bigint> = new Set();
   #ticker: NodeJS.Timeout | undefined;
-  #closing: Promise<void> | undefined;
+  #closePromise: Promise<void> | undefined;
 
   constructor(options: PeerServerOptions) {
     this.#options = options;
     this.#limits = resolvePeerLimits(options.limits);
-    this.#upgrades = new WebSocketServer({
+    this.#webSocketServer = new WebSocketServer({
       noServer: true,
       clientTracking: false,
       perMessageDeflate: false,
@@ -102,7 +102,7 @@ export class PeerServer {
       this.#listeners.push(listener);
       return { url, server: listener.server, serves: 'peers' };
     });
-    this.#urls = await this.#listening.open(bindings, (url, error) =>
+    this.#urls = await this.#listenerGroup.open(bindings, (url, error) =>
       otherError(GrpcStatus.UNAVAILABLE, `cannot listen for peers on ${url}: ${error.message}`, { cause: error }),
     );
   }
@@ -113,11 +113,12 @@ export class PeerServer {
    */
   setMembers(members: Iterable<bigint>, removed: Iterable<bigint>): void {
     this.#members = new Set(members);
-    for (const id of removed) this.#removed.add(id);
+    for (const id of removed) this.#removedIds.add(id);
     for (const id of this.#counters.keys()) this.#pruneUnknownPeer(id);
     for (const connection of this.#connections.values()) {
       // The peer will redial and be rejected for the same reason.
-      if (this.#removed.has(connection.from)) connection.end(CloseCode.REMOVED, formatRemovedMessage(connection.from));
+      if (this.#removedIds.has(connection.from))
+        connection.end(CloseCode.REMOVED, formatRemovedMessage(connection.from));
     }
   }
 
@@ -127,14 +128,14 @@ export class PeerServer {
   }
 
   /** Number of open sockets, regardless of protocol. */
-  get sockets(): number {
+  get socketCount(): number {
     return this.#sockets.size;
   }
 
   /** Stops listening, notifies peers of the shutdown, and waits up to `closeGraceMs` for all connections to close. */
   close(): Promise<void> {
-    this.#closing ??= this.#close();
-    return this.#closing;
+    this.#closePromise ??= this.#close();
+    return this.#closePromise;
   }
 
   async #close(): Promise<void> {
@@ -142,7 +143,7 @@ export class PeerServer {
     const timer = setTimeout(() => {
       for (const socket of this.#sockets) socket.destroy();
     }, this.#limits.closeGraceMs);
-    this.#listening.close();
+    this.#listenerGroup.close();
     await Promise.all(this.#listeners.map((listener) => listener.close()));
     for (const socket of this.#sockets) await new Promise((resolve) => socket.once('close', resolve));
     clearTimeout(timer);
@@ -150,7 +151,7 @@ export class PeerServer {
   }
 
   #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
-    const result = this.#check(request);
+    const result = this.#checkHandshake(request);
     if (!('from' in result)) {
       rejectUpgrade(socket, result);
       const { status, text } = result;
@@ -160,10 +161,10 @@ export class PeerServer {
       );
       return;
     }
-    this.#upgrades.handleUpgrade(request, socket, head, (websocket) => {
+    this.#webSocketServer.handleUpgrade(request, socket, head, (websocket) => {
       const { log, onMessages, identity } = this.#options;
       const connection = new IncomingConnection(result, websocket, socket, {
-        self: identity.memberId,
+        selfId: identity.memberId,
         counters: this.#getOrCreateCounters(result.from),
         limits: this.#limits,
         log,
@@ -173,12 +174,12 @@ export class PeerServer {
     });
   }
 
-  #check(request: IncomingMessage): AcceptedHandshake | RejectedHandshake {
-    if (this.#closing !== undefined) return { status: 503, text: 'this member is stopping' };
+  #checkHandshake(request: IncomingMessage): AcceptedHandshake | RejectedHandshake {
+    if (this.#closePromise !== undefined) return { status: 503, text: 'this member is stopping' };
     const { url, headers } = request;
     const { identity, origin, hasLiveLeader: followsLiveLeader } = this.#options;
     const result = checkHandshake(url, headers, identity, {
-      isRemoved: (id) => this.#removed.has(id),
+      isRemoved: (id) => this.#removedIds.has(id),
       origin: origin?.(),
       hasLiveLeader: followsLiveLeader?.() ?? false,
     });

@@ -11,7 +11,7 @@ import type { Logger } from '../../config/log.ts';
 import type { Tls } from '../../transport/tls/tls.ts';
 import type { DurationHistogram } from '../measurements/duration-histogram.ts';
 import type { PeerAddress } from './address-book.ts';
-import { type ExclusionReason, formatHexId, formatRemovedMessage, type Introduction, type Lane } from './handshake.ts';
+import { type ExclusionReason, formatHexId, formatRemovedMessage, type HandshakeInfo, type Lane } from './handshake.ts';
 import { type PeerLimits, resolvePeerLimits } from './limits.ts';
 import { encodeFrame, isUrgent } from './peer-frame.ts';
 import { PeerLink } from './peer-link.ts';
@@ -22,7 +22,7 @@ export interface PeerTransportOptions {
   readonly tls?: Tls | undefined;
   readonly log: Logger;
   /** Returns the information that this member announces when it dials a peer. */
-  readonly introduction?: () => Introduction;
+  readonly getHandshakeInfo?: () => HandshakeInfo;
   /**
    * Called when messages to the member have been or will be lost, so Raft should probe it. Called at most once per
    * connection per event loop turn, and never synchronously from `send`. Not called for snapshot data, because the
@@ -162,13 +162,23 @@ export class PeerTransport implements Transport {
       tls,
       log,
       onUnreachable,
-      introduction = () => ({ peerUrls: [], origin: undefined }),
+      getHandshakeInfo: introduction = () => ({ peerUrls: [], origin: undefined }),
     } = this.#options;
     const link = (lane: Lane) => {
       const onLoss = lane === 'stream' ? () => onUnreachable(to) : () => {};
       const onVerdict = (verdict: ExclusionReason) => this.#onExcluded(verdict, to);
       return new PeerLink(
-        { identity, tls, limits: this.#limits, log, to, lane, introduction, onLoss, onVerdict },
+        {
+          identity,
+          tls,
+          limits: this.#limits,
+          log,
+          to,
+          lane,
+          getHandshakeInfo: introduction,
+          onLoss,
+          onExcluded: onVerdict,
+        },
         urls,
       );
     };
@@ -199,12 +209,12 @@ function collectCounters({ stream, bulk }: Peer): SentCounters {
   return {
     sentMessages: stream.sentMessages + bulk.sentMessages,
     sentBytes: stream.sentBytes + bulk.sentBytes,
-    sendFailures: stream.dropped + bulk.dropped,
+    sendFailures: stream.droppedMessages + bulk.droppedMessages,
     dialsFailed: stream.dialsFailed + bulk.dialsFailed,
     disconnects: stream.disconnects + bulk.disconnects,
     streamDisconnects: stream.disconnects,
-    waitingMessages: stream.waiting.messages + bulk.waiting.messages,
-    waitingBytes: stream.waiting.bytes + bulk.waiting.bytes,
+    waitingMessages: stream.queueSize.messages + bulk.queueSize.messages,
+    waitingBytes: stream.queueSize.bytes + bulk.queueSize.bytes,
     connections: [stream, bulk].filter((link) => link.openSinceMs !== undefined).length,
     roundTripMs: stream.roundTripMs,
     roundTrips: stream.roundTrips,

@@ -18,8 +18,8 @@ const RELOAD_HINT = 'The member reloads TLS files without a restart.';
 export interface CertificateValidity {
   /** The flag that specifies the certificate file. */
   readonly flag: string;
-  readonly fromMs: number;
-  readonly toMs: number;
+  readonly notBeforeMs: number;
+  readonly notAfterMs: number;
 }
 
 /** The TLS configuration for either client or peer connections. */
@@ -37,7 +37,9 @@ export function listCertificateValidities({ side, tls }: ListenerTls): readonly 
   if (validities === undefined) {
     const prefix = side === 'peer' ? 'peer-' : '';
     const { own, dial, ca = [] } = credentials;
-    const latestCa = ca.map((pem) => parseValidity(`${prefix}trusted-ca-file`, pem)).sort((a, b) => b.toMs - a.toMs)[0];
+    const latestCa = ca
+      .map((pem) => parseValidity(`${prefix}trusted-ca-file`, pem))
+      .sort((a, b) => b.notAfterMs - a.notAfterMs)[0];
     validities = [
       ...(own === undefined ? [] : [parseValidity(`${prefix}cert-file`, own.cert)]),
       ...(dial === undefined ? [] : [parseValidity('peer-client-cert-file', dial.cert)]),
@@ -51,7 +53,7 @@ export function listCertificateValidities({ side, tls }: ListenerTls): readonly 
 
 function parseValidity(flag: string, pem: string): CertificateValidity {
   const { validFrom, validTo } = new X509Certificate(pem);
-  return { flag, fromMs: Date.parse(validFrom), toMs: Date.parse(validTo) };
+  return { flag, notBeforeMs: Date.parse(validFrom), notAfterMs: Date.parse(validTo) };
 }
 
 export function findCertificateProblems(sides: readonly ListenerTls[], nowMs: number): Problem[] {
@@ -62,7 +64,10 @@ export function findCertificateProblems(sides: readonly ListenerTls[], nowMs: nu
 }
 
 /** Returns undefined if the certificate is valid and not expiring soon. */
-export function findValidityProblem({ flag, fromMs, toMs }: CertificateValidity, nowMs: number): Problem | undefined {
+export function findValidityProblem(
+  { flag, notBeforeMs: fromMs, notAfterMs: toMs }: CertificateValidity,
+  nowMs: number,
+): Problem | undefined {
   const subject = `the certificate in --${flag}`;
   const renew = `Renew the certificate. ${RELOAD_HINT}`;
   if (nowMs > toMs) {

@@ -64,7 +64,7 @@ function findMovedMembers({ members, findConnectedUrl: urlOf }: ProblemSources):
 }
 
 /** Problems that are already logged at their source. */
-const ALREADY_LOGGED: ReadonlySet<string> = new Set([
+const ALREADY_LOGGED_PROBLEMS: ReadonlySet<string> = new Set([
   'disk_full',
   'audit_log_not_written',
   'settings',
@@ -79,7 +79,7 @@ export function logNewProblems(
 ): void {
   let known: ReadonlySet<string> = new Set();
   const poll = () => {
-    const current = problems().filter(({ name }) => !ALREADY_LOGGED.has(name));
+    const current = problems().filter(({ name }) => !ALREADY_LOGGED_PROBLEMS.has(name));
     for (const { name, text, remedy } of current) {
       if (!known.has(text)) log.warn({ problem: name }, `${text}. ${remedy}`.trim());
     }

@@ -5,7 +5,7 @@ import { sleep } from '../../../lib/host/wait.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
 
 /** How long to wait for a peer to become reachable (etcd: rafthttp.ConnReadTimeout). */
-const WAIT_MS = 5000;
+const PEER_WAIT_TIMEOUT_MS = 5000;
 const POLL_INTERVAL_MS = 20;
 /** Ticks left before the election, so that an existing leader still has time to send a heartbeat. */
 const TICKS_LEFT = 2;
@@ -19,7 +19,7 @@ export async function advanceElectionTicks(
 ): Promise<void> {
   // Without pre-vote, an early election would disrupt an existing leader.
   if (!flags['initial-election-tick-advance'] || !flags['pre-vote']) return;
-  for (let waitedMs = 0; waitedMs < WAIT_MS; waitedMs += POLL_INTERVAL_MS) {
+  for (let waitedMs = 0; waitedMs < PEER_WAIT_TIMEOUT_MS; waitedMs += POLL_INTERVAL_MS) {
     if (signal.aborted || node.status().leader !== 0n) return;
     if (canReachPeers()) {
       const electionTicks = Math.round(flags['election-timeout'] / flags['heartbeat-interval']);

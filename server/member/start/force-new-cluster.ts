@@ -26,13 +26,13 @@ import { fromCallback } from '../../storage/disk/from-callback.ts';
  * Marker file kept in the data directory while the flag stays set, so that a restart does not remove newly added
  * members.
  */
-const MARKER = 'forced-new-cluster';
+const MARKER_FILE = 'forced-new-cluster';
 
-export interface ForceOptions {
+export interface ForceNewClusterOptions {
   readonly wal: Pick<NodeWal, 'append'>;
   readonly recovered: RecoveredLog;
   readonly applied: AppliedConf;
-  readonly self: bigint;
+  readonly selfId: bigint;
   /** The data directory. */
   readonly directory: string;
   readonly log: Logger;
@@ -44,9 +44,9 @@ export interface ForceOptions {
  * Forces a new cluster, unless an earlier run already did and the flag has stayed set since. Returns the log to resume
  * from. Throws a RosterError on failure.
  */
-export async function forceNewCluster(options: ForceOptions): Promise<RecoveredLog> {
-  const { wal, recovered, applied, self, directory, log } = options;
-  const marker = join(directory, MARKER);
+export async function forceNewCluster(options: ForceNewClusterOptions): Promise<RecoveredLog> {
+  const { wal, recovered, applied, selfId: self, directory, log } = options;
+  const marker = join(directory, MARKER_FILE);
   if (fs.existsSync(marker)) {
     log.warn('ignoring --force-new-cluster because it was already applied on an earlier start; remove the flag');
     return recovered;
@@ -86,7 +86,7 @@ function writeMarker(path: string): void {
 
 /** Called when the member starts without the flag, so that the flag takes effect the next time it is set. */
 export function clearForcedMarker(directory: string): void {
-  fs.rmSync(join(directory, MARKER), { force: true });
+  fs.rmSync(join(directory, MARKER_FILE), { force: true });
 }
 
 /** The configuration in the database, as of entry `index`. */

@@ -2,7 +2,7 @@
  * Writes the initial members to a new member's database. The write is durable before the log is created, so a log never
  * exists without them. Also cleans up after an interrupted first startup.
  */
-import { readApplied } from '../../../core/apply/applied.ts';
+import { readAppliedState } from '../../../core/apply/applied.ts';
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import type { Backend } from '../../../core/mvcc/backend.ts';
 import { createConfState } from '../../../core/raft/conf-change.ts';
@@ -15,7 +15,7 @@ import type { Bootstrap } from './bootstrap.ts';
  * has no log, before reading it. A state with applied entries is left intact, so that recovery reports the missing log.
  */
 export function clearIncompleteBootstrap(backend: Backend): void {
-  if (readApplied(backend).index > 0) return;
+  if (readAppliedState(backend).index > 0) return;
   for (const bucket of ['meta', 'members', 'members_removed', 'cluster'] as const) {
     const keys: ByteString[] = [];
     backend.scan(bucket, '', undefined, (key) => {

@@ -54,7 +54,7 @@ export interface StorageOptions {
   /** Persisted if this run bootstraps a new cluster. */
   hasInitialRetention?: boolean;
   /** Lets a sole voter with a corrupt or missing log resume from the database. See damaged-log.ts. */
-  acceptLoss?: boolean;
+  acceptDataLoss?: boolean;
   /** Whether the member at these peer URLs belongs to a healthy cluster. */
   isHealthy?: (peerUrls: readonly string[]) => Promise<boolean>;
   limits: Partial<StateMachineLimits>;
@@ -133,7 +133,7 @@ async function openLog(
   disk: LogFiles,
   machine: StateMachine,
   { marker }: DataDir,
-  { bootstrap, founders, acceptLoss = false, log, onProgress }: StorageOptions,
+  { bootstrap, founders, acceptDataLoss: acceptLoss = false, log, onProgress }: StorageOptions,
 ): Promise<Pick<Storage, 'wal' | 'recovered' | 'identity' | 'isNew'>> {
   const { appliedIndex, snapshotMark } = machine;
   const read = (mark: typeof snapshotMark) =>
@@ -227,7 +227,7 @@ async function applyForceNewCluster(
     const healthy = await Promise.all(others.map(({ peerURLs }) => isHealthy(peerURLs)));
     return others.find((_, i) => healthy[i]);
   };
-  return forceNewCluster({ wal, recovered, applied, self, directory, log, findHealthyPeer: findWorking });
+  return forceNewCluster({ wal, recovered, applied, selfId: self, directory, log, findHealthyPeer: findWorking });
 }
 
 /** Runs a generator to completion without blocking the event loop. */

@@ -2,7 +2,7 @@ import type { ProductionSettings } from '../../../model/production-settings.ts';
 import { parseRetention } from '../../config/retention.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
 import type { Problem } from '../problems/problem.ts';
-import { isReachable } from './start-warnings.ts';
+import { isRemotelyReachable } from './start-warnings.ts';
 
 export function checkProductionSettings(flags: ServeFlags, problems: readonly Problem[]): ProductionSettings {
   const hasPeerTls = usesTls(flags['listen-peer-urls']);
@@ -18,5 +18,5 @@ export function checkProductionSettings(flags: ServeFlags, problems: readonly Pr
 /** An additional plaintext listener is acceptable if other hosts cannot reach it. */
 function usesTls(urls: readonly string[]): boolean {
   const plaintext = urls.filter((url) => !url.startsWith('https:'));
-  return plaintext.length < urls.length && !plaintext.some(isReachable);
+  return plaintext.length < urls.length && !plaintext.some(isRemotelyReachable);
 }

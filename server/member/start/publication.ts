@@ -23,7 +23,7 @@ export interface PublicationDeps {
  * Resolves once the cluster has the attributes, or immediately if they are unchanged. Also resolves if the member has
  * been removed or `signal` is aborted.
  */
-export async function publish(
+export async function publishAttributes(
   attributes: MemberAttributes,
   { node, membership, onRetry }: PublicationDeps,
   signal: AbortSignal,

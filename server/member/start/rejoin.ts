@@ -12,7 +12,7 @@ import type { Member } from '../../../core/wire/messages.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
 import type { Storage } from './storage.ts';
 
-const MARKER = 'unusable';
+const UNUSABLE_MARKER_FILE = 'unusable';
 
 /** Returns instructions for removing and re-adding a member. */
 export function formatRejoinInstructions({ ID, name, peerURLs }: Pick<Member, 'ID' | 'name' | 'peerURLs'>): string {
@@ -69,7 +69,7 @@ export function contradictionError(
 }
 
 function markUnusable(directory: string, text: string): void {
-  const descriptor = fs.openSync(join(directory, MARKER), 'w', 0o600);
+  const descriptor = fs.openSync(join(directory, UNUSABLE_MARKER_FILE), 'w', 0o600);
   try {
     fs.writeSync(descriptor, `${text}\n`);
     fs.fsyncSync(descriptor);
@@ -83,7 +83,7 @@ function markUnusable(directory: string, text: string): void {
  * directory usable again, because a forced cluster does not depend on other members.
  */
 export function assertUsable(directory: string, force: boolean): void {
-  const marker = join(directory, MARKER);
+  const marker = join(directory, UNUSABLE_MARKER_FILE);
   if (force) fs.rmSync(marker, { force: true });
   else if (fs.existsSync(marker)) throw otherError(GrpcStatus.DATA_LOSS, fs.readFileSync(marker, 'utf8').trim());
 }

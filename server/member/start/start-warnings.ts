@@ -5,8 +5,8 @@ import type { ServeFlags } from '../../config/serve-flags.ts';
 import { checkRemoteFileSystem } from '../../storage/disk/file-system.ts';
 import type { Storage } from './storage.ts';
 
-const WILDCARD = /^https?:\/\/(?:0\.0\.0\.0|\[::\])(?::|$)/;
-const LOOPBACK = /^https?:\/\/(?:localhost|127(?:\.\d+){3}|\[::1\])(?::|$)/;
+const WILDCARD_URL_PATTERN = /^https?:\/\/(?:0\.0\.0\.0|\[::\])(?::|$)/;
+const LOOPBACK_URL_PATTERN = /^https?:\/\/(?:localhost|127(?:\.\d+){3}|\[::1\])(?::|$)/;
 
 /** Warns if the data directory or the WAL is not on a local disk. */
 export function checkDirectories(flags: ServeFlags): string[] {
@@ -27,7 +27,7 @@ export function checkWildcardUrls(flags: ServeFlags, isNew: boolean): string[] {
   const names = ['advertise-client-urls', ...(isNew ? (['initial-advertise-peer-urls'] as const) : [])] as const;
   return names.flatMap((name) =>
     flags[name]
-      .filter((url) => WILDCARD.test(url))
+      .filter((url) => WILDCARD_URL_PATTERN.test(url))
       .map(
         (url) =>
           `--${name} ${url}: other hosts cannot connect to this address; use a routable address, such as http://10.0.0.1:2379`,
@@ -37,18 +37,20 @@ export function checkWildcardUrls(flags: ServeFlags, isNew: boolean): string[] {
 
 /** Whether the client URLs are reachable only from this host. */
 export function listensLocally(flags: ServeFlags): boolean {
-  return [...flags['listen-client-urls'], ...flags['listen-client-http-urls']].every((url) => !isReachable(url));
+  return [...flags['listen-client-urls'], ...flags['listen-client-http-urls']].every(
+    (url) => !isRemotelyReachable(url),
+  );
 }
 
-export function isReachable(url: string): boolean {
-  return /^https?:/.test(url) && !LOOPBACK.test(url);
+export function isRemotelyReachable(url: string): boolean {
+  return /^https?:/.test(url) && !LOOPBACK_URL_PATTERN.test(url);
 }
 
 /** Applies when authentication is enabled, because user authentication does not cover peer connections. */
 export function checkPeerExposure(flags: ServeFlags): string[] {
   const requiresCert = flags['peer-client-cert-auth'] || flags['peer-trusted-ca-file'] !== '';
   const open = flags['listen-peer-urls'].filter(
-    (url) => isReachable(url) && !(requiresCert && url.startsWith('https:')),
+    (url) => isRemotelyReachable(url) && !(requiresCert && url.startsWith('https:')),
   );
   if (open.length === 0) return [];
   return [
@@ -60,7 +62,7 @@ export function checkPeerExposure(flags: ServeFlags): string[] {
 export function checkClientExposure(flags: ServeFlags): string[] {
   const requiresCert = flags['client-cert-auth'] || flags['trusted-ca-file'] !== '';
   const open = [...flags['listen-client-urls'], ...flags['listen-client-http-urls']].filter(
-    (url) => isReachable(url) && !(requiresCert && url.startsWith('https:')),
+    (url) => isRemotelyReachable(url) && !(requiresCert && url.startsWith('https:')),
   );
   if (open.length === 0) return [];
   return [

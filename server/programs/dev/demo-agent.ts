@@ -14,7 +14,7 @@ import type { ServiceChange } from '../../../registrator/service/service.ts';
 /** The `json` layout carries tags and health; the template reads the `address` layout. */
 const LAYOUTS = ['json', 'address'];
 /** The prefix that Consul clients see as `kv/`. */
-const CONSUL_KV = '/config';
+const CONSUL_KV_PREFIX = '/config';
 
 export interface DemoAgentOptions {
   /** The store's URL. */
@@ -61,7 +61,7 @@ export async function startDemoAgent(options: DemoAgentOptions): Promise<DemoAge
   const flags = {
     api: [{ host: '127.0.0.1', port: apiPort }],
     layout: LAYOUTS,
-    consulKv: CONSUL_KV,
+    consulKv: CONSUL_KV_PREFIX,
     consulKvWrites: true,
     dnsDomain: 'roster',
   };

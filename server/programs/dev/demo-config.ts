@@ -6,9 +6,9 @@ import { commit, prepareRelease } from '../../../model/releases/publication.ts';
 import { ReleaseReader } from '../../../model/releases/reader.ts';
 
 /** The web service subscribes to this configuration. */
-export const CONFIGURATION = '/config/web/';
+export const WEB_CONFIG_PREFIX = '/config/web/';
 /** This configuration is rendered into a file. */
-export const CHECKOUT_CONFIGURATION = '/config/checkout/';
+export const CHECKOUT_CONFIG_PREFIX = '/config/checkout/';
 
 export interface DemoOptions {
   readonly greeting?: string;
@@ -16,9 +16,9 @@ export interface DemoOptions {
 
 /** The authors are fictional. */
 const RELEASES = [
-  { prefix: CHECKOUT_CONFIGURATION, by: 'alice', message: 'Initial settings', values: { pool: '10', timeout: '5s' } },
-  { prefix: CONFIGURATION, by: 'bob', message: 'Add the greeting', values: { greeting: 'hello' } },
-  { prefix: CHECKOUT_CONFIGURATION, by: 'alice', message: 'Raise the pool size for the sale', values: { pool: '25' } },
+  { prefix: CHECKOUT_CONFIG_PREFIX, by: 'alice', message: 'Initial settings', values: { pool: '10', timeout: '5s' } },
+  { prefix: WEB_CONFIG_PREFIX, by: 'bob', message: 'Add the greeting', values: { greeting: 'hello' } },
+  { prefix: CHECKOUT_CONFIG_PREFIX, by: 'alice', message: 'Raise the pool size for the sale', values: { pool: '25' } },
 ];
 
 /** Must be called once, on a new store. */

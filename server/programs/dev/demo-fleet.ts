@@ -1,5 +1,5 @@
 /** Sample services on simulated hosts. Nothing listens at their addresses, so they have no health checks. */
-import { CHECKOUT_CONFIGURATION } from './demo-config.ts';
+import { CHECKOUT_CONFIG_PREFIX } from './demo-config.ts';
 
 /** The addresses are reserved for documentation (RFC 5737). */
 export const SAMPLE_HOSTS = [
@@ -40,7 +40,7 @@ export function formatSampleServices(index: number): string {
   const { ip, zone } = SAMPLE_HOSTS[index]!;
   const entries = Object.entries(SAMPLE_SERVICES).flatMap(([name, instances], i) => {
     if (index >= instances) return [];
-    const reads = name === 'checkout' ? `reads = ["${CHECKOUT_CONFIGURATION}"]\n` : '';
+    const reads = name === 'checkout' ? `reads = ["${CHECKOUT_CONFIG_PREFIX}"]\n` : '';
     return `[[service]]
 name = "${name}"
 ip = "${ip}"

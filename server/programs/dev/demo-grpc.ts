@@ -4,7 +4,7 @@ import { createRequire } from 'node:module';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import type { Client } from '../../../client/etcd/client.ts';
-import { ANYONE } from '../../../core/rpc/access.ts';
+import { PUBLIC_ACCESS } from '../../../core/rpc/access.ts';
 import { rpc } from '../../../core/rpc/rpc.ts';
 import { message, string } from '../../../core/wire/schema.ts';
 import { unary } from '../../../lib/grpc/call/service.ts';
@@ -14,11 +14,11 @@ import { startListening } from '../../../lib/host/listen.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { Catalog } from '../../../registrator/catalog/catalog.ts';
 import { serveXds } from '../../../registrator/serve/xds/server.ts';
-import { isExecutable } from '../../config/package-files.ts';
+import { isStandaloneBinary } from '../../config/package-files.ts';
 import type { Workspace } from './workspace.ts';
 
 /** The key prefix of the `json` layout. */
-const ROOT = '/catalog/';
+const CATALOG_PREFIX = '/catalog/';
 const CONNECTIONS_MAX = 100;
 
 const SCHEMA = `syntax = "proto3";
@@ -27,11 +27,11 @@ service Greeter { rpc Greet(Text) returns (Text); }
 message Text { string text = 1; }
 `;
 const Text = message('demo.Text', { text: string(1) });
-const GREET = rpc('/demo.Greeter/Greet', Text, Text, { access: ANYONE });
+const GREET_RPC = rpc('/demo.Greeter/Greet', Text, Text, { access: PUBLIC_ACCESS });
 
 export interface DemoGrpc {
   /** The path of a script that calls the service. */
-  readonly script: string;
+  readonly scriptPath: string;
   readonly close: () => Promise<void>;
 }
 
@@ -44,7 +44,7 @@ export async function startDemoGrpc(client: Client, { folder, servicesDir }: Wor
     ({ name, port }) => `[[service]]\nname = "greeter"\nid = "${name}"\nip = "127.0.0.1"\nport = ${port}\n`,
   );
   await writeFile(join(servicesDir, 'grpc.toml'), definitions.join('\n'));
-  const catalog = new Catalog(client, ROOT, silentLogger);
+  const catalog = new Catalog(client, CATALOG_PREFIX, silentLogger);
   catalog.start();
   const xds = await serveXds({ host: '127.0.0.1', port: 0 }, { catalog, log: silentLogger });
   const bootstrap = {
@@ -56,7 +56,7 @@ export async function startDemoGrpc(client: Client, { folder, servicesDir }: Wor
   const script = join(folder, 'greet.mjs');
   await writeFile(script, formatClientScript(folder, packages));
   return {
-    script,
+    scriptPath: script,
     async close() {
       await xds.close();
       await catalog.close();
@@ -67,7 +67,7 @@ export async function startDemoGrpc(client: Client, { folder, servicesDir }: Wor
 
 /** Returns a file path from which the gRPC packages can be resolved. */
 function resolveGrpcPackage(): string | undefined {
-  if (isExecutable()) return undefined;
+  if (isStandaloneBinary()) return undefined;
   try {
     return createRequire(import.meta.url).resolve('@grpc/grpc-js-xds');
   } catch {
@@ -76,7 +76,7 @@ function resolveGrpcPackage(): string | undefined {
 }
 
 async function startGreeter(name: string): Promise<{ name: string; port: number; close: () => void }> {
-  const method = unary(GREET, (_call, { text }, done) => done({ text: `hello ${text}, this is ${name}` }));
+  const method = unary(GREET_RPC, (_call, { text }, done) => done({ text: `hello ${text}, this is ${name}` }));
   const onStream = createGrpcHandler([method], {
     maxRequestBytes: 64 * 1024,
     onBug(error) {

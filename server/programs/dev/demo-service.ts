@@ -3,7 +3,7 @@
  */
 import { createServer } from 'node:http';
 import { connect } from '../../../client/index.ts';
-import { CONFIGURATION, type DemoOptions } from './demo-config.ts';
+import { type DemoOptions, WEB_CONFIG_PREFIX } from './demo-config.ts';
 
 /** An IPC message from a demo service to `roster dev`. */
 export type DemoMessage = { readonly port: number } | { readonly greeting: string | undefined };
@@ -16,7 +16,7 @@ export async function runDemoService(env: NodeJS.ProcessEnv): Promise<void> {
   // Ctrl-C signals the whole process group, but the parent decides when its services stop.
   process.on('SIGINT', () => {});
   const client = connect({ endpoints: [store] });
-  const config = await client.config<DemoOptions>(CONFIGURATION, { instance: name });
+  const config = await client.config<DemoOptions>(WEB_CONFIG_PREFIX, { instance: name });
   config.on('change', ({ greeting }) => notifyParent({ greeting }));
   const server = createServer((_request, response) => {
     response.end(`${config.value.greeting} from ${name} (pid ${process.pid})\n`);

@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { quoteShellWord } from '../../../core/util/shell-words.ts';
 import { resolveRosterCommand } from '../../config/package-files.ts';
-import { CONFIGURATION } from './demo-config.ts';
+import { WEB_CONFIG_PREFIX } from './demo-config.ts';
 import type { DemoService } from './demo-services.ts';
 
 export interface StepOptions {
@@ -11,7 +11,7 @@ export interface StepOptions {
   readonly url: string;
   readonly consulPort: number;
   /** The rendered upstream file. */
-  readonly upstreams: string;
+  readonly upstreamsFile: string;
   readonly services: readonly DemoService[];
   /** The gRPC client; undefined if the gRPC packages are not installed. */
   readonly grpcClient: string | undefined;
@@ -20,7 +20,7 @@ export interface StepOptions {
 type Step = readonly [title: string, ...commands: string[]];
 
 /** Prints explanations on separate lines, because interactive zsh does not accept inline comments. */
-export function formatSteps({ url, consulPort, upstreams, services, grpcClient }: StepOptions): string {
+export function formatSteps({ url, consulPort, upstreamsFile: upstreams, services, grpcClient }: StepOptions): string {
   const [first, second] = services as readonly [DemoService, DemoService];
   const callBoth = `curl 127.0.0.1:${first.port} 127.0.0.1:${second.port}`;
   const rosterctl = [...findRosterctl(), '--endpoints', new URL(url).host].map(quoteShellWord).join(' ');
@@ -32,10 +32,10 @@ export function formatSteps({ url, consulPort, upstreams, services, grpcClient }
     ],
     [
       `Release a new greeting as a canary. Only ${first.name} receives it.`,
-      `rosterctl config publish ${CONFIGURATION} greeting=ahoy -m "New greeting" \\\n       --canary instance=${first.name}`,
+      `rosterctl config publish ${WEB_CONFIG_PREFIX} greeting=ahoy -m "New greeting" \\\n       --canary instance=${first.name}`,
       callBoth,
     ],
-    ['Promote the canary to all instances.', `rosterctl config promote ${CONFIGURATION}`, callBoth],
+    ['Promote the canary to all instances.', `rosterctl config promote ${WEB_CONFIG_PREFIX}`, callBoth],
     [
       `Drain ${second.name}, wait until it has left the nginx upstream, and resume it.`,
       `rosterctl service drain web ${second.name} --wait`,

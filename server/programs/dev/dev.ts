@@ -12,7 +12,7 @@ import { Renderer } from '../../../confd/render/renderer.ts';
 import { tryPort } from '../../../lib/host/free-port.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { waitForAbort } from '../../../lib/host/wait.ts';
-import { DEMO_MEMBER } from '../../../model/demo.ts';
+import { DEMO_MEMBER_NAME } from '../../../model/demo.ts';
 import { formatEndpoint } from '../../../model/services/instance.ts';
 import { NAME_KEY } from '../../../model/store-name.ts';
 import type { ServiceChange } from '../../../registrator/service/service.ts';
@@ -59,7 +59,7 @@ async function start(signal: AbortSignal, print: PrintLine, closers: (() => Prom
   const flags = readServeFlags(
     [
       '--name',
-      DEMO_MEMBER,
+      DEMO_MEMBER_NAME,
       '--data-dir',
       workspace.dataDir,
       '--listen-client-urls',
@@ -134,7 +134,7 @@ async function start(signal: AbortSignal, print: PrintLine, closers: (() => Prom
       publisher,
       hooks: {
         onRender({ dest }) {
-          if (dest !== workspace.upstreams) return;
+          if (dest !== workspace.upstreamsFile) return;
           void printRenderedFile(logEvent, print, dest).then(markRendered);
         },
         onFailure: ({ stage, message }) => logEvent(`${stage} failed  ${message}`),
@@ -152,8 +152,10 @@ async function start(signal: AbortSignal, print: PrintLine, closers: (() => Prom
   // Suggests commands only once the first services are in the rendered file.
   await Promise.race([firstServices, waitForAbort(signal)]);
   if (signal.aborted) return;
-  const { upstreams } = workspace;
-  print(`\n${formatSteps({ url, consulPort: apiPort, upstreams, services: demo.list(), grpcClient: grpc?.script })}\n`);
+  const { upstreamsFile: upstreams } = workspace;
+  print(
+    `\n${formatSteps({ url, consulPort: apiPort, upstreamsFile: upstreams, services: demo.list(), grpcClient: grpc?.scriptPath })}\n`,
+  );
   if (process.stdin.isTTY) print('In this terminal, press 1 or 2 to stop or restart web-1 or web-2.');
   print(`Open the console at ${url}/console/\n`);
   closers.push(bindToggleKeys(demo, logEvent));
@@ -172,7 +174,7 @@ Press Ctrl-C to stop the demo and remove its files.
   etcd API    ${url}
   services    ${workspace.definition}
   template    ${workspace.template}
-  output      ${workspace.upstreams}
+  output      ${workspace.upstreamsFile}
 `);
 }
 

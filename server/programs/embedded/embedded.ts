@@ -59,18 +59,18 @@ export interface EmbeddedCluster extends AsyncDisposable {
 }
 
 /** Rejects unknown option names, because a typo could silently select a different data directory. */
-const checkNode = createOptionNameCheck<NodeOptions>(
+const checkNodeOptionNames = createOptionNameCheck<NodeOptions>(
   { dataDir: 'data', port: 'data', flags: 'data' },
   { dataDir: ['path'] },
 );
-const checkCluster = createOptionNameCheck<ClusterOptions>(
+const checkClusterOptionNames = createOptionNameCheck<ClusterOptions>(
   { size: 'data', flags: 'data' },
   { size: ['members', 'nodes'] },
 );
 
 /** Starts a single-member cluster. Resolves once it is serving clients. */
 export async function startNode(options: NodeOptions = {}): Promise<EmbeddedNode> {
-  checkNode('startNode', options);
+  checkNodeOptionNames('startNode', options);
   const { dataDir = IN_MEMORY, port, flags = {} } = options;
   if (port !== undefined && !(Number(port) >= 0 && Number(port) <= 65_535)) throw invalidOption('port', 'a port', port);
   return withFreePorts(port === undefined ? 1 : 0, ([free]) => {
@@ -82,7 +82,7 @@ export async function startNode(options: NodeOptions = {}): Promise<EmbeddedNode
 
 /** Starts an in-memory cluster. Resolves once all members are serving clients. */
 export async function startCluster(options: ClusterOptions = {}): Promise<EmbeddedCluster> {
-  checkCluster('startCluster', options);
+  checkClusterOptionNames('startCluster', options);
   const { size = 3, flags = {} } = options;
   if (!Number.isInteger(size) || size < 1) throw invalidOption('size', 'a positive integer', size);
   return withFreePorts(2 * size, async (ports) => {

@@ -8,14 +8,14 @@ import { ensureEventEncoded } from '../../../core/watch/responses.ts';
 import type { Event, ResponseHeader, WatchResponse } from '../../../core/wire/messages.ts';
 
 /** A single client watch. */
-export interface Receiver {
+export interface WatchReceiver {
   readonly key: ByteString;
   readonly rangeEnd: ByteString;
   readonly prevKv: boolean;
   /** The next revision to deliver. 0 means the current revision, which is not known yet. */
-  next: number;
+  nextRevision: number;
   /** For a watch that starts at the current revision, the latest revision that its client may already have seen. */
-  readonly floor: number;
+  readonly floorRevision: number;
   /** The shared watch; undefined while the client is not reading. */
   broadcast: Broadcast | undefined;
   /** Whether the client has stopped reading, in which case the watch keeps its position. */
@@ -37,9 +37,9 @@ export const NO_HEADER: ResponseHeader = { cluster_id: 0n, member_id: 0n, revisi
 export class Broadcast {
   readonly key: ByteString;
   readonly rangeEnd: ByteString;
-  readonly receivers = new Set<Receiver>();
+  readonly receivers = new Set<WatchReceiver>();
   /** The next revision expected from the store. 0 means the current revision, which is not known yet. */
-  next: number;
+  nextRevision: number;
   /** The watch ID on the current upstream stream; undefined until the store confirms the watch. */
   upstreamId: bigint | undefined;
   /** Whether the watch has caught up and is receiving live events. */
@@ -49,16 +49,16 @@ export class Broadcast {
   constructor(key: ByteString, rangeEnd: ByteString, start: number) {
     this.key = key;
     this.rangeEnd = rangeEnd;
-    this.next = start;
+    this.nextRevision = start;
   }
 
   /** True if a receiver at `next` would miss nothing here and would not have to wait for older history. */
   canServe(next: number): boolean {
-    if (next === 0) return this.next === 0 || this.live;
-    return this.next > 0 && (this.next === next || (this.live && this.next < next));
+    if (next === 0) return this.nextRevision === 0 || this.live;
+    return this.nextRevision > 0 && (this.nextRevision === next || (this.live && this.nextRevision < next));
   }
 
-  add(receiver: Receiver): void {
+  add(receiver: WatchReceiver): void {
     this.receivers.add(receiver);
     receiver.broadcast = this;
     if (this.upstreamId !== undefined) this.#notifyCreated(receiver);
@@ -68,8 +68,8 @@ export class Broadcast {
   onCreated(upstreamId: bigint, header: ResponseHeader): void {
     this.upstreamId = upstreamId;
     this.header = header;
-    if (this.next === 0) this.next = header.revision + 1;
-    this.live = this.next > header.revision;
+    if (this.nextRevision === 0) this.nextRevision = header.revision + 1;
+    this.live = this.nextRevision > header.revision;
     for (const receiver of [...this.receivers]) this.#notifyCreated(receiver);
   }
 
@@ -83,7 +83,7 @@ export class Broadcast {
   deliver(header: ResponseHeader, events: readonly Event[]): number {
     this.header = header;
     const last = events.at(-1)!.kv!.mod_revision;
-    if (last >= this.next) this.next = last + 1;
+    if (last >= this.nextRevision) this.nextRevision = last + 1;
     if (last === header.revision) this.live = true;
     const variants = new EventVariants(events, this.receivers.size > 1);
     let served = 0;
@@ -91,8 +91,8 @@ export class Broadcast {
       if (receiver.broadcast !== this) continue;
       if (receiver.blocked) this.#park(receiver);
       else {
-        receiver.events(header, variants.from(receiver.next, receiver.prevKv));
-        receiver.next = Math.max(receiver.next, last + 1);
+        receiver.events(header, variants.from(receiver.nextRevision, receiver.prevKv));
+        receiver.nextRevision = Math.max(receiver.nextRevision, last + 1);
         served++;
       }
     }
@@ -103,22 +103,22 @@ export class Broadcast {
   onProgress(header: ResponseHeader): void {
     this.header = header;
     this.live = true;
-    this.next = Math.max(this.next, header.revision + 1);
+    this.nextRevision = Math.max(this.nextRevision, header.revision + 1);
     for (const receiver of [...this.receivers]) {
-      if (receiver.next > header.revision + 1) continue;
-      receiver.next = header.revision + 1;
+      if (receiver.nextRevision > header.revision + 1) continue;
+      receiver.nextRevision = header.revision + 1;
       if (receiver.blocked) this.#park(receiver);
       else receiver.progress(header);
     }
   }
 
-  #notifyCreated(receiver: Receiver): void {
-    const revision = Math.max(this.next - 1, this.header.revision, receiver.floor);
-    if (receiver.next === 0) receiver.next = revision + 1;
+  #notifyCreated(receiver: WatchReceiver): void {
+    const revision = Math.max(this.nextRevision - 1, this.header.revision, receiver.floorRevision);
+    if (receiver.nextRevision === 0) receiver.nextRevision = revision + 1;
     receiver.created({ ...this.header, revision });
   }
 
-  #park(receiver: Receiver): void {
+  #park(receiver: WatchReceiver): void {
     this.receivers.delete(receiver);
     receiver.broadcast = undefined;
     receiver.parked();

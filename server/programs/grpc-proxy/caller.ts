@@ -3,10 +3,10 @@
  * authenticates every caller; the proxy verifies nothing.
  */
 import type { RequestMetadata } from '../../../client/transport/endpoint.ts';
-import { VERIFIES_HEADER } from '../../../client/watch/watch-hub.ts';
+import { VERIFIES_HISTORY_HEADER } from '../../../client/watch/watch-hub.ts';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import { AUTHOR_HEADER, AUTHOR_TOKEN_HEADER, REASON_HEADER } from '../../../core/wire/history.ts';
-import type { CallContext, UnaryDone } from '../../../lib/grpc/call/service.ts';
+import type { CallContext, UnaryCallback } from '../../../lib/grpc/call/service.ts';
 
 /** The metadata keys that etcd and Roster servers read. All others are dropped. */
 const FORWARDED_METADATA = [
@@ -45,12 +45,12 @@ export function identifyCaller(call: CallContext): Caller {
   return { id: JSON.stringify([token ?? '', authorization ?? '']), metadata };
 }
 
-export function wantsLeader(call: CallContext): boolean {
+export function requiresLeader(call: CallContext): boolean {
   return call.metadata('hasleader') === 'true';
 }
 
 export function verifiesHistory(call: CallContext): boolean {
-  return call.metadata(VERIFIES_HEADER) === 'true';
+  return call.metadata(VERIFIES_HISTORY_HEADER) === 'true';
 }
 
 /** Returns a signal that aborts when the caller disconnects or its deadline passes. */
@@ -61,7 +61,7 @@ export function createCallSignal(call: CallContext): AbortSignal {
 }
 
 /** Completes a call with the result of `work`. An unexpected error is a bug and is thrown. */
-export function settle<Res>(work: Promise<Res>, done: UnaryDone<Res>): void {
+export function completeCall<Res>(work: Promise<Res>, done: UnaryCallback<Res>): void {
   const run = async () => done(await work.catch(asOperationalError));
   void run();
 }

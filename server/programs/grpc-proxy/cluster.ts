@@ -6,18 +6,22 @@ import { hostname } from 'node:os';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { type Method, unary } from '../../../lib/grpc/call/service.ts';
 import type { Upstream } from '../../transport/upstream/upstream.ts';
-import { settle } from './caller.ts';
+import { completeCall } from './caller.ts';
 import { forwardUnary } from './forward.ts';
 import { createProxyMember, type Registration } from './registration.ts';
 
 export interface ClusterProxyDeps {
   readonly upstream: Upstream;
   /** See --advertise-client-url. If empty, the real members are listed. */
-  readonly advertised: string;
+  readonly advertisedUrl: string;
   readonly registration: Pick<Registration, 'members'> | undefined;
 }
 
-export function createClusterProxyMethods({ upstream, advertised, registration }: ClusterProxyDeps): Method[] {
+export function createClusterProxyMethods({
+  upstream,
+  advertisedUrl: advertised,
+  registration,
+}: ClusterProxyDeps): Method[] {
   if (advertised === '') return [forwardUnary(upstream, rpcs.memberList)];
   const own = createProxyMember(hostname(), advertised);
   const listMembers = async () => {
@@ -25,5 +29,5 @@ export function createClusterProxyMethods({ upstream, advertised, registration }
     // No proxy is registered yet, so list at least this one.
     return { members: registered === undefined || registered.length === 0 ? [own] : registered };
   };
-  return [unary(rpcs.memberList, (_call, _request, done) => settle(listMembers(), done))];
+  return [unary(rpcs.memberList, (_call, _request, done) => completeCall(listMembers(), done))];
 }

@@ -18,7 +18,7 @@ import { parseHostPort } from '../tcp-gateway/flags.ts';
 
 const UINT32_MAX = 0xffff_ffff;
 const MIB = 1024 * 1024;
-const YEARS_MAX = 100;
+const VALIDITY_YEARS_MAX = 100;
 
 /** Defines an etcd flag that is rejected, because silently ignoring it would mislead the operator. */
 function unsupportedFlag(initial: string, reason: string): Flag<string> {
@@ -88,7 +88,12 @@ export const proxyFlags = {
   ),
   'client-crl-file': text('', 'revocation list for client certificates (X.509 CRL, PEM or DER file)'),
   'auto-tls': flag(false, 'generate a self-signed certificate for client connections if --cert-file is not set'),
-  'self-signed-cert-validity': integer(1, 1, YEARS_MAX, 'validity period of the --auto-tls certificate, in years'),
+  'self-signed-cert-validity': integer(
+    1,
+    1,
+    VALIDITY_YEARS_MAX,
+    'validity period of the --auto-tls certificate, in years',
+  ),
   'data-dir': literal('default.proxy', 'directory for the --auto-tls certificate'),
   'listen-cipher-suites': list('TLS 1.2 cipher suites for client connections, using Go names'),
   'tls-min-version': choice('TLS1.2', ['TLS1.2', 'TLS1.3'], 'minimum TLS version'),

@@ -5,7 +5,7 @@ import type { Rpc } from '../../../core/rpc/rpc.ts';
 import type { CallContext, Method, Responder, StreamHandler, UnaryMethod } from '../../../lib/grpc/call/service.ts';
 import { stream, unary } from '../../../lib/grpc/call/service.ts';
 import type { Upstream } from '../../transport/upstream/upstream.ts';
-import { asOperationalError, createCallSignal, extractMetadata, settle } from './caller.ts';
+import { asOperationalError, completeCall, createCallSignal, extractMetadata } from './caller.ts';
 
 /**
  * Forwards a call with the caller's credentials, and cancels it when the caller disconnects. Rejects with a
@@ -24,11 +24,11 @@ export function forwardUnary<Req extends object, Res extends object>(
   upstream: Upstream,
   rpc: Rpc<Req, Res>,
 ): UnaryMethod<Req, Res> {
-  return unary(rpc, (call, request, done) => settle(forwardCall(upstream, rpc, call, request), done));
+  return unary(rpc, (call, request, done) => completeCall(forwardCall(upstream, rpc, call, request), done));
 }
 
 /** Transforms requests and responses in transit. Returning a RosterError rejects the request. */
-export interface Mapping<Req, Res> {
+export interface MessageTransform<Req, Res> {
   request(request: Req): Req | RosterError;
   response(response: Res): Res;
 }
@@ -37,7 +37,7 @@ export interface Mapping<Req, Res> {
 export function forwardStream<Req extends object, Res extends object>(
   upstream: Upstream,
   rpc: Rpc<Req, Res>,
-  mapping: Mapping<Req, Res>,
+  mapping: MessageTransform<Req, Res>,
 ): Method {
   return stream(rpc, (call, responder) => new ForwardedStream(upstream, rpc, mapping, call, responder));
 }
@@ -45,7 +45,7 @@ export function forwardStream<Req extends object, Res extends object>(
 class ForwardedStream<Req extends object, Res extends object> implements StreamHandler<Req> {
   readonly #upstream: Upstream;
   readonly #rpc: Rpc<Req, Res>;
-  readonly #mapping: Mapping<Req, Res>;
+  readonly #mapping: MessageTransform<Req, Res>;
   readonly #call: CallContext;
   readonly #responder: Responder<Res>;
   #stream: Duplex<Req, Res> | undefined;
@@ -54,7 +54,7 @@ class ForwardedStream<Req extends object, Res extends object> implements StreamH
   constructor(
     upstream: Upstream,
     rpc: Rpc<Req, Res>,
-    mapping: Mapping<Req, Res>,
+    mapping: MessageTransform<Req, Res>,
     call: CallContext,
     responder: Responder<Res>,
   ) {

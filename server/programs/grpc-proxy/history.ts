@@ -2,7 +2,7 @@
 import { rosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { type Method, unary } from '../../../lib/grpc/call/service.ts';
-import { settle } from './caller.ts';
+import { completeCall } from './caller.ts';
 import { forwardCall, forwardUnary } from './forward.ts';
 import type { KvProxyDeps } from './kv.ts';
 
@@ -15,13 +15,13 @@ export function createHistoryProxyMethods({
       // Check here, because the store would not see an empty key once the namespace is prepended.
       if (request.key === '') return done(rosterError('EmptyKey'));
       const work = forwardCall(upstream, rpcs.changes, call, namespace.changes(request));
-      settle(
+      completeCall(
         work.then((response) => namespace.stripChangesResponse(response)),
         done,
       );
     }),
     unary(rpcs.authors, (call, request, done) =>
-      settle(forwardCall(upstream, rpcs.authors, call, namespace.authors(request)), done),
+      completeCall(forwardCall(upstream, rpcs.authors, call, namespace.authors(request)), done),
     ),
     forwardUnary(upstream, rpcs.revisionAt),
   ];

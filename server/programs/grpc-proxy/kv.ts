@@ -10,18 +10,18 @@ import { readOnlyTxn, rpcs } from '../../../core/rpc/table.ts';
 import type * as m from '../../../core/wire/messages.ts';
 import { type CallContext, type Method, unary } from '../../../lib/grpc/call/service.ts';
 import type { Upstream } from '../../transport/upstream/upstream.ts';
-import { identifyCaller, settle } from './caller.ts';
+import { completeCall, identifyCaller } from './caller.ts';
 import { forwardCall, forwardStream } from './forward.ts';
 import type { ReadCache } from './read-cache.ts';
-import type { Revisions } from './revisions.ts';
+import type { RevisionTracker } from './revisions.ts';
 
 export interface KvProxyDeps {
   readonly upstream: Upstream;
   readonly namespace: Namespace;
   readonly cache: ReadCache;
-  readonly revisions: Revisions;
+  readonly revisions: RevisionTracker;
   /** See --experimental-serializable-ordering. */
-  readonly ordered: boolean;
+  readonly enforcesOrdering: boolean;
 }
 
 export function createKvProxyMethods(deps: KvProxyDeps): Method[] {
@@ -30,7 +30,7 @@ export function createKvProxyMethods(deps: KvProxyDeps): Method[] {
     unary(rpcs.range, (call, request, done) => {
       const namespaced = namespace.range(request);
       if (namespaced instanceof RosterError) done(namespaced);
-      else settle(handleRange(deps, call, namespaced), done);
+      else completeCall(handleRange(deps, call, namespaced), done);
     }),
     forwardStream(upstream, rpcs.rangeStream, {
       request: (request: m.RangeRequest) => namespace.range(request),
@@ -41,7 +41,7 @@ export function createKvProxyMethods(deps: KvProxyDeps): Method[] {
       if (namespaced instanceof RosterError) return done(namespaced);
       // Invalidate even after an error: a put that timed out may have been applied.
       const work = forwardCall(upstream, rpcs.put, call, namespaced).finally(() => cache.invalidate(namespaced.key));
-      settle(
+      completeCall(
         work.then((response) => namespace.stripPutResponse(revisions.observe(response))),
         done,
       );
@@ -52,7 +52,7 @@ export function createKvProxyMethods(deps: KvProxyDeps): Method[] {
       const work = forwardCall(upstream, rpcs.deleteRange, call, namespaced).finally(() =>
         cache.invalidate(namespaced.key, namespaced.range_end),
       );
-      settle(
+      completeCall(
         work.then((response) => namespace.stripDeleteResponse(revisions.observe(response))),
         done,
       );
@@ -62,7 +62,7 @@ export function createKvProxyMethods(deps: KvProxyDeps): Method[] {
       if (namespaced instanceof RosterError) return done(namespaced);
       const rpc = isReadOnly(namespaced) ? readOnlyTxn : rpcs.txn;
       const work = forwardCall(upstream, rpc, call, namespaced).finally(() => invalidateTxn(cache, namespaced));
-      settle(
+      completeCall(
         work.then((response) => namespace.stripTxnResponse(revisions.observe(response))),
         done,
       );
@@ -71,7 +71,7 @@ export function createKvProxyMethods(deps: KvProxyDeps): Method[] {
       const work = forwardCall(upstream, rpcs.compact, call, request).finally(() =>
         cache.evictCompacted(request.revision),
       );
-      settle(
+      completeCall(
         work.then((response) => revisions.observe(response)),
         done,
       );
@@ -80,14 +80,14 @@ export function createKvProxyMethods(deps: KvProxyDeps): Method[] {
 }
 
 async function handleRange(deps: KvProxyDeps, call: CallContext, request: m.RangeRequest): Promise<m.RangeResponse> {
-  const { upstream, namespace, cache, revisions, ordered } = deps;
+  const { upstream, namespace, cache, revisions, enforcesOrdering: ordered } = deps;
   const caller = identifyCaller(call);
   const nowMs = performance.now();
   if (request.serializable && !ordered) {
     const cached = cache.find(caller.id, request, nowMs);
     if (cached !== undefined) return cached;
   }
-  const pendingRead = cache.begin(caller.id, request, nowMs);
+  const pendingRead = cache.beginRead(caller.id, request, nowMs);
   try {
     const floor = revisions.latest;
     let response = await forwardCall(upstream, rpcs.range, call, request);

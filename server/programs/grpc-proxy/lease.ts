@@ -12,12 +12,12 @@ import {
   type CallContext,
   type Method,
   type Responder,
-  type UnaryDone,
+  type UnaryCallback,
   unary,
 } from '../../../lib/grpc/call/service.ts';
 import { OrderedResponses } from '../../api/rpc/lease.ts';
 import type { Upstream } from '../../transport/upstream/upstream.ts';
-import { type Caller, identifyCaller, proxyLimitError, settle } from './caller.ts';
+import { type Caller, completeCall, identifyCaller, proxyLimitError } from './caller.ts';
 import { forwardCall } from './forward.ts';
 
 /** Maximum number of pending renewals across all callers with the same token. */
@@ -39,10 +39,10 @@ export interface LeaseProxyDeps {
 
 export function createLeaseProxyMethods(deps: LeaseProxyDeps): Method[] {
   const { upstream, namespace } = deps;
-  const renewalsByCaller = new Map<string, Renewals>();
+  const renewalsByCaller = new Map<string, RenewalBatcher>();
   return [
     unary(rpcs.leaseTimeToLive, (call, request, done) =>
-      settle(
+      completeCall(
         forwardCall(upstream, rpcs.leaseTimeToLive, call, request).then((response) =>
           namespace.stripLeaseResponse(response),
         ),
@@ -55,9 +55,9 @@ export function createLeaseProxyMethods(deps: LeaseProxyDeps): Method[] {
       open(call: CallContext, responder: Responder<m.LeaseKeepAliveResponse>) {
         const caller = identifyCaller(call);
         const renewals =
-          renewalsByCaller.get(caller.id) ?? new Renewals(deps, caller, () => renewalsByCaller.delete(caller.id));
+          renewalsByCaller.get(caller.id) ?? new RenewalBatcher(deps, caller, () => renewalsByCaller.delete(caller.id));
         renewalsByCaller.set(caller.id, renewals);
-        renewals.calls++;
+        renewals.openCallCount++;
         let open = true;
         const close = () => {
           if (open) renewals.onCallClosed();
@@ -87,25 +87,25 @@ export function createLeaseProxyMethods(deps: LeaseProxyDeps): Method[] {
 }
 
 interface Renewal {
-  readonly waiting: UnaryDone<m.LeaseKeepAliveResponse>[];
+  readonly callbacks: UnaryCallback<m.LeaseKeepAliveResponse>[];
   readonly sinceMs: number;
 }
 
-class Renewals {
+class RenewalBatcher {
   /** Number of open client streams. */
-  calls = 0;
+  openCallCount = 0;
   readonly #deps: LeaseProxyDeps;
   readonly #stream: PersistentStream<m.LeaseKeepAliveRequest, m.LeaseKeepAliveResponse>;
   readonly #onEnd: () => void;
-  readonly #pending = new Map<bigint, Renewal>();
-  #waiting = 0;
+  readonly #pendingRenewals = new Map<bigint, Renewal>();
+  #pendingCallbackCount = 0;
 
   constructor(deps: LeaseProxyDeps, { metadata }: Caller, onEnd: () => void) {
     this.#deps = deps;
     this.#onEnd = onEnd;
     const owner = {
       opened: () => {
-        for (const ID of this.#pending.keys()) this.#send(ID);
+        for (const ID of this.#pendingRenewals.keys()) this.#send(ID);
       },
       message: (response: m.LeaseKeepAliveResponse) => this.#onResponse(response),
       broken: (error: RosterError) => this.#onStreamError(error),
@@ -113,25 +113,25 @@ class Renewals {
     this.#stream = deps.upstream.openPersistentStream(rpcs.leaseKeepAlive, owner, { metadata });
   }
 
-  renew(ID: bigint, done: UnaryDone<m.LeaseKeepAliveResponse>): void {
+  renew(ID: bigint, done: UnaryCallback<m.LeaseKeepAliveResponse>): void {
     this.#deps.leases.requested++;
-    if (this.#waiting >= RENEWALS_MAX) {
+    if (this.#pendingCallbackCount >= RENEWALS_MAX) {
       done(proxyLimitError('pending lease renewals', RENEWALS_MAX));
       return;
     }
-    this.#waiting++;
-    const pending = this.#pending.get(ID);
+    this.#pendingCallbackCount++;
+    const pending = this.#pendingRenewals.get(ID);
     if (pending !== undefined) {
-      pending.waiting.push(done);
+      pending.callbacks.push(done);
       return;
     }
-    this.#pending.set(ID, { waiting: [done], sinceMs: performance.now() });
+    this.#pendingRenewals.set(ID, { callbacks: [done], sinceMs: performance.now() });
     this.#stream.start();
     this.#send(ID);
   }
 
   onCallClosed(): void {
-    this.calls--;
+    this.openCallCount--;
     this.#endWhenIdle();
   }
 
@@ -151,20 +151,21 @@ class Renewals {
   #onStreamError(error: RosterError): void {
     const isTransient = error.status === GrpcStatus.UNAVAILABLE;
     const cutoffMs = performance.now() - RENEWAL_RETRY_WINDOW_MS;
-    for (const [ID, { sinceMs }] of [...this.#pending]) if (!isTransient || sinceMs < cutoffMs) this.#settle(ID, error);
+    for (const [ID, { sinceMs }] of [...this.#pendingRenewals])
+      if (!isTransient || sinceMs < cutoffMs) this.#settle(ID, error);
     this.#endWhenIdle();
   }
 
   #settle(ID: bigint, result: m.LeaseKeepAliveResponse | RosterError): void {
-    const renewal = this.#pending.get(ID);
+    const renewal = this.#pendingRenewals.get(ID);
     if (renewal === undefined) return;
-    this.#pending.delete(ID);
-    this.#waiting -= renewal.waiting.length;
-    for (const done of renewal.waiting) done(result);
+    this.#pendingRenewals.delete(ID);
+    this.#pendingCallbackCount -= renewal.callbacks.length;
+    for (const done of renewal.callbacks) done(result);
   }
 
   #endWhenIdle(): void {
-    if (this.calls > 0 || this.#pending.size > 0) return;
+    if (this.openCallCount > 0 || this.#pendingRenewals.size > 0) return;
     this.#stream.stop();
     this.#onEnd();
   }

@@ -34,7 +34,7 @@ import { openListenerTls } from './listener-tls.ts';
 import { createProxyMetrics } from './metrics.ts';
 import { ReadCache } from './read-cache.ts';
 import { Registration } from './registration.ts';
-import { Revisions } from './revisions.ts';
+import { RevisionTracker } from './revisions.ts';
 import { invalidatingRpcs, passthroughRpcs } from './rpcs.ts';
 import { createWatchProxyMethods } from './watch.ts';
 import type { WatchCounts } from './watch-hub.ts';
@@ -76,7 +76,7 @@ export async function startProxy(flags: ProxyFlags, log: Logger): Promise<Runnin
     ...createWatchProxyMethods({ ...deps, counts: watches }),
     ...createHistoryProxyMethods(deps),
     ...createLeaseProxyMethods({ ...deps, leases }),
-    ...createClusterProxyMethods({ upstream, advertised: flags['advertise-client-url'], registration }),
+    ...createClusterProxyMethods({ upstream, advertisedUrl: flags['advertise-client-url'], registration }),
     ...passthroughRpcs.map((rpc) => withTracking(deps, forwardUnary(upstream, rpc), false)),
     ...invalidatingRpcs.map((rpc) => withTracking(deps, forwardUnary(upstream, rpc), true)),
     forwardStream(upstream, rpcs.snapshot, { request: (request) => request, response: (response) => response }),
@@ -130,7 +130,7 @@ function createKvDeps(flags: ProxyFlags, upstream: Upstream): KvProxyDeps {
     entriesMax: CACHE_ENTRIES_MAX,
   });
   const namespace = new Namespace(utf8ToByteString(flags.namespace));
-  return { upstream, namespace, cache, revisions: new Revisions(), ordered };
+  return { upstream, namespace, cache, revisions: new RevisionTracker(), enforcesOrdering: ordered };
 }
 
 function toListenerFlags(flags: ProxyFlags, { host, port }: HostPort, secure: boolean): ListenerFlags {

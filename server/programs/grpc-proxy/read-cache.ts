@@ -18,9 +18,9 @@ export interface ReadCacheLimits {
 }
 
 /** The largest fraction of the cache that one response may occupy. */
-const SHARE_MAX = 1 / 16;
+const ENTRY_FRACTION_MAX = 1 / 16;
 /** Fixed overhead per entry, on top of its payload. */
-const ENTRY_BYTES = 512;
+const ENTRY_OVERHEAD_BYTES = 512;
 
 interface Entry {
   readonly id: string;
@@ -49,7 +49,7 @@ export class ReadCache {
   /** Entries and in-flight reads, indexed by key range. */
   readonly #ranges = new IntervalTree<Entry>();
   /** In-flight reads whose responses must not be cached. */
-  readonly #invalid = new WeakSet<Entry>();
+  readonly #invalidatedReads = new WeakSet<Entry>();
   #bytes = 0;
   hits = 0;
   misses = 0;
@@ -82,7 +82,7 @@ export class ReadCache {
   }
 
   /** Must be called before the read is sent. */
-  begin(callerId: string, request: RangeRequest, nowMs: number): PendingRead {
+  beginRead(callerId: string, request: RangeRequest, nowMs: number): PendingRead {
     const { key, range_end: end, revision } = request;
     const [start, to] = end === '' ? [key, `${key}\0`] : [key, end];
     if (this.#limits.ageMaxMs === 0 || (to !== OPEN_END && start >= to)) return { keep() {}, drop() {} };
@@ -99,12 +99,12 @@ export class ReadCache {
     let isSettled = false;
     const pendingRead = {
       keep: (response: RangeResponse) => {
-        if (isSettled || this.#invalid.delete(entry)) return;
+        if (isSettled || this.#invalidatedReads.delete(entry)) return;
         isSettled = true;
         this.#insert(entry, response);
       },
       drop: () => {
-        if (isSettled || this.#invalid.delete(entry)) return;
+        if (isSettled || this.#invalidatedReads.delete(entry)) return;
         isSettled = true;
         this.#ranges.delete(entry.start, entry.end, entry);
       },
@@ -141,10 +141,10 @@ export class ReadCache {
   }
 
   #insert(entry: Entry, response: RangeResponse): void {
-    const bytes = encode(RangeResponse, response).length + 2 * entry.id.length + ENTRY_BYTES;
+    const bytes = encode(RangeResponse, response).length + 2 * entry.id.length + ENTRY_OVERHEAD_BYTES;
     const older = this.#entries.get(entry.id);
     if (older !== undefined) this.#evict(older);
-    if (bytes > this.#limits.bytesMax * SHARE_MAX) {
+    if (bytes > this.#limits.bytesMax * ENTRY_FRACTION_MAX) {
       this.#ranges.delete(entry.start, entry.end, entry);
       return;
     }
@@ -161,7 +161,7 @@ export class ReadCache {
   #evict(entry: Entry): void {
     this.#ranges.delete(entry.start, entry.end, entry);
     if (entry.response === undefined) {
-      this.#invalid.add(entry);
+      this.#invalidatedReads.add(entry);
       return;
     }
     this.#entries.delete(entry.id);

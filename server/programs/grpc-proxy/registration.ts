@@ -3,7 +3,7 @@
  * (etcd: clientv3/naming/endpoints). The registration has its own lease.
  */
 import { Client, type ClientOptions } from '../../../client/etcd/client.ts';
-import { KeptKeys } from '../../../client/presence/kept-keys.ts';
+import { ManagedKeys } from '../../../client/presence/kept-keys.ts';
 import type { DesiredKeys } from '../../../client/presence/lease-writer.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import type { KeyValue, Member } from '../../../core/wire/messages.ts';
@@ -26,10 +26,10 @@ export interface RegistrationOptions {
 const RETRY_MIN_MS = 1_000;
 const RETRY_MAX_MS = 5_000;
 
-export class Registration extends KeptKeys {
+export class Registration extends ManagedKeys {
   protected override readonly title = 'this proxy';
   readonly #prefix: string;
-  readonly #desired: DesiredKeys;
+  readonly #desiredKeys: DesiredKeys;
   readonly #client: Client;
 
   constructor(options: RegistrationOptions) {
@@ -39,7 +39,7 @@ export class Registration extends KeptKeys {
     const client = new Client(options.client);
     super(client, { ttlSeconds }, { allowWriteOnly: true, backoff: new Backoff(RETRY_MIN_MS, RETRY_MAX_MS) });
     this.#prefix = prefix;
-    this.#desired = new Map([[key, Buffer.from(value)]]);
+    this.#desiredKeys = new Map([[key, Buffer.from(value)]]);
     this.#client = client;
     this.on('written', () => log.info({ key }, 'registered under the resolver prefix'));
     this.on('problem', ({ cause }) => {
@@ -61,7 +61,7 @@ export class Registration extends KeptKeys {
   }
 
   protected override wanted(): DesiredKeys {
-    return this.#desired;
+    return this.#desiredKeys;
   }
 }
 

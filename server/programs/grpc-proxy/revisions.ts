@@ -1,22 +1,22 @@
 /** The latest store revision seen in any response. */
 import type { WithHeader } from '../../api/rpc/context.ts';
 
-export class Revisions {
-  #latest = 0;
+export class RevisionTracker {
+  #latestRevision = 0;
 
   get latest(): number {
-    return this.#latest;
+    return this.#latestRevision;
   }
 
   /** Resets to `revision` after the store was restored or rebuilt. */
   rewind(revision: number): void {
-    this.#latest = revision;
+    this.#latestRevision = revision;
   }
 
   /** Records the revision in the header of `response`, and returns the response. */
   observe<T extends WithHeader>(response: T): T {
     const revision = response.header?.revision ?? 0;
-    if (revision > this.#latest) this.#latest = revision;
+    if (revision > this.#latestRevision) this.#latestRevision = revision;
     return response;
   }
 }

@@ -8,7 +8,7 @@ import type { Namespace } from '../../../client/etcd/namespace.ts';
 import type { PersistentStream } from '../../../client/transport/persistent-stream.ts';
 import { GrpcStatus, type RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
-import { NO_WATCH } from '../../../core/watch/responses.ts';
+import { INVALID_WATCH_ID } from '../../../core/watch/responses.ts';
 import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import {
   type ResponseHeader,
@@ -17,16 +17,16 @@ import {
   type WatchResponse,
 } from '../../../core/wire/messages.ts';
 import type { Upstream } from '../../transport/upstream/upstream.ts';
-import { Broadcast, NO_HEADER, type Receiver } from './broadcast.ts';
+import { Broadcast, NO_HEADER, type WatchReceiver } from './broadcast.ts';
 import type { Caller } from './caller.ts';
 import type { ReadCache } from './read-cache.ts';
-import type { Revisions } from './revisions.ts';
+import type { RevisionTracker } from './revisions.ts';
 
 export interface WatchProxyDeps {
   readonly upstream: Upstream;
   readonly namespace: Namespace;
   readonly cache: ReadCache;
-  readonly revisions: Revisions;
+  readonly revisions: RevisionTracker;
   readonly counts: WatchCounts;
 }
 
@@ -42,7 +42,7 @@ export interface WatchCounts {
 }
 
 /** The hub's view of a client's stream. */
-export interface HubMember {
+export interface HubClient {
   readonly requiresLeader: boolean;
   /**
    * Whether the client must be notified of every interruption, because the store may have been restored in the
@@ -64,19 +64,19 @@ const PERMANENT_STATUSES: ReadonlySet<number> = new Set([
 ]);
 
 export class WatchHub {
-  readonly members = new Set<HubMember>();
+  readonly members = new Set<HubClient>();
   readonly #deps: WatchProxyDeps;
   readonly #stream: PersistentStream<WatchRequest, WatchResponse>;
-  readonly #byRange = new Map<string, Set<Broadcast>>();
+  readonly #broadcastsByRange = new Map<string, Set<Broadcast>>();
   /**
    * Watches requested on the current stream and awaiting confirmation; the store responds in order. An undefined slot
    * marks a watch that has since been canceled.
    */
-  #creating: (Broadcast | undefined)[] = [];
-  readonly #byId = new Map<bigint, Broadcast>();
-  #open = false;
+  #pendingCreates: (Broadcast | undefined)[] = [];
+  readonly #broadcastsById = new Map<bigint, Broadcast>();
+  #isStreamOpen = false;
   /** Client streams waiting for a progress response. */
-  readonly #waiting = new Set<HubMember>();
+  readonly #progressWaiters = new Set<HubClient>();
 
   constructor(deps: WatchProxyDeps, { metadata }: Caller) {
     this.#deps = deps;
@@ -89,25 +89,25 @@ export class WatchHub {
   }
 
   /** Adds the receiver to a suitable watch, or creates one. */
-  join(receiver: Receiver): void {
+  join(receiver: WatchReceiver): void {
     const id = toRangeId(receiver);
-    const siblings = this.#byRange.get(id) ?? new Set();
-    this.#byRange.set(id, siblings);
+    const siblings = this.#broadcastsByRange.get(id) ?? new Set();
+    this.#broadcastsByRange.set(id, siblings);
     this.#deps.counts.receivers++;
-    const candidates = [...siblings].filter((broadcast) => broadcast.canServe(receiver.next));
+    const candidates = [...siblings].filter((broadcast) => broadcast.canServe(receiver.nextRevision));
     let broadcast = candidates.find(({ live }) => live) ?? candidates[0];
     if (broadcast === undefined) {
-      broadcast = new Broadcast(receiver.key, receiver.rangeEnd, receiver.next);
+      broadcast = new Broadcast(receiver.key, receiver.rangeEnd, receiver.nextRevision);
       siblings.add(broadcast);
       this.#deps.counts.broadcasts++;
       this.#stream.start();
-      if (this.#open) this.#create(broadcast);
+      if (this.#isStreamOpen) this.#create(broadcast);
     }
     broadcast.add(receiver);
   }
 
   /** Removes the receiver from its watch, if it has one. */
-  leave(receiver: Receiver): void {
+  leave(receiver: WatchReceiver): void {
     const { broadcast } = receiver;
     if (broadcast === undefined) return;
     broadcast.receivers.delete(receiver);
@@ -116,23 +116,23 @@ export class WatchHub {
   }
 
   /** Called after a receiver was removed because its client is not reading. */
-  onParked(receiver: Receiver): void {
+  onParked(receiver: WatchReceiver): void {
     this.#deps.counts.receivers--;
-    for (const broadcast of this.#byRange.get(toRangeId(receiver)) ?? []) {
+    for (const broadcast of this.#broadcastsByRange.get(toRangeId(receiver)) ?? []) {
       if (broadcast.receivers.size === 0) this.#end(broadcast);
     }
   }
 
-  requestProgress(member: HubMember): void {
-    if (!this.#open) return;
-    this.#waiting.add(member);
+  requestProgress(member: HubClient): void {
+    if (!this.#isStreamOpen) return;
+    this.#progressWaiters.add(member);
     this.#stream.send({ progress_request: {} });
   }
 
   /** Called when a client's stream and all of its watches have closed. */
-  remove(member: HubMember): void {
+  remove(member: HubClient): void {
     this.members.delete(member);
-    this.#waiting.delete(member);
+    this.#progressWaiters.delete(member);
     if (this.members.size > 0) return;
     this.#resetStreamState();
     this.#stream.stop();
@@ -144,28 +144,28 @@ export class WatchHub {
   }
 
   #end(broadcast: Broadcast): void {
-    const siblings = this.#byRange.get(toRangeId(broadcast));
+    const siblings = this.#broadcastsByRange.get(toRangeId(broadcast));
     if (siblings?.delete(broadcast) !== true) return;
-    if (siblings.size === 0) this.#byRange.delete(toRangeId(broadcast));
+    if (siblings.size === 0) this.#broadcastsByRange.delete(toRangeId(broadcast));
     this.#deps.counts.broadcasts--;
-    const index = this.#creating.indexOf(broadcast);
-    if (index !== -1) this.#creating[index] = undefined;
+    const index = this.#pendingCreates.indexOf(broadcast);
+    if (index !== -1) this.#pendingCreates[index] = undefined;
     const { upstreamId } = broadcast;
-    if (upstreamId === undefined || !this.#byId.delete(upstreamId)) return;
-    if (this.#open) this.#stream.send({ cancel_request: { watch_id: upstreamId } });
+    if (upstreamId === undefined || !this.#broadcastsById.delete(upstreamId)) return;
+    if (this.#isStreamOpen) this.#stream.send({ cancel_request: { watch_id: upstreamId } });
   }
 
   // ---- the stream to the store
 
   #onOpen(): void {
     this.#resetStreamState();
-    this.#open = true;
-    for (const siblings of this.#byRange.values()) for (const broadcast of siblings) this.#create(broadcast);
+    this.#isStreamOpen = true;
+    for (const siblings of this.#broadcastsByRange.values()) for (const broadcast of siblings) this.#create(broadcast);
   }
 
   #create(broadcast: Broadcast): void {
-    const { key, rangeEnd, next } = broadcast;
-    this.#creating.push(broadcast);
+    const { key, rangeEnd, nextRevision: next } = broadcast;
+    this.#pendingCreates.push(broadcast);
     this.#deps.counts.created++;
     const create = { ...createDefaultMessage(WatchCreateRequest), key, range_end: rangeEnd, start_revision: next };
     // Always request previous values and progress notifications; the proxy strips them for clients that did not ask.
@@ -179,9 +179,9 @@ export class WatchHub {
     if (response.created) this.#onCreated(response, header);
     else if (response.canceled) this.#onCanceled(response);
     else if (response.events.length > 0) this.#onEvents(response, header);
-    else if (response.watch_id === NO_WATCH) this.#onProgress(header);
+    else if (response.watch_id === INVALID_WATCH_ID) this.#onProgress(header);
     else {
-      const broadcast = this.#byId.get(response.watch_id);
+      const broadcast = this.#broadcastsById.get(response.watch_id);
       if (broadcast === undefined) return;
       broadcast.onProgress(header);
       this.#merge(broadcast);
@@ -189,12 +189,12 @@ export class WatchHub {
   }
 
   #onCreated(response: WatchResponse, header: ResponseHeader): void {
-    const broadcast = this.#creating.shift();
+    const broadcast = this.#pendingCreates.shift();
     if (response.canceled) {
       if (broadcast !== undefined) this.#cancelReceivers(broadcast, response);
     } else if (broadcast === undefined) this.#stream.send({ cancel_request: { watch_id: response.watch_id } });
     else {
-      this.#byId.set(response.watch_id, broadcast);
+      this.#broadcastsById.set(response.watch_id, broadcast);
       broadcast.onCreated(response.watch_id, header);
       this.#merge(broadcast);
     }
@@ -202,7 +202,7 @@ export class WatchHub {
 
   #onEvents({ watch_id: id, events }: WatchResponse, header: ResponseHeader): void {
     const { cache, namespace, counts } = this.#deps;
-    const broadcast = this.#byId.get(id);
+    const broadcast = this.#broadcastsById.get(id);
     for (const event of events) {
       cache.invalidate(event.kv!.key);
       namespace.stripEvent(event);
@@ -214,11 +214,11 @@ export class WatchHub {
   }
 
   #onCanceled(response: WatchResponse): void {
-    const broadcast = this.#byId.get(response.watch_id);
+    const broadcast = this.#broadcastsById.get(response.watch_id);
     if (broadcast === undefined) return;
     // After a compaction, the store keeps counting the watch until it is canceled explicitly. In every other case, the
     // store has already removed it.
-    if (response.compact_revision === 0) this.#byId.delete(response.watch_id);
+    if (response.compact_revision === 0) this.#broadcastsById.delete(response.watch_id);
     this.#cancelReceivers(broadcast, response);
   }
 
@@ -230,21 +230,21 @@ export class WatchHub {
   }
 
   #onProgress(header: ResponseHeader): void {
-    const waiting = [...this.#waiting];
-    this.#waiting.clear();
+    const waiting = [...this.#progressWaiters];
+    this.#progressWaiters.clear();
     for (const member of waiting) member.progress(header);
   }
 
   /** Moves receivers from watches that have caught up to a live watch on the same range. */
   #merge({ key, rangeEnd }: Broadcast): void {
-    const siblings = this.#byRange.get(toRangeId({ key, rangeEnd }));
+    const siblings = this.#broadcastsByRange.get(toRangeId({ key, rangeEnd }));
     if (siblings === undefined || siblings.size < 2) return;
     let target: Broadcast | undefined;
     for (const candidate of siblings)
-      if (candidate.live && (target === undefined || candidate.next < target.next)) target = candidate;
+      if (candidate.live && (target === undefined || candidate.nextRevision < target.nextRevision)) target = candidate;
     if (target === undefined) return;
     for (const other of [...siblings]) {
-      if (other === target || other.upstreamId === undefined || other.next < target.next) continue;
+      if (other === target || other.upstreamId === undefined || other.nextRevision < target.nextRevision) continue;
       for (const receiver of other.receivers) {
         receiver.broadcast = target;
         target.receivers.add(receiver);
@@ -264,14 +264,15 @@ export class WatchHub {
   }
 
   #resetStreamState(): void {
-    this.#open = false;
-    this.#creating = [];
-    this.#byId.clear();
-    this.#waiting.clear();
-    for (const siblings of this.#byRange.values()) for (const broadcast of siblings) broadcast.onInterrupted();
+    this.#isStreamOpen = false;
+    this.#pendingCreates = [];
+    this.#broadcastsById.clear();
+    this.#progressWaiters.clear();
+    for (const siblings of this.#broadcastsByRange.values())
+      for (const broadcast of siblings) broadcast.onInterrupted();
   }
 }
 
-function toRangeId({ key, rangeEnd }: Pick<Receiver, 'key' | 'rangeEnd'>): string {
+function toRangeId({ key, rangeEnd }: Pick<WatchReceiver, 'key' | 'rangeEnd'>): string {
   return `${key.length}:${key}${rangeEnd}`;
 }

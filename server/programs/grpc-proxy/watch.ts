@@ -12,15 +12,15 @@ import {
   createWatchResponse,
   ensureEventEncoded,
   findFragmentEnd,
-  NO_WATCH,
+  INVALID_WATCH_ID,
 } from '../../../core/watch/responses.ts';
 import type * as m from '../../../core/wire/messages.ts';
 import { type Event, FilterType, type ResponseHeader } from '../../../core/wire/messages.ts';
 import type { Hold } from '../../../lib/grpc/call/request-gate.ts';
 import type { CallContext, Method, Responder, StreamHandler } from '../../../lib/grpc/call/service.ts';
-import type { Broadcast, Receiver } from './broadcast.ts';
-import { identifyCaller, verifiesHistory, wantsLeader } from './caller.ts';
-import { type HubMember, WatchHub, type WatchProxyDeps } from './watch-hub.ts';
+import type { Broadcast, WatchReceiver } from './broadcast.ts';
+import { identifyCaller, requiresLeader, verifiesHistory } from './caller.ts';
+import { type HubClient, WatchHub, type WatchProxyDeps } from './watch-hub.ts';
 
 /** Maximum number of watches per client stream; the same limit that a member enforces. */
 export const STREAM_WATCHES_MAX = 100_000;
@@ -52,7 +52,7 @@ export function createWatchProxyMethods(deps: WatchProxyDeps): Method[] {
   ];
 }
 
-class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
+class WatchCall implements StreamHandler<m.WatchRequest>, HubClient {
   readonly requiresLeader: boolean;
   readonly verifiesHistory: boolean;
   blocked = false;
@@ -62,13 +62,13 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
   readonly #onEnd: () => void;
   readonly #hold: Hold | undefined;
   readonly #watches = new Map<bigint, ClientWatch>();
-  readonly #parked = new Set<ClientWatch>();
-  #waiting: m.WatchRequest[] = [];
+  readonly #parkedWatches = new Set<ClientWatch>();
+  #pendingRequests: m.WatchRequest[] = [];
   /** The watch being created. Later requests wait for it, because clients rely on the order of responses. */
-  #creating: ClientWatch | undefined;
+  #pendingWatch: ClientWatch | undefined;
   #isProcessing = false;
   #nextId = 0n;
-  #unread = 0;
+  #unreadResponseCount = 0;
   #isClosed = false;
 
   constructor(
@@ -83,7 +83,7 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
     this.#responder = responder;
     this.#onEnd = onEnd;
     this.#hold = call.requests?.hold();
-    this.requiresLeader = wantsLeader(call);
+    this.requiresLeader = requiresLeader(call);
     this.verifiesHistory = verifiesHistory(call);
     hub.members.add(this);
     responder.onDrain = () => this.#onDrain();
@@ -91,11 +91,11 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
 
   message(request: m.WatchRequest): void {
     if (this.#isClosed) return;
-    if (this.#waiting.length >= STREAM_REQUESTS_MAX) {
+    if (this.#pendingRequests.length >= STREAM_REQUESTS_MAX) {
       this.fail(otherError(GrpcStatus.RESOURCE_EXHAUSTED, 'etcdserver: too many pending requests on one watch stream'));
       return;
     }
-    this.#waiting.push(request);
+    this.#pendingRequests.push(request);
     this.#processQueue();
   }
 
@@ -105,10 +105,10 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
   cancel(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#waiting = [];
+    this.#pendingRequests = [];
     for (const watch of this.#watches.values()) this.#hub.leave(watch);
     this.#watches.clear();
-    this.#parked.clear();
+    this.#parkedWatches.clear();
     this.#hub.remove(this);
     this.#onEnd();
   }
@@ -116,9 +116,9 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
   // ---- called by the hub
 
   progress(header: ResponseHeader): void {
-    if (this.#parked.size > 0 || this.#creating !== undefined) return;
-    for (const { next } of this.#watches.values()) if (next > header.revision + 1) return;
-    this.#respond({ ...createWatchResponse(0, NO_WATCH), header });
+    if (this.#parkedWatches.size > 0 || this.#pendingWatch !== undefined) return;
+    for (const { nextRevision: next } of this.#watches.values()) if (next > header.revision + 1) return;
+    this.#respond({ ...createWatchResponse(0, INVALID_WATCH_ID), header });
   }
 
   fail(error: RosterError): void {
@@ -135,23 +135,23 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
   }
 
   onWatchCreated(watch: ClientWatch, header: ResponseHeader): void {
-    if (this.#creating !== watch) return;
-    this.#creating = undefined;
+    if (this.#pendingWatch !== watch) return;
+    this.#pendingWatch = undefined;
     this.#respond({ ...createWatchResponse(0, watch.id), header, created: true });
     this.#processQueue();
   }
 
   onWatchEnded(watch: ClientWatch, response: m.WatchResponse): void {
     this.#watches.delete(watch.id);
-    const creating = this.#creating === watch;
-    if (creating) this.#creating = undefined;
-    if (creating && response.created) this.#respond({ ...response, watch_id: NO_WATCH });
+    const creating = this.#pendingWatch === watch;
+    if (creating) this.#pendingWatch = undefined;
+    if (creating && response.created) this.#respond({ ...response, watch_id: INVALID_WATCH_ID });
     else this.#respond({ ...response, watch_id: watch.id, created: false });
     if (creating) this.#processQueue();
   }
 
   park(watch: ClientWatch): void {
-    this.#parked.add(watch);
+    this.#parkedWatches.add(watch);
     this.#hub.onParked(watch);
   }
 
@@ -160,22 +160,22 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
   #processQueue(): void {
     if (this.#isProcessing) return;
     this.#isProcessing = true;
-    while (!this.#isClosed && this.#creating === undefined && this.#waiting.length > 0) {
-      const request = this.#waiting.shift()!;
-      if (request.create_request !== undefined) this.#create(request.create_request);
+    while (!this.#isClosed && this.#pendingWatch === undefined && this.#pendingRequests.length > 0) {
+      const request = this.#pendingRequests.shift()!;
+      if (request.create_request !== undefined) this.#createWatch(request.create_request);
       else if (request.cancel_request !== undefined) this.#cancelWatch(request.cancel_request.watch_id);
       else if (request.progress_request !== undefined) this.#requestProgress();
     }
     this.#isProcessing = false;
-    this.#hold?.updatePending(this.#waiting.length);
+    this.#hold?.updatePending(this.#pendingRequests.length);
   }
 
-  #create(request: m.WatchCreateRequest): void {
+  #createWatch(request: m.WatchCreateRequest): void {
     const key = request.key === '' ? FIRST_KEY : request.key;
     const reason = this.#findRejectionReason(request, key);
     if (reason !== undefined) {
       const rejection = {
-        ...createWatchResponse(this.#deps.revisions.latest, NO_WATCH),
+        ...createWatchResponse(this.#deps.revisions.latest, INVALID_WATCH_ID),
         created: true,
         canceled: true,
       };
@@ -185,7 +185,7 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
     const id = this.#allocateId(request.watch_id);
     const watch = new ClientWatch(this, id, key, request, this.#deps.revisions.latest);
     this.#watches.set(id, watch);
-    this.#creating = watch;
+    this.#pendingWatch = watch;
     this.#hub.join(watch);
   }
 
@@ -208,19 +208,19 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
     const watch = this.#watches.get(id);
     if (watch === undefined) return;
     this.#watches.delete(id);
-    if (!this.#parked.delete(watch)) this.#hub.leave(watch);
+    if (!this.#parkedWatches.delete(watch)) this.#hub.leave(watch);
     this.#respond({ ...createWatchResponse(this.#deps.revisions.latest, id), canceled: true });
   }
 
   /** As in etcd, sends no response if there are no watches or any watch is behind; the client retries. */
   #requestProgress(): void {
-    if (this.#watches.size > 0 && this.#parked.size === 0) this.#hub.requestProgress(this);
+    if (this.#watches.size > 0 && this.#parkedWatches.size === 0) this.#hub.requestProgress(this);
   }
 
   /** Sends a response even if the client is not reading, up to a limit. */
   #respond(response: m.WatchResponse): void {
     if (this.#isClosed) return;
-    if (this.blocked && ++this.#unread > UNREAD_RESPONSES_MAX) {
+    if (this.blocked && ++this.#unreadResponseCount > UNREAD_RESPONSES_MAX) {
       this.fail(otherError(GrpcStatus.RESOURCE_EXHAUSTED, 'etcdserver: the watch client is not reading its responses'));
       return;
     }
@@ -230,21 +230,21 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
   #onDrain(): void {
     if (this.#isClosed) return;
     this.blocked = false;
-    this.#unread = 0;
-    for (const watch of [...this.#parked]) {
-      this.#parked.delete(watch);
+    this.#unreadResponseCount = 0;
+    for (const watch of [...this.#parkedWatches]) {
+      this.#parkedWatches.delete(watch);
       this.#hub.join(watch);
     }
   }
 }
 
-class ClientWatch implements Receiver {
+class ClientWatch implements WatchReceiver {
   readonly id: bigint;
   readonly key: ByteString;
   readonly rangeEnd: ByteString;
   readonly prevKv: boolean;
-  next: number;
-  readonly floor: number;
+  nextRevision: number;
+  readonly floorRevision: number;
   broadcast: Broadcast | undefined;
   readonly #call: WatchCall;
   readonly #progressNotify: boolean;
@@ -257,8 +257,8 @@ class ClientWatch implements Receiver {
     this.key = key;
     this.rangeEnd = request.range_end;
     this.prevKv = request.prev_kv;
-    this.next = request.start_revision;
-    this.floor = floor;
+    this.nextRevision = request.start_revision;
+    this.floorRevision = floor;
     this.#progressNotify = request.progress_notify;
     this.#fragment = request.fragment;
     const { NOPUT, NODELETE } = FilterType.values;

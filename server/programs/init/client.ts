@@ -5,14 +5,14 @@ import { type FlagTable, parseFlags } from '../../../lib/flags/table.ts';
 import { flag, list } from '../../../lib/flags/values.ts';
 import { toEndpointUrl } from '../setup/addresses.ts';
 import { checkBundle, resolveBundleFiles } from '../setup/bundle.ts';
-import { grantFiles, SERVICES, serviceFlags } from '../setup/services.ts';
+import { grantFileOwnership, SERVICES, serviceFlags } from '../setup/services.ts';
 import { SettingsFile } from '../setup/settings-file.ts';
 
-const SERVICE_FILES = '/etc/roster/services.d';
+const SERVICES_DIR = '/etc/roster/services.d';
 
 export const clientFlags = {
   endpoints: list('addresses or URLs of the members'),
-  'no-docker': flag(false, `make the agent register only the services in ${SERVICE_FILES}`),
+  'no-docker': flag(false, `make the agent register only the services in ${SERVICES_DIR}`),
 } as const satisfies FlagTable;
 
 export async function initClient(role: 'agent' | 'renderer' | 'backup', args: readonly string[]): Promise<string> {
@@ -42,14 +42,14 @@ export async function initClient(role: 'agent' | 'renderer' | 'backup', args: re
   );
   if (role === 'agent') setSources(file, values['no-docker']);
   const isPackaged = values.output === '';
-  if (isPackaged) grantFiles(service, Object.values(tls ?? {}));
+  if (isPackaged) grantFileOwnership(service, Object.values(tls ?? {}));
   await file.save();
   const start = `systemctl ${wasConfigured ? 'restart' : 'enable --now'} ${service.unit}`;
   return `wrote ${file.path}\n${isPackaged ? `\nTo apply the settings:\n  ${start}\n` : ''}`;
 }
 
 function setSources(file: SettingsFile, noDocker: boolean): void {
-  const flags = file.variables.REGISTRATOR_FLAGS ?? `--files ${SERVICE_FILES}`;
+  const flags = file.variables.REGISTRATOR_FLAGS ?? `--files ${SERVICES_DIR}`;
   const isMissing = noDocker && !flags.split(/\s+/).includes('--no-docker');
   file.set({ REGISTRATOR_FLAGS: isMissing ? `--no-docker ${flags}` : flags }, { force: true });
 }

@@ -39,7 +39,7 @@ To create a new cluster, stop the member and move its data aside:
     members = await readMembers(dataDir);
   } catch (error) {
     // A running member locks its data directory, but reconfiguring it with its current names is safe.
-    if (matches(readConfiguredNames(saved), expected)) return;
+    if (memberNamesMatch(readConfiguredNames(saved), expected)) return;
     throw conflictError(
       `cannot check the existing membership: ${toErrorMessage(error)}`,
       'stop the member and repeat the command',
@@ -47,14 +47,14 @@ To create a new cluster, stop the member and move its data aside:
   }
   const self = members.find(({ ID }) => ID === id)?.name;
   const names = members.map(({ name }) => name).sort();
-  if (self === undefined || matches({ self, members: names }, expected)) return;
+  if (self === undefined || memberNamesMatch({ self, members: names }, expected)) return;
   throw conflictError(
     `${dataDir} belongs to member "${self}" of another cluster (members: ${names.filter(Boolean).join(', ')})`,
     'use these names, and add members with roster join',
   );
 }
 
-function matches(actual: MemberNames, { self, members }: MemberNames): boolean {
+function memberNamesMatch(actual: MemberNames, { self, members }: MemberNames): boolean {
   if (actual.self !== '' && actual.self !== self) return false;
   if (members.length === 0) return true;
   return (

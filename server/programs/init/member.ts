@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { shell } from '../../../core/util/shell-words.ts';
 import { parseFlags } from '../../../lib/flags/table.ts';
 import { parseMembers, resolveMembers } from '../setup/addresses.ts';
-import { identify, MemberSetup, memberFlags } from '../setup/member-setup.ts';
+import { MemberSetup, memberFlags, resolveNameAndAddress } from '../setup/member-setup.ts';
 import { SERVICES } from '../setup/services.ts';
 import { SettingsFile } from '../setup/settings-file.ts';
 import { checkExistingData } from './existing-data.ts';
@@ -16,7 +16,7 @@ its membership nor its users, and do not enable authentication.
 
 export async function initMember(args: readonly string[]): Promise<string> {
   const { values } = parseFlags(memberFlags, args, {});
-  const { name, address } = identify(values);
+  const { name, address } = resolveNameAndAddress(values);
   const setup = new MemberSetup(values, name, resolveMembers(name, values, address));
   const { file } = setup;
   const identity = setup.readIdentity();

@@ -8,7 +8,7 @@ import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { quoteShellWord, shell } from '../../../core/util/shell-words.ts';
 import { type FlagTable, type FlagValues, parseFlags } from '../../../lib/flags/table.ts';
 import { flag, literal, text } from '../../../lib/flags/values.ts';
-import { isExecutable } from '../../config/package-files.ts';
+import { isStandaloneBinary } from '../../config/package-files.ts';
 import { readServeFlags } from '../../config/serve-flags.ts';
 import {
   addressFlags,
@@ -22,11 +22,11 @@ import {
   resolveMembers,
 } from '../setup/addresses.ts';
 import { LOCAL_MEMBER_UNIT } from '../setup/services.ts';
-import { isInHome, renderUnit } from './unit.ts';
+import { isInstalledInHome, renderUnit } from './unit.ts';
 
 const PACKAGED_UNIT = '/usr/lib/systemd/system/roster.service';
 /** Member names used in interactive mode. */
-const NAMES = ['a', 'b', 'c'];
+const DEFAULT_MEMBER_NAMES = ['a', 'b', 'c'];
 
 export const standaloneUnitFlags = {
   config: literal('/etc/roster/roster.yaml', 'configuration file to write'),
@@ -106,8 +106,11 @@ async function promptForMembers(ask: Prompt): Promise<Pick<MemberPlan, 'name' | 
     return { name: hostname(), members: new Map([[hostname(), address]]) };
   }
   const members = new Map<string, string>();
-  for (const name of NAMES) members.set(name, await promptUntilValid(`Address of member ${name}`, '', isHost));
-  const name = await promptUntilValid('Which member runs on this host', NAMES[0]!, (text) => members.has(text));
+  for (const name of DEFAULT_MEMBER_NAMES)
+    members.set(name, await promptUntilValid(`Address of member ${name}`, '', isHost));
+  const name = await promptUntilValid('Which member runs on this host', DEFAULT_MEMBER_NAMES[0]!, (text) =>
+    members.has(text),
+  );
   return { name, members };
 }
 
@@ -174,9 +177,9 @@ function formatNextSteps(plan: MemberPlan, values: FlagValues<typeof standaloneF
     ...(values.unit === LOCAL_MEMBER_UNIT && existsSync(PACKAGED_UNIT)
       ? ['This unit overrides the packaged unit, which roster init member configures.\n']
       : []),
-    ...(values.unit !== '' && isInHome()
+    ...(values.unit !== '' && isInstalledInHome()
       ? [
-          `The systemd service cannot read home directories: ${isExecutable() ? 'move roster to /usr/local/bin and rerun this command with --force' : 'install Node.js and Roster system-wide'}.\n`,
+          `The systemd service cannot read home directories: ${isStandaloneBinary() ? 'move roster to /usr/local/bin and rerun this command with --force' : 'install Node.js and Roster system-wide'}.\n`,
         ]
       : []),
   ].join('\n');

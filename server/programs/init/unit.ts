@@ -3,7 +3,7 @@ import { UsageError } from '../../../core/util/usage-error.ts';
 import { readPackageFile, resolveRosterCommand } from '../../config/package-files.ts';
 import { DATA_DIR } from '../setup/addresses.ts';
 
-const UNIT = 'packaging/systemd/roster.service';
+const UNIT_TEMPLATE_PATH = 'packaging/systemd/roster.service';
 
 export interface UnitOptions {
   readonly configFile: string;
@@ -18,7 +18,7 @@ export async function renderUnit({ configFile, dataDir, user }: UnitOptions): Pr
   }
   if (!/^\w[\w.@-]*\$?$/.test(user)) throw new UsageError(`--user: ${JSON.stringify(user)} is not a valid user name`);
   const command = [...resolveRosterCommand(), 'serve', '--config-file', configFile].map(escapeUnitWord).join(' ');
-  const lines = (await readPackageFile(UNIT))
+  const lines = (await readPackageFile(UNIT_TEMPLATE_PATH))
     .toString()
     .replace(/^User=.*$/m, () => `User=${user}`)
     // The configuration file takes the place of these environment variables.
@@ -32,7 +32,7 @@ export async function renderUnit({ configFile, dataDir, user }: UnitOptions): Pr
 }
 
 /** Whether Roster or Node.js is installed in a directory that `ProtectHome=` hides from the service. */
-export function isInHome(): boolean {
+export function isInstalledInHome(): boolean {
   return resolveRosterCommand().some((file) => /^\/(?:home|root|run\/user)\//.test(file));
 }
 

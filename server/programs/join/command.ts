@@ -16,8 +16,8 @@ import { type FlagTable, type FlagValues, parseFlags, splitOperands } from '../.
 import { duration, list, literal, text } from '../../../lib/flags/values.ts';
 import { checkAddress, parseMembers, toEndpointUrl } from '../setup/addresses.ts';
 import { resolveBundleFiles } from '../setup/bundle.ts';
-import { identify, MemberSetup, memberFlags } from '../setup/member-setup.ts';
-import { Join } from './join.ts';
+import { MemberSetup, memberFlags, resolveNameAndAddress } from '../setup/member-setup.ts';
+import { JoinOperation } from './join.ts';
 
 export const joinFlags = {
   replace: text('', 'name or ID of a dead member to remove first'),
@@ -61,11 +61,11 @@ export async function runJoin(
   if (founders.size > 0 && (values.output === '' || values.replace !== '')) {
     throw new UsageError('--members requires --output, and cannot be combined with --replace');
   }
-  const { name, address } = identify(values);
+  const { name, address } = resolveNameAndAddress(values);
   const setup = new MemberSetup(values, name, founders.has(name) ? founders : new Map([[name, checkAddress(address)]]));
   const { client, endpoints, tls } = connect(addresses, values, environment);
   try {
-    const join = new Join({
+    const join = new JoinOperation({
       client,
       endpoints,
       tls,

@@ -18,13 +18,13 @@ import { checkPeerAccess, checkRemoval, isResponding, lacksQuorum } from './pref
 import { inheritRetention } from './retention.ts';
 
 const RETRY_MS = 500;
-const NO_QUORUM = `no quorum
+const NO_QUORUM_MESSAGE = `no quorum
 None of the responding members has a leader. Restart or reconnect the others.
 If a majority is lost, see "Recover from quorum loss" in docs/recovery.md.`;
 /** The variable that records the --replace target before that member is removed. */
 const REPLACED_VARIABLE = 'ROSTER_REPLACED_MEMBER';
 /** Errors caused by a concurrent membership change, or by an earlier attempt whose response was lost. */
-const CONFLICTS = [
+const CONFLICT_ERRORS = [
   'TooManyLearners',
   'MemberNotFound',
   'MemberExist',
@@ -42,7 +42,7 @@ export interface JoinOptions {
   readonly report: (line: string) => void;
 }
 
-export class Join {
+export class JoinOperation {
   readonly #options: JoinOptions;
   readonly #deadlineMs: number;
   readonly #name: string;
@@ -177,11 +177,11 @@ export class Join {
       try {
         return await attempt();
       } catch (error) {
-        if (!(error instanceof RosterError) || !(isTransient(error) || hasCode(error, ...CONFLICTS))) throw error;
+        if (!(error instanceof RosterError) || !(isTransient(error) || hasCode(error, ...CONFLICT_ERRORS))) throw error;
         const isPastDeadline = performance.now() >= this.#deadlineMs;
         if (quiet && !isPastDeadline) continue;
         const isLeaderless = await lacksQuorum(this.#options.client, this.#options.endpoints);
-        const reason = `waiting for ${subject}: ${isLeaderless ? NO_QUORUM : explainError(error)}`;
+        const reason = `waiting for ${subject}: ${isLeaderless ? NO_QUORUM_MESSAGE : explainError(error)}`;
         if (isPastDeadline) {
           const text = `timed out ${reason}${isLeaderless ? '' : `\n${advice}`}`;
           throw otherError(GrpcStatus.DEADLINE_EXCEEDED, text, { cause: error });

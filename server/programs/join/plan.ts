@@ -10,7 +10,7 @@ export interface Cluster {
   readonly members: readonly Member[];
 }
 
-export interface Candidate {
+export interface JoinCandidate {
   readonly name: string;
   readonly peerUrl: string;
   readonly dataDir: string;
@@ -35,16 +35,16 @@ export interface JoinPlan {
 export const formatMemberLabel = ({ ID, name }: Member): string => name || ID.toString(16);
 
 /** Throws a RosterError if the candidate must not join. */
-export function planJoin(cluster: Cluster, candidate: Candidate): JoinPlan {
+export function planJoin(cluster: Cluster, candidate: JoinCandidate): JoinPlan {
   const self = findSelf(cluster, candidate);
-  const remove = findReplaced(cluster, candidate, self);
+  const remove = findMemberToReplace(cluster, candidate, self);
   const peers = cluster.members.filter((member) => member !== self && member !== remove);
   for (const peer of peers) checkPeer(peer, candidate);
   const [named] = findMembers(cluster.members, candidate.replace);
   return { self, remove, peers, replacesSelf: candidate.identity !== undefined && named === self };
 }
 
-function findSelf({ id, members }: Cluster, { identity, peerUrl, dataDir }: Candidate): Member | undefined {
+function findSelf({ id, members }: Cluster, { identity, peerUrl, dataDir }: JoinCandidate): Member | undefined {
   // A member has no name until it starts. After that, its ID must never be used without its data.
   if (identity === undefined) return members.find(({ name, peerURLs }) => name === '' && peerURLs.includes(peerUrl));
   const self = members.find(({ ID }) => ID === identity.memberId);
@@ -58,7 +58,11 @@ function findSelf({ id, members }: Cluster, { identity, peerUrl, dataDir }: Cand
   );
 }
 
-function findReplaced({ members }: Cluster, candidate: Candidate, self: Member | undefined): Member | undefined {
+function findMemberToReplace(
+  { members }: Cluster,
+  candidate: JoinCandidate,
+  self: Member | undefined,
+): Member | undefined {
   const { replace, name, isResumed, identity } = candidate;
   if (replace === '') return undefined;
   const [found, another] = findMembers(members, replace);
@@ -71,7 +75,7 @@ function findReplaced({ members }: Cluster, candidate: Candidate, self: Member |
   return found;
 }
 
-function checkPeer(peer: Member, { name, peerUrl }: Candidate): void {
+function checkPeer(peer: Member, { name, peerUrl }: JoinCandidate): void {
   const label = formatMemberLabel(peer);
   if (peer.name === name || peer.peerURLs.includes(peerUrl)) {
     const taken = peer.name === name ? 'name' : 'address';

@@ -9,7 +9,7 @@ import { RETENTION_METRIC } from '../../config/retention.ts';
 import type { SettingsFile } from '../setup/settings-file.ts';
 
 const TIMEOUT_MS = 5000;
-const VARIABLE = 'ETCD_AUTO_COMPACTION_RETENTION';
+const RETENTION_VARIABLE = 'ETCD_AUTO_COMPACTION_RETENTION';
 
 export interface ReportedRetention {
   readonly mode: string;
@@ -23,22 +23,27 @@ export async function inheritRetention(
   peers: readonly Member[],
   tls: TlsOptions | undefined,
 ): Promise<string> {
-  const { [VARIABLE]: own, ETCD_AUTO_COMPACTION_MODE: ownMode = 'periodic' } = file.variables;
+  const { [RETENTION_VARIABLE]: own, ETCD_AUTO_COMPACTION_MODE: ownMode = 'periodic' } = file.variables;
   if (own !== undefined) return `history retention: ${own}, as already set in ${file.path}`;
   const started = peers.filter(({ clientURLs }) => clientURLs.length > 0);
-  const longest = findLongest(await Promise.all(started.map((peer) => fetchRetention(peer, tls))));
+  const longest = findLongestRetention(await Promise.all(started.map((peer) => fetchRetention(peer, tls))));
   if (longest === undefined) {
-    return `history retention: unlimited, because the cluster's setting is unknown; set ${VARIABLE} in ${file.path} to match the other members`;
+    return `history retention: unlimited, because the cluster's setting is unknown; set ${RETENTION_VARIABLE} in ${file.path} to match the other members`;
   }
   const { mode, amount } = longest;
   const duration = amount % 3600 === 0 ? `${amount / 3600}h` : `${amount}s`;
   const text = mode === 'revision' || amount === 0 ? String(amount) : duration;
-  file.set({ [VARIABLE]: text, ...(mode !== ownMode && { ETCD_AUTO_COMPACTION_MODE: mode }) }, { force: true });
+  file.set(
+    { [RETENTION_VARIABLE]: text, ...(mode !== ownMode && { ETCD_AUTO_COMPACTION_MODE: mode }) },
+    { force: true },
+  );
   return `history retention: ${amount === 0 ? 'unlimited' : text}${mode === 'revision' ? ' revisions' : ''}, as in the cluster`;
 }
 
 /** Returns undefined if some member might retain more, because its setting is unknown or uses a different unit. */
-export function findLongest(reported: readonly (ReportedRetention | undefined)[]): ReportedRetention | undefined {
+export function findLongestRetention(
+  reported: readonly (ReportedRetention | undefined)[],
+): ReportedRetention | undefined {
   const known = reported.filter((retention) => retention !== undefined).sort((a, b) => b.amount - a.amount);
   const [longest] = known;
   if (known.at(-1)?.amount === 0) return known.at(-1);

@@ -71,10 +71,11 @@ export function createClientApi(deps: ClientApiDeps): ClientListeners {
     access: {
       cors: flags.cors,
       hostWhitelist: flags['host-whitelist'],
-      onRefused: (host) => log.warn({ host }, 'rejected an HTTP request to prevent DNS rebinding (--host-whitelist)'),
+      onHostRejected: (host) =>
+        log.warn({ host }, 'rejected an HTTP request to prevent DNS rebinding (--host-whitelist)'),
       // Other hosts cannot reach a loopback-only store, but any web page open in a local browser could.
       rejectsCrossSite: () => flags.cors === DEFAULT_CORS_ORIGINS && isLocal && !machine.auth.enabled,
-      onOtherSite: (origin) =>
+      onCrossSiteRequest: (origin) =>
         log.warn(
           { origin },
           'rejected a cross-origin request because authentication is disabled; allow the origin with --cors',

@@ -85,7 +85,13 @@ function createConsoleFeature({ console, access, ...options }: ClientAppOptions)
   if (mode === 'off') return () => {};
   const names = listKnownHosts(urls, access.hostWhitelist);
   return (app) =>
-    mountConsole(app, { ...options, mode, cluster, allowedHosts: names, onRefused: access.onRefused ?? (() => {}) });
+    mountConsole(app, {
+      ...options,
+      mode,
+      cluster,
+      allowedHosts: names,
+      onHostRejected: access.onHostRejected ?? (() => {}),
+    });
 }
 
 /** Creates the app served on --listen-metrics-urls, which has only probes and metrics. */

@@ -1,6 +1,6 @@
 /** Builds a member's RPCs, including their guards, counters, and recent load statistics. */
 import type { Node } from '../../../core/node/node.ts';
-import { type CountedMethods, instrumentMethods, type SlowCall } from '../../api/monitoring/call-counts.ts';
+import { type InstrumentedMethods, instrumentMethods, type SlowCall } from '../../api/monitoring/call-counts.ts';
 import { SlowCallReporter } from '../../api/monitoring/slow-reports.ts';
 import { createRpcContext, type RpcContext } from '../../api/rpc/context.ts';
 import { createAllMethods } from '../../api/rpc/methods.ts';
@@ -26,7 +26,7 @@ export interface RpcDeps {
   readonly stopping: AbortSignal;
 }
 
-export interface Rpcs extends CountedMethods {
+export interface Rpcs extends InstrumentedMethods {
   readonly context: RpcContext;
   readonly traffic: Traffic;
 }

@@ -3,7 +3,7 @@
  * (server.ts).
  */
 import { getHeapStatistics } from 'node:v8';
-import { readAuthToken } from '../../api/security/auth-token.ts';
+import { loadAuthTokenConfig } from '../../api/security/auth-token.ts';
 import type { Logger } from '../../config/log.ts';
 import { parseRetention } from '../../config/retention.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
@@ -22,7 +22,7 @@ import { Server } from './server.ts';
 
 export type { RunningServer } from './running-server.ts';
 
-const NEVER = new AbortController().signal;
+const NEVER_ABORTED = new AbortController().signal;
 /** Timeout for checking the other members' health before --force-new-cluster. */
 const HEALTH_TIMEOUT_MS = 3000;
 
@@ -33,11 +33,11 @@ const HEALTH_TIMEOUT_MS = 3000;
 export async function startServer(
   flags: ServeFlags,
   log: Logger,
-  signal: AbortSignal = NEVER,
+  signal: AbortSignal = NEVER_ABORTED,
   options: ServeOptions = {},
 ): Promise<RunningServer> {
   // Surface problems with the --auth-token files before anything is created.
-  readAuthToken(flags['auth-token']);
+  loadAuthTokenConfig(flags['auth-token']);
   const tls = await openMemberTls(flags, log);
   try {
     return await startWithTls(flags, tls, log, signal, options);

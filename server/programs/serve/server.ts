@@ -8,9 +8,9 @@ import { NO_NODE } from '../../../core/raft/config.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { ClientListeners } from '../../api/listeners/client-listeners.ts';
 import { findUnhealthyReason } from '../../api/monitoring/probes.ts';
-import type { Schemas } from '../../api/schemas/schemas.ts';
+import type { SchemaValidator } from '../../api/schemas/schemas.ts';
 import { prepareAuthBootstrap, warnOfIgnoredPassword } from '../../api/security/auth-bootstrap.ts';
-import { checkSecretStrength, readAuthToken } from '../../api/security/auth-token.ts';
+import { checkSecretStrength, loadAuthTokenConfig } from '../../api/security/auth-token.ts';
 import { commitRootPassword } from '../../api/security/root-password-reset.ts';
 import { Security } from '../../api/security/security.ts';
 import type { Logger } from '../../config/log.ts';
@@ -34,7 +34,7 @@ import type { Problem } from '../../member/problems/problem.ts';
 import { collectProblems, logNewProblems } from '../../member/problems/sources.ts';
 import { advanceElectionTicks } from '../../member/start/election-advance.ts';
 import { promoteSelf } from '../../member/start/promotion.ts';
-import { publish } from '../../member/start/publication.ts';
+import { publishAttributes } from '../../member/start/publication.ts';
 import { waitUntilReady } from '../../member/start/readiness.ts';
 import { assertOwnDataDir } from '../../member/start/rejoin.ts';
 import {
@@ -52,7 +52,7 @@ import { createRaftNode } from './raft-node.ts';
 import { createRpcs } from './rpcs.ts';
 import type { RunningServer, ServeOptions } from './running-server.ts';
 import { Shutdown, type ShutdownReason } from './shutdown.ts';
-import { Upkeep } from './upkeep.ts';
+import { MaintenanceLoop } from './upkeep.ts';
 
 export interface ServerDeps {
   readonly flags: ServeFlags;
@@ -74,20 +74,20 @@ export class Server implements RunningServer {
   readonly #shutdown: Shutdown;
   readonly #node: Node;
   readonly #peers: Peers;
-  readonly #leaders = new LeaderChanges();
+  readonly #leaderChanges = new LeaderChanges();
   readonly #security: Security;
-  readonly #schemas: Schemas;
-  readonly #upkeep: Upkeep;
+  readonly #schemas: SchemaValidator;
+  readonly #maintenance: MaintenanceLoop;
   readonly #listeners: ClientListeners;
   readonly #corruptionCheck: CorruptionCheckDeps;
   /** These warnings were already logged when the directories were opened. */
   readonly #directoryWarnings: readonly string[];
-  readonly #weakSecret: string | undefined;
+  readonly #weakSecretWarning: string | undefined;
   #resolveJoined!: () => void;
   /** The applied index at the last call to {@link isAlive}. */
-  #seenIndex = -1;
+  #lastAppliedIndex = -1;
   #ticker: NodeJS.Timeout | undefined;
-  #stopping: Promise<void> | undefined;
+  #stopPromise: Promise<void> | undefined;
 
   constructor({ flags, tls, log, storage, measurements, options }: ServerDeps) {
     this.#options = options;
@@ -101,9 +101,9 @@ export class Server implements RunningServer {
       this.#resolveJoined = resolve;
     });
     const { machine, identity } = storage;
-    const authToken = readAuthToken(flags['auth-token']);
+    const authToken = loadAuthTokenConfig(flags['auth-token']);
     this.#directoryWarnings = checkDirectories(flags);
-    this.#weakSecret = authToken === 'simple' ? undefined : checkSecretStrength(authToken);
+    this.#weakSecretWarning = authToken === 'simple' ? undefined : checkSecretStrength(authToken);
     const shutdown = this.#shutdown;
     const outgoing = new DeferredTransport();
     const { schedule, withTurn } = new TurnScheduler();
@@ -135,14 +135,14 @@ export class Server implements RunningServer {
         options.audit?.add({ user, remote, error: 'the login failed' });
       },
     });
-    this.#upkeep = new Upkeep({ flags, storage, node, log });
+    this.#maintenance = new MaintenanceLoop({ flags, storage, node, log });
     const rpcs = createRpcs({
       flags,
       log,
       storage,
       node,
       security: this.#security,
-      quota: this.#upkeep.quota,
+      quota: this.#maintenance.quota,
       audit: options.audit,
       measurements,
       stopping: shutdown.signal,
@@ -180,9 +180,9 @@ export class Server implements RunningServer {
       space: storage.space,
       rpcs,
       peers,
-      leaderChanges: this.#leaders,
+      leaderChanges: this.#leaderChanges,
       measurements,
-      problems: this.#problems,
+      problems: this.#listProblems,
       certificates: () => this.#tlsConfigs.flatMap(listCertificateValidities),
     });
   }
@@ -194,10 +194,10 @@ export class Server implements RunningServer {
     ];
   }
 
-  readonly #problems = (): readonly Problem[] =>
+  readonly #listProblems = (): readonly Problem[] =>
     collectProblems({
       tls: this.#tlsConfigs,
-      isDiskFull: () => this.#upkeep.quota.isDiskFull,
+      isDiskFull: () => this.#maintenance.quota.isDiskFull,
       members: () => this.#storage.machine.membership.members,
       findConnectedUrl: (id) => this.#peers.findConnectedUrl(id),
       isAuditFailing: () => this.#options.audit?.isFailing === true,
@@ -205,7 +205,7 @@ export class Server implements RunningServer {
     });
 
   get #flagWarnings(): readonly string[] {
-    const secret = this.#weakSecret === undefined ? [] : [this.#weakSecret];
+    const secret = this.#weakSecretWarning === undefined ? [] : [this.#weakSecretWarning];
     return [...secret, ...checkWildcardUrls(this.#flags, this.#storage.isNew)];
   }
 
@@ -247,19 +247,19 @@ export class Server implements RunningServer {
     // Installing a snapshot replaces the whole state, which can take a long time.
     const hasPendingEntries =
       appliedIndex < commitIndex && this.#node.snapshotCounts.installing === 0 && !this.#storage.space.isFull;
-    const hasProgressed = appliedIndex !== this.#seenIndex;
-    this.#seenIndex = appliedIndex;
+    const hasProgressed = appliedIndex !== this.#lastAppliedIndex;
+    this.#lastAppliedIndex = appliedIndex;
     return this.#shutdown.failure === undefined && (hasProgressed || !hasPendingEntries);
   }
 
   stop(): Promise<void> {
-    this.#stopping ??= this.#stop();
-    return this.#stopping;
+    this.#stopPromise ??= this.#stop();
+    return this.#stopPromise;
   }
 
   async #stop(): Promise<void> {
     this.#shutdown.stop();
-    this.#upkeep.stop();
+    this.#maintenance.stop();
     this.#measurements.close();
     // Transfer leadership first, while everything is still running, so that the other members avoid an election.
     await new Promise<void>((resolve) => {
@@ -296,13 +296,13 @@ export class Server implements RunningServer {
     this.#ticker = setInterval(() => {
       this.#measurements.recordTick(heartbeatMs, node.status().isLeader);
       // Without quorum, waiting for pending requests would only prolong a full-cluster restart.
-      if (this.#stopping !== undefined && !this.#mayHaveQuorum()) node.abandonRequests();
+      if (this.#stopPromise !== undefined && !this.#mayHaveQuorum()) node.abandonRequests();
       node.tick();
       machine.hub.tick();
     }, heartbeatMs);
     this.#security.start();
-    this.#upkeep.start();
-    logNewProblems(this.#problems, this.#log, shutdownSignal);
+    this.#maintenance.start();
+    logNewProblems(this.#listProblems, this.#log, shutdownSignal);
     void advanceElectionTicks(this.#flags, node, () => this.#listReachablePeers().length > 0, shutdownSignal);
     void monitorClusterVersion(
       {
@@ -335,7 +335,7 @@ export class Server implements RunningServer {
         // No client may connect before the root password is set.
         patienceMs: protect === undefined ? 5000 + 2 * this.#flags['election-timeout'] : Number.POSITIVE_INFINITY,
         publish: async () => {
-          await this.#publish();
+          await this.#publishAttributes();
           await protect?.(this.#shutdown.signal);
           await this.#commitRootPassword();
         },
@@ -365,10 +365,10 @@ export class Server implements RunningServer {
     await promoteSelf(identity.memberId, { node: this.#node, machine, log: this.#log }, signal);
   }
 
-  #publish(): Promise<void> {
+  #publishAttributes(): Promise<void> {
     const { machine, identity } = this.#storage;
     const { name, 'advertise-client-urls': clientURLs } = this.#flags;
-    return publish(
+    return publishAttributes(
       { ID: identity.memberId, name, clientURLs: [...clientURLs] },
       {
         node: this.#node,
@@ -382,7 +382,7 @@ export class Server implements RunningServer {
   /** Called when the known leader changes. `leader` is 0n if there is none. */
   #onLeaderChange(leader: bigint, term: number): void {
     const { machine, identity } = this.#storage;
-    this.#leaders.observe(leader);
+    this.#leaderChanges.observe(leader);
     const fields = { leader: leader.toString(16), term };
     if (leader === 0n) this.#log.warn(fields, 'lost leader');
     else if (leader === identity.memberId) this.#log.info(fields, 'elected leader');

@@ -21,7 +21,7 @@ export class Shutdown {
   readonly #storage: Pick<Storage, 'machine' | 'identity'>;
   readonly #log: Logger;
   readonly #controller = new AbortController();
-  #settle!: (reason: ShutdownReason) => void;
+  #resolveReason!: (reason: ShutdownReason) => void;
   #failure: RosterError | undefined;
 
   constructor(flags: ServeFlags, storage: Pick<Storage, 'machine' | 'identity'>, log: Logger) {
@@ -31,7 +31,7 @@ export class Shutdown {
     this.#storage = storage;
     this.#log = log;
     this.reason = new Promise((resolve) => {
-      this.#settle = resolve;
+      this.#resolveReason = resolve;
     });
   }
 
@@ -79,7 +79,7 @@ export class Shutdown {
   }
 
   #finish(reason: ShutdownReason): void {
-    this.#settle(reason);
+    this.#resolveReason(reason);
     this.#controller.abort();
   }
 

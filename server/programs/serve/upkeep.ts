@@ -9,22 +9,22 @@ import type { Storage } from '../../member/start/storage.ts';
 
 const INTERVAL_MS = 250;
 
-export interface UpkeepDeps {
+export interface MaintenanceLoopDeps {
   readonly flags: ServeFlags;
   readonly storage: Pick<Storage, 'machine' | 'identity' | 'space'>;
   readonly node: Node;
   readonly log: Logger;
 }
 
-export class Upkeep {
+export class MaintenanceLoop {
   readonly quota: Quota;
-  readonly #space: Storage['space'];
+  readonly #diskSpace: Storage['space'];
   readonly #compaction: AutoCompaction | undefined;
   #ticker: NodeJS.Timeout | undefined;
 
-  constructor({ flags, storage, node, log }: UpkeepDeps) {
+  constructor({ flags, storage, node, log }: MaintenanceLoopDeps) {
     const { machine, identity, space } = storage;
-    this.#space = space;
+    this.#diskSpace = space;
     this.quota = new Quota({
       bytesMax: flags['quota-backend-bytes'],
       manualDisarm: flags['quota-manual-disarm'],
@@ -56,7 +56,7 @@ export class Upkeep {
   }
 
   #tick(): void {
-    void this.#space.refresh();
+    void this.#diskSpace.refresh();
     this.quota.tick();
     this.#compaction?.tick();
   }

@@ -8,19 +8,19 @@ import { type NotifySocket, openNotifySocket } from './notify-socket.ts';
  * Maximum time between progress reports during a slow startup. As long as reports keep arriving, systemd waits beyond
  * TimeoutStartSec.
  */
-const EXTENSION_USEC = 60_000_000;
+const TIMEOUT_EXTENSION_USEC = 60_000_000;
 
 export class ServiceManager {
   readonly #socket: NotifySocket | undefined;
   /** Watchdog ping interval; 0 if there is no watchdog. */
-  readonly #pingMs: number;
+  readonly #pingIntervalMs: number;
   #state: 'starting' | 'ready' | 'stopping' = 'starting';
   #status = '';
-  #pings: NodeJS.Timeout | undefined;
+  #pingTimer: NodeJS.Timeout | undefined;
 
   private constructor(socket: NotifySocket | undefined, pingMs: number) {
     this.#socket = socket;
-    this.#pingMs = pingMs;
+    this.#pingIntervalMs = pingMs;
   }
 
   /** Reads $NOTIFY_SOCKET, $WATCHDOG_USEC and $WATCHDOG_PID. */
@@ -34,7 +34,7 @@ export class ServiceManager {
 
   /** Reports progress during a slow startup. Must be called repeatedly. */
   notifyProgress(status: string): void {
-    if (this.#state === 'starting') this.#send([`EXTEND_TIMEOUT_USEC=${EXTENSION_USEC}`], status);
+    if (this.#state === 'starting') this.#send([`EXTEND_TIMEOUT_USEC=${TIMEOUT_EXTENSION_USEC}`], status);
   }
 
   /** Reports that the service is ready. From then on, pings the watchdog while `alive` returns true. */
@@ -42,11 +42,11 @@ export class ServiceManager {
     if (this.#state !== 'starting') return;
     this.#state = 'ready';
     this.#send(['READY=1']);
-    if (this.#socket === undefined || !(this.#pingMs > 0)) return;
-    this.#pings = setInterval(() => {
+    if (this.#socket === undefined || !(this.#pingIntervalMs > 0)) return;
+    this.#pingTimer = setInterval(() => {
       if (alive()) this.#send(['WATCHDOG=1']);
-    }, this.#pingMs);
-    this.#pings.unref();
+    }, this.#pingIntervalMs);
+    this.#pingTimer.unref();
   }
 
   /**
@@ -73,7 +73,7 @@ export class ServiceManager {
   notifyStopping(): void {
     if (this.#state === 'stopping') return;
     this.#state = 'stopping';
-    clearInterval(this.#pings);
+    clearInterval(this.#pingTimer);
     this.#send(['STOPPING=1'], 'stopping');
   }
 

@@ -18,7 +18,7 @@ export function fileError(action: string, path: string, error: unknown): RosterE
   );
 }
 
-export function readParsed<T>(path: string, parse: (text: string) => T): T {
+export function readAndParseFile<T>(path: string, parse: (text: string) => T): T {
   try {
     return parse(readFileSync(path, 'utf8'));
   } catch (error) {
@@ -27,7 +27,7 @@ export function readParsed<T>(path: string, parse: (text: string) => T): T {
 }
 
 /** Atomically writes a file that only its owner can read. If `path` is a symlink, replaces its target instead. */
-export async function writePrivate(path: string, text: string): Promise<void> {
+export async function writePrivateFile(path: string, text: string): Promise<void> {
   try {
     mkdirSync(dirname(path), { recursive: true });
     await replaceFile(existsSync(path) ? realpathSync(path) : path, text);

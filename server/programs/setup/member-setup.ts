@@ -8,7 +8,7 @@ import type { FlagTable, FlagValues } from '../../../lib/flags/table.ts';
 import { literal, text } from '../../../lib/flags/values.ts';
 import type { Identity } from '../../config/identity.ts';
 import { readServeFlags, type ServeFlags } from '../../config/serve-flags.ts';
-import { MARKER, readMarker } from '../../storage/disk/marker.ts';
+import { MARKER_FILE, readMarker } from '../../storage/disk/marker.ts';
 import {
   addressFlags,
   buildUrlSettings,
@@ -18,9 +18,9 @@ import {
   type MemberPlan,
   RETENTION,
 } from './addresses.ts';
-import { checkBundle, readHolder, resolveBundleFiles, TLS_PREFIXES } from './bundle.ts';
+import { checkBundle, readSubject, resolveBundleFiles, TLS_PREFIXES } from './bundle.ts';
 import { fileError, setupError } from './files.ts';
-import { checkMemberUnit, grantFiles, SERVICES, serviceFlags } from './services.ts';
+import { checkMemberUnit, grantFileOwnership, SERVICES, serviceFlags } from './services.ts';
 import { SettingsFile } from './settings-file.ts';
 
 export const memberFlags = {
@@ -40,8 +40,8 @@ export const memberFlags = {
 type MemberFlags = FlagValues<typeof memberFlags>;
 
 /** Fills in the name and address from the certificate. */
-export function identify({ name, address, tls }: MemberFlags): { name: string; address: string } {
-  const holder = tls === '' ? undefined : readHolder(tls);
+export function resolveNameAndAddress({ name, address, tls }: MemberFlags): { name: string; address: string } {
+  const holder = tls === '' ? undefined : readSubject(tls);
   if (holder !== undefined) checkBundle(tls, 'member');
   if (/[,=]/.test(name)) throw new UsageError('a member name cannot contain "," or "="');
   return { name: name || holder?.name || hostname(), address: address || holder?.hosts[0] || LOCAL_ADDRESS };
@@ -51,7 +51,7 @@ export class MemberSetup {
   readonly file: SettingsFile;
   readonly isPackaged: boolean;
   readonly #plan: MemberPlan;
-  readonly #tls: string;
+  readonly #tlsDirectory: string;
 
   /** `members` maps names to addresses, and includes this member. Writes nothing. */
   constructor(values: MemberFlags, name: string, members: MemberPlan['members']) {
@@ -64,7 +64,7 @@ export class MemberSetup {
     if (tls === '') this.file.rejectTlsRemoval();
     const dataDir = resolve(values['data-dir'] || this.file.variables.ETCD_DATA_DIR || DATA_DIR);
     this.#plan = { name, members, dataDir, clientPort, peerPort, scheme: tls === '' ? 'http' : 'https' };
-    this.#tls = tls;
+    this.#tlsDirectory = tls;
     const settings = { name, 'data-dir': dataDir, 'config-file': undefined, ...buildUrlSettings(this.#plan) };
     this.file.set(toVariables({ ...settings, ...buildTlsSettings(tls) }), values);
   }
@@ -76,7 +76,7 @@ export class MemberSetup {
 
   /** Returns undefined if no member has started in the data directory. */
   readIdentity(): Identity | undefined {
-    const path = join(this.#plan.dataDir, MARKER);
+    const path = join(this.#plan.dataDir, MARKER_FILE);
     try {
       return readMarker(path)?.identity;
     } catch (error) {
@@ -102,8 +102,10 @@ export class MemberSetup {
   async save(): Promise<void> {
     if (this.flags['force-new-cluster']) throw setupError(`remove ETCD_FORCE_NEW_CLUSTER from ${this.file.path} first`);
     const files =
-      this.#tls === '' ? [] : TLS_PREFIXES.flatMap((prefix) => Object.values(resolveBundleFiles(this.#tls, prefix)));
-    if (this.isPackaged) grantFiles(SERVICES.member, files);
+      this.#tlsDirectory === ''
+        ? []
+        : TLS_PREFIXES.flatMap((prefix) => Object.values(resolveBundleFiles(this.#tlsDirectory, prefix)));
+    if (this.isPackaged) grantFileOwnership(SERVICES.member, files);
     await this.file.save();
   }
 }

@@ -7,7 +7,7 @@ import { shell } from '../../../core/util/shell-words.ts';
 import type { FlagTable } from '../../../lib/flags/table.ts';
 import { flag, literal } from '../../../lib/flags/values.ts';
 import { DATA_DIR } from './addresses.ts';
-import { fileError, readParsed, setupError } from './files.ts';
+import { fileError, readAndParseFile, setupError } from './files.ts';
 import { SettingsFile } from './settings-file.ts';
 
 export interface Service {
@@ -37,15 +37,15 @@ export const serviceFlags = {
 const HIDDEN_PATHS = /^\/(?:home|root|run\/user|tmp|var\/tmp)\//;
 
 /** Makes the service user the owner of `files`. Throws a RosterError if the service still could not read them. */
-export function grantFiles({ unit, user }: Service, files: readonly string[]): void {
+export function grantFileOwnership({ unit, user }: Service, files: readonly string[]): void {
   const uid = lookUpUid(user);
   for (const path of files.flatMap((file) => [file, realpathSync(file)])) {
     if (HIDDEN_PATHS.test(path))
       throw setupError(`${unit} cannot read ${dirname(path)}; move the files under /etc/roster`);
-    if (uid !== 0) checkSearchable(dirname(path), user, uid);
+    if (uid !== 0) checkDirectoryAccess(dirname(path), user, uid);
   }
   if (uid === 0) return;
-  checkUnshared(user, files, Object.values(SERVICES));
+  assertFilesNotShared(user, files, Object.values(SERVICES));
   for (const file of files) {
     try {
       chownSync(file, uid, -1);
@@ -56,7 +56,7 @@ export function grantFiles({ unit, user }: Service, files: readonly string[]): v
 }
 
 /** Throws a RosterError if making `user` the owner of `files` would lock out one of `services`. */
-export function checkUnshared(user: string, files: readonly string[], services: readonly Service[]): void {
+export function assertFilesNotShared(user: string, files: readonly string[], services: readonly Service[]): void {
   const restricted = files.filter((file) => (statSync(file).mode & 0o004) === 0).map((file) => realpathSync(file));
   for (const other of services) {
     if (other.user === user || other.user === 'root') continue;
@@ -98,7 +98,7 @@ export function checkDataDir(directory: string, property = readMemberUnitPropert
   if (HIDDEN_PATHS.test(path) && property(sandbox) !== 'no') {
     throw setupError(`${sandbox}= hides ${path} from the service; choose another --data-dir`);
   }
-  checkSearchable(dirname(path), user, uid);
+  checkDirectoryAccess(dirname(path), user, uid);
 }
 
 function readMemberUnitProperty(name: string): string {
@@ -111,18 +111,18 @@ function lookUpUid(user: string): number {
   return Number(stdout);
 }
 
-function checkSearchable(directory: string, user: string, uid: number): void {
+function checkDirectoryAccess(directory: string, user: string, uid: number): void {
   const { mode, uid: owner, gid } = statSync(directory);
   // A group other than root's may include the user.
   if (owner !== uid && (mode & (gid === 0 ? 0o001 : 0o011)) === 0) {
     throw setupError(`user ${user} cannot open ${directory}; run ${shell`chown ${user} ${directory}`}`);
   }
-  if (directory !== dirname(directory)) checkSearchable(dirname(directory), user, uid);
+  if (directory !== dirname(directory)) checkDirectoryAccess(dirname(directory), user, uid);
 }
 
 /** Rejects a local unit that uses --config-file, because a configuration file overrides all environment variables. */
 export function checkMemberUnit(): void {
-  if (!existsSync(LOCAL_MEMBER_UNIT) || !/^ExecStart=.*-config-file/m.test(readParsed(LOCAL_MEMBER_UNIT, String)))
+  if (!existsSync(LOCAL_MEMBER_UNIT) || !/^ExecStart=.*-config-file/m.test(readAndParseFile(LOCAL_MEMBER_UNIT, String)))
     return;
   throw setupError(
     `${LOCAL_MEMBER_UNIT} uses --config-file and would ignore ${SERVICES.member.settings}; remove it and run systemctl daemon-reload to use the packaged unit`,

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import type { Environment } from '../../../lib/flags/environment.ts';
 import { parseEnvironmentFile, updateEnvironmentFile } from '../../config/environment-file.ts';
-import { readParsed, setupError, writePrivate } from './files.ts';
+import { readAndParseFile, setupError, writePrivateFile } from './files.ts';
 
 const TLS_FILE =
   /^(?:ETCD_(?:PEER_)?(?:CERT|KEY|TRUSTED_CA)_FILE|ETCDCTL_(?:CACERT|CERT|KEY)|CONFD_CLIENT_(?:CA_KEYS|CERT|KEY))$/;
@@ -13,7 +13,7 @@ export class SettingsFile {
 
   constructor(path: string) {
     this.path = path;
-    this.#content = existsSync(path) ? readParsed(path, String) : '';
+    this.#content = existsSync(path) ? readAndParseFile(path, String) : '';
   }
 
   /** Includes unsaved changes. Empty variables count as unset. */
@@ -46,6 +46,6 @@ export class SettingsFile {
   }
 
   save(): Promise<void> {
-    return writePrivate(this.path, this.#content);
+    return writePrivateFile(this.path, this.#content);
   }
 }

@@ -7,7 +7,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type CertificateRequest, issueCertificate, type KeyPair } from '../../transport/tls/issue.ts';
 import { readCertificates, type TlsPrefix } from '../setup/bundle.ts';
-import { readParsed, setupError, writePrivate } from '../setup/files.ts';
+import { readAndParseFile, setupError, writePrivateFile } from '../setup/files.ts';
 
 export class CertificateAuthority {
   readonly certFile: string;
@@ -38,9 +38,9 @@ export class CertificateAuthority {
   async create(days: number, stillTrusted = ''): Promise<void> {
     // Some TLS libraries look up an issuer by name alone, so each CA generation gets a unique name.
     const subject = { CN: `${this.#label} ${randomBytes(4).toString('hex')}` };
-    const { cert, key } = await issueCertificate({ subject, usage: 'ca', days });
-    await writePrivate(this.certFile, stillTrusted + cert);
-    await writePrivate(this.keyFile, key);
+    const { cert, key } = await issueCertificate({ subject, usage: 'ca', validityDays: days });
+    await writePrivateFile(this.certFile, stillTrusted + cert);
+    await writePrivateFile(this.keyFile, key);
   }
 
   issue(request: CertificateRequest): Promise<KeyPair> {
@@ -61,12 +61,12 @@ export class CertificateAuthority {
   }
 
   finishRotation(): Promise<void> {
-    return writePrivate(this.certFile, this.#readSigner().certificate.toString());
+    return writePrivateFile(this.certFile, this.#readSigner().certificate.toString());
   }
 
   #readSigner(): { certificate: X509Certificate; key: string; hasPredecessor: boolean } {
     if (!this.exists) throw setupError(`${this.keyFile} does not exist; run roster tls ca, or set --dir`);
-    const key = readParsed(this.keyFile, createPrivateKey);
+    const key = readAndParseFile(this.keyFile, createPrivateKey);
     if (key.asymmetricKeyDetails?.namedCurve !== 'prime256v1') {
       throw setupError(`cannot sign with ${this.keyFile}: only P-256 keys are supported`);
     }

@@ -4,15 +4,15 @@ import { describeFlags } from '../../../lib/flags/help.ts';
 import { type FlagTable, parseFlags, splitOperands } from '../../../lib/flags/table.ts';
 import { integer, literal } from '../../../lib/flags/values.ts';
 import { isHost, isWildcard } from '../setup/addresses.ts';
-import { type CertificateHolder, readCertificate } from '../setup/bundle.ts';
+import { type CertificateSubject, readCertificate } from '../setup/bundle.ts';
 import { setupError } from '../setup/files.ts';
 import { Pki } from './pki.ts';
 
-const CA_DAYS = 3650;
+const CA_VALIDITY_DAYS = 3650;
 
 export const certificateFlags = {
   dir: literal('tls', 'directory for the CAs and certificates'),
-  days: integer(365, 1, 36_500, `validity period in days; the default for a CA is ${CA_DAYS}`),
+  days: integer(365, 1, 36_500, `validity period in days; the default for a CA is ${CA_VALIDITY_DAYS}`),
 } as const satisfies FlagTable;
 
 export const TLS_HELP = `usage: roster tls ca [flags]
@@ -40,7 +40,7 @@ export async function runTls(args: readonly string[]): Promise<string> {
   const { operands, flagArgs } = splitOperands(certificateFlags, args);
   const { values, given } = parseFlags(certificateFlags, flagArgs, {});
   const { dir, days } = values;
-  const caDays = given.has('days') ? days : CA_DAYS;
+  const caDays = given.has('days') ? days : CA_VALIDITY_DAYS;
   const [command, ...words] = operands;
   if (dir === '') throw new UsageError('--dir cannot be empty');
   switch (command) {
@@ -51,19 +51,19 @@ export async function runTls(args: readonly string[]): Promise<string> {
     }
     case 'member':
     case 'client': {
-      const holders = parseHolders(command, words);
-      return issue(Pki.open(dir), holders, days);
+      const holders = parseSubjects(command, words);
+      return issueCertificates(Pki.open(dir), holders, days);
     }
     case 'renew':
-      return renew(dir, words, days);
+      return renewCertificates(dir, words, days);
     case 'rotate':
-      return rotate(dir, words.join(' '), caDays);
+      return rotateAuthorities(dir, words.join(' '), caDays);
     default:
       throw new UsageError('roster tls requires a subcommand: ca, member, client, renew or rotate');
   }
 }
 
-function parseHolders(kind: CertificateHolder['kind'], words: readonly string[]): CertificateHolder[] {
+function parseSubjects(kind: CertificateSubject['kind'], words: readonly string[]): CertificateSubject[] {
   if (words.length === 0) throw new UsageError(`roster tls ${kind} requires at least one name`);
   const holders = words.map((word) => (kind === 'member' ? parseMember(word) : { kind, name: word, hosts: [] }));
   const seen = new Set<string>();
@@ -78,7 +78,7 @@ function parseHolders(kind: CertificateHolder['kind'], words: readonly string[])
   return holders;
 }
 
-function parseMember(word: string): CertificateHolder {
+function parseMember(word: string): CertificateSubject {
   const [, name = '', addresses = ''] = /^([^=]+)=(.*)$/.exec(word) ?? [];
   const hosts = addresses.split(',');
   const wildcard = hosts.filter(isHost).find(isWildcard);
@@ -88,7 +88,7 @@ function parseMember(word: string): CertificateHolder {
   throw new UsageError(`invalid member ${JSON.stringify(word)}: expected NAME=ADDRESS, as in a=10.0.0.1 b=10.0.0.2`);
 }
 
-async function issue(pki: Pki, holders: readonly CertificateHolder[], days: number): Promise<string> {
+async function issueCertificates(pki: Pki, holders: readonly CertificateSubject[], days: number): Promise<string> {
   await pki.issue(holders, days);
   const formatExpiry = (bundle: string) => new Date(readCertificate(bundle).validTo).toISOString().slice(0, 10);
   return holders
@@ -98,16 +98,16 @@ async function issue(pki: Pki, holders: readonly CertificateHolder[], days: numb
     .join('');
 }
 
-function renew(directory: string, names: readonly string[], days: number): Promise<string> {
+function renewCertificates(directory: string, names: readonly string[], days: number): Promise<string> {
   const pki = Pki.open(directory);
   const unknown = names.find((name) => pki.find(name) === undefined);
   if (unknown !== undefined) throw setupError(`${directory} has no certificate for ${unknown}`);
-  const holders = pki.holders.filter(({ name }) => names.length === 0 || names.includes(name));
+  const holders = pki.subjects.filter(({ name }) => names.length === 0 || names.includes(name));
   if (holders.length === 0) throw setupError(`${directory} has no certificates to renew`);
-  return issue(pki, holders, days);
+  return issueCertificates(pki, holders, days);
 }
 
-async function rotate(directory: string, step: string, days: number): Promise<string> {
+async function rotateAuthorities(directory: string, step: string, days: number): Promise<string> {
   if (step === 'start') {
     await Pki.open(directory).startRotation(days);
     return `The trust files now list the old and new CAs. Next:

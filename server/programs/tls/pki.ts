@@ -3,15 +3,15 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { CertificateRequest } from '../../transport/tls/issue.ts';
 import {
-  type CertificateHolder,
+  type CertificateSubject,
   listTlsPrefixes,
   readCertificate,
-  readHolder,
+  readSubject,
   resolveBundleFiles,
   TLS_PREFIXES,
   type TlsPrefix,
 } from '../setup/bundle.ts';
-import { setupError, writePrivate } from '../setup/files.ts';
+import { setupError, writePrivateFile } from '../setup/files.ts';
 import { CertificateAuthority } from './authority.ts';
 
 export class Pki {
@@ -41,15 +41,15 @@ export class Pki {
   }
 
   /** Ignores renamed copies of bundles. */
-  get holders(): CertificateHolder[] {
+  get subjects(): CertificateSubject[] {
     return readdirSync(this.#directory)
       .sort()
       .flatMap((name) => this.find(name) ?? []);
   }
 
-  find(name: string): CertificateHolder | undefined {
+  find(name: string): CertificateSubject | undefined {
     const bundle = this.resolveBundlePath(name);
-    const holder = existsSync(resolveBundleFiles(bundle).cert) ? readHolder(bundle) : undefined;
+    const holder = existsSync(resolveBundleFiles(bundle).cert) ? readSubject(bundle) : undefined;
     return holder?.name === name ? holder : undefined;
   }
 
@@ -58,7 +58,7 @@ export class Pki {
   }
 
   /** Creates or replaces bundles, with new keys. */
-  async issue(holders: readonly CertificateHolder[], days: number): Promise<void> {
+  async issue(holders: readonly CertificateSubject[], days: number): Promise<void> {
     for (const { name, kind } of holders) {
       const existing = this.find(name)?.kind ?? kind;
       if (existing !== kind) throw setupError(`${name} already has a ${existing} certificate; choose another name`);
@@ -69,13 +69,13 @@ export class Pki {
         const authority = this.#openAuthority(prefix);
         const { cert, key } = await authority.issue({
           subject: { CN: holder.name },
-          days,
+          validityDays: days,
           ...selectCertificateProfile(holder, prefix),
         });
         const files = resolveBundleFiles(this.resolveBundlePath(holder.name), prefix);
-        await writePrivate(files.ca, authority.trustedPem);
-        await writePrivate(files.key, key);
-        await writePrivate(files.cert, cert);
+        await writePrivateFile(files.ca, authority.trustedPem);
+        await writePrivateFile(files.key, key);
+        await writePrivateFile(files.cert, cert);
       }
     }
   }
@@ -86,7 +86,7 @@ export class Pki {
   }
 
   async finishRotation(): Promise<void> {
-    const outdated = this.holders.filter(({ name, kind }) =>
+    const outdated = this.subjects.filter(({ name, kind }) =>
       listTlsPrefixes(kind).some(
         (prefix) => !this.#openAuthority(prefix).hasSigned(readCertificate(this.resolveBundlePath(name), prefix)),
       ),
@@ -100,9 +100,9 @@ export class Pki {
   }
 
   async #updateTrustFiles(): Promise<void> {
-    for (const { name, kind } of this.holders) {
+    for (const { name, kind } of this.subjects) {
       for (const prefix of listTlsPrefixes(kind)) {
-        await writePrivate(
+        await writePrivateFile(
           resolveBundleFiles(this.resolveBundlePath(name), prefix).ca,
           this.#openAuthority(prefix).trustedPem,
         );
@@ -116,7 +116,7 @@ export class Pki {
 }
 
 function selectCertificateProfile(
-  { kind, hosts }: CertificateHolder,
+  { kind, hosts }: CertificateSubject,
   prefix: TlsPrefix,
 ): Pick<CertificateRequest, 'usage' | 'hosts'> {
   if (kind === 'client') return { usage: ['clientAuth'] };

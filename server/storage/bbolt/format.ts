@@ -18,14 +18,14 @@ export const FIRST_PAGE = 2;
 
 const MAGIC = 0xed0cdaed;
 const VERSION = 2;
-const CHECKED_BYTES = 56;
+const CHECKSUMMED_BYTES = 56;
 /** Number of bytes used in a meta page; the rest is empty. */
-export const META_PAGE_BYTES = PAGE_HEADER_BYTES + CHECKED_BYTES + 8;
+export const META_PAGE_BYTES = PAGE_HEADER_BYTES + CHECKSUMMED_BYTES + 8;
 /** Marks the free list as not stored; readers find free pages by scanning the others. */
 const NO_FREE_LIST = 0xffffffffffffffffn;
 const PAGE_BYTES_MIN = 512;
 const PAGE_BYTES_MAX = 1024 * 1024;
-const TWO_32 = 2 ** 32;
+const TWO_POW_32 = 2 ** 32;
 
 export interface Meta {
   readonly pageBytes: number;
@@ -34,17 +34,17 @@ export interface Meta {
   /** Number of pages, used and free. */
   readonly pages: number;
   /** If both meta pages are valid, the one with the higher number is current. */
-  readonly transaction: number;
+  readonly transactionId: number;
 }
 
 /** Reads a 64-bit integer. A value above 2^53 is inexact, but still exceeds every limit it is compared with. */
 export function readUint64(bytes: Buffer, at: number): number {
-  return bytes.readUInt32LE(at + 4) * TWO_32 + bytes.readUInt32LE(at);
+  return bytes.readUInt32LE(at + 4) * TWO_POW_32 + bytes.readUInt32LE(at);
 }
 
 export function writeUint64(bytes: Buffer, value: number, at: number): void {
-  bytes.writeUInt32LE(value % TWO_32, at);
-  bytes.writeUInt32LE(Math.floor(value / TWO_32), at + 4);
+  bytes.writeUInt32LE(value % TWO_POW_32, at);
+  bytes.writeUInt32LE(Math.floor(value / TWO_POW_32), at + 4);
 }
 
 export function writePageHeader(page: Buffer, id: number, type: number, count: number, overflow: number): void {
@@ -55,7 +55,7 @@ export function writePageHeader(page: Buffer, id: number, type: number, count: n
 }
 
 /** Encodes meta page 0 or 1. */
-export function encodeMetaPage(id: number, { pageBytes, root, pages, transaction }: Meta): Buffer {
+export function encodeMetaPage(id: number, { pageBytes, root, pages, transactionId: transaction }: Meta): Buffer {
   const page = Buffer.alloc(pageBytes);
   writePageHeader(page, id, PageType.META, 0, 0);
   const meta = page.subarray(PAGE_HEADER_BYTES);
@@ -66,7 +66,7 @@ export function encodeMetaPage(id: number, { pageBytes, root, pages, transaction
   meta.writeBigUInt64LE(NO_FREE_LIST, 32);
   writeUint64(meta, pages, 40);
   writeUint64(meta, transaction, 48);
-  meta.writeBigUInt64LE(checksum(meta), CHECKED_BYTES);
+  meta.writeBigUInt64LE(checksum(meta), CHECKSUMMED_BYTES);
   return page;
 }
 
@@ -75,16 +75,16 @@ export function decodeMetaPage(page: Buffer): Meta | undefined {
   if (page.length < META_PAGE_BYTES) return undefined;
   const meta = page.subarray(PAGE_HEADER_BYTES);
   if (meta.readUInt32LE(0) !== MAGIC || meta.readUInt32LE(4) !== VERSION) return undefined;
-  if (meta.readBigUInt64LE(CHECKED_BYTES) !== checksum(meta)) return undefined;
+  if (meta.readBigUInt64LE(CHECKSUMMED_BYTES) !== checksum(meta)) return undefined;
   const pageBytes = meta.readUInt32LE(8);
   if (pageBytes < PAGE_BYTES_MIN || pageBytes > PAGE_BYTES_MAX || (pageBytes & (pageBytes - 1)) !== 0) return undefined;
-  return { pageBytes, root: readUint64(meta, 16), pages: readUint64(meta, 40), transaction: readUint64(meta, 48) };
+  return { pageBytes, root: readUint64(meta, 16), pages: readUint64(meta, 40), transactionId: readUint64(meta, 48) };
 }
 
 /** Computes the 64-bit FNV-1a hash of the bytes that precede the checksum field. */
 function checksum(meta: Buffer): bigint {
   let hash = 0xcbf29ce484222325n;
-  for (let at = 0; at < CHECKED_BYTES; at++) {
+  for (let at = 0; at < CHECKSUMMED_BYTES; at++) {
     hash = BigInt.asUintN(64, (hash ^ BigInt(meta[at]!)) * 0x100000001b3n);
   }
   return hash;

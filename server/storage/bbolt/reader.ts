@@ -114,7 +114,7 @@ function readNewestMeta(source: PageSource): Meta | undefined {
   const offsets = first === undefined ? PAGE_SIZES : [first.pageBytes];
   const second = offsets.map((at) => readMetaAt(source, at)).find((meta, i) => meta?.pageBytes === offsets[i]);
   if (first === undefined || second === undefined) return first ?? second;
-  return second.transaction > first.transaction ? second : first;
+  return second.transactionId > first.transactionId ? second : first;
 }
 
 function readMetaAt(source: PageSource, offset: number): Meta | undefined {

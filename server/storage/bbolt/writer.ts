@@ -30,27 +30,27 @@ export interface Layout {
 }
 
 /** Receives the encoded pages in order. The buffer is reused for the next page. */
-export type Emit = (bytes: Buffer) => void;
+export type PageSink = (bytes: Buffer) => void;
 
 /** Encodes the two meta pages that start a file with this layout. */
 export function encodeMetaPages(layout: Layout): Buffer {
   const meta = { ...layout, pageBytes: PAGE_BYTES };
   // Both have the same content; the higher transaction number makes the first one current.
   return Buffer.concat([
-    encodeMetaPage(0, { ...meta, transaction: 2 }),
-    encodeMetaPage(1, { ...meta, transaction: 1 }),
+    encodeMetaPage(0, { ...meta, transactionId: 2 }),
+    encodeMetaPage(1, { ...meta, transactionId: 1 }),
   ]);
 }
 
 export class BboltWriter {
-  readonly #emit: Emit | undefined;
+  readonly #emit: PageSink | undefined;
   readonly #buckets: { name: ByteString; value: Buffer }[] = [];
   #bucket: { name: ByteString; tree: Tree } | undefined;
   #nextPage = FIRST_PAGE;
   #pageBuffer = Buffer.alloc(PAGE_BYTES);
 
   /** Without `emit`, the rows are only measured. */
-  constructor(emit?: Emit) {
+  constructor(emit?: PageSink) {
     this.#emit = emit;
   }
 
@@ -96,7 +96,7 @@ export class BboltWriter {
   }
 
   /** Allocates a page of `bytes` bytes, including overflow pages, and encodes it unless this is the measuring pass. */
-  readonly #makePage: MakePage = (type, count, bytes, fill) => {
+  readonly #makePage: PageAllocator = (type, count, bytes, fill) => {
     const id = this.#nextPage;
     const pages = Math.ceil(bytes / PAGE_BYTES);
     this.#nextPage += pages;
@@ -112,7 +112,7 @@ export class BboltWriter {
 }
 
 /** Returns the page number. `fill` writes everything but the header. */
-type MakePage = (type: number, count: number, bytes: number, fill: (page: Buffer) => void) => number;
+type PageAllocator = (type: number, count: number, bytes: number, fill: (page: Buffer) => void) => number;
 
 interface Child {
   /** The page's first key. */
@@ -122,12 +122,12 @@ interface Child {
 
 /** The pages of one bucket. */
 class Tree {
-  readonly #makePage: MakePage;
+  readonly #makePage: PageAllocator;
   readonly #leaf: Leaf;
   readonly #levels: Level[] = [];
   #lastKey: ByteString = '';
 
-  constructor(makePage: MakePage, leaf: Leaf) {
+  constructor(makePage: PageAllocator, leaf: Leaf) {
     this.#makePage = makePage;
     this.#leaf = leaf;
   }

@@ -7,7 +7,7 @@ import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { isRefillable, type LogDamage, toDamageError } from '../../../core/log/damage.ts';
 import type { LogDisk } from '../../../core/log/disk.ts';
-import { readIdentity, setAside } from '../../../core/log/set-aside.ts';
+import { quarantineLog, readIdentity } from '../../../core/log/set-aside.ts';
 import { canRefill } from '../../../core/raft/refill.ts';
 import type { Identity } from '../../config/identity.ts';
 import { computeClusterId } from '../../config/identity.ts';
@@ -70,7 +70,7 @@ function replaceLog(
 ): Promise<string> {
   const nonce = randomBytes(8).readBigUInt64BE() | 1n;
   return fromCallback((done) =>
-    setAside(disk, { identity: { ...identity, nonce }, ...position, isSoleVoter: alone }, {}, done),
+    quarantineLog(disk, { identity: { ...identity, nonce }, ...position, isSoleVoter: alone }, {}, done),
   );
 }
 

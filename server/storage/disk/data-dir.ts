@@ -12,7 +12,7 @@ import { DbDirectory } from './db-directory.ts';
 import { type DirectoryLock, isDirectoryLockName, type LockOptions, lockDirectory } from './directory-lock.ts';
 import { diskError, getErrorCode } from './disk-error.ts';
 import { checkRemoteFileSystem } from './file-system.ts';
-import { DATA_FORMAT, MARKER, type Marker, readMarker, syncDirectory, writeMarker } from './marker.ts';
+import { DATA_FORMAT, MARKER_FILE, type Marker, readMarker, syncDirectory, writeMarker } from './marker.ts';
 import { inheritOwner } from './ownership.ts';
 
 const DIRECTORY_MODE = 0o700;
@@ -68,7 +68,7 @@ async function open(root: string, { warn = () => {}, walDir, wait, onWait }: Dat
   checkMode(root, warn);
   for (const warning of [checkRemoteFileSystem(root), findDurabilityWarning()])
     if (warning !== undefined) warn(warning);
-  const markerPath = join(root, MARKER);
+  const markerPath = join(root, MARKER_FILE);
   if (readMarker(markerPath) === undefined) rejectForeignDirectory(root);
   const locks = [await lockDirectory(root, { what: 'data directory', warn, wait, onWait })];
   const walPath = join(root, 'member', 'wal');
@@ -203,7 +203,7 @@ function rejectForeignDirectory(root: string): void {
     throw preconditionError(`${root} is an etcd data directory; convert it with roster convert or roster serve`);
   }
   // --auto-tls creates the `fixtures` directory.
-  const expected = ['member', 'fixtures', `${MARKER}.tmp`, 'lost+found'];
+  const expected = ['member', 'fixtures', `${MARKER_FILE}.tmp`, 'lost+found'];
   const isKnown = (name: string) => expected.includes(name) || isDirectoryLockName(name);
   const hasData = ['wal', 'db'].some(
     (name) => inMember.includes(name) && fs.readdirSync(join(member, name)).length > 0,
@@ -211,7 +211,7 @@ function rejectForeignDirectory(root: string): void {
   const unexpected = fs.readdirSync(root).find((name) => !isKnown(name)) ?? (hasData ? 'member' : undefined);
   if (unexpected === undefined) return;
   throw preconditionError(
-    `${root} is not empty (found ${unexpected}) and is not a Roster data directory: ${MARKER} is missing`,
+    `${root} is not empty (found ${unexpected}) and is not a Roster data directory: ${MARKER_FILE} is missing`,
   );
 }
 

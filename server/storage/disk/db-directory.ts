@@ -15,9 +15,9 @@ const NAME_PATTERN = /^db(?:\.([1-9][0-9]{0,14}))?$/;
 
 export class DbDirectory {
   readonly #parent: string;
-  #current: string;
+  #currentName: string;
   /** The highest number used in a name, so that none is reused. */
-  #highest: number;
+  #highestSequence: number;
 
   /**
    * Finds the database in the `parent` directory, which must be locked, and removes leftovers from interrupted snapshot
@@ -27,26 +27,26 @@ export class DbDirectory {
     this.#parent = parent;
     const names = fs.readdirSync(parent);
     const databases = names.filter((name) => NAME_PATTERN.test(name));
-    this.#current = this.#find(databases);
-    this.#highest = Math.max(0, ...databases.map(parseSequenceNumber));
+    this.#currentName = this.#findCurrentName(databases);
+    this.#highestSequence = Math.max(0, ...databases.map(parseSequenceNumber));
     if (names.includes(POINTER_TEMP_FILE)) fs.rmSync(join(parent, POINTER_TEMP_FILE));
     for (const name of databases) {
-      if (name !== this.#current) fs.rmSync(join(parent, name), { recursive: true });
+      if (name !== this.#currentName) fs.rmSync(join(parent, name), { recursive: true });
     }
   }
 
   /** The current database directory. In a new data directory, it does not exist yet. */
   get path(): string {
-    return join(this.#parent, this.#current);
+    return join(this.#parent, this.#currentName);
   }
 
   /** Returns an unused directory path for the next database. */
-  next(): string {
-    return join(this.#parent, `${INITIAL_NAME}.${++this.#highest}`);
+  allocatePath(): string {
+    return join(this.#parent, `${INITIAL_NAME}.${++this.#highestSequence}`);
   }
 
   /**
-   * Switches to the durable database at `path`, which must come from {@link next}. If this rejects, the next startup
+   * Switches to the durable database at `path`, which must come from {@link allocatePath}. If this rejects, the next startup
    * may find either database.
    */
   async switchTo(path: string): Promise<void> {
@@ -62,10 +62,10 @@ export class DbDirectory {
     }
     await fs.promises.rename(temporary, join(this.#parent, POINTER_FILE));
     await syncDirectory(this.#parent);
-    this.#current = basename(path);
+    this.#currentName = basename(path);
   }
 
-  #find(databases: readonly string[]): string {
+  #findCurrentName(databases: readonly string[]): string {
     const pointer = join(this.#parent, POINTER_FILE);
     const name = readPointer(pointer);
     if (name === undefined) {

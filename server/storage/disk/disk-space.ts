@@ -27,9 +27,9 @@ export interface DiskSpaceOptions {
 
 export class DiskSpace {
   readonly #options: DiskSpaceOptions;
-  #space: DiskCapacity = NO_LIMIT;
+  #capacity: DiskCapacity = NO_LIMIT;
   #reusableBytes = 0;
-  #fullPath: string | undefined;
+  #fullDiskPath: string | undefined;
   #isRefreshing = false;
 
   constructor(options: DiskSpaceOptions) {
@@ -37,17 +37,17 @@ export class DiskSpace {
   }
 
   get isFull(): boolean {
-    return this.#fullPath !== undefined;
+    return this.#fullDiskPath !== undefined;
   }
 
   /** Free space on the database's disk. */
   get availableBytes(): number {
-    return this.#space.availableBytes;
+    return this.#capacity.availableBytes;
   }
 
   /** Whether another `costBytes` bytes fit. */
   fits(costBytes: number): boolean {
-    if (!this.isFull) this.#setFullPath(this.#findFullPath(costBytes));
+    if (!this.isFull) this.#setFullDiskPath(this.#findFullDiskPath(costBytes));
     return !this.isFull;
   }
 
@@ -61,32 +61,32 @@ export class DiskSpace {
     if (!databases.isCommitting) {
       const space = await readDiskCapacity(databasePath()).catch(() => NO_LIMIT);
       if (!databases.isCommitting) {
-        this.#space = space;
+        this.#capacity = space;
         this.#reusableBytes = databases.reusableBytes;
       }
     }
     this.#isRefreshing = false;
     // Require extra headroom before accepting writes again, to avoid flapping.
-    this.#setFullPath(this.#findFullPath(this.isFull ? this.#reserveBytes : 0));
+    this.#setFullDiskPath(this.#findFullDiskPath(this.isFull ? this.#reserveBytes : 0));
   }
 
   get #reserveBytes(): number {
-    return Math.min(this.#space.totalBytes * RESERVE_RATIO, RESERVE_BYTES_MAX);
+    return Math.min(this.#capacity.totalBytes * RESERVE_RATIO, RESERVE_BYTES_MAX);
   }
 
   /** Returns the directory whose disk cannot fit another `bytes` bytes, if any. */
-  #findFullPath(bytes: number): string | undefined {
+  #findFullDiskPath(bytes: number): string | undefined {
     const { databasePath, databases, logPath, wal } = this.#options;
     if (wal.isOutOfSpace && wal.roomBytes < LOG_RESERVE_BYTES + bytes) return logPath;
     const needed = this.#reserveBytes + ROW_OVERHEAD * (databases.pendingBytes + bytes);
-    return databases.lacksRoom || this.#space.availableBytes + this.#reusableBytes < needed
+    return databases.lacksRoom || this.#capacity.availableBytes + this.#reusableBytes < needed
       ? databasePath()
       : undefined;
   }
 
-  #setFullPath(fullPath: string | undefined): void {
-    const previous = this.#fullPath;
-    this.#fullPath = fullPath;
+  #setFullDiskPath(fullPath: string | undefined): void {
+    const previous = this.#fullDiskPath;
+    this.#fullDiskPath = fullPath;
     const { log } = this.#options;
     if (previous === undefined && fullPath !== undefined) {
       log.error(

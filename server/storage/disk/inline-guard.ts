@@ -23,7 +23,7 @@ export const PAUSE_WRITES_MAX = 4096;
 /** Number of consecutive fast inline writes needed to halve the next pause. */
 export const RECOVERY_WRITES = 16;
 
-export class InlineGuard {
+export class InlineWriteGuard {
   /** Writes remaining until inline writing is tried again. */
   #pauseWrites = 0;
   #nextPauseWrites = PAUSE_WRITES_MIN;

@@ -10,19 +10,19 @@ export const BLOCKS_MAX = 16;
 
 export class LargeValuePool {
   readonly #blocks = new Set<ArrayBufferLike>();
-  readonly #free: ArrayBufferLike[] = [];
-  /** The blocks written since the last `seal`. The last block is filled up to `#used`. */
-  #open: ArrayBufferLike[] = [];
-  #used = BLOCK_BYTES;
+  readonly #freeBlocks: ArrayBufferLike[] = [];
+  /** The blocks written since the last `seal`. The last block is filled up to `#usedBytes`. */
+  #openBlocks: ArrayBufferLike[] = [];
+  #usedBytes = BLOCK_BYTES;
 
   /** Returns `value`, copied into a block if it is large. Smaller values stay in the key-value cache anyway. */
   store(value: Uint8Array): Uint8Array {
     const { length } = value;
     if (length <= CACHED_WRITE_BYTES_MAX || length > BLOCK_BYTES) return value;
-    if (this.#used + length > BLOCK_BYTES && !this.#openBlock()) return value;
-    const pooled = new Uint8Array(this.#open.at(-1)!, this.#used, length);
+    if (this.#usedBytes + length > BLOCK_BYTES && !this.#openBlock()) return value;
+    const pooled = new Uint8Array(this.#openBlocks.at(-1)!, this.#usedBytes, length);
     pooled.set(value);
-    this.#used += length;
+    this.#usedBytes += length;
     return pooled;
   }
 
@@ -33,20 +33,20 @@ export class LargeValuePool {
 
   /** Returns a function that frees the values stored since the last call. */
   seal(): () => void {
-    const sealed = this.#open;
-    this.#open = [];
-    this.#used = BLOCK_BYTES;
+    const sealed = this.#openBlocks;
+    this.#openBlocks = [];
+    this.#usedBytes = BLOCK_BYTES;
     // Keep one block for stores that receive an occasional large value.
-    if (sealed.length === 0) for (const block of this.#free.splice(1)) this.#blocks.delete(block);
-    return () => void this.#free.push(...sealed);
+    if (sealed.length === 0) for (const block of this.#freeBlocks.splice(1)) this.#blocks.delete(block);
+    return () => void this.#freeBlocks.push(...sealed);
   }
 
   #openBlock(): boolean {
-    if (this.#free.length === 0 && this.#blocks.size === BLOCKS_MAX) return false;
-    const block = this.#free.pop() ?? Buffer.allocUnsafeSlow(BLOCK_BYTES).buffer;
+    if (this.#freeBlocks.length === 0 && this.#blocks.size === BLOCKS_MAX) return false;
+    const block = this.#freeBlocks.pop() ?? Buffer.allocUnsafeSlow(BLOCK_BYTES).buffer;
     this.#blocks.add(block);
-    this.#open.push(block);
-    this.#used = 0;
+    this.#openBlocks.push(block);
+    this.#usedBytes = 0;
     return true;
   }
 }

@@ -52,7 +52,7 @@ const PAGE_BYTES = 4096;
 interface Commit {
   generation: Generation;
   /** Frees the generation's large values. */
-  free: () => void;
+  freeLargeValues: () => void;
   done: (error?: Error) => void;
 }
 
@@ -68,7 +68,7 @@ export class LmdbBackend implements Backend {
   readonly #onCommit: ((ms: number) => void) | undefined;
   readonly #waitsForSpace: boolean;
   readonly #waitController = new AbortController();
-  #lacksRoom = false;
+  #isWaitingForSpace = false;
   readonly #queue: Commit[] = [];
   readonly #views = new Set<LmdbView>();
   #running = false;
@@ -120,7 +120,7 @@ export class LmdbBackend implements Backend {
 
   /** Whether a commit is waiting for free space. */
   get lacksRoom(): boolean {
-    return this.#lacksRoom;
+    return this.#isWaitingForSpace;
   }
 
   /** From now on, a commit without enough space fails instead of waiting. */
@@ -183,7 +183,7 @@ export class LmdbBackend implements Backend {
 
   commit(done: (error?: Error) => void): void {
     this.#assertOpen();
-    this.#queue.push({ generation: this.#overlay.seal(), free: this.#largeValues.seal(), done });
+    this.#queue.push({ generation: this.#overlay.seal(), freeLargeValues: this.#largeValues.seal(), done });
     if (!this.#running) void this.#run();
   }
 
@@ -225,7 +225,7 @@ export class LmdbBackend implements Backend {
       this.#onCommit?.(performance.now() - startMs);
       if (this.#failure === undefined) {
         this.#size = undefined;
-        for (const { generation, free } of commits) {
+        for (const { generation, freeLargeValues: free } of commits) {
           this.#overlay.drop(generation);
           free();
         }
@@ -256,11 +256,11 @@ export class LmdbBackend implements Backend {
     for (;;) {
       try {
         await reserveUpTo(this.#file, end);
-        this.#lacksRoom = false;
+        this.#isWaitingForSpace = false;
         return undefined;
       } catch (error) {
-        this.#lacksRoom = this.#waitsForSpace && isDiskFullError(error) && !this.#waitController.signal.aborted;
-        if (!this.#lacksRoom) return diskError('write', this.#file, error);
+        this.#isWaitingForSpace = this.#waitsForSpace && isDiskFullError(error) && !this.#waitController.signal.aborted;
+        if (!this.#isWaitingForSpace) return diskError('write', this.#file, error);
         await sleep(SPACE_POLL_MS, this.#waitController.signal);
       }
     }

@@ -44,7 +44,7 @@ export class RowWriter {
       if (rows === 0) await nextTurn();
       else if (rows <= BATCH_ROWS_MAX) await this.#root.batch(() => this.#putAll(generations));
       // Use a child transaction, because lmdb commits a plain transaction even if its callback fails.
-      else await this.#root.childTransaction(() => this.#putSliced(generations));
+      else await this.#root.childTransaction(() => this.#putInSlices(generations));
       return undefined;
     } catch (error) {
       return await toCommitError(error as CommitFailure);
@@ -63,7 +63,7 @@ export class RowWriter {
     }
   }
 
-  async #putSliced(generations: readonly Generation[]): Promise<void> {
+  async #putInSlices(generations: readonly Generation[]): Promise<void> {
     let rows = 0;
     let bytes = 0;
     for (const generation of generations) {

@@ -26,8 +26,8 @@ export class LmdbStaging implements Staging {
   readonly #warn: (error: Error) => void;
   readonly #onCommit: ((ms: number) => void) | undefined;
   /** Every open backend and its directory. */
-  readonly #open = new Map<Backend, { readonly path: string; readonly lmdb: LmdbBackend }>();
-  #staged: Backend | undefined;
+  readonly #openBackends = new Map<Backend, { readonly path: string; readonly lmdb: LmdbBackend }>();
+  #stagedBackend: Backend | undefined;
   /** Pending switches and removals. */
   readonly #pendingTasks = new Set<Promise<void>>();
 
@@ -36,7 +36,7 @@ export class LmdbStaging implements Staging {
     this.#directory = folder;
     this.#warn = warn;
     this.#onCommit = onCommit;
-    this.first = this.#openIn(folder.path);
+    this.first = this.#openBackend(folder.path);
   }
 
   /** Bytes that are not on disk yet, across all databases. */
@@ -66,32 +66,32 @@ export class LmdbStaging implements Staging {
    * its contents from the log.
    */
   stopWaitingForRoom(): void {
-    for (const { lmdb } of this.#open.values()) lmdb.stopWaitingForRoom();
+    for (const { lmdb } of this.#openBackends.values()) lmdb.stopWaitingForRoom();
   }
 
   begin(): Backend {
-    assert(this.#staged === undefined, 'one state is staged at a time');
-    this.#staged = this.#openIn(this.#directory.next());
-    return this.#staged;
+    assert(this.#stagedBackend === undefined, 'one state is staged at a time');
+    this.#stagedBackend = this.#openBackend(this.#directory.allocatePath());
+    return this.#stagedBackend;
   }
 
   adopt(backend: Backend, done: (error?: Error) => void): void {
-    const path = this.#open.get(backend)?.path;
-    assert(path !== undefined && backend === this.#staged, 'only what was begun can be adopted');
-    this.#staged = undefined;
+    const path = this.#openBackends.get(backend)?.path;
+    assert(path !== undefined && backend === this.#stagedBackend, 'only what was begun can be adopted');
+    this.#stagedBackend = undefined;
     this.#track(this.#switchTo(path, done));
   }
 
   discard(backend: Backend): void {
-    assert(backend === this.#staged, 'only what was begun can be discarded');
-    this.#staged = undefined;
+    assert(backend === this.#stagedBackend, 'only what was begun can be discarded');
+    this.#stagedBackend = undefined;
     this.retire(backend);
   }
 
   retire(backend: Backend): void {
-    const path = this.#open.get(backend)?.path;
+    const path = this.#openBackends.get(backend)?.path;
     assert(path !== undefined, 'only an open backend can be retired');
-    this.#open.delete(backend);
+    this.#openBackends.delete(backend);
     this.#track(
       fromCallback((done) => backend.close(done))
         .then(() => fs.promises.rm(path, { recursive: true }))
@@ -103,8 +103,8 @@ export class LmdbStaging implements Staging {
   async close(): Promise<void> {
     // A completed switch retires the previous database.
     while (this.#pendingTasks.size > 0) await Promise.all(this.#pendingTasks);
-    const backends = [...this.#open.keys()];
-    this.#open.clear();
+    const backends = [...this.#openBackends.keys()];
+    this.#openBackends.clear();
     await Promise.all(backends.map((backend) => fromCallback((done) => backend.close(done))));
   }
 
@@ -118,19 +118,19 @@ export class LmdbStaging implements Staging {
     done(failure);
   }
 
-  #openIn(path: string): Backend {
+  #openBackend(path: string): Backend {
     const lmdb = new LmdbBackend({
       directory: path,
       waitForSpace: true,
       ...(this.#onCommit === undefined ? {} : { onCommit: this.#onCommit }),
     });
-    this.#open.set(lmdb, { path, lmdb });
+    this.#openBackends.set(lmdb, { path, lmdb });
     return lmdb;
   }
 
   #sum(measure: (lmdb: LmdbBackend) => number): number {
     let sum = 0;
-    for (const { lmdb } of this.#open.values()) sum += measure(lmdb);
+    for (const { lmdb } of this.#openBackends.values()) sum += measure(lmdb);
     return sum;
   }
 

@@ -15,12 +15,12 @@ import fs from 'node:fs';
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import zlib from 'node:zlib';
-import type { Done, LogDisk, RoomBytes, WriteHint } from '../../../core/log/disk.ts';
+import type { Done, GetRemainingBytes, LogDisk, WriteHint } from '../../../core/log/disk.ts';
 import { parseSegmentNumber } from '../../../core/log/format.ts';
 import type { Crc32 } from '../../../core/util/crc32.ts';
 import { diskError, getErrorCode } from './disk-error.ts';
 import { requireFreeSpace } from './free-space.ts';
-import { InlineGuard } from './inline-guard.ts';
+import { InlineWriteGuard } from './inline-guard.ts';
 import { writeNewLogFile } from './new-log-file.ts';
 import { OpenLogFile, readInode } from './open-log-file.ts';
 
@@ -28,7 +28,7 @@ import { OpenLogFile, readInode } from './open-log-file.ts';
  * The log alternates between two files. An additional file is created only if the same amount of space remains free
  * afterward, because the database needs space too.
  */
-const FILES_NEEDED = 2;
+const REQUIRED_FILE_COUNT = 2;
 /** Always kept free, so that zero-filling a new file never fills the disk. */
 const RESERVED_BYTES = 8 * 1024 * 1024;
 const TEMPORARY_SUFFIX = '.tmp';
@@ -49,10 +49,10 @@ export interface LogFilesOptions {
 export class LogFiles implements LogDisk {
   readonly crc32: Crc32 = zlib.crc32;
   readonly #directory: string;
-  readonly #inline: boolean;
+  readonly #allowsInlineWrites: boolean;
   readonly #onWrite: ((ms: number, bytes: number) => void) | undefined;
-  readonly #guard = new InlineGuard();
-  readonly #companion: (() => string) | undefined;
+  readonly #guard = new InlineWriteGuard();
+  readonly #getRequiredFilePath: (() => string) | undefined;
   /** Files open for durable writes, oldest first. */
   readonly #descriptors = new Map<string, OpenLogFile>();
   #lastPathCheckMs = 0;
@@ -63,9 +63,9 @@ export class LogFiles implements LogDisk {
   /** `directory` must exist and be locked. */
   constructor(directory: string, options: LogFilesOptions = {}) {
     this.#directory = directory;
-    this.#inline = options.inline ?? true;
+    this.#allowsInlineWrites = options.inline ?? true;
     this.#onWrite = options.onWrite;
-    this.#companion = options.companion;
+    this.#getRequiredFilePath = options.companion;
   }
 
   /** The file whose disappearance caused a write to fail. Previously acknowledged writes may have been lost with it. */
@@ -96,8 +96,8 @@ export class LogFiles implements LogDisk {
     }
   }
 
-  create(name: string, sizeBytes: number, content: Iterable<Uint8Array>, done: Done, room?: RoomBytes): void {
-    const finish = this.#begin('create', name, done);
+  create(name: string, sizeBytes: number, content: Iterable<Uint8Array>, done: Done, room?: GetRemainingBytes): void {
+    const finish = this.#beginOperation('create', name, done);
     const path = this.#path(name);
     const temporary = path + TEMPORARY_SUFFIX;
     const discard = (error?: unknown) => fs.unlink(temporary, () => finish(error));
@@ -114,7 +114,7 @@ export class LogFiles implements LogDisk {
   }
 
   rename(from: string, to: string, done: Done): void {
-    const finish = this.#begin('rename', from, done);
+    const finish = this.#beginOperation('rename', from, done);
     this.#closeFile(from);
     fs.rename(this.#path(from), this.#path(to), (error) =>
       error === null ? this.#syncDirectory(finish) : finish(error),
@@ -122,18 +122,18 @@ export class LogFiles implements LogDisk {
   }
 
   remove(name: string, done: Done): void {
-    const finish = this.#begin('remove', name, done);
+    const finish = this.#beginOperation('remove', name, done);
     this.#closeFile(name);
     fs.unlink(this.#path(name), (error) => (error === null ? this.#syncDirectory(finish) : finish(error)));
   }
 
   syncNames(done: Done): void {
-    this.#syncDirectory(this.#begin('sync', '', done));
+    this.#syncDirectory(this.#beginOperation('sync', '', done));
   }
 
   write(name: string, offset: number, bytes: Uint8Array, hint: WriteHint, done: Done): void {
-    const finish = this.#begin('write', name, done);
-    if (hint.isSingleEntry && this.#inline && this.#guard.allows(bytes.length)) {
+    const finish = this.#beginOperation('write', name, done);
+    if (hint.isSingleEntry && this.#allowsInlineWrites && this.#guard.allows(bytes.length)) {
       // Deferred until this turn's messages have been sent, so that the other members can write in parallel.
       process.nextTick(() => finish(this.#writeInline(name, offset, bytes)));
       return;
@@ -160,7 +160,7 @@ export class LogFiles implements LogDisk {
   async #requireSpace(sizeBytes: number): Promise<void> {
     const names = await fs.promises.readdir(this.#directory);
     const segments = names.filter((name) => parseSegmentNumber(name) !== undefined).length;
-    const reservedBytes = segments < FILES_NEEDED ? RESERVED_BYTES : Math.max(sizeBytes, RESERVED_BYTES);
+    const reservedBytes = segments < REQUIRED_FILE_COUNT ? RESERVED_BYTES : Math.max(sizeBytes, RESERVED_BYTES);
     await requireFreeSpace(this.#directory, sizeBytes + reservedBytes);
   }
 
@@ -171,7 +171,7 @@ export class LogFiles implements LogDisk {
   /**
    * Tracks the operation as pending until the returned callback is called, and adds its action and path to any error.
    */
-  #begin(action: string, name: string, done: Done): (error?: unknown) => void {
+  #beginOperation(action: string, name: string, done: Done): (error?: unknown) => void {
     this.#pendingCount++;
     return (error) => {
       this.#pendingCount--;
@@ -200,7 +200,7 @@ export class LogFiles implements LogDisk {
     if (nowMs - this.#lastPathCheckMs < PATH_CHECK_INTERVAL_MS) return undefined;
     this.#lastPathCheckMs = nowMs;
     if (!file.existsAtPath) return this.#markLost(file.path);
-    const companion = this.#companion?.();
+    const companion = this.#getRequiredFilePath?.();
     return companion !== undefined && readInode(companion) === undefined ? this.#markLost(companion) : undefined;
   }
 

@@ -10,7 +10,7 @@ import { getErrorCode } from './disk-error.ts';
 
 /** The data format version. A directory with a higher version was written by a newer Roster and is never modified. */
 export const DATA_FORMAT = 1;
-export const MARKER = 'roster.json';
+export const MARKER_FILE = 'roster.json';
 
 export interface Marker {
   readonly format: number;
@@ -37,7 +37,7 @@ export function readMarker(path: string): Marker | undefined {
     if (getErrorCode(error) === 'ENOENT') return undefined;
     throw error;
   }
-  const marker = parse(text);
+  const marker = parseMarker(text);
   if (marker === undefined) throw preconditionError(`${path} is damaged: it must contain {"format":${DATA_FORMAT}}`);
   if (marker.format > DATA_FORMAT) {
     throw preconditionError(
@@ -76,7 +76,7 @@ export function syncDirectory(path: string): void {
   }
 }
 
-function parse(text: string): Marker | undefined {
+function parseMarker(text: string): Marker | undefined {
   try {
     const value = JSON.parse(text) as Record<string, unknown> | null;
     const readPositiveInteger = (name: string) => {

@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs';
 import { performance } from 'node:perf_hooks';
-import type { RoomBytes } from '../../../core/log/disk.ts';
+import type { GetRemainingBytes } from '../../../core/log/disk.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 
 const FILE_MODE = 0o600;
@@ -33,7 +33,7 @@ export async function writeNewLogFile(
   path: string,
   sizeBytes: number,
   content: Iterable<Uint8Array>,
-  remainingSpace: RoomBytes,
+  remainingSpace: GetRemainingBytes,
 ): Promise<boolean> {
   const file = await fs.promises.open(path, O_WRONLY | O_CREAT | O_TRUNC | O_DURABLE, FILE_MODE);
   try {

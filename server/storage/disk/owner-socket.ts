@@ -67,7 +67,7 @@ export async function claimDirectory(
   const claim = await openClaim(directory);
   if (claim === undefined) return undefined;
   try {
-    const holder = await claim.settle();
+    const holder = await claim.resolveOwnership();
     if (holder === undefined) return claim;
     claim.release();
     return { holder };
@@ -97,13 +97,13 @@ class Claim implements OwnerSocket {
   readonly #directory: string;
   readonly #name = `owner.${randomBytes(8).toString('hex')}`;
   readonly #server: net.Server;
-  #owns = false;
+  #isOwner = false;
 
   constructor(directory: string) {
     this.#directory = directory;
     this.#server = net.createServer((socket) => {
       socket.on('error', () => {}).unref();
-      const response: ClaimResponse = { owns: this.#owns, pid: process.pid, host: hostname() };
+      const response: ClaimResponse = { owns: this.#isOwner, pid: process.pid, host: hostname() };
       socket.end(`${JSON.stringify(response)}\n`);
     });
     this.#server.maxConnections = CONNECTIONS_MAX;
@@ -132,11 +132,11 @@ class Claim implements OwnerSocket {
   /**
    * Checks for competing claims. Resolves to undefined if this process becomes the owner, or to the owner otherwise.
    */
-  async settle(): Promise<LockHolder | undefined> {
+  async resolveOwnership(): Promise<LockHolder | undefined> {
     for (const startMs = performance.now(); ; await sleep(CLAIM_PAUSE_MS)) {
       const others = await queryClaims(this.#directory, this.#name);
       if (others.length === 0) {
-        this.#owns = true;
+        this.#isOwner = true;
         return undefined;
       }
       // If several processes claim the directory simultaneously, the lowest name wins.

@@ -10,32 +10,34 @@ import {
 import type { BboltReader } from '../bbolt/reader.ts';
 import { readBucketRows } from '../snapshot/from-etcd.ts';
 import type { RaftRequest } from './messages.ts';
-import type { Rule } from './version.ts';
+import type { VersionRule } from './version.ts';
 
 const { ACTIVATE, DEACTIVATE } = AlarmAction.values;
 const { NONE, NOSPACE, CORRUPT } = AlarmType.values;
 
 export class EtcdAlarms {
-  active: AlarmMember[] = [];
+  activeAlarms: AlarmMember[] = [];
 
   constructor(database: BboltReader | undefined) {
     for (const [key] of database === undefined ? [] : readBucketRows(database, 'alarm')) {
-      this.active.push(decode(AlarmMember, Buffer.from(key, 'latin1')));
+      this.activeAlarms.push(decode(AlarmMember, Buffer.from(key, 'latin1')));
     }
   }
 
   apply({ action, memberID, alarm }: AlarmRequest): void {
     if ((action !== ACTIVATE && action !== DEACTIVATE) || alarm === NONE) return;
-    this.active = this.active.filter((existing) => existing.memberID !== memberID || existing.alarm !== alarm);
-    if (action === ACTIVATE) this.active.push({ memberID, alarm });
+    this.activeAlarms = this.activeAlarms.filter(
+      (existing) => existing.memberID !== memberID || existing.alarm !== alarm,
+    );
+    if (action === ACTIVATE) this.activeAlarms.push({ memberID, alarm });
   }
 
-  rejects(request: RaftRequest, has: (rule: Rule) => boolean): boolean {
+  rejects(request: RaftRequest, has: (rule: VersionRule) => boolean): boolean {
     const { put, txn, lease_grant, delete_range, compaction, lease_revoke } = request;
-    if (this.active.some(({ alarm }) => alarm === CORRUPT)) {
+    if (this.activeAlarms.some(({ alarm }) => alarm === CORRUPT)) {
       return (put ?? txn ?? lease_grant ?? delete_range ?? compaction ?? lease_revoke) !== undefined;
     }
-    if (!this.active.some(({ alarm }) => alarm === NOSPACE)) return false;
+    if (!this.activeAlarms.some(({ alarm }) => alarm === NOSPACE)) return false;
     if (txn === undefined) return (put ?? lease_grant) !== undefined;
     return hasPut(txn, false) || (hasPut(txn, true) && has('rejects nested puts during a NOSPACE alarm'));
   }

@@ -5,7 +5,7 @@
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { writeApplied } from '../../../core/apply/applied.ts';
+import { writeAppliedState } from '../../../core/apply/applied.ts';
 import { createStateMachine } from '../../../core/apply/create.ts';
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
@@ -18,7 +18,7 @@ import { openDataDir } from '../disk/data-dir.ts';
 import { fromCallback } from '../disk/from-callback.ts';
 import { LmdbBackend } from '../disk/lmdb-backend.ts';
 import { SnapshotFile } from '../snapshot/file.ts';
-import { UNUSABLE_PREFIX } from '../snapshot/format.ts';
+import { CORRUPT_SNAPSHOT_PREFIX } from '../snapshot/format.ts';
 import { commitBackend, copyRows, createLog } from '../snapshot/new-state.ts';
 import { EtcdAlarms } from './alarms.ts';
 import { type EtcdCluster, replayCluster } from './cluster.ts';
@@ -27,7 +27,7 @@ import { type LogEntries, type LogHead, readLogEntries, readLogHead } from './lo
 import type { EtcdMember } from './other-members.ts';
 import { type ReplayCounts, replayV3 } from './replay.ts';
 import { resolveReceivedDatabasePath } from './snap-files.ts';
-import { type AddedV2Keys, addV2Keys, checkV2Store, raiseRevision, type V2Options } from './v2-keys.ts';
+import { type AddedV2Keys, addV2Keys, bumpRevision, checkV2Store, type V2Options } from './v2-keys.ts';
 import type { ExactVersion } from './version.ts';
 
 export interface BuildOptions extends V2Options {
@@ -85,22 +85,27 @@ export async function buildFromEtcd(path: string, options: BuildOptions): Promis
       const reason = `it ends at entry ${file.facts.index}, but the log continues after entry ${head.snapshot.index}`;
       throw otherError(GrpcStatus.DATA_LOSS, `the etcd database is damaged: ${database}: ${reason}`);
     }
-    return await build(path, file, head, options);
+    return await buildDataDir(path, file, head, options);
   } catch (error) {
-    if (!(error instanceof RosterError && error.message.startsWith(UNUSABLE_PREFIX))) throw error;
-    const cause = error.message.slice(UNUSABLE_PREFIX.length);
+    if (!(error instanceof RosterError && error.message.startsWith(CORRUPT_SNAPSHOT_PREFIX))) throw error;
+    const cause = error.message.slice(CORRUPT_SNAPSHOT_PREFIX.length);
     throw otherError(GrpcStatus.DATA_LOSS, `the etcd database is damaged: ${database}: ${cause}`, { cause: error });
   } finally {
     await file?.close();
   }
 }
 
-async function build(path: string, file: SnapshotFile, head: LogHead, options: BuildOptions): Promise<BuildResult> {
+async function buildDataDir(
+  path: string,
+  file: SnapshotFile,
+  head: LogHead,
+  options: BuildOptions,
+): Promise<BuildResult> {
   const { wal, snap } = options.source;
   const { memberId, snapshot } = head;
   const log = await readLogEntries(wal, snapshot, file.facts.index);
-  const cluster = replayCluster({ file, snap, snapshot, entries: log.entries }, options.etcdVersion);
-  const { current } = cluster.members;
+  const cluster = replayCluster({ file, snapDir: snap, snapshot, entries: log.entries }, options.etcdVersion);
+  const { currentMembers: current } = cluster.members;
   const member: EtcdMember = {
     self: { ...(current.get(memberId) ?? createDefaultMessage(Member)), ID: memberId, isLearner: false },
     others: [...current.values()].filter(({ ID }) => ID !== memberId),
@@ -142,7 +147,7 @@ async function addState(
   const { file, log, cluster, member } = source;
   const { v2 } = cluster;
   new Membership(backend).bootstrap([member.self]);
-  writeApplied(backend, {
+  writeAppliedState(backend, {
     index: log.last.index > file.facts.index ? file.facts.index : member.index,
     term: Math.max(log.appliedTerm, file.facts.term),
     conf: createConfState([member.self.ID]),
@@ -156,19 +161,19 @@ async function addState(
   // v2 clients remember indexes, which are revisions from now on.
   if (v2.hasClientWrites && v2.index > machine.store.revision) {
     await fromCallback((done) => machine.commit(done));
-    raiseRevision(backend, v2.index);
+    bumpRevision(backend, v2.index);
     machine = await restoreMachine(backend);
   }
   const added = await addV2Keys(machine, v2, options);
   const { revision } = machine.store;
-  for (const alarm of alarms.active) {
+  for (const alarm of alarms.activeAlarms) {
     machine.alarms.apply({ ...alarm, action: AlarmAction.values.ACTIVATE, automatic: true }, revision);
   }
-  for (const { ID } of member.others) machine.alarms.forget(ID);
+  for (const { ID } of member.others) machine.alarms.clearMemberAlarms(ID);
   await fromCallback((done) => machine.commit(done));
   const replayed = v3.replayed + cluster.replayed;
   const rejected = v3.rejected + cluster.rejected;
-  const isCorrupt = alarms.active.some(
+  const isCorrupt = alarms.activeAlarms.some(
     ({ alarm, memberID }) => alarm === AlarmType.values.CORRUPT && memberID === member.self.ID,
   );
   return { ...counts, ...added, isCorrupt, index: machine.appliedIndex, revision, replayed, rejected };

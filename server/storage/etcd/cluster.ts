@@ -20,7 +20,7 @@ const ATTRIBUTES_PATH = /^\/0\/members\/([0-9a-f]{1,16})\/attributes$/;
 export interface ClusterSource {
   readonly file: SnapshotFile;
   /** The `member/snap` directory. */
-  readonly snap: string;
+  readonly snapDir: string;
   readonly snapshot: EntryId;
   readonly entries: readonly WalEntry[];
 }
@@ -40,7 +40,7 @@ export function replayCluster(source: ClusterSource, exact: ExactVersion | undef
   const version = new EtcdVersion(findClusterVersion(source), exact);
   const v2 = new V2Store(version);
   const members = new EtcdMembers();
-  const path = resolveV2SnapshotPath(source.snap, snapshot);
+  const path = resolveV2SnapshotPath(source.snapDir, snapshot);
   // In 3.4, `etcdctl snapshot restore` leaves the old members in the database, regardless of which version wrote it.
   const mayBeRestored = file.facts.index === snapshot.index && fs.existsSync(path);
   const fromDatabase = !version.hasV2Store && !mayBeRestored;
@@ -67,7 +67,7 @@ export function replayCluster(source: ClusterSource, exact: ExactVersion | undef
     const attributes = extractAttributes(entry);
     const request = decodeV2Request(entry.data);
     if (attributes !== undefined) {
-      if (!members.current.has(attributes.id)) continue;
+      if (!members.currentMembers.has(attributes.id)) continue;
       members.merge(attributes.id, attributes.json);
       v2.skip(1);
     } else if (extractVersion(entry) !== undefined) v2.skip(1);
@@ -102,14 +102,14 @@ function extractAttributes({ data }: WalEntry): { id: bigint; json: string } | u
 
 function loadFromDatabase(members: EtcdMembers, file: SnapshotFile): void {
   for (const [id, json] of readBucketStrings(file, 'members')) members.merge(BigInt(`0x${id}`), json);
-  for (const id of readBucketStrings(file, 'members_removed').keys()) members.removed.add(BigInt(`0x${id}`));
+  for (const id of readBucketStrings(file, 'members_removed').keys()) members.removedIds.add(BigInt(`0x${id}`));
 }
 
 function loadFromV2(members: EtcdMembers, v2: V2Store): void {
   for (const id of v2.list('/0/members').keys()) {
     for (const json of v2.list(`/0/members/${id}`).values()) members.merge(BigInt(`0x${id}`), byteStringToUtf8(json));
   }
-  for (const id of v2.list('/0/removed_members').keys()) members.removed.add(BigInt(`0x${id}`));
+  for (const id of v2.list('/0/removed_members').keys()) members.removedIds.add(BigInt(`0x${id}`));
 }
 
 function readBucketStrings({ database }: SnapshotFile, bucket: string): Map<string, string> {

@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs';
 import { join } from 'node:path';
-import { MARKER, syncDirectory } from '../disk/marker.ts';
+import { MARKER_FILE, syncDirectory } from '../disk/marker.ts';
 import { inheritOwner } from '../disk/ownership.ts';
 import { conversionError } from './conversion-error.ts';
 
@@ -16,11 +16,11 @@ const COMPLETE_DIR = 'roster.new';
 
 /** Whether the directory contains etcd's files and not Roster's. */
 export function isEtcdDataDir(root: string): boolean {
-  return fs.existsSync(join(root, 'member', 'snap')) && !fs.existsSync(join(root, MARKER));
+  return fs.existsSync(join(root, 'member', 'snap')) && !fs.existsSync(join(root, MARKER_FILE));
 }
 
-/** Whether a crash interrupted {@link exchange} after etcd's files were moved. */
-export function isHalfExchanged(root: string): boolean {
+/** Whether a crash interrupted {@link swapDirectories} after etcd's files were moved. */
+export function isSwapIncomplete(root: string): boolean {
   return fs.existsSync(join(root, COMPLETE_DIR)) && fs.existsSync(join(root, PRESERVED_DIR)) && !isEtcdDataDir(root);
 }
 
@@ -37,19 +37,19 @@ export function removeLeftovers(root: string): void {
 }
 
 /** Replaces etcd's files with the new ones in UNFINISHED_DIR. */
-export function exchange(root: string): void {
+export function swapDirectories(root: string): void {
   inheritOwner(join(root, UNFINISHED_DIR), root);
   fs.renameSync(join(root, UNFINISHED_DIR), join(root, COMPLETE_DIR));
   syncDirectory(root);
   fs.renameSync(join(root, 'member'), join(root, PRESERVED_DIR));
   syncDirectory(root);
-  finishExchange(root);
+  finishSwap(root);
 }
 
 /** Moves the marker last, because without it the directory is not recognized as a Roster data directory. */
-export function finishExchange(root: string): void {
+export function finishSwap(root: string): void {
   const complete = join(root, COMPLETE_DIR);
-  for (const name of ['member', MARKER]) {
+  for (const name of ['member', MARKER_FILE]) {
     if (fs.existsSync(join(complete, name))) fs.renameSync(join(complete, name), join(root, name));
     syncDirectory(root);
   }

@@ -11,14 +11,14 @@ interface MemberJson extends Partial<Omit<Member, 'ID'>> {
 
 export class EtcdMembers {
   /** Voters and learners. */
-  readonly current = new Map<bigint, Member>();
-  readonly removed = new Set<bigint>();
+  readonly currentMembers = new Map<bigint, Member>();
+  readonly removedIds = new Set<bigint>();
 
   /** Adds a member, or updates the fields that are present in `json`. */
   merge(ID: bigint, json: string): void {
     const { name, peerURLs, clientURLs, isLearner } = parseMember(json);
-    const known = this.current.get(ID);
-    this.current.set(ID, {
+    const known = this.currentMembers.get(ID);
+    this.currentMembers.set(ID, {
       ID,
       name: name ?? known?.name ?? '',
       peerURLs: peerURLs ?? known?.peerURLs ?? [],
@@ -33,25 +33,25 @@ export class EtcdMembers {
    */
   change(data: Uint8Array, learnersMax: number): number {
     const { type, node_id: id, context } = decode(WalConfChange, data);
-    const known = this.current.get(id);
-    if (this.removed.has(id)) return 0;
+    const known = this.currentMembers.get(id);
+    if (this.removedIds.has(id)) return 0;
     if (type === ConfChangeType.REMOVE) {
-      if (!this.current.delete(id)) return 0;
-      this.removed.add(id);
+      if (!this.currentMembers.delete(id)) return 0;
+      this.removedIds.add(id);
       return 2;
     }
     const json = Buffer.from(context).toString();
     const { peerURLs, isLearner = false, isPromote = false } = parseMember(json);
     if (isPromote) {
       if (known?.isLearner !== true) return 0;
-      this.current.set(id, { ...known, isLearner: false });
+      this.currentMembers.set(id, { ...known, isLearner: false });
       return 1;
     }
-    const others = [...this.current.values()].filter(({ ID }) => ID !== id);
+    const others = [...this.currentMembers.values()].filter(({ ID }) => ID !== id);
     if (others.some((other) => other.peerURLs.some((url) => peerURLs?.includes(url)))) return 0;
     if (type === ConfChangeType.UPDATE) {
       if (known === undefined) return 0;
-      this.current.set(id, { ...known, peerURLs: peerURLs ?? [], isLearner });
+      this.currentMembers.set(id, { ...known, peerURLs: peerURLs ?? [], isLearner });
       return 1;
     }
     if (known !== undefined) return 0;

@@ -3,13 +3,13 @@ import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import type { DeleteRangeRequest, PutRequest, RequestOp, TxnRequest } from '../../../core/wire/messages.ts';
 import type { RaftRequest } from './messages.ts';
-import type { Rule } from './version.ts';
+import type { VersionRule } from './version.ts';
 
 /**
  * `has` throws if the etcd version leaves a rule undetermined, so it is called last, and only after a check that the
  * rule governs has failed.
  */
-export function isPermitted(machine: StateMachine, request: RaftRequest, has: (rule: Rule) => boolean): boolean {
+export function isPermitted(machine: StateMachine, request: RaftRequest, has: (rule: VersionRule) => boolean): boolean {
   const { auth, lessor } = machine;
   if (!auth.enabled) return true;
   const { header, put, delete_range, txn, lease_revoke } = request;

@@ -16,7 +16,7 @@ import { APPLY_IN_ETCD_ADVICE, conversionError } from './conversion-error.ts';
 import { EntryType, RaftRequest, type WalEntry } from './messages.ts';
 import { isPermitted } from './permissions.ts';
 import { changesState, decodeClusterRequest, decodeV2Request, toRosterRequest } from './requests.ts';
-import type { EtcdVersion, Rule } from './version.ts';
+import type { EtcdVersion, VersionRule } from './version.ts';
 
 /** Bounds the memory used by changes that are not yet committed to the new database. */
 const PENDING_WRITES_MAX = 10_000;
@@ -51,7 +51,7 @@ export async function replayV3(
     const request = isV3 ? decodeRequest(entry) : undefined;
     if (request !== undefined && changesState(request)) {
       counts.replayed++;
-      const has = (rule: Rule) => version.has(rule, index);
+      const has = (rule: VersionRule) => version.has(rule, index);
       if (!apply(machine, request, entry, { alarms, has, memberId })) counts.rejected++;
     }
     if (machine.appliedIndex < index) machine.apply(index, term, undefined);
@@ -68,11 +68,11 @@ export async function commitOrYield(machine: StateMachine): Promise<void> {
 
 interface ReplayContext {
   readonly alarms: EtcdAlarms;
-  readonly has: (rule: Rule) => boolean;
+  readonly has: (rule: VersionRule) => boolean;
   readonly memberId: bigint;
 }
 
-const FAILED_READ =
+const FAILED_READ_MESSAGE =
   'it is a transaction with an invalid read; the member that received the request rejected it, but this member may have applied it';
 
 /**
@@ -98,8 +98,8 @@ function apply(
   if (alarms.rejects(request, has)) return false;
   const writes = withoutReads(request, memberId);
   if (!isPermitted(machine, request, has)) {
-    if (writes !== undefined && isPermitted(machine, writes, has)) throw replayError(index, FAILED_READ);
-    if (alarms.active.length === 0 || has('checks permissions during an alarm')) return false;
+    if (writes !== undefined && isPermitted(machine, writes, has)) throw replayError(index, FAILED_READ_MESSAGE);
+    if (alarms.activeAlarms.length === 0 || has('checks permissions during an alarm')) return false;
     // Older versions skip the checks from the moment the alarm is raised until they restart.
     throw replayError(index, 'etcd may have skipped the permission check because of an alarm; disarm the alarm');
   }
@@ -110,7 +110,7 @@ function apply(
   // Every error that etcd can also return has a specific code.
   if (result.code === 'Other') throw replayError(index, result.message);
   const isFailedRead = result.code === 'Compacted' || result.code === 'FutureRev';
-  if (isFailedRead && writes !== undefined) throw replayError(index, FAILED_READ);
+  if (isFailedRead && writes !== undefined) throw replayError(index, FAILED_READ_MESSAGE);
   return false;
 }
 
@@ -118,7 +118,7 @@ function apply(
 function grantPermission(
   { auth, backend }: StateMachine,
   { name, perm }: AuthRoleGrantPermissionRequest,
-  has: (rule: Rule) => boolean,
+  has: (rule: VersionRule) => boolean,
 ): boolean {
   const role = auth.role(name);
   if (role === undefined || perm === undefined) return false;

@@ -8,7 +8,7 @@ import type { MessageType } from '../../../core/wire/schema.ts';
 import { InternalRequest } from '../../../core/wire/stored.ts';
 import { BCRYPT_COST } from '../../config/bcrypt-cost.ts';
 import { ClusterRequest, type RaftRequest, V2RaftRequest } from './messages.ts';
-import type { Rule } from './version.ts';
+import type { VersionRule } from './version.ts';
 
 const V2_METHODS: readonly ByteString[] = ['GET', 'PUT', 'POST', 'DELETE', 'QGET', 'SYNC'];
 
@@ -38,7 +38,7 @@ export function changesState(request: RaftRequest): boolean {
 }
 
 /** `request` must satisfy {@link changesState}. */
-export function toRosterRequest(request: RaftRequest, has: (rule: Rule) => boolean): InternalRequest {
+export function toRosterRequest(request: RaftRequest, has: (rule: VersionRule) => boolean): InternalRequest {
   const { header: _, auth_user_add: user, auth_user_change_password: change, ...shared } = request;
   const result: InternalRequest = { ...createDefaultMessage(InternalRequest), ...shared };
   if (user !== undefined) {
@@ -59,7 +59,7 @@ export function toRosterRequest(request: RaftRequest, has: (rule: Rule) => boole
 /** etcd 3.4 writes the plaintext password to the log, so it may need hashing here. */
 function resolvePasswordHash(
   user: { password: string; hashedPassword: string },
-  has: (rule: Rule) => boolean,
+  has: (rule: VersionRule) => boolean,
 ): Uint8Array {
   const { password, hashedPassword } = user;
   const isHashed = hashedPassword !== '' || (password === '' && has('treats an empty password as no password'));

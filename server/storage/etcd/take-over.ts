@@ -11,12 +11,12 @@ import { type BuildOptions, type BuildResult, buildFromEtcd } from './build.ts';
 import { conversionError } from './conversion-error.ts';
 import {
   assertNoPreservedDir,
-  exchange,
-  finishExchange,
+  finishSwap,
   isEtcdDataDir,
-  isHalfExchanged,
+  isSwapIncomplete,
   PRESERVED_DIR,
   removeLeftovers,
+  swapDirectories,
   UNFINISHED_DIR,
 } from './exchange.ts';
 import { etcdStillRunningError, fingerprintFiles, lockDatabase } from './in-use.ts';
@@ -42,11 +42,11 @@ export interface TakeOverResult extends BuildResult {
  */
 export async function takeOver(options: TakeOverOptions): Promise<TakeOverResult | undefined> {
   const root = resolve(options.dataDir);
-  if (!isEtcdDataDir(root) && !isHalfExchanged(root)) return undefined;
+  if (!isEtcdDataDir(root) && !isSwapIncomplete(root)) return undefined;
   const lock = await lockDirectory(root, { what: 'data directory', warn: options.warn, wait: options.wait });
   try {
-    if (isHalfExchanged(root)) {
-      finishExchange(root);
+    if (isSwapIncomplete(root)) {
+      finishSwap(root);
       return undefined;
     }
     // Another process may have converted the directory first.
@@ -59,7 +59,7 @@ export async function takeOver(options: TakeOverOptions): Promise<TakeOverResult
 /** Runs the same checks and conversion as {@link takeOver}, but in a temporary directory that is removed afterward. */
 export async function dryRun(options: TakeOverOptions): Promise<BuildResult | undefined> {
   const root = resolve(options.dataDir);
-  if (isHalfExchanged(root))
+  if (isSwapIncomplete(root))
     throw conversionError(`the conversion of ${root} was interrupted: start roster serve to finish it`);
   if (!isEtcdDataDir(root)) return undefined;
   assertNoPreservedDir(root);
@@ -85,7 +85,7 @@ async function convert(root: string, options: TakeOverOptions): Promise<TakeOver
   assertNoPreservedDir(root);
   removeLeftovers(root);
   try {
-    const built = await buildLocked(root, join(root, UNFINISHED_DIR), options, () => exchange(root));
+    const built = await buildLocked(root, join(root, UNFINISHED_DIR), options, () => swapDirectories(root));
     return { ...built, backupDir: join(root, PRESERVED_DIR) };
   } catch (error) {
     fs.rmSync(join(root, UNFINISHED_DIR), { recursive: true, force: true });

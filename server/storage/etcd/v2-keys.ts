@@ -15,7 +15,7 @@ import { commitOrYield, INTERNAL_REQUESTER } from './replay.ts';
 import type { V2Leaf, V2Store } from './v2-store.ts';
 
 /** Maximum number of names to list in one message. */
-const NAMES_MAX = 10;
+const LISTED_NAMES_MAX = 10;
 
 /** The operator's consent to drop v2 data. See the `roster convert` flags. */
 export interface V2Options {
@@ -40,9 +40,9 @@ export function checkV2Store(v2: V2Store, options: V2Options): void {
       `etcd has v2 API users (${formatNames(users)}) and v2 authentication is ${enabled ? 'enabled' : 'disabled'}. Roster uses the v3 users and roles for both APIs and cannot convert v2 users, so their keys could become accessible to everyone. Recreate the users and roles with the v3 API and enable v3 authentication, then run roster convert with --drop-v2-auth`,
     );
   }
-  if (v2.uncertainEntry !== undefined && options.dropV2Keys !== true) {
+  if (v2.firstUncertainIndex !== undefined && options.dropV2Keys !== true) {
     throw conversionError(
-      `cannot determine whether etcd accepted log entry ${v2.uncertainEntry}: it refers to a v2 key or value that is not UTF-8, and etcd's snapshot has lost those bytes. Start etcd with --snapshot-count 1, check the key, write any key, and stop etcd; or run roster convert with --drop-v2-keys`,
+      `cannot determine whether etcd accepted log entry ${v2.firstUncertainIndex}: it refers to a v2 key or value that is not UTF-8, and etcd's snapshot has lost those bytes. Start etcd with --snapshot-count 1, check the key, write any key, and stop etcd; or run roster convert with --drop-v2-keys`,
     );
   }
 }
@@ -51,7 +51,7 @@ export function checkV2Store(v2: V2Store, options: V2Options): void {
  * Raises the revision of a closed store. The store's revision comes from its newest row, so this adds a tombstone for a
  * key that never exists. Unlike a compaction, this preserves history for v3 watches.
  */
-export function raiseRevision(backend: Backend, revision: number): void {
+export function bumpRevision(backend: Backend, revision: number): void {
   backend.put('key', tombstoneKey(revision, 0), encode(KeyValue, createTombstonePair(`${RESERVED_PREFIX}index`, 0)));
 }
 
@@ -98,6 +98,6 @@ function addLeaf(machine: StateMachine, { path, dir, value, expiresMs }: V2Leaf,
 }
 
 function formatNames(names: readonly string[]): string {
-  const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '';
-  return names.slice(0, NAMES_MAX).join(', ') + more;
+  const more = names.length > LISTED_NAMES_MAX ? ` and ${names.length - LISTED_NAMES_MAX} more` : '';
+  return names.slice(0, LISTED_NAMES_MAX).join(', ') + more;
 }

@@ -12,14 +12,14 @@ import { corruptLogError } from './wal-records.ts';
 /** etcd keeps client keys under `/1`, cluster data under `/0`, and v2 users under `/2`. */
 const KEYS_DIR = '1';
 const READ_ONLY_PATHS: readonly ByteString[] = ['', '0', KEYS_DIR];
-const IN_ORDER_DIGITS = 20;
+const IN_ORDER_KEY_DIGITS = 20;
 const NS_PER_MS = 1_000_000n;
 /** Later than any time that fits in etcd's 64-bit timestamps. */
-const NEVER = 2n ** 63n;
+const NEVER_EXPIRES = 2n ** 63n;
 /** etcd creates a permanent node if the expiration is before the year 2000, which means that the TTL overflowed. */
 const EXPIRATION_MIN = 946_684_800_000n * NS_PER_MS;
 /** Snapshots are JSON, so each byte that is not valid UTF-8 is replaced with this character. */
-const REPLACEMENT = utf8ToByteString('\ufffd');
+const REPLACEMENT_CHARACTER = utf8ToByteString('\ufffd');
 
 interface Node {
   value: ByteString;
@@ -38,15 +38,15 @@ export interface V2Leaf {
   readonly expiresMs: number | undefined;
 }
 
-interface StoredNode {
+interface SerializedNode {
   readonly Value?: string;
   readonly ModifiedIndex?: number;
   readonly ExpireTime?: string;
-  readonly Children?: Readonly<Record<string, StoredNode>> | null;
+  readonly Children?: Readonly<Record<string, SerializedNode>> | null;
 }
 
-interface StoredStore {
-  readonly Root: StoredNode;
+interface SerializedStore {
+  readonly Root: SerializedNode;
   readonly CurrentIndex: number;
   readonly WatcherHub?: { EventHistory?: { Queue?: { Events?: ({ node?: { key?: string } } | null)[] } } };
 }
@@ -57,7 +57,7 @@ export class V2Store {
   /** Whether clients have written keys, and so may have saved an index. */
   hasClientWrites = false;
   /** The first entry whose outcome depends on bytes that were lost in the snapshot. */
-  uncertainEntry: number | undefined;
+  firstUncertainIndex: number | undefined;
   readonly #version: EtcdVersion;
   #root = createDirectoryNode(0);
   #snapshotIndex = 0;
@@ -73,7 +73,7 @@ export class V2Store {
   /** Loads `json`, the contents of the snapshot file at `path`. */
   load(json: string, path: string): void {
     try {
-      const store = JSON.parse(json) as StoredStore;
+      const store = JSON.parse(json) as SerializedStore;
       this.#root = this.#parseNode(store.Root);
       this.index = store.CurrentIndex;
       this.#snapshotIndex = this.index;
@@ -90,15 +90,15 @@ export class V2Store {
   apply(request: V2RaftRequest, entry: number): boolean {
     const { method, path, time } = request;
     if (method === 'SYNC' && time >= this.#nextExpiry) {
-      this.#nextExpiry = NEVER;
+      this.#nextExpiry = NEVER_EXPIRES;
       this.#expire(this.#root, time);
     }
     if (method !== 'POST' && method !== 'PUT' && method !== 'DELETE') return true;
     const parts = splitPath(path);
-    if (method === 'POST') parts.push(String(this.index + 1).padStart(IN_ORDER_DIGITS, '0'));
+    if (method === 'POST') parts.push(String(this.index + 1).padStart(IN_ORDER_KEY_DIGITS, '0'));
     if (READ_ONLY_PATHS.includes(parts.join('/'))) return false;
     const found = this.#find(parts);
-    if (this.#needsLostBytes(request, found)) this.uncertainEntry ??= entry;
+    if (this.#needsLostBytes(request, found)) this.firstUncertainIndex ??= entry;
     let accepted: boolean;
     if (method === 'DELETE') accepted = this.#delete(parts, found, request);
     else if (method === 'PUT' && request.prev_exist !== false) accepted = this.#put(parts, found, request, entry);
@@ -128,7 +128,7 @@ export class V2Store {
   #needsLostBytes({ path, prev_value }: V2RaftRequest, found: Node | undefined): boolean {
     if (this.#hasLossyNames && !isUtf8(path)) return true;
     if (found === undefined || found.modified > this.#snapshotIndex) return false;
-    return found.value.includes(REPLACEMENT) && !isUtf8(prev_value);
+    return found.value.includes(REPLACEMENT_CHARACTER) && !isUtf8(prev_value);
   }
 
   #put(parts: readonly ByteString[], found: Node | undefined, request: V2RaftRequest, entry: number): boolean {
@@ -138,16 +138,16 @@ export class V2Store {
     if (prev_exist === undefined && !isConditional(request)) {
       return found?.children === undefined && this.#create(parts, value, request);
     }
-    if (found === undefined || (isConditional(request) && !matches(found, request))) return false;
+    if (found === undefined || (isConditional(request) && !matchesConditions(found, request))) return false;
     if (found.children === undefined) found.value = value;
     else if (request.value !== '' || this.#version.has('rejects a TTL update of a v2 directory', entry)) return false;
     found.modified = this.index + 1;
-    this.#setExpiry(found, expiration === 0n ? NEVER : expiration);
+    this.#setExpiry(found, expiration === 0n ? NEVER_EXPIRES : expiration);
     return true;
   }
 
   #delete(parts: readonly ByteString[], found: Node | undefined, request: V2RaftRequest): boolean {
-    if (found === undefined || (isConditional(request) && !matches(found, request))) return false;
+    if (found === undefined || (isConditional(request) && !matchesConditions(found, request))) return false;
     const { children } = found;
     if (children !== undefined && !request.recursive && !(request.dir && children.size === 0)) return false;
     return this.#find(parts.slice(0, -1))!.children!.delete(parts.at(-1)!);
@@ -163,7 +163,7 @@ export class V2Store {
       siblings.set(part, parent);
       siblings = parent.children;
     }
-    const node = dir ? createDirectoryNode(modified) : { value, children: undefined, expires: NEVER, modified };
+    const node = dir ? createDirectoryNode(modified) : { value, children: undefined, expires: NEVER_EXPIRES, modified };
     if (expiration >= EXPIRATION_MIN) this.#setExpiry(node, expiration);
     siblings.set(parts.at(-1)!, node);
     return true;
@@ -195,7 +195,7 @@ export class V2Store {
     }
   }
 
-  #parseNode({ Value = '', ModifiedIndex = 0, ExpireTime = '', Children }: StoredNode): Node {
+  #parseNode({ Value = '', ModifiedIndex = 0, ExpireTime = '', Children }: SerializedNode): Node {
     const children = Children === null || Children === undefined ? undefined : new Map<ByteString, Node>();
     for (const [name, child] of Object.entries(Children ?? {})) {
       this.#hasLossyNames ||= name.includes('\ufffd');
@@ -210,21 +210,21 @@ function splitPath(path: ByteString): ByteString[] {
 }
 
 function createDirectoryNode(modified: number): Node {
-  return { value: '', children: new Map(), expires: NEVER, modified };
+  return { value: '', children: new Map(), expires: NEVER_EXPIRES, modified };
 }
 
 function isConditional({ prev_value, prev_index }: V2RaftRequest): boolean {
   return prev_value !== '' || prev_index !== 0n;
 }
 
-function matches(node: Node, { prev_value: value, prev_index: index }: V2RaftRequest): boolean {
+function matchesConditions(node: Node, { prev_value: value, prev_index: index }: V2RaftRequest): boolean {
   if (node.children !== undefined) return false;
   return (value === '' || node.value === value) && (index === 0n || BigInt(node.modified) === index);
 }
 
 /** Parses RFC 3339 with nanoseconds. Go's zero time means never. */
 function parseTime(text: string): bigint {
-  if (text === '' || text.startsWith('0001-')) return NEVER;
+  if (text === '' || text.startsWith('0001-')) return NEVER_EXPIRES;
   const fraction = /\.(\d+)/.exec(text)?.[1] ?? '';
   return BigInt(Date.parse(text.replace(/\.\d+/, ''))) * NS_PER_MS + BigInt(fraction.padEnd(9, '0'));
 }
@@ -235,9 +235,9 @@ function* walkLeaves(node: Node, path: ByteString, now: bigint): Generator<V2Lea
     if (expires <= now) continue;
     const childPath = `${path}/${name}`;
     const isImplied =
-      expires === NEVER && [...(children?.values() ?? [])].some((descendant) => descendant.expires > now);
+      expires === NEVER_EXPIRES && [...(children?.values() ?? [])].some((descendant) => descendant.expires > now);
     if (!isImplied) {
-      const expiresMs = expires === NEVER ? undefined : Number(expires / NS_PER_MS);
+      const expiresMs = expires === NEVER_EXPIRES ? undefined : Number(expires / NS_PER_MS);
       yield { path: childPath, dir: children !== undefined, value, expiresMs };
     }
     yield* walkLeaves(child, childPath, now);

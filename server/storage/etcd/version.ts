@@ -10,7 +10,7 @@ const OLDEST_MINOR = 4;
 const V3_ONLY_MINOR = 6;
 
 /** The first patch version with each rule, for 3.4, 3.5, and so on. Later minor versions always have it. */
-const FIRST_PATCH = {
+const FIRST_PATCH_BY_RULE = {
   'rejects a TTL update of a v2 directory': [NEVER],
   'treats an empty password as no password': [NEVER],
   'checks permissions during an alarm': [NEVER, NEVER],
@@ -21,7 +21,7 @@ const FIRST_PATCH = {
   'rejects nested puts during a NOSPACE alarm': [NEVER, 33, 14, 1, 0],
 } as const satisfies Record<string, readonly number[]>;
 
-export type Rule = keyof typeof FIRST_PATCH;
+export type VersionRule = keyof typeof FIRST_PATCH_BY_RULE;
 
 export interface ExactVersion {
   readonly minor: number;
@@ -37,12 +37,12 @@ export function parseVersion(text: string): ExactVersion | undefined {
 export class EtcdVersion {
   /** Below OLDEST_MINOR if the cluster has not recorded its version yet. */
   readonly #minor: number;
-  readonly #exact: ExactVersion | undefined;
+  readonly #exactVersion: ExactVersion | undefined;
 
   /** `recorded` is the cluster version stored in the directory. `exact` comes from --etcd-version. */
   constructor(recorded: string, exact: ExactVersion | undefined) {
     this.#minor = parseVersion(recorded)?.minor ?? 0;
-    this.#exact = exact;
+    this.#exactVersion = exact;
     if (exact === undefined || this.#minor < OLDEST_MINOR) return;
     // During a rolling upgrade, a member is one minor version ahead of its cluster.
     if (exact.minor !== this.#minor && exact.minor !== this.#minor + 1) {
@@ -60,13 +60,13 @@ export class EtcdVersion {
    * Whether etcd follows `rule`. Throws a RosterError if that cannot be determined, so call this only when it decides
    * the outcome of entry `index`.
    */
-  has(rule: Rule, index: number): boolean {
-    const minor = this.#exact?.minor ?? this.#minor;
-    const patches: readonly number[] = FIRST_PATCH[rule];
+  has(rule: VersionRule, index: number): boolean {
+    const minor = this.#exactVersion?.minor ?? this.#minor;
+    const patches: readonly number[] = FIRST_PATCH_BY_RULE[rule];
     const first = patches[minor - OLDEST_MINOR];
     if (minor >= OLDEST_MINOR && first === undefined) return true;
     if (first === NEVER) return false;
-    if (this.#exact !== undefined) return this.#exact.patch >= (first ?? NEVER);
+    if (this.#exactVersion !== undefined) return this.#exactVersion.patch >= (first ?? NEVER);
     throw conversionError(
       `cannot determine whether etcd accepted log entry ${index}: it depends on whether etcd ${rule}, and the directory does not record the exact etcd version. Run roster convert with --etcd-version, set to the version that \`etcd --version\` prints`,
     );

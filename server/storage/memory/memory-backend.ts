@@ -16,7 +16,7 @@ export class MemoryDisk {
   /** Bytes of all keys and values. */
   bytes = 0;
   /** The number of commits. */
-  commits = 0;
+  commitCount = 0;
   /** The views that the current process has open. */
   readonly views = new Set<MemoryView>();
 
@@ -41,7 +41,7 @@ export class MemoryDisk {
         return true;
       });
     }
-    this.commits++;
+    this.commitCount++;
   }
 }
 

@@ -13,11 +13,11 @@ export class MemoryLog implements LogDisk {
   }
 
   size(name: string): number {
-    return this.#file(name).length;
+    return this.#getFile(name).length;
   }
 
   read(name: string, offset: number, into: Uint8Array): number {
-    const bytes = this.#file(name).subarray(offset, offset + into.length);
+    const bytes = this.#getFile(name).subarray(offset, offset + into.length);
     into.set(bytes);
     return bytes.length;
   }
@@ -34,7 +34,7 @@ export class MemoryLog implements LogDisk {
   }
 
   rename(from: string, to: string, done: Done): void {
-    this.#files.set(to, this.#file(from));
+    this.#files.set(to, this.#getFile(from));
     this.#files.delete(from);
     process.nextTick(done);
   }
@@ -45,7 +45,7 @@ export class MemoryLog implements LogDisk {
   }
 
   write(name: string, offset: number, bytes: Uint8Array, _hint: WriteHint, done: Done): void {
-    this.#file(name).set(bytes, offset);
+    this.#getFile(name).set(bytes, offset);
     process.nextTick(done);
   }
 
@@ -57,7 +57,7 @@ export class MemoryLog implements LogDisk {
     process.nextTick(done);
   }
 
-  #file(name: string): Uint8Array {
+  #getFile(name: string): Uint8Array {
     const file = this.#files.get(name);
     assert(file !== undefined, `the log in memory has no file ${name}`);
     return file;

@@ -21,7 +21,7 @@ export class MemoryStaging implements Staging {
   readonly #location: MemoryLocation;
   readonly #defer: (task: () => void) => void;
   readonly #makeDisk: () => MemoryDisk;
-  #staged: MemoryBackend | undefined;
+  #stagedBackend: MemoryBackend | undefined;
 
   /**
    * `defer` works as in MemoryBackend: an adoption completes when its task runs. `makeDisk` creates the disk for a
@@ -38,13 +38,13 @@ export class MemoryStaging implements Staging {
   }
 
   begin(): Backend {
-    assert(this.#staged === undefined, 'one state is staged at a time');
-    this.#staged = new MemoryBackend(this.#defer, this.#makeDisk());
-    return this.#staged;
+    assert(this.#stagedBackend === undefined, 'one state is staged at a time');
+    this.#stagedBackend = new MemoryBackend(this.#defer, this.#makeDisk());
+    return this.#stagedBackend;
   }
 
   adopt(backend: Backend, done: (error?: Error) => void): void {
-    const { disk } = this.#take(backend);
+    const { disk } = this.#takeStagedBackend(backend);
     this.#defer(() => {
       this.#location.disk = disk;
       done();
@@ -52,17 +52,17 @@ export class MemoryStaging implements Staging {
   }
 
   discard(backend: Backend): void {
-    this.#take(backend).close(() => {});
+    this.#takeStagedBackend(backend).close(() => {});
   }
 
   retire(backend: Backend): void {
     backend.close(() => {});
   }
 
-  #take(backend: Backend): MemoryBackend {
-    const staged = this.#staged;
+  #takeStagedBackend(backend: Backend): MemoryBackend {
+    const staged = this.#stagedBackend;
     assert(staged !== undefined && staged === backend, 'only what was begun can be adopted or discarded');
-    this.#staged = undefined;
+    this.#stagedBackend = undefined;
     return staged;
   }
 }

@@ -33,7 +33,7 @@ const formatTime = (timeMs: number): string => new Date(timeMs).toISOString().re
  * Moves all changes files, and the snapshots completed by `untilMs`, into a new subdirectory that is itself a backup
  * directory. Returns its path.
  */
-export async function setAsideBackups(directory: string, untilMs = Date.now()): Promise<string> {
+export async function archiveBackups(directory: string, untilMs = Date.now()): Promise<string> {
   const target = join(directory, `before-reset-${formatTime(Date.now())}`);
   await mkdir(target, { recursive: true, mode: 0o700 });
   // Timestamps in file names are rounded up to whole seconds.

@@ -42,12 +42,12 @@ export class SnapshotFile {
   /** The raw buckets, if the file is in etcd's format. */
   readonly database: BboltReader | undefined;
   readonly #handle: FileHandle;
-  readonly #content: FormatReader;
+  readonly #formatReader: FormatReader;
   #lastPosition: ByteString = '';
 
   private constructor(handle: FileHandle, content: FormatReader, bytes: number) {
     this.#handle = handle;
-    this.#content = content;
+    this.#formatReader = content;
     this.facts = content.facts;
     this.database = content.database;
     this.bytes = bytes;
@@ -88,7 +88,7 @@ export class SnapshotFile {
    * that belong to the old cluster: members, alarms and versions. Throws a RosterError.
    */
   async readRows(): Promise<StateRow[] | undefined> {
-    const rows = await this.#content.rows();
+    const rows = await this.#formatReader.rows();
     for (const { bucket, key } of rows ?? []) {
       const position = encodeRowPosition(bucket, key);
       if (position <= this.#lastPosition) throw corruptSnapshotError('its rows are out of order');

@@ -60,7 +60,7 @@ export class SnapshotDecoder {
   }
 
   async readHeader(): Promise<SnapshotFacts> {
-    const start = await this.#take(MAGIC.length + 8, 'the file signature');
+    const start = await this.#readSection(MAGIC.length + 8, 'the file signature');
     assert(isFormat1(start), 'the file has another format');
     const format = start.readUInt32BE(MAGIC.length);
     if (format !== SNAPSHOT_FORMAT) {
@@ -70,9 +70,9 @@ export class SnapshotDecoder {
     }
     const length = start.readUInt32BE(MAGIC.length + 4);
     if (length > HEADER_BYTES_MAX) throw corruptSnapshotError(`invalid header length of ${length} bytes`);
-    const body = await this.#take(length, 'the header');
+    const body = await this.#readSection(length, 'the header');
     this.#crc = crc32(body, crc32(start));
-    if ((await this.#take(4, 'the header')).readUInt32BE() !== this.#crc)
+    if ((await this.#readSection(4, 'the header')).readUInt32BE() !== this.#crc)
       throw corruptSnapshotError('checksum mismatch in the header');
     try {
       return decode(SnapshotFacts, body);
@@ -85,7 +85,7 @@ export class SnapshotDecoder {
   /** Returns the rows of the next chunk, or undefined once the whole file has been read and verified. */
   async readChunk(): Promise<Buffer | undefined> {
     const at = this.#offset;
-    const prefix = await this.#take(CHUNK_PREFIX_BYTES, `chunk ${this.#chunkCount + 1}`);
+    const prefix = await this.#readSection(CHUNK_PREFIX_BYTES, `chunk ${this.#chunkCount + 1}`);
     const length = prefix.readUInt32BE();
     const crc = prefix.readUInt32BE(4);
     if (length === 0) {
@@ -94,7 +94,7 @@ export class SnapshotDecoder {
     }
     if (length > CHUNK_BYTES_MAX)
       throw corruptSnapshotError(`the chunk at offset ${at} has an invalid length of ${length} bytes`);
-    const rows = await this.#take(length, `the chunk at offset ${at}`);
+    const rows = await this.#readSection(length, `the chunk at offset ${at}`);
     this.#crc = crc32(rows, this.#crc);
     if (this.#crc !== crc) throw corruptSnapshotError(`checksum mismatch in the chunk at offset ${at}`);
     this.#chunkCount++;
@@ -102,18 +102,18 @@ export class SnapshotDecoder {
   }
 
   async #readTrailer(crc: number): Promise<void> {
-    const count = await this.#take(4, 'the trailer');
+    const count = await this.#readSection(4, 'the trailer');
     if (crc32(count, this.#crc) !== crc) throw corruptSnapshotError('checksum mismatch in the trailer');
     if (count.readUInt32BE() !== this.#chunkCount) {
       throw corruptSnapshotError(`found ${this.#chunkCount} chunks, expected ${count.readUInt32BE()}`);
     }
     const rest = this.#fileBytes - this.#offset;
     if (rest >= BLOCK_BYTES) throw corruptSnapshotError(`found ${rest} extra bytes after the trailer`);
-    if ((await this.#take(rest, 'the trailer')).some((byte) => byte !== 0))
+    if ((await this.#readSection(rest, 'the trailer')).some((byte) => byte !== 0))
       throw corruptSnapshotError('found unexpected data after the trailer');
   }
 
-  async #take(length: number, section: string): Promise<Buffer> {
+  async #readSection(length: number, section: string): Promise<Buffer> {
     if (length > this.#fileBytes - this.#offset)
       throw corruptSnapshotError(`the file is truncated in ${section} (${this.#fileBytes} bytes)`);
     this.#offset += length;
@@ -122,8 +122,8 @@ export class SnapshotDecoder {
 }
 
 /** The message prefix of every error from {@link corruptSnapshotError}. */
-export const UNUSABLE_PREFIX = 'the snapshot cannot be used: ';
+export const CORRUPT_SNAPSHOT_PREFIX = 'the snapshot cannot be used: ';
 
 export function corruptSnapshotError(reason: string): RosterError {
-  return otherError(GrpcStatus.DATA_LOSS, `${UNUSABLE_PREFIX}${reason}`);
+  return otherError(GrpcStatus.DATA_LOSS, `${CORRUPT_SNAPSHOT_PREFIX}${reason}`);
 }

@@ -41,7 +41,7 @@ export function* readEtcdRows(reader: BboltReader): Generator<StateRow[], void> 
 export function readEtcdFacts(reader: BboltReader): SnapshotFacts {
   const facts = createDefaultMessage(SnapshotFacts);
   for (const [key, value] of readBucketRows(reader, ROSTER_BUCKET)) {
-    if (key === FACTS_KEY) Object.assign(facts, readFacts(value));
+    if (key === FACTS_KEY) Object.assign(facts, decodeSnapshotFacts(value));
     break;
   }
   for (const [key, value] of readBucketRows(reader, 'meta')) {
@@ -141,7 +141,7 @@ function openBucket(reader: BboltReader, name: string): BucketRows | undefined {
   return bucket === undefined ? undefined : reader.rows(bucket);
 }
 
-function readFacts(value: Uint8Array): SnapshotFacts {
+function decodeSnapshotFacts(value: Uint8Array): SnapshotFacts {
   try {
     return decode(SnapshotFacts, value);
   } catch (error) {

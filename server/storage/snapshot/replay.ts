@@ -14,7 +14,11 @@ import type { ArchivedChanges } from './change-archive.ts';
 const FALLBACK_LEASE_TTL_SECONDS = 60;
 
 /** Returns the number of row bytes written. `authors` must be flushed before a commit. */
-export function replay(backend: Backend, authors: Authors, { revision, events, author }: ArchivedChanges): number {
+export function replayChanges(
+  backend: Backend,
+  authors: Authors,
+  { revision, events, author }: ArchivedChanges,
+): number {
   let bytes = 0;
   if (author !== undefined && events.length > 0) authors.add(revision, author, events.length > 1);
   for (const [sub, { type, kv }] of events.entries()) {

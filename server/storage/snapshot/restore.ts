@@ -6,7 +6,7 @@
 import fs from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { writeApplied } from '../../../core/apply/applied.ts';
+import { writeAppliedState } from '../../../core/apply/applied.ts';
 import { createStateMachine } from '../../../core/apply/create.ts';
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
 import { Membership } from '../../../core/membership/membership.ts';
@@ -25,7 +25,7 @@ import type { ArchivedChanges } from './change-archive.ts';
 import { SnapshotFile } from './file.ts';
 import type { SnapshotFacts } from './format.ts';
 import { COMMIT_BYTES, commitBackend, copyRows, createLog } from './new-state.ts';
-import { replay } from './replay.ts';
+import { replayChanges } from './replay.ts';
 
 export interface RestoreOptions extends InitialFlags {
   readonly file: string;
@@ -54,7 +54,7 @@ export interface RestoreResult {
 }
 
 /** The restored state's log position. No member will ever request this entry, because all members start with it. */
-const START = { index: 1, term: 1, release: '' } as const;
+const INITIAL_LOG_POSITION = { index: 1, term: 1, release: '' } as const;
 const TEMPORARY_DIR = 'restore.tmp';
 /** Throws a RosterError if the snapshot or directory is unusable, and a UsageError if the flags conflict. */
 export async function restoreSnapshot(options: RestoreOptions): Promise<RestoreResult> {
@@ -67,7 +67,7 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<RestoreR
     try {
       if (options.walDir !== undefined) cleanups.push(claimEmptyDirectory(resolve(options.walDir), 'wal-dir'));
       const temporary = join(target, TEMPORARY_DIR);
-      const revision = await build(temporary, file, options, identity);
+      const revision = await buildDataDir(temporary, file, options, identity);
       inheritOwner(temporary, target);
       moveIntoPlace(temporary, target);
       return { identity, revision, facts: file.facts };
@@ -100,7 +100,12 @@ function claimEmptyDirectory(path: string, flag: string): () => void {
   };
 }
 
-async function build(path: string, file: SnapshotFile, options: RestoreOptions, identity: Identity): Promise<number> {
+async function buildDataDir(
+  path: string,
+  file: SnapshotFile,
+  options: RestoreOptions,
+  identity: Identity,
+): Promise<number> {
   const { walDir } = options;
   const dataDir = await openDataDir(path, walDir === undefined ? {} : { walDir });
   try {
@@ -115,7 +120,7 @@ async function build(path: string, file: SnapshotFile, options: RestoreOptions, 
         scheduleCompaction(backend, revision + options.bumpRevision);
         await commitBackend(backend);
       }
-      await createLog(dataDir.walPath, identity, START);
+      await createLog(dataDir.walPath, identity, INITIAL_LOG_POSITION);
       return revision + options.bumpRevision;
     } finally {
       await fromCallback((done) => backend.close(done));
@@ -132,7 +137,7 @@ async function addChanges(backend: Backend, archive: AsyncIterable<ArchivedChang
   let bytes = 0;
   for await (const changes of archive ?? []) {
     ({ revision } = changes);
-    bytes += replay(backend, authors, changes);
+    bytes += replayChanges(backend, authors, changes);
     if (bytes < COMMIT_BYTES) continue;
     bytes = 0;
     authors.flush();
@@ -155,7 +160,7 @@ function writeCluster(backend: Backend, flags: InitialFlags, origin: string): vo
     }))
     .sort((a, b) => (a.ID < b.ID ? -1 : 1));
   new Membership(backend).bootstrap(sorted, origin);
-  writeApplied(backend, { ...START, conf: createConfState(sorted.map(({ ID }) => ID)) });
+  writeAppliedState(backend, { ...INITIAL_LOG_POSITION, conf: createConfState(sorted.map(({ ID }) => ID)) });
 }
 
 /**

@@ -39,14 +39,15 @@ export async function readSnapshotStatus(
   const file = await SnapshotFile.open(path, { allowDatabase: true, onRead });
   try {
     const { facts, database } = file;
-    const counts = database === undefined ? await countFormat1(file) : await countBuckets(database, onRead);
+    const counts =
+      database === undefined ? await computeFormat1Counts(file) : await computeBucketCounts(database, onRead);
     return { ...counts, version: facts.storage_version, facts };
   } finally {
     await file.close();
   }
 }
 
-async function countBuckets(database: BboltReader, onRead: SnapshotFileOptions['onRead']): Promise<Counts> {
+async function computeBucketCounts(database: BboltReader, onRead: SnapshotFileOptions['onRead']): Promise<Counts> {
   const totalBytes = database.bytes;
   let hash = 0;
   let revision = 0;
@@ -74,7 +75,7 @@ function readMainRevision({ key }: BucketRows): number {
 }
 
 /** The resulting hash matches what the member returned for Maintenance.Hash. */
-async function countFormat1(file: SnapshotFile): Promise<Counts> {
+async function computeFormat1Counts(file: SnapshotFile): Promise<Counts> {
   const hash = new RowHash();
   let totalKeys = 0;
   let revision = 1;
@@ -99,22 +100,22 @@ function extractRevision({ bucket, key, value }: StateRow): number {
 /** Computes the hash of core/mvcc/backend-hash.ts from a sequence of rows. */
 class RowHash {
   #crc = 0;
-  #next = 0;
+  #nextBucket = 0;
 
   add({ bucket, key, value }: StateRow): void {
     if (BUCKETS[bucket] === 'meta') return;
-    this.#enter(bucket);
+    this.#advanceToBucket(bucket);
     this.#crc = crc32c(value, crc32c(fromByteString(key), this.#crc));
   }
 
   end(): number {
-    this.#enter(BUCKETS.length - 1);
+    this.#advanceToBucket(BUCKETS.length - 1);
     return this.#crc;
   }
 
-  #enter(bucket: number): void {
-    for (; this.#next <= bucket; this.#next++) {
-      const name = BUCKETS[this.#next]!;
+  #advanceToBucket(bucket: number): void {
+    for (; this.#nextBucket <= bucket; this.#nextBucket++) {
+      const name = BUCKETS[this.#nextBucket]!;
       if (name !== 'meta') this.#crc = crc32c(fromByteString(name), this.#crc);
     }
   }

@@ -5,7 +5,7 @@
  * - Keys in the reserved range and change authors are stored in a Roster-specific bucket.
  */
 import type { ViewReader } from '../../../core/apply/state-reader.ts';
-import { AUTHORS_ROWS } from '../../../core/mvcc/authors.ts';
+import { AUTHOR_ROW_KEY_RANGE } from '../../../core/mvcc/authors.ts';
 import type { Bucket } from '../../../core/mvcc/backend.ts';
 import { parseRevision, tombstoneKey, tryDecodeRevision } from '../../../core/mvcc/revision.ts';
 import type { BorrowedRow } from '../../../core/util/borrowed-row.ts';
@@ -32,7 +32,7 @@ type Row = [key: ByteString, value: Uint8Array];
 export function* writeState(state: ViewReader, facts: SnapshotFacts, writer: BboltWriter): Generator<void, Layout> {
   const copyRow: RowVisitor = (key, value) => writer.add(key, value);
   writer.begin('alarm');
-  yield* writeSorted(state, 'alarm', writer, toAlarmRow);
+  yield* writeSortedBucket(state, 'alarm', writer, toAlarmRow);
   writer.begin('auth');
   yield* scanRows(state, 'auth', (key, value) => {
     if (EXPORTED_AUTH_KEYS.includes(key)) writer.add(key, value);
@@ -47,9 +47,12 @@ export function* writeState(state: ViewReader, facts: SnapshotFacts, writer: Bbo
   writer.begin('lease');
   yield* scanRows(state, 'lease', copyRow);
   writer.begin('members');
-  yield* writeSorted(state, 'members', writer, toMemberRow);
+  yield* writeSortedBucket(state, 'members', writer, toMemberRow);
   writer.begin('members_removed');
-  yield* writeSorted(state, 'members_removed', writer, (key, value) => [formatMemberKey(parseMemberId(key)), value]);
+  yield* writeSortedBucket(state, 'members_removed', writer, (key, value) => [
+    formatMemberKey(parseMemberId(key)),
+    value,
+  ]);
   writer.begin('meta');
   yield* scanRows(state, 'meta', (key, value) => {
     if (EXPORTED_META_KEYS.includes(key)) writer.add(key, value);
@@ -66,7 +69,7 @@ export function* writeState(state: ViewReader, facts: SnapshotFacts, writer: Bbo
       last,
     );
   }
-  yield* scanRows(state, 'meta', (key, value) => writer.add(META_PREFIX + key, value), ...AUTHORS_ROWS);
+  yield* scanRows(state, 'meta', (key, value) => writer.add(META_PREFIX + key, value), ...AUTHOR_ROW_KEY_RANGE);
   return writer.finish();
 }
 
@@ -142,7 +145,7 @@ function* scanBorrowedRows(
 }
 
 /** Transforms and re-sorts a bucket whose key order differs in etcd. Only suitable for small buckets. */
-function* writeSorted(
+function* writeSortedBucket(
   state: ViewReader,
   bucket: Bucket,
   writer: BboltWriter,

@@ -16,7 +16,7 @@ export const ACCEPTS_PER_HANDSHAKE_MAX = 8;
 /** Health probes and operators must get through any backlog of requests. */
 export const YIELD_MS_MAX = 250;
 /** Reading pauses after this many bytes, which is more than any ClientHello needs. */
-const EARLY_BYTES_MAX = 16 * 1024;
+const PRE_HANDSHAKE_BYTES_MAX = 16 * 1024;
 
 /** See lib/grpc/call/request-queue.ts. */
 export interface RequestBacklog {
@@ -25,18 +25,18 @@ export interface RequestBacklog {
 }
 
 export class HandshakeQueue {
-  readonly #begin: (socket: Socket) => void;
+  readonly #startHandshake: (socket: Socket) => void;
   readonly #requests: RequestBacklog | undefined;
   /** Oldest first. Bounded by the listener's connection limit. */
-  readonly #waiting: (() => void)[] = [];
+  readonly #pendingHandshakes: (() => void)[] = [];
   #isScheduled = false;
   /** Accepts since the last handshake started: the total, and the count as of the previous event loop iteration. */
-  #accepts = 0;
-  #earlierAccepts = 0;
+  #acceptCount = 0;
+  #previousAcceptCount = 0;
 
   /** `begin` receives each socket with all of its bytes unread. */
   constructor(begin: (socket: Socket) => void, requests?: RequestBacklog) {
-    this.#begin = begin;
+    this.#startHandshake = begin;
     this.#requests = requests;
   }
 
@@ -52,27 +52,27 @@ export class HandshakeQueue {
       if (early.length === 0) {
         clearTimeout(timer);
         timer = setTimeout(() => socket.destroy(), WAIT_MS_MAX);
-        this.#waiting.push(begin);
+        this.#pendingHandshakes.push(begin);
         this.#schedule();
       }
       early = Buffer.concat([early, chunk]);
-      if (early.length > EARLY_BYTES_MAX) socket.pause();
+      if (early.length > PRE_HANDSHAKE_BYTES_MAX) socket.pause();
     };
     const dequeue = (): void => {
       clearTimeout(timer);
       socket.off('data', onData).off('close', dequeue);
-      if (early.length > 0) this.#waiting.splice(this.#waiting.lastIndexOf(begin), 1);
+      if (early.length > 0) this.#pendingHandshakes.splice(this.#pendingHandshakes.lastIndexOf(begin), 1);
     };
     const begin = (): void => {
       dequeue();
       if (!socket.readable) socket.destroy();
       else {
         socket.pause().unshift(early);
-        this.#begin(socket);
+        this.#startHandshake(socket);
       }
     };
     socket.on('data', onData).on('close', dequeue).resume();
-    this.#accepts++;
+    this.#acceptCount++;
     this.#schedule();
   }
 
@@ -83,11 +83,11 @@ export class HandshakeQueue {
   }
 
   readonly #endTurn = (): void => {
-    const isAccepting = this.#accepts > this.#earlierAccepts && this.#accepts < ACCEPTS_PER_HANDSHAKE_MAX;
-    this.#earlierAccepts = this.#accepts;
+    const isAccepting = this.#acceptCount > this.#previousAcceptCount && this.#acceptCount < ACCEPTS_PER_HANDSHAKE_MAX;
+    this.#previousAcceptCount = this.#acceptCount;
     if (isAccepting) setImmediate(this.#endTurn);
-    else if (this.#waiting.length > 0 && this.#requests?.admit() === false) this.#yieldTo(this.#requests);
-    else this.#beginNewest();
+    else if (this.#pendingHandshakes.length > 0 && this.#requests?.admit() === false) this.#yieldTo(this.#requests);
+    else this.#startNewestHandshake();
   };
 
   #yieldTo(requests: RequestBacklog): void {
@@ -96,17 +96,17 @@ export class HandshakeQueue {
       if (hasBegun) return;
       hasBegun = true;
       clearTimeout(timer);
-      this.#beginNewest();
+      this.#startNewestHandshake();
     };
     const timer = setTimeout(begin, YIELD_MS_MAX);
     requests.add(begin);
   }
 
-  #beginNewest(): void {
+  #startNewestHandshake(): void {
     this.#isScheduled = false;
-    this.#accepts = 0;
-    this.#earlierAccepts = 0;
-    this.#waiting.at(-1)?.();
-    if (this.#waiting.length > 0) this.#schedule();
+    this.#acceptCount = 0;
+    this.#previousAcceptCount = 0;
+    this.#pendingHandshakes.at(-1)?.();
+    if (this.#pendingHandshakes.length > 0) this.#schedule();
   }
 }

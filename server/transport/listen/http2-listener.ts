@@ -46,7 +46,7 @@ export interface ListenerOptions {
   /** If set, the port accepts TLS only. The listener selects the protocol by ALPN. */
   readonly tls?: Tls | undefined;
   /** TLS only: called when a client is rejected. */
-  readonly onRefused?: (refusal: ConnectionRejection) => void;
+  readonly onRejected?: (refusal: ConnectionRejection) => void;
   /** TLS only: handshakes queue behind these requests. */
   readonly requests?: RequestBacklog;
   readonly http2: Http2Options;
@@ -90,8 +90,8 @@ class PortListener implements Listener {
   readonly #limits: ListenerLimits;
   readonly server: Server;
   readonly #sockets = new Set<Socket>();
-  readonly #http2 = new Set<Http2Connection>();
-  #closing: Promise<void> | undefined;
+  readonly #http2Connections = new Set<Http2Connection>();
+  #closePromise: Promise<void> | undefined;
   /** Bytes transferred on closed sockets. */
   #receivedBytes = 0;
   #sentBytes = 0;
@@ -102,7 +102,7 @@ class PortListener implements Listener {
     if (options.tls === undefined) {
       this.server = createNetServer({ noDelay: true }, (socket) => this.#sniff(socket));
     } else {
-      const { tls, onRefused = () => {} } = options;
+      const { tls, onRejected: onRefused = () => {} } = options;
       const secure = createTlsServer({
         tls,
         limits: {
@@ -115,7 +115,7 @@ class PortListener implements Listener {
           if (!tls.policy.nameIsUser) ignoreCommonName(socket);
           this.#onSecure(socket);
         },
-        onRefused,
+        onRejected: onRefused,
       });
       const handshakes = new HandshakeQueue((socket) => secure.emit('connection', socket), options.requests);
       this.server = createNetServer({ noDelay: true }, (socket) =>
@@ -150,13 +150,13 @@ class PortListener implements Listener {
   }
 
   close(): Promise<void> {
-    this.#closing ??= this.#close();
-    return this.#closing;
+    this.#closePromise ??= this.#close();
+    return this.#closePromise;
   }
 
   async #close(): Promise<void> {
     const closed = new Promise<void>((resolve) => this.server.close(() => resolve()));
-    for (const connection of this.#http2) connection.shutdown();
+    for (const connection of this.#http2Connections) connection.shutdown();
     const grace = setTimeout(() => this.destroy(), this.#limits.closeGraceMs);
     await closed;
     for (const socket of this.#sockets) await new Promise((resolve) => socket.once('close', resolve));
@@ -165,7 +165,7 @@ class PortListener implements Listener {
 
   destroy(): void {
     this.server.close();
-    for (const connection of this.#http2) connection.destroy();
+    for (const connection of this.#http2Connections) connection.destroy();
     for (const socket of this.#sockets) socket.destroy();
   }
 
@@ -217,11 +217,11 @@ class PortListener implements Listener {
 
   #startHttp2(socket: Socket): void {
     const connection = new Http2Connection(socket, this.#options.http2);
-    this.#http2.add(connection);
+    this.#http2Connections.add(connection);
     connection.onClose = (end) => {
-      this.#http2.delete(connection);
+      this.#http2Connections.delete(connection);
       this.#options.onEnd?.(connection.remote, end);
     };
-    if (this.#closing !== undefined) connection.shutdown();
+    if (this.#closePromise !== undefined) connection.shutdown();
   }
 }

@@ -27,7 +27,7 @@ export interface Binding {
 
 export class ListenerGroup {
   /** Sockets shared by two servers. Unshared sockets close along with their server. */
-  readonly #shared: Server[] = [];
+  readonly #sharedServers: Server[] = [];
 
   /**
    * Resolves with the URLs, including their actual ports, once all servers are accepting connections. On failure,
@@ -47,7 +47,7 @@ export class ListenerGroup {
       if (other !== undefined) {
         open.add(other);
         socket = isSecureUrl(url) ? splitByTls(other.server, server) : splitByTls(server, other.server);
-        this.#shared.push(socket);
+        this.#sharedServers.push(socket);
       }
       urls.push(
         await listen(socket, url).catch((error: Error) => {
@@ -59,7 +59,7 @@ export class ListenerGroup {
   }
 
   close(): void {
-    for (const server of this.#shared) server.close();
+    for (const server of this.#sharedServers) server.close();
   }
 }
 

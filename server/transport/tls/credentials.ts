@@ -6,7 +6,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { parsePemBlocks } from './pem.ts';
-import { type Revocations, readRevocations } from './revocation.ts';
+import { parseRevocations, type Revocations } from './revocation.ts';
 
 /** File paths. An empty string means not configured. */
 export interface TlsPaths {
@@ -38,14 +38,14 @@ export const TLS_FILE_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Reads all TLS files. Throws a RosterError that includes the file name and the reason. */
 export async function readCredentials(paths: TlsPaths): Promise<Credentials> {
-  const own = await readPair(paths.certFile, paths.keyFile);
-  const dial = await readPair(paths.dialCertFile, paths.dialKeyFile);
+  const own = await readCertKeyPair(paths.certFile, paths.keyFile);
+  const dial = await readCertKeyPair(paths.dialCertFile, paths.dialKeyFile);
   const ca = await readCaCertificates(paths.caFile);
   const revoked = await readCrlFile(paths.crlFile);
   return { ...(own && { own }), ...(dial && { dial }), ...(ca && { ca }), ...(revoked && { revoked }) };
 }
 
-async function readPair(certFile: string, keyFile: string): Promise<CertKeyPair | undefined> {
+async function readCertKeyPair(certFile: string, keyFile: string): Promise<CertKeyPair | undefined> {
   if (certFile === '') return undefined;
   const cert = await readTlsFile(certFile);
   const key = await readTlsFile(keyFile);
@@ -75,7 +75,7 @@ async function readCaCertificates(file: string): Promise<string[] | undefined> {
 async function readCrlFile(file: string): Promise<Revocations | undefined> {
   if (file === '') return undefined;
   const text = await readTlsFile(file, 'latin1');
-  return withFileContext(file, () => readRevocations(Buffer.from(text, 'latin1')));
+  return withFileContext(file, () => parseRevocations(Buffer.from(text, 'latin1')));
 }
 
 async function readTlsFile(file: string, encoding: 'utf8' | 'latin1' = 'utf8'): Promise<string> {

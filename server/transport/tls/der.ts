@@ -18,10 +18,10 @@ export interface Element {
 const LENGTH_BYTES_MAX = 4;
 
 /** Reads the consecutive elements in `bytes`. */
-export function readElements(bytes: Buffer): Element[] {
+export function parseElements(bytes: Buffer): Element[] {
   const found: Element[] = [];
   for (let at = 0; at < bytes.length; ) {
-    const element = readElement(bytes, at);
+    const element = parseElement(bytes, at);
     found.push(element);
     at += element.whole.length;
   }
@@ -29,7 +29,7 @@ export function readElements(bytes: Buffer): Element[] {
 }
 
 /** Reads the element at offset `start`. */
-export function readElement(bytes: Buffer, start = 0): Element {
+export function parseElement(bytes: Buffer, start = 0): Element {
   const tag = bytes[start];
   const first = bytes[start + 1];
   if (tag === undefined || first === undefined) throw new Error('truncated DER element');
@@ -46,7 +46,7 @@ export function readElement(bytes: Buffer, start = 0): Element {
 }
 
 /** Parses a UTCTime or GeneralizedTime into milliseconds since the Unix epoch. */
-export function readTime({ tag, body }: Element): number {
+export function parseTime({ tag, body }: Element): number {
   const text = body.toString('latin1');
   const digits = tag === Tag.UTC_TIME ? `${Number(text.slice(0, 2)) < 50 ? '20' : '19'}${text}` : text;
   const match = /^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)Z$/.exec(digits);

@@ -7,7 +7,7 @@ import { toAddressBytes } from './ip-address.ts';
 
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 /** Certificates are backdated to tolerate clock skew. */
-const BACKDATED_MS = 3_600_000;
+const BACKDATE_MS = 3_600_000;
 const DAY_MS = 86_400_000;
 
 /** A certificate and its private key, in PEM format. */
@@ -21,12 +21,12 @@ export interface CertificateRequest {
   readonly usage: 'ca' | readonly ('serverAuth' | 'clientAuth')[];
   /** DNS names and IP addresses. */
   readonly hosts?: readonly string[];
-  readonly days: number;
+  readonly validityDays: number;
 }
 
 /** Issues a certificate that never outlives its issuer. Without an issuer, the certificate is self-signed. */
 export async function issueCertificate(
-  { subject, usage, hosts = [], days }: CertificateRequest,
+  { subject, usage, hosts = [], validityDays: days }: CertificateRequest,
   issuer?: KeyPair,
   nowMs = Date.now(),
 ): Promise<KeyPair> {
@@ -43,7 +43,7 @@ export async function issueCertificate(
   const certificate = await x509.X509CertificateGenerator.create({
     subject: name,
     issuer: parent?.subjectName ?? name,
-    notBefore: new Date(nowMs - BACKDATED_MS),
+    notBefore: new Date(nowMs - BACKDATE_MS),
     notAfter: new Date(Math.min(nowMs + days * DAY_MS, parent?.notAfter.getTime() ?? Number.POSITIVE_INFINITY)),
     publicKey,
     signingKey: await webcrypto.subtle.importKey('pkcs8', signingKey, ALGORITHM, false, ['sign']),

@@ -17,7 +17,7 @@ export interface ConnectionRejection {
 /** Minimum interval between lines for the same reason and address. */
 export const REPEAT_INTERVAL_MS = 60_000;
 /** Maximum number of reason and address pairs to track. The oldest is evicted first. */
-export const PAIRS_MAX = 256;
+export const TRACKED_ENTRIES_MAX = 256;
 /**
  * Maximum number of log lines per interval, across all reasons. Additional lines are suppressed, and the next line
  * reports how many.
@@ -29,10 +29,10 @@ export class RejectionLog {
   readonly #message: string;
   readonly #nowMs: () => number;
   /** Last log time and number of occurrences since then, keyed by reason and address. */
-  readonly #pairs = new Map<string, { loggedMs: number; since: number }>();
+  readonly #entries = new Map<string, { loggedMs: number; since: number }>();
   #intervalStartMs = Number.NEGATIVE_INFINITY;
-  #lines = 0;
-  #suppressed = 0;
+  #lineCount = 0;
+  #suppressedCount = 0;
 
   constructor(log: Logger, endpoint: 'client' | 'peer', nowMs: () => number = () => performance.now()) {
     this.#log = log;
@@ -49,30 +49,30 @@ export class RejectionLog {
     }
     const nowMs = this.#nowMs();
     const key = `${rejection.remote} ${rejection.reason}`;
-    const known = this.#pairs.get(key);
+    const known = this.#entries.get(key);
     if (known !== undefined && nowMs - known.loggedMs < REPEAT_INTERVAL_MS) {
       known.since++;
       return;
     }
     if (nowMs - this.#intervalStartMs >= REPEAT_INTERVAL_MS) {
       this.#intervalStartMs = nowMs;
-      this.#lines = 0;
+      this.#lineCount = 0;
     }
-    if (this.#lines >= LINES_MAX) {
-      this.#suppressed++;
+    if (this.#lineCount >= LINES_MAX) {
+      this.#suppressedCount++;
       return;
     }
-    this.#lines++;
-    const more = { ...(known?.since ? { 'times-before': known.since } : {}), ...this.#takeSuppressed() };
+    this.#lineCount++;
+    const more = { ...(known?.since ? { 'times-before': known.since } : {}), ...this.#takeSuppressedCount() };
     this.#log.warn({ ...fields, ...more }, this.#message);
-    this.#pairs.delete(key);
-    this.#pairs.set(key, { loggedMs: nowMs, since: 0 });
-    if (this.#pairs.size > PAIRS_MAX) this.#pairs.delete(this.#pairs.keys().next().value!);
+    this.#entries.delete(key);
+    this.#entries.set(key, { loggedMs: nowMs, since: 0 });
+    if (this.#entries.size > TRACKED_ENTRIES_MAX) this.#entries.delete(this.#entries.keys().next().value!);
   }
 
-  #takeSuppressed(): { 'others-not-logged'?: number } {
-    const suppressed = this.#suppressed;
-    this.#suppressed = 0;
+  #takeSuppressedCount(): { 'others-not-logged'?: number } {
+    const suppressed = this.#suppressedCount;
+    this.#suppressedCount = 0;
     return suppressed === 0 ? {} : { 'others-not-logged': suppressed };
   }
 }

@@ -2,7 +2,7 @@
  * Certificate revocation lists (RFC 5280 section 5). As in etcd, the file is trusted and its signature is not checked.
  * An outdated list is still enforced, because revoked certificates would otherwise be accepted.
  */
-import { type Element, readElement, readElements, readTime, Tag } from './der.ts';
+import { type Element, parseElement, parseElements, parseTime, Tag } from './der.ts';
 import { parsePemBlocks } from './pem.ts';
 
 export interface Revocations {
@@ -18,19 +18,19 @@ const VERSION_TAG = 0xa0;
 /**
  * `bytes` holds a single DER list or any number of PEM lists. Throws a plain Error that does not include the file name.
  */
-export function readRevocations(bytes: Buffer): Revocations {
+export function parseRevocations(bytes: Buffer): Revocations {
   const text = bytes.toString('latin1');
   const lists = text.includes('-----BEGIN ') ? parsePemBlocks(text, 'X509 CRL') : [bytes];
   if (lists.length === 0) throw new Error('no X509 CRL block found');
   const revoked = new Set<string>();
   let nextUpdateMs = Number.POSITIVE_INFINITY;
-  for (const list of lists) nextUpdateMs = Math.min(nextUpdateMs, addList(list, revoked));
-  return { nextUpdateMs, has: (certificate) => revoked.has(readCertificateId(certificate)) };
+  for (const list of lists) nextUpdateMs = Math.min(nextUpdateMs, addRevocationList(list, revoked));
+  return { nextUpdateMs, has: (certificate) => revoked.has(parseCertificateId(certificate)) };
 }
 
 /** TBSCertList: version?, signature, issuer, thisUpdate, nextUpdate?, revokedCertificates?, extensions?. */
-function addList(list: Buffer, revoked: Set<string>): number {
-  const [version, ...rest] = readElements(readElement(readElement(list).body).body);
+function addRevocationList(list: Buffer, revoked: Set<string>): number {
+  const [version, ...rest] = parseElements(parseElement(parseElement(list).body).body);
   const fields = version?.tag === Tag.INTEGER ? rest : [version, ...rest];
   const [, issuer, thisUpdate, ...optional] = fields;
   if (issuer?.tag !== Tag.SEQUENCE || thisUpdate === undefined || !isTime(thisUpdate)) {
@@ -39,14 +39,15 @@ function addList(list: Buffer, revoked: Set<string>): number {
   const name = normalizeName(issuer);
   const next = optional[0] !== undefined && isTime(optional[0]) ? optional.shift() : undefined;
   if (optional[0]?.tag === Tag.SEQUENCE) {
-    for (const entry of readElements(optional[0].body)) revoked.add(formatCertificateId(name, readElement(entry.body)));
+    for (const entry of parseElements(optional[0].body))
+      revoked.add(formatCertificateId(name, parseElement(entry.body)));
   }
-  return next === undefined ? Number.POSITIVE_INFINITY : readTime(next);
+  return next === undefined ? Number.POSITIVE_INFINITY : parseTime(next);
 }
 
 /** TBSCertificate: [0] version?, serialNumber, signature, issuer, ... */
-function readCertificateId(certificate: Buffer): string {
-  const fields = readElements(readElement(readElement(certificate).body).body);
+function parseCertificateId(certificate: Buffer): string {
+  const fields = parseElements(parseElement(parseElement(certificate).body).body);
   const [serial, , issuer] = fields[0]?.tag === VERSION_TAG ? fields.slice(1) : fields;
   if (serial === undefined || issuer === undefined) throw new Error('not a valid certificate');
   return formatCertificateId(normalizeName(issuer), serial);
@@ -62,9 +63,9 @@ function formatCertificateId(issuer: string, serial: Element): string {
  */
 function normalizeName(name: Element): string {
   const parts: string[] = [];
-  for (const set of readElements(name.body)) {
-    for (const pair of readElements(set.body)) {
-      const [type, value] = readElements(pair.body);
+  for (const set of parseElements(name.body)) {
+    for (const pair of parseElements(set.body)) {
+      const [type, value] = parseElements(pair.body);
       if (type === undefined || value === undefined) throw new Error('the issuer name has an attribute with no value');
       const text =
         value.tag === Tag.BMP_STRING ? Buffer.from(value.body).swap16().toString('utf16le') : value.body.toString();

@@ -22,14 +22,18 @@ export interface SelfSignedFiles {
 }
 
 /** Creates a certificate for these DNS names and IP addresses, usable by servers and clients. */
-export async function createSelfSigned(
+export async function createSelfSignedCertificate(
   hosts: readonly string[],
   validityYears: number,
   nowMs: number,
 ): Promise<KeyPair> {
   const { issueCertificate } = await import('./issue.ts');
   const usage = ['serverAuth', 'clientAuth'] as const;
-  return issueCertificate({ subject: { O: 'roster' }, usage, hosts, days: validityYears * 365 }, undefined, nowMs);
+  return issueCertificate(
+    { subject: { O: 'roster' }, usage, hosts, validityDays: validityYears * 365 },
+    undefined,
+    nowMs,
+  );
 }
 
 /**
@@ -47,7 +51,7 @@ export async function ensureSelfSignedFiles(
   if (isUsable(certFile, keyFile, hosts, nowMs)) return { certFile, keyFile };
   try {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
-    const { cert, key } = await createSelfSigned(hosts, validityYears, nowMs);
+    const { cert, key } = await createSelfSignedCertificate(hosts, validityYears, nowMs);
     replaceFileSync(keyFile, key, 0o600);
     replaceFileSync(certFile, cert, 0o600);
     return { certFile, keyFile, expiresAt: new Date(new X509Certificate(cert).validTo) };

@@ -28,7 +28,7 @@ export interface TlsServerOptions {
   readonly alpnProtocols?: string[];
   /** Called after the handshake if the client may connect. */
   readonly onSecure: (socket: TLSSocket) => void;
-  readonly onRefused: (refusal: ConnectionRejection) => void;
+  readonly onRejected: (refusal: ConnectionRejection) => void;
 }
 
 /** Creates the server without starting to listen. Throws Node's error if the certificate is unusable. */
@@ -51,10 +51,10 @@ export function createTlsServer(options: TlsServerOptions): Server {
   // This event delivers raw sockets, before the handshake starts.
   server.prependListener('connection', (socket: Socket) => {
     const remote = getRemoteAddress(socket);
-    if (!handshakes.begin(socket)) options.onRefused({ remote, reason: 'too many concurrent TLS handshakes' });
+    if (!handshakes.begin(socket)) options.onRejected({ remote, reason: 'too many concurrent TLS handshakes' });
   });
   server.on('tlsClientError', (error: NodeJS.ErrnoException, socket: TLSSocket) => {
-    options.onRefused({ remote: getRemoteAddress(socket), ...describeHandshakeError(error, limits, tls) });
+    options.onRejected({ remote: getRemoteAddress(socket), ...describeHandshakeError(error, limits, tls) });
     socket.destroy();
   });
   const stop = tls.onReplace(() => server.setSecureContext(tls.serverOptions()));
@@ -62,7 +62,11 @@ export function createTlsServer(options: TlsServerOptions): Server {
   return server;
 }
 
-function checkClient(socket: TLSSocket, { tls, onSecure, onRefused }: TlsServerOptions, onDone: () => void): void {
+function checkClient(
+  socket: TLSSocket,
+  { tls, onSecure, onRejected: onRefused }: TlsServerOptions,
+  onDone: () => void,
+): void {
   // Read now, because a destroyed socket has no address.
   const remote = getRemoteAddress(socket);
   const certificate = readClientCertificate(socket, tls);
@@ -149,7 +153,7 @@ function diagnoseCertificate({ credentials: { own } }: Tls, code: string): strin
  */
 class HandshakeTracker {
   readonly #limits: HandshakeLimits;
-  readonly #open = new Map<string, { socket: Socket; startedMs: number }>();
+  readonly #pendingHandshakes = new Map<string, { socket: Socket; startedMs: number }>();
 
   constructor(limits: HandshakeLimits) {
     this.#limits = limits;
@@ -159,26 +163,26 @@ class HandshakeTracker {
   begin(socket: Socket): boolean {
     if (socket.destroyed) return true;
     const nowMs = performance.now();
-    if (this.#open.size >= this.#limits.handshakesMax) {
-      const [key, oldest] = this.#open.entries().next().value!;
+    if (this.#pendingHandshakes.size >= this.#limits.handshakesMax) {
+      const [key, oldest] = this.#pendingHandshakes.entries().next().value!;
       if (nowMs - oldest.startedMs < this.#limits.handshakePatienceMs) {
         socket.destroy();
         return false;
       }
-      this.#open.delete(key);
+      this.#pendingHandshakes.delete(key);
       oldest.socket.destroy();
     }
     const key = toSocketKey(socket);
     const handshake = { socket, startedMs: nowMs };
-    this.#open.set(key, handshake);
+    this.#pendingHandshakes.set(key, handshake);
     socket.once('close', () => {
-      if (this.#open.get(key) === handshake) this.#open.delete(key);
+      if (this.#pendingHandshakes.get(key) === handshake) this.#pendingHandshakes.delete(key);
     });
     return true;
   }
 
   finish(socket: TLSSocket): void {
-    this.#open.delete(toSocketKey(socket));
+    this.#pendingHandshakes.delete(toSocketKey(socket));
   }
 }
 

@@ -45,7 +45,7 @@ export class Tls {
     const { own } = this.#credentials;
     return {
       ...(own === undefined ? {} : { cert: own.cert, key: own.key }),
-      ...this.#commonOptions(),
+      ...this.#buildCommonOptions(),
       requestCert: this.policy.demandCertificate,
       // Node would drop the connection without logging a reason; tls-server.ts rejects unauthorized clients.
       rejectUnauthorized: false,
@@ -60,14 +60,14 @@ export class Tls {
     const { own, dial = own } = this.#credentials;
     return {
       ...(dial === undefined ? {} : { cert: dial.cert, key: dial.key }),
-      ...this.#commonOptions(),
+      ...this.#buildCommonOptions(),
       rejectUnauthorized: !this.policy.selfSigned,
       checkServerIdentity: (host: string, certificate: PeerCertificate) =>
         this.policy.selfSigned ? undefined : checkServerCertificate(host, certificate, this),
     };
   }
 
-  #commonOptions(): Pick<ConnectionOptions, 'ca' | 'minVersion' | 'maxVersion' | 'ciphers'> {
+  #buildCommonOptions(): Pick<ConnectionOptions, 'ca' | 'minVersion' | 'maxVersion' | 'ciphers'> {
     const { minVersion, maxVersion, ciphers } = this.policy;
     const { ca } = this.#credentials;
     return {

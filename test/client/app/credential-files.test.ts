@@ -17,21 +17,21 @@ beforeEach(() => {
 afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
 const onProblem = (message: string) => void problems.push(message);
-function write(name: string, content: string | Buffer): string {
+function writeCredentialFile(name: string, content: string | Buffer): string {
   writeFileSync(join(directory, name), content);
   return join(directory, name);
 }
 
 it('keeps the previous key pair during a renewal and reports each problem once', () => {
-  const paths = { cert: write('cert', pem.member.cert), key: write('key', pem.member.key) };
+  const paths = { cert: writeCredentialFile('cert', pem.member.cert), key: writeCredentialFile('key', pem.member.key) };
   const { reload } = readTlsFiles(paths, { onProblem });
   const current = () => ({ cert: String(reload!().cert), key: String(reload!().key) });
 
-  write('cert', pem.guest.cert);
+  writeCredentialFile('cert', pem.guest.cert);
   expect(current()).toEqual(pem.member);
   rmSync(paths.key);
   expect(current()).toEqual(pem.member);
-  write('key', pem.guest.key);
+  writeCredentialFile('key', pem.guest.key);
   expect(current()).toEqual(pem.guest);
   expect(problems).toEqual([
     'still using the previous TLS files: the private key does not belong to the client certificate',
@@ -40,37 +40,39 @@ it('keeps the previous key pair during a renewal and reports each problem once',
 });
 
 it("keeps the previous key pair if the caller's check rejects the new one", () => {
-  const paths = { cert: write('cert', pem.member.cert), key: write('key', pem.member.key) };
+  const paths = { cert: writeCredentialFile('cert', pem.member.cert), key: writeCredentialFile('key', pem.member.key) };
   const check = () => {
     throw new Error('it has a common name');
   };
   const { reload } = hostFiles.readTlsFiles(paths, { check, onProblem });
-  write('cert', pem.guest.cert);
-  write('key', pem.guest.key);
+  writeCredentialFile('cert', pem.guest.cert);
+  writeCredentialFile('key', pem.guest.key);
   expect(String(reload!().cert)).toBe(pem.member.cert);
   expect(problems).toEqual(['still using the previous TLS files: it has a common name']);
 });
 
 it('rejects a misspelled property, and rejects a key passed as a path without echoing it', () => {
-  expect(() => readTlsFiles({ cacert: write('ca', pem.ca) } as never)).toThrow('only properties are ca, cert and key');
+  expect(() => readTlsFiles({ cacert: writeCredentialFile('ca', pem.ca) } as never)).toThrow(
+    'only properties are ca, cert and key',
+  );
   expect(() => readTlsFiles({ key: pem.member.key })).toThrow(/^expected a file path for the private key$/);
 });
 
 it('reads a pipe only once', () => {
   const pipe = join(directory, 'pipe');
   execFileSync('mkfifo', [pipe]);
-  spawn('cp', [write('ca', pem.ca), pipe]);
+  spawn('cp', [writeCredentialFile('ca', pem.ca), pipe]);
   const { reload } = readTlsFiles({ ca: pipe }, { onProblem });
   expect(String(reload!().ca)).toBe(pem.ca);
   expect(problems).toEqual([]);
 });
 
 it("reloads Docker's certificates", () => {
-  write('ca.pem', pem.ca);
-  write('cert.pem', pem.member.cert);
-  write('key.pem', pem.member.key);
+  writeCredentialFile('ca.pem', pem.ca);
+  writeCredentialFile('cert.pem', pem.member.cert);
+  writeCredentialFile('key.pem', pem.member.key);
   const { tls } = locateEngine({ DOCKER_HOST: 'tcp://127.0.0.1', DOCKER_TLS_VERIFY: '1', DOCKER_CERT_PATH: directory });
-  write('ca.pem', pem.other.cert);
+  writeCredentialFile('ca.pem', pem.other.cert);
   expect(String(tls!.reload!().ca)).toBe(pem.other.cert);
 });
 
@@ -81,16 +83,18 @@ it.each([
   ['a trailing blank line', ' pä ss#\n\n'],
   ['UTF-16', Buffer.from('\ufeff pä ss#\r\n', 'utf16le')],
 ])('reads a password file with %s', (_, content) => {
-  expect(readPasswordFile(write('password', content))()).toBe(' pä ss#');
+  expect(readPasswordFile(writeCredentialFile('password', content))()).toBe(' pä ss#');
 });
 
 it('throws on an invalid password file at startup but keeps the previous password on reload', () => {
-  expect(() => readPasswordFile(write('password', '\n'))).toThrow(/password file .*: the file is empty$/);
-  expect(() => readPasswordFile(write('password', 'a\nb\n'))).toThrow(/: the file has more than one line$/);
-  const password = readPasswordFile(write('password', 'old'), { onProblem });
-  write('password', '');
+  expect(() => readPasswordFile(writeCredentialFile('password', '\n'))).toThrow(/password file .*: the file is empty$/);
+  expect(() => readPasswordFile(writeCredentialFile('password', 'a\nb\n'))).toThrow(
+    /: the file has more than one line$/,
+  );
+  const password = readPasswordFile(writeCredentialFile('password', 'old'), { onProblem });
+  writeCredentialFile('password', '');
   expect(password()).toBe('old');
-  write('password', 'new');
+  writeCredentialFile('password', 'new');
   expect(password()).toBe('new');
   expect(problems).toHaveLength(1);
 });

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 
-const PACKAGE = fileURLToPath(new URL('../../..', import.meta.url));
+const PACKAGE_DIR = fileURLToPath(new URL('../../..', import.meta.url));
 
 const PROGRAM = `
 import { acquireLock, byteStringToUtf8, Client } from 'rosterd';
@@ -25,11 +25,11 @@ it.each([
   const directory = mkdtempSync(join(tmpdir(), 'roster-types-'));
   try {
     mkdirSync(join(directory, 'node_modules'));
-    symlinkSync(PACKAGE, join(directory, 'node_modules', 'rosterd'));
-    symlinkSync(join(PACKAGE, 'node_modules', '@types'), join(directory, 'node_modules', '@types'));
+    symlinkSync(PACKAGE_DIR, join(directory, 'node_modules', 'rosterd'));
+    symlinkSync(join(PACKAGE_DIR, 'node_modules', '@types'), join(directory, 'node_modules', '@types'));
     writeFileSync(join(directory, 'program.mts'), PROGRAM);
     const flags = ['--noEmit', '--strict', '--target', 'es2022', '--module', module, '--moduleResolution', resolution];
-    const compiler = join(PACKAGE, 'node_modules', '.bin', 'tsc');
+    const compiler = join(PACKAGE_DIR, 'node_modules', '.bin', 'tsc');
     const { stdout, status } = spawnSync(compiler, [...flags, 'program.mts'], { cwd: directory, encoding: 'utf8' });
     expect({ status, stdout }).toEqual({ status: 0, stdout: '' });
   } finally {
@@ -38,6 +38,6 @@ it.each([
 });
 
 it('compilers without support for "exports" find the same types', () => {
-  const { exports, main, types } = JSON.parse(readFileSync(join(PACKAGE, 'package.json'), 'utf8'));
+  const { exports, main, types } = JSON.parse(readFileSync(join(PACKAGE_DIR, 'package.json'), 'utf8'));
   expect(exports['.']).toMatchObject({ types: `./${types}`, default: `./${main}` });
 });

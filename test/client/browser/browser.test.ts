@@ -9,18 +9,18 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import { type EmbeddedNode, startNode } from '../../../server/programs/embedded/embedded.ts';
 
 /** The browser client also runs in Node.js, but Node.js 20 has no global WebSocket. */
-const scope = globalThis as { WebSocket?: unknown };
-const originalWebSocket = scope.WebSocket;
+const globalScope = globalThis as { WebSocket?: unknown };
+const originalWebSocket = globalScope.WebSocket;
 
 describe('browser client', () => {
   let node: EmbeddedNode;
   beforeAll(async () => {
-    scope.WebSocket = WebSocket;
+    globalScope.WebSocket = WebSocket;
     node = await startNode();
   });
   afterAll(async () => {
     await node?.stop();
-    scope.WebSocket = originalWebSocket;
+    globalScope.WebSocket = originalWebSocket;
   });
   const controllers: AbortController[] = [];
   afterEach(() => {
@@ -114,7 +114,7 @@ describe('browser client', () => {
     await store.put('cut/gone', '1');
     const sockets: WebSocket[] = [];
     let isUnreachable = false;
-    scope.WebSocket = class extends WebSocket {
+    globalScope.WebSocket = class extends WebSocket {
       constructor(url: string, protocols: string[]) {
         super(isUnreachable ? 'ws://127.0.0.1:1' : url, protocols);
         this.on('error', () => {});
@@ -143,7 +143,7 @@ describe('browser client', () => {
     admin.close();
     isUnreachable = false;
     expect([await fourth, await next()]).toEqual(['cut/b=3', 'cut/gone deleted in a gap']);
-    scope.WebSocket = WebSocket;
+    globalScope.WebSocket = WebSocket;
   });
 
   it.each([429, 503])('treats status %i as unreachable, with or without authentication', async (status) => {

@@ -15,7 +15,7 @@ import { silentLogger } from '../../../lib/host/log.ts';
 import { waitForAbort } from '../../../lib/host/wait.ts';
 import { ALL_SERVICES } from '../../../model/holds/hold-records.ts';
 import { isUsable } from '../../../model/services/catalog.ts';
-import { MARKERS_PREFIX, writeMarker } from '../../../model/services/hold-marker.ts';
+import { MARKERS_PREFIX, serializeMarker } from '../../../model/services/hold-marker.ts';
 import type { Instance } from '../../../model/services/instance.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { Catalog } from '../../../registrator/catalog/catalog.ts';
@@ -24,7 +24,7 @@ import { createDefaultLayouts } from '../../../registrator/layouts/layouts.ts';
 import { createCatalogRoutes } from '../../../registrator/serve/consul/catalog/routes.ts';
 import { BlockingQueryLimiter } from '../../../registrator/serve/consul/protocol/blocking-query-limiter.ts';
 import { Zone } from '../../../registrator/serve/dns/zone.ts';
-import { prometheusRoutes } from '../../../registrator/serve/prometheus/targets.ts';
+import { createPrometheusRoutes } from '../../../registrator/serve/prometheus/targets.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
 import { startRoster } from '../../support/roster.ts';
 
@@ -34,7 +34,7 @@ const REJECTED = { cause: 'rejected' };
 const poll = <T>(read: () => T) => expect.poll(read, { timeout: 30_000, interval: 10 });
 
 let store: Awaited<ReturnType<typeof startRoster>>;
-let root: Client;
+let rootClient: Client;
 let name = '';
 let lease = 0n;
 let count = 0;
@@ -48,30 +48,32 @@ beforeAll(async () => {
   store = await startRoster();
   for (const command of ['user add root:pw', 'user grant-role root root', 'auth enable'])
     await rosterctl(['--endpoints', store.endpoint, ...command.split(' ')]);
-  root = new Client({ endpoints: [store.endpoint], user: 'root', password: 'pw' });
+  rootClient = new Client({ endpoints: [store.endpoint], user: 'root', password: 'pw' });
 });
 beforeEach(async () => {
   name = `web${++count}`;
-  lease = (await root.leaseGrant(600)).ID;
+  lease = (await rootClient.leaseGrant(600)).ID;
 });
 afterAll(async () => {
-  root.close();
+  rootClient.close();
   await store.stop();
 });
 
 const makeAddress = (id: string) => ({ ip: `10.0.${count}.1`, port: id.charCodeAt(0) });
 const putAddress = (id: string) =>
-  root.put(`${ADDRESS}${name}/${id}`, Object.values(makeAddress(id)).join(':'), { lease });
+  rootClient.put(`${ADDRESS}${name}/${id}`, Object.values(makeAddress(id)).join(':'), { lease });
 const putDocument = (id: string, state = 'up') =>
-  root.put(`${JSON_LAYOUT}${name}/${id}`, JSON.stringify({ ...makeAddress(id), state, tags: ['blue'] }), { lease });
-const remove = (prefix: string, id: string) => root.delete(`${prefix}${name}/${id}`);
+  rootClient.put(`${JSON_LAYOUT}${name}/${id}`, JSON.stringify({ ...makeAddress(id), state, tags: ['blue'] }), {
+    lease,
+  });
+const remove = (prefix: string, id: string) => rootClient.delete(`${prefix}${name}/${id}`);
 
 async function register(...ids: string[]): Promise<void> {
   const leases = { [ADDRESS]: lease.toString(16), [JSON_LAYOUT]: lease.toString(16) };
   for (const id of ids) {
     await putDocument(id);
     await putAddress(id);
-    await root.put(`${MARKERS_PREFIX}${name}/${id}`, writeMarker({ leases, writer: 'h1', writtenMs: 1 }));
+    await rootClient.put(`${MARKERS_PREFIX}${name}/${id}`, serializeMarker({ leases, writer: 'h1', writtenMs: 1 }));
   }
 }
 
@@ -90,7 +92,7 @@ function createLaggingClient() {
     [ADDRESS, JSON_LAYOUT, MARKERS_PREFIX, OVERRIDES_PREFIX].find((prefix) => String(key).startsWith(prefix)) ?? '';
   async function* watch(...[key, options]: Parameters<Client['watch']>): AsyncGenerator<WatchItem> {
     calls.push(`watch ${findPrefix(key)}`);
-    for await (const item of root.watch(key, options)) {
+    for await (const item of rootClient.watch(key, options)) {
       await Promise.race([paused.get(findPrefix(key)), waitForAbort(options!.signal!)]);
       if (compacted.delete(findPrefix(key))) return yield { kind: 'compacted', compactRevision: 1 };
       yield item;
@@ -99,7 +101,7 @@ function createLaggingClient() {
   const range: Client['range'] = async (request, options) => {
     calls.push(`range ${findPrefix(request.key)}`);
     await paused.get(`list ${findPrefix(request.key)}`);
-    return root.range(request, options);
+    return rootClient.range(request, options);
   };
   const pause = (target: string): (() => void) => {
     let resume = () => {};
@@ -107,7 +109,7 @@ function createLaggingClient() {
     onTestFinished(resume);
     return resume;
   };
-  return { client: { range, watch, closed: root.closed } as unknown as KeyCalls, pause, compacted, calls };
+  return { client: { range, watch, closed: rootClient.closed } as unknown as KeyCalls, pause, compacted, calls };
 }
 
 async function connectWith(...prefixes: string[]): Promise<Client> {
@@ -122,9 +124,12 @@ const grant = (prefix: string) => ctl(`role grant-permission ${name} read ${pref
 const revoke = (prefix: string) => ctl(`role revoke-permission ${name} ${prefix} --prefix`);
 
 /** `show` receives every instance list. It is not called while the reader does not know the service. */
-type Output = (client: KeyCalls, show: (list: readonly Instance[]) => void) => Promise<() => Freshness | undefined>;
+type CatalogOutput = (
+  client: KeyCalls,
+  show: (list: readonly Instance[]) => void,
+) => Promise<() => Freshness | undefined>;
 
-const OUTPUTS: Record<string, Output> = {
+const OUTPUTS: Record<string, CatalogOutput> = {
   async resolve(client, show) {
     const service = new Service(client, name, { probe: false });
     onTestFinished(() => service.close());
@@ -141,7 +146,10 @@ const OUTPUTS: Record<string, Output> = {
   },
   async renderer(client, show) {
     const onTouch = (): void => void (catalog.isReady(name) && show(catalog.select(name)));
-    const catalog = new ServiceCatalog({ client, hold: { probe: false } }, silentLogger, { onTouch, onChange() {} });
+    const catalog = new ServiceCatalog({ client, hold: { probe: false } }, silentLogger, {
+      onImmediateChange: onTouch,
+      onChange() {},
+    });
     onTestFinished(() => catalog.close());
     catalog.request(name);
     await catalog.load(new AbortController().signal);
@@ -177,7 +185,7 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
     const { lists, shows } = startReader(client);
     await shows('AB');
     const resume = pause(prefix);
-    await root.put(`${OVERRIDES_PREFIX}${name}/a`, '{"state":"draining"}');
+    await rootClient.put(`${OVERRIDES_PREFIX}${name}/a`, '{"state":"draining"}');
     await takeOutOfService('a', state);
     await shows('B');
     await remove(JSON_LAYOUT, 'a');
@@ -238,7 +246,7 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
     await register('b');
     await putAddress('a');
     await putDocument('a', 'failing');
-    const { shows } = startReader(root);
+    const { shows } = startReader(rootClient);
     await shows('B');
     await remove(JSON_LAYOUT, 'a');
     await shows('Ba');
@@ -251,15 +259,15 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
     await shows('A');
     const resume = pause(ADDRESS);
     for (const _round of [1, 2]) {
-      lease = (await root.leaseGrant(600)).ID;
+      lease = (await rootClient.leaseGrant(600)).ID;
       await register('a');
-      await root.leaseRevoke(lease);
+      await rootClient.leaseRevoke(lease);
     }
-    lease = (await root.leaseGrant(600)).ID;
-    await root.put(`${JSON_LAYOUT}${name}/b`, JSON.stringify({ ...makeAddress('b'), weight: 0, tags: ['blue'] }));
+    lease = (await rootClient.leaseGrant(600)).ID;
+    await rootClient.put(`${JSON_LAYOUT}${name}/b`, JSON.stringify({ ...makeAddress('b'), weight: 0, tags: ['blue'] }));
     await poll(() => lists.at(-1)).toContain('B');
     resume();
-    await root.put(`${ADDRESS}${name}/c`, Object.values(makeAddress('c')).join(':'));
+    await rootClient.put(`${ADDRESS}${name}/c`, Object.values(makeAddress('c')).join(':'));
     await poll(() => lists.at(-1)).toContain('c');
     await remove(ADDRESS, 'c');
     await poll(() => lists.at(-1)?.toUpperCase()).toBe('AB');
@@ -383,7 +391,7 @@ describe('an agent that restarts with a saved catalog', () => {
     await putDocument('a');
     await putAddress('a');
     await putAddress('z');
-    const first = startCatalog(root, storage);
+    const first = startCatalog(rootClient, storage);
     await first.waitForInitialSync();
     await first.close();
     const second = startCatalog(await connectWith(), storage);
@@ -421,7 +429,7 @@ describe('an agent that restarts with a saved catalog', () => {
 
   it('does not mistake missing documents for denied access while the cluster is unreachable', async () => {
     await putAddress('z');
-    const first = startCatalog(root, storage);
+    const first = startCatalog(rootClient, storage);
     await first.waitForInitialSync();
     await first.close();
     const second = await startOffline();
@@ -446,7 +454,7 @@ describe('an agent that restarts with a saved catalog', () => {
     expect(denied.hidesDetails(name)).toBe(true);
   });
 
-  it('does not compare revisions with those of a revocation before a restore', async () => {
+  it("ignores a revocation's revision if the store has since been restored", async () => {
     await register('a');
     const client = await connectWith(ADDRESS, JSON_LAYOUT);
     let isRestored = false;
@@ -475,9 +483,9 @@ describe('an agent that restarts with a saved catalog', () => {
 
   it('holds nothing if it cannot read the hold markers, which may have been deleted', async () => {
     await register('a');
-    const first = startCatalog(root, storage);
+    const first = startCatalog(rootClient, storage);
     await first.waitForInitialSync();
-    await root.leaseRevoke(lease);
+    await rootClient.leaseRevoke(lease);
     await poll(() => first.instancesOf(name)).toMatchObject([{ held: true }]);
     await first.close();
     const client = await connectWith(ADDRESS, JSON_LAYOUT);
@@ -510,7 +518,7 @@ const DETAIL_TEMPLATES = [
 ] as const;
 
 async function startRenderer(client: Client) {
-  const catalog = new ServiceCatalog({ client }, silentLogger, { onTouch() {}, onChange() {} });
+  const catalog = new ServiceCatalog({ client }, silentLogger, { onImmediateChange() {}, onChange() {} });
   onTestFinished(() => catalog.close());
   for (const service of [name, ALL_SERVICES]) catalog.request(service);
   await catalog.load(new AbortController().signal);
@@ -535,7 +543,7 @@ it('a renderer that starts without document access fails only the templates that
   expectOnlyAddresses(1);
 });
 
-it('outputs list an instance registered after access was revoked, but never filter on its unknown tags', async () => {
+it('outputs include an instance registered after access was revoked, but tag filters never match it', async () => {
   await putAddress('z');
   await register('a');
   const client = await connectWith(ADDRESS, JSON_LAYOUT);
@@ -549,7 +557,7 @@ it('outputs list an instance registered after access was revoked, but never filt
     return [
       zone.answer({ name: [tag, name, 'service.roster'].filter(Boolean).join('.'), type: 'A' }).rcode,
       (await consul.request(`/v1/health/service/${name}?passing${query}`)).status,
-      (await prometheusRoutes(catalog).request(`/sd/prometheus?service=${name}${query}`)).status,
+      (await createPrometheusRoutes(catalog).request(`/sd/prometheus?service=${name}${query}`)).status,
     ];
   };
   const renderAll = () => [...ADDRESS_TEMPLATES, ...DETAIL_TEMPLATES].map(render);

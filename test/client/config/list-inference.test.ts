@@ -7,7 +7,7 @@ import { scaleRuns } from '../../support/tier.ts';
 const text = z.string();
 const list = z.array(text);
 const record = z.record(text, text);
-const numbered = { 0: 'x' };
+const numericKeyObject = { 0: 'x' };
 
 /** Every key has the value `x`. */
 const read = (schema: z.ZodType, keys: readonly string[]) =>
@@ -21,21 +21,21 @@ it.for<[title: string, schema: z.ZodType, keys: string[], expected: unknown]>([
   ['a default', list.default([]), ['0'], ['x']],
   ['a transform', list.transform((items) => items.length), ['0', '1'], 2],
   ['an asynchronous refinement', list.refine(async () => true), ['0'], ['x']],
-  ['a tuple', z.tuple([list, record]), ['0/0', '1/0'], [['x'], numbered]],
+  ['a tuple', z.tuple([list, record]), ['0/0', '1/0'], [['x'], numericKeyObject]],
   ['lists in a record', z.record(text, list), ['0/0'], { 0: ['x'] }],
-  ['a union that accepts both', z.union([list, record]), ['0'], numbered],
+  ['a union that accepts both', z.union([list, record]), ['0'], numericKeyObject],
   ['a schema that converts objects itself', z.preprocess((value) => Object.keys(value as object), list), ['0'], ['0']],
   [
     'an unknown value in a union',
     z.union([text, z.object({ a: z.unknown(), b: list, c: record })]),
     ['a/0', 'b/0', 'c/0'],
-    { a: numbered, b: ['x'], c: numbered },
+    { a: numericKeyObject, b: ['x'], c: numericKeyObject },
   ],
   [
     'many lists in a union',
     z.union([text, z.object({ ...forEachName(list), shards: record })]),
     [...names, 'shards'].map((name) => `${name}/0`),
-    { ...forEachName(['x']), shards: numbered },
+    { ...forEachName(['x']), shards: numericKeyObject },
   ],
 ])('infers lists only where the schema requires them: %s', async ([, schema, keys, expected]) => {
   expect(await read(schema, keys)).toEqual(expected);

@@ -105,14 +105,14 @@ describe('a lease after system sleep', () => {
     const clock = new SleepAwareClock({
       awake: () => time.awake,
       wall: () => time.wall,
-      sinceBoot: () => time.boot,
+      sinceBootMs: () => time.boot,
     });
     const advance = (ms: number) => {
       for (const name of ['awake', 'wall', 'boot'] as const) time[name] += ms;
     };
     const endpoints = new EndpointSet(['127.0.0.1:1'], undefined);
     const keeper = new LeaseKeeper(endpoints, () => Promise.resolve(), clock);
-    const lease = keeper.keep(1n, 10, clock.nowMs());
+    const lease = keeper.keepAlive(1n, 10, clock.nowMs());
     const combinedSignal = combineWithLostSignal(lease.lost, new AbortController().signal);
     advance(4_000);
     // A wall clock jump does not affect the lease.

@@ -16,35 +16,35 @@ import { type FaultProxy, startFaultProxy } from '../../support/fault-proxy.ts';
 /** Tests how clients that hold or wait for a lease-backed resource behave when an outage outlasts the lease. */
 
 let store: EmbeddedNode;
-let relay: FaultProxy;
+let proxy: FaultProxy;
 const clients: RosterClient[] = [];
-const open = (endpoint: string) => {
+const openClient = (endpoint: string) => {
   const client = connect({ endpoints: [endpoint], timeoutMs: 30_000, dialTimeoutMs: 20_000 });
   clients.push(client);
   return client;
 };
-const openRelayed = () => open(relay.endpoint);
-const openDirect = () => open(store.endpoint);
+const openRelayed = () => openClient(proxy.endpoint);
+const openDirect = () => openClient(store.endpoint);
 const countUnder = async (prefix: string) => (await openDirect().list(prefix).toArray()).length;
-const cut = () => {
-  relay.refuses = true;
-  relay.cut();
+const cutConnections = () => {
+  proxy.refuses = true;
+  proxy.cut();
 };
 
 beforeAll(async () => {
   store = await startNode();
-  relay = await startFaultProxy(store.endpoint);
+  proxy = await startFaultProxy(store.endpoint);
 });
 afterEach(() => {
-  relay.refuses = false;
+  proxy.refuses = false;
   for (const client of clients.splice(0)) client.close();
 });
 afterAll(async () => {
-  await relay?.close();
+  await proxy?.close();
   await store?.stop();
 });
 
-const TTL = { ttlSeconds: 2 };
+const LEASE_OPTIONS = { ttlSeconds: 2 };
 
 describe('a lease lost during an outage', () => {
   it('keeps lock, election and barrier waiters waiting', async () => {
@@ -52,9 +52,9 @@ describe('a lease lost during an outage', () => {
     const lock = await acquireLock(openDirect(), 'lock');
     const leadership = await campaign(openDirect(), 'office', 'near');
     const waiting = Promise.all([
-      acquireLock(client, 'lock', TTL),
-      campaign(client, 'office', 'far', TTL),
-      meet(client, 'meeting', 2, TTL),
+      acquireLock(client, 'lock', LEASE_OPTIONS),
+      campaign(client, 'office', 'far', LEASE_OPTIONS),
+      meet(client, 'meeting', 2, LEASE_OPTIONS),
     ]);
     const countWaiters = async () => [
       await countUnder('lock/'),
@@ -62,9 +62,9 @@ describe('a lease lost during an outage', () => {
       await countUnder('meeting/waiting/'),
     ];
     await expect.poll(countWaiters).toEqual([2, 2, 1]);
-    cut();
+    cutConnections();
     await expect.poll(countWaiters).toEqual([1, 1, 0]);
-    relay.refuses = false;
+    proxy.refuses = false;
     await expect.poll(countWaiters).toEqual([2, 2, 1]);
     await lock.release();
     await leadership.resign();
@@ -76,7 +76,7 @@ describe('a lease lost during an outage', () => {
 
   it('loses a lock permanently, while `lead` campaigns again', async () => {
     const client = openRelayed();
-    const lock = await acquireLock(client, 'held', TTL);
+    const lock = await acquireLock(client, 'held', LEASE_OPTIONS);
     const terms: Leadership[] = [];
     const leading = lead(
       client,
@@ -88,13 +88,13 @@ describe('a lease lost during an outage', () => {
         await new Promise((resolve) => signal.addEventListener('abort', resolve));
         return signal.throwIfAborted();
       },
-      TTL,
+      LEASE_OPTIONS,
     );
     await expect.poll(() => terms.length).toBe(1);
-    cut();
+    cutConnections();
     await expect.poll(() => countUnder('terms/')).toBe(0);
     await expect.poll(() => lock.lost.aborted).toBe(true);
-    relay.refuses = false;
+    proxy.refuses = false;
     expect(await leading).toBe('done');
     expect(terms[0]!.lost.aborted).toBe(true);
     expect(terms[1]!.revision).toBeGreaterThan(terms[0]!.revision);
@@ -102,13 +102,13 @@ describe('a lease lost during an outage', () => {
   });
 
   it('lets a worker reclaim its items', async () => {
-    const queue = new WorkQueue(openRelayed(), 'work', TTL);
+    const queue = new WorkQueue(openRelayed(), 'work', LEASE_OPTIONS);
     await queue.put('item');
     const first = await queue.take();
-    cut();
+    cutConnections();
     await expect.poll(() => countUnder('work/claims/')).toBe(0);
     await expect.poll(() => first.lost.aborted).toBe(true);
-    relay.refuses = false;
+    proxy.refuses = false;
     const reclaimed = await queue.take();
     expect(reclaimed.id).toBe(first.id);
     await reclaimed.done();
@@ -150,7 +150,7 @@ describe('a client closed before the resources it holds', () => {
 
   it('reports an unreleased lock as lost', async () => {
     const client = openDirect();
-    const lock = await acquireLock(client, 'closed/kept', TTL);
+    const lock = await acquireLock(client, 'closed/kept', LEASE_OPTIONS);
     client.close();
     expect(lock.lost.aborted).toBe(false);
     await expect.poll(() => lock.lost.aborted).toBe(true);

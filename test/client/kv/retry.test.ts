@@ -13,15 +13,15 @@ import { Registry, type RegistryOptions } from '../../../server/member/discovery
 
 type Call = () => Promise<void>;
 
-const overload = rosterError('RequestTooManyRequests');
-const timeout = rosterError('Timeout');
+const overloadError = rosterError('RequestTooManyRequests');
+const timeoutError = rosterError('Timeout');
 const { signal } = new AbortController();
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] }));
 afterEach(() => void vi.useRealTimers());
 
 /** Resolves with the error from `work`, or with 'done' if it succeeds. */
-async function settle(work: Promise<unknown>): Promise<unknown> {
+async function captureOutcome(work: Promise<unknown>): Promise<unknown> {
   const outcome = work.then(
     () => 'done',
     (error: unknown) => error,
@@ -53,16 +53,20 @@ function discover(beforeRequest: Call): Promise<string> {
 describe('retry', () => {
   it('makes its last attempt at the deadline', async () => {
     const startMs = performance.now();
-    const failing = retry(() => Promise.reject(timeout), { signal, isRetryable: () => true, limitMs: 10_000 });
-    expect(await settle(failing)).toBe(timeout);
+    const failing = retry(() => Promise.reject(timeoutError), {
+      signal,
+      isRetryable: () => true,
+      maxElapsedMs: 10_000,
+    });
+    expect(await captureOutcome(failing)).toBe(timeoutError);
     expect(performance.now() - startMs).toBe(10_000);
   });
 
   it('rejects with the last error when aborted during backoff', async () => {
     const stop = new AbortController();
-    const failing = retry(failWith(timeout), { signal: stop.signal, isRetryable: () => true });
+    const failing = retry(failWith(timeoutError), { signal: stop.signal, isRetryable: () => true });
     setTimeout(() => stop.abort(), 1);
-    expect(await settle(failing)).toBe(timeout);
+    expect(await captureOutcome(failing)).toBe(timeoutError);
   });
 });
 
@@ -73,23 +77,23 @@ describe.each<[string, (call: Call) => Promise<unknown>]>([
   ['cluster discovery', discover],
 ])('%s', (_name, run) => {
   it('retries while the cluster is unreachable or overloaded', async () => {
-    expect(await settle(run(failWith(timeout, overload)))).toBe('done');
+    expect(await captureOutcome(run(failWith(timeoutError, overloadError)))).toBe('done');
   });
 
   it.each([rosterError('PermissionDenied'), new TypeError('a bug')])('does not retry after %s', async (error) => {
-    expect(await settle(run(failWith(error)))).toBe(error);
+    expect(await captureOutcome(run(failWith(error)))).toBe(error);
   });
 });
 
 describe('a migration', () => {
   it('gives up after a minute of failures', async () => {
     const startMs = performance.now();
-    expect(await settle(withRetries(signal, () => Promise.reject(timeout)))).toBe(timeout);
+    expect(await captureOutcome(withRetries(signal, () => Promise.reject(timeoutError)))).toBe(timeoutError);
     expect(performance.now() - startMs).toBeGreaterThan(60_000);
   });
 
   it('resets the one-minute limit after a long call', async () => {
-    const call = failWith(timeout, timeout, timeout);
-    expect(await settle(withRetries(signal, () => sleep(90_000).then(call)))).toBe('done');
+    const call = failWith(timeoutError, timeoutError, timeoutError);
+    expect(await captureOutcome(withRetries(signal, () => sleep(90_000).then(call)))).toBe('done');
   });
 });

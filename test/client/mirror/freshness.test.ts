@@ -10,7 +10,7 @@ import { scaleRuns } from '../../support/tier.ts';
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-it('is current only while every source has a recent confirmation and no persistent failure, and reports each transition', () => {
+it('is current only while all sources are recently confirmed and none keeps failing, and reports each state change', () => {
   const step = fc.record({
     source: fc.constantFrom('a', 'b', 'c'),
     action: fc.constantFrom('confirm', 'confirm', 'fail', 'forget'),

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, vi } from 'vitest';
 import { connect, type Freshness } from '../../../client/index.ts';
-import { isReport } from '../../../model/records/system-keys.ts';
+import { isReportKey } from '../../../model/records/system-keys.ts';
 import { listBackupFiles } from '../../../server/storage/snapshot/backup-directory.ts';
 import { readArchivedChanges } from '../../../server/storage/snapshot/change-archive.ts';
 import { TestProcess } from '../../e2e/discovery/harness.ts';
@@ -157,7 +157,7 @@ export async function startReaders(endpoint: string, { hasAuth = false, migrateF
       const values: string[] = [];
       const { revision } = (await listBackupFiles(backups, 'snapshot')).at(-1)!;
       for await (const { events } of readArchivedChanges(backups, revision, Number.POSITIVE_INFINITY)) {
-        for (const { kv } of events) if (!isReport(kv!.key)) values.push(Buffer.from(kv!.value).toString());
+        for (const { kv } of events) if (!isReportKey(kv!.key)) values.push(Buffer.from(kv!.value).toString());
       }
       return values;
     },

@@ -22,7 +22,7 @@ import { findPeer } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 import { rosterctlMain, startRoster } from '../../support/roster.ts';
 
-function open(endpoint: string): Client {
+function openClient(endpoint: string): Client {
   const client = new Client({ endpoints: [endpoint] });
   onTestFinished(() => client.close());
   return client;
@@ -100,11 +100,11 @@ describe.each([
   const startStore = async () => {
     const store = await start();
     onTestFinished(() => store.stop());
-    return { endpoint: store.endpoint, client: open(store.endpoint) };
+    return { endpoint: store.endpoint, client: openClient(store.endpoint) };
   };
 
   it.skipIf(isMissing)(
-    'is confirmed on a busy store alongside a future-revision watch, and leaks no probes',
+    'is confirmed as current on a busy store while another watch waits for a future revision, and exposes no probe responses',
     async () => {
       const { endpoint, client } = await startStore();
       const future = collect(client.watch('/future', { start_revision: 1_000_000 }));
@@ -121,7 +121,7 @@ describe.each([
   it.skipIf(isMissing)('replaces a stream that stalls while reads still work', async () => {
     const { endpoint, client } = await startStore();
     const proxy = await startProxy(endpoint);
-    const { state, items, confirmed } = startMonitor(open(proxy.endpoint));
+    const { state, items, confirmed } = startMonitor(openClient(proxy.endpoint));
     await confirmed();
     proxy.stall();
     await client.put('/w/a', '1');
@@ -133,7 +133,7 @@ describe.each([
   it.skipIf(isMissing)('ends with a reset when the store is replaced behind a proxy', async () => {
     const [old, rebuilt] = await Promise.all([startStore(), startStore()]);
     const proxy = await startProxy(old.endpoint);
-    const { items, confirmed } = startMonitor(open(proxy.endpoint));
+    const { items, confirmed } = startMonitor(openClient(proxy.endpoint));
     await confirmed();
     await old.client.put('/w/a', '1');
     await expect.poll(() => items.length).toBe(1);
@@ -147,7 +147,7 @@ describe.each([
       const { endpoint, client } = await startStore();
       const proxy = await startFaultProxy(endpoint);
       onTestFinished(() => proxy.close());
-      const proxiedClient = open(proxy.endpoint);
+      const proxiedClient = openClient(proxy.endpoint);
       const plain = startMonitor(proxiedClient, { start_revision: 1 });
       const filtered = startMonitor(proxiedClient, { start_revision: 1, filters: [0] });
       const future = startMonitor(proxiedClient, { start_revision: 5 });
@@ -181,9 +181,12 @@ it.skipIf(etcd === undefined)(
       proxy.kill('SIGKILL');
       await store.stop();
     });
-    const client = open(endpoint);
+    const client = openClient(endpoint);
     await expect.poll(() => client.put('/other', '0')).toBeDefined();
-    const watches = [startMonitor(client, { start_revision: 3 }), startMonitor(open(endpoint), { start_revision: 3 })];
+    const watches = [
+      startMonitor(client, { start_revision: 3 }),
+      startMonitor(openClient(endpoint), { start_revision: 3 }),
+    ];
     for (let i = 0; i < 3; i++) {
       await client.put('/other', `${i}`);
       for (const { confirmed } of watches) await confirmed();
@@ -213,7 +216,7 @@ it("detects a rebuild through Roster's gRPC proxy, in a browser and in rosterctl
     await Promise.all([ctl.kill('SIGKILL'), proxy.close()]);
     await Promise.all([relay.close(), store.stop()]);
   });
-  const [client, proxied] = [open(store.endpoint), open(proxy.endpoint)];
+  const [client, proxied] = [openClient(store.endpoint), openClient(proxy.endpoint)];
   for (const key of ['/other', '/other', '/w/a']) await client.put(key, 'old');
   const { items } = startMonitor(proxied, { start_revision: 1 });
   const options = { prefix: true, initial: true, signal: stop.signal };

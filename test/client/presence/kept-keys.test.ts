@@ -9,7 +9,7 @@ const ctl = (...args: string[]) => execFileSync(process.execPath, [rosterctlMain
 /** Shorter than the periodic verification interval, which would also restore the key. */
 const SHORT_POLL = { timeout: 25_000 };
 
-it('rewrites a kept key after a restore that preserves its lease and after a rebuild that does not', async () => {
+it('rewrites a managed key after a restore that preserves its lease and after a rebuild that loses it', async () => {
   const store = await startRoster();
   const client = connect({ endpoints: [store.endpoint] });
   onTestFinished(async () => {

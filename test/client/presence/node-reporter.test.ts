@@ -11,7 +11,7 @@ import {
   NODE_RECORD_RENEWAL_SECONDS,
   NODE_RECORD_TTL_SECONDS,
 } from '../../../model/fleet/node-record.ts';
-import { readFleetKey } from '../../../model/fleet/records.ts';
+import { parseFleetKey } from '../../../model/fleet/records.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
 import { type Store, stores } from '../../ctl/stores.ts';
 import { eventually } from '../../registrator/wait.ts';
@@ -47,7 +47,7 @@ describe.each(stores)('on %s', (_kind, start) => {
       value: decodeText(value),
       lease: String(lease),
     }));
-    return buildFleet(keys.flatMap((key) => readFleetKey(key) ?? [])).nodes[0]?.processes ?? [];
+    return buildFleet(keys.flatMap((key) => parseFleetKey(key) ?? [])).nodes[0]?.processes ?? [];
   }
   /** Simulates a crash by revoking the liveness lease instead of waiting for its TTL. */
   async function crash(node: string, reporter: NodeReporter, name: string): Promise<void> {

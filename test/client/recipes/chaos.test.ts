@@ -11,15 +11,15 @@ import { byTier, readEnvInteger, scaleRuns } from '../../support/tier.ts';
  * `ROSTER_CHAOS_FAULTS`.
  */
 const readChaosSetting = (name: string, fallback: number) => readEnvInteger(`ROSTER_CHAOS_${name}`, fallback);
-const CONTENDERS = readChaosSetting('CONTENDERS', 6);
-const WRITES = readChaosSetting('WRITES', scaleRuns(60));
-const WORKERS = readChaosSetting('WORKERS', 3);
-const ITEMS = readChaosSetting('ITEMS', scaleRuns(60));
-const FAULTS = readChaosSetting('FAULTS', scaleRuns(4));
+const CONTENDER_COUNT = readChaosSetting('CONTENDERS', 6);
+const WRITE_COUNT = readChaosSetting('WRITES', scaleRuns(60));
+const WORKER_COUNT = readChaosSetting('WORKERS', 3);
+const ITEM_COUNT = readChaosSetting('ITEMS', scaleRuns(60));
+const FAULT_COUNT = readChaosSetting('FAULTS', scaleRuns(4));
 const CONTENDERS_PER_PROCESS = 2;
 const TIMEOUT_MS = byTier({ ci: 120_000, soak: 1_800_000 });
 
-const worker = fileURLToPath(new URL('./chaos-worker.mjs', import.meta.url));
+const workerPath = fileURLToPath(new URL('./chaos-worker.mjs', import.meta.url));
 const clientModule = new URL('../../../dist/client/index.js', import.meta.url).href;
 
 interface Message {
@@ -49,7 +49,7 @@ afterAll(async () => {
 
 /** Starts a worker process and replies to each of its messages with the result of `respond`. */
 function startWorker(role: string, count: number, respond: (message: Message, child: ChildProcess) => object): void {
-  const child = fork(worker, [clientModule, store.endpoint, role, String(count)]);
+  const child = fork(workerPath, [clientModule, store.endpoint, role, String(count)]);
   processes.add(child);
   child.on('message', (message: Message) => {
     const reply = { question: message.question, ...respond(message, child) };
@@ -88,9 +88,9 @@ describe('under pauses and kills', () => {
       return {};
     };
     const spawnWorker = () => startWorker('lock', CONTENDERS_PER_PROCESS, respond);
-    for (let i = 0; i < CONTENDERS; i += CONTENDERS_PER_PROCESS) spawnWorker();
-    for (let fault = 1; fault <= FAULTS; fault++) {
-      const due = Math.floor((WRITES * fault) / (FAULTS + 1));
+    for (let i = 0; i < CONTENDER_COUNT; i += CONTENDERS_PER_PROCESS) spawnWorker();
+    for (let fault = 1; fault <= FAULT_COUNT; fault++) {
+      const due = Math.floor((WRITE_COUNT * fault) / (FAULT_COUNT + 1));
       await expect.poll(() => written.length, { timeout: TIMEOUT_MS, interval: 5 }).toBeGreaterThanOrEqual(due);
       const shouldPause = fault % 2 === 1;
       const victim = await new Promise<ChildProcess>((resolve) => {
@@ -108,19 +108,19 @@ describe('under pauses and kills', () => {
       victim.kill('SIGCONT');
       await expect.poll(() => refused, { timeout: TIMEOUT_MS }).toBeGreaterThan(before.refused);
     }
-    await expect.poll(() => written.length, { timeout: TIMEOUT_MS }).toBeGreaterThanOrEqual(WRITES);
+    await expect.poll(() => written.length, { timeout: TIMEOUT_MS }).toBeGreaterThanOrEqual(WRITE_COUNT);
     // Two concurrent holders would have written the same number.
     const duplicates = written.filter((value, i) => value !== i + 1).length;
     console.log(
-      `${CONTENDERS} contenders, ${written.length} writes, ${FAULTS} faults, ${refused} stale requests refused`,
+      `${CONTENDER_COUNT} contenders, ${written.length} writes, ${FAULT_COUNT} faults, ${refused} stale requests refused`,
     );
     expect({ doubleHoldersAccepted: duplicates }).toEqual({ doubleHoldersAccepted: 0 });
   });
 
   it('a work queue never loses an item or completes one twice', { timeout: TIMEOUT_MS }, async () => {
     const queue = new WorkQueue(client, 'chaos/queue');
-    const items = Array.from({ length: ITEMS }, (_, i) => `item ${i}`);
-    for (let i = 0; i < ITEMS; i += 50) await Promise.all(items.slice(i, i + 50).map((item) => queue.put(item)));
+    const items = Array.from({ length: ITEM_COUNT }, (_, i) => `item ${i}`);
+    for (let i = 0; i < ITEM_COUNT; i += 50) await Promise.all(items.slice(i, i + 50).map((item) => queue.put(item)));
     const taken = new Set<string>();
     const done: string[] = [];
     let latest: ChildProcess | undefined;
@@ -131,9 +131,9 @@ describe('under pauses and kills', () => {
       return {};
     };
     const spawnWorker = () => startWorker('queue', 1, respond);
-    for (let i = 0; i < WORKERS; i++) spawnWorker();
-    for (let fault = 1; fault <= FAULTS; fault++) {
-      const due = Math.floor((ITEMS * fault) / (FAULTS + 1));
+    for (let i = 0; i < WORKER_COUNT; i++) spawnWorker();
+    for (let fault = 1; fault <= FAULT_COUNT; fault++) {
+      const due = Math.floor((ITEM_COUNT * fault) / (FAULT_COUNT + 1));
       await expect.poll(() => taken.size, { timeout: TIMEOUT_MS, interval: 5 }).toBeGreaterThanOrEqual(due);
       replaceWorker(latest!, spawnWorker);
     }
@@ -141,7 +141,7 @@ describe('under pauses and kills', () => {
     // The last acknowledgments are still in flight.
     for (const child of processes) child.kill('SIGTERM');
     console.log(
-      `${ITEMS} items, ${WORKERS} workers, ${FAULTS} kills, ${ITEMS - done.length} acknowledged by a killed worker`,
+      `${ITEM_COUNT} items, ${WORKER_COUNT} workers, ${FAULT_COUNT} kills, ${ITEM_COUNT - done.length} acknowledged by a killed worker`,
     );
     expect({ lost: items.filter((item) => !taken.has(item)), doneTwice: done.length - new Set(done).size }).toEqual({
       lost: [],

@@ -8,10 +8,16 @@ import {
 } from '../../../client/registration/marker-contents.ts';
 import { scaleRuns } from '../../support/tier.ts';
 
-const BASE: MarkedInstance = { ip: '10.0.0.1', port: 80, protocol: 'tcp', attrs: {}, leases: new Map([['/a/', 1n]]) };
+const BASE_INSTANCE: MarkedInstance = {
+  ip: '10.0.0.1',
+  port: 80,
+  protocol: 'tcp',
+  attrs: {},
+  leases: new Map([['/a/', 1n]]),
+};
 const edit = fc.constantFrom<Partial<MarkedInstance> | undefined>(
   undefined,
-  BASE,
+  BASE_INSTANCE,
   { ip: '10.0.0.2' },
   { port: 0 },
   { port: 81 },
@@ -19,7 +25,7 @@ const edit = fc.constantFrom<Partial<MarkedInstance> | undefined>(
   { attrs: { hold: '5s' } },
   { attrs: { zone: 'a' } },
   { leases: new Map([['/a/', 2n]]) },
-  { leases: new Map([...BASE.leases, ['/b/', 1n]]) },
+  { leases: new Map([...BASE_INSTANCE.leases, ['/b/', 1n]]) },
 );
 
 it('matches a full recomputation after any edits, and lists exactly the changed keys', () => {
@@ -31,14 +37,14 @@ it('matches a full recomputation after any edits, and lists exactly the changed 
     for (const batch of all) {
       for (const [name, fields] of batch) {
         if (fields === undefined) instances.delete(name);
-        else instances.set(name, { ...BASE, ...instances.get(name), ...fields });
+        else instances.set(name, { ...BASE_INSTANCE, ...instances.get(name), ...fields });
       }
       const fresh = new MarkerContents();
       for (const target of [contents, fresh]) target.update(instances);
-      const expected = fresh.listChanged(new Map());
+      const expected = fresh.listChangedRecords(new Map());
       const differing = expected.filter(([key, content]) => !isDeepStrictEqual(stored.get(key)?.content, content));
-      expect(new Map(contents.listChanged(new Map()))).toEqual(new Map(expected));
-      expect(new Map(contents.listChanged(stored))).toEqual(new Map(differing));
+      expect(new Map(contents.listChangedRecords(new Map()))).toEqual(new Map(expected));
+      expect(new Map(contents.listChangedRecords(stored))).toEqual(new Map(differing));
       stored = new Map(expected.map(([key, content]) => [key, { content }]));
     }
   });

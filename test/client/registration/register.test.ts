@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { type ClientOptions, connect, type RegisterOptions, type RosterClient } from '../../../client/index.ts';
-import { type InstanceRecord, readInstance } from '../../../model/services/layout.ts';
+import { type InstanceRecord, parseInstanceRecord } from '../../../model/services/layout.ts';
 import { parseLayout } from '../../../registrator/layouts/layouts.ts';
 import { type EmbeddedNode, startNode } from '../../../server/programs/embedded/embedded.ts';
 import { type FaultProxy, startFaultProxy } from '../../support/fault-proxy.ts';
@@ -9,7 +9,7 @@ import { freePort } from '../../support/ports.ts';
 let store: EmbeddedNode;
 const clients: RosterClient[] = [];
 const closers: (() => Promise<unknown>)[] = [];
-const open = (endpoint = store.endpoint, options: Partial<ClientOptions> = {}) => {
+const openClient = (endpoint = store.endpoint, options: Partial<ClientOptions> = {}) => {
   const client = connect({ endpoints: [endpoint], timeoutMs: 30_000, dialTimeoutMs: 20_000, ...options });
   clients.push(client);
   return client;
@@ -43,12 +43,12 @@ afterAll(() => store?.stop());
 
 describe('a self-registering application', () => {
   it('is resolved with its details, can update them, and deregisters immediately', async () => {
-    const client = open();
+    const client = openClient();
     const registration = await client.register(
       'web',
       optionsWithPort(8080, { tags: ['blue'], attrs: { zone: 'a' }, weight: 3 }),
     );
-    const web = await open().resolve('web');
+    const web = await openClient().resolve('web');
     expect(web.pick()).toMatchObject({ id: 'one', address: '10.0.0.7:8080', weight: 3, tags: ['blue'] });
     expect(web.pick().attrs).toEqual({ zone: 'a', weight: '3' });
     await registration.update({ attrs: { zone: 'b', shard: 7 } });
@@ -62,11 +62,11 @@ describe('a self-registering application', () => {
   });
 
   it('writes the same keys as the agent for the same service', async () => {
-    const client = open();
+    const client = openClient();
     const registration = await client.register('same', optionsWithPort(8080, { tags: ['blue'], attrs: { zone: 'a' } }));
     for (const layout of [parseLayout('address'), parseLayout('json')]) {
       const [entry] = await client.list(`${layout.root}same/`).toArray();
-      const { instance } = readInstance(entry!.key.slice(layout.root.length), entry!.value) as InstanceRecord;
+      const { instance } = parseInstanceRecord(entry!.key.slice(layout.root.length), entry!.value) as InstanceRecord;
       const origin = layout.root === '/services/' ? '' : JSON.parse(entry!.value).origin;
       const { weight: _, addresses: __, ...service } = instance;
       expect({ key: entry!.key, value: entry!.value }).toEqual(layout.toKeyValue({ ...service, origin }));
@@ -75,9 +75,9 @@ describe('a self-registering application', () => {
   });
 
   it('re-registers after an outage longer than its lease TTL', async () => {
-    const directClient = open();
+    const directClient = openClient();
     const relay = await startSlowProxy();
-    const relayedClient = open(relay.endpoint, { dialTimeoutMs: 200 });
+    const relayedClient = openClient(relay.endpoint, { dialTimeoutMs: 200 });
     const registration = await relayedClient.register('outage', optionsWithPort(1));
     const problems: string[] = [];
     registration.on('problem', ({ message }) => problems.push(message));
@@ -99,7 +99,7 @@ describe('a self-registering application', () => {
 
   it('registers with a cluster that was unreachable at startup, and again after total data loss', async () => {
     const port = await freePort();
-    const client = open(`127.0.0.1:${port}`, { dialTimeoutMs: 200 });
+    const client = openClient(`127.0.0.1:${port}`, { dialTimeoutMs: 200 });
     const registration = await client.register('restored', optionsWithPort(1));
     registration.on('problem', () => {});
     expect(registration.problem).toMatchObject({ kind: 'unreachable' });
@@ -112,7 +112,7 @@ describe('a self-registering application', () => {
   });
 
   it('re-registers when its keys are deleted or its lease is revoked', async () => {
-    const [client, other] = [open(), open()];
+    const [client, other] = [openClient(), openClient()];
     await client.register('deleted', optionsWithPort(1));
     await other.delete('/services/deleted/one');
     await expect.poll(() => listServiceKeys(other, 'deleted')).toHaveLength(2);
@@ -122,11 +122,11 @@ describe('a self-registering application', () => {
   });
 
   it('yields its ID to a newer registration until that registration closes', async () => {
-    const [client, other] = [open(), open()];
+    const [client, other] = [openClient(), openClient()];
     const first = await client.register('twice', optionsWithPort(1));
     first.on('problem', () => {});
     const second = await other.register('twice', optionsWithPort(2));
-    const value = () => open().get('/services/twice/one');
+    const value = () => openClient().get('/services/twice/one');
     await expect.poll(() => first.problem?.message).toContain('is held by another client');
     expect([await value(), second.problem]).toEqual(['10.0.0.7:2', undefined]);
     await second.close();
@@ -135,7 +135,7 @@ describe('a self-registering application', () => {
   });
 
   it('deregisters when its signal aborts or its client closes', async () => {
-    const [client, other] = [open(), open()];
+    const [client, other] = [openClient(), openClient()];
     const stop = new AbortController();
     await client.register('signal', optionsWithPort(1, { signal: stop.signal, ttlSeconds: 600 }));
     stop.abort();
@@ -146,14 +146,14 @@ describe('a self-registering application', () => {
   });
 
   it('uses the same address and ID format as the agent, and writes the requested layouts', async () => {
-    const registration = await open().register('own', { port: 80, address: '::1', layouts: ['address:/prod'] });
+    const registration = await openClient().register('own', { port: 80, address: '::1', layouts: ['address:/prod'] });
     expect([registration.address, registration.id]).toEqual(['[::1]:80', expect.stringMatching(/^[^:]+:own:80$/)]);
-    expect(await open().get(`/prod/own/${registration.id}`)).toBe('[::1]:80');
-    expect(await listServiceKeys(open(), 'own')).toEqual([]);
+    expect(await openClient().get(`/prod/own/${registration.id}`)).toBe('[::1]:80');
+    expect(await listServiceKeys(openClient(), 'own')).toEqual([]);
   });
 
   it('fails if an argument is invalid or the server rejects the keys', async () => {
-    const client = open();
+    const client = openClient();
     const expectRegister = (name: string, options: object) =>
       expect(client.register(name, options as RegisterOptions)).rejects;
     await expectRegister('a/b', optionsWithPort(1)).toThrow('name must be a non-empty string without "/"');

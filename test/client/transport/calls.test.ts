@@ -250,7 +250,7 @@ describe('a slow login', () => {
 });
 
 describe('limits', () => {
-  it('a listing restarts after a compaction a limited number of times', async () => {
+  it('a list call restarts only a limited number of times after compactions', async () => {
     const details = 'etcdserver: mvcc: required revision has been compacted';
     const { endpoint, asked } = await startFakeServer({ code: grpc.status.OUT_OF_RANGE, details });
     await expect(connect(endpoint).getPrefix('a')).rejects.toMatchObject({ code: 'Compacted' });
@@ -268,9 +268,9 @@ describe('limits', () => {
   it('a client keeps at most 10,000 leases alive', () => {
     const endpoints = new EndpointSet(['127.0.0.1:1'], undefined);
     const keeper = new LeaseKeeper(endpoints, () => Promise.resolve());
-    for (let id = 1; id < KEPT_LEASES_MAX; id++) keeper.keep(BigInt(id), 3_600);
+    for (let id = 1; id < KEPT_LEASES_MAX; id++) keeper.keepAlive(BigInt(id), 3_600);
     expect(() => keeper.assertHasCapacity()).not.toThrow();
-    const last = keeper.keep(0n, 3_600);
+    const last = keeper.keepAlive(0n, 3_600);
     expect(() => keeper.assertHasCapacity()).toThrow(/at most 10000 leases/);
     last.close();
     expect(() => keeper.assertHasCapacity()).not.toThrow();

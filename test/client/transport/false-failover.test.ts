@@ -14,7 +14,7 @@ import { decode, encode } from '../../../core/wire/binary.ts';
 import { MessageReader } from '../../../lib/grpc/framing/message-reader.ts';
 import { addPrefix } from '../../../lib/grpc/framing/prefix.ts';
 
-const GRPC = { 'content-type': 'application/grpc' };
+const GRPC_HEADERS = { 'content-type': 'application/grpc' };
 
 async function listen(server: Server): Promise<number> {
   const sockets: Socket[] = [];
@@ -31,14 +31,19 @@ const serve = (handle: (stream: ServerHttp2Stream) => void): Http2Server =>
   createHttp2Server().on('stream', (stream) => handle(stream.on('error', () => {})));
 
 const failWith = (status: number, message: string) =>
-  serve((stream) => stream.respond({ ...GRPC, 'grpc-status': status, 'grpc-message': message }, { endStream: true }));
+  serve((stream) =>
+    stream.respond({ ...GRPC_HEADERS, 'grpc-status': status, 'grpc-message': message }, { endStream: true }),
+  );
 
 /** Blocks this process after the servers have written their output but before the client has read it. */
-const stall = (ms: number) => setImmediate(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms));
+const blockEventLoop = (ms: number) =>
+  setImmediate(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms));
 
 it('keeps a connection whose ping was acknowledged during a stall', async () => {
   let pings = 0;
-  const server = serve(() => {}).on('session', (session) => session.on('ping', () => ++pings === 1 && stall(2_100)));
+  const server = serve(() => {}).on('session', (session) =>
+    session.on('ping', () => ++pings === 1 && blockEventLoop(2_100)),
+  );
   const address = { host: '127.0.0.1', port: await listen(server) };
   const channel = new Channel({ address, authority: 'test', keepalive: { timeMs: 50, timeoutMs: 2_000 } });
   onTestFinished(() => channel.close());
@@ -52,23 +57,26 @@ it('keeps a connection whose ping was acknowledged during a stall', async () => 
 it.each([
   [0, 'second'],
   [40_000, 'first'],
-])('after a timeout with %i of 60,000 ms spent connecting, uses the %s endpoint', async (connectMs, expected) => {
-  vi.useFakeTimers({ toFake: ['Date'] });
-  onTestFinished(() => void vi.useRealTimers());
-  const first = createServer((socket) => {
-    vi.setSystemTime(Date.now() + connectMs);
-    failWith(4, 'first').emit('connection', socket);
-  });
-  const ports = [await listen(first), await listen(failWith(3, 'second'))];
-  const client = new Client({
-    endpoints: ports.map((port) => `127.0.0.1:${port}`),
-    timeoutMs: 60_000,
-    dialTimeoutMs: 60_000,
-  });
-  onTestFinished(() => client.close());
-  await expect(client.get('a')).rejects.toThrow('first');
-  await expect(client.get('a')).rejects.toThrow(expected);
-});
+])(
+  'after a call times out with %i of its 60,000 ms spent connecting, the next call uses the %s endpoint',
+  async (connectMs, expected) => {
+    vi.useFakeTimers({ toFake: ['Date'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const first = createServer((socket) => {
+      vi.setSystemTime(Date.now() + connectMs);
+      failWith(4, 'first').emit('connection', socket);
+    });
+    const ports = [await listen(first), await listen(failWith(3, 'second'))];
+    const client = new Client({
+      endpoints: ports.map((port) => `127.0.0.1:${port}`),
+      timeoutMs: 60_000,
+      dialTimeoutMs: 60_000,
+    });
+    onTestFinished(() => client.close());
+    await expect(client.get('a')).rejects.toThrow('first');
+    await expect(client.get('a')).rejects.toThrow(expected);
+  },
+);
 
 it('stays on the same endpoint after closing its last watch', async () => {
   const first = serve(() => {});
@@ -93,7 +101,7 @@ async function startKeeper(onRenewal = (_count: number): void => {}) {
   const { request, response } = rpcs.leaseKeepAlive;
   const server = serve((stream) => {
     state.streams++;
-    stream.respond(GRPC);
+    stream.respond(GRPC_HEADERS);
     const message = (bytes: Uint8Array, start: number, end: number): boolean => {
       const { ID } = decode(request, bytes.subarray(start, end));
       if (!state.isSilent) stream.write(addPrefix(encode(response, { ID, TTL: 15 })));
@@ -116,20 +124,20 @@ it('keeps a lease stream whose renewal was acknowledged during a stall', async (
   const { keeper, state } = await startKeeper((count) => {
     if (count > 1) return;
     state.nowMs += 6_000;
-    stall(300);
+    blockEventLoop(300);
   });
-  keeper.keep(1n, 15);
+  keeper.keepAlive(1n, 15);
   await expect.poll(() => state.renewed).toHaveLength(2);
   expect(state.streams).toBe(1);
 });
 
 it('batches nearly due lease renewals with one that is due', async () => {
   const { keeper, state } = await startKeeper();
-  keeper.keep(1n, 15);
+  keeper.keepAlive(1n, 15);
   await expect.poll(() => state.renewed).toHaveLength(1);
   state.nowMs = 3_000;
-  keeper.keep(2n, 15);
-  keeper.keep(3n, 15, 2_000);
+  keeper.keepAlive(2n, 15);
+  keeper.keepAlive(3n, 15, 2_000);
   state.nowMs = 5_000;
   await expect.poll(() => state.renewed.toSorted()).toEqual([1n, 1n, 3n]);
 });
@@ -137,10 +145,10 @@ it('batches nearly due lease renewals with one that is due', async () => {
 it('replaces an already unresponsive stream within one renewal interval of a new grant', async () => {
   const { keeper, state } = await startKeeper();
   state.isSilent = true;
-  keeper.keep(1n, 3_600);
+  keeper.keepAlive(1n, 3_600);
   await expect.poll(() => state.renewed).toHaveLength(1);
   state.nowMs = 2_000;
-  keeper.keep(2n, 15);
+  keeper.keepAlive(2n, 15);
   state.nowMs = 7_000;
   await expect.poll(() => state.streams).toBe(2);
 });

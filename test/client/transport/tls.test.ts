@@ -163,27 +163,30 @@ it.each([
   ['auto', 'ffdhe2048', true],
   ['P-384', 'P-384', true],
   ['P-384', 'P-256', false],
-])('with default group %s and a server that only supports %s, connects: %s', async (group, ecdhCurve, expected) => {
-  const server = nodeTls.createServer({ key, cert, ecdhCurve }, (socket) => socket.on('error', () => {}).resume());
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  const original = nodeTls.DEFAULT_ECDH_CURVE;
-  onTestFinished(() => {
-    nodeTls.DEFAULT_ECDH_CURVE = original;
-    server.close();
-  });
-  nodeTls.DEFAULT_ECDH_CURVE = group;
-  const socket = nodeTls.connect(
-    (server.address() as AddressInfo).port,
-    '127.0.0.1',
-    buildTlsConnectOptions('127.0.0.1', { ca: cert }),
-  );
-  const isConnected = await once(socket, 'secureConnect').then(
-    () => true,
-    () => false,
-  );
-  socket.destroy();
-  expect(isConnected).toBe(expected);
-});
+])(
+  'connects only if the key exchange groups are compatible (default: %s, server: %s, connects: %s)',
+  async (group, ecdhCurve, expected) => {
+    const server = nodeTls.createServer({ key, cert, ecdhCurve }, (socket) => socket.on('error', () => {}).resume());
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const original = nodeTls.DEFAULT_ECDH_CURVE;
+    onTestFinished(() => {
+      nodeTls.DEFAULT_ECDH_CURVE = original;
+      server.close();
+    });
+    nodeTls.DEFAULT_ECDH_CURVE = group;
+    const socket = nodeTls.connect(
+      (server.address() as AddressInfo).port,
+      '127.0.0.1',
+      buildTlsConnectOptions('127.0.0.1', { ca: cert }),
+    );
+    const isConnected = await once(socket, 'secureConnect').then(
+      () => true,
+      () => false,
+    );
+    socket.destroy();
+    expect(isConnected).toBe(expected);
+  },
+);
 
 it('waits for a queued handshake unless a dial timeout is set, even if the server only supports X25519', async () => {
   const server = createSecureServer({ key, cert, ecdhCurve: 'X25519' }).on('stream', (stream) => {

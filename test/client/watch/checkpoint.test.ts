@@ -77,7 +77,7 @@ function createCheckpoint(seen: History, fraction: number, hasProgress: boolean,
   return checkpoint;
 }
 
-const LARGE = COMPARED_KEYS_MAX + 1;
+const LARGE_KEY_COUNT = COMPARED_KEYS_MAX + 1;
 const { signal } = new AbortController();
 const writes = (...values: string[]) =>
   fc.array(fc.tuple(fc.constantFrom('/w/a', '/w/b', '/w/c', '/other'), fc.constantFrom(...values, undefined)));
@@ -85,7 +85,7 @@ const fractions = fc.constantFrom(0, 0.3, 0.6, 1);
 const options = { numRuns: scaleRuns(2_000) };
 
 it('never reports a reset for a history that has only grown or been compacted', async () => {
-  const padding = fc.constantFrom(0, COMPARED_KEYS_MAX - 1, LARGE);
+  const padding = fc.constantFrom(0, COMPARED_KEYS_MAX - 1, LARGE_KEY_COUNT);
   await fc.assert(
     fc.asyncProperty(
       padding,
@@ -142,8 +142,8 @@ it('reports a reset for a large range that lost its last write or gained a diffe
       async (kept, lost, later, at, hasProgress) => {
         const puts = (batch: Write[]) => batch.filter(([, value]) => value !== undefined);
         const [seen, store] = [
-          new History(LARGE, [...kept, ...puts(lost)]),
-          new History(LARGE, [...kept, ...puts(later)]),
+          new History(LARGE_KEY_COUNT, [...kept, ...puts(lost)]),
+          new History(LARGE_KEY_COUNT, [...kept, ...puts(later)]),
         ];
         const checkpoint = createCheckpoint(seen, at, hasProgress, store);
         const { revision } = checkpoint;
@@ -157,11 +157,11 @@ it('reports a reset for a large range that lost its last write or gained a diffe
 });
 
 it('detects that the last observed deletion is missing', async () => {
-  const seen = new History(LARGE, [
+  const seen = new History(LARGE_KEY_COUNT, [
     ['/w/a', '1'],
     ['/w/a', undefined],
   ]);
-  const store = new History(LARGE, [
+  const store = new History(LARGE_KEY_COUNT, [
     ['/w/b', '1'],
     ['/w/c', '1'],
   ]);
@@ -200,7 +200,7 @@ it('verifies a large range with a single key, and scans it only if it has been i
     ['/other', '1'],
   ];
   for (const hasProgress of [false, true]) {
-    const store = new History(LARGE, history);
+    const store = new History(LARGE_KEY_COUNT, history);
     await createCheckpoint(store, 0, hasProgress, store).findReset(signal);
     expect(store.cost).toEqual({ pairs: 1, scans: Number(hasProgress) });
   }

@@ -37,7 +37,7 @@ function startReader(count: number, isGrouped: boolean) {
       get revision() {
         return store.revision;
       },
-      isAwaitingAnswer: false,
+      isAwaitingResponse: false,
       responseCount: 0,
       probe: () => expect.unreachable(),
       restart: () => expect.unreachable(),

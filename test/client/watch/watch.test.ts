@@ -6,19 +6,19 @@ import { type Event, KeyValue, WatchResponse } from '../../../core/wire/messages
 /** Stands in for the stream and records the watch's requests. */
 class RecordingHost implements WatchHost {
   created: number[] = [];
-  released = 0;
-  removed = 0;
+  releaseCount = 0;
+  removeCount = 0;
 
   create(watch: Watch): void {
     this.created.push(watch.createRequest().start_revision);
   }
 
   release(): void {
-    this.released++;
+    this.releaseCount++;
   }
 
   remove(): void {
-    this.removed++;
+    this.removeCount++;
   }
 }
 
@@ -45,9 +45,9 @@ describe('watch queue', () => {
     for (let revision = 1; revision <= WATCH_QUEUE_ITEMS_MAX; revision++) {
       watch.receive(response({ events: [put(revision)] }));
     }
-    expect(host.released).toBe(0);
+    expect(host.releaseCount).toBe(0);
     watch.receive(response({ events: [put(WATCH_QUEUE_ITEMS_MAX + 1)] }));
-    expect({ hostReleased: host.released, watchReleased: watch.released }).toEqual({
+    expect({ hostReleased: host.releaseCount, watchReleased: watch.released }).toEqual({
       hostReleased: 1,
       watchReleased: true,
     });
@@ -68,9 +68,9 @@ describe('watch queue', () => {
     const host = new RecordingHost();
     const watch = new Watch(host, { key: 'k', start_revision: 1 });
     watch.receive(response({ events: [put(1, WATCH_QUEUE_BYTES_MAX / 2)] }));
-    expect(host.released).toBe(0);
+    expect(host.releaseCount).toBe(0);
     watch.receive(response({ events: [put(2, WATCH_QUEUE_BYTES_MAX / 2)] }));
-    expect(host.released).toBe(1);
+    expect(host.releaseCount).toBe(1);
     expect(await drain(watch, 2)).toEqual([1, 2]);
     expect(host.created).toEqual([3]);
   });
@@ -80,7 +80,7 @@ describe('watch queue', () => {
     const watch = new Watch(host, { key: 'k', start_revision: 1 });
     const waiting = watch.next();
     watch.receive(response({ events: [put(1, WATCH_QUEUE_BYTES_MAX + 1)] }));
-    expect(host.released).toBe(0);
+    expect(host.releaseCount).toBe(0);
     expect((await waiting).value).toMatchObject({ revision: 1 });
   });
 });
@@ -133,7 +133,7 @@ describe('a watch', () => {
     watch.receive(response({ events: [put(1)] }));
     const reason = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied';
     watch.receive(response({ canceled: true, cancel_reason: reason }));
-    expect(host.removed).toBe(1);
+    expect(host.removeCount).toBe(1);
     expect((await watch.next()).value.revision).toBe(1);
     await expect(watch.next()).rejects.toMatchObject({ code: 'PermissionDenied' });
     expect((await watch.next()).done).toBe(true);

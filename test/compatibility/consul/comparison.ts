@@ -5,10 +5,10 @@ import { eventually } from '../../registrator/wait.ts';
 import { readEnvInteger } from '../../support/tier.ts';
 import { type Datacenter, NODES, type NodeName } from './datacenter.ts';
 import { DIFFERENCES, type Mismatch } from './differences.ts';
-import { type Fields, identify, isObject, NormalizingClient, type Request } from './normalizing-client.ts';
+import { type Fields, getItemId, isObject, NormalizingClient, type Request } from './normalizing-client.ts';
 import { NAMES, type State } from './requests.ts';
 
-const CONVERGENCE_MS = 1_000 * readEnvInteger('ROSTER_CONSUL_WAIT', 40);
+const CONVERGENCE_TIMEOUT_MS = 1_000 * readEnvInteger('ROSTER_CONSUL_WAIT', 40);
 const CONCURRENT_READS = 16;
 /** Maximum number of mismatches listed in an error message. */
 const REPORTED_MISMATCHES_MAX = 25;
@@ -31,7 +31,7 @@ export class Comparison {
   }
 
   /** Retries each read until both sides agree. */
-  async converge(reads: readonly Request[]): Promise<void> {
+  async waitForConvergence(reads: readonly Request[]): Promise<void> {
     const backoff = new Backoff(5, 500);
     let deadline: number | undefined;
     for (let pending = reads; pending.length > 0; ) {
@@ -41,7 +41,7 @@ export class Comparison {
         mismatches.push(...(await Promise.all(batch)).flat());
       }
       if (mismatches.length === 0) return;
-      deadline ??= performance.now() + CONVERGENCE_MS;
+      deadline ??= performance.now() + CONVERGENCE_TIMEOUT_MS;
       if (performance.now() > deadline) throw this.#createMismatchError(mismatches);
       pending = [...new Set(mismatches.map(({ request }) => request))];
       await sleep(backoff.next());
@@ -51,7 +51,7 @@ export class Comparison {
   /**
    * Waits until Consul's catalog has synced with its agents. Until then, both sides could agree on a stale response.
    */
-  async settle(): Promise<State> {
+  async waitForCatalogSync(): Promise<State> {
     const [h1, h2] = await Promise.all(
       NODES.map((node) => eventually(`Consul syncs ${node}`, () => this.#readIfSynced(node))),
     );
@@ -100,7 +100,7 @@ export class Comparison {
     const send = (side: NormalizingClient, name: string) =>
       side.send(request).catch((error) => ({ status: `${name}: ${error}` }));
     const [consul, roster] = await Promise.all([send(this.#consul, 'Consul'), send(this.#roster, 'Roster')]);
-    return findUnexplained({
+    return findUnexplainedMismatches({
       request,
       answers: { consul, roster },
       path: '',
@@ -113,7 +113,7 @@ export class Comparison {
   #createMismatchError(mismatches: readonly Mismatch[]): Error {
     const format = ({ node, method, path, body = '' }: Request) =>
       `${node} ${method} ${path} ${body.replaceAll('\n', ' ')}`;
-    const formatValue = (value: unknown) => JSON.stringify(Array.isArray(value) ? value.map(identify) : value);
+    const formatValue = (value: unknown) => JSON.stringify(Array.isArray(value) ? value.map(getItemId) : value);
     const distinct = new Map(
       mismatches.map((mismatch) => [
         `Consul ${formatValue(mismatch.consul)}, Roster ${formatValue(mismatch.roster)}`,
@@ -124,19 +124,19 @@ export class Comparison {
       .slice(0, REPORTED_MISMATCHES_MAX)
       .map(
         ([values, { request, path, parents }]) =>
-          `! ${format(request)}${path} (${identify(parents.consul)}): ${values}`,
+          `! ${format(request)}${path} (${getItemId(parents.consul)}): ${values}`,
       );
     const steps = this.#history.map((request, index) => `${index + 1}. ${format(request)}`);
     return new Error(['Roster differs from Consul after these steps:', ...steps, ...lines].join('\n'));
   }
 }
 
-function findUnexplained(mismatch: Mismatch): Mismatch[] {
+function findUnexplainedMismatches(mismatch: Mismatch): Mismatch[] {
   const { path, consul, roster } = mismatch;
   if (isDeepStrictEqual(consul, roster) || DIFFERENCES.some(({ explains }) => explains?.(mismatch))) return [];
   if (!isObject(consul) || !isObject(roster) || consul.length !== roster.length) return [mismatch];
   return Object.keys({ ...consul, ...roster }).flatMap((name) =>
-    findUnexplained({
+    findUnexplainedMismatches({
       ...mismatch,
       path: `${path}.${name}`,
       parents: { consul, roster },

@@ -18,19 +18,19 @@ export interface Agent {
   readonly node: NodeName;
   readonly dir: string;
   /** The directory of service definitions. */
-  readonly files: string;
+  readonly servicesDir: string;
   readonly ports: Readonly<Record<'http' | 'dns' | 'serf_lan' | 'server', number>>;
 }
 
-interface Product {
+interface AgentImplementation {
   launch(agent: Agent, peer: Agent): Promise<TestProcess>;
   /** Stops the agent without deregistering its node. */
   readonly restartSignal: NodeJS.Signals;
   readonly readyPath: string;
 }
 
-export function createConsulProduct(binary: string): Product {
-  const launch = async ({ node, dir, files, ports }: Agent, peer: Agent): Promise<TestProcess> => {
+export function createConsulImplementation(binary: string): AgentImplementation {
+  const launch = async ({ node, dir, servicesDir: files, ports }: Agent, peer: Agent): Promise<TestProcess> => {
     const config = {
       node_name: node,
       node_meta: { Rack: node },
@@ -56,8 +56,8 @@ export function createConsulProduct(binary: string): Product {
   return { launch, restartSignal: 'SIGKILL', readyPath: '/v1/agent/self' };
 }
 
-export function createRosterProduct(endpoint: string): Product {
-  const launch = async ({ node, dir, files, ports }: Agent): Promise<TestProcess> =>
+export function createRosterImplementation(endpoint: string): AgentImplementation {
+  const launch = async ({ node, dir, servicesDir: files, ports }: Agent): Promise<TestProcess> =>
     new TestProcess(process.execPath, [
       rosterMain,
       'registrator',
@@ -97,23 +97,23 @@ export function createRosterProduct(endpoint: string): Product {
 
 export class Datacenter {
   readonly agents: Readonly<Record<NodeName, Agent>>;
-  readonly #product: Product;
+  readonly #implementation: AgentImplementation;
   readonly #processes = new Map<NodeName, TestProcess>();
 
-  private constructor(product: Product, agents: Record<NodeName, Agent>) {
-    this.#product = product;
+  private constructor(product: AgentImplementation, agents: Record<NodeName, Agent>) {
+    this.#implementation = product;
     this.agents = agents;
   }
 
-  static async create(product: Product): Promise<Datacenter> {
+  static async create(product: AgentImplementation): Promise<Datacenter> {
     return new Datacenter(product, { h1: await createAgent('h1'), h2: await createAgent('h2') });
   }
 
   /** Starts the agents, or restarts them if they are running. */
   async start(nodes: readonly NodeName[] = NODES): Promise<void> {
     for (const node of nodes) {
-      await this.#processes.get(node)?.kill(this.#product.restartSignal);
-      const actor = await this.#product.launch(this.agents[node], this.agents[node === 'h1' ? 'h2' : 'h1']);
+      await this.#processes.get(node)?.kill(this.#implementation.restartSignal);
+      const actor = await this.#implementation.launch(this.agents[node], this.agents[node === 'h1' ? 'h2' : 'h1']);
       actor.child.stdout!.resume();
       this.#processes.set(node, actor);
     }
@@ -137,7 +137,7 @@ export class Datacenter {
   async #isReady(node: NodeName): Promise<boolean> {
     const { child, stderr: errors } = this.#processes.get(node)!;
     if (child.exitCode !== null) throw new Error(`${node} has exited:\n${errors}`);
-    for (const path of [this.#product.readyPath, '/v1/session/list?consistent']) {
+    for (const path of [this.#implementation.readyPath, '/v1/session/list?consistent']) {
       const response = await this.fetch(node, path).catch(() => undefined);
       await response?.arrayBuffer();
       if (!response?.ok) return false;
@@ -151,5 +151,5 @@ async function createAgent(node: NodeName): Promise<Agent> {
   const files = join(dir, 'consul.d');
   await mkdir(files);
   const ports = { http: await freePort(), dns: await freePort(), serf_lan: await freePort(), server: await freePort() };
-  return { node, dir, files, ports };
+  return { node, dir, servicesDir: files, ports };
 }

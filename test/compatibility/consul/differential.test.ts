@@ -8,12 +8,12 @@ import { findPeer } from '../../support/peers.ts';
 import { startRoster } from '../../support/roster.ts';
 import { byTier, readEnvInteger, scaleRuns } from '../../support/tier.ts';
 import { Comparison } from './comparison.ts';
-import { createConsulProduct, createRosterProduct, Datacenter } from './datacenter.ts';
+import { createConsulImplementation, createRosterImplementation, Datacenter } from './datacenter.ts';
 import { DIFFERENCES } from './differences.ts';
 import { listReads, RequestGenerator, STATE_READS } from './requests.ts';
 
 const SEED = readEnvInteger('ROSTER_CONSUL_SEED', byTier({ ci: 1, soak: Date.now() % 1e6 }));
-const STEPS = readEnvInteger('ROSTER_CONSUL_STEPS', scaleRuns(200));
+const STEP_COUNT = readEnvInteger('ROSTER_CONSUL_STEPS', scaleRuns(200));
 /** Each step compares the state and a sample of the other reads. All reads are compared every `SWEEP_STEPS` steps. */
 const SAMPLE_SIZE = 12;
 const SWEEP_STEPS = 50;
@@ -22,26 +22,29 @@ const consulBinary = findPeer('consul');
 
 it.skipIf(consulBinary === undefined)(
   `matches Consul's responses (ROSTER_CONSUL_SEED=${SEED})`,
-  { timeout: 120_000 + STEPS * 2_000 },
+  { timeout: 120_000 + STEP_COUNT * 2_000 },
   async () => {
     const store = await startRoster();
     onTestFinished(() => store.stop());
     const sides = [
-      await Datacenter.create(createConsulProduct(consulBinary!)),
-      await Datacenter.create(createRosterProduct(store.endpoint)),
+      await Datacenter.create(createConsulImplementation(consulBinary!)),
+      await Datacenter.create(createRosterImplementation(store.endpoint)),
     ] as const;
     for (const side of sides) onTestFinished(() => side.stop());
     await Promise.all(sides.map((side) => side.start()));
 
     const comparison = new Comparison(...sides);
     const requests = new RequestGenerator(SEED);
-    let state = await comparison.settle();
-    for (let step = 1; step <= STEPS; step++) {
+    let state = await comparison.waitForCatalogSync();
+    for (let step = 1; step <= STEP_COUNT; step++) {
       for (const request of requests.next(state)) await comparison.change(request);
-      state = await comparison.settle();
+      state = await comparison.waitForCatalogSync();
       const reads = listReads(state);
-      const sample = requests.times(SAMPLE_SIZE, () => requests.pick(reads));
-      await comparison.converge([...STATE_READS, ...(step % SWEEP_STEPS === 0 || step === STEPS ? reads : sample)]);
+      const sample = requests.generateList(SAMPLE_SIZE, () => requests.pick(reads));
+      await comparison.waitForConvergence([
+        ...STATE_READS,
+        ...(step % SWEEP_STEPS === 0 || step === STEP_COUNT ? reads : sample),
+      ]);
     }
   },
 );

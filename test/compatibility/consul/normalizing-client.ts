@@ -48,10 +48,10 @@ export class NormalizingClient {
 
   async send(request: Request): Promise<NormalizedResponse> {
     const { node, method, path, body } = request;
-    const { dir, files, ports } = this.#datacenter.agents[node];
+    const { dir, servicesDir: files, ports } = this.#datacenter.agents[node];
     switch (method) {
       case 'DNS':
-        return resolve(ports.dns, path);
+        return queryDns(ports.dns, path);
       case 'RESTART':
         await this.#datacenter.start([node]);
         return { status: 'ready' };
@@ -97,7 +97,7 @@ export class NormalizingClient {
       if (path.startsWith('catalog/services')) return value.toSorted();
       const items = value.map((item) => this.#normalize(item, path));
       const isOrdered = /^(?:kv|txn)/.test(path) || !items.every(isObject);
-      return isOrdered ? items : items.toSorted((a, b) => (identify(a) < identify(b) ? -1 : 1));
+      return isOrdered ? items : items.toSorted((a, b) => (getItemId(a) < getItemId(b) ? -1 : 1));
     }
     if (!isObject(value)) return value;
     const fields = Object.entries(value).map(([name, field]) => {
@@ -113,14 +113,14 @@ export class NormalizingClient {
 }
 
 /** Identifies a node, instance, check or session within a list. */
-export function identify(item: unknown): string {
+export function getItemId(item: unknown): string {
   if (!isObject(item)) return typeof item === 'string' ? item : '';
   const { Node, Service, CheckID, ServiceID, ID, Name } = item;
-  return [Node, Service, CheckID ?? ServiceID ?? ID ?? Name].map(identify).join(' ').trim();
+  return [Node, Service, CheckID ?? ServiceID ?? ID ?? Name].map(getItemId).join(' ').trim();
 }
 
 /** Uses TCP because Consul returns a random subset of records over UDP. */
-async function resolve(port: number, question: string): Promise<NormalizedResponse> {
+async function queryDns(port: number, question: string): Promise<NormalizedResponse> {
   const [type, name] = question.split(' ') as [RecordType, string];
   const socket = connect(port, '127.0.0.1');
   socket.setTimeout(DNS_TIMEOUT_MS, () => socket.destroy());

@@ -8,7 +8,7 @@ export const NAMES = ['web', 'order_db', 'order-db', 'Billing'];
 const IDS = ['web1', 'scope/member', 'h2:pay:80', 'A b%2F?', 'größe.1', 'web:blue'];
 const TAGS = ['v1', 'Primary', 'urlprefix-/a b,c'];
 const SERVICE_ADDRESSES = ['127.0.1.1', '127.0.1.2', '::1', 'localhost', ADDRESSES.h1];
-const METAS = [{}, { apiVersion: 'V2', gRPC_port: '9' }, { weight: '0' }, { a: '', A: 'x' }];
+const METADATA_SAMPLES = [{}, { apiVersion: 'V2', gRPC_port: '9' }, { weight: '0' }, { a: '', A: 'x' }];
 export const EXTERNAL_NODES = { ext1: '127.0.2.1', ext2: '127.0.2.2' };
 const STATUSES = ['passing', 'passing', 'passing', 'warning', 'critical'];
 const KEYS = ['a', 'ab', 'a/', 'a/b', 'a/c/d', 'app,prod/ü x'];
@@ -135,8 +135,8 @@ export class RequestGenerator {
       [10, () => this.#makeTxn(session)],
       [2, () => ({ method: 'RESTART', path: '' })],
     ];
-    const change = this.pick(weighted.flatMap(([weight, make]) => this.times(weight, () => make)))();
-    const heartbeats = change.method === 'RESTART' ? checks[node].map(heartbeatBeforeRestart) : [];
+    const change = this.pick(weighted.flatMap(([weight, make]) => this.generateList(weight, () => make)))();
+    const heartbeats = change.method === 'RESTART' ? checks[node].map(buildPreRestartHeartbeat) : [];
     return [...heartbeats, change].map((step) => ({ node, ...step }));
   }
 
@@ -144,11 +144,11 @@ export class RequestGenerator {
     return items[this.#random.int(items.length)]!;
   }
 
-  times<T>(count: number, make: (at: number) => T): T[] {
+  generateList<T>(count: number, make: (at: number) => T): T[] {
     return Array.from({ length: count }, (_, at) => make(at));
   }
 
-  #maybe<T>(...items: T[]): T | undefined {
+  #pickOptional<T>(...items: T[]): T | undefined {
     return this.#random.int(2) === 0 ? undefined : this.pick(items);
   }
 
@@ -161,33 +161,36 @@ export class RequestGenerator {
     const port = 1_024 + (crc32(Buffer.from(id)) % 60_000);
     return {
       // Flap damping never delays the only instance with a given tag, so each instance gets a unique tag.
-      Tags: [...TAGS.filter(() => this.#maybe(true)), `${node}-${this.#serial++}`],
-      Address: this.#maybe(...SERVICE_ADDRESSES),
+      Tags: [...TAGS.filter(() => this.#pickOptional(true)), `${node}-${this.#serial++}`],
+      Address: this.#pickOptional(...SERVICE_ADDRESSES),
       Port: this.pick([port, port, id === IDS[0] ? undefined : port + 1]),
-      Meta: this.#maybe<object>(...METAS),
-      Weights: this.#maybe({ Passing: 5, Warning: 2 }, { Passing: 3, Warning: 0 }),
+      Meta: this.#pickOptional<object>(...METADATA_SAMPLES),
+      Weights: this.#pickOptional({ Passing: 5, Warning: 2 }, { Passing: 3, Warning: 0 }),
     };
   }
 
   #makeService(node: NodeName, ID: string | undefined) {
     const Name = this.pick(NAMES);
-    const check = (index: number) => ({ ...this.#makeCheck(), CheckID: this.#maybe(`${ID ?? Name}/Check${index}`) });
-    const checks = this.pick([{}, { Check: check(0) }, { Checks: this.times(1 + this.#random.int(3), check) }]);
+    const check = (index: number) => ({
+      ...this.#makeCheck(),
+      CheckID: this.#pickOptional(`${ID ?? Name}/Check${index}`),
+    });
+    const checks = this.pick([{}, { Check: check(0) }, { Checks: this.generateList(1 + this.#random.int(3), check) }]);
     return { ID, Name, ...this.#makeInstance(node, ID ?? Name), ...checks };
   }
 
   /** `Notes` records the initial status. */
   #makeCheck() {
     const Status = this.pick([...STATUSES, undefined]);
-    return { Name: this.#maybe('Is alive'), Notes: Status, TTL: '10h', Status };
+    return { Name: this.#pickOptional('Is alive'), Notes: Status, TTL: '10h', Status };
   }
 
   #registerService(node: NodeName): Change {
     const service = {
       ...this.#makeService(node, this.pick([...IDS, undefined])),
-      EnableTagOverride: this.#maybe(false),
+      EnableTagOverride: this.#pickOptional(false),
     };
-    return put(`agent/service/register${this.#maybe('?replace-existing-checks=true') ?? ''}`, service);
+    return put(`agent/service/register${this.#pickOptional('?replace-existing-checks=true') ?? ''}`, service);
   }
 
   #registerCheck(ServiceID: string): Change {
@@ -195,19 +198,24 @@ export class RequestGenerator {
       ...this.#makeCheck(),
       ServiceID,
       Name: `More ${ServiceID}`,
-      ID: this.#maybe(`${ServiceID}+1`),
+      ID: this.#pickOptional(`${ServiceID}+1`),
     });
   }
 
   #updateCheck(id: string): Change {
     return this.pick([
-      put(`agent/check/${this.pick(['pass', 'pass', 'warn', 'fail'])}/${encodeId(id)}${this.#maybe('?note=hm') ?? ''}`),
-      put(`agent/check/update/${encodeId(id)}`, { Status: this.pick(STATUSES), Output: this.#maybe('two\nlines') }),
+      put(
+        `agent/check/${this.pick(['pass', 'pass', 'warn', 'fail'])}/${encodeId(id)}${this.#pickOptional('?note=hm') ?? ''}`,
+      ),
+      put(`agent/check/update/${encodeId(id)}`, {
+        Status: this.pick(STATUSES),
+        Output: this.#pickOptional('two\nlines'),
+      }),
     ]);
   }
 
   #pickMaintenanceQuery(): string {
-    return this.pick(['enable=false', 'enable=false', `enable=true${this.#maybe('&reason=upgrade') ?? ''}`]);
+    return this.pick(['enable=false', 'enable=false', `enable=true${this.#pickOptional('&reason=upgrade') ?? ''}`]);
   }
 
   #changeExternalNode(): Change {
@@ -233,8 +241,10 @@ export class RequestGenerator {
 
   #writeDefinitionFile(node: NodeName): Change {
     const format = this.pick(['json', 'hcl']);
-    const services = this.times(this.#random.int(3), (index) => this.#makeService(node, `${format}/File${index}`));
-    const check = this.#maybe({
+    const services = this.generateList(this.#random.int(3), (index) =>
+      this.#makeService(node, `${format}/File${index}`),
+    );
+    const check = this.#pickOptional({
       ...this.#makeCheck(),
       Name: `Top-level ${services[0]?.ID ?? format}`,
       service_id: services[0]?.ID,
@@ -249,9 +259,9 @@ export class RequestGenerator {
 
   #createSession(check: () => string): Change {
     return put('session/create', {
-      Name: this.#maybe('leader'),
-      Behavior: this.#maybe('release', 'delete'),
-      TTL: this.#maybe('10h', '0s'),
+      Name: this.#pickOptional('leader'),
+      Behavior: this.#pickOptional('release', 'delete'),
+      TTL: this.#pickOptional('10h', '0s'),
       // A lock delay would make responses timing-dependent.
       LockDelay: '0s',
       ...this.pick([
@@ -271,12 +281,12 @@ export class RequestGenerator {
       return { method: 'DELETE', path: this.pick([path, `${path}?${cas}`, `kv/${this.pick(PREFIXES)}?recurse`]) };
     }
     const mode = this.pick(['', cas, `acquire=${session}`, `acquire=${session}`, `release=${session}`]);
-    return put(`${path}?${mode}${this.#maybe('&flags=7', '&flags=3304740253564472344') ?? ''}`, this.#serial++);
+    return put(`${path}?${mode}${this.#pickOptional('&flags=7', '&flags=3304740253564472344') ?? ''}`, this.#serial++);
   }
 
   /** Deletes come last so that no key is recreated. */
   #makeTxn(session: () => string): Change {
-    const operations = this.times(1 + this.#random.int(3), () => ({ KV: this.#makeTxnOperation(session()) }));
+    const operations = this.generateList(1 + this.#random.int(3), () => ({ KV: this.#makeTxnOperation(session()) }));
     operations.sort((a, b) => Number(a.KV.Verb.startsWith('delete')) - Number(b.KV.Verb.startsWith('delete')));
     return put('txn', operations);
   }
@@ -289,7 +299,7 @@ export class RequestGenerator {
       Key,
       Session,
       Value: btoa(`\xff${this.#serial++}`),
-      Flags: this.#maybe(7),
+      Flags: this.#pickOptional(7),
       Index: this.#pickIndex(Key),
     };
   }
@@ -303,7 +313,7 @@ export class RequestGenerator {
  * Consul restores a TTL check from its last heartbeat, or from its definition if the check belongs to a service defined
  * in a file.
  */
-function heartbeatBeforeRestart({ CheckID, Notes, Status, Output }: Fields): Change {
+function buildPreRestartHeartbeat({ CheckID, Notes, Status, Output }: Fields): Change {
   const isInFile = /^(?:service:)?(?:json|hcl)\/[^+]+$/.test(String(CheckID));
   const result = isInFile ? { Status: Notes || 'critical' } : { Status, Output };
   return put(`agent/check/update/${encodeId(String(CheckID))}`, result);

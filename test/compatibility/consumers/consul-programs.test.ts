@@ -25,7 +25,7 @@ const cleanups: (() => unknown)[] = [];
 beforeAll(async () => {
   store = await startStore();
   const layouts = [parseLayout('json')];
-  agent = await startApiAgent({ endpoint: store.endpoint, layouts, discovery: true, kv: '/config' });
+  agent = await startApiAgent({ endpoint: store.endpoint, layouts, enableDiscovery: true, kv: '/config' });
   await agent.agent.ready;
   address = new URL(agent.url).host;
   directory = await mkdtemp(join(tmpdir(), 'roster-consul-programs-'));

@@ -12,8 +12,8 @@ const signals = new EventEmitter();
 const resolver = new Resolver();
 const application = createServer((_request, response) => response.end());
 let store: RunningStore;
-let exited: Promise<number>;
-let api: string;
+let exitCode: Promise<number>;
+let apiUrl: string;
 let port: number;
 
 beforeAll(async () => {
@@ -21,25 +21,25 @@ beforeAll(async () => {
   port = await freePort();
   await once(application.listen(port, '127.0.0.1'), 'listening');
   const [apiPort, dnsPort] = [await freePort(), await freePort()];
-  api = `http://127.0.0.1:${apiPort}`;
+  apiUrl = `http://127.0.0.1:${apiPort}`;
   resolver.setServers([`127.0.0.1:${dnsPort}`]);
   const flags = `--no-docker --endpoints ${store.endpoint} --hostname h1 --ip 10.0.0.7 --layout json
     --api ${apiPort} --dns-listen ${dnsPort} --dns-domain consul`;
-  exited = runRegistrator(flags.split(/\s+/), { env: {}, signals, log: createRecordingLog() });
-  await eventually('the agent is ready', async () => (await fetch(`${api}/ready`).catch(() => undefined))?.ok);
+  exitCode = runRegistrator(flags.split(/\s+/), { env: {}, signals, log: createRecordingLog() });
+  await eventually('the agent is ready', async () => (await fetch(`${apiUrl}/ready`).catch(() => undefined))?.ok);
 });
 afterAll(async () => {
   signals.emit('SIGTERM');
-  await exited;
+  await exitCode;
   application.close();
   await store?.stop();
 });
 
 async function put(path: string, body?: object): Promise<void> {
-  const response = await fetch(`${api}/v1/agent/service/${path}`, { method: 'PUT', body: JSON.stringify(body) });
+  const response = await fetch(`${apiUrl}/v1/agent/service/${path}`, { method: 'PUT', body: JSON.stringify(body) });
   expect([response.status, await response.text()]).toEqual([200, '']);
 }
-const listPassing = async (name: string) => (await fetch(`${api}/v1/health/service/${name}?passing`)).json();
+const listPassing = async (name: string) => (await fetch(`${apiUrl}/v1/health/service/${name}?passing`)).json();
 
 it('Spring Cloud Consul reads back its hostname, ID and metadata', async () => {
   const service = {

@@ -44,7 +44,7 @@ describe('Consul API clients', () => {
   beforeAll(async () => {
     store = await startStore();
     const layouts = [parseLayout('json')];
-    agent = await startApiAgent({ endpoint: store.endpoint, layouts, discovery: true, kv: '/config' });
+    agent = await startApiAgent({ endpoint: store.endpoint, layouts, enableDiscovery: true, kv: '/config' });
     await agent.agent.ready;
   });
   afterAll(async () => {

@@ -26,7 +26,7 @@ const servers = [
  * conflicts.
  */
 const READ_COMMITTED = 3;
-const WAIT = { timeout: 30_000 };
+const WAIT_OPTIONS = { timeout: 30_000 };
 
 describe.each(servers)('etcd3 on %s', (_name, start) => {
   let stop: () => Promise<void> = async () => {};
@@ -139,7 +139,7 @@ describe.each(servers)('etcd3 on %s', (_name, start) => {
     // Meanwhile, an unrenewed lease with the same TTL expires.
     const { ID } = await client.leaseClient.leaseGrant({ ID: 0, TTL: 2 });
     await client.put('unrenewed').lease(ID).value('1');
-    await expect.poll(() => client.get('unrenewed').string(), WAIT).toBeNull();
+    await expect.poll(() => client.get('unrenewed').string(), WAIT_OPTIONS).toBeNull();
     expect(await client.get('leased').string()).toBe('1');
     await lease.revoke();
     expect({ leased: await client.get('leased').string(), revoked: lease.revoked() }).toEqual({
@@ -157,7 +157,7 @@ describe.each(servers)('etcd3 on %s', (_name, start) => {
     const forgotten = client.lease(2, { autoKeepAlive: false });
     await forgotten.put('forgotten').value('1');
     forgotten.release();
-    await expect.poll(() => client.get('forgotten').string(), WAIT).toBeNull();
+    await expect.poll(() => client.get('forgotten').string(), WAIT_OPTIONS).toBeNull();
   });
 
   it('acquires and releases locks', async () => {
@@ -188,18 +188,18 @@ describe.each(servers)('etcd3 on %s', (_name, start) => {
     await client.put('w/a').value('2');
     await client.put('x').value('other');
     await client.delete().key('w/a');
-    await expect.poll(() => seen, WAIT).toEqual(['put w/a 1 ', 'put w/a 2 1', 'delete w/a 2']);
-    await expect.poll(() => filteredEvents, WAIT).toEqual(['Delete a']);
+    await expect.poll(() => seen, WAIT_OPTIONS).toEqual(['put w/a 1 ', 'put w/a 2 1', 'delete w/a 2']);
+    await expect.poll(() => filteredEvents, WAIT_OPTIONS).toEqual(['Delete a']);
 
     const history: string[] = [];
     const past = await client.watch().inRange({ start: 'w/', end: 'w0' }).startRevision(header.revision).create();
     past.on('put', ({ value }) => history.push(value.toString()));
-    await expect.poll(() => history, WAIT).toEqual(['1', '2']);
+    await expect.poll(() => history, WAIT_OPTIONS).toEqual(['1', '2']);
     const ended = new Promise<void>((resolve) => watcher.once('end', resolve));
     await watcher.cancel();
     await ended;
     await client.put('w/b').value('3');
-    await expect.poll(() => history, WAIT).toEqual(['1', '2', '3']);
+    await expect.poll(() => history, WAIT_OPTIONS).toEqual(['1', '2', '3']);
     expect(seen).toHaveLength(3);
     await Promise.all([past.cancel(), deletes.cancel()]);
   });
@@ -219,11 +219,11 @@ describe.each(servers)('etcd3 on %s', (_name, start) => {
       elected = true;
     });
     await first.proclaim('one again');
-    await expect.poll(() => observer.leader(), WAIT).toBe('one again');
+    await expect.poll(() => observer.leader(), WAIT_OPTIONS).toBe('one again');
     expect(elected).toBe(false);
     await first.resign();
-    await expect.poll(() => elected, WAIT).toBe(true);
-    await expect.poll(() => observer.leader(), WAIT).toBe('two');
+    await expect.poll(() => elected, WAIT_OPTIONS).toBe(true);
+    await expect.poll(() => observer.leader(), WAIT_OPTIONS).toBe('two');
     await observer.cancel();
     await second.resign();
     expect(await election.leader()).toBeUndefined();
@@ -314,7 +314,7 @@ describe.each(servers)('etcd3 on %s', (_name, start) => {
       const watcher = await alice.namespace('app/').watch().prefix('').create();
       watcher.on('put', ({ key }) => seen.push(key.toString()));
       await administrator.put('app/c').value('5');
-      await expect.poll(() => seen, WAIT).toEqual(['c']);
+      await expect.poll(() => seen, WAIT_OPTIONS).toEqual(['c']);
       await watcher.cancel();
       const lock = await alice.namespace('app/').lock('l').acquire();
       await lock.release();

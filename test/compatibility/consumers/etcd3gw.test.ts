@@ -68,7 +68,7 @@ describeEachServer('etcd3gw', (server, record) => {
     const id = BigInt(granted.body.ID as string);
     const acquire = async (uuid: string) => {
       const body = `{"compare": [{"key": "${base64('/locks/x')}", "result": "EQUAL", "target": "CREATE", "create_revision": 0}], "success": [{"request_put": {"key": "${base64('/locks/x')}", "value": "${base64(uuid)}", "lease": ${id}}}], "failure": [{"request_range": {"key": "${base64('/locks/x')}"}}]}`;
-      const response = await fetch(`${server.client.base}/v3/kv/txn`, { method: 'POST', body });
+      const response = await fetch(`${server.client.baseUrl}/v3/kv/txn`, { method: 'POST', body });
       return (await response.json()) as Json;
     };
     const responses = [await acquire('one'), await acquire('two')];

@@ -22,22 +22,22 @@ export function rangeEnd(key: string): string {
 }
 
 export class HttpClient {
-  readonly base: string;
+  readonly baseUrl: string;
   headers: Record<string, string> = {};
   readonly #streams: Stream[] = [];
 
   constructor(base: string) {
-    this.base = base;
+    this.baseUrl = base;
   }
 
   async get(path: string): Promise<HttpResponse> {
-    return readResponse(await fetch(`${this.base}${path}`, { signal: AbortSignal.timeout(RESPONSE_TIMEOUT_MS) }));
+    return readResponse(await fetch(`${this.baseUrl}${path}`, { signal: AbortSignal.timeout(RESPONSE_TIMEOUT_MS) }));
   }
 
   async post(path: string, body?: Json): Promise<HttpResponse> {
     const request = { method: 'POST', headers: this.headers, signal: AbortSignal.timeout(RESPONSE_TIMEOUT_MS) };
     return readResponse(
-      await fetch(`${this.base}${path}`, body === undefined ? request : { ...request, body: JSON.stringify(body) }),
+      await fetch(`${this.baseUrl}${path}`, body === undefined ? request : { ...request, body: JSON.stringify(body) }),
     );
   }
 
@@ -45,7 +45,7 @@ export class HttpClient {
   stream(path: string, body: Json): Promise<Stream> {
     return new Promise((resolve, reject) => {
       const request = httpRequest(
-        `${this.base}${path}`,
+        `${this.baseUrl}${path}`,
         { method: 'POST', headers: { ...this.headers, 'Content-Type': 'application/json' } },
         (response) => {
           const stream = new Stream(response);

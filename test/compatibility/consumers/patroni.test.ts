@@ -31,7 +31,7 @@ describeEachServer('Patroni', (server, record) => {
       expect(parts[0]! * 100 + parts[1]!).toBeGreaterThanOrEqual(304);
     }
     const { members } = (await post('/cluster/member/list', {})).body as { members: { clientURLs: string[] }[] };
-    expect(members.flatMap(({ clientURLs }) => clientURLs)).toEqual([server.client.base]);
+    expect(members.flatMap(({ clientURLs }) => clientURLs)).toEqual([server.client.baseUrl]);
   });
 
   it('gets an error when authenticating while auth is disabled', async () => {

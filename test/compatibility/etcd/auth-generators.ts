@@ -26,7 +26,7 @@ const GRANTS: readonly (readonly [role: string, key: string, rangeEnd: string])[
   ['r4', 'a', ''],
 ];
 
-const mostly = <T>(weight: number, common: fc.Arbitrary<T>, rare: fc.Arbitrary<T>): fc.Arbitrary<T> =>
+const weightedChoice = <T>(weight: number, common: fc.Arbitrary<T>, rare: fc.Arbitrary<T>): fc.Arbitrary<T> =>
   fc.oneof({ weight, arbitrary: common }, { weight: 1, arbitrary: rare });
 
 const user = fc.oneof({ weight: 9, arbitrary: fc.constantFrom('u1', 'u2', 'u3') }, fc.constantFrom(...USERS, 'u4'));
@@ -37,7 +37,7 @@ const permType = fc.constantFrom(0, 1, 2);
 /** The root password always equals the username because the test needs it for cleanup. */
 const credentials = (password: fc.Arbitrary<string>) =>
   fc
-    .record({ name: user, other: password, usual: mostly(6, fc.constant(true), fc.constant(false)) })
+    .record({ name: user, other: password, usual: weightedChoice(6, fc.constant(true), fc.constant(false)) })
     .map(({ name, other, usual }) => ({ name, password: usual || name === 'root' ? name : other }));
 const noPassword = { options: { no_password: true }, password: '' };
 
@@ -96,11 +96,11 @@ const caller: fc.Arbitrary<Caller> = fc.oneof(
 
 /** Sends the operation as the administrator most of the time. */
 const withMostlyAdminCaller = <T extends Operation>(operation: fc.Arbitrary<T>): fc.Arbitrary<Operation> =>
-  mostly(5, operation as fc.Arbitrary<Operation>, withRandomCaller(operation));
+  weightedChoice(5, operation as fc.Arbitrary<Operation>, withRandomCaller(operation));
 const withRandomCaller = <T extends Operation>(operation: fc.Arbitrary<T>): fc.Arbitrary<Operation> =>
   fc.record({ operation, by: caller }).map(({ operation: inner, by }) => ({ ...inner, by }) as Operation);
 
-const unary: fc.Arbitrary<Operation> = fc.oneof(
+const anyUnaryOperation: fc.Arbitrary<Operation> = fc.oneof(
   { weight: 28, arbitrary: withMostlyAdminCaller(authWrite) },
   { weight: 8, arbitrary: withRandomCaller(authRead) },
   { weight: 8, arbitrary: withMostlyAdminCaller(login) },
@@ -110,7 +110,7 @@ const unary: fc.Arbitrary<Operation> = fc.oneof(
 );
 
 const anyOperation: fc.Arbitrary<Operation> = fc.oneof(
-  { weight: 128, arbitrary: unary },
+  { weight: 128, arbitrary: anyUnaryOperation },
   { weight: 4, arbitrary: withRandomCaller(leaseKeepAlive) },
   {
     weight: 6,
@@ -153,7 +153,7 @@ export const authSetup: readonly Operation[] = [
 const SEQUENCE_LENGTH_MAX = 150;
 
 function buildSequences(operation: fc.Arbitrary<Operation>): fc.Arbitrary<Operation[]> {
-  const start = mostly(9, fc.constant(authSetup), fc.constant(authSetup.slice(0, 2)));
+  const start = weightedChoice(9, fc.constant(authSetup), fc.constant(authSetup.slice(0, 2)));
   return fc
     .record({ start, rest: fc.array(operation, { minLength: 1, maxLength: SEQUENCE_LENGTH_MAX, size: 'max' }) })
     .map(({ start: first, rest }) => [...first, ...rest]);
@@ -162,4 +162,4 @@ function buildSequences(operation: fc.Arbitrary<Operation>): fc.Arbitrary<Operat
 /** Sequences that start by creating users and roles. */
 export const authSequence = buildSequences(anyOperation);
 /** Like `authSequence`, but without streaming operations. */
-export const unaryAuthSequence = buildSequences(unary);
+export const unaryAuthSequence = buildSequences(anyUnaryOperation);

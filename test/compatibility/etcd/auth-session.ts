@@ -18,13 +18,13 @@ export class AuthSession {
   isEnabled = false;
   /** Whether users or roles may exist. */
   isDirty = false;
-  readonly #sides: readonly ServerClient[];
+  readonly #servers: readonly ServerClient[];
   readonly #adminTokens = new Map<ServerClient, string>();
   /** Tokens by server and user, oldest first. */
   readonly #tokens = new Map<ServerClient, Map<string, string[]>>();
 
   constructor(sides: readonly ServerClient[]) {
-    this.#sides = sides;
+    this.#servers = sides;
   }
 
   /** Returns the token that `caller` sends, or `undefined` if there is none. */
@@ -46,7 +46,7 @@ export class AuthSession {
     this.isDirty ||= op.startsWith('user') || op.startsWith('role');
     if (op === 'authenticate') {
       const { name } = request as m.AuthenticateRequest;
-      for (const [index, side] of this.#sides.entries()) {
+      for (const [index, side] of this.#servers.entries()) {
         this.#storeToken(side, name, (responses[index] as m.AuthenticateResponse).token);
       }
     }
@@ -59,7 +59,7 @@ export class AuthSession {
     const affectedUser =
       op === 'userChangePassword' ? (request as m.AuthUserChangePasswordRequest).name : ADMINISTRATOR;
     if (!this.isEnabled || !TOKEN_INVALIDATING_OPS.has(op) || affectedUser !== ADMINISTRATOR) return false;
-    for (const side of this.#sides) this.#adminTokens.set(side, await this.#login(side));
+    for (const side of this.#servers) this.#adminTokens.set(side, await this.#login(side));
     return true;
   }
 

@@ -56,7 +56,7 @@ export class Comparison {
         `${callerPrefix}${JSON.stringify(found.request)}\n  etcd:   ${JSON.stringify(found.etcd)}\n  roster: ${JSON.stringify(found.roster)}`,
       );
     }
-    this.recordExplained(difference.name);
+    this.recordExplainedDifference(difference.name);
     return difference;
   }
 
@@ -71,10 +71,10 @@ export class Comparison {
         `events of ${JSON.stringify(watch, (_, value) => (typeof value === 'bigint' ? String(value) : value))}\n  etcd:   ${JSON.stringify(etcd)}\n  roster: ${JSON.stringify(roster)}`,
       );
     }
-    this.recordExplained(difference.name);
+    this.recordExplainedDifference(difference.name);
   }
 
-  recordExplained(name: string): void {
+  recordExplainedDifference(name: string): void {
     this.explained.set(name, (this.explained.get(name) ?? 0) + 1);
   }
 }

@@ -6,8 +6,8 @@ import type { Json } from './rpc-client.ts';
 
 /** Server-specific values. */
 export interface ServerIdentity {
-  readonly self: bigint;
-  learner: bigint;
+  readonly selfId: bigint;
+  learnerId: bigint;
   readonly peerUrl: string;
 }
 
@@ -66,7 +66,7 @@ const ranges = [
   { key: 'a', range_end: 'f', max_create_revision: 4 },
 ];
 
-const kv: Case[] = [
+const kvCases: Case[] = [
   ...toCases(
     `${KV}Put`,
     { key: 'p', value: toBytes('1') },
@@ -112,7 +112,7 @@ const kv: Case[] = [
   ...toCases(`${KV}RangeStream`, ...ranges),
 ];
 
-const watches: Case[] = [
+const watchCases: Case[] = [
   createWatch({ key: 'a' }),
   createWatch({ key: 'a', range_end: 'f', start_revision: 5 }, 2),
   createWatch({ key: 'a', start_revision: 1 }, 2),
@@ -127,7 +127,7 @@ const watches: Case[] = [
   watch(2, { create_request: { key: 'a' } }, { progress_request: {} }),
 ];
 
-const history: Case[] = [
+const historyCases: Case[] = [
   ...toCases(
     'roster.History/Changes',
     { key: 'a' },
@@ -140,7 +140,7 @@ const history: Case[] = [
   ...toCases('roster.History/RevisionAt', { time_ms: Date.now() }),
 ];
 
-const leases: Case[] = [
+const leaseCases: Case[] = [
   ...toCases(
     `${LEASE}LeaseGrant`,
     { TTL: 600n, ID: 200n },
@@ -169,44 +169,44 @@ const cluster: Case[] = [
   ...toCases(
     `${CLUSTER}MemberUpdate`,
     { ID: 1n, peerURLs: ['http://127.0.0.1:2'] },
-    (server) => ({ ID: server.self, peerURLs: ['nonsense'] }),
-    (server) => ({ ID: server.self, peerURLs: [server.peerUrl] }),
+    (server) => ({ ID: server.selfId, peerURLs: ['nonsense'] }),
+    (server) => ({ ID: server.selfId, peerURLs: [server.peerUrl] }),
   ),
   ...toCases(
     `${CLUSTER}MemberPromote`,
-    (server) => ({ ID: server.learner }),
-    (server) => ({ ID: server.self }),
+    (server) => ({ ID: server.learnerId }),
+    (server) => ({ ID: server.selfId }),
     { ID: 1n },
   ),
   ...toCases(
     `${CLUSTER}MemberRemove`,
     { ID: 1n },
-    (server) => ({ ID: server.learner }),
-    (server) => ({ ID: server.learner }),
+    (server) => ({ ID: server.learnerId }),
+    (server) => ({ ID: server.learnerId }),
   ),
 ];
 
-const maintenance: Case[] = [
+const maintenanceCases: Case[] = [
   ...toCases(
     `${MAINTENANCE}Alarm`,
     {},
-    (server) => ({ action: 1, memberID: server.self, alarm: 1 }),
+    (server) => ({ action: 1, memberID: server.selfId, alarm: 1 }),
     { alarm: 1 },
-    (server) => ({ memberID: server.self }),
-    (server) => ({ action: 2, memberID: server.self, alarm: 1 }),
-    (server) => ({ action: 1, memberID: server.self, alarm: 2 }),
-    (server) => ({ action: 2, memberID: server.self, alarm: 2 }),
+    (server) => ({ memberID: server.selfId }),
+    (server) => ({ action: 2, memberID: server.selfId, alarm: 1 }),
+    (server) => ({ action: 1, memberID: server.selfId, alarm: 2 }),
+    (server) => ({ action: 2, memberID: server.selfId, alarm: 2 }),
   ),
   ...toCases(`${MAINTENANCE}Status`, {}),
   ...toCases(`${MAINTENANCE}Defragment`, {}),
   ...toCases(`${MAINTENANCE}Hash`, {}),
   ...toCases(`${MAINTENANCE}HashKV`, {}, { revision: 8 }, { revision: 1 }, { revision: 99_999 }),
   ...toCases(`${MAINTENANCE}Snapshot`, {}),
-  ...toCases(`${MAINTENANCE}MoveLeader`, { targetID: 1n }, (server) => ({ targetID: server.self })),
+  ...toCases(`${MAINTENANCE}MoveLeader`, { targetID: 1n }, (server) => ({ targetID: server.selfId })),
   ...toCases(`${MAINTENANCE}Downgrade`, { action: 0, version: '3.6.0' }, { action: 1, version: 'x' }, { action: 2 }),
 ];
 
-const recipes: Case[] = [
+const recipeCases: Case[] = [
   ...toCases(`${LOCK}Lock`, { name: 'l', lease: 100n }, { name: 'l', lease: 999n }),
   ...toCases(`${LOCK}Unlock`, { key: 'l/64' }, { key: 'none' }),
   ...toCases(
@@ -232,7 +232,7 @@ const HASHED_PASSWORD = 'bm8gaGFzaA==';
 
 const grant = (permType: number, key: string, range_end = '') => ({ name: 'r', perm: { permType, key, range_end } });
 
-const auth: Case[] = [
+const authCases: Case[] = [
   ...toCases(`${AUTH}AuthStatus`, {}),
   ...toCases(`${AUTH}Authenticate`, { name: 'u', password: 'x' }),
   ...toCases(
@@ -272,12 +272,12 @@ const auth: Case[] = [
 ];
 
 export const CASES: readonly Case[] = [
-  ...leases,
-  ...kv,
-  ...watches,
-  ...history,
+  ...leaseCases,
+  ...kvCases,
+  ...watchCases,
+  ...historyCases,
   ...cluster,
-  ...maintenance,
-  ...recipes,
-  ...auth,
+  ...maintenanceCases,
+  ...recipeCases,
+  ...authCases,
 ];

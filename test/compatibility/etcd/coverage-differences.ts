@@ -20,7 +20,7 @@ export interface CoverageDifference {
 }
 
 /** RPCs that etcd 3.4 lacks, with the version that added them. */
-export const NOT_IN_34: ReadonlyMap<string, string> = new Map([
+export const RPCS_MISSING_IN_3_4: ReadonlyMap<string, string> = new Map([
   ['/etcdserverpb.KV/RangeStream', '3.7'],
   ['/etcdserverpb.Auth/AuthStatus', '3.5'],
   ['/etcdserverpb.Maintenance/Downgrade', '3.5'],

@@ -7,7 +7,7 @@ import { startEtcd, waitUntilReconfigurable } from '../../support/etcd.ts';
 import { findPeer } from '../../support/peers.ts';
 import { startRoster } from '../../support/roster.ts';
 import { CASES, type Case, type ServerIdentity } from './coverage-cases.ts';
-import { COVERAGE_DIFFERENCES, NOT_IN_34 } from './coverage-differences.ts';
+import { COVERAGE_DIFFERENCES, RPCS_MISSING_IN_3_4 } from './coverage-differences.ts';
 import { type CallResult, hasJsonPath, type Json, type Protocol, RpcClient } from './rpc-client.ts';
 
 /**
@@ -73,7 +73,7 @@ function buildCoverageTable(): Map<string, Set<string>> {
   return table;
 }
 
-const PLACEHOLDER_SERVER: ServerIdentity = { self: 1n, learner: 2n, peerUrl: 'http://a:1' };
+const PLACEHOLDER_SERVER: ServerIdentity = { selfId: 1n, learnerId: 2n, peerUrl: 'http://a:1' };
 
 describe('the coverage table', () => {
   it('has a request for every cell', () => {
@@ -118,7 +118,7 @@ class Server {
       [endpoint, 'HERE'],
       [peerURLs[0]!, 'PEER'],
     ];
-    return new Server(endpoint, client, { self: BigInt(ID), learner: 2n, peerUrl: peerURLs[0]! }, names);
+    return new Server(endpoint, client, { selfId: BigInt(ID), learnerId: 2n, peerUrl: peerURLs[0]! }, names);
   }
 
   async run(protocol: Protocol, method: Method, testCase: Case): Promise<CallResult> {
@@ -129,7 +129,7 @@ class Server {
   }
 
   #recordLearner(id: string): void {
-    this.identity.learner = BigInt(id);
+    this.identity.learnerId = BigInt(id);
     this.#names.push([id, 'LEARNER']);
   }
 
@@ -218,7 +218,7 @@ describe.skipIf(etcd === undefined)('compared with etcd', () => {
         const rosterResult = normalizeTimeToLive(testCase.rpc, await ours.run(protocol, method, testCase));
         if (testCase.rpc.endsWith('AuthDisable')) ours.client.token = '';
         if (rosterResult.refusal !== undefined) counts.refusals++;
-        if (NOT_IN_34.has(testCase.rpc)) {
+        if (RPCS_MISSING_IN_3_4.has(testCase.rpc)) {
           expect(rosterResult.messages.length > 0 || rosterResult.refusal !== undefined, testCase.rpc).toBe(true);
           counts.onlyRoster++;
           continue;

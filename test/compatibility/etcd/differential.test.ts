@@ -4,7 +4,7 @@ import { findPeer, requirePeers } from '../../support/peers.ts';
 import { byTier, readEnvInteger } from '../../support/tier.ts';
 import { authSequence, unaryAuthSequence } from './auth-generators.ts';
 import { differences } from './differences.ts';
-import { Differential } from './differential.ts';
+import { DifferentialRunner } from './differential.ts';
 import { largeResponses, operation, unaryOperation } from './generators.ts';
 import type { Operation } from './operations.ts';
 import type { Transport } from './server-client.ts';
@@ -13,7 +13,7 @@ import type { Transport } from './server-client.ts';
  * Sends the same operations to a real etcd and to Roster. `ROSTER_DIFF_OPS` sets the approximate number of operations,
  * and `ROSTER_DIFF_SEED` makes the sequences reproducible.
  */
-const OPERATIONS = readEnvInteger('ROSTER_DIFF_OPS', byTier({ ci: 800, soak: 20_000 }));
+const OPERATION_COUNT = readEnvInteger('ROSTER_DIFF_OPS', byTier({ ci: 800, soak: 20_000 }));
 const SEED = readEnvInteger('ROSTER_DIFF_SEED', 20_261_122);
 // Set `ROSTER_DIFF_SHRINK=0` to report the first failing sequence without shrinking it. Each shrink attempt starts new
 // servers.
@@ -23,14 +23,14 @@ const JSON_SHARE = 0.2;
 const AUTH_SHARE = 0.5;
 const SEQUENCE_MAX = 100;
 /** The mean length of the sequences that fast-check generates, including the operations that set up auth. */
-const SHORT = { mean: 36, examples: [] };
-const LONG = { mean: 70, examples: [] };
+const SHORT_SEQUENCES = { mean: 36, examples: [] };
+const LONG_SEQUENCES = { mean: 70, examples: [] };
 const buildSequence = (operations: fc.Arbitrary<Operation>): fc.Arbitrary<Operation[]> =>
   fc.array(operations, { minLength: 1, maxLength: SEQUENCE_MAX, size: 'max' });
 /** Servers are replaced after this many operations to reset compaction and history. */
 const OPERATIONS_PER_SERVER_PAIR = 5_000;
 /** After this time, no new sequences start and shrinking stops, so a slow machine runs fewer comparisons. */
-const TIME_LIMIT_MS = 60_000 + OPERATIONS * 60;
+const TIME_LIMIT_MS = 60_000 + OPERATION_COUNT * 60;
 
 const INVALID_JSON_BODIES = [
   '{"key": 5}',
@@ -53,15 +53,15 @@ const INVALID_JSON_BODIES = [
 
 /** Reuses a pair of servers as long as they agree. After a mismatch, their stores have diverged. */
 class SequenceRunner {
-  operations = 0;
+  operationCount = 0;
   readonly explained = new Map<string, number>();
   readonly operationCounts = new Map<string, number>();
   readonly #etcd: string;
   readonly #transport: Transport;
-  #pair: Differential | undefined;
+  #pair: DifferentialRunner | undefined;
   #operationsOnPair = 0;
   /** The sequence in progress. fast-check does not wait for it when the time limit expires. */
-  #running: Promise<void> = Promise.resolve();
+  #currentRun: Promise<void> = Promise.resolve();
 
   constructor(etcd: string, transport: Transport) {
     this.#etcd = etcd;
@@ -75,20 +75,20 @@ class SequenceRunner {
 
   run(sequence: readonly Operation[]): Promise<void> {
     const result = this.#run(sequence);
-    this.#running = result.catch(() => {});
+    this.#currentRun = result.catch(() => {});
     return result;
   }
 
   async close(): Promise<void> {
-    await this.#running;
+    await this.#currentRun;
     await this.#stop();
   }
 
   async #run(sequence: readonly Operation[]): Promise<void> {
     if (this.#operationsOnPair > OPERATIONS_PER_SERVER_PAIR) await this.#stop();
-    this.#pair ??= await Differential.start(this.#etcd, this.#transport);
+    this.#pair ??= await DifferentialRunner.start(this.#etcd, this.#transport);
     this.#operationsOnPair += sequence.length;
-    this.operations += sequence.length;
+    this.operationCount += sequence.length;
     try {
       await this.#pair.run(sequence);
     } catch (error) {
@@ -139,10 +139,10 @@ async function compare(
   } finally {
     await servers.close();
     console.log(
-      `${servers.operations} operations over ${transport} have been compared${formatCounts(servers.operationCounts)}\nexplained differences:${formatCounts(servers.explained)}`,
+      `${servers.operationCount} operations over ${transport} have been compared${formatCounts(servers.operationCounts)}\nexplained differences:${formatCounts(servers.explained)}`,
     );
   }
-  expect(servers.operations).toBeGreaterThan(0);
+  expect(servers.operationCount).toBeGreaterThan(0);
 }
 
 describe('Roster responds like etcd', () => {
@@ -150,27 +150,37 @@ describe('Roster responds like etcd', () => {
 
   it('over gRPC', { timeout }, async (context) => {
     const { etcd } = requirePeers(context, 'etcd');
-    await compare(etcd, 'grpc', buildSequence(operation), { ...SHORT, total: OPERATIONS, examples: largeResponses });
+    await compare(etcd, 'grpc', buildSequence(operation), {
+      ...SHORT_SEQUENCES,
+      total: OPERATION_COUNT,
+      examples: largeResponses,
+    });
   });
 
   it('as JSON over HTTP/1.1', { timeout }, async (context) => {
     const { etcd } = requirePeers(context, 'etcd');
-    await compare(etcd, 'json', buildSequence(unaryOperation), { ...SHORT, total: OPERATIONS * JSON_SHARE });
+    await compare(etcd, 'json', buildSequence(unaryOperation), {
+      ...SHORT_SEQUENCES,
+      total: OPERATION_COUNT * JSON_SHARE,
+    });
   });
 
   it('over gRPC with authentication', { timeout }, async (context) => {
     const { etcd } = requirePeers(context, 'etcd');
-    await compare(etcd, 'grpc', authSequence, { ...LONG, total: OPERATIONS * AUTH_SHARE });
+    await compare(etcd, 'grpc', authSequence, { ...LONG_SEQUENCES, total: OPERATION_COUNT * AUTH_SHARE });
   });
 
   it('as JSON over HTTP/1.1 with authentication', { timeout }, async (context) => {
     const { etcd } = requirePeers(context, 'etcd');
-    await compare(etcd, 'json', unaryAuthSequence, { ...LONG, total: OPERATIONS * AUTH_SHARE * JSON_SHARE });
+    await compare(etcd, 'json', unaryAuthSequence, {
+      ...LONG_SEQUENCES,
+      total: OPERATION_COUNT * AUTH_SHARE * JSON_SHARE,
+    });
   });
 
   it('except for unknown enum names, which etcd has treated as the default since 3.6', async (context) => {
     const { etcd } = requirePeers(context, 'etcd');
-    const pair = await Differential.start(etcd, 'json');
+    const pair = await DifferentialRunner.start(etcd, 'json');
     try {
       const body = '{"key": "YQ==", "sort_order": "SIDEWAYS"}';
       expect((await pair.etcd.post('/v3/kv/range', body)).status).toBe(400);
@@ -182,7 +192,7 @@ describe('Roster responds like etcd', () => {
 
   it('to invalid JSON requests', async (context) => {
     const { etcd } = requirePeers(context, 'etcd');
-    const pair = await Differential.start(etcd, 'json');
+    const pair = await DifferentialRunner.start(etcd, 'json');
     try {
       for (const body of INVALID_JSON_BODIES) {
         const [expected, actual] = await Promise.all(

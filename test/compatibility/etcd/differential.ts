@@ -46,7 +46,7 @@ const NO_WATCH = -1n;
 const PERMISSION_DENIED = 7;
 const UNKNOWN_WATCH = 12_345n;
 
-export class Differential {
+export class DifferentialRunner {
   readonly etcd: ServerClient;
   readonly roster: ServerClient;
   readonly transport: Transport;
@@ -54,28 +54,32 @@ export class Differential {
   /** How many operations of each kind have run. */
   readonly operationCounts = new Map<string, number>();
   #revision = 1;
-  #compacted = -1;
+  #compactRevision = -1;
   #start = 1;
   /** All events since the servers started. */
   readonly #history: ObservedEvent[] = [];
   #streams = new Map<number, StreamPair>();
-  #halfClosed: StreamPair[] = [];
+  #halfClosedStreams: StreamPair[] = [];
   /** Watches all keys. */
   #observer: StreamPair;
   /** The revision after which the observer started. */
-  #observedFrom = 1;
+  #observerStartRevision = 1;
   readonly #auth: AuthSession;
   /** Whether this sequence has sent a large value. */
   #hasLargeValue = false;
   /** Whether a historical watch may still be catching up. */
   #isLagging = false;
 
-  static async start(etcdBinary: string, transport: Transport): Promise<Differential> {
+  static async start(etcdBinary: string, transport: Transport): Promise<DifferentialRunner> {
     const flags = ['--max-txn-ops', String(TXN_OPS_MAX)];
     const etcd = new ServerClient('etcd', await startEtcd(etcdBinary, flags));
     try {
-      const differential = new Differential(etcd, new ServerClient('roster', await startRoster(flags)), transport);
-      await differential.#observe();
+      const differential = new DifferentialRunner(
+        etcd,
+        new ServerClient('roster', await startRoster(flags)),
+        transport,
+      );
+      await differential.#restartObserver();
       return differential;
     } catch (error) {
       await etcd.close();
@@ -89,7 +93,7 @@ export class Differential {
     this.transport = transport;
     this.#auth = new AuthSession([etcd, roster]);
     this.#comparison = new Comparison(etcd, roster);
-    this.#observer = this.#open();
+    this.#observer = this.#openStream();
   }
 
   /** How often each table entry explained a difference. */
@@ -113,7 +117,7 @@ export class Differential {
   }
 
   async close(): Promise<void> {
-    for (const stream of [this.#observer, ...this.#streams.values(), ...this.#halfClosed]) stream.close();
+    for (const stream of [this.#observer, ...this.#streams.values(), ...this.#halfClosedStreams]) stream.close();
     await this.etcd.close();
     await this.roster.close();
   }
@@ -125,7 +129,7 @@ export class Differential {
       case 'watch': {
         const { start_revision: start = 0 } = this.#resolve<m.WatchCreateRequest>(this.etcd, operation.request);
         if (operation.by !== undefined) return this.#watchAs(operation.by, operation.request);
-        if (start < 0) return this.#watchNegative(operation.request);
+        if (start < 0) return this.#watchFromNegativeRevision(operation.request);
         await this.#watch(this.#getStream(operation.stream), operation.request);
         return;
       }
@@ -144,18 +148,18 @@ export class Differential {
         return;
       }
       case 'leaseExpire':
-        return this.#expire(operation.keys);
+        return this.#waitForLeaseExpiry(operation.keys);
       case 'halfClose': {
         const stream = this.#getStream(operation.stream);
         stream.etcd.halfClose();
         stream.roster.halfClose();
-        this.#halfClosed.push(stream);
+        this.#halfClosedStreams.push(stream);
         this.#streams.delete(operation.stream);
         return;
       }
       case 'closeStream': {
         const stream = this.#getStream(operation.stream);
-        await this.#settle();
+        await this.#waitForWatches();
         this.#compareStream(stream);
         stream.close();
         this.#streams.delete(operation.stream);
@@ -174,11 +178,11 @@ export class Differential {
         return;
       }
       default:
-        return this.#unary(operation);
+        return this.#runUnary(operation);
     }
   }
 
-  async #unary(operation: UnaryOperation & { by?: Caller }): Promise<void> {
+  async #runUnary(operation: UnaryOperation & { by?: Caller }): Promise<void> {
     switch (operation.op) {
       case 'leaseGrant':
         return this.#grant(operation.slot, operation.ttlSeconds, operation.by);
@@ -187,10 +191,10 @@ export class Differential {
       case 'compact': {
         // A compaction cancels watches that lag behind it.
         await this.#waitForCatchUp();
-        await this.#settle();
+        await this.#waitForWatches();
         const revision = this.#resolve<m.CompactionRequest>(this.etcd, operation.request).revision ?? 0;
         await this.#call('compact', operation.request, operation, () => {
-          this.#compacted = revision;
+          this.#compactRevision = revision;
         });
         return;
       }
@@ -210,7 +214,7 @@ export class Differential {
     const send = (side: ServerClient, caller: Caller | undefined) =>
       side.call(this.transport, lookupMethod(op), requests[side === this.etcd ? 0 : 1], this.#auth.token(side, caller));
     // Wait for all events before an operation that closes the watches.
-    if (WATCH_CLOSING_OPS.has(op)) await this.#settle();
+    if (WATCH_CLOSING_OPS.has(op)) await this.#waitForWatches();
     let [etcd, roster] = await Promise.all([send(this.etcd, by), send(this.roster, by)]);
     if ('message' in etcd && 'message' in roster) onAccepted(etcd.message, roster.message);
     const redo = this.#compareResponses(op, requests[1], etcd, roster, { by, forEtcd: requests[0] })?.retryOn;
@@ -222,7 +226,7 @@ export class Differential {
       this.#compareResponses(op, requests[1], etcd, roster, { forEtcd: requests[0] });
     }
     if (!('message' in etcd && 'message' in roster)) return;
-    if (await this.#auth.recordAccepted(op, request, [etcd.message, roster.message])) await this.#observe();
+    if (await this.#auth.recordAccepted(op, request, [etcd.message, roster.message])) await this.#restartObserver();
   }
 
   async #grant(slot: number, ttlSeconds: bigint, by?: Caller): Promise<void> {
@@ -254,7 +258,7 @@ export class Differential {
   /**
    * Waits for a lease to expire. Nothing else runs in the meantime, so the event has the same revision on both servers.
    */
-  async #expire(keys: readonly string[]): Promise<void> {
+  async #waitForLeaseExpiry(keys: readonly string[]): Promise<void> {
     await this.#call('leaseGrant', { ID: SHORT_LEASE_ID, TTL: 1n });
     for (const key of keys) await this.#call('put', { key, lease: SHORT_LEASE_ID });
     const deadline = Date.now() + RESPONSE_TIMEOUT_MS;
@@ -265,7 +269,7 @@ export class Differential {
       }
     }
     await this.#call('range', { key: '\0', range_end: '\0' });
-    await this.#settle();
+    await this.#waitForWatches();
   }
 
   /**
@@ -290,24 +294,24 @@ export class Differential {
 
   // Watches.
 
-  #open(by?: Caller): StreamPair {
+  #openStream(by?: Caller): StreamPair {
     return new StreamPair(this.etcd, this.roster, (side) => this.#auth.token(side, by));
   }
 
   #getStream(slot: number): StreamPair {
     let stream = this.#streams.get(slot);
     if (stream === undefined) {
-      stream = this.#open();
+      stream = this.#openStream();
       this.#streams.set(slot, stream);
     }
     return stream;
   }
 
   /** Restarts the observer after its watch was closed by an administrator token change or by disabling auth. */
-  async #observe(): Promise<void> {
+  async #restartObserver(): Promise<void> {
     this.#observer.close();
-    this.#observer = this.#open();
-    this.#observedFrom = this.#revision;
+    this.#observer = this.#openStream();
+    this.#observerStartRevision = this.#revision;
     await this.#watch(this.#observer, { key: '', range_end: '\0', prev_kv: true });
   }
 
@@ -319,8 +323,8 @@ export class Differential {
     const [etcd, roster] = [findLastCreated(stream.etcd), findLastCreated(stream.roster)];
     const difference = this.#compareResponses('watch', request, { message: etcd }, { message: roster }, { by });
     if (difference !== undefined || etcd.canceled) return difference === undefined;
-    const watch = { ...buildWatch(request, this.#revision, this.#compacted), id: etcd.watch_id };
-    stream.all.push(watch);
+    const watch = { ...buildWatch(request, this.#revision, this.#compactRevision), id: etcd.watch_id };
+    stream.allWatches.push(watch);
     stream.live.set(watch.id, watch);
     if (watch.start <= this.#revision) this.#isLagging = true;
     if (!watch.isStartCompacted) return true;
@@ -333,24 +337,24 @@ export class Differential {
    * would cancel the watch on only one server.
    */
   async #watchAs(by: Caller, symbolic: Symbolic<m.WatchCreateRequest>): Promise<void> {
-    const stream = this.#open(by);
-    this.#halfClosed.push(stream);
+    const stream = this.#openStream(by);
+    this.#halfClosedStreams.push(stream);
     const request = this.#resolve<m.WatchCreateRequest>(this.etcd, symbolic);
     if (await this.#watch(stream, { ...request, start_revision: Math.max(request.start_revision ?? 0, 0) }, by)) {
       await this.#call('put', { key: request.key || '\0' });
-      await this.#settle();
+      await this.#waitForWatches();
       this.#compareStream(stream);
     }
     stream.close();
-    this.#halfClosed = this.#halfClosed.filter((other) => other !== stream);
+    this.#halfClosedStreams = this.#halfClosedStreams.filter((other) => other !== stream);
   }
 
   /**
    * Uses a dedicated stream because the servers disagree on watches with a negative start revision (see
    * differences.ts).
    */
-  async #watchNegative(symbolic: Symbolic<m.WatchCreateRequest>): Promise<void> {
-    const stream = this.#open();
+  async #watchFromNegativeRevision(symbolic: Symbolic<m.WatchCreateRequest>): Promise<void> {
+    const stream = this.#openStream();
     const request = this.#resolve<m.WatchCreateRequest>(this.etcd, symbolic) as m.WatchCreateRequest;
     await stream.sendAndWait('an answer to a watch request', { create_request: request }, (r) => r.created > 0);
     this.#compareResponses(
@@ -363,7 +367,7 @@ export class Differential {
   }
 
   async #cancel(stream: StreamPair, id: bigint): Promise<void> {
-    await this.#settle();
+    await this.#waitForWatches();
     const { ended } = stream.etcd;
     const message = { cancel_request: { watch_id: id } };
     if (!stream.live.delete(id)) {
@@ -376,7 +380,7 @@ export class Differential {
 
   async #requestProgress(stream: StreamPair): Promise<void> {
     await this.#waitForCatchUp();
-    await this.#settle();
+    await this.#waitForWatches();
     const watches = [...stream.live.values()].filter(({ isStartCompacted: overtaken }) => !overtaken);
     const found = {
       watches: watches.length,
@@ -390,7 +394,7 @@ export class Differential {
     const difference = differences.find((entry) => entry.progress?.(found));
     if (difference !== undefined) {
       stream.roster.send(message);
-      this.#comparison.recordExplained(difference.name);
+      this.#comparison.recordExplainedDifference(difference.name);
       return;
     }
     const before = stream.roster.progress;
@@ -407,12 +411,12 @@ export class Differential {
   /**
    * Waits until every watch has received all events so that both servers are in the same state for the next operation.
    */
-  async #settle(): Promise<void> {
+  async #waitForWatches(): Promise<void> {
     await this.#observer.sendAndWait(`the events up to revision ${this.#revision}`, undefined, (recorder) => {
-      return (recorder.lastEventRevisions.get(0n) ?? this.#observedFrom) >= this.#revision;
+      return (recorder.lastEventRevisions.get(0n) ?? this.#observerStartRevision) >= this.#revision;
     });
     this.#compareObserver();
-    for (const stream of [...this.#streams.values(), ...this.#halfClosed]) {
+    for (const stream of [...this.#streams.values(), ...this.#halfClosedStreams]) {
       for (const watch of stream.live.values()) {
         const what = `the events for watch ${watch.id}`;
         await stream.sendAndWait(what, undefined, (recorder) => {
@@ -431,7 +435,7 @@ export class Differential {
     if (!this.#isLagging) return;
     await this.#call('put', { key: 'round' });
     const start_revision = this.#revision;
-    const stream = this.#open();
+    const stream = this.#openStream();
     await stream.sendAndWait(
       'an event that has just happened',
       { create_request: { key: '\0', range_end: '\0', start_revision } as m.WatchCreateRequest },
@@ -471,7 +475,7 @@ export class Differential {
       throw new Error('roster reported progress before all watches were synced');
     const [etcd, roster] = [buildTraces(stream.etcd), buildTraces(stream.roster)];
     if (etcd.length !== roster.length) throw new Error(`etcd created ${etcd.length} watches, roster ${roster.length}`);
-    const watches = stream.all[Symbol.iterator]();
+    const watches = stream.allWatches[Symbol.iterator]();
     for (const [index, theirs] of etcd.entries()) {
       const ours = roster[index]!;
       this.#compareResponses('watch', {}, { message: theirs.answers }, { message: ours.answers });
@@ -490,13 +494,13 @@ export class Differential {
     }
     await this.#call('deleteRange', { key: '\0', range_end: '\0', prev_kv: true });
     if (this.transport === 'json') await this.#compareJsonWatch();
-    await this.#settle();
-    for (const stream of [...this.#streams.values(), ...this.#halfClosed]) {
+    await this.#waitForWatches();
+    for (const stream of [...this.#streams.values(), ...this.#halfClosedStreams]) {
       this.#compareStream(stream);
       stream.close();
     }
     this.#streams.clear();
-    this.#halfClosed = [];
+    this.#halfClosedStreams = [];
     this.#hasLargeValue = false;
   }
 
@@ -517,7 +521,7 @@ export class Differential {
 
   /** Compares all of the sequence's events as streamed by the JSON gateway. */
   async #compareJsonWatch(): Promise<void> {
-    const start_revision = Math.max(this.#start, this.#compacted) + 1;
+    const start_revision = Math.max(this.#start, this.#compactRevision) + 1;
     if (start_revision > this.#revision) return;
     const request = { key: '\0', range_end: '\0', start_revision, prev_kv: true };
     const [etcd, roster] = await Promise.all([
@@ -529,7 +533,11 @@ export class Differential {
       m.Event[],
       m.Event[],
     ];
-    this.#comparison.compareEvents({ ...buildWatch(request, this.#revision, this.#compacted), id: 0n }, theirs, ours);
+    this.#comparison.compareEvents(
+      { ...buildWatch(request, this.#revision, this.#compactRevision), id: 0n },
+      theirs,
+      ours,
+    );
   }
 
   // Symbolic values.
@@ -547,7 +555,7 @@ export class Differential {
   #resolveBaseRevision(name: string): number {
     if (name === 'zero') return 0;
     if (name === 'start') return this.#start;
-    return name === 'compacted' ? this.#compacted : this.#revision;
+    return name === 'compacted' ? this.#compactRevision : this.#revision;
   }
 }
 

@@ -17,16 +17,16 @@ const KEYS = ['a', 'b', 'ab', 'a\0', 'c/1', 'c/2', 'c/\xff', '\0', '\xff', '\xff
 const RANGE_ENDS = [...KEYS, 'c0', 'd', '\0\0'];
 const VALUES = ['', '1', '2', '10', '\0\xfe', 'longer'].map((text) => new Uint8Array(Buffer.from(text, 'latin1')));
 /** One size exceeds the request limit once the envelope is added, and the other exceeds the transport limit. */
-const TOO_LARGE = [1_572_864, 2_200_000];
+const OVERSIZED_VALUE_SIZES = [1_572_864, 2_200_000];
 /** Three values of this size force a watch response to be split. */
-const LARGE = 900_000;
+const LARGE_VALUE_BYTES = 900_000;
 
-const mostly = <T>(weight: number, common: fc.Arbitrary<T>, rare: fc.Arbitrary<T>): fc.Arbitrary<T> =>
+const weightedChoice = <T>(weight: number, common: fc.Arbitrary<T>, rare: fc.Arbitrary<T>): fc.Arbitrary<T> =>
   fc.oneof({ weight, arbitrary: common }, { weight: 1, arbitrary: rare });
 /** Mostly false. */
-const flag = (weight = 4): fc.Arbitrary<boolean> => mostly(weight, fc.constant(false), fc.constant(true));
+const flag = (weight = 4): fc.Arbitrary<boolean> => weightedChoice(weight, fc.constant(false), fc.constant(true));
 
-const key = mostly(40, fc.constantFrom(...KEYS), fc.constant(''));
+const key = weightedChoice(40, fc.constantFrom(...KEYS), fc.constant(''));
 const rangeEnd = fc.oneof(
   { weight: 4, arbitrary: fc.constant('') },
   { weight: 3, arbitrary: fc.constant('\0') },
@@ -34,12 +34,12 @@ const rangeEnd = fc.oneof(
 );
 const value = fc.oneof(
   { weight: 300, arbitrary: fc.constantFrom(...VALUES) },
-  { weight: 2, arbitrary: fc.constant({ fill: LARGE }) },
-  { weight: 1, arbitrary: fc.constantFrom(...TOO_LARGE.map((fill) => ({ fill }))) },
+  { weight: 2, arbitrary: fc.constant({ fill: LARGE_VALUE_BYTES }) },
+  { weight: 1, arbitrary: fc.constantFrom(...OVERSIZED_VALUE_SIZES.map((fill) => ({ fill }))) },
 );
 const smallValue = fc.constantFrom(...VALUES);
 
-const revision: fc.Arbitrary<RevisionRef> = mostly(
+const revision: fc.Arbitrary<RevisionRef> = weightedChoice(
   30,
   fc.record({
     revisionOf: fc.constantFrom('zero', 'start', 'compacted', 'current', 'current'),
@@ -50,11 +50,11 @@ const revision: fc.Arbitrary<RevisionRef> = mostly(
     plus: fc.constantFrom(Number.MAX_SAFE_INTEGER, Number.MIN_SAFE_INTEGER),
   }),
 );
-const someRevision = mostly(2, fc.constant(0 as number | RevisionRef), revision);
+const optionalRevision = weightedChoice(2, fc.constant(0 as number | RevisionRef), revision);
 const leaseRef: fc.Arbitrary<LeaseRef> = fc.record({ leaseIn: fc.nat({ max: LEASE_IDS.length - 1 }) });
-const someLease = mostly(2, fc.constant(0n as bigint | LeaseRef), leaseRef);
+const optionalLease = weightedChoice(2, fc.constant(0n as bigint | LeaseRef), leaseRef);
 /** Only leases with a fixed ID, because server-assigned IDs compare differently on each server. */
-const comparableLease = mostly(
+const comparableLease = weightedChoice(
   2,
   fc.constant(0n as bigint | LeaseRef),
   fc.record({ leaseIn: fc.constantFrom(...LEASE_IDS.flatMap((id, slot) => (id === 0n ? [] : [slot]))) }),
@@ -63,17 +63,17 @@ const comparableLease = mostly(
 const range: fc.Arbitrary<Symbolic<m.RangeRequest>> = fc.record({
   key,
   range_end: rangeEnd,
-  limit: mostly(1, fc.constant(0), fc.constantFrom(-1, 1, 2, 3, 100)),
-  revision: mostly(3, fc.constant(0 as number | RevisionRef), revision),
+  limit: weightedChoice(1, fc.constant(0), fc.constantFrom(-1, 1, 2, 3, 100)),
+  revision: weightedChoice(3, fc.constant(0 as number | RevisionRef), revision),
   sort_order: fc.constantFrom(0, 0, 1, 2),
   sort_target: fc.constantFrom(0, 0, 1, 2, 3, 4),
   serializable: flag(),
   keys_only: flag(),
   count_only: flag(8),
-  min_mod_revision: mostly(8, fc.constant(0 as number | RevisionRef), revision),
-  max_mod_revision: mostly(8, fc.constant(0 as number | RevisionRef), revision),
-  min_create_revision: mostly(8, fc.constant(0 as number | RevisionRef), revision),
-  max_create_revision: mostly(8, fc.constant(0 as number | RevisionRef), revision),
+  min_mod_revision: weightedChoice(8, fc.constant(0 as number | RevisionRef), revision),
+  max_mod_revision: weightedChoice(8, fc.constant(0 as number | RevisionRef), revision),
+  min_create_revision: weightedChoice(8, fc.constant(0 as number | RevisionRef), revision),
+  max_create_revision: weightedChoice(8, fc.constant(0 as number | RevisionRef), revision),
 });
 
 /**
@@ -88,7 +88,7 @@ const put = (values: fc.Arbitrary<Uint8Array | { fill: number }>): fc.Arbitrary<
   fc.record({
     key,
     value: values,
-    lease: someLease,
+    lease: optionalLease,
     prev_kv: flag(2),
     ignore_value: flag(6),
     ignore_lease: flag(6),
@@ -102,14 +102,14 @@ const deleteRange: fc.Arbitrary<Symbolic<m.DeleteRangeRequest>> = fc.record({
 
 const compare: fc.Arbitrary<Symbolic<m.Compare>> = fc
   .record({
-    result: mostly(60, fc.constantFrom(0, 1, 2, 3), fc.constantFrom(-1, 4)),
-    target: mostly(60, fc.constantFrom(0, 1, 2, 3, 4), fc.constant(5)),
+    result: weightedChoice(60, fc.constantFrom(0, 1, 2, 3), fc.constantFrom(-1, 4)),
+    target: weightedChoice(60, fc.constantFrom(0, 1, 2, 3, 4), fc.constant(5)),
     key,
-    range_end: mostly(2, fc.constant(''), rangeEnd),
+    range_end: weightedChoice(2, fc.constant(''), rangeEnd),
     right: fc.oneof(
       fc.record({ version: fc.integer({ min: -1, max: 4 }) }),
-      fc.record({ create_revision: someRevision }),
-      fc.record({ mod_revision: someRevision }),
+      fc.record({ create_revision: optionalRevision }),
+      fc.record({ mod_revision: optionalRevision }),
       fc.record({ value: smallValue }),
       fc.record({ lease: comparableLease }),
       fc.constant({}),
@@ -159,7 +159,7 @@ const longTxn: fc.Arbitrary<Symbolic<m.TxnRequest>> = fc
  * `ignore_lease` fails after an open-ended delete, so such transactions are sent without these flags.
  */
 function avoidEtcdPanic(txn: Symbolic<m.TxnRequest>): Symbolic<m.TxnRequest> {
-  return hasOpenDelete(txn) ? withoutIgnore(txn) : txn;
+  return hasOpenDelete(txn) ? withoutIgnoreFlags(txn) : txn;
 }
 
 function listOps(txn: Symbolic<m.TxnRequest>): Symbolic<m.RequestOp>[] {
@@ -173,9 +173,9 @@ function hasOpenDelete(txn: Symbolic<m.TxnRequest>): boolean {
   );
 }
 
-function withoutIgnore(txn: Symbolic<m.TxnRequest>): Symbolic<m.TxnRequest> {
+function withoutIgnoreFlags(txn: Symbolic<m.TxnRequest>): Symbolic<m.TxnRequest> {
   const strip = (op: Symbolic<m.RequestOp>): Symbolic<m.RequestOp> => {
-    if (op.request_txn !== undefined) return { request_txn: withoutIgnore(op.request_txn) };
+    if (op.request_txn !== undefined) return { request_txn: withoutIgnoreFlags(op.request_txn) };
     if (op.request_put === undefined) return op;
     return { request_put: { ...op.request_put, ignore_value: false, ignore_lease: false } };
   };
@@ -197,13 +197,13 @@ const ttlSeconds = fc.oneof(
 );
 
 const LEASE_SLOT = fc.nat({ max: LEASE_IDS.length - 1 });
-const leaseId = mostly(12, leaseRef as fc.Arbitrary<bigint | LeaseRef>, fc.constant(0n));
+const leaseId = weightedChoice(12, leaseRef as fc.Arbitrary<bigint | LeaseRef>, fc.constant(0n));
 
 /** All unary operations. */
 export const unaryOperation: fc.Arbitrary<UnaryOperation> = fc.oneof(
   {
     weight: 18,
-    arbitrary: fc.record({ op: fc.constant('range' as const), request: mostly(80, range, invalidSortRange) }),
+    arbitrary: fc.record({ op: fc.constant('range' as const), request: weightedChoice(80, range, invalidSortRange) }),
   },
   { weight: 20, arbitrary: fc.record({ op: fc.constant('put' as const), request: put(value) }) },
   { weight: 7, arbitrary: fc.record({ op: fc.constant('deleteRange' as const), request: deleteRange }) },
@@ -211,7 +211,7 @@ export const unaryOperation: fc.Arbitrary<UnaryOperation> = fc.oneof(
     weight: 20,
     arbitrary: fc.record({
       op: fc.constant('txn' as const),
-      request: mostly(15, txnTree(OP_NESTING_MAX), longTxn).map(avoidEtcdPanic),
+      request: weightedChoice(15, txnTree(OP_NESTING_MAX), longTxn).map(avoidEtcdPanic),
     }),
   },
   {
@@ -239,13 +239,13 @@ export const unaryOperation: fc.Arbitrary<UnaryOperation> = fc.oneof(
 const stream = fc.nat({ max: WATCH_STREAMS - 1 });
 
 export const watchRequest: fc.Arbitrary<Symbolic<m.WatchCreateRequest>> = fc.record({
-  key: mostly(8, fc.constantFrom(...KEYS), fc.constant('')),
+  key: weightedChoice(8, fc.constantFrom(...KEYS), fc.constant('')),
   range_end: rangeEnd,
-  start_revision: someRevision,
+  start_revision: optionalRevision,
   progress_notify: flag(),
-  filters: fc.array(mostly(10, fc.constantFrom(0, 1), fc.constant(7)), { maxLength: 2 }),
+  filters: fc.array(weightedChoice(10, fc.constantFrom(0, 1), fc.constant(7)), { maxLength: 2 }),
   prev_kv: fc.boolean(),
-  watch_id: mostly(3, fc.constant(0n), fc.constantFrom(1n, 5n, 6n, -3n)),
+  watch_id: weightedChoice(3, fc.constant(0n), fc.constantFrom(1n, 5n, 6n, -3n)),
   fragment: fc.boolean(),
 });
 
@@ -283,12 +283,14 @@ export const operation: fc.Arbitrary<Operation> = fc.oneof(
  * values.
  */
 export const largeResponses: readonly Operation[] = [
-  ...['a', 'b', 'ab'].map((name): Operation => ({ op: 'put', request: { key: name, value: { fill: LARGE } } })),
+  ...['a', 'b', 'ab'].map(
+    (name): Operation => ({ op: 'put', request: { key: name, value: { fill: LARGE_VALUE_BYTES } } }),
+  ),
   ...[1, 2].map(
     (): Operation => ({
       op: 'txn',
       request: {
-        success: ['a', 'b'].map((name) => ({ request_put: { key: name, value: { fill: LARGE * 0.75 } } })),
+        success: ['a', 'b'].map((name) => ({ request_put: { key: name, value: { fill: LARGE_VALUE_BYTES * 0.75 } } })),
       },
     }),
   ),

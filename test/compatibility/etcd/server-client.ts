@@ -240,24 +240,24 @@ function parseGatewayError(side: string, httpStatus: number, body: string): RpcE
 
 /** Sends keep-alives one at a time. */
 class LeaseStream {
-  readonly #side: string;
+  readonly #serverName: string;
   readonly #stream: grpc.ClientDuplexStream<m.LeaseKeepAliveRequest, m.LeaseKeepAliveResponse>;
-  #waiting: ((response: m.LeaseKeepAliveResponse) => void) | undefined;
+  #pendingResolve: ((response: m.LeaseKeepAliveResponse) => void) | undefined;
 
   constructor(side: string, stream: grpc.ClientDuplexStream<m.LeaseKeepAliveRequest, m.LeaseKeepAliveResponse>) {
-    this.#side = side;
+    this.#serverName = side;
     this.#stream = stream;
-    stream.on('data', (response: m.LeaseKeepAliveResponse) => this.#waiting?.(response));
+    stream.on('data', (response: m.LeaseKeepAliveResponse) => this.#pendingResolve?.(response));
     stream.on('error', () => {});
   }
 
   renew(request: Partial<m.LeaseKeepAliveRequest>): Promise<m.LeaseKeepAliveResponse> {
     return new Promise((resolve, reject) => {
       const timer = setTimeout(
-        () => reject(new Error(`${this.#side} did not answer a keep-alive`)),
+        () => reject(new Error(`${this.#serverName} did not answer a keep-alive`)),
         RESPONSE_TIMEOUT_MS,
       );
-      this.#waiting = (response) => {
+      this.#pendingResolve = (response) => {
         clearTimeout(timer);
         resolve(response);
       };

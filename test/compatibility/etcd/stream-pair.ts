@@ -9,7 +9,7 @@ export class StreamPair {
   /** Watches that have not been canceled, keyed by ID. */
   readonly live = new Map<bigint, Watch>();
   /** All watches that were created, in order. */
-  readonly all: Watch[] = [];
+  readonly allWatches: Watch[] = [];
   /** Number of progress responses requested. */
   progress = 0;
 

@@ -14,8 +14,8 @@ import { type Environment, RandomConfig } from './random-config.ts';
 import { Upstreams } from './upstreams.ts';
 
 const FIRST_SEED = readEnvInteger('ROSTER_HAPROXY_SEED', byTier({ ci: 1, soak: randomInt(1e9) }));
-const SEEDS = readEnvInteger('ROSTER_HAPROXY_SEEDS', scaleRuns(15));
-const STEPS = 8;
+const SEED_COUNT = readEnvInteger('ROSTER_HAPROXY_SEEDS', scaleRuns(15));
+const STEP_COUNT = 8;
 const SETTLE_POLL_OPTIONS = { timeout: 20_000, interval: 25 };
 
 /**
@@ -118,7 +118,7 @@ async function runSeed(
   let runtime = new HaproxyRuntime(running.socket);
   const held: IncomingMessage[] = [];
   const outcomes: boolean[] = [];
-  for (let step = 0; step < STEPS; step++) {
+  for (let step = 0; step < STEP_COUNT; step++) {
     // Open requests keep removed servers from being deleted.
     if (random.int(3) === 0) for (const response of held.splice(0)) response.destroy();
     for (const name of config.names)
@@ -152,7 +152,7 @@ async function runSeed(
 
 it.skipIf(!hasOpenssl)(
   'matches a fresh HAProxy after random changes',
-  { timeout: 60_000 + SEEDS * 10_000 },
+  { timeout: 60_000 + SEED_COUNT * 10_000 },
   async (context) => {
     const { haproxy } = requirePeers(context, 'haproxy');
     const fixture = await createFixture();
@@ -162,12 +162,12 @@ it.skipIf(!hasOpenssl)(
       lastStep = step;
     };
     const outcomes: boolean[] = [];
-    for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+    for (let seed = FIRST_SEED; seed < FIRST_SEED + SEED_COUNT; seed++) {
       outcomes.push(...(await runSeed(seed, haproxy, fixture, report)));
     }
     const live = outcomes.filter(Boolean).length;
     process.stderr.write(`${live} of ${outcomes.length} changes were applied at runtime\n`);
     // With only a few seeds, every configuration may happen to require reloads.
-    if (SEEDS >= 15) expect(live / outcomes.length).toBeGreaterThan(1 / 3);
+    if (SEED_COUNT >= 15) expect(live / outcomes.length).toBeGreaterThan(1 / 3);
   },
 );

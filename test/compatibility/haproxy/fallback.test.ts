@@ -3,10 +3,10 @@ import { rm, writeFile } from 'node:fs/promises';
 import { expect, it } from 'vitest';
 import { RendererFixture } from '../../confd/renderer-fixture.ts';
 import { requirePeers } from '../../support/peers.ts';
-import { GLOBAL, Haproxy } from './process.ts';
+import { GLOBAL_SECTION, Haproxy } from './process.ts';
 
 const fixture = new RendererFixture();
-const head = `${GLOBAL}backend web\n`;
+const head = `${GLOBAL_SECTION}backend web\n`;
 
 it.for(['keeps running', 'restarts'])('reloads after a partial update if the renderer %s', async (mode, context) => {
   const config = `${head} server a 127.0.0.1:1\n`;

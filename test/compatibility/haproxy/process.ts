@@ -12,7 +12,8 @@ import { expect, onTestFinished } from 'vitest';
 export type Row = Readonly<Record<string, string>>;
 
 /** Configuration preamble for {@link Haproxy}. It ends inside the `global` section. */
-export const GLOBAL = 'global\n  stats socket unix@admin.sock level admin\n  node "$NODE_NAME"\n  maxconn 100\n';
+export const GLOBAL_SECTION =
+  'global\n  stats socket unix@admin.sock level admin\n  node "$NODE_NAME"\n  maxconn 100\n';
 export const BIND = 'bind unix@front.sock';
 
 export class Haproxy {

@@ -1,6 +1,6 @@
 /** Generates an HAProxy configuration and random changes to the servers in its `web` backend. */
 import type { Prng } from '../../../core/util/prng.ts';
-import { BIND, GLOBAL } from './process.ts';
+import { BIND, GLOBAL_SECTION } from './process.ts';
 
 export interface Environment {
   readonly addresses: readonly string[];
@@ -24,7 +24,7 @@ const WEIGHTS = ['', '', 'weight 0', 'weight 8', 'weight 256', 'weight 4 weight 
  * quickly, but `inter` also limits the TLS handshake. Session reuse is off because it would make a check's SNI depend
  * on earlier requests.
  */
-const BASE = `  mode http
+const BASE_DEFAULTS = `  mode http
   timeout connect 5s
   timeout check 5s
   timeout client 1m
@@ -37,9 +37,9 @@ export class RandomConfig {
   readonly isDeterministic: boolean;
   readonly #random: Prng;
   readonly #environment: Environment;
-  readonly #head: string;
+  readonly #configHeader: string;
   /** Inserted between servers `c` and `d`. */
-  readonly #middle: string;
+  readonly #interleavedConfig: string;
   /** Option sets to pick from. Kept small so that a removed server is often re-added with the same options. */
   readonly #profiles: readonly string[];
   readonly #servers = new Map<string, ServerLine>();
@@ -52,20 +52,20 @@ export class RandomConfig {
     const allBackups = hasOnlyBackups ? '' : this.#pick(['', 'option allbackups', 'option allbackups']);
     this.isDeterministic = ordered !== '' || hasOnlyBackups;
     this.#profiles = [1, 2].map(() => `${this.#pickOptions()} ${hasOnlyBackups ? 'backup' : ''}`);
-    this.#middle = this.#pick(['', `  default-server ${this.#pickOptions()}`]);
-    this.#head = `${GLOBAL}
+    this.#interleavedConfig = this.#pick(['', `  default-server ${this.#pickOptions()}`]);
+    this.#configHeader = `${GLOBAL_SECTION}
   max-spread-checks 10ms
   ca-base ${environment.tlsDirectory}
   crt-base ${environment.tlsDirectory}
   ${this.#pick(['', 'ssl-default-server-options ssl-max-ver TLSv1.2'])}
   ${this.#pick(['', 'ssl-default-server-ciphersuites TLS_CHACHA20_POLY1305_SHA256'])}
 defaults parent
-${BASE}
+${BASE_DEFAULTS}
   default-server ${this.#pickOptions()}
 defaults child from parent
   default-server ${this.#pickOptions()}
 defaults
-${BASE}
+${BASE_DEFAULTS}
   default-server ${this.#pick(['', this.#pickOptions()])}
 frontend front
   ${BIND}
@@ -92,9 +92,9 @@ backend web ${this.#pick(['', 'from parent', 'from child'])} # the backend under
     const lines = NAMES.flatMap((name) => {
       const server = this.#servers.get(name);
       const line = server && `  server ${name} ${server.address} ${server.options} ${server.weight}`;
-      return [line ?? '', name === 'c' ? this.#middle : ''];
+      return [line ?? '', name === 'c' ? this.#interleavedConfig : ''];
     });
-    return [this.#head, ...lines, ''].join('\n').replace(/\n\s*\n/g, '\n');
+    return [this.#configHeader, ...lines, ''].join('\n').replace(/\n\s*\n/g, '\n');
   }
 
   /** Changes one or two servers. */

@@ -7,7 +7,7 @@ import { RendererFixture } from '../../confd/renderer-fixture.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 
-const SERVERS = 40;
+const SERVER_COUNT = 40;
 const FLIPS = 60;
 
 /** Reads the HAProxy example from docs/load-balancing.md. */
@@ -41,7 +41,7 @@ describe('HAProxy', () => {
           '"systemctl reload haproxy"',
           `"${haproxy} -D -f ${config} -p ${fixture.outPath('pid')} -sf $(cat ${fixture.outPath('pid')} 2>/dev/null) && echo r >> ${fixture.outPath('log')}"`,
         );
-    const servers = await Promise.all(Array.from({ length: SERVERS }, (_, i) => listen(`s${i}`)));
+    const servers = await Promise.all(Array.from({ length: SERVER_COUNT }, (_, i) => listen(`s${i}`)));
     const address = (i: number) => `127.0.0.1:${(servers[i]!.address() as AddressInfo).port}`;
     const agent = new Agent({ keepAlive: true, maxSockets: 8 });
     const request = () =>
@@ -58,9 +58,9 @@ describe('HAProxy', () => {
     try {
       await fixture.writeTemplate('haproxy.tmpl', localize(readExample('go')));
       await fixture.writeResource('haproxy', localize(readExample('toml')));
-      for (let i = 0; i < SERVERS / 2; i++) await put(i);
+      for (let i = 0; i < SERVER_COUNT / 2; i++) await put(i);
       // HAProxy does not allow spaces in server names.
-      await fixture.put({ '/services/web/my shop': address(SERVERS - 1) });
+      await fixture.put({ '/services/web/my shop': address(SERVER_COUNT - 1) });
       const renderer = fixture.start();
       await expect.poll(() => fixture.readLines('log')).toEqual(['r']);
       await expect.poll(request).toMatch(/^s\d+$/);
@@ -74,13 +74,13 @@ describe('HAProxy', () => {
       );
       // Each round adds one server and removes another.
       for (let flip = 0; flip < FLIPS; flip++) {
-        await put((flip + SERVERS / 2) % SERVERS);
-        await fixture.client.delete(`/services/web/s${flip % SERVERS}`);
+        await put((flip + SERVER_COUNT / 2) % SERVER_COUNT);
+        await fixture.client.delete(`/services/web/s${flip % SERVER_COUNT}`);
       }
-      const last = Array.from({ length: SERVERS / 2 }, (_, i) => `s${(FLIPS + i) % SERVERS}`).sort();
+      const last = Array.from({ length: SERVER_COUNT / 2 }, (_, i) => `s${(FLIPS + i) % SERVER_COUNT}`).sort();
       const sampleServers = async () => {
         const found = new Set<string>();
-        for (let i = 0; i < SERVERS * 2; i++) found.add(await request());
+        for (let i = 0; i < SERVER_COUNT * 2; i++) found.add(await request());
         return [...found].sort();
       };
       await expect.poll(sampleServers).toEqual(last);

@@ -8,9 +8,9 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, it, onTestFinished, type TestContext } from 'vitest';
 import { planChanges, type ServerChange } from '../../../confd/reload/haproxy/changes.ts';
-import { DRAINING_MAX, HaproxyRuntime } from '../../../confd/reload/haproxy/runtime.ts';
+import { DRAINING_SERVERS_MAX, HaproxyRuntime } from '../../../confd/reload/haproxy/runtime.ts';
 import { requirePeers } from '../../support/peers.ts';
-import { BIND, GLOBAL, Haproxy } from './process.ts';
+import { BIND, GLOBAL_SECTION, Haproxy } from './process.ts';
 
 function plan(before: string, after: string): ServerChange[] {
   const changes = planChanges(before, after);
@@ -33,7 +33,7 @@ async function startUpstream(): Promise<{ address: string; held: ServerResponse[
 
 /** Starts HAProxy. The returned `change` function replaces the backend's servers at runtime. */
 async function start(context: TestContext, servers: string, balance = 'roundrobin') {
-  const head = `${GLOBAL}defaults\n mode http\n timeout connect 1m\n timeout client 1m\n timeout server 1m
+  const head = `${GLOBAL_SECTION}defaults\n mode http\n timeout connect 1m\n timeout client 1m\n timeout server 1m
 listen web\n ${BIND}\n balance ${balance}\n http-send-name-header x-name\n`;
   let current = `${head}${servers}\n`;
   const haproxy = await Haproxy.start(requirePeers(context, 'haproxy').haproxy, current);
@@ -121,7 +121,7 @@ it('requires a reload if too many removed servers still have connections', async
   onTestFinished(() => rm(directory, { recursive: true }));
   onTestFinished(() => void busy.close());
   await once(busy.listen(join(directory, 'admin.sock')), 'listening');
-  const servers = Array.from({ length: DRAINING_MAX + 1 }, (_, i) => `server s${i} 10.0.0.1:80\n`);
+  const servers = Array.from({ length: DRAINING_SERVERS_MAX + 1 }, (_, i) => `server s${i} 10.0.0.1:80\n`);
   const changes = plan(`global\nbackend web\n${servers.join('')}`, 'global\nbackend web\n');
   await expect(new HaproxyRuntime(join(directory, 'admin.sock')).apply(changes)).rejects.toThrow('more than 10000');
 });

@@ -7,7 +7,7 @@ import { planChanges, type ServerChange } from '../../../confd/reload/haproxy/ch
 import { HaproxyRuntime } from '../../../confd/reload/haproxy/runtime.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
-import { BIND, GLOBAL, Haproxy } from './process.ts';
+import { BIND, GLOBAL_SECTION, Haproxy } from './process.ts';
 
 const page = readFileSync(new URL('../../../docs/load-balancing.md', import.meta.url), 'utf8');
 const template = /^defaults\n.*?(?=^\{\{- range)/ms.exec(page)![0];
@@ -24,7 +24,7 @@ async function start(context: TestContext) {
   onTestFinished(() => upstream.close().closeAllConnections());
   const listen = () => once(upstream.listen(port, '127.0.0.1'), 'listening');
   await listen();
-  const empty = `${GLOBAL}${template.replace('bind :80', BIND)}  retries 0\n`;
+  const empty = `${GLOBAL_SECTION}${template.replace('bind :80', BIND)}  retries 0\n`;
   const haproxy = await Haproxy.start(requirePeers(context, 'haproxy').haproxy, empty);
   const changes = planChanges(empty, `${empty}  server a 127.0.0.1:${port} check inter 1h\n`);
   await new HaproxyRuntime(haproxy.socket).apply(changes as ServerChange[]);

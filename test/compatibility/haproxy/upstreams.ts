@@ -4,7 +4,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { createSecureContext, type SecureContext, TLSSocket } from 'node:tls';
-import type { Leaf } from '../../server/transport/tls/certificate-authority.ts';
+import type { LeafCertificate } from '../../server/transport/tls/certificate-authority.ts';
 
 const TLS_HANDSHAKE = 0x16;
 
@@ -15,7 +15,7 @@ export class Upstreams {
   readonly #servers: Server[] = [];
   readonly #sockets = new Set<Socket>();
 
-  constructor(leaf: Leaf) {
+  constructor(leaf: LeafCertificate) {
     this.#context = createSecureContext(leaf);
   }
 

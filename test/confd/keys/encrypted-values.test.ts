@@ -16,8 +16,8 @@ const SECRET = 'correct-horse';
 const SECRET_PATTERN = /correct.horse|Y29ycmVjdC1ob3Jz/i;
 const [K1, K2] = [SecretKeys.generateKeyLine('k1'), SecretKeys.generateKeyLine('k2')];
 const encrypt = (text: string, line = K1) => SecretKeys.parse(line, 'team.key').encrypt(text);
-const ENCRYPTED = encrypt(SECRET);
-const PASSWORD = '{{getv "/app/password"}}';
+const ENCRYPTED_SECRET = encrypt(SECRET);
+const PASSWORD_TEMPLATE = '{{getv "/app/password"}}';
 
 describe('a renderer with encrypted values', () => {
   const fixture = new RendererFixture();
@@ -77,7 +77,7 @@ describe('a renderer with encrypted values', () => {
     stop = new AbortController();
     watching = undefined;
     await writeKeys(`${K1}${SPRING.lines}`);
-    await fixture.put({ '/app/password': ENCRYPTED });
+    await fixture.put({ '/app/password': ENCRYPTED_SECRET });
   });
   afterEach(async () => {
     stop.abort();
@@ -89,9 +89,9 @@ describe('a renderer with encrypted values', () => {
     ['go', '{{toUpper (getv "/app/password")}}{{range gets "/app/db/*"}} {{.Value}}{{end}}'],
     ['handlebars', '{{toUpper (getv "/app/password")}}{{#gets "/app/db/*"}} {{value}}{{/gets}}'],
   ])('decrypts values in the target of a %s template but displays them encrypted', async (engine, template) => {
-    await fixture.put({ '/app/db/spring': SPRING.value, '/app/db/url': `pg://web:${ENCRYPTED}@db1` });
+    await fixture.put({ '/app/db/spring': SPRING.value, '/app/db/url': `pg://web:${ENCRYPTED_SECRET}@db1` });
     await define(template, `engine = "${engine}"`);
-    const output = `${ENCRYPTED.toUpperCase()} ${SPRING.value} pg://web:${ENCRYPTED}@db1`;
+    const output = `${ENCRYPTED_SECRET.toUpperCase()} ${SPRING.value} pg://web:${ENCRYPTED_SECRET}@db1`;
     expect(await onetime('--stdout')).toEqual({ code: 0, printed: output });
     expect((await onetime('--noop')).printed).toContain(`+${output}`);
     watch();
@@ -119,7 +119,7 @@ describe('a renderer with encrypted values', () => {
   });
 
   it('redacts the file on disk in diffs, even without the key file or after a template change', async () => {
-    await define(`[db]\npassword=${PASSWORD}\n`);
+    await define(`[db]\npassword=${PASSWORD_TEMPLATE}\n`);
     await onetime();
     expect(await onetime('--noop')).toEqual({ code: 0, printed: '' });
     const next = encrypt(`${SECRET}2`);
@@ -132,13 +132,13 @@ describe('a renderer with encrypted values', () => {
   });
 
   it('redacts the secret when publishing a file that remains on disk', async () => {
-    await define(`${PASSWORD}\nport={{getv "/app/port" "80"}}\n`, 'check_cmd = "grep -q port=80 {{src}}"');
+    await define(`${PASSWORD_TEMPLATE}\nport={{getv "/app/port" "80"}}\n`, 'check_cmd = "grep -q port=80 {{src}}"');
     await onetime();
     await fixture.put({ '/app/port': '99' });
     watch();
     await expect
       .poll(readPublished)
-      .toMatchObject({ output: `${ENCRYPTED}\nport=99\n`, current: `${ENCRYPTED}\n(hidden)\n` });
+      .toMatchObject({ output: `${ENCRYPTED_SECRET}\nport=99\n`, current: `${ENCRYPTED_SECRET}\n(hidden)\n` });
   });
 
   it.each([
@@ -148,8 +148,8 @@ describe('a renderer with encrypted values', () => {
       /x:1:\d+: executing "x" at <getv .*>: error details are hidden/,
     ],
     ['handlebars', '{{getv (base64Encode (getv "/app/password"))}}', /x: getv: error details are hidden/],
-    ['go', `${PASSWORD}{{getv "/app/port"}}`, /key does not exist: \/app\/port/],
-    ['handlebars', `${PASSWORD}{{getv "/app/port"}}`, /getv: .*\/app\/port/],
+    ['go', `${PASSWORD_TEMPLATE}{{getv "/app/port"}}`, /key does not exist: \/app\/port/],
+    ['handlebars', `${PASSWORD_TEMPLATE}{{getv "/app/port"}}`, /getv: .*\/app\/port/],
   ])('reports only error details that do not depend on the secret: %s, %s', async (engine, template, message) => {
     await define(template, `engine = "${engine}"`);
     watch();
@@ -167,7 +167,7 @@ describe('a renderer with encrypted values', () => {
   });
 
   it('also decrypts values for the last good version of a template', async () => {
-    await define(`good ${PASSWORD}`, 'check_cmd = "grep good {{src}}"');
+    await define(`good ${PASSWORD_TEMPLATE}`, 'check_cmd = "grep good {{src}}"');
     watch();
     await expect.poll(readPublished).toMatchObject({ state: 'ok' });
     await fixture.writeTemplate('x', 'bad');
@@ -185,7 +185,7 @@ describe('a renderer with encrypted values', () => {
     ['probe_cmd', '', 'reload_cmd = "true"\nprobe_cmd = "cat OUT/x; false"\nprobe_cmd_timeout = "500ms"'],
     ['output_format', 'output_format = "json"', ''],
   ])('hides the output of %s', async (_name, templateFields, commonFields) => {
-    await define(PASSWORD, templateFields, commonFields);
+    await define(PASSWORD_TEMPLATE, templateFields, commonFields);
     watch();
     await expect.poll(readError).toMatch(/hidden because (?:it|they) may contain a secret/);
   });
@@ -194,7 +194,7 @@ describe('a renderer with encrypted values', () => {
     const service = createServer((_request, response) => response.writeHead(500).end(fixture.read('x')));
     onTestFinished(() => void service.close());
     await once(service.listen(0, '127.0.0.1'), 'listening');
-    await define(PASSWORD, '', `reload_url = "http://127.0.0.1:${(service.address() as AddressInfo).port}/"`);
+    await define(PASSWORD_TEMPLATE, '', `reload_url = "http://127.0.0.1:${(service.address() as AddressInfo).port}/"`);
     expect((await onetime()).code).toBe(1);
     expect(transcript).toContain('status 500: (output hidden');
   });
@@ -202,23 +202,23 @@ describe('a renderer with encrypted values', () => {
   it('denies other users access to the target, staged file and backup unless the resource sets a mode', async () => {
     await writeFile(fixture.outPath('x'), 'earlier');
     await chmod(fixture.outPath('x'), 0o644);
-    await define(PASSWORD, 'backup = true\ncheck_cmd = "cp -p {{src}} OUT/staged"');
+    await define(PASSWORD_TEMPLATE, 'backup = true\ncheck_cmd = "cp -p {{src}} OUT/staged"');
     await onetime();
     expect(await Promise.all(['x', 'staged', 'x.bak'].map(readMode))).toEqual([0o640, 0o640, 0o600]);
     expect(transcript).toContain('removing access for other users because the file contains a secret');
-    await define(PASSWORD, 'mode = "0644"');
+    await define(PASSWORD_TEMPLATE, 'mode = "0644"');
     await onetime();
     expect(await readMode('x')).toBe(0o644);
   });
 
   it('stages the encrypted value in a preview', async () => {
-    await define(PASSWORD);
+    await define(PASSWORD_TEMPLATE);
     await onetime('--noop', '--keep-stage-file');
-    expect((await fixture.listFiles()).map((name) => fixture.read(name))).toEqual([ENCRYPTED]);
+    expect((await fixture.listFiles()).map((name) => fixture.read(name))).toEqual([ENCRYPTED_SECRET]);
   });
 
   it('keeps the file while a decryption key is missing, and does not reload for a re-encrypted value', async () => {
-    await define(PASSWORD, '', 'reload_cmd = "echo reloaded >> OUT/reloads"');
+    await define(PASSWORD_TEMPLATE, '', 'reload_cmd = "echo reloaded >> OUT/reloads"');
     watch();
     await expect.poll(readPublished).toMatchObject({ state: 'ok' });
     const reencrypted = encrypt(SECRET, K2);
@@ -232,8 +232,8 @@ describe('a renderer with encrypted values', () => {
     await expect.poll(readError).toContain('encrypted with key k2');
   });
 
-  it('keeps the previous decryption keys and reports it while the key file is unusable', async () => {
-    await define(PASSWORD);
+  it('keeps the previous decryption keys and reports an error while the key file is unusable', async () => {
+    await define(PASSWORD_TEMPLATE);
     watch();
     await expect.poll(readPublished).toMatchObject({ state: 'ok' });
     await chmod(keyFile(), 0o644);
@@ -247,14 +247,14 @@ describe('a renderer with encrypted values', () => {
   });
 
   it('fails to start if the key file is missing, and warns if none is configured', async () => {
-    await define(PASSWORD);
+    await define(PASSWORD_TEMPLATE);
     await rm(keyFile());
     const printed = expect.stringContaining('team.key: no such file');
     expect(await onetime()).toEqual({ code: 2, printed });
     expect(await confd('--check-config')).toEqual({ code: 1, printed });
     expect(await fixture.listFiles()).toEqual([]);
     await onetime('--secret-key-file=');
-    expect(fixture.read('x')).toBe(ENCRYPTED);
+    expect(fixture.read('x')).toBe(ENCRYPTED_SECRET);
     expect(transcript).toContain('/app/password is left encrypted');
   });
 
@@ -264,7 +264,7 @@ describe('a renderer with encrypted values', () => {
       expect(await rosterctl(['config', 'publish', ...args, '-m', 'Why'], { env })).toMatchObject({ code: 0 });
     };
     await publish('/app/');
-    await define(PASSWORD);
+    await define(PASSWORD_TEMPLATE);
     watch();
     await expect.poll(readPublished).toMatchObject({ runs: { '/app/': 1 } });
     await publish('/app/', `password=${encrypt(`${SECRET}2`)}`, '--canary', '1');

@@ -124,7 +124,7 @@ describe('the key tree', () => {
           const change = apply(tree, model, last);
           const after = runQueries(new Reader(tree, prefix, scopes), name, text);
           const found = new Set<string>();
-          if (change !== undefined) index.collect(change, found);
+          if (change !== undefined) index.collectAffectedReaders(change, found);
           if (before !== after) expect(found).toContain('it');
         },
       ),
@@ -143,7 +143,7 @@ describe('the key tree', () => {
     index.set('it', reader.reads);
     const affectsReader = (change: Change | undefined) => {
       const found = new Set<string>();
-      if (change !== undefined) index.collect(change, found);
+      if (change !== undefined) index.collectAffectedReaders(change, found);
       return found.size > 0;
     };
     expect(affectsReader(tree.set('/web/b/1', 'y'))).toBe(false);

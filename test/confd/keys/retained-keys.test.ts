@@ -28,7 +28,7 @@ it('drops keys lost in a reset once agents have had time to re-register', () => 
   expect(vi.getTimerCount()).toBe(0);
 });
 
-it('retains lost keys while any requested prefix would be empty, plus one more interval', () => {
+it('retains lost keys while dropping them would empty a requested prefix, and for one more interval afterward', () => {
   const { tree, retained, after } = setUp(['', '/web'], '/api/kept', '/api/dead', '/web/old');
   retained.retainAfterReset(['/api/dead', '/web/old']);
   expect(after(1_000)).toEqual(['/api/kept', '/web/old']);

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { fillCommand } from '../../../confd/reload/placeholders.ts';
+import { expandCommandPlaceholders } from '../../../confd/reload/placeholders.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { readEnvInteger } from '../../support/tier.ts';
 
@@ -15,31 +15,31 @@ beforeAll(async () => {
 });
 afterAll(() => rm(directory, { recursive: true }));
 
-const PRINT = "printf '<%s>'";
+const PRINT_COMMAND = "printf '<%s>'";
 /** Commands that print the path in angle brackets, with the placeholder in each shell syntax context. */
-const POSITIONS: Readonly<Record<string, string>> = {
-  bare: `${PRINT} {{src}}`,
-  'in double quotes': `${PRINT} "{{ .src }}"`,
-  'in single quotes': `${PRINT} '{{src}}'`,
-  'with text attached': `${PRINT} --config={{src}}.bak`,
-  'with text attached in quotes': `${PRINT} "--config={{src}}"'.bak'`,
-  'in a substitution': `printf %s "$(${PRINT} {{src}})"`,
-  'in a quoted substitution': `printf %s "$(${PRINT} "{{src}}")"`,
-  'in backquotes': `printf %s "\`${PRINT} {{src}}\`"`,
-  'in quotes in backquotes': `x=\`${PRINT} "{{src}}"\`; printf %s "$x"`,
-  'in the script of another shell': `sh -c '${PRINT.replaceAll("'", '"')} {{src}}'`,
+const COMMANDS_BY_CONTEXT: Readonly<Record<string, string>> = {
+  bare: `${PRINT_COMMAND} {{src}}`,
+  'in double quotes': `${PRINT_COMMAND} "{{ .src }}"`,
+  'in single quotes': `${PRINT_COMMAND} '{{src}}'`,
+  'with text attached': `${PRINT_COMMAND} --config={{src}}.bak`,
+  'with text attached in quotes': `${PRINT_COMMAND} "--config={{src}}"'.bak'`,
+  'in a substitution': `printf %s "$(${PRINT_COMMAND} {{src}})"`,
+  'in a quoted substitution': `printf %s "$(${PRINT_COMMAND} "{{src}}")"`,
+  'in backquotes': `printf %s "\`${PRINT_COMMAND} {{src}}\`"`,
+  'in quotes in backquotes': `x=\`${PRINT_COMMAND} "{{src}}"\`; printf %s "$x"`,
+  'in the script of another shell': `sh -c '${PRINT_COMMAND.replaceAll("'", '"')} {{src}}'`,
   'in quotes in the script of another shell': `sh -ec 'printf "<%s>" "{{src}}"'`,
-  'in a script in double quotes': `env A=1 sh -c "${PRINT} {{src}}"`,
-  'in single quotes in a script in double quotes': `/bin/sh -c "${PRINT} '{{src}}'"`,
+  'in a script in double quotes': `env A=1 sh -c "${PRINT_COMMAND} {{src}}"`,
+  'in single quotes in a script in double quotes': `/bin/sh -c "${PRINT_COMMAND} '{{src}}'"`,
   'in a script in a script': `sh -c 'sh -c "printf \\"<%s>\\" {{src}}"'`,
-  'in the script of find': `find / -maxdepth 0 -exec sh -c '${PRINT.replaceAll("'", '"')} {{src}}' \\;`,
-  'in an assignment': `f={{src}}; ${PRINT} "$f"`,
-  'as a default': `${PRINT} \${NOPE:-"{{src}}"}`,
-  'after a comment with a quote': `: # it's {{src}}\n${PRINT} {{src}}`,
-  'after an escaped quote': `: \\' "\\"" '\\'; ${PRINT} {{src}}`,
-  'in a branch of case in a substitution': `printf %s "$(case a in a) ${PRINT} {{src}} ;; esac)"`,
-  'beside a redirection': `${PRINT} {{src}} 2>/dev/null >&1`,
-  'after a here-document': `cat <<'END' >/dev/null\nit's\nEND\n${PRINT} {{src}}`,
+  'in the script of find': `find / -maxdepth 0 -exec sh -c '${PRINT_COMMAND.replaceAll("'", '"')} {{src}}' \\;`,
+  'in an assignment': `f={{src}}; ${PRINT_COMMAND} "$f"`,
+  'as a default': `${PRINT_COMMAND} \${NOPE:-"{{src}}"}`,
+  'after a comment with a quote': `: # it's {{src}}\n${PRINT_COMMAND} {{src}}`,
+  'after an escaped quote': `: \\' "\\"" '\\'; ${PRINT_COMMAND} {{src}}`,
+  'in a branch of case in a substitution': `printf %s "$(case a in a) ${PRINT_COMMAND} {{src}} ;; esac)"`,
+  'beside a redirection': `${PRINT_COMMAND} {{src}} 2>/dev/null >&1`,
+  'after a here-document': `cat <<'END' >/dev/null\nit's\nEND\n${PRINT_COMMAND} {{src}}`,
   'as text to print': `printf '%s>' "<{{src}}"`,
 };
 const segment = fc.string({
@@ -58,11 +58,13 @@ const SAMPLES = [
 ];
 
 describe.each(['dash', 'bash', 'busybox'] as const)('a path substituted into a %s command', (shell) => {
-  it.for(Object.entries(POSITIONS))('is passed as a single word %s', ([position, command], context) => {
+  it.for(Object.entries(COMMANDS_BY_CONTEXT))('is passed as a single word %s', ([position, command], context) => {
     if (shell === 'busybox') requirePeers(context, 'busybox');
     const shellArgs = shell === 'busybox' ? ['sh', '-c'] : ['-c'];
     const paths = SAMPLES.map((name) => `/d/${name}`);
-    const script = paths.map((src) => `${fillCommand(command, { src, dest: '/d' })}\nprintf '\\0'\n`).join('');
+    const script = paths
+      .map((src) => `${expandCommandPlaceholders(command, { src, dest: '/d' })}\nprintf '\\0'\n`)
+      .join('');
     const printed = execFileSync(shell, [...shellArgs, script], { encoding: 'utf8', cwd: directory })
       .split('\0')
       .slice(0, -1);
@@ -77,8 +79,8 @@ describe('placeholder substitution', () => {
 
   it('inserts plain paths without quoting', () => {
     const files = { src: '/d/.out.1', dest: '/d/out' };
-    for (const command of Object.values(POSITIONS)) {
-      expect(fillCommand(command, files)).toBe(command.replace(/\{\{ ?\.?src ?\}\}/g, files.src));
+    for (const command of Object.values(COMMANDS_BY_CONTEXT)) {
+      expect(expandCommandPlaceholders(command, files)).toBe(command.replace(/\{\{ ?\.?src ?\}\}/g, files.src));
     }
   });
 
@@ -94,36 +96,35 @@ describe('placeholder substitution', () => {
     ': $(({{src}}))',
     `: "\${x:-{{src}}}"`,
   ])('rejects a path that could be interpreted as code in another language: %s', (command) => {
-    expect(() => fillCommand(command, unsafePaths)).toThrow(
+    expect(() => expandCommandPlaceholders(command, unsafePaths)).toThrow(
       /\{\{src\}\} is inside a string passed to another command.*separate argument/,
     );
-    expect(fillCommand(command, { src: '/d/two words', dest: '/d' })).toContain('/d/two words');
+    expect(expandCommandPlaceholders(command, { src: '/d/two words', dest: '/d' })).toContain('/d/two words');
   });
 
   it('rejects a path that contains a field separator', () => {
     const command = 'docker run --rm -v {{src}}:/etc/app.conf app check';
-    expect(() => fillCommand(command, { src: '/d/a:b', dest: '/d' })).toThrow('as a separate argument');
-    expect(fillCommand(command, { src: '/d/a b', dest: '/d' })).toContain(" '/d/a b':/etc/app.conf ");
-    expect(() => fillCommand('sed s,X,{{src}}, wrapper', { src: '/d/a,b', dest: '/d' })).toThrow(
+    expect(() => expandCommandPlaceholders(command, { src: '/d/a:b', dest: '/d' })).toThrow('as a separate argument');
+    expect(expandCommandPlaceholders(command, { src: '/d/a b', dest: '/d' })).toContain(" '/d/a b':/etc/app.conf ");
+    expect(() => expandCommandPlaceholders('sed s,X,{{src}}, wrapper', { src: '/d/a,b', dest: '/d' })).toThrow(
       'as a separate argument',
     );
   });
 
   it('passes the raw path in an argument list, but quotes it inside an embedded script', () => {
-    expect(fillCommand(['test', '-s', '{{src}}'], unsafePaths)).toEqual(['test', '-s', unsafePaths.src]);
-    expect(fillCommand(['sh', '-eo', 'pipefail', '-c', 'test -s {{src}}', '{{src}}'], unsafePaths)).toEqual([
-      'sh',
-      '-eo',
-      'pipefail',
-      '-c',
-      `test -s '/d/x'\\'');touch MARK'`,
-      unsafePaths.src,
-    ]);
-    expect(() => fillCommand(['php', '-r', "require '{{src}}';"], unsafePaths)).toThrow('as a separate argument');
+    expect(expandCommandPlaceholders(['test', '-s', '{{src}}'], unsafePaths)).toEqual(['test', '-s', unsafePaths.src]);
+    expect(
+      expandCommandPlaceholders(['sh', '-eo', 'pipefail', '-c', 'test -s {{src}}', '{{src}}'], unsafePaths),
+    ).toEqual(['sh', '-eo', 'pipefail', '-c', `test -s '/d/x'\\'');touch MARK'`, unsafePaths.src]);
+    expect(() => expandCommandPlaceholders(['php', '-r', "require '{{src}}';"], unsafePaths)).toThrow(
+      'as a separate argument',
+    );
   });
 
   it('always inserts the configured path into a command that runs after the file is in place', () => {
-    expect(fillCommand(`mail -s "new {{dest}}" root`, { dest: '/d/a (old)' })).toBe('mail -s "new /d/a (old)" root');
-    expect(fillCommand('{{src}}', { dest: '/d/$&' })).toBe('{{src}}');
+    expect(expandCommandPlaceholders(`mail -s "new {{dest}}" root`, { dest: '/d/a (old)' })).toBe(
+      'mail -s "new /d/a (old)" root',
+    );
+    expect(expandCommandPlaceholders('{{src}}', { dest: '/d/$&' })).toBe('{{src}}');
   });
 });

@@ -9,10 +9,10 @@ import { get } from 'node:http';
 import { type AddressInfo, createServer, type Server } from 'node:net';
 import { afterEach } from 'vitest';
 
-const STATE = '{{$state := json (getv "/app/state")}}';
+const STATE_DECLARATION = '{{$state := json (getv "/app/state")}}';
 
 /** `extra` adds directives to the server block. */
-export const nginxTemplate = (port: number): string => `${STATE}events {}
+export const nginxTemplate = (port: number): string => `${STATE_DECLARATION}events {}
 http {
   access_log off;
   server { listen 127.0.0.1:${port}; {{$state.extra}} return 200 "{{$state.answer}}"; }
@@ -20,7 +20,7 @@ http {
 `;
 
 /** `extra` adds a line to the frontend. Changing `/app/weight` does not require a reload. */
-export const haproxyTemplate = (port: number, socket: string): string => `${STATE}global
+export const haproxyTemplate = (port: number, socket: string): string => `${STATE_DECLARATION}global
   stats socket ${socket} mode 600 level admin
 defaults
   mode http

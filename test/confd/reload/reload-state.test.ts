@@ -122,21 +122,21 @@ describe('rejected files', () => {
 
   it('from a new template leave the accepted template in use', () => {
     const rejections = new RejectionTracker();
-    expect(rejections.prefersAccepted(['new'], 'a', 0)).toBe(false);
+    expect(rejections.shouldUseAcceptedTemplates(['new'], 'a', 0)).toBe(false);
     rejections.recordTemplateRejection(['new'], 'a', error, 0);
     rejections.recordLoad(false);
-    expect(rejections.prefersAccepted(['new'], 'a', REJECTION_BACKOFF_MS_MIN - 1)).toBe(true);
-    expect(rejections.prefersAccepted(['new'], 'a', REJECTION_BACKOFF_MS_MIN)).toBe(false);
+    expect(rejections.shouldUseAcceptedTemplates(['new'], 'a', REJECTION_BACKOFF_MS_MIN - 1)).toBe(true);
+    expect(rejections.shouldUseAcceptedTemplates(['new'], 'a', REJECTION_BACKOFF_MS_MIN)).toBe(false);
     rejections.recordLoad(true);
-    expect(rejections.prefersAccepted(['new'], 'a', 0)).toBe(false);
+    expect(rejections.shouldUseAcceptedTemplates(['new'], 'a', 0)).toBe(false);
   });
 
-  it('from a new template are retried after a minute if the keys change, and immediately if the template changes', () => {
+  it('are retried after a minute if the keys change, and immediately if the new template that produced them changes', () => {
     const rejections = new RejectionTracker();
     for (let i = 0; i < 5; i++) rejections.recordTemplateRejection(['new'], 'a', error, 0);
-    expect(rejections.prefersAccepted(['new'], 'a', REJECTION_BACKOFF_MS_MIN)).toBe(true);
-    expect(rejections.prefersAccepted(['new'], 'b', REJECTION_BACKOFF_MS_MIN - 1)).toBe(true);
-    expect(rejections.prefersAccepted(['new'], 'b', REJECTION_BACKOFF_MS_MIN)).toBe(false);
-    expect(rejections.prefersAccepted(['newer'], 'b', 0)).toBe(false);
+    expect(rejections.shouldUseAcceptedTemplates(['new'], 'a', REJECTION_BACKOFF_MS_MIN)).toBe(true);
+    expect(rejections.shouldUseAcceptedTemplates(['new'], 'b', REJECTION_BACKOFF_MS_MIN - 1)).toBe(true);
+    expect(rejections.shouldUseAcceptedTemplates(['new'], 'b', REJECTION_BACKOFF_MS_MIN)).toBe(false);
+    expect(rejections.shouldUseAcceptedTemplates(['newer'], 'b', 0)).toBe(false);
   });
 });

@@ -4,7 +4,7 @@ import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { PutRequest } from '../../../core/wire/messages.ts';
 import { RendererFixture } from '../renderer-fixture.ts';
 
-const FOREVER = { waitMinMs: 3_600_000, waitMaxMs: 3_600_000 };
+const ONE_HOUR_WAIT = { waitMinMs: 3_600_000, waitMaxMs: 3_600_000 };
 
 describe('change batching', () => {
   const fixture = new RendererFixture();
@@ -30,7 +30,7 @@ describe('change batching', () => {
 
   it('renders an isolated change immediately and batches the next one', async () => {
     await define('file', '{{getv "/a"}}');
-    await start(FOREVER);
+    await start(ONE_HOUR_WAIT);
     await fixture.put({ '/a': '1' });
     await expect.poll(() => fixture.read('file')).toBe('1');
     await fixture.put({ '/a': '2' });
@@ -45,7 +45,7 @@ describe('change batching', () => {
     ['an explicit wait', '', '', false],
   ])('batches even the first change with %s', async (_name, template, fields, leadingEdge) => {
     await define('file', `{{getv "/a"}}${template}`, fields);
-    await start({ ...FOREVER, leadingEdge });
+    await start({ ...ONE_HOUR_WAIT, leadingEdge });
     await fixture.put({ '/a': '1' });
     await expectReceived('1');
     expect(fixture.read('file')).toBe('0');
@@ -53,7 +53,7 @@ describe('change batching', () => {
 
   it('writes once for a transaction that arrives on two watches', async () => {
     await define('file', '{{getv "/a"}}{{getv "/z"}}');
-    await start(FOREVER);
+    await start(ONE_HOUR_WAIT);
     const put = (key: string) => ({
       request_put: { ...createDefaultMessage(PutRequest), key, value: Buffer.from('1') },
     });

@@ -8,54 +8,66 @@ import { silentLogger } from '../../../lib/host/log.ts';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
 import { RendererFixture } from '../renderer-fixture.ts';
 
-const LIST = '{{range gets "/up/*"}}server {{.Value}};\n{{end}}';
+const LIST_TEMPLATE = '{{range gets "/up/*"}}server {{.Value}};\n{{end}}';
 const LIST_HBS = '{{#gets "/up/*"}}server {{value}};\n{{/gets}}';
 
 interface Case {
   /** Templates by name. `main` is the resource's `src`. */
   good: Readonly<Record<string, string>>;
   /** New content for one of the templates, or undefined to delete the file. */
-  broken: readonly [name: string, text: string | undefined];
+  brokenTemplate: readonly [name: string, text: string | undefined];
   expectedError: RegExp;
 }
 
-const goTemplates = { main: LIST };
-const withInclude = { main: `{{include "part"}}${LIST}`, part: '# by hand\n' };
+const goTemplates = { main: LIST_TEMPLATE };
+const withInclude = { main: `{{include "part"}}${LIST_TEMPLATE}`, part: '# by hand\n' };
 const withPartial = { main: `{{> part}}${LIST_HBS}`, part: '# by hand\n' };
 
 const CASES: Readonly<Record<string, Case>> = {
   'a missing end': {
     good: goTemplates,
-    broken: ['main', '{{range gets "/up/*"}}server {{.Value}};'],
+    brokenTemplate: ['main', '{{range gets "/up/*"}}server {{.Value}};'],
     expectedError: /main:1/,
   },
   'an unclosed block of Handlebars': {
     good: { main: LIST_HBS },
-    broken: ['main', '{{#gets "/up/*"}}'],
+    brokenTemplate: ['main', '{{#gets "/up/*"}}'],
     expectedError: /main/,
   },
   'an unknown function': {
     good: goTemplates,
-    broken: ['main', `{{if plugin "x"}}{{end}}${LIST}`],
+    brokenTemplate: ['main', `{{if plugin "x"}}{{end}}${LIST_TEMPLATE}`],
     expectedError: /plugin/,
   },
   'a key that does not exist': {
     good: goTemplates,
-    broken: ['main', `{{getv "/up/typo"}}${LIST}`],
+    brokenTemplate: ['main', `{{getv "/up/typo"}}${LIST_TEMPLATE}`],
     expectedError: /\/up\/typo/,
   },
-  'UTF-16 text': { good: goTemplates, broken: ['main', '{\0{\0x\0}\0}\0'], expectedError: /UTF-16/ },
-  'a deleted file': { good: goTemplates, broken: ['main', undefined], expectedError: /ENOENT/ },
-  'a file without content': { good: goTemplates, broken: ['main', ''], expectedError: /main: the file is now empty/ },
-  'a broken included file': { good: withInclude, broken: ['part', '{{end}}'], expectedError: /part:1/ },
-  'a deleted included file': { good: withInclude, broken: ['part', undefined], expectedError: /file "part" not found/ },
+  'UTF-16 text': { good: goTemplates, brokenTemplate: ['main', '{\0{\0x\0}\0}\0'], expectedError: /UTF-16/ },
+  'a deleted file': { good: goTemplates, brokenTemplate: ['main', undefined], expectedError: /ENOENT/ },
+  'a file without content': {
+    good: goTemplates,
+    brokenTemplate: ['main', ''],
+    expectedError: /main: the file is now empty/,
+  },
+  'a broken included file': { good: withInclude, brokenTemplate: ['part', '{{end}}'], expectedError: /part:1/ },
+  'a deleted included file': {
+    good: withInclude,
+    brokenTemplate: ['part', undefined],
+    expectedError: /file "part" not found/,
+  },
   'an included file without content': {
     good: withInclude,
-    broken: ['part', ''],
+    brokenTemplate: ['part', ''],
     expectedError: /part: the file is now empty/,
   },
-  'a broken partial': { good: withPartial, broken: ['part', '{{#if}}'], expectedError: /part/ },
-  'a deleted partial': { good: withPartial, broken: ['part', undefined], expectedError: /partial part not found/ },
+  'a broken partial': { good: withPartial, brokenTemplate: ['part', '{{#if}}'], expectedError: /part/ },
+  'a deleted partial': {
+    good: withPartial,
+    brokenTemplate: ['part', undefined],
+    expectedError: /partial part not found/,
+  },
 };
 
 describe('a template that breaks', () => {
@@ -71,7 +83,7 @@ describe('a template that breaks', () => {
 
   it.each(Object.entries(CASES))(
     'keeps its last good version: %s',
-    async (_name, { good, broken, expectedError: says }) => {
+    async (_name, { good, brokenTemplate: broken, expectedError: says }) => {
       await fixture.put({ '/up/a': '1', '/up/b': '2' });
       for (const [name, text] of Object.entries(good)) await write(name, text);
       await defineResource();
@@ -98,11 +110,11 @@ describe('a template that breaks', () => {
     const errors: string[] = [];
     const log: Logger = { ...silentLogger, error: (fields) => void errors.push((fields as { error: string }).error) };
     await fixture.put({ '/up/a': '1', '/up/b': '2' });
-    await write('main', LIST);
+    await write('main', LIST_TEMPLATE);
     await defineResource('check_cmd = "! grep bad {{src}}"\n');
     const renderer = fixture.start({ log });
     await expect.poll(() => readServers()).toEqual(['server 1;', 'server 2;']);
-    await write('main', `bad\n${LIST}`);
+    await write('main', `bad\n${LIST_TEMPLATE}`);
     await expect.poll(() => renderer.status()[0]?.error?.stage).toBe('check');
     expect(renderer.status()[0]?.error?.message).toContain('still using the last working version');
     await fixture.client.delete('/up/b');
@@ -113,7 +125,7 @@ describe('a template that breaks', () => {
     expect(fixture.readLines('f')).toEqual(['server 1;']);
     await fixture.put({ '/up/c': '3' });
     await expect.poll(() => fixture.readLines('f')).toEqual(['server 1;', 'server 3;']);
-    await write('main', `good\n${LIST}`);
+    await write('main', `good\n${LIST_TEMPLATE}`);
     await expect.poll(() => fixture.readLines('f')).toEqual(['good', 'server 1;', 'server 3;']);
     await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
     expect(errors.filter((error) => error.includes('last working version')).length).toBeLessThanOrEqual(2);
@@ -138,7 +150,7 @@ describe('a template that breaks', () => {
     const errors: string[] = [];
     const log: Logger = { ...silentLogger, error: (fields) => void errors.push((fields as { error: string }).error) };
     await fixture.put({ '/up/a': '1' });
-    await write('main', LIST);
+    await write('main', LIST_TEMPLATE);
     await defineResource();
     const states: (string | undefined)[] = [];
     const update = (read: () => readonly { error?: string | undefined }[]) => void states.push(read()[0]?.error);
@@ -164,11 +176,11 @@ describe('a template that breaks', () => {
 
     it.each(['', 'rollback = true\n'])('keeps its last good version (%j)', async (extraFields) => {
       await fixture.put({ '/up/a': '1' });
-      await write('main', LIST);
+      await write('main', LIST_TEMPLATE);
       await defineResource(`reload_cmd = "${service}"\n${extraFields}`);
       const renderer = fixture.start();
       await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
-      await write('main', `bad\n${LIST}`);
+      await write('main', `bad\n${LIST_TEMPLATE}`);
       await expect.poll(() => renderer.status()[0]?.error?.message).toContain('still using the last working version');
       expect(renderer.status()[0]?.error?.stage).toBe('reload');
       for (const value of ['2', '3']) {
@@ -176,7 +188,7 @@ describe('a template that breaks', () => {
         await expect.poll(lines).toEqual([`server ${value};`]);
       }
       expect(countAttempts()).toBe(1);
-      await write('main', `good\n${LIST}`);
+      await write('main', `good\n${LIST_TEMPLATE}`);
       await expect.poll(lines).toEqual(['good', 'server 3;']);
       await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
       await expect.poll(() => fixture.listFiles()).toEqual(['f']);
@@ -200,12 +212,12 @@ describe('a template that breaks', () => {
 
     it('stays in place while the service is down', async () => {
       await fixture.put({ '/up/a': '1' });
-      await write('main', LIST);
+      await write('main', LIST_TEMPLATE);
       await defineResource(`reload_cmd = "${service}"\n`);
       const renderer = fixture.start();
       await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
       await writeFile(fixture.outPath('down'), '');
-      await write('main', `new\n${LIST}`);
+      await write('main', `new\n${LIST_TEMPLATE}`);
       await expect.poll(() => fixture.reloads.length).toBeGreaterThan(6);
       expect(lines()).toEqual(['new', 'server 1;']);
       await rm(fixture.outPath('down'));
@@ -214,13 +226,13 @@ describe('a template that breaks', () => {
       expect(await fixture.listFiles()).toEqual(['f']);
     });
 
-    it('also tries the accepted version only once if the keys are bad', async () => {
+    it('tries the last accepted template only once if the keys themselves are invalid', async () => {
       await fixture.put({ '/up/a': '1' });
-      await write('main', LIST);
+      await write('main', LIST_TEMPLATE);
       await defineResource(`reload_cmd = "${service}"\nrollback = true\n`);
       const renderer = fixture.start();
       await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
-      await write('main', `bad\n${LIST}`);
+      await write('main', `bad\n${LIST_TEMPLATE}`);
       await expect.poll(() => renderer.status()[0]?.error?.stage).toBe('reload');
       await fixture.put({ '/up/a': 'bad' });
       await expect.poll(() => renderer.status()[0]?.error?.message).toContain('rolled back to the previous files');
@@ -300,7 +312,7 @@ describe('a template that breaks', () => {
 
   it('keeps its last good version across resource and settings changes, unless `keys` changes', async () => {
     await fixture.put({ '/up/a': '1', '/down/a': '9' });
-    await write('main', LIST);
+    await write('main', LIST_TEMPLATE);
     await defineResource();
     const accepted = new AcceptedTemplates();
     const first = fixture.start({ accepted });

@@ -293,7 +293,7 @@ describe('Renderer with a real store', () => {
       '{{getv "/app/a"}}',
       `${reload}\ncheck_cmd = "while ! test -e ${outPath('permit')}; do sleep 0.02; done"`,
     );
-    start({ timing: { patienceMs: 50 } });
+    start({ timing: { slowCheckWaitMs: 50 } });
     await expect.poll(() => countLines('log')).toBe(1);
     expect(read('slow')).toBeUndefined();
     await client.put('/app/a', '2');

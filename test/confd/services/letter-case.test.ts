@@ -1,6 +1,6 @@
 /** Templates fall back to Consul's case-insensitive matching of service names and tags. */
 import { expect, it } from 'vitest';
-import { listNamedServices } from '../../../model/fleet/named-services.ts';
+import { listReferencedServices } from '../../../model/fleet/named-services.ts';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
 import { RendererFixture } from '../renderer-fixture.ts';
 
@@ -10,7 +10,7 @@ const register = (path: string, ...tags: string[]) =>
 const expectOutput = (text: string) =>
   expect.poll(() => fixture.read('out'), { interval: 10, timeout: 20_000 }).toBe(text);
 
-async function define(...queries: string[]): Promise<void> {
+async function defineResource(...queries: string[]): Promise<void> {
   await fixture.writeTemplate('out', queries.map((query) => `{{range service "${query}"}}{{.ID}}{{end}}`).join(','));
   await fixture.writeResource('out', '[template]\nsrc = "out"\ndest = "OUT/out"\n');
 }
@@ -20,7 +20,7 @@ it('matches case-insensitively only if there is no exact match, starting with th
   await register('Orders/b', 'PRIMARY');
   await register('ORDERS/c');
   await register('Orders2/d', 'primary');
-  await define('Orders', 'orders', 'Primary.Orders', 'primary.orders', 'order');
+  await defineResource('Orders', 'orders', 'Primary.Orders', 'primary.orders', 'order');
   fixture.start();
   await expectOutput('ab,abc,a,ab,');
   await expect.poll(() => fixture.renders, { timeout: 20_000 }).toHaveLength(1);
@@ -33,12 +33,12 @@ it('finds a differently cased name that is registered later, and reports only th
   const update = (latest: typeof read) => {
     read = latest;
   };
-  await define('orders');
+  await defineResource('orders');
   fixture.start({ publisher: { withOutput: false, update } });
   await expectOutput('');
   await register('Orders/a');
   await expectOutput('a');
-  await expect.poll(() => read().flatMap(listNamedServices)).toEqual(['Orders']);
+  await expect.poll(() => read().flatMap(listReferencedServices)).toEqual(['Orders']);
   await fixture.client.delete('/catalog/Orders/a');
   await expectOutput('');
 });

@@ -23,7 +23,7 @@ function connect(endpoint: string, user?: string): Client {
   return client;
 }
 
-async function define(name: string, query: string): Promise<void> {
+async function defineResource(name: string, query: string): Promise<void> {
   await fixture.writeTemplate(name, `{{range service ${query}}}{{.ID}}={{.Weight}}{{if .Held}}*{{end}} {{end}}`);
   await fixture.writeResource(name, `[template]\nsrc = "${name}"\ndest = "OUT/${name}"`);
 }
@@ -53,7 +53,7 @@ describe('service', () => {
       expect(await rosterctl(['--endpoints', etcd.endpoint, ...command.split(' ')])).toMatchObject({ code: 0 });
     }
     const queries = { web: '"web"', db: '"blue.db"', filtered: '"blue.web"', documents: '"api"', denied: '"other"' };
-    for (const [name, query] of Object.entries(queries)) await define(name, query);
+    for (const [name, query] of Object.entries(queries)) await defineResource(name, query);
     const warnings: string[] = [];
     const log = { ...silentLogger, warn: (_fields: object, message: string) => void warnings.push(message) };
     const renderer = fixture.start({ services: { client: connect(etcd.endpoint, 'lb') }, log });
@@ -73,7 +73,7 @@ describe('service', () => {
 
   it('leaves the file unchanged while the store is unreachable', async () => {
     await fixture.put({ '/services/web/a': '10.0.0.1:80' });
-    await define('web', '"web"');
+    await defineResource('web', '"web"');
     const once = (endpoint: string) =>
       runConfd(
         ['--onetime', '--timeout', '200ms', '--confdir', fixture.directory, '--node', endpoint],
@@ -97,7 +97,7 @@ describe('service', () => {
     for (const id of ['a', 'b', 'a']) await fixture.put({ [`/services/web/${id}`]: '10.0.0.1:80' });
     const proxy = await startFaultProxy(fixture.endpoint);
     closers.push(() => proxy.close());
-    await define('web', '"web"');
+    await defineResource('web', '"web"');
     fixture.start({ services: { client: connect(proxy.endpoint) } });
     await eventually(() => fixture.read('web')).toBe('a=1 b=1 ');
     Object.assign(proxy, { target: rebuilt.endpoint }).cut();

@@ -6,11 +6,15 @@ import type { Client } from '../../../client/etcd/client.ts';
 import type { MirrorClient } from '../../../client/mirror/mirror.ts';
 import type { RendererOptions } from '../../../confd/render/renderer.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
-import { checkRendered } from '../../../model/fleet/rendered.ts';
+import { computeRenderedState } from '../../../model/fleet/rendered.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
-import { PUBLISHED_SERVICES_MAX, type PublishedTemplate, readPublished } from '../../../model/renderer-report.ts';
-import { MARKERS_PREFIX, writeMarker } from '../../../model/services/hold-marker.ts';
-import { readInstance } from '../../../model/services/layout.ts';
+import {
+  PUBLISHED_SERVICES_MAX,
+  type PublishedTemplate,
+  parsePublishedTemplate,
+} from '../../../model/renderer-report.ts';
+import { MARKERS_PREFIX, serializeMarker } from '../../../model/services/hold-marker.ts';
+import { parseInstanceRecord } from '../../../model/services/layout.ts';
 import { RendererFixture } from '../renderer-fixture.ts';
 
 const fixture = new RendererFixture();
@@ -19,7 +23,7 @@ const document = (fields: object = {}) => JSON.stringify({ ip: '10.0.0.1', port:
 const eventually = <T>(read: () => T) => expect.poll(read, { interval: 10, timeout: 20_000 });
 const expectOutput = (name: string, text: string) => eventually(() => fixture.read(name)).toBe(text);
 
-async function define(name: string, template: string, fields = ''): Promise<void> {
+async function defineResource(name: string, template: string, fields = ''): Promise<void> {
   await fixture.writeTemplate(name, template);
   await fixture.writeResource(name, `[template]\nsrc = "${name}"\ndest = "OUT/${name}"\n${fields}`);
 }
@@ -37,7 +41,7 @@ async function registerMarked(instances: Record<string, object>): Promise<() => 
     const hex = lease.toString(16);
     await fixture.client.put(
       `${MARKERS_PREFIX}web/${id}`,
-      writeMarker({ leases: { '/services/': hex, '/catalog/': hex }, writer: 'a', writtenMs: 1 }),
+      serializeMarker({ leases: { '/services/': hex, '/catalog/': hex }, writer: 'a', writtenMs: 1 }),
     );
     const address = { ip: `10.0.1.${leases.length}`, port: port + 1 };
     await fixture.client.put(`/catalog/web/${id}`, document({ ...address, ...fields }), { lease });
@@ -64,7 +68,7 @@ function startPublishing(options: Partial<RendererOptions> = {}) {
   };
   fixture.start({ ...options, publisher });
   const report = (name: string) =>
-    readPublished(JSON.stringify(read().find(({ resource }) => resource === `${name}.toml`) ?? {}));
+    parsePublishedTemplate(JSON.stringify(read().find(({ resource }) => resource === `${name}.toml`) ?? {}));
   const verdict = async (name: string, service = 'web') => {
     const lists = await Promise.all(
       ['services', 'catalog'].map((root) =>
@@ -72,12 +76,14 @@ function startPublishing(options: Partial<RendererOptions> = {}) {
       ),
     );
     const records = lists.flatMap(({ kvs }) =>
-      kvs.map(({ key, value }) => readInstance(key.split('/').slice(2).join('/'), Buffer.from(value).toString())),
+      kvs.map(({ key, value }) =>
+        parseInstanceRecord(key.split('/').slice(2).join('/'), Buffer.from(value).toString()),
+      ),
     );
     const found = report(name);
     return (
       found &&
-      checkRendered(
+      computeRenderedState(
         found,
         service,
         records.flatMap((record) => (record instanceof InvalidRecord ? [] : record)),
@@ -112,8 +118,11 @@ describe('the service and services functions', () => {
     const hbs = queries.map(
       ([, q]) => `{{#service ${q}}}{{id}} {{node}} {{endpoint}} {{weight}} {{zone}} {{state}};{{/service}}|`,
     );
-    await define('go', `${go.join('')}{{range services}}{{.}}={{len (service . "any")}} {{end}}`);
-    await define('hbs', `${hbs.join('')}{{#services}}{{this}}={{len (service this state="any")}} {{/services}}`);
+    await defineResource('go', `${go.join('')}{{range services}}{{.}}={{len (service . "any")}} {{end}}`);
+    await defineResource(
+      'hbs',
+      `${hbs.join('')}{{#services}}{{this}}={{len (service this state="any")}} {{/services}}`,
+    );
     const warnings: object[] = [];
     const log = { ...silentLogger, warn: (fields: object) => void warnings.push(fields) };
     expect(await fixture.createRenderer({ log }).once(new AbortController().signal)).toBe(0);
@@ -127,9 +136,9 @@ describe('the service and services functions', () => {
 
   it('re-render only the templates that use a changed service', async () => {
     await fixture.put({ '/services/web/a': '10.0.0.1:80', '/services/db/a': '10.0.0.2:80' });
-    await define('web', IDS_TEMPLATE);
-    await define('db', IDS_TEMPLATE.replace('web', 'db'));
-    await define('names', '{{range services}}{{.Name}} {{end}}');
+    await defineResource('web', IDS_TEMPLATE);
+    await defineResource('db', IDS_TEMPLATE.replace('web', 'db'));
+    await defineResource('names', '{{range services}}{{.Name}} {{end}}');
     const runs = new Set<string>();
     fixture.start({ hooks: { onRun: (dest) => void runs.add(dest) } });
     await Promise.all([expectOutput('web', 'a '), expectOutput('db', 'a '), expectOutput('names', 'db web ')]);
@@ -143,7 +152,7 @@ describe('the service and services functions', () => {
 
   it('stop watching a service that no template uses, and reload it on demand', async () => {
     await fixture.put({ '/services/web/a': '10.0.0.1:80' });
-    await define('web', IDS_TEMPLATE);
+    await defineResource('web', IDS_TEMPLATE);
     const renderer = fixture.start({}, 20);
     await expectOutput('web', 'a ');
     await fixture.writeTemplate('web', 'none');
@@ -155,9 +164,9 @@ describe('the service and services functions', () => {
 
   it('hold expired instances per filter and across a restart, unless hold = false', async () => {
     const expire = await registerMarked({ a: { tags: ['blue'] }, b: { tags: ['green'] } });
-    await define('all', IDS_TEMPLATE);
-    await define('blue', IDS_TEMPLATE.replace('web', 'blue.web'));
-    await define('strict', IDS_TEMPLATE, 'hold = false');
+    await defineResource('all', IDS_TEMPLATE);
+    await defineResource('blue', IDS_TEMPLATE.replace('web', 'blue.web'));
+    await defineResource('strict', IDS_TEMPLATE, 'hold = false');
     fixture.start(withHolds());
     await waitForMarkers(2);
     await fixture.stop();
@@ -176,8 +185,8 @@ describe('the service and services functions', () => {
   it('report an instance held for its tag only in the files that list it', async () => {
     const expire = await registerMarked({ a: { tags: ['blue'] } });
     await registerMarked({ b: {}, c: {} });
-    await define('all', IDS_TEMPLATE);
-    await define('blue', IDS_TEMPLATE.replace('web', 'blue.web'));
+    await defineResource('all', IDS_TEMPLATE);
+    await defineResource('blue', IDS_TEMPLATE.replace('web', 'blue.web'));
     const { verdict } = startPublishing(withHolds());
     await waitForMarkers(3);
     await expire();
@@ -205,7 +214,7 @@ describe('the service and services functions', () => {
         return String(key).startsWith('/services/') ? (delayed(items) as unknown as typeof items) : items;
       },
     };
-    await define('web', IDS_TEMPLATE);
+    await defineResource('web', IDS_TEMPLATE);
     const seen = new Set<string | undefined>();
     fixture.start({ services: { client }, hooks: { onRender: () => void seen.add(fixture.read('web')) } });
     try {
@@ -230,11 +239,11 @@ describe('published services', () => {
   it('are confirmed even if the output is unchanged, regardless of how the template reads them', async () => {
     await fixture.put({ '/services/web/a': '10.0.0.1:80' });
     const keys = 'keys = ["/services"]';
-    await define('filtered', IDS_TEMPLATE.replace('web', 'blue.web'));
-    await define('names', '{{range services}}{{.}}{{end}}');
-    await define('single', '{{getv "/services/web/a" ""}}', keys);
-    await define('directories', '{{range lsdir "/services"}}{{.}}{{end}}', keys);
-    await define('other', '{{range gets "/services/db/*"}}{{.Value}}{{end}}', keys);
+    await defineResource('filtered', IDS_TEMPLATE.replace('web', 'blue.web'));
+    await defineResource('names', '{{range services}}{{.}}{{end}}');
+    await defineResource('single', '{{getv "/services/web/a" ""}}', keys);
+    await defineResource('directories', '{{range lsdir "/services"}}{{.}}{{end}}', keys);
+    await defineResource('other', '{{range gets "/services/db/*"}}{{.Value}}{{end}}', keys);
     await fixture.writeTemplate('each', '{{range gets (printf "%s/*" .Key)}}{{.Value}}{{end}}');
     await fixture.writeResource('each', '[template]\nsrc = "each"\ndest = "OUT/each-{{name}}"\nfor_each = "/services"');
     const { verdict } = startPublishing();
@@ -253,23 +262,23 @@ describe('published services', () => {
   });
 
   it('are not confirmed until the reload succeeds', async () => {
-    await define('web', IDS_TEMPLATE, 'reload_cmd = "test ! -e OUT/broken"');
+    await defineResource('web', IDS_TEMPLATE, 'reload_cmd = "test ! -e OUT/broken"');
     const { verdict } = startPublishing();
     await eventually(() => verdict('web')).toBe('applied');
-    await define('broken', '');
+    await defineResource('broken', '');
     await expectOutput('broken', '');
     await fixture.put({ '/services/web/a': '10.0.0.1:80' });
     expect(await verdict('web')).not.toBe('applied');
     await eventually(() => verdict('web')).toBe('failed');
     expect(fixture.read('web')).toBe('a ');
-    await define('web', IDS_TEMPLATE, 'reload_cmd = "true"');
+    await defineResource('web', IDS_TEMPLATE, 'reload_cmd = "true"');
     await eventually(() => verdict('web')).toBe('applied');
   });
 
   it('are not confirmed while a template that calls service has never rendered successfully', async () => {
-    await define('invalid', '{{range service "web"}}');
-    await define('early', `{{key "missing"}}${IDS_TEMPLATE}`);
-    await define('unrelated', '{{key "missing"}}');
+    await defineResource('invalid', '{{range service "web"}}');
+    await defineResource('early', `{{key "missing"}}${IDS_TEMPLATE}`);
+    await defineResource('unrelated', '{{key "missing"}}');
     const { verdict } = startPublishing();
     const verdicts = () => Promise.all(['invalid', 'early', 'unrelated'].map((name) => verdict(name)));
     await eventually(verdicts).toEqual(['failed', 'failed', 'unused']);
@@ -278,7 +287,7 @@ describe('published services', () => {
   it('are limited to the most recently changed', async () => {
     const names = Array.from({ length: PUBLISHED_SERVICES_MAX + 20 }, (_, i) => `s${i + 100}`);
     await Promise.all(names.map((name) => fixture.client.put(`/services/${name}/a`, '10.0.0.1:80')));
-    await define('all', '{{range services}}{{len (service .Name)}}{{end}}');
+    await defineResource('all', '{{range services}}{{len (service .Name)}}{{end}}');
     const { report, verdict } = startPublishing();
     await eventually(() => report('all')?.servicesTruncated).toBe(true);
     const { services = {} } = report('all')!;

@@ -8,11 +8,11 @@ import { readSettings } from '../../../confd/cli/settings.ts';
 import { formatUsage } from '../../../confd/cli/settings-table.ts';
 import { KeyTree } from '../../../confd/keys/key-tree.ts';
 import { Reader } from '../../../confd/keys/reader.ts';
-import { Slots } from '../../../confd/render/slots.ts';
+import { ConcurrencyLimiter } from '../../../confd/render/slots.ts';
 import { loadResources } from '../../../confd/resources/conf-directory.ts';
 import { ResourceError } from '../../../confd/resources/template-resource.ts';
 import { unifiedDiff } from '../../../confd/targets/diff.ts';
-import { STALE_STAGE_MS, StaleStages } from '../../../confd/targets/stale-stages.ts';
+import { STALE_STAGE_MS, StagedFileCleaner } from '../../../confd/targets/stale-stages.ts';
 import { clearPending, inspectTarget, markPending, stageFile, swapTarget } from '../../../confd/targets/target.ts';
 import { TemplateCache } from '../../../confd/templates/template-cache.ts';
 import { UsageError } from '../../../core/util/usage-error.ts';
@@ -28,10 +28,10 @@ afterEach(async () => {
 });
 
 const settings = { templateDir: '/etc/confd/templates', prefix: '', prefixMode: 'replace' } as const;
-const minimal = 'src = "a.tmpl"\ndest = "/tmp/a"\n';
+const minimalResource = 'src = "a.tmpl"\ndest = "/tmp/a"\n';
 const parseResourceFile = (text: string) => parseResourcesWithSchema('/x/a.toml', text, settings);
 const parseResource = (body: string, overrides: object = {}) =>
-  parseResourcesWithSchema('/x/a.toml', `[template]\n${minimal}${body}`, { ...settings, ...overrides })[0]!;
+  parseResourcesWithSchema('/x/a.toml', `[template]\n${minimalResource}${body}`, { ...settings, ...overrides })[0]!;
 const parseTemplate = (body: string, overrides: object = {}) => parseResource(body, overrides).templates[0]!;
 
 describe('template resources', () => {
@@ -102,7 +102,7 @@ describe('template resources', () => {
 
   it('are loaded only once from a mounted ConfigMap', async () => {
     await mkdir(join(directory, 'conf.d/..2026_01_01'), { recursive: true });
-    await writeFile(join(directory, 'conf.d/..2026_01_01/a.toml'), `[template]\n${minimal}`);
+    await writeFile(join(directory, 'conf.d/..2026_01_01/a.toml'), `[template]\n${minimalResource}`);
     await symlink('..2026_01_01', join(directory, 'conf.d/..data'));
     await symlink('..data/a.toml', join(directory, 'conf.d/a.toml'));
     const loaded = await loadResources({ confDir: directory, prefix: '', prefixMode: 'replace' });
@@ -146,7 +146,7 @@ describe('template resources', () => {
 
   it('can share a file and remain independent', () => {
     const resources = parseResourceFile(
-      `[[template]]\n${minimal}reload_cmd = "x"\n[[template]]\nsrc = "b"\ndest = "/tmp/b"\nmode = 644\nnote = 1`,
+      `[[template]]\n${minimalResource}reload_cmd = "x"\n[[template]]\nsrc = "b"\ndest = "/tmp/b"\nmode = 644\nnote = 1`,
     );
     expect(resources.map(({ id, together, templates }) => ({ id, together, dest: templates[0]!.dest }))).toEqual([
       { id: '/x/a.toml#0', together: false, dest: '/tmp/a' },
@@ -158,7 +158,7 @@ describe('template resources', () => {
 
   it('form a group if the file has top-level fields', () => {
     const [resource, ...others] = parseResourceFile(
-      `check_cmd = "nginx -t"\nreload_cmd = "nginx -s reload"\n[[template]]\n${minimal}[[template]]\nsrc = "b"\ndest = "/tmp/b"`,
+      `check_cmd = "nginx -t"\nreload_cmd = "nginx -s reload"\n[[template]]\n${minimalResource}[[template]]\nsrc = "b"\ndest = "/tmp/b"`,
     );
     expect(others).toEqual([]);
     expect(resource).toMatchObject({
@@ -171,21 +171,21 @@ describe('template resources', () => {
 
   it.each([
     [
-      `reload_cmd = "x"\n[[template]]\n${minimal}reload_cmd = "y"`,
+      `reload_cmd = "x"\n[[template]]\n${minimalResource}reload_cmd = "y"`,
       'template 1.reload_cmd: this field applies to all templates in the file; move it above',
     ],
     [
-      `check_cmd = "x {{src}}"\n[template]\n${minimal}`,
+      `check_cmd = "x {{src}}"\n[template]\n${minimalResource}`,
       "check_cmd: {{src}} and {{dest}} are only valid in a template's check_cmd",
     ],
-    [`[[template]]\n${minimal}[[template]]\nsrc = "b"`, 'template 2.dest: '],
-    [`rollback = true\n[template]\n${minimal}`, '/x/a.toml: rollback: requires a reload method'],
+    [`[[template]]\n${minimalResource}[[template]]\nsrc = "b"`, 'template 2.dest: '],
+    [`rollback = true\n[template]\n${minimalResource}`, '/x/a.toml: rollback: requires a reload method'],
     [
-      `reload_cmd = "x {{dest}}"\n[[template]]\n${minimal}[[template]]\nsrc = "b"\ndest = "/b"`,
+      `reload_cmd = "x {{dest}}"\n[[template]]\n${minimalResource}[[template]]\nsrc = "b"\ndest = "/b"`,
       'reload_cmd: {{dest}} cannot be used in a command that runs once for multiple files',
     ],
     [
-      `reload_cmd = "x"\nprobe_cmd = "y {{.dest}}"\n[[template]]\n${minimal}[[template]]\nsrc = "b"\ndest = "/b"`,
+      `reload_cmd = "x"\nprobe_cmd = "y {{.dest}}"\n[[template]]\n${minimalResource}[[template]]\nsrc = "b"\ndest = "/b"`,
       '/x/a.toml: probe_cmd: {{dest}} cannot be used in a command that runs once for multiple files',
     ],
     [
@@ -201,7 +201,7 @@ describe('template resources', () => {
       'test -s /tmp/a',
     );
     const [together] = parseResourceFile(
-      `reload_cmd = "x"\nprobe_cmd = ["test", "-s", "{{.dest}}"]\n[template]\n${minimal}`,
+      `reload_cmd = "x"\nprobe_cmd = ["test", "-s", "{{.dest}}"]\n[template]\n${minimalResource}`,
     );
     expect(together!.reload.probeCommand).toEqual(['test', '-s', '/tmp/a']);
   });
@@ -253,10 +253,10 @@ describe('template resources', () => {
   it('are loaded from nested directories, even if one file is invalid', async () => {
     await mkdir(join(directory, 'conf.d/deep/er'), { recursive: true });
     const write = (name: string, text: string) => writeFile(join(directory, 'conf.d', name), text);
-    await write('a.toml', `[template]\n${minimal}`);
+    await write('a.toml', `[template]\n${minimalResource}`);
     await write('bad.toml', 'nonsense');
     await write('deep/er/b.toml', '[template]\nsrc = "b"\ndest = "/tmp/b"');
-    await write('same.toml', `[template]\n${minimal}`);
+    await write('same.toml', `[template]\n${minimalResource}`);
     await write('readme.md', 'not a resource');
     const loaded = await loadResources({ confDir: directory, prefix: '', prefixMode: 'replace' });
     expect(loaded.resources.map((resource) => resource.templates[0]!.dest)).toEqual(['/tmp/a', '/tmp/b']);
@@ -273,7 +273,7 @@ describe('template resources', () => {
     const first = await cache.load(path);
     expect(await cache.load(path)).toBe(first);
     await writeFile(path, 'one');
-    cache.touch(path);
+    cache.invalidate(path);
     expect(await cache.load(path)).toBe(first);
     await writeFile(path, 'two!');
     expect(await cache.load(path)).not.toBe(first);
@@ -313,7 +313,7 @@ describe('partials', () => {
     expect(render(first)).toBe('listen 80; [inner]!');
     expect(await cache.load(join(directory, 'main'))).toBe(first);
     await write('end', ' default;');
-    expect(cache.touch(join(directory, 'end'))).toContain(join(directory, 'main'));
+    expect(cache.invalidate(join(directory, 'end'))).toContain(join(directory, 'main'));
     expect(render(await cache.load(join(directory, 'main')))).toBe('listen 80 default; [inner]!');
   });
 
@@ -347,7 +347,7 @@ describe('Go template includes', () => {
     await write('end', '{{with .}}{{.}}{{end}};');
     expect(await render(cache)).toBe('/a/b=15;; include "x"');
     await write('end', '!');
-    expect(cache.touch(join(directory, 'end'))).toContain(join(directory, 'main.tmpl'));
+    expect(cache.invalidate(join(directory, 'end'))).toContain(join(directory, 'main.tmpl'));
     expect(await render(cache)).toBe('/a/b=1!! include "x"');
   });
 
@@ -470,19 +470,19 @@ describe('a target file', () => {
     expect((await inspectTarget(createResource(dest), Buffer.from(''))).reloadPending).toBe(false);
   });
 
-  it('has only the stale stage files left by killed processes cleaned up', async () => {
+  it('cleans up only stale stage files left by killed processes', async () => {
     const dest = join(directory, 'out');
     const old = new Date(Date.now() - STALE_STAGE_MS - 60_000);
     for (const name of ['.out.0123456789abcdef', '.out.fedcba9876543210', '.out.notes', 'other']) {
       await writeFile(join(directory, name), '');
       if (name !== '.out.fedcba9876543210') await utimes(join(directory, name), old, old);
     }
-    await new StaleStages().remove(dest, Date.now());
+    await new StagedFileCleaner().remove(dest, Date.now());
     expect((await readdir(directory)).sort()).toEqual(['.out.fedcba9876543210', '.out.notes', 'other']);
   });
 
-  it('shares a cached directory listing with other targets until an unlisted file could have become stale', async () => {
-    const stale = new StaleStages();
+  it('reuses a cached directory listing until a stage file created after the listing could be stale', async () => {
+    const stale = new StagedFileCleaner();
     const startMs = Date.now();
     const stage = (name: string) => writeFile(join(directory, `.${name}.0123456789abcdef`), '');
     await stage('gone');
@@ -688,9 +688,9 @@ describe('settings', () => {
   });
 });
 
-describe('Slots', () => {
+describe('ConcurrencyLimiter', () => {
   it('limits concurrent tasks to the number of slots', async () => {
-    const slots = new Slots(2);
+    const slots = new ConcurrencyLimiter(2);
     let running = 0;
     let peak = 0;
     const task = async () => {

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { CollectedPairs, KEPT_LIMIT_MAX } from '../../../core/apply/collected-pairs.ts';
+import { PRUNING_LIMIT_MAX, SortedPairCollector } from '../../../core/apply/collected-pairs.ts';
 import { buildRangeResponse } from '../../../core/apply/range.ts';
 import { createDefaultMessage, decode, encode } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
@@ -8,7 +8,7 @@ import { scaleRuns } from '../../support/tier.ts';
 
 /** Collects `kvs` in slices of `slice` key-value pairs and returns the pairs that end up in the response. */
 function collect(request: m.RangeRequest, kvs: readonly m.KeyValue[], slice: number) {
-  const pairs = new CollectedPairs(request);
+  const pairs = new SortedPairCollector(request);
   let peakBytes = 0;
   for (const [i, kv] of kvs.entries()) {
     pairs.add(encode(m.KeyValue, kv));
@@ -65,5 +65,5 @@ it('retains only the top-ranked key-value pairs when the request has a limit', (
   const { kvs: best, more, most } = collect(request, kvs, 500);
   expect([best.map(({ mod_revision }) => mod_revision), more]).toEqual([[0, 1, 2, 3, 4, 5, 6, 7, 8, 9], true]);
   expect(most).toBeLessThan(50 * 200);
-  expect(collect({ ...request, limit: KEPT_LIMIT_MAX + 1 }, kvs, 500).kvs).toHaveLength(KEPT_LIMIT_MAX + 1);
+  expect(collect({ ...request, limit: PRUNING_LIMIT_MAX + 1 }, kvs, 500).kvs).toHaveLength(PRUNING_LIMIT_MAX + 1);
 });

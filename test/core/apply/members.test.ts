@@ -124,7 +124,7 @@ describe('configuration changes', () => {
     expect(h.machine.membership.isRemoved(1n)).toBe(true);
   });
 
-  it('only leave the joint configuration if they have no context', () => {
+  it('exit the joint configuration and change nothing else if they have no context', () => {
     const h = bootstrapCluster(1n);
     expect(h.machine.applyConfChange(1, 1, LEAVE_JOINT, conf([1n, 2n]))).toBeUndefined();
     expect(h.machine.membership.members).toHaveLength(1);

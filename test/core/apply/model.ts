@@ -16,7 +16,7 @@ export class Model {
 
   put(request: m.PutRequest): object {
     if (request.lease !== 0n && !this.leases.has(request.lease)) return errorResult('LeaseNotFound');
-    const draft = new Draft(this);
+    const draft = new PendingWrite(this);
     if ((request.ignore_value || request.ignore_lease) && !draft.state.has(request.key))
       return errorResult('KeyNotFound');
     const response = draft.put(request);
@@ -25,7 +25,7 @@ export class Model {
   }
 
   deleteRange(request: m.DeleteRangeRequest): object {
-    const draft = new Draft(this);
+    const draft = new PendingWrite(this);
     const response = draft.deleteRange(request);
     draft.commit();
     return response;
@@ -35,7 +35,7 @@ export class Model {
     const before = this.now;
     const errorCode = this.#check(request, before);
     if (errorCode !== undefined) return errorResult(errorCode);
-    const draft = new Draft(this);
+    const draft = new PendingWrite(this);
     const response = draft.txn(request, before);
     draft.commit();
     return { ...response, header: header(this.revision) };
@@ -60,7 +60,7 @@ export class Model {
 
   revoke(id: bigint): object {
     if (!this.leases.delete(id)) return errorResult('LeaseNotFound');
-    const draft = new Draft(this);
+    const draft = new PendingWrite(this);
     for (const [key, kv] of [...draft.state]) if (kv.lease === id) draft.remove(key);
     draft.commit();
     return { header: header(this.revision) };
@@ -87,7 +87,7 @@ export class Model {
 }
 
 /** A write in progress: a copy of the latest state, which becomes the next revision if it is modified. */
-class Draft {
+class PendingWrite {
   readonly state: Map<string, m.KeyValue>;
   readonly #model: Model;
   #changed = false;

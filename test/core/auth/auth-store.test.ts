@@ -105,7 +105,7 @@ describe('users', () => {
     expect(text(auth.user('v')!.password)).toBe('new');
   });
 
-  it('must have a name that fits in a backend key, as must roles', () => {
+  it('must have names that fit in a backend key, and so must roles', () => {
     const { auth } = createEmptyStore();
     expect(auth.addUser(credentials('ü'.repeat(AUTH_NAME_BYTES_MAX / 2)))).toBeUndefined();
     expect(toResultCode(auth.addUser(credentials(`${'ü'.repeat(AUTH_NAME_BYTES_MAX / 2)}x`)))).toBe('Other');

@@ -60,7 +60,7 @@ const applyAs = (
   auth_revision = h.machine.auth.revision,
 ) => toResultCode(h.apply({ requester: { user, auth_revision, internal: false }, ...request }));
 
-const range = deleteRequest;
+const keyRange = deleteRequest;
 
 /** Requests, each with the users allowed to make it. */
 const CASES: [string, Partial<InternalRequest>, string[]][] = [
@@ -69,11 +69,11 @@ const CASES: [string, Partial<InternalRequest>, string[]][] = [
   ['a put with prev_kv', { put: putRequest('a', '', { prev_kv: true }) }, ['all', 'half']],
   ['a put with a lease that has keys', { put: putRequest('a', '', { lease: 5n }) }, ['all', 'writer']],
   ['a put with a lease without keys', { put: putRequest('a', '', { lease: 6n }) }, ['all', 'writer', 'half']],
-  ['a delete', { delete_range: range('a') }, ['all', 'writer', 'half']],
-  ['a delete of a range', { delete_range: range('a', 'c') }, ['all', 'writer']],
-  ['an open-ended delete', { delete_range: range('a', '\0') }, []],
-  ['a delete of everything', { delete_range: range('\0', '\0') }, []],
-  ['a delete with prev_kv', { delete_range: range('a', 'c', { prev_kv: true }) }, ['all']],
+  ['a delete', { delete_range: keyRange('a') }, ['all', 'writer', 'half']],
+  ['a delete of a range', { delete_range: keyRange('a', 'c') }, ['all', 'writer']],
+  ['an open-ended delete', { delete_range: keyRange('a', '\0') }, []],
+  ['a delete of everything', { delete_range: keyRange('\0', '\0') }, []],
+  ['a delete with prev_kv', { delete_range: keyRange('a', 'c', { prev_kv: true }) }, ['all']],
   ['a compaction', { compaction: { revision: 2, physical: false } }, []],
   ['a lease grant', { lease_grant: { ID: 0n, TTL: 9n } }, ['all', 'reader', 'writer', 'half']],
   ['the revocation of a lease with keys', { lease_revoke: { ID: 5n } }, ['all', 'writer']],
@@ -106,8 +106,8 @@ const OPS: [string, m.RequestOp[], m.Compare[], string[]][] = [
   ['a put', [put('a')], [], ['all', 'writer', 'half']],
   ['a put with prev_kv', [put('a', '', { prev_kv: true })], [], ['all', 'half']],
   ['a put with a lease', [put('a', '', { lease: 5n })], [], ['all', 'writer']],
-  ['a delete', [{ request_delete_range: range('a', 'c') }], [], ['all', 'writer']],
-  ['a delete with prev_kv', [{ request_delete_range: range('a', 'b', { prev_kv: true }) }], [], ['all', 'half']],
+  ['a delete', [{ request_delete_range: keyRange('a', 'c') }], [], ['all', 'writer']],
+  ['a delete with prev_kv', [{ request_delete_range: keyRange('a', 'b', { prev_kv: true }) }], [], ['all', 'half']],
   ['a compare', [], [compare({ key: 'b' })], ['all', 'reader']],
   ['a compare of an open-ended range', [], [compare({ key: 'a', range_end: '\0' })], []],
   ['several operations', [get('a'), put('a'), get('b')], [], ['all']],

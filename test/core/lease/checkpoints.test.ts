@@ -72,7 +72,7 @@ describe('checkpoints', () => {
     expect(f.wait(300).checkpoint()).toEqual([[3n, 400]]);
     expect(f.wait(300).checkpoint()).toEqual([[3n, 100]]);
     expect(f.wait(99).checkpoint()).toEqual([]);
-    expect(f.lessor.expired(9)).toEqual([1n, 2n]);
+    expect(f.lessor.takeExpiredLeases(9)).toEqual([1n, 2n]);
   });
 
   it('limit how much a leader change extends a lease, and never expire it early', () => {
@@ -82,9 +82,9 @@ describe('checkpoints', () => {
     f.wait(200).changeLeader(1_000);
     expect(f.lessor.timeToLive(1n)).toMatchObject({ remainingSeconds: 300, ttlSeconds: 600 });
     f.wait(300.999);
-    expect(f.lessor.expired(9)).toEqual([]);
+    expect(f.lessor.takeExpiredLeases(9)).toEqual([]);
     f.wait(0.001);
-    expect(f.lessor.expired(9)).toEqual([1n]);
+    expect(f.lessor.takeExpiredLeases(9)).toEqual([1n]);
   });
 
   it('round up, and are skipped when they would not lower the remaining TTL', () => {
@@ -166,8 +166,8 @@ describe('a renewal', () => {
     expect(f.checkpoint()).toEqual([]);
     expect(f.lessor.timeToLive(1n)?.remainingSeconds).toBe(600);
     f.wait(599.999);
-    expect(f.lessor.expired(9)).toEqual([]);
-    expect(f.wait(0.001).lessor.expired(9)).toEqual([1n]);
+    expect(f.lessor.takeExpiredLeases(9)).toEqual([]);
+    expect(f.wait(0.001).lessor.takeExpiredLeases(9)).toEqual([1n]);
   });
 
   it('immediately extends the lease by the full TTL on the leader', () => {
@@ -176,7 +176,7 @@ describe('a renewal', () => {
     f.wait(300).checkpoint();
     f.lessor.renew(1n);
     f.wait(599.999);
-    expect(f.lessor.expired(9)).toEqual([]);
+    expect(f.lessor.takeExpiredLeases(9)).toEqual([]);
   });
 
   it('returns the lowest TTL of all checkpoints that may still be applied', () => {
@@ -301,7 +301,7 @@ it('random leader changes and lost entries never expire a lease before the deadl
         else
           for (const checkpoint of leaderLessor.checkpoints(number))
             cluster.log.push({ kind: 'checkpoint', checkpoint });
-        for (const expiredId of cluster.leader.lessor.expired(9)) {
+        for (const expiredId of cluster.leader.lessor.takeExpiredLeases(9)) {
           expiries++;
           expect(promised.get(expiredId) ?? 0, `lease ${expiredId}`).toBeLessThanOrEqual(now);
         }

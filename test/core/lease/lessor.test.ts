@@ -104,10 +104,10 @@ describe('expiry and renewal', () => {
     const f = createLeader();
     f.lessor.grant(1n, 3n);
     f.now += 2_999;
-    expect(f.lessor.expired(10)).toEqual([]);
+    expect(f.lessor.takeExpiredLeases(10)).toEqual([]);
     expect(f.lessor.timeToLive(1n)?.remainingSeconds).toBe(0);
     f.now += 1;
-    expect(f.lessor.expired(10)).toEqual([1n]);
+    expect(f.lessor.takeExpiredLeases(10)).toEqual([1n]);
   });
 
   it('a renewal restarts the TTL, unless the lease has expired', () => {
@@ -116,10 +116,10 @@ describe('expiry and renewal', () => {
     f.now += 2_500;
     expect(f.lessor.renew(1n)).toBe(3);
     f.now += 2_999;
-    expect(f.lessor.expired(10)).toEqual([]);
+    expect(f.lessor.takeExpiredLeases(10)).toEqual([]);
     f.now += 1;
     expect(f.lessor.renew(1n)).toBeUndefined();
-    expect(f.lessor.expired(10)).toEqual([1n]);
+    expect(f.lessor.takeExpiredLeases(10)).toEqual([1n]);
     expect(f.lessor.renew(2n)).toBeUndefined();
     expect(f.lessor.timeToLive(2n)).toBeUndefined();
   });
@@ -138,23 +138,23 @@ describe('expiry and renewal', () => {
     const f = createLeader();
     f.lessor.grant(1n, 2n);
     f.now += 2_000;
-    expect(f.lessor.expired(10)).toEqual([1n]);
+    expect(f.lessor.takeExpiredLeases(10)).toEqual([1n]);
     f.now += EXPIRED_RETRY_INTERVAL_MS - 1;
-    expect(f.lessor.expired(10)).toEqual([]);
+    expect(f.lessor.takeExpiredLeases(10)).toEqual([]);
     f.now += 1;
-    expect(f.lessor.expired(10)).toEqual([1n]);
+    expect(f.lessor.takeExpiredLeases(10)).toEqual([1n]);
     f.lessor.revoke(1n);
     f.now += EXPIRED_RETRY_INTERVAL_MS;
-    expect(f.lessor.expired(10)).toEqual([]);
+    expect(f.lessor.takeExpiredLeases(10)).toEqual([]);
   });
 
   it('expired leases are reported up to the limit, most overdue first', () => {
     const f = createLeader();
     for (let i = 5; i >= 1; i--) f.lessor.grant(BigInt(i), BigInt(i + 1));
     f.now += 10_000;
-    expect(f.lessor.expired(2)).toEqual([1n, 2n]);
-    expect(f.lessor.expired(0)).toEqual([]);
-    expect(f.lessor.expired(9)).toEqual([3n, 4n, 5n]);
+    expect(f.lessor.takeExpiredLeases(2)).toEqual([1n, 2n]);
+    expect(f.lessor.takeExpiredLeases(0)).toEqual([]);
+    expect(f.lessor.takeExpiredLeases(9)).toEqual([3n, 4n, 5n]);
   });
 
   it('each call stays within the scan limit', () => {
@@ -165,8 +165,8 @@ describe('expiry and renewal', () => {
     f.lessor.grant(0x7fffn, 6n);
     f.now += 6_000;
     // The renewed leases come before the expired one and use up the whole budget.
-    expect(f.lessor.expired(10)).toEqual([]);
-    expect(f.lessor.expired(10)).toEqual([0x7fffn]);
+    expect(f.lessor.takeExpiredLeases(10)).toEqual([]);
+    expect(f.lessor.takeExpiredLeases(10)).toEqual([0x7fffn]);
   });
 
   it('leases are listed by remaining time, then by ID', () => {
@@ -186,7 +186,7 @@ describe('leadership', () => {
     const f = new Fixture();
     f.lessor.grant(1n, 2n);
     f.now += 1e9;
-    expect(f.lessor.expired(10)).toEqual([]);
+    expect(f.lessor.takeExpiredLeases(10)).toEqual([]);
     expect(f.lessor.timeToLive(1n)).toMatchObject({ remainingSeconds: 2, ttlSeconds: 2 });
     expect(() => f.lessor.renew(1n)).toThrow('leader');
   });
@@ -197,24 +197,24 @@ describe('leadership', () => {
     f.now += 1e9;
     f.lessor.setPrimary(true, 1_000);
     f.now += 2_999;
-    expect(f.lessor.expired(10)).toEqual([]);
+    expect(f.lessor.takeExpiredLeases(10)).toEqual([]);
     f.now += 1;
-    expect(f.lessor.expired(10)).toEqual([1n]);
+    expect(f.lessor.takeExpiredLeases(10)).toEqual([1n]);
   });
 
   it('a leader that steps down stops expiring leases, and resets their TTLs when reelected', () => {
     const f = createLeader();
     f.lessor.grant(1n, 2n);
     f.now += 2_000;
-    expect(f.lessor.expired(10)).toEqual([1n]);
+    expect(f.lessor.takeExpiredLeases(10)).toEqual([1n]);
     f.lessor.setPrimary(false);
     f.now += 1e6;
-    expect(f.lessor.expired(10)).toEqual([]);
+    expect(f.lessor.takeExpiredLeases(10)).toEqual([]);
     f.lessor.setPrimary(true, 0);
     f.now += 1_999;
-    expect(f.lessor.expired(10)).toEqual([]);
+    expect(f.lessor.takeExpiredLeases(10)).toEqual([]);
     f.now += 1;
-    expect(f.lessor.expired(10)).toEqual([1n]);
+    expect(f.lessor.takeExpiredLeases(10)).toEqual([1n]);
   });
 
   it('a new leader staggers simultaneous expirations by delaying them, never by advancing them', () => {
@@ -227,7 +227,7 @@ describe('leadership', () => {
       f.now = start + ms;
       let expired = 0;
       // Each call scans a limited number of leases.
-      for (let found = -1; found !== 0; expired += found) found = f.lessor.expired(count).length;
+      for (let found = -1; found !== 0; expired += found) found = f.lessor.takeExpiredLeases(count).length;
       return expired;
     };
     expect(countExpiredAt(4_999)).toBe(0);
@@ -255,7 +255,7 @@ describe('persistence', () => {
     expect(restarted.lessor.timeToLive(7n)).toMatchObject({ ttlSeconds: 100, remainingSeconds: 30 });
     restarted.lessor.setPrimary(true, 0);
     restarted.now += 30_000;
-    expect(restarted.lessor.expired(10)).toEqual([7n]);
+    expect(restarted.lessor.takeExpiredLeases(10)).toEqual([7n]);
     let steps = 0;
     const third = new Fixture(f.backend.disk);
     for (const _ of third.lessor.restore()) steps++;
@@ -309,7 +309,7 @@ it('random operations never expire a lease early or miss an expiration', () => {
           }
         }
         const due = [...deadline].filter(([, l]) => isLeader && l.at <= f.now && l.reportedAt + 500 <= f.now);
-        const reported = f.lessor.expired(100);
+        const reported = f.lessor.takeExpiredLeases(100);
         expect([...reported].sort()).toEqual(due.map(([dueId]) => dueId).sort());
         for (const [, lease] of due) lease.reportedAt = f.now;
         expiries += reported.length;

@@ -17,14 +17,14 @@ it('keeps the leases of a fleet that takes three TTLs to reconnect, then expires
   lessor.grant(1_000n, 15n);
   for (let id = 1n; id <= 900n; id++) {
     clock.ms += 50;
-    expect(lessor.expired(10)).toEqual(clock.ms === 15_000 ? [1_000n] : []);
+    expect(lessor.takeExpiredLeases(10)).toEqual(clock.ms === 15_000 ? [1_000n] : []);
     if (clock.ms === 15_000) lessor.revoke(1_000n);
     expect(lessor.timeToLive(id)?.remainingSeconds).toBeGreaterThanOrEqual(0);
     expect(lessor.renew(id)).toBe(15);
     lessor.revoke(id);
   }
   clock.ms += GRACE_LEAD_MS_MAX;
-  expect(lessor.expired(10)).toEqual([901n]);
+  expect(lessor.takeExpiredLeases(10)).toEqual([901n]);
 });
 
 it('keeps the leases of a fleet that reconnects in bursts', () => {
@@ -47,7 +47,7 @@ it('never expires a lease early or later than the grace limit, and never revives
       const expired = new Set<number>();
       for (const [ms, index] of renewals) {
         clock.ms += ms;
-        for (const id of lessor.expired(count)) expired.add(Number(id) - 1);
+        for (const id of lessor.takeExpiredLeases(count)) expired.add(Number(id) - 1);
         if (bounds.some(({ fromMs, toMs }, at) => (expired.has(at) ? clock.ms < fromMs : clock.ms >= toMs)))
           return false;
         const ttl = lessor.renew(BigInt(index + 1));

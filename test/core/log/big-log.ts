@@ -11,7 +11,7 @@ import {
   SEGMENT_HEADER_BYTES,
   toDataView,
 } from '../../../core/log/format.ts';
-import { type Recovered, recover } from '../../../core/log/recover.ts';
+import { type RecoveryResult, recover } from '../../../core/log/recover.ts';
 import { loadSegment, readFrame } from '../../../core/log/scan.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import type { Entry } from '../../../core/wire/stored.ts';
@@ -63,11 +63,11 @@ class PlainDisk implements Pick<LogDisk, 'crc32' | 'list' | 'size' | 'read'> {
   }
 }
 
-export class BigLog {
+export class MultiSegmentLog {
   /** File contents, keyed and sorted by file name. */
   readonly files = new Map<string, Uint8Array>();
   readonly #disk = new PlainDisk(this.files);
-  readonly #intact: Recovered;
+  readonly #intactRecovery: RecoveryResult;
   readonly #frames: Frame[] = [];
 
   constructor(closed: boolean) {
@@ -105,26 +105,26 @@ export class BigLog {
     }
     const found = runToCompletion(recover(this.#disk as unknown as LogDisk));
     if (found.kind !== 'recovered') throw new Error('the log was damaged before it was touched');
-    this.#intact = found;
+    this.#intactRecovery = found;
     for (const { number } of found.segments) this.#listFrames(number);
   }
 
   #listFrames(number: number): void {
     const disk = this.#disk as unknown as LogDisk;
     const segment = runToCompletion(loadSegment(disk, number));
-    const seed = computeFrameSeed(this.#intact.identity, crc32);
+    const seed = computeFrameSeed(this.#intactRecovery.identity, crc32);
     for (let from = SEGMENT_HEADER_BYTES; ; ) {
       const frame = readFrame(disk, segment, from, seed, undefined);
       if (frame === undefined || frame.header.kind === FrameKind.SEAL) return;
       const view = toDataView(frame.payload);
       const commit = view.getUint32(16, true);
-      const lastIndex = this.#lastIndexAfter(commit, frame.payload);
+      const lastIndex = this.#computeLastIndex(commit, frame.payload);
       this.#frames.push({ name: formatSegmentName(number), from, to: frame.end, lastIndex, commit });
       from = frame.end;
     }
   }
 
-  #lastIndexAfter(commit: number, payload: Uint8Array): number {
+  #computeLastIndex(commit: number, payload: Uint8Array): number {
     let count = 0;
     const view = toDataView(payload);
     for (let at = 40; at < payload.length; at += 24 + view.getUint32(at, true)) count++;
@@ -133,7 +133,7 @@ export class BigLog {
 
   /** The files that contain log records. */
   get segments(): string[] {
-    return this.#intact.segments.map(({ number }) => formatSegmentName(number));
+    return this.#intactRecovery.segments.map(({ number }) => formatSegmentName(number));
   }
 
   get bytes(): number {
@@ -158,8 +158,8 @@ export class BigLog {
         throw new Error(`the message does not name the damaged file: ${found.message}`);
       return 'damaged';
     }
-    const intactEntries = this.#intact.entries;
-    if (found.firstIndex !== this.#intact.firstIndex) throw new Error('the log has lost its beginning');
+    const intactEntries = this.#intactRecovery.entries;
+    if (found.firstIndex !== this.#intactRecovery.firstIndex) throw new Error('the log has lost its beginning');
     for (const [i, item] of found.entries.entries()) {
       const expected = intactEntries[i]!;
       if (item.index !== expected.index || item.term !== expected.term || item.type !== expected.type)
@@ -170,7 +170,7 @@ export class BigLog {
     return this.#classifyLoss(found, damage);
   }
 
-  #classifyLoss({ lastIndex, hardState }: Recovered, { name, from, to }: Damage): Outcome {
+  #classifyLoss({ lastIndex, hardState }: RecoveryResult, { name, from, to }: Damage): Outcome {
     const kept = this.#frames.findLastIndex(
       (frame) => frame.lastIndex === lastIndex && frame.commit <= hardState.commit,
     );

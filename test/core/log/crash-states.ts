@@ -10,7 +10,7 @@ import type { DiskOperation, MemoryDisk, SurvivalPredicate } from '../../support
  * All subsets are tried for up to this many pending pages and operations. Beyond that, subsets are sampled at random.
  */
 const PIECES_MAX = 8;
-export const DRAWS = 64;
+export const SAMPLE_COUNT = 64;
 
 const SECTOR_BYTES = 512;
 
@@ -124,7 +124,7 @@ export function* enumerateCrashStates(
   disk: MemoryDisk,
   pageBytes: number,
   stale: StaleBytesReader,
-  draws: number = DRAWS,
+  draws: number = SAMPLE_COUNT,
 ): Generator<MemoryDisk> {
   const pieces = disk.pending.flatMap((operation) => splitIntoPieces(operation, pageBytes));
   for (const happened of enumerateSubsets(pieces.length, draws)) {

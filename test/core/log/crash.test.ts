@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { Prng } from '../../../core/util/prng.ts';
 import { type DiskOperation, MemoryDisk, type SurvivalPredicate } from '../../support/memory-disk.ts';
 import { scaleRuns } from '../../support/tier.ts';
-import { Driver } from './model.ts';
+import { WalDriver } from './model.ts';
 
 /**
  * Injects power failures and process crashes at every point of random histories, with many variations at each point.
@@ -13,7 +13,7 @@ import { Driver } from './model.ts';
 /** Each test runs at least 10,000 recoveries, even on a slow machine. */
 /** Above this many independent pieces, subsets are drawn at random instead of enumerated. */
 const PIECES_MAX = 6;
-const DRAWS = 24;
+const SAMPLE_COUNT = 24;
 
 /** Yields every combination (or a large sample) of partially completed pending operations. */
 function* enumerateOutcomes(disk: MemoryDisk, random: Prng): Generator<SurvivalPredicate> {
@@ -23,7 +23,7 @@ function* enumerateOutcomes(disk: MemoryDisk, random: Prng): Generator<SurvivalP
     first.set(operation, pieces);
     pieces += countSectors(operation, disk.sectorBytes);
   }
-  const total = pieces <= PIECES_MAX ? 1 << pieces : DRAWS;
+  const total = pieces <= PIECES_MAX ? 1 << pieces : SAMPLE_COUNT;
   for (let i = 0; i < total; i++) {
     const bits = Array.from({ length: pieces }, (_, piece) =>
       pieces <= PIECES_MAX ? (i >> piece) & 1 : random.int(8) < 1 + (i % 7) ? 1 : 0,
@@ -44,7 +44,7 @@ describe('crashes', () => {
     for (const sectorBytes of [512, 4096]) {
       for (let seed = 1; seed <= scaleRuns(20); seed++) {
         const random = new Prng(seed);
-        const driver = new Driver(new MemoryDisk({ sectorBytes, crc32 }), 4096, random);
+        const driver = new WalDriver(new MemoryDisk({ sectorBytes, crc32 }), 4096, random);
         for (let step = 0; step < 100; step++) {
           driver.randomStep();
           while (random.int(3) !== 0 && driver.disk.pending.length > 0) {
@@ -66,7 +66,7 @@ describe('crashes', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 2 ** 40 }), fc.constantFrom(512, 4096), (seed, sectorBytes) => {
         const random = new Prng(seed);
-        const driver = new Driver(new MemoryDisk({ sectorBytes, crc32 }), 4096, random);
+        const driver = new WalDriver(new MemoryDisk({ sectorBytes, crc32 }), 4096, random);
         const survivesRandomly: SurvivalPredicate = () => random.int(2) === 0;
         for (let life = 0; life < 12; life++) {
           for (let step = random.int(40); step > 0; step--) {
@@ -81,7 +81,7 @@ describe('crashes', () => {
           } else if (exitMode === 1) driver.restart(driver.disk.afterPowerLoss(survivesRandomly));
           else {
             if (exitMode === 2) {
-              driver.failing = true;
+              driver.hasInjectedFailure = true;
               driver.disk.failNext('write', new Error('input/output error'), random.int(4));
               for (let i = 0; i < 5; i++) driver.randomStep();
               driver.disk.settle();

@@ -5,10 +5,10 @@
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../../core/util/prng.ts';
 import { scaleRuns, TIER } from '../../support/tier.ts';
-import { BigLog, type Outcome, SEGMENT_BYTES } from './big-log.ts';
+import { MultiSegmentLog, type Outcome, SEGMENT_BYTES } from './big-log.ts';
 
-const FULL = TIER === 'soak' || process.env.LOG_STATES === 'full';
-const TIMEOUT = FULL ? { timeout: 3_600_000 } : {};
+const IS_EXHAUSTIVE = TIER === 'soak' || process.env.LOG_STATES === 'full';
+const TEST_OPTIONS = IS_EXHAUSTIVE ? { timeout: 3_600_000 } : {};
 
 type Counts = Record<Outcome, number>;
 
@@ -18,10 +18,10 @@ function emptyCounts(): Counts {
 
 function printCounts(label: string, counts: Counts): void {
   const states = counts.damaged + counts.whole + counts['lost without a trace'];
-  if (FULL) console.log(`${label}: ${states} states, ${JSON.stringify(counts)}`);
+  if (IS_EXHAUSTIVE) console.log(`${label}: ${states} states, ${JSON.stringify(counts)}`);
 }
 
-function flip(log: BigLog, name: string, bit: number, counts: Counts): void {
+function flipBit(log: MultiSegmentLog, name: string, bit: number, counts: Counts): void {
   const bytes = log.files.get(name)!;
   const at = bit >> 3;
   bytes[at]! ^= 1 << (bit & 7);
@@ -29,7 +29,7 @@ function flip(log: BigLog, name: string, bit: number, counts: Counts): void {
   bytes[at]! ^= 1 << (bit & 7);
 }
 
-function overwrite(log: BigLog, name: string, from: number, content: Uint8Array, counts: Counts): void {
+function overwrite(log: MultiSegmentLog, name: string, from: number, content: Uint8Array, counts: Counts): void {
   const bytes = log.files.get(name)!;
   const before = bytes.slice(from, from + content.length);
   bytes.set(content, from);
@@ -40,7 +40,7 @@ function overwrite(log: BigLog, name: string, from: number, content: Uint8Array,
 for (const closed of [true, false]) {
   const undetectedRecords = closed ? 0 : 1;
   describe(closed ? 'a log that was closed in order' : 'a log that was not closed', () => {
-    const log = new BigLog(closed);
+    const log = new MultiSegmentLog(closed);
     const last = log.segments.at(-1)!;
 
     it('has 256 KiB of used segments', () => {
@@ -51,35 +51,36 @@ for (const closed of [true, false]) {
     // The two logs differ only in the last segment.
     for (const [i, name] of log.segments.entries()) {
       if (closed && name !== last) continue;
-      it(`reports a flipped bit in segment ${i + 1} unless it is harmless or in the last record`, TIMEOUT, () => {
+      it(`reports a flipped bit in segment ${i + 1} unless it is harmless or in the last record`, TEST_OPTIONS, () => {
         const counts = emptyCounts();
         const { from, to } = log.lastFrame;
-        if (FULL) for (let bit = 0; bit < SEGMENT_BYTES * 8; bit++) flip(log, name, bit, counts);
+        if (IS_EXHAUSTIVE) for (let bit = 0; bit < SEGMENT_BYTES * 8; bit++) flipBit(log, name, bit, counts);
         else {
           const random = new Prng(i + 1);
-          for (let bit = 0; bit < 64 * 8; bit += 5) flip(log, name, bit, counts);
-          for (let n = 0; n < scaleRuns(400); n++) flip(log, name, random.int(SEGMENT_BYTES * 8), counts);
-          if (name === last) for (let bit = from * 8; bit < to * 8; bit += 501) flip(log, name, bit, counts);
+          for (let bit = 0; bit < 64 * 8; bit += 5) flipBit(log, name, bit, counts);
+          for (let n = 0; n < scaleRuns(400); n++) flipBit(log, name, random.int(SEGMENT_BYTES * 8), counts);
+          if (name === last) for (let bit = from * 8; bit < to * 8; bit += 501) flipBit(log, name, bit, counts);
         }
         printCounts(`bits of segment ${i + 1}`, counts);
         const lastBits = closed || name !== last ? 0 : (to - from) * 8;
         expect(counts['lost without a trace']).toBeLessThanOrEqual(lastBits);
         // The rest is padding, where corruption is harmless.
-        if (FULL) expect(counts.damaged).toBeGreaterThan((log.usedBytes(name) * 8 - lastBits) * 0.99);
+        if (IS_EXHAUSTIVE) expect(counts.damaged).toBeGreaterThan((log.usedBytes(name) * 8 - lastBits) * 0.99);
         else expect(counts.damaged).toBeGreaterThan(100);
       });
     }
 
-    it('loses nothing when a bit is flipped in the header of the next, unused segment', TIMEOUT, () => {
+    it('loses nothing when a bit is flipped in the header of the next, unused segment', TEST_OPTIONS, () => {
       const counts = emptyCounts();
-      for (let bit = 0; bit < 64 * 8; bit += FULL ? 1 : 7) flip(log, [...log.files.keys()].at(-1)!, bit, counts);
+      for (let bit = 0; bit < 64 * 8; bit += IS_EXHAUSTIVE ? 1 : 7)
+        flipBit(log, [...log.files.keys()].at(-1)!, bit, counts);
       printCounts('bits of the next header', counts);
       expect(counts['lost without a trace']).toBe(0);
     });
 
     it(
       'loses at most the last record when a sector or page is overwritten with zeros, ones or stale data',
-      TIMEOUT,
+      TEST_OPTIONS,
       () => {
         const counts = emptyCounts();
         const names = [...log.files.keys()];
@@ -105,12 +106,12 @@ for (const closed of [true, false]) {
       },
     );
 
-    it('reports a file that was truncated to any length', TIMEOUT, () => {
+    it('reports a file that was truncated to any length', TEST_OPTIONS, () => {
       const counts = emptyCounts();
       const random = new Prng(2);
       for (const [name, bytes] of log.files) {
         if (closed && name < last) continue;
-        for (let length = 0; length < bytes.length; length += FULL || length < 128 ? 1 : 1 + random.int(600)) {
+        for (let length = 0; length < bytes.length; length += IS_EXHAUSTIVE || length < 128 ? 1 : 1 + random.int(600)) {
           log.files.set(name, bytes.slice(0, length));
           counts[log.checkRecovery({ name, from: length, to: bytes.length })]++;
         }

@@ -3,7 +3,7 @@ import { expect } from 'vitest';
 import type { LogDamage } from '../../../core/log/damage.ts';
 import type { WalIdentity } from '../../../core/log/format.ts';
 import { createWal, openWal } from '../../../core/log/open.ts';
-import { type EmptyLog, type Recovered, type RecoverOptions, recover } from '../../../core/log/recover.ts';
+import { type EmptyLog, type RecoverOptions, type RecoveryResult, recover } from '../../../core/log/recover.ts';
 import type { Wal, WalOptions } from '../../../core/log/wal.ts';
 import type { Entry, HardState } from '../../../core/wire/stored.ts';
 import { MemoryDisk, type MemoryDiskOptions } from '../../support/memory-disk.ts';
@@ -32,11 +32,11 @@ export function runToCompletion<T>(steps: Generator<unknown, T>): T {
   }
 }
 
-export function runRecovery(disk: MemoryDisk, options?: RecoverOptions): EmptyLog | Recovered | LogDamage {
+export function runRecovery(disk: MemoryDisk, options?: RecoverOptions): EmptyLog | RecoveryResult | LogDamage {
   return runToCompletion(recover(disk, options));
 }
 
-export function expectRecovered(disk: MemoryDisk, options?: RecoverOptions): Recovered {
+export function expectRecovered(disk: MemoryDisk, options?: RecoverOptions): RecoveryResult {
   const found = runRecovery(disk, options);
   if (found.kind !== 'recovered') throw new Error(`expected a log, found ${JSON.stringify(found)}`);
   return found;

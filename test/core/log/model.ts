@@ -3,7 +3,7 @@
  * are acknowledged.
  */
 import { expect } from 'vitest';
-import type { Recovered } from '../../../core/log/recover.ts';
+import type { RecoveryResult } from '../../../core/log/recover.ts';
 import type { Wal } from '../../../core/log/wal.ts';
 import type { Prng } from '../../../core/util/prng.ts';
 import type { Entry, HardState } from '../../../core/wire/stored.ts';
@@ -23,18 +23,18 @@ function isSameEntry(a: Entry, b: Entry): boolean {
 }
 
 /** Drives a log with random calls and tracks every state that it may legally recover to. */
-export class Driver {
+export class WalDriver {
   disk: MemoryDisk;
   wal: Wal;
   /** True once the test has injected a disk failure. */
-  failing = false;
+  hasInjectedFailure = false;
   readonly #random: Prng;
   readonly #segmentBytes: number;
   readonly #entryBytesMax: number;
   #states: State[] = [{ baseIndex: 0, baseTerm: 0, entries: [], hardState: makeHardState(0, 0, 0n) }];
   /** Position in #states of the last acknowledged state. */
-  #acknowledged = 0;
-  #released = 0;
+  #acknowledgedPosition = 0;
+  #releasedIndex = 0;
 
   constructor(disk: MemoryDisk, segmentBytes: number, random: Prng, entryBytesMax = 300) {
     this.disk = disk;
@@ -79,7 +79,7 @@ export class Driver {
 
   #overwrite(): void {
     // Raft never overwrites an applied entry, even if the log did not record its commit.
-    const first = Math.max(this.last.hardState.commit, this.last.baseIndex, this.#released) + 1;
+    const first = Math.max(this.last.hardState.commit, this.last.baseIndex, this.#releasedIndex) + 1;
     if (first <= this.lastIndex) this.#append(first + this.#random.int(this.lastIndex - first + 1));
   }
 
@@ -100,9 +100,9 @@ export class Driver {
   #release(): void {
     const { commit } = this.last.hardState;
     // As in the real node, only durable entries are applied, and only applied entries are released.
-    const durable = this.#states[this.#acknowledged]!;
-    this.#released = Math.max(this.#released, Math.min(commit, durable.baseIndex + durable.entries.length));
-    this.wal.release(Math.min(this.#released, this.lastIndex));
+    const durable = this.#states[this.#acknowledgedPosition]!;
+    this.#releasedIndex = Math.max(this.#releasedIndex, Math.min(commit, durable.baseIndex + durable.entries.length));
+    this.wal.release(Math.min(this.#releasedIndex, this.lastIndex));
   }
 
   #reset(): void {
@@ -120,16 +120,17 @@ export class Driver {
     const position = this.#states.length - 1;
     const wal = this.wal;
     call((error) => {
-      if (error !== undefined && !this.failing) throw error;
-      if (error === undefined && wal === this.wal) this.#acknowledged = Math.max(this.#acknowledged, position);
+      if (error !== undefined && !this.hasInjectedFailure) throw error;
+      if (error === undefined && wal === this.wal)
+        this.#acknowledgedPosition = Math.max(this.#acknowledgedPosition, position);
     });
   }
 
   /** Checks that `image` recovers to one of the legal states, and returns that state's position. */
   check(image: MemoryDisk): number {
     const found = expectRecovered(image);
-    for (let i = this.#states.length - 1; i >= this.#acknowledged; i--) if (this.matches(found, i)) return i;
-    const { baseIndex, entries, hardState } = this.#states[this.#acknowledged]!;
+    for (let i = this.#states.length - 1; i >= this.#acknowledgedPosition; i--) if (this.matches(found, i)) return i;
+    const { baseIndex, entries, hardState } = this.#states[this.#acknowledgedPosition]!;
     expect({ entries: formatEntries(found.entries), hardState: found.hardState, first: found.firstIndex }).toEqual({
       entries: formatEntries(entries.slice(Math.max(0, found.prevIndex - baseIndex))),
       hardState,
@@ -139,10 +140,10 @@ export class Driver {
   }
 
   /** Whether `found` is the state at `position`. */
-  matches(found: Recovered, position: number): boolean {
+  matches(found: RecoveryResult, position: number): boolean {
     const { baseIndex, baseTerm, entries, hardState } = this.#states[position]!;
     const { prevIndex, prevTerm } = found;
-    if (prevIndex < baseIndex || prevIndex > Math.max(baseIndex, this.#released)) return false;
+    if (prevIndex < baseIndex || prevIndex > Math.max(baseIndex, this.#releasedIndex)) return false;
     const term = prevIndex === baseIndex ? baseTerm : entries[prevIndex - baseIndex - 1]?.term;
     if (term !== prevTerm || found.lastIndex !== baseIndex + entries.length) return false;
     const { term: raftTerm, vote, commit } = found.hardState;
@@ -156,8 +157,8 @@ export class Driver {
     const found = expectRecovered(image);
     const state = this.#states[position]!;
     this.#states = [{ ...state, hardState: found.hardState }];
-    this.#acknowledged = 0;
-    this.failing = false;
+    this.#acknowledgedPosition = 0;
+    this.hasInjectedFailure = false;
     this.disk = image;
     this.wal = open(image, { segmentBytes: this.#segmentBytes });
   }

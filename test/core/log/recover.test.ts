@@ -3,11 +3,11 @@ import { toDamageError } from '../../../core/log/damage.ts';
 import {
   computeFrameSeed,
   encodeSegmentHeader,
-  FIRST_CHAIN,
   FORMAT_VERSION,
   FRAME_BYTES_MIN,
   FrameKind,
   formatSegmentName,
+  INITIAL_CHAIN_CRC,
   SEGMENT_HEADER_BYTES,
 } from '../../../core/log/format.ts';
 import { Frame } from '../../../core/log/frame.ts';
@@ -36,7 +36,7 @@ import {
   SMALL_SEGMENTS,
 } from './harness.ts';
 
-const FIRST = formatSegmentName(1);
+const FIRST_SEGMENT = formatSegmentName(1);
 const FRAME_BYTES = 120; // one entry of 20 bytes: 72 + 24 + 20, aligned
 
 /** Writes frames 1 to `count`, with one entry each. Frame n starts at `frameOffset(n)` in the first segment. */
@@ -62,7 +62,7 @@ function buildLog(frames: readonly FrameSpec[]): MemoryDisk {
   const bytes = [
     encodeSegmentHeader({ version: FORMAT_VERSION, number: 1, sizeBytes: 4096, identity: IDENTITY }, crc32),
   ];
-  let last = FIRST_CHAIN;
+  let last = INITIAL_CHAIN_CRC;
   for (const [
     i,
     { items = [], hardState = makeHardState(1, 0), prev = [0, 0], kind, chain = last },
@@ -76,7 +76,7 @@ function buildLog(frames: readonly FrameSpec[]): MemoryDisk {
     last = done.crc;
     bytes.push(done.bytes);
   }
-  disk.create(FIRST, 4096, bytes, () => {});
+  disk.create(FIRST_SEGMENT, 4096, bytes, () => {});
   disk.settle();
   return disk;
 }
@@ -134,11 +134,11 @@ describe('end-of-log detection', () => {
       [frameOffset(3) + 100, 0x10],
     ] as const) {
       const { disk } = writeLog(5);
-      disk.corrupt(FIRST, offset, mask);
+      disk.corrupt(FIRST_SEGMENT, offset, mask);
       const verdict = expectDamaged(disk);
-      expect(verdict).toMatchObject({ reason: 'damaged-record', file: FIRST, offset: frameOffset(3) });
+      expect(verdict).toMatchObject({ reason: 'damaged-record', file: FIRST_SEGMENT, offset: frameOffset(3) });
       expect(verdict.message).toBe(
-        `record 3 at byte ${frameOffset(3)} of ${FIRST} is damaged, but record 4 at byte ${frameOffset(4)} of ${FIRST}, written later, is readable`,
+        `record 3 at byte ${frameOffset(3)} of ${FIRST_SEGMENT} is damaged, but record 4 at byte ${frameOffset(4)} of ${FIRST_SEGMENT}, written later, is readable`,
       );
       expect(toDamageError(verdict)).toMatchObject({ code: 'Corrupt', message: `write-ahead log: ${verdict.message}` });
     }
@@ -147,7 +147,7 @@ describe('end-of-log detection', () => {
   it('reports damage if a zeroed record is followed by another record', () => {
     const { disk } = writeLog(5);
     const bytes = new Uint8Array(FRAME_BYTES);
-    disk.write(FIRST, frameOffset(3), bytes, { isSingleEntry: false }, () => {});
+    disk.write(FIRST_SEGMENT, frameOffset(3), bytes, { isSingleEntry: false }, () => {});
     disk.settle();
     expect(expectDamaged(disk)).toMatchObject({ reason: 'damaged-record', offset: frameOffset(3) });
   });
@@ -159,10 +159,10 @@ describe('end-of-log detection', () => {
     inSecond.corrupt(formatSegmentName(2), 3000, 1);
     expect(expectDamaged(inSecond)).toMatchObject({ reason: 'damaged-record', file: formatSegmentName(2) });
     const lastOfFirst = disk.afterKill(ALL_SURVIVE);
-    lastOfFirst.corrupt(FIRST, frameOffset(32), 1);
+    lastOfFirst.corrupt(FIRST_SEGMENT, frameOffset(32), 1);
     expect(expectDamaged(lastOfFirst)).toMatchObject({
       reason: 'damaged-record',
-      file: FIRST,
+      file: FIRST_SEGMENT,
       offset: frameOffset(32),
     });
   });
@@ -171,9 +171,9 @@ describe('end-of-log detection', () => {
     const { disk, wal } = writeLog(3);
     close(disk, wal);
     for (let offset = frameOffset(3); offset < frameOffset(3) + 116; offset++) {
-      disk.corrupt(FIRST, offset, 0x10);
+      disk.corrupt(FIRST_SEGMENT, offset, 0x10);
       expect(expectDamaged(disk)).toMatchObject({ reason: 'damaged-record', offset: frameOffset(3) });
-      disk.corrupt(FIRST, offset, 0x10);
+      disk.corrupt(FIRST_SEGMENT, offset, 0x10);
     }
     expect(expectRecovered(disk).lastIndex).toBe(3);
   });
@@ -181,7 +181,7 @@ describe('end-of-log detection', () => {
   it('ignores copies of records embedded in a value', () => {
     const { disk, wal } = writeLog(3);
     const copy = new Uint8Array(4096);
-    disk.read(FIRST, 0, copy);
+    disk.read(FIRST_SEGMENT, 0, copy);
     // A forged record that matches the log's identity in everything but the nonce.
     const forged = new Frame(makeHardState(1, 0));
     forged.begin(makeHardState(1, 0), 9, 1);
@@ -247,14 +247,14 @@ describe('startup after a failed sync', () => {
     append(restarted, reopened, [entry(5, 1)]);
     const full = restarted.afterPowerLoss(NONE_SURVIVE);
     expect(expectRecovered(full).lastIndex).toBe(5);
-    expect(full.size(FIRST)).toBe(4096);
+    expect(full.size(FIRST_SEGMENT)).toBe(4096);
   });
 
   it('fails when the file changes between reading and copying', () => {
     const { disk } = writeLog(3);
     const errors: (string | undefined)[] = [];
     const found = expectRecovered(disk);
-    disk.corrupt(FIRST, frameOffset(2) + 50, 1);
+    disk.corrupt(FIRST_SEGMENT, frameOffset(2) + 50, 1);
     for (const capacityBytes of [Number.POSITIVE_INFINITY, 2 * 4096]) {
       disk.capacityBytes = capacityBytes;
       openWal(disk, found, SMALL_SEGMENTS, (failure) => {
@@ -262,7 +262,7 @@ describe('startup after a failed sync', () => {
       });
       disk.settle();
       expect(errors.at(-1)).toContain('changed after it was read');
-      expect(disk.size(FIRST)).toBe(4096);
+      expect(disk.size(FIRST_SEGMENT)).toBe(4096);
     }
   });
 
@@ -293,7 +293,7 @@ describe('segment files', () => {
     disk.settle();
     open(disk);
     disk.settle();
-    expect(disk.list()).toEqual([FIRST, formatSegmentName(2), '1.wal', 'README']);
+    expect(disk.list()).toEqual([FIRST_SEGMENT, formatSegmentName(2), '1.wal', 'README']);
   });
 
   it('a missing segment is reported as damage', () => {
@@ -302,7 +302,7 @@ describe('segment files', () => {
     disk.remove(formatSegmentName(2), () => {});
     disk.settle();
     expect(expectDamaged(disk)).toMatchObject({ reason: 'missing-segment', file: formatSegmentName(2) });
-    disk.remove(FIRST, () => {});
+    disk.remove(FIRST_SEGMENT, () => {});
     disk.settle();
     expect(expectRecovered(disk).firstIndex).toBeGreaterThan(1);
     expect(expectDamaged(disk, { appliedIndex: 5 })).toMatchObject({
@@ -314,7 +314,7 @@ describe('segment files', () => {
   it('a truncated or extended segment is reported as damage', () => {
     for (const size of [4000, 4104, 64, 63, 0]) {
       const { disk } = writeLog(3);
-      disk.resize(FIRST, size);
+      disk.resize(FIRST_SEGMENT, size);
       expect(expectDamaged(disk).reason).toBe(size < 64 ? 'damaged-header' : 'wrong-size');
     }
   });
@@ -338,14 +338,14 @@ describe('segment files', () => {
       expect(expectDamaged(disk)).toMatchObject({ reason: 'damaged-header', file: formatSegmentName(2), offset: 0 });
       // The same holds when the page is a copy of another segment's first page.
       const first = new Uint8Array(512);
-      disk.read(FIRST, 0, first);
+      disk.read(FIRST_SEGMENT, 0, first);
       disk.write(formatSegmentName(2), 0, first, { isSingleEntry: false }, () => {});
       disk.settle();
       expect(expectDamaged(disk)).toMatchObject({ reason: 'damaged-header', file: formatSegmentName(2), offset: 0 });
     }
   });
 
-  it('losing the page with the last record and the seal is reported as damage, because a copy of the seal remains', () => {
+  it("losing the page that holds both the last record and the seal is detected from the seal's copy", () => {
     for (const restart of [false, true]) {
       const { disk, wal } = writeLog(20);
       // Without a seal, startup copies the file up to its last record.
@@ -362,8 +362,8 @@ describe('segment files', () => {
 
   it('an unreadable segment is reported as damage', () => {
     const { disk } = writeLog(3);
-    disk.makeUnreadable(FIRST);
-    expect(expectDamaged(disk)).toMatchObject({ reason: 'unreadable', file: FIRST });
+    disk.makeUnreadable(FIRST_SEGMENT);
+    expect(expectDamaged(disk)).toMatchObject({ reason: 'unreadable', file: FIRST_SEGMENT });
     expect(expectDamaged(disk).message).toContain('input/output error');
   });
 
@@ -371,7 +371,7 @@ describe('segment files', () => {
     const { disk, wal } = createEmptyLog();
     while (wal.segmentCount < 2) append(disk, wal, [entry(wal.lastIndex + 1, 1)]);
     for (const [name, reason] of [
-      [FIRST, 'damaged-header'],
+      [FIRST_SEGMENT, 'damaged-header'],
       [formatSegmentName(2), 'damaged-header'],
     ] as const) {
       for (let offset = 0; offset < 64; offset++) {
@@ -394,7 +394,7 @@ describe('segment files', () => {
     wal.release(wal.lastIndex);
     disk.settle();
     const oldest = disk.list()[0]!;
-    expect(oldest).not.toBe(FIRST);
+    expect(oldest).not.toBe(FIRST_SEGMENT);
     disk.corrupt(oldest, 64 + 80, 1);
     expect(expectDamaged(disk)).toMatchObject({ reason: 'damaged-record', file: oldest, offset: 64 });
     disk.corrupt(oldest, 64 + 80, 1);
@@ -412,7 +412,7 @@ describe('segment files', () => {
   it('a stale record in a recycled file is not mistaken for the first record of the oldest file', () => {
     const stale = buildLog([{ items: entries(1, 3, 1) }]);
     const header = { version: FORMAT_VERSION, number: 9, sizeBytes: 4096, identity: IDENTITY };
-    stale.rename(FIRST, formatSegmentName(9), () => {});
+    stale.rename(FIRST_SEGMENT, formatSegmentName(9), () => {});
     stale.settle();
     stale.write(formatSegmentName(9), 0, encodeSegmentHeader(header, crc32), { isSingleEntry: false }, () => {});
     stale.settle();
@@ -488,10 +488,10 @@ describe('segment files', () => {
     const { disk } = writeLog(1);
     expect(expectRecovered(disk, { clusterId: 0xc1n, memberId: 0x3en }).identity).toEqual(IDENTITY);
     for (const options of [{ clusterId: 2n }, { memberId: 3n }]) {
-      expect(expectDamaged(disk, options)).toMatchObject({ reason: 'foreign', file: FIRST });
+      expect(expectDamaged(disk, options)).toMatchObject({ reason: 'foreign', file: FIRST_SEGMENT });
     }
     expect(expectDamaged(disk, { clusterId: 2n }).message).toBe(
-      `${FIRST} belongs to member 3e of cluster c1, not to member 3e of cluster 2`,
+      `${FIRST_SEGMENT} belongs to member 3e of cluster c1, not to member 3e of cluster 2`,
     );
     const other = encodeSegmentHeader(
       { version: FORMAT_VERSION, number: 2, sizeBytes: 4096, identity: { ...IDENTITY, nonce: 5n } },
@@ -505,7 +505,7 @@ describe('segment files', () => {
   it('segments with a newer format version are rejected', () => {
     const { disk } = writeLog(1);
     const header = { version: FORMAT_VERSION + 1, number: 1, sizeBytes: 4096, identity: IDENTITY };
-    disk.write(FIRST, 0, encodeSegmentHeader(header, crc32), { isSingleEntry: false }, () => {});
+    disk.write(FIRST_SEGMENT, 0, encodeSegmentHeader(header, crc32), { isSingleEntry: false }, () => {});
     disk.settle();
     expect(expectDamaged(disk)).toMatchObject({ reason: 'newer-version' });
     expect(expectDamaged(disk).message).toContain('format version 2');
@@ -545,7 +545,10 @@ describe('inconsistencies', () => {
       { items: [entry(4, 2), entry(3, 2), entry(5, 2)], prev: [3, 2] },
     ] satisfies { items: Entry[]; prev: [number, number] }[]) {
       const disk = buildLog([first, second]);
-      expect(expectDamaged(disk), JSON.stringify(second)).toMatchObject({ reason: 'inconsistent', file: FIRST });
+      expect(expectDamaged(disk), JSON.stringify(second)).toMatchObject({
+        reason: 'inconsistent',
+        file: FIRST_SEGMENT,
+      });
     }
     const valid = buildLog([first, { items: [entry(4, 2), entry(3, 2), entry(4, 3)], prev: [3, 2] }]);
     expect(formatEntries(expectRecovered(valid).entries)).toEqual(formatEntries([...entries(1, 3, 2), entry(4, 3)]));

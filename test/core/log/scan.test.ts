@@ -31,7 +31,7 @@ describe('loading a segment', () => {
       { sizeBytes: 3 * MIB + 8, marks: { 0: 1, [MIB]: 2 } },
       { sizeBytes: 3 * MIB + 8, marks: { 0: 1, [3 * MIB + 7]: 2 } },
     );
-    const blank = [1, 2, 3].map((number) => runToCompletion(loadSegment(disk, number)).blank);
+    const blank = [1, 2, 3].map((number) => runToCompletion(loadSegment(disk, number)).blankSlices);
     expect(blank).toEqual([
       [true, true, true, true],
       [false, false, true, true],
@@ -53,7 +53,7 @@ describe('loading a segment', () => {
       const fresh = runToCompletion(loadSegment(disk, number));
       expect(reused.bytes.buffer, 'reuses the memory').toBe(previous.bytes.buffer);
       expect(Buffer.compare(reused.bytes, fresh.bytes)).toBe(0);
-      expect(reused.blank).toEqual(fresh.blank);
+      expect(reused.blankSlices).toEqual(fresh.blankSlices);
       previous = reused;
     }
     const shorter = runToCompletion(loadSegment(disk, 4, previous));

@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import { isRefillable } from '../../../core/log/damage.ts';
 import { FrameKind, formatSegmentName, SEGMENT_HEADER_BYTES } from '../../../core/log/format.ts';
-import { DAMAGED_LOGS_MAX, type NewLog, readIdentity, setAside } from '../../../core/log/set-aside.ts';
+import { DAMAGED_LOGS_MAX, type NewLog, quarantineLog, readIdentity } from '../../../core/log/set-aside.ts';
 import { MessageType, newMessage } from '../../../core/raft/messages.ts';
 import { Raft } from '../../../core/raft/raft.ts';
 import type { Entry } from '../../../core/wire/stored.ts';
@@ -43,7 +43,7 @@ function createDamagedLog(): MemoryDisk {
 /** Sets aside the log on `disk` and returns the suffix added to the old files. */
 function setLogAside(disk: MemoryDisk, log: NewLog = NEW_LOG): string {
   let suffix: string | undefined;
-  setAside(disk, log, SMALL_SEGMENTS, (error, result) => {
+  quarantineLog(disk, log, SMALL_SEGMENTS, (error, result) => {
     if (error !== undefined) throw error;
     suffix = result;
   });
@@ -102,7 +102,7 @@ describe('a damaged log', () => {
     const names = disk.list();
     disk.capacityBytes = names.length * 4096;
     let failure: Error | undefined;
-    setAside(disk, NEW_LOG, SMALL_SEGMENTS, (error) => {
+    quarantineLog(disk, NEW_LOG, SMALL_SEGMENTS, (error) => {
       failure = error;
     });
     disk.settle();
@@ -110,11 +110,11 @@ describe('a damaged log', () => {
     expect(disk.list()).toEqual(names);
   });
 
-  it('is never mistaken for a usable log after a crash, and is set aside again on the next startup', () => {
+  it('is never mistaken for a usable log after a crash, and is quarantined again on the next startup', () => {
     const disk = createDamagedLog();
     let states = 0;
     let done = false;
-    setAside(disk, NEW_LOG, SMALL_SEGMENTS, (error) => {
+    quarantineLog(disk, NEW_LOG, SMALL_SEGMENTS, (error) => {
       expect(error).toBeUndefined();
       done = true;
     });

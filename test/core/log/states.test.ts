@@ -11,23 +11,23 @@ import type { Wal } from '../../../core/log/wal.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import { type DiskOperation, MemoryDisk } from '../../support/memory-disk.ts';
 import { readEnvInteger, TIER } from '../../support/tier.ts';
-import { DRAWS, enumerateCrashStates, type StaleBytesReader } from './crash-states.ts';
+import { enumerateCrashStates, SAMPLE_COUNT, type StaleBytesReader } from './crash-states.ts';
 import { append, close, entry, expectRecovered, NONE_SURVIVE } from './harness.ts';
-import { Driver } from './model.ts';
+import { WalDriver } from './model.ts';
 
-const FULL = TIER === 'soak' || process.env.LOG_STATES === 'full';
-const SEEDS = readEnvInteger('LOG_SEEDS', FULL ? 12 : 1);
+const IS_EXHAUSTIVE = TIER === 'soak' || process.env.LOG_STATES === 'full';
+const SEED_COUNT = readEnvInteger('LOG_SEEDS', IS_EXHAUSTIVE ? 12 : 1);
 /** One in this many crash images is reopened, with additional crashes injected during the open. */
-const OPENED_ONE_IN = FULL ? 3 : 12;
-const REOPEN_DRAWS = FULL ? 8 : 0;
+const OPENED_ONE_IN = IS_EXHAUSTIVE ? 3 : 12;
+const REOPEN_DRAWS = IS_EXHAUSTIVE ? 8 : 0;
 
-class Run {
-  readonly driver: Driver;
+class CrashTestRun {
+  readonly driver: WalDriver;
   readonly #pageBytes: number;
   readonly #segmentBytes: number;
   readonly #random: Prng;
   readonly seenKinds = new Set<DiskOperation['kind']>();
-  states = 0;
+  stateCount = 0;
   reopenCount = 0;
   /** The contents of a segment before it was recycled or removed. */
   #recycledBytes: Uint8Array | undefined;
@@ -37,15 +37,15 @@ class Run {
     this.#segmentBytes = Math.max(4096, 4 * pageBytes);
     this.#random = new Prng(seed);
     const disk = new MemoryDisk({ crc32 });
-    this.driver = new Driver(disk, this.#segmentBytes, this.#random, pageBytes === 512 ? 300 : 3000);
+    this.driver = new WalDriver(disk, this.#segmentBytes, this.#random, pageBytes === 512 ? 300 : 3000);
   }
 
-  get #stale(): StaleBytesReader {
+  get #staleBytesReader(): StaleBytesReader {
     return (offset, length) => this.#recycledBytes?.slice(offset, offset + length);
   }
 
   /** Checks every crash that is possible at this point. */
-  #crash(): void {
+  #checkCrashStates(): void {
     const { disk } = this.driver;
     for (const operation of disk.pending) {
       this.seenKinds.add(operation.kind);
@@ -53,10 +53,10 @@ class Run {
       this.#recycledBytes = new Uint8Array(disk.size(operation.name));
       disk.read(operation.name, 0, this.#recycledBytes);
     }
-    for (const image of enumerateCrashStates(disk, this.#pageBytes, this.#stale, DRAWS)) {
-      this.states++;
+    for (const image of enumerateCrashStates(disk, this.#pageBytes, this.#staleBytesReader, SAMPLE_COUNT)) {
+      this.stateCount++;
       const position = this.driver.check(image);
-      if (this.states % OPENED_ONE_IN === 0) this.#open(image, position);
+      if (this.stateCount % OPENED_ONE_IN === 0) this.#open(image, position);
     }
   }
 
@@ -69,8 +69,8 @@ class Run {
       wal = result;
     });
     while (wal === undefined) {
-      for (const nextImage of enumerateCrashStates(image, this.#pageBytes, this.#stale, REOPEN_DRAWS)) {
-        this.states++;
+      for (const nextImage of enumerateCrashStates(image, this.#pageBytes, this.#staleBytesReader, REOPEN_DRAWS)) {
+        this.stateCount++;
         this.driver.check(nextImage);
       }
       expect(image.step()).toBe(true);
@@ -89,13 +89,13 @@ class Run {
   }
 
   #step(): void {
-    this.#crash();
+    this.#checkCrashStates();
     this.driver.disk.step(this.#random.int(this.driver.disk.pending.length));
   }
 
   run(): void {
     const { driver } = this;
-    const acts = FULL ? 150 : this.#pageBytes === 512 ? 60 : 20;
+    const acts = IS_EXHAUSTIVE ? 150 : this.#pageBytes === 512 ? 60 : 20;
     for (let act = 1; act <= acts; act++) {
       driver.randomStep();
       while (this.#random.int(3) !== 0 && driver.disk.pending.length > 0) this.#step();
@@ -111,22 +111,23 @@ describe('a crash after any disk operation', () => {
   for (const pageBytes of [512, 4096]) {
     it(
       `loses no acknowledged data with ${pageBytes}-byte pages, and leaves the log writable`,
-      FULL ? { timeout: 3_600_000 } : {},
+      IS_EXHAUSTIVE ? { timeout: 3_600_000 } : {},
       () => {
         const seen = new Set<DiskOperation['kind']>();
         let states = 0;
         let opened = 0;
-        for (let seed = 1; seed <= SEEDS; seed++) {
-          const run = new Run(seed, pageBytes);
+        for (let seed = 1; seed <= SEED_COUNT; seed++) {
+          const run = new CrashTestRun(seed, pageBytes);
           run.run();
           for (const kind of run.seenKinds) seen.add(kind);
-          states += run.states;
+          states += run.stateCount;
           opened += run.reopenCount;
         }
-        if (FULL) console.log(`${states} states with pages of ${pageBytes} bytes; ${opened} of them opened again`);
-        expect(states).toBeGreaterThan(500 * SEEDS);
+        if (IS_EXHAUSTIVE)
+          console.log(`${states} states with pages of ${pageBytes} bytes; ${opened} of them opened again`);
+        expect(states).toBeGreaterThan(500 * SEED_COUNT);
         // A short run might not rename or remove any file.
-        for (const kind of ['create', 'write', ...(FULL ? (['rename', 'remove'] as const) : [])] as const)
+        for (const kind of ['create', 'write', ...(IS_EXHAUSTIVE ? (['rename', 'remove'] as const) : [])] as const)
           expect([...seen]).toContain(kind);
       },
     );

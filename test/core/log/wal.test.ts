@@ -43,7 +43,7 @@ describe('append', () => {
     expect({ prevIndex: found.prevIndex, prevTerm: found.prevTerm }).toEqual({ prevIndex: big, prevTerm: 2 ** 33 });
   });
 
-  it('issues one write for the first call, and batches all calls made during that write into one more', () => {
+  it('writes the first call immediately, and batches calls made during that write into a second write', () => {
     const { disk, wal } = createEmptyLog();
     const order: number[] = [];
     for (let i = 1; i <= 10; i++) wal.append([entry(i, 1)], undefined, () => order.push(i));
@@ -287,7 +287,7 @@ describe('a full disk', () => {
   it('is reported early, and appends stay unacknowledged until space is available', () => {
     const space: (string | undefined)[] = [];
     const { disk, wal } = createEmptyLog(
-      { ...SMALL_SEGMENTS, onSpace: (error) => space.push(error?.code) },
+      { ...SMALL_SEGMENTS, onDiskSpaceChange: (error) => space.push(error?.code) },
       { capacityBytes: 3 * 4096 },
     );
     let acknowledged = 0;
@@ -320,7 +320,7 @@ describe('a full disk', () => {
   it('accepts appends again when entries are released', () => {
     const space: (string | undefined)[] = [];
     const { disk, wal } = createEmptyLog(
-      { ...SMALL_SEGMENTS, onSpace: (error) => space.push(error?.code) },
+      { ...SMALL_SEGMENTS, onDiskSpaceChange: (error) => space.push(error?.code) },
       { capacityBytes: 3 * 4096 },
     );
     let last = 0;

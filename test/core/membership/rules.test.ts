@@ -5,8 +5,8 @@ import {
   checkMemberChange,
   type LeaderView,
   MEMBERSHIP_LIMITS,
-  type Members,
   type MembershipLimits,
+  type MembershipView,
 } from '../../../core/membership/rules.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { MemberChange } from '../../../core/wire/stored.ts';
@@ -15,7 +15,7 @@ import { scaleRuns } from '../../support/tier.ts';
 type Change = Omit<MemberChange, 'id'>;
 
 /** `v` is a voter and `V` is a voter that has started; `l` and `L` are the same for learners. IDs start at 1. */
-function members(kinds: string, removed: bigint[] = []): Members {
+function buildMembers(kinds: string, removed: bigint[] = []): MembershipView {
   const list = [...kinds].map((kind, i) =>
     member(BigInt(i + 1), { learner: /l/i.test(kind), started: /[VL]/.test(kind) }),
   );
@@ -28,7 +28,7 @@ function member(id: bigint, { learner = false, started = false } = {}): Member {
 }
 
 /** All members are active except those in `down`. All have the full 100-entry log except those in `match`. */
-function view(down: bigint[] = [], match: Record<string, number> = {}): LeaderView {
+function buildLeaderView(down: bigint[] = [], match: Record<string, number> = {}): LeaderView {
   return {
     lastIndex: 100,
     isActive: (id) => !down.includes(id),
@@ -36,14 +36,19 @@ function view(down: bigint[] = [], match: Record<string, number> = {}): LeaderVi
   };
 }
 
-function check(current: Members, change: Change, leaderView = view(), limits: Partial<MembershipLimits> = {}): string {
+function check(
+  current: MembershipView,
+  change: Change,
+  leaderView = buildLeaderView(),
+  limits: Partial<MembershipLimits> = {},
+): string {
   const error = checkMemberChange(current, change, leaderView, { ...MEMBERSHIP_LIMITS, ...limits });
   return error?.code === 'Other' ? error.message : (error?.code ?? 'ok');
 }
 
 const add = (id: bigint, overrides: Partial<Member> = {}): Change => ({ add: { ...member(id), ...overrides } });
 const LEARNER = { isLearner: true };
-const LAX = { strictReconfigCheck: false };
+const NON_STRICT_LIMITS = { strictReconfigCheck: false };
 
 describe('adding a member', () => {
   it.each([
@@ -56,10 +61,10 @@ describe('adding a member', () => {
     ['a voter to a four-voter cluster with one unstarted voter', 'VVVv', 'ok'],
     ['a voter to a cluster with a learner, which is not counted', 'VVL', 'ok'],
   ])('checks for enough started members when adding %s', (_what, kinds, expected) => {
-    expect(check(members(kinds), add(9n))).toBe(expected);
+    expect(check(buildMembers(kinds), add(9n))).toBe(expected);
     if (expected === 'ok') return;
-    expect(check(members(kinds), add(9n), view(), LAX)).toBe('ok');
-    expect(check(members(kinds), add(9n, LEARNER)), 'a learner does not change the quorum').toBe('ok');
+    expect(check(buildMembers(kinds), add(9n), buildLeaderView(), NON_STRICT_LIMITS)).toBe('ok');
+    expect(check(buildMembers(kinds), add(9n, LEARNER)), 'a learner does not change the quorum').toBe('ok');
   });
 
   it.each([
@@ -70,13 +75,13 @@ describe('adding a member', () => {
     ['VVVVV', [5n], 'ok'],
     ['VVVVV', [4n, 5n], 'Unhealthy'],
   ])('counts the new member as down (cluster %s, down: %s)', (kinds, down, expected) => {
-    expect(check(members(kinds), add(9n), view(down))).toBe(expected);
-    expect(check(members(kinds), add(9n, LEARNER), view(down))).toBe(expected);
-    expect(check(members(kinds), add(9n), view(down), LAX)).toBe('ok');
+    expect(check(buildMembers(kinds), add(9n), buildLeaderView(down))).toBe(expected);
+    expect(check(buildMembers(kinds), add(9n, LEARNER), buildLeaderView(down))).toBe(expected);
+    expect(check(buildMembers(kinds), add(9n), buildLeaderView(down), NON_STRICT_LIMITS)).toBe('ok');
   });
 
   it('rejects IDs and URLs that are in use, and IDs of removed members', () => {
-    const three = members('VVV', [7n]);
+    const three = buildMembers('VVV', [7n]);
     expect(check(three, add(7n))).toBe('MemberNotFound');
     expect(check(three, add(2n))).toBe('MemberExist');
     expect(check(three, add(9n, { peerURLs: ['http://new:1', 'http://m3:2380'] }))).toBe('PeerURLExist');
@@ -86,51 +91,57 @@ describe('adding a member', () => {
   });
 
   it('accepts learners up to the limit', () => {
-    expect(check(members('VVVL'), add(9n, LEARNER))).toBe('TooManyLearners');
-    expect(check(members('VVVL'), add(9n))).toBe('ok');
-    expect(check(members('VVVL'), add(9n, LEARNER), view(), { maxLearners: 2 })).toBe('ok');
-    expect(check(members('VVVLl'), add(9n, LEARNER), view(), { maxLearners: 2 })).toBe('TooManyLearners');
-    expect(check(members('V'), add(9n, LEARNER), view(), { maxLearners: 0, ...LAX })).toBe('TooManyLearners');
+    expect(check(buildMembers('VVVL'), add(9n, LEARNER))).toBe('TooManyLearners');
+    expect(check(buildMembers('VVVL'), add(9n))).toBe('ok');
+    expect(check(buildMembers('VVVL'), add(9n, LEARNER), buildLeaderView(), { maxLearners: 2 })).toBe('ok');
+    expect(check(buildMembers('VVVLl'), add(9n, LEARNER), buildLeaderView(), { maxLearners: 2 })).toBe(
+      'TooManyLearners',
+    );
+    expect(
+      check(buildMembers('V'), add(9n, LEARNER), buildLeaderView(), { maxLearners: 0, ...NON_STRICT_LIMITS }),
+    ).toBe('TooManyLearners');
   });
 });
 
 describe('promoting a learner', () => {
   it('rejects unknown members, voters, and lagging learners', () => {
-    expect(check(members('VL'), { promote: 9n })).toBe('MemberNotFound');
-    expect(check(members('VL'), { promote: 1n })).toBe('MemberNotLearner');
-    expect(check(members('VL'), { promote: 2n }, view([], { 2: 89 }))).toBe('LearnerNotReady');
-    expect(check(members('VL'), { promote: 2n }, view([], { 2: 89 }), LAX)).toBe('LearnerNotReady');
-    expect(check(members('VL'), { promote: 2n }, view([], { 2: 90 }))).toBe('ok');
+    expect(check(buildMembers('VL'), { promote: 9n })).toBe('MemberNotFound');
+    expect(check(buildMembers('VL'), { promote: 1n })).toBe('MemberNotLearner');
+    expect(check(buildMembers('VL'), { promote: 2n }, buildLeaderView([], { 2: 89 }))).toBe('LearnerNotReady');
+    expect(check(buildMembers('VL'), { promote: 2n }, buildLeaderView([], { 2: 89 }), NON_STRICT_LIMITS)).toBe(
+      'LearnerNotReady',
+    );
+    expect(check(buildMembers('VL'), { promote: 2n }, buildLeaderView([], { 2: 90 }))).toBe('ok');
   });
 
   it('requires enough started members for the new quorum, counting the learner', () => {
-    expect(check(members('VvL'), { promote: 3n })).toBe('ok');
-    expect(check(members('vL'), { promote: 2n })).toBe('MemberNotEnoughStarted');
-    expect(check(members('VvvL'), { promote: 4n })).toBe('MemberNotEnoughStarted');
-    expect(check(members('VvvL'), { promote: 4n }, view(), LAX)).toBe('ok');
+    expect(check(buildMembers('VvL'), { promote: 3n })).toBe('ok');
+    expect(check(buildMembers('vL'), { promote: 2n })).toBe('MemberNotEnoughStarted');
+    expect(check(buildMembers('VvvL'), { promote: 4n })).toBe('MemberNotEnoughStarted');
+    expect(check(buildMembers('VvvL'), { promote: 4n }, buildLeaderView(), NON_STRICT_LIMITS)).toBe('ok');
   });
 
   it('rejects a learner that is down if the new quorum depends on it', () => {
-    expect(check(members('VL'), { promote: 2n }, view([2n]))).toBe('LearnerNotReady');
-    expect(check(members('VVVL'), { promote: 4n }, view([3n, 4n]))).toBe('LearnerNotReady');
-    expect(check(members('VVVL'), { promote: 4n }, view([3n]))).toBe('ok');
-    expect(check(members('VVVL'), { promote: 4n }, view([4n]))).toBe('ok');
-    expect(check(members('VL'), { promote: 2n }, view([2n]), LAX)).toBe('ok');
+    expect(check(buildMembers('VL'), { promote: 2n }, buildLeaderView([2n]))).toBe('LearnerNotReady');
+    expect(check(buildMembers('VVVL'), { promote: 4n }, buildLeaderView([3n, 4n]))).toBe('LearnerNotReady');
+    expect(check(buildMembers('VVVL'), { promote: 4n }, buildLeaderView([3n]))).toBe('ok');
+    expect(check(buildMembers('VVVL'), { promote: 4n }, buildLeaderView([4n]))).toBe('ok');
+    expect(check(buildMembers('VL'), { promote: 2n }, buildLeaderView([2n]), NON_STRICT_LIMITS)).toBe('ok');
   });
 });
 
 describe('removing a member', () => {
   it('rejects unknown members, and never allows removing the last voter', () => {
-    expect(check(members('VV', [7n]), { remove: 7n })).toBe('MemberNotFound');
-    expect(check(members('VV'), { remove: 9n })).toBe('MemberNotFound');
-    for (const limits of [{}, LAX]) {
-      expect(check(members('V'), { remove: 1n }, view(), limits)).toBe('MemberNotEnoughStarted');
-      expect(check(members('VL'), { remove: 1n }, view(), limits)).toBe('MemberNotEnoughStarted');
+    expect(check(buildMembers('VV', [7n]), { remove: 7n })).toBe('MemberNotFound');
+    expect(check(buildMembers('VV'), { remove: 9n })).toBe('MemberNotFound');
+    for (const limits of [{}, NON_STRICT_LIMITS]) {
+      expect(check(buildMembers('V'), { remove: 1n }, buildLeaderView(), limits)).toBe('MemberNotEnoughStarted');
+      expect(check(buildMembers('VL'), { remove: 1n }, buildLeaderView(), limits)).toBe('MemberNotEnoughStarted');
     }
   });
 
   it('allows removing a learner regardless of cluster health', () => {
-    expect(check(members('VvvL'), { remove: 4n }, view([2n, 3n, 4n]))).toBe('ok');
+    expect(check(buildMembers('VvvL'), { remove: 4n }, buildLeaderView([2n, 3n, 4n]))).toBe('ok');
   });
 
   it.each([
@@ -150,14 +161,14 @@ describe('removing a member', () => {
   ] as [string, bigint, bigint[], string][])(
     'checks for quorum (cluster %s, member %s, down: %s)',
     (kinds, id, down, expected) => {
-      expect(check(members(kinds), { remove: id }, view(down))).toBe(expected);
-      expect(check(members(kinds), { remove: id }, view(down), LAX)).toBe('ok');
+      expect(check(buildMembers(kinds), { remove: id }, buildLeaderView(down))).toBe(expected);
+      expect(check(buildMembers(kinds), { remove: id }, buildLeaderView(down), NON_STRICT_LIMITS)).toBe('ok');
     },
   );
 });
 
 it('rejects a membership change that names no member', () => {
-  expect(check(members('V'), {})).toBe('a membership change must name a member');
+  expect(check(buildMembers('V'), {})).toBe('a membership change must name a member');
 });
 
 it('strict checks never allow a change that leaves too few active members for a quorum', () => {
@@ -169,12 +180,12 @@ it('strict checks never allow a change that leaves too few active members for a 
   );
   fc.assert(
     fc.property(kinds, fc.uniqueArray(fc.bigInt(2n, 7n)), change, (memberKinds, down, request) => {
-      const before = members(memberKinds);
+      const before = buildMembers(memberKinds);
       const voters = before.members.filter(({ isLearner }) => !isLearner).map(({ ID }) => ID);
       const countActive = (ids: bigint[]) => ids.filter((id) => !down.includes(id) && id !== 99n).length;
       // The leader is a voter, and could not be the leader without a quorum.
       fc.pre(voters.includes(1n) && countActive(voters) > voters.length / 2);
-      if (check(before, request, view(down)) !== 'ok') return;
+      if (check(before, request, buildLeaderView(down)) !== 'ok') return;
       let after = voters;
       if (request.add !== undefined) after = [...voters, 99n];
       else if (request.promote !== undefined) after = [...voters, request.promote];

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { AuthorBlock, BLOCK_REVISIONS } from '../../../core/mvcc/author-block.ts';
-import { AUTHORS_ROWS, isAuthorsRow } from '../../../core/mvcc/authors.ts';
+import { AUTHOR_ROW_KEY_RANGE, isAuthorsRow } from '../../../core/mvcc/authors.ts';
 import { parseRevision } from '../../../core/mvcc/revision.ts';
 import { MvccStore } from '../../../core/mvcc/store.ts';
 import { EMPTY_BYTES } from '../../../core/util/bytes.ts';
@@ -33,7 +33,7 @@ const step = fc.oneof(
 );
 type Step = typeof step extends fc.Arbitrary<infer T> ? T : never;
 
-class Run {
+class ModelTestRun {
   readonly disk = new MemoryDisk();
   backend = new MemoryBackend((task) => task(), this.disk);
   store = this.#open();
@@ -108,7 +108,7 @@ class Run {
     let bytes = 0;
     this.backend.scan('meta', '', undefined, (row, value) => {
       if (isAuthorsRow(row)) bytes += value.length;
-      expect(isAuthorsRow(row)).toBe(row >= AUTHORS_ROWS[0] && row <= AUTHORS_ROWS[1]);
+      expect(isAuthorsRow(row)).toBe(row >= AUTHOR_ROW_KEY_RANGE[0] && row <= AUTHOR_ROW_KEY_RANGE[1]);
       return true;
     });
     expect(this.store.authors.bytes).toBe(bytes);
@@ -119,7 +119,7 @@ describe('revision authors', () => {
   it('are retained while their revision has a key-value pair or tombstone, across compactions, commits and crashes', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
-        const run = new Run();
+        const run = new ModelTestRun();
         for (const each of steps) run.take(each);
         run.check();
       }),
@@ -128,7 +128,7 @@ describe('revision authors', () => {
   }, 60_000);
 
   it('take less than four bytes per put from the same client', () => {
-    const run = new Run();
+    const run = new ModelTestRun();
     run.take({ op: 'fill', puts: 100 * BLOCK_REVISIONS, name: 'ann' });
     run.commit();
     expect(run.store.authors.bytes / (100 * BLOCK_REVISIONS)).toBeLessThan(4);

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { Liveness } from '../../../core/mvcc/liveness.ts';
+import { KeyCountLog } from '../../../core/mvcc/liveness.ts';
 
-describe('Liveness', () => {
+describe('KeyCountLog', () => {
   it("returns the net change in a range's key count since a revision", () => {
-    const liveness = new Liveness();
+    const liveness = new KeyCountLog();
     liveness.recordCreate(2, 'a');
     liveness.recordCreate(3, 'b');
     liveness.recordDelete(4, 'a');
@@ -14,7 +14,7 @@ describe('Liveness', () => {
   });
 
   it('drops the older half of its changes when over the limit, and returns undefined for those revisions', () => {
-    const liveness = new Liveness(4);
+    const liveness = new KeyCountLog(4);
     for (let main = 2; main <= 5; main++) liveness.recordCreate(main, 'a');
     expect(liveness.length).toBe(4);
     expect(liveness.growthSince(1, 'a', 'b')).toBe(4);
@@ -31,7 +31,7 @@ describe('Liveness', () => {
   });
 
   it('keeps or drops all changes of a transaction together', () => {
-    const liveness = new Liveness(4);
+    const liveness = new KeyCountLog(4);
     for (let i = 0; i < 5; i++) liveness.recordCreate(7, `a${i}`);
     expect(liveness.growthSince(6, 'a', 'b')).toBeUndefined();
     expect(liveness.growthSince(7, 'a', 'b')).toBe(0);

@@ -14,18 +14,18 @@ interface Change {
 
 /** Tracks key leases in a plain map, for comparison in tests. */
 export class LeaseMap implements KeyLeases {
-  readonly byKey = new Map<ByteString, bigint>();
+  readonly leasesByKey = new Map<ByteString, bigint>();
   /** Leases that do not exist. */
-  readonly missing = new Set<bigint>();
+  readonly missingLeases = new Set<bigint>();
   has(lease: bigint): boolean {
-    return !this.missing.has(lease);
+    return !this.missingLeases.has(lease);
   }
   attach(lease: bigint, key: ByteString): void {
     if (lease === 0n) throw new Error('lease 0 cannot be attached');
-    this.byKey.set(key, lease);
+    this.leasesByKey.set(key, lease);
   }
   detach(key: ByteString): void {
-    this.byKey.delete(key);
+    this.leasesByKey.delete(key);
   }
 }
 

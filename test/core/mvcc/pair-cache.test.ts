@@ -16,7 +16,7 @@ describe('PairCache', () => {
     }
     expect(cache.get(entries[49]!)).toBeDefined();
     expect(cache.get(entries[20]!)).toBeUndefined();
-    expect(entries.filter((entry) => entry.cached !== undefined).length).toBe(9);
+    expect(entries.filter((entry) => entry.cachedPair !== undefined).length).toBe(9);
   });
 
   it('fills up to exactly its limit', () => {
@@ -26,10 +26,10 @@ describe('PairCache', () => {
     const cache = new PairCache(2 * size);
     cache.set(one, pair(100));
     cache.set(other, pair(100));
-    expect([one.cached, other.cached]).not.toContain(undefined);
+    expect([one.cachedPair, other.cachedPair]).not.toContain(undefined);
     cache.set(other, pair(101));
-    expect(one.cached).toBeUndefined();
-    expect(other.cached!.length).toBe(101);
+    expect(one.cachedPair).toBeUndefined();
+    expect(other.cachedPair!.length).toBe(101);
   });
 
   it('tracks its size correctly when entries are replaced and removed', () => {
@@ -46,9 +46,9 @@ describe('PairCache', () => {
     const cache = new PairCache(2 * CACHED_PAIR_BYTES_MAX);
     const entry = new KeyIndex('a', 2, 1, false, 2, 0);
     cache.set(entry, pair(CACHED_PAIR_BYTES_MAX - 301));
-    expect(entry.cached).toBeDefined();
+    expect(entry.cachedPair).toBeDefined();
     cache.set(entry, pair(CACHED_PAIR_BYTES_MAX - 300));
-    expect(entry.cached).toBeUndefined();
+    expect(entry.cachedPair).toBeUndefined();
     expect(cache.bytes).toBe(0);
   });
 });

@@ -87,10 +87,10 @@ describe('an etcd database is accepted', () => {
   };
 
   it('when a key references a missing lease, which is then ignored', () => {
-    leases.missing.add(7n);
+    leases.missingLeases.add(7n);
     backend.put('key', revisionKey(2, 0), pair('a', 2, { lease: 7n }));
     expect(restoreStore().keyCount).toBe(1);
-    expect(leases.byKey.get('a')).toBeUndefined();
+    expect(leases.leasesByKey.get('a')).toBeUndefined();
   });
 
   it('when an empty row has bumped its revision, and reads ignore that row', () => {

@@ -13,9 +13,9 @@ import { LeaseMap, Model, normalize } from './model.ts';
 /** Runs random histories against a real store and the naive model, and compares them after every step. */
 
 const KEYS = ['a', 'aa', 'b', 'b\0', 'c', 'd\xff', 'e', '\xff'];
-const ENDS = ['', '\0', ...KEYS];
+const RANGE_ENDS = ['', '\0', ...KEYS];
 const key = fc.constantFrom(...KEYS);
-const end = fc.constantFrom(...ENDS);
+const end = fc.constantFrom(...RANGE_ENDS);
 
 const write = fc.oneof(
   {
@@ -41,7 +41,7 @@ const step = fc.oneof(
 type Step = typeof step extends fc.Arbitrary<infer T> ? T : never;
 type Write = typeof write extends fc.Arbitrary<infer T> ? T : never;
 
-class Run {
+class ModelTestRun {
   readonly disk = new MemoryDisk();
   readonly tasks: (() => void)[] = [];
   /** The model state of each commit that is not yet durable. */
@@ -49,7 +49,7 @@ class Run {
   committed = new Model();
   model = new Model();
   leases = new LeaseMap();
-  published: RevisionEvents[] = [];
+  publishedEvents: RevisionEvents[] = [];
   backend = new MemoryBackend((task) => this.tasks.push(task), this.disk);
   store = this.#open();
 
@@ -58,7 +58,7 @@ class Run {
     const store = new MvccStore({
       backend: this.backend,
       leases: this.leases,
-      onRevision: (batch) => this.published.push(batch),
+      onRevision: (batch) => this.publishedEvents.push(batch),
       pairCacheBytesMax: 1500,
     });
     for (const rows of store.restore()) expect(rows).toBeGreaterThan(0);
@@ -92,7 +92,7 @@ class Run {
     const main = this.model.currentRevision + 1;
     const before = this.model.currentRevision;
     const writer = this.store.write();
-    this.published = [];
+    this.publishedEvents = [];
     for (const w of writes) {
       if (w.op === 'put') {
         const value = fromByteString(w.value);
@@ -115,7 +115,9 @@ class Run {
     expect(writer.changed).toBe(this.model.currentRevision === main);
     expect(writer.end()).toBe(this.model.currentRevision);
     const events = this.model.events(main, () => true).get(main);
-    expect(normalize(this.published)).toEqual(normalize(events === undefined ? [] : [{ revision: main, events }]));
+    expect(normalize(this.publishedEvents)).toEqual(
+      normalize(events === undefined ? [] : [{ revision: main, events }]),
+    );
   }
 
   check(): void {
@@ -123,7 +125,7 @@ class Run {
     expect(store.revision).toBe(model.currentRevision);
     expect(store.compactRevision).toBe(model.compactRevision);
     expect(store.keyCount).toBe(model.stateAt(model.currentRevision).size);
-    expect(new Map([...this.leases.byKey].sort())).toEqual(new Map([...model.leases()].sort()));
+    expect(new Map([...this.leases.leasesByKey].sort())).toEqual(new Map([...model.leases()].sort()));
     for (const k of KEYS) expect(store.meta(k)).toEqual(model.meta(k));
   }
 
@@ -185,7 +187,7 @@ describe('MvccStore against the model', () => {
         fc.array(step, { maxLength: 40 }),
         fc.array(fc.record({ key, end, back: fc.integer({ min: -1, max: 30 }), limit: fc.nat(4) }), { minLength: 3 }),
         (steps, reads) => {
-          const run = new Run();
+          const run = new ModelTestRun();
           for (const [i, nextStep] of steps.entries()) {
             run.take(nextStep);
             run.check();
@@ -211,7 +213,7 @@ describe('MvccStore against the model', () => {
     const history = fc.array(step, { minLength: 10, maxLength: 30 });
     fc.assert(
       fc.property(history, fc.integer({ min: 1, max: 4 }), fc.nat(12), (steps, budget, slices) => {
-        const run = new Run();
+        const run = new ModelTestRun();
         for (const nextStep of steps) if (nextStep.op !== 'crash') run.take(nextStep);
         run.take({ op: 'compact', back: 2 });
         for (let i = 0; i <= slices; i++) {

@@ -223,15 +223,15 @@ describe('reads', () => {
 describe('leases', () => {
   it('are attached, moved and detached with the key', () => {
     put('a', 'v', 5n);
-    expect(leases.byKey.get('a')).toBe(5n);
+    expect(leases.leasesByKey.get('a')).toBe(5n);
     put('a', 'v', 6n);
-    expect(leases.byKey.get('a')).toBe(6n);
+    expect(leases.leasesByKey.get('a')).toBe(6n);
     put('a', 'v', 0n);
-    expect(leases.byKey.has('a')).toBe(false);
+    expect(leases.leasesByKey.has('a')).toBe(false);
     put('a', 'v', 5n);
     put('b', 'v', -5n);
     remove('a', '\0');
-    expect(leases.byKey.size).toBe(0);
+    expect(leases.leasesByKey.size).toBe(0);
   });
 
   it('are restored from the latest key-value pairs after a restart', () => {
@@ -244,12 +244,12 @@ describe('leases', () => {
     remove('deleted');
     commit();
     crash();
-    expect([...leases.byKey].sort()).toEqual([
+    expect([...leases.leasesByKey].sort()).toEqual([
       ['kept', 5n],
       ['moved', 6n],
     ]);
     put('kept', 'v', 0n);
-    expect(leases.byKey.has('kept')).toBe(false);
+    expect(leases.leasesByKey.has('kept')).toBe(false);
   });
 });
 

@@ -5,7 +5,7 @@ import { Cluster } from './cluster.ts';
 import type { Bench } from './harness.ts';
 
 describe('three members', () => {
-  it('a write is applied by all members, and only one state machine acts as leader', () => {
+  it('a write is applied by all members, and only one state machine assumes leadership', () => {
     const cluster = new Cluster();
     const leader = cluster.elect();
     const outcomes: string[] = [];
@@ -54,7 +54,7 @@ describe('three members', () => {
     expect(outcomes).toEqual(['one', 'two', 'three']);
   });
 
-  it('a read on a new leader with a slow disk waits until the state machine acts as leader', () => {
+  it('a read on a new leader with a slow disk waits until the state machine has assumed leadership', () => {
     const cluster = new Cluster();
     const leading: (boolean | undefined)[] = [];
     let leader: Bench | undefined;
@@ -62,7 +62,7 @@ describe('three members', () => {
       for (const bench of cluster.benches) {
         if (leader === undefined) bench.tick();
         bench.turn();
-        if (bench !== leader) bench.wal.finish();
+        if (bench !== leader) bench.wal.completeWrites();
       }
       cluster.deliverPending();
       if (leader !== undefined) continue;
@@ -71,7 +71,7 @@ describe('three members', () => {
     }
     const { commitIndex, appliedIndex } = leader!.node.status();
     expect({ commitIndex, appliedIndex, leading }).toEqual({ commitIndex: 1, appliedIndex: 0, leading: [] });
-    leader!.wal.finish();
+    leader!.wal.completeWrites();
     expect(leading).toEqual([true]);
   });
 
@@ -109,7 +109,7 @@ describe('three members', () => {
   it('an isolated leader does not respond, and writes overwritten by its successor are later applied exactly once', () => {
     const cluster = new Cluster();
     const old = cluster.elect();
-    cluster.isolated.add(old.node.id);
+    cluster.isolatedIds.add(old.node.id);
     const outcomes: string[] = [];
     old.put('late', outcomes);
     old.put('late too', outcomes);
@@ -133,19 +133,19 @@ describe('three members', () => {
     const cluster = new Cluster();
     const first = cluster.elect();
     // Append first-term entries that no other member has.
-    cluster.isolated.add(first.node.id);
+    cluster.isolatedIds.add(first.node.id);
     const outcomes: string[] = [];
     for (const key of ['a', 'b', 'c']) first.put(key, outcomes);
     cluster.settle();
     // Append second-term entries at the same indexes, again on only one member.
     cluster.drop(({ raft }) => raft?.type === MessageType.values.APPEND && raft.from !== first.node.id);
     const second = cluster.elect();
-    cluster.isolated.add(second.node.id);
+    cluster.isolatedIds.add(second.node.id);
     for (const key of ['x', 'y', 'z']) second.put(key, outcomes);
     cluster.settle();
     expect(second.node.term).toBeGreaterThan(first.node.term);
     // The third member has neither set of entries, so the first member can be reelected with its own.
-    cluster.isolated.delete(first.node.id);
+    cluster.isolatedIds.delete(first.node.id);
     cluster.tick(40);
     expect(cluster.leader).toBe(first);
     expect(outcomes).toEqual(['a', 'b', 'c']);
@@ -157,7 +157,7 @@ describe('three members', () => {
   it('a leader without quorum steps down, and its requests wait until they time out', () => {
     const cluster = new Cluster();
     const leader = cluster.elect();
-    cluster.isolated.add(leader.node.id);
+    cluster.isolatedIds.add(leader.node.id);
     leader.tick(20);
     expect({ isLeader: leader.node.status().isLeader, leading: leader.machine.leading.at(-1) }).toEqual({
       isLeader: false,

@@ -9,7 +9,7 @@ import { Bench, type BenchOptions } from './harness.ts';
 
 export type MessageFilter = (message: PeerMessage) => boolean;
 /** Returns the messages to deliver in place of `message`, or `undefined` if the rule does not apply. */
-type Rule = (message: PeerMessage) => readonly PeerMessage[] | undefined;
+type NetworkRule = (message: PeerMessage) => readonly PeerMessage[] | undefined;
 
 /** Messages that are being held back, and a function that stops holding new messages. */
 export interface HeldMessages {
@@ -23,23 +23,23 @@ const TICKS_MAX = 200;
 export class Cluster {
   readonly benches: Bench[] = [];
   /** Members that are partitioned from the rest of the cluster. */
-  readonly isolated = new Set<bigint>();
+  readonly isolatedIds = new Set<bigint>();
   /** Whether a member's commits and snapshot installations complete as soon as they start. */
   autoCompletesIo: (bench: Bench) => boolean = () => true;
-  readonly #harness: BenchOptions;
-  #rules: Rule[] = [];
-  #starts = 0;
+  readonly #harnessOptions: BenchOptions;
+  #rules: NetworkRule[] = [];
+  #startCount = 0;
 
   constructor(harness: BenchOptions = {}, voters: readonly bigint[] = [1n, 2n, 3n]) {
-    this.#harness = harness;
+    this.#harnessOptions = harness;
     for (const id of voters) this.#startMember({ voters, id });
   }
 
   #startMember(harness: BenchOptions & { id: bigint }): Bench {
     const { id } = harness;
     // Each start gets a later timestamp, because request IDs include the start time.
-    const nowMs = 1_700_000_000_000 + 1000 * this.#starts++;
-    const bench = new Bench({ seed: Number(id), nowMs, ...this.#harness, ...harness });
+    const nowMs = 1_700_000_000_000 + 1000 * this.#startCount++;
+    const bench = new Bench({ seed: Number(id), nowMs, ...this.#harnessOptions, ...harness });
     const at = this.benches.findIndex(({ node }) => node.id === id);
     if (at >= 0) this.benches[at] = bench;
     else this.benches.push(bench);
@@ -59,14 +59,14 @@ export class Cluster {
   }
 
   get leader(): Bench {
-    const leader = this.benches.find(({ node, isLeader }) => !this.isolated.has(node.id) && isLeader);
+    const leader = this.benches.find(({ node, isLeader }) => !this.isolatedIds.has(node.id) && isLeader);
     assert(leader !== undefined, 'no connected member leads');
     return leader;
   }
 
   /** Connected members other than the leader. */
   get followers(): [Bench, Bench, ...Bench[]] {
-    return this.benches.filter(({ node, isLeader }) => !this.isolated.has(node.id) && !isLeader) as [Bench, Bench];
+    return this.benches.filter(({ node, isLeader }) => !this.isolatedIds.has(node.id) && !isLeader) as [Bench, Bench];
   }
 
   /** Crashes and restarts a member. Only the oldest `keep` of its pending writes reach the disk. */
@@ -79,7 +79,7 @@ export class Cluster {
 
   // ---- the network
 
-  #addRule(rule: Rule): () => void {
+  #addRule(rule: NetworkRule): () => void {
     this.#rules.push(rule);
     return () => {
       this.#rules = this.#rules.filter((other) => other !== rule);
@@ -122,7 +122,7 @@ export class Cluster {
     let moved = false;
     for (const bench of this.benches)
       for (const message of bench.sent.splice(0)) {
-        if (this.isolated.has(message.from) || this.isolated.has(message.to)) continue;
+        if (this.isolatedIds.has(message.from) || this.isolatedIds.has(message.to)) continue;
         for (const each of this.#applyRules(message)) this.deliver(each);
         moved = true;
       }
@@ -177,7 +177,7 @@ export class Cluster {
   /** Advances time until a connected member is the leader and has applied its first entry. */
   elect(benches: readonly Bench[] = this.benches): Bench {
     for (let tick = 0; tick < TICKS_MAX; tick++) {
-      const leader = this.benches.find(({ node, isLeader }) => !this.isolated.has(node.id) && isLeader);
+      const leader = this.benches.find(({ node, isLeader }) => !this.isolatedIds.has(node.id) && isLeader);
       if (leader !== undefined) return leader;
       this.tick(1, benches);
     }
@@ -185,15 +185,15 @@ export class Cluster {
   }
 
   /** Isolates the leader and elects a new leader before the old one notices. */
-  depose(): Bench {
+  deposeLeader(): Bench {
     const old = this.leader;
-    this.isolated.add(old.node.id);
+    this.isolatedIds.add(old.node.id);
     return this.elect(this.benches.filter((bench) => bench !== old));
   }
 
   /** Reconnects all members, removes all rules, and gives the old leader time to notice. */
   heal(): void {
-    this.isolated.clear();
+    this.isolatedIds.clear();
     this.#rules = [];
     this.tick(3);
   }

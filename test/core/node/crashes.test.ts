@@ -28,10 +28,10 @@ const action: fc.Arbitrary<Action> = fc.oneof(
   { weight: 1, arbitrary: fc.constant<Action>({ do: 'stop' }) },
 );
 
-class Run {
+class CrashTestRun {
   bench: Bench;
   /** Values in the order they were acknowledged. */
-  readonly acknowledged: string[] = [];
+  readonly acknowledgedValues: string[] = [];
   readonly #limits: { catchupEntries: number; applyEntriesMax: number; batchBytesMax: number };
   #count = 0;
 
@@ -52,9 +52,9 @@ class Run {
 
   act(step: Action): void {
     const { bench } = this;
-    if (step.do === 'put') bench.put(`${++this.#count}`, this.acknowledged);
+    if (step.do === 'put') bench.put(`${++this.#count}`, this.acknowledgedValues);
     else if (step.do === 'turn') bench.turn();
-    else if (step.do === 'write') bench.wal.finish(step.count);
+    else if (step.do === 'write') bench.wal.completeWrites(step.count);
     else if (step.do === 'tick') bench.tick();
     else if (step.do === 'commit' && bench.machine.commits.length > 0) bench.machine.finishCommit();
     else if (step.do === 'read') this.#read();
@@ -63,7 +63,7 @@ class Run {
   }
 
   #read(): void {
-    const before = [...this.acknowledged];
+    const before = [...this.acknowledgedValues];
     const { machine, node } = this.bench;
     node.linearizableRead((error) => {
       if (error === undefined) expect(machine.values).toEqual(expect.arrayContaining(before));
@@ -97,9 +97,9 @@ class Run {
     const { values } = this.bench.machine;
     expect(new Set(values).size, 'applied once').toBe(values.length);
     expect(
-      values.filter((value) => this.acknowledged.includes(value)),
+      values.filter((value) => this.acknowledgedValues.includes(value)),
       'acknowledged, in order',
-    ).toEqual(this.acknowledged);
+    ).toEqual(this.acknowledgedValues);
   }
 }
 
@@ -112,7 +112,7 @@ describe('crashes and restarts of a single member', () => {
     });
     fc.assert(
       fc.property(limits, fc.array(action, { minLength: 20, maxLength: 150 }), (settings, steps) => {
-        const run = new Run(settings);
+        const run = new CrashTestRun(settings);
         for (const step of steps) run.act(step);
         run.verify();
       }),

@@ -260,7 +260,7 @@ describe('when the leader changes', () => {
     const outcomes: string[] = [];
     follower.put('a', outcomes);
     cluster.settle();
-    const next = cluster.depose();
+    const next = cluster.deposeLeader();
     end();
     cluster.tick();
     expect(outcomes).toEqual(['a']);
@@ -283,7 +283,7 @@ describe('when the leader changes', () => {
     cluster.settle();
     expect({ machine: leader.machine.values, outcomes }).toEqual({ machine: [], outcomes: [] });
     late.end();
-    cluster.isolated.add(leader.node.id);
+    cluster.isolatedIds.add(leader.node.id);
     // Only this follower has the entry, so only it can win the election.
     cluster.tick(60);
     expect(other.isLeader).toBe(true);
@@ -318,12 +318,12 @@ describe('when the leader changes', () => {
     const { cluster, leader, other } = startCluster();
     leader.put('busy', []);
     leader.turn();
-    leader.machine.expired = [1n];
+    leader.machine.expiredLeaseIds = [1n];
     leader.machine.dueCheckpoints = [{ ID: 2n, remaining_TTL: 9 }];
     leader.tick();
     forceStepDown(leader, other.node.id);
     leader.turn();
-    expect(leader.machine.expired).toEqual([]);
+    expect(leader.machine.expiredLeaseIds).toEqual([]);
     expect(leader.sent.filter(isForward)).toEqual([]);
     cluster.tick(60);
     for (const { machine } of cluster.benches)
@@ -331,7 +331,7 @@ describe('when the leader changes', () => {
         revoked: [],
         checkpointed: [],
       });
-    cluster.leader.machine.expired = [1n];
+    cluster.leader.machine.expiredLeaseIds = [1n];
     cluster.leader.machine.dueCheckpoints = [{ ID: 2n, remaining_TTL: 9 }];
     cluster.tick();
     for (const { machine } of cluster.benches)
@@ -354,7 +354,7 @@ describe('when the leader changes', () => {
     cluster.deliver(...late.messages);
     cluster.settle();
     expect({ own, outcomes }).toEqual({ own: ['own', 'stopped'], outcomes: [] });
-    cluster.isolated.add(leader.node.id);
+    cluster.isolatedIds.add(leader.node.id);
     cluster.elect();
     cluster.tick();
     expect(outcomes).toEqual(['a']);
@@ -423,7 +423,7 @@ describe('a pending forwarded request', () => {
       for (const bench of cluster.benches) {
         bench.tick();
         bench.turn();
-        if (bench !== leader) bench.wal.finish();
+        if (bench !== leader) bench.wal.completeWrites();
         cluster.deliverPending();
       }
     expect({ own, outcomes }).toEqual({ own: ['Timeout'], outcomes: ['Timeout'] });
@@ -523,7 +523,7 @@ describe('limits', () => {
     expect(lookUp(2n, 2)).toBe('new');
   });
 
-  it('the leader tracks a limited number of runs per member, and evicts the oldest first', () => {
+  it('the leader tracks a limited number of incarnations per member, and evicts the oldest first', () => {
     const inbox = new ForwardInbox();
     const lookUp = (run: number, batch: bigint) =>
       inbox.lookup(2n, { term: 3, run: BigInt(run), batch, floor: batch, requests: [] }, 3);

@@ -68,7 +68,7 @@ export class FakeWal implements NodeWal {
   }
 
   /** Makes the oldest `count` writes durable. */
-  finish(count = this.writes.length): void {
+  completeWrites(count = this.writes.length): void {
     for (const write of this.writes.splice(0, count)) {
       this.#persist(write);
       write.done();
@@ -225,7 +225,7 @@ export class Bench {
   settle(): void {
     while (this.turns.length > 0 || this.wal.writes.length > 0) {
       this.turn();
-      this.wal.finish();
+      this.wal.completeWrites();
     }
   }
 

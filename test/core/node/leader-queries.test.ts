@@ -105,7 +105,7 @@ describe('a follower read', () => {
     const outcomes: string[] = [];
     follower.read(outcomes);
     cluster.settle();
-    const next = cluster.depose();
+    const next = cluster.deposeLeader();
     next.put('a', []);
     cluster.settle();
     // The old leader has not noticed that it was deposed, and receives only the query.
@@ -121,7 +121,7 @@ describe('a follower read', () => {
 
   it('is served by the next leader', () => {
     const { cluster, leader, follower } = startCluster();
-    cluster.isolated.add(leader.node.id);
+    cluster.isolatedIds.add(leader.node.id);
     const outcomes: string[] = [];
     follower.node.linearizableRead(() => outcomes.push(`saw ${follower.machine.values}`));
     cluster.settle();
@@ -150,7 +150,7 @@ describe('a follower read', () => {
     const outcomes: string[] = [];
     leader.put('a', outcomes);
     cluster.settle();
-    const reader = cluster.depose() === follower ? cluster.followers[0] : follower;
+    const reader = cluster.deposeLeader() === follower ? cluster.followers[0] : follower;
     const late = cluster.hold(({ raft }) => raft?.type === APPEND_RESPONSE);
     cluster.restart(cluster.leader.node.id);
     cluster.elect();
@@ -190,8 +190,8 @@ describe('a lease', () => {
     cluster.settle();
     expect(outcomes.sort()).toEqual(['0 s', '60 s', '60 s']);
     expect({
-      leaderMachineRenewed: leader.machine.renewed.sort(),
-      followerMachineRenewed: follower.machine.renewed,
+      leaderMachineRenewed: leader.machine.renewedLeaseIds.sort(),
+      followerMachineRenewed: follower.machine.renewedLeaseIds,
     }).toEqual({ leaderMachineRenewed: [5n, 5n, 6n], followerMachineRenewed: [] });
   });
 
@@ -218,7 +218,7 @@ describe('a lease', () => {
   it('is renewed by the new leader, not by a deposed leader', () => {
     const { cluster, leader } = startCluster();
     leader.machine.leases.set(5n, 60);
-    cluster.isolated.add(leader.node.id);
+    cluster.isolatedIds.add(leader.node.id);
     const outcomes: string[] = [];
     renew(leader, 5n, outcomes);
     cluster.settle();
@@ -228,7 +228,10 @@ describe('a lease', () => {
     cluster.heal();
     cluster.tick(3);
     expect(outcomes).toEqual(['60 s']);
-    expect({ leaderMachineRenewed: leader.machine.renewed, nextMachineRenewed: next.machine.renewed }).toEqual({
+    expect({
+      leaderMachineRenewed: leader.machine.renewedLeaseIds,
+      nextMachineRenewed: next.machine.renewedLeaseIds,
+    }).toEqual({
       leaderMachineRenewed: [],
       nextMachineRenewed: [5n],
     });
@@ -275,7 +278,7 @@ describe('a lease', () => {
     expect(responses.map(({ answer }) => answer!.error?.text)).toEqual(['etcdserver: server stopped']);
     expect(outcomes).toEqual([]);
     cluster.heal();
-    cluster.isolated.add(leader.node.id);
+    cluster.isolatedIds.add(leader.node.id);
     cluster.elect();
     cluster.tick(3);
     expect(outcomes).toEqual(['60 s']);

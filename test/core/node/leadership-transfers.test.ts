@@ -68,7 +68,7 @@ describe('a leadership transfer', () => {
 
   it('times out without a leader change if the target is unreachable', () => {
     const { cluster, leader, follower } = startCluster();
-    cluster.isolated.add(follower.node.id);
+    cluster.isolatedIds.add(follower.node.id);
     const outcomes: string[] = [];
     leader.node.transferLeadership(follower.node.id, (error) => {
       outcomes.push(error!.message);
@@ -109,7 +109,7 @@ describe('a leadership transfer', () => {
   it('takes no longer than the request timeout', () => {
     const { cluster, leader, follower } = startCluster({ config: { requestTimeoutMs: 500 } });
     const outcomes: string[] = [];
-    cluster.isolated.add(follower.node.id);
+    cluster.isolatedIds.add(follower.node.id);
     transfer(leader, follower.node.id, outcomes);
     leader.tick(4);
     expect(outcomes).toEqual([]);
@@ -178,7 +178,7 @@ describe('a transfer to a successor', () => {
     const late = cluster.hold(({ raft, to }) => raft?.type === APPEND && to === other.node.id);
     leader.put('a', []);
     cluster.settle();
-    cluster.isolated.add(follower.node.id);
+    cluster.isolatedIds.add(follower.node.id);
     cluster.tick(12);
     const outcomes: string[] = [];
     leader.node.transferToSuccessor((error) => outcomes.push(error?.message ?? 'done'));
@@ -192,7 +192,7 @@ describe('a transfer to a successor', () => {
     const outcomes: string[] = [];
     const { cluster, leader, follower } = startCluster();
     follower.node.transferToSuccessor(() => outcomes.push('follower'));
-    for (const { node } of cluster.followers) cluster.isolated.add(node.id);
+    for (const { node } of cluster.followers) cluster.isolatedIds.add(node.id);
     leader.tick(12);
     leader.node.transferToSuccessor(() => outcomes.push('last'));
     expect({ outcomes, isLeader: leader.isLeader }).toEqual({ outcomes: ['follower', 'last'], isLeader: true });
@@ -204,7 +204,7 @@ describe('a transfer to a successor', () => {
     for (const bench of cluster.benches) bench.put(`${bench.node.id}`, outcomes);
     leader.node.transferToSuccessor(() => leader.node.stop(() => outcomes.push('stopped')));
     cluster.settle();
-    cluster.isolated.add(leader.node.id);
+    cluster.isolatedIds.add(leader.node.id);
     cluster.tick(3);
     expect(outcomes.sort()).toEqual(['1', '2', '3', 'stopped']);
     follower.put('on', outcomes);
@@ -235,7 +235,7 @@ describe('shutdown', () => {
       const fixture = startCluster({ config: { requestTimeoutMs: 500 } });
       const { cluster } = fixture;
       const bench = fixture[role];
-      for (const { node } of cluster.benches) if (node.id !== bench.node.id) cluster.isolated.add(node.id);
+      for (const { node } of cluster.benches) if (node.id !== bench.node.id) cluster.isolatedIds.add(node.id);
       const outcomes: string[] = [];
       const count = submitAllRequestKinds(bench, outcomes);
       bench.settle();
@@ -283,7 +283,7 @@ describe('shutdown', () => {
 
   it('fails pending and new transfers', () => {
     const { cluster, leader, follower } = startCluster();
-    cluster.isolated.add(follower.node.id);
+    cluster.isolatedIds.add(follower.node.id);
     const outcomes: string[] = [];
     transfer(leader, follower.node.id, outcomes);
     leader.node.stop(() => {});
@@ -292,12 +292,12 @@ describe('shutdown', () => {
     expect(outcomes).toHaveLength(2);
   });
 
-  it('after a failed write fails every pending request, on both leader and follower', () => {
+  it('fails every pending request after a write failure, on both the leader and a follower', () => {
     for (const role of ['leader', 'follower'] as const) {
       const fixture = startCluster();
       const bench = fixture[role];
       for (const { node } of fixture.cluster.benches)
-        if (node.id !== bench.node.id) fixture.cluster.isolated.add(node.id);
+        if (node.id !== bench.node.id) fixture.cluster.isolatedIds.add(node.id);
       const outcomes: string[] = [];
       const count = submitAllRequestKinds(bench, outcomes);
       bench.turn();

@@ -80,22 +80,22 @@ export class ListMachine implements Machine {
   /** The writer for the incoming snapshot. */
   writer: ListWriter | undefined;
   openReaders = 0;
-  #durable: ListState;
+  #durableState: ListState;
 
-  expired: bigint[] = [];
+  expiredLeaseIds: bigint[] = [];
   revoked: bigint[] = [];
   dueCheckpoints: LeaseCheckpoint[] = [];
   checkpointed: bigint[] = [];
   /** Granted TTL in seconds, by lease ID. */
   leases = new Map<bigint, number>();
-  renewed: bigint[] = [];
+  renewedLeaseIds: bigint[] = [];
 
   /** Validates membership changes. Tests override this. */
   validateChange: (change: MemberChange, view: ClusterView) => RosterError | undefined = () => undefined;
 
   constructor(voters: readonly bigint[] = [1n]) {
     this.confState = createConfState(voters);
-    this.#durable = this.#captureState();
+    this.#durableState = this.#captureState();
   }
 
   #captureState(): ListState {
@@ -116,7 +116,7 @@ export class ListMachine implements Machine {
   }
 
   get durableIndex(): number {
-    return this.#durable.index;
+    return this.#durableState.index;
   }
 
   apply(index: number, term: number, request: InternalRequest | undefined): ApplyResult | undefined {
@@ -176,7 +176,7 @@ export class ListMachine implements Machine {
   // ---- leases
 
   expiredLeases(limit: number): bigint[] {
-    return this.expired.splice(0, limit);
+    return this.expiredLeaseIds.splice(0, limit);
   }
 
   leaseCheckpoints(limit: number): LeaseCheckpoint[] {
@@ -185,7 +185,7 @@ export class ListMachine implements Machine {
 
   renewLease(id: bigint): number | undefined {
     assert(this.isLeader, 'only the leader renews leases');
-    this.renewed.push(id);
+    this.renewedLeaseIds.push(id);
     return this.leases.get(id);
   }
 
@@ -209,15 +209,15 @@ export class ListMachine implements Machine {
     const commit = this.commits.shift()!;
     if (error === undefined) {
       this.events.push(`commit ${commit.index}`);
-      this.#durable = commit;
+      this.#durableState = commit;
     }
     commit.done(error);
   }
 
   crash(): ListMachine {
     const machine = new ListMachine();
-    machine.#restoreState(this.#durable);
-    machine.#durable = this.#durable;
+    machine.#restoreState(this.#durableState);
+    machine.#durableState = this.#durableState;
     return machine;
   }
 
@@ -225,7 +225,7 @@ export class ListMachine implements Machine {
 
   /** Read positions are row numbers. */
   read(): StateReader {
-    const { index, term, conf, values } = this.#durable;
+    const { index, term, conf, values } = this.#durableState;
     this.openReaders++;
     let open = true;
     return {
@@ -272,8 +272,8 @@ export class ListMachine implements Machine {
     const { writer, point, done } = this.installs.shift()!;
     if (error === undefined) {
       const { index, term, conf } = point;
-      this.#durable = { index, term, conf, values: writer.rows, mark: { index, term } };
-      this.#restoreState(this.#durable);
+      this.#durableState = { index, term, conf, values: writer.rows, mark: { index, term } };
+      this.#restoreState(this.#durableState);
       this.pendingWrites = 0;
       this.writer = undefined;
       this.events.push(`in force ${index}`);

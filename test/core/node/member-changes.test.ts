@@ -109,7 +109,7 @@ describe('a membership change', () => {
     const late = cluster.hold(({ raft, to }) => raft?.type === APPEND && to === follower.node.id);
     leader.put('a', []);
     cluster.settle();
-    cluster.isolated.add(other.node.id);
+    cluster.isolatedIds.add(other.node.id);
     cluster.tick(12);
     let view: ClusterView | undefined;
     leader.machine.validateChange = (_, seen) => {
@@ -206,7 +206,7 @@ describe('when the leader changes', () => {
     const outcomes: string[] = [];
     requestChange(fixture[role], addLearner(4n), outcomes);
     cluster.settle();
-    cluster.depose();
+    cluster.deposeLeader();
     cluster.heal();
     expect(outcomes).toEqual(['LeaderChanged']);
     for (const { machine } of cluster.benches)
@@ -223,7 +223,7 @@ describe('when the leader changes', () => {
     requestChange(leader, addLearner(4n), outcomes);
     requestChange(follower, addLearner(5n), outcomes);
     cluster.settle();
-    cluster.depose();
+    cluster.deposeLeader();
     cluster.heal();
     // The second change was queued behind the first and never reached a log.
     expect(outcomes.sort()).toEqual(['LeaderChanged', 'add 4']);
@@ -256,15 +256,15 @@ describe('when the leader changes', () => {
     requestChange(leader, addLearner(4n), outcomes);
     requestChange(follower, addLearner(5n), outcomes);
     cluster.settle();
-    for (const { node } of cluster.benches) cluster.isolated.add(node.id);
+    for (const { node } of cluster.benches) cluster.isolatedIds.add(node.id);
     cluster.tick(25);
     expect(cluster.benches.map(({ isLeader }) => isLeader)).toEqual([false, false, false]);
     // Of these two members, the old leader has the longer log.
     end();
-    for (const { node } of [leader, follower]) cluster.isolated.delete(node.id);
+    for (const { node } of [leader, follower]) cluster.isolatedIds.delete(node.id);
     cluster.tick(40);
     expect(leader.isLeader).toBe(true);
-    expect(cluster.isolated).toEqual(new Set([other.node.id]));
+    expect(cluster.isolatedIds).toEqual(new Set([other.node.id]));
     cluster.heal();
     expect(outcomes.sort()).toEqual(['LeaderChanged', 'add 4']);
     for (const { machine } of cluster.benches) expect(machine.values).toEqual(['add 4']);
@@ -312,7 +312,7 @@ describe('a removed member', () => {
     });
     const next = cluster.leader;
     expect(next).not.toBe(leader);
-    cluster.isolated.add(leader.node.id);
+    cluster.isolatedIds.add(leader.node.id);
     next.put('on we go', outcomes);
     cluster.settle();
     expect(outcomes.at(-1)).toBe('on we go');

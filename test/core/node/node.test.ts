@@ -21,12 +21,12 @@ describe('startup', () => {
     bench.node.start();
     bench.turn();
     expect(bench.node.status().isLeader).toBe(false);
-    bench.wal.finish();
+    bench.wal.completeWrites();
     expect({ isLeader: bench.node.status().isLeader, leading: bench.machine.leading }).toEqual({
       isLeader: true,
       leading: [],
     });
-    bench.wal.finish();
+    bench.wal.completeWrites();
     expect(bench.machine.leading).toEqual([true]);
     expect(bench.node.status()).toEqual({
       id: 1n,
@@ -68,7 +68,7 @@ describe('startup', () => {
     while (second.turns.length > 0 || second.wal.writes.length > 0) {
       second.turn();
       recordProgress();
-      second.wal.finish(1);
+      second.wal.completeWrites(1);
       recordProgress();
     }
     expect(Math.max(...progress.map((index, i) => index - (progress[i - 1] ?? 0)))).toBe(2);
@@ -105,10 +105,10 @@ describe('proposals', () => {
     bench.turn();
     expect(bench.wal.writes).toHaveLength(1);
     expect(outcomes).toEqual([]);
-    bench.wal.finish(1);
+    bench.wal.completeWrites(1);
     expect(outcomes).toEqual(['a', 'b']);
     expect(bench.wal.writes.map((write) => write.entries.length)).toEqual([2]);
-    bench.wal.finish(1);
+    bench.wal.completeWrites(1);
     expect(outcomes).toEqual(['a', 'b', 'c', 'd']);
   });
 
@@ -120,7 +120,7 @@ describe('proposals', () => {
     });
     bench.turn();
     bench.put('b', []);
-    bench.wal.finish(1);
+    bench.wal.completeWrites(1);
     expect(writesSeen).toBe(1);
   });
 
@@ -281,7 +281,7 @@ describe('linearizable reads', () => {
     bench.put('a', outcomes);
     bench.put('b', outcomes);
     bench.turn();
-    bench.wal.finish();
+    bench.wal.completeWrites();
     bench.read(outcomes);
     expect(outcomes).toEqual(['a']);
     bench.settle();
@@ -305,11 +305,11 @@ describe('expired leases', () => {
     const bench = new Bench().startAsLeader();
     const perTick = NODE_LIMITS.revokesPerSecondMax / 10;
     const all = Array.from({ length: 2 * perTick + 1 }, (_, i) => BigInt(i + 1));
-    bench.machine.expired = [...all];
+    bench.machine.expiredLeaseIds = [...all];
     bench.tick();
     bench.turn();
     expect(bench.wal.writes[0]?.entries).toHaveLength(NODE_LIMITS.revokesInFlightMax);
-    expect(bench.machine.expired).toHaveLength(perTick + 1);
+    expect(bench.machine.expiredLeaseIds).toHaveLength(perTick + 1);
     bench.settle();
     expect(bench.machine.revoked).toHaveLength(perTick);
     bench.tick();
@@ -321,10 +321,10 @@ describe('expired leases', () => {
 
   it('are not collected on a member that is not the leader', () => {
     const bench = new Bench({ voters: [1n, 2n, 3n] });
-    bench.machine.expired = [1n];
+    bench.machine.expiredLeaseIds = [1n];
     bench.node.start();
     bench.tick(30);
-    expect(bench.machine.expired).toEqual([1n]);
+    expect(bench.machine.expiredLeaseIds).toEqual([1n]);
   });
 });
 
@@ -394,13 +394,13 @@ describe('stopping', () => {
     const bench = new Bench({ wal: first.wal, machine: first.machine.crash(), limits: { applyEntriesMax: 1 } });
     bench.node.start();
     bench.turn();
-    bench.wal.finish();
+    bench.wal.completeWrites();
     bench.turn();
     let stopped = false;
     bench.node.stop(() => {
       stopped = true;
     });
-    bench.wal.finish();
+    bench.wal.completeWrites();
     bench.machine.finishCommit();
     expect([stopped, bench.machine.appliedIndex < 20]).toEqual([true, true]);
   });

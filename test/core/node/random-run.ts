@@ -11,7 +11,7 @@ import { type Bench, put, toOutcome } from './harness.ts';
 
 const IDS = [1, 2, 3] as const;
 /** Maximum number of in-flight messages. The oldest are dropped beyond this limit. */
-const POOL_MAX = 60;
+const IN_FLIGHT_MESSAGES_MAX = 60;
 /** Enough ticks for all deadlines and an election, followed by enough for the last abandoned snapshot to time out. */
 const RECOVERY_TICKS = 25;
 const CATCH_UP_TICKS_MAX = 3 * SNAPSHOT_IDLE_TICKS;
@@ -24,8 +24,8 @@ export type Step =
   | { do: 'deliver' | 'drop' | 'double'; pick: number }
   | { do: 'flow'; rounds: number };
 
-const at = fc.constantFrom(...IDS);
-const pick = fc.nat({ max: 10_000 });
+const memberId = fc.constantFrom(...IDS);
+const messageIndex = fc.nat({ max: 10_000 });
 
 function weighted(weight: number, arbitrary: fc.Arbitrary<Step>): { weight: number; arbitrary: fc.Arbitrary<Step> } {
   return { weight, arbitrary };
@@ -33,15 +33,15 @@ function weighted(weight: number, arbitrary: fc.Arbitrary<Step>): { weight: numb
 
 /** One step of a schedule. */
 export const step: fc.Arbitrary<Step> = fc.oneof(
-  weighted(10, fc.record({ do: fc.constant('put' as const), at })),
-  weighted(5, fc.record({ do: fc.constant('read' as const), at })),
-  weighted(12, fc.record({ do: fc.constantFrom('turn' as const, 'tick' as const), at })),
-  weighted(6, fc.record({ do: fc.constantFrom('rest' as const, 'commit' as const, 'install' as const), at })),
-  weighted(10, fc.record({ do: fc.constant('write' as const), at, count: fc.integer({ min: 1, max: 3 }) })),
-  weighted(1, fc.record({ do: fc.constant('crash' as const), at, keep: fc.integer({ min: 0, max: 3 }) })),
-  weighted(2, fc.record({ do: fc.constantFrom('transfer' as const, 'cut' as const, 'cut' as const), at })),
-  weighted(16, fc.record({ do: fc.constant('deliver' as const), pick })),
-  weighted(4, fc.record({ do: fc.constantFrom('drop' as const, 'double' as const), pick })),
+  weighted(10, fc.record({ do: fc.constant('put' as const), at: memberId })),
+  weighted(5, fc.record({ do: fc.constant('read' as const), at: memberId })),
+  weighted(12, fc.record({ do: fc.constantFrom('turn' as const, 'tick' as const), at: memberId })),
+  weighted(6, fc.record({ do: fc.constantFrom('rest' as const, 'commit' as const, 'install' as const), at: memberId })),
+  weighted(10, fc.record({ do: fc.constant('write' as const), at: memberId, count: fc.integer({ min: 1, max: 3 }) })),
+  weighted(1, fc.record({ do: fc.constant('crash' as const), at: memberId, keep: fc.integer({ min: 0, max: 3 }) })),
+  weighted(2, fc.record({ do: fc.constantFrom('transfer' as const, 'cut' as const, 'cut' as const), at: memberId })),
+  weighted(16, fc.record({ do: fc.constant('deliver' as const), pick: messageIndex })),
+  weighted(4, fc.record({ do: fc.constantFrom('drop' as const, 'double' as const), pick: messageIndex })),
   weighted(3, fc.record({ do: fc.constant('flow' as const), rounds: fc.integer({ min: 1, max: 8 }) })),
 );
 
@@ -66,16 +66,16 @@ export class RandomRun {
   readonly cluster: Cluster;
   readonly puts: PutRecord[] = [];
   readonly #reads: { bench: Bench; told: string[] }[] = [];
-  readonly #held: HeldMessages;
+  readonly #heldMessages: HeldMessages;
   /** Puts that were reported as successful. */
-  readonly #acknowledged = new Set<string>();
-  readonly #dead = new Set<Bench>();
+  readonly #acknowledgedPuts = new Set<string>();
+  readonly #crashedNodes = new Set<Bench>();
 
   constructor(limits: Partial<NodeLimits>) {
     this.cluster = new Cluster({ limits, config: { electionMs: 300, requestTimeoutMs: 1500 } });
     this.cluster.elect();
     this.cluster.autoCompletesIo = () => false;
-    this.#held = this.cluster.hold(() => true);
+    this.#heldMessages = this.cluster.hold(() => true);
   }
 
   act(step: Step): void {
@@ -83,7 +83,7 @@ export class RandomRun {
     else if ('rounds' in step) for (let i = 0; i < step.rounds; i++) this.#runHealthyRound();
     else this.#applyMemberStep(step);
     this.cluster.deliverPending();
-    this.#held.messages.splice(0, this.#held.messages.length - POOL_MAX);
+    this.#heldMessages.messages.splice(0, this.#heldMessages.messages.length - IN_FLIGHT_MESSAGES_MAX);
   }
 
   #applyMemberStep(step: Exclude<Step, { pick: number } | { rounds: number }>): void {
@@ -93,25 +93,25 @@ export class RandomRun {
     else if (step.do === 'turn') bench.turn();
     else if (step.do === 'tick') bench.tick();
     else if (step.do === 'rest') bench.rest();
-    else if (step.do === 'write') bench.wal.finish(step.count);
+    else if (step.do === 'write') bench.wal.completeWrites(step.count);
     else if (step.do === 'commit' && bench.machine.commits.length > 0) bench.machine.finishCommit();
     else if (step.do === 'install' && bench.machine.installs.length > 0) bench.machine.finishInstall();
     else if (step.do === 'transfer') bench.node.transferLeadership(BigInt((step.at % IDS.length) + 1), () => {});
     else if (step.do === 'cut') this.#toggleIsolation(bench.node.id);
     else if (step.do === 'crash') {
-      this.#dead.add(bench);
+      this.#crashedNodes.add(bench);
       this.cluster.restart(step.at, step.keep);
     }
   }
 
   /** Toggles whether the member is isolated. */
   #toggleIsolation(id: bigint): void {
-    const { isolated: cut } = this.cluster;
+    const { isolatedIds: cut } = this.cluster;
     if (!cut.delete(id)) cut.add(id);
   }
 
   #applyMessageStep(action: 'deliver' | 'drop' | 'double', pick: number): void {
-    const { messages } = this.#held;
+    const { messages } = this.#heldMessages;
     if (messages.length === 0) return;
     const index = pick % messages.length;
     const message = messages[index]!;
@@ -129,7 +129,7 @@ export class RandomRun {
       if (bench.machine.installs.length > 0) bench.machine.finishInstall();
     }
     this.cluster.deliverPending();
-    this.cluster.deliver(...this.#held.messages.splice(0));
+    this.cluster.deliver(...this.#heldMessages.messages.splice(0));
   }
 
   #put(bench: Bench): void {
@@ -137,13 +137,13 @@ export class RandomRun {
     this.puts.push(record);
     bench.node.propose(put(record.key), (result) => {
       record.told.push(toOutcome(result));
-      if (toOutcome(result) === record.key) this.#acknowledged.add(record.key);
+      if (toOutcome(result) === record.key) this.#acknowledgedPuts.add(record.key);
     });
   }
 
   /** The read must see every put that any member acknowledged before the read started. */
   #read(bench: Bench): void {
-    const before = [...this.#acknowledged];
+    const before = [...this.#acknowledgedPuts];
     const read = { bench, told: [] as string[] };
     this.#reads.push(read);
     bench.node.linearizableRead((error) => {
@@ -158,9 +158,9 @@ export class RandomRun {
 
   /** Clears all faults, then checks that every caller received exactly one result and that it was accurate. */
   verify(): void {
-    this.cluster.isolated.clear();
-    this.#held.end();
-    this.cluster.deliver(...this.#held.messages);
+    this.cluster.isolatedIds.clear();
+    this.#heldMessages.end();
+    this.cluster.deliver(...this.#heldMessages.messages);
     this.cluster.autoCompletesIo = () => true;
     this.cluster.tick(RECOVERY_TICKS);
     for (let tick = 0; !this.#isConverged && tick < CATCH_UP_TICKS_MAX; tick++) this.cluster.tick();
@@ -169,7 +169,7 @@ export class RandomRun {
     const applied = new Set(values);
     expect(applied.size, 'applied at most once').toBe(values.length);
     for (const { key, bench, told } of this.puts) {
-      if (!this.#dead.has(bench)) expect(told, 'answered once').toHaveLength(1);
+      if (!this.#crashedNodes.has(bench)) expect(told, 'answered once').toHaveLength(1);
       expect(told.length).toBeLessThanOrEqual(1);
       for (const result of told) {
         expect([key, 'Timeout', 'RequestTooManyRequests']).toContain(result);
@@ -177,6 +177,6 @@ export class RandomRun {
         if (result === 'RequestTooManyRequests') expect(applied).not.toContain(key);
       }
     }
-    for (const { bench, told } of this.#reads) if (!this.#dead.has(bench)) expect(told).toHaveLength(1);
+    for (const { bench, told } of this.#reads) if (!this.#crashedNodes.has(bench)) expect(told).toHaveLength(1);
   }
 }

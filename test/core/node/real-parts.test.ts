@@ -21,7 +21,7 @@ import { MemoryDisk as LogDisk } from '../../support/memory-disk.ts';
 import { readEnvInteger, scaleRuns } from '../../support/tier.ts';
 import { member, put } from './harness.ts';
 
-const SEEDS = readEnvInteger('NODE_SEEDS', scaleRuns(60));
+const SEED_COUNT = readEnvInteger('NODE_SEEDS', scaleRuns(60));
 const FIRST_SEED = readEnvInteger('NODE_FROM', 1);
 const STEPS = 400;
 const TURNS_MAX = 10_000;
@@ -37,8 +37,8 @@ function runToCompletion<R>(steps: Generator<unknown, R>): R {
 class Member {
   readonly prng: Prng;
   /** The revision of each acknowledged put, by key. */
-  readonly acknowledged = new Map<string, number>();
-  crashes = 0;
+  readonly acknowledgedRevisions = new Map<string, number>();
+  crashCount = 0;
   #logDisk = new LogDisk();
   #backendDisk = new BackendDisk();
   #commits: (() => void)[] = [];
@@ -106,26 +106,26 @@ class Member {
   step(): void {
     const roll = this.prng.int(100);
     if (roll < 25) this.#put();
-    else if (roll < 55) this.#turn();
+    else if (roll < 55) this.#runTurn();
     else if (roll < 85) this.#logDisk.step();
     else if (roll < 92) this.#node.tick();
     else if (roll < 98) this.#commits.shift()?.();
     else this.#crash();
   }
 
-  #turn(): void {
+  #runTurn(): void {
     for (const task of this.#turns.splice(0)) task();
   }
 
   #put(): void {
     const key = `key-${++this.#count}`;
     this.#node.propose(put(key), (result) => {
-      if (!(result instanceof Error)) this.acknowledged.set(key, (result as PutResponse).header!.revision);
+      if (!(result instanceof Error)) this.acknowledgedRevisions.set(key, (result as PutResponse).header!.revision);
     });
   }
 
   #crash(): void {
-    this.crashes++;
+    this.crashCount++;
     const survives = () => this.prng.int(2) === 0;
     this.#logDisk = this.prng.int(2) === 0 ? this.#logDisk.afterPowerLoss(survives) : this.#logDisk.afterKill(survives);
     // Commits reach the disk atomically and in order.
@@ -144,10 +144,10 @@ class Member {
     });
     for (let turns = 0; !ready; turns++) {
       assert(turns < TURNS_MAX, 'the member does not become ready');
-      this.#turn();
+      this.#runTurn();
       this.#logDisk.step();
     }
-    for (const [key, revision] of this.acknowledged) {
+    for (const [key, revision] of this.acknowledgedRevisions) {
       const found = this.#machine.store.meta(key);
       assert(found?.mod_revision === revision, `${key} was acknowledged at ${revision}, found ${found?.mod_revision}`);
     }
@@ -155,16 +155,16 @@ class Member {
 }
 
 describe('a member built from real components', () => {
-  it(`loses no acknowledged writes across ${SEEDS} seeds of power losses and kills`, () => {
+  it(`loses no acknowledged writes across ${SEED_COUNT} seeds of power losses and kills`, () => {
     let crashes = 0;
     let acknowledged = 0;
-    for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+    for (let seed = FIRST_SEED; seed < FIRST_SEED + SEED_COUNT; seed++) {
       try {
         const member = new Member(seed);
         for (let i = 0; i < STEPS; i++) member.step();
         member.check();
-        crashes += member.crashes;
-        acknowledged += member.acknowledged.size;
+        crashes += member.crashCount;
+        acknowledged += member.acknowledgedRevisions.size;
       } catch (error) {
         throw new Error(
           `seed ${seed} (NODE_FROM=${seed} NODE_SEEDS=1 npx vitest run test/core/node/real-parts.test.ts)`,
@@ -174,6 +174,6 @@ describe('a member built from real components', () => {
         );
       }
     }
-    expect([crashes > 4 * SEEDS, acknowledged > 20 * SEEDS]).toEqual([true, true]);
+    expect([crashes > 4 * SEED_COUNT, acknowledged > 20 * SEED_COUNT]).toEqual([true, true]);
   });
 });

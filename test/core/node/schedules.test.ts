@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { readEnvInteger, scaleRuns } from '../../support/tier.ts';
 import { limits, RandomRun, step } from './random-run.ts';
 
-const RUNS = readEnvInteger('NODE_SCHEDULES', scaleRuns(120));
+const RUN_COUNT = readEnvInteger('NODE_SCHEDULES', scaleRuns(120));
 
 describe('three members under a random schedule', () => {
   it('apply every request at most once (exactly once on success), and serve reads that see all acknowledged writes', () => {
@@ -21,11 +21,11 @@ describe('three members under a random schedule', () => {
         for (const { events } of run.cluster.benches)
           seen.installs += events.filter((event) => event.startsWith('in force')).length;
       }),
-      { numRuns: RUNS },
+      { numRuns: RUN_COUNT },
     );
     // Schedules in which hardly any request succeeds would prove nothing.
-    expect(seen.done).toBeGreaterThan(5 * RUNS);
+    expect(seen.done).toBeGreaterThan(5 * RUN_COUNT);
     expect(seen.timeout).toBeGreaterThan(0);
-    expect(seen.installs).toBeGreaterThan(RUNS / 20);
+    expect(seen.installs).toBeGreaterThan(RUN_COUNT / 20);
   });
 });

@@ -32,7 +32,7 @@ interface Fixture {
   leader: Bench;
   /** Far behind, and just reconnected. */
   follower: Bench;
-  other: Bench;
+  otherFollower: Bench;
 }
 
 /** Creates a cluster with a follower that is missing entries the leader has released. Each row becomes one chunk. */
@@ -44,19 +44,19 @@ function startWithLaggingFollower(limits = {}): Fixture {
   cluster.tick();
   const [follower, other] = cluster.followers;
   leaveBehind(cluster, [follower]);
-  return { cluster, leader, follower, other };
+  return { cluster, leader, follower, otherFollower: other };
 }
 
 function leaveBehind(cluster: Cluster, benches: readonly Bench[]): void {
   const { leader } = cluster;
-  for (const { node } of benches) cluster.isolated.add(node.id);
+  for (const { node } of benches) cluster.isolatedIds.add(node.id);
   for (const key of KEYS.slice(0, -1)) leader.put(key, []);
   // The leader retains the log until it considers the follower dead, then releases it on the next commit.
   cluster.tick(12);
   leader.put(KEYS.at(-1)!, []);
   cluster.tick(2);
   expect(leader.wal.released).toBe(leader.machine.appliedIndex);
-  cluster.isolated.clear();
+  cluster.isolatedIds.clear();
 }
 
 /**
@@ -128,9 +128,9 @@ describe('a follower that needs entries the leader has released', () => {
   it('receives a snapshot even if the state is empty', () => {
     const cluster = new Cluster({ limits: { catchupEntries: 0, commitWritesMax: 1 } });
     cluster.elect();
-    cluster.isolated.add(cluster.followers[0].node.id);
+    cluster.isolatedIds.add(cluster.followers[0].node.id);
     cluster.tick(15);
-    cluster.isolated.clear();
+    cluster.isolatedIds.clear();
     const joined = cluster.join(4n);
     const leader = cluster.leader;
     leader.node.changeMembers({ add: { ID: 4n, name: '', peerURLs: [], clientURLs: [], isLearner: true } }, () => {});
@@ -247,8 +247,8 @@ describe('the sender', () => {
 
   it("is superseded by the next leader's offer", () => {
     const fixture = startMidTransfer();
-    const { cluster, leader, follower, other, held, writer } = fixture;
-    expect(cluster.depose()).toBe(other);
+    const { cluster, leader, follower, otherFollower: other, held, writer } = fixture;
+    expect(cluster.deposeLeader()).toBe(other);
     held.end();
     cluster.tick(3);
     expectConverged({ cluster: { benches: [follower] } as Cluster, leader: other, follower });
@@ -264,7 +264,7 @@ describe('the sender', () => {
   });
 
   it('closes its reader when it loses leadership', () => {
-    const { leader, other } = startMidTransfer();
+    const { leader, otherFollower: other } = startMidTransfer();
     expect(leader.machine.openReaders).toBe(1);
     const raft = { ...newMessage(HEARTBEAT, leader.node.id, leader.node.term + 1), from: other.node.id };
     leader.node.step({ from: other.node.id, to: leader.node.id, raft, snapshot: 0n });
@@ -278,13 +278,13 @@ describe('the sender', () => {
   it('abandons an unreachable receiver, and retries when it returns', () => {
     const fixture = startMidTransfer();
     const { cluster, leader, follower, held } = fixture;
-    cluster.isolated.add(follower.node.id);
+    cluster.isolatedIds.add(follower.node.id);
     cluster.tick(SNAPSHOT_IDLE_TICKS - 5);
     expect(leader.machine.openReaders).toBe(1);
     cluster.tick(5);
     expect(leader.machine.openReaders).toBe(0);
     held.end();
-    cluster.isolated.clear();
+    cluster.isolatedIds.clear();
     cluster.tick(12);
     expectConverged(fixture);
     expect(countInstalls(follower)).toBe(1);
@@ -347,13 +347,13 @@ describe('the sender', () => {
   it('offers the index of the state that it reads, which may be newer than the index Raft requested', () => {
     const { cluster, leader, follower } = startWithLaggingFollower();
     cluster.autoCompletesIo = (bench) => bench !== leader;
-    cluster.isolated.add(follower.node.id);
+    cluster.isolatedIds.add(follower.node.id);
     leader.put('one', []);
     cluster.tick(2);
     expect(leader.machine.commits).toHaveLength(1);
     leader.put('two', []);
     cluster.settle();
-    cluster.isolated.clear();
+    cluster.isolatedIds.clear();
     const offers = cluster.watch(isOffer);
     cluster.tick(2);
     leader.put('three', []);
@@ -449,7 +449,7 @@ describe('the receiver', () => {
     const { cluster, leader, follower } = startWithLaggingFollower();
     const offers = cluster.hold(isOffer);
     cluster.tick(2);
-    cluster.depose();
+    cluster.deposeLeader();
     cluster.tick();
     follower.sent.length = 0;
     cluster.deliver(offers.messages.find(({ raft }) => raft!.from === leader.node.id)!);
@@ -473,7 +473,7 @@ describe('the receiver', () => {
     cluster.deliver(...held.messages.splice(0));
     cluster.settle();
     expect(follower.machine.writer!.rows).toEqual(KEYS.slice(0, CHUNKS_PER_REQUEST));
-    expect(cluster.depose()).toBe(other);
+    expect(cluster.deposeLeader()).toBe(other);
     cluster.tick(2);
     expect({ machine: follower.machine.values, rowsCount: follower.machine.writer?.rows.length }).toEqual({
       machine: KEYS,
@@ -541,7 +541,7 @@ describe('snapshot installation', () => {
     expect(follower.wal.writes.map(({ resetTo }) => resetTo?.index)).toEqual([index]);
     expect(listAckedIndexes(follower)).toEqual([]);
     expect(follower.machine.mark).toBeDefined();
-    follower.wal.finish();
+    follower.wal.completeWrites();
     follower.turn();
     expect(listAckedIndexes(follower)).toEqual([index]);
     expect(follower.node.status()).toMatchObject({ appliedIndex: index, commitIndex: index });
@@ -558,7 +558,7 @@ describe('snapshot installation', () => {
   });
 
   it('delays later writes, and the messages that depend on them', () => {
-    const { follower, leader, other } = startAfterTransfer();
+    const { follower, leader, otherFollower: other } = startAfterTransfer();
     const term = leader.node.term + 1;
     const raft = { ...newMessage(HEARTBEAT, follower.node.id, term), from: other.node.id };
     follower.node.step({ from: other.node.id, to: follower.node.id, raft, snapshot: 0n });
@@ -569,9 +569,9 @@ describe('snapshot installation', () => {
       [true, term - 1],
       [false, term],
     ]);
-    follower.wal.finish(1);
+    follower.wal.completeWrites(1);
     expect(follower.sentRaft.filter((message) => message.term === term)).toEqual([]);
-    follower.wal.finish(1);
+    follower.wal.completeWrites(1);
     follower.turn();
     expect(follower.sentRaft.filter((message) => message.term === term)).toHaveLength(1);
     expect(follower.wal.hardState!.term).toBe(term);
@@ -592,14 +592,14 @@ describe('snapshot installation', () => {
       [index, 0],
       [undefined, 1],
     ]);
-    follower.wal.finish();
+    follower.wal.completeWrites();
     expect({ index: follower.wal.base.index, walEntriesCount: follower.wal.entries.length }).toEqual({
       index,
       walEntriesCount: 1,
     });
     follower.turn();
     expect(listAckedIndexes(follower)).toEqual([index, index + 1]);
-    cluster.isolated.add(follower.node.id);
+    cluster.isolatedIds.add(follower.node.id);
   });
 
   it('waits for a pending commit, and delays new commits', () => {
@@ -620,7 +620,7 @@ describe('snapshot installation', () => {
     follower.machine.finishInstall();
     follower.tick(5);
     expect(follower.machine.commits).toEqual([]);
-    follower.wal.finish();
+    follower.wal.completeWrites();
     expect(follower.machine.commits).toHaveLength(1);
   });
 
@@ -649,7 +649,7 @@ describe('snapshot installation', () => {
     });
     follower.machine.finishInstall();
     expect(stopped).toBe(false);
-    follower.wal.finish();
+    follower.wal.completeWrites();
     while (follower.machine.commits.length > 0) follower.machine.finishCommit();
     expect({ stopped, crash: follower.machine.crash().values, mark: follower.machine.crash().mark }).toEqual({
       stopped: true,
@@ -706,7 +706,7 @@ describe('log retention', () => {
     const [follower, other] = cluster.followers;
     cluster.drop(({ raft, to }) => raft?.type === APPEND && to === follower.node.id);
     for (const key of KEYS) leader.put(key, []);
-    return { cluster, leader, follower, other };
+    return { cluster, leader, follower, otherFollower: other };
   }
 
   it('keeps entries that an active follower needs', () => {
@@ -728,7 +728,7 @@ describe('log retention', () => {
     const { cluster, leader, follower } = startWithStalledFollower();
     cluster.tick(2);
     expect(leader.wal.released).toBe(follower.machine.appliedIndex);
-    cluster.isolated.add(follower.node.id);
+    cluster.isolatedIds.add(follower.node.id);
     cluster.tick(12);
     leader.put('later', []);
     cluster.tick(2);
@@ -736,7 +736,7 @@ describe('log retention', () => {
   });
 
   it('does not hold back log release on followers', () => {
-    const { cluster, other } = startWithStalledFollower();
+    const { cluster, otherFollower: other } = startWithStalledFollower();
     cluster.tick(2);
     expect(other.wal.released).toBe(other.machine.appliedIndex);
   });

@@ -38,11 +38,17 @@ export function raftConfig(id: bigint, voters: readonly bigint[], options: Clust
   };
 }
 
-export const FRESH: RestoredState = { hardState: undefined, entries: [], firstIndex: 1, prevTerm: 0, appliedIndex: 0 };
+export const EMPTY_STATE: RestoredState = {
+  hardState: undefined,
+  entries: [],
+  firstIndex: 1,
+  prevTerm: 0,
+  appliedIndex: 0,
+};
 
 /** The state that survives a crash. */
 export class Disk {
-  restored: RestoredState = FRESH;
+  restoredState: RestoredState = EMPTY_STATE;
 
   /** Makes the snapshot, the first `count` entries and optionally the hard state of a write durable. */
   write(
@@ -52,24 +58,25 @@ export class Disk {
   ): void {
     if (snapshot !== undefined) {
       const { index, term, conf_state } = snapshot;
-      const { hardState: before } = this.restored;
+      const { hardState: before } = this.restoredState;
       const log = { entries: [], firstIndex: index + 1, prevTerm: term };
-      this.restored = { hardState: before, ...log, appliedIndex: index, confState: conf_state! };
+      this.restoredState = { hardState: before, ...log, appliedIndex: index, confState: conf_state! };
     }
     const written = entries.slice(0, count);
     const first = written[0]?.index;
-    const { firstIndex } = this.restored;
-    const kept = first === undefined ? this.restored.entries : this.restored.entries.slice(0, first - firstIndex);
-    this.restored = {
-      ...this.restored,
+    const { firstIndex } = this.restoredState;
+    const kept =
+      first === undefined ? this.restoredState.entries : this.restoredState.entries.slice(0, first - firstIndex);
+    this.restoredState = {
+      ...this.restoredState,
       entries: [...kept, ...written],
-      hardState: withHardState && hardState !== undefined ? hardState : this.restored.hardState,
+      hardState: withHardState && hardState !== undefined ? hardState : this.restoredState.hardState,
     };
   }
 
   /** Saves the applied state at `index`. */
   save(index: number, confState: ConfState): void {
-    this.restored = { ...this.restored, appliedIndex: index, confState };
+    this.restoredState = { ...this.restoredState, appliedIndex: index, confState };
   }
 
   /**
@@ -77,19 +84,26 @@ export class Disk {
    * (core/log/set-aside.ts).
    */
   loseLog(refillId: bigint): void {
-    const { entries, firstIndex, prevTerm, appliedIndex, confState } = this.restored;
+    const { entries, firstIndex, prevTerm, appliedIndex, confState } = this.restoredState;
     const term = entries[appliedIndex - firstIndex]?.term ?? prevTerm;
     const hardState = { term, vote: 0n, commit: appliedIndex, refilling: refillId };
-    this.restored = { hardState, entries: [], firstIndex: appliedIndex + 1, prevTerm: term, appliedIndex, confState };
+    this.restoredState = {
+      hardState,
+      entries: [],
+      firstIndex: appliedIndex + 1,
+      prevTerm: term,
+      appliedIndex,
+      confState,
+    };
   }
 
   /** Drops the log up to `index`. */
   compact(index: number): void {
-    const { entries, firstIndex } = this.restored;
+    const { entries, firstIndex } = this.restoredState;
     if (index < firstIndex) return;
     const term = entries[index - firstIndex]!.term;
     const rest = { entries: entries.slice(index - firstIndex + 1), firstIndex: index + 1, prevTerm: term };
-    this.restored = { ...this.restored, ...rest };
+    this.restoredState = { ...this.restoredState, ...rest };
   }
 }
 
@@ -101,7 +115,7 @@ export class Member {
   writes: Ready[] = [];
   applied: Entry[] = [];
   /** Every configuration that the member has had, with the index of the entry that introduced it. */
-  confs: { index: number; conf: ConfState }[];
+  confHistory: { index: number; conf: ConfState }[];
   reads: ReadState[] = [];
   /** Whether all messages to and from the member are dropped. */
   isIsolated = false;
@@ -110,8 +124,8 @@ export class Member {
   constructor(config: RaftConfig) {
     this.id = config.id;
     this.#config = config;
-    this.confs = [{ index: 0, conf: createConfState(config.voters) }];
-    this.raft = new Raft(config, FRESH);
+    this.confHistory = [{ index: 0, conf: createConfState(config.voters) }];
+    this.raft = new Raft(config, EMPTY_STATE);
   }
 
   get appliedIndex(): number {
@@ -119,7 +133,7 @@ export class Member {
   }
 
   confAt(index: number): ConfState {
-    return this.confs.findLast((at) => at.index <= index)!.conf;
+    return this.confHistory.findLast((at) => at.index <= index)!.conf;
   }
 
   /** Saves the state at `saved` and drops the log up to `index`. */
@@ -133,10 +147,10 @@ export class Member {
   crash(): void {
     this.writes = [];
     this.reads = [];
-    const { appliedIndex } = this.disk.restored;
+    const { appliedIndex } = this.disk.restoredState;
     this.applied = this.applied.filter((entry) => entry.index <= appliedIndex);
-    this.confs = this.confs.filter(({ index }) => index <= appliedIndex);
-    this.raft = new Raft(this.#config, this.disk.restored);
+    this.confHistory = this.confHistory.filter(({ index }) => index <= appliedIndex);
+    this.raft = new Raft(this.#config, this.disk.restoredState);
   }
 
   /** Restarts with a damaged log. */
@@ -156,13 +170,13 @@ export class Member {
 export class Cluster {
   readonly members = new Map<bigint, Member>();
   /** Messages in transit, oldest first. */
-  network: Message[] = [];
-  readonly #leaders = new Map<number, bigint>();
-  #checks = 0;
+  inFlightMessages: Message[] = [];
+  readonly #leadersByTerm = new Map<number, bigint>();
+  #checkCount = 0;
   /** Every entry that any member has applied, by index. */
-  readonly #committed = new Map<number, Entry>();
+  readonly #committedEntries = new Map<number, Entry>();
   /** The configuration after each configuration change, by index. */
-  readonly #confs = new Map<number, string>();
+  readonly #confsByIndex = new Map<number, string>();
   readonly #options: ClusterOptions;
 
   constructor(size: number, options: ClusterOptions = {}) {
@@ -199,41 +213,41 @@ export class Cluster {
   }
 
   send(messages: readonly Message[]): void {
-    this.network.push(...messages);
+    this.inFlightMessages.push(...messages);
     this.#dropUnreachable();
   }
 
   #dropUnreachable(): void {
-    for (const message of [...this.network])
+    for (const message of [...this.inFlightMessages])
       if (this.member(message.from).isIsolated || this.members.get(message.to)?.isIsolated !== false)
         this.drop(message);
   }
 
   /** Drops an in-flight message. If it is a snapshot, the sender is notified. */
   drop(message: Message): void {
-    this.network.splice(this.network.indexOf(message), 1);
+    this.inFlightMessages.splice(this.inFlightMessages.indexOf(message), 1);
     if (message.type === MessageType.values.SNAPSHOT) this.raft(message.from).reportSnapshot(message.to, false);
   }
 
   #apply(member: Member, entry: Entry): void {
     assert(entry.index === (member.applied.at(-1)?.index ?? 0) + 1, 'applied without gaps');
-    const known = this.#committed.get(entry.index);
-    if (known === undefined) this.#committed.set(entry.index, entry);
+    const known = this.#committedEntries.get(entry.index);
+    if (known === undefined) this.#committedEntries.set(entry.index, entry);
     else assert(isSameEntry(known, entry), `State Machine Safety: two nodes apply different entries at ${entry.index}`);
     member.applied.push(entry);
     if (entry.type === EntryType.values.CONF_CHANGE) {
       const conf = member.raft.applyConfChange(entry);
       this.#checkConf(entry.index, conf);
-      member.confs.push({ index: entry.index, conf });
+      member.confHistory.push({ index: entry.index, conf });
     }
     member.raft.applied(entry.index);
   }
 
   #checkConf(index: number, conf: ConfState): void {
     const text = JSON.stringify(conf, (_, value: unknown) => (typeof value === 'bigint' ? `${value}` : value));
-    const known = this.#confs.get(index) ?? text;
+    const known = this.#confsByIndex.get(index) ?? text;
     assert(known === text, `two configurations after entry ${index}: ${known}, ${text}`);
-    this.#confs.set(index, text);
+    this.#confsByIndex.set(index, text);
   }
 
   /** Makes the node's oldest write durable. Returns false if no write is pending. */
@@ -242,24 +256,24 @@ export class Cluster {
     const write = member.writes.shift();
     if (write === undefined) return false;
     member.disk.write(write);
-    this.install(member, write);
+    this.installSnapshot(member, write);
     member.raft.persisted(write.sequence);
     this.check();
     return true;
   }
 
   /** Replaces the member's state with the snapshot's contents, which are rebuilt from the committed entries. */
-  install(member: Member, { snapshot }: Ready): void {
+  installSnapshot(member: Member, { snapshot }: Ready): void {
     if (snapshot === undefined) return;
     const { index, conf_state } = snapshot;
     assert(index >= member.appliedIndex, 'a snapshot takes back what was applied');
-    member.applied = Array.from({ length: index }, (_, i) => this.#committed.get(i + 1)!);
-    member.confs = [{ index, conf: conf_state! }];
+    member.applied = Array.from({ length: index }, (_, i) => this.#committedEntries.get(i + 1)!);
+    member.confHistory = [{ index, conf: conf_state! }];
   }
 
   /** Delivers a message. If it is a snapshot, the sender is notified. */
   deliver(message: Message): void {
-    this.network.splice(this.network.indexOf(message), 1);
+    this.inFlightMessages.splice(this.inFlightMessages.indexOf(message), 1);
     this.raft(message.to).step(message);
     if (message.type === MessageType.values.SNAPSHOT) this.raft(message.from).reportSnapshot(message.to, true);
     this.check();
@@ -274,9 +288,9 @@ export class Cluster {
         while (this.persist(id)) moved = true;
         if (raft.hasReady()) moved = true;
       }
-      while (this.network.length > 0) {
+      while (this.inFlightMessages.length > 0) {
         moved = true;
-        this.deliver(this.network[0]!);
+        this.deliver(this.inFlightMessages[0]!);
       }
     }
   }
@@ -310,23 +324,23 @@ export class Cluster {
   check(): void {
     for (const { id, raft } of this.members.values()) {
       if (raft.role !== 'leader') continue;
-      checkOneChange(raft);
-      const other = this.#leaders.get(raft.term);
+      checkSinglePendingConfChange(raft);
+      const other = this.#leadersByTerm.get(raft.term);
       assert(other === undefined || other === id, `Election Safety: two leaders in term ${raft.term}`);
       if (other !== undefined) continue;
-      this.#leaders.set(raft.term, id);
-      for (const [index, entry] of this.#committed)
+      this.#leadersByTerm.set(raft.term, id);
+      for (const [index, entry] of this.#committedEntries)
         if (index >= raft.log.firstIndex - 1)
           assert(raft.log.term(index) === entry.term, `Leader Completeness: entry ${index}`);
     }
-    if (this.#checks++ % LOG_CHECK_INTERVAL > 0) return;
+    if (this.#checkCount++ % LOG_CHECK_INTERVAL > 0) return;
     const rafts = [...this.members.values()].map((member) => member.raft);
     for (const [i, a] of rafts.entries()) for (const b of rafts.slice(i + 1)) checkLogMatching(a, b);
   }
 }
 
 /** A leader has at most one uncommitted configuration change. */
-function checkOneChange({ log }: Raft): void {
+function checkSinglePendingConfChange({ log }: Raft): void {
   let changes = 0;
   for (let index = log.lastIndex; index > log.committed; index--)
     if (log.entry(index).type === EntryType.values.CONF_CHANGE) changes++;

@@ -51,7 +51,7 @@ describe('configuration changes', () => {
     ]).toEqual([true, true, false]);
   });
 
-  it('changes round-trip through encoding, and corrupt changes and duplicate voters throw', () => {
+  it('round-trips changes through encoding, and throws on corrupt changes and duplicate voters', () => {
     const change = parseConfChange('explicit voter 4 remove 1');
     const data = encode(ConfChange, change);
     expect(decode(ConfChange, data)).toEqual(change);

@@ -12,7 +12,7 @@ import {
 } from '../../../core/raft/conf-change.ts';
 import type { ConfState } from '../../../core/raft/messages.ts';
 
-const TYPES: Record<string, number> = {
+const CHANGE_TYPES: Record<string, number> = {
   voter: ConfChangeType.values.ADD_VOTER,
   learner: ConfChangeType.values.ADD_LEARNER,
   remove: ConfChangeType.values.REMOVE,
@@ -29,18 +29,18 @@ function findName(table: Record<string, number>, value: number): string | undefi
 /**
  * Parses `[joint | explicit] (voter | learner | remove) N ...`. An empty string means leaving the joint configuration.
  */
-export function parseConfChange(words: string): ConfChange {
-  const rest = words.split(/\s+/).filter((word) => word !== '');
+export function parseConfChange(text: string): ConfChange {
+  const rest = text.split(/\s+/).filter((word) => word !== '');
   const transition = TRANSITIONS[rest[0] ?? ''];
   if (transition !== undefined) rest.shift();
   const changes: SingleConfChange[] = [];
-  for (let i = 0; i < rest.length; i += 2) changes.push({ type: TYPES[rest[i]!]!, node: BigInt(rest[i + 1]!) });
+  for (let i = 0; i < rest.length; i += 2) changes.push({ type: CHANGE_TYPES[rest[i]!]!, node: BigInt(rest[i + 1]!) });
   return { ...LEAVE_JOINT, transition: transition ?? ConfTransition.values.AUTO, changes };
 }
 
 export function formatConfChange({ transition, changes }: ConfChange): string {
   if (changes.length === 0) return 'leave the joint configuration';
-  const parts = changes.map(({ type, node }) => `${findName(TYPES, type)} ${node}`);
+  const parts = changes.map(({ type, node }) => `${findName(CHANGE_TYPES, type)} ${node}`);
   return [findName(TRANSITIONS, transition), ...parts].filter((part) => part !== undefined).join(' ');
 }
 

@@ -154,7 +154,7 @@ describe('configuration changes', () => {
     // unreachable.
     expect(cluster.raft(1).proposeConfChange(parseConfChange('voter 3'))).toBeUndefined();
     cluster.ready(1n);
-    for (const message of [...cluster.network]) cluster.deliver(message);
+    for (const message of [...cluster.inFlightMessages]) cluster.deliver(message);
     for (const id of [2n, 3n]) {
       cluster.ready(id);
       cluster.persist(id);
@@ -185,7 +185,7 @@ describe('configuration changes', () => {
     cluster.raft(1).proposeConfChange(parseConfChange('joint learner 4'));
     cluster.ready(1n);
     cluster.persist(1n);
-    for (const message of [...cluster.network]) cluster.deliver(message);
+    for (const message of [...cluster.inFlightMessages]) cluster.deliver(message);
     for (const id of [2n, 3n, 4n]) {
       cluster.ready(id);
       cluster.persist(id);
@@ -231,7 +231,7 @@ describe('configuration changes', () => {
     // Node 2 receives the next change. The crash keeps the entry, but loses the commit index written after it.
     cluster.raft(1).proposeConfChange(parseConfChange('voter 5'));
     cluster.ready(1n);
-    for (const message of cluster.network.filter(({ to }) => to === 2n)) cluster.deliver(message);
+    for (const message of cluster.inFlightMessages.filter(({ to }) => to === 2n)) cluster.deliver(message);
     const member = cluster.member(2);
     const ready = cluster.ready(2n);
     member.disk.write(ready, ready.entries.length, false);
@@ -269,12 +269,12 @@ describe('configuration changes', () => {
     expect(member.raft.committed).toBe(ready.entries.at(-1)!.index);
   });
 
-  it('braft#432: a node that is about to be removed can become leader if only it has the longest log', () => {
+  it('braft#432: a node that is being removed can become leader if it alone has the longest log', () => {
     const cluster = new Cluster(4);
     cluster.elect(1);
     cluster.raft(1).proposeConfChange(parseConfChange('remove 4'));
     cluster.ready(1n);
-    for (const message of cluster.network.filter(({ to }) => to === 4n)) cluster.deliver(message);
+    for (const message of cluster.inFlightMessages.filter(({ to }) => to === 4n)) cluster.deliver(message);
     cluster.isolate(1);
     cluster.settle();
     // Node 4 becomes leader, completes its own removal and transfers leadership.
@@ -291,7 +291,7 @@ describe('configuration changes', () => {
     cluster.raft(1).proposeConfChange(parseConfChange('learner 1'));
     cluster.ready(1n);
     cluster.persist(1n);
-    cluster.deliver(cluster.network[0]!);
+    cluster.deliver(cluster.inFlightMessages[0]!);
     cluster.ready(2n);
     cluster.persist(2n);
     cluster.isolate(1);
@@ -338,7 +338,7 @@ describe('snapshots and flow control', () => {
       const { messages } = cluster.ready(1n);
       for (const message of messages)
         expect(message.type === T.APPEND && message.log_term === 0, 'an APPEND after nothing').toBe(false);
-      for (const message of [...cluster.network]) cluster.deliver(message);
+      for (const message of [...cluster.inFlightMessages]) cluster.deliver(message);
       for (const id of [2n, 3n]) {
         cluster.ready(id);
         cluster.persist(id);

@@ -17,7 +17,7 @@ const log = new RaftLog({
   appliedIndex: 3,
 });
 
-const find = (type: keyof typeof MessageType.values, change: Partial<Message>, state = {}) => {
+const checkMessage = (type: keyof typeof MessageType.values, change: Partial<Message>, state = {}) => {
   const message = { ...newMessage(MessageType.values[type], 1n, 5), from: 2n, ...change };
   const found = findInconsistency(message, log, { leads: false, refills: false, ...state });
   return found === undefined ? 'none' : `${found.kind} ${found.index}`;
@@ -25,31 +25,37 @@ const find = (type: keyof typeof MessageType.values, change: Partial<Message>, s
 
 describe('findInconsistency()', () => {
   it('detects that this member is missing entries that it acknowledged', () => {
-    expect(find('HEARTBEAT', { commit: 8 })).toBe('none');
-    expect(find('HEARTBEAT', { commit: 9 })).toBe('logWentBack 9');
+    expect(checkMessage('HEARTBEAT', { commit: 8 })).toBe('none');
+    expect(checkMessage('HEARTBEAT', { commit: 9 })).toBe('logWentBack 9');
     // A member that is refilling its log already knows that entries are missing.
-    expect(find('HEARTBEAT', { commit: 9 }, { refills: true })).toBe('none');
+    expect(checkMessage('HEARTBEAT', { commit: 9 }, { refills: true })).toBe('none');
   });
 
   it('detects a leader that is missing a committed entry', () => {
-    expect(find('APPEND', { index: 7, log_term: 2, entries: [entry(8, 5)] })).toBe('none');
-    expect(find('APPEND', { index: 7, log_term: 1 })).toBe('unknownToLeader 7');
-    expect(find('APPEND', { index: 5, log_term: 1, entries: [entry(6, 5), entry(7, 5)] })).toBe('unknownToLeader 6');
-    expect(find('APPEND', { index: 5, log_term: 1, entries: [entry(6, 2), entry(7, 2), entry(8, 5)] })).toBe('none');
-    expect(find('APPEND', { reject: true, reject_hint: 7 })).toBe('unknownToLeader 7');
+    expect(checkMessage('APPEND', { index: 7, log_term: 2, entries: [entry(8, 5)] })).toBe('none');
+    expect(checkMessage('APPEND', { index: 7, log_term: 1 })).toBe('unknownToLeader 7');
+    expect(checkMessage('APPEND', { index: 5, log_term: 1, entries: [entry(6, 5), entry(7, 5)] })).toBe(
+      'unknownToLeader 6',
+    );
+    expect(checkMessage('APPEND', { index: 5, log_term: 1, entries: [entry(6, 2), entry(7, 2), entry(8, 5)] })).toBe(
+      'none',
+    );
+    expect(checkMessage('APPEND', { reject: true, reject_hint: 7 })).toBe('unknownToLeader 7');
   });
 
   it('ignores entries that are compacted or not committed', () => {
-    expect(find('APPEND', { index: 1, log_term: 9, entries: [entry(2, 9), entry(3, 1), entry(4, 1)] })).toBe('none');
-    expect(find('APPEND', { index: 8, log_term: 9 })).toBe('none');
-    expect(find('APPEND', { index: 20, log_term: 9 })).toBe('none');
+    expect(checkMessage('APPEND', { index: 1, log_term: 9, entries: [entry(2, 9), entry(3, 1), entry(4, 1)] })).toBe(
+      'none',
+    );
+    expect(checkMessage('APPEND', { index: 8, log_term: 9 })).toBe('none');
+    expect(checkMessage('APPEND', { index: 20, log_term: 9 })).toBe('none');
   });
 
   it('detects a second leader in the same term', () => {
     for (const type of ['APPEND', 'HEARTBEAT', 'SNAPSHOT'] as const) {
-      expect(find(type, {}, { leads: true })).toBe('twoLeaders 8');
+      expect(checkMessage(type, {}, { leads: true })).toBe('twoLeaders 8');
     }
-    expect(find('VOTE', {}, { leads: true })).toBe('none');
+    expect(checkMessage('VOTE', {}, { leads: true })).toBe('none');
   });
 });
 
@@ -64,12 +70,12 @@ describe('a leader', () => {
     cluster.elect(1);
     propose(cluster, 1, 'a');
     const member = cluster.member(2);
-    const old = member.disk.restored;
+    const old = member.disk.restoredState;
     propose(cluster, 1, 'b');
     cluster.elect(3);
     cluster.isolate(2);
     cluster.elect(1);
-    member.disk.restored = old;
+    member.disk.restoredState = old;
     member.crash();
     cluster.heal();
     cluster.raft(1).tick();

@@ -6,14 +6,14 @@ import { Message, MessageType, newMessage } from '../../../core/raft/messages.ts
 import { computeQuorumValue, majority, tallyVotes } from '../../../core/raft/quorum.ts';
 import { decode, encode } from '../../../core/wire/binary.ts';
 import type { Entry } from '../../../core/wire/stored.ts';
-import { FRESH, toBytes } from './cluster.ts';
+import { EMPTY_STATE, toBytes } from './cluster.ts';
 
 function entries(from: number, ...terms: number[]): Entry[] {
   return terms.map((term, i) => ({ index: from + i, term, type: 0, data: toBytes(`${from + i}`) }));
 }
 
 function log(...terms: number[]): RaftLog {
-  return new RaftLog({ ...FRESH, entries: entries(1, ...terms) });
+  return new RaftLog({ ...EMPTY_STATE, entries: entries(1, ...terms) });
 }
 
 describe('RaftLog', () => {

@@ -7,7 +7,7 @@ import { checkRestored } from '../../../core/raft/config.ts';
 import { type Message, MessageType, newMessage } from '../../../core/raft/messages.ts';
 import { Raft } from '../../../core/raft/raft.ts';
 import type { Entry } from '../../../core/wire/stored.ts';
-import { Cluster, type ClusterOptions, decodeEntryData, FRESH, raftConfig, toBytes } from './cluster.ts';
+import { Cluster, type ClusterOptions, decodeEntryData, EMPTY_STATE, raftConfig, toBytes } from './cluster.ts';
 
 const T = MessageType.values;
 const VOTERS = [1n, 2n, 3n];
@@ -18,7 +18,7 @@ function entry(index: number, term: number, value = ''): Entry {
 
 function createNode(options: ClusterOptions = {}, terms: number[] = [], term = terms.at(-1) ?? 0): Raft {
   return new Raft(raftConfig(1n, VOTERS, options), {
-    ...FRESH,
+    ...EMPTY_STATE,
     hardState: { term, vote: 0n, commit: 0 },
     entries: terms.map((t, i) => entry(i + 1, t)),
   });
@@ -140,7 +140,7 @@ describe('5.2 Leader election', () => {
     [5, [false, false, false], 'follower'],
   ] as const)('in an election among %i servers, the votes %j make the candidate a %s', (size, votes, role) => {
     const ids = Array.from({ length: size }, (_, i) => BigInt(i + 1));
-    const raft = new Raft(raftConfig(1n, ids), FRESH);
+    const raft = new Raft(raftConfig(1n, ids), EMPTY_STATE);
     raft.campaign();
     drain(raft);
     for (const [i, granted] of votes.entries())
@@ -156,7 +156,7 @@ describe('5.2 Leader election', () => {
   });
 
   it('a vote counts only once, and only if it comes from a member', () => {
-    const raft = new Raft(raftConfig(1n, [1n, 2n, 3n, 4n, 5n]), FRESH);
+    const raft = new Raft(raftConfig(1n, [1n, 2n, 3n, 4n, 5n]), EMPTY_STATE);
     raft.campaign();
     drain(raft);
     for (const from of [2n, 2n, 2n, 9n]) raft.step(message(T.VOTE_RESPONSE, from, 1));
@@ -177,7 +177,7 @@ describe('5.2 Leader election', () => {
 
   it('a vote survives a restart', () => {
     const hardState = { term: 1, vote: 2n, commit: 0 };
-    const raft = new Raft(raftConfig(1n, VOTERS), { ...FRESH, hardState });
+    const raft = new Raft(raftConfig(1n, VOTERS), { ...EMPTY_STATE, hardState });
     raft.step(message(T.VOTE, 3n, 1));
     expect(drain(raft).map((m) => m.reject)).toEqual([true]);
   });
@@ -228,7 +228,7 @@ describe('figure 2: persistent state is durable before a response is sent', () =
   });
 
   it('a sole voter becomes leader only once its vote is on disk, and commits an entry only once it is on disk', () => {
-    const raft = new Raft(raftConfig(1n, [1n]), FRESH);
+    const raft = new Raft(raftConfig(1n, [1n]), EMPTY_STATE);
     raft.campaign();
     const vote = raft.ready();
     expect(raft.role).toBe('candidate');
@@ -256,7 +256,7 @@ describe('figure 2: persistent state is durable before a response is sent', () =
 
   it('a node whose log has a newer term than its hard state adopts that term without a vote', () => {
     const hardState = { term: 1, vote: 3n, commit: 1 };
-    const raft = new Raft(raftConfig(1n, VOTERS), { ...FRESH, hardState, entries: [entry(1, 1), entry(2, 4)] });
+    const raft = new Raft(raftConfig(1n, VOTERS), { ...EMPTY_STATE, hardState, entries: [entry(1, 1), entry(2, 4)] });
     expect({ term: raft.term, vote: raft.vote }).toEqual({ term: 4, vote: 0n });
     expect(raft.ready().hardState).toEqual({ term: 4, vote: 0n, commit: 1 });
   });
@@ -298,11 +298,14 @@ describe('5.3 Log replication', () => {
     [1, 1, false],
     [2, 1, true],
     [3, 2, true],
-  ])('a follower with log terms 1, 2 checks an append after %i/t%i (rejected: %j)', (index, term, rejected) => {
-    const raft = createNode({}, [1, 2], 2);
-    raft.step(message(T.APPEND, 2n, 2, { index, log_term: term }));
-    expect(drain(raft).map((m) => m.reject)).toEqual([rejected]);
-  });
+  ])(
+    'a follower with log terms 1, 2 checks an append after index %i, term %i (rejected: %j)',
+    (index, term, rejected) => {
+      const raft = createNode({}, [1, 2], 2);
+      raft.step(message(T.APPEND, 2n, 2, { index, log_term: term }));
+      expect(drain(raft).map((m) => m.reject)).toEqual([rejected]);
+    },
+  );
 
   it.each([
     [2, 2, [3], [1, 2, 3]],
@@ -311,7 +314,7 @@ describe('5.3 Log replication', () => {
     [0, 0, [1, 2], [1, 2]],
     [1, 1, [], [1, 2]],
   ])(
-    'a follower with log terms 1, 2 that appends after %i/t%i entries with terms %j ends up with terms %j',
+    'a follower with log terms 1, 2 handles an append after index %i, term %i (entry terms: %j, resulting log: %j)',
     (index, logTerm, given, result) => {
       const raft = createNode({}, [1, 2], 3);
       const entries = given.map((term, i) => entry(index + 1 + i, term));
@@ -342,7 +345,7 @@ describe('5.3 Log replication', () => {
     for (const [id, log] of [[1, leaderTerms] as const, [2, terms] as const, [3, []] as const]) {
       const member = cluster.member(id);
       const entries = log.map((term, i) => entry(i + 1, term));
-      member.disk.restored = { ...FRESH, entries, hardState: { term: 7, vote: 0n, commit: 0 } };
+      member.disk.restoredState = { ...EMPTY_STATE, entries, hardState: { term: 7, vote: 0n, commit: 0 } };
       member.crash();
     }
     cluster.isolate(2);
@@ -364,7 +367,7 @@ describe('5.4 Safety', () => {
     [[1, 2], 2, 1, false],
     [[1, 2], 9, 1, false],
   ])(
-    '5.4.1: a voter with log terms %j checks a candidate whose log ends at %i/t%i (granted: %j)',
+    '5.4.1: a voter with log terms %j checks a candidate whose log ends at index %i, term %i (granted: %j)',
     (terms, index, term, granted) => {
       const raft = createNode({}, terms, 2);
       raft.step(message(T.VOTE, 2n, 3, { index, log_term: term }));
@@ -383,13 +386,17 @@ describe('5.4 Safety', () => {
   });
 
   it('a node fails to start if its log has gaps or decreasing terms, or ends before the commit index', () => {
-    const lost = { ...FRESH, entries: [entry(1, 1)], hardState: { term: 1, vote: 0n, commit: 2 } };
+    const lost = { ...EMPTY_STATE, entries: [entry(1, 1)], hardState: { term: 1, vote: 0n, commit: 2 } };
     expect(checkRestored(lost)?.message).toMatch(/ends at entry 1, but entries up to 2 were committed/);
     expect(() => new Raft(raftConfig(1n, VOTERS), lost)).toThrow(/acknowledged writes are missing/);
-    expect(checkRestored({ ...FRESH, appliedIndex: 1 })?.code).toBe('Other');
-    expect(checkRestored({ ...FRESH, firstIndex: 5, prevTerm: 1, appliedIndex: 3 })?.message).toMatch(/in between/);
-    expect(checkRestored({ ...FRESH, entries: [entry(1, 2), entry(2, 1)] })?.message).toMatch(/entry 2 \(term 1\)/);
-    expect(checkRestored({ ...FRESH, entries: [entry(2, 1)] })?.message).toMatch(/expected entry 1/);
+    expect(checkRestored({ ...EMPTY_STATE, appliedIndex: 1 })?.code).toBe('Other');
+    expect(checkRestored({ ...EMPTY_STATE, firstIndex: 5, prevTerm: 1, appliedIndex: 3 })?.message).toMatch(
+      /in between/,
+    );
+    expect(checkRestored({ ...EMPTY_STATE, entries: [entry(1, 2), entry(2, 1)] })?.message).toMatch(
+      /entry 2 \(term 1\)/,
+    );
+    expect(checkRestored({ ...EMPTY_STATE, entries: [entry(2, 1)] })?.message).toMatch(/expected entry 1/);
   });
 });
 
@@ -457,7 +464,7 @@ describe('section 8 and dissertation 6.4: clients', () => {
   });
 
   it('a sole voter determines the read index locally after its first commit', () => {
-    const raft = new Raft(raftConfig(1n, [1n]), FRESH);
+    const raft = new Raft(raftConfig(1n, [1n]), EMPTY_STATE);
     raft.campaign();
     const vote = raft.ready();
     raft.persisted(vote.sequence);

@@ -8,7 +8,7 @@ import { createConfState } from '../../../core/raft/conf-change.ts';
 import { type Message, MessageType, newMessage } from '../../../core/raft/messages.ts';
 import { Raft } from '../../../core/raft/raft.ts';
 import { canRefill } from '../../../core/raft/refill.ts';
-import { Cluster, type ClusterOptions, FRESH, raftConfig, toBytes } from './cluster.ts';
+import { Cluster, type ClusterOptions, EMPTY_STATE, raftConfig, toBytes } from './cluster.ts';
 import { parseConfChange } from './conf-text.ts';
 
 const T = MessageType.values;
@@ -36,9 +36,9 @@ function runHeartbeats(cluster: Cluster, leader: number, times = 1): void {
 }
 
 /** Removes the matching messages from the network and returns them. */
-function hold(cluster: Cluster, matches: (message: Message) => boolean): Message[] {
-  const held = cluster.network.filter(matches);
-  cluster.network = cluster.network.filter((message) => !matches(message));
+function interceptMessages(cluster: Cluster, matches: (message: Message) => boolean): Message[] {
+  const held = cluster.inFlightMessages.filter(matches);
+  cluster.inFlightMessages = cluster.inFlightMessages.filter((message) => !matches(message));
   return held;
 }
 
@@ -51,8 +51,8 @@ function settleExcept(cluster: Cluster, matches: (message: Message) => boolean):
       for (; raft.hasReady(); moved = true) cluster.ready(id);
       while (cluster.persist(id)) moved = true;
     }
-    held.push(...hold(cluster, matches));
-    for (; cluster.network[0] !== undefined; moved = true) cluster.deliver(cluster.network[0]);
+    held.push(...interceptMessages(cluster, matches));
+    for (; cluster.inFlightMessages[0] !== undefined; moved = true) cluster.deliver(cluster.inFlightMessages[0]);
   }
   return held;
 }
@@ -80,7 +80,7 @@ describe('refilling a lost log', () => {
     expect(cluster.raft(3).refilling).toBe(false);
     expectSameLogs(cluster, 1, 3);
     expect(cluster.raft(1).progress(3n)).toMatchObject({ match: cluster.raft(1).log.lastIndex, refilling: 0n });
-    expect(cluster.member(3).disk.restored.hardState).toMatchObject({ term: 1, vote: 1n, refilling: 0n });
+    expect(cluster.member(3).disk.restoredState.hardState).toMatchObject({ term: 1, vote: 1n, refilling: 0n });
     // Node 3 counts toward quorum again, so the other follower is not needed.
     cluster.isolate(2);
     propose(cluster, 1, 'c');
@@ -118,7 +118,7 @@ describe('refilling a lost log', () => {
     const [snapshot] = settleExcept(cluster, ({ type }) => type === T.SNAPSHOT);
     expect(snapshot?.snapshot?.index).toBe(3);
     expect(cluster.raft(1).progress(3n)).toMatchObject({ state: 'snapshotting', match: 0, refilling: 7n });
-    cluster.network.push(snapshot!);
+    cluster.inFlightMessages.push(snapshot!);
     cluster.settle();
     runHeartbeats(cluster, 1);
     expect({ refilling: cluster.raft(3).refilling, appliedIndex: cluster.member(3).appliedIndex }).toEqual({
@@ -149,7 +149,7 @@ describe('refilling a lost log', () => {
       expect(cluster.raft(3).refilling).toBe(true);
       // The hard state on disk records that a refill is in progress.
       cluster.member(3).crash();
-      expect(cluster.member(3).disk.restored.hardState!.refilling).toBe(7n);
+      expect(cluster.member(3).disk.restoredState.hardState!.refilling).toBe(7n);
     }
     runHeartbeats(cluster, 1);
     expect(cluster.raft(3).refilling).toBe(false);
@@ -349,7 +349,7 @@ describe('messages from before the log was lost', () => {
     cluster.ready(2n);
     cluster.persist(2n);
     cluster.ready(2n);
-    const requests = hold(cluster, ({ type, to }) => type === T.VOTE && to !== 5n);
+    const requests = interceptMessages(cluster, ({ type, to }) => type === T.VOTE && to !== 5n);
     expect(requests.map(({ to }) => to)).toEqual([1n, 3n, 4n]);
     settleExcept(cluster, () => false);
     expect({ term: cluster.raft(5).term, vote: cluster.raft(5).vote }).toEqual({ term: 2, vote: 2n });
@@ -368,7 +368,7 @@ describe('messages from before the log was lost', () => {
     // Node 5 votes again in term 2, for node 3. Then the old vote requests arrive.
     cluster.elect(3);
     expect(cluster.raft(3).term).toBe(2);
-    cluster.network.push(...requests);
+    cluster.inFlightMessages.push(...requests);
     cluster.settle();
     expect({ raft2Role: cluster.raft(2).role, raft3Role: cluster.raft(3).role }).toEqual({
       raft2Role: 'follower',
@@ -379,14 +379,14 @@ describe('messages from before the log was lost', () => {
   it('a vote from before the loss does not elect a candidate that lacks the fence', () => {
     const { cluster, requests } = loseLogAfterVote();
     runHeartbeats(cluster, 1, 2);
-    cluster.network.push(...requests);
+    cluster.inFlightMessages.push(...requests);
     cluster.settle();
     expect(cluster.raft(2).role).not.toBe('leader');
   });
 
   it('if a vote from before the loss has elected a leader, the previous leader cannot complete the refill', () => {
     const { cluster, requests } = loseLogAfterVote();
-    cluster.network.push(requests.find(({ to }) => to === 3n)!);
+    cluster.inFlightMessages.push(requests.find(({ to }) => to === 3n)!);
     settleExcept(cluster, ({ from, to }) => from === 2n && to !== 3n);
     expect({ role: cluster.raft(2).role, term: cluster.raft(2).term }).toEqual({ role: 'leader', term: 2 });
     cluster.isolate(2, 3);
@@ -424,7 +424,7 @@ describe('messages from before the log was lost', () => {
     cluster.raft(1).tick();
     settleExcept(cluster, (message) => message.type === T.APPEND && message.to === 3n);
     expect(cluster.raft(1).progress(3n)).toMatchObject({ refilling: 7n, match: 0 });
-    cluster.network.push(...late);
+    cluster.inFlightMessages.push(...late);
     settleExcept(cluster, onRoute(1, 3));
     expect(cluster.raft(1).progress(3n)).toMatchObject({ refilling: 0n, match: 4 });
     runHeartbeats(cluster, 1, 3);
@@ -440,7 +440,7 @@ describe('messages from before the log was lost', () => {
     cluster.isolate(2);
     runHeartbeats(cluster, 1, 2);
     expect(cluster.raft(1).progress(3n)).toMatchObject({ refilling: 7n, match: 5 });
-    cluster.network.push(late.find(({ index }) => index === 4)!);
+    cluster.inFlightMessages.push(late.find(({ index }) => index === 4)!);
     settleExcept(cluster, onRoute(1, 3));
     expect(cluster.raft(1).progress(3n)).toMatchObject({ refilling: 0n, match: 4 });
     runHeartbeats(cluster, 1, 5);
@@ -463,7 +463,7 @@ describe('messages from before the log was lost', () => {
     late.push(...settleExcept(cluster, isFromRefilledNode));
     expect(cluster.raft(3).log.lastIndex).toBe(5);
     cluster.member(3).loseLog(8n);
-    cluster.network.push(...late);
+    cluster.inFlightMessages.push(...late);
     settleExcept(cluster, onRoute(1, 3));
     expect(cluster.raft(1).committed).toBe(5);
     runHeartbeats(cluster, 1, 3);
@@ -493,7 +493,7 @@ describe('conditions for a refill', () => {
 
   it('a sole voter that needs a refill does not start', () => {
     const hardState = { term: 1, vote: 0n, commit: 0, refilling: 7n };
-    expect(() => new Raft(raftConfig(1n, [1n]), { ...FRESH, hardState })).toThrow('no other voting member');
-    expect(new Raft(raftConfig(1n, [1n, 2n, 3n]), { ...FRESH, hardState }).refilling).toBe(true);
+    expect(() => new Raft(raftConfig(1n, [1n]), { ...EMPTY_STATE, hardState })).toThrow('no other voting member');
+    expect(new Raft(raftConfig(1n, [1n, 2n, 3n]), { ...EMPTY_STATE, hardState }).refilling).toBe(true);
   });
 });

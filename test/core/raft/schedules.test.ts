@@ -22,7 +22,7 @@ const STEPS = 2000;
 const MEMBERS_MAX = 9;
 
 /** The number of times each event has occurred. */
-class Counts {
+class EventCounts {
   reads = 0;
   crashes = 0;
   changes = 0;
@@ -43,28 +43,28 @@ function isInConf({ voters, voters_outgoing, learners }: ConfState, id: bigint):
 }
 
 /** Whether the node has ever been part of a configuration. False for a node that is still waiting to be added. */
-function wasMember({ id, confs }: Member): boolean {
+function wasMember({ id, confHistory: confs }: Member): boolean {
   return confs.some(({ conf }) => isInConf(conf, id));
 }
 
 class Schedule {
   readonly prng: Prng;
   readonly cluster: Cluster;
-  readonly #counts: Counts;
-  readonly #faults: number;
+  readonly #counts: EventCounts;
+  readonly #faultRate: number;
   /** The highest index that has been acknowledged to a proposer. */
-  #acknowledged = 0;
+  #acknowledgedIndex = 0;
   #reads = new Map<bigint, number>();
   #lastReadContext = 0n;
   /** The target of the last leadership transfer, and the term in which it was requested. */
-  #requested = { to: 0n, term: 0 };
+  #lastTransfer = { to: 0n, term: 0 };
   #lastRefillId = 0n;
 
-  constructor(seed: number, counts: Counts) {
+  constructor(seed: number, counts: EventCounts) {
     this.#counts = counts;
     this.prng = new Prng(seed);
     const size = [1, 2, 3, 3, 3, 5][this.prng.int(6)]!;
-    this.#faults = this.prng.int(5);
+    this.#faultRate = this.prng.int(5);
     this.cluster = new Cluster(size, {
       prng: () => this.prng,
       preVote: this.prng.int(2) === 0,
@@ -90,14 +90,14 @@ class Schedule {
     if (ready.snapshot !== undefined) this.#counts.snapshots++;
     if (
       member.raft.role === 'leader' &&
-      member.id === this.#requested.to &&
-      member.raft.term === this.#requested.term + 1
+      member.id === this.#lastTransfer.to &&
+      member.raft.term === this.#lastTransfer.term + 1
     ) {
       this.#counts.transfers++;
-      this.#requested = { to: 0n, term: 0 };
+      this.#lastTransfer = { to: 0n, term: 0 };
     }
     if (member.raft.role === 'leader')
-      this.#acknowledged = Math.max(this.#acknowledged, ready.committedEntries.at(-1)?.index ?? 0);
+      this.#acknowledgedIndex = Math.max(this.#acknowledgedIndex, ready.committedEntries.at(-1)?.index ?? 0);
     for (const { context, index } of ready.readStates) {
       this.#counts.reads++;
       assert(index >= this.#reads.get(context)!, 'a read sees all that was acknowledged before it');
@@ -110,12 +110,12 @@ class Schedule {
     for (let whole = this.prng.int(member.writes.length + 1); whole > 0; whole--) {
       const write = member.writes.shift()!;
       member.disk.write(write);
-      this.cluster.install(member, write);
+      this.cluster.installSnapshot(member, write);
     }
     const torn = member.writes[0];
     if (torn !== undefined && this.prng.int(2) === 0) {
       member.disk.write(torn, this.prng.int(torn.entries.length + 1), false);
-      this.cluster.install(member, torn);
+      this.cluster.installSnapshot(member, torn);
     }
     member.crash();
   }
@@ -142,10 +142,11 @@ class Schedule {
     const isChange = ({ type }: Entry) => type === EntryType.values.CONF_CHANGE;
     return (
       this.#members.some(({ raft, disk, writes, appliedIndex }) => {
-        const held = [...disk.restored.entries, ...writes.flatMap(({ entries }) => entries)];
+        const held = [...disk.restoredState.entries, ...writes.flatMap(({ entries }) => entries)];
         for (let index = raft.log.firstIndex; index <= raft.log.lastIndex; index++) held.push(raft.log.entry(index));
         return held.some((entry) => isChange(entry) && entry.index > appliedIndex);
-      }) || this.cluster.network.some(({ entries, snapshot }) => snapshot !== undefined || entries.some(isChange))
+      }) ||
+      this.cluster.inFlightMessages.some(({ entries, snapshot }) => snapshot !== undefined || entries.some(isChange))
     );
   }
 
@@ -187,15 +188,15 @@ class Schedule {
   }
 
   #compact(member: Member): void {
-    const { appliedIndex } = member.disk.restored;
+    const { appliedIndex } = member.disk.restoredState;
     if (member.appliedIndex <= appliedIndex) return;
     const saved = member.appliedIndex - this.prng.int(member.appliedIndex - appliedIndex);
     member.compact(saved - this.prng.int(Math.min(4, saved)), saved);
   }
 
-  #transfer(leader: Member): void {
+  #transferLeadership(leader: Member): void {
     const to = this.#pickRandom(leader.raft.confState.voters);
-    if (leader.raft.transferLeadership(to) === undefined) this.#requested = { to, term: leader.raft.term };
+    if (leader.raft.transferLeadership(to) === undefined) this.#lastTransfer = { to, term: leader.raft.term };
   }
 
   step(number: number): void {
@@ -204,18 +205,18 @@ class Schedule {
     const roll = prng.int(100);
     if (roll < 24) this.#processReady(member);
     else if (roll < 38) cluster.persist(member.id);
-    else if (roll < 64 && cluster.network.length > 0) {
-      const message = prng.int(4) === 0 ? this.#pickRandom(cluster.network) : cluster.network[0]!;
-      if (prng.int(20) < this.#faults) cluster.network.push(message);
+    else if (roll < 64 && cluster.inFlightMessages.length > 0) {
+      const message = prng.int(4) === 0 ? this.#pickRandom(cluster.inFlightMessages) : cluster.inFlightMessages[0]!;
+      if (prng.int(20) < this.#faultRate) cluster.inFlightMessages.push(message);
       cluster.deliver(message);
     } else if (roll < 73) member.raft.tick();
     else if (roll < 81) member.raft.propose([toBytes(`${number}`)]);
     else if (roll < 86) {
       const context = ++this.#lastReadContext;
-      if (member.raft.readIndex(context) === undefined) this.#reads.set(context, this.#acknowledged);
+      if (member.raft.readIndex(context) === undefined) this.#reads.set(context, this.#acknowledgedIndex);
     } else if (roll < 87) member.raft.campaign();
     else if (roll < 92) this.#runAdminAction(member);
-    else if (prng.int(20) < this.#faults) this.#injectFault(member);
+    else if (prng.int(20) < this.#faultRate) this.#injectFault(member);
   }
 
   #runAdminAction(member: Member): void {
@@ -229,7 +230,7 @@ class Schedule {
     const leader = this.#members.find(({ raft }) => raft.role === 'leader');
     if (leader === undefined) return;
     if (roll < 7) this.#proposeRandomChange(leader);
-    else this.#transfer(leader);
+    else this.#transferLeadership(leader);
   }
 
   #injectFault(member: Member): void {
@@ -240,8 +241,8 @@ class Schedule {
     else if (roll < 7) cluster.heal();
     else if (roll < 8) this.#loseLog(member);
     else
-      for (let n = prng.int(4); n > 0 && cluster.network.length > 0; n--)
-        cluster.drop(this.#pickRandom(cluster.network));
+      for (let n = prng.int(4); n > 0 && cluster.inFlightMessages.length > 0; n--)
+        cluster.drop(this.#pickRandom(cluster.inFlightMessages));
   }
 
   get #leader(): Member | undefined {
@@ -287,7 +288,7 @@ class Schedule {
         while (cluster.persist(member.id)) moved = true;
         if (member.raft.hasReady()) moved = true;
       }
-      for (; cluster.network.length > 0; moved = true) cluster.deliver(cluster.network[0]!);
+      for (; cluster.inFlightMessages.length > 0; moved = true) cluster.deliver(cluster.inFlightMessages[0]!);
     }
   }
 
@@ -306,7 +307,7 @@ class Schedule {
     expect(this.#isConverged(), 'liveness: a leader, and all members up to date').toBe(true);
     const leader = this.#leader!;
     const { raft } = leader;
-    const acknowledged = this.#acknowledged;
+    const acknowledged = this.#acknowledgedIndex;
     expect(raft.propose([toBytes('after')])).toBeUndefined();
     this.#run();
     for (const member of this.#listConfiguredMembers(leader)) {
@@ -321,7 +322,7 @@ class Schedule {
 
 describe('random schedules', () => {
   it(`preserve every safety property across ${SEEDS} seeds, and make progress once faults stop`, () => {
-    const counts = new Counts();
+    const counts = new EventCounts();
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
       const schedule = new Schedule(seed, counts);
       try {

@@ -48,24 +48,24 @@ function formatMessage(message: Message): string {
 
 export class Transcript {
   #cluster = new Cluster(1);
-  readonly #out: string[] = [];
+  readonly #outputLines: string[] = [];
   /** Nodes whose writes become durable only through the `persist` command. */
   readonly #slowDisks = new Set<bigint>();
 
   /** Runs the commands of one block and returns the output. */
   run(commands: readonly string[]): string {
-    this.#out.length = 0;
+    this.#outputLines.length = 0;
     for (const command of commands) {
       const [name, ...words] = command.split(/\s+/);
       const handler = this.#commands[name!];
       if (handler === undefined) throw new Error(`unknown command: ${command}`);
       handler(words);
     }
-    return this.#out.length === 0 ? 'ok' : this.#out.join('\n');
+    return this.#outputLines.length === 0 ? 'ok' : this.#outputLines.join('\n');
   }
 
   readonly #commands: Record<string, (words: string[]) => void> = {
-    nodes: ([size, ...settings]) => this.#create(Number(size), settings),
+    nodes: ([size, ...settings]) => this.#createCluster(Number(size), settings),
     campaign: ([id]) => this.#raft(id).campaign(),
     tick: ([id, count = '1']) => {
       for (let i = 0; i < Number(count); i++) this.#raft(id).tick();
@@ -100,15 +100,15 @@ export class Transcript {
     },
     settle: () => this.#settle(),
     quietly: ([name, ...words]) => {
-      const length = this.#out.length;
+      const length = this.#outputLines.length;
       this.#commands[name!]!(words);
-      this.#out.length = length;
+      this.#outputLines.length = length;
     },
     crash: ([id]) => {
       const member = this.#cluster.member(BigInt(id!));
       const { writes } = member;
       member.crash();
-      const { entries, hardState } = member.disk.restored;
+      const { entries, hardState } = member.disk.restoredState;
       this.#print(
         `${id} loses ${writes.length} writes; its disk has ${formatEntries(entries)}, ${formatHardState(hardState)}`,
       );
@@ -117,7 +117,7 @@ export class Transcript {
       const member = this.#cluster.member(BigInt(id!));
       member.loseLog(BigInt(life!));
       this.#print(
-        `${id} begins again after ${member.appliedIndex}, ${formatHardState(member.disk.restored.hardState)}`,
+        `${id} begins again after ${member.appliedIndex}, ${formatHardState(member.disk.restoredState.hardState)}`,
       );
     },
     compact: ([id, index]) => {
@@ -149,7 +149,7 @@ export class Transcript {
     },
   };
 
-  #create(size: number, settings: string[]): void {
+  #createCluster(size: number, settings: string[]): void {
     const options: Record<string, boolean | number> = {};
     for (const setting of settings) {
       const [name, value] = setting.split('=');
@@ -167,13 +167,13 @@ export class Transcript {
   }
 
   #print(line: string): void {
-    this.#out.push(line);
+    this.#outputLines.push(line);
   }
 
   /** Selects messages by route: `2` (all messages to node 2), `1->2` or `1->2 VOTE`. */
   #selectMessages([route, type]: string[]): Message[] {
     const [from, to] = route!.includes('->') ? route!.split('->') : ['', route];
-    return this.#cluster.network.filter(
+    return this.#cluster.inFlightMessages.filter(
       (message) =>
         (from === '' || message.from === BigInt(from!)) &&
         (to === '' || message.to === BigInt(to!)) &&
@@ -237,8 +237,8 @@ export class Transcript {
         for (; raft.hasReady(); moved = true) this.#processReady(id);
         for (; writes.length > 0 && !this.#slowDisks.has(id); moved = true) this.#persist(id);
       }
-      for (const message of [...this.#cluster.network]) {
-        if (!this.#cluster.network.includes(message)) continue;
+      for (const message of [...this.#cluster.inFlightMessages]) {
+        if (!this.#cluster.inFlightMessages.includes(message)) continue;
         this.#deliver(message);
         moved = true;
       }

@@ -19,7 +19,7 @@ function scanEntries(tree: BTree<number>, from = '', to?: string): [string, numb
   return found;
 }
 
-function check(tree: BTree<number>, map: Map<string, number>, from: string, to: string): void {
+function expectTreeMatchesMap(tree: BTree<number>, map: Map<string, number>, from: string, to: string): void {
   const all = toSortedEntries(map);
   expect(tree.size).toBe(map.size);
   expect(scanEntries(tree)).toEqual(all);
@@ -51,7 +51,7 @@ describe('BTree', () => {
           if (changed !== (existed === remove) || tree.get(key) !== map.get(key) || tree.has(key) === remove)
             expect.fail(`${remove ? 'delete' : 'set'} of ${JSON.stringify(key)} went wrong`);
         }
-        check(tree, map, from, to);
+        expectTreeMatchesMap(tree, map, from, to);
       }),
       { numRuns: scaleRuns(60) },
     );
@@ -70,11 +70,11 @@ describe('BTree', () => {
         tree.set(name(order(i)), i);
         map.set(name(order(i)), i);
       }
-      check(tree, map, name(2500), name(7777));
+      expectTreeMatchesMap(tree, map, name(2500), name(7777));
       for (let i = 0; i < 10_000; i++) {
         if (!tree.delete(name(emptying(i)))) expect.fail('a key was not there');
         map.delete(name(emptying(i)));
-        if (i % 2500 === 7) check(tree, map, name(100), name(9000));
+        if (i % 2500 === 7) expectTreeMatchesMap(tree, map, name(100), name(9000));
         // Appending must still find the correct position after any removals.
         if (i % 1000 === 999) {
           tree.set('zzz', i);
@@ -82,7 +82,7 @@ describe('BTree', () => {
           tree.delete('zzz');
         }
       }
-      check(tree, map, '', '\xff');
+      expectTreeMatchesMap(tree, map, '', '\xff');
     }
   });
 

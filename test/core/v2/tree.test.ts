@@ -27,7 +27,7 @@ const set = (harness: Harness, path: string, overrides: Partial<V2Request> = {})
   write(harness, { op: V2Op.values.SET, path, value: Buffer.from('v'), ...overrides });
 
 function read(harness: Harness, path: string, recursive = false): V2Node | V2StoreError {
-  const reader = harness.machine.v2Reader({ path, recursive, sorted: true });
+  const reader = harness.machine.openV2Reader({ path, recursive, sorted: true });
   while (!reader.done) expect(reader.step()).toBeUndefined();
   return reader.node;
 }
@@ -128,7 +128,7 @@ describe('reading the v2 tree', () => {
     fill();
     for (const recursive of [false, true]) {
       const before = read(harness, '/d', recursive);
-      const reader = harness.machine.v2Reader({ path: '/d', recursive, sorted: false });
+      const reader = harness.machine.openV2Reader({ path: '/d', recursive, sorted: false });
       let steps = 0;
       for (; !reader.done; steps++) {
         expect(reader.step()).toBeUndefined();
@@ -150,7 +150,7 @@ describe('reading the v2 tree', () => {
   it('reads one level without scanning deeper levels', () => {
     const harness = new Harness();
     for (let dir = 0; dir < 5; dir++) for (let i = 0; i < 2000; i++) harness.put(`/d/${dir}/${i}`, 'v');
-    const reader = harness.machine.v2Reader({ path: '/d', recursive: false, sorted: false });
+    const reader = harness.machine.openV2Reader({ path: '/d', recursive: false, sorted: false });
     reader.step();
     expect(reader.done).toBe(true);
     expect(flattenTree(reader.node as V2Node).size).toBe(5);

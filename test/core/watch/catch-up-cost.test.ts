@@ -1,7 +1,7 @@
 /** The cost of catching up a client after an outage must not depend on how many changes other clients made. */
 import { afterEach, expect, it, vi } from 'vitest';
 import { SCANNED_ROWS_MAX } from '../../../core/mvcc/history.ts';
-import { Liveness } from '../../../core/mvcc/liveness.ts';
+import { KeyCountLog } from '../../../core/mvcc/liveness.ts';
 import { put, unwrap } from '../apply/harness.ts';
 import { connect, createHarness, watch } from './fixture.ts';
 
@@ -43,7 +43,7 @@ it('stops a scan at a revision boundary once it reaches the row limit', () => {
 
 it('counts a range at a past revision using its keys or the later changes, whichever are fewer', () => {
   const h = simulateOutage();
-  const changes = vi.spyOn(Liveness.prototype, 'growthSince');
+  const changes = vi.spyOn(KeyCountLog.prototype, 'growthSince');
   const count = (name: string, revision: number) =>
     unwrap(h.get(`/${name}/`, { range_end: `/${name}0`, revision, count_only: true })).count;
   expect([1, 2, 3].map((revision) => count('db', revision))).toEqual([0, 1, 0]);

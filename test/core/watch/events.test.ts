@@ -4,7 +4,7 @@ import { encode } from '../../../core/wire/binary.ts';
 import { getCachedEncoding } from '../../../core/wire/encoded.ts';
 import * as m from '../../../core/wire/messages.ts';
 import { del, put } from '../apply/harness.ts';
-import { connect, connectCopying, createHarness, formatResponse, PROGRESS_MS, watch } from './fixture.ts';
+import { connect, connectCopying, createHarness, formatResponse, PROGRESS_INTERVAL_MS, watch } from './fixture.ts';
 
 const { NOPUT, NODELETE } = m.FilterType.values;
 
@@ -288,7 +288,7 @@ describe('watches on one stream that match the same events', () => {
     expect(measureBatchSizes(1)).toEqual([1, 1, 1, 1, 1, 1, 1]);
   });
 
-  it('catch up from history if the stream blocks between copies', () => {
+  it('catch up from history if the stream blocks partway through a shared response', () => {
     const h = createHarness({ copiesBytesMax: 200 });
     const { sink, stream } = connectCopying(h);
     for (let i = 0; i < 5; i++) stream.create(watch('a'));
@@ -327,7 +327,7 @@ describe('watches on one stream that match the same events', () => {
     for (const key of ['a', 'a', 'b']) stream.create(watch(key, { progress_notify: true }));
     h.put('a');
     sink.take();
-    h.clock.ms += PROGRESS_MS;
+    h.clock.ms += PROGRESS_INTERVAL_MS;
     h.machine.hub.tick();
     expect(sink.take()).toEqual(['2@2']);
   });

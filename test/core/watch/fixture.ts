@@ -4,7 +4,7 @@ import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
 import { Harness } from '../apply/harness.ts';
 
-export const PROGRESS_MS = 1_000;
+export const PROGRESS_INTERVAL_MS = 1_000;
 
 /** A sink that records all responses and can be blocked. */
 export class RecordingSink {
@@ -45,7 +45,7 @@ export interface Client {
 }
 
 export function createHarness(watch: Partial<WatchLimits> = {}): Harness {
-  return new Harness({ progressIntervalMs: PROGRESS_MS, watch });
+  return new Harness({ progressIntervalMs: PROGRESS_INTERVAL_MS, watch });
 }
 
 export function connect(h: Harness): Client {

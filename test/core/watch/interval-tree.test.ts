@@ -34,7 +34,7 @@ describe('IntervalTree', () => {
             tree.delete(removed!.start, removed!.end, removed!.item);
           }
           largest = Math.max(largest, all.length);
-          expect(tree.ranges).toBe(new Set(all.map((i) => `${i.start}|${i.end}`)).size);
+          expect(tree.rangeCount).toBe(new Set(all.map((i) => `${i.start}|${i.end}`)).size);
           for (const probe of [...probes, start, other]) {
             const expected = all.filter((i) => i.start <= probe && (i.end === OPEN_END || probe < i.end));
             const found: number[] = [];

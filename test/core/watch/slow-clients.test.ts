@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { RosterError } from '../../../core/errors.ts';
-import { connect, createHarness, PROGRESS_MS, watch } from './fixture.ts';
+import { connect, createHarness, PROGRESS_INTERVAL_MS, watch } from './fixture.ts';
 
 describe('a slow client', () => {
   it('has nothing sent or queued while blocked, and catches up afterward', () => {
@@ -78,7 +78,7 @@ describe('progress responses', () => {
     sink.take();
     const pollProgress = () => {
       stream.requestProgress();
-      h.clock.ms += PROGRESS_MS;
+      h.clock.ms += PROGRESS_INTERVAL_MS;
       h.machine.hub.tick();
       return sink.take();
     };
@@ -100,7 +100,7 @@ describe('progress responses', () => {
     h.put('a', '2');
     for (let i = 0; i < 3; i++) {
       stream.requestProgress();
-      h.clock.ms += PROGRESS_MS;
+      h.clock.ms += PROGRESS_INTERVAL_MS;
       h.machine.hub.tick();
     }
     expect(sink.take()).toEqual(['0@2 +a=1:2']);
@@ -124,18 +124,18 @@ describe('progress responses', () => {
       h.machine.hub.tick();
       return sink.take();
     };
-    expect(wait(PROGRESS_MS - 1)).toEqual([]);
+    expect(wait(PROGRESS_INTERVAL_MS - 1)).toEqual([]);
     h.put('c');
     expect(wait(1)).toEqual(['0@2']);
-    expect(wait(PROGRESS_MS - 1)).toEqual([]);
+    expect(wait(PROGRESS_INTERVAL_MS - 1)).toEqual([]);
     h.put('a');
     sink.take();
     // An interval with events needs no progress response, but the following idle interval does.
     expect(wait(1)).toEqual([]);
-    expect(wait(PROGRESS_MS)).toEqual(['0@3']);
+    expect(wait(PROGRESS_INTERVAL_MS)).toEqual(['0@3']);
     stream.cancel(0n);
     sink.take();
-    expect(wait(10 * PROGRESS_MS)).toEqual([]);
+    expect(wait(10 * PROGRESS_INTERVAL_MS)).toEqual([]);
   });
 
   it('are spread over several ticks if many streams are due', () => {
@@ -143,7 +143,7 @@ describe('progress responses', () => {
     const clients = Array.from({ length: 5 }, () => connect(h));
     for (const { stream } of clients) stream.create(watch('a', { progress_notify: true }));
     for (const { sink } of clients) sink.take();
-    h.clock.ms += PROGRESS_MS;
+    h.clock.ms += PROGRESS_INTERVAL_MS;
     const notifiedCounts = [1, 2, 3, 4].map(() => {
       h.machine.hub.tick();
       return clients.filter(({ sink }) => sink.take().length > 0).length;

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { scaleRuns } from '../../support/tier.ts';
 import type { Harness } from '../apply/harness.ts';
-import { connect, createHarness, formatEvent, PROGRESS_MS, watch } from './fixture.ts';
+import { connect, createHarness, formatEvent, PROGRESS_INTERVAL_MS, watch } from './fixture.ts';
 
 /** Tests watches on a follower that replaces its state with a snapshot (etcd #15271). */
 
@@ -128,7 +128,7 @@ describe('watches on a follower that installs a snapshot', () => {
     p.put('a');
     p.put('b');
     p.installSnapshot();
-    p.follower.clock.ms += 2 * PROGRESS_MS;
+    p.follower.clock.ms += 2 * PROGRESS_INTERVAL_MS;
     p.follower.machine.hub.tick();
     stream.requestProgress();
     expect(sink.take()).toEqual(['0@1 created']);

@@ -5,7 +5,7 @@ import { encode } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
 import { byTier, scaleRuns } from '../../support/tier.ts';
 import { del, type Harness, put } from '../apply/harness.ts';
-import { createHarness, formatEvent, PROGRESS_MS, watch } from './fixture.ts';
+import { createHarness, formatEvent, PROGRESS_INTERVAL_MS, watch } from './fixture.ts';
 
 /**
  * Runs writes, watches, slow clients, compactions and requests in random order, and checks the documented watch
@@ -26,7 +26,7 @@ interface WatchState {
   from: number;
   events: m.Event[];
   /** Events from a fragmented response whose last fragment has not arrived yet. */
-  partial: m.Event[];
+  fragmentEvents: m.Event[];
   ended: 'no' | 'canceled' | 'compacted';
 }
 
@@ -48,10 +48,10 @@ let extraCopyCount = 0;
 class ModelClient {
   readonly stream: WatchStream;
   readonly watches = new Map<bigint, WatchState>();
-  readonly finished: WatchState[] = [];
+  readonly finishedWatches: WatchState[] = [];
   /** IDs of watches canceled by compaction. They stay reserved until the client also cancels them. */
   readonly #compactedIds = new Set<bigint>();
-  readonly #h: Harness;
+  readonly #harness: Harness;
   readonly #history: History;
   /** The create request that is awaiting a response. */
   #pendingCreate: m.WatchCreateRequest | undefined;
@@ -61,7 +61,7 @@ class ModelClient {
   closed = false;
 
   constructor(h: Harness, history: History, copying: boolean) {
-    this.#h = h;
+    this.#harness = h;
     this.#history = history;
     const send = (response: m.WatchResponse) => this.#receive(response);
     this.stream = h.machine.hub.openStream(copying ? { send, sendCopies: this.#receiveCopies } : { send });
@@ -94,7 +94,7 @@ class ModelClient {
 
   #receive(response: m.WatchResponse): boolean {
     expect(this.closed).toBe(false);
-    const { revision } = this.#h.machine.store;
+    const { revision } = this.#harness.machine.store;
     if (response.created) this.#onCreated(response, revision);
     else if (response.compact_revision !== 0) this.#onCompacted(response);
     else if (response.canceled) this.#onCanceled(response, revision);
@@ -131,12 +131,12 @@ class ModelClient {
     expect(this.#isTaken(response.watch_id)).toBe(false);
     const from = request.start_revision || revision + 1;
     if (from <= revision) tally.caughtUp++;
-    this.watches.set(response.watch_id, { request, from, events: [], partial: [], ended: 'no' });
+    this.watches.set(response.watch_id, { request, from, events: [], fragmentEvents: [], ended: 'no' });
   }
 
   #onCompacted(response: m.WatchResponse): void {
     const state = this.watches.get(response.watch_id)!;
-    const compacted = this.#h.machine.store.compactRevision;
+    const compacted = this.#harness.machine.store.compactRevision;
     expect({ revision: response.header!.revision, compact_revision: response.compact_revision }).toEqual({
       revision: 0,
       compact_revision: compacted,
@@ -164,7 +164,7 @@ class ModelClient {
   #end(id: bigint, reason: 'canceled' | 'compacted'): void {
     const state = this.watches.get(id)!;
     state.ended = reason;
-    this.finished.push(state);
+    this.finishedWatches.push(state);
     this.watches.delete(id);
   }
 
@@ -179,12 +179,12 @@ class ModelClient {
     if (bytes > RESPONSE_BYTES_MAX) expect(state.request.fragment ? response.events.length : revisions.size).toBe(1);
     if (response.fragment) expect(state.request.fragment).toBe(true);
     for (const event of response.events) this.#checkPrevious(state, event);
-    state.partial.push(...response.events);
+    state.fragmentEvents.push(...response.events);
     tally.events += response.events.length;
     if (response.fragment) tally.fragments++;
     else {
-      state.events.push(...state.partial);
-      state.partial = [];
+      state.events.push(...state.fragmentEvents);
+      state.fragmentEvents = [];
       // The watch must be resumable after every response: only complete revisions, with no gaps.
       this.assertReceived(state, getLastRevision(state));
     }
@@ -199,7 +199,7 @@ class ModelClient {
       expect(formatEvent({ type: 0, kv: event.prev_kv })).toBe(formatEvent({ type: 0, kv: previous! }));
       tally.previous++;
     } else if (state.request.prev_kv && previous !== undefined) {
-      expect(mod_revision - 1).toBeLessThan(this.#h.machine.store.compactRevision);
+      expect(mod_revision - 1).toBeLessThan(this.#harness.machine.store.compactRevision);
     }
   }
 
@@ -217,7 +217,7 @@ class ModelClient {
 
   /** Asserts that the watch has received exactly the events it requested, up to `revision`. */
   assertReceived(state: WatchState, revision: number): void {
-    expect(state.partial).toEqual([]);
+    expect(state.fragmentEvents).toEqual([]);
     const expected = this.#history.events.filter((e) => e.kv!.mod_revision <= revision && matchesWatch(state, e));
     expect(state.events.map((e) => formatEvent({ ...e, prev_kv: undefined }))).toEqual(expected.map(formatEvent));
   }
@@ -322,7 +322,7 @@ function runStep(h: Harness, history: History, clients: ModelClient[], s: Step):
   } else if (s.do === 'work') h.machine.work();
   else if (s.do === 'compact') h.compact(Math.max(0, h.machine.store.revision - s.back));
   else if (s.do === 'tick') {
-    h.clock.ms += PROGRESS_MS;
+    h.clock.ms += PROGRESS_INTERVAL_MS;
     h.machine.hub.tick();
   } else if (s.do === 'close') {
     clients[s.who]!.close();
@@ -366,7 +366,8 @@ it('delivers every matching event to each watch exactly once and in order', () =
         client.read(Number.POSITIVE_INFINITY);
         h.settle();
         for (const state of client.watches.values()) client.assertReceived(state, revision);
-        for (const state of client.finished) client.assertReceived({ ...state, partial: [] }, getLastRevision(state));
+        for (const state of client.finishedWatches)
+          client.assertReceived({ ...state, fragmentEvents: [] }, getLastRevision(state));
         const pending = [...client.watches.values()].filter((state) => state.request.start_revision > revision).length;
         const before = tally.progress;
         client.stream.requestProgress();

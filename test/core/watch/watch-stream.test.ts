@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { connect, createHarness, PROGRESS_MS, watch } from './fixture.ts';
+import { connect, createHarness, PROGRESS_INTERVAL_MS, watch } from './fixture.ts';
 
 describe('creating a watch', () => {
   it('returns the current revision and then streams later events', () => {
@@ -108,7 +108,7 @@ describe('creating a watch', () => {
     expect(two.sink.take()).toEqual(['1@1 created']);
     one.stream.close();
     two.stream.close();
-    expect(h.machine.hub.watchersBytes).toBe(0);
+    expect(h.machine.hub.watcherMemoryBytes).toBe(0);
   });
 
   it('is rejected above the per-stream watch limit', () => {
@@ -135,7 +135,7 @@ describe('canceling a watch', () => {
     expect(sink.take()).toEqual(['0@1 created', '1@1 created', '0@1 canceled', '1@2 +a:2']);
   });
 
-  it('by closing the stream ends all watches without further responses', () => {
+  it('closing the stream ends all watches without further responses', () => {
     const h = createHarness();
     const { sink, stream } = connect(h);
     h.put('a');
@@ -146,7 +146,7 @@ describe('canceling a watch', () => {
     sink.take();
     h.put('a');
     h.settle();
-    h.clock.ms += PROGRESS_MS;
+    h.clock.ms += PROGRESS_INTERVAL_MS;
     h.machine.hub.tick();
     stream.create(watch('a'));
     stream.cancel(0n);

@@ -144,7 +144,7 @@ function getDefaultValue(kind: Kind): unknown {
 const byteString = fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes).toString('latin1'));
 const integerWithEdgeCases = (min: number, max: number) =>
   fc.oneof(fc.constantFrom(0, min, max), fc.integer({ min: Math.max(min, -300), max: 300 }), fc.maxSafeInteger());
-const scalars: Record<Exclude<Kind, 'enum' | 'message'>, fc.Arbitrary<unknown>> = {
+const scalarArbitraries: Record<Exclude<Kind, 'enum' | 'message'>, fc.Arbitrary<unknown>> = {
   int64: fc.oneof(fc.constant(0n), fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }), fc.bigInt(-300n, 300n)),
   uint64: fc.oneof(fc.constant(0n), fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }), fc.bigInt(0n, 300n)),
   revision: integerWithEdgeCases(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER),
@@ -165,7 +165,7 @@ function arbitraryValue(field: Field, depth: number): fc.Arbitrary<unknown> {
       fc.integer({ min: -5, max: 2 ** 31 - 1 }),
     );
   }
-  return scalars[field.kind];
+  return scalarArbitraries[field.kind];
 }
 
 /**

@@ -4,7 +4,7 @@ import { AssertionError } from '../../../core/util/assert.ts';
 import { encode } from '../../../core/wire/binary.ts';
 import { ResponseHeader, WatchResponse } from '../../../core/wire/messages.ts';
 import { int64, message, sub } from '../../../core/wire/schema.ts';
-import { Stencil } from '../../../core/wire/stencil.ts';
+import { MessageTemplate } from '../../../core/wire/stencil.ts';
 import { arbitraryMessage } from './oracle.ts';
 
 const INT64_MIN = -(2n ** 63n);
@@ -22,7 +22,7 @@ const ids = fc.array(
   { minLength: 1, maxLength: 20 },
 );
 
-function renderStencil<T extends object>(stencil: Stencil<T>, values: readonly bigint[]): Buffer {
+function renderStencil<T extends object>(stencil: MessageTemplate<T>, values: readonly bigint[]): Buffer {
   const buffer = Buffer.alloc(stencil.measure(values), 0xee);
   stencil.write(values, buffer);
   return buffer;
@@ -33,7 +33,7 @@ it('a stencil writes the same bytes as the encoder, for any message and value', 
     fc.property(arbitraryMessage(WatchResponse), ids, (random, values) => {
       const response = random as unknown as WatchResponse;
       const encoded = values.map((watch_id) => encode(WatchResponse, { ...response, watch_id }));
-      const stencil = new Stencil(WatchResponse, response, 'watch_id');
+      const stencil = new MessageTemplate(WatchResponse, response, 'watch_id');
       expect(renderStencil(stencil, values)).toEqual(Buffer.concat(encoded));
       expect(renderStencil(stencil, values.slice(0, 1))).toEqual(Buffer.from(encoded[0]!));
     }),
@@ -42,7 +42,7 @@ it('a stencil writes the same bytes as the encoder, for any message and value', 
 
 it('a stencil reserves space before each message for a length prefix', () => {
   const header = { cluster_id: 0n, member_id: 3n, revision: 5, raft_term: 1 };
-  const stencil = new Stencil(ResponseHeader, header, 'cluster_id', 2, (bytes) => {
+  const stencil = new MessageTemplate(ResponseHeader, header, 'cluster_id', 2, (bytes) => {
     bytes[0] = 0xaa;
     bytes[1] = bytes.length;
   });
@@ -54,7 +54,7 @@ it('a stencil reserves space before each message for a length prefix', () => {
 
 it('a stencil supports fields with long tags', () => {
   const Far = message('test.Far', { near: int64(1), far: int64(5000), further: int64(5001) });
-  const stencil = new Stencil(Far, { near: 1n, far: 0n, further: 2n }, 'far');
+  const stencil = new MessageTemplate(Far, { near: 1n, far: 0n, further: 2n }, 'far');
   const values = [0n, 7n, -1n];
   const encoded = values.map((far) => encode(Far, { near: 1n, far, further: 2n }));
   expect(renderStencil(stencil, values)).toEqual(Buffer.concat(encoded));
@@ -62,5 +62,5 @@ it('a stencil supports fields with long tags', () => {
 
 it('a stencil accepts only plain 64-bit fields', () => {
   const Other = message('test.Other', { nested: sub(1, () => ResponseHeader) });
-  expect(() => new Stencil(Other, { nested: undefined }, 'nested')).toThrow(AssertionError);
+  expect(() => new MessageTemplate(Other, { nested: undefined }, 'nested')).toThrow(AssertionError);
 });

@@ -273,7 +273,7 @@ describe('rosterctl against a running server', () => {
     const interrupt = new AbortController();
     const outcome = await ctl('watch --interactive', {
       stdin,
-      stdinOpen: true,
+      keepStdinOpen: true,
       signal: AbortSignal.any([interrupt.signal, AbortSignal.timeout(20_000)]),
       onStdout: (text) => {
         if (text.includes('i/a') && !text.includes('i/b')) void ctl('put i/b 1');
@@ -291,7 +291,7 @@ describe('rosterctl against a running server', () => {
       code: 3,
       stderr: 'Error: error reading watch request line: EOF\n',
     });
-    const invalid = await ctl('watch -i', { stdin: 'watch i/z --\n', stdinOpen: true });
+    const invalid = await ctl('watch -i', { stdin: 'watch i/z --\n', keepStdinOpen: true });
     expect(invalid.code).toBe(128);
   });
 
@@ -299,7 +299,7 @@ describe('rosterctl against a running server', () => {
     const interrupt = new AbortController();
     const outcome = await ctl('watch -i', {
       stdin: 'watch p/none\n',
-      stdinOpen: true,
+      keepStdinOpen: true,
       signal: AbortSignal.any([interrupt.signal, AbortSignal.timeout(20_000)]),
       repeatedInput: 'progress\n',
       onStdout: (text) => {

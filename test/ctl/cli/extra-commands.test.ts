@@ -272,7 +272,7 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     expect((await ctl('check perf')).code).toBe(3);
   });
 
-  it('auth status and downgrade report what the server supports', async () => {
+  it("auth status and downgrade report the server's capabilities", async () => {
     const { stdout, stderr } = await ctl('auth status');
     if (_name === 'Roster') expect(stdout).toBe('Authentication Status: false\nAuthRevision: 1\n');
     else expect(stderr).toContain('hint: the server version is too old to support this command');

@@ -8,7 +8,7 @@ import { Context, type Io } from '../../../ctl/context/context.ts';
 import { addV2GlobalFlags } from '../../../ctl/etcdctl/v2/globals.ts';
 import { LatencyStats, Pacer } from '../../../ctl/etcdctl/v3/load.ts';
 import { resolveAbbreviation } from '../../../ctl/input/arguments.ts';
-import { argify, goQuote, goUnquote, parseUnsigned } from '../../../ctl/input/go-text.ts';
+import { goQuote, goUnquote, parseUnsigned, splitCommandLine } from '../../../ctl/input/go-text.ts';
 import { ProgressBar } from '../../../ctl/output/progress-bar.ts';
 
 describe('Go-style strings and numbers', () => {
@@ -34,8 +34,8 @@ describe('Go-style strings and numbers', () => {
   });
 
   it('splits lines as etcdctl does', () => {
-    expect(argify('put a \'b c\' "d\\x41 e"  --lease=1')).toEqual(['put', 'a', 'b c', 'dA e', '--lease=1']);
-    expect(argify('')).toEqual([]);
+    expect(splitCommandLine('put a \'b c\' "d\\x41 e"  --lease=1')).toEqual(['put', 'a', 'b c', 'dA e', '--lease=1']);
+    expect(splitCommandLine('')).toEqual([]);
   });
 
   it('parses unsigned numbers as Go does', () => {

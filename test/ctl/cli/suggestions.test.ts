@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { quoteShellWord, shell } from '../../../core/util/shell-words.ts';
-import { readEnvDocuments } from '../../../lib/formats/documents/env.ts';
+import { parseEnvDocuments } from '../../../lib/formats/documents/env.ts';
 import { bytesToText, textToByteString } from '../../../lib/text/byte-text.ts';
 import { formatAssignment } from '../../../model/config/environment.ts';
 import { formatNodeKey } from '../../../model/fleet/node-record.ts';
@@ -188,12 +188,17 @@ it('copies commands from the console with the exact user, role, key, value and r
   onTestFinished(() => void vi.unstubAllGlobals());
   // Import dynamically, because these are browser modules whose types are not available to the tests.
   const load = (name: string) => import(`../../../console/store/${name}.ts`);
-  const [{ saveCommands }, { callCommands }] = await Promise.all([load('commands'), load('call-commands')]);
+  const [{ formatSaveCommands: saveCommands }, { formatCallCommands: callCommands }] = await Promise.all([
+    load('commands'),
+    load('call-commands'),
+  ]);
   await forHostileNames(async (name) => {
     const grant = callCommands({ path: 'auth/user/grant', request: { user: name, role: `r${name}` } });
-    expect(runInShell('bash', grant.rosterctl).slice(2)).toEqual(['user', 'grant-role', name, `r${name}`]);
+    expect(runInShell('bash', grant.formatRosterctlCommand).slice(2)).toEqual(['user', 'grant-role', name, `r${name}`]);
     const save = saveCommands(textToByteString(`/${name}`), textToByteString(`v${name}`), 0, name);
-    expect(runInShell('bash', save.rosterctl)).toEqual(expect.arrayContaining(['put', `/${name}`, `v${name}`, name]));
+    expect(runInShell('bash', save.formatRosterctlCommand)).toEqual(
+      expect.arrayContaining(['put', `/${name}`, `v${name}`, name]),
+    );
   });
 });
 
@@ -208,7 +213,7 @@ it('writes .env lines that both a shell and the importer parse correctly', () =>
     fc.property(arbitraryString([...SHELL_SYNTAX, '\n', 'n']), (value) => {
       const line = formatAssignment('A', value);
       expect(runInShell('sh', `${line}; rosterctl "$A"`)).toEqual([value]);
-      expect(readEnvDocuments(line)[0]!.root).toEqual(new Map([['A', value]]));
+      expect(parseEnvDocuments(line)[0]!.root).toEqual(new Map([['A', value]]));
     }),
     { numRuns: scaleRuns(100) },
   );

@@ -1,6 +1,11 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { hasOpenssl, type Leaf, TestCa, TlsDirectory } from '../../server/transport/tls/certificate-authority.ts';
+import {
+  hasOpenssl,
+  type LeafCertificate,
+  TestCa,
+  TlsDirectory,
+} from '../../server/transport/tls/certificate-authority.ts';
 import { startTlsServer } from '../../server/transport/tls/server.ts';
 import { rosterctl } from '../run-ctl.ts';
 
@@ -54,7 +59,7 @@ describe.skipIf(!hasOpenssl)('rosterctl over TLS', () => {
 
   it('explains certificate errors and suggests the relevant flag', async () => {
     const { ca, cert, key } = paths;
-    const writeCertFlags = (name: string, { cert: certPem, key: keyPem }: Leaf) =>
+    const writeCertFlags = (name: string, { cert: certPem, key: keyPem }: LeafCertificate) =>
       `--cert ${files.write(`${name}-cert`, certPem)} --key ${files.write(`${name}-key`, keyPem)}`;
     const old = trustedCa.issue('old', { start: '20200101000000Z', end: '20210101000000Z' });
     const otherCa = new TestCa('others');

@@ -89,7 +89,7 @@ If all members run on the same host, pass --force.`,
   });
 });
 
-it('a member can move away from an address that other members cannot reach, but not to one', () => {
+it('a member can change its address from an unreachable one, but not to an unreachable one', () => {
   const moved = { name: 'c', urls: ['http://localhost:2380'] };
   expect(() => checkMovedMember(multiHostCluster, moved)).toThrow('member a cannot reach c at http://localhost:2380');
   expect(() => checkMovedMember([], moved)).not.toThrow();

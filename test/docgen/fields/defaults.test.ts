@@ -6,9 +6,9 @@ import type { FieldTable } from '../../../docgen/fields/field.ts';
 import { SHARED_TABLE, TEMPLATE_TABLE } from '../../../docgen/fields/resource-fields.ts';
 import { CHECK_TABLE, SERVICE_TABLE } from '../../../docgen/fields/service-fields.ts';
 import { type CheckContext, makeCheck } from '../../../health-checks/definition.ts';
-import { formatStatuses, STATUSES_DEFAULT } from '../../../health-checks/statuses.ts';
+import { DEFAULT_STATUS_RANGES, formatStatuses } from '../../../health-checks/statuses.ts';
 import { buildService } from '../../../registrator/definitions/native/defined-service.ts';
-import { readService } from '../../../registrator/definitions/native/definition.ts';
+import { parseServiceDefinition } from '../../../registrator/definitions/native/definition.ts';
 
 const web = { name: 'web', id: 'a', ip: '10.0.0.1', port: 80 };
 
@@ -22,16 +22,16 @@ function parseResource(data: object) {
 
 it.each(listDefaults(SERVICE_TABLE))('a service defaults to $name = $value', ({ name, value }) => {
   const context = { hostname: 'h', tags: [], ownAddress: () => undefined };
-  const build = (fields: object) => buildService(readService({ ...web, ...fields }, ''), '', '', context);
+  const build = (fields: object) => buildService(parseServiceDefinition({ ...web, ...fields }, ''), '', '', context);
   expect(build({ [name]: value })).toEqual(build({}));
 });
 
 it.each(listDefaults(CHECK_TABLE))('a check defaults to $name = $value', ({ name, value }) => {
   const build = (fields: object) => {
-    const { check } = readService({ ...web, check: { http: '/', ...fields } }, '');
+    const { check } = parseServiceDefinition({ ...web, check: { http: '/', ...fields } }, '');
     const { probe, ...timing } = makeCheck(check![0]!, web, {} as CheckContext);
     // The text names the status codes whenever they are explicit.
-    const text = probe.text.replace(` for status ${formatStatuses(STATUSES_DEFAULT)}`, '');
+    const text = probe.text.replace(` for status ${formatStatuses(DEFAULT_STATUS_RANGES)}`, '');
     return { ...timing, text, details: probe.details };
   };
   expect(build({ [name]: value })).toEqual(build({}));

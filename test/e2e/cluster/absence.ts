@@ -82,7 +82,7 @@ async function transferLeadership(cluster: Cluster, member: Member): Promise<voi
     .admin(member)
     .status()
     .catch((error: Error) => {
-      throw new Error(`${error.message}; ${member.name}:\n${member.tail()}`);
+      throw new Error(`${error.message}; ${member.name}:\n${member.tailLog()}`);
     });
   const deadline = Date.now() + CHANGE_TIMEOUT_MS;
   for (;;) {
@@ -106,7 +106,7 @@ async function waitUntilListening(member: Member): Promise<number> {
     if (isListening) return performance.now();
     await sleep(10);
   }
-  throw new Error(`${member.name} has ended:\n${member.tail()}`);
+  throw new Error(`${member.name} has ended:\n${member.tailLog()}`);
 }
 
 async function runWriter(client: Client, key: string, ledger: Ledger, stop: AbortSignal): Promise<void> {

@@ -3,15 +3,15 @@
  * cleans up after itself unregisters its action.
  */
 const cleanupActions = new Set<() => void>();
-let registered = false;
+let isHandlerRegistered = false;
 
 /**
  * Registers `action` to run at process exit, in reverse order of registration. The action must be synchronous, and its
  * errors are ignored. Returns a function that unregisters it.
  */
 export function atExit(action: () => void): () => void {
-  if (!registered) {
-    registered = true;
+  if (!isHandlerRegistered) {
+    isHandlerRegistered = true;
     // The test runner terminates a worker with SIGTERM when a test hangs.
     process.once('SIGTERM', () => process.exit(143));
     process.once('exit', () => {

@@ -18,7 +18,7 @@ const isLongRun =
   TIER === 'soak' || ['KILLS', 'PAUSES', 'PARTITIONS'].some((name) => process.env[`CHAOS_${name}`] !== undefined);
 const kind = (process.env.CHAOS_KIND ?? 'roster') as ClusterKind;
 const seed = readChaosSetting('SEED', 20_261_122);
-const sizes = (process.env.CHAOS_SIZES ?? (isLongRun ? '3,5' : '3')).split(',').map(Number);
+const clusterSizes = (process.env.CHAOS_SIZES ?? (isLongRun ? '3,5' : '3')).split(',').map(Number);
 
 /** Time budget for the faults. A busy machine takes many times longer than an idle one. */
 const secondsMax = isLongRun ? 4 * 3600 : 120;
@@ -29,7 +29,7 @@ const reportLines: string[] = [];
 afterAll(() => console.log(reportLines.join('\n')));
 
 function buildChaosOptions(size: number): ChaosOptions {
-  const share = 1 / sizes.length;
+  const share = 1 / clusterSizes.length;
   const computeFaultCount = (name: string, shortRun: number): number =>
     isLongRun ? Math.ceil(readChaosSetting(name, byTier({ ci: 0, soak: 25 * shortRun })) * share) : shortRun;
   const otherFaultCount = isLongRun ? Math.ceil(readChaosSetting('OTHERS', 10) * share) : 1;
@@ -53,13 +53,13 @@ function buildChaosOptions(size: number): ChaosOptions {
 }
 
 function recordReport(report: ChaosReport, size: number): void {
-  const { tally } = report;
+  const { faultCounts: tally } = report;
   const kinds = [...tally.byKind].map(([name, times]) => `${name} ${times}`).join(', ');
   const recovery = [...report.recoveryMs].sort((a, b) => a - b);
   const percentile = (p: number) =>
     (recovery[Math.min(recovery.length - 1, Math.floor(recovery.length * p))] ?? 0).toFixed(0);
   reportLines.push(
-    `${size} members of ${kind}, ${report.seconds.toFixed(0)} s: ${tally.kills} kills, ${tally.pauses} pauses, ${tally.partitions} partitions (${kinds}); the one with a disk of its own gave up ${tally.unpromptedExits} times`,
+    `${size} members of ${kind}, ${report.seconds.toFixed(0)} s: ${tally.kills} kills, ${tally.pauses} pauses, ${tally.partitions} partitions (${kinds}); the one with a disk of its own gave up ${tally.spontaneousExits} times`,
     `  ${report.acknowledged} writes acknowledged, ${report.problems.length} problems; ${report.operations} operations, an order searched for on ${report.keysSearched} keys (${report.undecidedKeys} given up)`,
     `  ${report.revisions} revisions received by each watcher over ${report.watchStreams} streams in all; ${report.compactions} compactions`,
     `  writes through every member again after p50 ${percentile(0.5)} ms, longest ${percentile(1)} ms`,
@@ -67,7 +67,7 @@ function recordReport(report: ChaosReport, size: number): void {
   if (report.diskSkipReason !== undefined) reportLines.push(`  no full and no slow disk: ${report.diskSkipReason}`);
 }
 
-for (const size of sizes) {
+for (const size of clusterSizes) {
   const installed = kind === 'roster' || findPeer('etcd') !== undefined;
   it.skipIf(!installed)(
     `a cluster of ${size} members stays consistent under faults`,

@@ -12,7 +12,7 @@ import { byTier } from '../../support/tier.ts';
 import { atExit } from './at-exit.ts';
 import { Cluster } from './cluster.ts';
 import { SmallDisk } from './disk.ts';
-import { FaultInjector, type FaultKind, type Tally } from './faults.ts';
+import { type FaultCounts, FaultInjector, type FaultKind } from './faults.ts';
 import type { ClusterKind } from './processes.ts';
 import { Workload } from './workload.ts';
 
@@ -33,7 +33,7 @@ export interface ChaosOptions {
 }
 
 export interface ChaosReport {
-  readonly tally: Tally;
+  readonly faultCounts: FaultCounts;
   readonly problems: readonly string[];
   readonly acknowledged: number;
   readonly operations: number;
@@ -57,7 +57,7 @@ const CONCURRENT_FAULTS_PERCENT = 35;
 const SKIP_RECOVERY_PERCENT = 20;
 
 /** A short log and short timeouts (below) cause many snapshots and elections. */
-const flags: Readonly<Record<ClusterKind, readonly string[]>> = {
+const flagsByKind: Readonly<Record<ClusterKind, readonly string[]>> = {
   roster: ['--snapshot-catchup-entries', '500'],
   etcd: ['--snapshot-count', '1000'],
 };
@@ -83,7 +83,7 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosReport> {
       kind: options.kind,
       size: options.size,
       proxyPeers: true,
-      flags: [...timingFlags, ...flags[options.kind]],
+      flags: [...timingFlags, ...flagsByKind[options.kind]],
       ...(disk === undefined ? {} : { firstDataDir: `${disk.mountPoint}/data` }),
     });
     const pauseMsMax = byTier({ ci: 100, soak: 20 });
@@ -103,7 +103,7 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosReport> {
     const problems = await verifyFinalState(cluster, workload, revision);
     const verdict = workload.verify();
     return {
-      tally: faults.tally,
+      faultCounts: faults.tally,
       problems: [...problems, ...verdict.problems],
       acknowledged: workload.acknowledged,
       operations: workload.history.operations.length,
@@ -136,7 +136,7 @@ async function runRounds(
   const recoveryMs: number[] = [];
   const { tally } = faults;
   for (let round = 1; ; round++) {
-    const due = listDueFaults(options, tally, hasDisk);
+    const due = listRemainingFaults(options, tally, hasDisk);
     if (due.length === 0) {
       await workload.waitForProgress(RECOVERY_TIMEOUT_MS);
       return recoveryMs;
@@ -169,7 +169,7 @@ async function runRounds(
 }
 
 /** Returns the fault kinds that have not yet reached their target count. */
-function listDueFaults(options: ChaosOptions, tally: Tally, hasDisk: boolean): FaultKind[] {
+function listRemainingFaults(options: ChaosOptions, tally: FaultCounts, hasDisk: boolean): FaultKind[] {
   const due: FaultKind[] = [];
   if (tally.kills < options.kills) due.push(...killKinds);
   if (tally.pauses < options.pauses) due.push(...pauseKinds);

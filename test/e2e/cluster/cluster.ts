@@ -38,7 +38,7 @@ export class Cluster {
   /** The auth token to use if authentication is enabled. Set it before the first call. */
   token: string | undefined;
   readonly #flags: readonly string[];
-  readonly #admins = new Map<string, AdminClient>();
+  readonly #adminClients = new Map<string, AdminClient>();
   #nextMemberIndex = 0;
   readonly #unregisterCleanup: () => void;
 
@@ -83,8 +83,8 @@ export class Cluster {
   }
 
   admin(member: Member): AdminClient {
-    const admin = this.#admins.get(member.name) ?? new AdminClient(member.endpoint, this.token);
-    this.#admins.set(member.name, admin);
+    const admin = this.#adminClients.get(member.name) ?? new AdminClient(member.endpoint, this.token);
+    this.#adminClients.set(member.name, admin);
     return admin;
   }
 
@@ -149,14 +149,14 @@ export class Cluster {
     this.members.splice(this.members.indexOf(member), 1);
     await member.kill();
     this.links?.remove(member.name);
-    this.#admins.get(member.name)?.close();
-    this.#admins.delete(member.name);
+    this.#adminClients.get(member.name)?.close();
+    this.#adminClients.delete(member.name);
     await rm(member.config.dataDir, { recursive: true, force: true });
   }
 
   /** Returns the last lines of every member's log, for use in error messages. */
   tailLogs(lines = 15): string {
-    return this.members.map((member) => `--- ${member.name} (pid ${member.pid})\n${member.tail(lines)}`).join('\n');
+    return this.members.map((member) => `--- ${member.name} (pid ${member.pid})\n${member.tailLog(lines)}`).join('\n');
   }
 
   /**
@@ -166,7 +166,7 @@ export class Cluster {
   async stop(): Promise<void> {
     await Promise.all(this.members.map((member) => member.kill()));
     this.links?.close();
-    for (const admin of this.#admins.values()) admin.close();
+    for (const admin of this.#adminClients.values()) admin.close();
     const logs = process.env.CLUSTER_LOGS;
     if (logs !== undefined && logs !== '') await this.#saveLogs(join(logs, basename(this.directory)));
     await rm(this.directory, { recursive: true, force: true });

@@ -53,12 +53,12 @@ export class SmallDisk {
   /** Fills the disk completely. */
   async fill(): Promise<void> {
     // dd fails with "No space left on device", as intended.
-    await run('dd', 'if=/dev/zero', `of=${this.#ballast}`, 'bs=1M', 'oflag=append', 'conv=notrunc').catch(() => {});
-    await run('dd', 'if=/dev/zero', `of=${this.#ballast}`, 'bs=4k', 'oflag=append', 'conv=notrunc').catch(() => {});
+    await run('dd', 'if=/dev/zero', `of=${this.#ballastPath}`, 'bs=1M', 'oflag=append', 'conv=notrunc').catch(() => {});
+    await run('dd', 'if=/dev/zero', `of=${this.#ballastPath}`, 'bs=4k', 'oflag=append', 'conv=notrunc').catch(() => {});
   }
 
   async free(): Promise<void> {
-    await rm(this.#ballast, { force: true });
+    await rm(this.#ballastPath, { force: true });
   }
 
   /** Blocks every write until `thaw` is called. */
@@ -80,7 +80,7 @@ export class SmallDisk {
     await rm(this.#image, { force: true });
   }
 
-  get #ballast(): string {
+  get #ballastPath(): string {
     return join(this.mountPoint, 'ballast');
   }
 }

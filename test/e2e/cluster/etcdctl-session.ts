@@ -24,7 +24,7 @@ class Session {
   readonly transcript: string[] = [];
   readonly #etcdctl: string;
   /** Maps IDs (decimal and hexadecimal) and addresses to the names that replace them. */
-  readonly #names = new Map<string, string>();
+  readonly #placeholders = new Map<string, string>();
   readonly #ids = new Map<string, bigint>();
   readonly #hashes = new Map<string, string>();
 
@@ -35,9 +35,9 @@ class Session {
   }
 
   registerAddresses(member: Member): void {
-    this.#names.set(`127.0.0.1:${member.config.clientPort}`, `<client ${member.name}>`);
+    this.#placeholders.set(`127.0.0.1:${member.config.clientPort}`, `<client ${member.name}>`);
     for (const host of ['127.0.0.1', 'localhost']) {
-      this.#names.set(`${host}:${member.config.advertisedPeerPort}`, `<peer ${member.name} at ${host}>`);
+      this.#placeholders.set(`${host}:${member.config.advertisedPeerPort}`, `<peer ${member.name} at ${host}>`);
     }
   }
 
@@ -48,7 +48,7 @@ class Session {
     this.#registerId(status.header!.cluster_id, '<cluster>');
     for (const { ID, peerURLs } of await admin.memberList()) {
       const port = new URL(peerURLs[0]!).port;
-      const name = this.#names.get(`127.0.0.1:${port}`)!.split(' ')[1]!;
+      const name = this.#placeholders.get(`127.0.0.1:${port}`)!.split(' ')[1]!;
       this.#ids.set(name, ID);
       this.#registerId(ID, `<id ${name}>`);
     }
@@ -90,8 +90,8 @@ class Session {
   }
 
   #registerId(id: bigint, name: string): void {
-    this.#names.set(id.toString(16), name);
-    this.#names.set(id.toString(), name);
+    this.#placeholders.set(id.toString(16), name);
+    this.#placeholders.set(id.toString(), name);
   }
 
   #execute(args: readonly string[], endpoints: readonly Member[]): Promise<string> {
@@ -109,7 +109,7 @@ class Session {
 
   #mask(output: string): string {
     let text = output;
-    for (const [value, name] of this.#names) text = text.replaceAll(value, name);
+    for (const [value, name] of this.#placeholders) text = text.replaceAll(value, name);
     for (const [pattern, replacement] of masks) text = text.replace(pattern, replacement);
     text = text.replace(/(?<=ETCD_INITIAL_CLUSTER=")[^"]*/g, (members) => members.split(',').sort().join());
     text = text.replace(/("hash":|"Hash" : |<client \w+>(?:, | \| ))(\d+)/g, (_, prefix: string, hash: string) => {
@@ -222,7 +222,7 @@ async function moveLeadership(session: Session): Promise<void> {
   await session.run('move-leader $m2', { endpoints: [follower] });
 }
 
-async function startAddedMember(session: Session, place: Member['config'], output: string): Promise<Member> {
+async function startAddedMember(session: Session, config: Member['config'], output: string): Promise<Member> {
   const env = parseEnvironment(output);
   expect(Object.keys(env).sort()).toEqual([
     'ETCD_INITIAL_ADVERTISE_PEER_URLS',
@@ -230,7 +230,7 @@ async function startAddedMember(session: Session, place: Member['config'], outpu
     'ETCD_INITIAL_CLUSTER_STATE',
     'ETCD_NAME',
   ]);
-  const member = new Member(place, { flags: [], env });
+  const member = new Member(config, { flags: [], env });
   session.cluster.members.push(member);
   member.start();
   return member;

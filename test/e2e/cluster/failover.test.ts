@@ -14,11 +14,11 @@ import type { ClusterKind } from './processes.ts';
 const kills = readEnvInteger('FAILOVER_KILLS', byTier({ ci: 2, soak: 50 }));
 const terminations = readEnvInteger('FAILOVER_TERMS', byTier({ ci: 2, soak: 20 }));
 const kind = (process.env.FAILOVER_KIND ?? 'roster') as ClusterKind;
-const installed = kind === 'roster' || findPeer('etcd') !== undefined;
+const isInstalled = kind === 'roster' || findPeer('etcd') !== undefined;
 
 const BOUND_MS = 30_000;
 
-describe.skipIf(!installed)('failover', () => {
+describe.skipIf(!isInstalled)('failover', () => {
   let cluster: Cluster;
   const lines: string[] = [];
   beforeAll(async () => {
@@ -55,7 +55,7 @@ describe.skipIf(!installed)('failover', () => {
     for (let i = 0; i < terminations; i++) {
       const handover = await terminateLeader(cluster);
       gaps.push(handover.longestGapMs);
-      stalls.push(handover.silenceMs);
+      stalls.push(handover.longestOutageMs);
       failed += handover.failed;
       expect(handover.acknowledged).toBeGreaterThan(10);
       // A leader sends heartbeats until it exits, so it only sees a successor if it transferred leadership.

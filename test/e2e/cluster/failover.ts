@@ -13,7 +13,7 @@ const ATTEMPT_INTERVAL_MS = 5;
 const ATTEMPT_TIMEOUT_MS = 10_000;
 const FAILOVER_TIMEOUT_MS = 60_000;
 /** Duration of steady-state writes before and after a handover. */
-const STEADY_MS = 500;
+const STEADY_STATE_MS = 500;
 /** Number of writers per surviving member. Each makes one call at a time. */
 const WRITERS_PER_MEMBER = 2;
 
@@ -21,7 +21,7 @@ export interface Handover {
   /** Longest gap between two consecutive acknowledgments for a single writer. */
   readonly longestGapMs: number;
   /** Longest period in which no writer received an acknowledgment. */
-  readonly silenceMs: number;
+  readonly longestOutageMs: number;
   readonly acknowledged: number;
   readonly failed: number;
   /** The leader's log output between SIGTERM and its exit. */
@@ -92,19 +92,19 @@ export async function terminateLeader(cluster: Cluster): Promise<Handover> {
         runWriter(client, member, `/handover/${member.name}/${i}`, stop.signal),
       ),
     );
-    await sleep(STEADY_MS);
-    const logOffset = leader.tail(Infinity).length;
+    await sleep(STEADY_STATE_MS);
+    const logOffset = leader.tailLog(Infinity).length;
     await leader.terminate();
-    const log = leader.tail(Infinity).slice(logOffset);
-    await sleep(STEADY_MS);
+    const log = leader.tailLog(Infinity).slice(logOffset);
+    await sleep(STEADY_STATE_MS);
     leader.start();
     await leader.waitUntilHealthy();
     stop.abort();
     const results = await Promise.all(writers);
-    const all = results.flatMap(({ acknowledgedMs }) => acknowledgedMs).sort((a, b) => a - b);
+    const all = results.flatMap(({ ackTimesMs: acknowledgedMs }) => acknowledgedMs).sort((a, b) => a - b);
     return {
       log,
-      silenceMs: findLongestGap(all),
+      longestOutageMs: findLongestGap(all),
       longestGapMs: Math.max(...results.map(({ longestGapMs }) => longestGapMs)),
       acknowledged: all.length,
       failed: results.reduce((sum, { failed }) => sum + failed, 0),
@@ -117,7 +117,7 @@ export async function terminateLeader(cluster: Cluster): Promise<Handover> {
 
 interface WriterResult {
   readonly longestGapMs: number;
-  readonly acknowledgedMs: readonly number[];
+  readonly ackTimesMs: readonly number[];
   readonly failed: number;
 }
 
@@ -135,7 +135,7 @@ async function runWriter(client: Client, member: Member, key: string, stop: Abor
       await sleep(1);
     }
   }
-  return { longestGapMs: findLongestGap([...acknowledgedMs, performance.now()]), acknowledgedMs, failed };
+  return { longestGapMs: findLongestGap([...acknowledgedMs, performance.now()]), ackTimesMs: acknowledgedMs, failed };
 }
 
 function findLongestGap(times: readonly number[]): number {

@@ -26,17 +26,17 @@ export type FaultKind =
   | 'slow disk';
 
 /** Counts of faults by kind, and of the kills, pauses and partitions that they caused. */
-export interface Tally {
+export interface FaultCounts {
   readonly byKind: Map<FaultKind, number>;
   kills: number;
   pauses: number;
   partitions: number;
   /** Number of times the member on the small disk exited on its own. */
-  unpromptedExits: number;
+  spontaneousExits: number;
 }
 
-export function createTally(): Tally {
-  return { byKind: new Map(), kills: 0, pauses: 0, partitions: 0, unpromptedExits: 0 };
+export function createFaultCounts(): FaultCounts {
+  return { byKind: new Map(), kills: 0, pauses: 0, partitions: 0, spontaneousExits: 0 };
 }
 
 const PAUSE_MIN_MS = 100;
@@ -44,19 +44,19 @@ const PAUSE_MAX_MS = 5_000;
 /** A partition lasts up to several election timeouts. */
 const PARTITION_MIN_MS = 300;
 const PARTITION_MAX_MS = 4_000;
-const DOWN_MAX_MS = 2_000;
+const DOWNTIME_MAX_MS = 2_000;
 const SUPERVISE_INTERVAL_MS = 100;
-const DISK_MIN_MS = 500;
-const DISK_MAX_MS = 3_000;
+const DISK_FAULT_MIN_MS = 500;
+const DISK_FAULT_MAX_MS = 3_000;
 
 export class FaultInjector {
-  readonly tally = createTally();
+  readonly tally = createFaultCounts();
   readonly #cluster: Cluster;
   readonly #prng: Prng;
   readonly #disk: SmallDisk | undefined;
   readonly #writeBulk: (signal: AbortSignal) => Promise<void>;
   /** Members currently affected by a fault. Two faults never stop or start the same process. */
-  readonly #busy = new Set<Member>();
+  readonly #busyMembers = new Set<Member>();
 
   /** `writeBulk` writes large values until its signal is aborted, so that the disks fill up. */
   constructor(
@@ -105,8 +105,8 @@ export class FaultInjector {
   async supervise(member: Member, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       await sleep(SUPERVISE_INTERVAL_MS, signal);
-      if (member.running || this.#busy.has(member) || signal.aborted) continue;
-      this.tally.unpromptedExits++;
+      if (member.running || this.#busyMembers.has(member) || signal.aborted) continue;
+      this.tally.spontaneousExits++;
       member.start();
     }
   }
@@ -120,20 +120,20 @@ export class FaultInjector {
   }
 
   #pickMember(): Member | undefined {
-    return this.#pick(this.#cluster.members.filter((member) => member.running && !this.#busy.has(member)));
+    return this.#pick(this.#cluster.members.filter((member) => member.running && !this.#busyMembers.has(member)));
   }
 
   async #pickLeaderOrAnyMember(): Promise<Member | undefined> {
     const leader = await this.#cluster.findLeader();
-    return leader?.running && !this.#busy.has(leader) ? leader : this.#pickMember();
+    return leader?.running && !this.#busyMembers.has(leader) ? leader : this.#pickMember();
   }
 
   async #withBusyMembers(members: readonly Member[], action: () => Promise<void>): Promise<void> {
-    for (const member of members) this.#busy.add(member);
+    for (const member of members) this.#busyMembers.add(member);
     try {
       await action();
     } finally {
-      for (const member of members) this.#busy.delete(member);
+      for (const member of members) this.#busyMembers.delete(member);
     }
   }
 
@@ -142,14 +142,14 @@ export class FaultInjector {
     await this.#withBusyMembers([member], async () => {
       await member.kill();
       this.tally.kills++;
-      await sleep(this.#prng.int(DOWN_MAX_MS));
+      await sleep(this.#prng.int(DOWNTIME_MAX_MS));
       member.start();
     });
   }
 
   /** Kills all running members at nearly the same time. */
   async #killAll(): Promise<void> {
-    const members = this.#cluster.members.filter((member) => member.running && !this.#busy.has(member));
+    const members = this.#cluster.members.filter((member) => member.running && !this.#busyMembers.has(member));
     await this.#withBusyMembers(members, async () => {
       await Promise.all(members.map((member) => member.kill()));
       this.tally.kills += members.length;
@@ -182,7 +182,7 @@ export class FaultInjector {
   async #replaceMember(): Promise<void> {
     // Never the first member, whose data directory may be the mount point of the small disk.
     const member = this.#pick(
-      this.#cluster.members.slice(1).filter((candidate) => candidate.running && !this.#busy.has(candidate)),
+      this.#cluster.members.slice(1).filter((candidate) => candidate.running && !this.#busyMembers.has(candidate)),
     );
     if (member === undefined) return;
     await this.#withBusyMembers([member], async () => {
@@ -194,10 +194,10 @@ export class FaultInjector {
   async #injectFullDisk(): Promise<void> {
     const disk = this.#disk;
     const member = this.#cluster.members[0]!;
-    if (disk === undefined || this.#busy.has(member)) return;
+    if (disk === undefined || this.#busyMembers.has(member)) return;
     await this.#withBusyMembers([member], async () => {
       await disk.fill();
-      await this.#writeBulk(AbortSignal.timeout(this.#randomBetween(DISK_MIN_MS, DISK_MAX_MS)));
+      await this.#writeBulk(AbortSignal.timeout(this.#randomBetween(DISK_FAULT_MIN_MS, DISK_FAULT_MAX_MS)));
       await disk.free();
     });
   }
@@ -206,9 +206,9 @@ export class FaultInjector {
   async #injectSlowDisk(): Promise<void> {
     const disk = this.#disk;
     const member = this.#cluster.members[0]!;
-    if (disk === undefined || this.#busy.has(member)) return;
+    if (disk === undefined || this.#busyMembers.has(member)) return;
     await this.#withBusyMembers([member], async () => {
-      const until = performance.now() + this.#randomBetween(DISK_MIN_MS, DISK_MAX_MS);
+      const until = performance.now() + this.#randomBetween(DISK_FAULT_MIN_MS, DISK_FAULT_MAX_MS);
       while (performance.now() < until) {
         await disk.freeze();
         await sleep(this.#randomBetween(20, 400));

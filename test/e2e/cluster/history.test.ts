@@ -20,7 +20,7 @@ function checkCalls(timeline: Timeline, ...calls: readonly (readonly [string, Re
   const history = new History();
   for (const [key, request, reply] of calls) {
     const operation = history.call(key, request);
-    if (reply !== undefined) history.return(operation, reply);
+    if (reply !== undefined) history.recordReturn(operation, reply);
   }
   return history.check(timeline, () => true).problems;
 }

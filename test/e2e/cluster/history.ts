@@ -45,7 +45,7 @@ export interface CheckResult {
 export class History {
   readonly operations: Operation[] = [];
   #now = 0;
-  #floor = 0;
+  #minRevision = 0;
 
   call(key: string, request: Request): Operation {
     const calledAt = ++this.#now;
@@ -53,7 +53,7 @@ export class History {
       key,
       request,
       calledAt,
-      minRevision: this.#floor,
+      minRevision: this.#minRevision,
       returnedAt: Number.POSITIVE_INFINITY,
       reply: undefined,
     };
@@ -61,7 +61,7 @@ export class History {
     return operation;
   }
 
-  return(operation: Operation, reply: Reply): void {
+  recordReturn(operation: Operation, reply: Reply): void {
     operation.returnedAt = ++this.#now;
     operation.reply = reply;
     this.observe(reply.revision);
@@ -69,7 +69,7 @@ export class History {
 
   /** Records that a client has seen `revision`. Later requests must not be served at an older revision. */
   observe(revision: number): void {
-    this.#floor = Math.max(this.#floor, revision);
+    this.#minRevision = Math.max(this.#minRevision, revision);
   }
 
   /**

@@ -8,7 +8,7 @@ import { PutRequest } from '../../../core/wire/messages.ts';
 import { bytes, counter, key, message, repeated, string, sub } from '../../../core/wire/schema.ts';
 import { InternalRequest } from '../../../core/wire/stored.ts';
 import { MemoryBackend } from '../../../server/storage/memory/memory-backend.ts';
-import { buildRelease, hasRelease, type VersionBuild } from './releases.ts';
+import { buildVersion, hasCommit, type VersionBuild } from './releases.ts';
 
 /**
  * Verifies the compatibility rules in CONTRIBUTING.md against the actual 0.1.0 code. The rules define what a newer
@@ -18,13 +18,13 @@ const COMMIT = '80910da';
 
 const Extra = message('test.Extra', { text: string(1) });
 
-describe.skipIf(!hasRelease(COMMIT))('a member running 0.1.0', () => {
+describe.skipIf(!hasCommit(COMMIT))('a member running 0.1.0', () => {
   let build: VersionBuild;
   // biome-ignore lint/suspicious/noExplicitAny: modules of another release have no types here.
   let old: Record<string, any>;
 
   beforeAll(async () => {
-    build = buildRelease(COMMIT);
+    build = buildVersion(COMMIT);
     const modules = [
       'core/wire/binary',
       'core/wire/stored',

@@ -7,26 +7,26 @@ import { Links } from './links.ts';
 
 /** Tests the proxies between members. This process acts as both members. */
 
-let echo: Server;
+let echoServer: Server;
 let links: Links;
 let port: number;
 const sockets: Socket[] = [];
 
 beforeEach(async () => {
-  echo = createServer((socket) => {
+  echoServer = createServer((socket) => {
     sockets.push(socket);
     socket.on('error', () => {});
     socket.pipe(socket);
   });
   const peerPort = await freePort();
-  echo.listen(peerPort, '127.0.0.1');
-  await once(echo, 'listening');
+  echoServer.listen(peerPort, '127.0.0.1');
+  await once(echoServer, 'listening');
   links = new Links(() => new Map([['me', process.pid]]));
   port = await links.add('you', peerPort);
 });
 afterEach(() => {
   links.close();
-  echo.close();
+  echoServer.close();
   for (const socket of sockets.splice(0)) socket.destroy();
 });
 
@@ -103,7 +103,7 @@ it('delays bytes on a slow link', async () => {
 it('drops connections from processes that are not members', async () => {
   links.close();
   links = new Links(() => new Map());
-  port = await links.add('you', (echo.address() as { port: number }).port);
+  port = await links.add('you', (echoServer.address() as { port: number }).port);
   const { closed } = await dial();
   await closed;
 });

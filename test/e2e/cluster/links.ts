@@ -21,11 +21,11 @@ const OPEN: LinkState = { kind: 'open' };
 /** One direction of the link between two members. */
 class Link {
   state: LinkState = OPEN;
-  #waiting: (() => void)[] = [];
+  #waiters: (() => void)[] = [];
 
   set(state: LinkState): void {
     this.state = state;
-    if (state.kind !== 'stalled') for (const resume of this.#waiting.splice(0)) resume();
+    if (state.kind !== 'stalled') for (const resume of this.#waiters.splice(0)) resume();
   }
 
   /** Resolves when `bytes` may be delivered. */
@@ -38,7 +38,7 @@ class Link {
   }
 
   async waitWhileStalled(): Promise<void> {
-    while (this.state.kind === 'stalled') await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    while (this.state.kind === 'stalled') await new Promise<void>((resolve) => this.#waiters.push(resolve));
   }
 }
 
@@ -57,12 +57,12 @@ export class Links {
   /** Accepted connections whose process has yet to be identified. */
   readonly #pendingSockets = new Set<Socket>();
   readonly #blockedPairs = new Set<string>();
-  readonly #pidsByName: () => ReadonlyMap<string, number>;
+  readonly #getPidsByName: () => ReadonlyMap<string, number>;
   #closed = false;
 
   /** `pidsByName` returns the process IDs of the running members. */
   constructor(pidsByName: () => ReadonlyMap<string, number>) {
-    this.#pidsByName = pidsByName;
+    this.#getPidsByName = pidsByName;
   }
 
   /** Adds a proxy in front of a member. Resolves with the port that other members use. */
@@ -79,7 +79,7 @@ export class Links {
   remove(name: string): void {
     this.#servers.get(name)?.close();
     this.#servers.delete(name);
-    this.#drop((connection) => connection.from === name || connection.to === name);
+    this.#dropConnections((connection) => connection.from === name || connection.to === name);
   }
 
   /** Sets the state for traffic from `from` to `to`, regardless of which member opened the connection. */
@@ -95,7 +95,7 @@ export class Links {
 
   /** Resets the connections between two members. They may reconnect immediately. */
   reset(a: string, b: string): void {
-    this.#drop(({ from, to }) => toPairKey(from, to) === toPairKey(a, b));
+    this.#dropConnections(({ from, to }) => toPairKey(from, to) === toPairKey(a, b));
   }
 
   restore(a: string, b: string): void {
@@ -106,7 +106,7 @@ export class Links {
   close(): void {
     this.#closed = true;
     for (const server of this.#servers.values()) server.close();
-    this.#drop(() => true);
+    this.#dropConnections(() => true);
     for (const socket of this.#pendingSockets) socket.destroy();
     // Reopen all links so that stalled connections can finish.
     for (const link of this.#links.values()) link.set(OPEN);
@@ -119,7 +119,7 @@ export class Links {
     return link;
   }
 
-  #drop(predicate: (carried: ProxiedConnection) => boolean): void {
+  #dropConnections(predicate: (connection: ProxiedConnection) => boolean): void {
     for (const connection of this.#connections) {
       if (!predicate(connection)) continue;
       this.#connections.delete(connection);
@@ -129,26 +129,26 @@ export class Links {
     }
   }
 
-  async #accept(near: Socket, to: string, port: number, peerPort: number): Promise<void> {
-    near.on('error', () => near.destroy());
-    this.#pendingSockets.add(near);
-    const pids = this.#pidsByName();
-    const pid = await findSocketOwner(near.remotePort ?? 0, port, [...pids.values()]);
-    this.#pendingSockets.delete(near);
+  async #accept(clientSocket: Socket, to: string, port: number, peerPort: number): Promise<void> {
+    clientSocket.on('error', () => clientSocket.destroy());
+    this.#pendingSockets.add(clientSocket);
+    const pids = this.#getPidsByName();
+    const pid = await findSocketOwner(clientSocket.remotePort ?? 0, port, [...pids.values()]);
+    this.#pendingSockets.delete(clientSocket);
     const from = [...pids].find(([, known]) => known === pid)?.[0];
     // The process has since been killed or is not a member, or the link is cut or closed.
     if (from === undefined || this.#closed || this.#blockedPairs.has(toPairKey(from, to))) {
-      if (!near.destroyed) near.resetAndDestroy();
+      if (!clientSocket.destroyed) clientSocket.resetAndDestroy();
       return;
     }
     const far = connect({ port: peerPort, host: '127.0.0.1', noDelay: true });
-    near.setNoDelay(true);
-    const connection = { from, to, near, far };
+    clientSocket.setNoDelay(true);
+    const connection = { from, to, near: clientSocket, far };
     this.#connections.add(connection);
     far.on('error', () => far.destroy());
     await Promise.all([
-      this.#pump(near, far, this.#getOrCreateLink(from, to)),
-      this.#pump(far, near, this.#getOrCreateLink(to, from)),
+      this.#pump(clientSocket, far, this.#getOrCreateLink(from, to)),
+      this.#pump(far, clientSocket, this.#getOrCreateLink(to, from)),
     ]);
     this.#connections.delete(connection);
   }

@@ -56,14 +56,14 @@ export async function allocateMemberConfig(
 
 export class Member {
   readonly config: MemberConfig;
-  #launch: LaunchOptions;
+  #launchOptions: LaunchOptions;
   #child: ChildProcess | undefined;
   #exited: Promise<number | null> = Promise.resolve(null);
   #paused = false;
 
   constructor(config: MemberConfig, launch: LaunchOptions) {
     this.config = config;
-    this.#launch = launch;
+    this.#launchOptions = launch;
   }
 
   get name(): string {
@@ -91,8 +91,8 @@ export class Member {
 
   /** Takes effect on the next start. */
   set main(path: string | undefined) {
-    const { main: _, ...launch } = this.#launch;
-    this.#launch = path === undefined ? launch : { ...launch, main: path };
+    const { main: _, ...launch } = this.#launchOptions;
+    this.#launchOptions = path === undefined ? launch : { ...launch, main: path };
   }
 
   get paused(): boolean {
@@ -105,9 +105,9 @@ export class Member {
   }
 
   /** Starts the process without waiting for it to become healthy. `launch` also applies to later starts. */
-  start(launch: LaunchOptions = this.#launch): void {
+  start(launch: LaunchOptions = this.#launchOptions): void {
     if (this.#child !== undefined) throw new Error(`${this.name} is running already`);
-    this.#launch = launch;
+    this.#launchOptions = launch;
     const [file, ...args] = [...KILL_ON_PARENT_EXIT, ...this.#buildCommand()];
     const log = openSync(this.config.logFile, 'a');
     const env = { ...process.env, ...launch.env };
@@ -140,10 +140,11 @@ export class Member {
         () => false,
       );
       if (ok) return;
-      if (Date.now() > deadline) throw new Error(`${this.name} is not healthy after ${timeoutMs} ms:\n${this.tail()}`);
+      if (Date.now() > deadline)
+        throw new Error(`${this.name} is not healthy after ${timeoutMs} ms:\n${this.tailLog()}`);
       await new Promise((resolve) => setTimeout(resolve, 20));
     }
-    throw new Error(`${this.name} has ended:\n${this.tail()}`);
+    throw new Error(`${this.name} has ended:\n${this.tailLog()}`);
   }
 
   async kill(): Promise<void> {
@@ -167,14 +168,14 @@ export class Member {
   }
 
   /** Returns the last lines of the log, which persists across restarts. */
-  tail(lines = LOG_TAIL_LINES): string {
+  tailLog(lines = LOG_TAIL_LINES): string {
     return readFileSync(this.config.logFile, 'utf8').trimEnd().split('\n').slice(-lines).join('\n');
   }
 
   #buildCommand(): string[] {
     const { kind, name, dataDir, clientPort, peerPort } = this.config;
     const client = `http://127.0.0.1:${clientPort}`;
-    const { main = rosterMain } = this.#launch;
+    const { main = rosterMain } = this.#launchOptions;
     const roster = main.endsWith('.js') ? [process.execPath, ...MEMBER_NODE_FLAGS, main, 'serve'] : [main, 'serve'];
     const program = kind === 'etcd' ? ['etcd'] : roster;
     const locationFlags = [
@@ -191,8 +192,8 @@ export class Member {
       ...locationFlags,
       '--bcrypt-cost',
       '4',
-      ...(this.#launch.env === undefined ? identityFlags : []),
-      ...this.#launch.flags,
+      ...(this.#launchOptions.env === undefined ? identityFlags : []),
+      ...this.#launchOptions.flags,
     ];
   }
 }

@@ -8,7 +8,7 @@ import { atExit } from './at-exit.ts';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const BUILD_TIMEOUT_MS = 100_000;
-const EMIT_ONLY = ['--noCheck', '--declaration', 'false', '--sourceMap', 'false'];
+const EMIT_ONLY_FLAGS = ['--noCheck', '--declaration', 'false', '--sourceMap', 'false'];
 
 export interface VersionBuild {
   readonly folder: string;
@@ -18,7 +18,7 @@ export interface VersionBuild {
 }
 
 /** Whether the commit exists locally. It is missing from source archives and shallow clones. */
-export function hasRelease(commit: string): boolean {
+export function hasCommit(commit: string): boolean {
   try {
     execFileSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT, stdio: 'ignore' });
     return true;
@@ -28,7 +28,7 @@ export function hasRelease(commit: string): boolean {
 }
 
 /** Compiles the commit using this checkout's node_modules. */
-export function buildRelease(commit: string): VersionBuild {
+export function buildVersion(commit: string): VersionBuild {
   const dir = mkdtempSync(join(tmpdir(), `roster-${commit}-`));
   const unregisterCleanup = atExit(() => rmSync(dir, { recursive: true, force: true }));
   const archive = join(dir, 'sources.tar');
@@ -36,7 +36,7 @@ export function buildRelease(commit: string): VersionBuild {
   execFileSync('tar', ['-xf', archive, '-C', dir]);
   symlinkSync(join(ROOT, 'node_modules'), join(dir, 'node_modules'));
   const tsc = join(ROOT, 'node_modules/typescript/bin/tsc');
-  execFileSync(process.execPath, [tsc, '-p', 'tsconfig.build.json', ...EMIT_ONLY], {
+  execFileSync(process.execPath, [tsc, '-p', 'tsconfig.build.json', ...EMIT_ONLY_FLAGS], {
     cwd: dir,
     timeout: BUILD_TIMEOUT_MS,
   });

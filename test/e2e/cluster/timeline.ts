@@ -12,44 +12,44 @@ export interface Change {
 
 export class Timeline {
   readonly problems: string[] = [];
-  readonly #revisions = new Map<number, string>();
-  readonly #byKey = new Map<string, Change[]>();
+  readonly #eventsByRevision = new Map<number, string>();
+  readonly #changesByKey = new Map<string, Change[]>();
   /** Maps each value to the revision that wrote it. No value is written twice. */
-  readonly #byValue = new Map<string, number>();
-  #last = 0;
+  readonly #revisionsByValue = new Map<string, number>();
+  #lastRevision = 0;
 
   /** The latest revision reported by any watcher. */
   get last(): number {
-    return this.#last;
+    return this.#lastRevision;
   }
 
   get size(): number {
-    return this.#revisions.size;
+    return this.#eventsByRevision.size;
   }
 
   /** Records one watcher's events for a revision, and compares them with what other watchers received. */
   record(watcher: string, revision: number, events: readonly Event[]): void {
     const text = events.map(formatEvent).join(' ');
-    const known = this.#revisions.get(revision);
+    const known = this.#eventsByRevision.get(revision);
     if (known !== undefined) {
       if (known !== text) this.problems.push(`revision ${revision} is "${known}", but ${watcher} received "${text}"`);
       return;
     }
-    if (revision < this.#last)
-      this.problems.push(`the first watcher to report revision ${this.#last} has missed ${revision}`);
-    this.#revisions.set(revision, text);
-    this.#last = Math.max(this.#last, revision);
+    if (revision < this.#lastRevision)
+      this.problems.push(`the first watcher to report revision ${this.#lastRevision} has missed ${revision}`);
+    this.#eventsByRevision.set(revision, text);
+    this.#lastRevision = Math.max(this.#lastRevision, revision);
     for (const event of events) this.#add(event, revision);
   }
 
   /** Returns the revision that wrote `value`, or undefined if it was never written. */
   revisionOf(value: string): number | undefined {
-    return this.#byValue.get(value);
+    return this.#revisionsByValue.get(value);
   }
 
   /** Returns the last change to `key` at or before `revision`, if any. */
   at(key: string, revision: number): Change | undefined {
-    const changes = this.#byKey.get(key) ?? [];
+    const changes = this.#changesByKey.get(key) ?? [];
     let low = 0;
     let high = changes.length;
     while (low < high) {
@@ -62,20 +62,20 @@ export class Timeline {
 
   /** All values that were ever written. */
   values(): Iterable<string> {
-    return this.#byValue.keys();
+    return this.#revisionsByValue.keys();
   }
 
   #add(event: Event, revision: number): void {
     const { key } = event.kv!;
     const value = event.type === EventType.values.DELETE ? undefined : decodeValue(event);
-    const changes = this.#byKey.get(key) ?? [];
+    const changes = this.#changesByKey.get(key) ?? [];
     changes.push({ revision, value });
-    this.#byKey.set(key, changes);
+    this.#changesByKey.set(key, changes);
     if (value === undefined) return;
-    const earlierRevision = this.#byValue.get(value);
+    const earlierRevision = this.#revisionsByValue.get(value);
     if (earlierRevision !== undefined)
       this.problems.push(`"${value}" was written at ${earlierRevision} and again at ${revision}`);
-    this.#byValue.set(value, revision);
+    this.#revisionsByValue.set(value, revision);
   }
 }
 
@@ -83,9 +83,9 @@ export class Timeline {
 export class WatchCursor {
   readonly name: string;
   readonly #timeline: Timeline;
-  #last = 0;
+  #lastRevision = 0;
   #progressRevision = 0;
-  seen = 0;
+  seenRevisionCount = 0;
 
   constructor(name: string, timeline: Timeline) {
     this.name = name;
@@ -93,12 +93,12 @@ export class WatchCursor {
   }
 
   get nextRevision(): number {
-    return this.#last + 1;
+    return this.#lastRevision + 1;
   }
 
   /** The last revision that the watcher has received. */
   get last(): number {
-    return this.#last;
+    return this.#lastRevision;
   }
 
   /** Records the events from one response. Their revisions must be newer than all previously received revisions. */
@@ -107,10 +107,10 @@ export class WatchCursor {
       const revision = events[from]!.kv!.mod_revision;
       let to = from;
       while (to < events.length && events[to]!.kv!.mod_revision === revision) to++;
-      const floor = Math.max(this.#last, this.#progressRevision);
+      const floor = Math.max(this.#lastRevision, this.#progressRevision);
       if (revision <= floor) this.#timeline.problems.push(`${this.name} received revision ${revision} after ${floor}`);
-      this.#last = Math.max(this.#last, revision);
-      this.seen++;
+      this.#lastRevision = Math.max(this.#lastRevision, revision);
+      this.seenRevisionCount++;
       this.#timeline.record(this.name, revision, events.slice(from, to));
       from = to;
     }

@@ -6,20 +6,23 @@ import { byTier } from '../../support/tier.ts';
 import { verifyFinalState } from './chaos.ts';
 import { Cluster } from './cluster.ts';
 import type { Member } from './processes.ts';
-import { buildRelease, hasRelease, type VersionBuild } from './releases.ts';
+import { buildVersion, hasCommit, type VersionBuild } from './releases.ts';
 import { Workload } from './workload.ts';
 
 /**
  * Performs a rolling upgrade from an earlier version to the current one and back, while clients read, write and watch.
  * Each version also joins a cluster led by the other and receives the full state from it.
  */
-const PREVIOUS = { commit: '0057cb10', version: '0.3.0', program: 'npm' };
-const OLDER = [
+const PREVIOUS_VERSION = { commit: '0057cb10', version: '0.3.0', program: 'npm' };
+const OLDER_VERSIONS = [
   { commit: '799d9692', version: '0.2.0', program: 'npm' },
   { commit: '80910da', version: '0.1.0', program: 'npm' },
   { commit: 'c66def1', version: '0.1.0', program: 'npm' },
 ];
-const VERSIONS = byTier({ ci: [PREVIOUS], soak: [PREVIOUS, ...OLDER, { ...PREVIOUS, program: 'executable' }] });
+const VERSIONS = byTier({
+  ci: [PREVIOUS_VERSION],
+  soak: [PREVIOUS_VERSION, ...OLDER_VERSIONS, { ...PREVIOUS_VERSION, program: 'executable' }],
+});
 const PROGRESS_TIMEOUT_MS = 60_000;
 const TIMEOUT_MS = 300_000;
 const FLAGS = [
@@ -118,9 +121,9 @@ async function writeUntilAuthorRecorded(cluster: Cluster, token: string): Promis
 }
 
 // The first version uses data format 1.
-for (const { commit } of byTier({ ci: OLDER.slice(-1), soak: OLDER })) {
-  it.skipIf(!hasRelease(commit))(`the current version opens data written by ${commit}`, async () => {
-    const build = buildRelease(commit);
+for (const { commit } of byTier({ ci: OLDER_VERSIONS.slice(-1), soak: OLDER_VERSIONS })) {
+  it.skipIf(!hasCommit(commit))(`the current version opens data written by ${commit}`, async () => {
+    const build = buildVersion(commit);
     builds.push(build);
     const cluster = await Cluster.start({ kind: 'roster', size: 1, flags: FLAGS, main: build.main });
     try {
@@ -161,11 +164,11 @@ for (const { commit } of byTier({ ci: OLDER.slice(-1), soak: OLDER })) {
 
 for (const { commit, version, program } of VERSIONS) {
   const current = program === 'npm' ? rosterMain : findExecutable();
-  it.skipIf(!hasRelease(commit) || current === undefined)(
+  it.skipIf(!hasCommit(commit) || current === undefined)(
     `members upgrade from ${commit} to the current version (${program}) and downgrade again`,
     { timeout: TIMEOUT_MS },
     async () => {
-      const build = buildRelease(commit);
+      const build = buildVersion(commit);
       builds.push(build);
       const { main: old } = build;
       const cluster = await Cluster.start({ kind: 'roster', size: 3, flags: FLAGS, main: old });
@@ -183,7 +186,7 @@ for (const { commit, version, program } of VERSIONS) {
         await workload.waitForProgress(PROGRESS_TIMEOUT_MS);
 
         const restart = async (member: Member, main: string): Promise<void> => {
-          expect(await member.terminate(), member.tail()).toBe(0);
+          expect(await member.terminate(), member.tailLog()).toBe(0);
           member.main = main;
           member.start();
           await member.waitUntilHealthy();

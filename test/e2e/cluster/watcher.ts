@@ -12,7 +12,7 @@ import { WatchCreateRequest, type WatchResponse } from '../../../core/wire/messa
 import { sleep } from '../../../lib/host/wait.ts';
 import type { WatchCursor } from './timeline.ts';
 
-const CONNECT_MS = 300;
+const CONNECT_TIMEOUT_MS = 300;
 /** Minimum and maximum time spent watching one member. */
 const STREAM_MIN_MS = 1_000;
 const STREAM_MAX_MS = 6_000;
@@ -39,7 +39,7 @@ export async function runWatcher(options: WatcherOptions): Promise<void> {
     const names = options.endpoints();
     const endpoint = new Endpoint(names[prng.int(names.length)]!, undefined, {}, () => options.token);
     try {
-      if (!(await endpoint.connect(Date.now() + CONNECT_MS, signal))) continue;
+      if (!(await endpoint.connect(Date.now() + CONNECT_TIMEOUT_MS, signal))) continue;
       options.onStream();
       await readStream(endpoint, options, STREAM_MIN_MS + prng.int(STREAM_MAX_MS - STREAM_MIN_MS));
     } finally {

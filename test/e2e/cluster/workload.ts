@@ -71,11 +71,11 @@ export class Workload {
   readonly #options: WorkloadOptions;
   readonly #clients: Client[];
   readonly #prng: Prng;
-  readonly #writing = new AbortController();
-  readonly #watching = new AbortController();
+  readonly #writerAbort = new AbortController();
+  readonly #watcherAbort = new AbortController();
   #writers: Promise<void>[] = [];
   #watchers: Promise<void>[] = [];
-  #sharedOperations = 0;
+  #sharedOperationCount = 0;
   #failure: unknown;
 
   constructor(cluster: Cluster, options: WorkloadOptions) {
@@ -138,7 +138,7 @@ export class Workload {
 
   /** Stops the writers and waits until every watcher has received all events. Throws on timeout. */
   async settle(): Promise<number> {
-    this.#writing.abort();
+    this.#writerAbort.abort();
     await Promise.all(this.#writers);
     const deadline = Date.now() + SETTLE_TIMEOUT_MS;
     for (;;) {
@@ -173,8 +173,8 @@ export class Workload {
   }
 
   async stop(): Promise<void> {
-    this.#writing.abort();
-    this.#watching.abort();
+    this.#writerAbort.abort();
+    this.#watcherAbort.abort();
     await Promise.all([...this.#writers, ...this.#watchers]);
     for (const client of this.#clients) client.close();
   }
@@ -182,7 +182,7 @@ export class Workload {
   /** Final check that every watcher received every revision and that the responses are consistent with the history. */
   verify(): { problems: string[]; keys: number; undecided: number } {
     const result = this.history.check(this.timeline, (key) => key.startsWith(SHARED_PREFIX));
-    for (const { name, seen } of this.places) {
+    for (const { name, seenRevisionCount: seen } of this.places) {
       if (seen !== this.timeline.size) {
         result.problems.push(`${name} received ${seen} of ${this.timeline.size} revisions`);
       }
@@ -205,7 +205,7 @@ export class Workload {
       const operation = this.history.call(`${PREFIX}sentinel`, { kind: 'put', value });
       try {
         const { header } = await this.#clients[0]!.put(operation.key, value, this.#pickTarget());
-        this.history.return(operation, { revision: header!.revision });
+        this.history.recordReturn(operation, { revision: header!.revision });
         return { revision: header!.revision };
       } catch (error) {
         if (Date.now() > deadline) throw error;
@@ -215,13 +215,13 @@ export class Workload {
   }
 
   async #pause(): Promise<void> {
-    await sleep(this.#prng.int(this.#options.pauseMsMax) + 1, this.#writing.signal);
+    await sleep(this.#prng.int(this.#options.pauseMsMax) + 1, this.#writerAbort.signal);
   }
 
   /** Runs one operation. After a RosterError its outcome is unknown. */
   async #attempt(operation: Operation, call: () => Promise<Reply>): Promise<boolean> {
     try {
-      this.history.return(operation, await call());
+      this.history.recordReturn(operation, await call());
       if (operation.request.kind !== 'read') this.acknowledged++;
       return true;
     } catch (error) {
@@ -232,7 +232,7 @@ export class Workload {
 
   async #runWriter(clientIndex: number): Promise<void> {
     const client = this.#clients[clientIndex % CLIENTS]!;
-    for (let n = 0; !this.#writing.signal.aborted; n++) {
+    for (let n = 0; !this.#writerAbort.signal.aborted; n++) {
       const key = `${PREFIX}own/${clientIndex}/${n % KEYS_PER_WRITER}`;
       const value = `own${clientIndex}#${n}`;
       this.ledger.recordAttempt(key, value);
@@ -249,8 +249,8 @@ export class Workload {
   async #runSharedClient(clientIndex: number): Promise<void> {
     /** The last value that this client saw for each key. */
     const lastSeen = new Map<string, string | undefined>();
-    for (let n = 0; !this.#writing.signal.aborted; n++) {
-      const generation = Math.floor(this.#sharedOperations++ / (OPERATIONS_PER_KEY * SHARED_KEYS));
+    for (let n = 0; !this.#writerAbort.signal.aborted; n++) {
+      const generation = Math.floor(this.#sharedOperationCount++ / (OPERATIONS_PER_KEY * SHARED_KEYS));
       const key = `${SHARED_PREFIX}${generation}/${this.#prng.int(SHARED_KEYS)}`;
       if (!lastSeen.has(key) && lastSeen.size >= SHARED_KEYS) lastSeen.clear();
       await this.#runSharedOperation(this.#clients[clientIndex % CLIENTS]!, key, `shared${clientIndex}#${n}`, lastSeen);
@@ -301,10 +301,10 @@ export class Workload {
     }
   }
 
-  async #watch(place: WatchCursor): Promise<void> {
+  async #watch(cursor: WatchCursor): Promise<void> {
     await runWatcher({
       prefix: PREFIX,
-      place,
+      place: cursor,
       prng: new Prng(this.#prng.nextUint32()),
       endpoints: () => this.#cluster.endpoints,
       onStream: () => {
@@ -314,12 +314,12 @@ export class Workload {
       // etcd 3.4.23 may send a progress notification before the events it covers (etcd issue 15220).
       requestProgress: this.#cluster.kind === 'roster',
       token: this.#cluster.token,
-      signal: this.#watching.signal,
+      signal: this.#watcherAbort.signal,
     });
   }
 
   async #compact(): Promise<void> {
-    const { signal } = this.#writing;
+    const { signal } = this.#writerAbort;
     while (!signal.aborted) {
       await sleep(COMPACT_INTERVAL_MS, signal);
       const revision = Math.min(...this.places.map(({ last }) => last)) - RETAINED_REVISIONS;

@@ -18,7 +18,7 @@ import { MARKERS_PREFIX } from '../../../model/services/hold-marker.ts';
 import { freePort } from '../../support/ports.ts';
 import { type RunningRoster, rosterctlMain, rosterMain, startRoster } from '../../support/roster.ts';
 import { TIER } from '../../support/tier.ts';
-import { buildRelease, hasRelease } from '../cluster/releases.ts';
+import { buildVersion, hasCommit } from '../cluster/releases.ts';
 import { TestProcess } from './harness.ts';
 
 const VERSION_0_2 = '799d9692';
@@ -27,7 +27,7 @@ const cleanups: (() => unknown)[] = [];
 let store: RunningRoster;
 let client: Client;
 let directory: string;
-let count = 0;
+let nameCounter = 0;
 
 beforeEach(async () => {
   [store, directory] = await Promise.all([
@@ -63,7 +63,7 @@ async function startHost(name: string, flags: string[] = [], main = rosterMain) 
   const server = createServer((socket) => socket.on('error', () => {}).end()).listen(0, '127.0.0.1');
   await once(server, 'listening');
   cleanups.push(() => server.close());
-  const number = ++count;
+  const number = ++nameCounter;
   const services = join(directory, `services${number}`);
   const { port } = server.address() as AddressInfo;
   await save(join(services, 'a.toml'), `[[service]]\nname = "${name}"\nid = "a"\nport = ${port}\n`);
@@ -74,7 +74,7 @@ async function startHost(name: string, flags: string[] = [], main = rosterMain) 
 
 /** Starts a renderer. The returned `list` function reads the names of the services that have an instance. */
 async function startRenderer(flags: string[] = [], setting = '', main = rosterMain) {
-  const confDir = join(directory, `confd${++count}`);
+  const confDir = join(directory, `confd${++nameCounter}`);
   const dest = join(confDir, 'list');
   await save(join(confDir, 'templates', 'list.tmpl'), '{{range lsdir "/services"}}{{.}} {{end}}');
   const resource = `[template]\nsrc = "list.tmpl"\ndest = "${dest}"\nkeys = ["/services"]\n${setting}\n`;
@@ -85,7 +85,7 @@ async function startRenderer(flags: string[] = [], setting = '', main = rosterMa
 
 async function startDns(flags: string[] = [], main = rosterMain) {
   const address = `127.0.0.1:${await freePort()}`;
-  const identity = ['--hostname', `dns${++count}`, '--ip', '127.0.0.1', '--no-docker'];
+  const identity = ['--hostname', `dns${++nameCounter}`, '--ip', '127.0.0.1', '--no-docker'];
   const actor = run(main, 'registrator', [...identity, '--dns-listen', address, ...flags]);
   const resolver = new Resolver({ timeout: 3_000, tries: 1 });
   resolver.setServers([address]);
@@ -172,7 +172,7 @@ it('keeps working without holds when users have only the permissions that 0.2.0 
  * fetches the readers' output.
  */
 async function killMixedAgents(commit: string, markers: number) {
-  const old = buildRelease(commit);
+  const old = buildVersion(commit);
   cleanups.push(old.remove);
   const readers = await Promise.all(
     [rosterMain, old.main].map((main) => Promise.all([startRenderer([], '', main), startDns([], main)])),
@@ -190,17 +190,17 @@ async function killMixedAgents(commit: string, markers: number) {
   return outputs;
 }
 
-it.skipIf(!hasRelease(VERSION_0_3))('interoperates with 0.3.0 agents and readers', async () => {
+it.skipIf(!hasCommit(VERSION_0_3))('interoperates with 0.3.0 agents and readers', async () => {
   await expect.poll(await killMixedAgents(VERSION_0_3, 2)).toEqual([
     ['new old', true, true],
     ['new old', true, true],
   ]);
 });
 
-it.skipIf(!hasRelease(VERSION_0_3))(
+it.skipIf(!hasCommit(VERSION_0_3))(
   'preserves a hold in the state directories across an upgrade from 0.3.0 and a downgrade',
   async () => {
-    const old = buildRelease(VERSION_0_3);
+    const old = buildVersion(VERSION_0_3);
     cleanups.push(old.remove);
     const { agent } = await startHost('web');
     await expect.poll(() => countKeys(MARKERS_PREFIX)).toBe(1);
@@ -219,7 +219,7 @@ it.skipIf(!hasRelease(VERSION_0_3))(
   },
 );
 
-it.skipIf(TIER !== 'soak' || !hasRelease(VERSION_0_2))(
+it.skipIf(TIER !== 'soak' || !hasCommit(VERSION_0_2))(
   'interoperates with 0.2.0, which does not support holds',
   async () => {
     await expect.poll(await killMixedAgents(VERSION_0_2, 1)).toEqual([

@@ -21,15 +21,15 @@ const DRAIN_MS = 1500;
 const nginxBinary = findPeer('nginx');
 const dockerd = findPeer('dockerd');
 const busybox = findPeer('busybox');
-const missing = [
+const missingPackages = [
   nginxBinary === undefined ? 'nginx' : '',
   dockerd === undefined ? 'docker.io' : '',
   busybox === undefined ? 'busybox-static' : '',
   findDockerSkipReason() ?? '',
 ].filter((line) => line !== '');
 
-describe.skipIf(missing.length > 0)(
-  `nginx upstreams${missing.length > 0 ? ` (missing: ${missing.join(', ')})` : ''}`,
+describe.skipIf(missingPackages.length > 0)(
+  `nginx upstreams${missingPackages.length > 0 ? ` (missing: ${missingPackages.join(', ')})` : ''}`,
   () => {
     let docker: RunningDocker;
     let store: RunningRoster;
@@ -178,7 +178,7 @@ describe.skipIf(missing.length > 0)(
       expect(await wrapped.exited).toBe(137);
     });
 
-    it('drop a service within the TTL when its agent is killed, but hold the last one', async () => {
+    it('drop a service within the TTL when its agent is killed, but hold the last instance', async () => {
       await startWrapped();
       live.delete('wrapped');
       let sinceMs = performance.now();

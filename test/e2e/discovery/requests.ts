@@ -66,10 +66,10 @@ export class LoadGenerator {
   requestCount = 0;
   failures = 0;
   #stopped = false;
-  readonly #running: Promise<void>[];
+  readonly #loops: Promise<void>[];
 
   constructor(port: number, concurrency: number) {
-    this.#running = Array.from({ length: concurrency }, async () => {
+    this.#loops = Array.from({ length: concurrency }, async () => {
       while (!this.#stopped) {
         if ((await fetchRoot(port)) === undefined) this.failures++;
         this.requestCount++;
@@ -79,6 +79,6 @@ export class LoadGenerator {
 
   async stop(): Promise<void> {
     this.#stopped = true;
-    await Promise.all(this.#running);
+    await Promise.all(this.#loops);
   }
 }

@@ -29,7 +29,7 @@ afterEach(async () => {
  * Captures the state visible to v3 clients for the keys that they wrote, including the history after `compacted` and up
  * to `revision`.
  */
-async function observeV3(endpoint: string, token: string, compacted: number, revision: number) {
+async function captureV3State(endpoint: string, token: string, compacted: number, revision: number) {
   const call = async (path: string, request: object = {}) => {
     const { ok, body } = await callV3(endpoint, path, request, token);
     const { header: _, ...rest } = body;
@@ -83,7 +83,7 @@ async function readHistory(endpoint: string, token: string, from: number, to: nu
   return events;
 }
 
-async function observeV2(endpoint: string, token: string): Promise<V2Node[]> {
+async function captureV2State(endpoint: string, token: string): Promise<V2Node[]> {
   return [...(await listV2Nodes(endpoint, '/', token)), ...(await listV2Nodes(endpoint, HIDDEN_DIR, token))];
 }
 
@@ -125,8 +125,8 @@ describe.skipIf(binary === undefined)('a converted directory serves what etcd se
       .map(({ ID }) => BigInt(ID))
       .filter((id) => id !== BigInt(header.member_id));
     const revision = Number((await callV3(etcd.endpoint, 'kv/range', { key: btoa('k') }, root)).body.header.revision);
-    const expected = await observeV3(etcd.endpoint, root, compacted, revision);
-    const expectedNodes = withV2 ? await observeV2(etcd.endpoint, '') : [{ dir: true }];
+    const expected = await captureV3State(etcd.endpoint, root, compacted, revision);
+    const expectedNodes = withV2 ? await captureV2State(etcd.endpoint, '') : [{ dir: true }];
     const v2Index = usedV2 ? (await callV2(etcd.endpoint, 'GET', 'keys/')).index : 0;
     await etcd.kill(signal);
 
@@ -155,8 +155,8 @@ describe.skipIf(binary === undefined)('a converted directory serves what etcd se
     const roster = await startNode({ dataDir: etcd.dataDir, flags: { 'bcrypt-cost': 4 } });
     cleanups.push(() => roster.stop());
     const token = root === '' ? '' : await login(roster.endpoint, 'root', ROOT_PASSWORD);
-    expect(await observeV3(roster.endpoint, token, compacted, revision)).toEqual(expected);
-    expectSameNodes(await observeV2(roster.endpoint, token), expectedNodes);
+    expect(await captureV3State(roster.endpoint, token, compacted, revision)).toEqual(expected);
+    expectSameNodes(await captureV2State(roster.endpoint, token), expectedNodes);
     const next = Number((await callV3(roster.endpoint, 'kv/put', { key: btoa('next') }, token)).body.header.revision);
     expect(next).toBe(Math.max(revision, v2Index) + converted!.v2Keys + 1);
   });

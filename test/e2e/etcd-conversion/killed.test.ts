@@ -7,7 +7,7 @@ import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { DeleteRangeRequest, PutRequest } from '../../../core/wire/messages.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import { startEtcd } from '../../support/etcd.ts';
-import { Ledger, WatchRecord } from '../../support/ledger.ts';
+import { Ledger, WatchRecorder } from '../../support/ledger.ts';
 import { findPeer } from '../../support/peers.ts';
 import { createRosterServer } from '../../support/roster.ts';
 import { createAuthCaller, readStoreState } from '../../support/store-state.ts';
@@ -109,7 +109,7 @@ describe.skipIf(binary === undefined)('Roster on the data directory of a killed 
     await client.put('kept', 'by a client', { lease: lease.id });
     const stop = new AbortController();
     cleanups.push(() => stop.abort());
-    const watched = new WatchRecord();
+    const watched = new WatchRecorder();
     const watching = (async () => {
       for await (const item of client.watch('live/', { prefix: true, signal: stop.signal })) {
         if (item.kind === 'events') watched.recordEvents(item.events);

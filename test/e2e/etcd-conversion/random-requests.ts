@@ -30,7 +30,7 @@ export class RandomRequests {
   readonly #passwords = new Map<string, string>();
   readonly #leases: string[] = [];
   #revision = 1;
-  #sent = 0;
+  #sentCount = 0;
   #isAlarmActive = false;
 
   constructor(endpoint: string, random: Prng, withV2: boolean) {
@@ -103,7 +103,7 @@ export class RandomRequests {
     const ignore_lease = this.#chance(0.1);
     return {
       key: btoa(this.#pick(KEYS)),
-      value: ignore_value ? '' : btoa(`\xfe${this.#sent++}`),
+      value: ignore_value ? '' : btoa(`\xfe${this.#sentCount++}`),
       lease: !ignore_lease && this.#chance(0.3) ? this.#pickLease() : '0',
       prev_kv: this.#chance(0.2),
       ignore_value,
@@ -146,7 +146,7 @@ export class RandomRequests {
       if ((await this.#send('lease/revoke', { ID }, token)).ok) this.#leases.splice(this.#leases.indexOf(ID), 1);
       return;
     }
-    const ID = this.#leases.length > 0 && this.#chance(0.2) ? this.#pick(this.#leases) : String(++this.#sent);
+    const ID = this.#leases.length > 0 && this.#chance(0.2) ? this.#pick(this.#leases) : String(++this.#sentCount);
     const TTL = this.#pick([600, 900, 1200, 9_000_000_001]);
     if ((await this.#send('lease/grant', { ID, TTL }, token)).ok) this.#leases.push(ID);
   }

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { describe, it } from 'vitest';
-import { instanceKeys, type Keys, processKeys } from '../../model/fleet/keys.ts';
+import { buildInstanceKeys, buildProcessKeys, type Keys } from '../../model/fleet/keys.ts';
 import { eventually } from '../../registrator/wait.ts';
 import { freePort } from '../../support/ports.ts';
 import { startRoster } from '../../support/roster.ts';
@@ -85,7 +85,7 @@ describe.concurrent('service and node commands', () => {
     withDeployment(async (deployment) => {
       const check = { tcp: true, fall: 1, grace: 0 };
       await deployment.startAgent('a', [{ name: 'web', id: 'one', port: await freePort(), check }]);
-      await put(deployment, instanceKeys('web', 'b', { id: 'stuck', state: 'failing' }));
+      await put(deployment, buildInstanceKeys('web', 'b', { id: 'stuck', state: 'failing' }));
       await startRenderer(deployment, {
         open: '{{range or (service "web") (service "web" "unhealthy")}}{{.ID}} {{end}}',
         any: '{{range service "web" "any"}}{{.ID}} {{end}}',
@@ -168,7 +168,7 @@ describe.concurrent('service and node commands', () => {
       expect(await readOutput(deployment, 'service resume web x')).toBe('Resumed x.\n');
       expect(await readOutput(deployment, 'get --prefix /_roster/drains/')).toBe('');
 
-      await put(deployment, instanceKeys('db', 'b', { state: 'maintenance' }));
+      await put(deployment, buildInstanceKeys('db', 'b', { state: 'maintenance' }));
       expect(await deployment.ctl('service resume db --all')).toMatchObject({
         code: 1,
         stderr: expect.stringContaining('consul maint'),
@@ -227,14 +227,14 @@ describe.concurrent('service and node commands', () => {
       await put(deployment, {
         '/_roster/holds/instances/web/custom': marker('a'),
         '/_roster/holds/instances/hello/b:hello:1': marker('b/hello/b:hello:1'),
-        ...processKeys('a', { instances: 1, services: { web: 1 } }, false),
-        ...processKeys('lb', { role: 'renderer', holds }),
+        ...buildProcessKeys('a', { instances: 1, services: { web: 1 } }, false),
+        ...buildProcessKeys('lb', { role: 'renderer', holds }),
       });
       expect(await readOutput(deployment, 'service list')).toMatch(/STATUS\nweb +0\/1 +1 held\n$/);
       expect((await deployment.ctl('service get hello')).stderr).toContain('not found');
       expect(await readOutput(deployment, 'service weight web --node a 2')).toBe('Set the weight of custom to 2.\n');
       expect(await readOutput(deployment, 'node drain a')).toBe('Draining custom.\n');
-      await put(deployment, processKeys('b', { instances: 1, services: { hello: 1 } }, false));
+      await put(deployment, buildProcessKeys('b', { instances: 1, services: { hello: 1 } }, false));
       expect(await readOutput(deployment, 'service list')).toMatch(/hello +0\/1 +1 expired/);
       expect(await readOutput(deployment, 'service get hello')).toMatch(/b:hello:1 +b +expired/);
       expect((await deployment.ctl('failing hello')).code).toBe(1);
@@ -262,8 +262,8 @@ it.concurrent('resolves dotted names the same way in both template languages, an
 }) =>
   withDeployment(async (deployment) => {
     await put(deployment, {
-      ...instanceKeys('api.v2', 'a'),
-      ...instanceKeys('web', 'a', { tags: ['blue'] }),
+      ...buildInstanceKeys('api.v2', 'a'),
+      ...buildInstanceKeys('web', 'a', { tags: ['blue'] }),
       '/services/web/old': '10.0.0.2:80',
     });
     const renderer = await startRenderer(deployment, {

@@ -6,14 +6,14 @@ import { nested, put } from '../../../client/kv/txn.ts';
 import { runConfd } from '../../../confd/cli/cli.ts';
 import { runStatus } from '../../../confd/cli/status-command.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
-import { nestWrites, splitEvery } from '../../../model/nested-writes.ts';
+import { nestWrites, splitIntoChunks } from '../../../model/nested-writes.ts';
 import { formatSubscriberKey } from '../../../model/releases/report.ts';
 import { RANGE_KEYS_MAX } from '../../../server/api/monitoring/halted-rollouts.ts';
 import type { Keys } from '../../model/fleet/keys.ts';
 import { freePort } from '../../support/ports.ts';
 import { startRoster } from '../../support/roster.ts';
 import { TestDeployment } from './deployment.ts';
-import { buildChange, haltKeys, memberKeys, turnKeys } from './rollout-records.ts';
+import { buildChange, buildHaltKeys, buildMemberKeys, buildTurnKeys } from './rollout-records.ts';
 
 const POLL_OPTIONS = { timeout: 30_000 };
 const WEB = { prefix: '/config/web/', group: 'web' };
@@ -34,7 +34,7 @@ async function setUp() {
   });
   const write = async (keys: Keys): Promise<void> => {
     const puts = Object.entries(keys).map(([key, value]) => put(key, Buffer.from(value)));
-    for (const batch of splitEvery(puts, 4_000)) await client.txn({ success: nestWrites(batch, 0, nested) });
+    for (const batch of splitIntoChunks(puts, 4_000)) await client.txn({ success: nestWrites(batch, 0, nested) });
   };
   const writeChange = async (group: typeof WEB, value: string) =>
     buildChange(group, (await client.put(`${group.prefix}pool`, value)).header!.revision);
@@ -45,12 +45,12 @@ async function setUp() {
 it('reports halts and abandoned turns until they are resumed or replaced', async () => {
   const { site, write, change, countHalted } = await setUp();
   const [web, db] = [await change(WEB, 'bad'), await change(DB, 'bad')];
-  await write(turnKeys(DB, 'db-1', db, true));
+  await write(buildTurnKeys(DB, 'db-1', db, true));
   expect(await countHalted()).toBe(0);
   expect(await site.ctl('failing')).toMatchObject({ code: 0, stderr: '' });
   expect(await site.ctl('failing db')).toMatchObject({ code: 0, stderr: '' });
 
-  await write({ ...turnKeys(DB, 'db-2', db, false), ...haltKeys(WEB, 'web-3', web, 'exited\u001b[2J') });
+  await write({ ...buildTurnKeys(DB, 'db-2', db, false), ...buildHaltKeys(WEB, 'web-3', web, 'exited\u001b[2J') });
   expect(await countHalted()).toBe(2);
   expect(await site.ctl('failing db')).toMatchObject({
     code: 1,
@@ -79,7 +79,7 @@ it('finds a halt among 10,000 reports, and still counts it when the configuratio
   const generateKeys = (count: number, name: (index: number) => string): Keys =>
     Object.fromEntries(Array.from({ length: count }, (_, index) => [name(index), '']));
   await write(generateKeys(10_000, (index) => formatSubscriberKey('/config/api/', `api-${index}`)));
-  await write(haltKeys(WEB, 'web-1', await change(WEB, 'bad')));
+  await write(buildHaltKeys(WEB, 'web-1', await change(WEB, 'bad')));
   expect(await countHalted()).toBe(1);
   await write(generateKeys(RANGE_KEYS_MAX, (index) => `${WEB.prefix}${index}`));
   expect(await countHalted()).toBe(1);
@@ -88,9 +88,9 @@ it('finds a halt among 10,000 reports, and still counts it when the configuratio
 it('lists unhealthy members of the groups that the user can read, and reports what it could not read', async () => {
   const { site, write, change } = await setUp();
   await write({
-    ...memberKeys(WEB, 'web-1', { state: 'unhealthy', reason: 'failed its checks' }),
-    ...memberKeys(WEB, 'web-2', { state: 'waiting' }),
-    ...haltKeys(DB, 'db-1', await change(DB, 'bad')),
+    ...buildMemberKeys(WEB, 'web-1', { state: 'unhealthy', reason: 'failed its checks' }),
+    ...buildMemberKeys(WEB, 'web-2', { state: 'waiting' }),
+    ...buildHaltKeys(DB, 'db-1', await change(DB, 'bad')),
   });
   expect((await site.ctl('doctor')).stdout).toContain('rollout groups with unhealthy instances: web.');
   for (const line of [

@@ -14,17 +14,22 @@ export function buildChange({ prefix }: GroupName, revision: number): Change {
   return { track: 'track', revision, stamps: { [prefix]: [revision, 1] }, releases: {} };
 }
 
-export function memberKeys(group: GroupName, instance: string, fields: Pick<Member, 'state' | 'reason'>): Keys {
+export function buildMemberKeys(group: GroupName, instance: string, fields: Pick<Member, 'state' | 'reason'>): Keys {
   const record = formatRecord({ ...group, instance, stamps: {}, ...fields });
   return { [formatGroupPrefix(group) + SECTIONS.members + instance]: record };
 }
 
-export function haltKeys(group: GroupName, instance: string, change: Change, reason = 'exited with status 1'): Keys {
+export function buildHaltKeys(
+  group: GroupName,
+  instance: string,
+  change: Change,
+  reason = 'exited with status 1',
+): Keys {
   const record = formatRecord({ id: `halt-${change.revision}`, instance, change, reason });
   return { [formatGroupPrefix(group) + SECTIONS.halts + change.track]: record };
 }
 
-export function turnKeys(group: GroupName, instance: string, change: Change, isAlive: boolean): Keys {
+export function buildTurnKeys(group: GroupName, instance: string, change: Change, isAlive: boolean): Keys {
   const directory = formatGroupPrefix(group);
   return {
     [directory + SECTIONS.held + instance]: formatRecord({ id: `turn-${change.revision}`, instance, change }),

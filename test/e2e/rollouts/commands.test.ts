@@ -1,9 +1,9 @@
 /** Tests how rosterctl reports on and controls rollouts of real processes. */
 import { describe, expect, it, type TestContext } from 'vitest';
 import { rosterMain } from '../../support/roster.ts';
-import { CONCURRENT, Fleet, type InstanceOptions, PREFIX, waitUntil } from './fleet.ts';
+import { CONCURRENT_TEST_OPTIONS, Fleet, type InstanceOptions, PREFIX, waitUntil } from './fleet.ts';
 
-const UPDATED = /^Rolled out to \/config\/web\/: 2 of 2 instances updated \(\d+s\)\.$/m;
+const UPDATED_PATTERN = /^Rolled out to \/config\/web\/: 2 of 2 instances updated \(\d+s\)\.$/m;
 
 async function startPair(context: TestContext, options: InstanceOptions = {}): Promise<Fleet> {
   const fleet = await Fleet.start(context);
@@ -16,20 +16,20 @@ async function startPair(context: TestContext, options: InstanceOptions = {}): P
 
 const parseLastLine = (text: string): unknown => JSON.parse(text.trim().split('\n').at(-1)!);
 
-describe('rosterctl', CONCURRENT, () => {
+describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
   it('waits for publish, abort, promote, rollback and apply', async (context) => {
     const fleet = await startPair(context);
     const waitFor = async (line: string, served: string[]): Promise<string> => {
       const stdout = await fleet.ctlOk(`${line} --wait`);
-      expect(await fleet.readServed(), line).toEqual(served);
+      expect(await fleet.fetchServedValues(), line).toEqual(served);
       return stdout;
     };
     const canary = `config publish ${PREFIX} pool=30 -m Test --canary instance=web-2`;
-    expect(await waitFor(`config publish ${PREFIX} pool=20 -m Test`, ['20', '20'])).toMatch(UPDATED);
+    expect(await waitFor(`config publish ${PREFIX} pool=20 -m Test`, ['20', '20'])).toMatch(UPDATED_PATTERN);
     expect(await waitFor(canary, ['20', '30'])).toContain('1 of 1 instance updated');
-    expect(await waitFor(`config abort ${PREFIX}`, ['20', '20'])).toMatch(UPDATED);
+    expect(await waitFor(`config abort ${PREFIX}`, ['20', '20'])).toMatch(UPDATED_PATTERN);
     await waitFor(canary, ['20', '30']);
-    expect(await waitFor(`config promote ${PREFIX}`, ['30', '30'])).toMatch(UPDATED);
+    expect(await waitFor(`config promote ${PREFIX}`, ['30', '30'])).toMatch(UPDATED_PATTERN);
     expect(parseLastLine(await waitFor(`config rollback ${PREFIX} -w json`, ['20', '20']))).toEqual({
       prefix: PREFIX,
       release: 5,
@@ -43,7 +43,7 @@ describe('rosterctl', CONCURRENT, () => {
     });
     fleet.write('repository/pool', '40');
     const apply = `apply ${fleet.directory}/repository --prefix ${PREFIX} --force -m Test`;
-    expect(await waitFor(apply, ['40', '40'])).toMatch(UPDATED);
+    expect(await waitFor(apply, ['40', '40'])).toMatch(UPDATED_PATTERN);
   });
 
   it('reports a halt until the rollout is resumed, and halts again on the next failure', async (context) => {
@@ -74,8 +74,8 @@ describe('rosterctl', CONCURRENT, () => {
     expect(parseLastLine(resumed.stdout)).toMatchObject({ rollout: 'halted', updated: 0, instance: second });
 
     fleet.setFault('20', 'none');
-    expect(await fleet.ctlOk(`config resume ${PREFIX} --wait`)).toMatch(UPDATED);
-    expect(await fleet.readServed()).toEqual(['20', '20']);
+    expect(await fleet.ctlOk(`config resume ${PREFIX} --wait`)).toMatch(UPDATED_PATTERN);
+    expect(await fleet.fetchServedValues()).toEqual(['20', '20']);
     expect(await fleet.ctlOk(`config status ${PREFIX}`)).toBe('Release 2: running on 2 of 2 instances.\n');
   });
 
@@ -92,7 +92,7 @@ describe('rosterctl', CONCURRENT, () => {
       const progress = `Rollout of ${PREFIX}: 0 of 2 instances updated.\n  ${fleet.listInstancesByEvent('20')[0]} is restarting\n`;
       expect(status).toMatchObject({ code: 2, stdout: expect.stringContaining(progress) });
     });
-    expect(await fleet.ctlOk(`config rollback ${PREFIX} --wait`)).toMatch(UPDATED);
+    expect(await fleet.ctlOk(`config rollback ${PREFIX} --wait`)).toMatch(UPDATED_PATTERN);
     expect(fleet.listInstancesByEvent('20')).toHaveLength(1);
   });
 
@@ -106,7 +106,7 @@ describe('rosterctl', CONCURRENT, () => {
     expect(stdout).toMatch(/3 of 3 instances updated.*\nNot coordinated: 1 instance,/);
     const rejected = await fleet.publish('30', 'token=sealed(k1.abc) --wait');
     expect(rejected).toMatchObject({ code: 1, stderr: expect.stringMatching(/web-\d rejected .*TOKEN is encrypted/s) });
-    expect(await fleet.readServed()).toEqual(['20', '20', '20']);
+    expect(await fleet.fetchServedValues()).toEqual(['20', '20', '20']);
   });
 
   it('stays halted when unrelated keys change, and names the prefix to roll back', async (context) => {
@@ -181,8 +181,8 @@ describe('rosterctl', CONCURRENT, () => {
       rollouts: [{ state: 'halted', halts: [{ instance: fleet.listInstancesByEvent('20')[0] }] }],
     });
     fleet.setFault('20', 'none');
-    expect(await fleet.ctlOk(`config resume ${PREFIX} --wait`)).toMatch(UPDATED);
-    expect(await fleet.readServed()).toEqual(['20', '20']);
+    expect(await fleet.ctlOk(`config resume ${PREFIX} --wait`)).toMatch(UPDATED_PATTERN);
+    expect(await fleet.fetchServedValues()).toEqual(['20', '20']);
   });
 
   it('restarts canaries in turn, and promotes once all of them are healthy', async (context) => {

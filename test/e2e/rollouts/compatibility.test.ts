@@ -6,19 +6,19 @@ import { afterAll, beforeAll, describe, expect, it, type TestContext } from 'vit
 import type { listGrants, Preset } from '../../../model/access/presets.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { requirePeers } from '../../support/peers.ts';
-import { buildRelease, hasRelease, type VersionBuild } from '../cluster/releases.ts';
-import { CONCURRENT, Fleet, PREFIX, waitUntil } from './fleet.ts';
+import { buildVersion, hasCommit, type VersionBuild } from '../cluster/releases.ts';
+import { CONCURRENT_TEST_OPTIONS, Fleet, PREFIX, waitUntil } from './fleet.ts';
 
 const VERSION_0_3 = '0057cb10';
-const SHARED = '/config/shared/';
-const PAY = '/config/pay/';
+const SHARED_PREFIX = '/config/shared/';
+const PAY_PREFIX = '/config/pay/';
 
-describe.skipIf(!hasRelease(VERSION_0_3))('with 0.3.0', CONCURRENT, () => {
+describe.skipIf(!hasCommit(VERSION_0_3))('with 0.3.0', CONCURRENT_TEST_OPTIONS, () => {
   let old: VersionBuild;
   let listOldGrants: typeof listGrants;
 
   beforeAll(async () => {
-    old = buildRelease(VERSION_0_3);
+    old = buildVersion(VERSION_0_3);
     listOldGrants = (await import(pathToFileURL(join(old.folder, 'dist/model/access/presets.js')).href)).listGrants;
   });
   afterAll(() => old?.remove());
@@ -60,7 +60,7 @@ describe.skipIf(!hasRelease(VERSION_0_3))('with 0.3.0', CONCURRENT, () => {
     expect(new Set(fleet.listInstancesByEvent('20')).size).toBe(1);
     fleet.setFault('20', 'none');
     expect(await fleet.ctlOk(`config resume ${PREFIX} --wait`)).toContain('2 of 2 instances updated');
-    expect(await fleet.readServed()).toEqual(['20', '20']);
+    expect(await fleet.fetchServedValues()).toEqual(['20', '20']);
     for (const { process: actor } of fleet.instances) expect(actor.stderr).not.toMatch(/permission|coordinat/);
   });
 
@@ -68,30 +68,30 @@ describe.skipIf(!hasRelease(VERSION_0_3))('with 0.3.0', CONCURRENT, () => {
     const fleet = await Fleet.start(context);
     await addUsers(fleet, {
       publisher: ['publisher', [PREFIX]],
-      web: ['application', [SHARED, PREFIX]],
-      pay: ['application', [SHARED, PAY]],
+      web: ['application', [SHARED_PREFIX, PREFIX]],
+      pay: ['application', [SHARED_PREFIX, PAY_PREFIX]],
     });
-    for (const line of [`${SHARED} region=a`, `${PAY} pool=pay`, `${PREFIX} pool=10`])
+    for (const line of [`${SHARED_PREFIX} region=a`, `${PAY_PREFIX} pool=pay`, `${PREFIX} pool=10`])
       await fleet.ctlOk(`config publish ${line} -m Test`, 'root');
     const flags = ['--rollout-group', 'same'];
-    await fleet.add('roster exec', 2, { user: 'web', prefixes: [SHARED, PREFIX], flags });
-    await fleet.add('roster exec', 2, { user: 'pay', prefixes: [SHARED, PAY], flags });
+    await fleet.add('roster exec', 2, { user: 'web', prefixes: [SHARED_PREFIX, PREFIX], flags });
+    await fleet.add('roster exec', 2, { user: 'pay', prefixes: [SHARED_PREFIX, PAY_PREFIX], flags });
     await fleet.waitUntilServing('10', '10', 'pay', 'pay');
     await fleet.waitUntilSettled(2);
 
     // One `pay` instance holds its turn for a shared change until the test ends.
     fleet.setFault('pay', 'hanging');
-    await fleet.ctlOk(`config publish ${SHARED} region=b -m Test`, 'root');
+    await fleet.ctlOk(`config publish ${SHARED_PREFIX} region=b -m Test`, 'root');
     await waitUntil(() =>
       expect([fleet.listInstancesByEvent('pay').length, fleet.listInstancesByEvent('10').length]).toEqual([3, 4]),
     );
     expect(await fleet.publish('20', '--wait')).toMatchObject({ code: 0 });
 
     fleet.setFault('bad', 'crashing');
-    const halt = await fleet.ctl(`config publish ${PAY} pool=bad -m Test --wait`, 'root');
+    const halt = await fleet.ctl(`config publish ${PAY_PREFIX} pool=bad -m Test --wait`, 'root');
     expect(halt.stderr).toContain('halted');
     expect(await fleet.publish('30', '--wait')).toMatchObject({ code: 0 });
-    expect((await fleet.readServed()).slice(0, 2)).toEqual(['30', '30']);
+    expect((await fleet.fetchServedValues()).slice(0, 2)).toEqual(['30', '30']);
     const record = `/_roster/subscribers/${PREFIX}/rollouts/same/turns/alive/x`;
     expect((await fleet.ctl(`put ${record} x`, 'pay')).stderr).toContain('permission denied');
   });
@@ -117,7 +117,7 @@ describe.skipIf(!hasRelease(VERSION_0_3))('with 0.3.0', CONCURRENT, () => {
     for (const { process: actor } of fleet.instances.slice(0, 2)) expect(await actor.exited).toBe(3);
   });
 
-  it('its rosterctl ignores rollout records, and its instances restart immediately', async (context) => {
+  it('the older rosterctl ignores rollout records, and older instances restart immediately', async (context) => {
     const fleet = await Fleet.start(context);
     const runOld = (line: string): Promise<string> =>
       new Promise((resolve) => {

@@ -19,7 +19,7 @@ export type SupervisorKind = (typeof SUPERVISOR_KINDS)[number];
 export type Fault = 'crashing' | 'hanging';
 
 /** Concurrent tests share the CPU, so each one can take as long as its whole file. */
-export const CONCURRENT = { concurrent: true, timeout: byTier({ ci: 300_000, soak: 3_600_000 }) };
+export const CONCURRENT_TEST_OPTIONS = { concurrent: true, timeout: byTier({ ci: 300_000, soak: 3_600_000 }) };
 
 const PROGRAM = fileURLToPath(new URL('program.cjs', import.meta.url));
 
@@ -123,7 +123,7 @@ export class Fleet {
   }
 
   /** Queries each instance directly for the `pool` value that it serves. */
-  readServed(): Promise<string[]> {
+  fetchServedValues(): Promise<string[]> {
     const fetchPool = async ({ port }: Instance): Promise<string> =>
       (await fetch(`http://127.0.0.1:${port}/pool`, { headers: { connection: 'close' } })).text();
     return Promise.all(this.instances.map((instance) => fetchPool(instance).catch(() => 'down')));
@@ -131,7 +131,7 @@ export class Fleet {
 
   async waitUntilServing(...pools: string[]): Promise<void> {
     const expected = pools.length === 1 ? this.instances.map(() => pools[0]) : pools;
-    await waitUntil(async () => expect(await this.readServed()).toEqual(expected));
+    await waitUntil(async () => expect(await this.fetchServedValues()).toEqual(expected));
   }
 
   /** Waits until the rollout group for {@link PREFIX} has `size` healthy members running the latest values. */

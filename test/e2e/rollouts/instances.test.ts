@@ -1,9 +1,9 @@
 /** Tests how real instances take turns when they are signaled, restarted or added. */
 import { describe, expect, it } from 'vitest';
 import { requirePeers } from '../../support/peers.ts';
-import { CONCURRENT, Fleet, type Instance, PREFIX, waitUntil } from './fleet.ts';
+import { CONCURRENT_TEST_OPTIONS, Fleet, type Instance, PREFIX, waitUntil } from './fleet.ts';
 
-describe('an instance', CONCURRENT, () => {
+describe('an instance', CONCURRENT_TEST_OPTIONS, () => {
   it('is signaled during its turn with --max-parallel, and immediately without it', async (context) => {
     const fleet = await Fleet.start(context);
     await fleet.publish('10');
@@ -17,12 +17,12 @@ describe('an instance', CONCURRENT, () => {
     expect(performance.now() - startMs).toBeGreaterThanOrEqual(2_000);
     await fleet.waitUntilSettled(2);
     // A signal does not change the environment.
-    expect(await fleet.readServed()).toEqual(['10', '10', '10']);
+    expect(await fleet.fetchServedValues()).toEqual(['10', '10', '10']);
     expect(await fleet.status()).toContain('running on 0 of 3 instances');
   });
 
   it.for(['roster exec', 'exec_cmd'] as const)(
-    'starts with the previous values during a halt, even after compaction, under %s',
+    'starts with the previous values while the rollout is halted, even after compaction (%s)',
     async (kind, context) => {
       requirePeers(context, 'curl');
       const fleet = await Fleet.start(context);
@@ -49,22 +49,26 @@ describe('an instance', CONCURRENT, () => {
   );
 });
 
-it('restarts an unhealthy instance first, and does not report it as running a release', CONCURRENT, async (context) => {
-  const fleet = await Fleet.start(context);
-  await fleet.publish('10');
-  await fleet.add('roster exec', 1);
-  await fleet.add('roster exec', 1, { deadline: '2s' });
-  await fleet.waitUntilServing('10');
-  const [, unhealthy] = fleet.instances as [Instance, Instance];
-  for (const pool of ['10', '20']) fleet.setFault(pool, 'hanging');
-  await fleet.restart(unhealthy);
-  await waitUntil(async () => expect(await fleet.status()).toContain('web-2 is unhealthy'));
-  await fleet.publish('20');
-  await waitUntil(() => expect(fleet.listInstancesByEvent('20')[0]).toBe('web-2'));
-  await waitUntil(async () => expect(await fleet.status()).not.toContain('web-2 is running release'));
-});
+it(
+  'restarts an unhealthy instance first, and does not report it as running a release',
+  CONCURRENT_TEST_OPTIONS,
+  async (context) => {
+    const fleet = await Fleet.start(context);
+    await fleet.publish('10');
+    await fleet.add('roster exec', 1);
+    await fleet.add('roster exec', 1, { deadline: '2s' });
+    await fleet.waitUntilServing('10');
+    const [, unhealthy] = fleet.instances as [Instance, Instance];
+    for (const pool of ['10', '20']) fleet.setFault(pool, 'hanging');
+    await fleet.restart(unhealthy);
+    await waitUntil(async () => expect(await fleet.status()).toContain('web-2 is unhealthy'));
+    await fleet.publish('20');
+    await waitUntil(() => expect(fleet.listInstancesByEvent('20')[0]).toBe('web-2'));
+    await waitUntil(async () => expect(await fleet.status()).not.toContain('web-2 is running release'));
+  },
+);
 
-describe('a renderer', CONCURRENT, () => {
+describe('a renderer', CONCURRENT_TEST_OPTIONS, () => {
   it('still waits for its turn after a restart', async (context) => {
     requirePeers(context, 'curl');
     const fleet = await Fleet.start(context);
@@ -118,7 +122,7 @@ describe('a renderer', CONCURRENT, () => {
     const resource = `${first.name}/conf.d/web.toml`;
     fleet.write(resource, fleet.read(resource).replace('exec_cmd = "', 'exec_cmd = "false && '));
     await first.process.waitForLog('restart the renderers one at a time');
-    expect([await fleet.readServed(), fleet.events.length]).toEqual([['10-good', '10-good'], length]);
+    expect([await fleet.fetchServedValues(), fleet.events.length]).toEqual([['10-good', '10-good'], length]);
   });
 
   it.for(['service "web"', 'services'])('rejects max_parallel with {{range %s}}', async (call, context) => {

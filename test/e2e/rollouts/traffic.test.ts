@@ -13,7 +13,7 @@ import { freePort } from '../../support/ports.ts';
 import { rosterMain } from '../../support/roster.ts';
 import { byTier, TIER } from '../../support/tier.ts';
 import {
-  CONCURRENT,
+  CONCURRENT_TEST_OPTIONS,
   Fleet,
   type InstanceOptions,
   PREFIX,
@@ -111,11 +111,11 @@ async function applyChange(fleet: Fleet, [method, effect]: Step, pool: string, r
   expect(await fleet.ctl(`config ${method} ${PREFIX}${args} --wait`)).toMatchObject(
     effect === 'valid' ? { code: 0 } : { code: 1, stderr: expect.stringContaining('the rollout halted') },
   );
-  if (effect === 'valid') expect(new Set(await fleet.readServed())).toEqual(new Set([pool]));
+  if (effect === 'valid') expect(new Set(await fleet.fetchServedValues())).toEqual(new Set([pool]));
 }
 
 describe.each(byTier({ ci: [2], soak: [2, 10] }))('%i instances', (size) => {
-  it.for(SUPERVISOR_KINDS)('keep serving through changes under %s', CONCURRENT, async (kind, context) => {
+  it.for(SUPERVISOR_KINDS)('keep serving through changes under %s', CONCURRENT_TEST_OPTIONS, async (kind, context) => {
     const { nginx } = requirePeers(context, 'nginx', 'curl');
     const steps = byTier({ ci: CI_STEPS[kind], soak: ALL_STEPS });
     const fleet = await Fleet.start(context);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { DEPTH_MAX, TOO_DEEP } from '../../../lib/formats/depth.ts';
+import { DEPTH_MAX, TOO_DEEP_MESSAGE } from '../../../lib/formats/depth.ts';
 import { detectFormat } from '../../../lib/formats/detect-format.ts';
 import { FormatError } from '../../../lib/formats/format-error.ts';
 import { parseJson } from '../../../lib/formats/json.ts';
@@ -57,7 +57,7 @@ describe('parse errors', () => {
     ['toml', (levels: number) => `a = ${'['.repeat(levels - 1)}${']'.repeat(levels - 1)}\n`],
   ] as const)('report %s nested more than 100 levels deep (case %#)', (format, text) => {
     parsers[format](text(DEPTH_MAX));
-    expect(captureParseError(format, text(DEPTH_MAX + 1)).message).toBe(TOO_DEEP);
+    expect(captureParseError(format, text(DEPTH_MAX + 1)).message).toBe(TOO_DEEP_MESSAGE);
     expect(captureParseError(format, text(100_000))).toBeInstanceOf(FormatError);
   });
 

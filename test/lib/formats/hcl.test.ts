@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { DEPTH_MAX, TOO_DEEP } from '../../../lib/formats/depth.ts';
+import { DEPTH_MAX, TOO_DEEP_MESSAGE } from '../../../lib/formats/depth.ts';
 import { FormatError } from '../../../lib/formats/format-error.ts';
 import { parseHcl } from '../../../lib/formats/hcl.ts';
 
@@ -51,7 +51,7 @@ describe('parseHcl', () => {
     expect(() => parseHcl(`${'a '.repeat(DEPTH_MAX - 1)}{}`)).not.toThrow();
     const repeated = 'a {} a {'.repeat(DEPTH_MAX / 2) + '}'.repeat(DEPTH_MAX / 2);
     for (const text of ['a {'.repeat(1e5), 'a '.repeat(1e5), `a = ${'['.repeat(1e5)}`, repeated]) {
-      expect(() => parseHcl(text)).toThrow(TOO_DEEP);
+      expect(() => parseHcl(text)).toThrow(TOO_DEEP_MESSAGE);
     }
   });
 

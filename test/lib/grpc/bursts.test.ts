@@ -11,7 +11,7 @@ import { addLengthPrefix } from './harness.ts';
 
 /** Tests clients that pipeline many requests on one stream before reading the first response. */
 
-const BURST = 50_000;
+const BURST_SIZE = 50_000;
 const WATCH = '/etcdserverpb.Watch/Watch';
 const createRequest = { create_request: { ...createDefaultMessage(m.WatchCreateRequest), key: 'k' } };
 
@@ -35,11 +35,11 @@ class Stream<Res extends object> {
   readonly responses: Res[] = [];
   status: string | undefined;
   readonly #stream;
-  readonly #response: MessageType<Res>;
+  readonly #responseType: MessageType<Res>;
   #buffered = Buffer.alloc(0);
 
   constructor(endpoint: string, path: string, response: MessageType<Res>) {
-    this.#response = response;
+    this.#responseType = response;
     const session = connect(`http://${endpoint}`);
     session.on('error', () => {});
     cleanups.push(() => session.destroy());
@@ -83,7 +83,7 @@ class Stream<Res extends object> {
     let at = 0;
     while (bytes.length - at >= 5 && bytes.length - at - 5 >= bytes.readUInt32BE(at + 1)) {
       const end = at + 5 + bytes.readUInt32BE(at + 1);
-      this.responses.push(decode(this.#response, bytes.subarray(at + 5, end)));
+      this.responses.push(decode(this.#responseType, bytes.subarray(at + 5, end)));
       at = end;
     }
     this.#buffered = bytes.subarray(at);
@@ -95,17 +95,17 @@ async function readMetric(name: string): Promise<number> {
   return Number(new RegExp(`^${name} (.*)$`, 'm').exec(text)?.[1]);
 }
 
-const repeat = <T>(item: T, count = BURST): T[] => new Array<T>(count).fill(item);
+const repeat = <T>(item: T, count = BURST_SIZE): T[] => new Array<T>(count).fill(item);
 
 describe('a client that sends a burst on one stream and reads the responses', () => {
   it.each([
     ['a member', () => member.endpoint],
     ['the proxy', () => proxy.endpoint],
   ])(
-    `creates ${BURST} watches on %s in order, and can cancel them`,
+    `creates ${BURST_SIZE} watches on %s in order, and can cancel them`,
     async (_name, endpoint) => {
       const stream = new Stream(endpoint(), WATCH, m.WatchResponse).read().send(m.WatchRequest, repeat(createRequest));
-      await stream.waitForResponses(BURST);
+      await stream.waitForResponses(BURST_SIZE);
       const created = stream.responses.splice(0);
       expect(
         created.findIndex(({ created, canceled, watch_id }, i) => !created || canceled || watch_id !== BigInt(i)),
@@ -114,7 +114,7 @@ describe('a client that sends a burst on one stream and reads the responses', ()
         m.WatchRequest,
         created.map(({ watch_id }) => ({ cancel_request: { watch_id } })),
       );
-      await stream.waitForResponses(BURST);
+      await stream.waitForResponses(BURST_SIZE);
       expect(stream.responses.findIndex(({ canceled, watch_id }, i) => !canceled || watch_id !== BigInt(i))).toBe(-1);
     },
     120_000,
@@ -123,7 +123,7 @@ describe('a client that sends a burst on one stream and reads the responses', ()
   it('gets a response to every progress request', async () => {
     const requests = [createRequest, ...repeat({ progress_request: {} })];
     const stream = new Stream(member.endpoint, WATCH, m.WatchResponse).read().send(m.WatchRequest, requests);
-    await stream.waitForResponses(1 + BURST);
+    await stream.waitForResponses(1 + BURST_SIZE);
     expect(stream.status).toBeUndefined();
   });
 
@@ -131,13 +131,13 @@ describe('a client that sends a burst on one stream and reads the responses', ()
     ['a member', () => member.endpoint],
     ['the proxy', () => proxy.endpoint],
   ])(
-    `receives ${BURST} lease renewals from %s in order`,
+    `receives ${BURST_SIZE} lease renewals from %s in order`,
     async (_name, endpoint) => {
-      const requests = Array.from({ length: BURST }, (_, i) => ({ ID: BigInt(i + 1) }));
+      const requests = Array.from({ length: BURST_SIZE }, (_, i) => ({ ID: BigInt(i + 1) }));
       const stream = new Stream(endpoint(), '/etcdserverpb.Lease/LeaseKeepAlive', m.LeaseKeepAliveResponse)
         .read()
         .send(m.LeaseKeepAliveRequest, requests);
-      await stream.waitForResponses(BURST);
+      await stream.waitForResponses(BURST_SIZE);
       expect(stream.responses.findIndex(({ ID }, i) => ID !== BigInt(i + 1))).toBe(-1);
     },
     90_000,
@@ -192,7 +192,7 @@ describe('a client that sends a burst on one stream and does not read', () => {
       .toBe(true);
     expect(watchers).toBeLessThan(10_000);
     stream.read();
-    await stream.waitForResponses(BURST);
+    await stream.waitForResponses(BURST_SIZE);
     expect(stream.status).toBeUndefined();
   });
 });

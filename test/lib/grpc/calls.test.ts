@@ -9,7 +9,7 @@ import { RequestHeaders } from '../../../lib/grpc/http2/header-list.ts';
 import { createGrpcHandler, isGrpc } from '../../../lib/grpc/server/server.ts';
 import {
   addLengthPrefix,
-  beginCall,
+  buildCallStart,
   callHeaders,
   createHarness,
   decodeRevision,
@@ -97,7 +97,7 @@ describe('unary calls', () => {
     const r = await createHarness();
     r.onUnary = ({ done }) => done(putResponse(1));
     const bytes = [...addLengthPrefix(putRequest('k'.repeat(200)))].map((byte) => data(1, Buffer.from([byte])));
-    await r.client.send(beginCall(1, PUT), ...bytes, data(1, '', true));
+    await r.client.send(buildCallStart(1, PUT), ...bytes, data(1, '', true));
     expect(r.unary[0]!.request.key).toBe('k'.repeat(200));
     expect(r.status(1)).toBe('0');
   });
@@ -105,9 +105,9 @@ describe('unary calls', () => {
   it('accept an empty message', async () => {
     const r = await createHarness();
     r.onUnary = ({ done }) => done(putResponse(1));
-    await r.client.send(beginCall(1, PUT), data(1, addLengthPrefix(Buffer.alloc(0)), true));
+    await r.client.send(buildCallStart(1, PUT), data(1, addLengthPrefix(Buffer.alloc(0)), true));
     await r.client.send(
-      beginCall(3, PUT),
+      buildCallStart(3, PUT),
       data(3, addLengthPrefix(Buffer.alloc(0)).subarray(0, 2)),
       data(3, Buffer.alloc(3), true),
     );
@@ -120,11 +120,11 @@ describe('unary calls', () => {
     const missingMessage = 'cardinality violation: received no request message from non-client-streaming RPC';
     const multipleMessages = 'cardinality violation: received multiple request messages for non-client-streaming RPC';
     const message = addLengthPrefix(putRequest('k'));
-    await r.client.send(headers(1, callHeaders(PUT)), beginCall(3, PUT), data(3, '', true));
-    await r.client.send(beginCall(5, PUT), data(5, Buffer.concat([message, message]), true));
-    await r.client.send(beginCall(7, PUT), data(7, message), data(7, message, true));
-    await r.client.send(beginCall(9, PUT), data(9, message.subarray(0, 7), true));
-    await r.client.send(beginCall(11, PUT), data(11, message.subarray(0, 3), true));
+    await r.client.send(headers(1, callHeaders(PUT)), buildCallStart(3, PUT), data(3, '', true));
+    await r.client.send(buildCallStart(5, PUT), data(5, Buffer.concat([message, message]), true));
+    await r.client.send(buildCallStart(7, PUT), data(7, message), data(7, message, true));
+    await r.client.send(buildCallStart(9, PUT), data(9, message.subarray(0, 7), true));
+    await r.client.send(buildCallStart(11, PUT), data(11, message.subarray(0, 3), true));
     expect([1, 3, 5, 7, 9, 11].map((id) => r.status(id))).toEqual([
       `13 ${missingMessage}`,
       `13 ${missingMessage}`,
@@ -139,7 +139,7 @@ describe('unary calls', () => {
 
   it('reject bytes that are not a valid message', async () => {
     const r = await createHarness();
-    await r.client.send(beginCall(1, PUT), data(1, addLengthPrefix(Buffer.from([0x0a, 0x7f])), true));
+    await r.client.send(buildCallStart(1, PUT), data(1, addLengthPrefix(Buffer.from([0x0a, 0x7f])), true));
     expect(r.status(1)).toMatch(/^13 grpc: failed to unmarshal the received message: proto: cannot parse/);
     expect(r.bugs).toEqual([]);
   });
@@ -242,13 +242,13 @@ describe('request validation', () => {
     const overhead = putRequest('k', Buffer.alloc(200)).length - 200;
     const exact = putRequest('k', Buffer.alloc(MAX_REQUEST_BYTES - overhead));
     expect(exact).toHaveLength(MAX_REQUEST_BYTES);
-    await r.client.send(beginCall(1, PUT), data(1, addLengthPrefix(exact), true));
+    await r.client.send(buildCallStart(1, PUT), data(1, addLengthPrefix(exact), true));
     expect(r.status(1)).toBe('0');
     const oversized = addLengthPrefix(Buffer.concat([exact, Buffer.alloc(1)]));
     const tooLarge = `8 grpc: received message larger than max (${MAX_REQUEST_BYTES + 1} vs. ${MAX_REQUEST_BYTES})`;
-    await r.client.send(beginCall(3, PUT), data(3, oversized, true));
+    await r.client.send(buildCallStart(3, PUT), data(3, oversized, true));
     expect(r.status(3)).toBe(tooLarge);
-    await r.client.send(beginCall(5, PUT), data(5, oversized.subarray(0, 5)));
+    await r.client.send(buildCallStart(5, PUT), data(5, oversized.subarray(0, 5)));
     expect(r.status(5)).toBe(tooLarge);
     expect(r.client.resets).toEqual(['5 NO_ERROR']);
     await r.client.send(data(5, oversized.subarray(5), true), put(7));
@@ -258,18 +258,18 @@ describe('request validation', () => {
 
   it('immediately rejects a declared size of 4 GiB', async () => {
     const r = await createHarness();
-    await r.client.send(beginCall(1, PUT), data(1, Buffer.from([0, 0xff, 0xff, 0xff, 0xff])));
+    await r.client.send(buildCallStart(1, PUT), data(1, Buffer.from([0, 0xff, 0xff, 0xff, 0xff])));
     expect(r.status(1)).toBe('8 grpc: received message larger than max (4294967295 vs. 1000)');
   });
 
   it('limits the total bytes of incomplete messages across all calls', async () => {
     const r = await createHarness({ maxRequestBytes: 100_000, assemblyBytesMax: 40_000 });
     const half = addLengthPrefix(Buffer.alloc(50_000)).subarray(0, 16_000);
-    await r.client.send(beginCall(1, PUT), data(1, half), beginCall(3, PUT), data(3, half));
+    await r.client.send(buildCallStart(1, PUT), data(1, half), buildCallStart(3, PUT), data(3, half));
     expect(r.client.headers(1)).toEqual([]);
-    await r.client.send(beginCall(5, PUT), data(5, half));
+    await r.client.send(buildCallStart(5, PUT), data(5, half));
     expect(r.status(5)).toBe('8 too many concurrent incoming requests');
-    await r.client.send(rst(1), beginCall(7, PUT), data(7, half)); // the reset frees the bytes of stream 1
+    await r.client.send(rst(1), buildCallStart(7, PUT), data(7, half)); // the reset frees the bytes of stream 1
     expect(r.client.headers(7)).toEqual([]);
   });
 });
@@ -281,10 +281,10 @@ describe('compression', () => {
     const r = await createHarness();
     r.onUnary = ({ done }) => done(putResponse(1));
     await r.client.send(
-      beginCall(1, PUT, [['grpc-encoding', 'gzip']]),
+      buildCallStart(1, PUT, [['grpc-encoding', 'gzip']]),
       data(1, addLengthPrefix(gzipSync(body), 1), true),
     );
-    await r.client.send(beginCall(3, PUT, [['grpc-encoding', 'gzip']]), data(3, addLengthPrefix(body), true));
+    await r.client.send(buildCallStart(3, PUT, [['grpc-encoding', 'gzip']]), data(3, addLengthPrefix(body), true));
     expect({ status1: r.status(1), status3: r.status(3) }).toEqual({ status1: '0', status3: '0' });
     expect(r.unary.map((seen) => seen.request.key)).toEqual(['compressed', 'compressed']);
     expect(r.unary[0]!.request.value).toHaveLength(500);
@@ -298,15 +298,15 @@ describe('compression', () => {
       return addLengthPrefix(gzipSync(putRequest('k', Buffer.alloc(bytes - overhead))), 1);
     };
     await r.client.send(
-      beginCall(1, PUT, [['grpc-encoding', 'gzip']]),
+      buildCallStart(1, PUT, [['grpc-encoding', 'gzip']]),
       data(1, compressedMessage(MAX_REQUEST_BYTES), true),
     );
     await r.client.send(
-      beginCall(3, PUT, [['grpc-encoding', 'gzip']]),
+      buildCallStart(3, PUT, [['grpc-encoding', 'gzip']]),
       data(3, compressedMessage(MAX_REQUEST_BYTES + 1), true),
     );
     const bomb = addLengthPrefix(gzipSync(Buffer.alloc(900_000)), 1);
-    await r.client.send(beginCall(5, PUT, [['grpc-encoding', 'gzip']]), data(5, bomb, true));
+    await r.client.send(buildCallStart(5, PUT, [['grpc-encoding', 'gzip']]), data(5, bomb, true));
     expect(r.status(1)).toBe('0');
     expect(r.status(3)).toBe(`8 grpc: received message after decompression larger than max ${MAX_REQUEST_BYTES}`);
     expect(r.status(5)).toBe(r.status(3));
@@ -315,11 +315,14 @@ describe('compression', () => {
   it('rejects unknown encodings and invalid data', async () => {
     const r = await createHarness();
     const gzip = [['grpc-encoding', 'gzip']] as const;
-    await r.client.send(beginCall(1, PUT), data(1, addLengthPrefix(body, 1), true));
-    await r.client.send(beginCall(3, PUT, [['grpc-encoding', 'identity']]), data(3, addLengthPrefix(body, 1), true));
-    await r.client.send(beginCall(5, PUT), data(5, addLengthPrefix(body, 2), true));
-    await r.client.send(beginCall(7, PUT, gzip), data(7, addLengthPrefix(Buffer.from('no gzip'), 1), true));
-    await r.client.send(beginCall(9, PUT, [['grpc-encoding', 'snappy']]), data(9, addLengthPrefix(body, 1), true));
+    await r.client.send(buildCallStart(1, PUT), data(1, addLengthPrefix(body, 1), true));
+    await r.client.send(
+      buildCallStart(3, PUT, [['grpc-encoding', 'identity']]),
+      data(3, addLengthPrefix(body, 1), true),
+    );
+    await r.client.send(buildCallStart(5, PUT), data(5, addLengthPrefix(body, 2), true));
+    await r.client.send(buildCallStart(7, PUT, gzip), data(7, addLengthPrefix(Buffer.from('no gzip'), 1), true));
+    await r.client.send(buildCallStart(9, PUT, [['grpc-encoding', 'snappy']]), data(9, addLengthPrefix(body, 1), true));
     expect([1, 3, 5].map((id) => r.status(id))).toEqual([
       '13 grpc: compressed flag set with identity or empty encoding',
       '13 grpc: compressed flag set with identity or empty encoding',
@@ -335,7 +338,7 @@ describe('compression', () => {
 describe('streaming calls', () => {
   it('exchange messages in order until both sides have closed', async () => {
     const r = await createHarness();
-    await r.client.send(beginCall(1, WATCH));
+    await r.client.send(buildCallStart(1, WATCH));
     const seen = r.streams[0]!;
     expect(r.client.headers(1)).toEqual([]);
     seen.responder.send({ count: 1 });
@@ -359,7 +362,7 @@ describe('streaming calls', () => {
 
   it('batch the responses from one event loop turn into a single write', async () => {
     const r = await createHarness();
-    await r.client.send(beginCall(1, WATCH), beginCall(3, WATCH));
+    await r.client.send(buildCallStart(1, WATCH), buildCallStart(3, WATCH));
     r.client.writes = 0;
     for (let i = 0; i < 50; i++) for (const { responder } of r.streams) responder.send({ count: i });
     await settle();
@@ -368,7 +371,7 @@ describe('streaming calls', () => {
 
   it('can end with an error before or after messages, which resets the request stream', async () => {
     const r = await createHarness();
-    await r.client.send(beginCall(1, WATCH), beginCall(3, WATCH));
+    await r.client.send(buildCallStart(1, WATCH), buildCallStart(3, WATCH));
     r.streams[0]!.responder.end(rosterError('NoLeader'));
     r.streams[1]!.responder.send({ count: 1 });
     r.streams[1]!.responder.end(rosterError('NoLeader'));
@@ -395,7 +398,7 @@ describe('streaming calls', () => {
       responder.send({ count: 1 });
       responder.end();
     };
-    await r.client.send(beginCall(1, WATCH), data(1, addLengthPrefix(rangeRequest('late')), true));
+    await r.client.send(buildCallStart(1, WATCH), data(1, addLengthPrefix(rangeRequest('late')), true));
     expect(r.status(1)).toBe('0');
     expect(r.messages(1)).toHaveLength(1);
     expect(r.streams[0]).toMatchObject({ cancels: 0, requests: [] });
@@ -406,7 +409,7 @@ describe('streaming calls', () => {
     await r.client.send(
       settings([[Setting.INITIAL_WINDOW_SIZE, 100]]),
       windowUpdate(0, 1_000_000),
-      beginCall(1, WATCH),
+      buildCallStart(1, WATCH),
     );
     const { responder } = r.streams[0]!;
     let drains = 0;
@@ -428,9 +431,9 @@ describe('streaming calls', () => {
 
   it('end on an invalid message and cancel the handler', async () => {
     const r = await createHarness();
-    await r.client.send(beginCall(1, WATCH), data(1, addLengthPrefix(Buffer.from([0xff]))));
-    await r.client.send(beginCall(3, WATCH), data(3, addLengthPrefix(Buffer.alloc(MAX_REQUEST_BYTES + 1))));
-    await r.client.send(beginCall(5, WATCH), data(5, addLengthPrefix(rangeRequest('k')).subarray(0, 4), true));
+    await r.client.send(buildCallStart(1, WATCH), data(1, addLengthPrefix(Buffer.from([0xff]))));
+    await r.client.send(buildCallStart(3, WATCH), data(3, addLengthPrefix(Buffer.alloc(MAX_REQUEST_BYTES + 1))));
+    await r.client.send(buildCallStart(5, WATCH), data(5, addLengthPrefix(rangeRequest('k')).subarray(0, 4), true));
     expect(r.status(1)).toMatch(/^13 grpc: failed to unmarshal/);
     expect(r.status(3)).toMatch(/^8 grpc: received message larger than max/);
     expect(r.status(5)).toBe('13 unexpected EOF');
@@ -443,7 +446,7 @@ describe('streaming calls', () => {
 
   it('are all closed by endStreams(), which does not affect unary calls', async () => {
     const r = await createHarness();
-    await r.client.send(beginCall(1, WATCH), beginCall(3, WATCH), put(5));
+    await r.client.send(buildCallStart(1, WATCH), buildCallStart(3, WATCH), put(5));
     r.handler.endStreams(rosterError('Stopped'));
     await settle();
     expect({ status1: r.status(1), status3: r.status(3), status5: r.status(5) }).toEqual({
@@ -461,7 +464,7 @@ describe('streaming calls', () => {
   it('are rejected after endStreams(), because they would delay shutdown', async () => {
     const r = await createHarness();
     r.handler.endStreams(rosterError('Stopped'));
-    await r.client.send(beginCall(1, WATCH), put(3));
+    await r.client.send(buildCallStart(1, WATCH), put(3));
     expect(r.status(1)).toBe('14 etcdserver: server stopped');
     expect({ streams: r.streams.length, unary: r.unary.length }).toEqual({ streams: 0, unary: 1 });
   });
@@ -469,7 +472,7 @@ describe('streaming calls', () => {
   it('are canceled after the handler returns if they ended while it was running', async () => {
     const r = await createHarness();
     r.onOpen = () => r.handler.endStreams(rosterError('Stopped'));
-    await r.client.send(beginCall(1, WATCH));
+    await r.client.send(buildCallStart(1, WATCH));
     expect(r.status(1)).toBe('14 etcdserver: server stopped');
     expect(r.streams[0]).toMatchObject({ cancels: 1 });
   });
@@ -479,7 +482,7 @@ describe('streaming calls', () => {
     r.onOpen = () => {
       throw new Error('in open');
     };
-    await r.client.send(beginCall(1, WATCH));
+    await r.client.send(buildCallStart(1, WATCH));
     expect(r.status(1)).toBe('13 internal error');
     expect(r.bugs).toEqual([new Error('in open')]);
   });

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { rosterError } from '../../../core/errors.ts';
 import { ErrorCode, Setting } from '../../../lib/grpc/http2/frames.ts';
-import { addLengthPrefix, beginCall, createHarness, PUT, put, putRequest, putResponse, WATCH } from './harness.ts';
+import { addLengthPrefix, buildCallStart, createHarness, PUT, put, putRequest, putResponse, WATCH } from './harness.ts';
 import { data, destroyClients, rst, settings, settle } from './http2/support.ts';
 
 /** Tests calls that end early, either through client cancellation or at their deadline. */
@@ -11,7 +11,7 @@ afterEach(destroyClients);
 describe('cancellation', () => {
   it('notifies the handler once on a stream reset or a lost connection', async () => {
     const r = await createHarness();
-    await r.client.send(put(1), beginCall(3, WATCH), put(5), beginCall(7, WATCH));
+    await r.client.send(put(1), buildCallStart(3, WATCH), put(5), buildCallStart(7, WATCH));
     const notifications: string[] = [];
     for (const [i, { call }] of [...r.unary, ...r.streams].entries()) {
       call.onCancel(() => notifications.push(`first ${i}`));
@@ -20,7 +20,7 @@ describe('cancellation', () => {
     await r.client.send(rst(1), rst(3));
     expect(notifications).toEqual(['first 0', 'second 0', 'first 2', 'second 2']);
     expect(r.unary.map((seen) => seen.call.cancelled)).toEqual([true, false]);
-    r.client.wire.destroy();
+    r.client.socket.destroy();
     await settle();
     expect(notifications.slice(4)).toEqual(['first 1', 'second 1', 'first 3', 'second 3']);
     expect(r.streams.map((seen) => seen.cancels)).toEqual([1, 1]);
@@ -35,14 +35,14 @@ describe('cancellation', () => {
 
   it('does not fire after a call has ended', async () => {
     const r = await createHarness();
-    await r.client.send(put(1), beginCall(3, WATCH));
+    await r.client.send(put(1), buildCallStart(3, WATCH));
     let cancels = 0;
     r.unary[0]!.call.onCancel(() => cancels++);
     r.streams[0]!.call.onCancel(() => cancels++);
     r.unary[0]!.done(putResponse(1));
     r.streams[0]!.responder.end();
     await r.client.send(rst(1), rst(3, ErrorCode.CANCEL));
-    r.client.wire.destroy();
+    r.client.socket.destroy();
     await settle();
     expect(cancels).toBe(0);
     expect(r.streams[0]!.cancels).toBe(0);
@@ -70,7 +70,7 @@ describe('deadlines', () => {
 
   it('end the call with DEADLINE_EXCEEDED and cancel the handler', async () => {
     const r = await createHarness();
-    await r.client.send(put(1, 'k', [['grpc-timeout', '100m']]), beginCall(3, WATCH, [['grpc-timeout', '200m']]));
+    await r.client.send(put(1, 'k', [['grpc-timeout', '100m']]), buildCallStart(3, WATCH, [['grpc-timeout', '200m']]));
     let cancels = 0;
     r.unary[0]!.call.onCancel(() => cancels++);
     vi.advanceTimersByTime(99);
@@ -93,7 +93,7 @@ describe('deadlines', () => {
   it('apply while the request is incomplete', async () => {
     const r = await createHarness();
     await r.client.send(
-      beginCall(1, PUT, [['grpc-timeout', '1S']]),
+      buildCallStart(1, PUT, [['grpc-timeout', '1S']]),
       data(1, addLengthPrefix(putRequest('k')).subarray(0, 6)),
     );
     vi.advanceTimersByTime(1_100);

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { DEADLINE_TICK_MS, DeadlineEntry, Deadlines, parseTimeout } from '../../../lib/grpc/server/deadlines.ts';
+import { DEADLINE_TICK_MS, DeadlineEntry, DeadlineWheel, parseTimeout } from '../../../lib/grpc/server/deadlines.ts';
 import { scaleRuns } from '../../support/tier.ts';
 
 class Alarm extends DeadlineEntry {
@@ -21,7 +21,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-describe('Deadlines', () => {
+describe('DeadlineWheel', () => {
   it('never expire early, expire at most two ticks late, and never expire once cleared', () => {
     fc.assert(
       fc.property(
@@ -34,7 +34,7 @@ describe('Deadlines', () => {
           { maxLength: 30 },
         ),
         (plans) => {
-          const deadlines = new Deadlines();
+          const deadlines = new DeadlineWheel();
           const originMs = performance.now();
           const steps: [number, () => void][] = [];
           const alarms = plans.map((plan) => {
@@ -67,7 +67,7 @@ describe('Deadlines', () => {
   });
 
   it('allow an expiring deadline to clear or set another deadline', () => {
-    const deadlines = new Deadlines();
+    const deadlines = new DeadlineWheel();
     const [first, second, third] = [new Alarm(), new Alarm(), new Alarm()] as const;
     deadlines.set(first, 100);
     deadlines.set(second, 100);
@@ -84,7 +84,7 @@ describe('Deadlines', () => {
   });
 
   it('stop the timer when no deadlines remain, and restart it on demand', () => {
-    const deadlines = new Deadlines();
+    const deadlines = new DeadlineWheel();
     deadlines.set(new Alarm(), 10);
     vi.advanceTimersByTime(100);
     expect(vi.getTimerCount()).toBe(1);
@@ -98,7 +98,7 @@ describe('Deadlines', () => {
   });
 
   it('expire all overdue deadlines after the event loop was blocked', () => {
-    const deadlines = new Deadlines();
+    const deadlines = new DeadlineWheel();
     const alarms = Array.from({ length: 100 }, (_, i) => {
       const alarm = new Alarm();
       deadlines.set(alarm, i * 500);

@@ -13,7 +13,7 @@ import { FRAME_BYTES_MAX, FrameType, Setting } from '../../../lib/grpc/http2/fra
 import { createGrpcHandler } from '../../../lib/grpc/server/server.ts';
 import { instrumentMethods } from '../../../server/api/monitoring/call-counts.ts';
 import { StreamInterceptor } from '../../../server/api/rpc/stream-interceptor.ts';
-import { beginCall, WATCH } from './harness.ts';
+import { buildCallStart, WATCH } from './harness.ts';
 import { Client, destroyClients, settle, windowUpdate } from './http2/support.ts';
 
 afterEach(destroyClients);
@@ -34,7 +34,7 @@ async function openStreams(count: number, windowBytes = WINDOW_BYTES) {
   const client = new Client({ onStream: createGrpcHandler(methods, { maxRequestBytes: 1000, onBug }) });
   await client.handshake([[Setting.INITIAL_WINDOW_SIZE, windowBytes]]);
   await client.send(windowUpdate(0, WINDOW_BYTES));
-  for (let i = 0; i < count; i++) await client.send(beginCall(2 * i + 1, WATCH));
+  for (let i = 0; i < count; i++) await client.send(buildCallStart(2 * i + 1, WATCH));
   return { client, responders, counts: counts.get(WATCH)! };
 }
 

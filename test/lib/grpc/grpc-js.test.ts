@@ -1,12 +1,12 @@
 import * as grpc from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { otherError, rosterError } from '../../../core/errors.ts';
-import { ANYONE } from '../../../core/rpc/access.ts';
+import { PUBLIC_ACCESS } from '../../../core/rpc/access.ts';
 import { rpc } from '../../../core/rpc/rpc.ts';
 import { decode, encode } from '../../../core/wire/binary.ts';
 import { PutRequest, PutResponse, RangeRequest, RangeResponse } from '../../../core/wire/messages.ts';
 import type { MessageType } from '../../../core/wire/schema.ts';
-import type { CallContext, Method, Responder, UnaryDone } from '../../../lib/grpc/call/service.ts';
+import type { CallContext, Method, Responder, UnaryCallback } from '../../../lib/grpc/call/service.ts';
 import { createGrpcHandler, type GrpcHandler } from '../../../lib/grpc/server/server.ts';
 import { createListener, type Listener } from '../../../server/transport/listen/http2-listener.ts';
 import { Tls } from '../../../server/transport/tls/tls.ts';
@@ -23,7 +23,7 @@ interface Server {
   readonly handler: GrpcHandler;
   readonly port: number;
   /** Unary calls that the test has not yet responded to. */
-  readonly held: { call: CallContext; done: UnaryDone<object> }[];
+  readonly held: { call: CallContext; done: UnaryCallback<object> }[];
   cancelled: number;
   bugs: unknown[];
 }
@@ -35,9 +35,9 @@ async function serve(
   const state = { held: [] as Server['held'], cancelled: 0, bugs: [] as unknown[] };
   const methods: Method[] = [
     {
-      ...rpc('/test/Put', PutRequest, PutResponse, { access: ANYONE }),
+      ...rpc('/test/Put', PutRequest, PutResponse, { access: PUBLIC_ACCESS }),
       kind: 'unary',
-      handle: (call: CallContext, request: PutRequest, done: UnaryDone<object>) => {
+      handle: (call: CallContext, request: PutRequest, done: UnaryCallback<object>) => {
         if (request.key === 'hold') {
           state.held.push({ call, done });
           call.onCancel(() => {
@@ -52,7 +52,7 @@ async function serve(
       },
     },
     {
-      ...rpc('/test/Echo', RangeRequest, RangeResponse, { access: ANYONE, streaming: 'both' }),
+      ...rpc('/test/Echo', RangeRequest, RangeResponse, { access: PUBLIC_ACCESS, streaming: 'both' }),
       kind: 'stream',
       open: (_call: CallContext, responder: Responder<object>) => {
         let keepOpen = false;

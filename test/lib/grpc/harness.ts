@@ -1,11 +1,11 @@
 /** Sends gRPC calls through the in-memory HTTP/2 client to methods whose behavior the test controls. */
 
-import { ANYONE } from '../../../core/rpc/access.ts';
+import { PUBLIC_ACCESS } from '../../../core/rpc/access.ts';
 import { rpc } from '../../../core/rpc/rpc.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { decode, encode } from '../../../core/wire/binary.ts';
 import { PutRequest, PutResponse, RangeRequest, RangeResponse } from '../../../core/wire/messages.ts';
-import type { CallContext, Method, Responder, UnaryDone } from '../../../lib/grpc/call/service.ts';
+import type { CallContext, Method, Responder, UnaryCallback } from '../../../lib/grpc/call/service.ts';
 import type { HeaderField } from '../../../lib/grpc/http2/header-list.ts';
 import { createGrpcHandler, type GrpcHandler, type GrpcOptions } from '../../../lib/grpc/server/server.ts';
 import { Client, data, open } from './http2/support.ts';
@@ -17,7 +17,7 @@ export const MAX_REQUEST_BYTES = 1000;
 export interface RecordedUnaryCall {
   readonly call: CallContext;
   readonly request: PutRequest;
-  readonly done: UnaryDone<object>;
+  readonly done: UnaryCallback<object>;
 }
 
 export class RecordedStreamCall {
@@ -46,16 +46,16 @@ export class GrpcHarness {
   constructor(options: Partial<GrpcOptions> = {}) {
     const methods: Method[] = [
       {
-        ...rpc(PUT, PutRequest, PutResponse, { access: ANYONE }),
+        ...rpc(PUT, PutRequest, PutResponse, { access: PUBLIC_ACCESS }),
         kind: 'unary',
-        handle: (call: CallContext, request: PutRequest, done: UnaryDone<object>) => {
+        handle: (call: CallContext, request: PutRequest, done: UnaryCallback<object>) => {
           const seen = { call, request, done };
           this.unary.push(seen);
           this.onUnary(seen);
         },
       },
       {
-        ...rpc(WATCH, RangeRequest, RangeResponse, { access: ANYONE, streaming: 'both' }),
+        ...rpc(WATCH, RangeRequest, RangeResponse, { access: PUBLIC_ACCESS, streaming: 'both' }),
         kind: 'stream',
         open: (call: CallContext, responder: Responder<object>) => {
           const seen = new RecordedStreamCall(call, responder);
@@ -121,7 +121,7 @@ export function callHeaders(path: string, extraHeaders: readonly HeaderField[] =
   ];
 }
 
-export const beginCall = (streamId: number, path: string, extraHeaders: readonly HeaderField[] = []): Buffer =>
+export const buildCallStart = (streamId: number, path: string, extraHeaders: readonly HeaderField[] = []): Buffer =>
   open(streamId, callHeaders(path, extraHeaders));
 
 /** Adds the gRPC length prefix to a message. */
@@ -138,7 +138,7 @@ export const rangeRequest = (key: string): Buffer => Buffer.from(encode(RangeReq
 
 /** Builds the frames for a complete unary call. */
 export const put = (streamId: number, key = 'k', extraHeaders: readonly HeaderField[] = []): Buffer =>
-  Buffer.concat([beginCall(streamId, PUT, extraHeaders), data(streamId, addLengthPrefix(putRequest(key)), true)]);
+  Buffer.concat([buildCallStart(streamId, PUT, extraHeaders), data(streamId, addLengthPrefix(putRequest(key)), true)]);
 
 export const putResponse = (revision: number): object => ({ header: { revision } });
 

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { HeldBytes } from '../../../lib/grpc/server/held-bytes.ts';
+import { PausedRequestBuffer } from '../../../lib/grpc/server/held-bytes.ts';
 
-describe('HeldBytes', () => {
+describe('PausedRequestBuffer', () => {
   it('returns bytes in order regardless of write and read sizes', () => {
-    const held = new HeldBytes();
+    const held = new PausedRequestBuffer();
     const all = Buffer.from(Array.from({ length: 60_000 }, (_, i) => i % 251));
     const read: Buffer[] = [];
     let at = 0;
@@ -24,7 +24,7 @@ describe('HeldBytes', () => {
     take(7);
     add(3);
     while (at < all.length) add(Math.min(999, all.length - at));
-    while (!held.empty) take(10_000);
+    while (!held.isEmpty) take(10_000);
     expect(Buffer.concat(read).equals(all)).toBe(true);
   });
 });

@@ -44,7 +44,7 @@ describe('MessageReader', () => {
           messages.forEach((message, i) => {
             expect(Buffer.compare(message, bodies[i]!)).toBe(0);
           });
-          expect(reader.midMessage).toBe(false);
+          expect(reader.hasPartialMessage).toBe(false);
           expect(memory.bytes).toBe(0);
         },
       ),

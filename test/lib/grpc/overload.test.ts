@@ -9,7 +9,7 @@ import {
   SLICE_MS,
   UNTIMED_REQUESTS,
 } from '../../../lib/grpc/call/request-queue.ts';
-import { addLengthPrefix, beginCall, createHarness, put, rangeRequest, WATCH } from './harness.ts';
+import { addLengthPrefix, buildCallStart, createHarness, put, rangeRequest, WATCH } from './harness.ts';
 import { data, destroyClients, rst } from './http2/support.ts';
 
 afterEach(destroyClients);
@@ -30,7 +30,7 @@ async function createOverloadedHarness(...frames: Buffer[]) {
 
 it('renews leases ahead of the backlog, and handles other streams in arrival order', async () => {
   const request = (id: number, path: string) =>
-    Buffer.concat([beginCall(id, path), data(id, addLengthPrefix(rangeRequest('k')), true)]);
+    Buffer.concat([buildCallStart(id, path), data(id, addLengthPrefix(rangeRequest('k')), true)]);
   const r = await createOverloadedHarness(request(NEXT_ID, WATCH), request(NEXT_ID + 2, rpcs.leaseKeepAlive.path));
   expect(r.streams.map(({ requests }) => requests.length)).toEqual([0, 1]);
   expect(r.unary.length).toBeLessThan(BACKLOG);

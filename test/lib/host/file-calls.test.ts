@@ -3,14 +3,19 @@ import { constants, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { INLINE, INLINE_BYTES_MAX, POOLED, selectFileCalls } from '../../../lib/host/file-calls.ts';
+import {
+  INLINE_BYTES_MAX,
+  INLINE_OPERATIONS,
+  POOLED_OPERATIONS,
+  selectFileOperations,
+} from '../../../lib/host/file-calls.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'roster-file-calls-'));
 afterAll(() => rmSync(directory, { recursive: true }));
 
 describe.each([
-  ['inline', INLINE],
-  ['pooled', POOLED],
+  ['inline', INLINE_OPERATIONS],
+  ['pooled', POOLED_OPERATIONS],
 ])('%s file calls', (_name, calls) => {
   it.each([0, 10, INLINE_BYTES_MAX + 1])('write, rename and read a file of %i bytes', async (size) => {
     const [staged, path, content] = [join(directory, 'staged'), join(directory, 'file'), randomBytes(size)];
@@ -36,7 +41,7 @@ describe.each([
 });
 
 it.runIf(process.platform === 'linux')('runs calls inline only on known local file systems', async () => {
-  expect(await selectFileCalls('/dev/shm/file')).toBe(INLINE);
-  expect(await selectFileCalls('/proc/file')).toBe(POOLED);
-  expect(await selectFileCalls(join(directory, 'missing/file'))).toBe(POOLED);
+  expect(await selectFileOperations('/dev/shm/file')).toBe(INLINE_OPERATIONS);
+  expect(await selectFileOperations('/proc/file')).toBe(POOLED_OPERATIONS);
+  expect(await selectFileOperations(join(directory, 'missing/file'))).toBe(POOLED_OPERATIONS);
 });

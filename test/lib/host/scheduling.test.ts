@@ -9,7 +9,7 @@ describe('Notifier', () => {
   it('resolves a wait on the first notification that satisfies its condition', async () => {
     const notifier = new Notifier();
     let count = 0;
-    const seen = notifier.until(() => count >= 2, { timeoutMs: 100 }).then(() => count);
+    const seen = notifier.waitUntil(() => count >= 2, { timeoutMs: 100 }).then(() => count);
     while (count < 3) {
       count++;
       notifier.notify();
@@ -23,7 +23,7 @@ describe('Notifier', () => {
     const notifier = new Notifier();
     const stop = new AbortController();
     const isDone = vi.fn(() => false);
-    const waits = [notifier.until(isDone, { timeoutMs: 100 }), notifier.until(isDone, { signal: stop.signal })];
+    const waits = [notifier.waitUntil(isDone, { timeoutMs: 100 }), notifier.waitUntil(isDone, { signal: stop.signal })];
     stop.abort();
     await vi.advanceTimersByTimeAsync(100);
     await Promise.all([...waits, notifier.next({ signal: stop.signal })]);

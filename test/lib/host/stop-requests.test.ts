@@ -4,12 +4,12 @@ import {
   listStopSignals,
   onStopRequest,
   SIGNAL_DEBOUNCE_MS,
-  StopRequests,
+  StopSignalDebouncer,
   signalToExitCode,
 } from '../../../lib/host/stop-requests.ts';
 
 it('deduplicates a repeated signal, and treats a different or later signal as a new request', () => {
-  const requests = new StopRequests();
+  const requests = new StopSignalDebouncer();
   const seen = [
     requests.isNew('SIGTERM', 0),
     requests.isNew('SIGTERM', 3),

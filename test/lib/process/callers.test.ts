@@ -34,7 +34,7 @@ afterAll(async () => {
   await store?.stop();
 });
 
-async function prepare({ onTestFinished }: TestContext) {
+async function createFixture({ onTestFinished }: TestContext) {
   const fixture: SupervisorFixture = { client, endpoint: store.endpoint, folder: await createTempDir() };
   const log = new EventLog(fixture.folder);
   const processes: TestProcess[] = [];
@@ -69,7 +69,7 @@ const SUPERVISORS: Record<string, (fixture: SupervisorFixture, command: Command)
 
 describe.concurrent.each(Object.entries(SUPERVISORS))('%s', (supervisor, start) => {
   it.for(Object.entries(PROGRAMS))('reloads, restarts and stops %s', async ([name, program], context) => {
-    const { site, log, actors } = await prepare(context);
+    const { site, log, actors } = await createFixture(context);
     const { actor, reload, restart } = await start(site, program(log));
     actors.push(actor);
     await log.waitFor('start');
@@ -94,7 +94,7 @@ describe.concurrent.each(Object.entries(SUPERVISORS))('%s', (supervisor, start) 
 });
 
 it('exec_cmd starts a replacement only after the process group has exited, both on a change and after a crash', async (context) => {
-  const { site, log, actors } = await prepare(context);
+  const { site, log, actors } = await createFixture(context);
   const { actor, change } = await startRenderer(site, {
     exec_cmd: `${log.buildServerCommand('prefork').join(' ')}; exit $?`,
   });
@@ -144,7 +144,7 @@ const ONE_SHOT_RUNNERS: Record<string, OneShotRunner> = {
 
 describe.concurrent.each(Object.entries(ONE_SHOT_RUNNERS))('%s', (_user, run) => {
   it.for(Object.entries(PROGRAMS))('kills the entire process group of %s on timeout', async ([, program], context) => {
-    const { site, log, actors } = await prepare(context);
+    const { site, log, actors } = await createFixture(context);
     let error: string | undefined;
     // On a busy host, the process may take longer to start.
     for (let timeoutMs = 1_500; !log.events.includes('start') && timeoutMs < 30_000; timeoutMs *= 2) {
@@ -158,7 +158,7 @@ describe.concurrent.each(Object.entries(ONE_SHOT_RUNNERS))('%s', (_user, run) =>
   });
 
   it('leaves a daemon running when the command succeeds', async (context) => {
-    const { site, log, actors } = await prepare(context);
+    const { site, log, actors } = await createFixture(context);
     const error = await run(site, `${log.buildServerCommand().join(' ')} > /dev/null 2>&1 &`, 60_000, actors);
     await log.waitFor('start');
     context.expect([error, log.events, log.running.length]).toEqual([undefined, ['start'], 1]);

@@ -8,7 +8,7 @@ const PAGE = fileURLToPath(new URL('../../../docs/keys.md', import.meta.url));
 const TABLE = /(?<=<!-- Generated: .* -->\n\n)(?:\|.*\n)+/;
 const PLACEHOLDERS = { prefix: '<prefix>', service: '<service>/', node: '<node>/' };
 
-function toCells({ prefixes, per, read = [], readwrite = [] }: Rule): string[] {
+function toCells({ prefixes, scopedBy: per, read = [], readwrite = [] }: Rule): string[] {
   const keys = prefixes
     .map((prefix) => prefix.replace(SYSTEM_PREFIX, '') + (per === undefined ? '' : PLACEHOLDERS[per]))
     .map((prefix) => (prefix === '' ? 'All keys' : `\`${prefix}\``));

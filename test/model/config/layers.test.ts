@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { isOption, mergeLayers } from '../../../model/config/layers.ts';
-import { type ConfigTree, toPlain } from '../../../model/config/tree.ts';
+import { belongsToLayer, mergeLayers } from '../../../model/config/layers.ts';
+import { type ConfigTree, toPlainObject } from '../../../model/config/tree.ts';
 
 describe('configuration layers', () => {
   const merge = (...layers: Record<string, string>[]) =>
-    toPlain(mergeLayers(layers.map((values) => ({ values })))) as ConfigTree;
+    toPlainObject(mergeLayers(layers.map((values) => ({ values })))) as ConfigTree;
 
   it('merge into one tree in which the last layer wins', () => {
     expect(merge({ 'db/host': 'a', 'db/port': '1', name: 'x' }, { 'db/host': 'b' }, { '/db//port': '2' })).toEqual({
@@ -24,7 +24,7 @@ describe('configuration layers', () => {
   it('can be nested, with each key belonging to the innermost layer', () => {
     const prefixes = ['/common/', '/web/', '/web/prod/'];
     const findLayers = (key: string) =>
-      prefixes.filter((prefix) => key.startsWith(prefix) && isOption(key, prefix, prefixes));
+      prefixes.filter((prefix) => key.startsWith(prefix) && belongsToLayer(key, prefix, prefixes));
     expect(['/web/port', '/web/prod/port', '/web/production'].map(findLayers)).toEqual([
       ['/web/'],
       ['/web/prod/'],

@@ -7,17 +7,17 @@ import {
   NODE_RECORD_ENTRIES_MAX,
   NODE_RECORD_RENEWAL_SECONDS,
   NODE_RECORD_TTL_SECONDS,
-  readNodeKey,
-  readNodeRecord,
-  writeNodeRecord,
+  parseNodeKey,
+  parseNodeRecord,
+  serializeNodeRecord,
 } from '../../../model/fleet/node-record.ts';
-import { readFleetKey } from '../../../model/fleet/records.ts';
+import { parseFleetKey } from '../../../model/fleet/records.ts';
 import { summarizeService } from '../../../model/fleet/service-status.ts';
-import { EMPTY_RECORD, instanceKeys, type Keys, processKeys } from './keys.ts';
+import { buildInstanceKeys, buildProcessKeys, EMPTY_RECORD, type Keys } from './keys.ts';
 
 function buildFleetFromKeys(...groups: Keys[]) {
   const keys = groups.flatMap((group) => Object.entries(group));
-  return buildFleet(keys.flatMap(([key, value]) => readFleetKey({ key, value, lease: '7' }) ?? []));
+  return buildFleet(keys.flatMap(([key, value]) => parseFleetKey({ key, value, lease: '7' }) ?? []));
 }
 const summarizeServices = (...groups: Keys[]) =>
   buildFleetFromKeys(...groups).services.map(
@@ -36,7 +36,7 @@ describe('services', () => {
       checks: [{ output: '503\nx' }],
     };
     const keys = [
-      instanceKeys('web', 'a', { attrs: { weight: '3', zone: 'z' }, tags: ['blue'] }),
+      buildInstanceKeys('web', 'a', { attrs: { weight: '3', zone: 'z' }, tags: ['blue'] }),
       { '/_roster/failures/db/primary': JSON.stringify(failure) },
     ];
     expect(summarizeServices(...keys)).toEqual(['db 0/1 1 unhealthy', 'web 1/1 healthy']);
@@ -47,7 +47,7 @@ describe('services', () => {
   });
 
   it('does not report a parent directory of other services as a service without instances', () => {
-    const renderer = processKeys('lb', { role: 'renderer', uses: ['prod', 'web'] });
+    const renderer = buildProcessKeys('lb', { role: 'renderer', uses: ['prod', 'web'] });
     const names = buildFleetFromKeys(renderer, { '/services/prod/api/a': '10.0.0.1:80' }).services.map(
       ({ name }) => name,
     );
@@ -55,7 +55,7 @@ describe('services', () => {
   });
 
   it('takes the node from the record, falling back to parsing a default ID', () => {
-    const { services } = buildFleetFromKeys(instanceKeys('web', 'a', { id: 'custom' }), {
+    const { services } = buildFleetFromKeys(buildInstanceKeys('web', 'a', { id: 'custom' }), {
       '/services/web/old:web:80': '10.0.0.2:80',
       '/services/web/other:thing': '10.0.0.3:80',
     });
@@ -64,23 +64,23 @@ describe('services', () => {
 
   it('shows an instance as in use until its agent has applied the override', () => {
     const override = { '/_roster/overrides/web/a:web:80': '{"state":"draining"}' };
-    expect(buildFleetFromKeys(instanceKeys('web', 'a'), override).services[0]!.instances).toMatchObject([
+    expect(buildFleetFromKeys(buildInstanceKeys('web', 'a'), override).services[0]!.instances).toMatchObject([
       { state: 'up', isOverridePending: true },
     ]);
     expect(summarizeServices(override)).toEqual(['web 0/1 1 draining']);
     expect(summarizeServices({ '/_roster/overrides/web/a:web:80': '{"weight":2}' })).toEqual([]);
   });
 
-  it('counts each instance of an unreachable agent once, whether it is held, expired or known only from a count', () => {
+  it("counts each instance of an unreachable agent once, whether it is held, expired or included only in the agent's total", () => {
     const holds = [{ service: 'web', instances: ['a:web:1'], since: '2026-01-02T03:04:05Z' }];
     const keys = [
-      processKeys('a', { instances: 3, services: { web: 3 } }, false),
+      buildProcessKeys('a', { instances: 3, services: { web: 3 } }, false),
       holdMarkerKeys('web/a:web:1'),
       holdMarkerKeys('web/a:web:2'),
       holdMarkerKeys('web/a:web:4', {}),
     ];
-    expect(summarizeServices(...keys, processKeys('lb', { holds }))).toEqual(['web 0/3 1 held, 2 expired']);
-    expect(summarizeServices(...keys, processKeys('lb', { holds }, false))).toEqual(['web 0/3 3 expired']);
+    expect(summarizeServices(...keys, buildProcessKeys('lb', { holds }))).toEqual(['web 0/3 1 held, 2 expired']);
+    expect(summarizeServices(...keys, buildProcessKeys('lb', { holds }, false))).toEqual(['web 0/3 3 expired']);
   });
 });
 
@@ -89,9 +89,9 @@ describe('nodes', () => {
 
   it('reports a node as unreachable if one of its processes is no longer alive', () => {
     const keys = [
-      instanceKeys('web', 'a'),
-      processKeys('a', lastRecord),
-      processKeys('a', lastRecord, false, 'second'),
+      buildInstanceKeys('web', 'a'),
+      buildProcessKeys('a', lastRecord),
+      buildProcessKeys('a', lastRecord, false, 'second'),
     ];
     expect(buildFleetFromKeys(...keys).nodes).toMatchObject([{ state: 'unreachable', instances: 1, hadInstances: 1 }]);
     expect(summarizeServices(...keys)).toEqual(['web 1/2 1 expired']);
@@ -100,7 +100,7 @@ describe('nodes', () => {
   it('reports an unknown state for an agent without a record, even after a downgrade', () => {
     const old = { '/services/web/a:web:80': '10.0.0.1:80' };
     expect(buildFleetFromKeys(old).nodes).toMatchObject([{ name: 'a', state: 'unknown', versions: [], instances: 1 }]);
-    expect(buildFleetFromKeys(old, processKeys('a', lastRecord, false)).nodes).toMatchObject([
+    expect(buildFleetFromKeys(old, buildProcessKeys('a', lastRecord, false)).nodes).toMatchObject([
       { state: 'unknown', versions: [] },
     ]);
   });
@@ -109,7 +109,7 @@ describe('nodes', () => {
     const name = fc.string({ minLength: 1, unit: 'grapheme' });
     fc.assert(
       fc.property(fc.record({ node: name, process: name, isLiveness: fc.boolean() }), (key) => {
-        expect(readNodeKey(formatNodeKey(key))).toEqual(key);
+        expect(parseNodeKey(formatNodeKey(key))).toEqual(key);
       }),
     );
   });
@@ -118,8 +118,8 @@ describe('nodes', () => {
     const names = Array.from({ length: NODE_RECORD_ENTRIES_MAX + 1 }, (_, i) => `s${i}`);
     const services = Object.fromEntries(names.map((name) => [name, 1]));
     const holds = names.map((service) => ({ service, instances: names, since: '' }));
-    const record = readNodeRecord(
-      writeNodeRecord({ ...EMPTY_RECORD, services, uses: names, holds }),
+    const record = parseNodeRecord(
+      serializeNodeRecord({ ...EMPTY_RECORD, services, uses: names, holds }),
     ) as typeof EMPTY_RECORD;
     expect(record.uses).toEqual(['*']);
     expect(
@@ -127,7 +127,7 @@ describe('nodes', () => {
     ).toEqual(Array(3).fill(NODE_RECORD_ENTRIES_MAX));
   });
 
-  it('reports only the unreachable time that the lease TTL guarantees', () => {
+  it('reports only the minimum unreachable duration implied by the lease TTL', () => {
     const remaining = [NODE_RECORD_TTL_SECONDS + 1, NODE_RECORD_TTL_SECONDS - 600, -1];
     expect(remaining.map(computeMinUnreachableSeconds)).toEqual([0, 600 - NODE_RECORD_RENEWAL_SECONDS, 0]);
   });

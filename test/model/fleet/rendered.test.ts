@@ -1,59 +1,65 @@
 import { describe, expect, it } from 'vitest';
 import { EMPTY_DIGEST } from '../../../model/fleet/named-services.ts';
-import { checkRendered } from '../../../model/fleet/rendered.ts';
-import { type PublishedTemplate, readPublished } from '../../../model/renderer-report.ts';
-import { type InstanceRecord, readInstance } from '../../../model/services/layout.ts';
+import { computeRenderedState } from '../../../model/fleet/rendered.ts';
+import { type PublishedTemplate, parsePublishedTemplate } from '../../../model/renderer-report.ts';
+import { type InstanceRecord, parseInstanceRecord } from '../../../model/services/layout.ts';
 import { digestInstances } from '../../../model/services/list-digest.ts';
 
-const record = (id: string, value: string) => readInstance(`web/${id}`, value) as InstanceRecord;
+const record = (id: string, value: string) => parseInstanceRecord(`web/${id}`, value) as InstanceRecord;
 const a = record('a', '10.0.0.1:80');
 const b = record('b', '10.0.0.2:80');
-const drained = record('b', '{"ip":"10.0.0.2","port":80,"state":"draining"}');
+const drainedRecord = record('b', '{"ip":"10.0.0.2","port":80,"state":"draining"}');
 const digest = (...records: InstanceRecord[]) => digestInstances(records.map(({ instance }) => instance));
 const report = (fields: Partial<PublishedTemplate>): PublishedTemplate => {
   return { resource: 'lb.toml', prefixes: [], state: 'ok', reloads: 0, ...fields };
 };
 
-describe('checkRendered', () => {
+describe('computeRenderedState', () => {
   it('compares only the layouts that the file reads, in any order', () => {
     const file = report({ services: { web: { address: digest(a, b) } } });
-    expect(checkRendered(file, 'web', [b, drained, a]).state).toBe('applied');
-    expect(checkRendered(file, 'web', [a]).state).toBe('pending');
-    expect(checkRendered(file, 'constructor', []).state).toBe('unused');
+    expect(computeRenderedState(file, 'web', [b, drainedRecord, a]).state).toBe('applied');
+    expect(computeRenderedState(file, 'web', [a]).state).toBe('pending');
+    expect(computeRenderedState(file, 'constructor', []).state).toBe('unused');
     const merged = report({ services: { web: { address: digest(a), json: digest() } } });
-    expect(checkRendered(merged, 'web', [a, drained]).state).toBe('pending');
+    expect(computeRenderedState(merged, 'web', [a, drainedRecord]).state).toBe('pending');
   });
 
   it('reports an error only if it prevents the instance list from being applied', () => {
     const file = report({ state: 'failed', error: 'check: exit 1', services: { web: { address: digest(a) } } });
-    expect(checkRendered(file, 'web', [a])).toEqual({ state: 'applied' });
-    expect(checkRendered(file, 'web', [a, b])).toEqual({ state: 'failed', reason: 'check: exit 1' });
+    expect(computeRenderedState(file, 'web', [a])).toEqual({ state: 'applied' });
+    expect(computeRenderedState(file, 'web', [a, b])).toEqual({ state: 'failed', reason: 'check: exit 1' });
   });
 
   it('does not count a held instance as removed', () => {
     const file = report({ services: { web: { address: digest(a), held: ['b'] } } });
-    expect(checkRendered(file, 'web', [a])).toEqual({ state: 'pending', reason: expect.stringMatching(/held.*: b$/) });
-    expect(checkRendered(file, 'web', [a], ['b']).state).toBe('pending');
-    expect(checkRendered(file, 'web', [a], ['c']).state).toBe('applied');
+    expect(computeRenderedState(file, 'web', [a])).toEqual({
+      state: 'pending',
+      reason: expect.stringMatching(/held.*: b$/),
+    });
+    expect(computeRenderedState(file, 'web', [a], ['b']).state).toBe('pending');
+    expect(computeRenderedState(file, 'web', [a], ['c']).state).toBe('applied');
     const truncated = report({ services: { web: { address: digest(a), held: ['b'], heldTruncated: true } } });
-    expect(checkRendered(truncated, 'web', [a], ['c']).state).toBe('pending');
+    expect(computeRenderedState(truncated, 'web', [a], ['c']).state).toBe('pending');
   });
 
   it('treats an unlisted service as empty if the file lists all services, unless the report is truncated', () => {
     const all = report({ services: {}, otherServices: { address: digest() } });
-    expect(checkRendered(all, 'web', []).state).toBe('applied');
-    expect(checkRendered(all, 'web', [a]).state).toBe('pending');
-    expect(checkRendered({ ...all, servicesTruncated: true }, 'web', []).state).toBe('pending');
+    expect(computeRenderedState(all, 'web', []).state).toBe('applied');
+    expect(computeRenderedState(all, 'web', [a]).state).toBe('pending');
+    expect(computeRenderedState({ ...all, servicesTruncated: true }, 'web', []).state).toBe('pending');
   });
 
   it('never confirms a report from a version 0.2.0 renderer', () => {
     const old = report({ prefixes: ['/services'], reads: ['/services/web/'] });
-    expect(checkRendered(old, 'web', [])).toEqual({ state: 'failed', reason: expect.stringContaining('upgrade') });
-    expect(checkRendered(old, 'web-admin', []).state).toBe('unused');
+    expect(computeRenderedState(old, 'web', [])).toEqual({
+      state: 'failed',
+      reason: expect.stringContaining('upgrade'),
+    });
+    expect(computeRenderedState(old, 'web-admin', []).state).toBe('unused');
   });
 
   it('rejects reports with malformed lists', () => {
-    const read = (services: unknown) => readPublished(JSON.stringify({ ...report({}), services }));
+    const read = (services: unknown) => parsePublishedTemplate(JSON.stringify({ ...report({}), services }));
     expect(read({ web: { address: '' } })).toBeDefined();
     for (const web of [null, { json: 1 }, { held: 'a' }, { held: null }]) expect(read({ web })).toBeUndefined();
   });

@@ -1,20 +1,20 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { readHoldAttribute } from '../../../client/registration/hold-attribute.ts';
-import { CatalogState, type LostMarker, readRegistration } from '../../../model/holds/catalog-state.ts';
+import { CatalogState, type LostMarker, parseRegistration } from '../../../model/holds/catalog-state.ts';
 import { ALL_SERVICES, RECORD_PREFIXES } from '../../../model/holds/hold-records.ts';
 import { RESET_WINDOW_MS } from '../../../model/holds/marker-horizon.ts';
 import {
   CHUNK_CHARS,
-  readSavedCatalog,
+  parseSavedCatalog,
   restoreCatalog,
   type SavedCatalog,
-  saveCatalog,
-  writeSavedCatalog,
+  serializeSavedCatalog,
+  toSavedCatalog,
 } from '../../../model/holds/saved-catalog.ts';
 import type { CatalogInstance, Registration } from '../../../model/holds/tracked-instance.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
-import { coversMarker, HOLD_MS_MAX, MARKERS_PREFIX, writeMarker } from '../../../model/services/hold-marker.ts';
+import { coversMarker, HOLD_MS_MAX, MARKERS_PREFIX, serializeMarker } from '../../../model/services/hold-marker.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { scaleRuns } from '../../support/tier.ts';
 
@@ -44,7 +44,7 @@ class Reader {
   readonly state = new CatalogState({ maxMs: HOLD_MS_MAX, isProbing: true, guardMs: 60_000 }, true);
   now = 1_000_000;
   revision = 1;
-  lost: LostMarker[] = [];
+  lostMarkers: LostMarker[] = [];
 
   constructor(ids = '') {
     for (const prefix of RECORD_PREFIXES) this.state.replaceRecords({ prefix, name: ALL_SERVICES }, []);
@@ -61,7 +61,7 @@ class Reader {
         ? JSON.stringify({ ip: '10.0.0.1', port, tags, attrs: { zone }, state, weight })
         : `10.0.0.1:${port}`;
     const revision = ++this.revision;
-    const record = readRegistration({ prefix, name, id }, { value, lease, created: revision, modified: revision });
+    const record = parseRegistration({ prefix, name, id }, { value, lease, created: revision, modified: revision });
     this.state.put(record as Registration, this.now, isReset);
     return this.wait(0);
   }
@@ -73,7 +73,7 @@ class Reader {
 
   mark(id: string, { lease = id, fixedMs, writtenMs = this.now }: InstanceOptions = {}) {
     const leases = Object.fromEntries(LAYOUTS.map((prefix) => [prefix, lease]));
-    return this.setRecord(id, writeMarker({ leases, fixedMs, writer: id, writtenMs }));
+    return this.setRecord(id, serializeMarker({ leases, fixedMs, writer: id, writtenMs }));
   }
 
   setRecord(id: string, value: string | undefined) {
@@ -101,7 +101,7 @@ class Reader {
   }
 
   rebuild(ids: string) {
-    this.lost = this.state.replaceRecords({ prefix: MARKERS_PREFIX, name: ALL_SERVICES }, []);
+    this.lostMarkers = this.state.replaceRecords({ prefix: MARKERS_PREFIX, name: ALL_SERVICES }, []);
     return this.wait(0).expire(ids);
   }
 
@@ -119,15 +119,17 @@ class Reader {
   }
 
   list(tag?: string) {
-    return formatIds(this.state.lists('web').flatMap((list) => list.select(({ tags }) => !tag || tags.includes(tag))));
+    return formatIds(
+      this.state.getLists('web').flatMap((list) => list.select(({ tags }) => !tag || tags.includes(tag))),
+    );
   }
 
   zone(name: string) {
-    return formatIds(this.state.lists('web').flatMap((list) => list.select(({ attrs }) => attrs.zone === name)));
+    return formatIds(this.state.getLists('web').flatMap((list) => list.select(({ attrs }) => attrs.zone === name)));
   }
 
   listGuarded() {
-    return formatIds(this.state.lists('web').flatMap((list) => list.selectGuarded()));
+    return formatIds(this.state.getLists('web').flatMap((list) => list.selectGuarded()));
   }
 }
 
@@ -154,7 +156,7 @@ describe('expired instances', () => {
   it('are held for a day if the last instance expires', () => {
     const reader = new Reader('a').expire('a');
     expect([reader.wait(HOLD_MS_MAX - 1).list(), reader.wait(1).list()]).toEqual(['a*', '']);
-    expect(reader.state.lists()).toEqual([]);
+    expect(reader.state.getLists()).toEqual([]);
   });
 
   it('are held if an unmarked instance was the last to expire', () => {
@@ -175,7 +177,7 @@ describe('expired instances', () => {
   it.each([
     ['has no marker', (reader: Reader) => reader.registerUnmarked('u')],
     ['has hold=false', (reader: Reader) => reader.register('u', { fixedMs: 0 })],
-  ])('are not displaced by the return of an instance that expired with them and %s', (_, register) => {
+  ])('are not displaced when an instance that expired with them returns and %s', (_, register) => {
     const listAfter = ([first, second]: string, gapMs: number) =>
       register(
         register(new Reader('a')).wait(1).expire(first!).wait(gapMs).expire(second!).probe('a', 'open').wait(90_000),
@@ -408,19 +410,19 @@ describe('the guard for unmarked instances', () => {
 });
 
 describe('after a restore or rebuild', () => {
-  it('missing instances are held although their markers are missing too', () => {
+  it('missing instances are held even though their markers are also missing', () => {
     expect(new Reader('ab').rebuild('ab').list()).toBe('a* b*');
   });
 
   it('held instances are released by a marker that turns out to be deleted, or by a later `forget`', () => {
     const reader = new Reader('ab').setRecord('', '2026-01-01').rebuild('ab');
-    reader.state.retract(reader.lost[0]!);
+    reader.state.retractMarker(reader.lostMarkers[0]!);
     expect([reader.setRecord('', '2026-01-01').list(), reader.setRecord('', '2026-01-02').list()]).toEqual(['b*', '']);
   });
 
   it('a rewritten marker cannot be retracted as lost', () => {
     const reader = new Reader('a').rebuild('a').mark('a');
-    reader.state.retract(reader.lost[0]!);
+    reader.state.retractMarker(reader.lostMarkers[0]!);
     expect(reader.wait(0).list()).toBe('a*');
   });
 
@@ -439,7 +441,7 @@ describe('after a restore or rebuild', () => {
     const reader = new Reader('a').delete('/services/', 'a').put('/catalog/', 'a', { state: 'failing', isReset: true });
     const states = () =>
       reader.state
-        .lists('web')[0]!
+        .getLists('web')[0]!
         .select()
         .map(({ state }) => state);
     expect([reader.list(), states()]).toEqual(['a*', ['up']]);
@@ -463,7 +465,7 @@ describe('after a restore or rebuild', () => {
     expect(reader.expire('yz').list()).toBe('z*');
   });
 
-  it('old instances displace nothing, and are not held when they expire', () => {
+  it('instances with old markers do not displace held instances, and are not held when they expire', () => {
     const reader = new Reader('a').rebuild('a').register('z', { isReset: true, writtenMs: 0 });
     expect([reader.list(), reader.wait(15_000).expire('z').list()]).toEqual(['a* z', 'a*']);
   });
@@ -490,7 +492,7 @@ it('keeps a tagged instance listed through expiry and re-registration, for any i
 
 describe('a saved catalog', () => {
   const restart = (reader: Reader) => {
-    const saved = readSavedCatalog(JSON.parse(JSON.stringify(saveCatalog(reader.state, 9, 1))));
+    const saved = parseSavedCatalog(JSON.parse(JSON.stringify(toSavedCatalog(reader.state, 9, 1))));
     const next = Object.assign(new Reader(), { now: reader.now, revision: reader.revision });
     restoreCatalog(next.state, saved as SavedCatalog, () => true, next.now);
     return next;
@@ -511,7 +513,7 @@ describe('a saved catalog', () => {
     const next = restart(new Reader('abc').expire('abc').wait(HOLD_MS_MAX - 10));
     for (const id of 'abc') {
       const leases = { '/services/': id, '/catalog/': id };
-      const marker = writeMarker({ leases, writer: id, writtenMs: 1 });
+      const marker = serializeMarker({ leases, writer: id, writtenMs: 1 });
       next.state.setRecord(MARKERS_PREFIX, `${MARKERS_PREFIX}web/${id}`, marker);
     }
     expect([next.register('x').list(), next.wait(10).list()]).toEqual(['a* b* x', 'x']);
@@ -524,12 +526,12 @@ describe('a saved catalog', () => {
     [{ phase: 'reserved', isListed: true, isReserve: true }, 'agedReserve'],
     [{ phase: 'held', isListed: false }, 'held'],
   ])('reads and writes %j for state %s, matching version 0.3.0', (fields, kind) => {
-    const text = JSON.stringify(saveCatalog(new Reader('a').expire('a').state, 9, 1));
+    const text = JSON.stringify(toSavedCatalog(new Reader('a').expire('a').state, 9, 1));
     const saved = JSON.parse(text, (key, value) => (key === 'absence' ? { sinceMs: 5, ...fields } : value));
     const { state, now } = new Reader();
-    restoreCatalog(state, readSavedCatalog(saved) as SavedCatalog, () => true, now);
-    expect(state.lists('web')[0]!.instances.get('a')!.state.kind).toBe(kind);
-    expect(saveCatalog(state, 9, 1)).toEqual(saved);
+    restoreCatalog(state, parseSavedCatalog(saved) as SavedCatalog, () => true, now);
+    expect(state.getLists('web')[0]!.instances.get('a')!.state.kind).toBe(kind);
+    expect(toSavedCatalog(state, 9, 1)).toEqual(saved);
   });
 
   it('releases instances that were forgotten in the meantime', () => {
@@ -537,11 +539,11 @@ describe('a saved catalog', () => {
   });
 
   it('is rejected or restored without throwing when any one field is corrupted', () => {
-    const text = JSON.stringify(saveCatalog(new Reader('abc').expire('ab').state, 9, 1));
+    const text = JSON.stringify(toSavedCatalog(new Reader('abc').expire('ab').state, 9, 1));
     fc.assert(
       fc.property(fc.nat(150), fc.jsonValue(), (target, replacement) => {
         let index = 0;
-        const saved = readSavedCatalog(JSON.parse(text, (_key, value) => (index++ === target ? replacement : value)));
+        const saved = parseSavedCatalog(JSON.parse(text, (_key, value) => (index++ === target ? replacement : value)));
         const next = new Reader();
         if (!(saved instanceof InvalidRecord)) restoreCatalog(next.state, saved, () => true, next.now);
         expect(next.wait(0).list().length).toBeLessThan(1_000);
@@ -554,8 +556,8 @@ describe('a saved catalog', () => {
 it.each([0, 1, 3_000])('writes a catalog of %i services as JSON in bounded chunks', (count) => {
   const reader = new Reader();
   for (let n = 1; n <= count; n++) reader.registerUnmarked('a', { name: `s${n}`, port: n });
-  const saved = saveCatalog(reader.state, 9, 1);
-  const chunks = [...writeSavedCatalog(saved)];
+  const saved = toSavedCatalog(reader.state, 9, 1);
+  const chunks = [...serializeSavedCatalog(saved)];
   expect(chunks.join('')).toBe(`${JSON.stringify(saved)}\n`);
   for (const { length } of chunks) expect(length).toBeLessThan(CHUNK_CHARS + 1_000);
 });

@@ -12,7 +12,7 @@ import {
   prepareCanary,
   preparePromotion,
   prepareRelease,
-  RELEASES_KEPT,
+  RETAINED_RELEASES_MAX,
 } from '../../../model/releases/publication.ts';
 import type { Configuration } from '../../../model/releases/reader.ts';
 import type { ReleaseRecord } from '../../../model/releases/release.ts';
@@ -120,7 +120,7 @@ it('keeps the newest releases and both fallbacks, whether canaries are promoted 
       const store = new Map<string, string>();
       for (const action of all.flatMap(([kind, times]) => Array<typeof kind>(times).fill(kind))) publish(store, action);
       const { release: stable, previous, last } = JSON.parse(store.get(formatConfigurationKey(PREFIX))!);
-      const newest = Array.from({ length: RELEASES_KEPT }, (_, i) => last - i);
+      const newest = Array.from({ length: RETAINED_RELEASES_MAX }, (_, i) => last - i);
       const expected = new Set([...newest, stable, previous].filter((number) => number > 0));
       const kept = [...store.keys()].filter((key) => key.startsWith(RELEASES_PREFIX));
       const numbers = kept.map((key) => Number(key.slice(`${RELEASES_PREFIX}${PREFIX}`.length)));

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { encodeUtf8 } from '../../../model/byte-text.ts';
 import { parseReport } from '../../../model/releases/subscribers.ts';
 import { matchesStamps, type Stamps } from '../../../model/rollouts/change.ts';
-import type { Tally } from '../../../model/rollouts/completion.ts';
+import type { RolloutTally } from '../../../model/rollouts/completion.ts';
 import { InstanceTracker } from '../../../model/rollouts/instance-tracker.ts';
 import { countAllowedTurns, parseParallelism } from '../../../model/rollouts/policy.ts';
 import { summarizeRollouts } from '../../../model/rollouts/progress.ts';
@@ -46,7 +46,7 @@ describe('stamps', () => {
 });
 
 describe('rollout records', () => {
-  it('have keys that identify their group, and parse as reports that match no configuration', () => {
+  it('have keys that identify their group, and match no configuration when parsed as reports', () => {
     fc.assert(
       fc.property(fc.record({ prefix, group }), section, (name, section) => {
         const key = `${formatGroupPrefix(name)}${SECTIONS[section]}id`;
@@ -96,8 +96,8 @@ it.each(['0', '0%', '101%', '-1', '1.5', '', 'all'])('--max-parallel rejects "%s
 it('--wait ignores a rejection that an instance retracts within seconds', () => {
   const attendance = new InstanceTracker();
   const base = { total: 1, updated: 0, names: new Set(['a']), pending: ['a'], unpaced: 0 };
-  const rejected: Tally = { ...base, completion: { kind: 'rejected', instance: 'a', why: 'x' } };
-  const pending: Tally = { ...base, completion: { kind: 'pending' } };
+  const rejected: RolloutTally = { ...base, completion: { kind: 'rejected', instance: 'a', why: 'x' } };
+  const pending: RolloutTally = { ...base, completion: { kind: 'pending' } };
   const polls = [
     [rejected, 10_000],
     [rejected, 11_000],

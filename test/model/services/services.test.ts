@@ -5,10 +5,10 @@ import { z } from 'zod';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { mergeRecords } from '../../../model/services/catalog.ts';
 import { isInstanceAddress } from '../../../model/services/ip-address.ts';
-import { type InstanceRecord, readInstance } from '../../../model/services/layout.ts';
-import { readOverride, writeOverride } from '../../../model/services/override.ts';
+import { type InstanceRecord, parseInstanceRecord } from '../../../model/services/layout.ts';
+import { parseOverride, serializeOverride } from '../../../model/services/override.ts';
 import { scaleRuns } from '../../support/tier.ts';
-import { singleMutations } from '../mutations.ts';
+import { generateSingleMutations } from '../mutations.ts';
 
 it('accepts the addresses that net.isIP accepts, except those with a zone', () => {
   const piece = fc.constantFrom(...':|::|.|0|00|1|255|256|a|F|g|abcd|12345|1.2.3.4|%eth0| |\n|'.split('|'));
@@ -38,19 +38,25 @@ it('accepts exactly the overrides that version 0.2.0 agents apply', () => {
       return undefined;
     }
   };
-  for (const text of [...singleMutations('override'), '{"reason":"x"}', '{"weight":65535}', '{"weight":65536}', '[]']) {
-    const override = readOverride(text);
+  for (const text of [
+    ...generateSingleMutations('override'),
+    '{"reason":"x"}',
+    '{"weight":65535}',
+    '{"weight":65536}',
+    '[]',
+  ]) {
+    const override = parseOverride(text);
     expect(override instanceof InvalidRecord ? undefined : override, text).toEqual(readReleased(text));
   }
 });
 
 it('omits unknown fields when writing an override', () => {
   const override = { state: 'draining', reason: 'disk swap' } as const;
-  expect([writeOverride(override), writeOverride({})]).toEqual(['{"state":"draining"}', undefined]);
+  expect([serializeOverride(override), serializeOverride({})]).toEqual(['{"state":"draining"}', undefined]);
 });
 
 it('merges by service and ID, and prefers the json layout in either order', () => {
-  const read = (path: string, value: string) => readInstance(path, value) as InstanceRecord;
+  const read = (path: string, value: string) => parseInstanceRecord(path, value) as InstanceRecord;
   const address = read('web/a', '10.0.0.1:80');
   const json = read('web/a', '{"ip":"10.0.0.2","port":80}');
   const other = read('api/a', '10.0.0.3:80');

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it, type TestContext } from 'vit
 import { Client } from '../../../client/index.ts';
 import { NodeReporter } from '../../../client/presence/node-reporter.ts';
 import { findTeamProblems } from '../../../model/fleet/node-problems.ts';
-import { NODE_PROBLEMS_MAX, writeNodeRecord } from '../../../model/fleet/node-record.ts';
+import { NODE_PROBLEMS_MAX, serializeNodeRecord } from '../../../model/fleet/node-record.ts';
 import type { NodeStatus } from '../../../model/fleet/node-status.ts';
 import { startAgent } from '../../../registrator/agent/agent.ts';
 import { createApiSources } from '../../../registrator/sources/api/sources.ts';
@@ -172,7 +172,7 @@ describe.concurrent('a broken definition', () => {
     context.expect([agent.services().size, agent.definitionErrors()]).toEqual([0, []]);
   });
 
-  it('is not reported for a file with only comments, an empty list, or nothing but Consul settings from the start', async (context) => {
+  it('is not reported for a file that has only ever contained comments, an empty list or Consul settings', async (context) => {
     const node = await setUpNode(context, 'cleared');
     const files = [
       ['a.toml', tomlDefinition, '# off\n'],
@@ -243,7 +243,7 @@ it('caps the problems in a node record, but still lists the services of the omit
     reason: 'x',
     services: [`s${index}`],
   }));
-  const stored = JSON.parse(writeNodeRecord({ ...EMPTY_RECORD, problems })).problems;
+  const stored = JSON.parse(serializeNodeRecord({ ...EMPTY_RECORD, problems })).problems;
   expect(stored).toHaveLength(NODE_PROBLEMS_MAX);
   expect(stored.at(-1)).toMatchObject({ subject: '81 more problems', services: expect.arrayContaining(['s99']) });
 });

@@ -12,7 +12,7 @@ import { createRecordingLog, type RunningStore, readContents, recordEvents, star
 import { eventually } from '../wait.ts';
 
 /** Listens on $PORT after `delay` ms, logs each event with a timestamp to a file, and exits on SIGTERM or SIGINT. */
-const SERVER = `
+const SERVER_SCRIPT = `
   const [, file, delay, code] = process.argv;
   const note = (text) => require('node:fs').appendFileSync(file, text + ' ' + Date.now() + '\\n');
   for (const name of ['SIGHUP', 'SIGUSR2']) process.on(name, () => note(name));
@@ -52,7 +52,7 @@ describe('a wrapped command', () => {
     store = await startStore();
     client = new Client({ endpoints: [store.endpoint] });
     // Used by the shell commands below.
-    process.env.SERVER = SERVER;
+    process.env.SERVER = SERVER_SCRIPT;
     directory = await mkdtemp(join(tmpdir(), 'roster-exec-'));
   });
   afterAll(async () => {
@@ -85,7 +85,7 @@ describe('a wrapped command', () => {
     const command = [
       process.execPath,
       '-e',
-      SERVER,
+      SERVER_SCRIPT,
       eventFile,
       String(args.delay ?? 0),
       String(args.code ?? 0),

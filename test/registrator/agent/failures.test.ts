@@ -12,7 +12,7 @@ import {
   type FailureRecord,
 } from '../../../model/services/failure.ts';
 import { type AgentOptions, type RunningAgent, startAgent } from '../../../registrator/agent/agent.ts';
-import { Reports } from '../../../registrator/agent/reports.ts';
+import { ReportSource } from '../../../registrator/agent/reports.ts';
 import { LAYOUT_NAMES, parseLayout } from '../../../registrator/layouts/layouts.ts';
 import { sanitizeText } from '../../../registrator/service/sanitize-text.ts';
 import type { Service } from '../../../registrator/service/service.ts';
@@ -228,16 +228,16 @@ describe('failure records', () => {
   });
 });
 
-describe('Reports', () => {
+describe('ReportSource', () => {
   const failure = (sinceMs: number, check = 'tcp') => ({ check, sinceMs, output: `at ${sinceMs}` });
   const base = { name: 'geo', ip: '10.0.0.1', port: 80, protocol: 'tcp', state: 'up', tags: [], attrs: {} } as const;
   const geo = (overrides: Partial<Service> = {}): Service => ({ ...base, id: 'a', origin: 'test', ...overrides });
-  const parseRecords = (reports: Reports) =>
+  const parseRecords = (reports: ReportSource) =>
     [...reports.listDesired().values()].map(({ value }) => JSON.parse(value) as FailureRecord);
 
   it('resets the start time only if the service was healthy in between', () => {
     let services = [geo({ state: 'failing', failures: [failure(1)] })];
-    const reports = new Reports('h1', () => services, createRecordingLog());
+    const reports = new ReportSource('h1', () => services, createRecordingLog());
     const [first] = parseRecords(reports);
     expect(first).toMatchObject({ since: '1970-01-01T00:00:00.001Z', checks: [{ output: 'at 1' }] });
     const applyStates = (...states: Service[]) => {
@@ -264,7 +264,7 @@ describe('Reports', () => {
 
   it('ignores malformed records written by other applications', () => {
     for (const stored of ['', 'null', '{"checks":3}', '{"checks":[{"check":"tcp","since":"soon"}]}', '[]']) {
-      const reports = new Reports('h1', () => [geo({ failures: [failure(1)] })], createRecordingLog());
+      const reports = new ReportSource('h1', () => [geo({ failures: [failure(1)] })], createRecordingLog());
       reports.restore(new Map([[`${FAILURES_PREFIX}geo/a`, stored]]));
       expect(parseRecords(reports)[0]!.checks).toMatchObject([{ output: 'at 1' }]);
     }
@@ -274,7 +274,7 @@ describe('Reports', () => {
     const failures = Array.from({ length: FAILED_CHECKS_MAX + 1 }, (_, i) => failure(i));
     const services = Array.from({ length: FAILURES_MAX + 1 }, (_, i) => geo({ id: `${i}`, failures }));
     const log = createRecordingLog();
-    const reports = new Reports('h1', () => services, log);
+    const reports = new ReportSource('h1', () => services, log);
     for (const round of [1, 2]) expect(parseRecords(reports), `round ${round}`).toHaveLength(FAILURES_MAX);
     expect(parseRecords(reports)[0]!.checks).toHaveLength(FAILED_CHECKS_MAX);
     expect(log.lines).toEqual([

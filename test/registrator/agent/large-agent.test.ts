@@ -33,7 +33,7 @@ async function startAndOverwrite(verifyMs: number) {
   return { client, registry, services, reconciler, key };
 }
 
-it('repairs unwatched keys even if changes leave no quiet period', async () => {
+it('repairs unwatched keys even under continuous changes', async () => {
   const verifyMs = 600_000;
   const { registry, reconciler, key } = await startAndOverwrite(verifyMs);
   const now = performance.now.bind(performance);

@@ -76,7 +76,7 @@ describe('hostAddresses()', () => {
 });
 
 describe('DesiredState', () => {
-  it('assigns a key claimed by two groups to the first until that group drops it', () => {
+  it('assigns a key claimed by two groups to the first group until that group drops it', () => {
     const errors: string[] = [];
     const log = { ...silentLogger, error: (_fields: object, message: string) => void errors.push(message) };
     let changes = 0;

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { Client } from '../../../client/index.ts';
-import { MARKERS_PREFIX, writeMarker } from '../../../model/services/hold-marker.ts';
+import { MARKERS_PREFIX, serializeMarker } from '../../../model/services/hold-marker.ts';
 import { Catalog } from '../../../registrator/catalog/catalog.ts';
 import {
   DENIAL_WARNINGS_MAX,
@@ -150,7 +150,7 @@ it('holds the expired instances of a watched service', async () => {
   await client.put('/services/web/a', '10.0.0.1:80', { lease });
   await client.put(
     `${MARKERS_PREFIX}web/a`,
-    writeMarker({ leases: { '/services/': lease.toString(16) }, writer: 'h1', writtenMs: Date.now() }),
+    serializeMarker({ leases: { '/services/': lease.toString(16) }, writer: 'h1', writtenMs: Date.now() }),
   );
   await expect.poll(countWatches).toBe(0);
   const catalog = openCatalog({ hold: { probe: false } });

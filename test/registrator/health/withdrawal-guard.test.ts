@@ -34,7 +34,7 @@ describe('WithdrawalGuard', () => {
     expect(lines).toEqual([heldMessage, heldMessage, releasedMessage, releasedMessage]);
   });
 
-  it('deregisters a lone instance, because other hosts may run more', () => {
+  it('deregisters the only local instance, because other hosts may run more', () => {
     const { apply } = createGuard(10);
     apply('up');
     expect(apply('failing')).toBe('failing');

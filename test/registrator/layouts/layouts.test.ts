@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { buildEntries, createFaultReporter } from '../../../registrator/layouts/entries.ts';
+import { buildEntries, createEncodeErrorLogger } from '../../../registrator/layouts/entries.ts';
 import { LAYOUT_NAMES, parseLayout } from '../../../registrator/layouts/layouts.ts';
 import type { Service } from '../../../registrator/service/service.ts';
 
@@ -104,7 +104,7 @@ describe('layouts', () => {
     const reasons: unknown[] = [];
     const noop = () => {};
     const error = ({ reason }: { reason?: string }) => void reasons.push(reason);
-    const onFault = createFaultReporter({ debug: noop, info: noop, warn: noop, error });
+    const onFault = createEncodeErrorLogger({ debug: noop, info: noop, warn: noop, error });
     const bare = { ...web, id: 'bare', attrs: {} };
     const layouts = [parseLayout('template:/zones/{{.attrs.zone}}/{{.id}}={{.ip}}')];
     for (let pass = 0; pass < 2; pass++) {

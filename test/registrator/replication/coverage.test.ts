@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { Coverage } from '../../../registrator/replication/coverage.ts';
+import { WriteCoverage } from '../../../registrator/replication/coverage.ts';
 
 const step = fc.constantFrom('change', 'write', 'catch up', 'back up', 'restore');
 const createRecord = (version: number) =>
@@ -10,14 +10,14 @@ it.each([
   ['by a leader whose clock is behind', { writtenMs: 1 }],
   ['after a restore', { revision: 1 }],
 ])('detects a write %s', (_, difference) => {
-  const coverage = new Coverage();
+  const coverage = new WriteCoverage();
   coverage.observe(createRecord(5), '5');
   coverage.observe({ ...createRecord(6)!, ...difference }, '5');
   expect([coverage.isComplete, coverage.isStoreBehind]).toEqual([false, false]);
 });
 
 it('does not mistake a backup from before a rebuild for a write', () => {
-  const coverage = new Coverage();
+  const coverage = new WriteCoverage();
   for (const stored of [createRecord(5), { ...createRecord(6)!, revision: 1 }, createRecord(5)])
     coverage.observe(stored, '5');
   expect([coverage.isComplete, coverage.isStoreBehind]).toEqual([false, true]);
@@ -25,7 +25,7 @@ it('does not mistake a backup from before a rebuild for a write', () => {
 
 it('lets a replica become leader only with the most recently written copy', () => {
   const property = fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
-    const coverage = new Coverage();
+    const coverage = new WriteCoverage();
     const versions = { kubernetes: 1, written: 0, copy: 0, store: 0, backup: 0, matched: -1 };
     for (const action of steps) {
       if (action === 'change') versions.kubernetes++;

@@ -16,7 +16,7 @@ import { HANDOVER_FILE } from '../../../registrator/agent/state/lease-handover.t
 import { runRegistrator } from '../../../registrator/cli/cli.ts';
 import { createDefaultLayouts } from '../../../registrator/layouts/layouts.ts';
 import { createServiceRoutes } from '../../../registrator/serve/api/routes.ts';
-import { monitoringRoutes } from '../../../registrator/serve/monitoring/routes.ts';
+import { createMonitoringRoutes } from '../../../registrator/serve/monitoring/routes.ts';
 import type { Service } from '../../../registrator/service/service.ts';
 import type { Sink } from '../../../registrator/service/sink.ts';
 import { createApiSources } from '../../../registrator/sources/api/sources.ts';
@@ -26,7 +26,7 @@ import { readMetric } from '../../support/metrics.ts';
 import { startScopedStore } from '../scoped-store.ts';
 import { createRecordingLog, type RunningStore, readContents, recordEvents, startRelay, startStore } from '../store.ts';
 
-const DRAINED = '{"state":"draining"}';
+const DRAINED_OVERRIDE = '{"state":"draining"}';
 let store: RunningStore;
 let client: Client;
 
@@ -99,14 +99,14 @@ const listKeys = async (prefix = '/services/') => Object.keys((await readContent
 
 it("never reads other hosts' keys, at startup or later", async () => {
   const sentBytes = () => readMetric(store.endpoint, 'etcd_network_client_grpc_sent_bytes_total');
-  const padded = DRAINED.padEnd(20_000);
+  const padded = DRAINED_OVERRIDE.padEnd(20_000);
   for (const prefix of ['/services/', '/catalog/', FAILURES_PREFIX, OVERRIDES_PREFIX])
     await putForeignKeys(prefix, 3, padded);
   const before = await sentBytes();
   await (await start([service('web'), service('other')])).stop({ kind: 'keep' });
   const { agent } = await start([service('other')]);
   await putForeignKeys(OVERRIDES_PREFIX, 3, padded);
-  await client.put(`${OVERRIDES_PREFIX}other/h1:other:80`, DRAINED);
+  await client.put(`${OVERRIDES_PREFIX}other/h1:other:80`, DRAINED_OVERRIDE);
   await expect.poll(() => agent.services().get('other/h1:other:80')?.state).toBe('draining');
   expect((await sentBytes()) - before).toBeLessThan(padded.length);
   expect(await listKeys('/services/web/')).toEqual([]);
@@ -125,25 +125,22 @@ it.each([
   expect(await listKeys('/services/stale/')).toEqual(remaining);
 });
 
-it.each(['this', 'the previous'])(
-  'removes a key that a restore brings back on a lease from %s process',
-  async (owner) => {
-    let running = await start([service('web')]);
-    const { key, value, lease } = (await client.getPrefix('/services/')).kvs[0]!;
-    if (owner !== 'this') {
-      await running.stop({ kind: 'keep' });
-      running = await start([service('web')]);
-    }
-    await client.leaseRevoke(lease);
-    await expect.poll(() => listKeys()).toEqual([key]);
-    running.set([]);
-    await running.agent.flush(30_000);
-    await client.leaseGrant(600, { id: lease });
-    await client.put(key, value, { lease });
-    await client.deleteRange(prefixRange(HOLDS_PREFIX));
-    await expect.poll(() => listKeys()).toEqual([]);
-  },
-);
+it.each(['this', 'the previous'])('removes a restored key attached to a lease from %s process', async (owner) => {
+  let running = await start([service('web')]);
+  const { key, value, lease } = (await client.getPrefix('/services/')).kvs[0]!;
+  if (owner !== 'this') {
+    await running.stop({ kind: 'keep' });
+    running = await start([service('web')]);
+  }
+  await client.leaseRevoke(lease);
+  await expect.poll(() => listKeys()).toEqual([key]);
+  running.set([]);
+  await running.agent.flush(30_000);
+  await client.leaseGrant(600, { id: lease });
+  await client.put(key, value, { lease });
+  await client.deleteRange(prefixRange(HOLDS_PREFIX));
+  await expect.poll(() => listKeys()).toEqual([]);
+});
 
 it('splits large instances across multiple transactions', async () => {
   await start(
@@ -203,9 +200,9 @@ describe('overrides', () => {
     const watching = new AbortController();
     onTestFinished(() => watching.abort());
     const events = await recordEvents(client, '/services/web/', watching.signal);
-    await client.put(`${OVERRIDES_PREFIX}web/h1:web:80`, DRAINED);
+    await client.put(`${OVERRIDES_PREFIX}web/h1:web:80`, DRAINED_OVERRIDE);
     // An agent that watches the whole prefix learns of the override through that watch.
-    await client.put(`${OVERRIDES_PREFIX}db1000/h1:db1000:1000`, DRAINED);
+    await client.put(`${OVERRIDES_PREFIX}db1000/h1:db1000:1000`, DRAINED_OVERRIDE);
     await expect.poll(() => listKeys('/services/db1000/')).toEqual([]);
     set([...others, service('web'), service('web', 81)]);
     await agent.flush(30_000);
@@ -215,7 +212,7 @@ describe('overrides', () => {
     await client.delete(`${OVERRIDES_PREFIX}web/h1:web:80`);
     relay.restore();
     await expect.poll(() => listKeys('/services/web/')).toHaveLength(2);
-    await client.put(`${OVERRIDES_PREFIX}web/h1:web:81`, DRAINED);
+    await client.put(`${OVERRIDES_PREFIX}web/h1:web:81`, DRAINED_OVERRIDE);
     await expect.poll(() => listKeys('/services/web/')).toEqual(['/services/web/h1:web:80']);
   });
 });
@@ -291,7 +288,7 @@ describe('a service without permission', () => {
   it('fails without affecting other services, until its definition is deleted', async () => {
     const { root, connection } = await startScopedStore();
     const { agent, log, set } = await start([service('web')], {}, connection);
-    const http = monitoringRoutes(agent);
+    const http = createMonitoringRoutes(agent);
     set([service('db'), service('web', 81)].map((instance) => ({ ...instance, reads: ['/a'] })));
     expect([await agent.flush(30_000), await agent.flush(30_000, 'web')]).toEqual([false, true]);
     for (const prefix of ['/services/', '/catalog/', MARKERS_PREFIX])
@@ -300,7 +297,7 @@ describe('a service without permission', () => {
     expect(log.reasons.filter((reason) => reason.includes('permission'))).toEqual([REASON]);
     const response = await http.request('/ready');
     expect([response.status, await response.text()]).toEqual([503, `${REASON}\n`]);
-    await root.put(`${OVERRIDES_PREFIX}web/h1:web:81`, DRAINED);
+    await root.put(`${OVERRIDES_PREFIX}web/h1:web:81`, DRAINED_OVERRIDE);
     await expect.poll(() => list(root)).toEqual([]);
 
     set([service('web')]);
@@ -326,7 +323,7 @@ describe('a service without permission', () => {
       await expect.poll(() => list(root, `${prefix}web/`)).toEqual(['h1:web:81']);
   });
 
-  it('blocks no other service if it is deleted before the agent notices the revocation', async () => {
+  it('does not block other services if it is deleted before the agent notices the revocation', async () => {
     const { root, ctl, connection } = await startScopedStore();
     await ctl('role add db');
     await ctl('role grant-permission db readwrite / --prefix');

@@ -4,7 +4,7 @@
  */
 import { type PlantedBug, STALLED_LEADER_SETTINGS } from './planted-bug.ts';
 
-const ANY_CHECKER = ['raft', 'assert', 'state', 'replay', 'start', 'linearizability', 'liveness', 'watch', 'error'];
+const ALL_CHECKERS = ['raft', 'assert', 'state', 'replay', 'start', 'linearizability', 'liveness', 'watch', 'error'];
 /** Members fall behind and crash while catching up. */
 const SNAPSHOT_SETTINGS = {
   keepEntries: 0,
@@ -100,7 +100,7 @@ export const DRIVER_BUGS: readonly PlantedBug[] = [
     patches: [
       {
         file: 'core/node/reads',
-        find: 'this.#confirmed[readyCount].index <= appliedIndex',
+        find: 'this.#confirmedRounds[readyCount].index <= appliedIndex',
         replace: 'appliedIndex >= 0',
       },
     ],
@@ -183,7 +183,7 @@ export const DRIVER_BUGS: readonly PlantedBug[] = [
       },
     ],
     settings: { ...SNAPSHOT_SETTINGS, duplication: 0.3, loss: 0.1, jitterMs: 40 },
-    checkers: ANY_CHECKER,
+    checkers: ALL_CHECKERS,
     schedulesMax: 100,
   },
   {
@@ -198,8 +198,8 @@ export const DRIVER_BUGS: readonly PlantedBug[] = [
     patches: [
       {
         file: 'core/lease/lessor',
-        find: 'now + lease.startSeconds * 1000 + extraMs',
-        replace: 'now + lease.startSeconds * 400',
+        find: 'now + lease.initialTtlSeconds * 1000 + extraMs',
+        replace: 'now + lease.initialTtlSeconds * 400',
       },
     ],
     settings: { leases: 0.5, faults: ['crashLeader', 'transfer', 'isolateLeader'], strokeMs: 1_500 },

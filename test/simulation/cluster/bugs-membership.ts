@@ -23,7 +23,7 @@ export const MEMBERSHIP_BUGS: readonly PlantedBug[] = [
     patches: [
       {
         file: 'server/member/peer/address-book',
-        find: 'this.#announced.set(id, { urls: [...urls], heardMs: nowMs });',
+        find: 'this.#announcements.set(id, { urls: [...urls], lastSeenMs: nowMs });',
         replace: '',
       },
     ],

@@ -108,7 +108,7 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
         file: 'core/raft/log',
         find: 'if (conflict >= 0) {\n            this.#truncate(entries[conflict].index);\n            for (let i = conflict;',
         replace:
-          'if (entries.length > 0 && entries[0].index > this.#committed) {\n            this.#truncate(entries[0].index);\n            for (let i = 0;',
+          'if (entries.length > 0 && entries[0].index > this.#committedIndex) {\n            this.#truncate(entries[0].index);\n            for (let i = 0;',
       },
     ],
     settings: { jitterMs: 40, spike: 0.05, duplication: 0.2, faults: ['crashLeader', 'isolateLeader'], strokeMs: 500 },
@@ -151,8 +151,8 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
     patches: [
       {
         file: 'core/raft/read-only',
-        find: 'this.#pending.push({ context, index, round: ++this.#round });',
-        replace: 'this.#pending.push({ context, index, round: (this.#round = 1) });',
+        find: 'this.#pendingReads.push({ context, index, round: ++this.#round });',
+        replace: 'this.#pendingReads.push({ context, index, round: (this.#round = 1) });',
       },
       {
         file: 'core/raft/leadership',
@@ -182,7 +182,7 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
     patches: [
       {
         file: 'core/raft/leadership',
-        find: 'this.#pendingConfIndex = this.#termStart;',
+        find: 'this.#pendingConfIndex = this.#termStartIndex;',
         replace: 'this.#pendingConfIndex = 0;',
       },
       // Apply a change as soon as it is appended, as in the Raft dissertation. This is safe only with the rule that the
@@ -273,7 +273,7 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
   },
   {
     name: "a snapshot's configuration is not applied (raft@e515a67)",
-    patches: [{ file: 'core/raft/follower', find: 'this.#tracker.switchTo(conf, index);', replace: '' }],
+    patches: [{ file: 'core/raft/follower', find: 'this.#tracker.switchToConf(conf, index);', replace: '' }],
     settings: MEMBERSHIP_CHURN,
     checkers: ['liveness', 'assert', 'state', 'start'],
     schedulesMax: 50,

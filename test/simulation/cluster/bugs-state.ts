@@ -1,7 +1,7 @@
 /** Planted bugs in the replicated state (store, watches, leases, membership) and its snapshots. */
 import type { PlantedBug } from './planted-bug.ts';
 
-const ANY_CHECKER = ['raft', 'assert', 'state', 'replay', 'start', 'linearizability', 'liveness', 'watch', 'error'];
+const ALL_CHECKERS = ['raft', 'assert', 'state', 'replay', 'start', 'linearizability', 'liveness', 'watch', 'error'];
 const SNAPSHOT_SETTINGS = {
   keepEntries: 0,
   faults: ['cutPair', 'split', 'pause', 'crashInInstall'],
@@ -30,11 +30,11 @@ export const STATE_BUGS: readonly PlantedBug[] = [
     patches: [
       {
         file: 'core/apply/state-machine',
-        find: 'writeApplied(this.backend, this.#applied);',
-        replace: 'writeApplied(this.backend, { ...this.#applied, index: this.#applied.index + 1 });',
+        find: 'writeAppliedState(this.backend, this.#applied);',
+        replace: 'writeAppliedState(this.backend, { ...this.#applied, index: this.#applied.index + 1 });',
       },
     ],
-    checkers: ANY_CHECKER,
+    checkers: ALL_CHECKERS,
     schedulesMax: 10,
   },
   {
@@ -48,7 +48,7 @@ export const STATE_BUGS: readonly PlantedBug[] = [
       },
     ],
     settings: { leases: 0.4, faults: ['kill', 'crashAll'], strokeMs: 1_500 },
-    checkers: ANY_CHECKER,
+    checkers: ALL_CHECKERS,
     schedulesMax: 10,
   },
   {
@@ -57,11 +57,11 @@ export const STATE_BUGS: readonly PlantedBug[] = [
       {
         file: 'core/apply/applied',
         find: 'if (conf.voters.length === 0)',
-        replace: "if (backend.get('meta', CONF) !== undefined)",
+        replace: "if (backend.get('meta', CONF_STATE_KEY) !== undefined)",
       },
     ],
     settings: { memberChangeMs: 500, faults: ['kill', 'crashAll', 'powerLoss'], strokeMs: 700 },
-    checkers: ANY_CHECKER,
+    checkers: ALL_CHECKERS,
     schedulesMax: 50,
   },
   {
@@ -74,7 +74,7 @@ export const STATE_BUGS: readonly PlantedBug[] = [
       },
     ],
     settings: { ...SNAPSHOT_SETTINGS, memberChangeMs: 500 },
-    checkers: ANY_CHECKER,
+    checkers: ALL_CHECKERS,
     schedulesMax: 50,
   },
   {
@@ -87,7 +87,7 @@ export const STATE_BUGS: readonly PlantedBug[] = [
       },
     ],
     settings: SNAPSHOT_SETTINGS,
-    checkers: ANY_CHECKER,
+    checkers: ALL_CHECKERS,
     schedulesMax: 50,
   },
   {
@@ -100,7 +100,7 @@ export const STATE_BUGS: readonly PlantedBug[] = [
       },
     ],
     settings: { ...SNAPSHOT_SETTINGS, leases: 0.4 },
-    checkers: ANY_CHECKER,
+    checkers: ALL_CHECKERS,
     schedulesMax: 50,
   },
   {
@@ -166,7 +166,7 @@ export const STATE_BUGS: readonly PlantedBug[] = [
       },
     ],
     settings: COMPACTION_SETTINGS,
-    checkers: ANY_CHECKER,
+    checkers: ALL_CHECKERS,
     schedulesMax: 20,
   },
   {
@@ -176,7 +176,7 @@ export const STATE_BUGS: readonly PlantedBug[] = [
       { file: 'core/mvcc/reader', find: 'if (revision < view.compacted)', replace: 'if (revision < 0)' },
     ],
     settings: COMPACTION_SETTINGS,
-    checkers: ANY_CHECKER,
+    checkers: ALL_CHECKERS,
     schedulesMax: 50,
   },
   {
@@ -205,7 +205,11 @@ export const STATE_BUGS: readonly PlantedBug[] = [
   {
     name: 'an expired lease can be renewed (PR 20615)',
     patches: [
-      { file: 'core/lease/lessor', find: 'if (this.#expiryMs(lease) <= now)', replace: 'if (lease.expiresAtMs < 0)' },
+      {
+        file: 'core/lease/lessor',
+        find: 'if (this.#computeExpiryMs(lease) <= now)',
+        replace: 'if (lease.expiresAtMs < 0)',
+      },
     ],
     settings: { leases: 0.7, clients: 5, thinkMs: 30 },
     checkers: ['leases'],
@@ -215,7 +219,7 @@ export const STATE_BUGS: readonly PlantedBug[] = [
     name: 'a restart detaches keys from their lease',
     patches: [{ file: 'core/mvcc/restore', find: 'leases.attach(lease, key);', replace: ';' }],
     settings: { leases: 0.5, faults: ['kill', 'crashAll'], strokeMs: 1_000 },
-    checkers: ANY_CHECKER,
+    checkers: ALL_CHECKERS,
     schedulesMax: 20,
   },
   {

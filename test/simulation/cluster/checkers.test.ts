@@ -145,9 +145,9 @@ function createMachine(): StateMachine {
   return createStateMachine({ backend: new MemoryBackend(() => {}), clock: { nowMs: () => 0 } });
 }
 
-let requests = 0n;
+let requestCount = 0n;
 function request(parts: Partial<InternalRequest>): InternalRequest {
-  return { id: ++requests, ...parts } as InternalRequest;
+  return { id: ++requestCount, ...parts } as InternalRequest;
 }
 
 describe('StateCheck', () => {
@@ -176,7 +176,7 @@ describe('StateCheck', () => {
     const conf = { ...two.confState, voters: [1n] };
     expect(() => check.onInstall(2n, { ...point, conf }, two)).toThrow(/was told 1/);
     check.onInstall(2n, point, two);
-    const { entries, byRequest, installedStates: installs } = check;
+    const { entries, entriesByRequestId: byRequest, installedStates: installs } = check;
     expect(() => new Replay(entries, byRequest, installs)).toThrow(/the snapshot at 1 that 2 installed has b 2 1/);
     two.apply(2, 1, request({ put: buildPut('c', '1') }));
     applyAndRecord(check, 1n, one, request({ put: buildPut('a', '2') }));
@@ -459,7 +459,7 @@ describe('LeaseCheck', () => {
 
   it('measures a renewal from its request time and reports a renewal after expiry', () => {
     const renewed = new LeaseCheck(0);
-    renewed.recordPromise(9n, 2500, 2, true);
+    renewed.recordTtlGuarantee(9n, 2500, 2, true);
     expect(() => renewed.check(buildEntries(4499))).toThrow(/promised until 4500 ms/);
     renewed.check(buildEntries(4500));
     expect(() => renewed.check(buildEntries(2400))).toThrow(/promised more at 2500, it had ended/);

@@ -10,11 +10,11 @@ import type { Operation } from './history.ts';
 import type { Host } from './host.ts';
 import type { LeaseCheck } from './lease-check.ts';
 import type { Member } from './member.ts';
-import { MISSING } from './replay.ts';
+import { MISSING_VALUE } from './replay.ts';
 import { buildCas, buildDelete, buildHistoricalReadTxn, buildPut, readAll } from './requests.ts';
 
 const NETWORK_DELAY_MS = 2;
-const RETRY_MS = 60;
+const RETRY_DELAY_MS = 60;
 const LEASE_TTL_SECONDS = [1, 2, 4, 9];
 /** Errors that guarantee the operation had no effect. */
 const RETRYABLE_ERRORS: readonly string[] = ['NotLeader', 'NoLeader', 'LeaderChanged', 'RequestTooManyRequests'];
@@ -41,11 +41,11 @@ interface OperationSpec {
 type Reply = (errorCode: string, onDelivered: () => void) => void;
 
 export class Client {
-  readonly #number: number;
+  readonly #clientNumber: number;
   readonly #host: Host;
   readonly #prng: Prng;
   readonly #history: OperationHistory;
-  readonly #leases: LeaseCheck;
+  readonly #leaseCheck: LeaseCheck;
   readonly #keys: readonly string[];
   /** The last value this client saw for each key. */
   readonly #lastSeenValues = new Map<string, string | undefined>();
@@ -59,10 +59,10 @@ export class Client {
   stopped = false;
 
   constructor(number: number, host: Host, history: OperationHistory, leases: LeaseCheck, prng: Prng) {
-    this.#number = number;
+    this.#clientNumber = number;
     this.#host = host;
     this.#history = history;
-    this.#leases = leases;
+    this.#leaseCheck = leases;
     this.#prng = prng;
     this.#keys = Array.from({ length: host.settings.keys }, (_, i) => `k${i}`);
     this.#target = this.#pickMember();
@@ -84,7 +84,7 @@ export class Client {
     if (this.#switchesMembers) this.#target = this.#pickMember();
     const operation: Operation = {
       id: this.#history.operations.length,
-      client: this.#number,
+      client: this.#clientNumber,
       what: spec.what,
       calledAt: ++this.#history.logicalTime,
       returnedAt: Number.POSITIVE_INFINITY,
@@ -107,7 +107,7 @@ export class Client {
   #chooseOperation(): OperationSpec {
     const { settings } = this.#host;
     const key = this.#keys[this.#prng.int(this.#keys.length)]!;
-    const value = `${this.#number}.${this.#history.operations.length}`;
+    const value = `${this.#clientNumber}.${this.#history.operations.length}`;
     if (this.#prng.float() < settings.compactions) {
       const revision = Math.max(1, this.#newestRevision - this.#prng.int(20));
       return { what: `compact ${revision}`, request: { compaction: { revision, physical: false } } };
@@ -143,11 +143,11 @@ export class Client {
     }
     if (roll === 1) {
       this.#ownLeases.shift();
-      this.#leases.recordRevoke(lease);
+      this.#leaseCheck.recordRevoke(lease);
       return { what: `revoke ${lease}`, request: { lease_revoke: { ID: lease } } };
     }
     if (roll < 6) return { what: `renew ${lease}`, lease: { id: lease, renew: roll > 2 } };
-    const key = `l${this.#number}`;
+    const key = `l${this.#clientNumber}`;
     return { what: `put ${key} on ${lease}`, request: { put: buildPut(key, value, lease) } };
   }
 
@@ -164,7 +164,7 @@ export class Client {
 
   #retryOnAnotherMember(operation: Operation, spec: OperationSpec, generation: number): void {
     this.#target = this.#pickMember();
-    this.#host.time.schedule(RETRY_MS, () => {
+    this.#host.time.schedule(RETRY_DELAY_MS, () => {
       if (generation === this.#generation) this.#attempt(operation, spec, generation);
     });
   }
@@ -186,7 +186,7 @@ export class Client {
   #write(member: Member, operation: Operation, request: ProposedRequest, reply: Reply): void {
     for (let copy = 0; copy < (this.#host.bug.proposalsPerRequest ?? 1); copy++) {
       const signature = {
-        name: `client ${this.#number}`,
+        name: `client ${this.#clientNumber}`,
         verified: false,
         reason: `operation ${operation.id}`,
         automated: false,
@@ -228,7 +228,7 @@ export class Client {
     const onTtl = (seconds: number | RosterError) => {
       reply(seconds instanceof RosterError ? seconds.code : '', () => {
         if (seconds instanceof RosterError) return this.#finish(seconds.code);
-        if (seconds > 0) this.#leases.recordPromise(id, calledMs, seconds, renew);
+        if (seconds > 0) this.#leaseCheck.recordTtlGuarantee(id, calledMs, seconds, renew);
         this.#finish(renew ? 'renew' : 'timeToLive');
       });
     };
@@ -242,7 +242,7 @@ export class Client {
   #recordRead(operation: Operation, seen: Map<string, string>, revision: number): void {
     for (const key of this.#keys) {
       this.#lastSeenValues.set(key, seen.get(key));
-      if (!seen.has(key)) seen.set(key, MISSING);
+      if (!seen.has(key)) seen.set(key, MISSING_VALUE);
     }
     operation.seen = seen;
     operation.revision = revision;
@@ -266,7 +266,7 @@ export class Client {
   #finish(outcome: string): void {
     this.#generation++;
     this.#host.tally.count(outcome);
-    this.#host.tally.note(this.#host.time.nowMs, 100 + this.#number, `${outcome} @${this.#target.id}`);
+    this.#host.tally.note(this.#host.time.nowMs, 100 + this.#clientNumber, `${outcome} @${this.#target.id}`);
     // After a timeout, the client tries another member.
     if (outcome === 'clientTimeout' || INDETERMINATE_ERRORS.includes(outcome)) this.#target = this.#pickMember();
     this.start();

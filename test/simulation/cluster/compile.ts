@@ -25,7 +25,7 @@ export interface CompiledSimulator {
   remove(): Promise<void>;
 }
 
-export async function compile(): Promise<CompiledSimulator> {
+export async function compileSimulator(): Promise<CompiledSimulator> {
   const directory = await mkdtemp(join(tmpdir(), 'roster-sim-'));
   const tsc = join(ROOT, 'node_modules', '.bin', 'tsc');
   // Skip type checking, which `npm run check` covers.

@@ -7,12 +7,12 @@ import type { Bucket } from '../../../core/mvcc/backend.ts';
 
 /** A running two-lane FNV-1a hash. Identical runs produce identical hashes. */
 export class Digest {
-  #a = 0x811c9dc5;
-  #b = 0x1234567;
+  #laneA = 0x811c9dc5;
+  #laneB = 0x1234567;
 
   number(value: number): this {
-    this.#a = Math.imul(this.#a ^ (value | 0), 0x01000193);
-    this.#b = Math.imul(this.#b ^ ((value / 2 ** 20) | 0) ^ this.#a, 0x01000193) + 1;
+    this.#laneA = Math.imul(this.#laneA ^ (value | 0), 0x01000193);
+    this.#laneB = Math.imul(this.#laneB ^ ((value / 2 ** 20) | 0) ^ this.#laneA, 0x01000193) + 1;
     return this;
   }
 
@@ -28,7 +28,7 @@ export class Digest {
 
   get value(): string {
     const hex = (lane: number) => (lane >>> 0).toString(16).padStart(8, '0');
-    return hex(this.#a) + hex(this.#b);
+    return hex(this.#laneA) + hex(this.#laneB);
   }
 }
 

@@ -3,7 +3,7 @@
  * disk. This module decides what survives a crash; the nemesis and the seed decide when faults occur.
  */
 
-import { type Recovered, recover } from '../../../core/log/recover.ts';
+import { type RecoveryResult, recover } from '../../../core/log/recover.ts';
 import { BTree } from '../../../core/util/btree.ts';
 import type { Prng } from '../../../core/util/prng.ts';
 import { MemoryDisk as BackendDisk } from '../../../server/storage/memory/memory-backend.ts';
@@ -29,7 +29,7 @@ export class Disks {
   /** Undoes the current corruption, which startup must reject. Undefined if the log is intact. */
   #undoCorruption: (() => void) | undefined;
   /** Snapshots of what a lying disk has actually persisted, oldest first. */
-  #copies: LogDisk[] = [];
+  #rollbackPoints: LogDisk[] = [];
 
   /** `later` schedules a task that runs only if the member is still alive. */
   constructor(host: Host, prng: Prng, later: (delayMs: number, task: () => void) => void) {
@@ -62,7 +62,7 @@ export class Disks {
     const survives = () => (chance === 0 ? false : chance === 1 ? true : this.#prng.int(2) === 0);
     if (this.#log.pending.length > 0) this.#host.tally.count('crashWithPendingWrites');
     const real = powerLoss ? this.#log.afterPowerLoss(survives) : this.#log.afterKill(survives);
-    this.#log = (powerLoss ? this.#copies[0]?.afterPowerLoss(() => false) : undefined) ?? real;
+    this.#log = (powerLoss ? this.#rollbackPoints[0]?.afterPowerLoss(() => false) : undefined) ?? real;
   }
 
   /** Delays all log disk operations until time `ms`. */
@@ -103,7 +103,7 @@ export class Disks {
 
   /** Saves a rollback point. A power loss then discards everything acknowledged since the second most recent call. */
   saveRollbackPoint(): void {
-    this.#copies = [...this.#copies, this.#log.afterPowerLoss(() => false)].slice(-2);
+    this.#rollbackPoints = [...this.#rollbackPoints, this.#log.afterPowerLoss(() => false)].slice(-2);
   }
 
   /**
@@ -132,8 +132,8 @@ export class Disks {
   }
 }
 
-function assertSameLog(before: Recovered, after: Recovered, where: string): void {
-  const formatLog = ({ entries, hardState, prevIndex, prevTerm }: Recovered) =>
+function assertSameLog(before: RecoveryResult, after: RecoveryResult, where: string): void {
+  const formatLog = ({ entries, hardState, prevIndex, prevTerm }: RecoveryResult) =>
     `${prevIndex} ${prevTerm} ${hardState.term} ${hardState.vote} ${hardState.commit} ${entries
       .map(({ index, term, type, data }) => `${index} ${term} ${type} ${Buffer.from(data).toString('latin1')}`)
       .join()}`;

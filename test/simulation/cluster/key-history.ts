@@ -2,7 +2,7 @@
 import type { Operation } from './history.ts';
 import { isIndeterminate } from './history.ts';
 import type { Step } from './linearizability.ts';
-import { MISSING, type Replay } from './replay.ts';
+import { MISSING_VALUE, type Replay } from './replay.ts';
 import { deriveKeyActions } from './requests.ts';
 
 /**
@@ -32,7 +32,7 @@ export function groupStepsByKey(
     } else if (!local && seen !== undefined) {
       const hint = replay.findPosition(operation);
       for (const [key, value] of seen) {
-        add(key, { ...when, action: { kind: 'read', value: value === MISSING ? undefined : value }, hint });
+        add(key, { ...when, action: { kind: 'read', value: value === MISSING_VALUE ? undefined : value }, hint });
       }
     }
   }

@@ -10,8 +10,8 @@ const CHECKER_NAME = 'leases';
 
 export class LeaseCheck {
   readonly #drift: number;
-  readonly #revoking = new Set<bigint>();
-  readonly #promises: { id: bigint; fromMs: number; ttlSeconds: number }[] = [];
+  readonly #revokedIds = new Set<bigint>();
+  readonly #ttlGuarantees: { id: bigint; fromMs: number; ttlSeconds: number }[] = [];
   renewals = 0;
 
   constructor(drift: number) {
@@ -20,16 +20,16 @@ export class LeaseCheck {
 
   /** Records that a client is about to revoke the lease. */
   recordRevoke(id: bigint): void {
-    this.#revoking.add(id);
+    this.#revokedIds.add(id);
   }
 
   /**
    * Records the remaining TTL returned to a client for a request sent at `fromMs`. `renewed` is true if the request was
    * a renewal.
    */
-  recordPromise(id: bigint, fromMs: number, ttlSeconds: number, renewed: boolean): void {
+  recordTtlGuarantee(id: bigint, fromMs: number, ttlSeconds: number, renewed: boolean): void {
     if (renewed) this.renewals++;
-    this.#promises.push({ id, fromMs, ttlSeconds });
+    this.#ttlGuarantees.push({ id, fromMs, ttlSeconds });
   }
 
   /** Returns the number of leases that have expired. */
@@ -42,9 +42,9 @@ export class LeaseCheck {
       const grant = request?.lease_grant;
       if (grant !== undefined) promisedUntil.set(grant.ID, atMs + toLifetimeMs(Number(grant.TTL)));
       const revoke = request?.lease_revoke;
-      if (revoke !== undefined && !this.#revoking.has(revoke.ID)) expiries.set(revoke.ID, atMs);
+      if (revoke !== undefined && !this.#revokedIds.has(revoke.ID)) expiries.set(revoke.ID, atMs);
     }
-    for (const { id, fromMs, ttlSeconds } of this.#promises) {
+    for (const { id, fromMs, ttlSeconds } of this.#ttlGuarantees) {
       const end = expiries.get(id);
       // A renewal must not succeed after the lease has expired.
       promisedUntil.set(id, Math.max(promisedUntil.get(id) ?? 0, fromMs + toLifetimeMs(ttlSeconds)));

@@ -16,9 +16,9 @@ const ABANDON_ONE_IN = 5;
 const TIMEOUT_MS = 1_000;
 
 export class LeaseHolder {
-  readonly #number: number;
+  readonly #holderNumber: number;
   readonly #host: Host;
-  readonly #leases: LeaseCheck;
+  readonly #leaseCheck: LeaseCheck;
   readonly #prng: Prng;
   #member: Member;
   #lease: { id: bigint; ttlSeconds: number } | undefined;
@@ -27,9 +27,9 @@ export class LeaseHolder {
   stopped = false;
 
   constructor(number: number, host: Host, leases: LeaseCheck, prng: Prng) {
-    this.#number = number;
+    this.#holderNumber = number;
     this.#host = host;
-    this.#leases = leases;
+    this.#leaseCheck = leases;
     this.#prng = prng;
     this.#member = this.#pickMember();
   }
@@ -93,8 +93,8 @@ export class LeaseHolder {
       ({ node }, done) => node!.renewLease(id, done),
       (result) => {
         if (result instanceof RosterError) return this.#handleFailure(result.code);
-        if (result > 0) this.#leases.recordPromise(id, requestedAtMs, result, true);
-        this.#host.tally.note(this.#host.time.nowMs, 200 + this.#number, `keeps ${id} @${this.#member.id}`);
+        if (result > 0) this.#leaseCheck.recordTtlGuarantee(id, requestedAtMs, result, true);
+        this.#host.tally.note(this.#host.time.nowMs, 200 + this.#holderNumber, `keeps ${id} @${this.#member.id}`);
         if (result === 0 || this.#prng.int(ABANDON_ONE_IN) === 0) this.#lease = undefined;
         this.#scheduleNextCall((ttlSeconds * 1000) / 3);
       },

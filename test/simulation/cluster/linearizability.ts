@@ -82,13 +82,13 @@ interface Choice {
   chosenIndex: number;
 }
 
-class Search {
+class LinearizationSearch {
   readonly #steps: readonly Step[];
   readonly #head: HistoryEvent;
   /** Known dead ends, keyed by the bitmask of completed steps and the resulting value. */
   readonly #deadEnds = new Set<string>();
   readonly #path: Choice[] = [];
-  #done = 0n;
+  #completedMask = 0n;
   #value: Value;
 
   constructor(steps: readonly Step[]) {
@@ -107,7 +107,7 @@ class Search {
         continue;
       }
       if (this.#deadEnds.size >= DEAD_ENDS_MAX) return undefined;
-      this.#deadEnds.add(this.#toCacheKey(this.#done, this.#value));
+      this.#deadEnds.add(this.#toCacheKey(this.#completedMask, this.#value));
       const last = this.#path.pop();
       if (last === undefined) return false;
       this.#undo(last);
@@ -134,10 +134,10 @@ class Search {
       const event = candidates[at]!;
       const next = apply(this.#steps[event.step]!.action, this.#value);
       if (next === false) continue;
-      const done = this.#done | (1n << BigInt(event.step));
+      const done = this.#completedMask | (1n << BigInt(event.step));
       if (this.#deadEnds.size > 0 && this.#deadEnds.has(this.#toCacheKey(done, next.value))) continue;
       this.#path.push({ value: this.#value, candidates, chosenIndex: at });
-      this.#done = done;
+      this.#completedMask = done;
       this.#value = next.value;
       unlink(event);
       unlink(event.end!);
@@ -146,20 +146,20 @@ class Search {
     return candidates.length;
   }
 
-  #undo({ value, candidates, chosenIndex: taken }: Choice): void {
-    const event = candidates[taken]!;
+  #undo({ value, candidates, chosenIndex: chosenIndex }: Choice): void {
+    const event = candidates[chosenIndex]!;
     relink(event.end!);
     relink(event);
-    this.#done &= ~(1n << BigInt(event.step));
+    this.#completedMask &= ~(1n << BigInt(event.step));
     this.#value = value;
   }
 
-  #toCacheKey(done: bigint, value: Value): string {
-    return `${done.toString(36)} ${value}`;
+  #toCacheKey(completedMask: bigint, value: Value): string {
+    return `${completedMask.toString(36)} ${value}`;
   }
 }
 
 /** Returns `undefined` if the search gave up. Every step must have taken effect. */
 export function isLinearizable(steps: readonly Step[]): boolean | undefined {
-  return new Search(steps).run();
+  return new LinearizationSearch(steps).run();
 }

@@ -6,12 +6,12 @@
 import { createStateMachine } from '../../../core/apply/create.ts';
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { RosterError } from '../../../core/errors.ts';
-import { openForState, type RecoveredForState, recoverForState } from '../../../core/log/after-snapshot.ts';
+import { openForState, recoverForState, type StateRecoveryResult } from '../../../core/log/after-snapshot.ts';
 import { isRefillable, type LogDamage } from '../../../core/log/damage.ts';
 import { parseSegmentNumber } from '../../../core/log/format.ts';
 import { createWal } from '../../../core/log/open.ts';
 import type { EmptyLog } from '../../../core/log/recover.ts';
-import { setAside } from '../../../core/log/set-aside.ts';
+import { quarantineLog } from '../../../core/log/set-aside.ts';
 import type { Wal, WalOptions } from '../../../core/log/wal.ts';
 import { createNodeConfig, NODE_LIMITS, type NodeDeps, type RecoveredLog } from '../../../core/node/deps.ts';
 import { Node } from '../../../core/node/node.ts';
@@ -35,7 +35,7 @@ import { Violation } from './violation.ts';
 const TICK_MS = 100;
 const IDENTITY = { clusterId: 7n };
 /** Simulated process startup time. */
-const START_MS = 20;
+const STARTUP_DELAY_MS = 20;
 /** Wall-clock time at the start of a run. */
 const EPOCH_MS = 1_700_000_000_000;
 /** Interval at which a member republishes its name until the cluster has recorded it. */
@@ -64,7 +64,7 @@ export class Member {
   /** Armed crash points. The member crashes when it reaches any of them. */
   readonly #armedCrashPoints = new Set<CrashPoint>();
   readonly #host: Host;
-  readonly #founders: readonly bigint[];
+  readonly #initialMemberIds: readonly bigint[];
   readonly #prng: Prng;
   readonly #clockRate: number;
   readonly #skewMs: number;
@@ -74,19 +74,19 @@ export class Member {
   #shouldFailCommit = false;
   #wal: Wal | undefined;
   /** Reset on every start. */
-  #addresses: AddressBook;
-  #urls = new Map<bigint, readonly string[]>();
+  #addressBook: AddressBook;
+  #peerUrls = new Map<bigint, readonly string[]>();
 
   /** `founders` lists the cluster's initial members. It is empty for a member that joins later. */
   constructor(id: bigint, host: Host, founders: readonly bigint[]) {
     const { settings } = host;
     this.id = id;
     this.#host = host;
-    this.#founders = founders;
+    this.#initialMemberIds = founders;
     this.#prng = new Prng(settings.seed * 64 + Number(id));
     this.#clockRate = 1 + settings.drift * (2 * this.#prng.float() - 1);
     this.#skewMs = this.#prng.int(1_000_000);
-    this.#addresses = new AddressBook(id, UNKNOWN_PEERS_MAX);
+    this.#addressBook = new AddressBook(id, UNKNOWN_PEERS_MAX);
     this.disks = new Disks(host, this.#prng, (delayMs, task) => this.schedule(delayMs, task));
   }
 
@@ -213,22 +213,22 @@ export class Member {
 
   /** Called when a peer connects and announces its URLs. */
   onPeerAnnounced(from: bigint, urls: readonly string[]): void {
-    if (this.#addresses.recordAnnouncement(from, urls, this.#host.time.nowMs)) this.#refreshPeerUrls();
+    if (this.#addressBook.recordAnnouncement(from, urls, this.#host.time.nowMs)) this.#refreshPeerUrls();
   }
 
   findPeerUrls(id: bigint): readonly string[] {
-    return this.#urls.get(id) ?? [];
+    return this.#peerUrls.get(id) ?? [];
   }
 
   #refreshPeerUrls(): void {
-    this.#urls = new Map(this.#addresses.addresses.map(({ id, peerUrls }) => [id, peerUrls]));
+    this.#peerUrls = new Map(this.#addressBook.addresses.map(({ id, peerUrls }) => [id, peerUrls]));
   }
 
   /** Mirrors the logic in server/member/peer/peers.ts. */
   #syncMembership({ membership, appliedIndex }: StateMachine): void {
     const { members, removed } = membership;
     this.#host.places.recordMembers(members, appliedIndex);
-    this.#addresses.setMembers(
+    this.#addressBook.setMembers(
       members.map(({ ID, peerURLs }) => ({ id: ID, peerUrls: peerURLs })),
       removed,
     );
@@ -246,7 +246,7 @@ export class Member {
     this.#incarnation++;
     this.alive = true;
     this.#commitAtMs = 0;
-    this.schedule(START_MS, () => this.#open());
+    this.schedule(STARTUP_DELAY_MS, () => this.#open());
   }
 
   /** State commits reach the disk in order. */
@@ -275,7 +275,7 @@ export class Member {
         strictReconfigCheck: !this.#host.settings.turnover,
       },
     });
-    this.#addresses = new AddressBook(this.id, UNKNOWN_PEERS_MAX);
+    this.#addressBook = new AddressBook(this.id, UNKNOWN_PEERS_MAX);
     machine.membership.onChange = () => this.#syncMembership(machine);
     try {
       if (!log.list().some((name) => parseSegmentNumber(name) !== undefined)) clearIncompleteBootstrap(backend);
@@ -311,19 +311,19 @@ export class Member {
       full = !full;
       if (full) this.schedule(SPACE_RETRY_MS, retry);
     };
-    return { segmentBytes: this.#host.settings.segmentBytes, onSpace };
+    return { segmentBytes: this.#host.settings.segmentBytes, onDiskSpaceChange: onSpace };
   }
 
   /** Handles a member's first start. */
   #bootstrap(machine: StateMachine, empty: EmptyLog): void {
-    const founders = this.#founders.map((ID) => ({
+    const founders = this.#initialMemberIds.map((ID) => ({
       ...createDefaultMessage(MemberRow),
       ID,
       peerURLs: [buildPeerUrl(ID)],
     }));
     // A joining member gets the member list from an existing member.
     const members = founders.length > 0 ? founders : this.#host.places.latestMembers;
-    machine.bootstrap(members, createConfState(this.#founders));
+    machine.bootstrap(members, createConfState(this.#initialMemberIds));
     machine.commit((failure) => {
       if (failure !== undefined) return this.#exitWithError(failure);
       const identity = { ...IDENTITY, memberId: this.id, nonce: 99n };
@@ -348,7 +348,7 @@ export class Member {
     this.#host.raft.onLogLost(id);
     // Remains set if the member crashes before the refill is complete.
     this.refilling = true;
-    setAside(disks.log, { identity, index, term }, this.#logOptions, (error) => {
+    quarantineLog(disks.log, { identity, index, term }, this.#logOptions, (error) => {
       if (error !== undefined) return this.#exitWithError(error);
       this.#host.tally.count('refillBegun');
       disks.abandonCorruptLog();
@@ -360,10 +360,10 @@ export class Member {
     });
   }
 
-  #openRecoveredLog(machine: StateMachine, found: RecoveredForState): void {
-    openForState(this.disks.log, found, this.#logOptions, (error, open) => {
+  #openRecoveredLog(machine: StateMachine, recovered: StateRecoveryResult): void {
+    openForState(this.disks.log, recovered, this.#logOptions, (error, open) => {
       if (error !== undefined || open === undefined) return this.#exitWithError(error);
-      if (found.resetTo !== undefined) this.#host.tally.count('logFollowedSnapshot');
+      if (recovered.resetTo !== undefined) this.#host.tally.count('logFollowedSnapshot');
       if (machine.snapshotMark !== undefined) machine.installed();
       this.#serve(machine, open.wal, open.start);
     });
@@ -442,8 +442,8 @@ export class Member {
       if (this.paused) this.#host.tally.count('tickInPause');
       else {
         this.dispatch(() => this.node?.tick());
-        for (const id of this.#urls.keys()) if (id !== this.id) this.#host.announce(this, id);
-        if (this.#addresses.expire(this.#host.time.nowMs)) this.#refreshPeerUrls();
+        for (const id of this.#peerUrls.keys()) if (id !== this.id) this.#host.announce(this, id);
+        if (this.#addressBook.expire(this.#host.time.nowMs)) this.#refreshPeerUrls();
       }
       this.#scheduleTick(TICK_MS);
     });

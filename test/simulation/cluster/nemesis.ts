@@ -6,7 +6,7 @@ import type { Network } from './network.ts';
 import { CRASH_POINTS, INSTALL_POINTS } from './observed.ts';
 import type { Fault } from './settings.ts';
 
-const RESTART_MS = 2_000;
+const RESTART_DELAY_MS_MAX = 2_000;
 /** A member that has not shut down gracefully within this time is killed. */
 const STOP_MS_MAX = 15_000;
 
@@ -20,7 +20,7 @@ export class Nemesis {
   readonly staysDead = new Set<Member>();
   /** Each injector receives a random member and returns whether the fault took effect. */
   readonly #injectors: Readonly<Record<Fault, (member: Member) => boolean>> = {
-    split: () => this.#split(),
+    split: () => this.#splitCluster(),
     cutPair: (member) => this.#cut([member], [this.#pickMember()], 'both'),
     cutOneWay: (member) => this.#cut([member], this.#listOtherMembers(member), this.#flipCoin() ? 'there' : 'back'),
     isolateLeader: () => {
@@ -46,7 +46,7 @@ export class Nemesis {
     diskStall: (member) => this.#stallDisk(member),
     bitRot: (member) => this.#corruptLog(member),
     stop: (member) => this.#stop(this.#flipCoin() ? member : this.#pickLeader()),
-    transfer: () => this.#transfer(),
+    transfer: () => this.#transferLeadership(),
   };
 
   constructor(host: Host, network: Network, prng: Prng) {
@@ -92,7 +92,7 @@ export class Nemesis {
   /** Restarts a crashed member after a random delay. */
   scheduleRestart(member: Member): void {
     if (this.staysDead.has(member)) return;
-    this.#host.time.schedule(this.#prng.float() * RESTART_MS, () => {
+    this.#host.time.schedule(this.#prng.float() * RESTART_DELAY_MS_MAX, () => {
       if (!this.staysDead.has(member)) member.start();
     });
   }
@@ -119,7 +119,7 @@ export class Nemesis {
     return this.#members.filter((other) => other !== member);
   }
 
-  #split(): boolean {
+  #splitCluster(): boolean {
     const sideA = this.#members.filter(() => this.#flipCoin());
     const sideB = this.#members.filter((member) => !sideA.includes(member));
     return this.#cut(sideA, sideB, 'both');
@@ -210,7 +210,7 @@ export class Nemesis {
     return true;
   }
 
-  #transfer(): boolean {
+  #transferLeadership(): boolean {
     const to = this.#pickMember();
     const leader = this.#members.find((member) => member.isLeader);
     if (leader === undefined || leader === to) return false;

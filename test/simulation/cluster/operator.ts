@@ -22,7 +22,7 @@ const VOTERS_MAX = 5;
 /** Maximum number of concurrent change requests. The cluster applies them one at a time. */
 const CHANGES_MAX = 2;
 /** Maximum time before the operator stops a ghost: a removed member that has not noticed its removal. */
-const GHOST_MS_MAX = 8_000;
+const REMOVED_MEMBER_MS_MAX = 8_000;
 const POLL_INTERVAL_MS = 250;
 /** How long an unacknowledged change may remain pending on a paused member. */
 const PENDING_CHANGE_MS = 20_000;
@@ -37,11 +37,11 @@ export class Operator {
   #changesInFlight = 0;
   #isStopped = false;
   /** Members whose addition was requested but has no known outcome yet. */
-  readonly #adding = new Set<bigint>();
-  readonly #ghosts = new Set<Member>();
+  readonly #pendingAdditions = new Set<bigint>();
+  readonly #ghostMembers = new Set<Member>();
   /** Members with an address change that is in progress or may still take effect. */
-  readonly #moving = new Set<bigint>();
-  #moves = 0;
+  readonly #movingMemberIds = new Set<bigint>();
+  #moveCount = 0;
   readonly #turnover: Turnover | undefined;
   /** Requested changes whose outcome is not yet known. */
   readonly pendingChanges = new Set<Omit<MemberChange, 'id'>>();
@@ -64,12 +64,12 @@ export class Operator {
     this.#isStopped = true;
     this.#turnover?.end();
     this.#reconcileProcesses();
-    for (const ghost of this.#ghosts) if (this.#prng.int(2) === 0) this.#host.discard(ghost);
+    for (const ghost of this.#ghostMembers) if (this.#prng.int(2) === 0) this.#host.discard(ghost);
   }
 
   /** Stops the remaining processes of removed members. */
   stopRemovedMembers(): void {
-    for (const ghost of this.#ghosts) this.#host.discard(ghost);
+    for (const ghost of this.#ghostMembers) this.#host.discard(ghost);
   }
 
   #scheduleNextChange(): void {
@@ -93,17 +93,17 @@ export class Operator {
     if (conf === undefined) return;
     const ids = new Set([...conf.voters, ...conf.voters_outgoing, ...conf.learners, ...conf.learners_next]);
     if (this.#isStopped) for (const id of this.#listPendingVoters(conf)) ids.add(id);
-    for (const id of this.#adding) {
+    for (const id of this.#pendingAdditions) {
       if (!ids.has(id)) continue;
-      this.#adding.delete(id);
+      this.#pendingAdditions.delete(id);
       this.#host.createMember(id).start();
     }
     for (const member of this.#host.members) {
       const isRemoved = !ids.has(member.id) && entries.some(({ change }) => change?.remove === member.id);
-      if (!isRemoved || this.#ghosts.has(member)) continue;
-      this.#ghosts.add(member);
+      if (!isRemoved || this.#ghostMembers.has(member)) continue;
+      this.#ghostMembers.add(member);
       if (this.#isStopped) continue;
-      this.#host.time.schedule(this.#prng.float() * GHOST_MS_MAX, () => this.#host.discard(member));
+      this.#host.time.schedule(this.#prng.float() * REMOVED_MEMBER_MS_MAX, () => this.#host.discard(member));
     }
   }
 
@@ -158,8 +158,8 @@ export class Operator {
 
   /** Updates either a member's address or the cluster version. */
   #update(node: Node, id: bigint): void {
-    if (this.#prng.int(2) > 0 && !this.#moving.has(id)) {
-      this.#move(node, id);
+    if (this.#prng.int(2) > 0 && !this.#movingMemberIds.has(id)) {
+      this.#changeAddress(node, id);
       return;
     }
     const cluster_version = { version: `3.${this.#prng.int(9)}.0`, release: `0.${this.#prng.int(9)}.0` };
@@ -171,12 +171,12 @@ export class Operator {
   /**
    * The member listens on its new address before the cluster learns of it, and closes the old address some time later.
    */
-  #move(node: Node, id: bigint): void {
+  #changeAddress(node: Node, id: bigint): void {
     const { places, tally, time } = this.#host;
-    const url = `http://m${id}-${++this.#moves}:2380`;
+    const url = `http://m${id}-${++this.#moveCount}:2380`;
     const oldUrls = places.listUrls(id);
     places.open(id, url);
-    this.#moving.add(id);
+    this.#movingMemberIds.add(id);
     node.propose({ member_update: { ID: id, peerURLs: [url] } }, (result) => {
       tally.count(result instanceof Error ? 'moveFailed' : 'moved');
       if (mayStillApply(result)) return;
@@ -184,7 +184,7 @@ export class Operator {
       const delayMs = result instanceof Error ? 0 : this.#prng.float() * MOVE_MS_MAX;
       time.schedule(delayMs, () => {
         for (const urlToClose of urlsToClose) places.close(id, urlToClose);
-        this.#moving.delete(id);
+        this.#movingMemberIds.delete(id);
       });
     });
   }
@@ -217,14 +217,15 @@ export class Operator {
     if (roll >= 10) return undefined;
     if (this.#turnover !== undefined) return this.#chooseReplacement(this.#turnover, voters, learners);
     const isDegraded = this.#isLogLost;
-    const hasCapacity = this.#host.members.length + this.#adding.size < PROCESSES_MAX && voters.length < VOTERS_MAX;
-    if (roll < 3 && hasCapacity) return this.#add(true);
-    if (roll < 4 && hasCapacity) return this.#add(isDegraded);
+    const hasCapacity =
+      this.#host.members.length + this.#pendingAdditions.size < PROCESSES_MAX && voters.length < VOTERS_MAX;
+    if (roll < 3 && hasCapacity) return this.#buildAddChange(true);
+    if (roll < 4 && hasCapacity) return this.#buildAddChange(isDegraded);
     if (roll < 7 && learners.length > 0 && !isDegraded) return { promote: this.#pick(learners)! };
     // The learner may have been promoted in the meantime.
     if (roll < 8 && learners.length > 0 && !isDegraded) return { remove: this.#pick(learners)! };
     if (voters.length > this.#host.settings.votersMin && !isDegraded) return { remove: this.#pick(voters)! };
-    return hasCapacity ? this.#add(this.#prng.int(2) === 0 || isDegraded) : undefined;
+    return hasCapacity ? this.#buildAddChange(this.#prng.int(2) === 0 || isDegraded) : undefined;
   }
 
   #chooseReplacement(
@@ -236,13 +237,13 @@ export class Operator {
     const step = turnover.next(voters);
     if (step !== 'add') return step;
     if (learners.length > 0) return { promote: this.#pick(learners)! };
-    const hasCapacity = this.#host.members.length + this.#adding.size < PROCESSES_MAX;
-    return hasCapacity ? this.#add(this.#prng.int(3) === 0) : undefined;
+    const hasCapacity = this.#host.members.length + this.#pendingAdditions.size < PROCESSES_MAX;
+    return hasCapacity ? this.#buildAddChange(this.#prng.int(3) === 0) : undefined;
   }
 
-  #add(isLearner: boolean): Omit<MemberChange, 'id'> {
+  #buildAddChange(isLearner: boolean): Omit<MemberChange, 'id'> {
     const ID = this.#nextId++;
-    this.#adding.add(ID);
+    this.#pendingAdditions.add(ID);
     return { add: { ...createDefaultMessage(MemberRow), ID, peerURLs: [buildPeerUrl(ID)], isLearner } };
   }
 }

@@ -7,7 +7,7 @@ import type { Member as MemberRow } from '../../../core/wire/messages.ts';
 export class PeerDirectory {
   /** The URLs that each member listens on, newest last. */
   readonly #listenUrls = new Map<bigint, string[]>();
-  #latest: readonly MemberRow[] = [];
+  #latestMembers: readonly MemberRow[] = [];
   #latestIndex = -1;
 
   /** Adds `url` to the URLs that the member listens on. */
@@ -36,11 +36,11 @@ export class PeerDirectory {
   /** Records the member list as of `appliedIndex`. */
   recordMembers(members: readonly MemberRow[], appliedIndex: number): void {
     if (appliedIndex < this.#latestIndex || members.length === 0) return;
-    this.#latest = members;
+    this.#latestMembers = members;
     this.#latestIndex = appliedIndex;
   }
 
   get latestMembers(): readonly MemberRow[] {
-    return this.#latest;
+    return this.#latestMembers;
   }
 }

@@ -6,17 +6,17 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { byTier } from '../../support/tier.ts';
-import { type CompiledSimulator, compile } from './compile.ts';
+import { type CompiledSimulator, compileSimulator } from './compile.ts';
 import { applyPatch } from './patch-loader.ts';
 import { PLANTED_BUGS } from './planted-bugs.ts';
 
 const SCHEDULES_MAX = byTier({ ci: 10, soak: Infinity });
 
-let compiled: CompiledSimulator;
+let simulator: CompiledSimulator;
 beforeAll(async () => {
-  compiled = await compile();
+  simulator = await compileSimulator();
 });
-afterAll(() => compiled.remove());
+afterAll(() => simulator.remove());
 
 describe('planted bugs', () => {
   it('have patches that match the compiled code exactly once', async () => {
@@ -24,7 +24,7 @@ describe('planted bugs', () => {
     expect(new Set(PLANTED_BUGS.map(({ name }) => name)).size).toBe(PLANTED_BUGS.length);
     for (const { patches = [] } of PLANTED_BUGS) {
       for (const patch of patches) {
-        const text = await readFile(join(compiled.folder, `${patch.file}.js`), 'utf8');
+        const text = await readFile(join(simulator.folder, `${patch.file}.js`), 'utf8');
         expect(applyPatch(text, patch)).not.toBe(text);
       }
     }
@@ -33,7 +33,7 @@ describe('planted bugs', () => {
 
   const selected = PLANTED_BUGS.filter(({ schedulesMax }) => schedulesMax <= SCHEDULES_MAX);
   it.each(selected)('$name', async ({ name }) => {
-    const { code, output } = await compiled.runSimulator('--canaries', '--only', name, '--workers', '1');
+    const { code, output } = await simulator.runSimulator('--canaries', '--only', name, '--workers', '1');
     console.log(output.trimEnd());
     expect(output).toMatch(/^([1-9]) of \1 found/m);
     expect(code).toBe(0);

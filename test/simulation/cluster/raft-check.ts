@@ -61,13 +61,13 @@ interface KnownEntry {
 
 export class RaftCheck {
   readonly #logs = new Map<bigint, LogView>();
-  readonly #leaders = new Map<number, bigint>();
+  readonly #leadersByTerm = new Map<number, bigint>();
   /** The candidate that each member voted for, keyed by `member/term`. */
   readonly #votes = new Map<string, bigint>();
   /** The entries seen at each index, one per term. */
   readonly #entries: KnownEntry[][] = [];
   /** For each index, the applied entry's term and the current term of the member that first applied it. */
-  readonly #applied: { term: number; seenInTerm: number }[] = [];
+  readonly #appliedEntries: { term: number; seenInTerm: number }[] = [];
   readonly #checksDurability: boolean;
 
   /** `checksDurability` enables the check that votes and acknowledgments are durable before they are sent. */
@@ -173,7 +173,7 @@ export class RaftCheck {
   onReset(id: bigint, index: number, term: number, hardState: HardState): void {
     const log = this.#requireLog(id);
     this.#checkHardState(id, log, hardState);
-    const applied = this.#applied[index];
+    const applied = this.#appliedEntries[index];
     check(
       applied?.term === term,
       CHECKER_NAME,
@@ -223,7 +223,7 @@ export class RaftCheck {
 
   /** Records that the member applied entry `index`. */
   onApply(id: bigint, index: number, term: number, nodeTerm: number): void {
-    const previous = this.#applied[index];
+    const previous = this.#appliedEntries[index];
     if (previous !== undefined) {
       check(
         previous.term === term,
@@ -232,7 +232,7 @@ export class RaftCheck {
       );
       return;
     }
-    this.#applied[index] = { term, seenInTerm: nodeTerm };
+    this.#appliedEntries[index] = { term, seenInTerm: nodeTerm };
     for (const [leader, log] of this.#logs)
       if (log.leaderTerm > nodeTerm) this.#checkLeaderCompleteness(leader, log, index);
   }
@@ -253,8 +253,8 @@ export class RaftCheck {
     log.leaderTerm = leaderTerm;
     if (leaderTerm === 0) return;
     this.#checkElectionSafety(id, term);
-    for (let index = log.prevIndex + 1; index < this.#applied.length; index++) {
-      if (this.#applied[index]!.seenInTerm < term) this.#checkLeaderCompleteness(id, log, index);
+    for (let index = log.prevIndex + 1; index < this.#appliedEntries.length; index++) {
+      if (this.#appliedEntries[index]!.seenInTerm < term) this.#checkLeaderCompleteness(id, log, index);
     }
   }
 
@@ -264,7 +264,7 @@ export class RaftCheck {
   }
 
   get terms(): number {
-    return this.#leaders.size;
+    return this.#leadersByTerm.size;
   }
 
   /** Returns the configuration changes after `index` from all logs. */
@@ -281,9 +281,9 @@ export class RaftCheck {
 
   /** Election Safety: at most one leader per term. */
   #checkElectionSafety(id: bigint, term: number): void {
-    const other = this.#leaders.get(term);
+    const other = this.#leadersByTerm.get(term);
     check(other === undefined || other === id, CHECKER_NAME, () => `${other} and ${id} both lead in term ${term}`);
-    this.#leaders.set(term, id);
+    this.#leadersByTerm.set(term, id);
   }
 
   /** Log Matching: entries with the same index and term are identical, as are all preceding entries. */
@@ -307,7 +307,7 @@ export class RaftCheck {
   /** Leader Completeness: a leader has every entry committed in an earlier term. */
   #checkLeaderCompleteness(leader: bigint, log: LogView, index: number): void {
     if (index <= log.prevIndex) return;
-    const { term } = this.#applied[index]!;
+    const { term } = this.#appliedEntries[index]!;
     check(log.term(index) === term, CHECKER_NAME, () => {
       return `leader ${leader} of term ${log.leaderTerm} lacks entry ${index} of term ${term}, which was applied`;
     });

@@ -17,7 +17,7 @@ export class Replay {
   readonly model = new Model();
   /** The revision after each entry, by index. */
   readonly revisions: number[] = [1];
-  readonly #byRequest: ReadonlyMap<bigint, AppliedEntry>;
+  readonly #entriesByRequestId: ReadonlyMap<bigint, AppliedEntry>;
 
   /** Checks the result of each entry against the model. `entries` starts at index 1. */
   constructor(
@@ -25,7 +25,7 @@ export class Replay {
     byRequest: ReadonlyMap<bigint, AppliedEntry>,
     installs: readonly InstalledState[] = [],
   ) {
-    this.#byRequest = byRequest;
+    this.#entriesByRequestId = byRequest;
     const installed = installs.toSorted((a, b) => a.index - b.index);
     let next = 0;
     for (const entry of entries.slice(1)) {
@@ -35,12 +35,12 @@ export class Replay {
         return `entry ${entry.index} was answered with ${entry.result}, the model says ${expected}`;
       });
       this.revisions[entry.index] = this.model.revision;
-      while (installed[next]?.index === entry.index) this.#checkInstalled(installed[next++]!);
+      while (installed[next]?.index === entry.index) this.#checkInstalledState(installed[next++]!);
     }
   }
 
   /** A snapshot's content must match the state produced by replaying the log. */
-  #checkInstalled({ id, index, revision, keyValues: pairs, leases }: InstalledState): void {
+  #checkInstalledState({ id, index, revision, keyValues: pairs, leases }: InstalledState): void {
     const expected = [...this.model.now.values()].sort((a, b) => (a.key < b.key ? -1 : 1)).map(formatKeyValue);
     const where = `the snapshot at ${index} that ${id} installed`;
     check(
@@ -76,7 +76,7 @@ export class Replay {
 
   /** Returns the operation's log entry, if any. More than one entry is a violation. */
   findEntry(operation: Operation): AppliedEntry | undefined {
-    const found = operation.requestIds.flatMap((id) => this.#byRequest.get(id) ?? []);
+    const found = operation.requestIds.flatMap((id) => this.#entriesByRequestId.get(id) ?? []);
     check(found.length <= 1, CHECKER_NAME, () => `operation ${operation.id} (${operation.what}) took effect twice`);
     return found[0];
   }
@@ -181,8 +181,8 @@ function normalizeFieldOrder(response: { header?: object; succeeded?: boolean; r
 }
 
 export function formatValue(kv: KeyValue | undefined): string {
-  return kv === undefined ? MISSING : Buffer.from(kv.value).toString('latin1');
+  return kv === undefined ? MISSING_VALUE : Buffer.from(kv.value).toString('latin1');
 }
 
 /** The value that a read records for a missing key. */
-export const MISSING = '(none)';
+export const MISSING_VALUE = '(none)';

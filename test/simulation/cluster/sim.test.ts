@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { byTier } from '../../support/tier.ts';
 import { BUGS } from './bugs.ts';
-import { type CompiledSimulator, compile } from './compile.ts';
+import { type CompiledSimulator, compileSimulator } from './compile.ts';
 import { runSeed, type Task } from './seed-run.ts';
 import { deriveSettings, FAULTS } from './settings.ts';
 import { SHRINK_RUNS_MAX, shrink } from './shrink.ts';
@@ -10,15 +10,15 @@ import { SHRINK_RUNS_MAX, shrink } from './shrink.ts';
 const SEED_COUNT = byTier({ ci: 60, soak: 2_000 });
 const SEED_TIMEOUT_MS = 4_000;
 
-let compiled: CompiledSimulator;
+let simulator: CompiledSimulator;
 beforeAll(async () => {
-  compiled = await compile();
+  simulator = await compileSimulator();
 });
-afterAll(() => compiled.remove());
+afterAll(() => simulator.remove());
 
 describe('a simulated cluster running production code', () => {
   it(`upholds every invariant across ${SEED_COUNT} seeds`, { timeout: SEED_COUNT * SEED_TIMEOUT_MS }, async () => {
-    const { code, output } = await compiled.runSimulator('--seeds', `${SEED_COUNT}`, '--no-shrink');
+    const { code, output } = await simulator.runSimulator('--seeds', `${SEED_COUNT}`, '--no-shrink');
     console.log(output);
     expect(output).toMatch(new RegExp(`^${SEED_COUNT} of ${SEED_COUNT} seeds, 0 failed; \\d+ a minute`, 'm'));
     expect(code).toBe(0);
@@ -31,7 +31,7 @@ describe('a simulated cluster running production code', () => {
 
   it('is deterministic for a given seed across processes', async () => {
     for (const seed of [3, 4]) {
-      const { output } = await compiled.runSimulator('--seed', `${seed}`);
+      const { output } = await simulator.runSimulator('--seed', `${seed}`);
       expect(JSON.parse(output)).toEqual(runSeed({ seed }));
     }
     expect(runSeed({ seed: 3 })).not.toEqual(runSeed({ seed: 4 }));
@@ -53,10 +53,10 @@ describe('a failing run', () => {
 
   it('can be replayed with --seed and --settings', async () => {
     const changes = JSON.stringify({ faultMs: 100, clients: 0, watchers: 0, loss: 1, staysDead: 0 });
-    const { code, output } = await compiled.runSimulator('--seed', '1', '--settings', changes);
+    const { code, output } = await simulator.runSimulator('--seed', '1', '--settings', changes);
     expect(output).toContain('"ok":true');
     expect(code).toBe(0);
-    expect(await compiled.runSimulator('--seeds', 'many')).toMatchObject({ code: 2 });
-    expect((await compiled.runSimulator('--help')).output).toContain('--settings JSON');
+    expect(await simulator.runSimulator('--seeds', 'many')).toMatchObject({ code: 2 });
+    expect((await simulator.runSimulator('--help')).output).toContain('--settings JSON');
   });
 });

@@ -50,9 +50,9 @@ const FAULT_FREE_MS = 4_000;
  * must catch up.
  */
 const QUIESCE_TIMEOUT_MS = 45_000;
-const PROBE_MS = 100;
-const READ_MS = 1_000;
-const HASH_MS = 500;
+const PROBE_INTERVAL_MS = 100;
+const READ_TIMEOUT_MS = 1_000;
+const HASH_TIMEOUT_MS = 500;
 
 export interface SimulationOptions {
   bug?: Bug;
@@ -85,7 +85,7 @@ export class Simulation implements Host {
   readonly #nemesis: Nemesis;
   readonly #operator: Operator;
   readonly #history: OperationHistory = { operations: [], logicalTime: 0 };
-  readonly #leases: LeaseCheck;
+  readonly #leaseCheck: LeaseCheck;
   readonly #clients: Client[];
   readonly #leaseHolders: LeaseHolder[];
   readonly #watchers: WatchClient[];
@@ -109,14 +109,14 @@ export class Simulation implements Host {
     };
     this.#operator = new Operator(this, createPrng(7));
     this.#nemesis = new Nemesis(this, this.#network, createPrng(1));
-    this.#leases = new LeaseCheck(drift);
+    this.#leaseCheck = new LeaseCheck(drift);
     this.#clients = Array.from(
       { length: clients },
-      (_, i) => new Client(i, this, this.#history, this.#leases, createPrng(2 + i)),
+      (_, i) => new Client(i, this, this.#history, this.#leaseCheck, createPrng(2 + i)),
     );
     this.#leaseHolders = Array.from(
       { length: keepers },
-      (_, i) => new LeaseHolder(i, this, this.#leases, createPrng(10 + i)),
+      (_, i) => new LeaseHolder(i, this, this.#leaseCheck, createPrng(10 + i)),
     );
     this.#watchers = Array.from({ length: watchers }, (_, i) => new WatchClient(i, this, createPrng(20 + i)));
   }
@@ -210,7 +210,7 @@ export class Simulation implements Host {
           read ||= error === undefined;
         });
       }
-      this.time.schedule(PROBE_MS, probe);
+      this.time.schedule(PROBE_INTERVAL_MS, probe);
     };
     probe();
     const limitMs = LIVENESS_TICKS * TICK_MS + LIVENESS_COMMITS * this.settings.commitMs;
@@ -307,7 +307,7 @@ export class Simulation implements Host {
     this.#checkReads();
     this.state.checkConverged(machines);
     this.#checkHashes(machines);
-    const { entries, byRequest, installedStates: installs } = this.state;
+    const { entries, entriesByRequestId: byRequest, installedStates: installs } = this.state;
     const replay = new Replay(entries, byRequest, installs);
     replay.check(this.#history.operations);
     this.#checkLinearizable(replay);
@@ -316,8 +316,8 @@ export class Simulation implements Host {
       log.check(replay.model);
       tally.add('watchedEvents', log.events);
     }
-    tally.add('leasesExpired', this.#leases.check(entries));
-    tally.add('leasesRenewed', this.#leases.renewals);
+    tally.add('leasesExpired', this.#leaseCheck.check(entries));
+    tally.add('leasesRenewed', this.#leaseCheck.renewals);
     tally.add('terms', this.raft.terms);
     tally.add('entries', entries.length);
     tally.add('outcomeOpen', this.#history.operations.filter(isIndeterminate).length);
@@ -329,7 +329,7 @@ export class Simulation implements Host {
     for (const member of waiting) {
       member.dispatch(() => member.node?.linearizableRead((error) => error === undefined && waiting.delete(member)));
     }
-    this.time.runUntil(this.time.nowMs + READ_MS);
+    this.time.runUntil(this.time.nowMs + READ_TIMEOUT_MS);
     check(waiting.size === 0, 'liveness', () => `${[...waiting].map(({ id }) => id)} do not answer reads`);
   }
 
@@ -344,7 +344,7 @@ export class Simulation implements Host {
         responseCount++;
       });
     }
-    this.time.runUntil(this.time.nowMs + HASH_MS);
+    this.time.runUntil(this.time.nowMs + HASH_TIMEOUT_MS);
     check(
       responseCount === machines.size,
       'liveness',

@@ -38,7 +38,7 @@ export interface InstalledState {
 export class StateCheck {
   /** Indexed by log index. There is no entry 0. */
   readonly entries: AppliedEntry[] = [];
-  readonly byRequest = new Map<bigint, AppliedEntry>();
+  readonly entriesByRequestId = new Map<bigint, AppliedEntry>();
   readonly installedStates: InstalledState[] = [];
   /** The configuration as of the highest entry applied by any member. */
   conf: ConfState | undefined;
@@ -124,8 +124,8 @@ export class StateCheck {
     this.entries[entry.index] = entry;
     const id = entry.request?.id ?? entry.change?.id;
     if (id === undefined) return;
-    check(!this.byRequest.has(id), CHECKER_NAME, () => `request ${id} is in the log twice`);
-    this.byRequest.set(id, entry);
+    check(!this.entriesByRequestId.has(id), CHECKER_NAME, () => `request ${id} is in the log twice`);
+    this.entriesByRequestId.set(id, entry);
   }
 
   /** Checks that all members store the same rows. Members must be quiescent, with no compaction in progress. */
@@ -157,13 +157,13 @@ function summarizeState({ store, lessor, membership, confState }: StateMachine):
   return `${revision} ${formatAuthor(store, revision)} ${store.compactRevision} ${store.keyCount} ${lessor.size} ${formatConf(confState)} ${members}`;
 }
 
-const compared = new WeakSet<object>();
+const comparedObjects = new WeakSet<object>();
 
 /** Checks that the Raft configuration and the member list agree on voters and learners. */
 function checkMembersMatchConf(index: number, { membership, confState }: StateMachine): void {
   const { members } = membership;
-  if (compared.has(members) && compared.has(confState)) return;
-  compared.add(members).add(confState);
+  if (comparedObjects.has(members) && comparedObjects.has(confState)) return;
+  comparedObjects.add(members).add(confState);
   const listIds = (learners: boolean) => members.filter(({ isLearner }) => isLearner === learners).map(({ ID }) => ID);
   const [own, other] = [`${listIds(false)}/${listIds(true)}//`, formatConf(confState)];
   check(

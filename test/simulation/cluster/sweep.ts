@@ -4,7 +4,7 @@ import type { Settings } from './settings.ts';
 import { type ShrinkResult, shrink } from './shrink.ts';
 import { WorkerPool } from './workers.ts';
 
-const PROGRESS_MS = 10_000;
+const PROGRESS_INTERVAL_MS = 10_000;
 /** Only this many failures are shrunk, because the rest probably share the same cause. */
 const SHRINKS_MAX = 3;
 
@@ -29,9 +29,9 @@ export class Sweep {
   readonly #options: SweepOptions;
   readonly totals = new Map<string, number>();
   readonly failures: Failure[] = [];
-  #done = 0;
+  #completedCount = 0;
   #simulatedMs = 0;
-  #operations = 0;
+  #operationCount = 0;
 
   constructor(options: SweepOptions) {
     this.#options = options;
@@ -42,7 +42,7 @@ export class Sweep {
     const { seeds, from, workers: count, print } = this.#options;
     const workers = new WorkerPool(count);
     const startMs = performance.now();
-    const progress = setInterval(() => print(this.#formatSummary(startMs)), PROGRESS_MS);
+    const progress = setInterval(() => print(this.#formatSummary(startMs)), PROGRESS_INTERVAL_MS);
     try {
       let next = from;
       const runWorker = async () => {
@@ -63,10 +63,10 @@ export class Sweep {
   async #runSeed(workers: WorkerPool, seed: number): Promise<void> {
     const { settings } = this.#options;
     const outcome = await workers.run({ seed, settings });
-    this.#done++;
+    this.#completedCount++;
     if (outcome.ok) {
       this.#simulatedMs += outcome.simulatedMs;
-      this.#operations += outcome.operations;
+      this.#operationCount += outcome.operations;
       for (const [event, count] of Object.entries(outcome.counts)) {
         this.totals.set(event, (this.totals.get(event) ?? 0) + count);
       }
@@ -78,11 +78,11 @@ export class Sweep {
 
   #formatSummary(startMs: number): string {
     const minutes = (performance.now() - startMs) / 60_000;
-    const seedsPerMinute = Math.round(this.#done / minutes);
+    const seedsPerMinute = Math.round(this.#completedCount / minutes);
     const hours = this.#simulatedMs / 3_600_000;
     const rate = Math.round((hours / minutes) * 60);
-    const progress = `${this.#done} of ${this.#options.seeds} seeds, ${this.failures.length} failed`;
-    return `${progress}; ${seedsPerMinute} a minute, ${hours.toFixed(1)} simulated hours at ${rate} an hour, ${this.#operations} operations`;
+    const progress = `${this.#completedCount} of ${this.#options.seeds} seeds, ${this.failures.length} failed`;
+    return `${progress}; ${seedsPerMinute} a minute, ${hours.toFixed(1)} simulated hours at ${rate} an hour, ${this.#operationCount} operations`;
   }
 
   /** Formats the count of each event, faults first. */

@@ -13,11 +13,11 @@ export class Timeline {
   /** The number of tasks that have run. */
   steps = 0;
   readonly #queue = new Heap<ScheduledTask>((a, b) => a.atMs < b.atMs || (a.atMs === b.atMs && a.order < b.order));
-  #order = 0;
+  #nextOrder = 0;
 
   /** Schedules `run` after `delayMs`. Tasks due at the same time run in FIFO order. */
   schedule(delayMs: number, run: () => void): void {
-    this.#queue.push({ atMs: this.nowMs + delayMs, order: this.#order++, run, heapIndex: NOT_IN_HEAP });
+    this.#queue.push({ atMs: this.nowMs + delayMs, order: this.#nextOrder++, run, heapIndex: NOT_IN_HEAP });
   }
 
   /** Runs tasks until `untilMs`, or until `isDone` returns true after a task. */

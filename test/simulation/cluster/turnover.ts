@@ -16,7 +16,7 @@ export type TurnoverStep = 'add' | { remove: bigint } | undefined;
 export class Turnover {
   readonly #host: Host;
   readonly #prng: Prng;
-  #offline: Member[] = [];
+  #offlineMembers: Member[] = [];
   /** The voters at the time the members went offline. */
   #knownVoters: readonly bigint[] = [];
   #votersMax = 0;
@@ -31,7 +31,7 @@ export class Turnover {
   start(): void {
     this.#host.time.schedule(POLL_INTERVAL_MS, () => {
       if (this.#isStopped) return;
-      if (this.#offline.length === 0) this.#takeOffline();
+      if (this.#offlineMembers.length === 0) this.#takeOffline();
       else if (this.#host.time.nowMs >= this.#returnMs || this.#hasUnknownLeader) this.#bringOnline();
       this.start();
     });
@@ -48,7 +48,7 @@ export class Turnover {
    * rest.
    */
   next(voters: readonly bigint[]): TurnoverStep {
-    const offlineIds = this.#offline.map(({ id }) => id);
+    const offlineIds = this.#offlineMembers.map(({ id }) => id);
     const old = voters.filter((id) => this.#knownVoters.includes(id) && !offlineIds.includes(id));
     if (offlineIds.length === 0 || old.length === 0) return undefined;
     if (voters.length <= this.#votersMax) return 'add';
@@ -69,7 +69,7 @@ export class Turnover {
     this.#knownVoters = voters;
     this.#votersMax = voters.length;
     this.#returnMs = this.#host.time.nowMs + (0.3 + 0.7 * this.#prng.float()) * OFFLINE_MS_MAX;
-    this.#offline = leaving;
+    this.#offlineMembers = leaving;
     for (const member of leaving) {
       member.offline = true;
       member.crash(this.#prng.int(2) === 0);
@@ -81,14 +81,14 @@ export class Turnover {
     const leader = this.#host.members.find((member) => member.isLeader);
     const voters = this.#host.state.conf?.voters ?? [];
     const hasKnownVoter = voters.some(
-      (id) => this.#knownVoters.includes(id) && !this.#offline.some((member) => member.id === id),
+      (id) => this.#knownVoters.includes(id) && !this.#offlineMembers.some((member) => member.id === id),
     );
     return leader !== undefined && !this.#knownVoters.includes(leader.id) && !hasKnownVoter;
   }
 
   #bringOnline(): void {
-    if (this.#hasUnknownLeader) this.#host.tally.add('returnedToStrangers', this.#offline.length);
-    for (const member of this.#offline.splice(0)) {
+    if (this.#hasUnknownLeader) this.#host.tally.add('returnedToStrangers', this.#offlineMembers.length);
+    for (const member of this.#offlineMembers.splice(0)) {
       member.offline = false;
       member.start();
     }

@@ -22,7 +22,7 @@ export class WatchClient {
   #node: Member['node'];
   #stream: WatchStream | undefined;
   /** Identifies the current stream so that responses from earlier streams can be ignored. */
-  #session = 0;
+  #streamGeneration = 0;
   faultsDisabled = false;
   /** Members that can deliver every event, or undefined to allow any member. */
   #allowedMembers: readonly Member[] | undefined;
@@ -60,7 +60,7 @@ export class WatchClient {
   }
 
   #reconnect(): void {
-    const session = ++this.#session;
+    const session = ++this.#streamGeneration;
     const { log } = this;
     const [stream, old] = [this.#stream, this.#member];
     if (stream !== undefined) old?.dispatch(() => stream.close());
@@ -70,12 +70,15 @@ export class WatchClient {
     this.#member = member;
     this.#node = member.node;
     member.dispatch(() => {
-      if (member.machine === undefined || session !== this.#session) return;
+      if (member.machine === undefined || session !== this.#streamGeneration) return;
       let isCreated = false;
       const opened = member.machine.hub.openStream({
         send: (response) => {
           isCreated ||= response.created;
-          member.schedule(NETWORK_DELAY_MS, () => session === this.#session && this.#handleResponse(response, opened));
+          member.schedule(
+            NETWORK_DELAY_MS,
+            () => session === this.#streamGeneration && this.#handleResponse(response, opened),
+          );
           if (!isCreated || this.faultsDisabled || this.#prng.float() >= this.#host.settings.slowReader) return true;
           this.#host.tally.count('watcherSlow');
           member.schedule(SLOW_READ_MS, () => opened.drained());

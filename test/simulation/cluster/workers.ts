@@ -15,13 +15,13 @@ const POLL_INTERVAL_MS = 10_000;
 interface QueuedTask {
   task: Task;
   done: (outcome: Outcome) => void;
-  isAgain?: boolean;
+  isRetry?: boolean;
 }
 
 export class WorkerPool {
   readonly #bugName: string | undefined;
-  readonly #idle: ChildProcess[] = [];
-  readonly #all = new Set<ChildProcess>();
+  readonly #idleWorkers: ChildProcess[] = [];
+  readonly #workers = new Set<ChildProcess>();
   readonly #queue: QueuedTask[] = [];
 
   /** If `bugName` is given, the workers run with that bug planted. */
@@ -34,8 +34,8 @@ export class WorkerPool {
     const child = fork(WORKER_PATH, this.#bugName === undefined ? [] : [this.#bugName], {
       stdio: ['ignore', 1, 2, 'ipc'],
     });
-    this.#all.add(child);
-    this.#idle.push(child);
+    this.#workers.add(child);
+    this.#idleWorkers.push(child);
   }
 
   /** Resolves with the outcome even if the worker crashes. */
@@ -47,7 +47,7 @@ export class WorkerPool {
   }
 
   #dispatchNext(): void {
-    const child = this.#queue.length > 0 ? this.#idle.pop() : undefined;
+    const child = this.#queue.length > 0 ? this.#idleWorkers.pop() : undefined;
     if (child === undefined) return;
     const queued = this.#queue.shift()!;
     const { task, done } = queued;
@@ -58,7 +58,7 @@ export class WorkerPool {
     };
     const onMessage = (outcome: Outcome) => {
       removeListeners();
-      this.#idle.push(child);
+      this.#idleWorkers.push(child);
       done(outcome);
       this.#dispatchNext();
     };
@@ -66,10 +66,10 @@ export class WorkerPool {
     const onWorkerLost = (message: string) => {
       removeListeners();
       child.kill('SIGKILL');
-      this.#all.delete(child);
+      this.#workers.delete(child);
       this.#spawn();
-      if (queued.isAgain === true) done({ seed: task.seed, ok: false, checker: 'error', message });
-      else this.#queue.unshift({ ...queued, isAgain: true });
+      if (queued.isRetry === true) done({ seed: task.seed, ok: false, checker: 'error', message });
+      else this.#queue.unshift({ ...queued, isRetry: true });
       this.#dispatchNext();
     };
     const onExit = (code: number | null, signal: string | null) =>
@@ -81,8 +81,8 @@ export class WorkerPool {
   }
 
   close(): void {
-    for (const child of this.#all) child.kill();
-    this.#all.clear();
+    for (const child of this.#workers) child.kill();
+    this.#workers.clear();
   }
 }
 

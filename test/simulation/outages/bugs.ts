@@ -46,7 +46,7 @@ const OUTAGE_BUGS: readonly Bug[] = [
   },
   {
     name: 'holds-uninformed',
-    patches: [{ file: 'model/holds/retention', find: '!facts.isInformed || ', replace: '' }],
+    patches: [{ file: 'model/holds/retention', find: '!facts.canReadRecords || ', replace: '' }],
     faults: ['denyReaders', 'deregisterInstances'],
     checker: 'removal',
     isRare: true,
@@ -124,7 +124,7 @@ const OUTAGE_BUGS: readonly Bug[] = [
     patches: [
       {
         file: 'model/holds/instance-list',
-        find: 'rules.findDisplaced(held, [...this.baseline.values()], serving)',
+        find: 'rules.findDisplacedInstances(held, [...this.baseline.values()], serving)',
         replace: '[]',
       },
     ],
@@ -140,7 +140,11 @@ const OUTAGE_BUGS: readonly Bug[] = [
   {
     name: 'forgets-unholdable',
     patches: [
-      { file: 'model/holds/instance-list', find: 'rules.findUnholdable(this.#unholdable, expired)', replace: '[]' },
+      {
+        file: 'model/holds/instance-list',
+        find: 'rules.findUnholdableInstances(this.#unholdableLossTimes, expired)',
+        replace: '[]',
+      },
     ],
     faults: ['partitionEachHost'],
     checker: 'availability',

@@ -1,7 +1,7 @@
 /** A single run: starts a fleet, injects overlapping faults, ends them, and waits for the outputs to converge. */
 import type { Prng } from '../../../core/util/prng.ts';
 import { sleep } from '../../../lib/host/wait.ts';
-import { READMISSION_MS, RECONNECT_MS, VERIFY_MS } from './checks/bounds.ts';
+import { READMISSION_MS, RECONNECT_MS, WRITE_RETRY_MS } from './checks/bounds.ts';
 import { Checker } from './checks/checker.ts';
 import { ACCESS_FAULTS } from './faults/access.ts';
 import { type Fault, FaultContext } from './faults/context.ts';
@@ -26,8 +26,8 @@ const FAULTS: Record<string, Fault> = {
 };
 
 const WARM_UP_MS = 20_000;
-const FAULTS_MS = 420_000;
-const SETTLE_MS = RECONNECT_MS + READMISSION_MS + VERIFY_MS;
+const FAULT_PHASE_MS = 420_000;
+const SETTLE_MS = RECONNECT_MS + READMISSION_MS + WRITE_RETRY_MS;
 /**
  * The maximum delay between faults varies by seed, because some bugs need overlapping faults and others need quiet
  * periods.
@@ -53,7 +53,7 @@ export async function run(prng: Prng, { faults }: Task, journal: Journal): Promi
 
   const pauseMsMax = context.pick(PAUSES_MS_MAX);
   const running: Promise<void>[] = [];
-  setTimeout(() => ending.abort(), FAULTS_MS);
+  setTimeout(() => ending.abort(), FAULT_PHASE_MS);
   while (!ending.signal.aborted) {
     await backUp(context);
     running.push(FAULTS[context.pick(names)]!(context));

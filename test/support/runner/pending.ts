@@ -1,29 +1,29 @@
 /** Tracks unfinished `await` expressions in test code. track-awaits.ts instruments them to report here. */
 const LOCATIONS_MAX = 12;
 
-const pending = new Set<{ readonly place: string; readonly sinceMs: number }>();
+const pendingAwaits = new Set<{ readonly place: string; readonly sinceMs: number }>();
 // Capture the real clock, because fake timers replace `performance`.
 const now = performance.now.bind(performance);
 
-function trackAwait(value: unknown, place: string): unknown {
+function trackAwait(value: unknown, location: string): unknown {
   if (typeof (value as PromiseLike<unknown> | undefined)?.then !== 'function') return value;
-  const entry = { place, sinceMs: now() };
-  const onSettled = () => pending.delete(entry);
+  const entry = { place: location, sinceMs: now() };
+  const onSettled = () => pendingAwaits.delete(entry);
   const promise = Promise.resolve(value);
-  pending.add(entry);
+  pendingAwaits.add(entry);
   promise.then(onSettled, onSettled);
   return promise;
 }
 Object.assign(globalThis, { trackAwait });
 
-export function clearPending(): void {
-  pending.clear();
+export function clearPendingAwaits(): void {
+  pendingAwaits.clear();
 }
 
 /** Returns one line for each location where test code is waiting, longest wait first. */
-export function describePending(): string {
+export function describePendingAwaits(): string {
   const sinceByLocation = new Map<string, number>();
-  for (const { place, sinceMs } of pending) if (!sinceByLocation.has(place)) sinceByLocation.set(place, sinceMs);
+  for (const { place, sinceMs } of pendingAwaits) if (!sinceByLocation.has(place)) sinceByLocation.set(place, sinceMs);
   const lines = [...sinceByLocation].map(
     ([place, sinceMs]) => `  ${((now() - sinceMs) / 1_000).toFixed(1)} s at ${place}`,
   );

@@ -2,24 +2,24 @@
 import { fork, spawnSync } from 'node:child_process';
 import { ForksPoolWorker, type PoolOptions, type PoolRunnerInitializer } from 'vitest/node';
 
-const NAME = 'loopback';
-const LOOPBACK_UP = 'PATH="$PATH:/usr/sbin:/sbin" ip link set lo up';
+const POOL_NAME = 'loopback';
+const LOOPBACK_UP_COMMAND = 'PATH="$PATH:/usr/sbin:/sbin" ip link set lo up';
 /** Arguments for `unshare`. Non-root users need a user namespace and then drop its capabilities. */
 const UNSHARE_ARGS =
   process.getuid?.() === 0
-    ? ['--net', 'sh', '-c', `${LOOPBACK_UP} && exec "$@"`, 'sh']
+    ? ['--net', 'sh', '-c', `${LOOPBACK_UP_COMMAND} && exec "$@"`, 'sh']
     : [
         '--net',
         '--map-current-user',
         '--keep-caps',
         'sh',
         '-c',
-        `${LOOPBACK_UP} && exec setpriv --inh-caps=-all --ambient-caps=-all "$@"`,
+        `${LOOPBACK_UP_COMMAND} && exec setpriv --inh-caps=-all --ambient-caps=-all "$@"`,
         'sh',
       ];
 
 class LoopbackWorker extends ForksPoolWorker {
-  override readonly name = NAME;
+  override readonly name = POOL_NAME;
 
   override start(): Promise<void> {
     // Vitest has no option to set a worker's executable, but it adopts an existing child process.
@@ -49,7 +49,7 @@ class UnavailableWorker extends ForksPoolWorker {
 }
 
 const createPool = (Worker: new (options: PoolOptions) => ForksPoolWorker): PoolRunnerInitializer => ({
-  name: NAME,
+  name: POOL_NAME,
   createPoolWorker: (options) => new Worker(options),
 });
 

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { type RunnerTestCase, type RunnerTestFile, type RunnerTestSuite, TestRunner } from 'vitest';
-import { clearPending, describePending } from './pending.ts';
+import { clearPendingAwaits, describePendingAwaits } from './pending.ts';
 import './socket-guard.ts';
 import { setWatchdogActivity } from './watchdog.ts';
 
@@ -14,7 +14,7 @@ const TIMEOUT_MESSAGE = /^((?:Test|Hook) timed out in \d+ms\.)\nIf this is .*/;
 const MS_PER_CLOCK_TICK = 10;
 
 function explainTimeout(error: { message: string }): void {
-  error.message = error.message.replace(TIMEOUT_MESSAGE, (_, first) => `${first} ${describePending()}`);
+  error.message = error.message.replace(TIMEOUT_MESSAGE, (_, first) => `${first} ${describePendingAwaits()}`);
 }
 
 /** Returns the CPU time of this process, plus that of its exited children on Linux. */
@@ -31,7 +31,7 @@ export default class Runner extends TestRunner {
 
   override onCollectStart(file: RunnerTestFile): void {
     this.#cpuAtStartMs = readCpuTimeMs();
-    clearPending();
+    clearPendingAwaits();
     setWatchdogActivity(file.name, this.config.hookTimeout);
     super.onCollectStart(file);
   }

@@ -5,17 +5,17 @@ import { syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
 import { hostname } from 'node:os';
 
-const LOCAL = new net.BlockList();
-LOCAL.addSubnet('127.0.0.0', 8);
+const LOCAL_ADDRESSES = new net.BlockList();
+LOCAL_ADDRESSES.addSubnet('127.0.0.0', 8);
 // The wildcard addresses route to this host.
-LOCAL.addAddress('0.0.0.0');
-LOCAL.addAddress('::', 'ipv6');
-LOCAL.addAddress('::1', 'ipv6');
+LOCAL_ADDRESSES.addAddress('0.0.0.0');
+LOCAL_ADDRESSES.addAddress('::', 'ipv6');
+LOCAL_ADDRESSES.addAddress('::1', 'ipv6');
 
 const NO_NAME_SERVER = ['127.0.0.1:1'];
 
 const isRemote = (host: unknown): host is string =>
-  typeof host === 'string' && net.isIP(host) !== 0 && !LOCAL.check(host, net.isIPv6(host) ? 'ipv6' : 'ipv4');
+  typeof host === 'string' && net.isIP(host) !== 0 && !LOCAL_ADDRESSES.check(host, net.isIPv6(host) ? 'ipv6' : 'ipv4');
 
 /** Whether resolving `name` could query a name server. */
 const needsNameServer = (name: string): boolean =>

@@ -5,7 +5,7 @@ import { type Plugin, parseSync, Visitor } from 'vite';
 
 const EXCERPT_MAX = 100;
 /** Falls back to a no-op, because functions that tests send to a browser or a worker thread run without the tracker. */
-const TRACK = '(globalThis.trackAwait ?? ((value) => value))';
+const TRACK_EXPRESSION = '(globalThis.trackAwait ?? ((value) => value))';
 
 export function trackAwaits(): Plugin {
   return {
@@ -21,7 +21,9 @@ export function trackAwaits(): Plugin {
           if (argument.type === 'ImportExpression') return;
           const excerpt = code.slice(start, end).replace(/\s+/g, ' ').slice(0, EXCERPT_MAX);
           const location = `${path}:${code.slice(0, start).split('\n').length}: ${excerpt}`;
-          text.appendRight(argument.start, `${TRACK}(`).prependLeft(argument.end, `, ${JSON.stringify(location)})`);
+          text
+            .appendRight(argument.start, `${TRACK_EXPRESSION}(`)
+            .prependLeft(argument.end, `, ${JSON.stringify(location)})`);
         },
       }).visit(parseSync(id, code).program);
       return { code: text.toString(), map: text.generateMap({ hires: 'boundary' }) };

@@ -20,7 +20,7 @@ export const GRANTS_MAX = 5_000;
 const RECHECK_TIMEOUT_MS = 1_000;
 const CONSUL_TOKEN = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 
-export interface CallersOptions {
+export interface CallerCacheOptions {
   /** Connects to the store with a caller's credentials. */
   readonly connect: (credentials: Credentials) => Client;
   /** Whether anonymous requests are denied. */
@@ -33,18 +33,18 @@ interface CachedCaller {
   readonly grants: Map<string, number>;
 }
 
-export class Callers {
+export class CallerCache {
   readonly #agentClient: Client | undefined;
-  readonly #options: CallersOptions;
+  readonly #options: CallerCacheOptions;
   readonly #stop = new AbortController();
   /** Keyed by token, in LRU order (most recently used last). */
   readonly #cache = new Map<string, CachedCaller>();
   /** The last known authentication status, or undefined before the first response. */
   #hasAuth: boolean | undefined;
-  #refreshing: Promise<void> | undefined;
+  #pendingRefresh: Promise<void> | undefined;
 
   /** `agentClient` is undefined for Redis. */
-  constructor(agentClient: Client | undefined, options: CallersOptions) {
+  constructor(agentClient: Client | undefined, options: CallerCacheOptions) {
     this.#agentClient = agentClient;
     this.#options = options;
   }
@@ -143,11 +143,11 @@ export class Callers {
       } catch (error) {
         if (!(error instanceof RosterError)) throw error;
       } finally {
-        this.#refreshing = undefined;
+        this.#pendingRefresh = undefined;
       }
     };
-    this.#refreshing ??= refresh();
-    return this.#refreshing;
+    this.#pendingRefresh ??= refresh();
+    return this.#pendingRefresh;
   }
 
   #getOrConnect(token: string): CachedCaller {

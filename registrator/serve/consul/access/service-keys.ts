@@ -3,7 +3,7 @@
 import { buildEntries } from '../../../layouts/entries.ts';
 import type { Layout } from '../../../layouts/layout.ts';
 import type { Service } from '../../../service/service.ts';
-import { withoutImplicit } from '../../../write/permissions/permitted-layouts.ts';
+import { withoutImplicitLayout } from '../../../write/permissions/permitted-layouts.ts';
 import { type Access, keyAccess, prefixAccess } from './caller.ts';
 
 export function listServiceAccesses(
@@ -12,7 +12,7 @@ export function listServiceAccesses(
   writes: boolean,
 ): Access[] {
   return services.flatMap((service) => {
-    const keys = [...buildEntries([{ ...service, state: 'up' }], withoutImplicit(layouts)).keys()];
+    const keys = [...buildEntries([{ ...service, state: 'up' }], withoutImplicitLayout(layouts)).keys()];
     // If no layout writes the service, require access to every layout instead of allowing all users.
     return keys.length === 0 ? listLayoutAccesses(layouts, writes) : keys.map((key) => keyAccess(key, writes));
   });
@@ -20,5 +20,5 @@ export function listServiceAccesses(
 
 /** Lists the permissions required by requests that affect all services. */
 export function listLayoutAccesses(layouts: readonly Layout[], writes: boolean): Access[] {
-  return withoutImplicit(layouts).map(({ root }) => prefixAccess(root, writes));
+  return withoutImplicitLayout(layouts).map(({ root }) => prefixAccess(root, writes));
 }

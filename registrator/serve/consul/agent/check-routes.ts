@@ -6,7 +6,7 @@ import { fromRequest, type SourcedDefinition } from '../../../definitions/consul
 import {
   type ConsulService,
   normalizeFieldNames,
-  readConsulCheck,
+  parseConsulCheck,
   withChecks,
 } from '../../../definitions/consul/schema.ts';
 import { RequestError } from '../../../request-error.ts';
@@ -40,7 +40,7 @@ export function createCheckRoutes(deps: AgentRouteDeps): Hono {
     );
   });
   app.put('/agent/check/register', async (context) => {
-    const check = readConsulCheck(await readJson(context));
+    const check = parseConsulCheck(await readJson(context));
     const { id, name, serviceid } = check;
     if (!name) throw new RequestError(400, 'Missing check name');
     if (serviceid) {
@@ -64,7 +64,7 @@ export function createCheckRoutes(deps: AgentRouteDeps): Hono {
     if (hostChecks.get(id) !== undefined) await hostChecks.deregister(id);
     else {
       await services.register(() =>
-        editDefinition(registrations.findByCheck(id) ?? rejectUnknown(id), (definition) => ({
+        editDefinition(registrations.findByCheck(id) ?? throwUnknownCheck(id), (definition) => ({
           ...definition,
           checks: definition.checks.filter((check) => check.id !== id),
         })),
@@ -75,14 +75,19 @@ export function createCheckRoutes(deps: AgentRouteDeps): Hono {
   });
   app.put('/agent/check/:word{pass|warn|fail}/:id{.+}', async (context) => {
     const { word, id } = context.req.param();
-    await report(deps, id, STATUS_BY_VERB[word as keyof typeof STATUS_BY_VERB], context.req.query('note') ?? '');
+    await reportCheckStatus(
+      deps,
+      id,
+      STATUS_BY_VERB[word as keyof typeof STATUS_BY_VERB],
+      context.req.query('note') ?? '',
+    );
     return context.body(null);
   });
   app.put('/agent/check/update/:id{.+}', async (context) => {
     const { status, output } = Object(normalizeFieldNames(await readJson(context))) as Record<string, unknown>;
     const checkStatus = CHECK_STATUSES.find((candidate) => candidate === status);
     if (checkStatus === undefined) throw new RequestError(400, `Invalid check status: '${String(status)}'`);
-    await report(deps, context.req.param('id'), checkStatus, typeof output === 'string' ? output : '');
+    await reportCheckStatus(deps, context.req.param('id'), checkStatus, typeof output === 'string' ? output : '');
     return context.body(null);
   });
   return app;
@@ -103,18 +108,18 @@ function editDefinition(
 }
 
 /** Heartbeating clients re-register when they see either of these messages. */
-function rejectUnknown(check: string): never {
+function throwUnknownCheck(check: string): never {
   const id = JSON.stringify(check);
   throw new RequestError(404, `Unknown check ID ${id}. CheckID ${id} does not have associated TTL`);
 }
 
-async function report(
+async function reportCheckStatus(
   { agent, registrations, hostChecks }: AgentRouteDeps,
   id: string,
   status: CheckStatus,
   output: string,
 ): Promise<void> {
-  const check = hostChecks.get(id) ?? registrations.findCheck(id) ?? rejectUnknown(id);
+  const check = hostChecks.get(id) ?? registrations.findCheck(id) ?? throwUnknownCheck(id);
   if (!check.hasTtl) throw new RequestError(500, `CheckID ${JSON.stringify(id)} does not have associated TTL`);
   const previousStatus = check.status;
   check.report(status, output.slice(0, OUTPUT_CHARS_MAX));

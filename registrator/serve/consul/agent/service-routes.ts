@@ -5,7 +5,7 @@ import { sleep } from '../../../../lib/host/wait.ts';
 import { resolveConsulId } from '../../../../model/services/consul-view.ts';
 import { waitForStore } from '../../../agent/store-wait.ts';
 import { fromRequest } from '../../../definitions/consul/form.ts';
-import { readConsulService, withChecks } from '../../../definitions/consul/schema.ts';
+import { parseConsulService, withChecks } from '../../../definitions/consul/schema.ts';
 import { RequestError } from '../../../request-error.ts';
 import { fullName } from '../../../service/service.ts';
 import { assertNotDenied, deregister } from '../../api/routes.ts';
@@ -22,7 +22,7 @@ import { aggregateStatus, type LocalService, toAgentServiceView, toCheckViews } 
 const HASH_POLL_INTERVAL_MS = 250;
 const ERRORS_SHOWN_MAX = 20;
 type Status = ReturnType<typeof aggregateStatus>;
-const WORST_FIRST = ['maintenance', 'critical', 'warning', 'passing'] as const satisfies readonly Status[];
+const STATUSES_BY_SEVERITY = ['maintenance', 'critical', 'warning', 'passing'] as const satisfies readonly Status[];
 const HEALTH_CODES = { passing: 200, warning: 429, critical: 503, maintenance: 503 } as const;
 
 export function createAgentServiceRoutes(deps: AgentRouteDeps): Hono {
@@ -93,7 +93,7 @@ function createHealthRoutes({ services, registrations, hostChecks }: AgentRouteD
     const named = services.listAll().filter(({ service }) => service.name === context.req.param('name'));
     if (named.length === 0) return consulJson(context, [], 404);
     const all = named.map((entry) => toHealthView(entry, context));
-    const worst = WORST_FIRST.find((status) => all.some((view) => view.AggregatedStatus === status))!;
+    const worst = STATUSES_BY_SEVERITY.find((status) => all.some((view) => view.AggregatedStatus === status))!;
     return respond(context, worst, all);
   });
   return app;
@@ -102,7 +102,7 @@ function createHealthRoutes({ services, registrations, hostChecks }: AgentRouteD
 function createWriteRoutes({ agent, services, registrations }: AgentRouteDeps): Hono {
   const app = new Hono();
   app.put('/agent/service/register', async (context) => {
-    const definition = readConsulService(await readJson(context));
+    const definition = parseConsulService(await readJson(context));
     const replaces = readFlag(context, 'replace-existing-checks');
     await services.register(() => {
       const previous = replaces ? undefined : registrations.findByAlias(definition.id);

@@ -7,7 +7,7 @@ import {
   resolveConsulId,
   resolveConsulMeta,
 } from '../../../../model/services/consul-view.ts';
-import { readWeightAttribute } from '../../../../model/services/instance.ts';
+import { parseWeightAttribute } from '../../../../model/services/instance.ts';
 import type { Service } from '../../../service/service.ts';
 import type { RegisteredService } from '../../../sources/api/registrations.ts';
 import { toHostCheckView, toTaggedAddressesView } from '../protocol/views.ts';
@@ -27,7 +27,7 @@ export function toAgentServiceView({ service }: LocalService, datacenter: string
     Port: service.port,
     Address: resolveConsulAddress(service),
     TaggedAddresses: toTaggedAddressesView(service.addresses),
-    Weights: { Passing: readWeightAttribute(service.attrs), Warning: service.consul?.warningWeight ?? 1 },
+    Weights: { Passing: parseWeightAttribute(service.attrs), Warning: service.consul?.warningWeight ?? 1 },
     EnableTagOverride: service.consul?.enableTagOverride ?? false,
     Datacenter: datacenter,
   };

@@ -7,7 +7,7 @@ import type { CatalogNode } from '../../../catalog/node.ts';
 import type { NodeDirectory } from '../../../catalog/nodes.ts';
 import { RequestError } from '../../../request-error.ts';
 import { prefixAccess } from '../access/caller.ts';
-import type { Callers } from '../access/callers.ts';
+import type { CallerCache } from '../access/callers.ts';
 
 /** `consul members` is a common liveness probe, so it must not wait long for the store. */
 const MEMBERS_WAIT_MS = 1_000;
@@ -15,7 +15,7 @@ const MEMBERS_WAIT_MS = 1_000;
 export interface AccessDeps {
   readonly catalog: Catalog;
   readonly nodes: NodeDirectory;
-  readonly callers: Pick<Callers, 'checkLocal'>;
+  readonly callers: Pick<CallerCache, 'checkLocal'>;
 }
 
 /** Resolves to undefined if the caller cannot read the catalog or the agent has not loaded it yet. */
@@ -33,11 +33,11 @@ export function createMemberLister(deps: AccessDeps): ListMembers {
 /**
  * Service names are case-insensitive, but permissions are not. The guard checks only the spelling used in the request.
  */
-export async function listReadableSpellings(deps: AccessDeps, context: Context, name: string): Promise<string[]> {
+export async function listReadableNameVariants(deps: AccessDeps, context: Context, name: string): Promise<string[]> {
   const { catalog } = deps;
   const readable = [name];
   const builtIn = name.toLowerCase() === SERVER_SERVICE ? [SERVER_SERVICE] : [];
-  for (const other of [...catalog.findSpellings(name), ...builtIn]) {
+  for (const other of [...catalog.findNamesIgnoringCase(name), ...builtIn]) {
     if (!readable.includes(other) && (await canRead(deps, context, `${catalog.root}${other}/`))) readable.push(other);
   }
   return readable;

@@ -54,7 +54,7 @@ export interface Endpoint {
 const BY_SERVICE = { subject: 'service name', topic: serviceTopic } as const;
 const BY_NODE = { subject: 'node name', topic: nodeTopic } as const;
 /** Roster has no service mesh, so no service has a proxy. */
-const CONNECT: Endpoint = { ...BY_SERVICE, fields: HEALTH_FIELDS, read: () => ({ rows: [] }) };
+const CONNECT_ENDPOINT: Endpoint = { ...BY_SERVICE, fields: HEALTH_FIELDS, read: () => ({ rows: [] }) };
 
 export const ENDPOINTS: Readonly<Record<string, Endpoint>> = {
   '/catalog/services': { topic: () => 'registrations', fields: CATALOG_FIELDS, read: readServices },
@@ -62,18 +62,18 @@ export const ENDPOINTS: Readonly<Record<string, Endpoint>> = {
   '/catalog/nodes': { topic: () => 'nodes', fields: NODE_FIELDS, read: readNodes },
   '/catalog/node': { ...BY_NODE, fields: SERVICE_FIELDS, read: readNode },
   '/catalog/node-services': { ...BY_NODE, fields: SERVICE_FIELDS, read: readNodeServices },
-  '/catalog/connect': CONNECT,
+  '/catalog/connect': CONNECT_ENDPOINT,
   '/health/service': { ...BY_SERVICE, fields: HEALTH_FIELDS, supportsPassing: true, read: readServiceHealth },
   '/health/checks': { ...BY_SERVICE, fields: CHECK_FIELDS, read: readServiceChecks },
   '/health/node': { ...BY_NODE, fields: CHECK_FIELDS, read: readNodeChecks },
   '/health/state': { subject: 'check state', topic: stateTopic, fields: CHECK_FIELDS, read: readChecksInState },
-  '/health/connect': CONNECT,
+  '/health/connect': CONNECT_ENDPOINT,
 };
 
 function readServices(query: Query): Result<ReturnType<typeof toCatalogView>> {
   const groups = selectNodes(query).map((node) => listEntries(query, node));
   return {
-    rows: expand(expand(groups, sortEntries), (entry) => [toCatalogView(entry, query.datacenter)]),
+    rows: lazyFlatMap(lazyFlatMap(groups, sortEntries), (entry) => [toCatalogView(entry, query.datacenter)]),
     assemble(rows) {
       const tags = new Map<string, Set<string>>();
       for (const { ServiceName, ServiceTags } of rows) {
@@ -87,13 +87,13 @@ function readServices(query: Query): Result<ReturnType<typeof toCatalogView>> {
 }
 
 function readService(query: Query): Result {
-  return { rows: expand(selectEntries(query), (entry) => [toCatalogView(entry, query.datacenter)]) };
+  return { rows: lazyFlatMap(selectEntries(query), (entry) => [toCatalogView(entry, query.datacenter)]) };
 }
 
 function readServiceHealth(query: Query): Result {
   const { onlyPassing, datacenter } = query;
   const view = (entry: Entry) => (onlyPassing && !isPassing(entry) ? [] : [toHealthView(entry, datacenter)]);
-  return { rows: expand(selectEntries(query), view) };
+  return { rows: lazyFlatMap(selectEntries(query), view) };
 }
 
 function readServiceChecks(query: Query): Result {
@@ -101,13 +101,13 @@ function readServiceChecks(query: Query): Result {
 }
 
 function readNodes(query: Query): Result {
-  return { rows: expand(selectNodes(query), (node) => [toNodeView(node, query.datacenter)]) };
+  return { rows: lazyFlatMap(selectNodes(query), (node) => [toNodeView(node, query.datacenter)]) };
 }
 
 function readNodeServices(query: Query) {
   const node = query.nodes.get(query.subject);
   return {
-    rows: expand(node ? sortEntries(listEntries(query, node)) : [], ({ instance }) => [toServiceView(instance)]),
+    rows: lazyFlatMap(node ? sortEntries(listEntries(query, node)) : [], ({ instance }) => [toServiceView(instance)]),
     assemble: (Services: object) =>
       node ? { Node: toNodeView(node, query.datacenter), Services } : { Node: null, Services: null },
   };
@@ -131,7 +131,7 @@ function readChecksInState(query: Query): Result {
   // stamp the index to change the body.
   const stamp = (check: CheckView): CheckView =>
     query.subject === 'any' && check.CheckID === 'serfHealth' ? { ...check, ModifyIndex: query.index } : check;
-  return { rows: expand(groups, ({ node, entries }) => listChecks(node, entries, matchesState).map(stamp)) };
+  return { rows: lazyFlatMap(groups, ({ node, entries }) => listChecks(node, entries, matchesState).map(stamp)) };
 }
 
 function listChecks(
@@ -161,6 +161,6 @@ function selectEntries({ catalog, nodes, services, tags, nodeMeta }: Query): rea
 }
 
 /** A lazy `flatMap`. */
-function* expand<T, U>(items: Iterable<T>, toRows: (item: T) => readonly U[]): Iterable<U> {
+function* lazyFlatMap<T, U>(items: Iterable<T>, toRows: (item: T) => readonly U[]): Iterable<U> {
   for (const item of items) yield* toRows(item);
 }

@@ -1,7 +1,7 @@
 /** Responds to catalog and health queries. With `?index`, first blocks until a change affects the query. */
 
 import type { Context } from 'hono';
-import { DETAILS_DENIED } from '../../../catalog/catalog.ts';
+import { DETAILS_DENIED_MESSAGE } from '../../../catalog/catalog.ts';
 import { SERVER_SERVICE } from '../../../catalog/consul-entries.ts';
 import { RequestError } from '../../../request-error.ts';
 import { SerialQueue } from '../../http/pacer.ts';
@@ -16,13 +16,13 @@ import {
   rejectConflictingModes,
   rejectOtherDatacenter,
 } from '../protocol/query.ts';
-import { type AccessDeps, listReadableSpellings } from './access.ts';
-import { Indexes } from './indexes.ts';
+import { type AccessDeps, listReadableNameVariants } from './access.ts';
+import { TopicIndexes } from './indexes.ts';
 import type { Endpoint, Query } from './queries.ts';
 import { ResponseCache } from './response-cache.ts';
 import { SendBudget } from './send-budget.ts';
 import { serialize } from './serialize.ts';
-import { findTopics, isWide, type Topic } from './topics.ts';
+import { findTopics, isCatalogWide, type Topic } from './topics.ts';
 
 /** Maximum time to wait for the initial sync. */
 const LIST_WAIT_MS = 5_000;
@@ -36,13 +36,13 @@ export interface CatalogRouteDeps extends AccessDeps {
 export class Responder {
   readonly #deps: CatalogRouteDeps;
   readonly #cache = new ResponseCache();
-  readonly #unsent = new SendBudget();
+  readonly #sendBudget = new SendBudget();
   /**
    * Responses are built one at a time to bound memory use. Separate queues keep small responses from waiting behind
    * whole-catalog responses.
    */
-  readonly #builds = { wide: new SerialQueue(), narrow: new SerialQueue() };
-  #indexes: Indexes | undefined;
+  readonly #buildQueues = { wide: new SerialQueue(), narrow: new SerialQueue() };
+  #indexes: TopicIndexes | undefined;
 
   constructor(deps: CatalogRouteDeps) {
     this.#deps = deps;
@@ -64,14 +64,15 @@ export class Responder {
     const service = endpoint.subject === 'service name' ? subject : undefined;
     const topic = endpoint.topic(subject);
     await catalog.ensureLoaded(service);
-    if (blocking.index >= indexes.get(topic)) await waits.run(() => this.#block(context, indexes, topic, blocking));
+    if (blocking.index >= indexes.get(topic))
+      await waits.run(() => this.#waitForChange(context, indexes, topic, blocking));
 
     const hidesDetails = catalog.hidesDetails(service);
-    if (hidesDetails && filtersByDetails(context, service)) throw new RequestError(500, DETAILS_DENIED);
+    if (hidesDetails && filtersByDetails(context, service)) throw new RequestError(500, DETAILS_DENIED_MESSAGE);
 
     // The body may be newer than this index, which at worst causes an extra client request.
     const index = indexes.get(topic);
-    const services = service === undefined ? [] : await listReadableSpellings(this.#deps, context, service);
+    const services = service === undefined ? [] : await listReadableNameVariants(this.#deps, context, service);
     const key = formatCacheKey(req.url, services);
     // Never go back from an index issued by another agent, unless it came from a different store.
     const responseIndex = blocking.index > index && blocking.index <= nodes.revision ? blocking.index : index;
@@ -81,18 +82,18 @@ export class Responder {
     const build = (isAbandoned: () => boolean): Promise<Buffer> =>
       this.#build(context, endpoint, { index, subject, services, onlyPassing }, isAbandoned);
     const body = await this.#cache.get(key, index, () => isClientGone(context), build);
-    this.#unsent.reserve(body, (release) => onClientGone(context, release));
+    this.#sendBudget.reserve(body, (release) => onClientGone(context, release));
     await waits.pacer.waitForTurn();
     return new Response(body, { headers });
   }
 
   /** Starts mirroring the catalog on the first request. */
-  async #start(): Promise<Indexes> {
+  async #start(): Promise<TopicIndexes> {
     const { nodes } = this.#deps;
     await nodes.waitUntilReady(LIST_WAIT_MS);
     if (!nodes.isReady) throw new RequestError(500, 'No cluster leader');
     if (this.#indexes !== undefined) return this.#indexes;
-    const indexes = new Indexes(nodes.revision, (topic) => this.#exists(topic));
+    const indexes = new TopicIndexes(nodes.revision, (topic) => this.#exists(topic));
     nodes.onChange((change) => indexes.advance(findTopics(change, nodes), nodes.revision));
     this.#indexes = indexes;
     return indexes;
@@ -101,10 +102,15 @@ export class Responder {
   #exists(topic: Topic): boolean {
     const name = topic.slice(topic.indexOf('/') + 1);
     if (topic.startsWith('node/')) return this.#deps.nodes.get(name) !== undefined;
-    return isWide(topic) || name === SERVER_SERVICE || this.#deps.catalog.findSpellings(name).size > 0;
+    return isCatalogWide(topic) || name === SERVER_SERVICE || this.#deps.catalog.findNamesIgnoringCase(name).size > 0;
   }
 
-  #block(context: Context, indexes: Indexes, topic: Topic, { index, waitMs }: BlockingParams): Promise<void> {
+  #waitForChange(
+    context: Context,
+    indexes: TopicIndexes,
+    topic: Topic,
+    { index, waitMs }: BlockingParams,
+  ): Promise<void> {
     const { catalog, nodes } = this.#deps;
     // The client's revision may not have changed any service, in which case the catalog would never observe it.
     if (index > Math.max(indexes.get(topic), nodes.revision)) catalog.requestProgress();
@@ -120,8 +126,8 @@ export class Responder {
   ): Promise<Buffer> {
     const { catalog, nodes, waits } = this.#deps;
     const { req } = context;
-    return this.#builds[isWide(endpoint.topic(selection.subject)) ? 'wide' : 'narrow'].run(async () => {
-      if (waits.pacer.isSpent) await waits.pacer.waitForTurn();
+    return this.#buildQueues[isCatalogWide(endpoint.topic(selection.subject)) ? 'wide' : 'narrow'].run(async () => {
+      if (waits.pacer.isSliceExhausted) await waits.pacer.waitForTurn();
       if (isAbandoned()) throw new RequestError(503, 'the request was canceled');
       const select = readFilter(context, endpoint.fields);
       const [datacenter, tags, nodeMeta] = [getDatacenter(context), req.queries('tag') ?? [], readNodeMeta(context)];

@@ -8,7 +8,7 @@ const COUNTED_BYTES_MIN = 64 * 1024;
 type Body = { readonly length: number };
 
 export class SendBudget {
-  readonly #readers = new Map<Body, number>();
+  readonly #refCounts = new Map<Body, number>();
   #bytes = 0;
 
   /**
@@ -17,7 +17,7 @@ export class SendBudget {
    */
   reserve(body: Body, onClosed: (release: () => void) => void): void {
     if (body.length < COUNTED_BYTES_MIN) return;
-    const readers = this.#readers.get(body) ?? 0;
+    const readers = this.#refCounts.get(body) ?? 0;
     if (readers === 0) {
       if (this.#bytes >= UNSENT_BYTES_MAX) {
         throw new RequestError(
@@ -27,15 +27,15 @@ export class SendBudget {
       }
       this.#bytes += body.length;
     }
-    this.#readers.set(body, readers + 1);
+    this.#refCounts.set(body, readers + 1);
     onClosed(() => this.#release(body));
   }
 
   #release(body: Body): void {
-    const readers = this.#readers.get(body)! - 1;
-    this.#readers.set(body, readers);
+    const readers = this.#refCounts.get(body)! - 1;
+    this.#refCounts.set(body, readers);
     if (readers > 0) return;
-    this.#readers.delete(body);
+    this.#refCounts.delete(body);
     this.#bytes -= body.length;
   }
 }

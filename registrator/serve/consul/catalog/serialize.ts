@@ -1,6 +1,6 @@
 /** Filters and encodes a query result in batches, yielding to the event loop between them. */
 import type { Pacer } from '../../http/pacer.ts';
-import type { Select } from '../filter/filter.ts';
+import type { EntrySelector } from '../filter/filter.ts';
 
 export const BATCH_ROWS = 500;
 
@@ -11,12 +11,17 @@ export interface Result<Row extends object = object> {
   assemble?(rows: Row[]): unknown;
 }
 
-export async function serialize(result: Result, select: Select, isPretty: boolean, pacer: Pacer): Promise<Buffer> {
+export async function serialize(
+  result: Result,
+  select: EntrySelector,
+  isPretty: boolean,
+  pacer: Pacer,
+): Promise<Buffer> {
   const [indent, end] = isPretty ? [4, '\n]'] : [undefined, ']'];
   const selected: object[] = [];
   const chunks: Buffer[] = [];
   for (const batch of inBatches(result.rows)) {
-    if (pacer.isSpent) await pacer.waitForTurn();
+    if (pacer.isSliceExhausted) await pacer.waitForTurn();
     const rows = select(batch);
     if (result.assemble) selected.push(...rows);
     else if (rows.length > 0) {

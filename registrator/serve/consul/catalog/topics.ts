@@ -14,7 +14,7 @@ export const nodeTopic = (name: string): Topic => `node/${name.toLowerCase()}`;
 export const stateTopic = (status: string): Topic => `state/${status}`;
 
 /** Whether queries on this topic read the whole catalog. */
-export const isWide = (topic: Topic): boolean => !topic.startsWith('service/') && !topic.startsWith('node/');
+export const isCatalogWide = (topic: Topic): boolean => !topic.startsWith('service/') && !topic.startsWith('node/');
 
 export function findTopics({ instances, nodes, holding }: DirectoryChange, directory: NodeDirectory): Set<Topic> {
   const topics = new Set(holding.map(serviceTopic));
@@ -22,7 +22,8 @@ export function findTopics({ instances, nodes, holding }: DirectoryChange, direc
     if (before !== undefined) addInstance(topics, before);
     if (after !== undefined) addInstance(topics, after);
     if (topics.has('registrations')) continue;
-    if (!before || !after || describeRegistration(before) !== describeRegistration(after)) topics.add('registrations');
+    if (!before || !after || computeRegistrationKey(before) !== computeRegistrationKey(after))
+      topics.add('registrations');
   }
   for (const change of nodes) addNode(topics, change, directory);
   return topics;
@@ -48,6 +49,6 @@ function addNode(topics: Set<Topic>, { before, after, isHealthOnly }: NodeChange
   }
 }
 
-function describeRegistration(instance: ListedInstance): string {
+function computeRegistrationKey(instance: ListedInstance): string {
   return JSON.stringify([resolveNodeName(instance), { ...toServiceView(instance), CreateIndex: 0, ModifyIndex: 0 }]);
 }

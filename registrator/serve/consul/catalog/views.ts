@@ -7,7 +7,7 @@ import {
   resolveConsulId,
   resolveConsulMeta,
 } from '../../../../model/services/consul-view.ts';
-import { readWeightAttribute } from '../../../../model/services/instance.ts';
+import { parseWeightAttribute } from '../../../../model/services/instance.ts';
 import type { ListedInstance } from '../../../catalog/catalog.ts';
 import { type Entry, listSerfChecks, sortBy } from '../../../catalog/consul-entries.ts';
 import type { CatalogNode } from '../../../catalog/node.ts';
@@ -56,7 +56,7 @@ export function toServiceView(instance: ListedInstance) {
     Meta: resolveConsulMeta(instance),
     TaggedAddresses: toTaggedAddressesView(instance.addresses),
     // The stored weight is 0 unless the instance is up, but Consul reports the registered weight.
-    Weights: { Passing: state === 'up' ? weight : readWeightAttribute(attrs), Warning: consul?.warningWeight ?? 1 },
+    Weights: { Passing: state === 'up' ? weight : parseWeightAttribute(attrs), Warning: consul?.warningWeight ?? 1 },
     EnableTagOverride: consul?.enableTagOverride ?? false,
     Proxy: {},
     Connect: {},

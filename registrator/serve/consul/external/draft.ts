@@ -8,12 +8,12 @@ import { resolveHostname } from '../../../address/resolve-hostname.ts';
 import type { ListedInstance } from '../../../catalog/catalog.ts';
 import { sortBy } from '../../../catalog/consul-entries.ts';
 import type { NodeFacts } from '../../../catalog/node.ts';
-import { consulForm } from '../../../definitions/consul/form.ts';
+import { parseConsulRegistration } from '../../../definitions/consul/form.ts';
 import { toStoreId } from '../../../definitions/consul/store-id.ts';
 import { HostState } from '../../../health/host-state.ts';
 import { RequestError } from '../../../request-error.ts';
 import type { Service } from '../../../service/service.ts';
-import type { ExternalCheck, Registration, Removal } from './request.ts';
+import type { Deregistration, ExternalCheck, Registration } from './request.ts';
 
 /** Maximum number of checks per external node or instance. Checks accumulate across requests. */
 export const EXTERNAL_CHECKS_MAX = 100;
@@ -30,7 +30,7 @@ export class NodeDraft {
   /** Undefined if the node should have no record. */
   details: NodeDetails | undefined;
   readonly #facts: NodeFacts;
-  readonly #stored: readonly ListedInstance[];
+  readonly #storedInstances: readonly ListedInstance[];
   /**
    * The new state of each instance that the request modifies, excluding node checks. A new instance is stored under the
    * key `undefined`.
@@ -42,8 +42,8 @@ export class NodeDraft {
     this.name = name;
     this.details = facts.external;
     this.#facts = facts;
-    this.#stored = facts.instances.filter((instance) => !facts.isLeased(instance));
-    this.#checks = this.#stored.find(({ host }) => host)?.host?.checks ?? facts.external?.checks ?? [];
+    this.#storedInstances = facts.instances.filter((instance) => !facts.isLeased(instance));
+    this.#checks = this.#storedInstances.find(({ host }) => host)?.host?.checks ?? facts.external?.checks ?? [];
   }
 
   get edits(): InstanceEdit[] {
@@ -55,8 +55,9 @@ export class NodeDraft {
   async register(request: Registration): Promise<void> {
     const { agent, instances } = this.#facts;
     const { service, checks, skipnodeupdate: keepsNode } = request;
-    const isManaged = agent !== undefined || instances.length > this.#stored.length;
-    if (isManaged && !service && !checks.some(({ serviceId }) => serviceId)) throw managedError(`node ${this.name}`);
+    const isManaged = agent !== undefined || instances.length > this.#storedInstances.length;
+    if (isManaged && !service && !checks.some(({ serviceId }) => serviceId))
+      throw agentManagedError(`node ${this.name}`);
     const currentAddress = (agent?.details ?? this.details)?.address;
     const address = (keepsNode && currentAddress) || request.address || undefined;
     if (service) await this.#putService(service, address);
@@ -71,10 +72,10 @@ export class NodeDraft {
   }
 
   /** Skips agent-managed instances, which Consul agents would re-register anyway. */
-  deregister({ serviceid, checkid }: Removal): void {
+  deregister({ serviceid, checkid }: Deregistration): void {
     if (checkid && !serviceid) this.#removeCheck(checkid);
     else {
-      for (const instance of this.#stored)
+      for (const instance of this.#storedInstances)
         if (!serviceid || this.#hasId(instance, serviceid)) this.#edits.set(instance, undefined);
       if (!serviceid) this.details = undefined;
     }
@@ -86,7 +87,7 @@ export class NodeDraft {
     if (address === undefined) throw new RequestError(500, 'Must provide address');
     const fields = Object.fromEntries(Object.entries(rest).filter(([field]) => !READ_ONLY_FIELDS.has(field)));
     const context = { hostname: this.name, tags: [], ownAddress: () => undefined };
-    const { service, checks } = consulForm({ ...fields, name, address }, context, false);
+    const { service, checks } = parseConsulRegistration({ ...fields, name, address }, context, false);
     if (checks.length > 0) {
       throw new RequestError(
         400,
@@ -99,7 +100,7 @@ export class NodeDraft {
   }
 
   async #moveInstances(address: string): Promise<void> {
-    const moved = this.#stored.filter(
+    const moved = this.#storedInstances.filter(
       (each) => each.consul?.usesNodeAddress && resolveConsulAddress(each) !== address && !this.#edits.has(each),
     );
     const services = await Promise.all(moved.map((each) => withAddress(this.#read(each), address)));
@@ -125,7 +126,7 @@ export class NodeDraft {
   #removeCheck(id: string): void {
     const isOther = (check: CheckResult): boolean => check.id !== id;
     if (!this.#checks.every(isOther)) this.#setNodeChecks(this.#checks.filter(isOther));
-    for (const before of [undefined, ...this.#stored]) {
+    for (const before of [undefined, ...this.#storedInstances]) {
       const checks = (this.#edits.get(before) ?? before)?.consul?.checks ?? [];
       if (checks.every(isOther)) continue;
       const service = before ? this.#read(before) : this.#edits.get(undefined)!;
@@ -136,7 +137,7 @@ export class NodeDraft {
   #setNodeChecks(checks: readonly CheckResult[]): void {
     this.#checks = checks;
     this.details &&= { ...this.details, checks };
-    for (const instance of this.#stored) this.#edits.set(instance, this.#read(instance));
+    for (const instance of this.#storedInstances) this.#edits.set(instance, this.#read(instance));
   }
 
   #read(stored: ListedInstance): Service {
@@ -150,7 +151,7 @@ export class NodeDraft {
 
   #find(id: string): ListedInstance | undefined {
     const found = this.#facts.instances.filter((instance) => this.#hasId(instance, id));
-    if (found.some(this.#facts.isLeased)) throw managedError(`service ${id} on node ${this.name}`);
+    if (found.some(this.#facts.isLeased)) throw agentManagedError(`service ${id} on node ${this.name}`);
     return found[0];
   }
 
@@ -162,7 +163,7 @@ export class NodeDraft {
 
 export const formatOrigin = (node: string): string => `catalog:${node}`;
 
-const managedError = (subject: string): RequestError =>
+const agentManagedError = (subject: string): RequestError =>
   new RequestError(409, `${subject} is managed by an agent; change it through that agent`);
 
 function addCheck(checks: readonly CheckResult[], check: CheckResult): readonly CheckResult[] {

@@ -42,7 +42,7 @@ const registration = z.strictObject({
   partition: ignored,
   locality: ignored,
 });
-const removal = z.looseObject({
+const deregistration = z.looseObject({
   node: z.string(MISSING_NODE_ERROR).regex(/^\P{Surrogate}+$/u, MISSING_NODE_ERROR),
   datacenter: text,
   serviceid: text,
@@ -56,11 +56,11 @@ export interface ExternalCheck {
 }
 
 export type Registration = Omit<z.infer<typeof registration>, 'check' | 'checks'> & { checks: ExternalCheck[] };
-export type Removal = z.infer<typeof removal>;
+export type Deregistration = z.infer<typeof deregistration>;
 
 /** @throws RequestError if the request is invalid */
 export async function readRegistration(context: Context): Promise<Registration> {
-  const { check: single, checks, ...rest } = await read(context, registration);
+  const { check: single, checks, ...rest } = await readBody(context, registration);
   const { node, address, service } = rest;
   if (!address && !rest.skipnodeupdate)
     throw new RequestError(500, 'Must provide address if SkipNodeUpdate is not set');
@@ -77,7 +77,7 @@ export async function readRegistration(context: Context): Promise<Registration> 
 }
 
 /** @throws RequestError if the request is invalid */
-export const readRemoval = (context: Context): Promise<Removal> => read(context, removal);
+export const readDeregistration = (context: Context): Promise<Deregistration> => readBody(context, deregistration);
 
 /** Unlike Consul, accepts a check with no ID or name and treats it as the service's status. */
 function toCheck(input: z.infer<typeof check>, node: string, registeredId: string): ExternalCheck {
@@ -102,7 +102,10 @@ function toCheck(input: z.infer<typeof check>, node: string, registeredId: strin
   return { serviceId, result };
 }
 
-async function read<T extends Pick<Removal, 'datacenter'>>(context: Context, schema: z.ZodType<T>): Promise<T> {
+async function readBody<T extends Pick<Deregistration, 'datacenter'>>(
+  context: Context,
+  schema: z.ZodType<T>,
+): Promise<T> {
   const body = Object(normalizeFieldNames(await readJson(context))) as Record<string, unknown>;
   rejectOtherTenantFields(body, body.service, body.check, body.checks);
   const result = schema.safeParse(body);

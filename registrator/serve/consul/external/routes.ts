@@ -3,7 +3,7 @@ import { Hono } from 'hono';
 import { RosterError } from '../../../../core/errors.ts';
 import { RequestError } from '../../../request-error.ts';
 import { consulJson } from '../protocol/views.ts';
-import { readRegistration, readRemoval } from './request.ts';
+import { readDeregistration, readRegistration } from './request.ts';
 import { ExternalWriter, type ExternalWriterDeps } from './writer.ts';
 
 export function createExternalRoutes(deps: ExternalWriterDeps): Hono {
@@ -20,7 +20,7 @@ export function createExternalRoutes(deps: ExternalWriterDeps): Hono {
     return consulJson(context, true);
   });
   app.put('/catalog/deregister', async (context) => {
-    const request = await readRemoval(context);
+    const request = await readDeregistration(context);
     await writer.update(context, request.node, (draft) => {
       if (!request.serviceid && !request.checkid && deps.nodes.get(request.node)?.isAlive === false) {
         throw new RequestError(

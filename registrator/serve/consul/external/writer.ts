@@ -9,7 +9,7 @@ import type { KeyCalls } from '../../../../client/kv/key-calls.ts';
 import { del, hasLease, put, unchangedSince } from '../../../../client/kv/txn.ts';
 import type { RequestOp } from '../../../../core/wire/messages.ts';
 import type { Logger } from '../../../../lib/host/log.ts';
-import { writeExternalNode } from '../../../../model/fleet/node-details.ts';
+import { serializeExternalNode } from '../../../../model/fleet/node-details.ts';
 import { formatExternalNodeKey, formatNodePrefix } from '../../../../model/fleet/node-record.ts';
 import type { Catalog } from '../../../catalog/catalog.ts';
 import { resolveNodeName } from '../../../catalog/node.ts';
@@ -20,7 +20,7 @@ import type { Service } from '../../../service/service.ts';
 import { withPermittedLayouts } from '../../../write/permissions/permitted-layouts.ts';
 import { SerialQueue } from '../../http/pacer.ts';
 import type { Caller } from '../access/caller.ts';
-import type { Callers } from '../access/callers.ts';
+import type { CallerCache } from '../access/callers.ts';
 import { listLayoutAccesses, listServiceAccesses } from '../access/service-keys.ts';
 import { formatOrigin, type InstanceEdit, NodeDraft } from './draft.ts';
 
@@ -36,11 +36,11 @@ export interface ExternalWriterDeps {
   readonly catalog: Catalog;
   readonly nodes: NodeDirectory;
   readonly layouts: readonly Layout[];
-  readonly callers: Callers;
+  readonly callers: CallerCache;
   readonly log: Logger;
 }
 
-type Change = (draft: NodeDraft) => Promise<void> | void;
+type DraftMutator = (draft: NodeDraft) => Promise<void> | void;
 
 export class ExternalWriter {
   readonly #deps: ExternalWriterDeps;
@@ -51,7 +51,7 @@ export class ExternalWriter {
   }
 
   /** Rejects with a {@link RequestError} or a RosterError. */
-  async update(context: Context, node: string, change: Change): Promise<void> {
+  async update(context: Context, node: string, change: DraftMutator): Promise<void> {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       await this.#catchUp();
       if (await this.#queue.run(() => this.#attempt(context, node, change))) return;
@@ -67,17 +67,17 @@ export class ExternalWriter {
     await catalog.waitForRevision(header!.revision, CATCH_UP_MS);
   }
 
-  async #attempt(context: Context, node: string, change: Change): Promise<boolean> {
+  async #attempt(context: Context, node: string, change: DraftMutator): Promise<boolean> {
     const { nodes, callers, layouts, log } = this.#deps;
     const name = nodes.get(node)?.name ?? node;
     const facts = nodes.gatherFacts(name);
     const draft = new NodeDraft(name, facts);
     await change(draft);
     const { edits, details } = draft;
-    const [before, after] = [facts.external, details].map((each) => each && writeExternalNode(each));
+    const [before, after] = [facts.external, details].map((each) => each && serializeExternalNode(each));
     if (details?.id !== undefined && details.id !== facts.external?.id) this.#assertIdUnused(name, details.id);
     // A node is shared by all its instances, so changing it requires permission on each of them.
-    const effective = before ?? writeExternalNode({ address: nodes.get(name)?.address, meta: {}, checks: [] });
+    const effective = before ?? serializeExternalNode({ address: nodes.get(name)?.address, meta: {}, checks: [] });
     const isNodeChanged = before !== after && effective !== after;
     const nodeInstances = isNodeChanged ? facts.instances.map((each) => ({ before: each, after: undefined })) : [];
     const affected = listServiceAccesses([...edits, ...nodeInstances].flatMap(listVersions), layouts, true);

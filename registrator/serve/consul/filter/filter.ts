@@ -14,7 +14,7 @@ export interface Fields {
   readonly [name: string]: Field;
 }
 
-export type Select = <T extends object>(entries: readonly T[]) => T[];
+export type EntrySelector = <T extends object>(entries: readonly T[]) => T[];
 
 type Predicate = (value: unknown) => boolean;
 
@@ -37,7 +37,7 @@ interface Pattern {
  * Returns a function that selects the entries matching the expression. An empty expression matches everything.
  * @throws FilterError if the expression is invalid
  */
-export function compileFilter(text: string, fields: Fields): Select {
+export function compileFilter(text: string, fields: Fields): EntrySelector {
   if (text === '') return (entries) => [...entries];
   const patterns: Pattern[] = [];
   const test = compileExpression(parseFilter(text), fields, patterns);

@@ -57,10 +57,10 @@ export function parseFilter(text: string): Expression {
 class Parser {
   readonly #text: string;
   #position = 0;
-  #furthest = 0;
-  readonly #expected = new Set<string>();
+  #furthestPosition = 0;
+  readonly #expectedTokens = new Set<string>();
   #depth = 0;
-  #comparisons = 0;
+  #comparisonCount = 0;
 
   constructor(text: string) {
     this.#text = text;
@@ -72,11 +72,11 @@ class Parser {
     this.#skipWhitespace();
     if (expression !== undefined && this.#position === this.#text.length) return expression;
     if (expression !== undefined) this.#recordExpected('EOF');
-    const expected = [...this.#expected].filter((token) => token !== 'EOF').sort();
-    if (this.#expected.has('EOF')) expected.push('EOF');
+    const expected = [...this.#expectedTokens].filter((token) => token !== 'EOF').sort();
+    if (this.#expectedTokens.has('EOF')) expected.push('EOF');
     const last = expected.pop();
     const list = expected.length === 0 ? last : `${expected.join(', ')} or ${last}`;
-    throw new FilterError(`${this.#formatPosition(this.#furthest)}: no match found, expected: ${list}`);
+    throw new FilterError(`${this.#formatPosition(this.#furthestPosition)}: no match found, expected: ${list}`);
   }
 
   #parseOr(): Expression | undefined {
@@ -155,7 +155,7 @@ class Parser {
   }
 
   #createComparison(fields: Omit<Comparison, 'kind'>): Comparison {
-    if (++this.#comparisons > COMPARISONS_MAX)
+    if (++this.#comparisonCount > COMPARISONS_MAX)
       throw new FilterError(`filters are limited to ${COMPARISONS_MAX} comparisons`);
     return { kind: 'comparison', ...fields };
   }
@@ -249,10 +249,10 @@ class Parser {
 
   /** Records a token that was expected at the current position. */
   #recordExpected(expected: string): void {
-    if (this.#position < this.#furthest) return;
-    if (this.#position > this.#furthest) this.#expected.clear();
-    this.#furthest = this.#position;
-    this.#expected.add(expected);
+    if (this.#position < this.#furthestPosition) return;
+    if (this.#position > this.#furthestPosition) this.#expectedTokens.clear();
+    this.#furthestPosition = this.#position;
+    this.#expectedTokens.add(expected);
   }
 
   #fail(rule: string, message: string): never {

@@ -37,12 +37,12 @@ export class ChangeTracker {
   readonly #log: Logger;
   readonly #stop = new AbortController();
   readonly #watchdog: Watchdog;
-  #running: Promise<void> | undefined;
+  #runLoop: Promise<void> | undefined;
   readonly #tracker: FreshnessTracker;
   /** The history is complete after this revision. Undefined until the watch starts. */
-  #since: number | undefined;
+  #historyStartRevision: number | undefined;
   /** The store has reached at least this revision. */
-  #reached = 0;
+  #knownRevision = 0;
   #isChecking = false;
   #hasSeenReset = false;
   #changes: { key: string; revision: number }[] = [];
@@ -59,11 +59,11 @@ export class ChangeTracker {
 
   /** Undefined before the first blocking query. */
   get freshness(): Freshness | undefined {
-    return this.#running && this.#tracker.freshness;
+    return this.#runLoop && this.#tracker.freshness;
   }
 
   /** True from when the waiters are failed because the quorum is unreachable until it is reachable again. */
-  get isCutOff(): boolean {
+  get isQuorumLost(): boolean {
     const { freshness } = this.#tracker;
     const isReachable = freshness.state === 'stale' && ['rejected', 'lagging'].includes(freshness.cause);
     return this.#watchdog.isOverdue && !isReachable;
@@ -75,7 +75,7 @@ export class ChangeTracker {
    * watch is current.
    */
   async waitForChange(span: Span, index: number, timeoutMs: number, signal: AbortSignal): Promise<number | undefined> {
-    this.#running ??= this.#run();
+    this.#runLoop ??= this.#run();
     const endMs = performance.now() + timeoutMs;
     for (let from = index; ; ) {
       const change = await this.#waitForNext(span, from, endMs - performance.now(), signal);
@@ -107,7 +107,7 @@ export class ChangeTracker {
     };
     this.#waiters.add(waiter);
     this.#watchdog.arm();
-    if (index > this.#reached) void this.#wakePreRestoreWaiters();
+    if (index > this.#knownRevision) void this.#wakePreRestoreWaiters();
     const unsubscribe = onAbort(signal, () => limit.abort());
     await sleep(timeoutMs, limit.signal);
     unsubscribe();
@@ -125,11 +125,11 @@ export class ChangeTracker {
     this.#isChecking = true;
     const { signal } = this.#stop;
     for (;;) {
-      const ahead = [...this.#waiters].filter(({ index }) => index > this.#reached);
+      const ahead = [...this.#waiters].filter(({ index }) => index > this.#knownRevision);
       const revision = ahead.length === 0 ? undefined : await confirmRevision(this.#client, this.#root, { signal });
       // If the store is unavailable, the watchdog fails the queries.
       if (typeof revision !== 'number') break;
-      this.#reached = Math.max(this.#reached, revision);
+      this.#knownRevision = Math.max(this.#knownRevision, revision);
       for (const waiter of ahead.filter(({ index }) => index > revision)) {
         this.#waiters.delete(waiter);
         waiter.wake({ revision, isKnown: true });
@@ -149,12 +149,13 @@ export class ChangeTracker {
     this.#watchdog.stop();
     this.#tracker.close();
     for (const { wake } of this.#waiters) wake();
-    await this.#running;
+    await this.#runLoop;
   }
 
   #findLastChange(span: Span, index: number): Change | undefined {
-    if (this.#since === undefined) return undefined;
-    if (index < this.#since) return { revision: this.#changes.at(-1)?.revision ?? this.#since, isKnown: false };
+    if (this.#historyStartRevision === undefined) return undefined;
+    if (index < this.#historyStartRevision)
+      return { revision: this.#changes.at(-1)?.revision ?? this.#historyStartRevision, isKnown: false };
     for (let at = this.#changes.length - 1; at >= 0; at--) {
       const { key, revision } = this.#changes[at]!;
       if (revision <= index) return undefined;
@@ -184,18 +185,18 @@ export class ChangeTracker {
   /** Discards the history before `revision`. */
   #restart(revision: number, isReset: boolean): void {
     this.#changes = [];
-    this.#since = revision;
-    this.#reached = revision;
+    this.#historyStartRevision = revision;
+    this.#knownRevision = revision;
     this.#hasSeenReset ||= isReset;
     for (const { index, wake } of this.#waiters) if (isReset || index < revision) wake({ revision, isKnown: isReset });
   }
 
   #recordChanges(keys: string[], revision: number): void {
-    this.#reached = Math.max(this.#reached, revision);
+    this.#knownRevision = Math.max(this.#knownRevision, revision);
     for (const key of keys) this.#changes.push({ key, revision });
     if (this.#changes.length > 2 * CHANGES_MAX) {
       const dropped = this.#changes.splice(0, this.#changes.length - CHANGES_MAX);
-      this.#since = dropped.at(-1)!.revision;
+      this.#historyStartRevision = dropped.at(-1)!.revision;
     }
     keys.sort();
     for (const waiter of this.#waiters) {

@@ -8,7 +8,7 @@ import {
   type Entry,
   encodeKeyState,
   lockKey,
-  readState,
+  parseKeyState,
   STATES_ROOT,
   sessionKey,
   stateKey,
@@ -28,7 +28,7 @@ export interface Commit {
 }
 
 export function buildCommit(draft: Draft, snapshot: Snapshot): Commit {
-  const { changed, cleared } = draft;
+  const { changedEntries: changed, cleared } = draft;
   const writes: RequestOp[] = [];
   const written = { values: new Set<string>(), others: new Set<string>() };
   const write = (key: string, value: Uint8Array | string, lease: string | undefined): void => {
@@ -65,13 +65,13 @@ export function buildCommit(draft: Draft, snapshot: Snapshot): Commit {
   return { compare: buildConditions(draft, snapshot), writes };
 }
 
-function buildConditions({ changed, readSet: seen }: Draft, snapshot: Snapshot): Compare[] {
+function buildConditions({ changedEntries: changed, readSet: seen }: Draft, snapshot: Snapshot): Compare[] {
   const compare: Compare[] = [];
   const keys = new Set([...changed.keys(), ...seen.keys]);
   /** A range comparison does not detect deletions, which matter if the state holds a lock or a result depends on it. */
   const needsOwnCompare = (key: string): boolean => {
     const { state } = snapshot.getRecords(key);
-    return state !== undefined && (seen.keys.has(key) || readState(state).held !== undefined);
+    return state !== undefined && (seen.keys.has(key) || parseKeyState(state).held !== undefined);
   };
   const usesRangeCompare = [...keys].filter((key) => !needsOwnCompare(key)).length > PER_KEY_COMPARES_MAX;
   if (usesRangeCompare) compare.push(unchangedSince(prefixRange(STATES_ROOT), snapshot.revision));

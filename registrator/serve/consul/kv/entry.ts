@@ -9,7 +9,7 @@
  */
 import { z } from 'zod';
 import type { KeyValue } from '../../../../core/wire/messages.ts';
-import { type OnDamaged, parseRecord } from './invalid-records.ts';
+import { type InvalidRecordHandler, parseRecord } from './invalid-records.ts';
 
 export const ROOT = '/_roster/consul';
 export const LOCKS_ROOT = `${ROOT}/locks`;
@@ -29,7 +29,7 @@ export const sessionKey = (id: string): string => `${SESSIONS_ROOT}${id}`;
 const digits = (min: bigint, limit: bigint) =>
   z.string().refine((text) => /^(?:0|-?[1-9]\d{0,19})$/.test(text) && BigInt(text) >= min && BigInt(text) < limit);
 
-const held = z.object({
+const heldLockSchema = z.object({
   session: z.string(),
   /** The agent that created the session. It is first in line to release the lock when the session ends. */
   node: z.string(),
@@ -44,14 +44,14 @@ const held = z.object({
   deletes: z.boolean(),
 });
 /** A lock held on a key. */
-export type HeldLock = z.infer<typeof held>;
+export type HeldLock = z.infer<typeof heldLockSchema>;
 
 const state = z.object({
   /** An unsigned 64-bit integer, in decimal. */
   flags: digits(0n, 2n ** 64n).default('0'),
   /** The number of times that the lock has been acquired. */
   lockIndex: z.int().nonnegative().default(0),
-  held: held.optional(),
+  held: heldLockSchema.optional(),
 });
 export type KeyState = z.infer<typeof state>;
 
@@ -68,7 +68,7 @@ export interface Entry {
 }
 
 /** Other applications can write to state keys, so an invalid state is treated as missing. */
-export function readState(pair: KeyValue | undefined, onDamaged?: OnDamaged): KeyState {
+export function parseKeyState(pair: KeyValue | undefined, onDamaged?: InvalidRecordHandler): KeyState {
   return (pair && parseRecord(pair, state, onDamaged)) ?? NO_STATE;
 }
 
@@ -82,13 +82,13 @@ export function encodeKeyState({ flags, lockIndex, held: lock }: KeyState): stri
 export function decodeEntry(
   value: KeyValue | undefined,
   state: KeyValue | undefined,
-  onDamaged?: OnDamaged,
+  onDamaged?: InvalidRecordHandler,
 ): Entry | undefined {
   if (value === undefined) return undefined;
   const isOwn = state !== undefined && state.mod_revision >= value.create_revision;
   return {
     value: value.value,
-    state: isOwn ? readState(state, onDamaged) : NO_STATE,
+    state: isOwn ? parseKeyState(state, onDamaged) : NO_STATE,
     created: value.create_revision,
     modified: value.mod_revision,
   };

@@ -8,9 +8,9 @@ import type { Logger } from '../../../../lib/host/log.ts';
 /** Maximum number of invalid records tracked. Additional records are not logged. */
 export const REPORTS_MAX = 1_000;
 
-export type OnDamaged = (record: Pick<KeyValue, 'key'>, reason: string) => void;
+export type InvalidRecordHandler = (record: Pick<KeyValue, 'key'>, reason: string) => void;
 
-export function createDamageReporter(log: Logger): OnDamaged {
+export function createInvalidRecordLogger(log: Logger): InvalidRecordHandler {
   const skipped = new SkippedKeys(
     ({ key, reason }) => log.warn({ key, reason }, 'invalid Consul record skipped'),
     REPORTS_MAX,
@@ -22,7 +22,7 @@ export function createDamageReporter(log: Logger): OnDamaged {
 }
 
 /** Returns undefined unless the value is JSON that matches the schema. */
-export function parseRecord<T>(pair: KeyValue, schema: z.ZodType<T>, onDamaged?: OnDamaged): T | undefined {
+export function parseRecord<T>(pair: KeyValue, schema: z.ZodType<T>, onDamaged?: InvalidRecordHandler): T | undefined {
   let json: unknown;
   try {
     json = JSON.parse(Buffer.from(pair.value).toString('utf8'));

@@ -14,16 +14,16 @@ export class LargeInteger {
 }
 
 /** Matches a string, or an integer long enough to lose precision. */
-const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|(?<![\d.eE+-])\d{16,}(?![\d.eE])/g;
+const TOKEN_PATTERN = /"[^"\\]*(?:\\.[^"\\]*)*"|(?<![\d.eE+-])\d{16,}(?![\d.eE])/g;
 /** Cannot match inside a string, where quotes are escaped. */
-const FLAGS = /"Flags":( ?)"(\d+)"/g;
+const FLAGS_PATTERN = /"Flags":( ?)"(\d+)"/g;
 
 /** Like JSON.parse, but returns large integers as {@link LargeInteger}. */
 export function parseLosslessJson(text: string): unknown {
   const rounded: unknown = JSON.parse(text);
   if (!/\d{16}/.test(text)) return rounded;
   const mark = `whole ${crypto.randomUUID()} `;
-  const marked = text.replace(TOKEN, (token) => (token.startsWith('"') ? token : `"${mark}${token}"`));
+  const marked = text.replace(TOKEN_PATTERN, (token) => (token.startsWith('"') ? token : `"${mark}${token}"`));
   return JSON.parse(marked, (_name, value: unknown) =>
     typeof value === 'string' && value.startsWith(mark) ? new LargeInteger(value.slice(mark.length)) : value,
   );
@@ -43,7 +43,7 @@ export function toEntryView(name: string, { value, state, created, modified }: E
 }
 
 export function stringifyKv(value: unknown, isPretty: boolean): string {
-  return `${JSON.stringify(value, null, isPretty ? 4 : 0).replace(FLAGS, '"Flags":$1$2')}\n`;
+  return `${JSON.stringify(value, null, isPretty ? 4 : 0).replace(FLAGS_PATTERN, '"Flags":$1$2')}\n`;
 }
 
 export function sendKvJson(context: Context, value: unknown, status: 200 | 409 = 200): Response {

@@ -2,13 +2,13 @@
 import type { Context } from 'hono';
 import { RequestError } from '../../../request-error.ts';
 import type { Access, Caller } from '../access/caller.ts';
-import type { Callers } from '../access/callers.ts';
+import type { CallerCache } from '../access/callers.ts';
 
 export class KvAccess {
-  readonly #callers: Callers;
+  readonly #callers: CallerCache;
   readonly #allowsAnonymousWrites: boolean;
 
-  constructor(callers: Callers, allowsAnonymousWrites: boolean) {
+  constructor(callers: CallerCache, allowsAnonymousWrites: boolean) {
     this.#callers = callers;
     this.#allowsAnonymousWrites = allowsAnonymousWrites;
   }

@@ -8,10 +8,10 @@ import type { Operation } from './operations.ts';
 import {
   createKvErrorHandler,
   type KvRouteDeps,
-  limitValues,
   SharedReads,
   setIndex,
   validateReadParams,
+  valueSizeLimit,
   waitIfBlocking,
 } from './route-helpers.ts';
 import { checkLockSessions } from './session-access.ts';
@@ -43,17 +43,17 @@ export function createKvRoutes(deps: KvRouteDeps): Hono {
   const app = new Hono().basePath('/v1');
   const shared = new SharedReads();
   app.onError(createKvErrorHandler(deps.root));
-  app.use('/kv/*', limitValues);
-  app.get('/kv/*', (context) => read(context, deps, shared));
-  app.put('/kv/*', (context) => write(context, deps));
-  app.delete('/kv/*', (context) => remove(context, deps));
+  app.use('/kv/*', valueSizeLimit);
+  app.get('/kv/*', (context) => handleGet(context, deps, shared));
+  app.put('/kv/*', (context) => handlePut(context, deps));
+  app.delete('/kv/*', (context) => handleDelete(context, deps));
   app.all('/kv/*', (context) =>
     context.text(`method ${context.req.method} not allowed`, 405, { allow: 'OPTIONS,GET,PUT,DELETE' }),
   );
   return app;
 }
 
-async function read(context: Context, deps: KvRouteDeps, shared: SharedReads): Promise<Response> {
+async function handleGet(context: Context, deps: KvRouteDeps, shared: SharedReads): Promise<Response> {
   const { root, changes, access, waits } = deps;
   const params = context.req.query();
   const form = (['keys', 'recurse', 'raw'] as const).find((flag) => flag in params) ?? 'entry';
@@ -95,7 +95,7 @@ async function runQuery({ form, name, separator, isPretty }: Query, { root, stor
   return { revision, body, modifyIndex: entry?.modified };
 }
 
-async function write(context: Context, deps: KvRouteDeps): Promise<Response> {
+async function handlePut(context: Context, deps: KvRouteDeps): Promise<Response> {
   const name = requireKeyName(context);
   const { flags = '0', cas, acquire, release } = context.req.query();
   rejectConflictingFlags(context, { cas, acquire, release });
@@ -113,7 +113,7 @@ async function write(context: Context, deps: KvRouteDeps): Promise<Response> {
   return consulJson(context, await applyOperation(context, deps, operation));
 }
 
-async function remove(context: Context, deps: KvRouteDeps): Promise<Response> {
+async function handleDelete(context: Context, deps: KvRouteDeps): Promise<Response> {
   const { recurse, cas } = context.req.query();
   rejectConflictingFlags(context, { recurse, cas });
   const name = recurse === undefined ? requireKeyName(context) : parseKeyName(context);

@@ -8,8 +8,8 @@ import { Backoff, sleep, waitForAbort } from '../../../../lib/host/wait.ts';
 import { RequestError } from '../../../request-error.ts';
 import type { LocalChecks } from '../agent/local-checks.ts';
 import { sessionKey } from './entry.ts';
-import type { OnDamaged } from './invalid-records.ts';
-import { listLocalCheckIds, type NewSession, readTtlMs, type Session } from './session.ts';
+import type { InvalidRecordHandler } from './invalid-records.ts';
+import { getTtlMs, listLocalCheckIds, type NewSession, type Session } from './session.ts';
 
 /** Maximum number of sessions per node. */
 export const SESSIONS_MAX = 10_000;
@@ -23,7 +23,7 @@ interface LocalSessionsOptions {
   readonly client: Pick<Client, 'leaseKeepAliveOnce' | 'leaseTimeToLive'>;
   readonly checks: LocalChecks | undefined;
   readonly signal: AbortSignal;
-  readonly onDamaged: OnDamaged;
+  readonly onDamaged: InvalidRecordHandler;
   /** Reads this node's sessions from the store. */
   readonly load: () => Promise<readonly Session[]>;
   readonly destroy: (session: LeasedSession, reason: string) => Promise<void>;
@@ -35,7 +35,7 @@ export class LocalSessions {
   readonly #options: LocalSessionsOptions;
   readonly #sessions = new Map<string, LeasedSession>();
   /** Invalidated sessions that are still in the store, with the reason. They never recover. */
-  readonly #invalid = new Map<string, string>();
+  readonly #invalidSessions = new Map<string, string>();
   #areChecksReady = false;
   #isDestroying = false;
 
@@ -63,11 +63,11 @@ export class LocalSessions {
 
   delete(id: string): void {
     this.#sessions.delete(id);
-    this.#invalid.delete(id);
+    this.#invalidSessions.delete(id);
   }
 
   isInvalid(id: string): boolean {
-    return this.#invalid.has(id);
+    return this.#invalidSessions.has(id);
   }
 
   #findCheckFailure(session: NewSession): string | undefined {
@@ -92,7 +92,7 @@ export class LocalSessions {
     if (!this.#areChecksReady || this.#options.signal.aborted) return;
     for (const session of sessions) {
       const failure = this.#findCheckFailure(session);
-      if (failure !== undefined) this.#invalid.set(session.id, failure);
+      if (failure !== undefined) this.#invalidSessions.set(session.id, failure);
     }
     if (!this.#isDestroying) void this.#destroyInvalid();
   }
@@ -101,21 +101,21 @@ export class LocalSessions {
     const { signal, destroy } = this.#options;
     const backoff = new Backoff();
     this.#isDestroying = true;
-    while (this.#invalid.size > 0 && !signal.aborted) {
-      for (const [id, reason] of this.#invalid) {
+    while (this.#invalidSessions.size > 0 && !signal.aborted) {
+      for (const [id, reason] of this.#invalidSessions) {
         await this.#attempt(id, 'invalidate the session', async () => {
           await destroy(this.#sessions.get(id)!, reason);
           this.delete(id);
         });
       }
-      if (this.#invalid.size > 0) await sleep(backoff.next(), signal);
+      if (this.#invalidSessions.size > 0) await sleep(backoff.next(), signal);
     }
     this.#isDestroying = false;
   }
 
   async #maintain(): Promise<void> {
     const { signal } = this.#options;
-    await this.#adopt();
+    await this.#adoptSessions();
     while (!signal.aborted) {
       const sessions = [...this.#sessions.values()];
       for (let at = 0; at < sessions.length; at += REFRESH_BATCH) {
@@ -125,7 +125,7 @@ export class LocalSessions {
     }
   }
 
-  async #adopt(): Promise<void> {
+  async #adoptSessions(): Promise<void> {
     const { signal, load } = this.#options;
     const backoff = new Backoff();
     while (!signal.aborted) {
@@ -147,7 +147,7 @@ export class LocalSessions {
     const { id, lease } = session;
     return this.#attempt(id, `renew lease ${lease.toString(16)}`, async () => {
       const isGone =
-        readTtlMs(session) === undefined && !this.isInvalid(id)
+        getTtlMs(session) === undefined && !this.isInvalid(id)
           ? (await client.leaseKeepAliveOnce(lease, { signal })).TTL <= 0n
           : (await client.leaseTimeToLive(lease, { signal })).TTL < 0n;
       if (isGone) this.delete(id);

@@ -4,18 +4,18 @@ import type { Client } from '../../../../client/etcd/client.ts';
 import type { Readers } from '../../../../client/mirror/report.ts';
 import type { Logger } from '../../../../lib/host/log.ts';
 import { normalizePrefix } from '../../../../model/services/layout.ts';
-import type { Callers } from '../access/callers.ts';
+import type { CallerCache } from '../access/callers.ts';
 import type { LocalChecks } from '../agent/local-checks.ts';
 import type { BlockingQueryLimiter } from '../protocol/blocking-query-limiter.ts';
 import { ChangeTracker } from './changes.ts';
 import { SESSIONS_ROOT } from './entry.ts';
-import { createDamageReporter } from './invalid-records.ts';
+import { createInvalidRecordLogger } from './invalid-records.ts';
 import { KvAccess } from './kv-access.ts';
 import { createKvRoutes } from './kv-routes.ts';
 import { createSessionRoutes } from './session-routes.ts';
 import { Sessions } from './sessions.ts';
 import { KvStore } from './store.ts';
-import { txnRoute } from './txn-route.ts';
+import { createTxnRoute } from './txn-route.ts';
 
 export interface KvOptions {
   /** The store prefix that maps to `kv/`, such as `/config`. */
@@ -24,7 +24,7 @@ export interface KvOptions {
   readonly node: string;
   readonly log: Logger;
   readonly waits: BlockingQueryLimiter;
-  readonly callers: Callers;
+  readonly callers: CallerCache;
   /** Whether requests without a token can write. */
   readonly allowAnonymousWrites: boolean;
   /** If omitted, sessions can depend only on `serfHealth`. */
@@ -40,7 +40,7 @@ export interface OpenedKv {
 export function openKv(client: Client, options: KvOptions): OpenedKv {
   const { prefix, node, log, waits, callers, allowAnonymousWrites: anyoneWrites, checks } = options;
   const root = `${normalizePrefix(prefix)}/`;
-  const onDamaged = createDamageReporter(log);
+  const onDamaged = createInvalidRecordLogger(log);
   const store = new KvStore(client, onDamaged);
   const access = new KvAccess(callers, anyoneWrites);
   const sessions = new Sessions(client, store, { node, log, onDamaged, checks });
@@ -51,9 +51,9 @@ export function openKv(client: Client, options: KvOptions): OpenedKv {
   // Fail fast: a lock holder retries a failed query before giving up, and its session could expire if each retry
   // blocked.
   routes.on('GET', ['/v1/kv/*', '/v1/session/*'], async (context, next) =>
-    deps.changes.isCutOff || deps.sessionChanges.isCutOff ? context.text('No cluster leader', 500) : next(),
+    deps.changes.isQuorumLost || deps.sessionChanges.isQuorumLost ? context.text('No cluster leader', 500) : next(),
   );
-  routes.route('/', createKvRoutes(deps)).route('/', txnRoute(deps)).route('/', createSessionRoutes(deps));
+  routes.route('/', createKvRoutes(deps)).route('/', createTxnRoute(deps)).route('/', createSessionRoutes(deps));
   const close = async (): Promise<void> => {
     await Promise.all([sessions.close(), deps.changes.close(), deps.sessionChanges.close()]);
   };

@@ -61,8 +61,8 @@ class OperationError extends Error {
 /** The state of the keys after the operations are applied. */
 export class Draft {
   /** The modified keys. Undefined marks a deletion. */
-  readonly changed = new Map<string, Entry | undefined>();
-  /** Prefixes that were deleted recursively. Entries in `changed` apply on top of these deletions. */
+  readonly changedEntries = new Map<string, Entry | undefined>();
+  /** Prefixes that were deleted recursively. Entries in `changedEntries` apply on top of these deletions. */
   readonly cleared: string[] = [];
   /** Keys, prefixes and sessions on which the results depend. */
   readonly readSet = { keys: new Set<string>(), trees: new Set<string>(), sessions: new Set<string>() };
@@ -79,7 +79,7 @@ export class Draft {
 
   /** Reads a key without recording a dependency on it. */
   peek(key: string): Entry | undefined {
-    if (this.changed.has(key)) return this.changed.get(key);
+    if (this.changedEntries.has(key)) return this.changedEntries.get(key);
     return this.cleared.some((prefix) => key.startsWith(prefix)) ? undefined : this.#base.entry(key);
   }
 
@@ -91,7 +91,7 @@ export class Draft {
   listTree(prefix: string): [string, Entry][] {
     this.readSet.trees.add(prefix);
     const found = new Set(this.#base.listTree(prefix).map(([key]) => key));
-    for (const key of this.changed.keys()) if (key.startsWith(prefix)) found.add(key);
+    for (const key of this.changedEntries.keys()) if (key.startsWith(prefix)) found.add(key);
     const entries = [...found].map((key): [string, Entry | undefined] => [key, this.peek(key)]);
     return entries
       .filter((pair): pair is [string, Entry] => pair[1] !== undefined)
@@ -104,16 +104,16 @@ export class Draft {
     if (current !== undefined && isEqual(current, update)) return current;
     // Keep the create revision: the store never sees a deletion that the same transaction overwrites.
     const entry = { ...update, created: this.#base.entry(key)?.created, modified: undefined };
-    this.changed.set(key, entry);
+    this.changedEntries.set(key, entry);
     return entry;
   }
 
   delete(key: string): void {
-    if (this.peek(key) !== undefined) this.changed.set(key, undefined);
+    if (this.peek(key) !== undefined) this.changedEntries.set(key, undefined);
   }
 
   deleteTree(prefix: string): void {
-    for (const key of [...this.changed.keys()]) if (key.startsWith(prefix)) this.changed.delete(key);
+    for (const key of [...this.changedEntries.keys()]) if (key.startsWith(prefix)) this.changedEntries.delete(key);
     this.cleared.push(prefix);
   }
 
@@ -151,7 +151,7 @@ export function evaluate(operations: readonly Operation[], base: StoreView) {
   const failures: Failure[] = [];
   for (const [at, operation] of operations.entries()) {
     try {
-      results.push(...run(operation, draft));
+      results.push(...evaluateOperation(operation, draft));
     } catch (error) {
       if (!(error instanceof OperationError)) throw error;
       failures.push({ at, text: error.message, isError: error.isError });
@@ -160,7 +160,7 @@ export function evaluate(operations: readonly Operation[], base: StoreView) {
   return { draft, results, failures };
 }
 
-function run(operation: Operation, draft: Draft): Result[] {
+function evaluateOperation(operation: Operation, draft: Draft): Result[] {
   const { verb } = operation;
   if (isWrite(verb)) return evaluateWrite(verb, operation, draft);
   if (isRead(verb)) return evaluateRead(verb, operation, draft);

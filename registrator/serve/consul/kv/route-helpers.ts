@@ -27,7 +27,7 @@ export interface KvRouteDeps {
 }
 
 /** Clients look for `too large`, `is too large` or `Value exceeds` in the message, and then retry in smaller chunks. */
-export const limitValues: MiddlewareHandler = bodyLimit({
+export const valueSizeLimit: MiddlewareHandler = bodyLimit({
   maxSize: VALUE_BYTES_MAX,
   onError: (context) => {
     const length = context.req.header('content-length') ?? `more than ${VALUE_BYTES_MAX}`;
@@ -59,13 +59,13 @@ export async function waitIfBlocking(
 
 /** Lets identical queries woken by the same change share one read. */
 export class SharedReads {
-  readonly #running = new Map<string, Promise<unknown>>();
+  readonly #inFlightReads = new Map<string, Promise<unknown>>();
 
   read<T>(query: string, { changeRevision: changed }: WaitResult, read: () => Promise<T>): Promise<T> {
     if (changed === undefined) return read();
     const name = `${changed} ${query}`;
-    const running = this.#running.get(name) ?? read().finally(() => this.#running.delete(name));
-    this.#running.set(name, running);
+    const running = this.#inFlightReads.get(name) ?? read().finally(() => this.#inFlightReads.delete(name));
+    this.#inFlightReads.set(name, running);
     return running as Promise<T>;
   }
 }

@@ -1,7 +1,7 @@
 /** The `/v1/session/...` routes. */
 import { type Context, Hono } from 'hono';
 import { RequestError } from '../../../request-error.ts';
-import { limitBodies, readJson } from '../../http/body.ts';
+import { bodySizeLimit, readJson } from '../../http/body.ts';
 import type { Span } from '../access/transactions.ts';
 import { consulJson } from '../protocol/views.ts';
 import { SESSIONS_ROOT, sessionKey } from './entry.ts';
@@ -24,7 +24,7 @@ export function createSessionRoutes({ root, sessions, sessionChanges, access, wa
   const app = new Hono().basePath('/v1');
   const shared = new SharedReads();
   app.onError(createKvErrorHandler(root));
-  app.use('/session/*', limitBodies);
+  app.use('/session/*', bodySizeLimit);
   app.on(['POST', 'PUT', 'DELETE'], READ_ROUTES, (context) => methodNotAllowed(context, 'GET'));
   app.on(['GET', 'POST', 'DELETE'], WRITE_ROUTES, (context) => methodNotAllowed(context, 'PUT'));
   for (const path of ['info', 'renew', 'destroy']) {

@@ -7,7 +7,7 @@ import { normalizeFieldNames } from '../../../definitions/consul/schema.ts';
 import { RequestError } from '../../../request-error.ts';
 import { rejectOtherTenantFields } from '../protocol/tenancy.ts';
 import { LOCK_DELAY_SECONDS_MAX, sessionKey } from './entry.ts';
-import { type OnDamaged, parseRecord } from './invalid-records.ts';
+import { type InvalidRecordHandler, parseRecord } from './invalid-records.ts';
 
 const NS_PER_MS = 1e6;
 const TTL_MS_MIN = 10_000;
@@ -58,7 +58,7 @@ export interface Session extends NewSession {
 }
 
 /** Returns undefined if the key is missing or does not contain a valid session. */
-export function readSession(pair: KeyValue | undefined, onDamaged: OnDamaged): Session | undefined {
+export function parseSession(pair: KeyValue | undefined, onDamaged: InvalidRecordHandler): Session | undefined {
   const session = pair && parseRecord(pair, storedSession, onDamaged);
   if (pair === undefined || session === undefined) return undefined;
   if (pair.lease === 0n) onDamaged(pair, 'the session has no lease');
@@ -102,7 +102,7 @@ export function parseSessionRequest(body: unknown, id: string, node: string): Ne
 }
 
 /** Returns the session's TTL in milliseconds, or undefined if it has none. */
-export function readTtlMs({ ttl }: Pick<NewSession, 'ttl'>): number | undefined {
+export function getTtlMs({ ttl }: Pick<NewSession, 'ttl'>): number | undefined {
   return ttl === '' ? undefined : parseGoDuration(ttl);
 }
 

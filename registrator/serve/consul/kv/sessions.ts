@@ -18,10 +18,10 @@ import type { Logger } from '../../../../lib/host/log.ts';
 import { sleep } from '../../../../lib/host/wait.ts';
 import type { Caller } from '../access/caller.ts';
 import type { LocalChecks } from '../agent/local-checks.ts';
-import { LOCKS_ROOT, readState, SESSIONS_ROOT, STATES_ROOT, sessionKey, stateKey } from './entry.ts';
-import type { OnDamaged } from './invalid-records.ts';
+import { LOCKS_ROOT, parseKeyState, SESSIONS_ROOT, STATES_ROOT, sessionKey, stateKey } from './entry.ts';
+import type { InvalidRecordHandler } from './invalid-records.ts';
 import { type LeasedSession, LocalSessions } from './local-sessions.ts';
-import { parseSessionRequest, readSession, readTtlMs, type Session } from './session.ts';
+import { getTtlMs, parseSession, parseSessionRequest, type Session } from './session.ts';
 import type { KvStore } from './store.ts';
 
 /** Lease TTL for a session that has no TTL. A restarted agent has this long to renew the lease. */
@@ -34,7 +34,7 @@ const TAKEOVER_DELAY_MS = 500;
 interface SessionsOptions {
   readonly node: string;
   readonly log: Logger;
-  readonly onDamaged: OnDamaged;
+  readonly onDamaged: InvalidRecordHandler;
   readonly checks?: LocalChecks | undefined;
 }
 
@@ -43,11 +43,11 @@ export class Sessions {
   readonly #store: KvStore;
   readonly #node: string;
   readonly #log: Logger;
-  readonly #onDamaged: OnDamaged;
+  readonly #onDamaged: InvalidRecordHandler;
   readonly #tracker: FreshnessTracker;
   readonly #stop = new AbortController();
-  readonly #local: LocalSessions;
-  readonly #running: Promise<unknown>;
+  readonly #localSessions: LocalSessions;
+  readonly #runLoop: Promise<unknown>;
 
   constructor(client: Client, store: KvStore, { node, log, onDamaged, checks }: SessionsOptions) {
     this.#client = client;
@@ -56,7 +56,7 @@ export class Sessions {
     this.#log = log;
     this.#onDamaged = onDamaged;
     this.#tracker = trackFreshness('consul-locks', log);
-    this.#local = new LocalSessions({
+    this.#localSessions = new LocalSessions({
       client,
       checks,
       onDamaged,
@@ -67,7 +67,7 @@ export class Sessions {
         log.info({ session: session.id, reason }, 'invalidated a Consul session');
       },
     });
-    this.#running = Promise.all([this.#local.stopped, this.#watchLocks()]);
+    this.#runLoop = Promise.all([this.#localSessions.stopped, this.#watchLocks()]);
   }
 
   /** Freshness of the lock watch, or undefined if the agent lacks permission to read locks. */
@@ -78,30 +78,30 @@ export class Sessions {
   async close(): Promise<void> {
     this.#stop.abort();
     this.#tracker.close();
-    await this.#running;
+    await this.#runLoop;
   }
 
   async create(body: unknown, caller: Caller | undefined): Promise<string> {
     const session = { ...parseSessionRequest(body, randomUUID(), this.#node), owner: caller?.id ?? '' };
-    await this.#local.admit(session);
-    const ms = readTtlMs(session);
+    await this.#localSessions.admit(session);
+    const ms = getTtlMs(session);
     const seconds = ms === undefined ? DEFAULT_LEASE_TTL_SECONDS : Math.ceil((2 * ms) / 1_000);
     const { ID: lease } = await this.#client.leaseGrant(seconds, caller?.attribution);
     const key = sessionKey(session.id);
     const success = [put(key, Buffer.from(JSON.stringify(session)), lease)];
     await this.#client.txn({ compare: [absent(key)], success }, caller?.attribution);
-    this.#local.add({ ...session, lease });
+    this.#localSessions.add({ ...session, lease });
     return session.id;
   }
 
   async get(id: string): Promise<{ session: Session | undefined; revision: number }> {
     const { kvs, header } = await this.#client.range({ key: keyBytes(sessionKey(id)) });
-    return { session: readSession(kvs[0], this.#onDamaged), revision: header!.revision };
+    return { session: parseSession(kvs[0], this.#onDamaged), revision: header!.revision };
   }
 
   async list(): Promise<{ sessions: Session[]; revision: number }> {
     const { kvs, revision } = await this.#client.getPrefix(SESSIONS_ROOT);
-    return { sessions: kvs.flatMap((pair) => readSession(pair, this.#onDamaged) ?? []), revision };
+    return { sessions: kvs.flatMap((pair) => parseSession(pair, this.#onDamaged) ?? []), revision };
   }
 
   /** Returns the keys whose locks the session holds. */
@@ -112,7 +112,7 @@ export class Sessions {
 
   /** Returns false if the session has expired or been invalidated. */
   async renew(session: Session): Promise<boolean> {
-    if (this.#local.isInvalid(session.id)) return false;
+    if (this.#localSessions.isInvalid(session.id)) return false;
     const { TTL: remainingTtl } = await this.#client.leaseKeepAliveOnce(session.lease);
     return remainingTtl > 0n;
   }
@@ -124,7 +124,7 @@ export class Sessions {
     } catch (error) {
       if (!(error instanceof RosterError) || error.code !== 'LeaseNotFound') throw error;
     }
-    this.#local.delete(session.id);
+    this.#localSessions.delete(session.id);
     // Release the locks before responding, because the client may read them right afterward.
     await this.#releaseLocks(keys);
   }
@@ -162,7 +162,7 @@ export class Sessions {
   async #releaseOrphanedLocks(live: readonly KeyValue[]): Promise<void> {
     const locked = new Set(toLockedKeys(live.map(({ key }) => key)));
     const { kvs } = await this.#client.getPrefix(`${STATES_ROOT}/`);
-    const held = kvs.filter((pair) => readState(pair, this.#onDamaged).held !== undefined);
+    const held = kvs.filter((pair) => parseKeyState(pair, this.#onDamaged).held !== undefined);
     const keys = held.map(({ key }) => byteStringToUtf8(key).slice(STATES_ROOT.length));
     await this.#releaseLocks(keys.filter((key) => !locked.has(key)));
   }

@@ -6,10 +6,10 @@ import { get } from '../../../../client/kv/txn.ts';
 import { byteStringToUtf8 } from '../../../../core/util/bytes.ts';
 import type { KeyValue, RequestOp, ResponseOp } from '../../../../core/wire/messages.ts';
 import { packOps, unpackResponses } from '../access/transactions.ts';
-import { decodeEntry, delayKey, type Entry, lockKey, NO_STATE, readState, sessionKey, stateKey } from './entry.ts';
-import type { OnDamaged } from './invalid-records.ts';
+import { decodeEntry, delayKey, type Entry, lockKey, NO_STATE, parseKeyState, sessionKey, stateKey } from './entry.ts';
+import type { InvalidRecordHandler } from './invalid-records.ts';
 import type { Operation, StoreView } from './operations.ts';
-import { readSession, type Session } from './session.ts';
+import { parseSession, type Session } from './session.ts';
 
 interface KeyRecords {
   readonly value: KeyValue | undefined;
@@ -20,7 +20,13 @@ interface KeyRecords {
   readonly delay: KeyValue | undefined;
 }
 
-const EMPTY: KeyRecords = { value: undefined, state: undefined, isLocked: false, isDamaged: false, delay: undefined };
+const EMPTY_RECORDS: KeyRecords = {
+  value: undefined,
+  state: undefined,
+  isLocked: false,
+  isDamaged: false,
+  delay: undefined,
+};
 
 export class Snapshot implements StoreView {
   readonly revision: number;
@@ -41,7 +47,7 @@ export class Snapshot implements StoreView {
   }
 
   getRecords(key: string): KeyRecords {
-    return this.#records.get(key) ?? EMPTY;
+    return this.#records.get(key) ?? EMPTY_RECORDS;
   }
 
   entry(key: string): Entry | undefined {
@@ -82,7 +88,7 @@ export class Snapshot implements StoreView {
 export async function readSnapshot(
   client: KeyCalls,
   operations: readonly Operation[],
-  onDamaged: OnDamaged,
+  onDamaged: InvalidRecordHandler,
 ): Promise<Snapshot | undefined> {
   const points = operations.filter(({ verb }) => !verb.endsWith('-tree'));
   const keys = [...new Set(points.map(({ key }) => key))];
@@ -102,11 +108,11 @@ export async function readSnapshot(
     keys.map((key) => {
       const [[value], [state], locked, [delay]] = [next(), next(), next(), next()];
       // Reported here, because evaluating the snapshot has no side effects.
-      const isDamaged = state !== undefined && readState(state, onDamaged) === NO_STATE;
+      const isDamaged = state !== undefined && parseKeyState(state, onDamaged) === NO_STATE;
       return [key, { value, state, isLocked: locked.length > 0, isDamaged, delay }];
     }),
   );
-  const sessions = new Map(ids.map((id) => [id, readSession(next()[0], onDamaged)]));
+  const sessions = new Map(ids.map((id) => [id, parseSession(next()[0], onDamaged)]));
   const listed = new Map(trees.map((prefix) => [prefix, joinEntries(next(), next(), onDamaged)]));
   return new Snapshot(header!.revision, records, listed, sessions);
 }
@@ -115,7 +121,7 @@ export async function readSnapshot(
 export function joinEntries(
   values: readonly KeyValue[],
   states: readonly KeyValue[],
-  onDamaged: OnDamaged,
+  onDamaged: InvalidRecordHandler,
 ): [key: string, Entry][] {
   const byKey = new Map(states.map((pair) => [byteStringToUtf8(pair.key), pair]));
   return values.map((pair) => {

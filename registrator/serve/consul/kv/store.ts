@@ -2,7 +2,7 @@
 
 import type { Client } from '../../../../client/etcd/client.ts';
 import type { DelegatedCall } from '../../../../client/kv/api.ts';
-import { absent, del, get, keyValueAt, put, unchanged } from '../../../../client/kv/txn.ts';
+import { absent, del, get, getKeyValueAt, put, unchanged } from '../../../../client/kv/txn.ts';
 import { RosterError } from '../../../../core/errors.ts';
 import { byteStringToUtf8 } from '../../../../core/util/bytes.ts';
 import type { RequestOp } from '../../../../core/wire/messages.ts';
@@ -11,8 +11,16 @@ import { RequestError } from '../../../request-error.ts';
 import { packOps } from '../access/transactions.ts';
 import { buildCommit } from './commit.ts';
 import { type KeyListing, listDirectory } from './directory.ts';
-import { delayKey, type Entry, encodeKeyState, LOCK_DELAY_SECONDS_MAX, lockKey, readState, stateKey } from './entry.ts';
-import type { OnDamaged } from './invalid-records.ts';
+import {
+  delayKey,
+  type Entry,
+  encodeKeyState,
+  LOCK_DELAY_SECONDS_MAX,
+  lockKey,
+  parseKeyState,
+  stateKey,
+} from './entry.ts';
+import type { InvalidRecordHandler } from './invalid-records.ts';
 import { evaluate, type Failure, type Operation, type Result } from './operations.ts';
 import { joinEntries, readSnapshot, type Snapshot } from './snapshot.ts';
 
@@ -29,9 +37,9 @@ export interface TxnOutcome {
 
 export class KvStore {
   readonly #client: Client;
-  readonly #onDamaged: OnDamaged;
+  readonly #onDamaged: InvalidRecordHandler;
 
-  constructor(client: Client, onDamaged: OnDamaged) {
+  constructor(client: Client, onDamaged: InvalidRecordHandler) {
     this.#client = client;
     this.#onDamaged = onDamaged;
   }
@@ -92,8 +100,8 @@ export class KvStore {
    */
   async releaseLock(key: string, node?: string): Promise<void> {
     const found = await this.#client.txn({ success: [get(key), get(stateKey(key)), get(lockKey(key))] });
-    const [value, state, lock] = [0, 1, 2].map((at) => keyValueAt(found, at));
-    const { held, ...rest } = readState(state, this.#onDamaged);
+    const [value, state, lock] = [0, 1, 2].map((at) => getKeyValueAt(found, at));
+    const { held, ...rest } = parseKeyState(state, this.#onDamaged);
     if (held === undefined || lock !== undefined || (node !== undefined && node !== held.node)) return;
     const isKept = value !== undefined && !held.deletes;
     const text = isKept ? encodeKeyState(rest) : undefined;

@@ -5,7 +5,7 @@ import { RequestError } from '../../../request-error.ts';
 import { rejectOtherTenantFields } from '../protocol/tenancy.ts';
 import { LargeInteger, parseLosslessJson, sendKvJson, toEntryView } from './json.ts';
 import { isWrite, type Operation } from './operations.ts';
-import { createKvErrorHandler, type KvRouteDeps, limitValues } from './route-helpers.ts';
+import { createKvErrorHandler, type KvRouteDeps, valueSizeLimit } from './route-helpers.ts';
 import { checkLockSessions } from './session-access.ts';
 
 /** Consul's limit since version 1.15 (previously 64). */
@@ -13,12 +13,12 @@ const OPERATIONS_MAX = 128;
 const FIELDS = ['verb', 'key', 'value', 'flags', 'index', 'session', 'namespace', 'partition'];
 
 /** Fields that Consul adds to the response of a read-only transaction. */
-const READ_FIELDS = { Index: 0, LastContact: 0, KnownLeader: true, ConsistencyLevel: '' };
+const READ_ONLY_RESPONSE_FIELDS = { Index: 0, LastContact: 0, KnownLeader: true, ConsistencyLevel: '' };
 
-export function txnRoute({ root, store, access, sessions }: KvRouteDeps): Hono {
+export function createTxnRoute({ root, store, access, sessions }: KvRouteDeps): Hono {
   const app = new Hono().basePath('/v1');
   app.onError(createKvErrorHandler(root));
-  app.use('/txn', limitValues);
+  app.use('/txn', valueSizeLimit);
   app.put('/txn', async (context) => {
     const operations = await readOperations(context, root);
     const accesses = operations.map(({ verb, key }) => ({
@@ -40,7 +40,7 @@ export function txnRoute({ root, store, access, sessions }: KvRouteDeps): Hono {
       context.header('x-consul-knownleader', 'true');
       context.header('x-consul-lastcontact', '0');
     }
-    return sendKvJson(context, isReadOnly ? { ...body, ...READ_FIELDS } : body, hasFailed ? 409 : 200);
+    return sendKvJson(context, isReadOnly ? { ...body, ...READ_ONLY_RESPONSE_FIELDS } : body, hasFailed ? 409 : 200);
   });
   app.all('/txn', (context) => context.text(`method ${context.req.method} not allowed`, 405, { allow: 'PUT' }));
   return app;

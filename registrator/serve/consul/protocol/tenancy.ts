@@ -5,8 +5,13 @@
 import type { MiddlewareHandler } from 'hono';
 import { RequestError } from '../../../request-error.ts';
 
-const LOCAL = { namespace: ['', 'default'], partition: ['', 'default'], peer: [''], 'sameness group': [''] };
-type Selector = keyof typeof LOCAL;
+const LOCAL_TENANCY_VALUES = {
+  namespace: ['', 'default'],
+  partition: ['', 'default'],
+  peer: [''],
+  'sameness group': [''],
+};
+type Selector = keyof typeof LOCAL_TENANCY_VALUES;
 
 const PARAMETERS = {
   ns: 'namespace',
@@ -44,6 +49,6 @@ export function rejectOtherTenantFields(...objects: readonly unknown[]): void {
 }
 
 function assertLocal(selector: Selector, value: unknown): void {
-  if (LOCAL[selector].some((local) => local === (value ?? ''))) return;
+  if (LOCAL_TENANCY_VALUES[selector].some((local) => local === (value ?? ''))) return;
   throw new RequestError(400, `${selector} ${JSON.stringify(value)} does not exist: ${selector}s are not supported`);
 }

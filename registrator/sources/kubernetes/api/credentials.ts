@@ -38,10 +38,10 @@ type PluginStatus = z.infer<typeof statusSchema>;
 
 export class Credentials {
   readonly #options: AccessOptions;
-  readonly #closing = new AbortController();
+  readonly #closeController = new AbortController();
   #access: ApiAccess;
   /** The latest exec plugin run. The promise is cached so that concurrent requests share one run. */
-  #issued: { readonly status: Promise<PluginStatus>; readonly startedMs: number; expiresMs: number } | undefined;
+  #lastPluginRun: { readonly status: Promise<PluginStatus>; readonly startedMs: number; expiresMs: number } | undefined;
 
   /** @throws UsageError */
   constructor(options: AccessOptions) {
@@ -58,9 +58,11 @@ export class Credentials {
     const access = this.#access;
     // Like kubectl, never send credentials over plain HTTP.
     if (!access.server.startsWith('https:')) return {};
-    const [ca, cert, key, token] = await Promise.all([access.ca, access.cert, access.key, access.token].map(load));
+    const [ca, cert, key, token] = await Promise.all(
+      [access.ca, access.cert, access.key, access.token].map(loadCredential),
+    );
     // A static token or client certificate takes precedence over the exec plugin.
-    const issued = access.exec && !token && !cert ? await this.#issue(access.exec, ca) : undefined;
+    const issued = access.exec && !token && !cert ? await this.#getPluginCredentials(access.exec, ca) : undefined;
     return {
       ...(ca && buildTrustOptions(ca)),
       cert: issued?.clientCertificateData || cert,
@@ -73,7 +75,7 @@ export class Credentials {
 
   /** Reloads the credentials after the server rejects them, in case they have been rotated. */
   renew(): void {
-    if (this.#issued) this.#issued.expiresMs = this.#issued.startedMs + PLUGIN_RETRY_MS;
+    if (this.#lastPluginRun) this.#lastPluginRun.expiresMs = this.#lastPluginRun.startedMs + PLUGIN_RETRY_MS;
     try {
       const access = findAccess(this.#options);
       if (access.server === this.server) this.#access = access;
@@ -84,15 +86,16 @@ export class Credentials {
   }
 
   close(): void {
-    this.#closing.abort();
+    this.#closeController.abort();
   }
 
-  #issue(plugin: ExecPlugin, ca: string | undefined): Promise<PluginStatus> {
-    if (this.#issued !== undefined && Date.now() < this.#issued.expiresMs) return this.#issued.status;
+  #getPluginCredentials(plugin: ExecPlugin, ca: string | undefined): Promise<PluginStatus> {
+    if (this.#lastPluginRun !== undefined && Date.now() < this.#lastPluginRun.expiresMs)
+      return this.#lastPluginRun.status;
     const cluster = { server: this.server, 'certificate-authority-data': ca && Buffer.from(ca).toString('base64') };
-    const status = runPlugin(plugin, cluster, this.#closing.signal);
+    const status = runPlugin(plugin, cluster, this.#closeController.signal);
     const issued = { status, startedMs: Date.now(), expiresMs: Number.POSITIVE_INFINITY };
-    this.#issued = issued;
+    this.#lastPluginRun = issued;
     status.then(
       ({ expirationTimestamp }) => {
         if (expirationTimestamp) issued.expiresMs = Date.parse(expirationTimestamp) - EXPIRY_MARGIN_MS;
@@ -105,7 +108,7 @@ export class Credentials {
   }
 }
 
-async function load(material: CredentialSource | undefined): Promise<string | undefined> {
+async function loadCredential(material: CredentialSource | undefined): Promise<string | undefined> {
   return material && ('text' in material ? material.text : readFile(material.path, 'utf8'));
 }
 

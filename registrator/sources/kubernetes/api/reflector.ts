@@ -27,11 +27,11 @@ export class Reflector<T> {
   readonly #objects = new Map<string, T>();
   readonly #backoff = new Backoff(RETRY_MS.first, RETRY_MS.longest);
   /** Aborts the current list-and-watch cycle. */
-  #cycle = new AbortController();
+  #cycleController = new AbortController();
   #isListed = false;
   /** The resource version that the cache reflects. The next watch resumes from it. */
   #version = '';
-  #pageAtMs = Number.NEGATIVE_INFINITY;
+  #lastPageAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(api: KubernetesApi, resource: Resource<T>, events: ReflectorEvents<T>) {
     this.#api = api;
@@ -50,12 +50,12 @@ export class Reflector<T> {
 
   /** Whether a list is incomplete but still making progress. */
   get isListing(): boolean {
-    return !this.#isListed && performance.now() - this.#pageAtMs < PAGE_MS_MAX;
+    return !this.#isListed && performance.now() - this.#lastPageAtMs < PAGE_MS_MAX;
   }
 
   relist(): void {
     this.#isListed = false;
-    this.#cycle.abort();
+    this.#cycleController.abort();
   }
 
   /**
@@ -63,10 +63,10 @@ export class Reflector<T> {
    * restored from a backup may accept a resource version that it never issued.
    */
   async run(stop: AbortSignal): Promise<void> {
-    onAbort(stop, () => this.#cycle.abort());
+    onAbort(stop, () => this.#cycleController.abort());
     while (!stop.aborted) {
-      this.#cycle = new AbortController();
-      const { signal } = this.#cycle;
+      this.#cycleController = new AbortController();
+      const { signal } = this.#cycleController;
       try {
         await this.#list(signal);
         while (!signal.aborted)
@@ -80,7 +80,7 @@ export class Reflector<T> {
 
   async #list(signal: AbortSignal): Promise<void> {
     const onPage = (): void => {
-      this.#pageAtMs = performance.now();
+      this.#lastPageAtMs = performance.now();
     };
     const { objects, version } = await listAll(this.#api, this.#resource, signal, { onPage });
     signal.throwIfAborted();

@@ -9,7 +9,7 @@ export interface Step {
   /** Response fields to exclude from the comparison, each with a reason. */
   readonly ignoredFields?: Differences;
   /** The agent's expected response when it differs from Consul's, and the reason. */
-  readonly differs?: Partial<NormalizedResponse> & { readonly why: string };
+  readonly expectedDifference?: Partial<NormalizedResponse> & { readonly why: string };
 }
 
 const get = (path: string, without: Differences = {}): Step => ({ method: 'GET', path, ignoredFields: without });
@@ -17,7 +17,7 @@ const put = (path: string, body?: string | object): Step => ({ method: 'PUT', pa
 const register = (fields: object): Step => put('agent/service/register', fields);
 const withDifference = (step: Step, why: string, expected: Partial<NormalizedResponse>): Step => ({
   ...step,
-  differs: { ...expected, why },
+  expectedDifference: { ...expected, why },
 });
 /** The status matches Consul's, but the error message differs. */
 const withDifferentMessage = (step: Step, text: string): Step =>
@@ -44,7 +44,7 @@ const SELF_DIFFERENCES: Differences = {
 const expectNotFound = (step: Step, resource: string): Step =>
   matchNewerConsul(step, { status: 404, body: expect.stringContaining(`Unknown ${resource}`) });
 const ID = 'h1:web1:80';
-const CHECK = `service:${ID}`;
+const CHECK_ID = `service:${ID}`;
 
 export const STEPS: readonly Step[] = [
   // Agent identity.
@@ -105,15 +105,15 @@ export const STEPS: readonly Step[] = [
   get('agent/checks'),
   get(`agent/health/service/id/${ID}`),
   get('agent/health/service/name/web'),
-  put(`agent/check/warn/${CHECK}?note=hm`),
+  put(`agent/check/warn/${CHECK_ID}?note=hm`),
   get(`agent/health/service/id/${ID}`),
   get('agent/checks?filter=Output+==+hm'),
-  put(`agent/check/update/${CHECK}`, { Status: 'x' }),
-  put(`agent/check/update/${CHECK}`, { Status: 'critical', Output: 'o' }),
+  put(`agent/check/update/${CHECK_ID}`, { Status: 'x' }),
+  put(`agent/check/update/${CHECK_ID}`, { Status: 'critical', Output: 'o' }),
   get(`agent/health/service/id/${ID}?format=text`),
-  put(`agent/check/pass/${CHECK}`),
-  get(`agent/check/pass/${CHECK}`),
-  withDifferentMessage(put(`agent/check/update/${CHECK}`, '{'), 'not valid JSON'),
+  put(`agent/check/pass/${CHECK_ID}`),
+  get(`agent/check/pass/${CHECK_ID}`),
+  withDifferentMessage(put(`agent/check/update/${CHECK_ID}`, '{'), 'not valid JSON'),
 
   // Unknown services and checks.
   ...[

@@ -19,7 +19,7 @@ describe.skipIf(consulBinary === undefined)("Consul's API", () => {
 
   it.for(STEPS)(
     '$method $path $body',
-    async ({ method, path, body, ignoredFields: without, differs: { why, ...own } = {} }) => {
+    async ({ method, path, body, ignoredFields: without, expectedDifference: { why, ...own } = {} }) => {
       const request = {
         method,
         ...(body !== undefined && { body: typeof body === 'string' ? body : JSON.stringify(body) }),

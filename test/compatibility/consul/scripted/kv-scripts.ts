@@ -4,11 +4,11 @@ export interface Step {
   path: string;
   body?: string | undefined;
   /** The name of the session that this request creates. */
-  session?: string;
+  sessionName?: string;
   /** Retry the request until it returns this body. */
-  until?: string;
+  retryUntilBody?: string;
   /** The agent's response when it differs from Consul's. A comment in the script gives the reason. */
-  differs?: { status?: number; body?: unknown };
+  expectedDifference?: { status?: number; body?: unknown };
 }
 
 const get = (path: string): Step => ({ method: 'GET', path });
@@ -16,12 +16,12 @@ const put = (path: string, body?: string): Step => ({ method: 'PUT', path, body 
 const del = (path: string): Step => ({ method: 'DELETE', path });
 const session = (name: string, fields: object = {}): Step => ({
   ...put('session/create', JSON.stringify({ Name: name, LockDelay: '0s', ...fields })),
-  session: name,
+  sessionName: name,
 });
 const txn = (...operations: object[]): Step => put('txn', JSON.stringify(operations.map((KV) => ({ KV }))));
 const withDifference = (step: Step, body: unknown, status?: number): Step => ({
   ...step,
-  differs: { body, ...(status && { status }) },
+  expectedDifference: { body, ...(status && { status }) },
 });
 const UNKNOWN_SESSION = '11111111-1111-1111-1111-111111111111';
 const VALUE = 'MQ==';
@@ -191,7 +191,7 @@ export const SCRIPTS: Readonly<Record<string, readonly Step[]>> = {
     put('kv/d?acquire={C}', '4'),
     txn({ Verb: 'lock', Key: 'd', Session: '{C}' }),
     put('kv/d', '5'),
-    { ...put('kv/d?acquire={C}', '4'), until: 'true' },
+    { ...put('kv/d?acquire={C}', '4'), retryUntilBody: 'true' },
     get('kv/d?raw'),
     put('session/destroy/{C}'),
     del('kv/d'),

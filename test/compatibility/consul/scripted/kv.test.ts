@@ -21,7 +21,7 @@ class ScriptClient {
     this.#url = url;
   }
 
-  async runStep({ method, path, body, session, until }: Step): Promise<object> {
+  async runStep({ method, path, body, sessionName: session, retryUntilBody: until }: Step): Promise<object> {
     for (;;) {
       const response = await fetch(`${this.#url}/v1/${this.#expandSessionIds(path)}`, {
         method,
@@ -81,7 +81,11 @@ describe.skipIf(consulBinary === undefined).each([
     for (const step of SCRIPTS[title]!) {
       const description = `${step.method} ${step.path} ${step.body ?? ''}`;
       const [actual, expected] = [await ours.runStep(step), await theirs.runStep(step)];
-      expect({ about: description, ...actual }).toEqual({ about: description, ...expected, ...step.differs });
+      expect({ about: description, ...actual }).toEqual({
+        about: description,
+        ...expected,
+        ...step.expectedDifference,
+      });
     }
   });
 });

@@ -28,7 +28,7 @@ export async function startConsulPair(consulBinary: string, openStore = startSto
 }
 
 async function startAgent({ endpoint }: RunningStore) {
-  const agent = await startApiAgent({ endpoint, layouts: [parseLayout('json')], discovery: true, kv: '/kv' });
+  const agent = await startApiAgent({ endpoint, layouts: [parseLayout('json')], enableDiscovery: true, kv: '/kv' });
   await agent.agent.ready;
   return agent;
 }

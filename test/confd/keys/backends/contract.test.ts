@@ -2,8 +2,8 @@ import type { Redis } from 'ioredis';
 import RedisMock from 'ioredis-mock';
 import { afterAll, beforeAll, describe } from 'vitest';
 import { EnvironmentBackend } from '../../../../confd/keys/backends/environment.ts';
-import { ListedKeys } from '../../../../confd/keys/backends/listed-keys.ts';
-import { MergedKeys } from '../../../../confd/keys/backends/merged-keys.ts';
+import { BackendKeySource } from '../../../../confd/keys/backends/listed-keys.ts';
+import { MergedKeySource } from '../../../../confd/keys/backends/merged-keys.ts';
 import { keySourceConformance } from '../../../conformance/key-source.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
 import { createFileFixture, createRedisFixture, createStoreFixture } from './source-fixtures.ts';
@@ -11,7 +11,7 @@ import { createFileFixture, createRedisFixture, createStoreFixture } from './sou
 const createEnvironmentFixture = async () => {
   const environment: NodeJS.ProcessEnv = {};
   return {
-    open: (log, options) => new ListedKeys(new EnvironmentBackend(environment), log, options),
+    open: (log, options) => new BackendKeySource(new EnvironmentBackend(environment), log, options),
     async fill(pairs) {
       for (const [key, value] of Object.entries(pairs)) {
         environment[key.slice(1).toUpperCase().replaceAll('/', '_')] = String(value);
@@ -54,7 +54,7 @@ describe('a running store', () => {
   keySourceConformance('a store merged with a file', async () => {
     const [base, overlay] = [await createStoreFixture(store.endpoint), await createFileFixture()];
     return {
-      open: (log, options) => new MergedKeys([base.open(log, options), overlay.open(log, options)]),
+      open: (log, options) => new MergedKeySource([base.open(log, options), overlay.open(log, options)]),
       async fill(pairs) {
         const entries = Object.entries(pairs);
         await base.fill(Object.fromEntries(entries.filter((_, i) => i % 2 === 0)));

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Redis } from 'ioredis';
 import { Client } from '../../../../client/etcd/client.ts';
 import { FilesBackend } from '../../../../confd/keys/backends/files.ts';
-import { ListedKeys } from '../../../../confd/keys/backends/listed-keys.ts';
+import { BackendKeySource } from '../../../../confd/keys/backends/listed-keys.ts';
 import { RedisBackend, type RedisBackendOptions } from '../../../../confd/keys/backends/redis.ts';
 import { Mirror } from '../../../../confd/keys/mirror.ts';
 import type { KeySourceFixture } from '../../../conformance/key-source.ts';
@@ -31,7 +31,7 @@ export async function createFileFixture(): Promise<KeySourceFixture> {
   const path = join(directory, 'values.yaml');
   await writeFile(path, '');
   return {
-    open: (log, options) => new ListedKeys(new FilesBackend({ paths: [path], filter: '*' }, log), log, options),
+    open: (log, options) => new BackendKeySource(new FilesBackend({ paths: [path], filter: '*' }, log), log, options),
     async fill(pairs) {
       const lines = Object.entries(pairs).map(([key, value]) => {
         const text =
@@ -47,7 +47,7 @@ export async function createFileFixture(): Promise<KeySourceFixture> {
 /** Creates a key source fixture backed by a Redis server. Keys are written through `admin`. */
 export function createRedisFixture(admin: Redis, options: RedisBackendOptions): KeySourceFixture {
   return {
-    open: (log, watch) => new ListedKeys(new RedisBackend(options, log), log, watch),
+    open: (log, watch) => new BackendKeySource(new RedisBackend(options, log), log, watch),
     async fill(pairs) {
       for (const key of await admin.keys('*')) if (!Object.hasOwn(pairs, key)) await admin.del(key);
       for (const [key, value] of Object.entries(pairs)) {

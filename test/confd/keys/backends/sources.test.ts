@@ -7,10 +7,10 @@ import { fileURLToPath } from 'node:url';
 import { Redis } from 'ioredis';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { parseRedisNode } from '../../../../confd/cli/open-backends.ts';
-import { KEYS_MAX, PairList, VALUE_BYTES_MAX } from '../../../../confd/keys/backends/backend.ts';
+import { KEYS_MAX, KeyValueCollector, VALUE_BYTES_MAX } from '../../../../confd/keys/backends/backend.ts';
 import { variableNameToKey } from '../../../../confd/keys/backends/environment.ts';
 import { FILE_BYTES_MAX, FILES_MAX, FilesBackend } from '../../../../confd/keys/backends/files.ts';
-import { ListedKeys } from '../../../../confd/keys/backends/listed-keys.ts';
+import { BackendKeySource } from '../../../../confd/keys/backends/listed-keys.ts';
 import { RedisBackend } from '../../../../confd/keys/backends/redis.ts';
 import { DEPTH_MAX } from '../../../../lib/formats/depth.ts';
 import { parseValues } from '../../../../lib/formats/value-file.ts';
@@ -135,10 +135,10 @@ describe('the file backend', () => {
     await mkdir(many);
     for (let i = 0; i <= FILES_MAX; i++) await writeFile(join(many, `${i}.yaml`), '');
     await expect(read([many])).rejects.toThrow(`more than ${FILES_MAX} files`);
-    const list = new PairList('x');
+    const list = new KeyValueCollector('x');
     for (let i = 0; i < KEYS_MAX; i++) list.set(`/${i}`, '');
     expect(() => list.set('/more', '')).toThrow(`x: too many keys; the limit is ${KEYS_MAX}`);
-    expect(() => new PairList('x').set('/a', new Uint8Array(VALUE_BYTES_MAX + 1))).toThrow(
+    expect(() => new KeyValueCollector('x').set('/a', new Uint8Array(VALUE_BYTES_MAX + 1))).toThrow(
       'exceeds the limit of 256 MiB',
     );
   });
@@ -155,7 +155,7 @@ describe('the file backend', () => {
     for (const path of [`${directory}/`, `./${relative(process.cwd(), join(directory, 'values.yaml'))}`]) {
       const errors: object[] = [];
       const log = { ...silentLogger, warn: (fields: object) => void errors.push(fields) };
-      const source = new ListedKeys(new FilesBackend({ paths: [path], filter: '*' }, log), log, { watch: true });
+      const source = new BackendKeySource(new FilesBackend({ paths: [path], filter: '*' }, log), log, { watch: true });
       const readContent = () =>
         Object.fromEntries([...source.tree.keysUnder('')].map((key) => [key, source.tree.node(key)?.value]));
       source.setScopes(['']);

@@ -14,9 +14,9 @@ import { RendererFixture } from '../../renderer-fixture.ts';
 import { fetchBody, haproxyTemplate, Proxies } from '../proxies.ts';
 
 const POLL_OPTIONS = { timeout: 30_000 };
-const SENT = { ok: true, outcome: 'sent', output: '' };
-const SOCKET = 'haproxy_socket = "OUT/admin.sock"';
-const CONFIRM = 'confirm_reload = "haproxy"';
+const SENT_RESULT = { ok: true, outcome: 'sent', output: '' };
+const SOCKET_SETTING = 'haproxy_socket = "OUT/admin.sock"';
+const CONFIRM_SETTING = 'confirm_reload = "haproxy"';
 
 const proxies = new Proxies();
 const fixture = new RendererFixture();
@@ -24,10 +24,10 @@ let commandLine: string[];
 let port: number;
 let master: ChildProcess;
 
-const define = (...fields: string[]): Promise<void> =>
+const defineResource = (...fields: string[]): Promise<void> =>
   fixture.writeResource('lb', `[template]\nsrc = "lb"\ndest = "OUT/lb.cfg"\nkeys = ["/app"]\n${fields.join('\n')}`);
 
-const change = (answer: string, extra = ''): Promise<void> =>
+const changeResponse = (answer: string, extra = ''): Promise<void> =>
   fixture.put({ '/app/state': JSON.stringify({ answer, extra }) });
 
 const expectApplied = (renderer: Renderer, part: string, reloadConfirmed: boolean): Promise<void> =>
@@ -60,9 +60,9 @@ async function stallLoading(begin: () => void): Promise<() => Promise<void>> {
 beforeEach(async (context) => {
   const { haproxy } = requirePeers(context, 'haproxy');
   port = await freePort();
-  await change('one');
+  await changeResponse('one');
   await fixture.writeTemplate('lb', haproxyTemplate(port, fixture.outPath('admin.sock')));
-  await define();
+  await defineResource();
   expect(await fixture.createRenderer().once(context.signal)).toBe(0);
   await writeFile(fixture.outPath('last.cfg'), '');
   commandLine = [haproxy, '-db', '-f', fixture.outPath('lb.cfg'), '-f', fixture.outPath('last.cfg')];
@@ -72,10 +72,15 @@ beforeEach(async (context) => {
 
 describe('confirm_reload = "haproxy"', () => {
   it("confirms reloads and runtime updates, and quotes HAProxy's reason for rejecting a reload", async () => {
-    await define(`reload_cmd = "kill -USR2 ${master.pid}"`, SOCKET, CONFIRM, 'reload_cmd_timeout = "10s"');
+    await defineResource(
+      `reload_cmd = "kill -USR2 ${master.pid}"`,
+      SOCKET_SETTING,
+      CONFIRM_SETTING,
+      'reload_cmd_timeout = "10s"',
+    );
     const renderer = fixture.start();
     await expectApplied(renderer, 'string one', true);
-    await change('two');
+    await changeResponse('two');
     await expectApplied(renderer, 'string two', true);
     expect(await fetchBody(port)).toBe('two');
     const reloads = fixture.reloads.length;
@@ -83,11 +88,11 @@ describe('confirm_reload = "haproxy"', () => {
     await expectApplied(renderer, 'weight 7', true);
     expect(fixture.reloads).toHaveLength(reloads);
 
-    await change('three', `bind 127.0.0.1:${(await proxies.occupyPort()).port}`);
+    await changeResponse('three', `bind 127.0.0.1:${(await proxies.occupyPort()).port}`);
     await expect
       .poll(() => renderer.status()[0]?.error?.message, POLL_OPTIONS)
       .toMatch(/rejected.*\[ALERT\].*cannot bind/s);
-    await change('four');
+    await changeResponse('four');
     await expectApplied(renderer, 'string four', true);
     expect(await fetchBody(port)).toBe('four');
   });
@@ -96,8 +101,8 @@ describe('confirm_reload = "haproxy"', () => {
     ['rejects the reload', ''],
     ['keeps running after reload_cmd fails', "grep -q 'string four' OUT/lb.cfg && "],
   ])('backs off before resending an unchanged file if HAProxy %s', async (_name, guard) => {
-    await change('three', `bind 127.0.0.1:${(await proxies.occupyPort()).port}`);
-    await define(`reload_cmd = "${guard}kill -USR2 ${master.pid}"`, SOCKET, CONFIRM);
+    await changeResponse('three', `bind 127.0.0.1:${(await proxies.occupyPort()).port}`);
+    await defineResource(`reload_cmd = "${guard}kill -USR2 ${master.pid}"`, SOCKET_SETTING, CONFIRM_SETTING);
     const renderer = fixture.start();
     await expect
       .poll(() => renderer.status()[0]?.nextRetryMs, POLL_OPTIONS)
@@ -107,14 +112,14 @@ describe('confirm_reload = "haproxy"', () => {
     await fixture.put({ '/app/weight': '1' });
     await expect.poll(() => fixture.failures.length, POLL_OPTIONS).toBeGreaterThan(failures);
     expect(fixture.reloads).toHaveLength(1);
-    await change('four');
+    await changeResponse('four');
     await expectApplied(renderer, 'string four', true);
   });
 
   it('retries a rejected file as soon as HAProxy is reloaded externally', async () => {
     const busy = await proxies.occupyPort();
-    await change('three', `bind 127.0.0.1:${busy.port}`);
-    await define(`reload_cmd = "kill -USR2 ${master.pid}"`, SOCKET, CONFIRM);
+    await changeResponse('three', `bind 127.0.0.1:${busy.port}`);
+    await defineResource(`reload_cmd = "kill -USR2 ${master.pid}"`, SOCKET_SETTING, CONFIRM_SETTING);
     const renderer = fixture.start();
     await expect.poll(() => renderer.status()[0]?.error?.message, POLL_OPTIONS).toContain('rejected');
     busy.release();
@@ -124,11 +129,11 @@ describe('confirm_reload = "haproxy"', () => {
   });
 
   it('keeps the long backoff if the failed reload removed the socket, as a reload with -sf does', async () => {
-    await define('reload_cmd = "rm -f OUT/admin.sock; false"', SOCKET, CONFIRM);
+    await defineResource('reload_cmd = "rm -f OUT/admin.sock; false"', SOCKET_SETTING, CONFIRM_SETTING);
     const renderer = fixture.start();
     await expect.poll(() => fixture.reloads, POLL_OPTIONS).toHaveLength(1);
     const slowMs = Date.now() + REJECTION_BACKOFF_MS_MIN;
-    await change('two');
+    await changeResponse('two');
     await expect
       .poll(() => fixture.reloads.length > 1 && renderer.status()[0]?.nextRetryMs, POLL_OPTIONS)
       .toSatisfy((atMs) => atMs >= slowMs);
@@ -136,7 +141,7 @@ describe('confirm_reload = "haproxy"', () => {
   });
 
   it('retries quickly if HAProxy is not running', async () => {
-    await define('reload_cmd = "false"', 'haproxy_socket = "OUT/absent.sock"', CONFIRM);
+    await defineResource('reload_cmd = "false"', 'haproxy_socket = "OUT/absent.sock"', CONFIRM_SETTING);
     fixture.start();
     await expect.poll(() => fixture.reloads.length, POLL_OPTIONS).toBeGreaterThan(1);
   });
@@ -146,26 +151,26 @@ describe('confirm_reload = "haproxy"', () => {
     for (let count = 0; count < 10; count++) {
       const observation = await observeReload(confirmation, {}, POLL_OPTIONS.timeout);
       master.kill('SIGUSR2');
-      expect(await observation(SENT)).toMatchObject({ ok: true });
+      expect(await observation(SENT_RESULT)).toMatchObject({ ok: true });
     }
   });
 
   it('fails if the old worker keeps responding', async () => {
-    await define('reload_cmd = "true"', SOCKET, CONFIRM, 'reload_cmd_timeout = "1s"');
+    await defineResource('reload_cmd = "true"', SOCKET_SETTING, CONFIRM_SETTING, 'reload_cmd_timeout = "1s"');
     const renderer = fixture.start();
     await expect.poll(() => renderer.status()[0]?.error?.message, POLL_OPTIONS).toContain('did not start a new worker');
   });
 
   it('fails as soon as exec_cmd exits', async () => {
-    await define('exec_cmd = "exit 1"', SOCKET, CONFIRM);
+    await defineResource('exec_cmd = "exit 1"', SOCKET_SETTING, CONFIRM_SETTING);
     const renderer = fixture.start();
     await expect.poll(() => renderer.status()[0]?.error?.message, POLL_OPTIONS).toContain('HAProxy exited');
   });
 
   it('is opt-in, and a runtime update does not confirm an earlier reload', async () => {
-    await define('reload_cmd = "true"', SOCKET);
+    await defineResource('reload_cmd = "true"', SOCKET_SETTING);
     const renderer = fixture.start();
-    await change('two');
+    await changeResponse('two');
     await expectApplied(renderer, 'string two', false);
     await fixture.put({ '/app/weight': '7' });
     await expectApplied(renderer, 'weight 7', false);
@@ -175,7 +180,7 @@ describe('confirm_reload = "haproxy"', () => {
 
 describe('during an external HAProxy reload', () => {
   async function startRenderer(): Promise<Renderer> {
-    await define(`reload_cmd = "kill -USR2 ${master.pid}"`, SOCKET, CONFIRM);
+    await defineResource(`reload_cmd = "kill -USR2 ${master.pid}"`, SOCKET_SETTING, CONFIRM_SETTING);
     const renderer = fixture.start();
     await expectApplied(renderer, 'string one', true);
     await waitForWorker(fixture.outPath('admin.sock'), POLL_OPTIONS.timeout);
@@ -190,7 +195,7 @@ describe('during an external HAProxy reload', () => {
   it('a reload waits for the external reload to finish', async () => {
     const renderer = await startRenderer();
     const resume = await stallLoading(() => master.kill('SIGUSR2'));
-    await change('two');
+    await changeResponse('two');
     await expect.poll(() => fixture.read('lb.cfg'), POLL_OPTIONS).toContain('string two');
     await expect(waitForWorker(fixture.outPath('admin.sock'), 200)).rejects.toThrow('still busy');
     await resume();
@@ -228,6 +233,9 @@ describe('during an external HAProxy reload', () => {
       POLL_OPTIONS.timeout,
     );
     await resume();
-    expect(await observation(SENT)).toMatchObject({ ok: false, outcome: expect.stringContaining('previous files') });
+    expect(await observation(SENT_RESULT)).toMatchObject({
+      ok: false,
+      outcome: expect.stringContaining('previous files'),
+    });
   });
 });

@@ -18,7 +18,7 @@ import { fetchBody, nginxTemplate, Proxies } from '../proxies.ts';
 
 const POLL_OPTIONS = { timeout: 30_000 };
 const PID_FILE = 'reload_pid_file = "OUT/nginx.pid"';
-const CONFIRM = 'confirm_reload = "nginx"';
+const CONFIRM_SETTING = 'confirm_reload = "nginx"';
 
 const proxies = new Proxies();
 const fixture = new RendererFixture();
@@ -41,7 +41,7 @@ const shellLine = (): string =>
     .map((word) => `'${word}'`)
     .join(' ');
 
-const define = (...fields: string[]): Promise<void> =>
+const defineResource = (...fields: string[]): Promise<void> =>
   fixture.writeResource(
     'nginx',
     `[template]\nsrc = "nginx"\ndest = "OUT/nginx.conf"\nkeys = ["/app"]\n${fields.join('\n')}`,
@@ -53,7 +53,7 @@ async function startNginx(log?: string): Promise<ChildProcess> {
   return master;
 }
 
-async function change(answer: string, extra = ''): Promise<void> {
+async function changeResponse(answer: string, extra = ''): Promise<void> {
   await fixture.put({ '/app/state': JSON.stringify({ answer, extra }) });
 }
 
@@ -70,43 +70,43 @@ const expectFailure = (renderer: Renderer, pattern: RegExp): Promise<void> =>
 
 async function expectAcceptsAndRejects(renderer: Renderer, error = /\[emerg\] unknown directive "bad"/): Promise<void> {
   await expectLive(renderer, 'one');
-  await change('two');
+  await changeResponse('two');
   await expectLive(renderer, 'two');
-  await change('three', 'bad;');
+  await changeResponse('three', 'bad;');
   await expectFailure(renderer, error);
-  await change('four');
+  await changeResponse('four');
   await expectLive(renderer, 'four');
 }
 
 beforeEach(async (context) => {
   ({ nginx } = requirePeers(context, 'nginx'));
   port = await freePort();
-  await change('one');
+  await changeResponse('one');
   await fixture.writeTemplate('nginx', nginxTemplate(port));
-  await define();
+  await defineResource();
   expect(await fixture.createRenderer().once(context.signal)).toBe(0);
 });
 
 describe('confirm_reload = "nginx" distinguishes accepted from rejected reloads', () => {
   it('with reload_pid_file', async () => {
     await startNginx();
-    await define(PID_FILE, CONFIRM);
+    await defineResource(PID_FILE, CONFIRM_SETTING);
     await expectAcceptsAndRejects(fixture.start());
   });
 
   it('with reload_cmd', async () => {
     const { pid } = await startNginx();
-    await define(`reload_cmd = "kill -HUP ${pid}"`, 'nginx_pid_file = "OUT/nginx.pid"', CONFIRM);
+    await defineResource(`reload_cmd = "kill -HUP ${pid}"`, 'nginx_pid_file = "OUT/nginx.pid"', CONFIRM_SETTING);
     await expectAcceptsAndRejects(fixture.start());
   });
 
   it('with exec_cmd and a signal', async () => {
-    await define(`exec_cmd = ${JSON.stringify(commandLine())}`, 'reload_signal = "HUP"', CONFIRM);
+    await defineResource(`exec_cmd = ${JSON.stringify(commandLine())}`, 'reload_signal = "HUP"', CONFIRM_SETTING);
     await expectAcceptsAndRejects(fixture.start());
   });
 
   it('with a shell-wrapped exec_cmd that is restarted', async () => {
-    await define(`exec_cmd = "${shellLine()} 2> /dev/null; exit"`, CONFIRM);
+    await defineResource(`exec_cmd = "${shellLine()} 2> /dev/null; exit"`, CONFIRM_SETTING);
     await expectAcceptsAndRejects(fixture.start(), /nginx exited/);
   });
 
@@ -124,13 +124,13 @@ describe('confirm_reload = "nginx" distinguishes accepted from rejected reloads'
     const system = ['/usr', '/lib', '/lib64', '/etc/passwd', '/etc/group', '/var/lib/nginx'].filter(existsSync);
     const mounts = [...new Set([...system, dirname(nginx), fixture.outPath('')])];
     await docker.start('proxy', { command: commandLine('stderr'), network: 'host', mounts });
-    await define('reload_container = "proxy"', CONFIRM);
+    await defineResource('reload_container = "proxy"', CONFIRM_SETTING);
     await expectAcceptsAndRejects(fixture.start());
   });
 
   it('without a readable log, and without consuming a piped log', async () => {
     const master = await startNginx('stderr');
-    await define(PID_FILE, CONFIRM);
+    await defineResource(PID_FILE, CONFIRM_SETTING);
     await expectAcceptsAndRejects(fixture.start(), /rejected or did not receive the reload; see its error log$/);
     expect(String(master.stderr!.read())).toContain('unknown directive "bad"');
   });
@@ -139,11 +139,11 @@ describe('confirm_reload = "nginx" distinguishes accepted from rejected reloads'
 describe('confirm_reload = "nginx"', () => {
   it('waits while nginx retries bind() and confirms the reload if it succeeds', async () => {
     await startNginx();
-    await define(PID_FILE, CONFIRM);
+    await defineResource(PID_FILE, CONFIRM_SETTING);
     const renderer = fixture.start();
     await expectLive(renderer, 'one');
     const occupied = await proxies.occupyPort();
-    await change('two', `listen 127.0.0.1:${occupied.port};`);
+    await changeResponse('two', `listen 127.0.0.1:${occupied.port};`);
     await expect.poll(() => fixture.read('error.log'), POLL_OPTIONS).toContain('Address already in use');
     occupied.release();
     await expectLive(renderer, 'two');
@@ -153,7 +153,7 @@ describe('confirm_reload = "nginx"', () => {
 
   it('waits for a reload that reaches nginx late', async () => {
     const master = await startNginx();
-    await define('reload_cmd = "touch OUT/sent"', 'nginx_pid_file = "OUT/nginx.pid"', CONFIRM);
+    await defineResource('reload_cmd = "touch OUT/sent"', 'nginx_pid_file = "OUT/nginx.pid"', CONFIRM_SETTING);
     const renderer = fixture.start();
     await expect.poll(() => fixture.read('sent'), POLL_OPTIONS).toBe('');
     // This delay is the test input. A longer delay on a slow machine does not affect the result.
@@ -165,37 +165,37 @@ describe('confirm_reload = "nginx"', () => {
 
   it('detects a fast rejection after reload_cmd, even if the log is unreadable', async () => {
     const { pid } = await startNginx('stderr');
-    await change('two', 'bad;');
-    await define(
+    await changeResponse('two', 'bad;');
+    await defineResource(
       `reload_cmd = "kill -HUP ${pid}"`,
       'nginx_pid_file = "OUT/nginx.pid"',
       'reload_cmd_timeout = "90s"',
-      CONFIRM,
+      CONFIRM_SETTING,
     );
     await expectFailure(fixture.start(), /nginx rejected/);
   });
 
   it('rolls back a rejected file and confirms the reload of the previous file', async () => {
     await startNginx();
-    await define(PID_FILE, CONFIRM, 'rollback = true');
+    await defineResource(PID_FILE, CONFIRM_SETTING, 'rollback = true');
     const renderer = fixture.start();
     await expectLive(renderer, 'one');
-    await change('two', 'bad;');
+    await changeResponse('two', 'bad;');
     await expectFailure(renderer, /unknown directive "bad".*; rolled back/);
     expect(fixture.reloads.map(({ ok }) => ok)).toEqual([true, false, true]);
   });
 
   it('does not attribute a slow reload to the next file', async () => {
     await startNginx();
-    await define(PID_FILE, CONFIRM, 'reload_cmd_timeout = "1s"');
+    await defineResource(PID_FILE, CONFIRM_SETTING, 'reload_cmd_timeout = "1s"');
     const renderer = fixture.start();
     await expectLive(renderer, 'one');
     fixture.reloads.length = 0;
     // nginx blocks until the pipe has a writer.
     execFileSync('mkfifo', [fixture.outPath('slow')]);
-    await change('two', 'include slow;');
+    await changeResponse('two', 'include slow;');
     await expectFailure(renderer, /did not complete the reload|still busy/);
-    await change('three', 'bad;');
+    await changeResponse('three', 'bad;');
     await expect.poll(() => fixture.read('nginx.conf'), POLL_OPTIONS).toContain('three');
     await writeFile(fixture.outPath('slow'), '');
     await expectFailure(renderer, /unknown directive "bad"/);
@@ -204,8 +204,8 @@ describe('confirm_reload = "nginx"', () => {
 
   it('hides the log if the renderer has secrets', async () => {
     await startNginx();
-    await define(PID_FILE, CONFIRM);
-    await change('two', 'bad;');
+    await defineResource(PID_FILE, CONFIRM_SETTING);
+    await changeResponse('two', 'bad;');
     await writeFile(fixture.outPath('key'), SecretKeys.generateKeyLine('k1'), { mode: 0o600 });
     const renderer = fixture.start({ keyFile: await SecretKeyFile.read(fixture.outPath('key'), silentLogger) });
     await expectFailure(renderer, /nginx rejected the reload: \(output hidden because it may contain a secret\)$/);
@@ -214,7 +214,11 @@ describe('confirm_reload = "nginx"', () => {
   it('does not mistake a respawned worker for a reload', async () => {
     await startNginx();
     const { master } = await readByPidFile(fixture.outPath('nginx.pid'));
-    await define(`reload_cmd = "kill -KILL ${master!.workers[0]}"`, 'nginx_pid_file = "OUT/nginx.pid"', CONFIRM);
+    await defineResource(
+      `reload_cmd = "kill -KILL ${master!.workers[0]}"`,
+      'nginx_pid_file = "OUT/nginx.pid"',
+      CONFIRM_SETTING,
+    );
     fixture.start();
     await expect.poll(() => fixture.failures[0]?.message, POLL_OPTIONS).toMatch(/did not receive.*exited on signal 9/);
     expect(fixture.reloads[0]!.ok).toBe(false);
@@ -222,15 +226,15 @@ describe('confirm_reload = "nginx"', () => {
 
   it('reloads an unchanged file until it is confirmed, but not again after a restart', async () => {
     await startNginx();
-    await define(PID_FILE);
-    await change('two', 'bad;');
+    await defineResource(PID_FILE);
+    await changeResponse('two', 'bad;');
     const renderer = fixture.start();
     await expect
       .poll(() => renderer.status()[0], POLL_OPTIONS)
       .toMatchObject({ state: 'in sync', reloadConfirmed: false });
-    await define(PID_FILE, CONFIRM);
+    await defineResource(PID_FILE, CONFIRM_SETTING);
     await expectFailure(renderer, /unknown directive "bad"/);
-    await change('three');
+    await changeResponse('three');
     await expectLive(renderer, 'three');
     await fixture.stop();
     fixture.reloads.length = 0;
@@ -239,17 +243,17 @@ describe('confirm_reload = "nginx"', () => {
   });
 
   it('confirms the start of exec_cmd even if an earlier run confirmed the file', async () => {
-    await define(`exec_cmd = ${JSON.stringify(commandLine())}`, CONFIRM);
+    await defineResource(`exec_cmd = ${JSON.stringify(commandLine())}`, CONFIRM_SETTING);
     await expectLive(fixture.start(), 'one');
     await fixture.stop();
-    await define('exec_cmd = "true"', CONFIRM);
+    await defineResource('exec_cmd = "true"', CONFIRM_SETTING);
     await expectFailure(fixture.start(), /nginx exited/);
   });
 
   it('finds a master that a launcher has moved to another process group', async () => {
     // Like tini, a shell with job control starts a new group.
     const launcher = `exec 2> /dev/null; set -m; ${shellLine()} & trap 'kill $!; wait' TERM; wait`;
-    await define(`exec_cmd = ${JSON.stringify(['bash', '-c', launcher])}`, CONFIRM);
+    await defineResource(`exec_cmd = ${JSON.stringify(['bash', '-c', launcher])}`, CONFIRM_SETTING);
     await expectLive(fixture.start(), 'one');
   });
 
@@ -261,8 +265,8 @@ describe('confirm_reload = "nginx"', () => {
       'other',
       `[template]\nsrc = "other"\ndest = "OUT/other.conf"\nkeys = ["/other"]\n${PID_FILE}`,
     );
-    await change('two', 'include other*.conf;');
-    await define(PID_FILE, CONFIRM);
+    await changeResponse('two', 'include other*.conf;');
+    await defineResource(PID_FILE, CONFIRM_SETTING);
     const renderer = fixture.start();
     const confirmed = { state: 'in sync', reloadConfirmed: true };
     await expect.poll(() => renderer.status(), POLL_OPTIONS).toMatchObject([confirmed, confirmed]);

@@ -263,7 +263,7 @@ describe.each(stores)('apply on %s', (_name, start) => {
   });
 });
 
-it('needs permissions only on the prefix and its records, and exits differently for an authentication failure and a diff', async () => {
+it('requires permissions only on the prefix and its records, and uses distinct exit codes for authentication failures and diffs', async () => {
   const store = await startRoster();
   const dir = await mkdtemp(join(tmpdir(), 'rosterctl-apply-'));
   const ctl = (...args: string[]) => rosterctl(args, { env: { ETCDCTL_ENDPOINTS: store.endpoint } });

@@ -21,7 +21,7 @@ const buildStatus = (id: number, overrides: Partial<StatusResponse> = {}): Statu
   ...overrides,
 });
 
-const reserves = {
+const upgradeStatus = {
   connected: new Set(['1', '2', '3', '4', '5']),
   databaseBytes: 1_000_000,
   diskFreeBytes: 2_000_000,
@@ -33,7 +33,7 @@ const buildExamined = (id: number, overrides: Partial<EndpointReport> = {}): End
   alarms: [],
   status: buildStatus(id),
   release: 'Roster 0.2.0',
-  readiness: reserves,
+  readiness: upgradeStatus,
   ...overrides,
 });
 
@@ -74,13 +74,13 @@ describe('doctor --before-upgrade', () => {
     [
       'a member that is disconnected from a peer',
       3,
-      { readiness: { ...reserves, connected: new Set(['1']) } },
+      { readiness: { ...upgradeStatus, connected: new Set(['1']) } },
       ['wrong: m3 is not connected to m2'],
     ],
     [
       'a disk without space for a second database',
       3,
-      { readiness: { ...reserves, diskFreeBytes: 500_000 } },
+      { readiness: { ...upgradeStatus, diskFreeBytes: 500_000 } },
       ['wrong: m3:1 has 500 kB of free disk space, less than its database size (1.0 MB)'],
     ],
   ])('evaluates %s', (_, size, changed, expected) => {
@@ -92,7 +92,7 @@ describe('doctor --before-upgrade', () => {
     [0, 'no snapshot has been saved since the members started'],
     [NOW_MS - 25 * HOUR_MS, 'the last snapshot was saved 25 h ago'],
   ])('recommends a snapshot when the last snapshot time is %s', (snapshotAtMs, text) => {
-    const member = buildExamined(1, { readiness: { ...reserves, snapshotAtMs } });
+    const member = buildExamined(1, { readiness: { ...upgradeStatus, snapshotAtMs } });
     const notes = checkUpgradeReadiness({ members: buildMembers(1), examined: [member], given: [] }, NOW_MS);
     const remedy = 'Run rosterctl snapshot save FILE.';
     expect(notes).toContainEqual({ severity: 'warning', text, remedy });

@@ -3,7 +3,7 @@ import { GrpcStatus, otherError, type RosterError, rosterError } from '../../../
 import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import { AlarmType, Member, StatusResponse } from '../../../../core/wire/messages.ts';
 import { collectFindings, type EndpointReport } from '../../../../ctl/commands/diagnose/findings.ts';
-import { readProblems } from '../../../../ctl/commands/diagnose/problems.ts';
+import { parseProblems } from '../../../../ctl/commands/diagnose/problems.ts';
 import { findErrorHint } from '../../../../ctl/context/hints.ts';
 
 /** Tests doctor findings for states that are hard to reproduce on a real cluster. */
@@ -196,7 +196,7 @@ describe('doctor', () => {
       'roster_member_problem{name="disk_full",severity="wrong",text="its \\"disk\\" is full",remedy="Free it."} 1',
       'roster_member_problem{name="settings",severity="warning",text="b\\\\c",remedy=""} 1',
     ].join('\n');
-    const problems = readProblems(metrics);
+    const problems = parseProblems(metrics);
     expect(diagnose([buildExamined({ problems }), buildExamined({ endpoint: 'b:1', problems })])).toEqual([
       { severity: 'wrong', text: 'a:1, b:1: its "disk" is full', remedy: 'Free it.' },
       { severity: 'warning', text: 'a:1, b:1: b\\c', remedy: '' },
@@ -204,7 +204,7 @@ describe('doctor', () => {
   });
 
   it('produces no findings for members that do not report problems', () => {
-    const others = ['', 'etcd_server_has_leader 1\n', 'roster_store_live_bytes 1\n'].map(readProblems);
+    const others = ['', 'etcd_server_has_leader 1\n', 'roster_store_live_bytes 1\n'].map(parseProblems);
     expect(others).toEqual([undefined, undefined, 'older']);
     expect(others.flatMap((problems) => diagnose([buildExamined({ problems })]))).toEqual([]);
   });

@@ -1,7 +1,7 @@
 import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import type { ChecklistItem } from '../../../../ctl/commands/diagnose/production.ts';
-import { BACKUP_REPORT_KEY, writeBackupReport } from '../../../../model/backup-report.ts';
+import { BACKUP_REPORT_KEY, serializeBackupReport } from '../../../../model/backup-report.ts';
 import { readServeFlags } from '../../../../server/config/serve-flags.ts';
 import { checkProductionSettings } from '../../../../server/member/start/production-settings.ts';
 import { startCluster, startRoster } from '../../../support/roster.ts';
@@ -18,7 +18,7 @@ async function readChecklist(endpoint: string, ...flags: string[]): Promise<Reco
   return Object.fromEntries(items.map(({ check, result }) => [check, result]));
 }
 
-it('fails a member with default settings only under --production, and counts only recent, recorded backups', async () => {
+it('flags default member settings as errors only with --production, and counts only recent, recorded backups', async () => {
   const member = await startRoster();
   onTestFinished(() => member.stop());
   const { endpoint } = member;
@@ -28,7 +28,7 @@ it('fails a member with default settings only under --production, and counts onl
   expect([code, checklist.match(/FAIL/g)?.length]).toEqual([1, 7]);
   expect(checklist).not.toMatch(/.{81}/);
 
-  const outOfRangeReports = [-2, 2].map((days) => writeBackupReport({ savedMs: Date.now() + days * DAY_MS }));
+  const outOfRangeReports = [-2, 2].map((days) => serializeBackupReport({ savedMs: Date.now() + days * DAY_MS }));
   for (const report of [...outOfRangeReports, 'damaged']) {
     await ctl(endpoint, 'put', BACKUP_REPORT_KEY, report);
     expect(await readChecklist(endpoint)).toMatchObject({ backup: 'fail' });

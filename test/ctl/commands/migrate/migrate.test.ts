@@ -292,7 +292,7 @@ describe('rosterctl migrate', () => {
     const context = { print: (line: string) => lines.push(line), io: { stdout: {}, stderr } } as unknown as Context;
     const leases = new LeaseMirror(from, to);
     const { header } = await from.client.leaseGrant(600);
-    await leases.adoptAll();
+    await leases.mirrorAll();
     for (const { ID } of (await to.client.leases()).leases) await to.client.leaseRevoke(ID);
     const migration = { context, from, to, leases } as unknown as Migration;
     expect(await verifyMigration(migration, header!.revision)).toBe(false);

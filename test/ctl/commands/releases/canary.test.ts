@@ -117,7 +117,7 @@ describe.each(stores)('a canary on %s', (kind, start) => {
     ]);
   });
 
-  it('fits in 80 columns in history, with the message below its row if the columns are wide', async () => {
+  it('fits its history entry in 80 columns, moving the message below the row if needed', async () => {
     await publish(
       PREFIX,
       'pool=20',

@@ -151,7 +151,7 @@ it('an application rejects only the layer whose canary is invalid', async () => 
   ]);
 });
 
-it('an application writes a separate report if another instance with the same name takes over its report', async () => {
+it('an application writes a separate report if an instance with the same name overwrites its report', async () => {
   const app = connect([store.endpoint]);
   onTestFinished(() => app.close());
   await config('publish', 'twins', 'pool=1', '-m', 'x');

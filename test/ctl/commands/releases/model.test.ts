@@ -106,7 +106,7 @@ const step = fc.oneof(
 
 let store: RunningRoster;
 let client: RosterClient;
-let count = 0;
+let runCount = 0;
 
 beforeAll(async () => {
   store = await startRoster();
@@ -120,7 +120,7 @@ afterAll(async () => {
 it('every instance runs the values that the model predicts, and commands succeed exactly when the model does', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { minLength: 25, maxLength: 25 }), async (steps) => {
-      const prefix = `/config/run${++count}/`;
+      const prefix = `/config/run${++runCount}/`;
       const fixture = new TestDeployment(store.endpoint);
       const model = new ReferenceModel();
       const config = (command: string, ...args: string[]) =>

@@ -7,7 +7,7 @@ import { createServer } from 'node:net';
 import { describe, type ExpectStatic, it } from 'vitest';
 import { listGrants, type Preset } from '../../../../model/access/presets.ts';
 import { TestDeployment } from '../../../e2e/fleet/deployment.ts';
-import { processKeys } from '../../../model/fleet/keys.ts';
+import { buildProcessKeys } from '../../../model/fleet/keys.ts';
 import { eventually } from '../../../registrator/wait.ts';
 import { freePort } from '../../../support/ports.ts';
 import { type Store, stores } from '../../stores.ts';
@@ -162,10 +162,10 @@ describe.concurrent.each(stores)('on %s', (kind, start) => {
       expect(await ok('service list')).toMatch(/db +0\/1 +1 in maintenance.*\nweb +2\/2/);
 
       // A renderer whose reports have expired must not be overlooked.
-      await putAsRoot(fixture, processKeys('lb-3', { role: 'renderer', uses: ['web'] }, false));
+      await putAsRoot(fixture, buildProcessKeys('lb-3', { role: 'renderer', uses: ['web'] }, false));
       await fails('service wait web --rendered', /renderer on lb-3: unreachable/);
       const stale = [{ reader: 'renderer', cause: 'rejected' }];
-      await putAsRoot(fixture, processKeys('lb-3', { role: 'renderer', uses: ['web'], stale }));
+      await putAsRoot(fixture, buildProcessKeys('lb-3', { role: 'renderer', uses: ['web'], stale }));
       await fails('service wait web --rendered', /renderer on lb-3: stale \(rejected\)/);
       expect((await fixture.ctl('failing')).stdout).toContain('renderer on lb-3\n  stale (rejected)');
       expect(await ok('doctor')).toContain('Warning: nodes with stale readers: lb-3.');

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../../../client/index.ts';
-import { instanceKeys, processKeys } from '../../../model/fleet/keys.ts';
+import { buildInstanceKeys, buildProcessKeys } from '../../../model/fleet/keys.ts';
 import { readContents, startStore } from '../../../registrator/store.ts';
 import { rosterctl } from '../../run-ctl.ts';
 
@@ -25,9 +25,9 @@ it('clears only the overrides of the stopped node', async () => {
     ...buildDrainKeys('web/gone:web:80', 'gone'),
     ...buildDrainKeys('web/custom', 'gone'),
     '/_roster/overrides/db/gone:db:80': '{"weight":3}',
-    ...processKeys('running', { services: { web: 1 } }),
-    ...instanceKeys('web', 'old', { state: 'draining' }),
-    ...instanceKeys('web', 'running', { id: 'moved', state: 'draining' }),
+    ...buildProcessKeys('running', { services: { web: 1 } }),
+    ...buildInstanceKeys('web', 'old', { state: 'draining' }),
+    ...buildInstanceKeys('web', 'running', { id: 'moved', state: 'draining' }),
   };
   for (const [key, value] of Object.entries(keys)) await client.put(key, value);
   const forget = (node: string) => rosterctl(['--endpoints', store.endpoint, 'node', 'forget', node]);

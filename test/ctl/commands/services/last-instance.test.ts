@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/etcd/client.ts';
 import { TestDeployment } from '../../../e2e/fleet/deployment.ts';
-import { instanceKeys, type Keys } from '../../../model/fleet/keys.ts';
+import { buildInstanceKeys, type Keys } from '../../../model/fleet/keys.ts';
 import { type Store, stores } from '../../stores.ts';
 
 const WARNING = 'Warning: no healthy instance of "web" will remain in use; --min-remaining 1 prevents this\n';
@@ -59,11 +59,11 @@ describe.each(stores)('on %s', (_kind, start) => {
     await startAgents('a');
     const failure = { since: '2026-03-03T07:12:04.000Z', address: '10.0.0.1:80', agent: 'e', host: 'e', checks: [] };
     await put({
-      ...instanceKeys('web', 'b', { state: 'starting' }),
-      ...instanceKeys('web', 'c', { attrs: { weight: '0' } }),
-      ...instanceKeys('web', 'd'),
+      ...buildInstanceKeys('web', 'b', { state: 'starting' }),
+      ...buildInstanceKeys('web', 'c', { attrs: { weight: '0' } }),
+      ...buildInstanceKeys('web', 'd'),
       '/_roster/overrides/web/d:web:80': '{"state":"draining"}',
-      ...instanceKeys('web', 'e'),
+      ...buildInstanceKeys('web', 'e'),
       '/_roster/failures/web/e:web:80': JSON.stringify(failure),
       '/catalog/web/f:web:80': 'junk',
     });
@@ -90,11 +90,11 @@ describe.each(stores)('on %s', (_kind, start) => {
   it('drains either all or none of the services on a large node', async () => {
     const services = Array.from({ length: 70 }, (_, index) => ({ name: `s${index}`, port: 100 + index }));
     await fixture.startAgent('a', services);
-    for (const { name } of services.slice(0, -1)) await put(instanceKeys(name, 'b'));
+    for (const { name } of services.slice(0, -1)) await put(buildInstanceKeys(name, 'b'));
     await fixture.waitForOutput('node list', /^a .* 70 /m);
     expect((await fixture.ctl('node drain a --min-remaining 1')).stderr).toContain('service "s69" would keep 0');
     expect(await listOverrides()).toEqual([]);
-    await put(instanceKeys('s69', 'b'));
+    await put(buildInstanceKeys('s69', 'b'));
     expect(await fixture.ctl('node drain a --min-remaining 1')).toMatchObject({ code: 0, stderr: '' });
     expect(await listOverrides()).toHaveLength(70);
   });

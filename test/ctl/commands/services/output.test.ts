@@ -3,8 +3,8 @@ import { expect, it } from 'vitest';
 import { describeUnreachable } from '../../../../ctl/commands/services/unreachable.ts';
 import { type Column, formatColumns } from '../../../../ctl/output/columns.ts';
 import { buildFleet } from '../../../../model/fleet/fleet.ts';
-import { readFleetKey } from '../../../../model/fleet/records.ts';
-import { processKeys } from '../../../model/fleet/keys.ts';
+import { parseFleetKey } from '../../../../model/fleet/records.ts';
+import { buildProcessKeys } from '../../../model/fleet/keys.ts';
 
 const COLUMNS: Column<string[]>[] = ['ID', 'NODE', 'ADDRESS', 'TAGS', 'DETAIL'].map((title, index) => ({
   title,
@@ -34,12 +34,12 @@ it('fits a table in 80 columns without truncating an ID or emitting a control ch
 
 it('reports the minimum time a node has been unreachable, and whether other processes remain', () => {
   const describe = (keys: Record<string, string>, seconds: number) => {
-    const records = Object.entries(keys).flatMap(([key, value]) => readFleetKey({ key, value, lease: '1' }) ?? []);
+    const records = Object.entries(keys).flatMap(([key, value]) => parseFleetKey({ key, value, lease: '1' }) ?? []);
     return describeUnreachable(buildFleet(records).nodes[0]!, seconds);
   };
-  const vanished = processKeys('a', { instances: 15, services: { web: 15 } }, false);
+  const vanished = buildProcessKeys('a', { instances: 15, services: { web: 15 } }, false);
   expect(describe(vanished, 779)).toBe('unreachable for at least 12m (had 15 instances)');
-  expect(describe({ ...vanished, ...processKeys('a', {}, true, 'other') }, 0)).toBe(
+  expect(describe({ ...vanished, ...buildProcessKeys('a', {}, true, 'other') }, 0)).toBe(
     '1 of 2 processes unreachable (had 15 instances)',
   );
 });

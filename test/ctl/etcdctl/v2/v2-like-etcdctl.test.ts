@@ -3,7 +3,7 @@ import { runScript, type Step } from '../../../e2e/etcdctl-script.ts';
 import { startEtcd } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { startRoster } from '../../../support/roster.ts';
-import { etcdctl2Run, rosterctl2Run } from '../../run-ctl.ts';
+import { etcdctlV2Runner, rosterctlV2Runner } from '../../run-ctl.ts';
 import { type Difference, stripToolSpecificLines } from '../v3/etcdctl-differences.ts';
 import { keySteps, userSteps } from './v2-script.ts';
 
@@ -71,9 +71,9 @@ describe.skipIf(etcd === undefined || etcdctl === undefined)('v2 command output 
       try {
         const reference = await startEtcd(etcd, ['--enable-v2']);
         const mask = (block: string) => maskVariableOutput(block, name !== 'etcd');
-        const expected = (await runScript(etcdctl2Run(etcdctl!), reference.endpoint, steps)).map(mask);
+        const expected = (await runScript(etcdctlV2Runner(etcdctl!), reference.endpoint, steps)).map(mask);
         await reference.stop();
-        const actual = (await runScript(rosterctl2Run, server.endpoint, steps)).map(mask);
+        const actual = (await runScript(rosterctlV2Runner, server.endpoint, steps)).map(mask);
         expect(actual.length).toBe(expected.length);
         for (const [i, block] of expected.entries()) {
           const line = block.split('\n')[0]!;

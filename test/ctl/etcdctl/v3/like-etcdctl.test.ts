@@ -5,7 +5,7 @@ import { startEtcd } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { startRoster } from '../../../support/roster.ts';
 import { expectSameCommands } from '../../../support/transcripts.ts';
-import { rosterctlRun } from '../../run-ctl.ts';
+import { rosterctlRunner } from '../../run-ctl.ts';
 import { differences, stripToolSpecificLines } from './etcdctl-differences.ts';
 import { invalidCommandsScript } from './invalid-commands-script.ts';
 
@@ -28,7 +28,7 @@ describe.skipIf(peers === undefined)('rosterctl output matches etcdctl', () => {
     const [etcdctlServer, rosterctlServer] = await Promise.all([startEtcd(etcd), startEtcd(etcd)]);
     try {
       const expected = (await runScript(etcdctl, etcdctlServer.endpoint, steps)).map(stripToolSpecificLines);
-      const actual = (await runScript(rosterctlRun, rosterctlServer.endpoint, steps)).map(stripToolSpecificLines);
+      const actual = (await runScript(rosterctlRunner, rosterctlServer.endpoint, steps)).map(stripToolSpecificLines);
       const different = new Set<string>();
       for (const [i, block] of expected.entries()) {
         const normalize =
@@ -53,8 +53,8 @@ describe.skipIf(peers === undefined)('rosterctl output is the same on Roster and
     const { etcd } = peers!;
     const [etcdServer, rosterServer] = [await startEtcd(etcd), await startRoster()];
     try {
-      const expected = await runScript(rosterctlRun, etcdServer.endpoint, steps);
-      const actual = await runScript(rosterctlRun, rosterServer.endpoint, steps);
+      const expected = await runScript(rosterctlRunner, etcdServer.endpoint, steps);
+      const actual = await runScript(rosterctlRunner, rosterServer.endpoint, steps);
       // Endpoint status is expected to differ between servers.
       const filterComparable = (blocks: string[]) =>
         blocks.map(stripToolSpecificLines).filter((block) => !/^\$ etcdctl endpoint status/.test(block));

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { stringify as toYaml } from 'yaml';
 import { flattenLikeConfd, flattenLossless } from '../../../../ctl/commands/apply/flatten.ts';
 import { importSpringRepository } from '../../../../ctl/commands/apply/spring-repository.ts';
-import { createConflictTest } from '../../../../model/config/document.ts';
+import { createConflictPredicate } from '../../../../model/config/document.ts';
 import {
   formatKey,
   formatPropertyName,
@@ -44,7 +44,7 @@ describe('keys', () => {
 
   it('conflict with keys left over from a longer list or a different type', () => {
     const pair = (key: string) => ({ key, value: '' });
-    const conflicts = createConflictTest(['l[]', 'l/0', 'n[null]', 'm/a', 'v'].map(pair));
+    const conflicts = createConflictPredicate(['l[]', 'l/0', 'n[null]', 'm/a', 'v'].map(pair));
     const leftovers = ['l/1', 'l/0/x', 'n', 'm{}', 'm', 'v[]', 'v/x', 'm/b', 'other'];
     expect(leftovers.filter((key) => !conflicts(pair(key)))).toEqual(['m/b', 'other']);
   });

@@ -496,13 +496,13 @@ async function runCase(testCase: Case, splitOffsets: readonly number[] | 'bytes'
     },
   });
   if (testCase.raw !== true) {
-    client.wire.push(concat(CLIENT_PREFACE, settings([]), encodeFrame(4, Flag.ACK, 0, hex(''))));
+    client.socket.push(concat(CLIENT_PREFACE, settings([]), encodeFrame(4, Flag.ACK, 0, hex(''))));
   }
-  if (splitOffsets === 'bytes') for (const byte of testCase.bytes) client.wire.push(Buffer.from([byte]));
+  if (splitOffsets === 'bytes') for (const byte of testCase.bytes) client.socket.push(Buffer.from([byte]));
   else {
     let from = 0;
     for (const to of [...splitOffsets, testCase.bytes.length]) {
-      if (to > from) client.wire.push(Buffer.from(testCase.bytes.subarray(from, to)));
+      if (to > from) client.socket.push(Buffer.from(testCase.bytes.subarray(from, to)));
       from = to;
     }
   }

@@ -4,7 +4,18 @@ import { ErrorCode, encodeFrame, Flag, FrameType, readUint32, Setting } from '..
 import { HTTP2_DEFAULTS } from '../../../../lib/grpc/http2/limits.ts';
 import type { Http2Stream } from '../../../../lib/grpc/http2/stream.ts';
 import { scaleRuns } from '../../../support/tier.ts';
-import { Client, data, destroyClients, headers, open, record, rst, settings, settle, windowUpdate } from './support.ts';
+import {
+  Client,
+  data,
+  destroyClients,
+  headers,
+  open,
+  recordStream,
+  rst,
+  settings,
+  settle,
+  windowUpdate,
+} from './support.ts';
 
 const OK: [string, string][] = [[':status', '200']];
 
@@ -13,7 +24,7 @@ async function connectToSilentServer(
   options: ConstructorParameters<typeof Client>[0] = {},
   peerSettings: readonly (readonly [number, number])[] = [],
 ) {
-  const client = new Client({ ...options, onStream: options.onStream ?? ((stream) => void record(stream)) });
+  const client = new Client({ ...options, onStream: options.onStream ?? ((stream) => void recordStream(stream)) });
   await client.handshake(peerSettings);
   return client;
 }
@@ -181,10 +192,10 @@ describe('sending', () => {
 
   it('returns false above the high-water mark, and drains below half of it', async () => {
     const client = await connectToSilentServer({ streamHighWaterBytes: 1000 }, [[Setting.INITIAL_WINDOW_SIZE, 0]]);
-    const seen: ReturnType<typeof record>[] = [];
+    const seen: ReturnType<typeof recordStream>[] = [];
     await client.send(headers(1));
     const stream = client.streams[0]!;
-    seen.push(record(stream));
+    seen.push(recordStream(stream));
     stream.sendHeaders(OK);
     expect(stream.sendData(Buffer.alloc(1000))).toBe(true);
     expect(stream.sendBorrowed(Buffer.alloc(1))).toBe(false);
@@ -202,7 +213,7 @@ describe('sending', () => {
     const client = await connectToSilentServer({ streamQueueBytesMax: 2000 }, [[Setting.INITIAL_WINDOW_SIZE, 0]]);
     await client.send(headers(1), headers(3));
     const [stream, other] = client.streams as [Http2Stream, Http2Stream];
-    const seen = record(stream);
+    const seen = recordStream(stream);
     stream.sendHeaders(OK);
     stream.sendData(Buffer.alloc(1999));
     stream.sendData(Buffer.alloc(5000)); // one chunk is always taken
@@ -282,7 +293,7 @@ describe('sending', () => {
           for (let rounds = 0; !stream.closed; rounds++) {
             expect(rounds).toBeLessThan(300);
             const before = client.body(1).length;
-            client.wire.push(Buffer.concat([windowUpdate(1, streamStep), windowUpdate(0, connectionStep)]));
+            client.socket.push(Buffer.concat([windowUpdate(1, streamStep), windowUpdate(0, connectionStep)]));
             await settle();
             if (client.body(1).length === before && !stream.closed) await client.send(windowUpdate(0, 65_535));
           }
@@ -300,7 +311,7 @@ describe('receiving', () => {
   it('resets a stream that exceeds its window', async () => {
     const client = await connectToSilentServer({
       streamWindowBytes: 70_000,
-      onStream: (stream) => void record(stream, { data: () => {} }),
+      onStream: (stream) => void recordStream(stream, { data: () => {} }),
     });
     await client.send(open(1), ...[1, 2, 3, 4].map(() => data(1, Buffer.alloc(16_384))), data(1, Buffer.alloc(4_464)));
     expect(client.resets).toEqual([]);
@@ -314,7 +325,7 @@ describe('receiving', () => {
     const client = await connectToSilentServer({
       connectionWindowBytes: 65_535,
       streamWindowBytes: 1_000_000,
-      onStream: (stream) => void record(stream, { data: () => {} }),
+      onStream: (stream) => void recordStream(stream, { data: () => {} }),
     });
     await client.send(open(1), ...[1, 2, 3].map(() => data(1, Buffer.alloc(16_384))), data(1, Buffer.alloc(16_383)));
     expect(client.goaway).toBeUndefined();
@@ -326,7 +337,7 @@ describe('receiving', () => {
   it('counts padding, and returns its credit without a call to consumed()', async () => {
     const client = await connectToSilentServer({
       connectionWindowBytes: 65_535,
-      onStream: (stream) => void record(stream, { data: () => {} }),
+      onStream: (stream) => void recordStream(stream, { data: () => {} }),
     });
     const padded = Buffer.concat([Buffer.from([255]), Buffer.alloc(255)]);
     await client.send(
@@ -343,7 +354,7 @@ describe('receiving', () => {
     const client = await connectToSilentServer({
       streamWindowBytes: 80_000,
       connectionWindowBytes: 100_000,
-      onStream: (stream) => void record(stream, { data: () => {} }),
+      onStream: (stream) => void recordStream(stream, { data: () => {} }),
     });
     await client.send(open(1), ...[1, 2, 3, 4].map(() => data(1, Buffer.alloc(16_384))));
     const stream = client.streams[0]!;
@@ -364,7 +375,7 @@ describe('receiving', () => {
   it('returns the credit for unconsumed data when a stream ends', async () => {
     const client = await connectToSilentServer({
       connectionWindowBytes: 65_535,
-      onStream: (stream) => void record(stream, { data: () => {} }),
+      onStream: (stream) => void recordStream(stream, { data: () => {} }),
     });
     await client.send(open(1), ...[1, 2, 3].map(() => data(1, Buffer.alloc(16_384))));
     expect(listWindowUpdates(client, 0)).toEqual([]);
@@ -387,7 +398,7 @@ describe('receiving', () => {
   it('enforces a smaller window once the client has acknowledged it', async () => {
     const client = new Client({
       streamWindowBytes: 100,
-      onStream: (stream) => void record(stream, { data: () => {} }),
+      onStream: (stream) => void recordStream(stream, { data: () => {} }),
     });
     await client.send(
       Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'),
@@ -410,11 +421,11 @@ describe('receiving', () => {
   });
 
   it('accepts uploads much larger than the windows without stalling', async () => {
-    const bodies: ReturnType<typeof record>[] = [];
+    const bodies: ReturnType<typeof recordStream>[] = [];
     const client = await connectToSilentServer({
       streamWindowBytes: 65_535,
       connectionWindowBytes: 65_535,
-      onStream: (stream) => bodies.push(record(stream)),
+      onStream: (stream) => bodies.push(recordStream(stream)),
     });
     await client.send(open(1));
     let stream = 65_535;

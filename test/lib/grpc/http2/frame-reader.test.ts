@@ -8,11 +8,11 @@ function createCollector(payloadBytesMax = 16_384, stopAfter = Number.POSITIVE_I
   const frames: string[] = [];
   const reader = new FrameReader(
     {
-      frame(type, flags, streamId, bytes, start, end) {
+      onFrame(type, flags, streamId, bytes, start, end) {
         frames.push(`${type} ${flags} ${streamId} ${bytes.toString('hex', start, end)}`);
         return frames.length < stopAfter;
       },
-      oversizedFrame(type, streamId, payloadBytes) {
+      onOversizedFrame(type, streamId, payloadBytes) {
         frames.push(`oversized ${type} ${streamId} ${payloadBytes}`);
       },
     },
@@ -49,7 +49,7 @@ describe('FrameReader', () => {
               (input) => `${input.type} ${input.flags} ${input.streamId} ${Buffer.from(input.payload).toString('hex')}`,
             ),
           );
-          expect(reader.midFrame).toBe(false);
+          expect(reader.hasPartialFrame).toBe(false);
           expect(reader.frames).toBe(list.length);
         },
       ),
@@ -60,10 +60,10 @@ describe('FrameReader', () => {
     const { reader } = createCollector();
     const bytes = encodeFrame(0, 0, 1, Buffer.from('abc'));
     for (let at = 0; at < bytes.length; at++) {
-      expect(reader.midFrame).toBe(at > 0);
+      expect(reader.hasPartialFrame).toBe(at > 0);
       reader.push(bytes.subarray(at, at + 1));
     }
-    expect(reader.midFrame).toBe(false);
+    expect(reader.hasPartialFrame).toBe(false);
   });
 
   it('reports an oversized frame before its payload arrives, and reads nothing after it', () => {
@@ -91,8 +91,8 @@ describe('FrameReader', () => {
     const seen: Buffer[] = [];
     const reader = new FrameReader(
       {
-        frame: (_type, _flags, _id, bytes, start, end) => seen.push(bytes.subarray(start, end)) > 0,
-        oversizedFrame() {},
+        onFrame: (_type, _flags, _id, bytes, start, end) => seen.push(bytes.subarray(start, end)) > 0,
+        onOversizedFrame() {},
       },
       100,
     );

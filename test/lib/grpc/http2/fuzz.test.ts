@@ -3,7 +3,16 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { CLIENT_PREFACE, encodeFrame, Flag, FrameType } from '../../../../lib/grpc/http2/frames.ts';
 import { HpackEncoder } from '../../../../lib/grpc/http2/hpack.ts';
 import { scaleRuns } from '../../../support/tier.ts';
-import { Client, destroyClients, POST, REQUEST, type RecordedStream, record, settings, settle } from './support.ts';
+import {
+  Client,
+  destroyClients,
+  POST,
+  REQUEST,
+  type RecordedStream,
+  recordStream,
+  settings,
+  settle,
+} from './support.ts';
 
 afterEach(destroyClients);
 
@@ -86,7 +95,7 @@ describe('random HTTP/2 frames', () => {
             onStream: (stream) => {
               const behavior = behaviors.next().value;
               const respond = () => stream.respond(Buffer.from([0x88]), Buffer.from('body'), Buffer.from([0x89]));
-              seen.push(record(stream, behavior === 'end' ? { end: respond } : {}));
+              seen.push(recordStream(stream, behavior === 'end' ? { end: respond } : {}));
               if (behavior === 'now') respond();
               else if (behavior === 'reset') stream.reset(2);
               else if (behavior === 'large') {
@@ -103,7 +112,7 @@ describe('random HTTP/2 frames', () => {
           ]);
           for (let at = 0; at < bytes.length; ) {
             const size = sizes.next().value;
-            client.wire.push(Buffer.from(bytes.subarray(at, at + size)));
+            client.socket.push(Buffer.from(bytes.subarray(at, at + size)));
             at += size;
             expect(client.connection.streamCount).toBeLessThanOrEqual(3);
           }

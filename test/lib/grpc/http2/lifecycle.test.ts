@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { ErrorCode, encodeFrame, Flag, FrameType, STREAM_ID_MAX } from '../../../../lib/grpc/http2/frames.ts';
-import { Client, data, destroyClients, headers, open, ping, record, rst, settle } from './support.ts';
+import { Client, data, destroyClients, headers, open, ping, recordStream, rst, settle } from './support.ts';
 
 const OK: [string, string][] = [[':status', '200']];
-const neverRespond = { onStream: (stream: Parameters<typeof record>[0]) => void record(stream) };
+const neverRespond = { onStream: (stream: Parameters<typeof recordStream>[0]) => void recordStream(stream) };
 
 async function connectClient(options: ConstructorParameters<typeof Client>[0] = {}): Promise<Client> {
   const client = new Client(options);
@@ -24,7 +24,7 @@ describe('a stream', () => {
     const client = await connectClient({
       onStream: (stream) => {
         events.push(`open ${stream.headers.method} ${stream.headers.path}`);
-        record(stream, {
+        recordStream(stream, {
           data: (bytes, start, end) => events.push(`data ${bytes.toString('latin1', start, end)}`),
           end: () => {
             events.push('end');
@@ -44,7 +44,7 @@ describe('a stream', () => {
   it('reports the error code when the peer resets it', async () => {
     const client = await connectClient(neverRespond);
     await client.send(open(1));
-    const seen = record(client.streams[0]!);
+    const seen = recordStream(client.streams[0]!);
     await client.send(rst(1, ErrorCode.CANCEL));
     expect(seen).toMatchObject({ closes: 1, ended: false, reason: { by: 'peer', code: ErrorCode.CANCEL } });
     client.destroy();
@@ -54,8 +54,8 @@ describe('a stream', () => {
   it('closes with its connection, and ignores later calls', async () => {
     const client = await connectClient(neverRespond);
     await client.send(open(1), open(3));
-    const seen = client.streams.map((stream) => record(stream));
-    client.wire.destroy();
+    const seen = client.streams.map((stream) => recordStream(stream));
+    client.socket.destroy();
     await settle();
     expect(seen.map((recorded) => recorded.reason?.by)).toEqual(['connection', 'connection']);
     expect(client.ended).toEqual({ code: 0, text: 'closed by the peer' });
@@ -87,7 +87,7 @@ describe('a stream', () => {
     const events: string[] = [];
     const client = await connectClient({
       onStream: (stream) =>
-        record(stream, {
+        recordStream(stream, {
           data: () => {
             events.push('data');
             stream.sendHeaders([[':status', '413']], true);
@@ -108,7 +108,7 @@ describe('a stream', () => {
         throw new Error('a bug');
       },
     });
-    expect(() => client.wire.push(headers(1))).toThrow('a bug');
+    expect(() => client.socket.push(headers(1))).toThrow('a bug');
     client.destroy();
   });
 
@@ -263,7 +263,7 @@ describe('keepalive', () => {
   it('pings the client after two idle hours, and closes 20 s later without a response', async () => {
     const client = await connectClient(neverRespond);
     await client.send(open(1));
-    const seen = record(client.streams[0]!);
+    const seen = recordStream(client.streams[0]!);
     vi.advanceTimersByTime(7_199_000);
     await settle();
     expect(client.filterFrames(FrameType.PING)).toHaveLength(0);

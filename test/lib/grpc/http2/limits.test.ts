@@ -12,7 +12,7 @@ import {
   open,
   ping,
   REQUEST,
-  record,
+  recordStream,
   rst,
   settings,
   settle,
@@ -29,7 +29,7 @@ async function connectClient(options: ConstructorParameters<typeof Client>[0] = 
 }
 
 /** Records streams but never responds. */
-const neverRespond = { onStream: (stream: Parameters<typeof record>[0]) => void record(stream) };
+const neverRespond = { onStream: (stream: Parameters<typeof recordStream>[0]) => void recordStream(stream) };
 /** Disables the ping limits and time-based budget refills. */
 const noRates = { resetsPerSecond: 0, controlFramesPerSecond: 0, keepaliveMinTimeMs: 0, keepaliveIdleMinTimeMs: 0 };
 
@@ -285,9 +285,9 @@ describe('a peer that does not read', () => {
     });
     client.reading = false;
     // Responses without a body need no flow-control window, so only this limit applies.
-    for (let i = 0; i < 20_000; i++) client.wire.push(headers(nthStreamId(i)));
+    for (let i = 0; i < 20_000; i++) client.socket.push(headers(nthStreamId(i)));
     await settle();
-    expect(client.wire.isPaused()).toBe(true);
+    expect(client.socket.isPaused()).toBe(true);
     // The server stops after the frame that exceeds the limit, so one extra response is queued.
     expect(client.connection.queuedBytes).toBeGreaterThan(pauseBytes);
     expect(client.connection.queuedBytes).toBeLessThan(pauseBytes + 100);
@@ -408,9 +408,9 @@ describe('timeouts', () => {
 
   it('close a socket that accepts no output', async () => {
     const client = await connectClient({ ...neverRespond, writeStallTimeoutMs: 30_000 });
-    const seen: ReturnType<typeof record>[] = [];
+    const seen: ReturnType<typeof recordStream>[] = [];
     await client.send(settings([[Setting.INITIAL_WINDOW_SIZE, 1e6]]), headers(1));
-    seen.push(record(client.streams[0]!));
+    seen.push(recordStream(client.streams[0]!));
     client.reading = false;
     client.streams[0]!.sendHeaders(OK);
     await settle();
@@ -418,7 +418,7 @@ describe('timeouts', () => {
     expect(client.ended).toBeUndefined();
     await advanceTime(2_000);
     expect(client.ended).toEqual({ code: 0, text: 'write timeout: the peer is not reading' });
-    expect(client.wire.destroyed).toBe(true);
+    expect(client.socket.destroyed).toBe(true);
     expect(seen[0]).toMatchObject({ closes: 1, reason: { by: 'connection' } });
   });
 
@@ -442,9 +442,9 @@ describe('timeouts', () => {
     const client = await connectClient({ lingerMs: 1_000 });
     await client.send(windowUpdate(0, 0));
     expect(client.goaway).toBe('PROTOCOL_ERROR');
-    expect(client.wire.destroyed).toBe(false);
+    expect(client.socket.destroyed).toBe(false);
     await advanceTime(2_000);
-    expect(client.wire.destroyed).toBe(true);
+    expect(client.socket.destroyed).toBe(true);
     expect(client.ended?.code).toBe(ErrorCode.PROTOCOL_ERROR);
   });
 });

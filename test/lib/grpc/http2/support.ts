@@ -63,7 +63,7 @@ export function destroyClients(): void {
 }
 
 export class Client {
-  readonly wire: MemorySocket;
+  readonly socket: MemorySocket;
   readonly connection: Http2Connection;
   readonly frames: ReceivedFrame[] = [];
   readonly streams: Http2Stream[] = [];
@@ -81,17 +81,17 @@ export class Client {
     clients.add(this);
     const reader = new FrameReader(
       {
-        frame: (type, flags, streamId, bytes, start, end) => {
+        onFrame: (type, flags, streamId, bytes, start, end) => {
           this.frames.push({ type, flags, streamId, payload: Buffer.from(bytes.subarray(start, end)) });
           return true;
         },
-        oversizedFrame: () => {
+        onOversizedFrame: () => {
           throw new Error('the server sent a frame that is too large');
         },
       },
       16_384,
     );
-    this.wire = new MemorySocket(
+    this.socket = new MemorySocket(
       (chunk, done) => {
         this.writes++;
         reader.push(Buffer.from(chunk));
@@ -103,7 +103,7 @@ export class Client {
       },
     );
     const onStream = options.onStream ?? respondOk;
-    this.connection = new Http2Connection(this.wire, {
+    this.connection = new Http2Connection(this.socket, {
       ...options,
       onStream: (stream) => {
         this.streams.push(stream);
@@ -123,7 +123,7 @@ export class Client {
 
   /** Delivers the bytes as a single chunk and waits until the server has processed them. */
   async send(...parts: Uint8Array[]): Promise<void> {
-    this.wire.push(Buffer.concat(parts));
+    this.socket.push(Buffer.concat(parts));
     await settle();
   }
 
@@ -197,7 +197,7 @@ export function formatErrorCode(code: number): string {
 
 /** Responds with 200 `ok` once the request is complete. */
 export function respondOk(stream: Http2Stream): void {
-  record(stream, {
+  recordStream(stream, {
     end: () => {
       stream.sendHeaders([[':status', '200']]);
       stream.sendData(Buffer.from('ok'), true);
@@ -214,7 +214,7 @@ export interface RecordedStream {
 }
 
 /** Installs a handler that consumes the body and records all events. */
-export function record(stream: Http2Stream, overrides: Partial<StreamEvents> = {}): RecordedStream {
+export function recordStream(stream: Http2Stream, overrides: Partial<StreamEvents> = {}): RecordedStream {
   const seen: RecordedStream = { body: [], ended: false, drains: 0, reason: undefined, closes: 0 };
   stream.events = {
     data: (bytes, start, end) => {

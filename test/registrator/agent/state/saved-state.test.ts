@@ -8,7 +8,7 @@ import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
 import { monotonicMs } from '../../../../lib/host/boot.ts';
 import { silentLogger } from '../../../../lib/host/log.ts';
 import { DesiredState, MAINTENANCE_ENTRIES_MAX } from '../../../../registrator/agent/desired/desired.ts';
-import { AgentMemory } from '../../../../registrator/agent/state/agent-memory.ts';
+import { AgentStatePersister } from '../../../../registrator/agent/state/agent-memory.ts';
 import {
   type AgentState,
   EMPTY_STATE,
@@ -55,7 +55,7 @@ class Host {
     };
     const guard = percent < 100 ? new WithdrawalGuard(percent, silentLogger) : undefined;
     const state = new DesiredState(silentLogger, () => memory.noteChange(), guard);
-    const memory: AgentMemory = new AgentMemory(file, TTL_MS, { state, guard });
+    const memory: AgentStatePersister = new AgentStatePersister(file, TTL_MS, { state, guard });
     const monitor = new HealthMonitor((...report) => state.set(...report), silentLogger, memory);
     return {
       state,
@@ -201,7 +201,7 @@ describe('saved check state', () => {
         else if (action === 'maintain') {
           reason = reason === undefined ? 'disk swap' : undefined;
           agent.state.setMaintenance('web/a', reason !== undefined, reason);
-        } else agent.heartbeats.beat('web/a', action === 'fail' ? 'broken' : '');
+        } else agent.heartbeats.recordHeartbeat('web/a', action === 'fail' ? 'broken' : '');
         await advanceTime(ms);
         if (isExit) agent = start();
         await advanceTime(0);

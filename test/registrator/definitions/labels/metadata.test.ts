@@ -3,11 +3,11 @@ import { describe, expect, it } from 'vitest';
 import type { Protocol } from '../../../../model/services/instance.ts';
 import {
   findSkipReason,
-  nameService,
+  resolveServiceNaming,
   SettingError,
   type SuffixPolicy,
 } from '../../../../registrator/definitions/labels/naming.ts';
-import { isOn, readPortSettings, splitList } from '../../../../registrator/definitions/labels/settings.ts';
+import { isTruthy, readPortSettings, splitList } from '../../../../registrator/definitions/labels/settings.ts';
 
 function resolveService(
   env: string[],
@@ -33,7 +33,7 @@ function resolveService(
   if (findSkipReason(settings, explicit) !== undefined) return undefined;
   const context = { hostname: 'h1', unit: 'web-1', defaultName: 'nginx', suffix, severalPorts, extraTags };
   const data = { Name: '/web-1', Config: { Hostname: 'box', Labels: { tier: 'front' } } };
-  return nameService(settings, port, protocol, { ...context, data });
+  return resolveServiceNaming(settings, port, protocol, { ...context, data });
 }
 
 describe('names', () => {
@@ -187,7 +187,7 @@ describe('SERVICE_IGNORE', () => {
   });
 
   it.each(['', 'false', '0', 'no', 'OFF', ' False ', 'n', 'f'])('%j keeps the port', (value) => {
-    expect(isOn(value)).toBe(false);
+    expect(isTruthy(value)).toBe(false);
     expect(resolveService([`SERVICE_IGNORE=${value}`])).toBeDefined();
   });
 

@@ -8,7 +8,7 @@ import { type AgentOptions, startAgent } from '../../../../registrator/agent/age
 import { Catalog } from '../../../../registrator/catalog/catalog.ts';
 import { NodeDirectory } from '../../../../registrator/catalog/nodes.ts';
 import { serveApi } from '../../../../registrator/serve/api-server.ts';
-import { Callers } from '../../../../registrator/serve/consul/access/callers.ts';
+import { CallerCache } from '../../../../registrator/serve/consul/access/callers.ts';
 import { createLocalChecks } from '../../../../registrator/serve/consul/agent/local-checks.ts';
 import { createMemberLister } from '../../../../registrator/serve/consul/catalog/access.ts';
 import { createCatalogRoutes } from '../../../../registrator/serve/consul/catalog/routes.ts';
@@ -30,11 +30,11 @@ export interface ApiAgentOptions extends Partial<Omit<AgentOptions, 'api'>> {
   dnsAddress?: { host: string; port: number };
   allowCommands?: boolean;
   /** Serve services from all hosts, using the `json` layout. */
-  discovery?: boolean;
+  enableDiscovery?: boolean;
   /** Serve the keys under this prefix as Consul's KV store. */
   kv?: string;
   /** Whether anonymous clients can write to the KV store. Defaults to true. */
-  kvWrites?: boolean;
+  allowKvWrites?: boolean;
 }
 
 export async function startApiAgent(options: ApiAgentOptions) {
@@ -45,9 +45,9 @@ export async function startApiAgent(options: ApiAgentOptions) {
     stateDir,
     dnsAddress,
     allowCommands = false,
-    discovery,
+    enableDiscovery: discovery,
     kv: prefix,
-    kvWrites: anyoneWrites = true,
+    allowKvWrites: anyoneWrites = true,
     ...rest
   } = options;
   const [user, password] = login.split(':');
@@ -72,7 +72,7 @@ export async function startApiAgent(options: ApiAgentOptions) {
   const nodes = catalog && new NodeDirectory(catalog, { client, local: agent.node, log });
   if (reporter !== undefined) agent.node.reportTo(reporter);
   const connect = (credentials: object) => new Client({ endpoints, ...credentials });
-  const callers = new Callers(client, { connect, requireToken: false });
+  const callers = new CallerCache(client, { connect, requireToken: false });
   callers.start();
   const { layouts = [] } = rest;
   const waits = new BlockingQueryLimiter();

@@ -2,8 +2,8 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
 import { resolveAnyAddress } from '../../../../health-checks/resolver.ts';
 import { silentLogger } from '../../../../lib/host/log.ts';
-import { consulForm } from '../../../../registrator/definitions/consul/form.ts';
-import { nativeForm } from '../../../../registrator/definitions/native/registration.ts';
+import { parseConsulRegistration } from '../../../../registrator/definitions/consul/form.ts';
+import { parseNativeRegistration } from '../../../../registrator/definitions/native/registration.ts';
 import type { SourceContext } from '../../../../registrator/definitions/source-context.ts';
 import type { Service } from '../../../../registrator/service/service.ts';
 import { REGISTRATIONS_MAX, Registrations } from '../../../../registrator/sources/api/registrations.ts';
@@ -22,7 +22,10 @@ describe('registrations', () => {
 
   beforeEach(() => {
     groups = new Map();
-    source = new Registrations({ parsers: { api: nativeForm, consul: consulForm }, allowCommands: true });
+    source = new Registrations({
+      parsers: { api: parseNativeRegistration, consul: parseConsulRegistration },
+      allowCommands: true,
+    });
     source.start(
       { set: (group, services) => void groups.set(group, services), setHostChecks() {}, ready() {} },
       context,
@@ -56,7 +59,7 @@ describe('registrations', () => {
 
 describe('Consul checks', () => {
   const read = (Check: object, Address = '10.0.0.9') => {
-    const { checks } = consulForm(
+    const { checks } = parseConsulRegistration(
       { Name: 'a', Port: 80, Address, Check: { Interval: '10s', ...Check } },
       context,
       false,

@@ -30,7 +30,7 @@ const start = (endpoint: string, hostname: string) =>
     hostname,
     user: 'root:pw',
     layouts: [parseLayout('json')],
-    discovery: true,
+    enableDiscovery: true,
     kv: '/config',
   });
 const sendRequest = (token: string, [method, path, body]: Request, target = agent) =>
@@ -61,7 +61,7 @@ afterAll(async () => {
   await rm(directory, { recursive: true });
 });
 
-it("names the prefixes on which the agent's own user needs permission for keys and sessions", async () => {
+it("reports the prefixes that the agent's own user needs permission on for keys and sessions", async () => {
   const layouts = [parseLayout('json')];
   const limited = await startApiAgent({ endpoint: store.endpoint, user: 'ann:pw', layouts, kv: '/config/web' });
   onTestFinished(() => limited.stop());

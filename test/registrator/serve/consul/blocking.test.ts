@@ -10,9 +10,9 @@ import {
 } from '../../../../registrator/serve/consul/catalog/response-cache.ts';
 import { BATCH_ROWS } from '../../../../registrator/serve/consul/catalog/serialize.ts';
 import { compileFilter, FILTER_BUDGET_MS } from '../../../../registrator/serve/consul/filter/filter.ts';
-import { Pacer, QUEUED_MAX, SerialQueue } from '../../../../registrator/serve/http/pacer.ts';
+import { Pacer, QUEUE_LENGTH_MAX, SerialQueue } from '../../../../registrator/serve/http/pacer.ts';
 import { scaleRuns } from '../../../support/tier.ts';
-import { agentRecord, liveness, startFakeFleet, type Write } from './fake-fleet.ts';
+import { agentRecord, livenessRecord, startFakeFleet, type Write } from './fake-fleet.ts';
 
 const node = fc.constantFrom('h1', 'H1', 'h2');
 const address = fc.constantFrom('10.0.0.2', '10.0.0.3');
@@ -37,7 +37,7 @@ const put = fc.oneof(
   { weight: 3, arbitrary: fc.tuple(instanceKey, instance) },
   fc.tuple(node, details).map((args) => agentRecord(...args)),
   fc.tuple(node.map(formatExternalNodeKey), details),
-  node.map((name) => liveness(name, true)),
+  node.map((name) => livenessRecord(name, true)),
 );
 const write = fc.oneof(
   put,
@@ -144,7 +144,7 @@ it('yields to the event loop between slices of work', async () => {
 it('limits queued requests', async () => {
   const [pacer, queue] = [new Pacer(), new SerialQueue()];
   for (const enter of [() => pacer.waitForTurn(), () => queue.run(async () => {})]) {
-    const results = await Promise.allSettled(Array.from({ length: QUEUED_MAX + 2 }, enter));
+    const results = await Promise.allSettled(Array.from({ length: QUEUE_LENGTH_MAX + 2 }, enter));
     expect(results.at(-1)).toMatchObject({ reason: { status: 429 } });
     await enter();
   }

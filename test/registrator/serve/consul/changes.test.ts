@@ -121,7 +121,7 @@ describe('a blocking query', () => {
     store.error = error;
     await advanceTime(UNCONFIRMED_MS_MAX);
     expect(query.outcome).toMatchObject({ status: 500, message: 'No cluster leader' });
-    expect(changes.isCutOff).toBe(isCutOff);
+    expect(changes.isQuorumLost).toBe(isCutOff);
   });
 
   it('marks the agent as disconnected until quorum is restored', async () => {
@@ -129,12 +129,12 @@ describe('a blocking query', () => {
     await advanceTime(10_000);
     store.error = rosterError('NoLeader');
     await advanceTime(UNCONFIRMED_MS_MAX - 2 * CONFIRM_INTERVAL_MS);
-    expect(changes.isCutOff).toBe(false);
+    expect(changes.isQuorumLost).toBe(false);
     await advanceTime(600_000);
-    expect(changes.isCutOff).toBe(true);
+    expect(changes.isQuorumLost).toBe(true);
     store.error = undefined;
     await advanceTime(CONFIRM_INTERVAL_MS);
-    expect(changes.isCutOff).toBe(false);
+    expect(changes.isQuorumLost).toBe(false);
   });
 });
 

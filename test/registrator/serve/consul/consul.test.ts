@@ -41,7 +41,7 @@ describe("Consul's agent API", () => {
   const put = (path: string, body?: unknown) => agent.ask('PUT', `/v1/agent/${path}`, body);
   const get = async (path: string) => JSON.parse((await agent.ask('GET', `/v1/agent/${path}`)).text);
 
-  it("serves registrator's requests, using IDs as keys if they name this node", async () => {
+  it("serves registrator's requests, using IDs as keys if they include this node's name", async () => {
     expect(await agent.ask('GET', '/v1/status/leader')).toEqual({ status: 200, text: '"127.0.0.1:8300"\n' });
     let status = 500;
     const server = createServer((request, response) => response.writeHead(request.url === '/up' ? status : 404).end());

@@ -6,17 +6,17 @@ import fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { silentLogger } from '../../../../lib/host/log.ts';
 import { computeConsulStatus, resolveConsulId, resolveConsulMeta } from '../../../../model/services/consul-view.ts';
-import { type InstanceRecord, readInstance, writeInstance } from '../../../../model/services/layout.ts';
+import { type InstanceRecord, parseInstanceRecord, serializeInstance } from '../../../../model/services/layout.ts';
 import { HostnameResolver, REFRESH_MS, RETRY_MS } from '../../../../registrator/address/hostnames.ts';
 import { chooseAddress, LOOKUP_WAIT_MS } from '../../../../registrator/address/resolve-hostname.ts';
 import { runValidate } from '../../../../registrator/cli/run-validate.ts';
-import { consulForm } from '../../../../registrator/definitions/consul/form.ts';
-import { readConsulService } from '../../../../registrator/definitions/consul/schema.ts';
+import { parseConsulRegistration } from '../../../../registrator/definitions/consul/form.ts';
+import { parseConsulService } from '../../../../registrator/definitions/consul/schema.ts';
 import { toStoreId } from '../../../../registrator/definitions/consul/store-id.ts';
 import { parseDefinitions } from '../../../../registrator/sources/files/format.ts';
 
 const context = { hostname: 'h1', tags: [], ownAddress: () => '10.0.0.7' };
-const register = (fields: object) => consulForm({ Name: 'web', Port: 80, ...fields }, context, false);
+const register = (fields: object) => parseConsulRegistration({ Name: 'web', Port: 80, ...fields }, context, false);
 
 describe('IDs', () => {
   const anyId = fc.oneof(
@@ -29,7 +29,10 @@ describe('IDs', () => {
     fc.assert(
       fc.property(anyId, meta, (ID, Meta) => {
         const { service } = register({ ID, Meta });
-        const { instance } = readInstance(`web/${service.id}`, writeInstance('json', service)!) as InstanceRecord;
+        const { instance } = parseInstanceRecord(
+          `web/${service.id}`,
+          serializeInstance('json', service)!,
+        ) as InstanceRecord;
         expect([resolveConsulId(instance), resolveConsulMeta(instance), instance.weight]).toEqual([ID, Meta, 1]);
         expect(instance.id).toMatch(/^h1:/);
       }),
@@ -69,8 +72,8 @@ describe('the parser', () => {
     ],
   ])('accepts check %j and round-trips it', (Check, checks) => {
     expect(register({ Check }).checks).toMatchObject(checks);
-    const saved = JSON.stringify(readConsulService({ Name: 'web', Port: 80, Check }));
-    expect(consulForm(JSON.parse(saved), context, false)).toEqual(register({ Check }));
+    const saved = JSON.stringify(parseConsulService({ Name: 'web', Port: 80, Check }));
+    expect(parseConsulRegistration(JSON.parse(saved), context, false)).toEqual(register({ Check }));
   });
 
   it('warns that tags cannot be overridden', () => {
@@ -144,7 +147,7 @@ describe('hostnames', () => {
   });
 });
 
-it('validate lists errors and warnings without revealing secrets', async () => {
+it('the validate command lists errors and warnings without revealing secrets', async () => {
   const root = await mkdtemp(join(tmpdir(), 'roster-validate-'));
   onTestFinished(() => rm(root, { recursive: true }));
   const directory = join(root, 'consul.d');

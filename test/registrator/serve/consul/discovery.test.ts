@@ -4,7 +4,7 @@ import type { Catalog } from '../../../../registrator/catalog/catalog.ts';
 import { NodeDirectory } from '../../../../registrator/catalog/nodes.ts';
 import { createCatalogRoutes } from '../../../../registrator/serve/consul/catalog/routes.ts';
 import { BlockingQueryLimiter } from '../../../../registrator/serve/consul/protocol/blocking-query-limiter.ts';
-import { json, startMutableCatalog } from '../dns/fake-catalog.ts';
+import { jsonPair, startMutableCatalog } from '../dns/fake-catalog.ts';
 
 describe('Consul discovery API', () => {
   let catalog: Catalog;
@@ -13,9 +13,9 @@ describe('Consul discovery API', () => {
 
   beforeEach(async () => {
     ({ catalog, change } = await startMutableCatalog([
-      json('shop', 'h1:shop:8080', { port: 8080, tags: ['v1', 'blue'], attrs: { zone: 'eu' }, weight: 3 }),
-      json('shop', 'b', { ip: '10.0.0.8', tags: ['v1'], state: 'failing', addresses: { lan: '[fd00::1]:81' } }),
-      json('db', 'a'),
+      jsonPair('shop', 'h1:shop:8080', { port: 8080, tags: ['v1', 'blue'], attrs: { zone: 'eu' }, weight: 3 }),
+      jsonPair('shop', 'b', { ip: '10.0.0.8', tags: ['v1'], state: 'failing', addresses: { lan: '[fd00::1]:81' } }),
+      jsonPair('db', 'a'),
     ]));
     const callers = { checkLocal: async () => {} };
     app = createCatalogRoutes({
@@ -63,7 +63,7 @@ describe('Consul discovery API', () => {
   it('blocks a query until the next change', async () => {
     const { index } = await get('health/service/db');
     const waiting = get(`health/service/db?index=${index}&wait=1m`);
-    change(json('db', 'b', { ip: '10.0.0.9' }));
+    change(jsonPair('db', 'b', { ip: '10.0.0.9' }));
     const { index: next, body } = await waiting;
     expect(Number(next)).toBe(Number(index) + 1);
     expect(body).toHaveLength(2);
@@ -77,7 +77,7 @@ describe('Consul discovery API', () => {
     const before = await get('health/service/db');
     const { index } = await get('health/service/shop');
     const changed = get(`health/service/shop?index=${index}&wait=1m`);
-    change(json('shop', 'c', { ip: '10.0.0.9' }));
+    change(jsonPair('shop', 'c', { ip: '10.0.0.9' }));
     const later = (await changed).index;
     expect(Number(later)).toBeGreaterThan(Number(before.index));
     expect((await get(`health/service/db?index=${later}&wait=10ms`)).index).toBe(later);
@@ -99,21 +99,21 @@ describe('Consul discovery API', () => {
         }),
       );
     }
-    change(json('db', 'a', { state: 'failing' }));
+    change(jsonPair('db', 'a', { state: 'failing' }));
     await expect.poll(() => completed.toSorted()).toEqual(['health/service/db', 'health/state/any']);
-    change(json('new', 'a'));
+    change(jsonPair('new', 'a'));
     await expect.poll(() => completed.slice(2).toSorted()).toEqual(['catalog/services', 'health/service/new']);
-    change(json('shop', 'b', { port: 81 }));
+    change(jsonPair('shop', 'b', { port: 81 }));
     await Promise.all(waiting);
   });
 
   it('never returns a lower index after the last instance is removed', async () => {
     const waiting = get(`health/service/db?index=${(await get('health/service/db')).index}`);
-    change(json('db', 'a', { state: 'failing' }));
+    change(jsonPair('db', 'a', { state: 'failing' }));
     const { index: before } = await waiting;
     const removal = get(`health/service/db?index=${before}`);
     // Overwrite the only instance with an invalid value.
-    change([json('db', 'a')[0], '']);
+    change([jsonPair('db', 'a')[0], '']);
     const { index: after, body } = await removal;
     expect(body).toEqual([]);
     expect(Number(after)).toBeGreaterThan(Number(before));
@@ -123,7 +123,7 @@ describe('Consul discovery API', () => {
   it('keeps the index of a service unchanged since startup when another service is removed', async () => {
     const { index } = await get('health/service/shop');
     const removal = get(`health/service/db?index=${(await get('health/service/db')).index}`);
-    change([json('db', 'a')[0], '']);
+    change([jsonPair('db', 'a')[0], '']);
     await removal;
     expect((await get('health/service/shop')).index).toBe(index);
   });

@@ -19,7 +19,7 @@ afterAll(async () => {
   await store?.stop();
 });
 beforeEach(async () => {
-  agent = await startApiAgent({ endpoint: store.endpoint, layouts, discovery: true });
+  agent = await startApiAgent({ endpoint: store.endpoint, layouts, enableDiscovery: true });
   await agent.agent.ready;
 });
 afterEach(() => agent.stop());
@@ -61,7 +61,7 @@ it('keeps agentless external services until they are deregistered', async () => 
   expect(await readAddresses()).toEqual({});
   expect(await report('passing')).toEqual(SUCCESS);
   await agent.stop();
-  agent = await startApiAgent({ endpoint: store.endpoint, layouts, discovery: true });
+  agent = await startApiAgent({ endpoint: store.endpoint, layouts, enableDiscovery: true });
   expect(await queryHealth('mail?passing')).toHaveLength(1);
   expect(await put('catalog/deregister', { Node: 'ext1', ServiceID: 'mail' })).toEqual(SUCCESS);
   expect(await queryHealth('mail')).toEqual([]);

@@ -23,7 +23,7 @@ export const agentRecord = (node: string, details: object): Write => [
   `${NODES_PREFIX}${node}/agent`,
   { role: 'agent', version: '0.3.0', details },
 ];
-export const liveness = (node: string, isAlive: boolean): Write => [
+export const livenessRecord = (node: string, isAlive: boolean): Write => [
   `${NODES_PREFIX}${node}/agent/alive`,
   isAlive ? 1 : undefined,
 ];

@@ -151,7 +151,7 @@ it('keeps an instance draining when its port changes', async () => {
   expect(await readCheckStatuses(agent)).toEqual({ '_service_draining:web': 'critical' });
 });
 
-it('never marks a service healthy because its check file is invalid', async () => {
+it('does not treat an invalid check file as passing checks', async () => {
   const checks = 'check { name = "node"\n ttl = "1h" }\ncheck { name = "own"\n service_id = "web"\n ttl = "1h" }';
   await writeDefinition('web.hcl', 'service { name = "web"\n port = 80 }');
   await writeDefinition('checks.hcl', checks);

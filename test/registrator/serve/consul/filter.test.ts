@@ -5,7 +5,7 @@ import { compileFilter } from '../../../../registrator/serve/consul/filter/filte
 import { COMPARISONS_MAX, DEPTH_MAX, FILTER_CHARS_MAX } from '../../../../registrator/serve/consul/filter/syntax.ts';
 
 /** Responses recorded from Consul 1.7.3 for the two services below: the matching IDs, or an error. */
-const recorded = JSON.parse(readFileSync(new URL('filters.json', import.meta.url), 'utf8'));
+const recordedResponses = JSON.parse(readFileSync(new URL('filters.json', import.meta.url), 'utf8'));
 
 /** Filters whose results differ from the recording, each with the reason. */
 const differences = {
@@ -59,9 +59,9 @@ function applyFilter(filter: string, candidates: { Service: { ID: string } }[] =
 
 describe('Consul API filters', () => {
   it("match Consul's results and error messages", () => {
-    const filters = Object.keys(recorded);
+    const filters = Object.keys(recordedResponses);
     expect(Object.fromEntries(filters.map((filter) => [filter, applyFilter(filter)]))).toEqual({
-      ...recorded,
+      ...recordedResponses,
       ...differences,
     });
   });

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Client } from '../../../../client/index.ts';
-import { type InstanceRecord, readInstance } from '../../../../model/services/layout.ts';
+import { type InstanceRecord, parseInstanceRecord } from '../../../../model/services/layout.ts';
 import { parseLayout } from '../../../../registrator/layouts/layouts.ts';
 import { HOST_CHECKS_MAX } from '../../../../registrator/sources/api/host-checks.ts';
 import { type RunningStore, readContents, startStore } from '../../store.ts';
@@ -15,13 +15,13 @@ let store: RunningStore;
 let client: Client;
 let stateDir: string;
 let agent: Awaited<ReturnType<typeof startApiAgent>>;
-let other: typeof agent;
+let otherAgent: typeof agent;
 
 const start = (options = {}) =>
   startApiAgent({
     endpoint: store.endpoint,
     layouts: ['json', 'address'].map(parseLayout),
-    discovery: true,
+    enableDiscovery: true,
     ...options,
   });
 
@@ -29,17 +29,17 @@ beforeAll(async () => {
   store = await startStore();
   client = new Client({ endpoints: [store.endpoint] });
   stateDir = await mkdtemp(join(tmpdir(), 'roster-host-checks-'));
-  [agent, other] = await Promise.all([
+  [agent, otherAgent] = await Promise.all([
     start({ stateDir }),
     start({ hostname: 'h2', dnsAddress: { host: '::1', port: 8600 } }),
   ]);
-  await Promise.all([agent.agent.ready, other.agent.ready]);
+  await Promise.all([agent.agent.ready, otherAgent.agent.ready]);
   const web = { Name: 'web', Port: 80, Check: { TTL: '1h', Status: 'passing' } };
-  for (const target of [agent, other]) await target.ask('PUT', '/v1/agent/service/register', web);
+  for (const target of [agent, otherAgent]) await target.ask('PUT', '/v1/agent/service/register', web);
   await eventually('both are registered', async () => (await queryHealth('service/web')).length === 2);
 });
 afterAll(async () => {
-  await Promise.all([agent?.stop(), other?.stop()]);
+  await Promise.all([agent?.stop(), otherAgent?.stop()]);
   client?.close();
   await store?.stop();
   await rm(stateDir, { recursive: true });
@@ -47,7 +47,8 @@ afterAll(async () => {
 
 const put = (path: string, body?: unknown) => agent.ask('PUT', `/v1/agent/${path}`, body);
 /** Queries through the other agent, which sees the checks only through the store. */
-const queryHealth = async (path: string) => JSON.parse((await other.ask('GET', `/v1/health/${path}`)).text) as object[];
+const queryHealth = async (path: string) =>
+  JSON.parse((await otherAgent.ask('GET', `/v1/health/${path}`)).text) as object[];
 const listNodeNames = async (path: string) =>
   (await queryHealth(path)).map((entry) => (entry as { Node: { Node: string } }).Node.Node);
 const listAddressKeys = async () => Object.keys((await readContents(client, '/services/web')).pairs);
@@ -118,8 +119,8 @@ it('rejects checks over the limit and check IDs that are already in use', async 
   expect(await put('check/register', { Name: 'own', TTL: '1h' })).toMatchObject({ status: 409 });
 });
 
-it('accepts third-party documents that use `host` for something else', () => {
-  const { instance } = readInstance('db/1', '{"ip":"10.0.0.1","port":1,"host":"db1"}') as InstanceRecord;
+it('accepts third-party documents that use the `host` field for another purpose', () => {
+  const { instance } = parseInstanceRecord('db/1', '{"ip":"10.0.0.1","port":1,"host":"db1"}') as InstanceRecord;
   expect([instance.ip, instance.host]).toEqual(['10.0.0.1', undefined]);
 });
 
@@ -127,5 +128,8 @@ it('reports its DNS address and lack of a service mesh to Nomad', async () => {
   const readConfig = async (target: typeof agent) =>
     JSON.parse((await target.ask('GET', '/v1/agent/self')).text).DebugConfig;
   expect(await readConfig(agent)).toMatchObject({ DNSPort: -1, DNSAddrs: [], ConnectEnabled: false, GRPCPort: -1 });
-  expect(await readConfig(other)).toMatchObject({ DNSPort: 8600, DNSAddrs: ['tcp://[::1]:8600', 'udp://[::1]:8600'] });
+  expect(await readConfig(otherAgent)).toMatchObject({
+    DNSPort: 8600,
+    DNSAddrs: ['tcp://[::1]:8600', 'udp://[::1]:8600'],
+  });
 });

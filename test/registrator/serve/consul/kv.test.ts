@@ -245,7 +245,7 @@ describe('Consul KV transactions', () => {
 
 describe('Consul KV permissions', () => {
   it('are read-only unless the agent allows anonymous writes', async () => {
-    const agent = await start({ kvWrites: false });
+    const agent = await start({ allowKvWrites: false });
     const token = { 'x-consul-token': 'anything' };
     for (const headers of [{}, token]) {
       for (const path of ['kv/a', 'session/create']) {
@@ -273,7 +273,7 @@ describe('Consul KV permissions', () => {
         const { code, stderr } = await rosterctl([...flags, ...command.split(' ')]);
         expect(code, stderr).toBe(0);
       }
-      const agent = await start({ endpoint: secured.endpoint, user: 'root:pw', kvWrites: false });
+      const agent = await start({ endpoint: secured.endpoint, user: 'root:pw', allowKvWrites: false });
       const status = async (method: string, path: string, headers: Record<string, string>) =>
         (await agent.ask(method, `/v1/${path}`, method === 'PUT' ? {} : undefined, headers)).status;
       const basic = `Basic ${Buffer.from('ann:pw').toString('base64')}`;
@@ -302,7 +302,7 @@ describe('Consul KV permissions', () => {
   });
 });
 
-it('names an unsupported transaction operation from the Go client', async () => {
+it('reports the name of an unsupported transaction operation sent by the Go client', async () => {
   const response = await (await start()).ask('PUT', '/v1/txn', [{ KV: null, Node: { Verb: 'get' } }]);
   expect(response).toEqual({ status: 400, text: expect.stringContaining('Node is not supported') });
 });

@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { createCatalogFileStorage } from '../../../../client/catalog/catalog-storage.ts';
 import { MARKERS_PREFIX } from '../../../../model/services/hold-marker.ts';
-import { agentRecord, type FleetOptions, LEASE, liveness, startFakeFleet, type Write } from './fake-fleet.ts';
+import { agentRecord, type FleetOptions, LEASE, livenessRecord, startFakeFleet, type Write } from './fake-fleet.ts';
 
 const WEB: Write = ['/catalog/web/h2:web:80', { ip: '172.17.0.2', port: 80 }];
-const H2 = [agentRecord('h2', { address: '10.0.0.2', meta: { rack: 'b' } }), liveness('h2', true)];
-const serf = (Status: string) => ({ CheckID: 'serfHealth', Status });
+const H2 = [agentRecord('h2', { address: '10.0.0.2', meta: { rack: 'b' } }), livenessRecord('h2', true)];
+const serfCheck = (Status: string) => ({ CheckID: 'serfHealth', Status });
 
 async function start(options?: FleetOptions) {
   const fleet = await startFakeFleet(options);
@@ -20,9 +20,9 @@ it('lists a node without services, and fails its serfHealth check when its agent
   const { read, write } = await start();
   await write(...H2);
   expect(await read('catalog/nodes?node-meta=rack:b')).toMatchObject([{ Node: 'h2', Address: '10.0.0.2' }]);
-  expect(await read('health/node/H2')).toMatchObject([serf('passing')]);
-  await write(liveness('h2', false));
-  expect(await read('health/state/critical')).toMatchObject([serf('critical')]);
+  expect(await read('health/node/H2')).toMatchObject([serfCheck('passing')]);
+  await write(livenessRecord('h2', false));
+  expect(await read('health/state/critical')).toMatchObject([serfCheck('critical')]);
   // The agent has been replaced by an agent that writes no node record.
   await write(WEB);
   expect(await read('health/service/WEB?passing')).toMatchObject([{ Node: { Address: '10.0.0.2' } }]);
@@ -33,12 +33,12 @@ it('keeps a lost node passing while its instances are held', async () => {
   const marker = `${MARKERS_PREFIX}web/h2:web:80`;
   await write(...H2, WEB);
   await write([marker, { leases: { '/catalog/': LEASE.toString(16) }, writer: 'h2', writtenMs: 1 }]);
-  await write([WEB[0]], liveness('h2', false));
-  expect(await read('health/service/web?passing')).toMatchObject([{ Checks: [serf('passing'), {}] }]);
+  await write([WEB[0]], livenessRecord('h2', false));
+  expect(await read('health/service/web?passing')).toMatchObject([{ Checks: [serfCheck('passing'), {}] }]);
   expect(await read('health/state/critical')).toEqual([]);
   await write([marker]);
   expect(await read('health/service/web')).toEqual([]);
-  expect(await read('health/node/h2')).toMatchObject([serf('critical')]);
+  expect(await read('health/node/h2')).toMatchObject([serfCheck('critical')]);
 });
 
 it("lists its own node and its instances' nodes without permission to read node records", async () => {

@@ -4,7 +4,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { isAuthEnabled } from '../../../../client/etcd/auth-status.ts';
 import type { Client } from '../../../../client/etcd/client.ts';
 import { type ErrorCode, rosterError } from '../../../../core/errors.ts';
-import { Callers } from '../../../../registrator/serve/consul/access/callers.ts';
+import { CallerCache } from '../../../../registrator/serve/consul/access/callers.ts';
 import { toErrorResponse } from '../../../../registrator/serve/consul/kv/route-helpers.ts';
 
 /** Returns a function that sends a request with a token while the store responds with `code`. */
@@ -15,7 +15,7 @@ function createSender(): (code?: ErrorCode) => Promise<number> {
     txn: () => (failure === undefined ? Promise.resolve({}) : Promise.reject(rosterError(failure))),
     close() {},
   } as unknown as Client;
-  const callers = new Callers(store, { connect: () => store, requireToken: true });
+  const callers = new CallerCache(store, { connect: () => store, requireToken: true });
   onTestFinished(() => callers.close());
   const app = new Hono().onError(toErrorResponse).get('/', async (context) => {
     await callers.checkLocal(context, () => []);
@@ -38,7 +38,7 @@ it.each<[string, (ErrorCode | undefined)[], number]>([
   expect(await send('RequestTooManyRequests')).toBe(status);
 });
 
-it('does not infer from the error that authentication is enabled', async () => {
+it('does not infer from an overload error that authentication is enabled', async () => {
   const store = { call: () => Promise.reject(rosterError('RequestTooManyRequests')) } as unknown as Client;
   await expect(isAuthEnabled(store)).rejects.toThrow('too many requests');
 });

@@ -5,9 +5,15 @@ import { Client } from '../../../../client/index.ts';
 import { rosterError } from '../../../../core/errors.ts';
 import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import { KeyValue } from '../../../../core/wire/messages.ts';
-import { delayKey, lockKey, readState, sessionKey, stateKey } from '../../../../registrator/serve/consul/kv/entry.ts';
-import { createDamageReporter, REPORTS_MAX } from '../../../../registrator/serve/consul/kv/invalid-records.ts';
-import { readSession } from '../../../../registrator/serve/consul/kv/session.ts';
+import {
+  delayKey,
+  lockKey,
+  parseKeyState,
+  sessionKey,
+  stateKey,
+} from '../../../../registrator/serve/consul/kv/entry.ts';
+import { createInvalidRecordLogger, REPORTS_MAX } from '../../../../registrator/serve/consul/kv/invalid-records.ts';
+import { parseSession } from '../../../../registrator/serve/consul/kv/session.ts';
 import { Sessions } from '../../../../registrator/serve/consul/kv/sessions.ts';
 import { KvStore } from '../../../../registrator/serve/consul/kv/store.ts';
 import { scaleRuns } from '../../../support/tier.ts';
@@ -16,8 +22,8 @@ import { startApiAgent } from '../api/agent.ts';
 
 const ID = '00000000-0000-4000-8000-000000000000';
 const SESSION = { id: ID, name: '', node: 'h1', lockDelayNs: 0, behavior: 'release', ttl: '', checks: [], owner: '' };
-const HELD = { session: ID, node: 'h1', lease: '1', delaySeconds: 0, deletes: false };
-const STATE = { flags: '1', lockIndex: 1, held: HELD };
+const HELD_LOCK = { session: ID, node: 'h1', lease: '1', delaySeconds: 0, deletes: false };
+const STATE = { flags: '1', lockIndex: 1, held: HELD_LOCK };
 const YEAR_SECONDS = 365 * 86_400;
 
 let store: RunningStore;
@@ -45,7 +51,7 @@ async function start() {
 }
 
 /** Leaves behind a lock whose session expired while no agent was running. */
-async function abandonLock(key: string, held: object = HELD): Promise<void> {
+async function abandonLock(key: string, held: object = HELD_LOCK): Promise<void> {
   await client.put(key, '');
   await client.put(stateKey(key), JSON.stringify({ ...STATE, held }));
 }
@@ -65,7 +71,7 @@ const sessionValues = toStoredValues(withMalformedField(SESSION));
 const stateValues = toStoredValues(
   fc.oneof(
     withMalformedField(STATE),
-    withMalformedField(HELD).map((held) => ({ ...STATE, held })),
+    withMalformedField(HELD_LOCK).map((held) => ({ ...STATE, held })),
   ),
 );
 
@@ -77,8 +83,8 @@ it('parses records only into values that the store and clients accept', () => {
     lease: 1n,
   });
   const property = fc.property(sessionValues, stateValues, (session, state) => {
-    const { id, lockDelayNs } = readSession(toKeyValue(session), () => {}) ?? SESSION;
-    const { flags, held = HELD } = readState(toKeyValue(state));
+    const { id, lockDelayNs } = parseSession(toKeyValue(session), () => {}) ?? SESSION;
+    const { flags, held = HELD_LOCK } = parseKeyState(toKeyValue(state));
     expect(id).toBe(ID);
     expect(String(BigInt.asUintN(64, BigInt(flags)))).toBe(flags);
     expect(String(BigInt.asIntN(64, BigInt(held.lease)))).toBe(held.lease);
@@ -129,7 +135,7 @@ it('serves all other keys and sessions regardless of what a corrupt record conta
 });
 
 it('logs a corrupt record once', async () => {
-  await abandonLock('/config/bad', { ...HELD, lease: 'x' });
+  await abandonLock('/config/bad', { ...HELD_LOCK, lease: 'x' });
   await client.put(sessionKey(ID), '{');
   const { json, log, stop } = await start();
   onTestFinished(() => stop());
@@ -139,7 +145,7 @@ it('logs a corrupt record once', async () => {
 
 it('limits the number of corrupt-record reports', () => {
   const log = createRecordingLog();
-  const report = createDamageReporter(log);
+  const report = createInvalidRecordLogger(log);
   for (let index = 0; index <= REPORTS_MAX; index++) report({ key: String(index) }, 'damaged');
   expect(log.lines).toHaveLength(REPORTS_MAX);
 });
@@ -147,7 +153,7 @@ it('limits the number of corrupt-record reports', () => {
 it('releases the remaining locks if the store rejects one release', async () => {
   for (const key of ['/config/a', '/config/b']) await abandonLock(key);
   const log = createRecordingLog();
-  const onDamaged = createDamageReporter(log);
+  const onDamaged = createInvalidRecordLogger(log);
   class RejectingKvStore extends KvStore {
     override releaseLock(key: string): Promise<void> {
       return key === '/config/a' ? Promise.reject(rosterError('PermissionDenied')) : super.releaseLock(key);
@@ -161,7 +167,7 @@ it('releases the remaining locks if the store rejects one release', async () => 
 });
 
 it('caps the lock delay of new sessions, stored sessions and stored locks at 60 s', async () => {
-  await abandonLock('/config/old', { ...HELD, delaySeconds: YEAR_SECONDS });
+  await abandonLock('/config/old', { ...HELD_LOCK, delaySeconds: YEAR_SECONDS });
   const { ID: lease } = await client.leaseGrant(600);
   await client.put(sessionKey(ID), JSON.stringify({ ...SESSION, lockDelayNs: YEAR_SECONDS * 1e9 }), { lease });
   const { json, stop } = await start();

@@ -9,7 +9,7 @@ let agent: Awaited<ReturnType<typeof startApiAgent>>;
 beforeAll(async () => {
   store = await startStore();
   const layouts = ['json', 'address'].map(parseLayout);
-  agent = await startApiAgent({ endpoint: store.endpoint, layouts, discovery: true, kv: '/config/' });
+  agent = await startApiAgent({ endpoint: store.endpoint, layouts, enableDiscovery: true, kv: '/config/' });
   await agent.agent.ready;
   await agent.ask('PUT', '/v1/kv/app/db', 'prod');
 });
@@ -18,7 +18,7 @@ afterAll(async () => {
   await store?.stop();
 });
 
-const REJECTED = { status: 400, text: expect.stringMatching(/not supported/) };
+const REJECTED_RESPONSE = { status: 400, text: expect.stringMatching(/not supported/) };
 const readKey = async (query = '') => (await agent.ask('GET', `/v1/kv/app/db?raw${query}`)).text;
 
 it.each([
@@ -34,10 +34,12 @@ it.each([
   ['PUT', 'agent/service/deregister/db'],
 ])('rejects %s %s for another namespace, partition or peer', async (method, path) => {
   for (const query of ['ns=staging', 'ns=default&ns=staging', 'partition=staging', 'peer=west', 'sameness-group=g']) {
-    expect(await agent.ask(method, `/v1/${path}?recurse&${query}`), query).toEqual(REJECTED);
+    expect(await agent.ask(method, `/v1/${path}?recurse&${query}`), query).toEqual(REJECTED_RESPONSE);
   }
   for (const header of ['X-Consul-Namespace', 'X-Consul-Partition']) {
-    expect(await agent.ask(method, `/v1/${path}?recurse`, undefined, { [header]: 'staging' })).toEqual(REJECTED);
+    expect(await agent.ask(method, `/v1/${path}?recurse`, undefined, { [header]: 'staging' })).toEqual(
+      REJECTED_RESPONSE,
+    );
   }
   expect(await readKey()).toBe('prod');
 });
@@ -55,12 +57,12 @@ it.each([
   ['catalog/deregister', { ...node, Namespace: 'staging' }],
   ['agent/check/register', { Name: 'up', TTL: '10s', Namespace: 'staging' }],
 ])('rejects %s with the body %j', async (path, body) => {
-  expect(await agent.ask('PUT', `/v1/${path}`, body)).toEqual(REJECTED);
+  expect(await agent.ask('PUT', `/v1/${path}`, body)).toEqual(REJECTED_RESPONSE);
   expect(await readKey()).toBe('prod');
 });
 
 it('accepts the default namespace and partition, and reads across all namespaces', async () => {
   for (const query of ['&ns=default&partition=default', '&ns=&peer=', '&ns=*'])
     expect(await readKey(query)).toBe('prod');
-  expect(await agent.ask('DELETE', '/v1/kv/app/db?ns=*')).toEqual(REJECTED);
+  expect(await agent.ask('DELETE', '/v1/kv/app/db?ns=*')).toEqual(REJECTED_RESPONSE);
 });

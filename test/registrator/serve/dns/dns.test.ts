@@ -5,7 +5,7 @@ import { decode, encode, type Packet, type RecordType } from 'dns-packet';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Catalog } from '../../../../registrator/catalog/catalog.ts';
-import { readQuery } from '../../../../registrator/serve/dns/message.ts';
+import { parseQuery } from '../../../../registrator/serve/dns/message.ts';
 import { CLIENT_RATE, CLIENTS_MAX, RateLimiter } from '../../../../registrator/serve/dns/rate-limit.ts';
 import {
   type DnsServer,
@@ -20,7 +20,7 @@ import {
   PUBLIC_BYTES_MAX,
 } from '../../../../registrator/serve/dns/udp-size.ts';
 import { Zone } from '../../../../registrator/serve/dns/zone.ts';
-import { json, ROOT, startFixedCatalog } from './fake-catalog.ts';
+import { jsonPair, ROOT, startFixedCatalog } from './fake-catalog.ts';
 
 /** More instances than fit in one UDP response. */
 const LARGE_INSTANCE_COUNT = 200;
@@ -32,14 +32,14 @@ describe('the DNS server', () => {
 
   beforeEach(async () => {
     catalog = await startFixedCatalog([
-      json('shop', 'a', { port: 8080, tags: ['blue', 'v1.2'], weight: 5, attrs: { zone: 'eu', priority: '2' } }),
-      json('shop', 'b', { ip: '10.0.0.8', port: 8081, tags: ['green'] }),
-      json('shop', 'c', { ip: 'fd00::1', port: 8082 }),
-      json('shop', 'd', { ip: '10.0.0.9', state: 'failing' }),
-      json('Cache_1', 'a', { ip: '10.0.1.1', protocol: 'udp' }),
-      json('down', 'a', { ip: '10.0.1.2', state: 'maintenance' }),
+      jsonPair('shop', 'a', { port: 8080, tags: ['blue', 'v1.2'], weight: 5, attrs: { zone: 'eu', priority: '2' } }),
+      jsonPair('shop', 'b', { ip: '10.0.0.8', port: 8081, tags: ['green'] }),
+      jsonPair('shop', 'c', { ip: 'fd00::1', port: 8082 }),
+      jsonPair('shop', 'd', { ip: '10.0.0.9', state: 'failing' }),
+      jsonPair('Cache_1', 'a', { ip: '10.0.1.1', protocol: 'udp' }),
+      jsonPair('down', 'a', { ip: '10.0.1.2', state: 'maintenance' }),
       ...Array.from({ length: LARGE_INSTANCE_COUNT }, (_, i) =>
-        json('many', `m${i}`, { ip: `10.9.0.${i}`, port: 1_000 + i }),
+        jsonPair('many', `m${i}`, { ip: `10.9.0.${i}`, port: 1_000 + i }),
       ),
       [`${ROOT}plain/h1:plain:53:udp`, '[fd00::2]:53'],
       [`${ROOT}garbage/a`, '{"ip":1}'],
@@ -200,7 +200,7 @@ describe('the DNS server', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), fc.boolean(), (tail, isQuery) => {
         const bytes = Buffer.concat([Buffer.from([0, 1, isQuery ? 1 : 0x81, 0, 0, 1, 0, 0, 0, 0, 0, 0]), tail]);
-        const read = readQuery(bytes);
+        const read = parseQuery(bytes);
         if (!isQuery) expect(read).toBeUndefined();
         else expect(Buffer.isBuffer(read) || read!.head.length <= bytes.length).toBe(true);
       }),

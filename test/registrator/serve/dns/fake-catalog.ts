@@ -11,7 +11,7 @@ const FIRST_REVISION = 7;
 
 type Pair = [key: string, value: string];
 
-export function json(name: string, id: string, fields: object = {}): Pair {
+export function jsonPair(name: string, id: string, fields: object = {}): Pair {
   return [`${ROOT}${name}/${id}`, JSON.stringify({ name, id, ip: '10.0.0.7', port: 80, state: 'up', ...fields })];
 }
 

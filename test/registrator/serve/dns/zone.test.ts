@@ -2,9 +2,9 @@ import { type Answer, decode, encode, type RecordType } from 'dns-packet';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { LocalNode } from '../../../../registrator/catalog/local-node.ts';
 import { NodeDirectory } from '../../../../registrator/catalog/nodes.ts';
-import { type Query, readQuery, TCP_BYTES_MAX, writeReply } from '../../../../registrator/serve/dns/message.ts';
+import { encodeReply, parseQuery, type Query, TCP_BYTES_MAX } from '../../../../registrator/serve/dns/message.ts';
 import { Zone } from '../../../../registrator/serve/dns/zone.ts';
-import { json, startFixedCatalog } from './fake-catalog.ts';
+import { jsonPair, startFixedCatalog } from './fake-catalog.ts';
 
 const check = <Status>(status: Status) => ({ id: 'c', name: 'c', status, notes: '', output: '', type: 'ttl' });
 
@@ -14,7 +14,7 @@ function formatRecord(record: Answer): string {
   return (record as { data: string }).data;
 }
 
-async function openZone(...pairs: ReturnType<typeof json>[]) {
+async function openZone(...pairs: ReturnType<typeof jsonPair>[]) {
   const catalog = await startFixedCatalog(pairs);
   const meta = { Rack: 'r'.repeat(300), 'rfc1035-note': 'plain' };
   const local = new LocalNode('H1.lan', { meta, isServer: true }, () => '10.0.9.1');
@@ -24,8 +24,8 @@ async function openZone(...pairs: ReturnType<typeof json>[]) {
   });
   const zone = new Zone({ domain: 'consul', datacenter: 'eu', catalog, nodes, ownAddress: () => undefined });
   const respond = (name: string, type: RecordType, bytesMax = TCP_BYTES_MAX, client = '') => {
-    const query = readQuery(encode({ type: 'query', questions: [{ name, type }] })) as Query;
-    return decode(writeReply(query, zone.answer(query.question), bytesMax, client));
+    const query = parseQuery(encode({ type: 'query', questions: [{ name, type }] })) as Query;
+    return decode(encodeReply(query, zone.answer(query.question), bytesMax, client));
   };
   const ask = (name: string, type: RecordType = 'A') => {
     const { rcode } = zone.answer({ name, type });
@@ -38,7 +38,7 @@ async function openZone(...pairs: ReturnType<typeof json>[]) {
 
 describe('names', () => {
   it('may include the datacenter', async () => {
-    const { ask } = await openZone(json('web', 'a', { tags: ['blue'] }));
+    const { ask } = await openZone(jsonPair('web', 'a', { tags: ['blue'] }));
     for (const name of [
       'web.service.EU',
       'blue.web.service.eu',
@@ -60,12 +60,12 @@ describe('names', () => {
 
   it('distinguish similar services and tags, even if one is failing', async () => {
     const { ask } = await openZone(
-      json('order_db', 'a', { ip: '10.0.0.1', tags: ['a_b', 'c_d', 'e_f'] }),
-      json('order_db', 'b', { ip: '10.0.0.2', tags: ['a-b'] }),
-      json('order_db', 'c', { tags: ['e-f'], state: 'failing' }),
-      json('order-db', 'a', { ip: '10.0.0.3', tags: ['c-d'] }),
-      json('user_db', 'a'),
-      json('user-db', 'a', { state: 'failing' }),
+      jsonPair('order_db', 'a', { ip: '10.0.0.1', tags: ['a_b', 'c_d', 'e_f'] }),
+      jsonPair('order_db', 'b', { ip: '10.0.0.2', tags: ['a-b'] }),
+      jsonPair('order_db', 'c', { tags: ['e-f'], state: 'failing' }),
+      jsonPair('order-db', 'a', { ip: '10.0.0.3', tags: ['c-d'] }),
+      jsonPair('user_db', 'a'),
+      jsonPair('user-db', 'a', { state: 'failing' }),
     );
     expect(ask('order_db.service.consul')).toEqual(['10.0.0.1', '10.0.0.2']);
     expect(ask('order-db.service.consul')).toEqual(['10.0.0.3']);
@@ -93,36 +93,36 @@ describe('names', () => {
 it('uses the warning weight, unless the weight is 0', async () => {
   const consul = { id: 'a', warningWeight: 2, checks: [check('warning')] };
   const { ask } = await openZone(
-    json('web', 'a', { weight: 9, consul }),
-    json('web', 'b', { weight: 0, port: 81, consul }),
+    jsonPair('web', 'a', { weight: 9, consul }),
+    jsonPair('web', 'b', { weight: 0, port: 81, consul }),
   );
   expect(ask('web.service.consul', 'SRV')).toEqual(['0 0a000007.addr.consul:81', '2 0a000007.addr.consul:80']);
 });
 
 it('omits addresses with weight 0, unless there are no others', async () => {
   const { ask } = await openZone(
-    json('web', 'a', {}),
-    json('web', 'b', { ip: '10.0.0.8', weight: 0, tags: ['next'] }),
-    json('web', 'c', { ip: '10.0.0.9', consul: { id: 'c', warningWeight: 0, checks: [check('warning')] } }),
+    jsonPair('web', 'a', {}),
+    jsonPair('web', 'b', { ip: '10.0.0.8', weight: 0, tags: ['next'] }),
+    jsonPair('web', 'c', { ip: '10.0.0.9', consul: { id: 'c', warningWeight: 0, checks: [check('warning')] } }),
   );
   expect(ask('web.service.consul')).toEqual(['10.0.0.7', '10.0.0.9']);
   expect(ask('next.web.service.consul')).toEqual(['10.0.0.8']);
 });
 
 it('compares weights within an IP family', async () => {
-  const { ask } = await openZone(json('web', 'a', { weight: 0 }), json('web', 'b', { ip: 'fd00::1' }));
+  const { ask } = await openZone(jsonPair('web', 'a', { weight: 0 }), jsonPair('web', 'b', { ip: 'fd00::1' }));
   expect(ask('web.service.consul')).toEqual(['10.0.0.7']);
 });
 
 it('ignores the SRV priority in Consul metadata', async () => {
-  const { respond } = await openZone(json('web', 'a', { attrs: { priority: '5' }, consul: { id: 'a' } }));
+  const { respond } = await openZone(jsonPair('web', 'a', { attrs: { priority: '5' }, consul: { id: 'a' } }));
   expect(respond('web.service.consul', 'SRV').answers).toMatchObject([{ data: { priority: 1 } }]);
 });
 
 describe('a hostname used as an address', () => {
-  const resolved = json('db', 'a', { node: 'ext', consul: { id: 'a', hostname: 'db.test' } });
+  const resolved = jsonPair('db', 'a', { node: 'ext', consul: { id: 'a', hostname: 'db.test' } });
   const unresolved = (name: string, hostname: string, status = 'passing') =>
-    json(name, 'u', {
+    jsonPair(name, 'u', {
       state: 'starting',
       weight: 0,
       consul: { id: 'u', hostname, isUnresolved: true, checks: [check(status)] },
@@ -138,7 +138,7 @@ describe('a hostname used as an address', () => {
   });
 
   it('is omitted if any instance has an IP address', async () => {
-    const { ask } = await openZone(resolved, json('db', 'b', { ip: '10.0.0.8' }));
+    const { ask } = await openZone(resolved, jsonPair('db', 'b', { ip: '10.0.0.8' }));
     expect(ask('db.service.consul')).toEqual(['10.0.0.8']);
   });
 
@@ -157,7 +157,7 @@ describe('a hostname used as an address', () => {
 });
 
 describe.each(['A', 'SRV'] as const)('a truncated %s answer', (type) => {
-  const many = Array.from({ length: 100 }, (_, i) => json('web', `i${i}`, { ip: `10.0.0.${i}` }));
+  const many = Array.from({ length: 100 }, (_, i) => jsonPair('web', `i${i}`, { ip: `10.0.0.${i}` }));
   async function createSubsetResolver(pairs: typeof many) {
     const { respond } = await openZone(...pairs);
     return (client: string) => respond('web.service.consul', type, 512, client).answers!.map(formatRecord).sort();
@@ -177,7 +177,7 @@ describe.each(['A', 'SRV'] as const)('a truncated %s answer', (type) => {
   it('keeps the records with the preferred priority', async () => {
     const subset = await createSubsetResolver([
       ...many,
-      json('web', 'first', { ip: '10.9.9.9', attrs: { priority: '0' } }),
+      jsonPair('web', 'first', { ip: '10.9.9.9', attrs: { priority: '0' } }),
     ]);
     for (const client of clients) expect(subset(client).join()).toMatch(/10\.9\.9\.9|0a090909/);
   });

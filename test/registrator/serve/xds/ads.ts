@@ -11,7 +11,7 @@ import {
 import { toTypeUrl } from '../../../../registrator/serve/xds/resources.ts';
 import { eventually } from '../../wait.ts';
 
-export const ENDPOINTS = toTypeUrl(ClusterLoadAssignment);
+export const ENDPOINTS_TYPE_URL = toTypeUrl(ClusterLoadAssignment);
 
 export class AdsClient {
   readonly responses: DiscoveryResponse[] = [];

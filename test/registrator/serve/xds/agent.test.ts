@@ -11,9 +11,9 @@ import { freePort } from '../../../support/ports.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
 import { createRecordingLog } from '../../store.ts';
 import { eventually } from '../../wait.ts';
-import { json } from '../dns/fake-catalog.ts';
-import { AdsClient, ENDPOINTS, formatEndpointsByService } from './ads.ts';
-import { type Greeter, startCaller, startGreeter } from './greeters.ts';
+import { jsonPair } from '../dns/fake-catalog.ts';
+import { AdsClient, ENDPOINTS_TYPE_URL, formatEndpointsByService } from './ads.ts';
+import { type Greeter, startGreeter, startGreeterClient } from './greeters.ts';
 
 describe('an agent with --xds-listen', () => {
   let store: RunningRoster;
@@ -50,12 +50,12 @@ describe('an agent with --xds-listen', () => {
     const add = async (name: string): Promise<void> => {
       const greeter = await startGreeter(name);
       greeters.push(greeter);
-      await client.put(...json('greeter', name, { ip: '127.0.0.1', port: greeter.port }));
+      await client.put(...jsonPair('greeter', name, { ip: '127.0.0.1', port: greeter.port }));
     };
     await add('a');
     await add('b');
     await startAgent();
-    const caller = startCaller('greeter', { server: `127.0.0.1:${port}` });
+    const caller = startGreeterClient('greeter', { server: `127.0.0.1:${port}` });
     const waitForCallsToBoth = () =>
       eventually('a call to each', async () => Object.keys(await caller.countByInstance(20)).length === 2);
     try {
@@ -90,12 +90,12 @@ describe('an agent with --xds-listen', () => {
         port,
         credentials.createSsl(ca, Buffer.from(pem.guest.key), Buffer.from(pem.guest.cert)),
       );
-      trustedClient.send({ type_url: ENDPOINTS, resource_names: ['web'] });
+      trustedClient.send({ type_url: ENDPOINTS_TYPE_URL, resource_names: ['web'] });
       expect(formatEndpointsByService(await trustedClient.waitForResponse(1))).toEqual({ web: [] });
       trustedClient.close();
       for (const security of [credentials.createSsl(ca), credentials.createInsecure()]) {
         const untrustedClient = new AdsClient(port, security);
-        untrustedClient.send({ type_url: ENDPOINTS, resource_names: ['web'] });
+        untrustedClient.send({ type_url: ENDPOINTS_TYPE_URL, resource_names: ['web'] });
         await eventually('a refusal', () => untrustedClient.finalStatus);
         expect(untrustedClient.responses).toEqual([]);
         untrustedClient.close();

@@ -53,7 +53,7 @@ export async function startGreeter(name: string): Promise<Greeter> {
   return { port, pause, close: () => server.forceShutdown() };
 }
 
-export interface Caller {
+export interface GreeterCaller {
   /** Resolves with the name of the instance that responded. */
   greet(): Promise<string>;
   /** Makes `calls` calls and counts them by instance. */
@@ -61,7 +61,7 @@ export interface Caller {
   close(): void;
 }
 
-export interface CallerOptions {
+export interface GreeterClientOptions {
   /** `host:port` of the agent's xDS server. */
   readonly server: string;
   readonly zone?: string;
@@ -69,7 +69,7 @@ export interface CallerOptions {
 }
 
 /** Builds the contents of an xDS bootstrap file. */
-export function buildBootstrapConfig({ server, zone }: CallerOptions): object {
+export function buildBootstrapConfig({ server, zone }: GreeterClientOptions): object {
   return {
     xds_servers: [{ server_uri: server, channel_creds: [{ type: 'insecure' }], server_features: ['xds_v3'] }],
     node: { id: 'test', locality: zone === undefined ? {} : { zone } },
@@ -77,7 +77,7 @@ export function buildBootstrapConfig({ server, zone }: CallerOptions): object {
 }
 
 /** Starts an `@grpc/grpc-js-xds` client with the target `xds:///NAME`. */
-export function startCaller(name: string, options: CallerOptions): Caller {
+export function startGreeterClient(name: string, options: GreeterClientOptions): GreeterCaller {
   register();
   const GreeterClient = makeGenericClientConstructor(GREETER, 'Greeter');
   const client = new GreeterClient(`xds:///${name}`, credentials.createInsecure(), {

@@ -2,8 +2,8 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { silentLogger } from '../../../../lib/host/log.ts';
 import { serveXds, type XdsServer } from '../../../../registrator/serve/xds/server.ts';
 import { eventually } from '../../wait.ts';
-import { json, startMutableCatalog } from '../dns/fake-catalog.ts';
-import { type Caller, type Greeter, startCaller, startGreeter } from './greeters.ts';
+import { jsonPair, startMutableCatalog } from '../dns/fake-catalog.ts';
+import { type Greeter, type GreeterCaller, startGreeter, startGreeterClient } from './greeters.ts';
 
 describe('an @grpc/grpc-js-xds client', () => {
   const reasons: string[] = [];
@@ -11,17 +11,17 @@ describe('an @grpc/grpc-js-xds client', () => {
   let greeters: Record<string, Greeter>;
   let store: Awaited<ReturnType<typeof startMutableCatalog>>;
   let server: XdsServer;
-  let caller: Caller;
+  let caller: GreeterCaller;
 
   const entry = (id: string, zone: string, fields: object = {}) =>
-    json('greeter', id, { ip: '127.0.0.1', port: greeters[id]!.port, attrs: { zone }, ...fields });
+    jsonPair('greeter', id, { ip: '127.0.0.1', port: greeters[id]!.port, attrs: { zone }, ...fields });
 
   beforeEach(async () => {
     greeters = {};
     for (const name of ['a', 'b', 'c', 'far']) greeters[name] = await startGreeter(name);
     store = await startMutableCatalog([entry('a', 'eu', { weight: 3 }), entry('b', 'eu'), entry('far', 'us')]);
     server = await serveXds({ host: '127.0.0.1', port: 0 }, { catalog: store.catalog, log });
-    caller = startCaller('greeter', { server: `127.0.0.1:${server.port}`, zone: 'eu' });
+    caller = startGreeterClient('greeter', { server: `127.0.0.1:${server.port}`, zone: 'eu' });
   });
   afterEach(async () => {
     caller.close();
@@ -76,7 +76,7 @@ describe('an @grpc/grpc-js-xds client', () => {
   });
 
   it('returns UNAVAILABLE for a service with no instances', async () => {
-    const misspelledCaller = startCaller('gretter', { server: `127.0.0.1:${server.port}` });
+    const misspelledCaller = startGreeterClient('gretter', { server: `127.0.0.1:${server.port}` });
     await expect(misspelledCaller.greet()).rejects.toThrow(/UNAVAILABLE/);
     misspelledCaller.close();
   });

@@ -9,8 +9,8 @@ import { toTypeUrl } from '../../../../registrator/serve/xds/resources.ts';
 import { serveXds, type XdsServer } from '../../../../registrator/serve/xds/server.ts';
 import { XdsUsage } from '../../../../registrator/serve/xds/usage.ts';
 import { eventually } from '../../wait.ts';
-import { json, startMutableCatalog } from '../dns/fake-catalog.ts';
-import { AdsClient, decodeResources, ENDPOINTS, formatEndpointsByService } from './ads.ts';
+import { jsonPair, startMutableCatalog } from '../dns/fake-catalog.ts';
+import { AdsClient, decodeResources, ENDPOINTS_TYPE_URL, formatEndpointsByService } from './ads.ts';
 
 describe('the xDS server', () => {
   const reasons: string[] = [];
@@ -22,14 +22,14 @@ describe('the xDS server', () => {
 
   beforeEach(async () => {
     store = await startMutableCatalog([
-      json('web', 'a', { ip: '10.0.0.1', attrs: { zone: 'eu' } }),
-      json('web', 'b', { ip: '10.0.0.2', attrs: { zone: 'us' } }),
-      json('web', 'c', { ip: '10.0.0.3', state: 'draining' }),
-      json('web', 'd', { ip: '10.0.0.4', weight: 0 }),
-      json('web', 'e', { ip: '10.0.0.5', protocol: 'udp' }),
-      json('web', 'f', { ip: '10.0.0.6', port: 0 }),
-      json('Web', 'a', { ip: '10.0.0.7' }),
-      json('api', 'a', { ip: '10.0.1.1' }),
+      jsonPair('web', 'a', { ip: '10.0.0.1', attrs: { zone: 'eu' } }),
+      jsonPair('web', 'b', { ip: '10.0.0.2', attrs: { zone: 'us' } }),
+      jsonPair('web', 'c', { ip: '10.0.0.3', state: 'draining' }),
+      jsonPair('web', 'd', { ip: '10.0.0.4', weight: 0 }),
+      jsonPair('web', 'e', { ip: '10.0.0.5', protocol: 'udp' }),
+      jsonPair('web', 'f', { ip: '10.0.0.6', port: 0 }),
+      jsonPair('Web', 'a', { ip: '10.0.0.7' }),
+      jsonPair('api', 'a', { ip: '10.0.1.1' }),
     ]);
     usage = new XdsUsage();
     server = await serveXds({ host: '127.0.0.1', port: 0 }, { catalog: store.catalog, log, usage });
@@ -43,7 +43,7 @@ describe('the xDS server', () => {
 
   const subscribe = (...resource_names: string[]) =>
     client.send({
-      type_url: ENDPOINTS,
+      type_url: ENDPOINTS_TYPE_URL,
       resource_names,
       node: { id: 'n', locality: { region: '', zone: 'us', sub_zone: '' }, user_agent_name: 'gRPC Java' },
     });
@@ -69,7 +69,7 @@ describe('the xDS server', () => {
     expect(cluster).toMatchObject({ name: 'web', type: 3, eds_cluster_config: { eds_config: { ads: {} } } });
     subscribe('web', 'none');
     const response = await client.waitForResponse(3);
-    expect(response).toMatchObject({ type_url: ENDPOINTS, version_info: '7' });
+    expect(response).toMatchObject({ type_url: ENDPOINTS_TYPE_URL, version_info: '7' });
     expect(formatEndpointsByService(response)).toEqual({
       web: ['0 us 1: 10.0.0.2:80', '1 eu 1: 10.0.0.1:80'],
       none: [],
@@ -81,8 +81,8 @@ describe('the xDS server', () => {
     await client.waitForResponse(1);
     client.acknowledge('web');
     // Tags are irrelevant to gRPC.
-    store.change(json('web', 'a', { ip: '10.0.0.1', attrs: { zone: 'eu' }, tags: ['new'] }));
-    store.change(json('api', 'b', { ip: '10.0.1.2' }));
+    store.change(jsonPair('web', 'a', { ip: '10.0.0.1', attrs: { zone: 'eu' }, tags: ['new'] }));
+    store.change(jsonPair('api', 'b', { ip: '10.0.1.2' }));
     await eventually('both changes', () => store.catalog.revision === 9);
     await flushRequests();
     expect(client.responses).toHaveLength(2);
@@ -90,7 +90,11 @@ describe('the xDS server', () => {
     await flushRequests();
     // The nonce is stale, which means that the client has not seen the last response yet.
     expect(client.responses).toHaveLength(3);
-    client.send({ type_url: ENDPOINTS, resource_names: ['web', 'api'], response_nonce: client.responses[0]!.nonce });
+    client.send({
+      type_url: ENDPOINTS_TYPE_URL,
+      resource_names: ['web', 'api'],
+      response_nonce: client.responses[0]!.nonce,
+    });
     expect(formatEndpointsByService(await client.waitForResponse(4))).toEqual({
       api: ['0 - 2: 10.0.1.1:80 10.0.1.2:80'],
     });
@@ -101,41 +105,49 @@ describe('the xDS server', () => {
     await client.waitForResponse(1);
     client.acknowledge('web', 'api');
     await flushRequests();
-    store.change(json('api', 'a', { ip: '10.0.1.1', state: 'draining' }));
+    store.change(jsonPair('api', 'a', { ip: '10.0.1.1', state: 'draining' }));
     expect(formatEndpointsByService(await client.waitForResponse(3))).toEqual({ api: [] });
-    store.change(json('api', 'b', { ip: '10.0.1.2' }));
-    store.change(json('api', 'c', { ip: '10.0.1.3' }));
-    store.change(json('web', 'a', { ip: '10.0.0.1', state: 'failing' }));
+    store.change(jsonPair('api', 'b', { ip: '10.0.1.2' }));
+    store.change(jsonPair('api', 'c', { ip: '10.0.1.3' }));
+    store.change(jsonPair('web', 'a', { ip: '10.0.0.1', state: 'failing' }));
     await eventually('all changes', () => store.catalog.revision === 11);
     await flushRequests();
     expect(client.responses).toHaveLength(4);
-    client.send({ type_url: ENDPOINTS, resource_names: ['web', 'api'], response_nonce: client.responses[2]!.nonce });
+    client.send({
+      type_url: ENDPOINTS_TYPE_URL,
+      resource_names: ['web', 'api'],
+      response_nonce: client.responses[2]!.nonce,
+    });
     expect(formatEndpointsByService(await client.waitForResponse(5))).toEqual({
       api: ['0 - 2: 10.0.1.2:80 10.0.1.3:80'],
       web: ['0 us 1: 10.0.0.2:80'],
     });
   });
 
-  it('logs each distinct reason for which a client rejects a response once', async () => {
+  it('logs each distinct client rejection reason once', async () => {
     subscribe('web');
     const { nonce } = await client.waitForResponse(1);
-    const nack = { type_url: ENDPOINTS, response_nonce: nonce, error_detail: { code: 3, message: 'bad endpoint' } };
+    const nack = {
+      type_url: ENDPOINTS_TYPE_URL,
+      response_nonce: nonce,
+      error_detail: { code: 3, message: 'bad endpoint' },
+    };
     client.send({ ...nack, resource_names: ['web'] });
     client.send({ ...nack, resource_names: ['web'] });
     await eventually('two refusals', () => usage.rejections === 2);
     expect(reasons.filter((reason) => reason === 'bad endpoint')).toHaveLength(1);
     expect(client.responses).toHaveLength(1);
-    store.change(json('web', 'b', { ip: '10.0.0.9', attrs: { zone: 'us' } }));
+    store.change(jsonPair('web', 'b', { ip: '10.0.0.9', attrs: { zone: 'us' } }));
     expect(formatEndpointsByService(await client.waitForResponse(2)).web).toContain('0 us 1: 10.0.0.9:80');
   });
 
   it('temporarily keeps instances that all disappear at once, as when their agents lose their store connection', async () => {
-    store.change(json('api', 'b', { ip: '10.0.1.2' }));
+    store.change(jsonPair('api', 'b', { ip: '10.0.1.2' }));
     await eventually('a second instance', () => store.catalog.revision === 8);
     subscribe('api');
     await client.waitForResponse(1);
     client.acknowledge('api');
-    for (const id of ['a', 'b']) store.remove(json('api', id));
+    for (const id of ['a', 'b']) store.remove(jsonPair('api', id));
     await eventually('both changes', () => store.catalog.revision === 10);
     await flushRequests();
     expect(client.responses).toHaveLength(2);

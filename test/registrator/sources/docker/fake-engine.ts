@@ -42,7 +42,7 @@ export class FakeEngine {
     return join(this.#directory, 'docker.sock');
   }
 
-  get streams(): number {
+  get streamCount(): number {
     return this.#streams.size;
   }
 
@@ -154,13 +154,13 @@ export class FakeEngine {
       response.writeHead(200, { 'content-type': 'application/json' }).flushHeaders();
       this.#streams.add(response);
       response.on('close', () => this.#streams.delete(response));
-    } else if (path === '/containers/json') sendJson(response, this.#list());
+    } else if (path === '/containers/json') sendJson(response, this.#listContainers());
     else if (this.swarm !== undefined && path in this.swarm) sendJson(response, this.swarm[path as '/services']);
     else if (path === '/services') response.writeHead(503).end('{"message":"This node is not a swarm manager."}');
     else await this.#inspect(path.split('/')[2] ?? '', response);
   }
 
-  #list(): object[] {
+  #listContainers(): object[] {
     const running = [...this.containers.values()].filter(({ State }) => State.Running);
     return running.map((container) => ({
       Id: container.Id,

@@ -12,7 +12,7 @@ import { parseFilter } from '../../../../registrator/sources/docker/filter.ts';
 import {
   type ContainerOptions,
   deriveContainerState,
-  describeContainer,
+  evaluateContainer,
 } from '../../../../registrator/sources/docker/services.ts';
 
 const options: ContainerOptions = {
@@ -33,7 +33,7 @@ const options: ContainerOptions = {
   exclude: [],
 };
 const withAddressRules = (rules: string): Partial<ContainerOptions> => ({ address: parseAddressRules(rules) });
-const internal = withAddressRules('container,host');
+const internalSettings = withAddressRules('container,host');
 
 function describeWithOptions(
   inspected: ContainerInspect,
@@ -42,7 +42,7 @@ function describeWithOptions(
 ) {
   const checks = { resolve: resolveAnyAddress, heartbeats: new Heartbeats() };
   const script = (text: string) => ({ text: `script ${text}`, run: async () => {} });
-  return describeContainer({ container: inspected, state: 'up', peer, checks, script }, { ...options, ...overrides });
+  return evaluateContainer({ container: inspected, state: 'up', peer, checks, script }, { ...options, ...overrides });
 }
 const listServices = (inspected: ContainerInspect, overrides = {}, peer?: ContainerInspect): Service[] =>
   describeWithOptions(inspected, overrides, peer).ports.flatMap(({ services }) => services);
@@ -92,12 +92,12 @@ describe("an agent's container", () => {
     [['roster', 'registrator', 'exec', '--', 'app'], true],
     [['sh', '-c', 'app & roster registrator'], true],
   ])('with the command %j is registered: %s', ([Path = '', ...Args], isRegistered) => {
-    expect(listServices(container({ Path, Args }), internal)).toHaveLength(isRegistered ? 2 : 0);
+    expect(listServices(container({ Path, Args }), internalSettings)).toHaveLength(isRegistered ? 2 : 0);
   });
 
   it('is registered on ports that it names explicitly', () => {
     const agent = container({ Path: 'roster', Args: ['registrator'], Config: { Env: ['SERVICE_9000_NAME=metrics'] } });
-    expect(listServices(agent, internal)).toMatchObject([{ name: 'metrics', port: 9000 }]);
+    expect(listServices(agent, internalSettings)).toMatchObject([{ name: 'metrics', port: 9000 }]);
   });
 });
 
@@ -256,19 +256,19 @@ describe('published ports', () => {
       'web-8080 h1:web-1:8080 10.0.0.7:8080',
       'web-9000 h1:web-1:9000 10.0.0.7:9000',
     ]);
-    expect(listEndpoints(host, internal)).toEqual(listEndpoints(host));
+    expect(listEndpoints(host, internalSettings)).toEqual(listEndpoints(host));
   });
 
   it('a container without a network has no services', () => {
     const none = container({ HostConfig: { NetworkMode: 'none' }, NetworkSettings: { Ports: {}, Networks: {} } });
     expect(listEndpoints(none)).toEqual([]);
-    expect(listEndpoints(none, internal)).toEqual([]);
+    expect(listEndpoints(none, internalSettings)).toEqual([]);
   });
 
   it("a container that shares another container's network uses that container's published ports", () => {
     const sidecar = container({ HostConfig: { NetworkMode: 'container:c2' }, NetworkSettings: { Ports: {} } });
     expect(listEndpoints(sidecar, {}, container())).toEqual(['web h1:web-1:8080 10.0.0.7:32768']);
-    expect(listEndpoints(sidecar, internal, container())).toEqual([
+    expect(listEndpoints(sidecar, internalSettings, container())).toEqual([
       'web-8080 h1:web-1:8080 172.17.0.5:8080',
       'web-9000 h1:web-1:9000 172.17.0.5:9000',
     ]);
@@ -428,11 +428,13 @@ describe('internal addresses', () => {
     const settings = { HostConfig: { NetworkMode: 'bridge' }, NetworkSettings: { Networks: networks } };
     const Config = { Image: 'web', ExposedPorts: { '80/tcp': {} } };
     const Labels = { 'com.docker.swarm.task.id': 'x' };
-    expect(listEndpoints(container({ ...settings, Config: { ...Config, Labels } }), internal)).toEqual([
+    expect(listEndpoints(container({ ...settings, Config: { ...Config, Labels } }), internalSettings)).toEqual([
       'web h1:web-1:80 10.0.1.5:80',
     ]);
     // Outside Swarm, `ingress` is an ordinary network.
-    expect(listEndpoints(container({ ...settings, Config }), internal)).toEqual(['web h1:web-1:80 10.0.0.12:80']);
+    expect(listEndpoints(container({ ...settings, Config }), internalSettings)).toEqual([
+      'web h1:web-1:80 10.0.0.12:80',
+    ]);
   });
 
   const networks = {
@@ -446,8 +448,10 @@ describe('internal addresses', () => {
       fc.property(fc.shuffledSubarray(Object.entries(networks), { minLength: 3 }), (order) => {
         const resolveIp = (mode: string): string | undefined => {
           const settings = { Networks: Object.fromEntries(order) };
-          return listServices(container({ HostConfig: { NetworkMode: mode }, NetworkSettings: settings }), internal)[0]
-            ?.ip;
+          return listServices(
+            container({ HostConfig: { NetworkMode: mode }, NetworkSettings: settings }),
+            internalSettings,
+          )[0]?.ip;
         };
         expect({ zeta: resolveIp('zeta'), default: resolveIp('default'), mid: resolveIp('mid') }).toEqual({
           zeta: '10.9.0.2',
@@ -460,7 +464,7 @@ describe('internal addresses', () => {
 
   it('fall back to IPv6', () => {
     const six = container({ NetworkSettings: { Networks: { mid: networks.mid } } });
-    expect(listEndpoints(six, internal)).toEqual([
+    expect(listEndpoints(six, internalSettings)).toEqual([
       'web-8080 h1:web-1:8080 [fd00::3]:8080',
       'web-9000 h1:web-1:9000 [fd00::3]:9000',
     ]);
@@ -482,7 +486,7 @@ it('a failing HEALTHCHECK reports its output', () => {
   const found = container({ State: { Running: true, Health: { Status: 'unhealthy', Log: results } } });
   const checks = { resolve: resolveAnyAddress, heartbeats: new Heartbeats() };
   const script = (text: string) => ({ text, run: async () => {} });
-  const { ports } = describeContainer({ container: found, state: 'failing', peer: undefined, checks, script }, options);
+  const { ports } = evaluateContainer({ container: found, state: 'failing', peer: undefined, checks, script }, options);
   const sinceMs = Date.UTC(2026, 0, 2, 2, 4, 5, 123);
   expect(ports[0]!.services[0]!.failures).toEqual([{ check: 'HEALTHCHECK', sinceMs, output: 'disk full' }]);
 });

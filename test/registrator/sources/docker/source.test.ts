@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
 import { resolveAnyAddress } from '../../../../health-checks/resolver.ts';
-import { BODY_BYTES_MAX, EVENT_CHARS_MAX, INSPECTIONS_MAX } from '../../../../lib/host/docker/engine.ts';
+import { BODY_BYTES_MAX, CONCURRENT_INSPECTIONS_MAX, EVENT_CHARS_MAX } from '../../../../lib/host/docker/engine.ts';
 import type { Service } from '../../../../registrator/service/service.ts';
 import {
   computeFingerprint,
@@ -18,16 +18,16 @@ let engine: FakeEngine;
 let source: DockerSource | undefined;
 let groups: Map<string, readonly Service[]>;
 /** Number of reports from the source. */
-let reports: number;
-let ready: boolean;
+let reportCount: number;
+let isReady: boolean;
 let log: ReturnType<typeof createRecordingLog>;
 
 beforeEach(async () => {
   engine = new FakeEngine();
   await engine.open();
   groups = new Map();
-  reports = 0;
-  ready = false;
+  reportCount = 0;
+  isReady = false;
   log = createRecordingLog();
 });
 afterEach(async () => {
@@ -53,7 +53,7 @@ async function startSource(overrides: Partial<DockerSourceOptions> = {}): Promis
       exclude: [],
       checks: { resolve: resolveAnyAddress, heartbeats: new Heartbeats() },
       resyncMs: 60_000,
-      crashHoldsMs: 0,
+      crashGraceMs: 0,
       callTimeoutMs: 2_000,
       ...overrides,
     },
@@ -62,11 +62,11 @@ async function startSource(overrides: Partial<DockerSourceOptions> = {}): Promis
   source.start({
     set: (group, services) => {
       groups.set(group, services);
-      reports++;
+      reportCount++;
     },
     setHostChecks() {},
     ready: () => {
-      ready = true;
+      isReady = true;
     },
   });
 }
@@ -83,7 +83,7 @@ const waitForPorts = (expected: Record<string, number[]>) =>
   eventually(`${JSON.stringify(expected)} published`, () => {
     return JSON.stringify(listPublishedPorts()) === JSON.stringify(Object.fromEntries(Object.entries(expected).sort()));
   });
-const waitUntilReady = () => eventually('ready', () => ready);
+const waitUntilReady = () => eventually('ready', () => isReady);
 
 describe('DockerSource', () => {
   it('subscribes to events before listing containers, and is ready once all are inspected', async () => {
@@ -198,19 +198,19 @@ describe('stop signals', () => {
     engine.dropsEvents = false;
     const port = engine.start('a');
     await waitForPorts({ a: [port] });
-    const before = reports;
+    const before = reportCount;
     engine.send({
       Type: 'container',
       Action: 'kill',
       Actor: { ID: 'a', Attributes: { signal: '15' } },
       timeNano: killedAt,
     });
-    await eventually('looked at', () => reports > before);
+    await eventually('looked at', () => reportCount > before);
     expect(listPublishedPorts()).toEqual({ a: [port] });
   });
 
   it('stop applying after a timeout if the container ignores them', async () => {
-    await startSource({ stopHoldsMs: 200 });
+    await startSource({ stopDrainMs: 200 });
     await waitUntilReady();
     const a = engine.start('a');
     await waitForPorts({ a: [a] });
@@ -239,7 +239,7 @@ describe('Podman', () => {
 
   it('marks a stopping container as draining although Podman sends no event', async () => {
     const [a, b] = [engine.start('a'), engine.start('b')];
-    await startSource({ crashHoldsMs: 60_000 });
+    await startSource({ crashGraceMs: 60_000 });
     await waitForPorts({ a: [a], b: [b] });
     engine.beginStop('a');
     await waitForPorts({ b: [b] });
@@ -288,7 +288,7 @@ describe('Podman', () => {
 
 describe('a crash with --deregister on-success', () => {
   it('keeps the services registered temporarily, unlike a clean exit or a signal', async () => {
-    await startSource({ crashHoldsMs: 300 });
+    await startSource({ crashGraceMs: 300 });
     await waitUntilReady();
     const a = engine.start('a');
     const b = engine.start('b');
@@ -302,7 +302,7 @@ describe('a crash with --deregister on-success', () => {
   });
 
   it('registers the new port after a restart', async () => {
-    await startSource({ crashHoldsMs: 60_000 });
+    await startSource({ crashGraceMs: 60_000 });
     await waitUntilReady();
     await waitForPorts({ a: [engine.start('a')] });
     const previousInspections = engine.inspectionsCompleted;
@@ -319,7 +319,7 @@ describe('faults', () => {
     let port = engine.start('a');
     await waitForPorts({ a: [port] });
     for (let i = 0; i < 10; i++) {
-      await eventually('subscribed', () => engine.streams === 1);
+      await eventually('subscribed', () => engine.streamCount === 1);
       engine.dropsEvents = true;
       if (i % 2 === 0) engine.endStreams();
       else engine.breakStreams();
@@ -351,7 +351,7 @@ describe('faults', () => {
     const a = engine.start('a');
     await startSource();
     await eventually('three attempts', () => engine.requests.filter((url) => url.includes('/events')).length >= 3);
-    expect(ready).toBe(false);
+    expect(isReady).toBe(false);
     engine.failStatus = 0;
     await waitUntilReady();
     expect(listPublishedPorts()).toEqual({ a: [a] });
@@ -434,13 +434,13 @@ describe('faults', () => {
 });
 
 describe('limits', () => {
-  it('at most INSPECTIONS_MAX containers are inspected at a time', async () => {
+  it('at most CONCURRENT_INSPECTIONS_MAX containers are inspected at a time', async () => {
     engine.inspectDelayMs = () => 1_000;
-    for (let i = 0; i <= INSPECTIONS_MAX; i++) engine.start(`c${i}`);
+    for (let i = 0; i <= CONCURRENT_INSPECTIONS_MAX; i++) engine.start(`c${i}`);
     await startSource();
     await waitUntilReady();
-    expect(Object.keys(listPublishedPorts())).toHaveLength(INSPECTIONS_MAX + 1);
-    expect(engine.concurrentInspectionsMax).toBe(INSPECTIONS_MAX);
+    expect(Object.keys(listPublishedPorts())).toHaveLength(CONCURRENT_INSPECTIONS_MAX + 1);
+    expect(engine.concurrentInspectionsMax).toBe(CONCURRENT_INSPECTIONS_MAX);
   });
 
   it('the source reconnects after an oversized event', async () => {
@@ -450,7 +450,7 @@ describe('limits', () => {
     await eventually('a warning', () =>
       log.reasons.some((reason) => reason.startsWith('received an event longer than')),
     );
-    await eventually('subscribed again', () => engine.streams === 1);
+    await eventually('subscribed again', () => engine.streamCount === 1);
     await waitForPorts({ a: [engine.start('a')] });
   });
 

@@ -13,14 +13,14 @@ import { eventually, pause } from '../../wait.ts';
 
 let directory: string;
 let source: FileSource;
-let ready: boolean;
+let isReady: boolean;
 /** Every report from the source, in order. */
 let reports: { file: string; services: readonly Service[]; complete: boolean }[];
 let errors: { file?: string; reason?: string }[];
 
 beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), 'roster-files-'));
-  ready = false;
+  isReady = false;
   reports = [];
   errors = [];
 });
@@ -49,7 +49,7 @@ function start(path = directory): void {
       void reports.push({ file: group.slice(group.lastIndexOf('/') + 1), services, complete }),
     setHostChecks() {},
     ready: () => {
-      ready = true;
+      isReady = true;
     },
   });
 }
@@ -70,7 +70,7 @@ describe('FileSource', () => {
     await writeFile(join(directory, '.hidden.toml'), service(3));
     await writeFile(join(directory, 'notes.txt'), 'no service');
     start();
-    await eventually('ready', () => ready);
+    await eventually('ready', () => isReady);
     // New files are read once they have settled, which can happen in any order.
     reports.sort((a, b) => a.file.localeCompare(b.file));
     expect(reports.map((report) => report.services)).toEqual([
@@ -105,7 +105,7 @@ describe('FileSource', () => {
 
   it('tracks writes, atomic replacement and removal', async () => {
     start();
-    await eventually('ready', () => ready);
+    await eventually('ready', () => isReady);
     const path = join(directory, 'a.toml');
     await writeFile(path, service(1));
     await waitForPorts('a.toml', 1);
@@ -132,7 +132,7 @@ describe('FileSource', () => {
 
   it('reports an incrementally written file only once it is complete', async () => {
     start();
-    await eventually('ready', () => ready);
+    await eventually('ready', () => isReady);
     const path = join(directory, 'a.json');
     const text = JSON.stringify({ service: [{ name: 'a', port: 1 }] });
     for (let end = 1; end <= text.length; end += 9) {
@@ -178,7 +178,7 @@ describe('FileSource', () => {
     await writeFile(join(directory, 'b.toml'), `${service(1)}#`.padEnd(FILE_BYTES_MAX, '.'));
     await writeFile(join(directory, 'c.toml'), `${service(1)}#`.padEnd(FILE_BYTES_MAX + 1, '.'));
     start();
-    await eventually('ready', () => ready);
+    await eventually('ready', () => isReady);
     // The files are read concurrently, so the errors can arrive in any order.
     expect(errors.map(({ reason }) => reason).sort()).toEqual([
       'service[1].id: duplicate ID "h1:db:1" for service "db"; give each instance a unique ID',
@@ -198,7 +198,7 @@ describe('FileSource', () => {
     const name = (i: number): string => `f${String(i).padStart(4, '0')}.toml`;
     for (let i = 0; i <= FILES_MAX; i++) await writeFile(join(directory, name(i)), service(i + 1));
     start();
-    await eventually('ready', () => ready);
+    await eventually('ready', () => isReady);
     expect(reports).toHaveLength(FILES_MAX);
     expect(findLatestPorts(name(FILES_MAX))).toBeUndefined();
     expect(errors.map(({ reason }) => reason)).toEqual([`more than ${FILES_MAX} files`]);
@@ -209,11 +209,11 @@ describe('FileSource', () => {
     start(missingDirectory);
     await eventually('a warning', () => errors.length > 0);
     expect(errors[0]!.reason).toMatch(/ENOENT/);
-    expect(ready).toBe(false);
+    expect(isReady).toBe(false);
     await mkdir(missingDirectory);
     await writeFile(join(missingDirectory, 'a.toml'), service(1));
     await waitForPorts('a.toml', 1);
-    await eventually('ready', () => ready);
+    await eventually('ready', () => isReady);
   });
 
   it('removes the services of a file that no longer defines any', async () => {

@@ -10,7 +10,7 @@ import { ControlPlane } from '../../../../bench/kubernetes/control-plane.ts';
 import { startTraffic } from '../../../../bench/outages/traffic.ts';
 import { MARKERS_PREFIX, WRITERS_PREFIX } from '../../../../model/services/hold-marker.ts';
 import { runRegistrator } from '../../../../registrator/cli/cli.ts';
-import { followPage, waitFor } from '../../../docs/pages.ts';
+import { followPage, formatWaitLoop } from '../../../docs/pages.ts';
 import { TestProcess } from '../../../e2e/discovery/harness.ts';
 import { findManifest, KUBERNETES_DIRECTORY, readManifests } from '../../../packaging/manifests.ts';
 import { startFaultProxy } from '../../../support/fault-proxy.ts';
@@ -89,7 +89,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
           expectedOutput: /deployment.apps\/roster-agent created/,
         },
         'kubectl annotate': {
-          before: `unset ETCDCTL_ENDPOINTS; ${waitFor('kubectl get endpointslices | grep 10.244.0.1')}`,
+          before: `unset ETCDCTL_ENDPOINTS; ${formatWaitLoop('kubectl get endpointslices | grep 10.244.0.1')}`,
         },
       },
     });

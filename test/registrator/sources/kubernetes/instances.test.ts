@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { SERVICES, SLICES } from '../../../../registrator/sources/kubernetes/api/resources.ts';
-import { describeService } from '../../../../registrator/sources/kubernetes/instances.ts';
+import { evaluateService } from '../../../../registrator/sources/kubernetes/instances.ts';
 import { findTargets, resolveNamedPorts } from '../../../../registrator/sources/kubernetes/targets.ts';
 
 const slice = (addressType: string, address: string, ports: object[] | null = [{ port: 8080 }]) => ({
@@ -15,7 +15,7 @@ function summarize(annotations: object, spec: object = {}, slices: object[] = [s
     spec: { ports: [{ port: 80 }], ...spec },
     status: { loadBalancer: { ingress: [{ hostname: 'lb.example.org' }] } },
   };
-  const { omission, ports, warnings } = describeService(
+  const { omission, ports, warnings } = evaluateService(
     { service: SERVICES.reduce(object), slices: slices.map((raw) => SLICES.reduce(raw)), nodes: new Map() },
     { cluster: 'east', address: 'pod', suffix: 'auto', tags: [] },
   );

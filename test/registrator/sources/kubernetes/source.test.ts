@@ -27,7 +27,7 @@ import { scaleRuns } from '../../../support/tier.ts';
 class ModelApi implements KubernetesApi {
   readonly failing = new Set<string>();
   readonly #history: { path: string; type: string; object: ApiObject }[] = [];
-  #compacted = 0;
+  #compactedVersion = 0;
   pageMs = 100;
 
   write(path: string, object: ApiObject & Record<string, unknown>, isDeleted: boolean): void {
@@ -36,7 +36,7 @@ class ModelApi implements KubernetesApi {
   }
 
   compact(): void {
-    this.#compacted = this.#history.length;
+    this.#compactedVersion = this.#history.length;
   }
 
   async get(path: string, query: Query, signal: AbortSignal): Promise<unknown> {
@@ -67,7 +67,7 @@ class ModelApi implements KubernetesApi {
 
   #check(path: string, version: number, signal: AbortSignal): void {
     if (signal.aborted || this.failing.has(path)) throw new ApiError('connection reset');
-    if (version < this.#compacted) throw new ApiError('too old', 410);
+    if (version < this.#compactedVersion) throw new ApiError('too old', 410);
   }
 }
 
@@ -156,13 +156,13 @@ class SourceHarness {
         this.#groups.set(group, services);
       },
       ready: () => {
-        this.instancesAtReady = this.actual;
+        this.instancesAtReady = this.actualInstances;
       },
       setHostChecks() {},
     });
   }
 
-  get actual(): string[] {
+  get actualInstances(): string[] {
     return [...this.#groups.values()]
       .flat()
       .map(({ id, ip, port, state }) => `${id} ${ip}:${port} ${state}`)
@@ -188,7 +188,7 @@ class SourceHarness {
   }
 
   /** Applies the steps, clears all faults, and lets the source catch up. */
-  async play(steps: readonly (readonly [Change | string, number])[]): Promise<void> {
+  async runSteps(steps: readonly (readonly [Change | string, number])[]): Promise<void> {
     for (const [step, pauseMs] of steps) {
       this.apply(step);
       await vi.advanceTimersByTimeAsync(pauseMs);
@@ -201,7 +201,7 @@ class SourceHarness {
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-it('is complete when ready, converges after any changes and faults, and reports nothing for faults alone', async () => {
+it('has a complete list once ready, converges after any changes and faults, and reports no changes for faults alone', async () => {
   const timed = <T>(step: fc.Arbitrary<T>) => fc.array(fc.tuple(step, fc.nat(700)), { maxLength: 25, size: 'max' });
   const property = fc.asyncProperty(
     fc.array(change, { minLength: 10 }),
@@ -210,14 +210,14 @@ it('is complete when ready, converges after any changes and faults, and reports 
     async (initial, faults, steps) => {
       const harness = new SourceHarness(initial);
       try {
-        await harness.play(faults);
+        await harness.runSteps(faults);
         expect(harness.instancesAtReady).toEqual(harness.expected);
-        const before = { digest: harness.source.digest, lines: harness.actual.join() };
-        await harness.play(steps);
-        if (harness.actual.join() !== before.lines) expect(harness.source.digest).not.toBe(before.digest);
-        expect(harness.actual).toEqual(harness.expected);
+        const before = { digest: harness.source.digest, lines: harness.actualInstances.join() };
+        await harness.runSteps(steps);
+        if (harness.actualInstances.join() !== before.lines) expect(harness.source.digest).not.toBe(before.digest);
+        expect(harness.actualInstances).toEqual(harness.expected);
         const { reportCount: reports } = harness;
-        await harness.play(faults);
+        await harness.runSteps(faults);
         expect([harness.reportCount, harness.source.freshness.state]).toEqual([reports, 'current']);
       } finally {
         await harness.source.close();
@@ -231,10 +231,10 @@ it('has the same digest as a replica that started later', async () => {
   const changes = fc.array(change, { minLength: 10 });
   const property = fc.asyncProperty(changes, changes, async (initial, later) => {
     const first = new SourceHarness(initial);
-    await first.play(later.map((step) => [step, 700]));
+    await first.runSteps(later.map((step) => [step, 700]));
     const second = new SourceHarness(first.objects.toReversed());
     expect(second.source.digest).toBeUndefined();
-    await second.play([]);
+    await second.runSteps([]);
     await Promise.all([first.source.close(), second.source.close()]);
     expect(second.source.digest).toBe(first.source.digest);
   });
@@ -245,9 +245,9 @@ it('distinguishes a slow resync from a stalled resync', async () => {
   const harness = new SourceHarness(
     Array.from({ length: 9 }, (_, node) => ({ kind: 'node', node, ip: '10.0.0.1', isDeleted: false })),
   );
-  await harness.play([]);
+  await harness.runSteps([]);
   harness.api.pageMs = 4_000;
-  await harness.play([['resync', 10_000]]);
+  await harness.runSteps([['resync', 10_000]]);
   expect(harness.source).toMatchObject({ freshness: { state: 'stale' }, isResyncing: true });
   harness.api.pageMs = 60_000;
   await vi.advanceTimersByTimeAsync(15_000);

@@ -8,7 +8,7 @@ import { TestMember } from '../security/member.ts';
 /** Large HTTP responses, which are streamed as the client reads them. */
 
 const KEYS = 1500;
-const ALL = { key: '\0', range_end: '\0' };
+const ALL_KEYS = { key: '\0', range_end: '\0' };
 const RANGE = '/etcdserverpb.KV/Range';
 let member: TestMember;
 beforeAll(async () => {
@@ -36,7 +36,7 @@ it.each([
   ['with no results', { min_mod_revision: 1_000_000 }],
   ['with only a count, at an earlier revision', { count_only: true, revision: 3 }],
 ])('returns the same JSON as the unstreamed message for a range %s', async (_, overrides) => {
-  const request = { ...createDefaultMessage(m.RangeRequest), ...ALL, ...overrides };
+  const request = { ...createDefaultMessage(m.RangeRequest), ...ALL_KEYS, ...overrides };
   const whole = await member.ok<m.RangeResponse>(RANGE, request);
   const { text } = await send(member.url, '/v3/kv/range', { method: 'POST', body: toJson(m.RangeRequest, request) });
   expect(text === toJson(m.RangeResponse, whole), text.slice(0, 200)).toBe(true);
@@ -44,13 +44,13 @@ it.each([
 
 it('lists sorted keys as plain JSON', async () => {
   const { json } = await send(member.url, '/kv/?prefix&sort=mod&order=desc');
-  const { kvs } = await member.ok<m.RangeResponse>(RANGE, { ...ALL, sort_target: MOD, sort_order: 2 });
+  const { kvs } = await member.ok<m.RangeResponse>(RANGE, { ...ALL_KEYS, sort_target: MOD, sort_order: 2 });
   expect((json.kvs as { key: string }[]).map(({ key }) => key)).toEqual(kvs.map(({ key }) => key));
   expect(json).toMatchObject({ count: KEYS, more: false });
 });
 
 it('streams the complete result of a large transaction in chunks', async () => {
-  const request_range = { ...createDefaultMessage(m.RangeRequest), ...ALL };
+  const request_range = { ...createDefaultMessage(m.RangeRequest), ...ALL_KEYS };
   const body = toJson(m.TxnRequest, { success: [{ request_range }] });
   const { text } = await send(member.url, '/v3/kv/txn', { method: 'POST', body });
   const whole = await member.ok<m.TxnResponse>('/etcdserverpb.KV/Txn', { success: [{ request_range }] });
@@ -58,7 +58,7 @@ it('streams the complete result of a large transaction in chunks', async () => {
 });
 
 it('keeps serving requests after a client disconnects mid-response', async () => {
-  const body = toJson(m.RangeRequest, { ...ALL, sort_target: MOD });
+  const body = toJson(m.RangeRequest, { ...ALL_KEYS, sort_target: MOD });
   await new Promise<void>((resolve) => {
     const request = open(member.url, '/v3/kv/range', { method: 'POST', body }, (response) => {
       response.on('error', () => {});
@@ -68,5 +68,5 @@ it('keeps serving requests after a client disconnects mid-response', async () =>
       });
     });
   });
-  expect((await member.ok<m.RangeResponse>(RANGE, ALL)).count).toBe(KEYS);
+  expect((await member.ok<m.RangeResponse>(RANGE, ALL_KEYS)).count).toBe(KEYS);
 });

@@ -14,7 +14,7 @@ beforeAll(async () => {
 });
 afterAll(() => member.stop());
 
-const FORM = 'Content-Type: application/x-www-form-urlencoded';
+const FORM_HEADER = 'Content-Type: application/x-www-form-urlencoded';
 const CHUNK = Buffer.alloc(64 * 1024, 'x');
 
 /**
@@ -53,7 +53,9 @@ describe.each([
 ])('an oversized body sent %s', (_, chunked) => {
   const bytes = 2 * 1024 * 1024;
   it('is rejected with an explanation after the upload completes', async () => {
-    expect(await sendSlowly(['PUT /v2/keys/a HTTP/1.1', FORM], chunked, bytes)).toContain('http: POST too large');
+    expect(await sendSlowly(['PUT /v2/keys/a HTTP/1.1', FORM_HEADER], chunked, bytes)).toContain(
+      'http: POST too large',
+    );
     expect(await sendSlowly(['POST /v3/kv/put HTTP/1.1'], chunked, bytes)).toMatch(
       /request body larger than max \(2097152 vs/,
     );

@@ -3,14 +3,14 @@ import { type ErrorCode, rosterError } from '../../../../core/errors.ts';
 import { rpcs } from '../../../../core/rpc/table.ts';
 import { LocalRpcClient } from '../../../../lib/grpc/call/local-rpc-client.ts';
 import { unary } from '../../../../lib/grpc/call/service.ts';
-import { BasicLogins } from '../../../../server/api/kv/basic-logins.ts';
+import { BasicAuthTokenCache } from '../../../../server/api/kv/basic-logins.ts';
 import type { KvCall } from '../../../../server/api/kv/kv-call.ts';
 import { encodeKeyPath, parseTarget, readKeyTarget } from '../../../../server/api/kv/target.ts';
 import { isTtlLease, TtlLeases } from '../../../../server/api/kv/ttl-leases.ts';
 
-describe('BasicLogins', () => {
+describe('BasicAuthTokenCache', () => {
   it('logs in once for concurrent requests, and again after forget()', async () => {
-    const logins = new BasicLogins();
+    const logins = new BasicAuthTokenCache();
     let calls = 0;
     const login = async () => `token ${++calls}`;
     expect(await Promise.all([logins.token('u', 'p', login), logins.token('u', 'p', login)])).toEqual([
@@ -25,14 +25,14 @@ describe('BasicLogins', () => {
   });
 
   it('does not cache a failed login', async () => {
-    const logins = new BasicLogins();
+    const logins = new BasicAuthTokenCache();
     await expect(logins.token('u', 'p', async () => Promise.reject(new Error('no')))).rejects.toThrow('no');
     expect(logins.size).toBe(0);
     expect(await logins.token('u', 'p', async () => 'now')).toBe('now');
   });
 
   it('keeps the most recently used tokens, up to its limit', async () => {
-    const logins = new BasicLogins(2);
+    const logins = new BasicAuthTokenCache(2);
     const login = async () => 'first';
     await logins.token('a', '', login);
     await logins.token('b', '', login);

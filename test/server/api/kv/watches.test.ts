@@ -202,7 +202,7 @@ class WatchHarness {
           this.rejection = error;
         },
       },
-      onOver: () => this.endCount++,
+      onFinished: () => this.endCount++,
     });
     const handler = {
       halfClose: () => {},

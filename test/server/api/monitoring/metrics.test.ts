@@ -8,21 +8,24 @@ import { ETCD_METRICS } from './etcd-metrics.ts';
 const POLL_OPTIONS = { timeout: 60_000, interval: 200 };
 
 let cluster: RunningCluster;
-let first: RunningMember;
-let second: RunningMember;
+let firstMember: RunningMember;
+let secondMember: RunningMember;
 let metricsEndpoint: string;
 beforeAll(async () => {
   metricsEndpoint = `127.0.0.1:${await freePort()}`;
   cluster = await startCluster(1, ['--metrics', 'extensive', '--quota-backend-bytes', '200000']);
-  first = cluster.members[0]!;
-  second = await cluster.prepareMember('second');
-  await call('cluster/member/add', { peerURLs: [second.peerUrl], isLearner: true });
-  await second.start();
+  firstMember = cluster.members[0]!;
+  secondMember = await cluster.prepareMember('second');
+  await call('cluster/member/add', { peerURLs: [secondMember.peerUrl], isLearner: true });
+  await secondMember.start();
 });
 afterAll(() => cluster.stop());
 
 async function call(path: string, body: object): Promise<Record<string, unknown>> {
-  const response = await fetch(`http://${first.endpoint}/v3/${path}`, { method: 'POST', body: JSON.stringify(body) });
+  const response = await fetch(`http://${firstMember.endpoint}/v3/${path}`, {
+    method: 'POST',
+    body: JSON.stringify(body),
+  });
   return (await response.json()) as Record<string, unknown>;
 }
 
@@ -62,7 +65,7 @@ async function probe(endpoint: string, path: string): Promise<{ status: number; 
 
 describe('metrics', () => {
   it("have etcd's names, types, labels and buckets", async () => {
-    const scrapes = await Promise.all([first, second].map(({ endpoint }) => scrape(endpoint)));
+    const scrapes = await Promise.all([firstMember, secondMember].map(({ endpoint }) => scrape(endpoint)));
     const series = scrapes.flatMap((result) => result.series);
     const mismatches: object[] = [];
     for (const { name, type, labels, buckets } of ETCD_METRICS) {
@@ -81,7 +84,7 @@ describe('metrics', () => {
   });
 
   it('count a snapshot sent to a new member on both sender and receiver', async () => {
-    const [sent, received] = await Promise.all([first, second].map(({ endpoint }) => scrape(endpoint)));
+    const [sent, received] = await Promise.all([firstMember, secondMember].map(({ endpoint }) => scrape(endpoint)));
     expect(sent!.value('etcd_network_snapshot_send_success')).toBeGreaterThan(0);
     expect(sent!.value('etcd_network_snapshot_send_inflights_total')).toBe(0);
     expect(received!.value('etcd_network_snapshot_receive_success')).toBeGreaterThan(0);
@@ -92,9 +95,9 @@ describe('metrics', () => {
 
 describe('metrics and probes agree', () => {
   it('for a learner', async () => {
-    expect(await probe(second.endpoint, '/health')).toMatchObject({ status: 200 });
-    expect((await probe(second.endpoint, '/readyz')).text).toContain('[-]non_learner failed');
-    const metrics = await scrape(second.endpoint);
+    expect(await probe(secondMember.endpoint, '/health')).toMatchObject({ status: 200 });
+    expect((await probe(secondMember.endpoint, '/readyz')).text).toContain('[-]non_learner failed');
+    const metrics = await scrape(secondMember.endpoint);
     expect({
       learner: metrics.value('etcd_server_is_learner'),
       hasLeader: metrics.value('etcd_server_has_leader'),
@@ -102,22 +105,22 @@ describe('metrics and probes agree', () => {
     }).toEqual({ learner: 1, hasLeader: 1, ready: 0 });
   });
 
-  it('for a full store and for a store that is only large on disk', async () => {
+  it('when the store is full, and when it is only large on disk', async () => {
     const value = Buffer.alloc(10_000).toString('base64');
     const computeQuotaUsage = (metrics: Scrape) =>
       metrics.value('etcd_mvcc_db_total_size_in_bytes')! / metrics.value('etcd_server_quota_backend_bytes')!;
     // The quota is checked periodically, so the number of puts before the first rejection varies.
     while (!('code' in (await call('kv/put', { key: 'aw==', value }))));
     await expect
-      .poll(async () => (await probe(first.endpoint, '/health')).text, POLL_OPTIONS)
+      .poll(async () => (await probe(firstMember.endpoint, '/health')).text, POLL_OPTIONS)
       .toBe('{"health":"false","reason":"ALARM NOSPACE"}');
-    const full = await scrape(first.endpoint);
+    const full = await scrape(firstMember.endpoint);
     expect(full.value('etcd_debugging_server_alarms', { alarm_type: 'NOSPACE' })).toBe(1);
     expect(computeQuotaUsage(full)).toBeGreaterThan(0.9);
     const { header } = (await call('kv/range', { key: 'aw==' })) as { header: { revision: string } };
     await call('kv/compaction', { revision: header.revision, physical: true });
-    await expect.poll(async () => (await probe(first.endpoint, '/health')).status, POLL_OPTIONS).toBe(200);
-    const compacted = await scrape(first.endpoint);
+    await expect.poll(async () => (await probe(firstMember.endpoint, '/health')).status, POLL_OPTIONS).toBe(200);
+    const compacted = await scrape(firstMember.endpoint);
     expect(computeQuotaUsage(compacted)).toBeLessThan(0.2);
     expect(compacted.value('etcd_debugging_server_alarms')).toBeUndefined();
     const status = await call('maintenance/status', {});
@@ -126,19 +129,19 @@ describe('metrics and probes agree', () => {
     expect(compacted.value('roster_db_file_bytes')).toBeGreaterThan(compacted.value('roster_store_used_bytes')!);
   });
 
-  it('for a member that has lost its peers or is waiting for them at startup', async () => {
+  it('when a member has lost its peers or is waiting for them at startup', async () => {
     const { members } = (await call('cluster/member/list', {})) as { members: { ID: string; isLearner?: boolean }[] };
     const ID = members.find(({ isLearner }) => isLearner === true)!.ID;
     await expect.poll(async () => 'code' in (await call('cluster/member/promote', { ID })), POLL_OPTIONS).toBe(false);
-    expect((await scrape(first.endpoint)).value('etcd_server_learner_promote_successes')).toBe(1);
-    await first.kill();
+    expect((await scrape(firstMember.endpoint)).value('etcd_server_learner_promote_successes')).toBe(1);
+    await firstMember.kill();
     await expect
-      .poll(async () => (await probe(second.endpoint, '/health')).text, POLL_OPTIONS)
+      .poll(async () => (await probe(secondMember.endpoint, '/health')).text, POLL_OPTIONS)
       .toBe('{"health":"false","reason":"RAFT NO LEADER"}');
-    expect((await scrape(second.endpoint)).value('etcd_server_has_leader')).toBe(0);
-    expect(await probe(second.endpoint, '/livez')).toMatchObject({ status: 200 });
-    await second.kill();
-    second.launch(['--listen-metrics-urls', `http://${metricsEndpoint}`]);
+    expect((await scrape(secondMember.endpoint)).value('etcd_server_has_leader')).toBe(0);
+    expect(await probe(secondMember.endpoint, '/livez')).toMatchObject({ status: 200 });
+    await secondMember.kill();
+    secondMember.launch(['--listen-metrics-urls', `http://${metricsEndpoint}`]);
     const probeHealth = () => probe(metricsEndpoint, '/health').catch(() => undefined);
     await expect
       .poll(probeHealth, POLL_OPTIONS)

@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { rosterError } from '../../../../core/errors.ts';
 import { PENDING_REQUESTS_HIGH_WATER_MARK, RequestGate } from '../../../../lib/grpc/call/request-gate.ts';
-import type { CheckDone } from '../../../../lib/grpc/call/service.ts';
+import type { CheckCallback } from '../../../../lib/grpc/call/service.ts';
 import { CheckedStream, PENDING_CHECKS_MAX } from '../../../../server/api/rpc/checked-stream.ts';
 import { Stream } from './harness.ts';
 
 function open(requests?: RequestGate) {
   const seen: unknown[] = [];
-  const checks: CheckDone[] = [];
+  const checks: CheckCallback[] = [];
   const responder = new Stream();
   const stream = new CheckedStream(responder, (_request, done) => void checks.push(done), requests).begin({
     message: (request) => void seen.push(request),

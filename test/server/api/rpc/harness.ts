@@ -163,11 +163,11 @@ export class RpcHarness {
   }
 
   /** Opens a stream. If `onlyEncodes` is set, the transport encodes each response immediately. */
-  open(path: string, metadata: Record<string, string> = {}, onlyEncodes = false): Stream {
+  open(path: string, metadata: Record<string, string> = {}, encodesImmediately = false): Stream {
     const method = this.#findMethod(path);
     if (method.kind !== 'stream') throw new Error(`${path} is no stream`);
-    const stream = new Stream(onlyEncodes ? method.response : undefined);
-    stream.handler = method.open({ ...createCallContext(metadata), onlyEncodes }, stream);
+    const stream = new Stream(encodesImmediately ? method.response : undefined);
+    stream.handler = method.open({ ...createCallContext(metadata), onlyEncodes: encodesImmediately }, stream);
     this.settle();
     return stream;
   }

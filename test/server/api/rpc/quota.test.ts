@@ -32,10 +32,10 @@ function createQuota(r: RpcHarness, bytesMax: number, manualDisarm = false, disk
   return { quota, look: check, lines, alarms: () => machine.alarms.list() };
 }
 
-const fill = (r: RpcHarness, pairs: number) => {
+const fillStore = (r: RpcHarness, pairs: number) => {
   for (let i = 0; i < pairs; i++) r.ok(`${KV}/Put`, { key: `k${i}`, value: Buffer.alloc(1000) });
 };
-const clear = (r: RpcHarness) => {
+const clearStore = (r: RpcHarness) => {
   r.ok(`${KV}/DeleteRange`, { key: 'k', range_end: 'l' });
   r.ok(`${KV}/Compact`, { revision: r.context.machine.store.revision });
 };
@@ -45,16 +45,16 @@ describe('Quota', () => {
     const r = new RpcHarness();
     const { look, alarms, lines } = createQuota(r, 20_000);
     look();
-    fill(r, 15);
+    fillStore(r, 15);
     look();
     expect(alarms()).toEqual([]);
-    fill(r, 25);
+    fillStore(r, 25);
     look();
     expect(alarms()).toEqual([{ memberID: 1n, alarm: NOSPACE }]);
     expect(r.code(`${KV}/Put`, { key: 'x' })).toBe('NoSpace');
     look();
     expect(r.ok<m.StatusResponse>('/etcdserverpb.Maintenance/Status').errors).toEqual(['memberID:1 alarm:NOSPACE']);
-    clear(r);
+    clearStore(r);
     look();
     expect(alarms()).toEqual([]);
     expect(r.code(`${KV}/Put`, { key: 'x' })).toBe('ok');
@@ -66,7 +66,7 @@ describe('Quota', () => {
   it('keeps the alarm until usage is well below the limit', () => {
     const r = new RpcHarness();
     const { look, alarms } = createQuota(r, 20_000);
-    fill(r, 20);
+    fillStore(r, 20);
     look();
     expect(alarms()).toHaveLength(1);
     r.ok(`${KV}/DeleteRange`, { key: 'k0' });
@@ -79,7 +79,7 @@ describe('Quota', () => {
   it('keeps an alarm raised by a rejected write just below the limit', () => {
     const r = new RpcHarness();
     const { quota, look, alarms } = createQuota(r, 20_000);
-    fill(r, 18);
+    fillStore(r, 18);
     const remainingBytes = 20_000 - r.context.machine.usedBytes;
     expect(quota.usedPart).toBeGreaterThan(0.9);
     expect(quota.fits(remainingBytes)).toBe(false);
@@ -93,9 +93,9 @@ describe('Quota', () => {
   it('requires a manual disarm when configured to, as etcd does', () => {
     const r = new RpcHarness();
     const { look, alarms } = createQuota(r, 20_000, true);
-    fill(r, 25);
+    fillStore(r, 25);
     look();
-    clear(r);
+    clearStore(r);
     look();
     expect(alarms()).toHaveLength(1);
     const disarm = { action: m.AlarmAction.values.DEACTIVATE, memberID: 1n, alarm: NOSPACE };
@@ -131,7 +131,7 @@ describe('Quota', () => {
     const r = new RpcHarness();
     const disk = { isFull: false, fits: () => !disk.isFull };
     const { quota, look, alarms } = createQuota(r, 20_000, false, disk);
-    fill(r, 18);
+    fillStore(r, 18);
     expect(quota.usedPart).toBeGreaterThan(0.9);
     expect(quota.fits(1)).toBe(true);
     disk.isFull = true;
@@ -178,7 +178,7 @@ describe('withQuota()', () => {
       r.settle();
       return result instanceof RosterError ? result.code : result === undefined ? 'waits' : 'ok';
     };
-    fill(r, 18);
+    fillStore(r, 18);
     const { usedBytes } = r.context.machine;
     const room = 20_000 - usedBytes - 256 - 1;
     expect(run('Put', { key: 'x', value: Buffer.alloc(room) })).toBe('NoSpace');
@@ -192,7 +192,7 @@ describe('withQuota()', () => {
     ).toBe('ok');
     expect(run('DeleteRange', { key: 'k2' })).toBe('ok');
     expect(run('Range', { key: 'k2' })).toBe('ok');
-    clear(r);
+    clearStore(r);
     quota.tick();
     r.settle();
     expect(run('Put', { key: 'x', value: Buffer.alloc(room) })).toBe('ok');

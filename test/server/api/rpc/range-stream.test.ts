@@ -9,7 +9,7 @@ import { scaleRuns } from '../../../support/tier.ts';
 import { RpcHarness, type Stream } from './harness.ts';
 
 const KV = '/etcdserverpb.KV';
-const ALL = { key: '\0', range_end: '\0' };
+const ALL_KEYS = { key: '\0', range_end: '\0' };
 
 function createFilledHarness(pairs: number, bytes = 10): RpcHarness {
   const r = new RpcHarness();
@@ -21,7 +21,7 @@ const key = (i: number) => `k${String(i).padStart(6, '0')}`;
 
 /** Reads the full range in a single call, for comparison. */
 const readAll = (r: RpcHarness) =>
-  r.context.machine.range({ ...createDefaultMessage(m.RangeRequest), ...ALL }) as m.RangeResponse;
+  r.context.machine.range({ ...createDefaultMessage(m.RangeRequest), ...ALL_KEYS }) as m.RangeResponse;
 
 async function waitForEnd(r: RpcHarness, stream: Stream): Promise<void> {
   while (stream.ended === undefined) {
@@ -59,7 +59,7 @@ describe.each([
 ])('RangeStream with key-value pairs %s', (_, asBytes) => {
   it('sends chunks of increasing size, with the count and header in the last chunk', async () => {
     const r = createFilledHarness(2000);
-    const { pieces, whole } = await streamRange(r, ALL, asBytes);
+    const { pieces, whole } = await streamRange(r, ALL_KEYS, asBytes);
     expect(pieces.slice(0, 4).map(({ kvs }) => kvs.length)).toEqual([10, 20, 40, 80]);
     expect(Math.max(...pieces.map(({ kvs }) => kvs.length))).toBe(CHUNK_LIMITS.pairs);
     for (const piece of pieces.slice(0, -1)) expect(piece).toEqual({ kvs: piece.kvs, more: false, count: 0 });
@@ -102,7 +102,7 @@ describe.each([
     const r = createFilledHarness(3000);
     const { kvs, count } = readAll(r);
     const stream = r.open(`${KV}/RangeStream`, {}, asBytes);
-    stream.handler.message({ ...createDefaultMessage(m.RangeRequest), ...ALL });
+    stream.handler.message({ ...createDefaultMessage(m.RangeRequest), ...ALL_KEYS });
     for (let i = 0; stream.ended === undefined; i++) {
       r.ok(`${KV}/Put`, { key: key(2999 - i), value: Buffer.from('later') });
       r.ok(`${KV}/DeleteRange`, { key: key(1500 + i) });
@@ -123,7 +123,7 @@ describe.each([
       stream.sent.push(response);
       return false;
     };
-    stream.handler.message({ ...createDefaultMessage(m.RangeRequest), ...ALL });
+    stream.handler.message({ ...createDefaultMessage(m.RangeRequest), ...ALL_KEYS });
     await r.settleAsync();
     expect(stream.sent).toHaveLength(1);
     r.ok(`${KV}/Put`, { key: key(299) });
@@ -145,12 +145,12 @@ describe.each([
       { min_mod_revision: 2 },
       { max_create_revision: 3 },
     ]) {
-      outcomes.push((await streamRange(r, { ...ALL, ...overrides }, asBytes)).outcome);
+      outcomes.push((await streamRange(r, { ...ALL_KEYS, ...overrides }, asBytes)).outcome);
     }
     expect(outcomes).toEqual(Array(4).fill('Other'));
     expect((await streamRange(r, { key: '' }, asBytes)).outcome).toBe('EmptyKey');
-    expect((await streamRange(r, { ...ALL, sort_order: 7 }, asBytes)).outcome).toBe('InvalidSortOption');
-    expect((await streamRange(r, { ...ALL, sort_order: 1 }, asBytes)).whole).toMatchObject({ count: 3 });
+    expect((await streamRange(r, { ...ALL_KEYS, sort_order: 7 }, asBytes)).outcome).toBe('InvalidSortOption');
+    expect((await streamRange(r, { ...ALL_KEYS, sort_order: 1 }, asBytes)).whole).toMatchObject({ count: 3 });
     expect((await streamRange(r, { key: 'none' }, asBytes)).pieces).toEqual([
       { header: expect.objectContaining({ revision: 4 }), kvs: [], more: false, count: 0 },
     ]);
@@ -160,7 +160,7 @@ describe.each([
 describe('a large Range', () => {
   it('is read in slices at a single revision, and other requests are served in between', async () => {
     const r = createFilledHarness(RANGE_TURN_PAIRS_MAX + 500);
-    const large = r.begin(`${KV}/Range`, ALL);
+    const large = r.begin(`${KV}/Range`, ALL_KEYS);
     r.settle();
     expect(large.outcome).toBe('waits');
     r.ok(`${KV}/Put`, { key: key(5), value: Buffer.from('later') });
@@ -191,9 +191,9 @@ describe('a large Range', () => {
     ];
     for (const overrides of variants) {
       const expected = roundTrip(
-        r.context.machine.range({ ...createDefaultMessage(m.RangeRequest), ...ALL, ...overrides }),
+        r.context.machine.range({ ...createDefaultMessage(m.RangeRequest), ...ALL_KEYS, ...overrides }),
       );
-      const pending = r.begin(`${KV}/Range`, { ...ALL, ...overrides });
+      const pending = r.begin(`${KV}/Range`, { ...ALL_KEYS, ...overrides });
       await r.settleAsync();
       const { kvs, count, more: left } = roundTrip(pending.result!);
       expect({ kvs, count, left }).toEqual({ kvs: expected.kvs, count: expected.count, left: expected.more });

@@ -10,7 +10,7 @@ const MiB = 2 ** 20;
 const uncanceledCaller = { cancelled: false, onCancel: () => {} };
 
 describe('ReadBudget', () => {
-  const createBudget = (waitMs = 60_000) => new ReadBudget({ bytesMax: 100, waitMs, waitingMax: 2 });
+  const createBudget = (waitMs = 60_000) => new ReadBudget({ bytesMax: 100, waitMs, queuedReadsMax: 2 });
   const reserve = (
     budget: ReadBudget,
     bytes: number,
@@ -32,7 +32,7 @@ describe('ReadBudget', () => {
     (first![0] as Reservation).release();
     (first![0] as Reservation).release();
     (small![0] as Reservation).release();
-    expect([large!.length, budget.reservedBytes, budget.waiting]).toEqual([1, 80, 0]);
+    expect([large!.length, budget.reservedBytes, budget.queueLength]).toEqual([1, 80, 0]);
   });
 
   it('grants the entire budget to an oversized read once no other read is active', () => {
@@ -56,7 +56,7 @@ describe('ReadBudget', () => {
     await expect.poll(() => timedOutResults).toEqual([expect.stringContaining('wait a moment and try again')]);
     waiting.cancel();
     (first as Reservation).release();
-    expect([budget.reservedBytes, budget.waiting, timedOutResults.length, canceledResults.length]).toEqual([
+    expect([budget.reservedBytes, budget.queueLength, timedOutResults.length, canceledResults.length]).toEqual([
       0, 0, 1, 1,
     ]);
   });
@@ -64,7 +64,7 @@ describe('ReadBudget', () => {
 
 /** Creates a member with 30 MiB of data in 3,000 keys and a read budget of 20 MiB. */
 function createFilledHarness(): RpcHarness {
-  const r = new RpcHarness({ reads: new ReadBudget({ bytesMax: 20 * MiB, waitMs: 60_000, waitingMax: 100 }) });
+  const r = new RpcHarness({ reads: new ReadBudget({ bytesMax: 20 * MiB, waitMs: 60_000, queuedReadsMax: 100 }) });
   for (let i = 0; i < 300; i++) {
     const value = Buffer.alloc(10 * 1024, i);
     const success = Array.from({ length: 10 }, (_, j) => ({
@@ -79,13 +79,13 @@ class ChunkedCall extends PendingCall {
   readonly takesPieces = true;
 }
 
-const ALL = { key: '\0', range_end: '\0' };
+const ALL_KEYS = { key: '\0', range_end: '\0' };
 const RANGE = '/etcdserverpb.KV/Range';
 
 describe('large reads', () => {
   const r = createFilledHarness();
   const { reads } = r.context;
-  const begin = (request: object, path = RANGE) => r.begin(path, { ...ALL, ...request }, {}, new ChunkedCall({}));
+  const begin = (request: object, path = RANGE) => r.begin(path, { ...ALL_KEYS, ...request }, {}, new ChunkedCall({}));
 
   it('never exceed the combined budget and queue when it is exhausted', async () => {
     const half = { key: 'k0', range_end: 'k2', sort_target: m.SortTarget.values.MOD };
@@ -104,7 +104,7 @@ describe('large reads', () => {
     }
     expect(peakBytes).toBeGreaterThan(10 * MiB);
     expect(peakBytes).toBeLessThanOrEqual(20 * MiB);
-    expect([reads.reservedBytes, reads.waiting]).toEqual([0, 0]);
+    expect([reads.reservedBytes, reads.queueLength]).toEqual([0, 0]);
   });
 
   it('are rejected if a single result exceeds the budget', async () => {
@@ -134,12 +134,12 @@ describe('large reads', () => {
   });
 
   it('count against the budget in transactions and in deletes that return previous values', () => {
-    const request_range = { ...createDefaultMessage(m.RangeRequest), ...ALL };
+    const request_range = { ...createDefaultMessage(m.RangeRequest), ...ALL_KEYS };
     const txn = r.call('/etcdserverpb.KV/Txn', { success: [{ request_range }] });
     expect((txn as RosterError).message).toContain('the result needs more than 20 MiB');
-    const deletion = r.call('/etcdserverpb.KV/DeleteRange', { ...ALL, prev_kv: true });
+    const deletion = r.call('/etcdserverpb.KV/DeleteRange', { ...ALL_KEYS, prev_kv: true });
     expect((deletion as RosterError).message).toContain('the result needs more than 20 MiB');
-    expect(r.ok<m.RangeResponse>(RANGE, { ...ALL, count_only: true }).count).toBe(3000);
+    expect(r.ok<m.RangeResponse>(RANGE, { ...ALL_KEYS, count_only: true }).count).toBe(3000);
   });
 
   it('do not block small reads, which reserve nothing', () => {
@@ -150,7 +150,7 @@ describe('large reads', () => {
     expect(r.ok<m.RangeResponse>(RANGE, { key: 'k1/', range_end: 'k10' }).kvs).toHaveLength(10);
     // A read of a few large values does not count as small.
     const large = begin({ limit: Math.ceil(SMALL_READ_BYTES / 10_000) + 1 });
-    expect([large.outcome, reads.waiting]).toEqual(['waits', 1]);
+    expect([large.outcome, reads.queueLength]).toEqual(['waits', 1]);
     large.cancel();
     expect(large.outcome).toBe('etcdserver: request canceled');
     all[0]!.release();
@@ -158,11 +158,11 @@ describe('large reads', () => {
 });
 
 it("keeps a transaction's memory reserved until its response has been sent", async () => {
-  const r = new RpcHarness({ reads: new ReadBudget({ bytesMax: 20 * MiB, waitMs: 60_000, waitingMax: 100 }) });
+  const r = new RpcHarness({ reads: new ReadBudget({ bytesMax: 20 * MiB, waitMs: 60_000, queuedReadsMax: 100 }) });
   for (let i = 0; i < 10; i++) r.ok('/etcdserverpb.KV/Put', { key: `k${i}`, value: Buffer.alloc(500_000) });
   const sent: (() => void)[] = [];
   const call = Object.assign(new PendingCall({}), { whenSent: (free: () => void) => void sent.push(free) });
-  const request_range = { ...createDefaultMessage(m.RangeRequest), ...ALL };
+  const request_range = { ...createDefaultMessage(m.RangeRequest), ...ALL_KEYS };
   r.begin('/etcdserverpb.KV/Txn', { success: [{ request_range }] }, {}, call);
   await r.settleAsync();
   expect([call.outcome, sent.length, r.context.reads.reservedBytes > 5_000_000]).toEqual(['ok', 1, true]);

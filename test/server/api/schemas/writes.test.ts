@@ -1,13 +1,13 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { RosterError } from '../../../../core/errors.ts';
-import { CHECK_BYTES_MAX, CHECKS_MAX, Checker, SLOW_CHECKS_MAX } from '../../../../server/api/schemas/checker.ts';
+import { CHECK_BYTES_MAX, CHECKS_MAX, SchemaChecker, SLOW_CHECKS_MAX } from '../../../../server/api/schemas/checker.ts';
 import { send } from '../kv/http-requests.ts';
 import { TestMember } from '../security/member.ts';
 
 const PUT = '/etcdserverpb.KV/Put';
 const TXN = '/etcdserverpb.KV/Txn';
-const SCHEMAS = '/_roster/schemas/';
-const PORTS = '{"additionalProperties": {"type": "integer"}}';
+const SCHEMAS_PREFIX = '/_roster/schemas/';
+const PORTS_SCHEMA = '{"additionalProperties": {"type": "integer"}}';
 const BACKTRACKING_SCHEMA = '{"additionalProperties": {"pattern": "^(a+)+$"}}';
 const BACKTRACKING_INPUT = `${'a'.repeat(100)}!`;
 
@@ -31,7 +31,9 @@ const sendForm = async (method: string, path: string, body: string) => {
 beforeAll(async () => {
   member = await TestMember.start();
   // Members agree on the cluster version shortly after startup.
-  await vi.waitUntil(async () => 'message' in (await put(`${SCHEMAS}/ports/`, PORTS)), { timeout: 60_000 });
+  await vi.waitUntil(async () => 'message' in (await put(`${SCHEMAS_PREFIX}/ports/`, PORTS_SCHEMA)), {
+    timeout: 60_000,
+  });
 });
 afterAll(() => member.stop());
 
@@ -96,10 +98,10 @@ it('skips validation for writes without a value', async () => {
 });
 
 it('applies the most specific schema and falls back to the outer schema when it is deleted', async () => {
-  await put(`${SCHEMAS}/ports/named/`, '{"additionalProperties": {"enum": ["http"]}}');
+  await put(`${SCHEMAS_PREFIX}/ports/named/`, '{"additionalProperties": {"enum": ["http"]}}');
   expect(await put('/ports/named/a', 'http')).toHaveProperty('message');
   expect(await put('/ports/named/a', '1')).toEqual(schemaError('/ports/named/a', 'expected "http"', '/ports/named/'));
-  await member.ok('/etcdserverpb.KV/DeleteRange', { key: `${SCHEMAS}/ports/named/` });
+  await member.ok('/etcdserverpb.KV/DeleteRange', { key: `${SCHEMAS_PREFIX}/ports/named/` });
   expect(await put('/ports/named/a', 'http')).toHaveProperty('text', expect.stringMatching(/schema of \/ports\/\)$/));
 });
 
@@ -107,31 +109,36 @@ describe('a new schema', () => {
   it.each([
     ['/a/', '{"properties": {"a": {"typ": "integer"}}}', 'is not a known keyword: did you mean type?'],
     ['/a/', `{"title": "${'a'.repeat(65_536)}"}`, 'schemas are limited to 64 KiB'],
-    ['/a', PORTS, 'a schema prefix must end with a slash'],
-    ['/', PORTS, "cannot apply to Roster's internal keys under /_roster/"],
-    ['/roster/apply/', PORTS, "cannot apply to Roster's internal keys under /roster/"],
-    [`/${'a'.repeat(1_023)}/`, PORTS, 'limited to 1024 bytes'],
+    ['/a', PORTS_SCHEMA, 'a schema prefix must end with a slash'],
+    ['/', PORTS_SCHEMA, "cannot apply to Roster's internal keys under /_roster/"],
+    ['/roster/apply/', PORTS_SCHEMA, "cannot apply to Roster's internal keys under /roster/"],
+    [`/${'a'.repeat(1_023)}/`, PORTS_SCHEMA, 'limited to 1024 bytes'],
   ])('is rejected if invalid (case %#)', async (prefix, schema, rule) => {
-    expect(await put(SCHEMAS + prefix, schema)).toEqual({ code: 3, text: expect.stringContaining(rule) });
+    expect(await put(SCHEMAS_PREFIX + prefix, schema)).toEqual({ code: 3, text: expect.stringContaining(rule) });
   });
 
   it('is rejected beyond the limit of 1,000, while existing schemas can still be updated', async () => {
     for (let first = 1; first < 1_000; first += 111) {
-      const success = Array.from({ length: 111 }, (_, i) => putOp(`${SCHEMAS}/many/${first + i}/`, PORTS));
+      const success = Array.from({ length: 111 }, (_, i) =>
+        putOp(`${SCHEMAS_PREFIX}/many/${first + i}/`, PORTS_SCHEMA),
+      );
       await member.ok(TXN, { success });
     }
-    expect(await put(`${SCHEMAS}/more/`, PORTS)).toHaveProperty(
+    expect(await put(`${SCHEMAS_PREFIX}/more/`, PORTS_SCHEMA)).toHaveProperty(
       'text',
       expect.stringContaining('limited to 1000 schemas'),
     );
-    expect(await put(`${SCHEMAS}/many/1/`, '{}')).toHaveProperty('message');
-    await member.ok('/etcdserverpb.KV/DeleteRange', { key: `${SCHEMAS}/many/`, range_end: `${SCHEMAS}/many0` });
+    expect(await put(`${SCHEMAS_PREFIX}/many/1/`, '{}')).toHaveProperty('message');
+    await member.ok('/etcdserverpb.KV/DeleteRange', {
+      key: `${SCHEMAS_PREFIX}/many/`,
+      range_end: `${SCHEMAS_PREFIX}/many0`,
+    });
   });
 
   it('is rejected while a member may run an older version', async () => {
     const downgraded = await TestMember.start();
     try {
-      const schema = pair(`${SCHEMAS}/a/`, PORTS);
+      const schema = pair(`${SCHEMAS_PREFIX}/a/`, PORTS_SCHEMA);
       await expect.poll(() => downgraded.callGrpc(PUT, schema)).toHaveProperty('message');
       await downgraded.ok('/etcdserverpb.Maintenance/Downgrade', { action: 1, version: '0.1' });
       expect(await downgraded.callGrpc(PUT, schema)).toEqual({ code: 9, text: expect.stringContaining('not capable') });
@@ -143,7 +150,7 @@ describe('a new schema', () => {
 
 describe('a pattern with catastrophic backtracking', () => {
   it('rejects the write without blocking other writes', async () => {
-    await put(`${SCHEMAS}/names/`, BACKTRACKING_SCHEMA);
+    await put(`${SCHEMAS_PREFIX}/names/`, BACKTRACKING_SCHEMA);
     const rule = expect.stringMatching(/^etcdserver: \/names\/a: validation timed out; .*\(schema of \/names\/\)$/);
     expect(await put('/names/a', BACKTRACKING_INPUT)).toEqual({ code: 3, text: rule });
     let rejected = 0;
@@ -161,15 +168,15 @@ describe('a pattern with catastrophic backtracking', () => {
 });
 
 describe('queued checks', () => {
-  const add = (checker: Checker, schema: string, key: string, value: string) =>
+  const add = (checker: SchemaChecker, schema: string, key: string, value: string) =>
     new Promise<unknown>((resolve) => {
       const done = (result: unknown) => resolve(result instanceof RosterError ? result.code : result);
       checker.add({ prefix: schema, key, job: { schema, values: [[key, value]] }, done });
     });
 
   it('are limited by count and by size', async () => {
-    const checker = new Checker();
-    const many = await Promise.all(Array.from({ length: CHECKS_MAX + 1 }, () => add(checker, PORTS, 'a', '1')));
+    const checker = new SchemaChecker();
+    const many = await Promise.all(Array.from({ length: CHECKS_MAX + 1 }, () => add(checker, PORTS_SCHEMA, 'a', '1')));
     expect(many.slice(-2)).toEqual([null, 'RequestTooManyRequests']);
     const large = add(checker, '{}', 'a', 'a'.repeat(CHECK_BYTES_MAX - 1));
     expect(await add(checker, '{}', 'a', '')).toBe('RequestTooManyRequests');
@@ -178,11 +185,11 @@ describe('queued checks', () => {
   });
 
   it('all move off the fast thread when several keys under their schema are slow', async () => {
-    const checker = new Checker();
+    const checker = new SchemaChecker();
     const slowChecks = Array.from({ length: 200 }, (_, i) =>
       add(checker, BACKTRACKING_SCHEMA, `k${i}`, BACKTRACKING_INPUT),
     );
-    expect(await add(checker, PORTS, 'a', '1')).toBeNull();
+    expect(await add(checker, PORTS_SCHEMA, 'a', '1')).toBeNull();
     await checker.close();
     const rejected = (await Promise.all(slowChecks)).filter((result) => result === 'RequestTooManyRequests');
     expect(rejected.length).toBeGreaterThan(180);

@@ -24,11 +24,11 @@ const USERS = ['none', 'reader', 'writer', 'both', 'root'] as const;
 type User = (typeof USERS)[number];
 type AllowedUsers = 'anybody' | readonly User[];
 
-const ALL = USERS;
-const ROOT = ['root'] as const;
-const READ = ['reader', 'both', 'root'] as const;
-const WRITE = ['writer', 'both', 'root'] as const;
-const BOTH = ['both', 'root'] as const;
+const ALL_USERS = USERS;
+const ROOT_ONLY = ['root'] as const;
+const READERS = ['reader', 'both', 'root'] as const;
+const WRITERS = ['writer', 'both', 'root'] as const;
+const READ_WRITERS = ['both', 'root'] as const;
 
 interface Case {
   readonly path: string;
@@ -45,18 +45,18 @@ const rpcCase = (path: string, name: string, who: AllowedUsers, request: object 
   allowedUsers: who,
   request,
 });
-const kv = (method: string, name: string, who: AllowedUsers, request: object) =>
-  rpcCase(`/etcdserverpb.KV/${method}`, name, who, request);
-const history = (method: string, name: string, who: AllowedUsers, request: object) =>
-  rpcCase(`/roster.History/${method}`, name, who, request);
+const kv = (method: string, name: string, allowedUsers: AllowedUsers, request: object) =>
+  rpcCase(`/etcdserverpb.KV/${method}`, name, allowedUsers, request);
+const history = (method: string, name: string, allowedUsers: AllowedUsers, request: object) =>
+  rpcCase(`/roster.History/${method}`, name, allowedUsers, request);
 const lease = (method: string, name: string, who: AllowedUsers, request: object = {}) =>
   rpcCase(`/etcdserverpb.Lease/${method}`, name, who, request);
-const auth = (method: string, who: AllowedUsers, request: object = {}, name = '') =>
-  rpcCase(`/etcdserverpb.Auth/${method}`, name, who, request);
-const maintenance = (method: string, who: AllowedUsers, request: object = {}, name = '') =>
-  rpcCase(`/etcdserverpb.Maintenance/${method}`, name, who, request);
-const watch = (name: string, who: AllowedUsers, key: string, range_end = '') =>
-  rpcCase('/etcdserverpb.Watch/Watch', name, who, {
+const auth = (method: string, allowedUsers: AllowedUsers, request: object = {}, name = '') =>
+  rpcCase(`/etcdserverpb.Auth/${method}`, name, allowedUsers, request);
+const maintenance = (method: string, allowedUsers: AllowedUsers, request: object = {}, name = '') =>
+  rpcCase(`/etcdserverpb.Maintenance/${method}`, name, allowedUsers, request);
+const watch = (name: string, allowedUsers: AllowedUsers, key: string, range_end = '') =>
+  rpcCase('/etcdserverpb.Watch/Watch', name, allowedUsers, {
     create_request: { ...createDefaultMessage(m.WatchCreateRequest), key, range_end },
   });
 
@@ -66,27 +66,27 @@ const FORBIDDEN_LEASE = 6n;
 const EMPTY_LEASE = 7n;
 const LOCK_LEASE = 8n;
 
-const lock = (method: string, name: string, who: AllowedUsers, request: object) =>
-  rpcCase(`/v3lockpb.Lock/${method}`, name, who, request);
-const election = (method: string, name: string, who: AllowedUsers, request: object) =>
-  rpcCase(`/v3electionpb.Election/${method}`, name, who, request);
+const lock = (method: string, name: string, allowedUsers: AllowedUsers, request: object) =>
+  rpcCase(`/v3lockpb.Lock/${method}`, name, allowedUsers, request);
+const election = (method: string, name: string, allowedUsers: AllowedUsers, request: object) =>
+  rpcCase(`/v3electionpb.Election/${method}`, name, allowedUsers, request);
 const leader = { name: 'bb', key: 'bb/8', rev: 1, lease: LOCK_LEASE };
 const forbiddenLeader = { name: 'z', key: 'z/6', rev: 1, lease: FORBIDDEN_LEASE };
 const value = new Uint8Array([1]);
 
 const OPS: [string, AllowedUsers, m.RequestOp[], m.Compare[]][] = [
-  ['a range', READ, [get('a')], []],
-  ['a range beyond the permission', ROOT, [get('a', { range_end: '\0' })], []],
-  ['a put', WRITE, [put('a')], []],
-  ['a put of a forbidden key', ROOT, [put('z')], []],
-  ['a put with prev_kv', BOTH, [put('a', '', { prev_kv: true })], []],
-  ['a put with a lease', WRITE, [put('a', '', { lease: PERMITTED_LEASE })], []],
-  ['a put with a lease that has a forbidden key', ROOT, [put('a', '', { lease: FORBIDDEN_LEASE })], []],
-  ['a delete', WRITE, [{ request_delete_range: deleteRequest('a') }], []],
-  ['a delete with prev_kv', BOTH, [{ request_delete_range: deleteRequest('a', '', { prev_kv: true }) }], []],
-  ['an open-ended delete', ROOT, [{ request_delete_range: deleteRequest('y', '\0') }], []],
-  ['a compare', READ, [], [compare({ key: 'a' })]],
-  ['a compare of a range beyond the permission', ROOT, [], [compare({ key: 'a', range_end: 'd' })]],
+  ['a range', READERS, [get('a')], []],
+  ['a range beyond the permission', ROOT_ONLY, [get('a', { range_end: '\0' })], []],
+  ['a put', WRITERS, [put('a')], []],
+  ['a put of a forbidden key', ROOT_ONLY, [put('z')], []],
+  ['a put with prev_kv', READ_WRITERS, [put('a', '', { prev_kv: true })], []],
+  ['a put with a lease', WRITERS, [put('a', '', { lease: PERMITTED_LEASE })], []],
+  ['a put with a lease that has a forbidden key', ROOT_ONLY, [put('a', '', { lease: FORBIDDEN_LEASE })], []],
+  ['a delete', WRITERS, [{ request_delete_range: deleteRequest('a') }], []],
+  ['a delete with prev_kv', READ_WRITERS, [{ request_delete_range: deleteRequest('a', '', { prev_kv: true }) }], []],
+  ['an open-ended delete', ROOT_ONLY, [{ request_delete_range: deleteRequest('y', '\0') }], []],
+  ['a compare', READERS, [], [compare({ key: 'a' })]],
+  ['a compare of a range beyond the permission', ROOT_ONLY, [], [compare({ key: 'a', range_end: 'd' })]],
 ];
 
 const TXNS = OPS.flatMap(([name, who, ops, compares]) => {
@@ -102,106 +102,106 @@ const TXNS = OPS.flatMap(([name, who, ops, compares]) => {
 });
 
 const CASES: Case[] = [
-  kv('Range', 'a key', READ, rangeRequest('a')),
-  kv('Range', 'a key, serializable', READ, rangeRequest('a', { serializable: true })),
-  kv('Range', 'the whole permitted range', READ, rangeRequest('a', { range_end: 'c' })),
-  kv('Range', 'beyond the permitted range', ROOT, rangeRequest('a', { range_end: 'd' })),
-  kv('Range', 'an open-ended range', ROOT, rangeRequest('a', { range_end: '\0' })),
-  kv('Range', 'the count of all keys', ROOT, rangeRequest('\0', { range_end: '\0', count_only: true })),
-  kv('Range', 'a forbidden key', ROOT, rangeRequest('x')),
-  kv('RangeStream', 'a key', READ, rangeRequest('a')),
-  kv('RangeStream', 'a key, serializable', READ, rangeRequest('a', { serializable: true })),
-  kv('RangeStream', 'beyond the permitted range', ROOT, rangeRequest('a', { range_end: 'd' })),
+  kv('Range', 'a key', READERS, rangeRequest('a')),
+  kv('Range', 'a key, serializable', READERS, rangeRequest('a', { serializable: true })),
+  kv('Range', 'the whole permitted range', READERS, rangeRequest('a', { range_end: 'c' })),
+  kv('Range', 'beyond the permitted range', ROOT_ONLY, rangeRequest('a', { range_end: 'd' })),
+  kv('Range', 'an open-ended range', ROOT_ONLY, rangeRequest('a', { range_end: '\0' })),
+  kv('Range', 'the count of all keys', ROOT_ONLY, rangeRequest('\0', { range_end: '\0', count_only: true })),
+  kv('Range', 'a forbidden key', ROOT_ONLY, rangeRequest('x')),
+  kv('RangeStream', 'a key', READERS, rangeRequest('a')),
+  kv('RangeStream', 'a key, serializable', READERS, rangeRequest('a', { serializable: true })),
+  kv('RangeStream', 'beyond the permitted range', ROOT_ONLY, rangeRequest('a', { range_end: 'd' })),
   kv(
     'RangeStream',
     'an open-ended range, serializable',
-    ROOT,
+    ROOT_ONLY,
     rangeRequest('a', { range_end: '\0', serializable: true }),
   ),
-  kv('Put', 'a key', WRITE, putRequest('a')),
-  kv('Put', 'with prev_kv', BOTH, putRequest('a', '', { prev_kv: true })),
-  kv('Put', 'with a lease', WRITE, putRequest('a', '', { lease: PERMITTED_LEASE })),
-  kv('Put', 'with a lease that has a forbidden key', ROOT, putRequest('a', '', { lease: FORBIDDEN_LEASE })),
-  kv('Put', 'a forbidden key', ROOT, putRequest('z')),
-  kv('DeleteRange', 'a key', WRITE, deleteRequest('a1')),
-  kv('DeleteRange', 'with prev_kv', BOTH, deleteRequest('a1', '', { prev_kv: true })),
-  kv('DeleteRange', 'an open-ended range', ROOT, deleteRequest('y', '\0')),
+  kv('Put', 'a key', WRITERS, putRequest('a')),
+  kv('Put', 'with prev_kv', READ_WRITERS, putRequest('a', '', { prev_kv: true })),
+  kv('Put', 'with a lease', WRITERS, putRequest('a', '', { lease: PERMITTED_LEASE })),
+  kv('Put', 'with a lease that has a forbidden key', ROOT_ONLY, putRequest('a', '', { lease: FORBIDDEN_LEASE })),
+  kv('Put', 'a forbidden key', ROOT_ONLY, putRequest('z')),
+  kv('DeleteRange', 'a key', WRITERS, deleteRequest('a1')),
+  kv('DeleteRange', 'with prev_kv', READ_WRITERS, deleteRequest('a1', '', { prev_kv: true })),
+  kv('DeleteRange', 'an open-ended range', ROOT_ONLY, deleteRequest('y', '\0')),
   ...TXNS,
-  kv('Txn', 'without operations', ALL, txnRequest()),
-  kv('Compact', '', ROOT, { revision: 1 }),
-  watch('a key', READ, 'a'),
-  watch('the whole permitted range', READ, 'a', 'c'),
-  watch('an open-ended range', ROOT, 'a', '\0'),
-  watch('all keys', ROOT, '', '\0'),
-  watch('an empty key', ROOT, ''),
-  history('Changes', 'of a key', READ, { key: 'a' }),
-  history('Changes', 'of the whole permitted range', READ, { key: 'a', range_end: 'c' }),
-  history('Changes', 'beyond the permitted range', ROOT, { key: 'a', range_end: 'd' }),
-  history('Authors', 'of permitted keys', READ, { changes: [{ key: 'a' }, { key: 'b', revision: 2 }] }),
-  history('Authors', 'with a forbidden key', ROOT, { changes: [{ key: 'a' }, { key: 'x' }] }),
-  history('RevisionAt', '', ALL, { time_ms: 1 }),
-  lease('LeaseGrant', '', ALL, { TTL: 60n }),
-  lease('LeaseRevoke', 'a missing lease', ALL, { ID: 99n }),
-  { ...lease('LeaseRevoke', 'with a forbidden key', ROOT, { ID: FORBIDDEN_LEASE }), destructive: true },
-  lease('LeaseKeepAlive', 'without keys', ALL, { ID: EMPTY_LEASE }),
-  lease('LeaseKeepAlive', 'with a key', WRITE, { ID: PERMITTED_LEASE }),
-  lease('LeaseKeepAlive', 'with a forbidden key', ROOT, { ID: FORBIDDEN_LEASE }),
-  lease('LeaseTimeToLive', 'without its keys', ALL, { ID: FORBIDDEN_LEASE }),
-  lease('LeaseTimeToLive', 'with permitted keys', READ, { ID: PERMITTED_LEASE, keys: true }),
-  lease('LeaseTimeToLive', 'with forbidden keys', ROOT, { ID: FORBIDDEN_LEASE, keys: true }),
-  lease('LeaseTimeToLive', 'with keys, of a lease that has none', ALL, { ID: EMPTY_LEASE, keys: true }),
-  lease('LeaseLeases', '', ROOT),
-  rpcCase('/etcdserverpb.Cluster/MemberAdd', '', ROOT, { peerURLs: [] }),
-  rpcCase('/etcdserverpb.Cluster/MemberRemove', '', ROOT, { ID: 1n }),
-  rpcCase('/etcdserverpb.Cluster/MemberUpdate', '', ROOT, { ID: 1n, peerURLs: ['http://a:1'] }),
-  rpcCase('/etcdserverpb.Cluster/MemberPromote', '', ROOT, { ID: 1n }),
-  rpcCase('/etcdserverpb.Cluster/MemberList', '', ALL),
-  rpcCase('/etcdserverpb.Cluster/MemberList', 'linearizable', ALL, { linearizable: true }),
-  maintenance('Alarm', ALL, { action: 0 }, 'list'),
-  maintenance('Alarm', ROOT, { action: 1, alarm: 1, memberID: 1n }, 'raise'),
-  maintenance('Alarm', ROOT, { action: 2, alarm: 1, memberID: 1n }, 'clear'),
-  maintenance('Status', ALL),
-  maintenance('Defragment', ROOT),
-  maintenance('Snapshot', ROOT),
-  maintenance('Downgrade', ROOT, { action: 0, version: '3.6.0' }),
-  maintenance('Hash', ROOT),
-  maintenance('HashKV', ROOT),
-  maintenance('MoveLeader', ROOT, { targetID: 1n }),
+  kv('Txn', 'without operations', ALL_USERS, txnRequest()),
+  kv('Compact', '', ROOT_ONLY, { revision: 1 }),
+  watch('a key', READERS, 'a'),
+  watch('the whole permitted range', READERS, 'a', 'c'),
+  watch('an open-ended range', ROOT_ONLY, 'a', '\0'),
+  watch('all keys', ROOT_ONLY, '', '\0'),
+  watch('an empty key', ROOT_ONLY, ''),
+  history('Changes', 'of a key', READERS, { key: 'a' }),
+  history('Changes', 'of the whole permitted range', READERS, { key: 'a', range_end: 'c' }),
+  history('Changes', 'beyond the permitted range', ROOT_ONLY, { key: 'a', range_end: 'd' }),
+  history('Authors', 'of permitted keys', READERS, { changes: [{ key: 'a' }, { key: 'b', revision: 2 }] }),
+  history('Authors', 'with a forbidden key', ROOT_ONLY, { changes: [{ key: 'a' }, { key: 'x' }] }),
+  history('RevisionAt', '', ALL_USERS, { time_ms: 1 }),
+  lease('LeaseGrant', '', ALL_USERS, { TTL: 60n }),
+  lease('LeaseRevoke', 'a missing lease', ALL_USERS, { ID: 99n }),
+  { ...lease('LeaseRevoke', 'with a forbidden key', ROOT_ONLY, { ID: FORBIDDEN_LEASE }), destructive: true },
+  lease('LeaseKeepAlive', 'without keys', ALL_USERS, { ID: EMPTY_LEASE }),
+  lease('LeaseKeepAlive', 'with a key', WRITERS, { ID: PERMITTED_LEASE }),
+  lease('LeaseKeepAlive', 'with a forbidden key', ROOT_ONLY, { ID: FORBIDDEN_LEASE }),
+  lease('LeaseTimeToLive', 'without its keys', ALL_USERS, { ID: FORBIDDEN_LEASE }),
+  lease('LeaseTimeToLive', 'with permitted keys', READERS, { ID: PERMITTED_LEASE, keys: true }),
+  lease('LeaseTimeToLive', 'with forbidden keys', ROOT_ONLY, { ID: FORBIDDEN_LEASE, keys: true }),
+  lease('LeaseTimeToLive', 'with keys, of a lease that has none', ALL_USERS, { ID: EMPTY_LEASE, keys: true }),
+  lease('LeaseLeases', '', ROOT_ONLY),
+  rpcCase('/etcdserverpb.Cluster/MemberAdd', '', ROOT_ONLY, { peerURLs: [] }),
+  rpcCase('/etcdserverpb.Cluster/MemberRemove', '', ROOT_ONLY, { ID: 1n }),
+  rpcCase('/etcdserverpb.Cluster/MemberUpdate', '', ROOT_ONLY, { ID: 1n, peerURLs: ['http://a:1'] }),
+  rpcCase('/etcdserverpb.Cluster/MemberPromote', '', ROOT_ONLY, { ID: 1n }),
+  rpcCase('/etcdserverpb.Cluster/MemberList', '', ALL_USERS),
+  rpcCase('/etcdserverpb.Cluster/MemberList', 'linearizable', ALL_USERS, { linearizable: true }),
+  maintenance('Alarm', ALL_USERS, { action: 0 }, 'list'),
+  maintenance('Alarm', ROOT_ONLY, { action: 1, alarm: 1, memberID: 1n }, 'raise'),
+  maintenance('Alarm', ROOT_ONLY, { action: 2, alarm: 1, memberID: 1n }, 'clear'),
+  maintenance('Status', ALL_USERS),
+  maintenance('Defragment', ROOT_ONLY),
+  maintenance('Snapshot', ROOT_ONLY),
+  maintenance('Downgrade', ROOT_ONLY, { action: 0, version: '3.6.0' }),
+  maintenance('Hash', ROOT_ONLY),
+  maintenance('HashKV', ROOT_ONLY),
+  maintenance('MoveLeader', ROOT_ONLY, { targetID: 1n }),
   auth('Authenticate', 'anybody', { name: 'nobody', password: 'x' }),
   auth('AuthStatus', 'anybody'),
-  auth('AuthEnable', ROOT),
-  { ...auth('AuthDisable', ROOT), destructive: true },
-  auth('UserAdd', ROOT, { name: 'reader', password: 'x' }),
-  auth('UserAdd', ROOT, { name: 'reader', options: { no_password: true } }, 'without a password'),
-  auth('UserChangePassword', ROOT, { name: 'nobody', password: 'x' }),
-  auth('UserGet', BOTH, { name: 'both' }, 'of the user both'),
-  auth('UserGet', ROOT, { name: 'root' }, 'of root'),
-  auth('UserList', ROOT),
-  auth('UserDelete', ROOT, { name: 'nobody' }),
-  auth('UserGrantRole', ROOT, { user: 'none', role: 'nothing' }),
-  auth('UserRevokeRole', ROOT, { name: 'none', role: 'nothing' }),
-  auth('RoleAdd', ROOT, { name: 'reads' }),
-  auth('RoleGet', READ, { role: 'reads' }, 'of a role that the user has'),
-  auth('RoleGet', ROOT, { role: 'root' }, 'of root'),
-  auth('RoleList', ROOT),
-  auth('RoleDelete', ROOT, { role: 'nothing' }),
-  auth('RoleGrantPermission', ROOT, { name: 'nothing', perm: { permType: 0, key: 'a', range_end: '' } }),
-  auth('RoleRevokePermission', ROOT, { role: 'nothing', key: 'a' }),
-  lock('Lock', 'with a permitted name', BOTH, { name: 'b', lease: LOCK_LEASE }),
-  lock('Lock', 'with a forbidden name', ROOT, { name: 'y', lease: FORBIDDEN_LEASE }),
-  lock('Unlock', 'with a permitted key', WRITE, { key: 'b/8' }),
-  lock('Unlock', 'with a forbidden key', ROOT, { key: 'y/6' }),
-  election('Campaign', 'with a permitted name', BOTH, { name: 'bb', lease: LOCK_LEASE, value }),
-  election('Campaign', 'with a forbidden name', ROOT, { name: 'z', lease: FORBIDDEN_LEASE, value }),
-  election('Proclaim', 'with a permitted key', BOTH, { leader, value }),
-  election('Proclaim', 'with a forbidden key', ROOT, { leader: forbiddenLeader, value }),
-  election('Proclaim', 'without a leader', ROOT, { value }),
-  election('Leader', 'with a permitted name', READ, { name: 'bb' }),
-  election('Leader', 'with a forbidden name', ROOT, { name: 'z' }),
-  election('Observe', 'with a permitted name', READ, { name: 'bb' }),
-  election('Observe', 'with a forbidden name', ROOT, { name: 'z' }),
-  election('Resign', 'with a permitted key', BOTH, { leader }),
-  election('Resign', 'with a forbidden key', ROOT, { leader: forbiddenLeader }),
+  auth('AuthEnable', ROOT_ONLY),
+  { ...auth('AuthDisable', ROOT_ONLY), destructive: true },
+  auth('UserAdd', ROOT_ONLY, { name: 'reader', password: 'x' }),
+  auth('UserAdd', ROOT_ONLY, { name: 'reader', options: { no_password: true } }, 'without a password'),
+  auth('UserChangePassword', ROOT_ONLY, { name: 'nobody', password: 'x' }),
+  auth('UserGet', READ_WRITERS, { name: 'both' }, 'of the user both'),
+  auth('UserGet', ROOT_ONLY, { name: 'root' }, 'of root'),
+  auth('UserList', ROOT_ONLY),
+  auth('UserDelete', ROOT_ONLY, { name: 'nobody' }),
+  auth('UserGrantRole', ROOT_ONLY, { user: 'none', role: 'nothing' }),
+  auth('UserRevokeRole', ROOT_ONLY, { name: 'none', role: 'nothing' }),
+  auth('RoleAdd', ROOT_ONLY, { name: 'reads' }),
+  auth('RoleGet', READERS, { role: 'reads' }, 'of a role that the user has'),
+  auth('RoleGet', ROOT_ONLY, { role: 'root' }, 'of root'),
+  auth('RoleList', ROOT_ONLY),
+  auth('RoleDelete', ROOT_ONLY, { role: 'nothing' }),
+  auth('RoleGrantPermission', ROOT_ONLY, { name: 'nothing', perm: { permType: 0, key: 'a', range_end: '' } }),
+  auth('RoleRevokePermission', ROOT_ONLY, { role: 'nothing', key: 'a' }),
+  lock('Lock', 'with a permitted name', READ_WRITERS, { name: 'b', lease: LOCK_LEASE }),
+  lock('Lock', 'with a forbidden name', ROOT_ONLY, { name: 'y', lease: FORBIDDEN_LEASE }),
+  lock('Unlock', 'with a permitted key', WRITERS, { key: 'b/8' }),
+  lock('Unlock', 'with a forbidden key', ROOT_ONLY, { key: 'y/6' }),
+  election('Campaign', 'with a permitted name', READ_WRITERS, { name: 'bb', lease: LOCK_LEASE, value }),
+  election('Campaign', 'with a forbidden name', ROOT_ONLY, { name: 'z', lease: FORBIDDEN_LEASE, value }),
+  election('Proclaim', 'with a permitted key', READ_WRITERS, { leader, value }),
+  election('Proclaim', 'with a forbidden key', ROOT_ONLY, { leader: forbiddenLeader, value }),
+  election('Proclaim', 'without a leader', ROOT_ONLY, { value }),
+  election('Leader', 'with a permitted name', READERS, { name: 'bb' }),
+  election('Leader', 'with a forbidden name', ROOT_ONLY, { name: 'z' }),
+  election('Observe', 'with a permitted name', READERS, { name: 'bb' }),
+  election('Observe', 'with a forbidden name', ROOT_ONLY, { name: 'z' }),
+  election('Resign', 'with a permitted key', READ_WRITERS, { leader }),
+  election('Resign', 'with a forbidden key', ROOT_ONLY, { leader: forbiddenLeader }),
   rpcCase('/grpc.health.v1.Health/Check', '', 'anybody'),
   rpcCase('/grpc.health.v1.Health/List', '', 'anybody'),
   rpcCase('/grpc.health.v1.Health/Watch', '', 'anybody'),
@@ -226,7 +226,7 @@ function classifyOutcome(outcome: Outcome): string {
 
 let member: TestMember;
 const tokens = new Map<string, string>();
-let cells = 0;
+let checkedCellCount = 0;
 
 const AUTH = '/etcdserverpb.Auth/';
 
@@ -331,19 +331,19 @@ describe.each(transports)('over %s', (_transport, call, supportsPath) => {
       if (isAllowed && harmful) continue;
       const headers = { authorization: user === 'writer' ? `Bearer ${tokens.get(user)!}` : tokens.get(user)! };
       expect(classifyOutcome(await call(path, request, headers)), user).toBe(isAllowed ? 'may' : 'PermissionDenied');
-      cells++;
+      checkedCellCount++;
     }
     for (const [state, headers, expectedError] of selectBadTokens(testCase)) {
       expect(classifyOutcome(await call(path, request, headers)), state).toBe(
         who === 'anybody' ? 'may' : expectedError,
       );
-      cells++;
+      checkedCellCount++;
     }
   });
 });
 
 describe('the access table', () => {
-  it('is covered here for every served RPC, with all users and tokens', () => {
+  it('has a test case for every served RPC, with all users and tokens', () => {
     const covered = new Set(CASES.map(({ path }) => path));
     expect(
       [...METHODS.keys()].filter((path) => !covered.has(path)),
@@ -352,8 +352,8 @@ describe('the access table', () => {
     const perCase = USERS.length + selectBadTokens(CASES[0]!).length;
     const harmful = 2 * CASES.filter((testCase) => testCase.destructive === true).length;
     const json = CASES.filter(({ path }) => JSON_PATHS.has(path)).length;
-    expect(cells).toBe((CASES.length + json) * perCase - harmful);
-    process.stdout.write(`auth matrix: ${cells} cells\n`);
+    expect(checkedCellCount).toBe((CASES.length + json) * perCase - harmful);
+    process.stdout.write(`auth matrix: ${checkedCellCount} cells\n`);
   });
 
   it('rejects calls with the gRPC status that clients expect', () => {

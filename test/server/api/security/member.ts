@@ -165,8 +165,8 @@ export class TestMember {
 export class Duplex {
   readonly #method: Method;
   readonly #call: grpc.ClientDuplexStream<Buffer, Buffer>;
-  readonly #received: Outcome[] = [];
-  #waiting: ((outcome: Outcome) => void) | undefined;
+  readonly #receivedOutcomes: Outcome[] = [];
+  #waiter: ((outcome: Outcome) => void) | undefined;
 
   constructor(method: Method, call: grpc.ClientDuplexStream<Buffer, Buffer>) {
     this.#method = method;
@@ -186,10 +186,10 @@ export class Duplex {
   }
 
   next(): Promise<Outcome> {
-    const outcome = this.#received.shift();
+    const outcome = this.#receivedOutcomes.shift();
     if (outcome !== undefined) return Promise.resolve(outcome);
     return new Promise((resolve) => {
-      this.#waiting = resolve;
+      this.#waiter = resolve;
     });
   }
 
@@ -204,9 +204,9 @@ export class Duplex {
   }
 
   #receive(outcome: Outcome): void {
-    const waiting = this.#waiting;
-    this.#waiting = undefined;
-    if (waiting === undefined) this.#received.push(outcome);
+    const waiting = this.#waiter;
+    this.#waiter = undefined;
+    if (waiting === undefined) this.#receivedOutcomes.push(outcome);
     else waiting(outcome);
   }
 }

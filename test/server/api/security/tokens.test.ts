@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { SignJWT } from 'jose';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import type { RosterError } from '../../../../core/errors.ts';
-import { checkSecretStrength, readAuthToken } from '../../../../server/api/security/auth-token.ts';
-import { type JwtOptions, JwtTokens, VERIFIED_MAX } from '../../../../server/api/security/jwt-tokens.ts';
+import { checkSecretStrength, loadAuthTokenConfig } from '../../../../server/api/security/auth-token.ts';
+import { CACHED_TOKENS_MAX, type JwtOptions, JwtTokens } from '../../../../server/api/security/jwt-tokens.ts';
 import { SimpleTokens, TOKENS_PER_ENTRY_MAX } from '../../../../server/api/security/simple-tokens.ts';
 import type { KnownUser, Tokens } from '../../../../server/api/security/tokens.ts';
 import { bytes } from '../../../core/apply/harness.ts';
@@ -176,7 +176,7 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-const parseJwtOptions = (options: string) => readAuthToken(`jwt,${options}`) as JwtOptions;
+const parseJwtOptions = (options: string) => loadAuthTokenConfig(`jwt,${options}`) as JwtOptions;
 const issueToken = (tokens: Tokens, revision = 3) =>
   new Promise<string | RosterError>((resolve) => {
     tokens.issue('u', revision, resolve);
@@ -283,7 +283,7 @@ describe('JSON Web Tokens', () => {
     const tokens = new JwtTokens(parseJwtOptions(`sign-method=HS256,priv-key=${files.secret!}`));
     const first = (await issueToken(tokens, 0)) as string;
     await identifyUser(tokens, first);
-    for (let i = 1; i <= VERIFIED_MAX; i++) await identifyUser(tokens, (await issueToken(tokens, i)) as string);
+    for (let i = 1; i <= CACHED_TOKENS_MAX; i++) await identifyUser(tokens, (await issueToken(tokens, i)) as string);
     let completed = false;
     const pending = new Promise<void>((resolve) => {
       tokens.identify(first, () => {
@@ -317,7 +317,7 @@ describe('--auth-token', () => {
   ])('rejects "%s"', (value, expectedError) => {
     const names: Record<string, string> = { RSA: 'rsa', P384PUB: 'p384.pub', P384: 'p384', P256: 'p256' };
     const named = value.replace(/\b(?:RSA|P384PUB|P384|P256)\b/g, (name) => files[names[name]!]!);
-    expect(() => readAuthToken(named)).toThrow(expectedError);
+    expect(() => loadAuthTokenConfig(named)).toThrow(expectedError);
   });
 
   it.each(['RS256', 'PS512'])('rejects an RSA key that is too short for %s', (method) => {
@@ -328,10 +328,10 @@ describe('--auth-token', () => {
     };
     const [privatePath, publicPath] = [save('rsa1024', privateKey, 'pkcs8'), save('rsa1024.pub', publicKey, 'spki')];
     const reason = `is a 1024-bit RSA key, but ${method} requires at least 2048 bits: generate a new key`;
-    expect(() => readAuthToken(`jwt,sign-method=${method},priv-key=${privatePath}`)).toThrow(
+    expect(() => loadAuthTokenConfig(`jwt,sign-method=${method},priv-key=${privatePath}`)).toThrow(
       `priv-key=${privatePath} ${reason}`,
     );
-    expect(() => readAuthToken(`jwt,sign-method=${method},pub-key=${publicPath}`)).toThrow(
+    expect(() => loadAuthTokenConfig(`jwt,sign-method=${method},pub-key=${publicPath}`)).toThrow(
       `pub-key=${publicPath} ${reason}`,
     );
   });
@@ -340,7 +340,7 @@ describe('--auth-token', () => {
     const secret = join(directory, 'some-secret');
     const read = (bytes: number, method: string) => {
       writeFileSync(secret, 's'.repeat(bytes));
-      return readAuthToken(`jwt,sign-method=${method},priv-key=${secret}`) as JwtOptions;
+      return loadAuthTokenConfig(`jwt,sign-method=${method},priv-key=${secret}`) as JwtOptions;
     };
     expect(() => read(0, 'HS256')).toThrow('the file is empty; it must contain the shared secret');
     expect(checkSecretStrength(read(8, 'HS256'))).toContain('8 bytes; use at least 32 random bytes for HS256');
@@ -353,7 +353,9 @@ describe('--auth-token', () => {
     const other = generateKeyPairSync('rsa', { modulusLength: 2048 });
     const path = join(directory, 'other.pub');
     writeFileSync(path, other.publicKey.export({ type: 'spki', format: 'pem' }));
-    expect(() => readAuthToken(`jwt,sign-method=RS256,priv-key=${files.rsa!},pub-key=${path}`)).toThrow(/do not match/);
-    expect(readAuthToken('simple')).toBe('simple');
+    expect(() => loadAuthTokenConfig(`jwt,sign-method=RS256,priv-key=${files.rsa!},pub-key=${path}`)).toThrow(
+      /do not match/,
+    );
+    expect(loadAuthTokenConfig('simple')).toBe('simple');
   });
 });

@@ -12,8 +12,8 @@ import { TestMember } from './member.ts';
 const USERS = ['none', 'reader', 'writer', 'both', 'exact', 'inside', 'root'] as const;
 type User = (typeof USERS)[number];
 
-const ALL = USERS;
-const ROOT = ['root'] as const;
+const ALL_USERS = USERS;
+const ROOT_ONLY = ['root'] as const;
 
 interface Case {
   readonly method: string;
@@ -32,12 +32,12 @@ const httpCase = (method: string, path: string, who: readonly User[], body?: str
 const keysCase = (method: string, path: string, who: readonly User[], body?: string) =>
   httpCase(method, `/v2/keys${path}`, who, body);
 const jsonCase = (method: string, path: string, body: object): Case => ({
-  ...httpCase(method, path, ROOT, JSON.stringify(body)),
+  ...httpCase(method, path, ROOT_ONLY, JSON.stringify(body)),
   type: 'application/json',
 });
 
-const READ = ['reader', 'both', 'root'] as const;
-const WRITE = ['writer', 'both', 'root'] as const;
+const READERS = ['reader', 'both', 'root'] as const;
+const WRITERS = ['writer', 'both', 'root'] as const;
 const READ_FILE = ['reader', 'both', 'exact', 'inside', 'root'] as const;
 const WRITE_FILE = ['writer', 'both', 'exact', 'inside', 'root'] as const;
 const BOTH_FILE = ['both', 'exact', 'inside', 'root'] as const;
@@ -47,8 +47,8 @@ const CASES: readonly Case[] = [
   keysCase('HEAD', '/p/f', READ_FILE),
   keysCase('GET', '/p/f?quorum=true', READ_FILE),
   keysCase('GET', '/p/none', ['reader', 'both', 'inside', 'root']),
-  keysCase('GET', '/p', READ),
-  keysCase('GET', '/p?recursive=true', READ),
+  keysCase('GET', '/p', READERS),
+  keysCase('GET', '/p?recursive=true', READERS),
   keysCase('GET', '/p/', ['reader', 'both', 'inside', 'root']),
   keysCase('GET', '/p/?recursive=true', ['reader', 'both', 'inside', 'root']),
   keysCase(
@@ -56,15 +56,15 @@ const CASES: readonly Case[] = [
     '/p/f/',
     READ_FILE.filter((user) => user !== 'exact'),
   ),
-  keysCase('GET', '/', ROOT),
-  keysCase('GET', '/?recursive=true', ROOT),
-  keysCase('GET', '/q/f', ROOT),
-  keysCase('GET', '/q', ROOT),
-  keysCase('GET', '/', ROOT),
+  keysCase('GET', '/', ROOT_ONLY),
+  keysCase('GET', '/?recursive=true', ROOT_ONLY),
+  keysCase('GET', '/q/f', ROOT_ONLY),
+  keysCase('GET', '/q', ROOT_ONLY),
+  keysCase('GET', '/', ROOT_ONLY),
   keysCase('GET', '/p/f?wait=true&waitIndex=1', READ_FILE),
-  keysCase('GET', '/p?wait=true&recursive=true&waitIndex=1', READ),
-  keysCase('GET', '/?wait=true&recursive=true&waitIndex=1', ROOT),
-  keysCase('GET', '/q/f?wait=true&waitIndex=1', ROOT),
+  keysCase('GET', '/p?wait=true&recursive=true&waitIndex=1', READERS),
+  keysCase('GET', '/?wait=true&recursive=true&waitIndex=1', ROOT_ONLY),
+  keysCase('GET', '/q/f?wait=true&waitIndex=1', ROOT_ONLY),
   keysCase('PUT', '/p/f', WRITE_FILE, 'value=1'),
   keysCase('PUT', '/p/f?prevExist=true', WRITE_FILE, 'value=1'),
   keysCase('PUT', '/p/f', WRITE_FILE, 'value=1&ttl=1000'),
@@ -72,43 +72,43 @@ const CASES: readonly Case[] = [
   keysCase('PUT', '/p/f?prevValue=no', BOTH_FILE, 'value=1'),
   keysCase('PUT', '/p/f?prevIndex=1', BOTH_FILE, 'value=1'),
   keysCase('PUT', '/p/d?dir=true&prevExist=true', ['writer', 'both', 'inside', 'root']),
-  keysCase('PUT', '/p?dir=true&prevExist=true&ttl=1000', WRITE),
-  keysCase('PUT', '/p?prevExist=true', WRITE, 'ttl=1000'),
-  keysCase('PUT', '/q/f', ROOT, 'value=1'),
+  keysCase('PUT', '/p?dir=true&prevExist=true&ttl=1000', WRITERS),
+  keysCase('PUT', '/p?prevExist=true', WRITERS, 'ttl=1000'),
+  keysCase('PUT', '/q/f', ROOT_ONLY, 'value=1'),
   keysCase('PUT', '/pq', ['writer', 'both', 'root'], 'value=1'),
   keysCase('POST', '/p/d', ['writer', 'both', 'inside', 'root'], 'value=1'),
   keysCase('POST', '/p', ['writer', 'both', 'inside', 'root'], 'value=1'),
-  keysCase('POST', '/q', ROOT, 'value=1'),
-  keysCase('POST', '/', ROOT, 'value=1'),
+  keysCase('POST', '/q', ROOT_ONLY, 'value=1'),
+  keysCase('POST', '/', ROOT_ONLY, 'value=1'),
   keysCase('DELETE', '/p/none', ['writer', 'both', 'inside', 'root']),
   keysCase('DELETE', '/p/f?prevValue=no', BOTH_FILE),
   keysCase('DELETE', '/p/none?recursive=true', ['writer', 'both', 'inside', 'root']),
   keysCase('DELETE', '/p/f/x?recursive=true', ['writer', 'both', 'inside', 'root']),
-  keysCase('DELETE', '/?recursive=true', ROOT),
-  keysCase('DELETE', '/q/f', ROOT),
-  httpCase('GET', '/v2/machines', ALL),
-  httpCase('GET', '/v2/members', ALL),
-  httpCase('GET', '/v2/members/leader', ALL),
+  keysCase('DELETE', '/?recursive=true', ROOT_ONLY),
+  keysCase('DELETE', '/q/f', ROOT_ONLY),
+  httpCase('GET', '/v2/machines', ALL_USERS),
+  httpCase('GET', '/v2/members', ALL_USERS),
+  httpCase('GET', '/v2/members/leader', ALL_USERS),
   jsonCase('POST', '/v2/members', { peerURLs: ['nonsense'] }),
   jsonCase('PUT', '/v2/members/12', { peerURLs: ['http://127.0.0.1:1'] }),
-  httpCase('DELETE', '/v2/members/12', ROOT),
-  httpCase('GET', '/v2/stats/self', ALL),
-  httpCase('GET', '/v2/stats/leader', ALL),
-  httpCase('GET', '/v2/stats/store', ALL),
-  httpCase('PUT', '/v2/auth/enable', ROOT),
-  httpCase('GET', '/v2/auth/users', ROOT),
-  httpCase('GET', '/v2/auth/users/reader', ROOT),
-  httpCase('PUT', '/v2/auth/users/reader', ROOT, '{}'),
-  httpCase('DELETE', '/v2/auth/users/nobody', ROOT),
-  httpCase('GET', '/v2/auth/roles', ROOT),
-  httpCase('GET', '/v2/auth/roles/reader', ROOT),
-  httpCase('PUT', '/v2/auth/roles/reader', ROOT, '{}'),
-  httpCase('DELETE', '/v2/auth/roles/nothing', ROOT),
+  httpCase('DELETE', '/v2/members/12', ROOT_ONLY),
+  httpCase('GET', '/v2/stats/self', ALL_USERS),
+  httpCase('GET', '/v2/stats/leader', ALL_USERS),
+  httpCase('GET', '/v2/stats/store', ALL_USERS),
+  httpCase('PUT', '/v2/auth/enable', ROOT_ONLY),
+  httpCase('GET', '/v2/auth/users', ROOT_ONLY),
+  httpCase('GET', '/v2/auth/users/reader', ROOT_ONLY),
+  httpCase('PUT', '/v2/auth/users/reader', ROOT_ONLY, '{}'),
+  httpCase('DELETE', '/v2/auth/users/nobody', ROOT_ONLY),
+  httpCase('GET', '/v2/auth/roles', ROOT_ONLY),
+  httpCase('GET', '/v2/auth/roles/reader', ROOT_ONLY),
+  httpCase('PUT', '/v2/auth/roles/reader', ROOT_ONLY, '{}'),
+  httpCase('DELETE', '/v2/auth/roles/nothing', ROOT_ONLY),
 ];
 
 let member: TestMember;
 const tokens = new Map<string, string>();
-let cells = 0;
+let checkedCellCount = 0;
 
 interface Reply {
   readonly status: number;
@@ -168,7 +168,7 @@ beforeAll(async () => {
   await change('AuthEnable', {});
   for (const name of USERS) tokens.set(name, await member.login(name, `${name}'s`));
   // This successful request makes the server cache the old password.
-  expect((await sendRequest(keysCase('GET', '/p/f', ALL), basicAuth('changed', "changed's"))).status).toBe(200);
+  expect((await sendRequest(keysCase('GET', '/p/f', ALL_USERS), basicAuth('changed', "changed's"))).status).toBe(200);
   await change('UserChangePassword', { name: 'changed', password: 'new' }, { token: tokens.get('root')! });
 });
 afterAll(async () => {
@@ -197,7 +197,7 @@ describe('the v2 API with auth enabled', () => {
       for (const headers of credentials) {
         const { status } = await sendRequest(testCase, headers);
         expect(status === 401 ? 'refused' : 'may', user).toBe(testCase.allowedUsers.includes(user) ? 'may' : 'refused');
-        cells++;
+        checkedCellCount++;
       }
     }
     for (const [description, headers] of BAD_CREDENTIALS) {
@@ -205,12 +205,12 @@ describe('the v2 API with auth enabled', () => {
       // After too many failures, the server rejects credentials without checking them.
       const isRejected = status === 401 || (status === 500 && text.includes('too many requests'));
       expect(isRejected, `${description}: ${status} ${text}`).toBe(true);
-      cells++;
+      checkedCellCount++;
     }
   });
 
   it('reports whether auth is enabled to unauthenticated clients', async () => {
-    expect(await sendRequest(httpCase('GET', '/v2/auth/enable', ALL), {})).toMatchObject({
+    expect(await sendRequest(httpCase('GET', '/v2/auth/enable', ALL_USERS), {})).toMatchObject({
       status: 200,
       text: '{"enabled":true}\n',
     });
@@ -218,13 +218,14 @@ describe('the v2 API with auth enabled', () => {
 
   it('hides previous values from write-only users', async () => {
     const asWriter = basicAuth('writer', "writer's");
-    const put = (body: string, query = '') => sendRequest(keysCase('PUT', `/p/secret${query}`, ALL, body), asWriter);
-    await sendRequest(keysCase('PUT', '/p/secret', ALL, 'value=hush'), basicAuth('root', "root's"));
+    const put = (body: string, query = '') =>
+      sendRequest(keysCase('PUT', `/p/secret${query}`, ALL_USERS, body), asWriter);
+    await sendRequest(keysCase('PUT', '/p/secret', ALL_USERS, 'value=hush'), basicAuth('root', "root's"));
     for (const { status, text } of [
       await put('refresh=true&ttl=1000'),
       await put('refresh=true&ttl=1000', '?prevExist=true'),
       await put('ttl=1000&value=mine', '?prevExist=true'),
-      await sendRequest(keysCase('DELETE', '/p/secret', ALL), asWriter),
+      await sendRequest(keysCase('DELETE', '/p/secret', ALL_USERS), asWriter),
     ]) {
       expect(status).toBeLessThan(300);
       expect(text).not.toContain('hush');
@@ -252,7 +253,7 @@ describe('the v2 API with auth enabled', () => {
   });
 
   it('covers each request with every user and token', () => {
-    expect(cells).toBe(CASES.length * (2 * USERS.length + BAD_CREDENTIALS.length));
-    process.stdout.write(`v2 auth matrix: ${cells} cells\n`);
+    expect(checkedCellCount).toBe(CASES.length * (2 * USERS.length + BAD_CREDENTIALS.length));
+    process.stdout.write(`v2 auth matrix: ${checkedCellCount} cells\n`);
   });
 });

@@ -26,12 +26,12 @@ const MIB = 2 ** 20;
 let harness: RpcHarness;
 let app: Hono;
 let budget: ReadBudget;
-let pump: NodeJS.Timeout;
+let settleTimer: NodeJS.Timeout;
 let controller: AbortController;
 let countReads: () => number;
 
 beforeEach(() => {
-  budget = new ReadBudget({ bytesMax: 256 * MIB, waitMs: 600_000, waitingMax: 1000 });
+  budget = new ReadBudget({ bytesMax: 256 * MIB, waitMs: 600_000, queuedReadsMax: 1000 });
   harness = new RpcHarness({ reads: budget });
   const options = { context: harness.context, methods: harness.methods };
   app = new Hono().route('/', createConfigApp(options));
@@ -40,13 +40,13 @@ beforeEach(() => {
   mountV2(app, { ...options, stats: {} as V2Options['stats'] });
   controller = new AbortController();
   setMaxListeners(0, controller.signal);
-  pump = setInterval(() => harness.settle(), 1);
+  settleTimer = setInterval(() => harness.settle(), 1);
   const spy = vi.spyOn(harness.context.machine, 'rangeReader');
   countReads = () => spy.mock.calls.filter(([{ key }]) => key === '/config/web/').length;
 });
 afterEach(() => {
   controller.abort();
-  clearInterval(pump);
+  clearInterval(settleTimer);
   vi.restoreAllMocks();
 });
 
@@ -68,7 +68,7 @@ const get = (path = 'web-default.json', init?: RequestInit) => send(`/config/${p
 const getEtag = async () => (await get(undefined, { method: 'HEAD' })).headers.get('etag')!;
 const poll = (etag: string) => get(`web-default.json?wait=300`, { headers: { 'If-None-Match': etag } });
 const waitUntil = (condition: () => boolean) => vi.waitUntil(condition, { timeout: 60_000, interval: 5 });
-const isWatching = () => harness.context.machine.hub.watchersBytes > 0;
+const isWatching = () => harness.context.machine.hub.watcherMemoryBytes > 0;
 
 describe('/config long polls', () => {
   it('share one read and one response, and hold no memory while waiting', async () => {
@@ -119,10 +119,10 @@ describe('/config long polls', () => {
     const unread = get();
     const abandoned = new AbortController();
     const cancelled = get('web-other.json', { signal: abandoned.signal });
-    await waitUntil(() => budget.waiting === 2);
+    await waitUntil(() => budget.queueLength === 2);
     abandoned.abort();
     await cancelled;
-    expect([budget.waiting, countReads()]).toEqual([1, 0]);
+    expect([budget.queueLength, countReads()]).toEqual([1, 0]);
     taken.release();
     const response = await unread;
     expect(budget.reservedBytes).toBeGreaterThan(0);

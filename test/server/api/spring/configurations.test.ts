@@ -25,7 +25,7 @@ const VALUES: Readonly<Record<string, string>> = {
   // This key was not part of the Spring setup.
   'teams/a/web/port': '7',
 };
-const PROD = {
+const PROD_VALUES = {
   shared: 'prod',
   port: '80',
   multi: 'a\nb',
@@ -51,7 +51,7 @@ afterAll(() => member.stop());
 
 describe('/config', () => {
   it('merges the sources for an application and profile into one document', async () => {
-    expect((await get('web-prod.json')).json).toEqual(PROD);
+    expect((await get('web-prod.json')).json).toEqual(PROD_VALUES);
     expect((await get('web-prod,dev.json')).json).toMatchObject({ port: '99', shared: 'prod' });
     expect((await get('unknown-default.json')).json).toEqual({ shared: 'on', port: '1', multi: 'a\nb' });
   });
@@ -59,8 +59,8 @@ describe('/config', () => {
   it('overrides base values with label values, and both with profile values', async () => {
     expect((await get('teams%2Fa/web-default.json')).json).toMatchObject({ port: '7', shared: 'on' });
     expect((await get('teams(_)a/web-default.json')).json).toMatchObject({ port: '7', shared: 'on' });
-    expect((await get('teams(_)a/web-prod.json')).json).toEqual(PROD);
-    expect((await get('main/web-prod.json')).json).toEqual(PROD);
+    expect((await get('teams(_)a/web-prod.json')).json).toEqual(PROD_VALUES);
+    expect((await get('main/web-prod.json')).json).toEqual(PROD_VALUES);
   });
 
   it('writes YAML and properties that parse back to the same strings', async () => {
@@ -219,6 +219,6 @@ describe('/config with authentication enabled', () => {
     expect(denied.status).toBe(403);
     expect(denied.json.error).toContain('/config/application,prod/');
     const { token } = (await member.ok(`${AUTH}Authenticate`, { name: 'root', password: 'root' })) as { token: string };
-    expect((await get('web-prod.json', { 'X-Config-Token': token })).json).toEqual(PROD);
+    expect((await get('web-prod.json', { 'X-Config-Token': token })).json).toEqual(PROD_VALUES);
   });
 });

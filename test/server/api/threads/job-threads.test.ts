@@ -2,12 +2,12 @@ import { afterEach, expect, it } from 'vitest';
 import { JobThreads, JobTimeoutError } from '../../../../server/api/threads/job-threads.ts';
 
 /** Each job is the body of a function that the thread runs. */
-const CODE = '() => (job) => new Function("require", job)(require)';
+const WORKER_CODE = '() => (job) => new Function("require", job)(require)';
 const THREAD_ID_JOB = 'return require("node:worker_threads").threadId';
 
 let threads: JobThreads<string, unknown>;
 function createPool(threadsMax: number): JobThreads<string, unknown> {
-  threads = new JobThreads({ code: CODE, threadsMax });
+  threads = new JobThreads({ code: WORKER_CODE, threadsMax });
   return threads;
 }
 afterEach(() => threads.close(new Error('the test is over')));
@@ -54,10 +54,10 @@ it('terminates a job that times out and continues with the others', async () => 
 it('respects the thread limit and queues the remaining jobs in order', async () => {
   const pool = createPool(2);
   const jobs = Array.from({ length: 20 }, () => run(pool, THREAD_ID_JOB));
-  expect(pool.jobs).toBe(20);
+  expect(pool.jobCount).toBe(20);
   const ids = await Promise.all(jobs);
   expect(new Set(ids).size).toBeLessThanOrEqual(2);
-  expect(pool.jobs).toBe(0);
+  expect(pool.jobCount).toBe(0);
 });
 
 it('drops a canceled job', async () => {

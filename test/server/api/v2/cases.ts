@@ -80,10 +80,14 @@ const OPERATIONS: readonly (readonly [string, readonly Step[]])[] = [
 ];
 
 /** Reads back the resulting state after each operation. */
-const READ_BACK: readonly Step[] = [get('@?recursive=true&sorted=true')];
+const READ_BACK_STEPS: readonly Step[] = [get('@?recursive=true&sorted=true')];
 
 const nodeCases: readonly Case[] = STATES.flatMap(([state, before]) =>
-  OPERATIONS.map(([operation, steps]) => ({ name: `${operation}: ${state}`, before, steps: [...steps, ...READ_BACK] })),
+  OPERATIONS.map(([operation, steps]) => ({
+    name: `${operation}: ${state}`,
+    before,
+    steps: [...steps, ...READ_BACK_STEPS],
+  })),
 );
 
 const fileSetup = [put('@/f', 'value=old')];
@@ -222,7 +226,7 @@ const edgeCases: readonly Case[] = [
 export const CASES: readonly Case[] = [...nodeCases, ...invalidCases, ...edgeCases];
 
 /** A watch (`?wait=true`), with the steps to run before it starts and while it is open. */
-export interface WaitCase {
+export interface WatchCase {
   readonly name: string;
   readonly before: readonly Step[];
   /** The path and query. `#n` is replaced with the index at the start of the case plus n. */
@@ -233,20 +237,20 @@ export interface WaitCase {
   readonly events: number;
 }
 
-const liveWait = (
+const liveWatchCase = (
   name: string,
   wait: string,
   during: readonly Step[],
   before: readonly Step[] = [],
   events = 1,
-): WaitCase => ({
+): WatchCase => ({
   name,
   before,
   wait,
   stepsDuringWatch: [...during, put('@/end', 'value=end')],
   events,
 });
-const pastWait = (name: string, wait: string, before: readonly Step[]): WaitCase => ({
+const historicalWatchCase = (name: string, wait: string, before: readonly Step[]): WatchCase => ({
   name,
   before,
   wait,
@@ -256,142 +260,158 @@ const pastWait = (name: string, wait: string, before: readonly Step[]): WaitCase
 
 const treeSetup = [put('@/d/x', 'value=1'), put('@/d/e/y', 'value=2')];
 
-export const WAITS: readonly WaitCase[] = [
-  liveWait('a set', '@/f?wait=true', [put('@/f', 'value=1')]),
-  liveWait('a set of an existing file', '@/f?wait=true', [put('@/f', 'value=2')], [put('@/f', 'value=1')]),
-  liveWait('a create', '@/f?wait=true', [put('@/f?prevExist=false', 'value=1')]),
-  liveWait('an update', '@/f?wait=true', [put('@/f?prevExist=true', 'value=2')], [put('@/f', 'value=1')]),
-  liveWait('a swap', '@/f?wait=true', [put('@/f?prevValue=1', 'value=2')], [put('@/f', 'value=1')]),
-  liveWait('a delete', '@/f?wait=true', [del('@/f')], [put('@/f', 'value=1')]),
-  liveWait('a delete on a comparison', '@/f?wait=true', [del('@/f?prevValue=1')], [put('@/f', 'value=1')]),
-  liveWait('a set with a TTL', '@/f?wait=true', [put('@/f', 'value=1&ttl=500')]),
-  liveWait('a set that removes the TTL', '@/f?wait=true', [put('@/f', 'value=1')], [put('@/f', 'value=1&ttl=500')]),
-  liveWait('a TTL that ends', '@/f?wait=true', [], [put('@/f', 'value=1&ttl=1')]),
-  liveWait('an in-order key', '@/q?wait=true&recursive=true', [post('@/q', 'value=1')]),
-  liveWait('a directory', '@/d?wait=true', [put('@/d?dir=true')]),
-  liveWait('a directory of a directory', '@/d?wait=true&recursive=true', [put('@/d/e?dir=true')]),
-  liveWait('a directory in place of a file', '@/f?wait=true', [put('@/f?dir=true')], [put('@/f', 'value=1')]),
-  liveWait('a new TTL of a directory', '@/d?wait=true', [put('@/d?dir=true&prevExist=true&ttl=500')], treeSetup),
-  liveWait('a deleted directory', '@/d?wait=true', [del('@/d?recursive=true')], treeSetup),
-  liveWait('a deleted empty directory', '@/d?wait=true', [del('@/d?dir=true')], [put('@/d?dir=true')]),
-  liveWait('a file in a deleted directory', '@/d/x?wait=true', [del('@/d?recursive=true')], treeSetup),
-  liveWait('a directory in a deleted directory', '@/d/e?wait=true', [del('@/d?recursive=true')], treeSetup),
-  liveWait(
+export const WATCH_CASES: readonly WatchCase[] = [
+  liveWatchCase('a set', '@/f?wait=true', [put('@/f', 'value=1')]),
+  liveWatchCase('a set of an existing file', '@/f?wait=true', [put('@/f', 'value=2')], [put('@/f', 'value=1')]),
+  liveWatchCase('a create', '@/f?wait=true', [put('@/f?prevExist=false', 'value=1')]),
+  liveWatchCase('an update', '@/f?wait=true', [put('@/f?prevExist=true', 'value=2')], [put('@/f', 'value=1')]),
+  liveWatchCase('a swap', '@/f?wait=true', [put('@/f?prevValue=1', 'value=2')], [put('@/f', 'value=1')]),
+  liveWatchCase('a delete', '@/f?wait=true', [del('@/f')], [put('@/f', 'value=1')]),
+  liveWatchCase('a delete on a comparison', '@/f?wait=true', [del('@/f?prevValue=1')], [put('@/f', 'value=1')]),
+  liveWatchCase('a set with a TTL', '@/f?wait=true', [put('@/f', 'value=1&ttl=500')]),
+  liveWatchCase(
+    'a set that removes the TTL',
+    '@/f?wait=true',
+    [put('@/f', 'value=1')],
+    [put('@/f', 'value=1&ttl=500')],
+  ),
+  liveWatchCase('a TTL that ends', '@/f?wait=true', [], [put('@/f', 'value=1&ttl=1')]),
+  liveWatchCase('an in-order key', '@/q?wait=true&recursive=true', [post('@/q', 'value=1')]),
+  liveWatchCase('a directory', '@/d?wait=true', [put('@/d?dir=true')]),
+  liveWatchCase('a directory of a directory', '@/d?wait=true&recursive=true', [put('@/d/e?dir=true')]),
+  liveWatchCase('a directory in place of a file', '@/f?wait=true', [put('@/f?dir=true')], [put('@/f', 'value=1')]),
+  liveWatchCase('a new TTL of a directory', '@/d?wait=true', [put('@/d?dir=true&prevExist=true&ttl=500')], treeSetup),
+  liveWatchCase('a deleted directory', '@/d?wait=true', [del('@/d?recursive=true')], treeSetup),
+  liveWatchCase('a deleted empty directory', '@/d?wait=true', [del('@/d?dir=true')], [put('@/d?dir=true')]),
+  liveWatchCase('a file in a deleted directory', '@/d/x?wait=true', [del('@/d?recursive=true')], treeSetup),
+  liveWatchCase('a directory in a deleted directory', '@/d/e?wait=true', [del('@/d?recursive=true')], treeSetup),
+  liveWatchCase(
     'the subtree of a deleted directory',
     '@/d/e?wait=true&recursive=true',
     [del('@/d?recursive=true')],
     treeSetup,
   ),
-  liveWait('a directory whose TTL ends', '@/d?wait=true', [], [put('@/d?dir=true&ttl=1'), put('@/d/x', 'value=1')]),
-  liveWait(
+  liveWatchCase(
+    'a directory whose TTL ends',
+    '@/d?wait=true',
+    [],
+    [put('@/d?dir=true&ttl=1'), put('@/d/x', 'value=1')],
+  ),
+  liveWatchCase(
     'a file in a directory whose TTL ends',
     '@/d/x?wait=true',
     [],
     [put('@/d?dir=true&ttl=1'), put('@/d/x', 'value=1')],
   ),
-  liveWait('a change in the subtree', '@?wait=true&recursive=true', [put('@/a/b/c', 'value=1')]),
-  liveWait(
+  liveWatchCase('a change in the subtree', '@?wait=true&recursive=true', [put('@/a/b/c', 'value=1')]),
+  liveWatchCase(
     'a directory, but not the files in it',
     '@/d?wait=true',
     [put('@/d/x', 'value=2'), put('@/d?dir=true&prevExist=true')],
     treeSetup,
   ),
-  liveWait(
+  liveWatchCase(
     'a subtree, but not its neighbours',
     '@/d?wait=true&recursive=true',
     [put('@/d-e', 'value=1'), put('@/dd', 'value=1'), put('@/d/z', 'value=1')],
     treeSetup,
   ),
-  liveWait('a subtree, but not its hidden files', '@?wait=true&recursive=true', [
+  liveWatchCase('a subtree, but not its hidden files', '@?wait=true&recursive=true', [
     put('@/_h', 'value=1'),
     put('@/d/_h/x', 'value=1'),
     put('@/v', 'value=2'),
   ]),
-  liveWait('a hidden file by its name', '@/_h?wait=true', [put('@/_h', 'value=1')]),
-  liveWait('a file in a hidden directory', '@/_h?wait=true&recursive=true', [put('@/_h/x', 'value=1')]),
-  liveWait(
+  liveWatchCase('a hidden file by its name', '@/_h?wait=true', [put('@/_h', 'value=1')]),
+  liveWatchCase('a file in a hidden directory', '@/_h?wait=true&recursive=true', [put('@/_h/x', 'value=1')]),
+  liveWatchCase(
     'the next set, but not a refresh',
     '@/f?wait=true',
     [put('@/f', 'ttl=500&refresh=true'), put('@/f', 'value=2')],
     [put('@/f', 'value=1')],
   ),
-  liveWait(
+  liveWatchCase(
     'the next set, but not a failed swap',
     '@/f?wait=true',
     [put('@/f?prevValue=9', 'value=2'), put('@/f', 'value=3')],
     [put('@/f', 'value=1')],
   ),
-  liveWait(
+  liveWatchCase(
     'the next set, but not a read',
     '@/f?wait=true',
     [get('@/f'), put('@/f', 'value=3')],
     [put('@/f', 'value=1')],
   ),
-  liveWait(
+  liveWatchCase(
     'a stream',
     '@?wait=true&recursive=true&stream=true',
     [put('@/a', 'value=1'), put('@/b', 'value=2'), del('@/a')],
     [],
     4,
   ),
-  liveWait(
+  liveWatchCase(
     'a stream of one file',
     '@/f?wait=true&stream=true',
     [put('@/f', 'value=1'), put('@/g', 'value=2'), del('@/f')],
     [],
     2,
   ),
-  liveWait('a future index', '@/f?wait=true&waitIndex=#3', [
+  liveWatchCase('a future index', '@/f?wait=true&waitIndex=#3', [
     put('@/f', 'value=1'),
     put('@/f', 'value=2'),
     put('@/f', 'value=3'),
   ]),
-  pastWait('a past set', '@/f?wait=true&waitIndex=#1', [put('@/f', 'value=1')]),
-  pastWait('the first of two past sets', '@/f?wait=true&waitIndex=#1', [put('@/f', 'value=1'), put('@/f', 'value=2')]),
-  pastWait('the second of two past sets', '@/f?wait=true&waitIndex=#2', [put('@/f', 'value=1'), put('@/f', 'value=2')]),
-  pastWait('a past delete', '@/f?wait=true&waitIndex=#2', [put('@/f', 'value=1'), del('@/f')]),
-  pastWait('a past update', '@/f?wait=true&waitIndex=#2', [
+  historicalWatchCase('a past set', '@/f?wait=true&waitIndex=#1', [put('@/f', 'value=1')]),
+  historicalWatchCase('the first of two past sets', '@/f?wait=true&waitIndex=#1', [
+    put('@/f', 'value=1'),
+    put('@/f', 'value=2'),
+  ]),
+  historicalWatchCase('the second of two past sets', '@/f?wait=true&waitIndex=#2', [
+    put('@/f', 'value=1'),
+    put('@/f', 'value=2'),
+  ]),
+  historicalWatchCase('a past delete', '@/f?wait=true&waitIndex=#2', [put('@/f', 'value=1'), del('@/f')]),
+  historicalWatchCase('a past update', '@/f?wait=true&waitIndex=#2', [
     put('@/f', 'value=1'),
     put('@/f?prevExist=true', 'value=2'),
     put('@/f', 'value=3'),
   ]),
-  pastWait('a past swap', '@/f?wait=true&waitIndex=#2', [
+  historicalWatchCase('a past swap', '@/f?wait=true&waitIndex=#2', [
     put('@/f', 'value=1'),
     put('@/f?prevValue=1', 'value=2'),
     put('@/f', 'value=3'),
   ]),
-  pastWait('a past delete with a comparison', '@/f?wait=true&waitIndex=#2', [
+  historicalWatchCase('a past delete with a comparison', '@/f?wait=true&waitIndex=#2', [
     put('@/f', 'value=1'),
     del('@/f?prevValue=1'),
     put('@/f', 'value=3'),
   ]),
-  pastWait('the set after a past refresh', '@/f?wait=true&waitIndex=#2', [
+  historicalWatchCase('the set after a past refresh', '@/f?wait=true&waitIndex=#2', [
     put('@/f', 'value=1'),
     put('@/f', 'ttl=500&refresh=true'),
     put('@/f', 'value=3'),
   ]),
-  pastWait('a past set with a TTL', '@/f?wait=true&waitIndex=#1', [
+  historicalWatchCase('a past set with a TTL', '@/f?wait=true&waitIndex=#1', [
     put('@/f', 'value=1&ttl=500'),
     put('@/f', 'value=3'),
   ]),
-  pastWait('a past directory', '@/d?wait=true&waitIndex=#1', [put('@/d?dir=true'), put('@/d/x', 'value=1')]),
-  pastWait('a past change in a subtree', '@/d?wait=true&recursive=true&waitIndex=#1', [
+  historicalWatchCase('a past directory', '@/d?wait=true&waitIndex=#1', [put('@/d?dir=true'), put('@/d/x', 'value=1')]),
+  historicalWatchCase('a past change in a subtree', '@/d?wait=true&recursive=true&waitIndex=#1', [
     put('@/f', 'value=1'),
     put('@/d/x', 'value=1'),
   ]),
-  pastWait('a file in a directory deleted in the past', '@/d/x?wait=true&waitIndex=#2', [
+  historicalWatchCase('a file in a directory deleted in the past', '@/d/x?wait=true&waitIndex=#2', [
     put('@/d/x', 'value=1'),
     del('@/d?recursive=true'),
   ]),
-  pastWait('a directory deleted in the past', '@/d?wait=true&waitIndex=#2', [
+  historicalWatchCase('a directory deleted in the past', '@/d?wait=true&waitIndex=#2', [
     put('@/d/x', 'value=1'),
     del('@/d?recursive=true'),
   ]),
-  pastWait('a past in-order key', '@/q?wait=true&recursive=true&waitIndex=#1', [
+  historicalWatchCase('a past in-order key', '@/q?wait=true&recursive=true&waitIndex=#1', [
     post('@/q', 'value=1'),
     post('@/q', 'value=2'),
   ]),
-  pastWait('a directory that has replaced a file', '@/f?wait=true&waitIndex=#2', [
+  historicalWatchCase('a directory that has replaced a file', '@/f?wait=true&waitIndex=#2', [
     put('@/f', 'value=1'),
     put('@/f?dir=true'),
   ]),

@@ -137,7 +137,7 @@ describe('v2 on three members', () => {
     });
   });
 
-  it('the expired directory and its contents were removed in one revision', async () => {
+  it('an expired directory and its contents are removed in one revision', async () => {
     const events = client.watch('/over/dir', { prefix: true, start_revision: 1 });
     const deletes = new Map<string, number>();
     for await (const item of events) {

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { findPeer } from '../../../support/peers.ts';
-import { CASES, type Case, WAITS, type WaitCase } from './cases.ts';
+import { CASES, type Case, WATCH_CASES, type WatchCase } from './cases.ts';
 import { type ServerPair, startServerPair } from './server-pair.ts';
 import { maskEvent, maskResponse, type Step, type V2TestClient } from './v2-client.ts';
 
@@ -42,7 +42,7 @@ describe.skipIf(etcd === undefined)('v2, compared with etcd', () => {
 
   async function runWaitCase(
     client: V2TestClient,
-    { before, wait: path, stepsDuringWatch: during, events }: WaitCase,
+    { before, wait: path, stepsDuringWatch: during, events }: WatchCase,
     directory: string,
   ): Promise<unknown> {
     const base = await client.fetchIndex();
@@ -71,7 +71,7 @@ describe.skipIf(etcd === undefined)('v2, compared with etcd', () => {
     expect(ours).toEqual(theirs);
   });
 
-  it.each(WAITS.map((testCase, i) => [testCase.name, testCase, i] as const))(
+  it.each(WATCH_CASES.map((testCase, i) => [testCase.name, testCase, i] as const))(
     'waits for %s',
     async (_name, testCase, i) => {
       cases++;

@@ -4,7 +4,7 @@ import type { V2Result } from '../../../../core/v2/node.ts';
 import { V2Action } from '../../../../core/wire/stored.ts';
 import { BODY_BYTES_MAX, BODY_CHUNKS_MAX } from '../../../../server/api/http/streaming-body.ts';
 import { CACHED_CREDENTIALS_MAX, CredentialVerifier, parseBasicAuth } from '../../../../server/api/v2/credentials.ts';
-import { FormError, readForm } from '../../../../server/api/v2/form.ts';
+import { FormError, parseForm } from '../../../../server/api/v2/form.ts';
 import { formatReadChunks, JSON_CHUNK_CHARS, quoteJson } from '../../../../server/api/v2/json.ts';
 import { parseKeyRequest } from '../../../../server/api/v2/key-request.ts';
 import { parsePattern, toPatterns } from '../../../../server/api/v2/patterns.ts';
@@ -142,7 +142,7 @@ describe('credentials', () => {
 
 describe('form fields', () => {
   it('use the first value, prefer the body to the query, and keep bytes unchanged', () => {
-    const form = readForm('a=1&b=query&a=2&empty&%41=x', 'b=body&c=%ff+%2B');
+    const form = parseForm('a=1&b=query&a=2&empty&%41=x', 'b=body&c=%ff+%2B');
     expect(form).toEqual(
       new Map([
         ['b', 'body'],
@@ -152,8 +152,8 @@ describe('form fields', () => {
         ['A', 'x'],
       ]),
     );
-    expect(readForm('a=%', undefined)).toBeInstanceOf(FormError);
-    expect(readForm('a;b', undefined)).toMatchObject({ text: 'invalid semicolon separator in query' });
+    expect(parseForm('a=%', undefined)).toBeInstanceOf(FormError);
+    expect(parseForm('a;b', undefined)).toMatchObject({ text: 'invalid semicolon separator in query' });
   });
 
   it('have a maximum TTL', () => {

@@ -175,7 +175,7 @@ describe('v2 clients', () => {
     ]);
   });
 
-  it('see a file if v3 has written both a file and keys under it', async () => {
+  it('see a file if v3 has written both the key itself and keys under it', async () => {
     await v3.put('/nine/a', 'file');
     await v3.put('/nine/a/b', 'below');
     const { node } = (await sendForm('GET', '/nine?recursive=true')) as { node: { nodes: Json[] } };

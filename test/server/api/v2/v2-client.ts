@@ -96,7 +96,7 @@ export class V2WatchStream {
   ended = false;
   readonly #response: IncomingMessage;
   #partialLine = '';
-  #check: (() => void) | undefined;
+  #checkCondition: (() => void) | undefined;
 
   constructor(response: IncomingMessage) {
     this.#response = response;
@@ -106,11 +106,11 @@ export class V2WatchStream {
       const lines = (this.#partialLine + chunk).split('\n');
       this.#partialLine = lines.pop()!;
       for (const line of lines) if (line !== '') this.lines.push(JSON.parse(line) as Json);
-      this.#check?.();
+      this.#checkCondition?.();
     });
     const end = () => {
       this.ended = true;
-      this.#check?.();
+      this.#checkCondition?.();
     };
     response.on('end', end).on('error', end).on('close', end);
   }
@@ -121,11 +121,11 @@ export class V2WatchStream {
     return new Promise((resolve) => {
       const settle = (result: boolean) => {
         clearTimeout(timer);
-        this.#check = undefined;
+        this.#checkCondition = undefined;
         resolve(result);
       };
       const timer = setTimeout(() => settle(false), timeoutMs);
-      this.#check = () => {
+      this.#checkCondition = () => {
         if (condition()) settle(true);
       };
     });
@@ -169,7 +169,7 @@ function maskBody(text: string, base: number): unknown {
 
 /** Masks a parsed response body. See {@link maskResponse}. */
 export function maskEvent(value: unknown, base: number): unknown {
-  if (Array.isArray(value)) return value.map((item) => maskEvent(item, base)).sort(byKey);
+  if (Array.isArray(value)) return value.map((item) => maskEvent(item, base)).sort(compareByKey);
   if (typeof value === 'string') return maskNumbers(value, base);
   if (typeof value !== 'object' || value === null) return value;
   const fields = Object.entries(value).map(([name, field]) => {
@@ -197,6 +197,6 @@ function maskNumbers(text: string, base: number): string {
     );
 }
 
-function byKey(a: unknown, b: unknown): number {
+function compareByKey(a: unknown, b: unknown): number {
   return (a as { key: string }).key < (b as { key: string }).key ? -1 : 1;
 }

@@ -1,19 +1,19 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { IdleScheduler, QUIET_TURN_MS } from '../../../../server/member/maintenance/idle.ts';
+import { IDLE_TURN_MS, IdleScheduler } from '../../../../server/member/maintenance/idle.ts';
 
 let nowMs: number;
 let immediates: (() => void)[];
 let timers: { task: () => void; ms: number }[];
-let turns: IdleScheduler;
+let scheduler: IdleScheduler;
 
 beforeEach(() => {
   nowMs = 0;
   immediates = [];
   timers = [];
-  turns = new IdleScheduler({
+  scheduler = new IdleScheduler({
     nowMs: () => nowMs,
-    immediate: (task) => void immediates.push(task),
-    later: (task, ms) => void timers.push({ task, ms }),
+    scheduleImmediate: (task) => void immediates.push(task),
+    scheduleAfter: (task, ms) => void timers.push({ task, ms }),
   });
 });
 
@@ -22,7 +22,7 @@ beforeEach(() => {
  */
 function runSlice(workMs: number, othersMs: number): boolean {
   let ran = false;
-  turns.schedule(() => {
+  scheduler.schedule(() => {
     ran = true;
     nowMs += workMs;
   });
@@ -33,7 +33,7 @@ function runSlice(workMs: number, othersMs: number): boolean {
 
 describe('IdleScheduler', () => {
   it('continues immediately while the event loop is otherwise idle', () => {
-    for (let i = 0; i < 10; i++) expect(runSlice(5, QUIET_TURN_MS / 2)).toBe(true);
+    for (let i = 0; i < 10; i++) expect(runSlice(5, IDLE_TURN_MS / 2)).toBe(true);
     expect(timers).toEqual([]);
   });
 
@@ -60,7 +60,7 @@ describe('IdleScheduler', () => {
 
   it('starts delayed work only after the delay', () => {
     let runs = 0;
-    turns.schedule(() => runs++, 30);
+    scheduler.schedule(() => runs++, 30);
     expect([immediates.length, timers.map(({ ms }) => ms)]).toEqual([0, [30]]);
     timers[0]!.task();
     immediates.shift()!();
@@ -69,11 +69,11 @@ describe('IdleScheduler', () => {
 
   it('runs all scheduled work in order', () => {
     const order: number[] = [];
-    turns.schedule(() => {
+    scheduler.schedule(() => {
       order.push(1);
-      turns.schedule(() => order.push(3));
+      scheduler.schedule(() => order.push(3));
     });
-    turns.schedule(() => order.push(2));
+    scheduler.schedule(() => order.push(2));
     for (let task = immediates.shift(); task !== undefined; task = immediates.shift()) task();
     expect(order).toEqual([1, 2, 3]);
   });

@@ -5,15 +5,15 @@ import { DurationHistogram } from '../../../../server/member/measurements/durati
 import {
   Measurements,
   type SlowApply,
-  Stages,
   TRACKED_WRITES_MAX,
+  WriteStages,
 } from '../../../../server/member/measurements/measurements.ts';
 
 const entry = (index: number) => ({ index, term: 1 }) as Entry;
 
 function createFixture(slowApplyMs = 0) {
   const slow: SlowApply[] = [];
-  const stages = new Stages({ slowApplyMs, onSlowApply: (report) => slow.push(report) });
+  const stages = new WriteStages({ slowApplyMs, onSlowApply: (report) => slow.push(report) });
   const walCallbacks: ((error?: Error) => void)[] = [];
   const scheduled: (() => void)[] = [];
   const wal = {
@@ -53,7 +53,7 @@ describe('Measurements', () => {
   });
 });
 
-describe('Stages', () => {
+describe('WriteStages', () => {
   it('records each stage when it completes', () => {
     const { stages, world, append, dones, runs } = createFixture();
     let ran = 0;

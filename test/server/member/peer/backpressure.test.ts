@@ -43,13 +43,13 @@ describe('a member that stops reading', () => {
     const counters = () => sender.transport.counters().get(2n)!;
     while (counters().waitingMessages < 20) sender.transport.send([append(1n, 2n, index, 64 * KIB)]);
     await pause(5);
-    expect(sender.unreachable).toEqual([]);
+    expect(sender.unreachableIds).toEqual([]);
     expect(counters()).toMatchObject({ waitingMessages: 20, waitingBytes: 20 * size, sendFailures: 0 });
     // A single report covers all messages dropped in one event loop iteration.
     sender.transport.send([append(1n, 2n, index, 64 * KIB), append(1n, 2n, index, 64 * KIB)]);
-    expect(sender.unreachable).toEqual([]);
+    expect(sender.unreachableIds).toEqual([]);
     await pause(0);
-    expect(sender.unreachable).toEqual([2n]);
+    expect(sender.unreachableIds).toEqual([2n]);
     expect(counters()).toMatchObject({ waitingMessages: 20, sendFailures: 2 });
   });
 
@@ -73,7 +73,7 @@ describe('a member that stops reading', () => {
     expect(behind).toBeGreaterThanOrEqual(queued);
     const indexes = frames.flat().flatMap(({ raft }) => (raft!.context === 7 ? [] : [raft!.index]));
     expect(indexes).toEqual(Array.from({ length: stalled + 200 }, (_, i) => i));
-    expect(sender.unreachable).toEqual([]);
+    expect(sender.unreachableIds).toEqual([]);
   });
 
   it('is sent the newest urgent messages, up to the limit', async () => {
@@ -107,10 +107,10 @@ describe('a member that stops reading', () => {
     await pollUntil(() => raw.of('stream').frames.length === 1 && third.received.length === 1);
     raw.of('bulk').socket.resume();
     await pollUntil(() => raw.of('bulk').frames.flat().length === 30);
-    expect(sender.unreachable).toEqual([]);
+    expect(sender.unreachableIds).toEqual([]);
   });
 
-  it('misses snapshot chunks without a report, because the receiver requests them again', async () => {
+  it('misses snapshot chunks without the loss being reported, because the receiver requests them again', async () => {
     const sender = await startMember(1n, { limits: { backlogMessagesMax: 5 } });
     const raw = await startRawMember(2n);
     sender.transport.setMembers([raw.address()]);
@@ -121,7 +121,7 @@ describe('a member that stops reading', () => {
     raw.of('bulk').socket.terminate();
     await pollUntil(() => sender.transport.counters().get(2n)!.disconnects === 1);
     await waitForConnection(sender, raw);
-    expect(sender.unreachable).toEqual([]);
+    expect(sender.unreachableIds).toEqual([]);
   });
 
   it('is disconnected after stalling for too long', async () => {
@@ -130,7 +130,7 @@ describe('a member that stops reading', () => {
     sender.transport.setMembers([raw.address()]);
     await waitForConnection(sender, raw);
     for (let i = 0; i < 20; i++) sender.transport.send([append(1n, 2n, i, MIB)]);
-    await pollUntil(() => sender.unreachable.length > 0);
+    await pollUntil(() => sender.unreachableIds.length > 0);
     expect(sender.log).toContainEqual(
       expect.objectContaining({ msg: 'peer is not responding to pings; closing the connection', lane: 'stream' }),
     );
@@ -152,9 +152,9 @@ describe('a member that stops reading', () => {
           log: pino({ enabled: false }),
           to: 2n,
           lane,
-          introduction: () => ({ peerUrls: [], origin: undefined }),
+          getHandshakeInfo: () => ({ peerUrls: [], origin: undefined }),
           onLoss: () => {},
-          onVerdict: () => {},
+          onExcluded: () => {},
         },
         raw.address().peerUrls,
       );
@@ -162,14 +162,14 @@ describe('a member that stops reading', () => {
       const { socket } = raw.of(lane);
       const item = encodeFrame(append(1n, 2n, 1, 64 * KIB));
       const refill = async () => {
-        while (link.waiting.messages < 1000) link.send(item, false);
+        while (link.queueSize.messages < 1000) link.send(item, false);
         await pause(5);
       };
       for (let ticks = 0; ticks < 10; ticks++) {
         await refill();
-        const { messages } = link.waiting;
+        const { messages } = link.queueSize;
         socket.resume();
-        await pollUntil(() => link.waiting.messages < messages);
+        await pollUntil(() => link.queueSize.messages < messages);
         socket.pause();
         link.tick(0);
         expect(link.disconnects).toBe(0);

@@ -20,7 +20,7 @@ import { PeerServer } from '../../../../server/member/peer/server.ts';
 import { PeerTransport } from '../../../../server/member/peer/transport.ts';
 import type { Tls } from '../../../../server/transport/tls/tls.ts';
 
-export const CLUSTER = 0xc1a5n;
+export const CLUSTER_ID = 0xc1a5n;
 const HOST = '127.0.0.1';
 
 /**
@@ -67,7 +67,7 @@ export interface TestMember {
   readonly server: PeerServer;
   readonly url: string;
   readonly received: PeerMessage[];
-  readonly unreachable: bigint[];
+  readonly unreachableIds: bigint[];
   readonly removed: string[];
   /** Records the member's own ID when it learns that its data belongs to another cluster. */
   readonly clusterMismatches: bigint[];
@@ -79,7 +79,7 @@ export interface TestMember {
 }
 
 export async function startMember(id: bigint, options: MemberOptions = {}): Promise<TestMember> {
-  const identity = { clusterId: options.clusterId ?? CLUSTER, memberId: id };
+  const identity = { clusterId: options.clusterId ?? CLUSTER_ID, memberId: id };
   const received: PeerMessage[] = [];
   const unreachable: bigint[] = [];
   const removed: string[] = [];
@@ -100,7 +100,7 @@ export async function startMember(id: bigint, options: MemberOptions = {}): Prom
   };
   const transport: PeerTransport = new PeerTransport({
     ...shared,
-    introduction: () => ({ peerUrls: server.urls, origin: options.origin }),
+    getHandshakeInfo: () => ({ peerUrls: server.urls, origin: options.origin }),
     onForeign: () => foreign.push(id),
     hasLiveLeader: () => options.hasLeader === true,
     onUnreachable: (member) => unreachable.push(member),
@@ -127,7 +127,7 @@ export async function startMember(id: bigint, options: MemberOptions = {}): Prom
     server,
     url,
     received,
-    unreachable,
+    unreachableIds: unreachable,
     removed,
     clusterMismatches: foreign,
     announcedUrls: announced,
@@ -217,7 +217,7 @@ export function dialRaw(
   url: string,
   options: { from?: bigint; to?: bigint; lane?: Lane; headers?: Record<string, string> } = {},
 ): DialedConnection {
-  const identity = { clusterId: CLUSTER, memberId: options.from ?? 2n };
+  const identity = { clusterId: CLUSTER_ID, memberId: options.from ?? 2n };
   const headers = { ...buildHandshakeHeaders(identity, options.to ?? 1n), ...options.headers };
   const socket = new WebSocket(`${url}${LANE_PATHS[options.lane ?? 'stream']}`, { headers, perMessageDeflate: false });
   cleanups.push(() => socket.terminate());

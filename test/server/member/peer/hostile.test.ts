@@ -13,7 +13,7 @@ import { encodeFrame } from '../../../../server/member/peer/peer-frame.ts';
 import { scaleRuns } from '../../../support/tier.ts';
 import {
   append,
-  CLUSTER,
+  CLUSTER_ID,
   closeAll,
   connectTcp,
   dialRaw,
@@ -26,11 +26,11 @@ import {
 
 afterEach(closeAll);
 
-const self = { clusterId: CLUSTER, memberId: 1n };
+const self = { clusterId: CLUSTER_ID, memberId: 1n };
 const noRemovals = { isRemoved: () => false };
 
 describe('a handshake', () => {
-  const validHeaders = buildHandshakeHeaders({ clusterId: CLUSTER, memberId: 2n }, 1n);
+  const validHeaders = buildHandshakeHeaders({ clusterId: CLUSTER_ID, memberId: 2n }, 1n);
 
   it('must name the sender, the receiver, the cluster and the protocol version', () => {
     const checkWith = (change: Record<string, string>, path = LANE_PATHS.stream) => {
@@ -122,7 +122,7 @@ describe('a handshake', () => {
         socket.resetAndDestroy(),
       );
     }
-    await pollUntil(() => member.server.sockets === 0);
+    await pollUntil(() => member.server.socketCount === 0);
   });
 });
 
@@ -235,7 +235,7 @@ describe('invalid data from a member', () => {
       }),
       { numRuns: scaleRuns(50) },
     );
-    await pollUntil(() => member.server.sockets === 0);
+    await pollUntil(() => member.server.socketCount === 0);
   });
 
   it('a ping flood that never reads the pongs closes the connection', async () => {
@@ -247,7 +247,7 @@ describe('invalid data from a member', () => {
     const flood = setInterval(() => {
       for (let i = 0; i < 5000 && socket.readyState === WebSocket.OPEN; i++) socket.ping(Buffer.alloc(125));
     }, 0);
-    await pollUntil(() => member.server.sockets === 0);
+    await pollUntil(() => member.server.socketCount === 0);
     clearInterval(flood);
     socket.resume();
     await ended;
@@ -265,7 +265,7 @@ describe('limits', () => {
     sendFrame(second.socket, heartbeat(2n, 1n, 2));
     sendFrame(bulk.socket, heartbeat(2n, 1n, 3));
     await pollUntil(() => member.received.length === 2);
-    expect(member.server.sockets).toBe(2);
+    expect(member.server.socketCount).toBe(2);
     const third = dialRaw(member.url);
     expect((await second.ended).code).toBe(4009);
     await third.ready;
@@ -299,11 +299,11 @@ describe('limits', () => {
   it('the number of sockets is limited', async () => {
     const member = await startMember(1n, { limits: { connectionsMax: 3 } });
     const held = [connectTcp(member.url), connectTcp(member.url), connectTcp(member.url)];
-    await pollUntil(() => member.server.sockets === 3);
+    await pollUntil(() => member.server.socketCount === 3);
     await connectTcp(member.url).closed;
-    expect(member.server.sockets).toBe(3);
+    expect(member.server.socketCount).toBe(3);
     held[0]!.socket.destroy();
-    await pollUntil(() => member.server.sockets === 2);
+    await pollUntil(() => member.server.socketCount === 2);
     const { ready, socket } = dialRaw(member.url);
     await ready;
     expect(socket.readyState).toBe(WebSocket.OPEN);

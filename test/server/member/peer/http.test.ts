@@ -4,7 +4,7 @@ import { buildVersions } from '../../../../server/config/version.ts';
 import { LANE_PATHS } from '../../../../server/member/peer/handshake.ts';
 import { PEER_DEFAULTS } from '../../../../server/member/peer/limits.ts';
 import { fetchHash, fetchMembers, fetchVersion } from '../../../../server/member/peer/peer-client.ts';
-import { CLUSTER, closeAll, startMember, startTcp } from './harness.ts';
+import { CLUSTER_ID, closeAll, startMember, startTcp } from './harness.ts';
 
 afterEach(closeAll);
 
@@ -88,7 +88,7 @@ describe('the HTTP endpoints on a peer URL', () => {
 describe('a request to a cluster', () => {
   it('returns the cluster ID and members without losing 64-bit precision', async () => {
     const member = await startMember(1n, { members: () => members });
-    expect(await fetchMembers([member.url], { timeoutMs: 10_000 })).toEqual({ clusterId: CLUSTER, members });
+    expect(await fetchMembers([member.url], { timeoutMs: 10_000 })).toEqual({ clusterId: CLUSTER_ID, members });
     expect(await fetchVersion([member.url], { timeoutMs: 10_000 })).toEqual(buildVersions('3.7.0', ''));
   });
 

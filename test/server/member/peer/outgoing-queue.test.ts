@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { resolvePeerLimits } from '../../../../server/member/peer/limits.ts';
 import { OutgoingQueue } from '../../../../server/member/peer/outgoing-queue.ts';
 
-const item = (mark: number, length = 2): Uint8Array => new Uint8Array(length).fill(mark);
+const item = (fillByte: number, length = 2): Uint8Array => new Uint8Array(length).fill(fillByte);
 
 function createQueue(overrides: Parameters<typeof resolvePeerLimits>[0]): OutgoingQueue {
   return new OutgoingQueue(resolvePeerLimits(overrides));

@@ -12,10 +12,10 @@ const url = 'https://127.0.0.1:0';
 const createTls = (own: { cert: string; key: string } | undefined, policy: Partial<TlsPolicy> = {}) =>
   new Tls(policy, { ca: [pem.ca], ...(own && { own }) });
 const requireClientCert = { demandCertificate: true };
-const anonymous = createTls(undefined);
-const member = createTls(pem.member, requireClientCert);
-const guest = createTls(pem.guest);
-const untrusted = createTls(pem.other);
+const anonymousTls = createTls(undefined);
+const memberTls = createTls(pem.member, requireClientCert);
+const guestTls = createTls(pem.guest);
+const untrustedTls = createTls(pem.other);
 
 /** Dials member 2 (`listening`) from member 1 (`dialing`). Returns the failure reason, or '' on success. */
 async function tryConnect(dialing: Tls | undefined, listening: Tls): Promise<string> {
@@ -37,8 +37,8 @@ async function tryConnect(dialing: Tls | undefined, listening: Tls): Promise<str
 describe('TLS between members', () => {
   it('carries all messages, with certificates on both sides', async () => {
     const limits = { pingIntervalMs: 20, pingsUnansweredMax: 500, silentIntervalsMax: 500 };
-    const member1 = await startMember(1n, { tls: member, url, limits });
-    const member2 = await startMember(2n, { tls: member, url, limits });
+    const member1 = await startMember(1n, { tls: memberTls, url, limits });
+    const member2 = await startMember(2n, { tls: memberTls, url, limits });
     member1.transport.setMembers([member2.address()]);
     member2.transport.setMembers([member1.address()]);
     await waitForConnection(member1, member2);
@@ -48,46 +48,49 @@ describe('TLS between members', () => {
     await pollUntil(() => member2.received.length === 3 && member1.received.length === 1);
     // Pings also count as received bytes over TLS.
     await pollUntil(() => member1.transport.counters().get(2n)!.roundTripMs > 0);
-    expect({ oneUnreachable: member1.unreachable, twoUnreachable: member2.unreachable }).toEqual({
+    expect({ oneUnreachable: member1.unreachableIds, twoUnreachable: member2.unreachableIds }).toEqual({
       oneUnreachable: [],
       twoUnreachable: [],
     });
   });
 
   it('requires a client certificate only if configured', async () => {
-    expect(await tryConnect(anonymous, createTls(pem.member))).toBe('');
-    expect(await tryConnect(anonymous, member)).toMatch(/certificate required|ECONNRESET|socket hang up/);
+    expect(await tryConnect(anonymousTls, createTls(pem.member))).toBe('');
+    expect(await tryConnect(anonymousTls, memberTls)).toMatch(/certificate required|ECONNRESET|socket hang up/);
   });
 
   it('requires the client certificate to be signed by the CA', async () => {
-    expect(await tryConnect(guest, member)).toBe('');
-    expect(await tryConnect(untrusted, member)).toMatch(/unknown ca|ECONNRESET|socket hang up/);
+    expect(await tryConnect(guestTls, memberTls)).toBe('');
+    expect(await tryConnect(untrustedTls, memberTls)).toMatch(/unknown ca|ECONNRESET|socket hang up/);
   });
 
   it('requires an allowed name in the client certificate if names are configured', async () => {
     const disconnectPattern = /ECONNRESET|socket hang up|disconnected/;
-    expect(await tryConnect(member, createTls(pem.member, { ...requireClientCert, allowedCn: ['x', 'member'] }))).toBe(
-      '',
-    );
     expect(
-      await tryConnect(guest, createTls(pem.member, { ...requireClientCert, allowedCn: ['x', 'member'] })),
+      await tryConnect(memberTls, createTls(pem.member, { ...requireClientCert, allowedCn: ['x', 'member'] })),
+    ).toBe('');
+    expect(
+      await tryConnect(guestTls, createTls(pem.member, { ...requireClientCert, allowedCn: ['x', 'member'] })),
     ).toMatch(disconnectPattern);
     expect(
-      await tryConnect(guest, createTls(pem.member, { ...requireClientCert, allowedHostname: ['x', 'guest.example'] })),
+      await tryConnect(
+        guestTls,
+        createTls(pem.member, { ...requireClientCert, allowedHostname: ['x', 'guest.example'] }),
+      ),
     ).toBe('');
     expect(
       await tryConnect(
-        member,
+        memberTls,
         createTls(pem.member, { ...requireClientCert, allowedHostname: ['x', 'guest.example'] }),
       ),
     ).toMatch(disconnectPattern);
   });
 
   it('rejects a server certificate that is not signed by the CA or is for another host', async () => {
-    expect(await tryConnect(anonymous, untrusted)).toMatch(/self-signed certificate/);
-    expect(await tryConnect(undefined, member)).toMatch(/certificate/);
-    const member1 = await startMember(1n, { tls: anonymous });
-    const member2 = await startMember(2n, { tls: guest, url: 'https://localhost:0' });
+    expect(await tryConnect(anonymousTls, untrustedTls)).toMatch(/self-signed certificate/);
+    expect(await tryConnect(undefined, memberTls)).toMatch(/certificate/);
+    const member1 = await startMember(1n, { tls: anonymousTls });
+    const member2 = await startMember(2n, { tls: guestTls, url: 'https://localhost:0' });
     member1.transport.setMembers([member2.address()]);
     await pollUntil(() =>
       member1.log.some(({ reason }) => /does not match certificate's altnames/.test(String(reason))),
@@ -95,16 +98,16 @@ describe('TLS between members', () => {
   });
 
   it('allows clients with a certificate to request the member list', async () => {
-    const member2 = await startMember(2n, { tls: member, url });
-    expect((await fetchMembers([member2.url], { tls: guest, timeoutMs: 10_000 })).members).toEqual([]);
-    await expect(fetchMembers([member2.url], { tls: anonymous, timeoutMs: 10_000 })).rejects.toThrow(
+    const member2 = await startMember(2n, { tls: memberTls, url });
+    expect((await fetchMembers([member2.url], { tls: guestTls, timeoutMs: 10_000 })).members).toEqual([]);
+    await expect(fetchMembers([member2.url], { tls: anonymousTls, timeoutMs: 10_000 })).rejects.toThrow(
       /^no member responded: /,
     );
     await expect(fetchMembers([member2.url], { timeoutMs: 10_000 })).rejects.toThrow(/certificate/);
   });
 
   it('closes a connection that does not complete the handshake in time', async () => {
-    const member2 = await startMember(2n, { tls: member, url, limits: { tlsHandshakeTimeoutMs: 50 } });
+    const member2 = await startMember(2n, { tls: memberTls, url, limits: { tlsHandshakeTimeoutMs: 50 } });
     const socket = connect(Number(new URL(member2.url).port), '127.0.0.1');
     socket.on('error', () => {});
     await new Promise((resolve) => socket.once('close', resolve));

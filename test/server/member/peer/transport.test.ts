@@ -59,7 +59,7 @@ describe('messages between members', () => {
       receivedBytes: sizes,
       receiveFailures: 0,
     });
-    expect({ oneUnreachable: member1.unreachable, twoUnreachable: member2.unreachable }).toEqual({
+    expect({ oneUnreachable: member1.unreachableIds, twoUnreachable: member2.unreachableIds }).toEqual({
       oneUnreachable: [],
       twoUnreachable: [],
     });
@@ -89,7 +89,7 @@ describe('messages between members', () => {
     expect(raw.of('bulk').frames.map((frame) => frame.map((message) => message.chunk!.snapshot))).toEqual([[3n]]);
   });
 
-  it('may linger until the next send or a short timeout, and keep their order', async () => {
+  it('may be buffered until the next send or a short timeout, and keep their order', async () => {
     const member1 = await startMember(1n, { limits: { lingerMs: 100 } });
     const raw = await startRawMember(2n);
     member1.transport.setMembers([raw.address()]);
@@ -126,10 +126,10 @@ describe('messages between members', () => {
     const [member1, member2] = [await startMember(1n), await startMember(2n)];
     member1.transport.setMembers([member2.address()]);
     member1.transport.send([append(1n, 2n, 1), heartbeat(1n, 2n, 4)]);
-    expect(member1.unreachable).toEqual([]);
+    expect(member1.unreachableIds).toEqual([]);
     await pollUntil(() => member2.received.length === 1);
     expect(member2.received[0]!.raft!.context).toBe(4);
-    expect(member1.unreachable).toEqual([2n]);
+    expect(member1.unreachableIds).toEqual([2n]);
     expect(member1.transport.counters().get(2n)!.sendFailures).toBe(1);
   });
 
@@ -137,7 +137,7 @@ describe('messages between members', () => {
     const member1 = await startMember(1n);
     member1.transport.setMembers([{ id: 2n, peerUrls: [await findUnusedUrl()] }]);
     member1.transport.send([heartbeat(1n, 2n), heartbeat(1n, 2n)]);
-    await pollUntil(() => member1.unreachable.length > 0);
+    await pollUntil(() => member1.unreachableIds.length > 0);
     expect(member1.transport.counters().get(2n)).toMatchObject({ sendFailures: 2, waitingMessages: 0, connections: 0 });
     expect(member1.transport.activeSince(2n)).toBeUndefined();
   });
@@ -153,7 +153,7 @@ describe('messages between members', () => {
     member1.transport.send([append(1n, 2n, 1, 5001), append(1n, 2n, 1, 5000)]);
     await pollUntil(() => member2.received.length === 1);
     expect(member2.received[0]!.raft!.entries[0]!.data.length).toBe(5000);
-    expect(member1.unreachable).toEqual([2n]);
+    expect(member1.unreachableIds).toEqual([2n]);
     expect(member1.log).toContainEqual(
       expect.objectContaining({ msg: 'dropped a message that exceeds the size limit', bytes: bytesMax + 1 }),
     );
@@ -168,7 +168,7 @@ describe('a connection', () => {
     await waitForConnection(member1, first);
     expect(member1.transport.activeSince(2n)).toBeLessThanOrEqual(performance.now());
     await first.server.close();
-    await pollUntil(() => member1.unreachable.length > 0);
+    await pollUntil(() => member1.unreachableIds.length > 0);
     expect(member1.transport.counters().get(2n)!.disconnects).toBeGreaterThan(0);
     const restarted = await startMember(2n, { url: first.url });
     await waitForConnection(member1, restarted);
@@ -201,7 +201,7 @@ describe('a connection', () => {
     await waitForConnection(member1, member2);
     await pollUntil(() => member1.transport.counters().get(2n)!.roundTripMs > 0);
     proxy.freeze();
-    await pollUntil(() => member1.unreachable.length > 0);
+    await pollUntil(() => member1.unreachableIds.length > 0);
     expect(member1.log).toContainEqual(
       expect.objectContaining({ msg: 'peer is not responding to pings; closing the connection', lane: 'stream' }),
     );
@@ -214,9 +214,9 @@ describe('a connection', () => {
     const proxy = await startProxy(member2.url);
     member1.transport.setMembers([{ id: 2n, peerUrls: [proxy.url] }]);
     await waitForConnection(member1, member2);
-    await pollUntil(() => member2.server.sockets === 2);
+    await pollUntil(() => member2.server.socketCount === 2);
     proxy.freeze();
-    await pollUntil(() => member2.server.sockets === 0);
+    await pollUntil(() => member2.server.socketCount === 0);
     expect(member2.log).toContainEqual(
       expect.objectContaining({ msg: 'peer is unresponsive; closing its incoming connection' }),
     );
@@ -230,7 +230,7 @@ describe('a connection', () => {
     const since = member1.transport.activeSince(2n);
     await pause(700);
     expect(member1.transport.activeSince(2n)).toBe(since);
-    expect(member2.server.sockets).toBe(2);
+    expect(member2.server.socketCount).toBe(2);
   });
 
   it('is closed when the dialed member sends data on it', async () => {
@@ -239,7 +239,7 @@ describe('a connection', () => {
     member1.transport.setMembers([raw.address()]);
     await waitForConnection(member1, raw);
     raw.of('stream').socket.send(Buffer.from('hello'));
-    await pollUntil(() => member1.unreachable.length > 0);
+    await pollUntil(() => member1.unreachableIds.length > 0);
     await pollUntil(() => raw.connections.length === 3);
   });
 });
@@ -275,12 +275,12 @@ describe('the transport', () => {
     await waitForConnection(member1, moved);
     member1.transport.send([heartbeat(1n, 2n, 8)]);
     await pollUntil(() => moved.received.length === 1);
-    await pollUntil(() => member2.server.sockets === 0);
+    await pollUntil(() => member2.server.socketCount === 0);
 
     member1.transport.setMembers([moved.address()]);
-    await pollUntil(() => member3.server.sockets === 0);
+    await pollUntil(() => member3.server.socketCount === 0);
     expect([...member1.transport.counters().keys()]).toEqual([2n]);
-    expect(member1.unreachable).not.toContain(3n);
+    expect(member1.unreachableIds).not.toContain(3n);
   });
 
   it('dials the new URL of a member that moves during a dial', async () => {
@@ -342,7 +342,7 @@ describe('a removed member', () => {
     await pollUntil(() => member1.transport.counters().get(2n)!.dialsFailed > dialsFailed + 2);
   });
 
-  it('is not inferred from an unrelated web server that returns 410', async () => {
+  it('does not assume that it was removed when an unrelated web server returns 410', async () => {
     const member1 = await startMember(1n);
     const web = createServer((_request, response) => response.writeHead(410).end('gone'));
     await new Promise<void>((resolve) => web.listen(0, '127.0.0.1', resolve));
@@ -414,12 +414,12 @@ describe('closing', () => {
     member1.transport.send([append(1n, 2n, 1), heartbeat(1n, 2n)]);
     await member1.transport.close();
     await pollUntil(() => member2.received.length === 2);
-    await pollUntil(() => member2.server.sockets === 0);
+    await pollUntil(() => member2.server.socketCount === 0);
     member1.transport.send([heartbeat(1n, 2n)]);
     member1.transport.setMembers([member2.address()]);
     await pause(20);
-    expect(member2.server.sockets).toBe(0);
-    expect(member1.unreachable).toEqual([]);
+    expect(member2.server.socketCount).toBe(0);
+    expect(member1.unreachableIds).toEqual([]);
   });
 
   it('does not wait for stalled members, before or after the handshake', async () => {
@@ -439,9 +439,9 @@ describe('closing', () => {
     member1.transport.setMembers([member2.address()]);
     await waitForConnection(member1, member2);
     const idle = connectTcp(member2.url);
-    await pollUntil(() => member2.server.sockets === 3);
+    await pollUntil(() => member2.server.socketCount === 3);
     await member2.server.close();
-    expect(member2.server.sockets).toBe(0);
+    expect(member2.server.socketCount).toBe(0);
     await idle.closed;
     await pollUntil(() => member1.log.some(({ code }) => code === 1001));
   });

@@ -53,8 +53,8 @@ describe('a member reports', () => {
 
   const lifetime = (fromDays: number, toDays: number): CertificateValidity => ({
     flag: 'cert-file',
-    fromMs: fromDays * DAY_MS,
-    toMs: toDays * DAY_MS,
+    notBeforeMs: fromDays * DAY_MS,
+    notAfterMs: toDays * DAY_MS,
   });
   it.each([
     ['an expired certificate', lifetime(-90, -1), 'certificate_ended', /expired on 1969-12-31 00:00 UTC$/],
@@ -124,7 +124,7 @@ describe('a member reports', () => {
 it('logs an expiring certificate at startup and skips problems that are logged elsewhere', () => {
   const { log, lines } = createRecordingLog();
   const controller = new AbortController();
-  const expiring = findValidityProblem({ flag: 'cert-file', fromMs: 0, toMs: 90 * DAY_MS }, 80 * DAY_MS)!;
+  const expiring = findValidityProblem({ flag: 'cert-file', notBeforeMs: 0, notAfterMs: 90 * DAY_MS }, 80 * DAY_MS)!;
   const full = { ...expiring, name: 'disk_full', text: 'its disk is full' };
   logNewProblems(() => [expiring, full], log, controller.signal);
   controller.abort();

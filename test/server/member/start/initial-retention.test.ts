@@ -7,8 +7,8 @@ import { TestProcess } from '../../../e2e/discovery/harness.ts';
 import { freePort } from '../../../support/ports.ts';
 import { rosterMain } from '../../../support/roster.ts';
 
-const VARIABLE = 'ETCD_INITIAL_AUTO_COMPACTION_RETENTION';
-const PACKAGED_ENV = { [VARIABLE]: '24h' };
+const RETENTION_ENV_VAR = 'ETCD_INITIAL_AUTO_COMPACTION_RETENTION';
+const PACKAGED_ENV = { [RETENTION_ENV_VAR]: '24h' };
 const WARNING = 'history is never compacted automatically';
 
 async function prepareMember() {
@@ -42,7 +42,7 @@ it.each(['systemd/default/roster', 'docker/Dockerfile', 'docker/executable.Docke
   '%s sets the initial retention variable',
   (file) => {
     const text = readFileSync(new URL(`../../../../packaging/${file}`, import.meta.url), 'utf8');
-    expect(text).toMatch(new RegExp(`^ *${VARIABLE}=24h`, 'm'));
+    expect(text).toMatch(new RegExp(`^ *${RETENTION_ENV_VAR}=24h`, 'm'));
   },
 );
 

@@ -3,7 +3,7 @@ import { rosterError } from '../../../../core/errors.ts';
 import type { ProposedRequest, ResultOf } from '../../../../core/machine/machine.ts';
 import { Membership } from '../../../../core/membership/membership.ts';
 import type { MemberAttributes } from '../../../../core/wire/stored.ts';
-import { publish } from '../../../../server/member/start/publication.ts';
+import { publishAttributes } from '../../../../server/member/start/publication.ts';
 import { MemoryBackend } from '../../../../server/storage/memory/memory-backend.ts';
 
 const NEVER_ABORTED = new AbortController().signal;
@@ -34,10 +34,10 @@ function createFixture(results: (object | 'apply')[]) {
   return { membership, world, retries, attempts: () => attempts };
 }
 
-describe('publish()', () => {
+describe('publishAttributes()', () => {
   it('retries until the cluster has the attributes', async () => {
     const { membership, world, retries, attempts } = createFixture([rosterError('Timeout')]);
-    await publish(attributes, world, NEVER_ABORTED);
+    await publishAttributes(attributes, world, NEVER_ABORTED);
     expect(membership.member(1n)).toMatchObject({ name: 'a', clientURLs: attributes.clientURLs });
     expect({ attempts: attempts(), retries }).toEqual({ attempts: 2, retries: ['etcdserver: request timed out'] });
   });
@@ -45,22 +45,22 @@ describe('publish()', () => {
   it('writes only if something has changed', async () => {
     const { membership, world, attempts } = createFixture([]);
     membership.setAttributes({ ...attributes, clientURLs: [...attributes.clientURLs].reverse() });
-    await publish(attributes, world, NEVER_ABORTED);
+    await publishAttributes(attributes, world, NEVER_ABORTED);
     expect(attempts()).toBe(0);
-    await publish({ ...attributes, name: 'renamed' }, world, NEVER_ABORTED);
+    await publishAttributes({ ...attributes, name: 'renamed' }, world, NEVER_ABORTED);
     expect({ attempts: attempts(), name: membership.member(1n)?.name }).toEqual({ attempts: 1, name: 'renamed' });
   });
 
   it.each(['MemberNotFound', 'Stopped'] as const)('gives up after %s', async (code) => {
     const { world, attempts } = createFixture([rosterError(code)]);
-    await publish(attributes, world, NEVER_ABORTED);
+    await publishAttributes(attributes, world, NEVER_ABORTED);
     expect(attempts()).toBe(1);
   });
 
   it('stops when its signal is aborted', async () => {
     const { world, attempts } = createFixture([rosterError('Timeout'), rosterError('Timeout')]);
     const stop = new AbortController();
-    await publish(attributes, { ...world, onRetry: () => stop.abort() }, stop.signal);
+    await publishAttributes(attributes, { ...world, onRetry: () => stop.abort() }, stop.signal);
     expect(attempts()).toBe(1);
   });
 });

@@ -14,7 +14,7 @@ import { Harness } from '../../../core/apply/harness.ts';
 /** Installs a snapshot in the server's storage, restarts it and checks the result. */
 
 const identity = { clusterId: 7n, memberId: 2n };
-const joining: Bootstrap = { identity, members: [], voters: [] };
+const joiningBootstrap: Bootstrap = { identity, members: [], voters: [] };
 
 let directory: string;
 let lines: string[];
@@ -27,8 +27,8 @@ afterEach(() => rmSync(directory, { recursive: true }));
 function open(): Promise<Storage> {
   return openStorage({
     dataDir: directory,
-    bootstrap: () => Promise.resolve(joining),
-    founders: () => joining,
+    bootstrap: () => Promise.resolve(joiningBootstrap),
+    founders: () => joiningBootstrap,
     forceNewCluster: false,
     limits: { stagedCommitBytes: 20_000 },
     clock: { nowMs: () => 0 },

@@ -8,7 +8,7 @@ import * as m from '../../../../core/wire/messages.ts';
 import type { CallContext, Responder, StreamHandler, StreamMethod } from '../../../../lib/grpc/call/service.ts';
 import { createLeaseProxyMethods, RENEWALS_MAX } from '../../../../server/programs/grpc-proxy/lease.ts';
 import { ReadCache } from '../../../../server/programs/grpc-proxy/read-cache.ts';
-import { Revisions } from '../../../../server/programs/grpc-proxy/revisions.ts';
+import { RevisionTracker } from '../../../../server/programs/grpc-proxy/revisions.ts';
 import {
   createWatchProxyMethods,
   STREAM_REQUESTS_MAX,
@@ -79,7 +79,7 @@ function openWatchStream(endpoint: string): {
     upstream: createUpstream(endpoint),
     namespace: new Namespace(''),
     cache: new ReadCache({ ageMaxMs: 0, bytesMax: 0, entriesMax: 0 }),
-    revisions: new Revisions(),
+    revisions: new RevisionTracker(),
     counts: { receivers: 0, broadcasts: 0, created: 0, eventsShared: 0 },
   };
   const answers = new RecordingResponder<m.WatchResponse>();
@@ -89,17 +89,17 @@ function openWatchStream(endpoint: string): {
   return { handler, answers };
 }
 
-const create = { create_request: { ...createDefaultMessage(m.WatchCreateRequest), key: 'k' } };
+const createRequest = { create_request: { ...createDefaultMessage(m.WatchCreateRequest), key: 'k' } };
 
 describe('a watch stream', () => {
   it(`accepts ${STREAM_WATCHES_MAX} watches, and rejects one more`, async () => {
     const { handler, answers } = openWatchStream(store.endpoint);
-    handler.message(create);
+    handler.message(createRequest);
     await expect.poll(() => answers.responses.length, { timeout: 30_000 }).toBe(1);
-    for (let i = 1; i < STREAM_WATCHES_MAX; i++) handler.message(create);
+    for (let i = 1; i < STREAM_WATCHES_MAX; i++) handler.message(createRequest);
     expect(answers.responses.every(({ created, canceled }) => created && !canceled)).toBe(true);
     expect(answers.responses).toHaveLength(STREAM_WATCHES_MAX);
-    handler.message(create);
+    handler.message(createRequest);
     expect(answers.responses.at(-1)).toMatchObject({
       canceled: true,
       cancel_reason: `grpc-proxy: too many watches on one stream (limit ${STREAM_WATCHES_MAX})`,
@@ -110,16 +110,16 @@ describe('a watch stream', () => {
   it(`queues ${STREAM_REQUESTS_MAX} requests for the store and fails on the next`, async () => {
     const { handler, answers } = openWatchStream(`127.0.0.1:${await freePort()}`);
     // The first request reaches the store; the others wait for its response.
-    for (let i = 0; i <= STREAM_REQUESTS_MAX; i++) handler.message(create);
+    for (let i = 0; i <= STREAM_REQUESTS_MAX; i++) handler.message(createRequest);
     expect(answers.ended).toBeUndefined();
-    handler.message(create);
+    handler.message(createRequest);
     expect(answers.ended?.status).toBe(GrpcStatus.RESOURCE_EXHAUSTED);
   });
 
   it(`buffers ${UNREAD_RESPONSES_MAX} responses for a stalled client and fails on the next`, () => {
     const { handler, answers } = openWatchStream(store.endpoint);
     answers.isReading = false;
-    const invalid = { create_request: { ...create.create_request, start_revision: -1 } };
+    const invalid = { create_request: { ...createRequest.create_request, start_revision: -1 } };
     // The first response does not count, because sending it is how the proxy learns that the client is not reading.
     for (let i = 0; i <= UNREAD_RESPONSES_MAX; i++) handler.message(invalid);
     expect(answers.ended).toBeUndefined();

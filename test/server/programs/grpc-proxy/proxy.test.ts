@@ -22,17 +22,17 @@ const TIMEOUT_MS = 120_000;
 const POLL_OPTIONS = { timeout: 60_000, interval: 50 };
 
 let store: RunningRoster;
-let direct: Client;
+let directClient: Client;
 const cleanups: (() => unknown)[] = [];
 beforeAll(async () => {
   store = await startRoster();
-  direct = new Client({ endpoints: [store.endpoint] });
+  directClient = new Client({ endpoints: [store.endpoint] });
 }, TIMEOUT_MS);
 afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 afterAll(async () => {
-  direct.close();
+  directClient.close();
   await store.stop();
 });
 
@@ -62,11 +62,11 @@ describe('serializable reads', () => {
 
   it('are served from the cache until a write through the proxy invalidates them', async () => {
     const { proxy: testProxy, client } = await startProxyWithClient('--cache-max-age', '10m');
-    await direct.put('cache/a', '1');
+    await directClient.put('cache/a', '1');
     expect([await read(client, 'cache/a'), await read(client, 'cache/a')]).toEqual(['1', '1']);
     expect({ hits: testProxy.cache.hits, misses: testProxy.cache.misses }).toEqual({ hits: 1, misses: 1 });
     // A write that bypasses the proxy does not invalidate the cache.
-    await direct.put('cache/a', '2');
+    await directClient.put('cache/a', '2');
     expect(await read(client, 'cache/a')).toBe('1');
     // A linearizable read always goes to the store and updates the cache.
     expect(decodeValue(await client.get('cache/a'))).toBe('2');
@@ -83,7 +83,7 @@ describe('serializable reads', () => {
 
   it('are evicted from the cache when a watch through the proxy reports a change', async () => {
     const { client } = await startProxyWithClient('--cache-max-age', '10m');
-    await direct.put('cached/a', '1');
+    await directClient.put('cached/a', '1');
     let onCreated = () => {};
     const created = new Promise<void>((resolve) => {
       onCreated = resolve;
@@ -92,16 +92,16 @@ describe('serializable reads', () => {
     const next = watch.next();
     await created;
     expect(await read(client, 'cached/a')).toBe('1');
-    await direct.put('cached/a', '2');
+    await directClient.put('cached/a', '2');
     await next;
     expect(await read(client, 'cached/a')).toBe('2');
   });
 
   it('are cached for at most --cache-max-age', async () => {
     const { client } = await startProxyWithClient('--cache-max-age', '100ms');
-    await direct.put('aged/a', '1');
+    await directClient.put('aged/a', '1');
     expect(await read(client, 'aged/a')).toBe('1');
-    await direct.put('aged/a', '2');
+    await directClient.put('aged/a', '2');
     await expect.poll(() => read(client, 'aged/a'), POLL_OPTIONS).toBe('2');
   });
 
@@ -118,11 +118,11 @@ describe('--namespace', () => {
     const { client } = await startProxyWithClient('--namespace', 'ns/');
     await client.put('a', '1');
     await client.put('b', '2');
-    await direct.put('ns0', 'not in it');
-    await direct.put('a', 'outside');
+    await directClient.put('ns0', 'not in it');
+    await directClient.put('a', 'outside');
     const listKeys = async (from: Client, request: Partial<m.RangeRequest>) =>
       (await from.range(request)).kvs.map(({ key }) => key);
-    expect(await listKeys(direct, { key: 'ns/', range_end: 'ns0' })).toEqual(['ns/a', 'ns/b']);
+    expect(await listKeys(directClient, { key: 'ns/', range_end: 'ns0' })).toEqual(['ns/a', 'ns/b']);
     expect(await listKeys(client, { key: '\0', range_end: '\0' })).toEqual(['a', 'b']);
     expect(await listKeys(client, { key: 'b', range_end: '\0' })).toEqual(['b']);
     expect(await listKeys(client, { key: 'a', range_end: 'b' })).toEqual(['a']);
@@ -143,7 +143,7 @@ describe('--namespace', () => {
     expect(txn.succeeded).toBe(true);
     expect(txn.responses[1]!.response_txn!.responses[0]!.response_range!.kvs[0]!.key).toBe('a');
     expect(txn.responses[2]!.response_delete_range!.prev_kvs[0]!.key).toBe('b');
-    expect(await listKeys(direct, { key: 'ns/', range_end: 'ns0' })).toEqual(['ns/a', 'ns/c']);
+    expect(await listKeys(directClient, { key: 'ns/', range_end: 'ns0' })).toEqual(['ns/a', 'ns/c']);
     const captureErrorCode = (work: Promise<unknown>) =>
       work.then(
         () => 'done',
@@ -153,14 +153,14 @@ describe('--namespace', () => {
     expect(await captureErrorCode(client.put('', 'x'))).toBe('EmptyKey');
     expect(await captureErrorCode(client.deleteRange({ key: '', range_end: '\0' }))).toBe('EmptyKey');
     expect((await client.delete('', { prefix: true })).deleted).toBe(2);
-    expect(decodeValue(await direct.get('a'))).toBe('outside');
+    expect(decodeValue(await directClient.get('a'))).toBe('outside');
   });
 
   it('applies to watches, leases, locks and range streams', async () => {
     const { proxy: testProxy, client } = await startProxyWithClient('--namespace', 'tenant/');
     const { header, ID } = await client.leaseGrant(60);
     await client.put('leased', '1', { lease: ID });
-    await direct.put('elsewhere', '2', { lease: ID });
+    await directClient.put('elsewhere', '2', { lease: ID });
     expect((await client.leaseTimeToLive(ID, { keys: true })).keys).toEqual(['leased']);
     const watch = client.watch('', { prefix: true, prev_kv: true, start_revision: header!.revision + 1 });
     await client.put('leased', '3');
@@ -182,7 +182,7 @@ describe('--namespace', () => {
     const calls = createUpstream(testProxy.endpoint);
     const held = await calls.call(lock, { name: 'l', lease: ID });
     expect(held.key).toBe(`l/${ID.toString(16)}`);
-    expect(await direct.get(`tenant/l/${ID.toString(16)}`)).toBeDefined();
+    expect(await directClient.get(`tenant/l/${ID.toString(16)}`)).toBeDefined();
     const { stream } = await calls.stream({ ...rangeStream }, {});
     stream.write({ ...createDefaultMessage(m.RangeRequest), key: '\0', range_end: '\0' });
     const seen: string[] = [];
@@ -203,7 +203,7 @@ const rangeStream = {
 describe('lease renewals', () => {
   it('for the same lease are coalesced while a request to the store is in flight', async () => {
     const { proxy: testProxy } = await startProxyWithClient();
-    const { ID } = await direct.leaseGrant(60);
+    const { ID } = await directClient.leaseGrant(60);
     const calls = createUpstream(testProxy.endpoint);
     const keepAlive: ClientRpc<m.LeaseKeepAliveRequest, m.LeaseKeepAliveResponse> = {
       path: '/etcdserverpb.Lease/LeaseKeepAlive',
@@ -222,7 +222,7 @@ describe('lease renewals', () => {
     expect(responses.every((response) => response.ID === ID && response.TTL === 60)).toBe(true);
     expect(testProxy.leases.requested).toBe(400);
     expect(testProxy.leases.sent).toBeLessThan(200);
-    await direct.leaseRevoke(ID);
+    await directClient.leaseRevoke(ID);
     streams[0]!.stream.write({ ID });
     await expect.poll(() => responses.at(-1)?.TTL, POLL_OPTIONS).toBe(0);
     for (const { stream } of streams) stream.cancel();
@@ -267,7 +267,7 @@ describe('a watch stream through the proxy', () => {
         [-1n, true, true, 'etcdserver: mvcc: required revision has been compacted'],
       ]);
       responses.length = 0;
-      const { header } = await direct.put('p/1', 'x');
+      const { header } = await directClient.put('p/1', 'x');
       const requestProgress = () => {
         stream.write({ progress_request: {} });
         return responses.find(({ watch_id: id }) => id === -1n)?.header?.revision;
@@ -293,21 +293,21 @@ describe('the member list', () => {
     const listClientUrls = async () =>
       (await client.memberList()).members.flatMap(({ clientURLs }) => clientURLs).sort();
     await expect.poll(listClientUrls, POLL_OPTIONS).toEqual(['one:23790', 'two:23790']);
-    const { kvs } = await direct.getPrefix('/proxies/');
+    const { kvs } = await directClient.getPrefix('/proxies/');
     expect(kvs[0]!.key).toBe('/proxies/one:23790');
     expect(JSON.parse(decodeValue(kvs[0]))).toMatchObject({ Op: 0, Addr: 'one:23790' });
     await second.close();
     await expect.poll(listClientUrls, POLL_OPTIONS).toEqual(['one:23790']);
-    await direct.delete('/proxies/one:23790');
+    await directClient.delete('/proxies/one:23790');
     await expect.poll(listClientUrls, POLL_OPTIONS).toEqual(['one:23790']);
   });
 
   it('reuses one lease while the store rejects the registration', async () => {
     const client = { endpoints: [store.endpoint] };
-    const countLeases = async () => (await direct.leases()).leases.length;
+    const countLeases = async () => (await directClient.leases()).leases.length;
     const before = await countLeases();
     const schemaKey = `${SCHEMAS_PREFIX}/rejected/`;
-    await direct.put(schemaKey, '{"additionalProperties": false}');
+    await directClient.put(schemaKey, '{"additionalProperties": false}');
     const log = createRecordingLog();
     const options = { prefix: '/rejected', address: 'one:23790', name: 'one', ttlSeconds: 60 };
     const registration = new Registration({ ...options, client, log });
@@ -315,7 +315,7 @@ describe('the member list', () => {
     await expect
       .poll(() => log.lines, POLL_OPTIONS)
       .toContain('warn cannot register under the resolver prefix; retrying');
-    await direct.delete(schemaKey);
+    await directClient.delete(schemaKey);
     await expect.poll(() => registration.members(), POLL_OPTIONS).toHaveLength(1);
     expect(await countLeases()).toBe(before + 1);
   });
@@ -364,7 +364,7 @@ describe('the proxy command line', () => {
     await expect(startProxyWithClient(...flags)).rejects.toThrow('which cannot be verified');
     const { client } = await startProxyWithClient(...flags, '--insecure-discovery');
     await client.put('srv', 'x');
-    expect(decodeValue(await direct.get('srv'))).toBe('x');
+    expect(decodeValue(await directClient.get('srv'))).toBe('x');
   });
 });
 
@@ -422,7 +422,7 @@ describe('change authors', () => {
     const calls = createUpstream(testProxy.endpoint);
     const metadata = { [AUTHOR_HEADER]: 'ann', [REASON_HEADER]: 'first' };
     await calls.call(rpcs.put, { ...createDefaultMessage(m.PutRequest), key: 'a' }, { metadata });
-    await direct.put('other', 'x');
+    await directClient.put('other', 'x');
     const { changes } = await calls.call(rpcs.changes, {
       ...createDefaultMessage(ChangesRequest),
       key: '\0',

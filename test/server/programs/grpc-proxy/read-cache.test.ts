@@ -18,7 +18,7 @@ beforeEach(() => {
 });
 
 function cacheRead(rangeRequest: RangeRequest, value = 'v', caller = 'c', nowMs = 0): void {
-  cache.begin(caller, rangeRequest, nowMs).keep(response(value));
+  cache.beginRead(caller, rangeRequest, nowMs).keep(response(value));
 }
 const findCached = (rangeRequest: RangeRequest, caller = 'c', nowMs = 0) =>
   cache.find(caller, { ...rangeRequest, serializable: true }, nowMs)?.kvs[0]?.value.toString();
@@ -97,16 +97,16 @@ describe('ReadCache.changed()', () => {
   });
 
   it('discards the response of an in-flight read', () => {
-    const reading = cache.begin('c', request('z'), 0);
+    const reading = cache.beginRead('c', request('z'), 0);
     cache.invalidate('z');
     cache.invalidate('z');
     reading.keep(response('old'));
     expect(findCached(request('z'))).toBeUndefined();
-    const later = cache.begin('c', request('z'), 0);
+    const later = cache.beginRead('c', request('z'), 0);
     later.keep(response('new'));
     later.keep(response('twice'));
     expect(findCached(request('z'))).toBe('new');
-    cache.begin('c', request('y'), 0).drop();
+    cache.beginRead('c', request('y'), 0).drop();
     cache.invalidate('y');
   });
 

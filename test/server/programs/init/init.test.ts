@@ -45,7 +45,7 @@ describe('roster init with a subcommand', () => {
     expect(read()).toBe(before);
   });
 
-  it('neither enables compaction nor claims to protect existing data', async () => {
+  it('neither enables compaction nor claims to protect data in an existing data directory', async () => {
     const { path, init, read } = await createFixture();
     writeMarker(path('roster.json'), { format: 1, identity: { clusterId: 1n, memberId: 2n } });
     expect(await init('member --tls @a')).toContain('do not enable authentication');

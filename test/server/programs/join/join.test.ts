@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Client } from '../../../../client/etcd/client.ts';
 import { runInit } from '../../../../server/programs/init/command.ts';
 import { runJoin } from '../../../../server/programs/join/command.ts';
-import { findLongest } from '../../../../server/programs/join/retention.ts';
+import { findLongestRetention } from '../../../../server/programs/join/retention.ts';
 import { SettingsFile } from '../../../../server/programs/setup/settings-file.ts';
 import { rosterctl } from '../../../ctl/run-ctl.ts';
 import { startRosterCommand } from '../../../packaging/roster-command.ts';
@@ -58,7 +58,7 @@ async function createCluster(size: number) {
  * Aborts `action` after its `count`th change to the settings or the cluster. Returns false if it completes with fewer
  * changes.
  */
-async function interrupt(count: number, action: () => Promise<void>): Promise<boolean> {
+async function interruptAfter(count: number, action: () => Promise<void>): Promise<boolean> {
   const interruption = new Error('interrupted');
   let changes = 0;
   const withCounter = <This, Args extends unknown[], Result>(method: (this: This, ...args: Args) => Promise<Result>) =>
@@ -100,10 +100,10 @@ describe('roster join', () => {
 
   it("never picks a retention that could be shorter than another member's", () => {
     const [short, long, all] = [60, 3600, 0].map((amount) => ({ mode: 'periodic', amount }));
-    expect(findLongest([short, long])).toBe(long);
-    expect(findLongest([long, all, undefined])).toBe(all);
+    expect(findLongestRetention([short, long])).toBe(long);
+    expect(findLongestRetention([long, all, undefined])).toBe(all);
     for (const other of [undefined, { mode: 'revision', amount: 5 }])
-      expect(findLongest([long, other])).toBeUndefined();
+      expect(findLongestRetention([long, other])).toBeUndefined();
   });
 
   it('replaces a dead member without losing quorum when interrupted at any step', async () => {
@@ -114,7 +114,7 @@ describe('roster join', () => {
       const name = `m${step + 4}`;
       const host = await createHost(name);
       const join = () => host.join(endpoint, '--replace', `m${step + 3}`);
-      wasInterrupted = await interrupt(step + 1, join);
+      wasInterrupted = await interruptAfter(step + 1, join);
       await expectQuorum();
       await join();
       await expectMembers('learner', 'm1', 'm2');

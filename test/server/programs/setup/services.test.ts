@@ -1,7 +1,7 @@
 import { symlinkSync, writeFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { expect, it } from 'vitest';
-import { checkDataDir, checkUnshared, SERVICES } from '../../../../server/programs/setup/services.ts';
+import { assertFilesNotShared, checkDataDir, SERVICES } from '../../../../server/programs/setup/services.ts';
 import { createDirectory, createPki } from './directory.ts';
 
 it("a service cannot take over another service user's key", async () => {
@@ -9,7 +9,8 @@ it("a service cannot take over another service user's key", async () => {
   const backup = { ...SERVICES.backup, settings: path('settings') };
   writeFileSync(backup.settings, `ETCDCTL_KEY=${path('root/key.pem')}`);
   symlinkSync(path('root'), path('link'));
-  const check = (user: string, bundle: string) => () => checkUnshared(user, [path(`${bundle}/key.pem`)], [backup]);
+  const check = (user: string, bundle: string) => () =>
+    assertFilesNotShared(user, [path(`${bundle}/key.pem`)], [backup]);
   expect(check(SERVICES.agent.user, 'link')).toThrow('roster-backup.timer would lose access');
   expect(check(SERVICES.agent.user, 'a')).not.toThrow();
   expect(check(backup.user, 'root')).not.toThrow();

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { cpSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { readCertificate, readCertificates, readHolder } from '../../../../server/programs/setup/bundle.ts';
+import { readCertificate, readCertificates, readSubject } from '../../../../server/programs/setup/bundle.ts';
 import { hasOpenssl } from '../../transport/tls/certificate-authority.ts';
 import { createDirectory, createPki } from '../setup/directory.ts';
 
@@ -34,7 +34,7 @@ describe('roster tls', () => {
     const [before, other] = [readCertificate(path('a')), readTree(path('root'))];
     await tls('renew a --days 9999');
     const after = readCertificate(path('a'));
-    expect(readHolder(path('a'))).toEqual({ kind: 'member', name: 'a', hosts });
+    expect(readSubject(path('a'))).toEqual({ kind: 'member', name: 'a', hosts });
     expect(after.publicKey.equals(before.publicKey)).toBe(false);
     expect(after.validTo).toBe(readCertificates(path('ca.pem'))[0]!.validTo);
     expect(readTree(path('root'))).toEqual(other);

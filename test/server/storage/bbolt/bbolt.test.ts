@@ -46,7 +46,7 @@ function captureReadError(bytes: Buffer): string {
 
 describe('a database file', () => {
   it("starts with a meta page whose checksum matches etcd's", () => {
-    const page = encodeMetaPage(0, { pageBytes: PAGE_BYTES, root: 2, pages: 3, transaction: 2 });
+    const page = encodeMetaPage(0, { pageBytes: PAGE_BYTES, root: 2, pages: 3, transactionId: 2 });
     expect(page.readBigUInt64LE(16 + 56)).toBe(0xe368b1a004af6740n);
   });
 
@@ -93,7 +93,7 @@ describe('a database file', () => {
     const bytes = buildFile({ key: { a: '1' } });
     bytes[20]! ^= 1;
     expect(readContent(createBufferReader(bytes))).toEqual({ key: { a: '1' } });
-    const newer = encodeMetaPage(1, { pageBytes: PAGE_BYTES, root: 99, pages: 3, transaction: 7 });
+    const newer = encodeMetaPage(1, { pageBytes: PAGE_BYTES, root: 99, pages: 3, transactionId: 7 });
     const other = buildFile({ key: { a: '1' } });
     newer.copy(other, PAGE_BYTES);
     expect(captureReadError(other)).toBe('invalid reference to page 99: the file has 3 pages');

@@ -3,7 +3,7 @@ import {
   CREDIT_MILLISECONDS_MAX,
   INLINE_BYTES_MAX,
   INLINE_MILLISECONDS_MAX,
-  InlineGuard,
+  InlineWriteGuard,
   PAUSE_WRITES_MAX,
   PAUSE_WRITES_MIN,
   RECOVERY_WRITES,
@@ -13,15 +13,15 @@ const FAST_MS = INLINE_MILLISECONDS_MAX;
 const SLOW_MS = INLINE_MILLISECONDS_MAX + 0.001;
 
 /** Counts the writes that the guard rejects before it allows one. */
-function countRejectedWrites(guard: InlineGuard): number {
+function countRejectedWrites(guard: InlineWriteGuard): number {
   let writes = 0;
   while (!guard.allows(100)) writes++;
   return writes;
 }
 
-describe('InlineGuard', () => {
+describe('InlineWriteGuard', () => {
   it('allows small writes while the disk is fast', () => {
-    const guard = new InlineGuard();
+    const guard = new InlineWriteGuard();
     for (let i = 0; i < 1000; i++) {
       expect(guard.allows(INLINE_BYTES_MAX)).toBe(true);
       guard.recordDuration(FAST_MS);
@@ -30,7 +30,7 @@ describe('InlineGuard', () => {
   });
 
   it('tolerates a slow write after fast ones, up to a limit', () => {
-    const guard = new InlineGuard();
+    const guard = new InlineWriteGuard();
     const measurePauseAfter = (milliseconds: number) => {
       for (let i = 0; i < 100; i++) guard.recordDuration(FAST_MS / 2);
       guard.recordDuration(milliseconds);
@@ -41,7 +41,7 @@ describe('InlineGuard', () => {
   });
 
   it('backs off exponentially after each slow write, up to a limit, and then retries', () => {
-    const guard = new InlineGuard();
+    const guard = new InlineWriteGuard();
     const pauses: number[] = [];
     for (let i = 0; i < 12; i++) {
       expect(guard.allows(100) || i > 0).toBe(true);
@@ -58,7 +58,7 @@ describe('InlineGuard', () => {
   });
 
   it('gradually shortens the backoff once the disk is fast again', () => {
-    const guard = new InlineGuard();
+    const guard = new InlineWriteGuard();
     for (let i = 0; i < 3; i++) {
       guard.recordDuration(SLOW_MS);
       countRejectedWrites(guard);

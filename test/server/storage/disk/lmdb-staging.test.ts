@@ -9,27 +9,27 @@ import { DbDirectory } from '../../../../server/storage/disk/db-directory.ts';
 import { LmdbStaging } from '../../../../server/storage/disk/lmdb-staging.ts';
 
 let memberDir: string;
-let open: LmdbStaging[];
+let openStagings: LmdbStaging[];
 let warnings: Error[];
 
 beforeEach(() => {
   memberDir = fs.mkdtempSync(join(tmpdir(), 'roster-staging-'));
-  open = [];
+  openStagings = [];
   warnings = [];
 });
 afterEach(async () => {
-  for (const staging of open) await staging.close();
+  for (const staging of openStagings) await staging.close();
   fs.rmSync(memberDir, { recursive: true });
 });
 
 function start(): LmdbStaging {
   const staging = new LmdbStaging({ folder: new DbDirectory(memberDir), warn: (error) => warnings.push(error) });
-  open.push(staging);
+  openStagings.push(staging);
   return staging;
 }
 
 async function stop(staging: LmdbStaging): Promise<void> {
-  open.splice(open.indexOf(staging), 1);
+  openStagings.splice(openStagings.indexOf(staging), 1);
   await staging.close();
 }
 

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Done } from '../../../../core/log/disk.ts';
 import { formatSegmentName } from '../../../../core/log/format.ts';
 import { createWal, openWal } from '../../../../core/log/open.ts';
-import { type Recovered, recover } from '../../../../core/log/recover.ts';
+import { type RecoveryResult, recover } from '../../../../core/log/recover.ts';
 import type { Wal, WalOptions } from '../../../../core/log/wal.ts';
 import { crc32 } from '../../../../core/util/crc32.ts';
 import { diskError } from '../../../../server/storage/disk/disk-error.ts';
@@ -41,7 +41,7 @@ function openLog(disk: LogFiles, options: WalOptions = { segmentBytes: 65536 }):
   });
 }
 
-function recoverLog(): Recovered {
+function recoverLog(): RecoveryResult {
   const found = runToCompletion(recover(new LogFiles(directory)));
   if (found.kind !== 'recovered') throw new Error(`expected a log, found ${found.kind}`);
   return found;

@@ -44,7 +44,7 @@ async function ctl(args: readonly string[], endpoint = ''): Promise<string> {
   return (await execute(etcdctl, args, { env })).stdout;
 }
 
-const ROOT = ['--user', 'root:rootpw'];
+const ROOT_FLAGS = ['--user', 'root:rootpw'];
 
 async function post<T>({ endpoint }: Server, path: string, body: object): Promise<T> {
   const response = await fetch(`http://${endpoint}/v3/${path}`, { method: 'POST', body: JSON.stringify(body) });
@@ -57,9 +57,9 @@ const base64 = (text: string) => Buffer.from(text).toString('base64');
 /** Returns the HashKV result for every revision starting at `from`. */
 async function collectHashes({ endpoint }: Server, from: number): Promise<Record<number, string>> {
   const found: Record<number, string> = {};
-  const status = JSON.parse(await ctl([...ROOT, 'endpoint', 'status', '-w', 'json'], endpoint));
+  const status = JSON.parse(await ctl([...ROOT_FLAGS, 'endpoint', 'status', '-w', 'json'], endpoint));
   for (let revision = from; revision <= status[0].Status.header.revision; revision++) {
-    const output = await ctl([...ROOT, 'endpoint', 'hashkv', '--rev', String(revision)], endpoint);
+    const output = await ctl([...ROOT_FLAGS, 'endpoint', 'hashkv', '--rev', String(revision)], endpoint);
     found[revision] = output.trim().split(', ')[1]!;
   }
   return found;
@@ -70,7 +70,7 @@ async function readAuthAndLeases(server: Server, lease: string): Promise<string[
   const commands = ['user list', 'user get bob', 'role get reader', 'lease list', `lease timetolive ${lease} --keys`];
   const outputs: string[] = [];
   for (const command of commands) {
-    const text = await ctl([...ROOT, ...command.split(' ')], server.endpoint);
+    const text = await ctl([...ROOT_FLAGS, ...command.split(' ')], server.endpoint);
     // etcd lists a lease's keys in random order.
     const sorted = text.replace(/(?<=keys\(\[)[^\]]*/, (keys) => keys.split(' ').sort().join(' '));
     outputs.push(sorted.replace(/remaining\(\d+s\)/, 'remaining'));
@@ -123,7 +123,7 @@ describe.skipIf(etcd === '' || etcdctl === '')('an etcd snapshot', () => {
     };
     expect(Object.keys(expected.hashes).length).toBeGreaterThan(2);
     const [fromEtcd, fromRoster] = [join(directory, 'etcd.snap'), join(directory, 'roster.snap')];
-    await ctl([...ROOT, 'snapshot', 'save', fromEtcd], first.endpoint);
+    await ctl([...ROOT_FLAGS, 'snapshot', 'save', fromEtcd], first.endpoint);
     await first.stop();
 
     const dataDir = join(directory, 'roster');
@@ -134,19 +134,19 @@ describe.skipIf(etcd === '' || etcdctl === '')('an etcd snapshot', () => {
       administration: await readAuthAndLeases(server, lease),
     });
     expect(await readState(roster)).toEqual(expected);
-    await ctl([...ROOT, 'snapshot', 'save', fromRoster], roster.endpoint);
+    await ctl([...ROOT_FLAGS, 'snapshot', 'save', fromRoster], roster.endpoint);
 
     const etcdDataDir = join(directory, 'etcd');
     await ctl(['snapshot', 'restore', fromRoster, '--data-dir', etcdDataDir]);
     const second = trackServer(await startEtcd(etcd, ['--data-dir', etcdDataDir]));
     expect(await readState(second)).toEqual(expected);
     // The server resumes after the last revision and can compact the pages that Roster wrote.
-    await ctl([...ROOT, 'put', '/app/1', 'new'], second.endpoint);
+    await ctl([...ROOT_FLAGS, 'put', '/app/1', 'new'], second.endpoint);
     const next = Math.max(...Object.keys(expected.hashes).map(Number)) + 1;
     expect(Object.keys(await collectHashes(second, next))).toEqual([String(next)]);
-    await ctl([...ROOT, 'compaction', String(next), '--physical'], second.endpoint);
-    await ctl([...ROOT, 'defrag'], second.endpoint);
-    expect(await ctl([...ROOT, 'get', '/app/1'], second.endpoint)).toBe('/app/1\nnew\n');
+    await ctl([...ROOT_FLAGS, 'compaction', String(next), '--physical'], second.endpoint);
+    await ctl([...ROOT_FLAGS, 'defrag'], second.endpoint);
+    expect(await ctl([...ROOT_FLAGS, 'get', '/app/1'], second.endpoint)).toBe('/app/1\nnew\n');
   });
 
   it("can be restored from a copy of the data directory's database file", async () => {
@@ -176,18 +176,18 @@ describe.skipIf(etcd === '' || etcdctl === '')('an etcd snapshot', () => {
   });
 });
 
-type Change = (rig: RpcHarness) => void;
+type Change = (harness: RpcHarness) => void;
 
 const KV = '/etcdserverpb.KV';
 const key = fc.integer({ min: 0, max: 30 }).map((i) => `/k/${i}`);
 /** Keys in the reserved range, where the v2 API stores its directories. */
-const reserved = fc.integer({ min: 0, max: 9 }).map((i) => `\0roster/v2/dir/${i}/`);
+const reservedKey = fc.integer({ min: 0, max: 9 }).map((i) => `\0roster/v2/dir/${i}/`);
 const value = fc.integer({ min: 0, max: 9000 }).map((length) => Buffer.alloc(length, 'v'));
 const noop: Change = () => {};
 const changes: fc.Arbitrary<Change> = fc.oneof(
   {
     weight: 8,
-    arbitrary: fc.tuple(fc.oneof(key, key, reserved), value).map(
+    arbitrary: fc.tuple(fc.oneof(key, key, reservedKey), value).map(
       ([k, v]) =>
         (rig: RpcHarness) =>
           void rig.call(`${KV}/Put`, { key: k, value: v }),
@@ -195,7 +195,9 @@ const changes: fc.Arbitrary<Change> = fc.oneof(
   },
   {
     weight: 3,
-    arbitrary: fc.oneof(key, reserved).map((k) => (rig: RpcHarness) => void rig.call(`${KV}/DeleteRange`, { key: k })),
+    arbitrary: fc
+      .oneof(key, reservedKey)
+      .map((k) => (rig: RpcHarness) => void rig.call(`${KV}/DeleteRange`, { key: k })),
   },
   fc
     .nat(9)

@@ -91,7 +91,7 @@ describe('restoring an etcd database', () => {
     await close();
   });
 
-  it('keeps a revision bumped by a row without a key-value pair', async () => {
+  it('preserves a revision bump recorded in a row without a key-value pair', async () => {
     const bumped = { key: revisionKey(1002, 0), value: new Uint8Array(0) };
     const { revision, path, storage } = await restoreRows(
       [keyValueRow('a', 2), bumped],

@@ -6,8 +6,8 @@ import { SnapshotFacts } from '../../../../server/storage/snapshot/format.ts';
 const BLOCK_BYTES = 512;
 
 /** Returns the file contents without the trailing hash. */
-export function buildFormat1File(facts: SnapshotFacts, chunks: readonly Uint8Array[]): Buffer {
-  const body = encode(SnapshotFacts, facts);
+export function buildFormat1File(metadata: SnapshotFacts, chunks: readonly Uint8Array[]): Buffer {
+  const body = encode(SnapshotFacts, metadata);
   const start = Buffer.concat([
     Buffer.from('\x89ROSTER\n', 'latin1'),
     encodeUint32(1),

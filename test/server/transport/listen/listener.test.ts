@@ -13,7 +13,7 @@ import {
 } from '../../../../server/transport/listen/http2-listener.ts';
 import { Tls } from '../../../../server/transport/tls/tls.ts';
 import { CERTIFICATE, PRIVATE_KEY } from '../../../lib/grpc/http2/certificate.ts';
-import { headers, record, respondOk, settings, windowUpdate } from '../../../lib/grpc/http2/support.ts';
+import { headers, recordStream, respondOk, settings, windowUpdate } from '../../../lib/grpc/http2/support.ts';
 
 const HOST = '127.0.0.1';
 const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
@@ -192,7 +192,7 @@ describe('a slow reader', () => {
       const { port } = await listen({
         http2: {
           onStream: (stream) => {
-            record(stream);
+            recordStream(stream);
             streams.push(stream);
           },
         },
@@ -293,7 +293,7 @@ describe('listen() and close()', () => {
       limits: { closeGraceMs: 20_000 },
       http2: {
         onStream: (stream) => {
-          record(stream);
+          recordStream(stream);
           streams.push(stream);
         },
       },
@@ -313,7 +313,7 @@ describe('listen() and close()', () => {
     const reasons: string[] = [];
     const { port, listener } = await listen({
       limits: { closeGraceMs: 50 },
-      http2: { onStream: (stream) => void record(stream, { close: (reason) => reasons.push(reason.by) }) },
+      http2: { onStream: (stream) => void recordStream(stream, { close: (reason) => reasons.push(reason.by) }) },
     });
     const response = get(`http://${HOST}:${port}`).catch(() => '');
     const idleConnection = openSocket(port);

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 
 export const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
 
-export interface Leaf {
+export interface LeafCertificate {
   readonly cert: string;
   readonly key: string;
 }
@@ -67,7 +67,7 @@ export class TestCa {
     this.cert = this.#read('ca.pem');
   }
 
-  issue(commonName: string, options: LeafOptions = {}): Leaf {
+  issue(commonName: string, options: LeafOptions = {}): LeafCertificate {
     const { altNames: names = 'IP:127.0.0.1,DNS:localhost', usage = 'serverAuth,clientAuth', start, end } = options;
     const key = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-keyout', 'leaf.key'];
     this.#run(['req', '-config', 'openssl.cnf', '-subj', `/CN=${commonName}`, '-out', 'leaf.csr', ...key]);
@@ -82,7 +82,7 @@ export class TestCa {
   }
 
   /** Revokes the certificate and returns the revocation list as PEM. */
-  revoke(leaf?: Leaf): string {
+  revoke(leaf?: LeafCertificate): string {
     if (leaf !== undefined) {
       writeFileSync(join(this.#directory, 'revoked.pem'), leaf.cert);
       this.#run(['ca', '-config', 'openssl.cnf', '-revoke', 'revoked.pem']);

@@ -11,14 +11,14 @@ import {
   HOST_LOOKUPS_MAX,
   LOOKUP_TIMEOUT_MS,
 } from '../../../../server/transport/tls/address-check.ts';
-import { readElement, readElements, readTime, Tag } from '../../../../server/transport/tls/der.ts';
+import { parseElement, parseElements, parseTime, Tag } from '../../../../server/transport/tls/der.ts';
 import { toAddressBytes } from '../../../../server/transport/tls/ip-address.ts';
 import {
   type ConnectionRejection,
   LINES_MAX,
-  PAIRS_MAX,
   REPEAT_INTERVAL_MS,
   RejectionLog,
+  TRACKED_ENTRIES_MAX,
 } from '../../../../server/transport/tls/rejection-log.ts';
 import { Tls } from '../../../../server/transport/tls/tls.ts';
 import { createTlsServer, type HandshakeLimits } from '../../../../server/transport/tls/tls-server.ts';
@@ -39,7 +39,7 @@ async function openServer(policy: object, limits: Partial<HandshakeLimits> = {})
       socket.resume();
       socket.end('HTTP/1.1 200 OK\r\ncontent-length: 0\r\nconnection: close\r\n\r\n');
     },
-    onRefused: (rejection) => rejections.push(rejection),
+    onRejected: (rejection) => rejections.push(rejection),
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const { port } = server.address() as AddressInfo;
@@ -156,7 +156,7 @@ describe('RejectionLog', () => {
       return lines.length > before;
     };
     // Entries are evicted only by count, so advancing the clock is safe.
-    for (let i = 0; i < PAIRS_MAX; i++) {
+    for (let i = 0; i < TRACKED_ENTRIES_MAX; i++) {
       if (i % LINES_MAX === 0) pass(REPEAT_INTERVAL_MS);
       expect(addAndCheckLogged(`a${i}`)).toBe(true);
       if (i === 0) refusals.add({ remote: 'a0', reason: 'x' });
@@ -262,21 +262,21 @@ describe('DER', () => {
     const lengths = { '00': 0, '01': 1, '7f': 127, '8180': 128, '81ff': 255, '820100': 256, '82ffff': 65_535 };
     for (const [hex, length] of Object.entries(lengths)) {
       const body = Buffer.alloc(length, 7);
-      expect(readElement(sequence(hex, body)).body.equals(body)).toBe(true);
+      expect(parseElement(sequence(hex, body)).body.equals(body)).toBe(true);
     }
   });
 
   it('rejects truncated data', () => {
     const whole = sequence('82012c', Buffer.alloc(300, 1));
     for (let cut = 1; cut < whole.length; cut++)
-      expect(() => readElements(whole.subarray(0, cut))).toThrow(/^(truncated|invalid) DER/);
-    expect(() => readElement(Buffer.from([0x30, 0x80, 0, 0]))).toThrow('invalid DER length');
-    expect(() => readElement(Buffer.from([0x30, 0x85, 0, 0, 0, 0, 0]))).toThrow('invalid DER length');
+      expect(() => parseElements(whole.subarray(0, cut))).toThrow(/^(truncated|invalid) DER/);
+    expect(() => parseElement(Buffer.from([0x30, 0x80, 0, 0]))).toThrow('invalid DER length');
+    expect(() => parseElement(Buffer.from([0x30, 0x85, 0, 0, 0, 0, 0]))).toThrow('invalid DER length');
   });
 
   it('parses both time formats with second precision', () => {
     const read = (tag: number, text: string) =>
-      readTime(readElement(Buffer.from([tag, text.length, ...Buffer.from(text)])));
+      parseTime(parseElement(Buffer.from([tag, text.length, ...Buffer.from(text)])));
     expect(read(Tag.UTC_TIME, '991231235959Z')).toBe(Date.parse('1999-12-31T23:59:59Z'));
     expect(read(Tag.UTC_TIME, '491231235959Z')).toBe(Date.parse('2049-12-31T23:59:59Z'));
     expect(read(Tag.GENERALIZED_TIME, '20500101000000Z')).toBe(Date.parse('2050-01-01T00:00:00Z'));

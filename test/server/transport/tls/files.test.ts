@@ -2,7 +2,7 @@ import { rmSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { openTlsFiles, type TlsFiles } from '../../../../server/transport/tls/files.ts';
 import { closeAll, pollUntil as settled, startMember } from '../../member/peer/harness.ts';
-import { hasOpenssl, type Leaf, TestCa, TlsDirectory } from './certificate-authority.ts';
+import { hasOpenssl, type LeafCertificate, TestCa, TlsDirectory } from './certificate-authority.ts';
 import { createRecordingLog, waitUntil } from './server.ts';
 
 /** Tests changing TLS files while they are in use. */
@@ -25,7 +25,7 @@ describe.skipIf(!hasOpenssl)('TLS files', () => {
     for (const directory of directories) directory.remove();
   });
 
-  async function start(leaf: Leaf, ca: string, policy = {}) {
+  async function start(leaf: LeafCertificate, ca: string, policy = {}) {
     const directory = new TlsDirectory();
     directories.push(directory);
     const paths = {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { readServeFlags } from '../../../../server/config/serve-flags.ts';
 import { openMemberTls } from '../../../../server/transport/tls/member-tls.ts';
-import { createSelfSigned, ensureSelfSignedFiles } from '../../../../server/transport/tls/self-signed.ts';
+import { createSelfSignedCertificate, ensureSelfSignedFiles } from '../../../../server/transport/tls/self-signed.ts';
 import { closeAll, startMember, waitForConnection } from '../../member/peer/harness.ts';
 import { hasOpenssl, TlsDirectory } from './certificate-authority.ts';
 import { createRecordingLog, get, handshake, startTlsServer } from './server.ts';
@@ -21,7 +21,7 @@ afterEach(async () => {
 
 describe('a self-signed certificate', () => {
   it('is valid for the given hosts and years', async () => {
-    const { cert } = await createSelfSigned(['10.0.0.1', '::1', 'm.example'], 30, NOW_MS);
+    const { cert } = await createSelfSignedCertificate(['10.0.0.1', '::1', 'm.example'], 30, NOW_MS);
     const certificate = new X509Certificate(cert);
     expect(certificate.subjectAltName).toBe('IP Address:10.0.0.1, IP Address:0:0:0:0:0:0:0:1, DNS:m.example');
     expect(certificate.checkIP('::1')).toBe('::1');
@@ -29,13 +29,13 @@ describe('a self-signed certificate', () => {
     expect(certificate.checkHost('n.example')).toBeUndefined();
     expect(Date.parse(certificate.validTo)).toBe(NOW_MS + 30 * 365 * DAY_MS);
     expect(certificate.verify(certificate.publicKey)).toBe(true);
-    expect(new X509Certificate((await createSelfSigned([], 1, NOW_MS)).cert).serialNumber).not.toBe(
+    expect(new X509Certificate((await createSelfSignedCertificate([], 1, NOW_MS)).cert).serialNumber).not.toBe(
       certificate.serialNumber,
     );
   });
 
   it.skipIf(!hasOpenssl)('passes strict openssl verification for server and client use', async () => {
-    const path = createTlsDirectory().write('cert', (await createSelfSigned(['127.0.0.1'], 1, NOW_MS)).cert);
+    const path = createTlsDirectory().write('cert', (await createSelfSignedCertificate(['127.0.0.1'], 1, NOW_MS)).cert);
     for (const purpose of ['sslserver', 'sslclient']) {
       const args = ['verify', '-x509_strict', '-purpose', purpose, '-verify_ip', '127.0.0.1', '-CAfile', path, path];
       expect(execFileSync('openssl', args).toString()).toContain(': OK');

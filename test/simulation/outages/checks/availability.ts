@@ -2,7 +2,15 @@
 import { check } from '../../cluster/violation.ts';
 import { canReach } from '../platform/network.ts';
 import { nowMs } from '../platform/scheduler.ts';
-import { AGENT_MS, MAJORITY_LOSS_MS, READER_MS, RECONNECT_MS, START_MS, SUPERSEDED_MS, WINDOW_MS } from './bounds.ts';
+import {
+  AGENT_REMOVAL_MS,
+  EXPIRY_WINDOW_MS,
+  MAJORITY_LOSS_MS,
+  READER_STARTUP_MS,
+  READER_UPDATE_MS,
+  RECONNECT_MS,
+  SUPERSEDED_MS,
+} from './bounds.ts';
 import { SingleOutage } from './single-outage.ts';
 import { Stopwatch } from './stopwatch.ts';
 import type { InstanceTruth } from './truth.ts';
@@ -13,28 +21,28 @@ interface ProtectedInstance {
   /** When the instance was last known to be registered. */
   seenMs: number;
   /** When the instance went missing from the list. Undefined while it is listed. */
-  lostMs: number | undefined;
+  missingSinceMs: number | undefined;
 }
 
 export class AvailabilityCheck {
   readonly #view: View;
-  readonly #protected = new Map<InstanceTruth, ProtectedInstance>();
-  readonly #listed: readonly Stopwatch[];
-  readonly #mostLost = new Stopwatch();
+  readonly #protectedInstances = new Map<InstanceTruth, ProtectedInstance>();
+  readonly #listedTimers: readonly Stopwatch[];
+  readonly #majorityLossTimer = new Stopwatch();
   /** Measures how long the reader has had full permissions. */
-  readonly #permitted = new Stopwatch();
+  readonly #permittedTimer = new Stopwatch();
   readonly #outage: SingleOutage;
   #ports: readonly number[] = [];
 
   constructor(view: View) {
     this.#view = view;
     this.#outage = new SingleOutage(view);
-    this.#listed = view.instances.map(() => new Stopwatch());
+    this.#listedTimers = view.instances.map(() => new Stopwatch());
   }
 
   /** Exception: an instance whose marker was deleted is not held. */
   forgetAll(): void {
-    this.#protected.clear();
+    this.#protectedInstances.clear();
     this.#outage.reset();
   }
 
@@ -42,23 +50,24 @@ export class AvailabilityCheck {
   noteRollback(isRestore: boolean): void {
     this.#outage.reset();
     if (!isRestore) return;
-    for (const [truth, { lostMs }] of this.#protected) if (lostMs !== undefined) this.#protected.delete(truth);
+    for (const [truth, { missingSinceMs: lostMs }] of this.#protectedInstances)
+      if (lostMs !== undefined) this.#protectedInstances.delete(truth);
   }
 
   check(): void {
     const view = this.#view;
     const { reader, ports = [] } = view;
     this.#outage.update();
-    this.#permitted.update(reader.denial === undefined);
+    this.#permittedTimer.update(reader.denial === undefined);
     for (const [index, truth] of view.instances.entries())
-      this.#track(truth, this.#listed[index]!.update(view.includes(truth)));
+      this.#track(truth, this.#listedTimers[index]!.update(view.includes(truth)));
     // Exception: a reader cannot hold instances without the markers and overrides, or determine groups without the
     // details.
     if (reader.denial === 'holds' || (reader.denial === 'details' && (view.isFiltered || view.isWeighted)))
       this.forgetAll();
-    const isStarting = reader.startedMs === undefined || nowMs() - reader.startedMs < START_MS;
+    const isStarting = reader.startedMs === undefined || nowMs() - reader.startedMs < READER_STARTUP_MS;
     if (view.ports === undefined && (isStarting || view.output.isFile || reader.denial !== undefined)) {
-      this.#mostLost.update(false);
+      this.#majorityLossTimer.update(false);
       return;
     }
 
@@ -72,23 +81,23 @@ export class AvailabilityCheck {
     let hasNewLoss = false;
     let isCatchingUp = false;
     const lost: number[] = [];
-    for (const [truth, entry] of this.#protected) {
-      if (view.includes(truth)) entry.lostMs = undefined;
-      else if (entry.lostMs === undefined && !hasShrunk && ports.length > 0) {
+    for (const [truth, entry] of this.#protectedInstances) {
+      if (view.includes(truth)) entry.missingSinceMs = undefined;
+      else if (entry.missingSinceMs === undefined && !hasShrunk && ports.length > 0) {
         // Exception: a new instance has taken its slot. An instance returning from the same outage has its own slot.
         check(
-          !this.#outage.isCurrent || truth.serving.ms >= 0 || nowMs() - truth.leftMs <= READER_MS,
+          !this.#outage.isCurrent || truth.servingTimer.ms >= 0 || nowMs() - truth.disappearedMs <= READER_UPDATE_MS,
           'availability',
           () => `${view}, although nothing has replaced ${truth.instance.id}`,
         );
-        this.#protected.delete(truth);
+        this.#protectedInstances.delete(truth);
       } else {
-        hasNewLoss ||= entry.lostMs === undefined;
+        hasNewLoss ||= entry.missingSinceMs === undefined;
         // Exception: a reader that replays a re-registration and its expiry may receive the new marker last.
         isCatchingUp ||= truth.registeredMs > entry.seenMs && view.connectedMs < RECONNECT_MS;
-        entry.lostMs ??= nowMs();
+        entry.missingSinceMs ??= nowMs();
         // Exception: minorities that expire more than a minute apart are removed.
-        if (nowMs() - entry.lostMs <= WINDOW_MS) lost.push(truth.instance.port);
+        if (nowMs() - entry.missingSinceMs <= EXPIRY_WINDOW_MS) lost.push(truth.instance.port);
       }
     }
     const formatMessage = () => `${view}, although ${lost.join(', ')} are running and reachable`;
@@ -98,10 +107,10 @@ export class AvailabilityCheck {
     // appears.
     const hasTwin = view.service.some((truth) => truth.isShadowed(view));
     // Exception: until its `json` record arrives, a new instance appears to have weight 1.
-    const isNewStandby = ({ instance, serving }: InstanceTruth) =>
+    const isNewStandby = ({ instance, servingTimer: serving }: InstanceTruth) =>
       instance.traits.weight === 0 &&
       serving.ms >= 0 &&
-      Math.min(serving.ms, view.connectedMs - RECONNECT_MS) < READER_MS;
+      Math.min(serving.ms, view.connectedMs - RECONNECT_MS) < READER_UPDATE_MS;
     check(
       !hasNewLoss || isCatchingUp || hasTwin || view.service.some(isNewStandby) || ports.length > 0,
       'availability',
@@ -109,31 +118,32 @@ export class AvailabilityCheck {
     );
     // Exception: an expired minority stays removed when the remaining instances are later removed legitimately.
     const isMostLost = lost.length > ports.length && (!hasTwin || ports.length === 0);
-    this.#mostLost.update(isMostLost && (hasNewLoss || this.#mostLost.ms >= 0));
-    check(this.#mostLost.ms <= MAJORITY_LOSS_MS, 'availability', formatMessage);
+    this.#majorityLossTimer.update(isMostLost && (hasNewLoss || this.#majorityLossTimer.ms >= 0));
+    check(this.#majorityLossTimer.ms <= MAJORITY_LOSS_MS, 'availability', formatMessage);
   }
 
-  #track(truth: InstanceTruth, listed: Stopwatch): void {
+  #track(truth: InstanceTruth, listedTimer: Stopwatch): void {
     const { reader, connectedMs } = this.#view;
-    const { instance, usable, writable } = truth;
+    const { instance, usableTimer: usable, writableTimer: writable } = truth;
     const { holdMs = Number.POSITIVE_INFINITY } = instance.traits;
     // Exception: a renamed host's new registration supersedes the old one and may expire before a reader sees it.
-    const isRenamed = nowMs() - (truth.twin?.expiredMs ?? Number.NEGATIVE_INFINITY) < SUPERSEDED_MS;
+    const isRenamed = nowMs() - (truth.previousRegistration?.expiredMs ?? Number.NEGATIVE_INFINITY) < SUPERSEDED_MS;
     // Exception: permissions are revoked one at a time, so a reader may see an expiry after losing access to the
     // markers.
-    const isUninformed = reader.denial === 'everything' && truth.serving.ms < 0;
+    const isUninformed = reader.denial === 'everything' && truth.servingTimer.ms < 0;
     // Exception: an instance keeps its tags and zone only briefly without a `json` record.
     const isUntagged = this.#view.isFiltered && truth.isDocumentDue && writable.ms < 0;
     const isHoldable = holdMs > 0 && truth.unmarkedMs < nowMs() && !isRenamed && !isUninformed && !isUntagged;
-    if (usable.ms < 0 || !isHoldable || !canReach(reader.ip, instance.ip)) this.#protected.delete(truth);
+    if (usable.ms < 0 || !isHoldable || !canReach(reader.ip, instance.ip)) this.#protectedInstances.delete(truth);
     // Exception: a reader holds only instances it has seen, and an earlier removal may still be in flight.
     else if (
-      Math.min(writable.ms, connectedMs, this.#permitted.ms) >= RECONNECT_MS + READER_MS &&
+      Math.min(writable.ms, connectedMs, this.#permittedTimer.ms) >= RECONNECT_MS + READER_UPDATE_MS &&
       truth.hasMarker &&
-      usable.ms >= AGENT_MS + READER_MS &&
-      listed.ms >= READER_MS
+      usable.ms >= AGENT_REMOVAL_MS + READER_UPDATE_MS &&
+      listedTimer.ms >= READER_UPDATE_MS
     ) {
-      this.#protected.set(truth, { seenMs: nowMs(), lostMs: undefined });
-    } else if (nowMs() - (this.#protected.get(truth)?.seenMs ?? 0) >= holdMs) this.#protected.delete(truth);
+      this.#protectedInstances.set(truth, { seenMs: nowMs(), missingSinceMs: undefined });
+    } else if (nowMs() - (this.#protectedInstances.get(truth)?.seenMs ?? 0) >= holdMs)
+      this.#protectedInstances.delete(truth);
   }
 }

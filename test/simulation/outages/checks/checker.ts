@@ -2,7 +2,7 @@
 import type { Fleet } from '../system/fleet.ts';
 import type { Instance } from '../system/instance.ts';
 import { AvailabilityCheck } from './availability.ts';
-import { checkExact, checkListed } from './convergence.ts';
+import { checkExactList, checkListed } from './convergence.ts';
 import { checkFreshness } from './freshness.ts';
 import { LeasedKeyCheck } from './leased-keys.ts';
 import { checkRemovals } from './removal.ts';
@@ -26,7 +26,7 @@ export class Checker {
   readonly #lists: CheckedList[] = [];
   readonly #leasedKeys = new LeasedKeyCheck();
   /** Measures the time since the last accidental key deletion. */
-  readonly #sinceDeletion = new Stopwatch();
+  readonly #deletionTimer = new Stopwatch();
 
   constructor(fleet: Fleet) {
     this.#fleet = fleet;
@@ -61,7 +61,7 @@ export class Checker {
   }
 
   checkFinalState(): void {
-    for (const { view } of this.#lists) checkExact(view);
+    for (const { view } of this.#lists) checkExactList(view);
   }
 
   /** Records that the store was rolled back to its state at `backupMs`, or wiped if that is undefined. */
@@ -80,7 +80,7 @@ export class Checker {
   }
 
   noteDeletion({ includesMarkers }: { includesMarkers: boolean }): void {
-    this.#sinceDeletion.update(false);
+    this.#deletionTimer.update(false);
     this.#leasedKeys.noteGap();
     for (const truth of this.truths) truth.noteDeletion(includesMarkers);
     if (includesMarkers) for (const { availability } of this.#lists) availability.forgetAll();
@@ -90,7 +90,7 @@ export class Checker {
     const { store } = this.#fleet;
     for (const truth of this.truths) truth.update(store);
     this.#leasedKeys.update(store);
-    this.#sinceDeletion.update(true);
+    this.#deletionTimer.update(true);
     for (const { view, cutOff, availability, surplus } of lists) {
       const { reader } = view;
       const isReachable = store.isReachableFrom(reader.ip);
@@ -100,7 +100,7 @@ export class Checker {
       availability.check();
       checkRemovals(view);
       surplus.check();
-      checkListed(view, this.#sinceDeletion.ms);
+      checkListed(view, this.#deletionTimer.ms);
       checkFreshness(view, cutOff.update(!isReachable).ms);
       this.#leasedKeys.check(view);
     }

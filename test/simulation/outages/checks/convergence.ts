@@ -5,12 +5,12 @@ import { READMISSION_MS, RECONNECT_MS } from './bounds.ts';
 import type { View } from './view.ts';
 
 /**
- * Checks that each usable instance is listed once it and the reader have been fault-free for long enough. `calmMs` is
+ * Checks that each usable instance is listed once it and the reader have been fault-free for long enough. `faultFreeMs` is
  * the time since the last accidental deletion.
  */
-export function checkListed(view: View, calmMs: number): void {
-  for (const { instance, usable, writable } of view.instances) {
-    const isDue = Math.min(writable.ms, view.connectedMs, calmMs) >= RECONNECT_MS + READMISSION_MS;
+export function checkListed(view: View, faultFreeMs: number): void {
+  for (const { instance, usableTimer: usable, writableTimer: writable } of view.instances) {
+    const isDue = Math.min(writable.ms, view.connectedMs, faultFreeMs) >= RECONNECT_MS + READMISSION_MS;
     check(
       !isDue || usable.ms < READMISSION_MS || view.ports?.includes(instance.port) === true,
       'convergence',
@@ -20,11 +20,13 @@ export function checkListed(view: View, calmMs: number): void {
 }
 
 /** Checks that the list is exactly correct at the end of a run. */
-export function checkExact(view: View): void {
-  const expected = view.instances.filter(({ usable }) => usable.ms >= 0).map(({ instance }) => instance.port);
+export function checkExactList(view: View): void {
+  const expected = view.instances
+    .filter(({ usableTimer: usable }) => usable.ms >= 0)
+    .map(({ instance }) => instance.port);
   const isOptional = (port: number) =>
     port >= LEADER_PORT_MIN ||
-    view.instances.some((truth) => truth.instance.port === port && truth.usable.ms < 0 && truth.isShadowed(view));
+    view.instances.some((truth) => truth.instance.port === port && truth.usableTimer.ms < 0 && truth.isShadowed(view));
   check(
     view.ports?.filter((port) => !isOptional(port)).join() === expected.join(),
     'convergence',

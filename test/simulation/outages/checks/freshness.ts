@@ -1,7 +1,7 @@
 /** A reader that cannot use the store reports that it is stale, and since when. */
 import { check } from '../../cluster/violation.ts';
 import { formatTime } from '../journal.ts';
-import { RECONNECT_MS, STALE_MS } from './bounds.ts';
+import { RECONNECT_MS, STALE_DETECTION_MS } from './bounds.ts';
 import type { View } from './view.ts';
 
 /** Allows for in-flight responses and the check interval. */
@@ -16,7 +16,7 @@ export function checkFreshness({ reader, query, connectedMs }: View, cutOffMs: n
   const ageMs = Date.now() - (confirmedAt?.getTime() ?? 0);
   const describeCutOff = () => `${reader.name} has been cut off for ${formatTime(cutOffMs)}`;
   check(
-    state === 'stale' || cutOffMs < STALE_MS,
+    state === 'stale' || cutOffMs < STALE_DETECTION_MS,
     'freshness',
     () => `${describeCutOff()}, but reports ${name} as current`,
   );

@@ -5,7 +5,7 @@ import { check } from '../../cluster/violation.ts';
 import { nowMs } from '../platform/scheduler.ts';
 import { LEADER_PORT_MIN, LEASED_KEYS } from '../system/leader.ts';
 import type { Store } from '../system/store.ts';
-import { GUARD_MS, READER_MS, RECONNECT_MS, RETENTION_MS, UNPROVEN_MS } from './bounds.ts';
+import { GUARD_MS, READER_UPDATE_MS, RECONNECT_MS, RESTORED_KEY_TRUST_MS, RETENTION_MS } from './bounds.ts';
 import type { View } from './view.ts';
 
 export class LeasedKeyCheck {
@@ -22,7 +22,7 @@ export class LeasedKeyCheck {
    */
   noteRollback(isRebuild: boolean): void {
     // Exception: a key that a reader first saw after a rollback is not retained through the next rollback.
-    const isCertain = isRebuild && (this.#rollback.atMs < 0 || nowMs() - this.#rollback.atMs > UNPROVEN_MS);
+    const isCertain = isRebuild && (this.#rollback.atMs < 0 || nowMs() - this.#rollback.atMs > RESTORED_KEY_TRUST_MS);
     this.#rollback = { atMs: nowMs(), lastServingMs: isCertain ? this.#servingMs : Number.POSITIVE_INFINITY };
   }
 
@@ -40,7 +40,7 @@ export class LeasedKeyCheck {
   }
 
   check(view: View): void {
-    if (view.query.service === 'legacy' && view.output.unmarkedPolicy !== undefined) this.#checkKept(view);
+    if (view.query.service === 'legacy' && view.output.unmarkedPolicy !== undefined) this.#checkKeyRetained(view);
     if (view.connectedMs < RECONNECT_MS) return;
     const { unmarkedPolicy: unmarked } = view.output;
     for (const port of view.ports ?? []) {
@@ -49,14 +49,14 @@ export class LeasedKeyCheck {
       const isKept = unmarked === 'guard' || (unmarked === 'retain' && storedMs <= this.#rollback.atMs);
       const goneMs = Math.min(view.connectedMs, nowMs() - Math.max(storedMs, this.#rollback.atMs));
       check(
-        isKept ? goneMs < RECONNECT_MS + GUARD_MS : nowMs() - storedMs <= READER_MS,
+        isKept ? goneMs < RECONNECT_MS + GUARD_MS : nowMs() - storedMs <= READER_UPDATE_MS,
         'leased-keys',
         () => `${view}, although the store no longer has the leased key with port ${port}`,
       );
     }
   }
 
-  #checkKept(view: View): void {
+  #checkKeyRetained(view: View): void {
     const { ports, reader, output } = view;
     if (ports === undefined || reader.denial !== undefined) this.#currentMs.delete(view);
     else if (
@@ -70,7 +70,8 @@ export class LeasedKeyCheck {
     const { atMs, lastServingMs } = this.#rollback;
     const isLost = currentMs >= lastServingMs && currentMs < atMs && nowMs() - atMs < RETENTION_MS;
     // Exception: a key that exists only because of a restore is not guarded.
-    const isGuarded = nowMs() - currentMs < GUARD_MS - READER_MS && (atMs < 0 || currentMs - atMs > UNPROVEN_MS);
+    const isGuarded =
+      nowMs() - currentMs < GUARD_MS - READER_UPDATE_MS && (atMs < 0 || currentMs - atMs > RESTORED_KEY_TRUST_MS);
     check(
       !(output.unmarkedPolicy === 'guard' ? isGuarded : isLost),
       'leased-keys',

@@ -2,14 +2,14 @@
  * Detects the simplest case, where no exception applies: a single outage of an intact service, followed by recovery.
  */
 import { nowMs } from '../platform/scheduler.ts';
-import { EXPIRY_SPREAD_MS, GUARD_MS, READER_MS, RECONNECT_MS, UNPROVEN_MS } from './bounds.ts';
+import { EXPIRY_SPREAD_MS, GUARD_MS, READER_UPDATE_MS, RECONNECT_MS, RESTORED_KEY_TRUST_MS } from './bounds.ts';
 import type { InstanceTruth } from './truth.ts';
 import type { View } from './view.ts';
 
 export class SingleOutage {
   readonly #view: View;
   /** The last time the reader had no missing instances to remember, and the instances registered at that time. */
-  #intact: { readonly atMs: number; readonly members: readonly InstanceTruth[] } | undefined;
+  #lastIntactState: { readonly atMs: number; readonly members: readonly InstanceTruth[] } | undefined;
   #resetMs = Number.NEGATIVE_INFINITY;
 
   constructor(view: View) {
@@ -17,21 +17,21 @@ export class SingleOutage {
   }
 
   get isCurrent(): boolean {
-    if (this.#intact === undefined) return false;
-    const { atMs, members } = this.#intact;
+    if (this.#lastIntactState === undefined) return false;
+    const { atMs, members } = this.#lastIntactState;
     const elapsedMs = nowMs() - atMs;
-    const expiries = members.map(({ leftMs }) => leftMs).filter((ms) => ms >= atMs);
+    const expiries = members.map(({ disappearedMs: leftMs }) => leftMs).filter((ms) => ms >= atMs);
     return (
       this.#view.connectedMs > elapsedMs &&
       Math.max(...expiries) - Math.min(...expiries) <= EXPIRY_SPREAD_MS &&
       members.every(({ instance }) => instance.traits.weight !== 0) &&
-      members.every(({ usable, instance }) => usable.ms > elapsedMs || instance.traits.holdMs === 0) &&
+      members.every(({ usableTimer: usable, instance }) => usable.ms > elapsedMs || instance.traits.holdMs === 0) &&
       this.#view.service.every((truth) => truth.registeredMs < atMs || members.includes(truth))
     );
   }
 
   reset(): void {
-    this.#intact = undefined;
+    this.#lastIntactState = undefined;
     this.#resetMs = nowMs();
   }
 
@@ -39,10 +39,20 @@ export class SingleOutage {
     const { service, connectedMs, reader, isFiltered, query } = this.#view;
     // `db` also contains the leader key, which appears and disappears.
     if (reader.denial !== undefined || query.service === 'db') this.reset();
-    if (isFiltered || connectedMs < RECONNECT_MS || nowMs() - this.#resetMs < UNPROVEN_MS) return;
-    const isSettled = ({ serving, leftMs, registeredMs, twin }: InstanceTruth) =>
-      leftMs < nowMs() - GUARD_MS - READER_MS && twin === undefined && (serving.ms >= READER_MS || registeredMs < 0);
+    if (isFiltered || connectedMs < RECONNECT_MS || nowMs() - this.#resetMs < RESTORED_KEY_TRUST_MS) return;
+    const isSettled = ({
+      servingTimer: serving,
+      disappearedMs: leftMs,
+      registeredMs,
+      previousRegistration: twin,
+    }: InstanceTruth) =>
+      leftMs < nowMs() - GUARD_MS - READER_UPDATE_MS &&
+      twin === undefined &&
+      (serving.ms >= READER_UPDATE_MS || registeredMs < 0);
     if (service.every(isSettled))
-      this.#intact = { atMs: nowMs(), members: service.filter(({ serving }) => serving.ms >= 0) };
+      this.#lastIntactState = {
+        atMs: nowMs(),
+        members: service.filter(({ servingTimer: serving }) => serving.ms >= 0),
+      };
   }
 }

@@ -2,7 +2,7 @@
 import { check } from '../../cluster/violation.ts';
 import { nowMs } from '../platform/scheduler.ts';
 import type { Traits } from '../system/instance.ts';
-import { READER_MS, RECONNECT_MS } from './bounds.ts';
+import { READER_UPDATE_MS, RECONNECT_MS } from './bounds.ts';
 import type { InstanceTruth } from './truth.ts';
 import type { View } from './view.ts';
 
@@ -12,47 +12,52 @@ export class SurplusCheck {
    * A superset of the instances that existed before the current expiries: every instance registered as of the latest
    * removal.
    */
-  #earlier: readonly InstanceTruth[] = [];
+  #earlierInstances: readonly InstanceTruth[] = [];
   #changedMs = 0;
   /** The expired instances that the list has shown. */
-  readonly #held = new Set<InstanceTruth>();
-  readonly #replaced = new Set<InstanceTruth>();
+  readonly #heldInstances = new Set<InstanceTruth>();
+  readonly #replacedInstances = new Set<InstanceTruth>();
 
   constructor(view: View) {
     this.#view = view;
   }
 
   reset(): void {
-    this.#replaced.clear();
+    this.#replacedInstances.clear();
   }
 
   check(): void {
     const view = this.#view;
     const { service, connectedMs, reader } = view;
     if (service.length === 0) return;
-    for (const truth of this.#held) {
-      if (truth.expired.ms < 0) for (const set of [this.#held, this.#replaced]) set.delete(truth);
+    for (const truth of this.#heldInstances) {
+      if (truth.expiredTimer.ms < 0)
+        for (const set of [this.#heldInstances, this.#replacedInstances]) set.delete(truth);
     }
     const isUnsettled = connectedMs < RECONNECT_MS || reader.denial !== undefined;
-    if (isUnsettled || service.some(({ leftMs }) => leftMs >= this.#changedMs)) {
+    if (isUnsettled || service.some(({ disappearedMs: leftMs }) => leftMs >= this.#changedMs)) {
       this.#changedMs = nowMs() + 1;
-      this.#earlier = service.filter(({ registeredMs }) => registeredMs >= 0);
+      this.#earlierInstances = service.filter(({ registeredMs }) => registeredMs >= 0);
     }
     // Exceptions: a renamed host counts twice, and `db` also contains the leader key.
-    if (service.some(({ twin, mayBeUnmarked }) => twin !== undefined || mayBeUnmarked)) {
+    if (service.some(({ previousRegistration: twin, mayBeUnmarked }) => twin !== undefined || mayBeUnmarked)) {
       this.reset();
       return;
     }
-    for (const truth of this.#replaced) {
+    for (const truth of this.#replacedInstances) {
       check(!view.includes(truth), 'surplus', () => `${view}, although ${truth.instance.id} had been replaced`);
     }
-    if (nowMs() - this.#changedMs < READER_MS || !service.some(({ expired }) => expired.ms >= READER_MS)) return;
+    if (
+      nowMs() - this.#changedMs < READER_UPDATE_MS ||
+      !service.some(({ expiredTimer: expired }) => expired.ms >= READER_UPDATE_MS)
+    )
+      return;
 
-    const held = view.instances.filter((truth) => truth.expired.ms >= READER_MS && view.includes(truth));
-    for (const truth of held) this.#held.add(truth);
-    const registered = service.filter((truth) => truth.serving.ms >= 2 * READER_MS);
+    const held = view.instances.filter((truth) => truth.expiredTimer.ms >= READER_UPDATE_MS && view.includes(truth));
+    for (const truth of held) this.#heldInstances.add(truth);
+    const registered = service.filter((truth) => truth.servingTimer.ms >= 2 * READER_UPDATE_MS);
     const size = held.length + registered.filter((truth) => view.includes(truth)).length;
-    const sizeMax = this.#earlier.filter(({ instance }) => view.matches(instance)).length;
+    const sizeMax = this.#earlierInstances.filter(({ instance }) => view.matches(instance)).length;
     // Exception: a weight-0 instance never displaces an instance that receives traffic.
     if (!view.isWeighted && view.output.weights !== 'hidden') return;
     // Reserves are listed as a group for as long as they form the majority.
@@ -64,11 +69,12 @@ export class SurplusCheck {
 
     const isFull = (isMember: (traits: Traits) => boolean) =>
       registered.filter(({ instance: { traits } }) => traits.weight !== 0 && isMember(traits)).length >=
-      this.#earlier.filter(({ instance }) => isMember(instance.traits)).length + this.#extraKeyCount;
-    for (const truth of this.#held) {
+      this.#earlierInstances.filter(({ instance }) => isMember(instance.traits)).length + this.#extraKeyCount;
+    for (const truth of this.#heldInstances) {
       const { tag, zone } = truth.instance.traits;
-      if (!this.#earlier.includes(truth) || !isFull(() => true)) continue;
-      if (isFull((other) => other.tag === tag) && isFull((other) => other.zone === zone)) this.#replaced.add(truth);
+      if (!this.#earlierInstances.includes(truth) || !isFull(() => true)) continue;
+      if (isFull((other) => other.tag === tag) && isFull((other) => other.zone === zone))
+        this.#replacedInstances.add(truth);
     }
   }
 

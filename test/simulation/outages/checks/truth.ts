@@ -4,7 +4,15 @@ import type { Host } from '../system/host.ts';
 import type { Instance } from '../system/instance.ts';
 import type { Registrar } from '../system/registrar.ts';
 import type { Store } from '../system/store.ts';
-import { AGENT_MS, EXPIRY_MS, PROBE_MS, READER_MS, READMISSION_MS, RECONNECT_MS, VERIFY_MS } from './bounds.ts';
+import {
+  AGENT_REMOVAL_MS,
+  EXPIRY_MS,
+  PROBE_DETECTION_MS,
+  READER_UPDATE_MS,
+  READMISSION_MS,
+  RECONNECT_MS,
+  WRITE_RETRY_MS,
+} from './bounds.ts';
 import { Stopwatch } from './stopwatch.ts';
 import type { View } from './view.ts';
 
@@ -47,7 +55,7 @@ interface Successor {
 }
 
 /** The registration under the host's previous name. */
-interface Twin {
+interface PreviousRegistration {
   isAlive: boolean;
   /** Whether both names may have re-registered, in either order. */
   isAmbiguous: boolean;
@@ -62,23 +70,23 @@ export class InstanceTruth {
   readonly registrar: Registrar;
   readonly removals = new Map<Cause, Removal>();
   /** Runs while there is no reason to delist the instance. */
-  readonly usable = new Stopwatch();
+  readonly usableTimer = new Stopwatch();
   /** Runs while the agent is up and can use the store. */
-  readonly connected = new Stopwatch();
+  readonly connectedTimer = new Stopwatch();
   /**
-   * Like `connected`, but also requires that the store has free space and the agent has retried any rejected writes.
+   * Like `connectedTimer`, but also requires that the store has free space and the agent has retried any rejected writes.
    */
-  readonly writable = new Stopwatch();
+  readonly writableTimer = new Stopwatch();
   /** Runs while the store is serving but receives no renewals. */
   readonly silent = new Stopwatch();
   /** Runs while the store has the instance's `address` record. */
-  readonly serving = new Stopwatch();
+  readonly servingTimer = new Stopwatch();
   /** Runs while the store has no record of the instance and receives no renewals. */
-  readonly expired = new Stopwatch();
+  readonly expiredTimer = new Stopwatch();
   /** When the `address` record last appeared. */
   registeredMs = Number.NEGATIVE_INFINITY;
   /** When the `address` record last disappeared. */
-  leftMs = Number.NEGATIVE_INFINITY;
+  disappearedMs = Number.NEGATIVE_INFINITY;
   /** When the store last had the marker but not the record while the agent was disconnected. */
   leftUnannouncedMs = Number.NEGATIVE_INFINITY;
   /** Whether the instance was last stored as a healthy `json` record without an `address` record. */
@@ -95,15 +103,15 @@ export class InstanceTruth {
   /** Whether readers receive marker events late. */
   isMarkerDelayed = false;
   successor: Successor | undefined;
-  twin: Twin | undefined;
+  previousRegistration: PreviousRegistration | undefined;
   /** The periods during which the instance had no marker. */
-  readonly #unmarked: { sinceMs: number; untilMs: number }[] = [];
+  readonly #unmarkedPeriods: { sinceMs: number; untilMs: number }[] = [];
   /** When the agent last had a marker write pending. */
   #markerDueMs = Number.NEGATIVE_INFINITY;
   #lacksMarker = false;
   /** Runs while the agent is running or stopping and can use the store. */
-  readonly #canReport = new Stopwatch();
-  readonly #storeUp = new Stopwatch();
+  readonly #canReportTimer = new Stopwatch();
+  readonly #storeUpTimer = new Stopwatch();
   /** Whether the agent has yet to write since the store lost its history. */
   #isRewriteDue = false;
   #fullMs = Number.NEGATIVE_INFINITY;
@@ -124,9 +132,9 @@ export class InstanceTruth {
    * either.
    */
   isShadowed(view: View): boolean {
-    const { twin } = this;
+    const { previousRegistration: twin } = this;
     if (twin === undefined || twin.cleared.has(view)) return false;
-    const settledMs = Math.min(nowMs() - twin.expiredMs, this.writable.ms, this.serving.ms, view.connectedMs);
+    const settledMs = Math.min(nowMs() - twin.expiredMs, this.writableTimer.ms, this.servingTimer.ms, view.connectedMs);
     if (settledMs >= RECONNECT_MS && !twin.isAmbiguous && view.reader.denial === undefined) twin.cleared.add(view);
     return true;
   }
@@ -135,18 +143,18 @@ export class InstanceTruth {
     const { instance, registrar } = this;
     const link = registrar.readLinkState(store);
     const isActive = registrar.agent === 'running' || registrar.agent === 'stopping';
-    const couldReport = link === 'up' && this.#canReport.ms >= RECONNECT_MS;
+    const couldReport = link === 'up' && this.#canReportTimer.ms >= RECONNECT_MS;
     if (store.isFull) this.#fullMs = nowMs();
-    const hasRoom = nowMs() - this.#fullMs > VERIFY_MS;
-    this.connected.update(link === 'up' && registrar.agent === 'running');
-    this.writable.update(this.connected.ms >= 0 && hasRoom);
-    this.#isRewriteDue &&= this.writable.ms < RECONNECT_MS;
-    this.isDocumentDue &&= this.writable.ms < RECONNECT_MS;
-    this.hasMarker ||= this.writable.ms >= RECONNECT_MS;
-    if (!this.hasMarker) this.#unmarked.at(-1)!.untilMs = nowMs();
+    const hasRoom = nowMs() - this.#fullMs > WRITE_RETRY_MS;
+    this.connectedTimer.update(link === 'up' && registrar.agent === 'running');
+    this.writableTimer.update(this.connectedTimer.ms >= 0 && hasRoom);
+    this.#isRewriteDue &&= this.writableTimer.ms < RECONNECT_MS;
+    this.isDocumentDue &&= this.writableTimer.ms < RECONNECT_MS;
+    this.hasMarker ||= this.writableTimer.ms >= RECONNECT_MS;
+    if (!this.hasMarker) this.#unmarkedPeriods.at(-1)!.untilMs = nowMs();
     this.silent.update(store.isServing && (link === 'down' || !isActive));
-    this.#canReport.update(link === 'up' && isActive);
-    if (this.#storeUp.update(store.isServing).ms >= EXPIRY_MS) this.#backupMs = Number.POSITIVE_INFINITY;
+    this.#canReportTimer.update(link === 'up' && isActive);
+    if (this.#storeUpTimer.update(store.isServing).ms >= EXPIRY_MS) this.#backupMs = Number.POSITIVE_INFINITY;
     if (link !== 'down' && isActive && this.removals.has('forgotten')) instance.isForgotten = false;
     this.isMarkerDelayed = store.lag?.prefix === '/_roster/holds/';
     this.#observe(store);
@@ -159,7 +167,7 @@ export class InstanceTruth {
       const removal = this.removals.get(cause) ?? this.#addRemoval(cause);
       removal.dueMs ??= this.#computeDeadline(removal, couldReport);
     }
-    this.usable.update(this.removals.size === 0);
+    this.usableTimer.update(this.removals.size === 0);
   }
 
   /** Records that probes now reach a different application on `host`, or nothing if `host` is undefined. */
@@ -178,9 +186,9 @@ export class InstanceTruth {
       expiredMs: Number.POSITIVE_INFINITY,
       cleared: new Set<View>(),
     };
-    this.twin = twin;
+    this.previousRegistration = twin;
     this.removals.clear();
-    this.usable.update(false);
+    this.usableTimer.update(false);
     return () => {
       twin.isAlive = false;
     };
@@ -192,16 +200,16 @@ export class InstanceTruth {
   }
 
   noteDeletion(includesMarkers: boolean): void {
-    this.serving.update(false);
+    this.servingTimer.update(false);
     this.isDocumentDue = true;
     if (!includesMarkers) return;
     this.hasMarker = false;
     if (this.successor !== undefined) this.successor.isUnrecorded = true;
     if (this.#backupMs < nowMs()) this.restoredUnmarkedMs = nowMs();
-    this.#unmarked.push({ sinceMs: nowMs(), untilMs: nowMs() });
+    this.#unmarkedPeriods.push({ sinceMs: nowMs(), untilMs: nowMs() });
     // An agent that is repairing its keys may have removals in flight.
-    this.connected.update(false);
-    this.writable.update(false);
+    this.connectedTimer.update(false);
+    this.writableTimer.update(false);
     // The writer records are deleted too, so a reader that missed a removal learns of it only from the next write.
     this.#isRewriteDue = true;
     for (const removal of this.removals.values()) Object.assign(removal, { dueMs: undefined, isErased: true });
@@ -211,17 +219,17 @@ export class InstanceTruth {
   rollBack(backupMs: number | undefined): void {
     this.#isRewriteDue = true;
     if (backupMs !== undefined) this.restoredMs = nowMs();
-    if (this.twin?.expiredMs === Number.POSITIVE_INFINITY) this.twin.isAmbiguous = true;
+    if (this.previousRegistration?.expiredMs === Number.POSITIVE_INFINITY) this.previousRegistration.isAmbiguous = true;
     const isRepeated = this.#backupMs < nowMs();
     if (isRepeated || this.#lacksMarker) this.restoredUnmarkedMs = nowMs();
     this.#backupMs = backupMs ?? Number.POSITIVE_INFINITY;
-    if (this.#unmarked.some(({ sinceMs, untilMs }) => sinceMs <= this.#backupMs && this.#backupMs <= untilMs)) {
+    if (this.#unmarkedPeriods.some(({ sinceMs, untilMs }) => sinceMs <= this.#backupMs && this.#backupMs <= untilMs)) {
       this.restoredUnmarkedMs = nowMs();
     }
     if (this.successor !== undefined) this.successor.isUnrecorded = true;
-    if (this.twin !== undefined && this.#backupMs <= this.twin.expiredMs) {
-      this.twin.expiredMs = Number.POSITIVE_INFINITY;
-      this.twin.cleared.clear();
+    if (this.previousRegistration !== undefined && this.#backupMs <= this.previousRegistration.expiredMs) {
+      this.previousRegistration.expiredMs = Number.POSITIVE_INFINITY;
+      this.previousRegistration.cleared.clear();
     }
     for (const removal of this.removals.values()) {
       removal.revival = undefined;
@@ -237,41 +245,41 @@ export class InstanceTruth {
   }
 
   #observe(store: Store): void {
-    const { twin, successor, instance } = this;
+    const { previousRegistration: twin, successor, instance } = this;
     if (twin !== undefined && twin.silent.update(!twin.isAlive && store.isServing).ms >= EXPIRY_MS) {
       twin.expiredMs = Math.min(twin.expiredMs, nowMs());
     }
     if (twin?.isAlive && (this.removals.size > 0 || this.silent.ms > RECONNECT_MS)) twin.isAmbiguous = true;
     const { host } = successor ?? {};
     successor?.registered.update(host?.agent === 'running' && host.readLinkState(store) === 'up' && !store.isFull);
-    if (!store.isServing) return void this.expired.update(false);
+    if (!store.isServing) return void this.expiredTimer.update(false);
     const isServing = store.get(`/services/${instance.fullName}`) !== undefined;
-    if (!isServing && this.serving.ms >= 0) this.leftMs = nowMs();
+    if (!isServing && this.servingTimer.ms >= 0) this.disappearedMs = nowMs();
     const isHealthyDocument = () => store.get(`/catalog/${instance.fullName}`)?.search(/"state":"(?!up")/) === -1;
     this.isDocumentOnly = !isServing && (this.isDocumentOnly || isHealthyDocument());
-    if (this.connected.ms >= RECONNECT_MS && isServing && this.serving.ms >= READER_MS)
+    if (this.connectedTimer.ms >= RECONNECT_MS && isServing && this.servingTimer.ms >= READER_UPDATE_MS)
       this.leftUnannouncedMs = -Infinity;
-    else if (this.connected.ms < RECONNECT_MS && this.registeredMs >= 0) this.leftUnannouncedMs = nowMs();
-    if (isServing && this.serving.ms < 0) this.registeredMs = nowMs();
-    this.serving.update(isServing);
-    this.expired.update(!isServing && this.silent.ms >= 0 && !(this.isDocumentOnly && isHealthyDocument()));
+    else if (this.connectedTimer.ms < RECONNECT_MS && this.registeredMs >= 0) this.leftUnannouncedMs = nowMs();
+    if (isServing && this.servingTimer.ms < 0) this.registeredMs = nowMs();
+    this.servingTimer.update(isServing);
+    this.expiredTimer.update(!isServing && this.silent.ms >= 0 && !(this.isDocumentOnly && isHealthyDocument()));
   }
 
   /** Exception: the marker is a second write, which fails if the agent is interrupted or the store is full. */
   #observeMarker(store: Store): void {
     const { fullName } = this.instance;
-    if (this.writable.ms < RECONNECT_MS && this.registrar.agent === 'running' && this.silent.ms < 0)
+    if (this.writableTimer.ms < RECONNECT_MS && this.registrar.agent === 'running' && this.silent.ms < 0)
       this.#markerDueMs = nowMs();
-    if (this.#lacksMarker || nowMs() - Math.max(this.#markerDueMs, this.registeredMs) <= READER_MS) {
+    if (this.#lacksMarker || nowMs() - Math.max(this.#markerDueMs, this.registeredMs) <= READER_UPDATE_MS) {
       const lease = store.findLeaseId(`/services/${fullName}`);
       const isUncovered = lease !== undefined && !store.get(`/_roster/holds/instances/${fullName}`)?.includes(lease);
-      this.#lacksMarker = isUncovered && this.writable.ms < 0;
+      this.#lacksMarker = isUncovered && this.writableTimer.ms < 0;
     }
     if (this.#lacksMarker) this.unmarkedMs = nowMs();
   }
 
   #addRemoval(cause: Cause): Removal {
-    const wasSteady = Math.min(this.usable.ms, this.writable.ms, this.serving.ms) >= READMISSION_MS;
+    const wasSteady = Math.min(this.usableTimer.ms, this.writableTimer.ms, this.servingTimer.ms) >= READMISSION_MS;
     const removal: Removal = {
       cause,
       sinceMs: nowMs(),
@@ -287,7 +295,7 @@ export class InstanceTruth {
 
   #computeDeadline({ cause, sinceMs, isErased }: Removal, couldReport: boolean): number | undefined {
     const { registrar, successor } = this;
-    const dueMs = nowMs() + READER_MS;
+    const dueMs = nowMs() + READER_UPDATE_MS;
     if (cause === 'overdue') return dueMs;
     if (cause === 'forgotten') return isErased ? undefined : dueMs;
     // Exception: an agent that stops while partitioned cannot report its shutdown.
@@ -298,19 +306,19 @@ export class InstanceTruth {
     // Exception: a store restart also keeps those keys alive, because it renews all leases.
     const isFromPreviousRun = [...this.removals.values()].some((removal) => removal.sinceMs < registrar.startedMs);
     // Exception: when the store is full, an agent cannot get a lease and lets the keys on its previous lease expire.
-    const isRenewed = Math.min(this.#storeUp.ms, nowMs() - registrar.startedMs) < EXPIRY_MS;
-    if (isRenewed && this.connected.ms > this.writable.ms) return undefined;
-    if (isFromPreviousRun && this.#storeUp.ms < EXPIRY_MS) return undefined;
+    const isRenewed = Math.min(this.#storeUpTimer.ms, nowMs() - registrar.startedMs) < EXPIRY_MS;
+    if (isRenewed && this.connectedTimer.ms > this.writableTimer.ms) return undefined;
+    if (isFromPreviousRun && this.#storeUpTimer.ms < EXPIRY_MS) return undefined;
     // Exception: only a new write reveals that a lost marker would have been deleted, and a full store rejects that
     // write.
-    if (this.#isRewriteDue && this.connected.ms >= 0) return undefined;
-    if (this.connected.ms >= RECONNECT_MS && nowMs() - sinceMs >= AGENT_MS) return dueMs;
+    if (this.#isRewriteDue && this.connectedTimer.ms >= 0) return undefined;
+    if (this.connectedTimer.ms >= RECONNECT_MS && nowMs() - sinceMs >= AGENT_REMOVAL_MS) return dueMs;
     // Exception: only the agent knows about a failed check or a deregistration.
     if (this.silent.ms < EXPIRY_MS || cause === 'unhealthy' || cause === 'deregistered') return undefined;
     if (cause !== 'dead') return dueMs;
     // Exception: an instance with a fixed hold is not probed.
     if (this.instance.traits.holdMs !== undefined) return undefined;
-    if (successor === undefined) return nowMs() + PROBE_MS;
+    if (successor === undefined) return nowMs() + PROBE_DETECTION_MS;
     return successor.registered.ms >= RECONNECT_MS && !successor.isUnrecorded ? dueMs : undefined;
   }
 }

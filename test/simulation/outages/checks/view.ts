@@ -26,10 +26,10 @@ export class View {
   /** When the reader was last up to date before its latest interruption. */
   interruptedMs = Number.POSITIVE_INFINITY;
   /** When the reader last lacked permission to read the markers. */
-  uninformedMs = Number.NEGATIVE_INFINITY;
+  markersDeniedMs = Number.NEGATIVE_INFINITY;
   #currentMs = 0;
   readonly #result: QueryResult;
-  #shown: QueryResult['ports'];
+  #unfilteredPorts: QueryResult['ports'];
 
   constructor(reader: Reader, result: QueryResult, isWeighted: boolean, truths: readonly InstanceTruth[]) {
     this.reader = reader;
@@ -60,13 +60,13 @@ export class View {
   }
 
   refresh(): void {
-    if (this.reader.denial === 'holds' || this.reader.denial === 'everything') this.uninformedMs = nowMs();
+    if (this.reader.denial === 'holds' || this.reader.denial === 'everything') this.markersDeniedMs = nowMs();
     if (this.connectedMs >= RECONNECT_MS) this.#currentMs = nowMs();
     else if (this.connectedMs < 0) this.interruptedMs = this.#currentMs;
-    if (this.#shown === this.#result.ports) return;
-    this.#shown = this.#result.ports;
+    if (this.#unfilteredPorts === this.#result.ports) return;
+    this.#unfilteredPorts = this.#result.ports;
     this.changedMs = nowMs();
-    this.ports = this.#shown?.filter(
+    this.ports = this.#unfilteredPorts?.filter(
       (port) => !this.service.some(({ instance }) => instance.port === port && this.#isIgnored(instance)),
     );
   }

@@ -17,7 +17,7 @@ const READER_DENIALS: readonly (readonly [Denial, prefix: string])[] = [
   ['holds', '/_roster/overrides/'],
 ];
 
-async function deny(
+async function denyAccess(
   context: FaultContext,
   user: string,
   grants: readonly Grant[],
@@ -46,7 +46,7 @@ export const ACCESS_FAULTS = {
     const grants = READER_GRANTS.filter((readerGrant) => readerGrant.prefix.startsWith(prefix));
     const denials = context.pickSome(context.fleet.readers).map((reader) =>
       context.runIfUnlocked(reader.results, async () => {
-        await deny(context, reader.name, grants, () => {
+        await denyAccess(context, reader.name, grants, () => {
           reader.denial = denial;
         });
         reader.denial = undefined;
@@ -58,7 +58,7 @@ export const ACCESS_FAULTS = {
   async denyAgents(context) {
     const denials = context.pickSome(context.fleet.hosts).map((host) =>
       context.runIfUnlocked(host.instances, async () => {
-        await deny(context, host.user, AGENT_GRANTS, () => {
+        await denyAccess(context, host.user, AGENT_GRANTS, () => {
           host.isDenied = true;
         });
         host.isDenied = false;

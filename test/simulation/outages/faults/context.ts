@@ -34,7 +34,7 @@ export class FaultContext {
   readonly backups: RecordedBackup[] = [];
   readonly journal: Journal;
   readonly #endSignal: AbortSignal;
-  readonly #locked = new Set<object>();
+  readonly #lockedTargets = new Set<object>();
 
   /** Aborting `endSignal` ends all faults early. */
   constructor(fleet: Fleet, checker: Checker, prng: Prng, journal: Journal, endSignal: AbortSignal) {
@@ -85,13 +85,13 @@ export class FaultContext {
 
   /** Runs `work` unless another fault is using `target`. */
   async runIfUnlocked(target: object, work: () => Promise<void>): Promise<void> {
-    if (!this.#locked.has(target)) await this.withLock(target, work);
+    if (!this.#lockedTargets.has(target)) await this.withLock(target, work);
   }
 
   async withLock(target: object, work: () => Promise<void>): Promise<void> {
-    while (this.#locked.has(target)) await sleep(LOCK_RETRY_MS);
-    this.#locked.add(target);
+    while (this.#lockedTargets.has(target)) await sleep(LOCK_RETRY_MS);
+    this.#lockedTargets.add(target);
     await work();
-    this.#locked.delete(target);
+    this.#lockedTargets.delete(target);
   }
 }

@@ -10,7 +10,7 @@ import { onHosts, onInstances, PROCESS_FAULTS, setRegistered } from './processes
 import { backUp, restore, STORE_FAULTS } from './store.ts';
 
 const AFTER_EXPIRY_MS = [18_000, 40_000] as const;
-const LONG_MS = [40_000, 150_000] as const;
+const LONG_DURATION_MS = [40_000, 150_000] as const;
 const RESTORE_LOCK = {};
 
 /** Registers spare instances of a service and later deregisters them. */
@@ -36,7 +36,7 @@ async function runTenantAtAddress(context: FaultContext, host: Host): Promise<vo
   for (const truth of truths) truth.noteTakeover(tenant);
   await tenant.startAgent();
   context.note(`start ${name} at the same addresses, ${tenant.writesMarkers ? 'with' : 'without'} hold markers`);
-  await context.wait(LONG_MS);
+  await context.wait(LONG_DURATION_MS);
   await tenant.stopAgent('release');
   for (const instance of tenant.instances) instance.kill();
   for (const truth of truths) truth.noteTakeover(undefined);
@@ -58,7 +58,7 @@ export const FLEET_FAULTS = {
     context.runIfUnlocked(RESTORE_LOCK, async () => {
       const { hosts, spareHost } = context.fleet;
       const rebuild = STORE_FAULTS.rebuildStore(context);
-      const additions = [scaleUp(context, LONG_MS), scaleUp(context, LONG_MS)];
+      const additions = [scaleUp(context, LONG_DURATION_MS), scaleUp(context, LONG_DURATION_MS)];
       await rebuild;
       await context.wait(AFTER_EXPIRY_MS);
       await Promise.all([...additions, cutOff(context, [...hosts, spareHost], 'the store')]);
@@ -108,7 +108,7 @@ export const FLEET_FAULTS = {
         const onKilled = host.instances.map((instance) => context.checker.findTruth(instance).noteRename());
         await host.startAgent();
         context.note(`start a second agent as ${host.name}`);
-        await context.wait(context.pick([[1, 2] as const, LONG_MS]));
+        await context.wait(context.pick([[1, 2] as const, LONG_DURATION_MS]));
         killPrevious();
         for (const note of onKilled) note();
         context.note(`kill the agent of ${host.user}`);

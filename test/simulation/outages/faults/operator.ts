@@ -2,7 +2,7 @@
 import { forgetInstances } from '../../../../client/registration/forget.ts';
 import { RosterError } from '../../../../core/errors.ts';
 import { DEFAULT_PREFIXES } from '../../../../model/services/layout.ts';
-import { OVERRIDES_PREFIX, writeOverride } from '../../../../model/services/override.ts';
+import { OVERRIDES_PREFIX, serializeOverride } from '../../../../model/services/override.ts';
 import type { Instance } from '../system/instance.ts';
 import type { Fault, FaultContext } from './context.ts';
 
@@ -14,7 +14,7 @@ export function setDrained(context: FaultContext, instances: readonly Instance[]
       const key = OVERRIDES_PREFIX + instance.fullName;
       instance.isDrained = isDrained;
       context.note(`${isDrained ? 'drain' : 'resume'} ${instance.id}`);
-      await (isDrained ? client.put(key, writeOverride({ state: 'draining' })!) : client.delete(key));
+      await (isDrained ? client.put(key, serializeOverride({ state: 'draining' })!) : client.delete(key));
     }
   });
 }

@@ -10,42 +10,42 @@ import { createDefaultLayouts } from '../../../../registrator/layouts/layouts.ts
 import { createCatalogRoutes } from '../../../../registrator/serve/consul/catalog/routes.ts';
 import { BlockingQueryLimiter } from '../../../../registrator/serve/consul/protocol/blocking-query-limiter.ts';
 import { Zone } from '../../../../registrator/serve/dns/zone.ts';
-import { prometheusRoutes } from '../../../../registrator/serve/prometheus/targets.ts';
+import { createPrometheusRoutes } from '../../../../registrator/serve/prometheus/targets.ts';
 import { Assignments } from '../../../../registrator/serve/xds/assignments.ts';
 import { ClusterLoadAssignment } from '../../../../registrator/serve/xds/messages.ts';
 import { SIMULATED_DIRECTORY } from '../platform/files.ts';
 import {
-  BY_TAG,
   coalesce,
   formatQuery,
   type Output,
   type Program,
   type ProgramContext,
   type Query,
-  SERVICES,
+  SERVICE_QUERIES,
+  TAG_QUERIES,
 } from './output.ts';
 
 const RETRY_MS = 1_000;
 /** Offset of the port in an encoded SRV record, after the name, type, class, TTL, length, priority and weight. */
 const SRV_PORT_OFFSET = 16;
 
-const queries = [...SERVICES, ...BY_TAG];
-const DNS: Output = { name: 'dns', queries, weights: 'shown' };
-const CONSUL: Output = { name: 'consul', queries, weights: 'shown' };
-const PROMETHEUS: Output = { name: 'prometheus', queries, weights: 'shown' };
-const XDS: Output = { name: 'xds', queries: SERVICES, weights: 'applied', unmarkedPolicy: 'guard' };
-const ON_DEMAND_DNS: Output = { ...DNS, name: 'on-demand' };
+const queries = [...SERVICE_QUERIES, ...TAG_QUERIES];
+const DNS_OUTPUT: Output = { name: 'dns', queries, weights: 'shown' };
+const CONSUL_OUTPUT: Output = { name: 'consul', queries, weights: 'shown' };
+const PROMETHEUS_OUTPUT: Output = { name: 'prometheus', queries, weights: 'shown' };
+const XDS_OUTPUT: Output = { name: 'xds', queries: SERVICE_QUERIES, weights: 'applied', unmarkedPolicy: 'guard' };
+const ON_DEMAND_DNS_OUTPUT: Output = { ...DNS_OUTPUT, name: 'on-demand' };
 
 export const AGENT: Program = {
   name: 'agent',
-  outputs: [DNS, XDS, CONSUL, PROMETHEUS],
+  outputs: [DNS_OUTPUT, XDS_OUTPUT, CONSUL_OUTPUT, PROMETHEUS_OUTPUT],
   seesAllServices: true,
   start(context) {
     const { client, log, storage, reportResult: show } = context;
     const catalog = new Catalog(client, createDefaultLayouts(), log, { hold: { storage } });
     const nodes = new NodeDirectory(catalog, { client, log });
     nodes.start();
-    watchDns(DNS, catalog, context);
+    watchDns(DNS_OUTPUT, catalog, context);
     watchXds(catalog, context);
     const consul = createCatalogRoutes({
       catalog,
@@ -53,10 +53,10 @@ export const AGENT: Program = {
       waits: new BlockingQueryLimiter(),
       callers: { async checkLocal() {} },
     });
-    const prometheus = prometheusRoutes(catalog);
+    const prometheus = createPrometheusRoutes(catalog);
     for (const query of queries) {
-      void watchConsul(consul, query, (ports) => show(CONSUL, query, ports));
-      queryOnChange(catalog, query, () => scrape(prometheus, query, (ports) => show(PROMETHEUS, query, ports)));
+      void watchConsul(consul, query, (ports) => show(CONSUL_OUTPUT, query, ports));
+      queryOnChange(catalog, query, () => scrape(prometheus, query, (ports) => show(PROMETHEUS_OUTPUT, query, ports)));
     }
     return () => catalog.freshness;
   },
@@ -64,12 +64,12 @@ export const AGENT: Program = {
 
 export const ON_DEMAND_AGENT: Program = {
   name: 'on-demand',
-  outputs: [ON_DEMAND_DNS],
+  outputs: [ON_DEMAND_DNS_OUTPUT],
   seesAllServices: false,
   start(context) {
     const directory = `${SIMULATED_DIRECTORY}/catalog.d`;
     const catalog = new OnDemandCatalog(context.client, createDefaultLayouts(), context.log, { directory });
-    watchDns(ON_DEMAND_DNS, catalog, context);
+    watchDns(ON_DEMAND_DNS_OUTPUT, catalog, context);
     return () => catalog.freshness;
   },
 };
@@ -96,19 +96,19 @@ function watchDns(output: Output, catalog: ServiceLookup, { reportResult: show }
 
 function watchXds(catalog: ServiceLookup, { reportResult: show }: ProgramContext): void {
   const assignments = new Assignments(catalog);
-  for (const query of XDS.queries) {
+  for (const query of XDS_OUTPUT.queries) {
     assignments.subscribe(query.service, (name) => {
       const { endpoints } = decode(ClusterLoadAssignment, assignments.get(name, '')!.value);
       const ports = endpoints
         .flatMap(({ lb_endpoints }) => lb_endpoints)
         .map(({ endpoint }) => endpoint!.address!.socket_address!.port_value!);
-      show(XDS, query, ports);
+      show(XDS_OUTPUT, query, ports);
     });
   }
 }
 
 /** Uses only blocking queries, so a change that fails to wake a query is never seen. */
-async function watchConsul(app: Hono, { service, tag }: Query, show: (ports: number[]) => void): Promise<void> {
+async function watchConsul(app: Hono, { service, tag }: Query, reportPorts: (ports: number[]) => void): Promise<void> {
   const path = `/v1/health/service/${service}?passing${tag === undefined ? '' : `&tag=${tag}`}`;
   for (let index = 0; ; ) {
     const response = await app.request(`${path}&index=${index}`);
@@ -117,21 +117,22 @@ async function watchConsul(app: Hono, { service, tag }: Query, show: (ports: num
       continue;
     }
     const entries = (await response.json()) as { Service: { Port: number } }[];
-    show(entries.map(({ Service }) => Service.Port));
+    reportPorts(entries.map(({ Service }) => Service.Port));
     const next = Number(response.headers.get('x-consul-index'));
     index = next < index ? 0 : next;
   }
 }
 
-async function scrape(app: Hono, query: Query, show: (ports: number[]) => void): Promise<void> {
+async function scrape(app: Hono, query: Query, reportPorts: (ports: number[]) => void): Promise<void> {
   const { service, tag } = query;
   const response = await app.request(`/sd/prometheus?service=${service}${tag === undefined ? '' : `&tag=${tag}`}`);
   if (!response.ok) {
     // Retry explicitly, because regaining permission does not necessarily change the service.
-    if ((await response.text()).includes('permission')) setTimeout(() => void scrape(app, query, show), RETRY_MS);
+    if ((await response.text()).includes('permission'))
+      setTimeout(() => void scrape(app, query, reportPorts), RETRY_MS);
     return;
   }
   const groups = (await response.json()) as { targets: [string]; labels: Record<string, string> }[];
   const healthy = groups.filter(({ labels }) => labels.__meta_roster_state === 'up');
-  show(healthy.map(({ targets }) => Number(targets[0].split(':')[1])));
+  reportPorts(healthy.map(({ targets }) => Number(targets[0].split(':')[1])));
 }

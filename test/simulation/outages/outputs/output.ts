@@ -16,11 +16,11 @@ export const formatQuery = ({ service, tag, zone }: Query): string =>
 /** The service name used by applications that reuse addresses. Its lists are read but not checked. */
 export const TENANT_SERVICE = 'batch';
 
-export const SERVICES: readonly Query[] = ['web', 'api', 'cache', 'db', 'legacy', 'pods'].map((service) => ({
+export const SERVICE_QUERIES: readonly Query[] = ['web', 'api', 'cache', 'db', 'legacy', 'pods'].map((service) => ({
   service,
 }));
-export const BY_TAG: readonly Query[] = ['blue', 'green'].map((tag) => ({ service: 'web', tag }));
-export const BY_ZONE: readonly Query[] = ['a', 'b'].map((zone) => ({ service: 'web', zone }));
+export const TAG_QUERIES: readonly Query[] = ['blue', 'green'].map((tag) => ({ service: 'web', tag }));
+export const ZONE_QUERIES: readonly Query[] = ['a', 'b'].map((zone) => ({ service: 'web', zone }));
 
 /** An interface through which users get instance lists. */
 export interface Output {

@@ -3,14 +3,14 @@ import { Service } from '../../../../client/catalog/service.ts';
 import { RosterError } from '../../../../core/errors.ts';
 import { sleep } from '../../../../lib/host/wait.ts';
 import { SIMULATED_DIRECTORY } from '../platform/files.ts';
-import { type Output, type Program, type Query, SERVICES } from './output.ts';
+import { type Output, type Program, type Query, SERVICE_QUERIES } from './output.ts';
 
 const RETRY_MS = 1_000;
-const RESOLVE: Output = { name: 'resolve', queries: SERVICES, weights: 'shown', unmarkedPolicy: 'guard' };
+const RESOLVE_OUTPUT: Output = { name: 'resolve', queries: SERVICE_QUERIES, weights: 'shown', unmarkedPolicy: 'guard' };
 
 export const APPLICATION: Program = {
   name: 'app',
-  outputs: [RESOLVE],
+  outputs: [RESOLVE_OUTPUT],
   seesAllServices: false,
   start({ client, reportResult: show }) {
     const services = new Map<string, Service>();
@@ -21,7 +21,7 @@ export const APPLICATION: Program = {
         const service = await new Service(client, name, { snapshot: `${SIMULATED_DIRECTORY}/${name}.json` }).start();
         const report = () =>
           show(
-            RESOLVE,
+            RESOLVE_OUTPUT,
             query,
             service.value.map(({ port }) => port),
           );
@@ -32,7 +32,7 @@ export const APPLICATION: Program = {
         void sleep(RETRY_MS).then(() => subscribe(query));
       }
     };
-    for (const query of SERVICES) void subscribe(query);
+    for (const query of SERVICE_QUERIES) void subscribe(query);
     return (name) => services.get(name)?.freshness;
   },
 };

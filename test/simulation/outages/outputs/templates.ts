@@ -9,38 +9,38 @@ import { ServiceCatalog } from '../../../../confd/services/service-catalog.ts';
 import { ServiceReader } from '../../../../confd/services/service-reader.ts';
 import { compileTemplate } from '../../../../confd/templates/template-engine.ts';
 import {
-  BY_TAG,
-  BY_ZONE,
   coalesce,
   type Output,
   type Program,
   type Query,
-  SERVICES,
+  SERVICE_QUERIES,
+  TAG_QUERIES,
   TENANT_SERVICE,
+  ZONE_QUERIES,
 } from './output.ts';
 
 const NAMES = { addresses: () => [], services: () => [] };
 const NEVER_ABORTED = new AbortController().signal;
 
 const compile = (text: string) => compileTemplate('upstream.tmpl', Buffer.from(text), 'go');
-const readPorts = (file: Buffer): number[] =>
+const parsePorts = (file: Buffer): number[] =>
   Array.from(file.toString().matchAll(/:(\d+);/g), ([, port]) => Number(port));
 
-const GETS: Output = {
+const GETS_OUTPUT: Output = {
   name: 'gets',
-  queries: [...SERVICES, { service: 'lock' }],
+  queries: [...SERVICE_QUERIES, { service: 'lock' }],
   weights: 'hidden',
   unmarkedPolicy: 'retain',
   isFile: true,
 };
-const KEY_RESOURCES = GETS.queries.map((query) => {
+const KEY_RESOURCES = GETS_OUTPUT.queries.map((query) => {
   const scope = query.service === 'lock' ? '/locks' : `/services/${query.service}`;
   return { query, scope, template: compile(`{{range gets "${scope}/*"}}server {{.Value}};\n{{end}}`) };
 });
 
 export const KEY_RENDERER: Program = {
   name: 'keys',
-  outputs: [GETS],
+  outputs: [GETS_OUTPUT],
   seesAllServices: true,
   start({ client, log, storage, reportResult: show }) {
     const mirror = new Mirror(client, log, { watch: true, hold: { storage } });
@@ -48,9 +48,9 @@ export const KEY_RENDERER: Program = {
       for (const { query, scope, template } of KEY_RESOURCES) {
         void mirror.snapshot([scope], NEVER_ABORTED, (tree) => {
           show(
-            GETS,
+            GETS_OUTPUT,
             query,
-            readPorts(template.render(new KeyReader(tree, '', [scope]), { names: NAMES, now: new Date() })),
+            parsePorts(template.render(new KeyReader(tree, '', [scope]), { names: NAMES, now: new Date() })),
           );
         });
       }
@@ -62,14 +62,14 @@ export const KEY_RENDERER: Program = {
   },
 };
 
-const SERVICE: Output = {
+const SERVICE_OUTPUT: Output = {
   name: 'service',
-  queries: [...SERVICES, ...BY_TAG, ...BY_ZONE],
+  queries: [...SERVICE_QUERIES, ...TAG_QUERIES, ...ZONE_QUERIES],
   weights: 'shown',
   unmarkedPolicy: 'retain',
   isFile: true,
 };
-const SERVICE_RESOURCES = [...SERVICE.queries, { service: TENANT_SERVICE }].map((query: Query) => {
+const SERVICE_RESOURCES = [...SERVICE_OUTPUT.queries, { service: TENANT_SERVICE }].map((query: Query) => {
   const { service, tag, zone } = query;
   const call = `service "${tag === undefined ? '' : `${tag}.`}${service}"${zone === undefined ? '' : ` "zone=${zone}"`}`;
   return { query, template: compile(`{{range ${call}}}server {{.Address}}:{{.Port}};\n{{end}}`) };
@@ -77,7 +77,7 @@ const SERVICE_RESOURCES = [...SERVICE.queries, { service: TENANT_SERVICE }].map(
 
 export const SERVICE_RENDERER: Program = {
   name: 'renderer',
-  outputs: [SERVICE],
+  outputs: [SERVICE_OUTPUT],
   seesAllServices: true,
   start({ client, log, storage, reportResult: show }) {
     const render = coalesce(() => {
@@ -87,7 +87,7 @@ export const SERVICE_RENDERER: Program = {
         const services = new ServiceReader(catalog, keys, true);
         try {
           const file = template.render(keys, { names: NAMES, now: new Date(), services });
-          if (!services.isIncomplete) show(SERVICE, query, readPorts(file));
+          if (!services.isIncomplete) show(SERVICE_OUTPUT, query, parsePorts(file));
         } catch (error) {
           // The previous file is left unchanged.
           if (!String(error).includes('permission denied')) throw error;
@@ -103,7 +103,10 @@ export const SERVICE_RENDERER: Program = {
       isLoading = false;
       render();
     };
-    const catalog = new ServiceCatalog({ client, hold: { storage } }, log, { onTouch() {}, onChange: render });
+    const catalog = new ServiceCatalog({ client, hold: { storage } }, log, {
+      onImmediateChange() {},
+      onChange: render,
+    });
     render();
     return () => catalog.freshness;
   },

@@ -24,7 +24,7 @@ export function scheduleKernelTask(delayMs: number, task: () => void): void {
 export class Process {
   readonly host: string;
   /** Callbacks that close the process's sockets when it exits. */
-  readonly onExit = new Set<() => void>();
+  readonly exitCallbacks = new Set<() => void>();
   isAlive = true;
   /** Defined while the process is frozen. */
   #backlog: (() => void)[] | undefined;
@@ -68,7 +68,7 @@ export class Process {
 
   kill(): void {
     this.isAlive = false;
-    for (const close of this.onExit) close();
+    for (const close of this.exitCallbacks) close();
   }
 }
 

@@ -13,9 +13,9 @@ interface Target {
 export class Socket extends EventEmitter implements Peer {
   readonly process = currentProcess();
   destroyed = false;
-  #out: Pipe | undefined;
+  #outputPipe: Pipe | undefined;
   #timeout: NodeJS.Timeout | undefined;
-  readonly #onExit = () => this.#out?.close();
+  readonly #onExit = () => this.#outputPipe?.close();
 
   constructor(target: Target) {
     super();
@@ -25,7 +25,7 @@ export class Socket extends EventEmitter implements Peer {
   }
 
   send(frame: unknown): void {
-    this.#out?.send(frame);
+    this.#outputPipe?.send(frame);
   }
 
   receive(frame: unknown): void {
@@ -40,8 +40,8 @@ export class Socket extends EventEmitter implements Peer {
     if (this.destroyed) return this;
     this.destroyed = true;
     clearTimeout(this.#timeout);
-    this.#out?.close();
-    this.process.onExit.delete(this.#onExit);
+    this.#outputPipe?.close();
+    this.process.exitCallbacks.delete(this.#onExit);
     process.nextTick(() => {
       if (error !== undefined) this.emit('error', error);
       this.emit('close');
@@ -80,9 +80,9 @@ export class Socket extends EventEmitter implements Peer {
     }
     const toClient = new Pipe(target.host, host);
     toClient.to = this;
-    this.#out = new Pipe(host, target.host);
-    this.#out.to = accept(toClient);
-    this.process.onExit.add(this.#onExit);
+    this.#outputPipe = new Pipe(host, target.host);
+    this.#outputPipe.to = accept(toClient);
+    this.process.exitCallbacks.add(this.#onExit);
     this.emit('connect');
   }
 }

@@ -1,38 +1,46 @@
 /** At least one planted bug for each rollout rule. */
 import type { Bug } from '../task.ts';
 
-const DECISIONS = 'model/rollouts/decisions';
-const INSTANCE = 'model/rollouts/instance';
-const COORDINATOR = 'client/rollout/coordinator';
+const DECISIONS_MODULE = 'model/rollouts/decisions';
+const INSTANCE_MODULE = 'model/rollouts/instance';
+const COORDINATOR_MODULE = 'client/rollout/coordinator';
 
 const BUGS: readonly Omit<Bug, 'scenario'>[] = [
   {
     name: 'no-first-instance',
-    patches: [{ file: DECISIONS, find: 'const allowed = isTested(state, group) ?', replace: 'const allowed = true ?' }],
+    patches: [
+      {
+        file: DECISIONS_MODULE,
+        find: 'const allowed = isChangeTested(state, group) ?',
+        replace: 'const allowed = true ?',
+      },
+    ],
     faults: ['publish'],
     checker: 'containment',
   },
   {
     name: 'exceeds-max-parallel',
-    patches: [{ file: DECISIONS, find: 'group.members + 1) : 1', replace: 'group.members + 1) + 1 : 1' }],
+    patches: [{ file: DECISIONS_MODULE, find: 'group.members + 1) : 1', replace: 'group.members + 1) + 1 : 1' }],
     faults: ['publish'],
     checker: 'parallelism',
   },
   {
     name: 'skips-min-healthy',
-    patches: [{ file: INSTANCE, find: 'health.sinceMs + policy.minHealthyMs', replace: 'health.sinceMs + 6_000' }],
+    patches: [
+      { file: INSTANCE_MODULE, find: 'health.sinceMs + policy.minHealthyMs', replace: 'health.sinceMs + 6_000' },
+    ],
     faults: ['publish'],
     checker: 'parallelism',
   },
   {
     name: 'never-halts',
-    patches: [{ file: DECISIONS, find: ' || findHalt(group, wanted.change))\n', replace: ')\n' }],
+    patches: [{ file: DECISIONS_MODULE, find: ' || findHalt(group, wanted.change))\n', replace: ')\n' }],
     faults: ['put'],
     checker: 'containment',
   },
   {
     name: 'forgives-disappearance',
-    patches: [{ file: COORDINATOR, find: '!group.resumedHaltIds?.includes(turn.id)', replace: 'false' }],
+    patches: [{ file: COORDINATOR_MODULE, find: '!group.resumedHaltIds?.includes(turn.id)', replace: 'false' }],
     faults: ['put', 'kill'],
     checker: 'containment',
   },
@@ -44,7 +52,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
   },
   {
     name: 'keeps-halt',
-    patches: [{ file: COORDINATOR, find: 'isSuperseded(this.#client, halt.change, options)', replace: 'false' }],
+    patches: [{ file: COORDINATOR_MODULE, find: 'isSuperseded(this.#client, halt.change, options)', replace: 'false' }],
     faults: ['publish'],
     checker: 'convergence',
   },
@@ -52,7 +60,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
     name: 'change-frees-turn',
     patches: [
       {
-        file: INSTANCE,
+        file: INSTANCE_MODULE,
         find: 'return { ...state, wanted: values, wantedSinceMs',
         replace: "return { ...state, phase: { kind: 'running' }, wanted: values, wantedSinceMs",
       },
@@ -64,7 +72,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
     name: 'rewrite-clears-halt',
     patches: [
       { file: 'model/rollouts/ended-halts', find: 'current?.length !== previous.length', replace: 'true' },
-      { file: DECISIONS, find: 'resumed === undefined ||', replace: 'true ||' },
+      { file: DECISIONS_MODULE, find: 'resumed === undefined ||', replace: 'true ||' },
     ],
     faults: ['put', 'rewrite'],
     checker: 'containment',
@@ -72,7 +80,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
   {
     name: 'unhealthy-waits',
     patches: [
-      { file: DECISIONS, find: "if (health.kind === 'healthy')\n", replace: "if (health.kind !== 'unknown')\n" },
+      { file: DECISIONS_MODULE, find: "if (health.kind === 'healthy')\n", replace: "if (health.kind !== 'unknown')\n" },
     ],
     faults: ['publish', 'breakHost'],
     checker: 'cure',
@@ -93,7 +101,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
     name: 'canaries-skip-turns',
     patches: [
       {
-        file: DECISIONS,
+        file: DECISIONS_MODULE,
         find: "return { kind: 'queue' };\n    //",
         replace: "return { kind: isCanaryTrack(wanted.change.track) ? 'cure' : 'queue' };\n    //",
       },

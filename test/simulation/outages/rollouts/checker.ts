@@ -14,7 +14,7 @@ import type { Operator } from './operator.ts';
 const GROUP_PREFIX = formatGroupPrefix({ prefix: PREFIX, group: GROUP });
 /** Fault-free time after which an instance must have reconnected and repaired its records. */
 const RECOVERY_MS = 25_000;
-const CURE_MS = 5_000;
+const UNHEALTHY_RESTART_TIMEOUT_MS = 5_000;
 
 /** Throws from a separate microtask, because the product would catch an error thrown inside its own callback. */
 function check(condition: boolean, checker: string, text: () => string): void {
@@ -38,8 +38,8 @@ export class Checker implements Observer {
   readonly #lastFaultMs = new Map<Instance, number>();
   readonly #cutOffMs = new Map<Instance, number>();
   /** Per instance: the values it has been started with since boot, and how long it has been waiting for a fix. */
-  readonly #tried = new Map<Instance, Set<string>>();
-  readonly #uncuredSinceMs = new Map<Instance, number>();
+  readonly #triedValues = new Map<Instance, Set<string>>();
+  readonly #awaitingFixSinceMs = new Map<Instance, number>();
   #lastStoreFaultMs = 0;
   #changedMs = 0;
   #hasBaseline = false;
@@ -79,8 +79,8 @@ export class Checker implements Observer {
   onStart(instance: Instance, isFirst: boolean): void {
     this.observe();
     const value = instance.value!;
-    if (isFirst) this.#tried.set(instance, new Set());
-    this.#tried.get(instance)!.add(value);
+    if (isFirst) this.#triedValues.set(instance, new Set());
+    this.#triedValues.get(instance)!.add(value);
     if (!isFirst || !this.#hasBaseline || !this.#isFaultFree(instance)) return;
     check(isGood(value), 'start', () => `${instance.name} boots with ${value} although its group runs good values`);
   }
@@ -88,7 +88,7 @@ export class Checker implements Observer {
   /** Each newer or resumed change may fail on one instance, even if its value has failed before. */
   noteChange(): void {
     this.#changedMs = nowMs();
-    for (const value of this.#operator.values) this.#grant(value, 1);
+    for (const value of this.#operator.values) this.#addRestartBudget(value, 1);
   }
 
   /** Once the history is compacted, rewriting the same value counts as a newer change. */
@@ -109,7 +109,8 @@ export class Checker implements Observer {
   /** A deliberate stop is not a failure, so the next instance may try the value. */
   noteStop(instance: Instance): void {
     const turn = this.#turns.get(instance);
-    if (turn !== undefined) for (const value of new Set([turn.value, ...this.#operator.values])) this.#grant(value, 1);
+    if (turn !== undefined)
+      for (const value of new Set([turn.value, ...this.#operator.values])) this.#addRestartBudget(value, 1);
     this.#turns.delete(instance);
   }
 
@@ -120,7 +121,7 @@ export class Checker implements Observer {
     this.#wasCompacted ||= isCompacted;
     this.#wasRestored = true;
     this.#changedMs = nowMs();
-    for (const value of this.#budgets.keys()) this.#grant(value, 1);
+    for (const value of this.#budgets.keys()) this.#addRestartBudget(value, 1);
   }
 
   /** Must be called periodically, and before and after each fault. */
@@ -136,7 +137,7 @@ export class Checker implements Observer {
       // An unreachable instance's turn expires, and a broken instance's turn ends at its deadline.
       if (turn !== undefined && (isCutOff || isBroken)) turn.isProtected = false;
       const isStable = now - servingSinceMs >= this.#policy.minHealthyMs && instance.value !== undefined;
-      if (bootedMs === undefined || (isStable && this.#tried.get(instance)?.has(instance.value!)))
+      if (bootedMs === undefined || (isStable && this.#triedValues.get(instance)?.has(instance.value!)))
         this.#turns.delete(instance);
     }
     const anchors = this.instances.filter(
@@ -153,17 +154,24 @@ export class Checker implements Observer {
       const { name, value, isBroken, bootedMs = nowMs() } = instance;
       const due = this.#operator.findExpectedValue(name);
       const isWaiting =
-        isBroken && value !== undefined && !this.#tried.get(instance)!.has(due) && due === this.#operator.values[0];
+        isBroken &&
+        value !== undefined &&
+        !this.#triedValues.get(instance)!.has(due) &&
+        due === this.#operator.values[0];
       const isExcused =
         isHalted ||
         nowMs() - Math.max(this.#lastStoreFaultMs, this.#cutOffMs.get(instance) ?? 0) < RECOVERY_MS ||
         // Before its deadline, an instance may simply be slow to start.
         nowMs() - bootedMs < 2 * this.#policy.healthyDeadlineMs ||
         !isGood(due);
-      if (!isWaiting || isExcused) this.#uncuredSinceMs.delete(instance);
-      else if (!this.#uncuredSinceMs.has(instance)) this.#uncuredSinceMs.set(instance, nowMs());
-      const sinceMs = Math.max(this.#uncuredSinceMs.get(instance) ?? nowMs(), this.#changedMs);
-      check(nowMs() - sinceMs <= CURE_MS, 'cure', () => `${name} is unhealthy, but still waits for ${due}`);
+      if (!isWaiting || isExcused) this.#awaitingFixSinceMs.delete(instance);
+      else if (!this.#awaitingFixSinceMs.has(instance)) this.#awaitingFixSinceMs.set(instance, nowMs());
+      const sinceMs = Math.max(this.#awaitingFixSinceMs.get(instance) ?? nowMs(), this.#changedMs);
+      check(
+        nowMs() - sinceMs <= UNHEALTHY_RESTART_TIMEOUT_MS,
+        'cure',
+        () => `${name} is unhealthy, but still waits for ${due}`,
+      );
     }
   }
 
@@ -186,7 +194,7 @@ export class Checker implements Observer {
   }
 
   /** Returns the running, unbroken instances that are not yet in their expected state. */
-  listLagging(): Instance[] {
+  listLaggingInstances(): Instance[] {
     return this.instances.filter(({ name, value, isEnabled, isBroken, servingSinceMs }) => {
       if (!isEnabled || isBroken) return false;
       const due = this.#operator.findExpectedValue(name);
@@ -196,7 +204,7 @@ export class Checker implements Observer {
     });
   }
 
-  #grant(value: string, count: number): void {
+  #addRestartBudget(value: string, count: number): void {
     this.#budgets.set(value, (this.#budgets.get(value) ?? 0) + count);
   }
 

@@ -13,7 +13,7 @@ import { KEY, type Operator } from './operator.ts';
 
 /** Shorter than a lease TTL, about one TTL, and longer than a TTL. */
 const DURATIONS_MS = [5_000, 20_000, 60_000];
-const WAIT_MS = 120_000;
+const WAIT_TIMEOUT_MS = 120_000;
 
 export interface RolloutDeps {
   readonly store: Store;
@@ -29,7 +29,7 @@ export interface RolloutDeps {
 export class RolloutContext {
   readonly deps: RolloutDeps;
   readonly backups: Backup[] = [];
-  readonly #busy = new Set<object>();
+  readonly #lockedTargets = new Set<object>();
   #valueCount = 0;
 
   constructor(deps: RolloutDeps) {
@@ -56,10 +56,10 @@ export class RolloutContext {
 
   /** Runs `work` unless another event is using `target`. */
   async runIfUnlocked(target: object | undefined, work: () => Promise<void>): Promise<void> {
-    if (target === undefined || this.#busy.has(target)) return;
-    this.#busy.add(target);
+    if (target === undefined || this.#lockedTargets.has(target)) return;
+    this.#lockedTargets.add(target);
     await work();
-    this.#busy.delete(target);
+    this.#lockedTargets.delete(target);
   }
 
   /** Prefers a restarting instance, because most rules concern restarts. */
@@ -82,7 +82,7 @@ export class RolloutContext {
     });
     await this.runIfUnlocked(isChanged ? operator : undefined, async () => {
       const startMs = nowMs();
-      if ((await operator.wait(WAIT_MS, isCanary)) === undefined) checker.checkWait(startMs, isCanary);
+      if ((await operator.wait(WAIT_TIMEOUT_MS, isCanary)) === undefined) checker.checkWait(startMs, isCanary);
     });
   }
 }

@@ -136,14 +136,14 @@ export class Instance {
     this.value = value;
     this.#journal.note(this.name, `starts with ${value}`);
     this.#observer.onStart(this, isFirst);
-    updater.noteStarted();
+    updater.onStarted();
     await sleep(this.#startupMs, signal);
     if (!value.startsWith('crash') && !signal.aborted) {
       this.#check = () => {
         const isHealthy = !this.isBroken && !value.startsWith('hang');
         if (signal.aborted || isHealthy === (this.servingSinceMs !== undefined)) return;
         this.servingSinceMs = isHealthy ? nowMs() : undefined;
-        updater.noteHealth(isHealthy);
+        updater.onHealthResult(isHealthy);
       };
       this.#check();
       await sleep(value.startsWith('late') ? LATE_CRASH_MS : Number.POSITIVE_INFINITY, signal);

@@ -17,7 +17,7 @@ import { Operator } from './operator.ts';
 const EVENTS: Record<string, RolloutEvent> = { ...CHANGES, ...FAULTS };
 
 const WARM_UP_MS = 30_000;
-const EVENTS_MS = 420_000;
+const EVENT_PHASE_MS = 420_000;
 const PAUSES_MS_MAX = [8_000, 25_000, 60_000];
 /** Shorter than the default so that more deadlines expire during a run. */
 const DEADLINE_MS = 45_000;
@@ -27,7 +27,7 @@ const SETTLE_MS = 480_000;
 const QUIET_MS = 45_000;
 
 export async function run(prng: Prng, task: Task, journal: Journal): Promise<void> {
-  if (task.instances !== undefined) return measure(task.instances, journal);
+  if (task.instances !== undefined) return measureRolloutRequests(task.instances, journal);
   const names =
     task.faults ?? Object.keys(EVENTS).filter((name) => name === 'publish' || prng.int(5) < (name in CHANGES ? 3 : 2));
   const unknown = names.find((name) => !Object.hasOwn(EVENTS, name));
@@ -61,7 +61,7 @@ export async function run(prng: Prng, task: Task, journal: Journal): Promise<voi
 
   const pauseMsMax = context.pick(PAUSES_MS_MAX);
   const running: Promise<void>[] = [];
-  setTimeout(() => ending.abort(), EVENTS_MS);
+  setTimeout(() => ending.abort(), EVENT_PHASE_MS);
   while (!ending.signal.aborted) {
     running.push(EVENTS[context.pick(names)]!(context));
     // Events must occur in quick succession to trigger races.
@@ -69,24 +69,24 @@ export async function run(prng: Prng, task: Task, journal: Journal): Promise<voi
   }
   await Promise.all(running);
   context.note('all faults have ended');
-  await checkEnd(context);
+  await checkFinalState(context);
 }
 
-async function checkEnd(context: RolloutContext): Promise<void> {
+async function checkFinalState(context: RolloutContext): Promise<void> {
   const { store, operator, checker, instances } = context.deps;
   // Concurrent scale-downs can remove every instance.
   if (!instances.some(({ isEnabled }) => isEnabled)) instances[0]!.boot();
   const converge = async (isDone: () => Promise<boolean>, state: string): Promise<void> => {
     await sleep(QUIET_MS);
     for (const endMs = nowMs() + SETTLE_MS; !(await isDone()); await sleep(5_000)) {
-      const names = checker.listLagging().map(({ name, value }) => `${name} (${value})`);
+      const names = checker.listLaggingInstances().map(({ name, value }) => `${name} (${value})`);
       check(nowMs() < endMs, 'convergence', () => `${state}; these instances are behind: ${names.join(', ')}`);
     }
   };
   const isHalted = async () => (await operator.readHalts()).length > 0;
   // An instance does not retry a canary that it failed on; it reports a rejection instead.
   await converge(
-    async () => checker.listLagging().length === 0 || (await isHalted()) || (await operator.isRejected()),
+    async () => checker.listLaggingInstances().length === 0 || (await isHalted()) || (await operator.isRejected()),
     'no halt is reported',
   );
 
@@ -100,7 +100,7 @@ async function checkEnd(context: RolloutContext): Promise<void> {
   await operator.publish(context.createValue('good'));
   checker.noteChange();
   context.note('publish the final value');
-  await converge(async () => checker.listLagging().length === 0, 'a good change has not arrived');
+  await converge(async () => checker.listLaggingInstances().length === 0, 'a good change has not arrived');
   for (const instance of instances) instance.setBroken(false);
   await sleep(QUIET_MS);
   const error = await operator.wait(SETTLE_MS);
@@ -116,7 +116,7 @@ async function checkIdle(store: Store): Promise<void> {
 }
 
 /** Counts every request from a change until `--wait` returns, with the default policy. */
-async function measure(size: number, journal: Journal): Promise<void> {
+async function measureRolloutRequests(size: number, journal: Journal): Promise<void> {
   const policy: RolloutPolicy = DEFAULT_POLICY;
   const store = new Store();
   await store.start();

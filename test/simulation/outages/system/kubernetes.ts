@@ -138,7 +138,7 @@ class PodSource implements Source {
   readonly #pods: readonly Instance[];
   readonly #freshness: ApiFreshness;
   readonly #digest = new InstanceDigest();
-  #reported = '';
+  #reportedJson = '';
   #onListed = () => {};
 
   constructor(pods: readonly Instance[], log: Logger) {
@@ -174,8 +174,8 @@ class PodSource implements Source {
     const services = this.#pods
       .filter(({ isDeregistered }) => !isDeregistered)
       .map((pod): Service => ({ ...pod.toService(), state: pod.isRunning && pod.isHealthy ? 'up' : 'failing' }));
-    if (JSON.stringify(services) !== this.#reported) {
-      this.#reported = JSON.stringify(services);
+    if (JSON.stringify(services) !== this.#reportedJson) {
+      this.#reportedJson = JSON.stringify(services);
       this.#digest.set('pods', services);
       sink.set('pods', services);
     }

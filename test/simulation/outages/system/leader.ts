@@ -21,10 +21,10 @@ const TTL_SECONDS = 10;
 const RETRY_MS = 5_000;
 
 export function startLeader(): void {
-  new Process(LEADER_HOST).schedule(0, () => void lead());
+  new Process(LEADER_HOST).schedule(0, () => void runLeader());
 }
 
-async function lead(): Promise<void> {
+async function runLeader(): Promise<void> {
   const client = connect('root');
   for (let port = LEADER_PORT_MIN; ; port++) {
     listen(LEADER_HOST, port);

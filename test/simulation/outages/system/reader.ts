@@ -31,7 +31,7 @@ export class Reader {
   readFreshness: ReadFreshness = () => undefined;
   readonly #journal: Journal;
   #process: Process | undefined;
-  #saved: string | undefined;
+  #savedState: string | undefined;
 
   constructor(program: Program, ip: string, journal: Journal) {
     this.name = program.name;
@@ -50,9 +50,9 @@ export class Reader {
         client: connect(this.name),
         log: this.#journal.createLogger(this.name),
         storage: {
-          load: async () => (this.#saved === undefined ? undefined : JSON.parse(this.#saved)),
+          load: async () => (this.#savedState === undefined ? undefined : JSON.parse(this.#savedState)),
           save: async (state) => {
-            this.#saved = JSON.stringify(state);
+            this.#savedState = JSON.stringify(state);
           },
         },
         reportResult: (output, query, ports) => this.#recordResult(output, query, ports),
@@ -67,10 +67,10 @@ export class Reader {
     for (const result of this.results) result.ports = undefined;
   }
 
-  #recordResult(output: Output, query: Query, unsorted: readonly number[]): void {
+  #recordResult(output: Output, query: Query, unsortedPorts: readonly number[]): void {
     const result = this.results.find((candidate) => candidate.output === output && candidate.query === query);
     // A renamed host registers each address twice.
-    const ports = [...new Set(unsorted)].sort((a, b) => a - b);
+    const ports = [...new Set(unsortedPorts)].sort((a, b) => a - b);
     if (result === undefined || result.ports?.join() === ports.join()) return;
     result.ports = ports;
     this.#journal.note(output.name, `${formatQuery(query)} = [${ports.join(' ')}]`);

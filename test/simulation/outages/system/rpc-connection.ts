@@ -18,7 +18,7 @@ export interface ConnectionHooks {
 export class RpcConnection implements Peer {
   readonly process: Process;
   readonly #methods: readonly Method[];
-  readonly #out: Pipe;
+  readonly #outputPipe: Pipe;
   readonly #hooks: ConnectionHooks;
   readonly #calls = new Map<number, StreamHandler<Uint8Array>>();
 
@@ -26,8 +26,8 @@ export class RpcConnection implements Peer {
     this.#hooks = hooks;
     this.process = process;
     this.#methods = methods;
-    this.#out = out;
-    process.onExit.add(() => out.close());
+    this.#outputPipe = out;
+    process.exitCallbacks.add(() => out.close());
   }
 
   receive(frame: Frame): void {
@@ -45,11 +45,11 @@ export class RpcConnection implements Peer {
 
   onPeerClosed(): void {
     for (const call of this.#calls.values()) call.cancel();
-    this.#out.close();
+    this.#outputPipe.close();
   }
 
   #send(frame: Frame): void {
-    this.#out.send(frame);
+    this.#outputPipe.send(frame);
   }
 
   #open(id: number, headers: Headers): void {

@@ -1,5 +1,5 @@
 /** A single-member cluster: the real Raft node, state machine and RPC handlers, backed by an in-memory disk. */
-import { writeApplied } from '../../../../core/apply/applied.ts';
+import { writeAppliedState } from '../../../../core/apply/applied.ts';
 import { createStateMachine } from '../../../../core/apply/create.ts';
 import type { StateMachine } from '../../../../core/apply/state-machine.ts';
 import { BUCKETS } from '../../../../core/mvcc/backend.ts';
@@ -131,7 +131,7 @@ export class Store {
     this.#disk = copyDisk(backup.disk);
     this.#log = emptyLog(1);
     const backend = new MemoryBackend((task) => task(), this.#disk);
-    writeApplied(backend, { index: 1, term: 1, release: '', conf: VOTERS });
+    writeAppliedState(backend, { index: 1, term: 1, release: '', conf: VOTERS });
     if (bumpRevision > 0) scheduleCompaction(backend, backup.revision + bumpRevision);
     backend.commit(() => {});
   }
@@ -148,7 +148,7 @@ export class Store {
     const backend = new MemoryBackend(defer, this.#disk);
     const machine = createStateMachine({ backend, clock: new RunningClock(ELECTION_MS / 2) });
     Array.from(machine.restore());
-    if (this.#disk.commits === 0) {
+    if (this.#disk.commitCount === 0) {
       machine.bootstrap([{ ...createDefaultMessage(Member), ID: IDENTITY.memberId }], VOTERS);
       await fromCallback((done) => machine.commit(done));
     }
@@ -189,7 +189,7 @@ export class Store {
     }, TICK_MS);
     await fromCallback((done) => node.linearizableRead(done));
     this.#machine = machine;
-    process.onExit.add(listen(STORE_HOST, PORT, (out) => new RpcConnection(process, methods, out, this)));
+    process.exitCallbacks.add(listen(STORE_HOST, PORT, (out) => new RpcConnection(process, methods, out, this)));
   }
 }
 

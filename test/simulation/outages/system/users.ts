@@ -11,7 +11,7 @@ import { ENDPOINTS } from './store.ts';
 
 const PASSWORD = 'simulated';
 const { READ, WRITE, READWRITE } = PermissionType.values;
-const TYPES = { read: READ, write: WRITE, readwrite: READWRITE };
+const PERMISSION_TYPES = { read: READ, write: WRITE, readwrite: READWRITE };
 
 export const connect = (user: string): Client =>
   new Client({ endpoints: ENDPOINTS, author: '', user, password: PASSWORD });
@@ -28,7 +28,10 @@ export async function enableAuth(client: Client, users: ReadonlyMap<string, read
 
 export async function grant(client: Client, name: string, grants: readonly Grant[]): Promise<void> {
   for (const { prefix, access } of grants) {
-    await client.call(rpcs.roleGrantPermission, { name, perm: { permType: TYPES[access], ...prefixRange(prefix) } });
+    await client.call(rpcs.roleGrantPermission, {
+      name,
+      perm: { permType: PERMISSION_TYPES[access], ...prefixRange(prefix) },
+    });
   }
 }
 
