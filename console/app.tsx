@@ -60,9 +60,9 @@ export function App(): JSX.Element {
 
 /** The open item comes first because browsers truncate tab titles, followed by the most severe problem. */
 function formatTabTitle(): string {
-  const { screen, selected: chosen = '' } = route.value;
+  const { screen, selected = '' } = route.value;
   const { name, title } = findScreen(screen);
-  const open = toDisplayText(chosen.slice(chosen.lastIndexOf('/', chosen.length - 2) + 1));
+  const open = toDisplayText(selected.slice(selected.lastIndexOf('/', selected.length - 2) + 1));
   const { title: problemTitle } = problemSummary.value;
   const parts = name === 'overview' ? [problemTitle, t(title)] : [open === '' ? t(title) : open, problemTitle];
   return [...parts, getStoreName()].filter((part) => part !== '').join(' · ');

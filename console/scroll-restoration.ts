@@ -8,8 +8,8 @@ import { route } from './routing/route.ts';
 const narrowScreenQuery = matchMedia('(max-width: 820px)');
 
 export function useScrollRestoration(): void {
-  const { screen, selected: chosen } = route.value;
-  const isList = chosen === undefined;
+  const { screen, selected } = route.value;
+  const isList = selected === undefined;
   /** Scroll position of each list. */
   const positions = useRef(new Map<string, number>());
   useLayoutEffect(() => {

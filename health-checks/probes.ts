@@ -90,12 +90,12 @@ export function tcpProbe(target: PortTarget, resolve: Resolver): Probe {
  * resolver, so a redirect cannot reach a forbidden address.
  */
 export function httpProbe(target: HttpTarget, resolve: Resolver): Probe {
-  const { url, method, acceptedStatuses: accepts, warnOn429: warns = false, redirectsMax = 0 } = target;
-  const statuses = accepts === DEFAULT_STATUS_RANGES ? '' : ` for status ${formatStatuses(accepts)}`;
+  const { url, method, acceptedStatuses, warnOn429 = false, redirectsMax = 0 } = target;
+  const statuses = acceptedStatuses === DEFAULT_STATUS_RANGES ? '' : ` for status ${formatStatuses(acceptedStatuses)}`;
   return {
     text: `${method} ${url}${describeTlsOptions(target)}${statuses}`,
     title: `${method} ${withoutSecrets(url)}`,
-    details: warns ? [target.headers, redirectsMax, target.body] : target.headers,
+    details: warnOn429 ? [target.headers, redirectsMax, target.body] : target.headers,
     async run(timeoutMs) {
       const signal = AbortSignal.timeout(timeoutMs);
       let step: ProbeRequest = { url, method, headers: target.headers, body: target.body };
@@ -105,8 +105,8 @@ export function httpProbe(target: HttpTarget, resolve: Resolver): Probe {
         });
         const next = redirectsMax === 0 ? undefined : buildRedirectRequest(step, status, location);
         if (next === undefined) {
-          if (accepts.some(([first, last]) => status >= first && status <= last)) return;
-          throw warns && status === TOO_MANY_REQUESTS
+          if (acceptedStatuses.some(([first, last]) => status >= first && status <= last)) return;
+          throw warnOn429 && status === TOO_MANY_REQUESTS
             ? new CheckWarning(`status ${status}`)
             : new Error(`status ${status}`);
         }

@@ -56,18 +56,14 @@ export class RunningCheck {
   });
 
   /** `onChange` is called whenever `health` changes. */
-  constructor(
-    check: Check,
-    onChange: () => void,
-    { savedState: saved, onNews, onLocalError }: RunningCheckOptions = {},
-  ) {
+  constructor(check: Check, onChange: () => void, { savedState, onNews, onLocalError }: RunningCheckOptions = {}) {
     this.#check = check;
     this.#onChange = onChange;
     this.#onLocalError = onLocalError;
     this.#healthTracker = new HealthTracker(check);
     this.#probesNeeded = check.rise;
     const inherited = check.probe.inheritedHealth?.();
-    if (saved !== undefined) this.#restore(saved);
+    if (savedState !== undefined) this.#restore(savedState);
     else if (inherited !== undefined) this.#healthTracker.restore(inherited === 'up' ? 'up' : 'starting');
     void this.#probe();
     this.#unsubscribe = check.probe.onNews?.(() => {

@@ -44,15 +44,12 @@ export async function benchConsole(args: string[]): Promise<void> {
     if (values.browser === '') return;
     const perSecond = Number(values.changes);
     const { port } = cluster.members[0]!;
-    const { changes, keystrokeLatencyMs: keyMs } = await measureWatchScreen(
-      port,
-      values.browser,
-      perSecond,
-      2 * seconds,
-    );
-    const [p50, p99] = [0.5, 0.99].map((p) => keyMs.percentile(p).toFixed(0));
+    const { changes, keystrokeLatencyMs } = await measureWatchScreen(port, values.browser, perSecond, 2 * seconds);
+    const [p50, p99] = [0.5, 0.99].map((p) => keystrokeLatencyMs.percentile(p).toFixed(0));
     console.log(`the watch screen at ${perSecond} changes/s: all ${changes} were shown`);
-    console.log(`  from a key to its letter: p50 ${p50} ms, p99 ${p99} ms, longest ${keyMs.maxMs.toFixed(0)} ms`);
+    console.log(
+      `  from a key to its letter: p50 ${p50} ms, p99 ${p99} ms, longest ${keystrokeLatencyMs.maxMs.toFixed(0)} ms`,
+    );
   } finally {
     await cluster.stop();
   }

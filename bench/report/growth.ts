@@ -121,16 +121,16 @@ export function renderGrowthCharts(measurements: readonly Measurement[]): Map<st
 }
 
 function buildChart(spec: GrowthChartSpec, measurements: readonly Measurement[]): Chart {
-  const { title, xLabel, yLabel, wanted, metric: figure, axis, transform: draw = (value) => value } = spec;
+  const { title, xLabel, yLabel, wanted, metric, axis, transform = (value) => value } = spec;
   const fields = Object.entries(wanted) as [keyof Workload, Workload[keyof Workload]][];
   const workloads = listWorkloads(measurements).filter((work) => fields.every(([name, value]) => work[name] === value));
   const series = (['etcd', 'roster'] as const).map((server) => {
     // Several workloads may have the same x value: plot the highest.
     const points = new Map<number, number>();
     for (const work of workloads) {
-      const value = compareServers(measurements, work, figure)[server];
+      const value = compareServers(measurements, work, metric)[server];
       if (value === undefined) continue;
-      points.set(work[axis], Math.max(points.get(work[axis]) ?? 0, draw(value, work)));
+      points.set(work[axis], Math.max(points.get(work[axis]) ?? 0, transform(value, work)));
     }
     return { name: server === 'etcd' ? 'etcd' : 'Roster', points: [...points].sort(([a], [b]) => a - b) };
   });

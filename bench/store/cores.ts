@@ -97,7 +97,7 @@ async function readBusyMs(server: ChildProcess, lines: AsyncIterator<string>): P
 function printResults(workers: number, runs: readonly Measurement[]): void {
   const computeMedian = (select: (figures: Measurement) => number): number => median(runs.map(select));
   const name = workers === 0 ? 'one thread' : `${workers} worker${workers === 1 ? '' : 's'}`;
-  const main = computeMedian(({ mainThreadMicros: mainMicros }) => mainMicros);
+  const main = computeMedian(({ mainThreadMicros }) => mainThreadMicros);
   console.log(
     `  ${name.padEnd(11)} ${computeMedian(({ perSecond }) => perSecond).toFixed(0)}/s, p99 ${computeMedian(({ p99Ms }) => p99Ms).toFixed(2)} ms; ` +
       `a call: ${computeMedian(({ cpuMicros }) => cpuMicros).toFixed(1)} us of all threads, ${main.toFixed(1)} us of the main one ` +

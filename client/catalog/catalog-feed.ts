@@ -250,7 +250,7 @@ export class CatalogFeed {
   }
 
   #replaceRecords(layout: LayoutState, { kvs, revision, cause }: Extract<MirrorUpdate, { kind: 'list' }>): void {
-    const { reader, skippedKeys: skipped, onLost } = this.#deps;
+    const { reader, skippedKeys, onLost } = this.#deps;
     const isReset = reader.beginList(revision, cause === 'start', cause === 'reset');
     // Revisions cannot be compared across a restore.
     for (const other of isReset ? this.#layouts : []) {
@@ -272,7 +272,7 @@ export class CatalogFeed {
     }
     this.#dropDeniedLayouts();
     const directory = this.#formatDirectory(layout);
-    skipped.retain({ has: (key) => listed.has(key) || !key.startsWith(directory) });
+    skippedKeys.retain({ has: (key) => listed.has(key) || !key.startsWith(directory) });
   }
 
   /** Returns undefined if the key does not belong to this feed. */
@@ -288,7 +288,7 @@ export class CatalogFeed {
 
   /** `seenAt` is the latest revision at which the record is known to have existed in the store. */
   #put(layout: LayoutState, key: InstanceKey, kv: KeyValue, seenAt: number, isReset = false): void {
-    const { reader, skippedKeys: skipped } = this.#deps;
+    const { reader, skippedKeys } = this.#deps;
     const text = formatKey(key);
     // Replacing a usable record is safe: the update cannot resurrect the instance, and it may remove it.
     if (seenAt < (layout.tombstones.get(text) ?? 0) && this.#findRecord(key)?.instance.state !== 'up') {
@@ -297,7 +297,7 @@ export class CatalogFeed {
       void this.#reread(layout, key, kv.mod_revision);
       return;
     }
-    skipped.set(text, reader.put(key, toStoredValue(kv), isReset)?.reason);
+    skippedKeys.set(text, reader.put(key, toStoredValue(kv), isReset)?.reason);
     for (const { root: prefix, access, revision } of this.#layouts)
       if (access === 'revoked' && revision < kv.mod_revision) reader.state.delete({ ...key, prefix });
   }

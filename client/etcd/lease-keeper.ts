@@ -241,12 +241,12 @@ export class LeaseKeeper {
       return;
     }
     lease.renewAt = now + lease.renewalMs;
-    const { pendingSince: unansweredSince } = lease;
+    const { pendingSince } = lease;
     // After a process stall, timers fire before sockets are polled, so let pending responses arrive first.
     setImmediate(() => {
       if (lease.isReleased) return;
       // The next stream renews every lease when it opens.
-      if (lease.pendingSince === unansweredSince) this.#stream.restart();
+      if (lease.pendingSince === pendingSince) this.#stream.restart();
       else if (lease.pendingSince === undefined) this.#renew(lease);
     });
   }

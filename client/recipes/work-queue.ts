@@ -98,10 +98,14 @@ export class WorkQueue implements AsyncDisposable {
     for (;;) {
       if (signal.aborted) throw toAbortError(signal);
       const lease = await retryTransient(signal, () => this.#ensureLease(options));
-      const { unclaimed: free, revision } = await retryTransient(signal, () => this.#listUnclaimed(options));
-      if (free.length === 0) await this.#waitForItem(revision + 1, signal);
-      for (let next = 0; free.length > 0 && !lease.lost.aborted; next = Math.floor(Math.random() * free.length)) {
-        const [item] = free.splice(next, 1);
+      const { unclaimed, revision } = await retryTransient(signal, () => this.#listUnclaimed(options));
+      if (unclaimed.length === 0) await this.#waitForItem(revision + 1, signal);
+      for (
+        let next = 0;
+        unclaimed.length > 0 && !lease.lost.aborted;
+        next = Math.floor(Math.random() * unclaimed.length)
+      ) {
+        const [item] = unclaimed.splice(next, 1);
         const job = await this.#claim(item!, lease, signal);
         if (job !== undefined) return job;
         // Another worker won the race. The same workers would compete for the next item too, so pick one at random.

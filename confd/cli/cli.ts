@@ -181,17 +181,17 @@ interface RunningSession extends Session {
   publisher: Publisher | undefined;
 }
 
-async function openPublisher({ settings, backends: opened, log }: Session): Promise<Publisher | undefined> {
+async function openPublisher({ settings, backends, log }: Session): Promise<Publisher | undefined> {
   const { publish, onetime, nodeName } = settings;
-  if (publish === 'none' || onetime || opened.store === undefined) return undefined;
+  if (publish === 'none' || onetime || backends.store === undefined) return undefined;
   const { Publisher } = await import('./publisher.ts');
   const { NodeReporter } = await import('../../client/presence/node-reporter.ts');
   const identity = resolve(settings.confDir);
   const reporter =
-    opened.store instanceof Client
-      ? new NodeReporter(opened.store, { node: nodeName, role: 'renderer', identity, log })
+    backends.store instanceof Client
+      ? new NodeReporter(backends.store, { node: nodeName, role: 'renderer', identity, log })
       : undefined;
-  return new Publisher(opened.store, {
+  return new Publisher(backends.store, {
     node: nodeName,
     labels: settings.labels,
     identity,
@@ -236,11 +236,11 @@ async function renderOnce(
   io: ConfdIo,
   monitor: Monitor | undefined,
 ): Promise<number> {
-  const { settings, backends: opened, log } = session;
+  const { settings, backends, log } = session;
   const outputs = new Map<string, Uint8Array>();
   const show = settings.stdout ? (dest: string, content: Uint8Array) => void outputs.set(dest, content) : undefined;
   const attempt = async () => {
-    await requireKeys(opened.open, settings.require, signal, log);
+    await requireKeys(backends.open, settings.require, signal, log);
     return createRenderer(session, io, monitor, show).once(signal);
   };
   try {
@@ -263,12 +263,12 @@ function printFiles(files: ReadonlyMap<string, Uint8Array>, print: (bytes: Uint8
 }
 
 function createRenderer(
-  { settings, backends: opened, keyFile, log, children, accepted, stopping, publisher }: RunningSession,
+  { settings, backends, keyFile, log, children, accepted, stopping, publisher }: RunningSession,
   io: ConfdIo,
   monitor: Monitor | undefined,
   show?: (dest: string, content: Uint8Array) => void,
 ): Renderer {
-  const renderer = new Renderer(opened.open, {
+  const renderer = new Renderer(backends.open, {
     confDir: settings.confDir,
     prefix: settings.prefix,
     prefixMode: settings.prefixMode,
@@ -276,8 +276,8 @@ function createRenderer(
     syncOnly: settings.syncOnly,
     keepStageFile: settings.keepStageFile,
     keyFile,
-    services: opened.services,
-    rolloutStore: opened.store && !settings.onetime ? { client: opened.store, node: settings.nodeName } : undefined,
+    services: backends.services,
+    rolloutStore: backends.store && !settings.onetime ? { client: backends.store, node: settings.nodeName } : undefined,
     timing: settings.wait ? { waitMinMs: settings.wait.minMs, waitMaxMs: settings.wait.maxMs, leadingEdge: false } : {},
     children,
     accepted,

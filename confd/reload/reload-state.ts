@@ -102,8 +102,8 @@ export class ReloadState {
   }
 
   step(event: ReloadEvent): void {
-    const { allowedStates: only, phase, reload } = TRANSITIONS[event];
-    if (only !== undefined && !only.includes(this.#reload)) return;
+    const { allowedStates, phase, reload } = TRANSITIONS[event];
+    if (allowedStates !== undefined && !allowedStates.includes(this.#reload)) return;
     this.#phase = phase[this.#phase] ?? this.#phase;
     this.#reload = reload ?? this.#reload;
   }

@@ -184,9 +184,9 @@ export class RenderUnit implements KeyReader {
     const { output } = this.wanted;
     if (output === undefined) return undefined;
     this.#revision = output.revision;
-    const { onOutput: show } = this.#settings;
-    if (show !== undefined) {
-      if (output.content !== undefined) show(this.resource.dest, output.sealed ?? output.content);
+    const { onOutput } = this.#settings;
+    if (onOutput !== undefined) {
+      if (output.content !== undefined) onOutput(this.resource.dest, output.sealed ?? output.content);
       this.#finish(output);
       this.#failures.clear();
       return undefined;

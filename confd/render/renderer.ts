@@ -519,7 +519,7 @@ export class Renderer {
       keepStageFile = false,
       hooks = {},
       print = () => {},
-      onOutput: show,
+      onOutput,
     } = this.#options;
     return {
       noop,
@@ -533,7 +533,7 @@ export class Renderer {
       staleStages: this.#staleStages,
       hooks,
       print,
-      ...(show === undefined ? {} : { onOutput: show }),
+      ...(onOutput === undefined ? {} : { onOutput }),
       log: this.#log,
       mirror,
       index: this.#index,

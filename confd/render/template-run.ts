@@ -116,12 +116,12 @@ export class TemplateRun {
   captureServices(): ServiceLists | undefined {
     if (this.#lastRender === undefined) return undefined;
     if (this.hasSecretReads) return new Map();
-    const { usedServices: used, caseVariantNames: respelled } = this.#lastRender.services;
+    const { usedServices, caseVariantNames } = this.#lastRender.services;
     return this.#settings.appliedServices?.capture(
       this.#resource,
       this.#lastRender.reads,
       // An empty service in the report counts as missing.
-      new Set([...used].filter((name) => !respelled.has(name))),
+      new Set([...usedServices].filter((name) => !caseVariantNames.has(name))),
       this.#lastRender.services,
     );
   }

@@ -174,13 +174,13 @@ export class TargetFile {
   async write({ content, place, current, path, keepsPrevious }: StagedFile): Promise<void> {
     const { dest } = place;
     if (current.inSync || this.#settings.noop) return;
-    const { needsReload: reloads } = this.#requirements;
+    const { needsReload } = this.#requirements;
     // A backup must not stay readable when the mode of its target is tightened.
     const backup = this.#settings.hasSecrets ? { ...current, mode: OWNER_ONLY } : current;
     await createBackup(dest, backup, this.#resource.backups);
     if (keepsPrevious) await savePreviousVersion(dest, current);
-    if (reloads) await markPending(dest);
-    if (keepsPrevious || reloads) await syncDirectory(dirname(dest));
+    if (needsReload) await markPending(dest);
+    if (keepsPrevious || needsReload) await syncDirectory(dirname(dest));
     if (path === undefined || content === undefined) await removeTarget(dest);
     else await swapTarget(path, place, content);
     this.#history.recordWrite();

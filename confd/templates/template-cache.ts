@@ -103,8 +103,8 @@ export class TemplateCache {
       const file = emptied === '' ? path : join(this.#directory, emptied);
       throw new TemplateError(`${file}: the file is now empty; if this is intentional, add a blank line to it`);
     }
-    const { main, partials, includedFiles: included } = contents;
-    const callsService = [main, ...partials.values(), ...included.values()].some((content) =>
+    const { main, partials, includedFiles } = contents;
+    const callsService = [main, ...partials.values(), ...includedFiles.values()].some((content) =>
       SERVICE_CALL.test(content.toString('latin1')),
     );
     if (callsService) this.#serviceCallerPaths.add(path);
@@ -112,7 +112,7 @@ export class TemplateCache {
     const texts = Object.fromEntries([...partials].map(([name, content]) => [name, bytesToText(content)] as const));
     const template = cached?.contents.equals(contents)
       ? cached.template
-      : compileTemplate(path, main, engine, texts, included);
+      : compileTemplate(path, main, engine, texts, includedFiles);
     this.#entries.set(id, { path, stamps, contents, template });
     this.#failedLoadStamps.delete(path);
     return template;
@@ -122,8 +122,8 @@ export class TemplateCache {
   listSources(path: string): string[] {
     const cached = [...this.#entries.values()].find((entry) => entry.path === path);
     if (cached === undefined) return [];
-    const { main, partials, includedFiles: included } = cached.contents;
-    return [main, ...partials.values(), ...included.values()].map((content) => bytesToText(content));
+    const { main, partials, includedFiles } = cached.contents;
+    return [main, ...partials.values(), ...includedFiles.values()].map((content) => bytesToText(content));
   }
 
   mayCallService(path: string): boolean {
@@ -157,13 +157,13 @@ export class TemplateCache {
   /** Recursively reads a template's partials and included files. */
   async #readDependencies(
     path: string,
-    { main, partials, includedFiles: included }: TemplateSources,
+    { main, partials, includedFiles }: TemplateSources,
     stamps: Map<string, string>,
     engine: Engine | undefined,
   ): Promise<void> {
     const queue = [main];
     const addFile = (files: Map<string, Buffer>, name: string, content: Buffer): void => {
-      if (partials.size + included.size === PARTIALS_MAX) {
+      if (partials.size + includedFiles.size === PARTIALS_MAX) {
         throw new TemplateError(`${path}: too many partials; the limit is ${PARTIALS_MAX}`);
       }
       files.set(name, content);
@@ -175,8 +175,8 @@ export class TemplateCache {
         if (!partials.has(name)) addFile(partials, name, await this.#readPartial(path, name, stamps));
       }
       for (const name of engine === 'handlebars' ? [] : findIncludedFiles(text)) {
-        const content = included.has(name) ? undefined : await this.#readFile(name, [''], stamps);
-        if (content !== undefined) addFile(included, name, content);
+        const content = includedFiles.has(name) ? undefined : await this.#readFile(name, [''], stamps);
+        if (content !== undefined) addFile(includedFiles, name, content);
       }
     }
   }

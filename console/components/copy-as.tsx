@@ -16,10 +16,10 @@ export interface CopyAsProps {
 const ALL_LANGUAGES = ['rosterctl', 'curl', 'TypeScript'] as const;
 
 /** Copies a screen's action as a shell command or code snippet. */
-export function CopyAs({ commands, requiresInput: filled = false, languages }: CopyAsProps): JSX.Element {
+export function CopyAs({ commands, requiresInput = false, languages }: CopyAsProps): JSX.Element {
   const [result, setResult] = useState<string>();
   return (
-    <span class={filled ? 'copy filled' : 'copy'}>
+    <span class={requiresInput ? 'copy filled' : 'copy'}>
       <Menu title={result ?? t('Copy as')} buttonClass="btn">
         <CopyItems commands={commands} languages={languages} onDone={setResult} />
       </Menu>
@@ -38,7 +38,7 @@ export interface CopyItemsProps extends Pick<CopyAsProps, 'commands' | 'language
 export function CopyItems({
   commands,
   languages = ALL_LANGUAGES,
-  labelPrefix: verb = '',
+  labelPrefix = '',
   onDone,
 }: CopyItemsProps): JSX.Element {
   const copy = async (name: keyof Commands, button: HTMLElement) => {
@@ -56,7 +56,7 @@ export function CopyItems({
     <>
       {languages.map((name) => (
         <button key={name} type="button" onClick={(event) => void copy(name, event.currentTarget)}>
-          {`${verb} ${name}`.trim()}
+          {`${labelPrefix} ${name}`.trim()}
         </button>
       ))}
     </>

@@ -26,7 +26,7 @@ export function FormDialog(props: FormDialogProps): JSX.Element {
   const {
     title,
     button,
-    isDestructive: harmful = false,
+    isDestructive = false,
     waits = false,
     commands,
     languages,
@@ -52,7 +52,7 @@ export function FormDialog(props: FormDialogProps): JSX.Element {
         {error === undefined ? null : <ErrorMessage what={t('The request failed.')} error={error} />}
         {children}
         <div class="acts">
-          <button type="submit" class={harmful ? 'btn danger' : 'btn main'} disabled={busy || waits}>
+          <button type="submit" class={isDestructive ? 'btn danger' : 'btn main'} disabled={busy || waits}>
             {button}
           </button>
           <button type="button" class="btn" onClick={() => dialog.current!.close()}>

@@ -11,12 +11,7 @@ export interface IncrementalListProps<T> {
   readonly end?: 'div' | 'tbody';
 }
 
-export function IncrementalList<T>({
-  all,
-  size,
-  renderChunk: piece,
-  end: End = 'div',
-}: IncrementalListProps<T>): JSX.Element {
+export function IncrementalList<T>({ all, size, renderChunk, end: End = 'div' }: IncrementalListProps<T>): JSX.Element {
   const [batchCount, setBatchCount] = useState(1);
   const end = useRef<HTMLElement>(null);
   const isComplete = batchCount * size >= all.length;
@@ -31,7 +26,7 @@ export function IncrementalList<T>({
   }, [batchCount, isComplete]);
   const rendered = [];
   for (let at = 0; at < Math.min(batchCount * size, all.length); at += size)
-    rendered.push(piece(all.slice(at, at + size), at));
+    rendered.push(renderChunk(all.slice(at, at + size), at));
   return (
     <>
       {rendered}

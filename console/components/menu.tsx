@@ -23,7 +23,7 @@ export interface MenuProps {
 const GAP = 4;
 const WINDOW_MARGIN = 8;
 
-export function Menu({ title, label, buttonClass: look, kind, current = false, children }: MenuProps): JSX.Element {
+export function Menu({ title, label, buttonClass, kind, current = false, children }: MenuProps): JSX.Element {
   const id = useId();
   const button = useRef<HTMLButtonElement>(null);
   const menu = useRef<HTMLDivElement>(null);
@@ -57,7 +57,7 @@ export function Menu({ title, label, buttonClass: look, kind, current = false, c
       <button
         ref={button}
         type="button"
-        class={look}
+        class={buttonClass}
         aria-label={label}
         aria-current={current ? 'true' : undefined}
         popovertarget={id}

@@ -46,7 +46,7 @@ export interface WatchOptions {
 /** Minimum interval between user activity messages. */
 const ACTIVITY_INTERVAL_MS = 1000;
 const RETRY_MS = [250, 500, 1000, 2000, 4000];
-/** How long the state stays `resumedTimer`, which indicates that no changes were missed. */
+/** How long the state stays `resumed`, which indicates that no changes were missed. */
 const RESUMED_MS = 4000;
 
 /**

@@ -140,11 +140,11 @@ export class RangeReader {
     const sliceLimits = { pairs, bytes: limits.bytes, looks: STEP_SCAN_KEYS_MAX };
     const {
       emittedCount: given,
-      seenCount: seen,
+      seenCount,
       next,
     } = read(held.store, this.#from!, this.#to, held.revision, sliceLimits);
     this.#from = next;
-    this.#seenCount += seen;
+    this.#seenCount += seenCount;
     this.#returnedCount += given;
     return undefined;
   }

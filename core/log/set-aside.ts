@@ -87,10 +87,10 @@ function parseGeneration(name: string): number {
 }
 
 function* generateFirstSegment(disk: LogDisk, log: NewLog, number: number, sizeBytes: number): Generator<Uint8Array> {
-  const { identity, index, term, isSoleVoter: alone = false } = log;
+  const { identity, index, term, isSoleVoter = false } = log;
   yield encodeSegmentHeader({ version: FORMAT_VERSION, number, sizeBytes, identity }, disk.crc32);
   const hardState: HardState = { term, vote: 0n, commit: index };
-  if (!alone) hardState.refilling = identity.nonce;
+  if (!isSoleVoter) hardState.refilling = identity.nonce;
   const seed = computeFrameSeed(identity, disk.crc32);
   const reset = new Frame(hardState);
   reset.begin(hardState, index, term);

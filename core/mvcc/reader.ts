@@ -69,12 +69,12 @@ export function readSlice(
 ): RangeSlice {
   const { pairs } = view;
   const kvs: KeyValue[] = [];
-  const { seenCount: seen, next } = walkSlice(view, from, to, revision, limits, (entry, { main, sub }) => {
+  const { seenCount, next } = walkSlice(view, from, to, revision, limits, (entry, { main, sub }) => {
     const bytes = pairs.at(entry, main, sub);
     kvs.push(decodePair(bytes));
     return REVISION_BYTES + bytes.length;
   });
-  return { kvs, seenCount: seen, next };
+  return { kvs, seenCount, next };
 }
 
 /** See KvStore.encodedSlice. */

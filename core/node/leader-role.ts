@@ -35,8 +35,8 @@ export class LeaderRole {
 
   /** Must be called whenever Raft's role or the applied index may have changed. */
   refresh(): void {
-    const { nodeDeps: world, raft, reads, snapshots, duties } = this.#deps;
-    const { machine } = world;
+    const { nodeDeps, raft, reads, snapshots, duties } = this.#deps;
+    const { machine } = nodeDeps;
     const isLeader = raft.role === 'leader';
     const roleTerm = isLeader ? raft.term : 0;
     if (roleTerm !== this.#observedLeaderTerm) {
@@ -46,7 +46,7 @@ export class LeaderRole {
     }
     if (raft.leader !== this.#knownLeader) {
       this.#knownLeader = raft.leader;
-      world.onLeader?.(this.#knownLeader, raft.term);
+      nodeDeps.onLeader?.(this.#knownLeader, raft.term);
     }
     // Leases start expiring only after the state machine has applied all entries from earlier leaders.
     const term = isLeader && machine.appliedIndex >= raft.termStart ? raft.term : 0;

@@ -200,8 +200,8 @@ export class Node {
     else if (answer !== undefined) leader.queries.handleResponse(answer);
     else if (chunk_request !== undefined) snapshots.handleChunkRequest(from, chunk_request);
     else if (chunk !== undefined) snapshots.handleChunk(chunk);
-    const { inconsistency: contradiction } = own;
-    if (contradiction !== undefined) life.fail(toInconsistencyError(contradiction), contradiction);
+    const { inconsistency } = own;
+    if (inconsistency !== undefined) life.fail(toInconsistencyError(inconsistency), inconsistency);
     turns.schedule();
   }
 
@@ -225,11 +225,11 @@ export class Node {
     turns.now();
     if (life.isHalted) return;
     for (const queue of [proposals, changes, reads]) queue.expire(life.tick);
-    const { role, duties, commits, idleWork, shutdown: ending } = this.#components;
+    const { role, duties, commits, idleWork, shutdown } = this.#components;
     if (role.isLeader && life.isRunning) duties.tick();
     commits.tick();
     idleWork.request();
-    ending.advance();
+    shutdown.advance();
   }
 
   /**

@@ -28,9 +28,9 @@ export class Proposer {
   }
 
   flush(): void {
-    const { nodeDeps: world, raft, changes, reads, activity } = this.#deps;
+    const { nodeDeps, raft, changes, reads, activity } = this.#deps;
     this.#propose();
-    changes.append(raft, world.machine, activity);
+    changes.append(raft, nodeDeps.machine, activity);
     const context = reads.beginRound();
     if (context !== undefined && raft.readIndex(context) !== undefined) reads.retryRound();
   }
@@ -41,12 +41,12 @@ export class Proposer {
    * leadership transfer, and while too much data is uncommitted.
    */
   #propose(): void {
-    const { nodeDeps: world, limits, raft, proposals, writer } = this.#deps;
+    const { nodeDeps, limits, raft, proposals, writer } = this.#deps;
     if (!proposals.hasWaiting || writer.inFlight > 0 || raft.transferee !== NO_NODE) return;
     const batch = proposals.takeBatch(raft.term, limits.batchBytesMax);
     if (batch.length === 0) return;
     const firstIndex = raft.log.lastIndex + 1;
-    const nowMs = world.clock.nowMs();
+    const nowMs = nodeDeps.clock.nowMs();
     const error = raft.propose(batch.map((proposal) => withTime(proposal, nowMs)));
     if (error === undefined) proposals.markAppended(batch, firstIndex, raft.term);
     else proposals.putBack(batch);

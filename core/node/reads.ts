@@ -90,10 +90,10 @@ export class Reads {
   /** Confirms the open round. Its reads complete once `index` is applied. */
   confirmRound(context: bigint, index: number): void {
     if (this.#round?.context !== context) return;
-    const { groups, remoteReads: forOthers } = this.#round;
+    const { groups, remoteReads } = this.#round;
     this.#round = undefined;
     if (groups.length > 0) this.#confirmedRounds.push({ index, groups });
-    for (const done of forOthers) done(index);
+    for (const done of remoteReads) done(index);
   }
 
   /**

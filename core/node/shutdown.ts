@@ -71,10 +71,10 @@ export class NodeShutdown {
   }
 
   onFailure(error: RosterError, contradiction: Inconsistency | undefined): void {
-    const { nodeDeps: world, snapshots } = this.#deps;
+    const { nodeDeps, snapshots } = this.#deps;
     this.abandonRequests();
     snapshots.close();
-    world.onFatal(error, contradiction);
+    nodeDeps.onFatal(error, contradiction);
     if (this.#callbacks.length > 0) this.#closeLog();
   }
 
@@ -91,8 +91,8 @@ export class NodeShutdown {
   #closeLog(): void {
     if (this.#isClosing) return;
     this.#isClosing = true;
-    const { nodeDeps: world, life } = this.#deps;
-    world.wal.close((error) => {
+    const { nodeDeps, life } = this.#deps;
+    nodeDeps.wal.close((error) => {
       life.phase = 'stopped';
       for (const done of this.#callbacks.splice(0)) done(error);
     });

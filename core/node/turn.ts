@@ -49,21 +49,21 @@ export class Turn implements TurnWork {
   }
 
   run(): void {
-    const { nodeDeps: world, life, raft, reads, proposer: ownLog, leader, followerRequests, role } = this.#deps;
+    const { nodeDeps, life, raft, reads, proposer, leader, followerRequests, role } = this.#deps;
     role.refresh();
-    if (raft.role === 'leader') ownLog.flush();
+    if (raft.role === 'leader') proposer.flush();
     else leader.flush();
     followerRequests.flush();
     for (let applied = false; !applied && !life.isHalted && raft.hasReady(); ) applied = this.#processReady();
-    if (!life.isHalted) reads.onApplied(world.machine.appliedIndex);
+    if (!life.isHalted) reads.onApplied(nodeDeps.machine.appliedIndex);
   }
 
   afterRun(): void {
-    const { life, turns, raft, reads, role, transfers, shutdown: ending } = this.#deps;
+    const { life, turns, raft, reads, role, transfers, shutdown } = this.#deps;
     role.refresh();
     transfers.poll(life.tick);
     if (raft.hasReady() || (raft.role === 'leader' && reads.needsRound)) turns.schedule();
-    ending.advance();
+    shutdown.advance();
   }
 
   /**
@@ -71,9 +71,9 @@ export class Turn implements TurnWork {
    * this one (dissertation 10.2.1). Returns true if it applied entries.
    */
   #processReady(): boolean {
-    const { raft, reads, dispatcher: delivery, writer, snapshots } = this.#deps;
+    const { raft, reads, dispatcher, writer, snapshots } = this.#deps;
     const ready = raft.ready();
-    if (ready.messages.length > 0) delivery.send(ready.messages, ready.committedEntries.at(-1)?.index ?? 0);
+    if (ready.messages.length > 0) dispatcher.send(ready.messages, ready.committedEntries.at(-1)?.index ?? 0);
     if (ready.sequence > 0) {
       const content = ready.snapshot === undefined ? undefined : snapshots.takeContent();
       writer.write(ready, content);
@@ -84,8 +84,8 @@ export class Turn implements TurnWork {
   }
 
   #apply(entries: readonly Entry[]): void {
-    const { nodeDeps: world, life, raft, applier, commits, idleWork, role } = this.#deps;
-    const { observer } = world;
+    const { nodeDeps, life, raft, applier, commits, idleWork, role } = this.#deps;
+    const { observer } = nodeDeps;
     observer?.applying(entries.at(-1)!.index);
     const batch = applier.applyBatch(entries);
     observer?.applied();
@@ -97,7 +97,7 @@ export class Turn implements TurnWork {
     else {
       commits.onApplied();
       idleWork.request();
-      if (batch.removed.includes(raft.id)) world.onRemoved?.();
+      if (batch.removed.includes(raft.id)) nodeDeps.onRemoved?.();
     }
   }
 }

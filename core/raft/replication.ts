@@ -86,8 +86,8 @@ export class Replication {
   /**
    * Whether the member's refill is complete: the other members have committed the fence, and the member has stored it.
    */
-  isRefilled({ refilling, fenceIndex: fence, match }: Progress): boolean {
-    return refilling !== NO_INCARNATION && match >= fence && this.#log.committed >= fence;
+  isRefilled({ refilling, fenceIndex, match }: Progress): boolean {
+    return refilling !== NO_INCARNATION && match >= fenceIndex && this.#log.committed >= fenceIndex;
   }
 
   /** Notifies the follower that it has entry `index` but this leader's log does not (inconsistency.ts). */

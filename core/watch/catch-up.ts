@@ -115,11 +115,11 @@ export class CatchUp {
 
   /** Sends everything that the watcher has missed using an index lookup, provided that there are only a few events. */
   #tryIndexLookup(watcher: Watcher): void {
-    const { key, rangeEnd, extraRange: also, stream, nextRevision: since } = watcher;
+    const { key, rangeEnd, extraRange, stream, nextRevision: since } = watcher;
     const { revision, compactRevision } = this.#store;
     const { sliceCostMax } = this.#limits;
     const eventsMax = Math.min((revision + 1 - since) / REVISIONS_PER_EVENT_MIN, sliceCostMax);
-    if (eventsMax < 1 || also !== undefined || stream.blocked || since < compactRevision) return;
+    if (eventsMax < 1 || extraRange !== undefined || stream.blocked || since < compactRevision) return;
     const limits = {
       keysMax: eventsMax * REVISIONS_PER_EVENT_MIN,
       eventsMax,

@@ -167,8 +167,8 @@ function buildPlan(type: MessageType<object>): Plan {
   const depthMax = MESSAGE_DEPTH_MAX + (type.name.startsWith('roster.') ? ENVELOPE_DEPTH : 0);
   const inOrder = [...fields].sort((a, b) => a.number - b.number);
   const wide = fields
-    .filter(({ oneofSiblings: rivals }) => rivals.length >= INLINE_ONEOF_MEMBERS_MAX)
-    .map(({ name, oneofSiblings: rivals }) => [name, inOrder.filter((field) => !rivals.includes(field.name))] as const);
+    .filter(({ oneofSiblings }) => oneofSiblings.length >= INLINE_ONEOF_MEMBERS_MAX)
+    .map(({ name, oneofSiblings }) => [name, inOrder.filter((field) => !oneofSiblings.includes(field.name))] as const);
   const fieldsWith = wide.length === 0 ? undefined : new Map(wide);
   const plan = {
     name: type.name,

@@ -33,14 +33,10 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
   }
 }
 
-function handleUsageError(
-  error: CommanderError,
-  context: Context,
-  { program, normalizedArgs: parsable }: Program,
-): number {
+function handleUsageError(error: CommanderError, context: Context, { program, normalizedArgs }: Program): number {
   // A command group invoked without a subcommand prints its help.
   if (error.code === 'commander.help' || error.exitCode === 0) return Exit.OK;
-  context.warn(`Error: ${formatUsageError(error, program, parsable)}`);
+  context.warn(`Error: ${formatUsageError(error, program, normalizedArgs)}`);
   return Exit.ERROR;
 }
 

@@ -57,10 +57,10 @@ export async function printChildren(context: Context, query: ChildQuery): Promis
   if (format !== 'simple' && format !== 'json') throw unsupportedFormatError(format);
   const children: { key: string; branch: boolean }[] = [];
   let listedRevision = query.revision;
-  for await (const { key, isBranch: branch, revision } of listChildren(context, query)) {
+  for await (const { key, isBranch, revision } of listChildren(context, query)) {
     listedRevision = revision;
     if (format === 'simple') context.print(Buffer.from(key, 'latin1'));
-    else children.push({ key: encodeJsonKey(byteStringToText(key)), branch });
+    else children.push({ key: encodeJsonKey(byteStringToText(key)), branch: isBranch });
   }
   if (format === 'json') context.print(JSON.stringify({ revision: listedRevision, children }));
 }

@@ -262,7 +262,7 @@ class Parser {
 
   #parsePipeline(context: string, end: 'close' | 'right paren'): Pipeline {
     const { at } = this.#skipSpace();
-    const { variables, isAssignment: assigns } = this.#parseDeclarations(context);
+    const { variables, isAssignment } = this.#parseDeclarations(context);
     const commands: Command[] = [];
     for (;;) {
       const token = this.#skipSpace();
@@ -277,7 +277,7 @@ class Parser {
     const constant = commands.findIndex((command, index) => index > 0 && CONSTANT_KINDS.has(command.operands[0].kind));
     if (constant > 0)
       this.#fail(`part ${constant + 1} of the pipeline is not a function, so it cannot accept piped input`);
-    return { kind: 'pipeline', at, variables, assigns, commands };
+    return { kind: 'pipeline', at, variables, assigns: isAssignment, commands };
   }
 
   /** Parses `$x :=`, `$x =` or, in a range, `$i, $x :=`. */

@@ -14,8 +14,8 @@ export interface RetryOptions {
  * retryable, after `limitMs`, or when `signal` fires.
  */
 export async function retry<T>(attempt: () => Promise<T>, options: RetryOptions): Promise<T> {
-  const { signal, maxElapsedMs: limitMs = Number.POSITIVE_INFINITY } = options;
-  const deadlineMs = performance.now() + limitMs;
+  const { signal, maxElapsedMs = Number.POSITIVE_INFINITY } = options;
+  const deadlineMs = performance.now() + maxElapsedMs;
   const backoff = new Backoff();
   for (let failures = 1; ; failures++) {
     try {

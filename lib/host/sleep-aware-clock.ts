@@ -38,11 +38,11 @@ export class SleepAwareClock {
   }
 
   nowMs(): number {
-    const { awake, wall, sinceBootMs: sinceBoot } = this.#sources;
+    const { awake, wall, sinceBootMs } = this.#sources;
     const wallAheadMs = wall() - awake();
     if (Math.abs(wallAheadMs - this.#wallOffsetMs) > CLOCK_JUMP_THRESHOLD_MS) {
       this.#wallOffsetMs = wallAheadMs;
-      this.#sleptMs = Math.max(this.#sleptMs, sinceBoot() - awake() - this.#bootOffsetMs);
+      this.#sleptMs = Math.max(this.#sleptMs, sinceBootMs() - awake() - this.#bootOffsetMs);
     }
     return awake() + this.#sleptMs;
   }

@@ -82,7 +82,7 @@ export function buildInstanceStatus(
   holds: readonly InstanceHold[] = [],
 ): InstanceStatus | undefined {
   const facts = collectFacts(parts);
-  const { records, storedParts: stored, failure, override, errors } = facts;
+  const { records, storedParts, failure, override, errors } = facts;
   const record = records.length > 1 ? mergeRecords(records)[0] : records[0];
   const instance = record?.instance;
   const state = chooseState(facts, instance, holds.length > 0);
@@ -112,8 +112,8 @@ export function buildInstanceStatus(
     checks: failure?.checks ?? [],
     heldBy: state === 'held' ? [...new Set(holds.map(({ node }) => node))] : [],
     errors,
-    keys: stored.map(({ key }) => key),
-    lease: stored[0]?.lease ?? '0',
+    keys: storedParts.map(({ key }) => key),
+    lease: storedParts[0]?.lease ?? '0',
   };
   status.detail = describeState(status);
   return status;
@@ -150,10 +150,10 @@ function collectFacts(parts: readonly InstancePart[]): InstanceFacts {
 }
 
 function chooseState(facts: InstanceFacts, instance: Instance | undefined, isHeld: boolean): InstanceState | undefined {
-  const { storedParts: stored, failure, override, isMarked } = facts;
+  const { storedParts, failure, override, isMarked } = facts;
   if (instance !== undefined && isUsable(instance)) return failure === undefined ? 'up' : 'failing';
   if (instance !== undefined) return override.state ?? instance.state;
-  if (stored.length > 0) return 'invalid';
+  if (storedParts.length > 0) return 'invalid';
   // The `address` layout has no key for a drained or unhealthy instance, so fall back to these records.
   if (override.state !== undefined) return override.state;
   if (failure !== undefined) return 'failing';

@@ -32,7 +32,7 @@ export class InstanceList {
   }
 
   /**
-   * Includes reserves and temporarily hidden instances. Vacancies go to the most recent expiry, then to the lowest ID.
+   * Includes reserves and temporarily hidden instances. Sorted in the order that fills vacancies: most recently expired first, then by ID.
    */
   get held(): readonly TrackedInstance[] {
     return this.#heldInstances;
@@ -124,7 +124,7 @@ export class InstanceList {
       retention.isHoldable(tracked, facts, this.#policy, nowMs),
     );
     const expired = holdable.filter(({ state }) => state.kind !== 'agedReserve');
-    // Deregistrations never tip the balance, but losing an unholdable instance does.
+    // A deregistration never starts a hold. An expiry can, even if that instance cannot be held.
     const hasExpiry = hasLoss || expired.some(({ isUndecided }) => isUndecided);
     this.#updateBaseline(expired, arrived, hasAged);
     if (holdable.length > 0) {
@@ -150,8 +150,8 @@ export class InstanceList {
     const losses = [...this.#missingInstances].filter(({ missingSinceMs, mark, instance }) => {
       return missingSinceMs === nowMs && mark?.state !== 'retracted' && isUsable(instance);
     });
-    for (const { instance, mark, isOnProbation: isUnproven } of losses) {
-      if ((mark === undefined || mark.fixedMs === 0) && !isUnproven) this.#unholdableLossTimes.set(instance, nowMs);
+    for (const { instance, mark, isOnProbation } of losses) {
+      if ((mark === undefined || mark.fixedMs === 0) && !isOnProbation) this.#unholdableLossTimes.set(instance, nowMs);
     }
     return losses.length > 0;
   }

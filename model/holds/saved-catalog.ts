@@ -67,11 +67,11 @@ function toSavedList({ name, instances, baseline }: InstanceList): SavedList {
 }
 
 function toSavedInstance(tracked: TrackedInstance): SavedInstance {
-  const { instance, record, lastRecords, mark, isOnProbation: isUnproven } = tracked;
+  const { instance, record, lastRecords, mark, isOnProbation } = tracked;
   const records = [toSavedRecord(record)];
   for (const other of lastRecords) if (other.prefix !== record.prefix) records.push(toSavedRecord(other));
   const absence = toSavedAbsence(tracked);
-  return { id: instance.id, records, mark: mark && { ...mark }, absence, isUnproven: isUnproven || undefined };
+  return { id: instance.id, records, mark: mark && { ...mark }, absence, isUnproven: isOnProbation || undefined };
 }
 
 function toSavedAbsence({ state, isHidden, isReserve }: TrackedInstance): SavedAbsence | undefined {

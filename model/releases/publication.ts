@@ -58,8 +58,8 @@ interface Batch extends Transaction {
 
 /** Rejects if the store would reject the publication, or the promotion of its canary. Writes nothing. */
 export async function validatePublication(store: Store, publication: Publication): Promise<void> {
-  const { deferredWrites: deferred, batches = [], writes } = publication;
-  for (const batchWrites of [deferred ?? [], ...batches.map((batch) => batch.writes), writes]) {
+  const { deferredWrites, batches = [], writes } = publication;
+  for (const batchWrites of [deferredWrites ?? [], ...batches.map((batch) => batch.writes), writes]) {
     // etcd 3.4 checks neither permissions nor its quota inside nested transactions.
     for (const part of splitIntoChunks(batchWrites, OPERATIONS_MAX)) await store.validate(part);
     if (batchWrites.length > OPERATIONS_MAX) await store.validate(batchWrites);
@@ -75,8 +75,8 @@ export async function commit(
   publication: Publication,
   onProgress?: (written: number, changes: number) => void,
 ): Promise<boolean> {
-  const { prefix, deferredWrites: deferred, batches = [], writes } = publication;
-  if (deferred !== undefined || batches.length > 0 || writes.length > OPERATIONS_MAX)
+  const { prefix, deferredWrites, batches = [], writes } = publication;
+  if (deferredWrites !== undefined || batches.length > 0 || writes.length > OPERATIONS_MAX)
     await validatePublication(store, publication);
   const changes = batches.reduce((sum, batch) => sum + batch.changes, 0);
   let written = 0;

@@ -286,6 +286,6 @@ export class Catalog implements ServiceLookup {
 }
 
 function hasPublishedInstances({ instances }: InstanceList): boolean {
-  for (const { publishedView: published } of instances.values()) if (published !== undefined) return true;
+  for (const { publishedView } of instances.values()) if (publishedView !== undefined) return true;
   return false;
 }

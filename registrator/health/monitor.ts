@@ -98,8 +98,8 @@ export class HealthMonitor {
   /** One problem for each error that prevents checks from running. */
   get problems(): ReportedProblem[] {
     const affected = new Map<string, Set<string>>();
-    for (const { checksByService: running, services } of this.#groups.values()) {
-      for (const [at, checks] of running.entries()) {
+    for (const { checksByService, services } of this.#groups.values()) {
+      for (const [at, checks] of checksByService.entries()) {
         for (const { localError: code } of checks) {
           if (code !== undefined) affected.set(code, (affected.get(code) ?? new Set<string>()).add(services[at]!.name));
         }

@@ -49,11 +49,11 @@ export class ClusterState {
 
   constructor(options: ClusterOptions) {
     this.#options = options;
-    const { context, isReachable: reaches } = options;
+    const { context, isReachable } = options;
     this.presence = new Presence({
       ownId: context.identity.memberId,
       members: () => context.members(),
-      isReachable: reaches,
+      isReachable,
       leader: () => context.node.status().leader,
       stopping: context.stopping,
     });

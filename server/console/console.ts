@@ -193,10 +193,10 @@ class Console {
   }
 
   #checkOrigin(c: Context): Response | undefined {
-    const { allowedHosts: names, onHostRejected: onRefused } = this.#options;
-    if (!isKnownHost(c, names)) {
+    const { allowedHosts, onHostRejected } = this.#options;
+    if (!isKnownHost(c, allowedHosts)) {
       const host = parseRequestHost(c);
-      onRefused(host);
+      onHostRejected(host);
       return c.text(
         `Host ${JSON.stringify(host)} is not allowed. ` +
           'Open the console by IP address, or add the hostname to --host-whitelist.\n',

@@ -25,9 +25,9 @@ class LatestEvents {
   #bytes = 0;
   #skippedCount = 0;
 
-  constructor(first: WatchResponse, { maxEvents: newest, keepFilter: keeps }: EventLimit) {
-    this.#maxEvents = newest;
-    this.#keepFilter = keeps;
+  constructor(first: WatchResponse, { maxEvents, keepFilter }: EventLimit) {
+    this.#maxEvents = maxEvents;
+    this.#keepFilter = keepFilter;
     this.#lastResponse = first;
     this.add(first);
   }

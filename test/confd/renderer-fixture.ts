@@ -10,7 +10,7 @@ import { silentLogger } from '../../lib/host/log.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
 
 /**
- * Starts a store for the suite. Before each test, creates a confd directory with an `outPath` subdirectory for targets.
+ * Starts a store for the suite. Before each test, creates a confd directory with an `out` subdirectory for targets.
  * After each test, stops all renderers.
  */
 export class RendererFixture {

@@ -177,10 +177,10 @@ beforeAll(async () => {
   const levels = ['/*', '/*/*', '/*/*/*', '/*/*/*/*'];
   const template = levels.map((level) => `{{range gets "${level}"}}{{slice .Key 1}}: {{.Value}}\n{{end}}`);
   await writeFile(join(directory, 'templates/keys'), template.join(''));
-  for (const [i, { sharedKeys: shared = {}, ownKeys: own, schema }] of CASES.entries()) {
+  for (const [i, { sharedKeys = {}, ownKeys, schema }] of CASES.entries()) {
     await setSchema(`/config/app${i},prod/`, schema);
-    for (const [key, value] of Object.entries(shared)) await client.put(`/config/app${i}/${key}`, value);
-    for (const [key, value] of Object.entries(own)) await client.put(`/config/app${i},prod/${key}`, value);
+    for (const [key, value] of Object.entries(sharedKeys)) await client.put(`/config/app${i}/${key}`, value);
+    for (const [key, value] of Object.entries(ownKeys)) await client.put(`/config/app${i},prod/${key}`, value);
     const resource = `src = "keys"\ndest = "${directory}/app${i}.out"\nprefix = "/config/app${i},prod"\nkeys = ["/"]`;
     await writeFile(join(directory, `conf.d/app${i}.toml`), `[template]\n${resource}\n`);
   }
@@ -195,16 +195,7 @@ afterAll(async () => {
 });
 
 describe.for(CASES.map((row, i) => [row.title, row, `app${i}`] as const))('%s', ([, row, app]) => {
-  const {
-    sharedKeys: shared,
-    ownKeys: own,
-    effectiveKeys: effective = own,
-    document,
-    schema,
-    error,
-    json = document,
-    spring,
-  } = row;
+  const { sharedKeys, ownKeys, effectiveKeys = ownKeys, document, schema, error, json = document, spring } = row;
   const prefixes = [`/config/${app}/`, `/config/${app},prod/`];
 
   it('client.config without a schema returns lists as objects', async () => {
@@ -217,7 +208,7 @@ describe.for(CASES.map((row, i) => [row.title, row, `app${i}`] as const))('%s', 
   });
 
   it('rosterctl config show prints the effective keys', async () => {
-    expect(JSON.parse((await ctl('config', 'show', ...prefixes, '-w', 'json')).stdout)).toEqual(effective);
+    expect(JSON.parse((await ctl('config', 'show', ...prefixes, '-w', 'json')).stdout)).toEqual(effectiveKeys);
   });
 
   it('the HTTP API returns the merged JSON', async () => {
@@ -226,10 +217,10 @@ describe.for(CASES.map((row, i) => [row.title, row, `app${i}`] as const))('%s', 
 
   it("the Spring formats follow Spring's merge rules", async () => {
     expect(parseYaml(await get(`${app}-prod.yaml`))).toEqual(spring?.yaml ?? json);
-    expect(parseLines(await get(`${app}-prod.properties`))).toEqual(toSpringNames(spring?.properties ?? effective));
+    expect(parseLines(await get(`${app}-prod.properties`))).toEqual(toSpringNames(spring?.properties ?? effectiveKeys));
     // Spring's client merges the property sources itself.
     const { propertySources } = JSON.parse(await get(`${app}/prod`)) as { propertySources: { source: Keys }[] };
-    expect(propertySources.map(({ source }) => source)).toEqual([own, shared ?? []].flat().map(toSpringNames));
+    expect(propertySources.map(({ source }) => source)).toEqual([ownKeys, sharedKeys ?? []].flat().map(toSpringNames));
   });
 
   it('apply --flatten converts the document back into keys', async () => {
@@ -238,11 +229,11 @@ describe.for(CASES.map((row, i) => [row.title, row, `app${i}`] as const))('%s', 
     expect(await ctl('apply', file, '--flatten', '--prefix', `/copy/${app}/`)).toMatchObject({ code: 0 });
     const entries = await client.list(`/copy/${app}/`).toArray();
     const keys = entries.map(({ key, value }) => [key.slice(`/copy/${app}/`.length), value]);
-    expect(Object.fromEntries(keys)).toEqual(effective);
+    expect(Object.fromEntries(keys)).toEqual(effectiveKeys);
   });
 
   it('a template sees the keys of one layer, unmerged', async () => {
-    expect(parseLines(await readFile(join(directory, `${app}.out`), 'utf8'))).toEqual(own);
+    expect(parseLines(await readFile(join(directory, `${app}.out`), 'utf8'))).toEqual(ownKeys);
   });
 });
 

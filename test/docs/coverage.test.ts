@@ -35,9 +35,9 @@ describe('the commands in the documentation', () => {
   });
 
   it('are skipped only with a reason, one block per entry', () => {
-    for (const { page, startsWith: begins, reason } of SKIPPED_BLOCKS) {
-      const blocks = parseCommandBlocks(readPage(page)).filter(({ commands }) => commands.startsWith(begins));
-      expect(blocks, `${page}: ${begins}`).toHaveLength(1);
+    for (const { page, startsWith, reason } of SKIPPED_BLOCKS) {
+      const blocks = parseCommandBlocks(readPage(page)).filter(({ commands }) => commands.startsWith(startsWith));
+      expect(blocks, `${page}: ${startsWith}`).toHaveLength(1);
       expect(reason).not.toBe('');
     }
   });

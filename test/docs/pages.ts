@@ -89,7 +89,7 @@ export async function followPage(
 ) {
   const skipped = SKIPPED_BLOCKS.filter((block) => block.page === page);
   const blocks = parseCommandBlocks(readPage(page)).filter(
-    ({ commands }) => !skipped.some(({ startsWith: begins }) => commands.startsWith(begins)),
+    ({ commands }) => !skipped.some(({ startsWith }) => commands.startsWith(startsWith)),
   );
   const stepKeys = blocks.map(({ commands }) => Object.keys(steps).find((begins) => commands.startsWith(begins)));
   const scripts = blocks.map(({ commands }, i) => applyStep(commands, steps[stepKeys[i]!] ?? {}));
@@ -107,9 +107,9 @@ export async function followPage(
   for (const { commands } of adapted) expect(commands).not.toMatch(/:23(?:79|80)\b/);
   const printed = await runPage(adapted, endpoint, options);
   for (const [i, { commands, printed: documented = '' }] of blocks.entries()) {
-    const { expectedOutput: prints = documented } = steps[stepKeys[i]!] ?? {};
-    if (typeof prints === 'string') expect(printed[i], commands).toBe(prints);
-    else expect(printed[i], commands).toMatch(prints);
+    const { expectedOutput = documented } = steps[stepKeys[i]!] ?? {};
+    if (typeof expectedOutput === 'string') expect(printed[i], commands).toBe(expectedOutput);
+    else expect(printed[i], commands).toMatch(expectedOutput);
   }
 }
 

@@ -99,7 +99,7 @@ it.skipIf(chromium === undefined)(
     const { child, gone, says } = startDemo();
     try {
       const [, url] = await says(READY_PATTERN);
-      const { page, errors: faults } = await openTab(browser, url!);
+      const { page, errors } = await openTab(browser, url!);
       await page.getByRole('heading', { name: 'All services healthy' }).waitFor();
       for (const name of ['Services 24', 'Rendered files 3']) await page.getByRole('heading', { name }).waitFor();
       await page.getByRole('list', { name: 'Legend' }).waitFor();
@@ -115,7 +115,7 @@ it.skipIf(chromium === undefined)(
       await row.getByText('Drained').waitFor();
       await page.getByRole('link', { name: 'Overview' }).click();
       await expect.poll(authors).toEqual(new Set(['guest', 'alice', 'bob']));
-      expect(faults).toEqual([]);
+      expect(errors).toEqual([]);
     } finally {
       await browser.close();
       child.kill('SIGINT');

@@ -233,13 +233,13 @@ it('the console renders every page', async (context) => {
   const browser = await startChromium(requirePeers(context, 'chromium').chromium);
   try {
     const url = (hash: string) => `http://${store.endpoint}/console/#/${hash}`;
-    const { page, errors: faults } = await openTab(browser, url('overview'));
+    const { page, errors } = await openTab(browser, url('overview'));
     const visit = async (hash: string, text: string) => {
       await page.goto(url(hash));
       await expect
-        .poll(async () => faults.length > 0 || (await page.locator('main').textContent())!.includes(text))
+        .poll(async () => errors.length > 0 || (await page.locator('main').textContent())!.includes(text))
         .toBe(true);
-      expect(faults, hash).toEqual([]);
+      expect(errors, hash).toEqual([]);
     };
     await visit('overview', 'shop');
     await visit('services/shop', '127.0.0.1:80');

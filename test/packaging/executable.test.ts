@@ -231,7 +231,7 @@ describe.skipIf(executable === undefined)('executable archive', () => {
       expect(versions[name], name).toBe(packages[`node_modules/${name}`].version);
     const { major, minor, patch } = createRequire(import.meta.url)('lmdb').version;
     expect(versions.liblmdb).toBe(`${major}.${minor}.${patch}`);
-    // The executable embeds the Node.js headers URL as `process.releaseDir.headersUrl`.
+    // The executable embeds the Node.js headers URL as `process.release.headersUrl`.
     expect(readFileSync(join(top, 'roster')).includes(`/node-v${versions['Node.js']}-headers.tar.gz`)).toBe(true);
   });
 });

@@ -8,7 +8,7 @@ import { TestProcess } from '../e2e/discovery/harness.ts';
 import { freePort } from '../support/ports.ts';
 import { rosterMain, startRoster } from '../support/roster.ts';
 
-/** Runs `runRoster` until it exits. */
+/** Runs `roster` until it exits. */
 function runRoster(args: readonly string[], env: Record<string, string> = {}) {
   return new Promise<{ code: number | null; stdout: string; stderr: string }>((resolve, reject) => {
     const child = spawn(process.execPath, [rosterMain, ...args], { env: { ...process.env, ...env } });

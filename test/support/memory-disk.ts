@@ -159,9 +159,9 @@ export class MemoryDisk implements LogDisk {
 
   /** Flips the `mask` bits in one byte. */
   corrupt(name: string, offset: number, mask: number): void {
-    const { cache, persisted: medium } = this.#requireFile(name);
+    const { cache, persisted } = this.#requireFile(name);
     cache[offset]! ^= mask;
-    medium[offset]! ^= mask;
+    persisted[offset]! ^= mask;
   }
 
   /** Makes all subsequent reads of the file fail. */

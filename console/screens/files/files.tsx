@@ -25,12 +25,12 @@ const HOST_BATCH_SIZE = 20;
 export function Screen(): JSX.Element {
   useEffect(watchFleet, []);
   const all = files.value;
-  const { selected: chosen } = route.value;
-  const main = usePanes(chosen);
+  const { selected } = route.value;
+  const main = usePanes(selected);
   const first = useDefaultFile(all);
-  const open = chosen ?? first;
+  const open = selected ?? first;
   return (
-    <main ref={main} id="main" class={chosen === undefined ? 'two files-screen' : 'two files-screen chosen'}>
+    <main ref={main} id="main" class={selected === undefined ? 'two files-screen' : 'two files-screen chosen'}>
       <section class="pad list" aria-label={t('Files')}>
         <List all={all} open={open} />
       </section>

@@ -203,7 +203,7 @@ interface KeyPickerProps {
   readonly onPick: (sibling: Sibling) => void;
 }
 
-function KeyPicker({ currentKey: own, siblings, title, onPick }: KeyPickerProps): JSX.Element {
+function KeyPicker({ currentKey, siblings, title, onPick }: KeyPickerProps): JSX.Element {
   return (
     <Menu title={title ?? t('Select a key')} buttonClass="pick" kind="picker">
       {siblings.map((sibling) => (
@@ -215,14 +215,14 @@ function KeyPicker({ currentKey: own, siblings, title, onPick }: KeyPickerProps)
         onSubmit={(event) => {
           event.preventDefault();
           const name = readField(event.currentTarget, 'key');
-          if (name === '' || fromText(name) === own) return;
+          if (name === '' || fromText(name) === currentKey) return;
           event.currentTarget.closest<HTMLElement>('[popover]')!.hidePopover();
-          onPick({ key: fromText(name), folder: name, own: toDisplayText(own), exists: true });
+          onPick({ key: fromText(name), folder: name, own: toDisplayText(currentKey), exists: true });
         }}
       >
         <label>
           {t('Other key')}
-          <input class="field mono" name="key" defaultValue={toDisplayText(own)} />
+          <input class="field mono" name="key" defaultValue={toDisplayText(currentKey)} />
         </label>
         <button type="submit" class="btn">
           {t('Compare')}
@@ -237,12 +237,7 @@ interface ComparisonProps {
   readonly headers: readonly ComponentChildren[];
 }
 
-function Table({
-  table,
-  own,
-  others,
-  headers: heads,
-}: ComparisonProps & { table: SettingTable; own: string }): JSX.Element {
+function Table({ table, own, others, headers }: ComparisonProps & { table: SettingTable; own: string }): JSX.Element {
   const isNamed = table.rows.some(({ name }) => name !== '');
   return (
     <table class="cmp">
@@ -250,7 +245,7 @@ function Table({
         <tr>
           <th scope="col">{isNamed ? t('Setting') : <span class="vh">{t('Setting')}</span>}</th>
           <th scope="col">{own}</th>
-          {heads.map((head, i) => (
+          {headers.map((head, i) => (
             <th scope="col" key={i}>
               {head}
             </th>
@@ -270,7 +265,7 @@ function Table({
           </tr>
         ))}
       </tbody>
-      {others.some(({ onAction: act }) => act !== undefined) ? (
+      {others.some(({ onAction }) => onAction !== undefined) ? (
         <tfoot>
           <tr>
             <td colSpan={2} />
@@ -303,12 +298,12 @@ function ActionButton({ other }: { other: ComparisonTarget }): JSX.Element | nul
 function LineComparison({
   own,
   others,
-  headers: heads,
+  headers,
   format,
 }: ComparisonProps & { own: Pair; format: Format }): JSX.Element {
   return (
     <>
-      {heads.map((head, i) => (
+      {headers.map((head, i) => (
         <div class="against" key={i}>
           {head}
           {others[i] === undefined ? null : <TargetDiff own={own} other={others[i]} format={format} />}

@@ -20,32 +20,32 @@ import { pointInTime, pointInTimeError, separator, setSeparator, showsDeleted } 
 import './keys.css';
 
 export function Screen(): JSX.Element {
-  const { selected: chosen } = route.value;
+  const { selected } = route.value;
   return (
-    <main id="main" class={chosen === undefined ? 'split keys' : 'split keys chosen'}>
+    <main id="main" class={selected === undefined ? 'split keys' : 'split keys chosen'}>
       <section class="master side" aria-label={t('All keys')}>
-        {chosen === undefined ? <h1 class="vh">{t('Keys')}</h1> : null}
+        {selected === undefined ? <h1 class="vh">{t('Keys')}</h1> : null}
         <SearchField />
         <ViewBanner />
         {query.value !== '' ? (
-          <SearchResults chosen={chosen} />
+          <SearchResults chosen={selected} />
         ) : showsDeleted.value ? (
-          <DeletedKeys chosen={chosen} />
+          <DeletedKeys chosen={selected} />
         ) : (
-          <Tree chosen={chosen} />
+          <Tree chosen={selected} />
         )}
         <div class="tree-foot">
           {selection.value !== undefined ? (
             <SelectionToolbar />
           ) : (
             <>
-              {writableRanges.value.length > 0 ? <NewKey beside={chosen} /> : null}
+              {writableRanges.value.length > 0 ? <NewKey beside={selected} /> : null}
               <ViewMenu />
             </>
           )}
         </div>
       </section>
-      {chosen === undefined ? <EmptyPane /> : <KeyPane key={chosen} name={chosen} />}
+      {selected === undefined ? <EmptyPane /> : <KeyPane key={selected} name={selected} />}
     </main>
   );
 }

@@ -26,7 +26,7 @@ export interface ReviewChangesProps {
 const REASON_LENGTH_MAX = 170;
 
 export function ReviewChanges(props: ReviewChangesProps): JSX.Element {
-  const { open, draft, before, why, audience, onAudienceChange: onAudience, isValid, onSave, onDiscard } = props;
+  const { open, draft, before, why, audience, onAudienceChange, isValid, onSave, onDiscard } = props;
   const change = useDiff(before, draft.text);
   const pair = open.pair.value;
   const since = findVersionAt(open, 0)?.change.time;
@@ -65,7 +65,7 @@ export function ReviewChanges(props: ReviewChangesProps): JSX.Element {
         <button type="button" class="btn" onClick={onDiscard}>
           {t('Discard')}
         </button>
-        <AudiencePicker name={open.key} audience={audience} onChange={onAudience} />
+        <AudiencePicker name={open.key} audience={audience} onChange={onAudienceChange} />
       </form>
       <p class="foot soft">
         {pair === undefined

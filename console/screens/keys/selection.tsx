@@ -89,9 +89,9 @@ function useSelectedPairs(all: readonly SelectionItem[]): {
   return { pairs, error };
 }
 
-function CopyKeys({ items: all, onClose, onDone }: DialogProps): JSX.Element {
-  const from = findCommonPrefix(all);
-  const { pairs, error } = useSelectedPairs(all);
+function CopyKeys({ items, onClose, onDone }: DialogProps): JSX.Element {
+  const from = findCommonPrefix(items);
+  const { pairs, error } = useSelectedPairs(items);
   const [to, setTo] = useState('');
   const [moves, setMoves] = useState<readonly Move[]>();
   const [planError, setPlanError] = useState<unknown>();
@@ -174,10 +174,10 @@ function formatKeyNames(keys: readonly Bytes[]): string {
   return [...keys.slice(0, NAMES_MAX).map(toDisplayText), ...(more > 0 ? [t('{n} more', { n: more })] : [])].join(', ');
 }
 
-function DeleteKeys({ items: all, onClose, onDone }: DialogProps): JSX.Element {
-  const { pairs, error } = useSelectedPairs(all);
+function DeleteKeys({ items, onClose, onDone }: DialogProps): JSX.Element {
+  const { pairs, error } = useSelectedPairs(items);
   // Deleting a prefix requires typing its name.
-  const directory = all.find(({ isFolder }) => isFolder);
+  const directory = items.find(({ isFolder }) => isFolder);
   const [typed, setTyped] = useState('');
   const name = directory === undefined ? '' : toDisplayText(directory.at);
   return (

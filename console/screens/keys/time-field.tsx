@@ -10,13 +10,13 @@ export interface TimeFieldProps {
 }
 
 /** Picker for a past time. Stays open and shows the error if the store has no history for that time. */
-export function TimeField({ label, onSelect: onTime }: TimeFieldProps): JSX.Element {
+export function TimeField({ label, onSelect }: TimeFieldProps): JSX.Element {
   const [error, setError] = useState<string>();
   const submit = async (form: HTMLFormElement) => {
     const time = new Date(readField(form, 'time'));
     if (Number.isNaN(time.getTime())) return;
     try {
-      await onTime(time);
+      await onSelect(time);
       setError(undefined);
       form.closest<HTMLElement>('[popover]')?.hidePopover();
     } catch (reason) {

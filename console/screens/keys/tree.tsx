@@ -136,7 +136,7 @@ interface TreeRowProps {
   readonly onClick: (event: MouseEvent) => void;
 }
 
-function TreeRow({ row, index, active, isSelected: chosen, onClick }: TreeRowProps): JSX.Element {
+function TreeRow({ row, index, active, isSelected, onClick }: TreeRowProps): JSX.Element {
   const isGroup = row.kind === 'group';
   const isMarked = 'child' in row && selection.value?.has(row.child.at) === true;
   const states = [`row d${Math.min(row.depth, 9)}`, row.kind, active ? 'active' : ''];
@@ -153,7 +153,7 @@ function TreeRow({ row, index, active, isSelected: chosen, onClick }: TreeRowPro
       role="treeitem"
       aria-level={row.depth}
       aria-expanded={isGroup ? row.open : undefined}
-      aria-selected={chosen}
+      aria-selected={isSelected}
       aria-checked={selection.value !== undefined && 'child' in row ? isMarked : undefined}
       onClick={onClick}
     >

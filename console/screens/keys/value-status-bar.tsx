@@ -21,7 +21,7 @@ export function ValueStatusBar({
   text,
   format,
   problem,
-  isFormatLocked: isFixed,
+  isFormatLocked,
   isUnchanged,
   onPick,
 }: ValueStatusBarProps): JSX.Element {
@@ -34,7 +34,7 @@ export function ValueStatusBar({
           <span class="clip">{t('Invalid: {reason}', { reason: problem })}</span>
         </span>
       )}
-      {isFixed ? (
+      {isFormatLocked ? (
         <span>{t(FORMAT_NAMES[format])}</span>
       ) : (
         <select

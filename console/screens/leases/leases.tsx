@@ -38,8 +38,8 @@ async function refresh(): Promise<void> {
   if (document.hidden) return;
   try {
     const all = await readLeaseIds();
-    const { selected: chosen } = route.value;
-    const read = new Set([...all.slice(0, SHOWN_LEASES_MAX), ...all.filter((id) => formatLeaseId(id) === chosen)]);
+    const { selected } = route.value;
+    const read = new Set([...all.slice(0, SHOWN_LEASES_MAX), ...all.filter((id) => formatLeaseId(id) === selected)]);
     const known = await Promise.all([...read].map(async (id) => [id, await readLease(id)] as const));
     ids.value = all;
     leases.value = new Map(known.filter(([, { left }]) => left >= 0));
@@ -55,21 +55,21 @@ export function Screen(): JSX.Element {
     const timer = setInterval(() => void refresh(), REFRESH_MS);
     return () => clearInterval(timer);
   }, []);
-  const { selected: chosen } = route.value;
-  const lease = [...leases.value.values()].find(({ id }) => formatLeaseId(id) === chosen);
+  const { selected } = route.value;
+  const lease = [...leases.value.values()].find(({ id }) => formatLeaseId(id) === selected);
   return (
-    <main id="main" class={chosen === undefined ? 'split leases' : 'split leases chosen'}>
+    <main id="main" class={selected === undefined ? 'split leases' : 'split leases chosen'}>
       <section class="master" aria-label={t('Leases')}>
         <Headline />
         {failure.value === undefined ? null : <ErrorMessage what={t('Failed to load leases.')} error={failure.value} />}
-        <List chosen={chosen} />
+        <List chosen={selected} />
       </section>
-      {chosen === undefined ? (
+      {selected === undefined ? (
         <section class="pane empty">
           {ids.value?.length === 0 ? null : <p>{t('Select a lease to view its keys.')}</p>}
         </section>
       ) : (
-        <LeasePane key={chosen} name={chosen} lease={lease} />
+        <LeasePane key={selected} name={selected} lease={lease} />
       )}
     </main>
   );

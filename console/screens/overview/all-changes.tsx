@@ -10,7 +10,7 @@ import { formatNumber, pluralize, t } from '../../text/text.ts';
 import './store-page.css';
 
 export function Page(): JSX.Element {
-  const { visible: shown, newerCount: newer, showNewer: show, hold } = usePausedChanges(changes.value);
+  const { visible, newerCount, showNewer, hold } = usePausedChanges(changes.value);
   return (
     <main id="main" class="pad under">
       <a class="up" href={buildHref('overview')}>
@@ -20,18 +20,18 @@ export function Page(): JSX.Element {
       <section aria-label={t('All changes')} {...hold}>
         <div class="top">
           <h1>{t('All changes')}</h1>
-          {newer === 0 ? null : (
-            <button type="button" class="link" onClick={show}>
-              {pluralize(newer, 'Show {n} new change', 'Show {n} new changes')}
+          {newerCount === 0 ? null : (
+            <button type="button" class="link" onClick={showNewer}>
+              {pluralize(newerCount, 'Show {n} new change', 'Show {n} new changes')}
             </button>
           )}
         </div>
-        {shown.length === 0 && changesState.value !== 'reading' ? (
+        {visible.length === 0 && changesState.value !== 'reading' ? (
           <p class="soft">
             {changesState.value === 'failed' ? t('Failed to load changes.') : t('Changes appear here as they happen.')}
           </p>
         ) : (
-          <List changes={shown} />
+          <List changes={visible} />
         )}
       </section>
     </main>

@@ -21,8 +21,8 @@ export interface ChartProps {
   readonly two: Series;
 }
 
-export function Chart({ title, unit, minAxisTop: least, one, two }: ChartProps): JSX.Element {
-  const top = roundUp(Math.max(least, ...[...one.values, ...two.values].map((value) => value ?? 0)));
+export function Chart({ title, unit, minAxisTop, one, two }: ChartProps): JSX.Element {
+  const top = roundUp(Math.max(minAxisTop, ...[...one.values, ...two.values].map((value) => value ?? 0)));
   const now = Date.now();
   const times = [SAMPLES, (SAMPLES * 2) / 3, SAMPLES / 3, 0].map((ago) =>
     formatTime(now - ago * SAMPLE_MS).slice(0, -3),

@@ -20,9 +20,9 @@ const PAGES: Readonly<Record<string, () => Promise<{ Page: ComponentType }>>> = 
 
 export function Screen(): JSX.Element {
   useEffect(watchFleet, []);
-  const { selected: chosen = '' } = route.value;
-  const load = Object.hasOwn(PAGES, chosen) ? PAGES[chosen] : undefined;
-  return load === undefined ? <Overview /> : <Subpage key={chosen} load={load} />;
+  const { selected = '' } = route.value;
+  const load = Object.hasOwn(PAGES, selected) ? PAGES[selected] : undefined;
+  return load === undefined ? <Overview /> : <Subpage key={selected} load={load} />;
 }
 
 function Subpage({ load }: { load: () => Promise<{ Page: ComponentType }> }): JSX.Element {

@@ -27,8 +27,8 @@ const SHOWN_CHANGES_MAX = 20;
 
 export function RecentActivity(): JSX.Element {
   const [changeToUndo, setChangeToUndo] = useState<Change>();
-  const { visible: shown, newerCount: newer, showNewer: show, hold } = usePausedChanges(userChanges.value);
-  const all = shown.slice(0, SHOWN_CHANGES_MAX);
+  const { visible, newerCount, showNewer, hold } = usePausedChanges(userChanges.value);
+  const all = visible.slice(0, SHOWN_CHANGES_MAX);
   const days = new Map<string, Change[]>();
   for (const change of all) {
     const day = formatDay(change.time);
@@ -38,9 +38,9 @@ export function RecentActivity(): JSX.Element {
     <aside class="people" aria-labelledby="people" {...hold}>
       <div class="top">
         <h2 id="people">{t('Recent activity')}</h2>
-        {newer === 0 ? null : (
-          <button type="button" class="link" onClick={show}>
-            {pluralize(newer, 'Show {n} new change', 'Show {n} new changes')}
+        {newerCount === 0 ? null : (
+          <button type="button" class="link" onClick={showNewer}>
+            {pluralize(newerCount, 'Show {n} new change', 'Show {n} new changes')}
           </button>
         )}
       </div>

@@ -127,11 +127,11 @@ function runAction(action: Action, form: FormData, onProgress: (progress: Progre
   }
 }
 
-export function ActionDialog({ prefix, request: question, onClose }: ActionDialogProps): JSX.Element {
+export function ActionDialog({ prefix, request, onClose }: ActionDialogProps): JSX.Element {
   const [action, setAction] = useState<Action>();
   const [error, setError] = useState<unknown>();
   const [progress, setProgress] = useState<Progress>();
-  const load = () => loadAction(prefix, question).then(setAction, setError);
+  const load = () => loadAction(prefix, request).then(setAction, setError);
   useEffect(() => void load(), []);
   const submit = async (form: FormData) => {
     try {
@@ -144,8 +144,8 @@ export function ActionDialog({ prefix, request: question, onClose }: ActionDialo
       setProgress(undefined);
     }
   };
-  const { kind } = question;
-  const release = kind === 'record' ? 0 : question.release;
+  const { kind } = request;
+  const release = kind === 'record' ? 0 : request.release;
   const titles = {
     promote: t('Promote release {n} to all instances?', { n: release }),
     abort: t('Abort the canary of release {n}?', { n: release }),
@@ -159,7 +159,7 @@ export function ActionDialog({ prefix, request: question, onClose }: ActionDialo
       button={buttons[kind]}
       waits={action === undefined}
       languages={ROSTERCTL_ONLY}
-      commands={(form) => getCommands(prefix, question, action, form)}
+      commands={(form) => getCommands(prefix, request, action, form)}
       onSubmit={submit}
       onClose={onClose}
     >

@@ -19,7 +19,7 @@ export interface ReleaseListProps {
   readonly ask: (question: ReleaseActionRequest) => void;
 }
 
-export function ReleaseList({ state, releases, subscribers, selected: chosen, ask }: ReleaseListProps): JSX.Element {
+export function ReleaseList({ state, releases, subscribers, selected, ask }: ReleaseListProps): JSX.Element {
   const { prefix, record } = state;
   const running = new Map<number, number>();
   for (const { runs } of subscribers) running.set(runs, (running.get(runs) ?? 0) + 1);
@@ -44,14 +44,14 @@ export function ReleaseList({ state, releases, subscribers, selected: chosen, as
       </thead>
       <tbody>
         {releases.map((release) => (
-          <tr key={release.number} class={release.number === chosen ? 'on' : ''}>
+          <tr key={release.number} class={release.number === selected ? 'on' : ''}>
             <td class="n">
               <b>{release.number}</b>
             </td>
             <td>
               <a
                 href={buildHref('releases', prefix, { release: release.number })}
-                aria-current={release.number === chosen ? 'true' : undefined}
+                aria-current={release.number === selected ? 'true' : undefined}
               >
                 {formatReleaseTitle(release, releases)}
               </a>{' '}

@@ -25,24 +25,18 @@ export interface ReleasePaneProps {
   readonly entries: Configuration['entries'] | undefined;
 }
 
-export function ReleasePane({
-  state,
-  releases,
-  subscribers,
-  selected: chosen,
-  entries,
-}: ReleasePaneProps): JSX.Element {
+export function ReleasePane({ state, releases, subscribers, selected, entries }: ReleasePaneProps): JSX.Element {
   const { prefix } = state;
-  const release = releases.find(({ number }) => number === chosen);
+  const release = releases.find(({ number }) => number === selected);
   if (release === undefined) return <section class="pad" />;
   const against = Number(route.value.query.get('against') ?? release.record.on);
-  const others = releases.filter(({ number }) => number !== chosen);
-  const isCanary = getCanaryRelease(state) === chosen;
+  const others = releases.filter(({ number }) => number !== selected);
+  const isCanary = getCanaryRelease(state) === selected;
   const isLive = isCanary && !route.value.query.has('against');
   return (
-    <section class="pad" aria-label={t('Release {n}', { n: chosen })}>
+    <section class="pad" aria-label={t('Release {n}', { n: selected })}>
       <Comparison
-        key={`${chosen} ${against}`}
+        key={`${selected} ${against}`}
         release={release}
         baseline={others.find(({ number }) => number === against)}
         others={others}
@@ -64,12 +58,12 @@ interface ComparisonProps {
   readonly entries: Configuration['entries'] | undefined;
 }
 
-function computeComparison({ prefix, release: { record }, baseline: other, entries }: ComparisonProps) {
+function computeComparison({ prefix, release: { record }, baseline, entries }: ComparisonProps) {
   if (entries === undefined) {
-    return { before: decodeValues(other?.record, prefix), after: decodeValues(record, prefix), overridden: [] };
+    return { before: decodeValues(baseline?.record, prefix), after: decodeValues(record, prefix), overridden: [] };
   }
   // Canary instances run the live keys with the changes that a promotion would make.
-  const { changes, conflicts } = planPromotion({ prefix, stable: other?.record, entries }, record);
+  const { changes, conflicts } = planPromotion({ prefix, stable: baseline?.record, entries }, record);
   const overridden = conflicts.map(({ key }) => key);
   return { before: getCurrentValues({ entries }), after: applyChanges({ entries }, changes), overridden };
 }

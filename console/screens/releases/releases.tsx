@@ -77,7 +77,7 @@ function PrefixReleases({ prefix }: { prefix: Bytes }): JSX.Element {
 /** Empty state: there are no releases at all, or none for the prefix in the URL. */
 function EmptyState(): JSX.Element {
   const [isDialogOpen, setDialogOpen] = useState(false);
-  const { selected: chosen } = route.value;
+  const { selected } = route.value;
   const { state, error } = configurationsMirror;
   if (state.value === 'failed') return <ErrorMessage what={t('Failed to load releases.')} error={error.value} />;
   if (listReadablePrefixes(CONFIGURATIONS_PREFIX).length === 0) {
@@ -93,7 +93,9 @@ function EmptyState(): JSX.Element {
         <PrefixMenu name={t('Configurations')} onNew={() => setDialogOpen(true)} />
       )}
       <h1>
-        {chosen === undefined ? t('No releases yet') : t('{prefix} has no releases', { prefix: toDisplayText(chosen) })}
+        {selected === undefined
+          ? t('No releases yet')
+          : t('{prefix} has no releases', { prefix: toDisplayText(selected) })}
       </h1>
       <p>
         {t(

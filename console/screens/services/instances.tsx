@@ -35,10 +35,10 @@ export interface InstancesProps {
   readonly isOff: boolean;
 }
 
-export function Instances({ instances, history: past, onAsk, isOff }: InstancesProps): JSX.Element {
+export function Instances({ instances, history, onAsk, isOff }: InstancesProps): JSX.Element {
   const now = useNow();
   const from = now - TIMELINE_MS;
-  const change = past.reads.find(({ byProgram, time: at }) => !byProgram && at !== undefined && at > from);
+  const change = history.reads.find(({ byProgram, time: at }) => !byProgram && at !== undefined && at > from);
   const weight = findMostCommon(instances.map(findWeight));
   const has = {
     zone: instances.some(({ zone }) => zone !== undefined),
@@ -83,7 +83,7 @@ export function Instances({ instances, history: past, onAsk, isOff }: InstancesP
                 key={instance.id}
                 {...{ instance, has, now, at, onAsk, isOff }}
                 isWeightOutlier={findWeight(instance) !== weight}
-                course={buildTimeline(instance, past, from, now)}
+                course={buildTimeline(instance, history, from, now)}
               />
             ))}
           </tbody>
@@ -118,7 +118,7 @@ interface RowProps extends Pick<InstancesProps, 'onAsk' | 'isOff'> {
   readonly course: HealthTimeline;
 }
 
-function Row({ instance, has, now, at, isWeightOutlier: isOdd, course, onAsk, isOff }: RowProps): JSX.Element {
+function Row({ instance, has, now, at, isWeightOutlier, course, onAsk, isOff }: RowProps): JSX.Element {
   const { id, keys, zone, tags, state, checks } = instance;
   const weight = findWeight(instance);
   const isOut = state === 'draining' || state === 'maintenance' || instance.isOverridePending;
@@ -167,7 +167,7 @@ function Row({ instance, has, now, at, isWeightOutlier: isOdd, course, onAsk, is
         {has.release ? <td class="release">{getInstanceVersion(instance)}</td> : null}
         {has.weight ? (
           <td class="n weight" data-label={t('Weight')}>
-            {weight === undefined ? null : <Weight {...{ instance, weight, isWeightOutlier: isOdd, onAsk, isOff }} />}
+            {weight === undefined ? null : <Weight {...{ instance, weight, isWeightOutlier, onAsk, isOff }} />}
           </td>
         ) : null}
         <td class="st">
@@ -209,8 +209,8 @@ interface WeightProps extends Pick<InstancesProps, 'onAsk' | 'isOff'> {
   readonly isWeightOutlier: boolean;
 }
 
-function Weight({ instance, weight, isWeightOutlier: isOdd, onAsk, isOff }: WeightProps): JSX.Element {
-  const look = isOdd ? 'weigh odd' : 'weigh';
+function Weight({ instance, weight, isWeightOutlier, onAsk, isOff }: WeightProps): JSX.Element {
+  const look = isWeightOutlier ? 'weigh odd' : 'weigh';
   if (onAsk === undefined || isOff) return <span class={look}>{formatNumber(weight)}</span>;
   return (
     <button

@@ -76,9 +76,9 @@ export function classifyServices(found: readonly Service[]): ClassifiedServices 
     const group = all.filter(({ traits }) => among(traits));
     return 2 * group.filter(({ traits }) => test(traits)).length < group.length;
   };
-  const isSpread = ({ hasSingleInstance: isSingle, zoneCount: zones }: Traits) => !isSingle && zones !== undefined;
-  const isSingleRare = isRare(({ hasSingleInstance: isSingle }) => isSingle);
-  const isOneZoneRare = isRare(({ zoneCount: zones }) => zones === 1, isSpread);
+  const isSpread = ({ hasSingleInstance, zoneCount }: Traits) => !hasSingleInstance && zoneCount !== undefined;
+  const isSingleRare = isRare(({ hasSingleInstance }) => hasSingleInstance);
+  const isOneZoneRare = isRare(({ zoneCount }) => zoneCount === 1, isSpread);
   const unlike: Outlier[] = [];
   const alike: Service[] = [];
   for (const { service, traits } of all) {

@@ -29,15 +29,9 @@ export interface OverrideDialogProps {
 /** Returns the node name, falling back to the address and then the ID. */
 export const getInstanceLabel = ({ node, address, id }: Instance): string => node ?? address ?? id;
 
-export function OverrideDialog({
-  name,
-  request: question,
-  instances: all,
-  onError,
-  onClose,
-}: OverrideDialogProps): JSX.Element {
-  const { kind, instances } = question;
-  const [decision, setDecision] = useState(question.state ?? 'draining');
+export function OverrideDialog({ name, request, instances: all, onError, onClose }: OverrideDialogProps): JSX.Element {
+  const { kind, instances } = request;
+  const [decision, setDecision] = useState(request.state ?? 'draining');
   const [weight, setWeight] = useState(String(instances[0]!.override.weight ?? instances[0]!.weight ?? 1));
   const [reason, setReason] = useState('');
   const buildOverride = (): Override => {
@@ -51,7 +45,7 @@ export function OverrideDialog({
   };
   return (
     <Confirm
-      {...getDialogLabels(question, name, decision)}
+      {...getDialogLabels(request, name, decision)}
       harmless={kind !== 'stop'}
       commands={() => {
         const commands = planSteps().map((step) => formatOverrideCommands(step, reason.trim()));

@@ -54,16 +54,16 @@ interface ListProps {
   readonly selected: string | undefined;
 }
 
-function GroupedServices({ all, selected: chosen }: ListProps): JSX.Element {
+function GroupedServices({ all, selected }: ListProps): JSX.Element {
   const { unlike, alike } = classifiedServices.value;
   return (
     <>
       <Group
         title={t('Needs attention')}
         entries={unlike.filter((entry) => !isHealthy(entry))}
-        {...{ all, selected: chosen }}
+        {...{ all, selected }}
       />
-      <Group title={t('Healthy, with differences')} entries={unlike.filter(isHealthy)} {...{ all, selected: chosen }} />
+      <Group title={t('Healthy, with differences')} entries={unlike.filter(isHealthy)} {...{ all, selected }} />
       {alike.length === 0 ? null : (
         <section class="part">
           <h2>
@@ -78,11 +78,11 @@ function GroupedServices({ all, selected: chosen }: ListProps): JSX.Element {
             renderChunk={(entries, at) => (
               <ul class="healthy" key={at}>
                 {entries.map(({ name, instances }) => (
-                  <li key={name} class={name === chosen ? 'on' : undefined}>
+                  <li key={name} class={name === selected ? 'on' : undefined}>
                     <a
                       class="clip"
                       href={buildHref('services', fromText(name))}
-                      aria-current={name === chosen ? 'true' : undefined}
+                      aria-current={name === selected ? 'true' : undefined}
                       title={name}
                     >
                       {name}
@@ -106,7 +106,7 @@ function Group({
   title,
   entries,
   all,
-  selected: chosen,
+  selected,
 }: ListProps & { title: string; entries: readonly Outlier[] }): JSX.Element | null {
   if (entries.length === 0) return null;
   return (
@@ -120,7 +120,7 @@ function Group({
         renderChunk={(piece, at) => (
           <ul class="odd" key={at}>
             {piece.map((entry) => (
-              <OutlierRow key={entry.service.name} entry={entry} isOpen={entry.service.name === chosen} />
+              <OutlierRow key={entry.service.name} entry={entry} isOpen={entry.service.name === selected} />
             ))}
           </ul>
         )}
@@ -145,9 +145,9 @@ interface RowProps {
   readonly children: ComponentChildren;
 }
 
-function Row({ service, isOpen, isFailing: isBroken = false, children }: RowProps): JSX.Element {
+function Row({ service, isOpen, isFailing = false, children }: RowProps): JSX.Element {
   const { name } = service;
-  const classes = [isOpen && 'on', isBroken && 'broken'].filter(Boolean).join(' ');
+  const classes = [isOpen && 'on', isFailing && 'broken'].filter(Boolean).join(' ');
   return (
     <li class={classes || undefined}>
       <a
@@ -164,7 +164,7 @@ function Row({ service, isOpen, isFailing: isBroken = false, children }: RowProp
   );
 }
 
-function Results({ all, selected: chosen, wanted: text }: ListProps & { wanted: string }): JSX.Element {
+function Results({ all, selected, wanted: text }: ListProps & { wanted: string }): JSX.Element {
   const found = useMemo(() => searchServices(all, text), [all, text]);
   return (
     <section class="part">
@@ -178,7 +178,7 @@ function Results({ all, selected: chosen, wanted: text }: ListProps & { wanted: 
         renderChunk={(entries, at) => (
           <ul class="odd" key={at}>
             {entries.map((entry) => (
-              <Row key={entry.service.name} service={entry.service} isOpen={entry.service.name === chosen}>
+              <Row key={entry.service.name} service={entry.service} isOpen={entry.service.name === selected}>
                 <MatchSummary match={entry} />
               </Row>
             ))}

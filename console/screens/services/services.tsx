@@ -19,15 +19,15 @@ import './services.css';
 export function Screen(): JSX.Element {
   useEffect(watchOverrideAuthors, []);
   useEffect(watchFleet, []);
-  const { selected: chosen } = route.value;
-  const main = usePanes(chosen);
+  const { selected } = route.value;
+  const main = usePanes(selected);
   const first = useDefaultService();
-  const name = chosen === undefined ? first : toText(chosen);
+  const name = selected === undefined ? first : toText(selected);
   return (
     <main
       ref={main}
       id="main"
-      class={chosen === undefined ? 'two services' : 'two services chosen'}
+      class={selected === undefined ? 'two services' : 'two services chosen'}
       aria-busy={isFleetLoading.value}
     >
       <section class="pad list" aria-label={t('Services')}>

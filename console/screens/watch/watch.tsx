@@ -46,14 +46,14 @@ export function Screen(): JSX.Element {
     [events.value, filterText],
   );
   // The watch starts when the screen opens, using the URL's parameters, and keeps running while another screen is open.
-  const { selected: chosen, query } = route.value;
+  const { selected, query } = route.value;
   const first = Number(query.get('from') ?? 0) || undefined;
   useEffect(() => {
     const isNew = !running.value && totalCount.value === 0 && watchNotice.value === undefined;
-    if (chosen === undefined ? isNew : chosen !== prefix.value || first !== requestedRevision.value) {
-      start(chosen ?? readableRanges.value[0]?.prefix ?? '', first);
+    if (selected === undefined ? isNew : selected !== prefix.value || first !== requestedRevision.value) {
+      start(selected ?? readableRanges.value[0]?.prefix ?? '', first);
     }
-  }, [chosen, first]);
+  }, [selected, first]);
   return (
     <main id="main" class="watch">
       <div class="lede">

@@ -38,10 +38,10 @@ export interface ApplyPlanInput {
 
 export function computeApplyPlan({
   wanted,
-  current: present,
+  current,
   owned,
   ownership,
-  shouldPrune: isPruned,
+  shouldPrune,
   contradicts,
   force,
 }: ApplyPlanInput): ApplyPlan {
@@ -61,7 +61,7 @@ export function computeApplyPlan({
   for (const pair of wanted) {
     const { key, value } = pair;
     const record = owned.get(key);
-    const change = computeChange(present.get(key), pair);
+    const change = computeChange(current.get(key), pair);
     if (change !== undefined) {
       add(change, findConflictReason(change.before, record));
       continue;
@@ -73,14 +73,14 @@ export function computeApplyPlan({
   }
   const desiredKeys = new Set(wanted.map(({ key }) => key));
   const contradicting = new Map(
-    [...present].filter(([key, pair]) => !desiredKeys.has(key) && !owned.get(key)?.written && contradicts(pair)),
+    [...current].filter(([key, pair]) => !desiredKeys.has(key) && !owned.get(key)?.written && contradicts(pair)),
   );
   for (const [key, before] of contradicting)
     add({ key, before, after: undefined }, 'contradicts the file and was not written by rosterctl apply');
   for (const [key, record] of owned) {
     if (desiredKeys.has(key) || contradicting.has(key)) continue;
-    const before = present.get(key);
-    if (before !== undefined && !isPruned(before)) {
+    const before = current.get(key);
+    if (before !== undefined && !shouldPrune(before)) {
       decision.unprunedCount++;
       if (record.pair === undefined) decision.records.push(ownership.buildRecordChange(key, record, record.hash));
       continue;

@@ -45,7 +45,7 @@ export class OwnershipStore {
     return owned;
   }
 
-  /** Builds the record update to include in the same transaction as `buildRecordChange`. */
+  /** Builds the record update to include in the same transaction as the change. */
   buildRecordOp({ key, after }: Change): RequestOp {
     const record = this.#toRecordKey(key);
     if (after === undefined) return del({ key: record });

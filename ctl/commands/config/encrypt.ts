@@ -92,7 +92,7 @@ export function addEncryptionCommands(config: Command, context: Context): void {
       const { reencrypt } = await import('./reencrypt.ts');
       await reencrypt(context, prefix, await readSecretKeys(requireKeyFile(flags)), flags.plan === true);
     });
-  // This is a separate command rather than a commander alias because only `encrypt` accepts --open.
+  // This is a separate command rather than a commander alias because only `seal` accepts --open.
   config
     .command('seal', { hidden: true })
     .description('Alias for config encrypt and config decrypt')

@@ -33,8 +33,8 @@ interface Voter {
 
 function listVoters({ members, examined }: ClusterReport): Voter[] {
   const newest = Math.max(0, ...examined.map(({ status }) => status?.raftIndex ?? 0));
-  const isHealthy = ({ status, readError: readProblem }: EndpointReport) =>
-    readProblem === undefined && status?.leader !== 0n && newest - (status?.raftAppliedIndex ?? 0) <= LAG_MAX;
+  const isHealthy = ({ status, readError }: EndpointReport) =>
+    readError === undefined && status?.leader !== 0n && newest - (status?.raftAppliedIndex ?? 0) <= LAG_MAX;
   const findHealthyEndpoint = (member: Member) =>
     examined.find((one) => one.status?.header?.member_id === member.ID && isHealthy(one)) ?? undefined;
   return members
@@ -82,8 +82,8 @@ function checkPeerConnectivity(voters: readonly Voter[]): Note[] {
 
 /** A member that falls too far behind receives a full snapshot, which must fit on disk next to its current database. */
 function checkDiskSpace(examined: readonly EndpointReport[]): Note[] {
-  return examined.flatMap(({ endpoint, readiness: reserves }) => {
-    const { diskFreeBytes, databaseBytes = 0 } = reserves ?? {};
+  return examined.flatMap(({ endpoint, readiness }) => {
+    const { diskFreeBytes, databaseBytes = 0 } = readiness ?? {};
     if (diskFreeBytes === undefined || diskFreeBytes > databaseBytes) return [];
     const text = `${endpoint} has ${humanizeBytes(diskFreeBytes)} of free disk space, less than its database size (${humanizeBytes(databaseBytes)})`;
     const remedy = 'Free up disk space. A member that falls far behind needs room for a second copy of the database.';
@@ -92,8 +92,8 @@ function checkDiskSpace(examined: readonly EndpointReport[]): Note[] {
 }
 
 function checkSnapshotAge(examined: readonly EndpointReport[], nowMs: number): Note[] {
-  const times = examined.flatMap(({ readiness: reserves }) =>
-    [reserves?.snapshotAtMs ?? [], reserves?.backupAtMs ?? []].flat(),
+  const times = examined.flatMap(({ readiness }) =>
+    [readiness?.snapshotAtMs ?? [], readiness?.backupAtMs ?? []].flat(),
   );
   const newest = Math.max(0, ...times);
   const remedy = 'Run rosterctl snapshot save FILE.';

@@ -58,7 +58,7 @@ async function doctor(context: Context, { beforeUpgrade: upgrade, production }: 
   const examination = { members, examined, given: endpoints, certificate: inspectClientCertificate(context) };
   const found: Note[] = [...collectFindings(examination), ...(upgrade ? checkUpgradeReadiness(examination) : [])];
   // If no member is readable, the findings above already explain the problem.
-  if (examined.some(({ status, readError: readProblem }) => status !== undefined && readProblem === undefined)) {
+  if (examined.some(({ status, readError }) => status !== undefined && readError === undefined)) {
     found.push(...(await checkNodes(context)), ...(await checkRollouts(context)));
   }
   const hasErrors = found.some(({ severity }) => severity === 'wrong');
@@ -83,8 +83,8 @@ async function doctor(context: Context, { beforeUpgrade: upgrade, production }: 
  * outcome, keeps the last one that served metrics, which is an advertised URL rather than a load balancer.
  */
 function dedupeEndpoints(examined: readonly EndpointReport[]): EndpointReport[] {
-  const identify = ({ endpoint, status, readError: readProblem }: EndpointReport) =>
-    status?.header ? [status.header.cluster_id, status.header.member_id, readProblem === undefined].join() : endpoint;
+  const identify = ({ endpoint, status, readError }: EndpointReport) =>
+    status?.header ? [status.header.cluster_id, status.header.member_id, readError === undefined].join() : endpoint;
   const withMetrics = examined.filter(({ problems }) => problems !== undefined);
   return [...new Map([...examined, ...withMetrics].map((one) => [identify(one), one])).values()];
 }

@@ -1,5 +1,5 @@
 /**
- * The `listFailures` command: reports unhealthy service instances with their causes, and files that cannot be written. It
+ * The `failing` command: reports unhealthy service instances with their causes, and files that cannot be written. It
  * reads only agent and renderer records (`model/`), so it works with any etcd cluster.
  */
 

@@ -93,11 +93,11 @@ const listReachableEndpoints = ({ examined }: ClusterReport) =>
   examined.flatMap(({ status, ...rest }) => (status === undefined ? [] : [{ ...rest, status }]));
 
 function checkReachability({ members, examined }: ClusterReport): Finding[] {
-  const found = examined.flatMap(({ endpoint, error: problem }) => {
-    if (problem === undefined) return [];
-    const hint = findErrorHint(problem) ?? 'check that the server is running';
+  const found = examined.flatMap(({ endpoint, error }) => {
+    if (error === undefined) return [];
+    const hint = findErrorHint(error) ?? 'check that the server is running';
     return [
-      errorFinding(`${endpoint} is unreachable: ${problem.message.replace(`${endpoint}: `, '')}`, toSentence(hint)),
+      errorFinding(`${endpoint} is unreachable: ${error.message.replace(`${endpoint}: `, '')}`, toSentence(hint)),
     ];
   });
   for (const { ID, name, clientURLs, isLearner } of members) {
@@ -229,10 +229,10 @@ function checkCertificate({ certificate: given }: ClusterReport): Finding[] {
 }
 
 function checkReads({ examined }: ClusterReport): Finding[] {
-  return examined.flatMap(({ endpoint, readError: readProblem, readMs, status }) => {
-    if (readProblem !== undefined && status?.leader !== 0n && !status?.isLearner) {
-      const hint = findErrorHint(readProblem) ?? "Check the member's log.";
-      return [errorFinding(`${endpoint} cannot serve reads: ${readProblem.message}`, toSentence(hint))];
+  return examined.flatMap(({ endpoint, readError, readMs, status }) => {
+    if (readError !== undefined && status?.leader !== 0n && !status?.isLearner) {
+      const hint = findErrorHint(readError) ?? "Check the member's log.";
+      return [errorFinding(`${endpoint} cannot serve reads: ${readError.message}`, toSentence(hint))];
     }
     if (readMs === undefined || readMs <= READ_MS_MAX) return [];
     const text = `reads from ${endpoint} take ${Math.round(readMs)} ms`;

@@ -13,8 +13,8 @@ const NODES_DENIED_MESSAGE = `cannot check nodes without read permission on ${NO
 
 /** Returns undefined if the user lacks read permission. */
 export async function readNodes(context: Context): Promise<readonly NodeStatus[] | undefined> {
-  const { records, deniedPrefixes: denied } = await readSources(context, { required: [], optional: ['nodes'] });
-  if (denied.length > 0) return undefined;
+  const { records, deniedPrefixes } = await readSources(context, { required: [], optional: ['nodes'] });
+  if (deniedPrefixes.length > 0) return undefined;
   const { nodes } = buildFleet(records);
   if (nodes.every(({ state }) => state !== 'unreachable')) return nodes;
   // Read the instances too: they show whether an agent without a node record has taken over.

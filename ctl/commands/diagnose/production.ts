@@ -77,7 +77,7 @@ function checkSetting({ members, examined }: ClusterReport, setting: keyof Produ
 }
 
 function checkBackup({ examined }: ClusterReport, nowMs: number): CheckResult {
-  const times = examined.flatMap(({ readiness: reserves }) => reserves?.backupAtMs ?? []);
+  const times = examined.flatMap(({ readiness }) => readiness?.backupAtMs ?? []);
   if (times.length === 0) return UNKNOWN_RESULT;
   const savedMs = Math.max(...times);
   if (savedMs === 0) return { result: 'fail', detail: 'none has been reported' };

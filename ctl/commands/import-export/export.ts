@@ -57,7 +57,7 @@ async function exportKeys(context: Context, args: readonly string[], flags: Expo
   let leased = 0;
   let expired = 0;
   try {
-    for await (const { kvs, remaining: left } of readPages(context.client, toPrefixRange(prefix), {
+    for await (const { kvs, remaining } of readPages(context.client, toPrefixRange(prefix), {
       ...context.call,
       revision,
     })) {
@@ -72,7 +72,7 @@ async function exportKeys(context: Context, args: readonly string[], flags: Expo
         else text += formatExportEntry(pair, written++ === 0, ttl);
       }
       await write(text);
-      bar.show(written, written + left - kvs.length, (keys) => `${keys} keys`);
+      bar.show(written, written + remaining - kvs.length, (keys) => `${keys} keys`);
     }
   } finally {
     bar.end();

@@ -138,24 +138,24 @@ async function prepareTarget(migration: Migration): Promise<number> {
   context.print(
     `Source ${from.name}: ${formatCount(sourceStatus.keys, 'key')} at revision ${sourceStatus.revision}. Target ${to.name}: ${formatCount(targetStatus.keys, 'key')}.`,
   );
-  const { position: standing } = mark;
-  const canResume = standing?.source === source && standing.revision <= sourceStatus.revision;
-  if (!canResume && !overwrite && (targetStatus.keys > 0 || standing !== undefined)) {
-    const problem = standing === undefined ? 'is not empty' : 'contains data from another unfinished migration';
+  const { position } = mark;
+  const canResume = position?.source === source && position.revision <= sourceStatus.revision;
+  if (!canResume && !overwrite && (targetStatus.keys > 0 || position !== undefined)) {
+    const problem = position === undefined ? 'is not empty' : 'contains data from another unfinished migration';
     const failure = new CommandError(`${to.name} ${problem}: nothing was changed`);
     failure.hint = 'use an empty target, or add --overwrite to change and delete its keys to match the source';
     throw failure;
   }
-  await mark.write({ source, revision: canResume ? standing.revision : 0 });
+  await mark.write({ source, revision: canResume ? position.revision : 0 });
   if (await mark.existsIn(from)) {
     await mark.remove();
     throw new CommandError(`${from.name} and ${to.name} are the same store`, Exit.BAD_ARGUMENTS);
   }
-  if (!canResume || standing.revision === 0) return 0;
+  if (!canResume || position.revision === 0) return 0;
   // A lease that is missing on the target may have expired there and taken its keys with it.
   if (from.prefix !== '' || (await leases.mirrorAll()) > 0) return 0;
-  context.print(`Resuming from revision ${standing.revision}.`);
-  return standing.revision;
+  context.print(`Resuming from revision ${position.revision}.`);
+  return position.revision;
 }
 
 async function syncAndVerify(migration: Migration, start: number, shouldWatch: boolean): Promise<void> {

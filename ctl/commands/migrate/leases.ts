@@ -71,7 +71,7 @@ export class LeaseMirror {
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const now = performance.now();
-      const due = [...this.#leases].filter(([, { nextCheckAt: dueAt }]) => dueAt <= now);
+      const due = [...this.#leases].filter(([, { nextCheckAt }]) => nextCheckAt <= now);
       await forEachConcurrently(due, ([id, lease]) =>
         withRetries(signal, () => this.#checkLease(id, lease), isStoreError),
       );

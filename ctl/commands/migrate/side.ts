@@ -84,11 +84,11 @@ export async function* readSidePairs(
   revision: number,
   prefix = side.prefix,
 ): AsyncGenerator<PairsPage, void> {
-  for await (const { kvs, remaining: left } of readPages(side.client, side.range, { ...side.call, revision })) {
+  for await (const { kvs, remaining } of readPages(side.client, side.range, { ...side.call, revision })) {
     const pairs = kvs.filter(({ key }) => !key.startsWith(MIGRATION_PREFIX));
     const renamed =
       prefix === side.prefix ? pairs : pairs.map((pair) => ({ ...pair, key: rewriteKey(side, prefix, pair.key) }));
-    yield { pairs: renamed, remaining: left };
+    yield { pairs: renamed, remaining };
   }
 }
 

@@ -76,8 +76,8 @@ export class CanaryWatch {
   /** Time without observations does not count as healthy. */
   #handlePollError(error: unknown): undefined {
     if (!isTransient(error)) throw error;
-    const { leaseLostSignal: lost, release } = this.#canary;
-    if (lost.aborted) {
+    const { leaseLostSignal, release } = this.#canary;
+    if (leaseLostSignal.aborted) {
       throw new CommandError(
         `lost contact with the cluster, so the canary for release ${release} ends when its lease expires`,
       );

@@ -117,12 +117,9 @@ export async function readFleet(context: Context, scope: FleetReadScope): Promis
  * Node records also list the services that each renderer uses, so only commands that show files warn about unreadable
  * file records.
  */
-function warnIfIncomplete(
-  context: Context,
-  { deniedPrefixes: denied, partiallyReadPrefixes: narrowed }: ReadResult,
-): void {
+function warnIfIncomplete(context: Context, { deniedPrefixes, partiallyReadPrefixes: narrowed }: ReadResult): void {
   const isRelevant = (prefix: string): boolean => prefix !== PUBLISHED_PREFIX;
-  if (denied.some(isRelevant)) warnPermissionDenied(context, denied.filter(isRelevant));
+  if (deniedPrefixes.some(isRelevant)) warnPermissionDenied(context, deniedPrefixes.filter(isRelevant));
   if (narrowed.some(isRelevant)) warnPartialResult(context, 'services');
 }
 

@@ -145,7 +145,7 @@ export class V2Client {
   }
 
   async #send(url: URL, call: V2Request, socketPath?: string): Promise<V2Response> {
-    const { credentials, tls, authorHeaders: authorship } = this.settings;
+    const { credentials, tls, authorHeaders } = this.settings;
     const body = encodeBody(call);
     const request = url.protocol === 'https:' ? secureRequest : plainRequest;
     const signals = [this.#context.io.signal];
@@ -158,7 +158,7 @@ export class V2Client {
       agent: false,
       signal: AbortSignal.any(signals),
       headers: {
-        ...(call.method !== 'GET' && authorship),
+        ...(call.method !== 'GET' && authorHeaders),
         ...(body && { 'content-type': body.type, 'content-length': Buffer.byteLength(body.text) }),
         ...(credentials && { authorization: `Basic ${base64(`${credentials.user}:${credentials.password}`)}` }),
       },

@@ -79,7 +79,7 @@ async function queryEndpoints<T>(
 }
 
 async function showStatus(context: Context, cluster: boolean): Promise<void> {
-  const { answers, lastError: failed } = await queryEndpoints(context, cluster, 'status', (endpoint) =>
+  const { answers, lastError } = await queryEndpoints(context, cluster, 'status', (endpoint) =>
     context.client.status(endpoint, context.call),
   );
   printListing(context, {
@@ -91,7 +91,7 @@ async function showStatus(context: Context, cluster: boolean): Promise<void> {
     fields: () => answers.flatMap(formatStatusFields),
     json: () => formatResultsJson(answers, ({ answer }) => `"Status":${toGoJson(StatusResponse, answer)}`),
   });
-  if (failed !== undefined) throw alreadyReportedError(failed);
+  if (lastError !== undefined) throw alreadyReportedError(lastError);
 }
 
 function formatResultsJson<T>(
@@ -176,7 +176,7 @@ function formatVersionFields({ roster }: StatusResponse): string[] {
 }
 
 async function showKvHashes(context: Context, cluster: boolean, revision: number): Promise<void> {
-  const { answers, lastError: failed } = await queryEndpoints(context, cluster, 'hash', (endpoint) =>
+  const { answers, lastError } = await queryEndpoints(context, cluster, 'hash', (endpoint) =>
     context.client.call(rpcs.hashKv, { revision }, { endpoint, ...context.call }),
   );
   printListing(context, {
@@ -194,7 +194,7 @@ async function showKvHashes(context: Context, cluster: boolean, revision: number
   });
   const explanation = await explainHashMismatch(answers, (endpoint) => fetchMemberVersion(context, endpoint));
   if (explanation !== undefined) context.warn(`hint: ${explanation}`);
-  if (failed !== undefined) throw failed;
+  if (lastError !== undefined) throw lastError;
 }
 
 interface Health {

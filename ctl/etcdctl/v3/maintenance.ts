@@ -1,4 +1,4 @@
-/** The `compact`, `alarm`, `defrag`, `move-leader` and `downgrade` commands. */
+/** The `compaction`, `alarm`, `defrag`, `move-leader` and `downgrade` commands. */
 import type { Command } from 'commander';
 import { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';

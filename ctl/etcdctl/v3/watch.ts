@@ -40,15 +40,15 @@ export function addWatchCommand(program: Command, context: Context): void {
     .description('Watches keys or prefixes and prints their events')
     .addHelpText('after', HELP)
     .action((args: string[], flags: WatchFlags) => {
-      const { argsAfterDashes: afterDashes } = context;
-      const keys = afterDashes === undefined ? args : args.slice(0, args.length - afterDashes.length);
+      const { argsAfterDashes } = context;
+      const keys = argsAfterDashes === undefined ? args : args.slice(0, args.length - argsAfterDashes.length);
       const [key, end] = [context.io.env.ETCDCTL_WATCH_KEY ?? '', context.io.env.ETCDCTL_WATCH_RANGE_END ?? ''];
       if (key === '' && end !== '') {
         throw badArgumentsError(`ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END=${goQuote(end)}`);
       }
       return flags.interactive
         ? runInteractive(context)
-        : runWatch(context, buildWatchSpec(context, keys, flags, afterDashes));
+        : runWatch(context, buildWatchSpec(context, keys, flags, argsAfterDashes));
     });
 }
 

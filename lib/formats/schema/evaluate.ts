@@ -89,30 +89,26 @@ function* evaluateCombinators(schema: Schema, rules: Keywords, subject: unknown)
 // ---- keys
 
 /** Never returns a definite match, because the other keys in the directory are unknown. */
-function evaluateKeyPath(
-  schema: Schema,
-  rules: Keywords,
-  { names, value, isAlternateSpelling: isRespelled }: KeyPath,
-): Verdict {
+function evaluateKeyPath(schema: Schema, rules: Keywords, { names, value, isAlternateSpelling }: KeyPath): Verdict {
   const name = names[0]!;
   const types = getDeclaredTypes(rules);
   const isList = schema.syntax.isListIndex(name) && types?.includes('array') !== false;
   const isMap = types?.includes('object') !== false;
-  if (!isList && !isMap) return isRespelled ? 'unknown' : unexpectedNesting(types);
+  if (!isList && !isMap) return isAlternateSpelling ? 'unknown' : unexpectedNesting(types);
   const evaluateNested = (member: Rules, rest: readonly string[], isAlternate: boolean): Verdict =>
     rest.length > 0
       ? evaluate(schema, member, new KeyPath(rest, value, isAlternate))
       : evaluateNode(schema, member, value);
-  const evaluateChild = (member: Rules) => evaluateNested(member, names.slice(1), isRespelled);
+  const evaluateChild = (member: Rules) => evaluateNested(member, names.slice(1), isAlternateSpelling);
   const { properties } = rules;
   const isDeclared = properties !== undefined && Object.hasOwn(properties, name);
   const respelled = isMap && properties !== undefined && !isDeclared ? findRelaxedMatches(properties, names) : [];
-  const nameRules = isRespelled
+  const nameRules = isAlternateSpelling
     ? { ...rules, propertyNames: true, additionalProperties: rules.additionalProperties || true }
     : rules;
   const interpretations: Verdict[] = [
     isList ? evaluateIndex(rules, Number(name), evaluateChild) : 'fits',
-    isMap && !(isRespelled && respelled.length > 0)
+    isMap && !(isAlternateSpelling && respelled.length > 0)
       ? requireAll(evaluateProperty(schema, nameRules, name, evaluateChild))
       : 'fits',
   ];

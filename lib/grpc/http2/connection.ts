@@ -279,9 +279,10 @@ export class Http2Connection {
   /** Describes the timeout that the peer has exceeded while sending its preface, a header block or a frame, if any. */
   #findExpiredTimeout(nowMs: number): string | undefined {
     const limits = this.#limits;
-    const { settingsReceived: greeted, headerBlock: block, reader } = this.#receiver;
-    if (!greeted && nowMs - this.#startedMs >= limits.prefaceTimeoutMs) return 'timeout waiting for the client preface';
-    if (block !== undefined && nowMs - block.startedMs >= limits.headerTimeoutMs) {
+    const { settingsReceived, headerBlock, reader } = this.#receiver;
+    if (!settingsReceived && nowMs - this.#startedMs >= limits.prefaceTimeoutMs)
+      return 'timeout waiting for the client preface';
+    if (headerBlock !== undefined && nowMs - headerBlock.startedMs >= limits.headerTimeoutMs) {
       return 'timeout waiting for the end of a header block';
     }
     if (!reader.hasPartialFrame || reader.frames !== this.#partialFrameIndex) {

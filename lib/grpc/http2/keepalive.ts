@@ -41,7 +41,7 @@ export class Keepalive {
     this.#pingSentMs = undefined;
   }
 
-  /** Decides how to handle an idle client. Returns `recordPing` once per idle period. */
+  /** Decides how to handle an idle client. Returns `ping` once per idle period. */
   check(nowMs: number): 'nothing' | 'ping' | 'close' {
     if (this.#pingSentMs !== undefined) {
       return nowMs - this.#pingSentMs >= this.#limits.keepaliveTimeoutMs ? 'close' : 'nothing';

@@ -41,7 +41,7 @@ export function answerService(all: readonly Endpoint[], type: string, resolve: Z
  * one.
  */
 function preferWeighted(endpoints: readonly Endpoint[], type: string): readonly Endpoint[] {
-  const weighted = endpoints.filter(({ hasZeroWeight: isWeightless }) => !isWeightless);
+  const weighted = endpoints.filter(({ hasZeroWeight }) => !hasZeroWeight);
   const addressed = weighted.filter(({ isHostname }) => !isHostname);
   const hasAnswer =
     addressed.length > 0 ? addressed.some(({ address }) => address?.type === type) : weighted.length > 0;

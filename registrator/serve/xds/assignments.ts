@@ -67,10 +67,10 @@ export class Assignments {
   get(name: string, zone: string): Any | undefined {
     const assignment = this.#byName.get(name);
     if (assignment === undefined || assignment.encodedByZone.size === 0) return undefined;
-    const { encodedByZone: encoded, usableInstances: usable, zones } = assignment;
+    const { encodedByZone, usableInstances, zones } = assignment;
     const key = zones.has(zone) ? zone : '';
-    const resource = encoded.get(key) ?? encodeEndpoints(name, buildLocalities(usable, key));
-    encoded.set(key, resource);
+    const resource = encodedByZone.get(key) ?? encodeEndpoints(name, buildLocalities(usableInstances, key));
+    encodedByZone.set(key, resource);
     return resource;
   }
 
@@ -105,19 +105,19 @@ export class Assignments {
   /** Returns whether the endpoints that clients see have changed. */
   #update(name: string, assignment: Assignment): boolean {
     if (!this.#catalog.isKnown(name)) return false;
-    const { encodedByZone: encoded } = assignment;
+    const { encodedByZone } = assignment;
     // gRPC clients connect before sending a request, so the response need not wait for the probes.
     void this.#catalog.ensureLoaded(name);
     const usable = this.#catalog
       .listGuarded(name, ({ protocol, port }) => protocol === 'tcp' && port !== 0)
       .filter(({ weight }) => weight > 0);
-    const before = encoded.get('');
+    const before = encodedByZone.get('');
     const after = encodeEndpoints(name, buildLocalities(usable, ''));
     if (before !== undefined && Buffer.compare(before.value, after.value) === 0) return false;
     assignment.usableInstances = usable;
     assignment.zones = new Set(usable.map(({ attrs }) => attrs.zone ?? ''));
-    encoded.clear();
-    encoded.set('', after);
+    encodedByZone.clear();
+    encodedByZone.set('', after);
     return true;
   }
 }

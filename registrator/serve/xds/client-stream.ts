@@ -109,8 +109,8 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
 
   /** Returns false if a subscription limit was exceeded, in which case the stream has been closed. */
   #updateSubscription(subscription: Subscription, names: readonly string[]): boolean {
-    const { requestedNames: requested } = subscription;
-    if (names.length === requested.length && names.every((name, i) => name === requested[i])) return true;
+    const { requestedNames } = subscription;
+    if (names.length === requestedNames.length && names.every((name, i) => name === requestedNames[i])) return true;
     const desired = new Set(names);
     if (desired.size > NAMES_MAX) {
       const text = `each client is limited to ${NAMES_MAX} services, but this client requested ${desired.size}`;

@@ -92,11 +92,11 @@ export class Registrations implements Source {
       const ip = this.address;
       if (ip === undefined) return;
       const context = { ...this.#context!, ownAddress: () => ip };
-      const { parsers: forms, state } = this.#options;
+      const { parsers, state } = this.#options;
       for (const entry of [...this.#entries.values()]) {
         const { request, service } = entry;
         if (service.ip === ip) continue;
-        const registration = forms[request.form]!(request.body, context, state !== undefined);
+        const registration = parsers[request.form]!(request.body, context, state !== undefined);
         if (registration.service.ip === service.ip) continue;
         this.#supersede([entry], this.#createEntry(registration, request, false), registration);
       }
@@ -156,8 +156,8 @@ export class Registrations implements Source {
 
   /** Parses a request without registering it. @throws Refusal */
   parse(form: string, body: unknown): Registration {
-    const { parsers: forms, state } = this.#options;
-    return forms[form]!(body, this.#context!, state !== undefined);
+    const { parsers, state } = this.#options;
+    return parsers[form]!(body, this.#context!, state !== undefined);
   }
 
   /**
@@ -326,9 +326,9 @@ export class Registrations implements Source {
     for (const listener of this.#listeners) listener();
   }
 
-  #drop({ service, checks, unsubscribe: forget }: Entry, next: Entry | undefined): void {
+  #drop({ service, checks, unsubscribe }: Entry, next: Entry | undefined): void {
     const name = fullName(service);
-    forget?.();
+    unsubscribe?.();
     this.#hostnames!.delete(service);
     this.#entries.delete(name);
     this.#byAlias.delete(service.consul?.id ?? '');
@@ -358,7 +358,7 @@ export class Registrations implements Source {
   }
 
   async #restore(log: Logger): Promise<void> {
-    const { state, parsers: forms } = this.#options;
+    const { state, parsers } = this.#options;
     let files: readonly SavedFile[] = [];
     try {
       files = (await state?.load()) ?? [];
@@ -375,7 +375,7 @@ export class Registrations implements Source {
     }
     for (const { file, saved } of files) {
       try {
-        const form = forms[saved?.form ?? ''];
+        const form = parsers[saved?.form ?? ''];
         if (saved === undefined || form === undefined) throw new Error('the file is corrupt');
         const entry = this.#createEntry(form(saved.body, this.#context!, true), saved, true);
         await state!.renameToService(file, fullName(entry.service));

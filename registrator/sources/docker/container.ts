@@ -218,15 +218,15 @@ export class TrackedContainer {
    * monitoring can see it.
    */
   #holdCrashed(container: ContainerInspect): boolean {
-    const { crashGraceMs: crashHoldsMs } = this.#deps;
+    const { crashGraceMs } = this.#deps;
     if (
-      crashHoldsMs === 0 ||
+      crashGraceMs === 0 ||
       this.#publishedServices.length === 0 ||
       this.#stop !== undefined ||
       !hasCrashed(container)
     )
       return false;
-    if (this.#heldUntilMs === 0) this.#heldUntilMs = Date.now() + crashHoldsMs;
+    if (this.#heldUntilMs === 0) this.#heldUntilMs = Date.now() + crashGraceMs;
     return Date.now() < this.#heldUntilMs;
   }
 

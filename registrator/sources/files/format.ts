@@ -58,7 +58,7 @@ export function parseDefinitions(fileName: string, text: string, fallback: Diale
   const isCleared = hasOnlyComments(text) || documents.some(hasEmptyList);
   if ((detected ?? fallback) === 'native')
     return { ...parseNativeDefinitions(documents), isAmbiguous: detected === undefined, isCleared };
-  const { consul, errors: faults } = parseConsulFile(data);
+  const { consul, errors } = parseConsulFile(data);
   checkCount(consul.services);
   const warnings = consul.services.flatMap(({ id, meta }) => checkAttributes(`service ${JSON.stringify(id)}`, meta));
   return {
@@ -66,7 +66,7 @@ export function parseDefinitions(fileName: string, text: string, fallback: Diale
     written: [],
     consul,
     isCleared,
-    errors: [...faults, ...findMisspelledBlocks(consul.settings)],
+    errors: [...errors, ...findMisspelledBlocks(consul.settings)],
     warnings: [...describeIgnoredSettings(consul.settings), ...warnings],
   };
 }

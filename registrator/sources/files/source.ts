@@ -113,7 +113,7 @@ export class FileSource implements Source {
   }
 
   get errors(): string[] {
-    return this.#listProblems(({ errors: faults }) => faults).map(({ subject, reason }) => `${subject}: ${reason}`);
+    return this.#listProblems(({ errors }) => errors).map(({ subject, reason }) => `${subject}: ${reason}`);
   }
 
   /**
@@ -422,20 +422,20 @@ export class FileSource implements Source {
   /** Replaces a file's services. If the file has errors, its previously defined services are kept. */
   #adopt(name: string, file: KnownFile, found: Definitions): void {
     const path = join(this.#options.folder, name);
-    const { consul, errors: faults, warnings } = found;
+    const { consul, errors, warnings } = found;
     const services = this.#resolve(found, path);
     this.#isDirty ||= (consul ?? file.consul) !== undefined;
-    file.consul = faults.length === 0 ? consul : mergePreviousDefinitions(file.consul, consul);
-    file.errors = faults;
+    file.consul = errors.length === 0 ? consul : mergePreviousDefinitions(file.consul, consul);
+    file.errors = errors;
     for (const reason of warnings) this.#log.warn({ file: path, reason }, 'part of a service file has no effect');
     const defined = new Set(services.map(fullName));
-    const isKept = file.services.map((old) => faults.length > 0 && !defined.has(fullName(old)));
+    const isKept = file.services.map((old) => errors.length > 0 && !defined.has(fullName(old)));
     const kept = file.services.filter((_, at) => isKept[at]);
     file.written = [...found.written, ...file.written.filter((_, at) => isKept[at])];
     this.#isSaved = false;
     file.services = [...services, ...kept];
-    this.#sink?.set(this.#formatGroupName(name), file.services, faults.length === 0);
-    for (const reason of faults)
+    this.#sink?.set(this.#formatGroupName(name), file.services, errors.length === 0);
+    for (const reason of errors)
       this.#log.error({ file: path, reason }, 'invalid service skipped; the other services in the file are registered');
     for (const { name: service, id } of kept) {
       this.#log.warn(

@@ -40,13 +40,7 @@ const COMMON_NAME_IGNORED_MESSAGE =
 
 /** Rejects unknown hosts, responds to OPTIONS and adds the CORS headers (etcd: embed.accessController). */
 export function accessControl(control: AccessControl): MiddlewareHandler {
-  const {
-    cors,
-    hostWhitelist,
-    onHostRejected: onRefused,
-    rejectsCrossSite: refusesOtherSites,
-    onCrossSiteRequest: onOtherSite,
-  } = control;
+  const { cors, hostWhitelist, onHostRejected, rejectsCrossSite, onCrossSiteRequest } = control;
   const matchOrigin = (sent: string | undefined) => {
     if (cors.includes('*')) return '*';
     const origin = sent === undefined ? undefined : parseOrigin(sent);
@@ -56,13 +50,13 @@ export function accessControl(control: AccessControl): MiddlewareHandler {
     if (!hostWhitelist.includes('*') && !isSecure(c.env as HttpEnvironment | undefined)) {
       const host = parseHostname(c.req.header('host') ?? new URL(c.req.url).host);
       if (!hostWhitelist.includes(host)) {
-        onRefused?.(host);
+        onHostRejected?.(host);
         return c.text(formatUnknownHostError(host), MISDIRECTED_REQUEST);
       }
     }
-    if (refusesOtherSites?.() === true && isCrossSite(c)) {
+    if (rejectsCrossSite?.() === true && isCrossSite(c)) {
       const site = c.req.header('origin') ?? 'another site';
-      onOtherSite?.(site);
+      onCrossSiteRequest?.(site);
       return c.text(formatCrossSiteError(site), 403);
     }
     const origin = matchOrigin(c.req.header('origin'));

@@ -141,10 +141,10 @@ interface Change<Res> {
 async function applyConditionally<Res extends { header?: m.ResponseHeader | undefined }>(
   localRpcs: LocalRpcClient,
   { call, key, conditions }: ChangeRequest,
-  { applyUnconditionally: plain, op, answer }: Change<Res>,
+  { applyUnconditionally, op, answer }: Change<Res>,
 ): Promise<Res> {
   const compare = buildCompares(key, conditions);
-  if (compare.length === 0) return plain();
+  if (compare.length === 0) return applyUnconditionally();
   const readBack = { ...createDefaultMessage(m.RangeRequest), key, keys_only: true };
   const result = await localRpcs.call(rpcs.txn, call, {
     compare,

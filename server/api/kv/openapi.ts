@@ -333,7 +333,7 @@ export interface OpenApiOptions {
   readonly extraPaths?: Readonly<Json>;
 }
 
-export function buildOpenApiDocument({ gateway, extraPaths: morePaths = {} }: OpenApiOptions): Json {
+export function buildOpenApiDocument({ gateway, extraPaths = {} }: OpenApiOptions): Json {
   return {
     openapi: '3.1.0',
     info: {
@@ -353,7 +353,7 @@ export function buildOpenApiDocument({ gateway, extraPaths: morePaths = {} }: Op
       '/kv/': describeRootPath(),
       ...Object.fromEntries(PROBES.map(([path, summary, type]) => [path, describeProbePath(summary, type)])),
       ...(gateway ? describeGatewayPaths() : {}),
-      ...morePaths,
+      ...extraPaths,
     },
     components: {
       schemas: SCHEMAS,

@@ -94,7 +94,7 @@ export class WatchResponder implements Responder<m.WatchResponse> {
   // ---- internal
 
   #onCreated(revision: number): void {
-    const { create, contentType, settle, timings: times } = this.#options;
+    const { create, contentType, settle, timings } = this.#options;
     const body = new StreamingBody();
     body.onDrain = () => this.#onDrained();
     body.onDisconnect = () => this.#onDisconnect();
@@ -109,7 +109,7 @@ export class WatchResponder implements Responder<m.WatchResponse> {
     settle.resolve(new Response(body.stream, { headers }));
     const from = create.start_revision > 0 ? create.start_revision : revision + 1;
     this.#sendMessage({ type: 'watching', revision, from }, from - 1);
-    this.#ticker = setInterval(() => this.#tick(), times.keepAliveMs);
+    this.#ticker = setInterval(() => this.#tick(), timings.keepAliveMs);
     this.#ticker.unref();
   }
 
@@ -165,8 +165,8 @@ export class WatchResponder implements Responder<m.WatchResponse> {
   }
 
   #onStalled(): void {
-    const { cut, timings: times } = this.#options;
-    const seconds = Math.round(times.stallMs / 1000);
+    const { cut, timings } = this.#options;
+    const seconds = Math.round(timings.stallMs / 1000);
     const error = otherError(GrpcStatus.RESOURCE_EXHAUSTED, `the client has not read any data for ${seconds} seconds`);
     const body = this.#body!;
     this.#finishWithError(body, error);
@@ -175,7 +175,7 @@ export class WatchResponder implements Responder<m.WatchResponse> {
     const timer = setTimeout(() => {
       cut();
       body.end();
-    }, times.cutMs);
+    }, timings.cutMs);
     timer.unref();
     body.onDisconnect = () => clearTimeout(timer);
     body.onDrain = () => {

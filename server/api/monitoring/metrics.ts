@@ -100,7 +100,7 @@ export function createMemberRegistry(context: RpcContext, sources: MetricsSource
 const RANGE_DURATION_HELP = 'The latency distributions of txn.Range';
 
 function registerServerMetrics(registry: Registry, context: RpcContext, sources: MetricsSources): void {
-  const { calls, leaderChanges: leaders, measurements, clientBytes, grpcBytes } = sources;
+  const { calls, leaderChanges, measurements, clientBytes, grpcBytes } = sources;
   const { gauge, counter } = createPlainMetrics(registry);
   const { node } = context;
   gauge('etcd_server_has_leader', 'Whether or not a leader exists. 1 is existence, 0 is not.', () =>
@@ -112,7 +112,7 @@ function registerServerMetrics(registry: Registry, context: RpcContext, sources:
   gauge('etcd_server_is_learner', 'Whether or not this member is a learner. 1 if is, 0 otherwise.', () =>
     context.isLearner() ? 1 : 0,
   );
-  counter('etcd_server_leader_changes_seen_total', 'The number of leader changes seen.', () => leaders.count);
+  counter('etcd_server_leader_changes_seen_total', 'The number of leader changes seen.', () => leaderChanges.count);
   gauge(
     'etcd_server_proposals_committed_total',
     'The total number of consensus proposals committed.',
@@ -225,7 +225,7 @@ function registerHealthMetrics(registry: Registry, health: HealthCounts): void {
   counter('etcd_server_health_success', 'The total number of successful health checks', () => health.successes);
   counter('etcd_server_health_failures', 'The total number of failed health checks', () => health.failures);
   gauge('etcd_server_healthcheck', 'The result of each kind of healthcheck.', ['type', 'name'], () =>
-    [...health.checks].map(({ type, name, isHealthy: well }) => ({ labels: { type, name }, value: well ? 1 : 0 })),
+    [...health.checks].map(({ type, name, isHealthy }) => ({ labels: { type, name }, value: isHealthy ? 1 : 0 })),
   );
   counter(
     'etcd_server_healthchecks_total',

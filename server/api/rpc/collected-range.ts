@@ -97,7 +97,7 @@ interface ReservedRead {
 function readAll(
   context: RpcContext,
   call: CallContext,
-  { request, reader, reservation: share }: ReservedRead,
+  { request, reader, reservation }: ReservedRead,
   done: (result: RangeResponse | ChunkedReply | RosterError) => void,
 ): void {
   const collected = new SortedPairCollector(request);
@@ -106,12 +106,12 @@ function readAll(
     let error = reader.stepEncoded(CHUNK_LIMITS, take);
     collected.endSlice();
     // Filters and larger key-value pairs can make the estimate inaccurate, so enforce the limit on the actual size.
-    if (collected.bytes > share.bytes + SMALL_READ_BYTES) error ??= readTooLargeError(share.bytes);
+    if (collected.bytes > reservation.bytes + SMALL_READ_BYTES) error ??= readTooLargeError(reservation.bytes);
     if (call.cancelled) error ??= rosterError('Canceled');
     if (error === undefined && !reader.done) return false;
     reader.held.release();
     if (error !== undefined) done(error);
-    else respond(context, call, { request, reader, reservation: share }, collected, done);
+    else respond(context, call, { request, reader, reservation }, collected, done);
     return true;
   });
 }
@@ -119,7 +119,7 @@ function readAll(
 function respond(
   context: RpcContext,
   call: CallContext,
-  { reader, reservation: share }: ReservedRead,
+  { reader, reservation }: ReservedRead,
   collected: SortedPairCollector,
   done: (result: RangeResponse | ChunkedReply) => void,
 ): void {
@@ -139,7 +139,7 @@ function respond(
     });
     if (!measured && !call.cancelled) return false;
     const [first, end] = [encode(RangeResponse, head), encode(RangeResponse, last)];
-    done(new CollectedReply(context, collected, share, { first, bytes, last: end }));
+    done(new CollectedReply(context, collected, reservation, { first, bytes, last: end }));
     return true;
   });
 }

@@ -86,10 +86,10 @@ function propose(context: RpcContext, version: string, done: UnaryCallback<m.Dow
  * cluster version.
  */
 function buildResponse(context: RpcContext, target = context.machine.membership.downgradeTarget): m.DowngradeResponse {
-  const { membership, agreedVersion: agreedRelease, store } = context.machine;
+  const { membership, agreedVersion, store } = context.machine;
   const version =
     parseRosterVersion(target) === undefined
       ? membership.clusterVersion.replace(/\.\d+$/, '')
-      : agreedRelease || FIRST_ROSTER_VERSION;
+      : agreedVersion || FIRST_ROSTER_VERSION;
   return { header: createResponseHeader(context, store.revision), version };
 }

@@ -39,10 +39,10 @@ export function createElectionMethods(inner: InnerMethods): Method[] {
 
 async function campaign(calls: InnerCalls, request: m.CampaignRequest): Promise<m.CampaignResponse> {
   const { name, value } = request;
-  const { lease, isOwned: own } = await ensureLease(calls, request.lease);
+  const { lease, isOwned } = await ensureLease(calls, request.lease);
   const prefix = `${name}/`;
   const key = buildClaimKey(prefix, lease);
-  const revoke = () => (own ? calls.revoke(lease) : Promise.resolve());
+  const revoke = () => (isOwned ? calls.revoke(lease) : Promise.resolve());
   const created = await calls
     .txn({ compare: [compareCreateRevision(key, 0)], success: [putOp(key, value, lease)], failure: [getOp({ key })] })
     .catch(async (error: unknown) => {

@@ -34,10 +34,10 @@ async function unlock(calls: InnerCalls, { key }: m.UnlockRequest): Promise<m.Un
 }
 
 async function lock(calls: InnerCalls, { name, lease: requestedLease }: m.LockRequest): Promise<m.LockResponse> {
-  const { lease, isOwned: own } = await ensureLease(calls, requestedLease);
+  const { lease, isOwned } = await ensureLease(calls, requestedLease);
   const prefix = `${name}/`;
   const key = buildClaimKey(prefix, lease);
-  const revoke = () => (own ? calls.revoke(lease) : Promise.resolve());
+  const revoke = () => (isOwned ? calls.revoke(lease) : Promise.resolve());
   const created = await calls
     .txn({
       compare: [compareCreateRevision(key, 0)],

@@ -90,14 +90,14 @@ export class ReadBudget {
    * that needs more than the whole budget gets all of it once no other read is in flight.
    */
   reserve(bytes: number, caller: Caller, done: (result: Reservation | RosterError) => void): void {
-    const { bytesMax, waitMs, queuedReadsMax: waitingMax } = this.limits;
+    const { bytesMax, waitMs, queuedReadsMax } = this.limits;
     const needed = Math.min(bytes, bytesMax);
     const share = this.share();
     if (share.grow(needed)) {
       done(share);
       return;
     }
-    if (this.#queuedReads.size >= waitingMax) {
+    if (this.#queuedReads.size >= queuedReadsMax) {
       done(tooManyReadsError());
       return;
     }

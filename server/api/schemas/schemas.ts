@@ -47,13 +47,13 @@ export class SchemaValidator {
   }
 
   readonly #needsCheck = ({ key }: WrittenPair): boolean => {
-    const { sources: texts } = this.#storedSchemas;
-    return key.startsWith(SCHEMAS_PREFIX) || (texts.size > 0 && findSchemaPrefix(key, texts) !== undefined);
+    const { sources } = this.#storedSchemas;
+    return key.startsWith(SCHEMAS_PREFIX) || (sources.size > 0 && findSchemaPrefix(key, sources) !== undefined);
   };
 
   /** Calls `done` once, with the first validation error, if any. */
   check(pairs: readonly WrittenPair[], done: ValidationCallback): void {
-    const { sources: texts } = this.#storedSchemas;
+    const { sources } = this.#storedSchemas;
     const schemas = pairs.filter(({ key }) => key.startsWith(SCHEMAS_PREFIX));
     const error = this.#checkSchemaPreconditions(schemas);
     if (error !== undefined) {
@@ -61,8 +61,8 @@ export class SchemaValidator {
       return;
     }
     const steps = schemas.map((pair) => (next: ValidationCallback) => this.#checkSchema(pair, next));
-    for (const [prefix, group] of groupBySchema(pairs, texts)) {
-      const schema = texts.get(prefix)!;
+    for (const [prefix, group] of groupBySchema(pairs, sources)) {
+      const schema = sources.get(prefix)!;
       steps.push((next) => this.#checkValues(prefix, schema, group, next));
     }
     const next: ValidationCallback = (stepError) =>
@@ -80,7 +80,7 @@ export class SchemaValidator {
       const text = `etcdserver: not capable: schemas require Roster ${SCHEMAS_SINCE} or later on every member`;
       return otherError(GrpcStatus.FAILED_PRECONDITION, text);
     }
-    const { sources: texts } = this.#storedSchemas;
+    const { sources } = this.#storedSchemas;
     const added = new Set<ByteString>();
     for (const { key, value } of schemas) {
       const prefix = key.slice(SCHEMAS_PREFIX.length);
@@ -88,8 +88,8 @@ export class SchemaValidator {
       if (problem !== undefined) return validationError(key, problem);
       if (value.length > SCHEMA_BYTES_MAX)
         return validationError(key, `schemas are limited to ${SCHEMA_BYTES_MAX / 1024} KiB`);
-      if (texts.has(prefix)) continue;
-      if (texts.size + added.add(prefix).size > SCHEMAS_MAX) {
+      if (sources.has(prefix)) continue;
+      if (sources.size + added.add(prefix).size > SCHEMAS_MAX) {
         return validationError(key, `the store is limited to ${SCHEMAS_MAX} schemas: delete an unused schema first`);
       }
     }

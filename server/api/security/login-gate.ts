@@ -59,8 +59,8 @@ export class LoginGate {
   }
 
   /** Returns the failure count after decay. */
-  #countRecentFailures({ count, lastFailureMs: atMs }: Failures): number {
-    return Math.max(0, count - (this.#clock.nowMs() - atMs) / FAILURE_INTERVAL_MS);
+  #countRecentFailures({ count, lastFailureMs }: Failures): number {
+    return Math.max(0, count - (this.#clock.nowMs() - lastFailureMs) / FAILURE_INTERVAL_MS);
   }
 }
 

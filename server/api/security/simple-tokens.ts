@@ -177,8 +177,8 @@ export class SimpleTokens implements Tokens {
   }
 }
 
-function computeLastUseMs({ reportedAtMs: reportedMs, lastUsedAtMs: usedMs }: TokenUsage): number {
-  return Math.max(reportedMs, usedMs);
+function computeLastUseMs({ reportedAtMs, lastUsedAtMs }: TokenUsage): number {
+  return Math.max(reportedAtMs, lastUsedAtMs);
 }
 
 /** Only the hash of the secret is replicated, so the log, database and backups contain no usable tokens. */

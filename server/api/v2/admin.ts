@@ -72,8 +72,8 @@ export class Admin {
     return this.renderError(result instanceof RosterError ? toAdminError(result) : result);
   }
 
-  renderError({ status, message, includesClusterId: ofCluster }: AdminError): Response {
-    const headers = { 'Content-Type': 'application/json', ...(ofCluster ? this.clusterId : {}) };
+  renderError({ status, message, includesClusterId }: AdminError): Response {
+    const headers = { 'Content-Type': 'application/json', ...(includesClusterId ? this.clusterId : {}) };
     return new Response(`{"message":${quoteJson(message)}}`, { status, headers });
   }
 }

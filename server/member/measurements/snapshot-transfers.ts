@@ -23,12 +23,12 @@ export class SnapshotTransfers {
 
   observe(direction: TransferDirection, peer: bigint, phase: SnapshotPhase): void {
     const transfers = this.#getOrCreate(direction, peer);
-    const { startedAtMs: beganMs } = transfers;
+    const { startedAtMs } = transfers;
     transfers.startedAtMs = phase === 'begun' ? performance.now() : undefined;
     if (phase === 'failed') transfers.failed++;
     if (phase !== 'complete') return;
     transfers.completed++;
-    if (beganMs !== undefined) transfers.duration.observe(performance.now() - beganMs);
+    if (startedAtMs !== undefined) transfers.duration.observe(performance.now() - startedAtMs);
   }
 
   #getOrCreate(direction: TransferDirection, peer: bigint): TransferStats {

@@ -64,8 +64,8 @@ export class AddressBook {
    */
   expire(nowMs: number): boolean {
     const { size } = this.#announcements;
-    for (const [id, { lastSeenMs: heardMs }] of this.#announcements) {
-      if (nowMs - heardMs > ANNOUNCEMENT_TTL_MS) this.#announcements.delete(id);
+    for (const [id, { lastSeenMs }] of this.#announcements) {
+      if (nowMs - lastSeenMs > ANNOUNCEMENT_TTL_MS) this.#announcements.delete(id);
     }
     return this.#announcements.size < size;
   }

@@ -118,7 +118,7 @@ export function checkHandshake(
   path: string | undefined,
   headers: IncomingHttpHeaders,
   identity: Identity,
-  { isRemoved, origin, hasLiveLeader: followsLiveLeader = false }: HandshakeState,
+  { isRemoved, origin, hasLiveLeader = false }: HandshakeState,
 ): AcceptedHandshake | RejectedHandshake {
   const lane = (Object.keys(LANE_PATHS) as Lane[]).find((name) => LANE_PATHS[name] === path);
   if (lane === undefined) return { status: 404, text: 'unknown peer connection path' };
@@ -160,7 +160,7 @@ export function checkHandshake(
       status: 409,
       text: formatForeignMessage(from),
       // Without a leader, this member itself may be the one that does not belong to the cluster.
-      ...(followsLiveLeader ? { headers: { [FOREIGN_HEADER]: formatHexId(from) } } : {}),
+      ...(hasLiveLeader ? { headers: { [FOREIGN_HEADER]: formatHexId(from) } } : {}),
     };
   }
   return { from, lane, peerUrls: parseAnnouncedUrls(headers[PEER_URLS_HEADER]) };

@@ -175,9 +175,9 @@ export class PeerLink {
     clearTimeout(this.#redialTimer);
     this.#cancelDial?.();
     this.#url = this.#urls[this.#urlIndex % this.#urls.length] ?? '';
-    const { identity, tls, limits, lane, to, getHandshakeInfo: introduction } = this.#options;
+    const { identity, tls, limits, lane, to, getHandshakeInfo } = this.#options;
     this.#cancelDial = dial(
-      { url: this.#url, lane, to, handshakeInfo: introduction() },
+      { url: this.#url, lane, to, handshakeInfo: getHandshakeInfo() },
       identity,
       tls,
       limits,
@@ -190,7 +190,7 @@ export class PeerLink {
   }
 
   #onDialFailed(failure: DialFailure): void {
-    const { lane, log, onExcluded: onVerdict } = this.#options;
+    const { lane, log, onExcluded } = this.#options;
     this.dialsFailed++;
     // Repeated failures and failures on the bulk lane are logged at debug level.
     const level = failure.text === this.#reportedFailure || lane === 'bulk' ? 'debug' : 'warn';
@@ -199,7 +199,7 @@ export class PeerLink {
     const discarded = this.#queue.clear();
     if (discarded > 0) this.#recordLoss(discarded);
     this.#scheduleRedial(false);
-    if (failure.exclusionReason !== undefined) onVerdict(failure.exclusionReason);
+    if (failure.exclusionReason !== undefined) onExcluded(failure.exclusionReason);
   }
 
   #onOpen({ socket, raw }: DialedConnection): void {

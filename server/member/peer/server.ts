@@ -177,11 +177,11 @@ export class PeerServer {
   #checkHandshake(request: IncomingMessage): AcceptedHandshake | RejectedHandshake {
     if (this.#closePromise !== undefined) return { status: 503, text: 'this member is stopping' };
     const { url, headers } = request;
-    const { identity, origin, hasLiveLeader: followsLiveLeader } = this.#options;
+    const { identity, origin, hasLiveLeader } = this.#options;
     const result = checkHandshake(url, headers, identity, {
       isRemoved: (id) => this.#removedIds.has(id),
       origin: origin?.(),
-      hasLiveLeader: followsLiveLeader?.() ?? false,
+      hasLiveLeader: hasLiveLeader?.() ?? false,
     });
     if (!('from' in result) || this.#members.has(result.from)) return result;
     const unknownPeers = [...this.#connections.values()].filter(({ from }) => !this.#members.has(from));

@@ -162,7 +162,7 @@ export class PeerTransport implements Transport {
       tls,
       log,
       onUnreachable,
-      getHandshakeInfo: introduction = () => ({ peerUrls: [], origin: undefined }),
+      getHandshakeInfo = () => ({ peerUrls: [], origin: undefined }),
     } = this.#options;
     const link = (lane: Lane) => {
       const onLoss = lane === 'stream' ? () => onUnreachable(to) : () => {};
@@ -175,7 +175,7 @@ export class PeerTransport implements Transport {
           log,
           to,
           lane,
-          getHandshakeInfo: introduction,
+          getHandshakeInfo,
           onLoss,
           onExcluded: onVerdict,
         },
@@ -187,8 +187,8 @@ export class PeerTransport implements Transport {
 
   #onExcluded(reason: ExclusionReason, reporter: bigint): void {
     if (this.#excluded || this.#closed) return;
-    const { identity, log, hasLiveLeader: followsLiveLeader, onRemoved, onForeign } = this.#options;
-    if (followsLiveLeader?.() === true) {
+    const { identity, log, hasLiveLeader, onRemoved, onForeign } = this.#options;
+    if (hasLiveLeader?.() === true) {
       const nowMs = performance.now();
       this.#conflictSinceMs ??= nowMs;
       if (nowMs - this.#conflictSinceMs < CONFLICT_GRACE_MS) return;

@@ -65,28 +65,29 @@ export function findCertificateProblems(sides: readonly ListenerTls[], nowMs: nu
 
 /** Returns undefined if the certificate is valid and not expiring soon. */
 export function findValidityProblem(
-  { flag, notBeforeMs: fromMs, notAfterMs: toMs }: CertificateValidity,
+  { flag, notBeforeMs, notAfterMs }: CertificateValidity,
   nowMs: number,
 ): Problem | undefined {
   const subject = `the certificate in --${flag}`;
   const renew = `Renew the certificate. ${RELOAD_HINT}`;
-  if (nowMs > toMs) {
+  if (nowMs > notAfterMs) {
     return {
       name: 'certificate_ended',
       severity: 'wrong',
-      text: `${subject} expired on ${formatUtcTime(toMs)}`,
+      text: `${subject} expired on ${formatUtcTime(notAfterMs)}`,
       remedy: renew,
     };
   }
-  if (nowMs < fromMs) {
-    const text = `${subject} is not valid before ${formatUtcTime(fromMs)}`;
+  if (nowMs < notBeforeMs) {
+    const text = `${subject} is not valid before ${formatUtcTime(notBeforeMs)}`;
     return { name: 'certificate_not_valid_yet', severity: 'wrong', text, remedy: 'Check the clock on this host.' };
   }
-  if (toMs - nowMs > Math.min(EXPIRY_WARNING_MS, (toMs - fromMs) * EXPIRY_WARNING_FRACTION)) return undefined;
+  if (notAfterMs - nowMs > Math.min(EXPIRY_WARNING_MS, (notAfterMs - notBeforeMs) * EXPIRY_WARNING_FRACTION))
+    return undefined;
   return {
     name: 'certificate_ends',
     severity: 'warning',
-    text: `${subject} expires on ${formatUtcTime(toMs)}`,
+    text: `${subject} expires on ${formatUtcTime(notAfterMs)}`,
     remedy: renew,
   };
 }

@@ -53,9 +53,9 @@ export function collectProblems(sources: ProblemSources, nowMs: number = Date.no
  * A member restarted at a new address announces it to the peers that it reaches, but the cluster does not persist the
  * address. If those peers stop, or the member becomes the leader, it can no longer be found.
  */
-function findMovedMembers({ members, findConnectedUrl: urlOf }: ProblemSources): Problem[] {
+function findMovedMembers({ members, findConnectedUrl }: ProblemSources): Problem[] {
   return members().flatMap(({ ID, name, peerURLs }) => {
-    const url = urlOf(ID);
+    const url = findConnectedUrl(ID);
     if (url === undefined || peerURLs.includes(url)) return [];
     const text = `member ${name} is reachable at ${url} but registered at ${peerURLs.join(', ')}; the other members will not find it after they restart`;
     const remedy = shell`Run rosterctl member update ${ID.toString(16)} --peer-urls=${url}.`;

@@ -47,10 +47,10 @@ export interface BootstrapFlags extends InitialFlags {
  * match the flags.
  */
 export async function bootstrap(flags: BootstrapFlags, fetchCluster: FetchCluster, log: Logger): Promise<Bootstrap> {
-  const { members, self: own } = resolveInitialMembers(flags);
+  const { members, self } = resolveInitialMembers(flags);
   return flags['initial-cluster-state'] === 'new'
-    ? bootstrapNewCluster(flags, members, own, fetchCluster, log)
-    : joinExistingCluster(members, own, fetchCluster, log);
+    ? bootstrapNewCluster(flags, members, self, fetchCluster, log)
+    : joinExistingCluster(members, self, fetchCluster, log);
 }
 
 /**
@@ -62,8 +62,8 @@ export function findFounders(identity: Identity, flags: InitialFlags): Bootstrap
     const peerUrls = flags['initial-advertise-peer-urls'];
     return buildFounderBootstrap(identity, [{ id: identity.memberId, name: flags.name, peerUrls }]);
   }
-  const { members, self: own } = resolveInitialMembers(flags);
-  const isOurs = own.id === identity.memberId && computeClusterId(members.map(({ id }) => id)) === identity.clusterId;
+  const { members, self } = resolveInitialMembers(flags);
+  const isOurs = self.id === identity.memberId && computeClusterId(members.map(({ id }) => id)) === identity.clusterId;
   return isOurs ? buildFounderBootstrap(identity, members) : undefined;
 }
 

@@ -45,13 +45,13 @@ export interface ForceNewClusterOptions {
  * from. Throws a RosterError on failure.
  */
 export async function forceNewCluster(options: ForceNewClusterOptions): Promise<RecoveredLog> {
-  const { wal, recovered, applied, selfId: self, directory, log } = options;
+  const { wal, recovered, applied, selfId, directory, log } = options;
   const marker = join(directory, MARKER_FILE);
   if (fs.existsSync(marker)) {
     log.warn('ignoring --force-new-cluster because it was already applied on an earlier start; remove the flag');
     return recovered;
   }
-  const forced = buildForcedEntries(recovered, applied, self);
+  const forced = buildForcedEntries(recovered, applied, selfId);
   if (forced instanceof RosterError) throw forced;
   const { entries, hardState } = forced ?? { entries: [], hardState: recovered.hardState };
   if (forced === undefined) log.warn('--force-new-cluster: this member is already the only member of its cluster');

@@ -133,7 +133,7 @@ async function openLog(
   disk: LogFiles,
   machine: StateMachine,
   { marker }: DataDir,
-  { bootstrap, founders, acceptDataLoss: acceptLoss = false, log, onProgress }: StorageOptions,
+  { bootstrap, founders, acceptDataLoss = false, log, onProgress }: StorageOptions,
 ): Promise<Pick<Storage, 'wal' | 'recovered' | 'identity' | 'isNew'>> {
   const { appliedIndex, snapshotMark } = machine;
   const read = (mark: typeof snapshotMark) =>
@@ -144,7 +144,7 @@ async function openLog(
   let found = await read(snapshotMark);
   if (found.kind === 'damaged') {
     const { identity, completeAt } = marker;
-    await replaceDamagedLog({ disk, damage: found, machine, identity, completeAt, acceptLoss, log });
+    await replaceDamagedLog({ disk, damage: found, machine, identity, completeAt, acceptLoss: acceptDataLoss, log });
     // The new log starts right after the state, whether or not that state came from a snapshot.
     found = await read(undefined);
   }

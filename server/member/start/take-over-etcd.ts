@@ -27,9 +27,9 @@ export async function takeOverEtcd(options: TakeOverEtcdOptions): Promise<void> 
     },
   });
   if (converted === undefined) return;
-  const { revision, unappliedEntries: unapplied, backupDir: kept } = converted;
+  const { revision, unappliedEntries, backupDir } = converted;
   log.warn(
-    { revision, replayed: unapplied },
-    `converted the etcd data directory. The original files are preserved in ${kept}; remove them when you no longer need them`,
+    { revision, replayed: unappliedEntries },
+    `converted the etcd data directory. The original files are preserved in ${backupDir}; remove them when you no longer need them`,
   );
 }

@@ -20,7 +20,7 @@ export interface StepOptions {
 type Step = readonly [title: string, ...commands: string[]];
 
 /** Prints explanations on separate lines, because interactive zsh does not accept inline comments. */
-export function formatSteps({ url, consulPort, upstreamsFile: upstreams, services, grpcClient }: StepOptions): string {
+export function formatSteps({ url, consulPort, upstreamsFile, services, grpcClient }: StepOptions): string {
   const [first, second] = services as readonly [DemoService, DemoService];
   const callBoth = `curl 127.0.0.1:${first.port} 127.0.0.1:${second.port}`;
   const rosterctl = [...findRosterctl(), '--endpoints', new URL(url).host].map(quoteShellWord).join(' ');
@@ -44,7 +44,7 @@ export function formatSteps({ url, consulPort, upstreamsFile: upstreams, service
     [
       `Stop ${first.name}. Roster detects the failure and updates the nginx upstream.`,
       `kill ${first.pid}`,
-      `cat ${quoteShellWord(upstreams)}`,
+      `cat ${quoteShellWord(upstreamsFile)}`,
     ],
     [
       'Find the healthy instance through the Consul API.',

@@ -152,9 +152,9 @@ async function start(signal: AbortSignal, print: PrintLine, closers: (() => Prom
   // Suggests commands only once the first services are in the rendered file.
   await Promise.race([firstServices, waitForAbort(signal)]);
   if (signal.aborted) return;
-  const { upstreamsFile: upstreams } = workspace;
+  const { upstreamsFile } = workspace;
   print(
-    `\n${formatSteps({ url, consulPort: apiPort, upstreamsFile: upstreams, services: demo.list(), grpcClient: grpc?.scriptPath })}\n`,
+    `\n${formatSteps({ url, consulPort: apiPort, upstreamsFile, services: demo.list(), grpcClient: grpc?.scriptPath })}\n`,
   );
   if (process.stdin.isTTY) print('In this terminal, press 1 or 2 to stop or restart web-1 or web-2.');
   print(`Open the console at ${url}/console/\n`);

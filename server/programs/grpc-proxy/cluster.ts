@@ -17,13 +17,9 @@ export interface ClusterProxyDeps {
   readonly registration: Pick<Registration, 'members'> | undefined;
 }
 
-export function createClusterProxyMethods({
-  upstream,
-  advertisedUrl: advertised,
-  registration,
-}: ClusterProxyDeps): Method[] {
-  if (advertised === '') return [forwardUnary(upstream, rpcs.memberList)];
-  const own = createProxyMember(hostname(), advertised);
+export function createClusterProxyMethods({ upstream, advertisedUrl, registration }: ClusterProxyDeps): Method[] {
+  if (advertisedUrl === '') return [forwardUnary(upstream, rpcs.memberList)];
+  const own = createProxyMember(hostname(), advertisedUrl);
   const listMembers = async () => {
     const registered = await registration?.members();
     // No proxy is registered yet, so list at least this one.

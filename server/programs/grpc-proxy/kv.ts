@@ -80,10 +80,10 @@ export function createKvProxyMethods(deps: KvProxyDeps): Method[] {
 }
 
 async function handleRange(deps: KvProxyDeps, call: CallContext, request: m.RangeRequest): Promise<m.RangeResponse> {
-  const { upstream, namespace, cache, revisions, enforcesOrdering: ordered } = deps;
+  const { upstream, namespace, cache, revisions, enforcesOrdering } = deps;
   const caller = identifyCaller(call);
   const nowMs = performance.now();
-  if (request.serializable && !ordered) {
+  if (request.serializable && !enforcesOrdering) {
     const cached = cache.find(caller.id, request, nowMs);
     if (cached !== undefined) return cached;
   }
@@ -91,7 +91,7 @@ async function handleRange(deps: KvProxyDeps, call: CallContext, request: m.Rang
   try {
     const floor = revisions.latest;
     let response = await forwardCall(upstream, rpcs.range, call, request);
-    if (ordered && request.serializable && (response.header?.revision ?? 0) < floor) {
+    if (enforcesOrdering && request.serializable && (response.header?.revision ?? 0) < floor) {
       // The member is behind a revision that a client has already seen: repeat the read as a linearizable one.
       response = await forwardCall(upstream, rpcs.range, call, { ...request, serializable: false });
     }

@@ -164,10 +164,15 @@ export class WatchHub {
   }
 
   #create(broadcast: Broadcast): void {
-    const { key, rangeEnd, nextRevision: next } = broadcast;
+    const { key, rangeEnd, nextRevision } = broadcast;
     this.#pendingCreates.push(broadcast);
     this.#deps.counts.created++;
-    const create = { ...createDefaultMessage(WatchCreateRequest), key, range_end: rangeEnd, start_revision: next };
+    const create = {
+      ...createDefaultMessage(WatchCreateRequest),
+      key,
+      range_end: rangeEnd,
+      start_revision: nextRevision,
+    };
     // Always request previous values and progress notifications; the proxy strips them for clients that did not ask.
     const create_request = this.#deps.namespace.watch({ ...create, prev_kv: true, progress_notify: true });
     this.#stream.send({ create_request });

@@ -117,7 +117,7 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubClient {
 
   progress(header: ResponseHeader): void {
     if (this.#parkedWatches.size > 0 || this.#pendingWatch !== undefined) return;
-    for (const { nextRevision: next } of this.#watches.values()) if (next > header.revision + 1) return;
+    for (const { nextRevision } of this.#watches.values()) if (nextRevision > header.revision + 1) return;
     this.#respond({ ...createWatchResponse(0, INVALID_WATCH_ID), header });
   }
 

@@ -33,7 +33,7 @@ export interface ClientApiDeps {
 }
 
 export function createClientApi(deps: ClientApiDeps): ClientListeners {
-  const { flags, tls, log, space, rpcs, peers, leaderChanges: leaders, measurements } = deps;
+  const { flags, tls, log, space, rpcs, peers, leaderChanges, measurements } = deps;
   const { context, methods, traffic } = rpcs;
   const { machine } = context;
   const listeners = new ClientListeners({ flags, tls, methods, log });
@@ -42,7 +42,7 @@ export function createClientApi(deps: ClientApiDeps): ClientListeners {
     calls: rpcs.counts,
     clients: rpcs.clients,
     peers,
-    leaderChanges: leaders,
+    leaderChanges,
     health,
     clientBytes: () => listeners.bytes,
     grpcBytes: () => listeners.grpcBytes,
@@ -84,7 +84,7 @@ export function createClientApi(deps: ClientApiDeps): ClientListeners {
     pprof: flags['enable-pprof'],
     gateway: flags['enable-grpc-gateway'],
     hasStrictLabels: flags['config-strict-labels'],
-    v2: flags['enable-v2'] ? { traffic: peers, leaders } : undefined,
+    v2: flags['enable-v2'] ? { traffic: peers, leaders: leaderChanges } : undefined,
     maxRequestBytes: flags['max-request-bytes'],
     console: {
       mode: flags.console,

@@ -55,7 +55,7 @@ export function writePageHeader(page: Buffer, id: number, type: number, count: n
 }
 
 /** Encodes meta page 0 or 1. */
-export function encodeMetaPage(id: number, { pageBytes, root, pages, transactionId: transaction }: Meta): Buffer {
+export function encodeMetaPage(id: number, { pageBytes, root, pages, transactionId }: Meta): Buffer {
   const page = Buffer.alloc(pageBytes);
   writePageHeader(page, id, PageType.META, 0, 0);
   const meta = page.subarray(PAGE_HEADER_BYTES);
@@ -65,7 +65,7 @@ export function encodeMetaPage(id: number, { pageBytes, root, pages, transaction
   writeUint64(meta, root, 16);
   meta.writeBigUInt64LE(NO_FREE_LIST, 32);
   writeUint64(meta, pages, 40);
-  writeUint64(meta, transaction, 48);
+  writeUint64(meta, transactionId, 48);
   meta.writeBigUInt64LE(checksum(meta), CHECKSUMMED_BYTES);
   return page;
 }

@@ -77,12 +77,7 @@ export class LmdbBackend implements Backend {
   #onClosed: ((error?: Error) => void) | undefined;
 
   /** Opens or creates the environment. Throws a RosterError that describes what is wrong with the directory. */
-  constructor({
-    directory,
-    mapBytesInitial = MAP_BYTES_INITIAL,
-    onCommit,
-    waitForSpace: waitsForRoom,
-  }: LmdbBackendOptions) {
+  constructor({ directory, mapBytesInitial = MAP_BYTES_INITIAL, onCommit, waitForSpace }: LmdbBackendOptions) {
     checkStoreDirectory(directory);
     try {
       this.#root = open<Buffer, ByteString>({
@@ -101,7 +96,7 @@ export class LmdbBackend implements Backend {
     }
     this.#file = join(directory, DATA_FILE);
     this.#onCommit = onCommit;
-    this.#waitsForSpace = waitsForRoom ?? false;
+    this.#waitsForSpace = waitForSpace ?? false;
     this.#writer = new RowWriter(this.#root, this.#tables);
   }
 
@@ -225,9 +220,9 @@ export class LmdbBackend implements Backend {
       this.#onCommit?.(performance.now() - startMs);
       if (this.#failure === undefined) {
         this.#size = undefined;
-        for (const { generation, freeLargeValues: free } of commits) {
+        for (const { generation, freeLargeValues } of commits) {
           this.#overlay.drop(generation);
-          free();
+          freeLargeValues();
         }
       }
       for (const commit of commits) commit.done(this.#failure);

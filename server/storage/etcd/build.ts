@@ -105,12 +105,12 @@ async function buildDataDir(
   const { memberId, snapshot } = head;
   const log = await readLogEntries(wal, snapshot, file.facts.index);
   const cluster = replayCluster({ file, snapDir: snap, snapshot, entries: log.entries }, options.etcdVersion);
-  const { currentMembers: current } = cluster.members;
+  const { currentMembers } = cluster.members;
   const member: EtcdMember = {
-    self: { ...(current.get(memberId) ?? createDefaultMessage(Member)), ID: memberId, isLearner: false },
-    others: [...current.values()].filter(({ ID }) => ID !== memberId),
-    removed: !current.has(memberId),
-    wasLearner: current.get(memberId)?.isLearner === true,
+    self: { ...(currentMembers.get(memberId) ?? createDefaultMessage(Member)), ID: memberId, isLearner: false },
+    others: [...currentMembers.values()].filter(({ ID }) => ID !== memberId),
+    removed: !currentMembers.has(memberId),
+    wasLearner: currentMembers.get(memberId)?.isLearner === true,
     // A follower may apply committed entries before it has written them to its log.
     index: Math.max(1, log.last.index, file.facts.index),
     term: Math.max(1, log.last.term, file.facts.term),

@@ -58,8 +58,8 @@ const INITIAL_LOG_POSITION = { index: 1, term: 1, release: '' } as const;
 const TEMPORARY_DIR = 'restore.tmp';
 /** Throws a RosterError if the snapshot or directory is unusable, and a UsageError if the flags conflict. */
 export async function restoreSnapshot(options: RestoreOptions): Promise<RestoreResult> {
-  const { members, self: own } = resolveInitialMembers(options);
-  const identity = { memberId: own.id, clusterId: computeClusterId(members.map(({ id }) => id)) };
+  const { members, self } = resolveInitialMembers(options);
+  const identity = { memberId: self.id, clusterId: computeClusterId(members.map(({ id }) => id)) };
   const target = resolve(options.dataDir);
   const file = await SnapshotFile.open(options.file, options);
   try {

@@ -102,7 +102,7 @@ class PortListener implements Listener {
     if (options.tls === undefined) {
       this.server = createNetServer({ noDelay: true }, (socket) => this.#sniff(socket));
     } else {
-      const { tls, onRejected: onRefused = () => {} } = options;
+      const { tls, onRejected = () => {} } = options;
       const secure = createTlsServer({
         tls,
         limits: {
@@ -115,7 +115,7 @@ class PortListener implements Listener {
           if (!tls.policy.nameIsUser) ignoreCommonName(socket);
           this.#onSecure(socket);
         },
-        onRejected: onRefused,
+        onRejected,
       });
       const handshakes = new HandshakeQueue((socket) => secure.emit('connection', socket), options.requests);
       this.server = createNetServer({ noDelay: true }, (socket) =>

@@ -26,7 +26,7 @@ export interface CertificateRequest {
 
 /** Issues a certificate that never outlives its issuer. Without an issuer, the certificate is self-signed. */
 export async function issueCertificate(
-  { subject, usage, hosts = [], validityDays: days }: CertificateRequest,
+  { subject, usage, hosts = [], validityDays }: CertificateRequest,
   issuer?: KeyPair,
   nowMs = Date.now(),
 ): Promise<KeyPair> {
@@ -44,7 +44,7 @@ export async function issueCertificate(
     subject: name,
     issuer: parent?.subjectName ?? name,
     notBefore: new Date(nowMs - BACKDATE_MS),
-    notAfter: new Date(Math.min(nowMs + days * DAY_MS, parent?.notAfter.getTime() ?? Number.POSITIVE_INFINITY)),
+    notAfter: new Date(Math.min(nowMs + validityDays * DAY_MS, parent?.notAfter.getTime() ?? Number.POSITIVE_INFINITY)),
     publicKey,
     signingKey: await webcrypto.subtle.importKey('pkcs8', signingKey, ALGORITHM, false, ['sign']),
     signingAlgorithm: ALGORITHM,

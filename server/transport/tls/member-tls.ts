@@ -103,12 +103,13 @@ async function ensureAutoTlsFiles(
 ): Promise<Pick<TlsPaths, 'certFile' | 'keyFile'>> {
   const directory = join(flags['data-dir'], 'fixtures', prefix === '' ? 'client' : 'peer');
   const hosts = [...new Set(urls.map((url) => resolveRequestTarget(url, '/').url.hostname.replace(/^\[|\]$/g, '')))];
-  const {
-    certFile,
-    keyFile,
-    expiresAt: madeUntil,
-  } = await ensureSelfSignedFiles(directory, hosts, flags['self-signed-cert-validity'], Date.now());
-  if (madeUntil !== undefined) log.warn({ file: certFile, 'valid-to': madeUntil }, 'created a self-signed certificate');
+  const { certFile, keyFile, expiresAt } = await ensureSelfSignedFiles(
+    directory,
+    hosts,
+    flags['self-signed-cert-validity'],
+    Date.now(),
+  );
+  if (expiresAt !== undefined) log.warn({ file: certFile, 'valid-to': expiresAt }, 'created a self-signed certificate');
   return { certFile, keyFile };
 }
 

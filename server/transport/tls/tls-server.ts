@@ -62,11 +62,7 @@ export function createTlsServer(options: TlsServerOptions): Server {
   return server;
 }
 
-function checkClient(
-  socket: TLSSocket,
-  { tls, onSecure, onRejected: onRefused }: TlsServerOptions,
-  onDone: () => void,
-): void {
+function checkClient(socket: TLSSocket, { tls, onSecure, onRejected }: TlsServerOptions, onDone: () => void): void {
   // Read now, because a destroyed socket has no address.
   const remote = getRemoteAddress(socket);
   const certificate = readClientCertificate(socket, tls);
@@ -76,7 +72,7 @@ function checkClient(
       if (!socket.destroyed) onSecure(socket);
       return;
     }
-    onRefused({ remote, reason, ...describeCertificate(certificate) });
+    onRejected({ remote, reason, ...describeCertificate(certificate) });
     socket.destroy();
   };
   const reason = checkClientCertificate(socket, certificate, tls);

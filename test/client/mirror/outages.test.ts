@@ -92,7 +92,7 @@ describe('every long-running reader', () => {
       end: () => Promise.all(USERS.map((user) => root.call(rpcs.userGrantRole, { user, role: 'root' }))),
     },
   ])('becomes stale when the cluster $fault, then recovers', async ({ cause, begin, end }) => {
-    const logged = Object.values(readers.programs).map(({ stderr: errors }) => errors.length);
+    const logged = Object.values(readers.programs).map(({ stderr }) => stderr.length);
     const faultStart = new Date();
     await begin();
     try {

@@ -30,7 +30,7 @@ interface AgentImplementation {
 }
 
 export function createConsulImplementation(binary: string): AgentImplementation {
-  const launch = async ({ node, dir, servicesDir: files, ports }: Agent, peer: Agent): Promise<TestProcess> => {
+  const launch = async ({ node, dir, servicesDir, ports }: Agent, peer: Agent): Promise<TestProcess> => {
     const config = {
       node_name: node,
       node_meta: { Rack: node },
@@ -51,13 +51,13 @@ export function createConsulImplementation(binary: string): AgentImplementation 
     };
     const file = join(dir, 'agent.json');
     await writeFile(file, JSON.stringify(config));
-    return new TestProcess(binary, ['agent', '-config-file', file, '-config-dir', files]);
+    return new TestProcess(binary, ['agent', '-config-file', file, '-config-dir', servicesDir]);
   };
   return { launch, restartSignal: 'SIGKILL', readyPath: '/v1/agent/self' };
 }
 
 export function createRosterImplementation(endpoint: string): AgentImplementation {
-  const launch = async ({ node, dir, servicesDir: files, ports }: Agent): Promise<TestProcess> =>
+  const launch = async ({ node, dir, servicesDir, ports }: Agent): Promise<TestProcess> =>
     new TestProcess(process.execPath, [
       rosterMain,
       'registrator',
@@ -79,7 +79,7 @@ export function createRosterImplementation(endpoint: string): AgentImplementatio
       '--state-dir',
       join(dir, 'state'),
       '--files',
-      files,
+      servicesDir,
       '--files-format',
       'consul',
       '--api',
@@ -135,8 +135,8 @@ export class Datacenter {
   }
 
   async #isReady(node: NodeName): Promise<boolean> {
-    const { child, stderr: errors } = this.#processes.get(node)!;
-    if (child.exitCode !== null) throw new Error(`${node} has exited:\n${errors}`);
+    const { child, stderr } = this.#processes.get(node)!;
+    if (child.exitCode !== null) throw new Error(`${node} has exited:\n${stderr}`);
     for (const path of [this.#implementation.readyPath, '/v1/session/list?consistent']) {
       const response = await this.fetch(node, path).catch(() => undefined);
       await response?.arrayBuffer();

@@ -48,7 +48,7 @@ export class NormalizingClient {
 
   async send(request: Request): Promise<NormalizedResponse> {
     const { node, method, path, body } = request;
-    const { dir, servicesDir: files, ports } = this.#datacenter.agents[node];
+    const { dir, servicesDir, ports } = this.#datacenter.agents[node];
     switch (method) {
       case 'DNS':
         return queryDns(ports.dns, path);
@@ -57,7 +57,7 @@ export class NormalizingClient {
         return { status: 'ready' };
       case 'FILE':
         await writeFile(join(dir, path), body!);
-        await rename(join(dir, path), join(files, path));
+        await rename(join(dir, path), join(servicesDir, path));
         return this.#sendHttp({ node, method: 'PUT', path: 'agent/reload' });
       default:
         return this.#sendHttp(request);

@@ -59,7 +59,7 @@ export const STATE_READS = forAllNodes('GET', [
   ...NAMES.map((name) => `health/service/${name}`),
 ]);
 
-export function listReads({ services, sessions, registered, renamedServices: renamed }: State): Request[] {
+export function listReads({ services, sessions, registered, renamedServices }: State): Request[] {
   const names = [...NAMES, 'WEB', 'none'];
   const nodes = [...NODES, ...Object.keys(EXTERNAL_NODES), 'H1', 'none'];
   const queries = ['', '?tag=primary', '?tag=v1&tag=Primary', '?node-meta=Rack:h2'];
@@ -72,7 +72,7 @@ export function listReads({ services, sessions, registered, renamedServices: ren
       ...queries.flatMap((query) => [`catalog/service/${name}${query}`, `health/service/${name}${query}`]),
       `health/service/${name}?passing`,
       `health/service/${name}?filter=Service.Meta.apiVersion==V2`,
-      `health/checks/${renamed.includes(name.toLowerCase()) ? 'none' : name}`,
+      `health/checks/${renamedServices.includes(name.toLowerCase()) ? 'none' : name}`,
       `agent/health/service/name/${name}`,
     ]),
     ...nodes.flatMap((node) => [`catalog/node/${node}`, `health/node/${node}`, `session/node/${node}`]),

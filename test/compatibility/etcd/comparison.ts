@@ -38,14 +38,14 @@ export class Comparison {
     request: object,
     etcd: RpcResult,
     roster: RpcResult,
-    { by, auth, etcdRequest: forEtcd = request }: CallContext,
+    { by, auth, etcdRequest = request }: CallContext,
   ): Difference | undefined {
     const found = {
       op,
       request: toPlainData(this.#roster, request) as Record<string, unknown>,
       by,
       auth,
-      etcd: canonicalize(this.#etcd, op, forEtcd, etcd),
+      etcd: canonicalize(this.#etcd, op, etcdRequest, etcd),
       roster: canonicalize(this.#roster, op, request, roster),
     };
     if (isDeepStrictEqual(found.etcd, found.roster)) return undefined;

@@ -220,10 +220,10 @@ describe('differences from etcd 3.4', () => {
     await servers.json.close();
   });
 
-  it.skipIf(etcd === '').each(differences)('$name', async ({ name, reproSteps: shows, transport }) => {
+  it.skipIf(etcd === '').each(differences)('$name', async ({ name, reproSteps, transport }) => {
     const pair = servers[transport ?? 'grpc'];
     const before = pair.countExplained(name);
-    await pair.run(shows);
+    await pair.run(reproSteps);
     expect(pair.countExplained(name)).toBeGreaterThan(before);
   });
 });

@@ -381,7 +381,7 @@ export class DifferentialRunner {
   async #requestProgress(stream: StreamPair): Promise<void> {
     await this.#waitForCatchUp();
     await this.#waitForWatches();
-    const watches = [...stream.live.values()].filter(({ isStartCompacted: overtaken }) => !overtaken);
+    const watches = [...stream.live.values()].filter(({ isStartCompacted }) => !isStartCompacted);
     const found = {
       watches: watches.length,
       future: watches.filter(({ future, start }) => future && start > this.#revision).length,

@@ -83,15 +83,15 @@ describe('a template that breaks', () => {
 
   it.each(Object.entries(CASES))(
     'keeps its last good version: %s',
-    async (_name, { good, brokenTemplate: broken, expectedError: says }) => {
+    async (_name, { good, brokenTemplate, expectedError }) => {
       await fixture.put({ '/up/a': '1', '/up/b': '2' });
       for (const [name, text] of Object.entries(good)) await write(name, text);
       await defineResource();
       const renderer = fixture.start();
       await expect.poll(() => readServers()).toEqual(['server 1;', 'server 2;']);
-      const [name, text] = broken;
+      const [name, text] = brokenTemplate;
       await write(name, text);
-      await expect.poll(() => renderer.status()[0]?.error?.message).toMatch(says);
+      await expect.poll(() => renderer.status()[0]?.error?.message).toMatch(expectedError);
       expect(renderer.status()[0]?.error?.message).toContain('still using the last working version');
       expect(renderer.status()[0]?.state).toBe('failed');
       await fixture.client.delete('/up/b');

@@ -129,8 +129,8 @@ export class FakeWal implements NodeWal {
   }
 
   recover(): RecoveredLog {
-    const { hardState, base: begin, entries } = this;
-    return { hardState, prevIndex: begin.index, prevTerm: begin.term, entries: [...entries] };
+    const { hardState, base, entries } = this;
+    return { hardState, prevIndex: base.index, prevTerm: base.term, entries: [...entries] };
   }
 }
 

@@ -247,16 +247,16 @@ describe('the sender', () => {
 
   it("is superseded by the next leader's offer", () => {
     const fixture = startMidTransfer();
-    const { cluster, leader, follower, otherFollower: other, held, writer } = fixture;
-    expect(cluster.deposeLeader()).toBe(other);
+    const { cluster, leader, follower, otherFollower, held, writer } = fixture;
+    expect(cluster.deposeLeader()).toBe(otherFollower);
     held.end();
     cluster.tick(3);
-    expectConverged({ cluster: { benches: [follower] } as Cluster, leader: other, follower });
+    expectConverged({ cluster: { benches: [follower] } as Cluster, leader: otherFollower, follower });
     expect(follower.machine.writer).not.toBe(writer);
     // Chunks from the first snapshot are not accepted for the second.
     cluster.deliver(...held.messages);
     cluster.heal();
-    expectConverged({ cluster, leader: other, follower });
+    expectConverged({ cluster, leader: otherFollower, follower });
     expect({ follower: countInstalls(follower), openReaders: leader.machine.openReaders }).toEqual({
       follower: 1,
       openReaders: 0,
@@ -264,10 +264,10 @@ describe('the sender', () => {
   });
 
   it('closes its reader when it loses leadership', () => {
-    const { leader, otherFollower: other } = startMidTransfer();
+    const { leader, otherFollower } = startMidTransfer();
     expect(leader.machine.openReaders).toBe(1);
-    const raft = { ...newMessage(HEARTBEAT, leader.node.id, leader.node.term + 1), from: other.node.id };
-    leader.node.step({ from: other.node.id, to: leader.node.id, raft, snapshot: 0n });
+    const raft = { ...newMessage(HEARTBEAT, leader.node.id, leader.node.term + 1), from: otherFollower.node.id };
+    leader.node.step({ from: otherFollower.node.id, to: leader.node.id, raft, snapshot: 0n });
     leader.turn();
     expect({ isLeader: leader.isLeader, openReaders: leader.machine.openReaders }).toEqual({
       isLeader: false,
@@ -558,10 +558,10 @@ describe('snapshot installation', () => {
   });
 
   it('delays later writes, and the messages that depend on them', () => {
-    const { follower, leader, otherFollower: other } = startAfterTransfer();
+    const { follower, leader, otherFollower } = startAfterTransfer();
     const term = leader.node.term + 1;
-    const raft = { ...newMessage(HEARTBEAT, follower.node.id, term), from: other.node.id };
-    follower.node.step({ from: other.node.id, to: follower.node.id, raft, snapshot: 0n });
+    const raft = { ...newMessage(HEARTBEAT, follower.node.id, term), from: otherFollower.node.id };
+    follower.node.step({ from: otherFollower.node.id, to: follower.node.id, raft, snapshot: 0n });
     follower.turn();
     expect({ writes: follower.wal.writes, sentRaft: follower.sentRaft }).toEqual({ writes: [], sentRaft: [] });
     follower.machine.finishInstall();
@@ -736,8 +736,8 @@ describe('log retention', () => {
   });
 
   it('does not hold back log release on followers', () => {
-    const { cluster, otherFollower: other } = startWithStalledFollower();
+    const { cluster, otherFollower } = startWithStalledFollower();
     cluster.tick(2);
-    expect(other.wal.released).toBe(other.machine.appliedIndex);
+    expect(otherFollower.wal.released).toBe(otherFollower.machine.appliedIndex);
   });
 });

@@ -43,8 +43,8 @@ function isInConf({ voters, voters_outgoing, learners }: ConfState, id: bigint):
 }
 
 /** Whether the node has ever been part of a configuration. False for a node that is still waiting to be added. */
-function wasMember({ id, confHistory: confs }: Member): boolean {
-  return confs.some(({ conf }) => isInConf(conf, id));
+function wasMember({ id, confHistory }: Member): boolean {
+  return confHistory.some(({ conf }) => isInConf(conf, id));
 }
 
 class Schedule {
@@ -246,7 +246,7 @@ class Schedule {
   }
 
   get #leader(): Member | undefined {
-    const leaders = this.#members.filter(({ raft, isIsolated: cut }) => raft.role === 'leader' && !cut);
+    const leaders = this.#members.filter(({ raft, isIsolated }) => raft.role === 'leader' && !isIsolated);
     return leaders.sort((a, b) => b.raft.term - a.raft.term)[0];
   }
 

@@ -53,13 +53,13 @@ function buildChaosOptions(size: number): ChaosOptions {
 }
 
 function recordReport(report: ChaosReport, size: number): void {
-  const { faultCounts: tally } = report;
-  const kinds = [...tally.byKind].map(([name, times]) => `${name} ${times}`).join(', ');
+  const { faultCounts } = report;
+  const kinds = [...faultCounts.byKind].map(([name, times]) => `${name} ${times}`).join(', ');
   const recovery = [...report.recoveryMs].sort((a, b) => a - b);
   const percentile = (p: number) =>
     (recovery[Math.min(recovery.length - 1, Math.floor(recovery.length * p))] ?? 0).toFixed(0);
   reportLines.push(
-    `${size} members of ${kind}, ${report.seconds.toFixed(0)} s: ${tally.kills} kills, ${tally.pauses} pauses, ${tally.partitions} partitions (${kinds}); the one with a disk of its own gave up ${tally.spontaneousExits} times`,
+    `${size} members of ${kind}, ${report.seconds.toFixed(0)} s: ${faultCounts.kills} kills, ${faultCounts.pauses} pauses, ${faultCounts.partitions} partitions (${kinds}); the one with a disk of its own gave up ${faultCounts.spontaneousExits} times`,
     `  ${report.acknowledged} writes acknowledged, ${report.problems.length} problems; ${report.operations} operations, an order searched for on ${report.keysSearched} keys (${report.undecidedKeys} given up)`,
     `  ${report.revisions} revisions received by each watcher over ${report.watchStreams} streams in all; ${report.compactions} compactions`,
     `  writes through every member again after p50 ${percentile(0.5)} ms, longest ${percentile(1)} ms`,

@@ -175,8 +175,7 @@ export class Cluster {
 
   async #saveLogs(dir: string): Promise<void> {
     mkdirSync(dir, { recursive: true });
-    for (const { name, config: place } of this.members)
-      await cp(place.logFile, join(dir, `${name}.log`), { force: true });
+    for (const { name, config } of this.members) await cp(config.logFile, join(dir, `${name}.log`), { force: true });
   }
 
   /**

@@ -101,7 +101,7 @@ export async function terminateLeader(cluster: Cluster): Promise<Handover> {
     await leader.waitUntilHealthy();
     stop.abort();
     const results = await Promise.all(writers);
-    const all = results.flatMap(({ ackTimesMs: acknowledgedMs }) => acknowledgedMs).sort((a, b) => a - b);
+    const all = results.flatMap(({ ackTimesMs }) => ackTimesMs).sort((a, b) => a - b);
     return {
       log,
       longestOutageMs: findLongestGap(all),

@@ -105,18 +105,20 @@ export class History {
 
 /** Compares a response with the recorded events. Returns the contradiction, if any. */
 function findContradiction(operation: Operation, timeline: Timeline): string | undefined {
-  const { key, request, reply, minRevision: floor } = operation;
+  const { key, request, reply, minRevision } = operation;
   if (request.kind === 'read') {
     if (reply === undefined) return undefined;
-    if (!request.local && reply.revision < floor) return `answered at ${reply.revision}, ${floor} was known before`;
+    if (!request.local && reply.revision < minRevision)
+      return `answered at ${reply.revision}, ${minRevision} was known before`;
     return describeMismatch(reply.observedValue, timeline, key, reply.revision);
   }
   const wroteAt = timeline.revisionOf(request.value);
-  if (wroteAt !== undefined && wroteAt <= floor) return `took effect at ${wroteAt}, ${floor} was known before`;
+  if (wroteAt !== undefined && wroteAt <= minRevision)
+    return `took effect at ${wroteAt}, ${minRevision} was known before`;
   if (reply === undefined) return undefined;
   if (request.kind === 'cas' && reply.succeeded === false) {
     if (wroteAt !== undefined) return `was refused, and took effect at ${wroteAt}`;
-    if (reply.revision < floor) return `refused at ${reply.revision}, ${floor} was known before`;
+    if (reply.revision < minRevision) return `refused at ${reply.revision}, ${minRevision} was known before`;
     return describeMismatch(reply.observedValue, timeline, key, reply.revision);
   }
   if (wroteAt === undefined) return `acknowledged at ${reply.revision}, and lost`;

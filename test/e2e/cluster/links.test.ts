@@ -44,25 +44,25 @@ async function dial(): Promise<{ socket: Socket; received: () => string; closed:
 }
 
 it('forwards bytes in both directions', async () => {
-  const { socket, received: said } = await dial();
+  const { socket, received } = await dial();
   socket.write('hello');
-  await expect.poll(said).toBe('hello');
+  await expect.poll(received).toBe('hello');
 });
 
 it('stalls one direction without losing bytes or closing the connection', async () => {
-  const { socket, received: said } = await dial();
+  const { socket, received } = await dial();
   socket.write('before ');
-  await expect.poll(said).toBe('before ');
+  await expect.poll(received).toBe('before ');
   links.set('you', 'me', { kind: 'stalled' });
   socket.write('meanwhile ');
   // Only the return direction is stalled, so the other end still receives the bytes.
   const other = sockets.find((candidate) => candidate !== socket)!;
   await expect.poll(() => other.bytesRead).toBe('before meanwhile '.length);
   await sleep(50);
-  expect(said()).toBe('before ');
+  expect(received()).toBe('before ');
   expect(socket.destroyed).toBe(false);
   links.restore('me', 'you');
-  await expect.poll(said).toBe('before meanwhile ');
+  await expect.poll(received).toBe('before meanwhile ');
 });
 
 it('delays the end of a stalled stream', async () => {
@@ -86,17 +86,17 @@ it('drops connections and rejects new ones until the link is restored', async ()
   const rejected = await dial();
   await rejected.closed;
   links.restore('me', 'you');
-  const { socket, received: said } = await dial();
+  const { socket, received } = await dial();
   socket.write('again');
-  await expect.poll(said).toBe('again');
+  await expect.poll(received).toBe('again');
 });
 
 it('delays bytes on a slow link', async () => {
-  const { socket, received: said } = await dial();
+  const { socket, received } = await dial();
   links.set('me', 'you', { kind: 'slow', delayMs: 100, bytesPerSecond: 1_000_000 });
   const started = performance.now();
   socket.write('slowly');
-  await expect.poll(said).toBe('slowly');
+  await expect.poll(received).toBe('slowly');
   expect(performance.now() - started).toBeGreaterThanOrEqual(99);
 });
 

@@ -90,7 +90,7 @@ export class Workload {
   }
 
   start(): void {
-    const { writers, sharedKeyClients: sharers } = this.#options;
+    const { writers, sharedKeyClients } = this.#options;
     const run = (work: Promise<unknown>): Promise<void> =>
       work.then(
         () => {},
@@ -100,7 +100,7 @@ export class Workload {
       );
     this.#writers = [
       ...Array.from({ length: writers }, (_, i) => run(this.#runWriter(i))),
-      ...Array.from({ length: sharers }, (_, i) => run(this.#runSharedClient(i))),
+      ...Array.from({ length: sharedKeyClients }, (_, i) => run(this.#runSharedClient(i))),
       run(this.#compact()),
     ];
     this.#watchers = this.places.map((place) => run(this.#watch(place)));
@@ -182,9 +182,9 @@ export class Workload {
   /** Final check that every watcher received every revision and that the responses are consistent with the history. */
   verify(): { problems: string[]; keys: number; undecided: number } {
     const result = this.history.check(this.timeline, (key) => key.startsWith(SHARED_PREFIX));
-    for (const { name, seenRevisionCount: seen } of this.places) {
-      if (seen !== this.timeline.size) {
-        result.problems.push(`${name} received ${seen} of ${this.timeline.size} revisions`);
+    for (const { name, seenRevisionCount } of this.places) {
+      if (seenRevisionCount !== this.timeline.size) {
+        result.problems.push(`${name} received ${seenRevisionCount} of ${this.timeline.size} revisions`);
       }
     }
     return result;

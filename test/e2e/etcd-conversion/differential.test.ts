@@ -119,13 +119,15 @@ describe.skipIf(binary === undefined)('a converted directory serves what etcd se
     const requests = new RandomRequests(etcd.endpoint, random, withV2);
     await requests.run(STEPS);
 
-    const { rootToken: root, compacted, usedV2 } = requests;
-    const { header, members } = (await callV3(etcd.endpoint, 'cluster/member/list', {}, root)).body;
+    const { rootToken, compacted, usedV2 } = requests;
+    const { header, members } = (await callV3(etcd.endpoint, 'cluster/member/list', {}, rootToken)).body;
     const others = (members as { ID: string }[])
       .map(({ ID }) => BigInt(ID))
       .filter((id) => id !== BigInt(header.member_id));
-    const revision = Number((await callV3(etcd.endpoint, 'kv/range', { key: btoa('k') }, root)).body.header.revision);
-    const expected = await captureV3State(etcd.endpoint, root, compacted, revision);
+    const revision = Number(
+      (await callV3(etcd.endpoint, 'kv/range', { key: btoa('k') }, rootToken)).body.header.revision,
+    );
+    const expected = await captureV3State(etcd.endpoint, rootToken, compacted, revision);
     const expectedNodes = withV2 ? await captureV2State(etcd.endpoint, '') : [{ dir: true }];
     const v2Index = usedV2 ? (await callV2(etcd.endpoint, 'GET', 'keys/')).index : 0;
     await etcd.kill(signal);
@@ -154,7 +156,7 @@ describe.skipIf(binary === undefined)('a converted directory serves what etcd se
 
     const roster = await startNode({ dataDir: etcd.dataDir, flags: { 'bcrypt-cost': 4 } });
     cleanups.push(() => roster.stop());
-    const token = root === '' ? '' : await login(roster.endpoint, 'root', ROOT_PASSWORD);
+    const token = rootToken === '' ? '' : await login(roster.endpoint, 'root', ROOT_PASSWORD);
     expect(await captureV3State(roster.endpoint, token, compacted, revision)).toEqual(expected);
     expectSameNodes(await captureV2State(roster.endpoint, token), expectedNodes);
     const next = Number((await callV3(roster.endpoint, 'kv/put', { key: btoa('next') }, token)).body.header.revision);

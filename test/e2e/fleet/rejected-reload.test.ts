@@ -34,18 +34,18 @@ afterEach(async () => {
 
 it('a reload that nginx rejects appears in `failing`, and --wait fails until nginx accepts it', async (context) => {
   const { nginx } = requirePeers(context, 'nginx');
-  const [port, occupied, { directory: folder }] = [await freePort(), await proxies.occupyPort(), deployment];
+  const [port, occupied, { directory }] = [await freePort(), await proxies.occupyPort(), deployment];
   deployment.write(
     'web.conf',
     `events {} http { access_log off; server { listen 127.0.0.1:${port}; return 200 old; } }`,
   );
   const main = 'daemon off; pid nginx.pid; error_log error.log;';
-  proxies.start([nginx, '-p', folder, '-e', 'error.log', '-g', main, '-c', 'web.conf']);
+  proxies.start([nginx, '-p', directory, '-e', 'error.log', '-g', main, '-c', 'web.conf']);
   await expect.poll(() => fetchBody(port)).toBe('old');
   writeResource(
     `events {} http { access_log off; server { listen 127.0.0.1:${port}; listen 127.0.0.1:${occupied.port};
       return 200 "{{range service "web"}}{{.Node}}{{end}}"; } }`,
-    `reload_pid_file = "${folder}/nginx.pid"\nconfirm_reload = "nginx"`,
+    `reload_pid_file = "${directory}/nginx.pid"\nconfirm_reload = "nginx"`,
   );
   await deployment.startRenderer('lb');
   await deployment.waitForOutput('failing', /nginx rejected the reload: \[emerg\] bind\(\) .*Address already in use/);

@@ -101,13 +101,13 @@ it('a rolling deploy with drain --wait and wait --rendered drops no requests', a
     );
 
     const [nginxPort, haproxyPort, controlPort] = [await freePort(), await freePort(), await freePort()];
-    const { directory: folder } = deployment;
+    const { directory } = deployment;
     const startRenderer = (name: string, template: string, signal: string, extraSettings = '') => {
       deployment.write(`${name}/templates/web.tmpl`, template);
-      const reload = `kill -${signal} $(cat ${folder}/${name}.proxy)`;
+      const reload = `kill -${signal} $(cat ${directory}/${name}.proxy)`;
       deployment.write(
         `${name}/conf.d/web.toml`,
-        `[template]\nsrc = "web.tmpl"\ndest = "${folder}/${name}.conf"\nreload_cmd = "${reload}"\n${extraSettings}`,
+        `[template]\nsrc = "web.tmpl"\ndest = "${directory}/${name}.conf"\nreload_cmd = "${reload}"\n${extraSettings}`,
       );
       return deployment.startRenderer(name);
     };
@@ -116,13 +116,13 @@ it('a rolling deploy with drain --wait and wait --rendered drops no requests', a
         'nginx',
         nginxTemplate(nginxPort),
         'HUP',
-        `confirm_reload = "nginx"\nnginx_pid_file = "${folder}/nginx.pid"`,
+        `confirm_reload = "nginx"\nnginx_pid_file = "${directory}/nginx.pid"`,
       ),
       startRenderer(
         'haproxy',
-        haproxyTemplate(haproxyPort, `${folder}/admin.sock`),
+        haproxyTemplate(haproxyPort, `${directory}/admin.sock`),
         'USR2',
-        `haproxy_socket = "${folder}/admin.sock"\nconfirm_reload = "haproxy"`,
+        `haproxy_socket = "${directory}/admin.sock"\nconfirm_reload = "haproxy"`,
       ),
     ]);
     await deployment.waitForOutput('service explain web', /haproxy: reload: .*nginx: reload: /s);
@@ -134,15 +134,15 @@ it('a rolling deploy with drain --wait and wait --rendered drops no requests', a
     };
     await start('nginx', nginxPort, nginx, [
       '-p',
-      folder,
+      directory,
       '-e',
       'error.log',
       '-g',
       'daemon off; pid nginx.pid;',
       '-c',
-      `${folder}/nginx.conf`,
+      `${directory}/nginx.conf`,
     ]);
-    await start('haproxy', haproxyPort, haproxy, ['-W', '-db', '-f', `${folder}/haproxy.conf`]);
+    await start('haproxy', haproxyPort, haproxy, ['-W', '-db', '-f', `${directory}/haproxy.conf`]);
     await deployment.waitForOutput('service explain web', /haproxy: up to date\n.*nginx: up to date/);
 
     let requests = 0;

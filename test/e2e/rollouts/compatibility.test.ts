@@ -61,7 +61,7 @@ describe.skipIf(!hasCommit(VERSION_0_3))('with 0.3.0', CONCURRENT_TEST_OPTIONS, 
     fleet.setFault('20', 'none');
     expect(await fleet.ctlOk(`config resume ${PREFIX} --wait`)).toContain('2 of 2 instances updated');
     expect(await fleet.fetchServedValues()).toEqual(['20', '20']);
-    for (const { process: actor } of fleet.instances) expect(actor.stderr).not.toMatch(/permission|coordinat/);
+    for (const { process } of fleet.instances) expect(process.stderr).not.toMatch(/permission|coordinat/);
   });
 
   it('a team that shares the first prefix neither halts nor delays a rollout', async (context) => {

@@ -71,7 +71,7 @@ export class Fleet {
     const fleet = new Fleet(store.endpoint);
     context.onTestFinished(async ({ task }) => {
       if (task.result?.state === 'fail')
-        for (const { name, process: actor } of fleet.instances) console.log(`${task.name}: ${name}:\n${actor.stderr}`);
+        for (const { name, process } of fleet.instances) console.log(`${task.name}: ${name}:\n${process.stderr}`);
       await fleet.#close();
       await store.stop();
     });

@@ -8,9 +8,9 @@ const PAGE = fileURLToPath(new URL('../../../docs/keys.md', import.meta.url));
 const TABLE = /(?<=<!-- Generated: .* -->\n\n)(?:\|.*\n)+/;
 const PLACEHOLDERS = { prefix: '<prefix>', service: '<service>/', node: '<node>/' };
 
-function toCells({ prefixes, scopedBy: per, read = [], readwrite = [] }: Rule): string[] {
+function toCells({ prefixes, scopedBy, read = [], readwrite = [] }: Rule): string[] {
   const keys = prefixes
-    .map((prefix) => prefix.replace(SYSTEM_PREFIX, '') + (per === undefined ? '' : PLACEHOLDERS[per]))
+    .map((prefix) => prefix.replace(SYSTEM_PREFIX, '') + (scopedBy === undefined ? '' : PLACEHOLDERS[scopedBy]))
     .map((prefix) => (prefix === '' ? 'All keys' : `\`${prefix}\``));
   return [keys, read, readwrite].map((cell) => cell.join(', '));
 }

@@ -137,9 +137,9 @@ describe('Reconciler', () => {
   });
 
   it('writes the desired state in one transaction under one lease, then writes only changes', async () => {
-    const { setDesired: want, changes } = startReconciler();
+    const { setDesired, changes } = startReconciler();
     const before = (await readContents(client, prefix)).revision;
-    await want(service('a', 1), service('b', 2), { ...service('c', 3), ip: 'fd00::1' });
+    await setDesired(service('a', 1), service('b', 2), { ...service('c', 3), ip: 'fd00::1' });
     const first = await readContents(client, prefix);
     expect(first.pairs).toEqual({
       [`${prefix}/a/h1:a:80`]: '10.0.0.1:1',
@@ -149,7 +149,7 @@ describe('Reconciler', () => {
     expect(first.revision).toBe(before + 1);
     expect(first.leases.size).toBe(1);
     expect(first.leases.has(0n)).toBe(false);
-    await want(service('a', 9), service('b', 2));
+    await setDesired(service('a', 9), service('b', 2));
     const second = await readContents(client, prefix);
     expect(second.pairs).toEqual({ [`${prefix}/a/h1:a:80`]: '10.0.0.1:9', [`${prefix}/b/h1:b:80`]: '10.0.0.1:2' });
     expect(second.revision).toBe(before + 2);
@@ -164,8 +164,8 @@ describe('Reconciler', () => {
 
   it('does not write when nothing has changed', async () => {
     const counting = createCountingClient(client);
-    const { setDesired: want, reconciler } = startReconciler({ verifyMs: 5 }, counting.client);
-    await want(service('a', 1), service('b', 2));
+    const { setDesired, reconciler } = startReconciler({ verifyMs: 5 }, counting.client);
+    await setDesired(service('a', 1), service('b', 2));
     const { revision } = await readContents(client, prefix);
     const before = counting.transactions();
     for (let i = 0; i < 10; i++) await flush(reconciler, 10_000);
@@ -174,12 +174,12 @@ describe('Reconciler', () => {
   });
 
   it('coalesces concurrent changes', async () => {
-    const { setDesired: want, reconciler } = startReconciler({ coalesceMs: 40 });
-    await want();
+    const { setDesired, reconciler } = startReconciler({ coalesceMs: 40 });
+    await setDesired();
     const { revision } = await readContents(client, prefix);
     const updates = Array.from({ length: 20 }, (_, i) => {
       reconciler.trigger();
-      return want(...Array.from({ length: i + 1 }, (_unused, n) => service(`s${n}`, n + 1)));
+      return setDesired(...Array.from({ length: i + 1 }, (_unused, n) => service(`s${n}`, n + 1)));
     });
     await Promise.all(updates);
     const after = await readContents(client, prefix);
@@ -188,21 +188,21 @@ describe('Reconciler', () => {
   });
 
   it('splits large changes into transactions that the store accepts', async () => {
-    const { setDesired: want, changes } = startReconciler();
+    const { setDesired, changes } = startReconciler();
     const many = Array.from({ length: BATCH_KEYS_MAX * 2 + 1 }, (_, i) => service(`s${i}`, i + 1));
-    await want();
+    await setDesired();
     const { revision } = await readContents(client, prefix);
-    await want(...many);
+    await setDesired(...many);
     expect((await readContents(client, prefix)).revision).toBe(revision + 3);
-    await want();
+    await setDesired();
     expect(await readContents(client, prefix)).toMatchObject({ pairs: {}, revision: revision + 6 });
     expect(changes).toHaveLength(many.length * 2);
   });
 
   it('attaches at most 1,000 keys to a lease and restores the keys of a lost lease', async () => {
-    const { setDesired: want } = startReconciler({ verifyMs: 20 });
+    const { setDesired } = startReconciler({ verifyMs: 20 });
     const many = Array.from({ length: KEYS_PER_LEASE_MAX + 1 }, (_, i) => service(`s${i}`, i + 1));
-    await want(...many);
+    await setDesired(...many);
     const first = await readContents(client, prefix);
     expect({ keys: Object.keys(first.pairs).length, leases: first.leases.size }).toEqual({
       keys: KEYS_PER_LEASE_MAX + 1,
@@ -217,8 +217,8 @@ describe('Reconciler', () => {
   });
 
   it('rewrites all keys after losing the lease, without reporting a change', async () => {
-    const { setDesired: want, changes } = startReconciler({ verifyMs: 20 });
-    await want(service('a', 1), service('b', 2));
+    const { setDesired, changes } = startReconciler({ verifyMs: 20 });
+    await setDesired(service('a', 1), service('b', 2));
     const first = await readContents(client, prefix);
     const [lease] = first.leases;
     await client.leaseRevoke(lease!);
@@ -241,40 +241,40 @@ describe('Reconciler', () => {
   ])('repairs a key that was %s, without waiting for a periodic check', async (_, damage) => {
     const relay = await startRelay(store.endpoint);
     cleanups.push(() => relay.close());
-    const { client: own, activeCount: active } = trackWatches(createClient(relay.endpoint));
-    const { setDesired: want } = startReconciler({ verifyMs: 3_600_000 }, own);
-    await want(service('a', 1), service('b', 2));
+    const { client: own, activeCount } = trackWatches(createClient(relay.endpoint));
+    const { setDesired } = startReconciler({ verifyMs: 3_600_000 }, own);
+    await setDesired(service('a', 1), service('b', 2));
     const { pairs, leases } = await readContents(client, prefix);
     const waitForRepair = () => expect.poll(() => readContents(client, prefix)).toMatchObject({ pairs, leases });
-    await expect.poll(active).toBe(2);
+    await expect.poll(activeCount).toBe(2);
     await damage(`${prefix}/a/h1:a:80`);
     await waitForRepair();
     relay.cut();
     await damage(`${prefix}/a/h1:a:80`);
     relay.restore();
     await waitForRepair();
-    await expect.poll(active).toBe(2);
+    await expect.poll(activeCount).toBe(2);
     await damage(`${prefix}/a/h1:a:80`);
     await waitForRepair();
   });
 
   it('periodically repairs keys beyond the watch limit', async () => {
-    const { client: own, activeCount: active } = trackWatches(createClient());
-    const { setDesired: want } = startReconciler({ verifyMs: 200 }, own);
-    await want(...Array.from({ length: WATCHED_KEYS_MAX + 1 }, (_, i) => service(`s${i}`, 1)));
-    await expect.poll(active).toBe(WATCHED_KEYS_MAX);
+    const { client: own, activeCount } = trackWatches(createClient());
+    const { setDesired } = startReconciler({ verifyMs: 200 }, own);
+    await setDesired(...Array.from({ length: WATCHED_KEYS_MAX + 1 }, (_, i) => service(`s${i}`, 1)));
+    await expect.poll(activeCount).toBe(WATCHED_KEYS_MAX);
     const last = `${prefix}/s${WATCHED_KEYS_MAX}/h1:s${WATCHED_KEYS_MAX}:80`;
     await client.delete(last);
     await expect.poll(() => client.get(last)).toBeDefined();
-    await want(service('s0', 1));
-    await expect.poll(active).toBe(1);
+    await setDesired(service('s0', 1));
+    await expect.poll(activeCount).toBe(1);
   });
 
   it('rate-limits repairs while another client keeps deleting a key', async () => {
-    const { client: own, activeCount: active } = trackWatches(createClient());
-    const { setDesired: want } = startReconciler({}, own);
-    await want(service('a', 1));
-    await expect.poll(active).toBe(1);
+    const { client: own, activeCount } = trackWatches(createClient());
+    const { setDesired } = startReconciler({}, own);
+    await setDesired(service('a', 1));
+    await expect.poll(activeCount).toBe(1);
     const key = `${prefix}/a/h1:a:80`;
     const startedMs = performance.now();
     for (let repairs = 0; repairs < 4; repairs++) {
@@ -285,8 +285,8 @@ describe('Reconciler', () => {
   });
 
   it('close() removes all keys in one revision', async () => {
-    const { setDesired: want, reconciler, changes } = startReconciler();
-    await want(service('a', 1), service('b', 2));
+    const { setDesired, reconciler, changes } = startReconciler();
+    await setDesired(service('a', 1), service('b', 2));
     const { revision } = await readContents(client, prefix);
     await reconciler.close();
     expect(await readContents(client, prefix)).toMatchObject({ pairs: {}, revision: revision + 1 });
@@ -379,17 +379,17 @@ describe('Reconciler', () => {
       const taken = `${prefix}/a/h1:a:80`;
       const others = [`${prefix}/web/h2:web-1:80`, `${prefix}/web/static`];
       for (const key of [mine, taken, ...others]) await client.put(key, '10.0.0.1:1');
-      const { setDesired: want, markComplete: known } = startReconciler({ sweepUnleased });
-      await want(service('a', 1));
-      known();
-      await want(service('a', 1));
+      const { setDesired, markComplete } = startReconciler({ sweepUnleased });
+      await setDesired(service('a', 1));
+      markComplete();
+      await setDesired(service('a', 1));
       const remaining = sweepUnleased ? [taken, ...others] : [taken, mine, ...others];
       expect(Object.keys((await readContents(client, prefix)).pairs).sort()).toEqual(remaining.sort());
     },
   );
 
   it('logs the actual service state when the layout includes services that are not up', async () => {
-    const { setDesired: want, log } = startReconciler({ layouts: [parseLayout(`json:${prefix}`)] });
+    const { setDesired, log } = startReconciler({ layouts: [parseLayout(`json:${prefix}`)] });
     const shop = service('shop', 1);
     for (const next of [
       { ...shop, state: 'starting' },
@@ -400,8 +400,8 @@ describe('Reconciler', () => {
       { ...shop, tags: ['new'] },
       { ...shop, port: 2 },
     ] as const)
-      await want(next);
-    await want();
+      await setDesired(next);
+    await setDesired();
     expect(log.lines.filter((line) => line.startsWith('info service'))).toEqual([
       'info service starting',
       'info service up',
@@ -418,8 +418,8 @@ describe('Reconciler', () => {
     it('retries at startup until the store responds', async () => {
       const relay = await startRelay(store.endpoint, false);
       cleanups.push(() => relay.close());
-      const { setDesired: want, log } = startReconciler({}, createClient(relay.endpoint));
-      void want(service('a', 1));
+      const { setDesired, log } = startReconciler({}, createClient(relay.endpoint));
+      void setDesired(service('a', 1));
       await eventually('a warning', () => log.lines.some((line) => line.startsWith('warn')));
       relay.restore();
       await eventually('registered', async () => Object.keys((await readContents(client, prefix)).pairs).length === 1);
@@ -428,10 +428,10 @@ describe('Reconciler', () => {
     it('writes changes made during an outage once the store recovers', async () => {
       const relay = await startRelay(store.endpoint);
       cleanups.push(() => relay.close());
-      const { setDesired: want, log } = startReconciler({}, createClient(relay.endpoint));
-      await want(service('a', 1), service('b', 2));
+      const { setDesired, log } = startReconciler({}, createClient(relay.endpoint));
+      await setDesired(service('a', 1), service('b', 2));
       relay.cut();
-      void want(service('b', 3), service('c', 4));
+      void setDesired(service('b', 3), service('c', 4));
       await eventually('a warning', () => log.lines.some((line) => line.startsWith('warn')));
       relay.restore();
       const expected = { [`${prefix}/b/h1:b:80`]: '10.0.0.1:3', [`${prefix}/c/h1:c:80`]: '10.0.0.1:4' };
@@ -443,8 +443,8 @@ describe('Reconciler', () => {
     it('re-registers all services after an outage longer than the TTL', async () => {
       const relay = await startRelay(store.endpoint);
       cleanups.push(() => relay.close());
-      const { setDesired: want } = startReconciler({ ttlSeconds: 1 }, createClient(relay.endpoint));
-      await want(service('a', 1));
+      const { setDesired } = startReconciler({ ttlSeconds: 1 }, createClient(relay.endpoint));
+      await setDesired(service('a', 1));
       relay.cut();
       await eventually('expired', async () => Object.keys((await readContents(client, prefix)).pairs).length === 0);
       relay.restore();
@@ -455,8 +455,8 @@ describe('Reconciler', () => {
       const server = await startRoster();
       cleanups.push(() => server.stop());
       const storeClient = createClient(server.endpoint);
-      const { setDesired: want, reconciler } = startReconciler({ ttlSeconds: 5 }, storeClient);
-      await want(service('a', 1));
+      const { setDesired, reconciler } = startReconciler({ ttlSeconds: 5 }, storeClient);
+      await setDesired(service('a', 1));
       const kept = await new KeptKey(storeClient, `${prefix}/kept`, 'x', { ttlSeconds: 5 }).start();
       kept.on('problem', () => {});
       cleanups.push(() => kept.close());
@@ -474,8 +474,8 @@ describe('Reconciler', () => {
     it('logs the unreachable cluster first and the lost lease later', async () => {
       const relay = await startRelay(store.endpoint);
       cleanups.push(() => relay.close());
-      const { setDesired: want, log, reconciler } = startReconciler({ ttlSeconds: 10 }, createClient(relay.endpoint));
-      await want(service('a', 1));
+      const { setDesired, log, reconciler } = startReconciler({ ttlSeconds: 10 }, createClient(relay.endpoint));
+      await setDesired(service('a', 1));
       log.lines.length = 0;
       relay.cut();
       await eventually('a line', () => log.lines.length > 0);
@@ -498,12 +498,8 @@ describe('Reconciler', () => {
     it('close() gives up after a timeout', async () => {
       const relay = await startRelay(store.endpoint);
       cleanups.push(() => relay.close());
-      const {
-        setDesired: want,
-        reconciler,
-        log,
-      } = startReconciler({ callTimeoutMs: 100 }, createClient(relay.endpoint));
-      await want(service('a', 1));
+      const { setDesired, reconciler, log } = startReconciler({ callTimeoutMs: 100 }, createClient(relay.endpoint));
+      await setDesired(service('a', 1));
       relay.cut();
       await reconciler.close();
       expect(log.lines).toContain("warn cannot remove this agent's keys; they will expire with their lease");
@@ -522,15 +518,15 @@ describe('Reconciler', () => {
         };
       },
     });
-    const { setDesired: want, changes } = startReconciler({}, lossy);
-    await want();
+    const { setDesired, changes } = startReconciler({}, lossy);
+    await setDesired();
     responsesToDrop = 1;
-    await want(service('a', 1));
+    await setDesired(service('a', 1));
     expect((await readContents(client, prefix)).pairs).toEqual({ [`${prefix}/a/h1:a:80`]: '10.0.0.1:1' });
     responsesToDrop = 1;
-    const pending = want(service('a', 1), service('b', 2));
+    const pending = setDesired(service('a', 1), service('b', 2));
     await eventually('the loss', () => responsesToDrop === 0);
-    await want(service('a', 1));
+    await setDesired(service('a', 1));
     await pending;
     expect((await readContents(client, prefix)).pairs).toEqual({ [`${prefix}/a/h1:a:80`]: '10.0.0.1:1' });
     expect(changes[0]).toBe('up a 10.0.0.1:1');

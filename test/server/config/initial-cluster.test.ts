@@ -17,9 +17,9 @@ describe('parseInitialCluster()', () => {
 
 describe('resolveInitialMembers()', () => {
   it('returns only this member by default', () => {
-    const { members, self: own } = read();
-    expect(members).toEqual([own]);
-    expect(own).toEqual({ id: 0x8e9e05c52164694dn, name: 'default', peerUrls: ['http://localhost:2380'] });
+    const { members, self } = read();
+    expect(members).toEqual([self]);
+    expect(self).toEqual({ id: 0x8e9e05c52164694dn, name: 'default', peerUrls: ['http://localhost:2380'] });
   });
 
   it('computes the same IDs on every member', () => {

@@ -176,8 +176,10 @@ describe('StateCheck', () => {
     const conf = { ...two.confState, voters: [1n] };
     expect(() => check.onInstall(2n, { ...point, conf }, two)).toThrow(/was told 1/);
     check.onInstall(2n, point, two);
-    const { entries, entriesByRequestId: byRequest, installedStates: installs } = check;
-    expect(() => new Replay(entries, byRequest, installs)).toThrow(/the snapshot at 1 that 2 installed has b 2 1/);
+    const { entries, entriesByRequestId, installedStates } = check;
+    expect(() => new Replay(entries, entriesByRequestId, installedStates)).toThrow(
+      /the snapshot at 1 that 2 installed has b 2 1/,
+    );
     two.apply(2, 1, request({ put: buildPut('c', '1') }));
     applyAndRecord(check, 1n, one, request({ put: buildPut('a', '2') }));
     expect(() => check.onInstall(2n, { ...point, index: 2 }, two)).toThrow(/after entry 2 2 is at/);

@@ -55,10 +55,10 @@ function buildEventList(steps: readonly Step[]): HistoryEvent {
   times.sort((a, b) => (a.at === b.at ? a.order - b.order : a.at - b.at));
   const head: HistoryEvent = { step: -1, end: undefined, before: undefined, after: undefined };
   let last = head;
-  for (const { event: moment } of times) {
-    last.after = moment;
-    moment.before = last;
-    last = moment;
+  for (const { event } of times) {
+    last.after = event;
+    event.before = last;
+    last = event;
   }
   return head;
 }
@@ -146,7 +146,7 @@ class LinearizationSearch {
     return candidates.length;
   }
 
-  #undo({ value, candidates, chosenIndex: chosenIndex }: Choice): void {
+  #undo({ value, candidates, chosenIndex }: Choice): void {
     const event = candidates[chosenIndex]!;
     relink(event.end!);
     relink(event);

@@ -258,13 +258,13 @@ export class Member {
 
   /** Opens the state and the log, mirroring server/member/start/open-storage.ts. */
   #open(): void {
-    const { stateStorage: place, log } = this.disks;
+    const { stateStorage, log } = this.disks;
     const { commitMs, checkpointMs } = this.#host.settings;
     const defer = (task: () => void) => this.#deferCommit(task);
-    const backend = new MemoryBackend(defer, place.disk);
+    const backend = new MemoryBackend(defer, stateStorage.disk);
     const machine = createStateMachine({
       backend,
-      staging: new MemoryStaging(place, defer),
+      staging: new MemoryStaging(stateStorage, defer),
       clock: { nowMs: () => this.clockMs },
       limits: {
         minTtlSeconds: 1,

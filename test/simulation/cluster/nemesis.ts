@@ -205,8 +205,8 @@ export class Nemesis {
   #stop(member: Member): boolean {
     if (member.node === undefined || member.paused) return false;
     member.stop();
-    const { incarnation: run } = member;
-    this.#host.time.schedule(STOP_MS_MAX, () => member.incarnation === run && member.crash(false));
+    const { incarnation } = member;
+    this.#host.time.schedule(STOP_MS_MAX, () => member.incarnation === incarnation && member.crash(false));
     return true;
   }
 

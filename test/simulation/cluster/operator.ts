@@ -140,14 +140,14 @@ export class Operator {
         if (isWaiting) this.#changesInFlight--;
         isWaiting = false;
       };
-      const { incarnation: run } = via;
+      const { incarnation } = via;
       node.changeMembers(change, (result) => {
         finish();
         this.#recordResult(change, result);
       });
       // A crashed process sends no response.
       const poll = () => {
-        if (via.incarnation !== run) {
+        if (via.incarnation !== incarnation) {
           if (isWaiting) this.#forgetLater(change);
           finish();
         } else if (isWaiting) this.#host.time.schedule(POLL_INTERVAL_MS, poll);

@@ -40,7 +40,7 @@ export class Replay {
   }
 
   /** A snapshot's content must match the state produced by replaying the log. */
-  #checkInstalledState({ id, index, revision, keyValues: pairs, leases }: InstalledState): void {
+  #checkInstalledState({ id, index, revision, keyValues, leases }: InstalledState): void {
     const expected = [...this.model.now.values()].sort((a, b) => (a.key < b.key ? -1 : 1)).map(formatKeyValue);
     const where = `the snapshot at ${index} that ${id} installed`;
     check(
@@ -48,7 +48,11 @@ export class Replay {
       CHECKER_NAME,
       () => `${where} has revision ${revision}, not ${this.model.revision}`,
     );
-    check(pairs.join() === expected.join(), CHECKER_NAME, () => `${where} has ${pairs.join()}, not ${expected.join()}`);
+    check(
+      keyValues.join() === expected.join(),
+      CHECKER_NAME,
+      () => `${where} has ${keyValues.join()}, not ${expected.join()}`,
+    );
     const known = [...this.model.leases].sort((a, b) => (a < b ? -1 : 1));
     check(
       leases.join() === known.join(),

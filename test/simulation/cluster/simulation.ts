@@ -307,8 +307,8 @@ export class Simulation implements Host {
     this.#checkReads();
     this.state.checkConverged(machines);
     this.#checkHashes(machines);
-    const { entries, entriesByRequestId: byRequest, installedStates: installs } = this.state;
-    const replay = new Replay(entries, byRequest, installs);
+    const { entries, entriesByRequestId, installedStates } = this.state;
+    const replay = new Replay(entries, entriesByRequestId, installedStates);
     replay.check(this.#history.operations);
     this.#checkLinearizable(replay);
     const { tally } = this;

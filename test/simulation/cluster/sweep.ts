@@ -94,8 +94,8 @@ export class Sweep {
   }
 
   async #shrinkFailures(workers: WorkerPool): Promise<void> {
-    const { print, shouldShrink: shrinks } = this.#options;
-    for (const failure of this.failures.slice(0, shrinks ? SHRINKS_MAX : 0)) {
+    const { print, shouldShrink } = this.#options;
+    for (const failure of this.failures.slice(0, shouldShrink ? SHRINKS_MAX : 0)) {
       const { seed } = failure;
       print(`seed ${seed}: looking for a smaller run that fails in the same way`);
       const shrunk: ShrinkResult = await shrink({ seed, settings: this.#options.settings }, failure, (task: Task) =>

@@ -28,7 +28,7 @@ export interface Commit {
 }
 
 export function buildCommit(draft: Draft, snapshot: Snapshot): Commit {
-  const { changedEntries: changed, cleared } = draft;
+  const { changedEntries, cleared } = draft;
   const writes: RequestOp[] = [];
   const written = { values: new Set<string>(), others: new Set<string>() };
   const write = (key: string, value: Uint8Array | string, lease: string | undefined): void => {
@@ -40,7 +40,7 @@ export function buildCommit(draft: Draft, snapshot: Snapshot): Commit {
       writes.push(del(key));
     }
   };
-  for (const [key, entry] of changed) {
+  for (const [key, entry] of changedEntries) {
     const { value, state, isLocked } = snapshot.getRecords(key);
     const held = entry?.state.held;
     if (entry !== undefined) write(key, entry.value, held?.deletes ? held.lease : undefined);
@@ -65,25 +65,25 @@ export function buildCommit(draft: Draft, snapshot: Snapshot): Commit {
   return { compare: buildConditions(draft, snapshot), writes };
 }
 
-function buildConditions({ changedEntries: changed, readSet: seen }: Draft, snapshot: Snapshot): Compare[] {
+function buildConditions({ changedEntries, readSet }: Draft, snapshot: Snapshot): Compare[] {
   const compare: Compare[] = [];
-  const keys = new Set([...changed.keys(), ...seen.keys]);
+  const keys = new Set([...changedEntries.keys(), ...readSet.keys]);
   /** A range comparison does not detect deletions, which matter if the state holds a lock or a result depends on it. */
   const needsOwnCompare = (key: string): boolean => {
     const { state } = snapshot.getRecords(key);
-    return state !== undefined && (seen.keys.has(key) || parseKeyState(state).held !== undefined);
+    return state !== undefined && (readSet.keys.has(key) || parseKeyState(state).held !== undefined);
   };
   const usesRangeCompare = [...keys].filter((key) => !needsOwnCompare(key)).length > PER_KEY_COMPARES_MAX;
   if (usesRangeCompare) compare.push(unchangedSince(prefixRange(STATES_ROOT), snapshot.revision));
   for (const key of keys) {
     const { value, state } = snapshot.getRecords(key);
     if (needsOwnCompare(key) || !usesRangeCompare) compare.push(unchanged(stateKey(key), state?.mod_revision ?? 0));
-    if (seen.keys.has(key)) compare.push(unchanged(key, value?.mod_revision ?? 0));
-    const { held } = changed.get(key)?.state ?? {};
+    if (readSet.keys.has(key)) compare.push(unchanged(key, value?.mod_revision ?? 0));
+    const { held } = changedEntries.get(key)?.state ?? {};
     if (held !== undefined && !snapshot.getRecords(key).isLocked) compare.push(absent(delayKey(key)));
   }
-  for (const id of seen.sessions) compare.push(created(sessionKey(id), snapshot.session(id)!.created));
-  for (const prefix of seen.trees) {
+  for (const id of readSet.sessions) compare.push(created(sessionKey(id), snapshot.session(id)!.created));
+  for (const prefix of readSet.trees) {
     compare.push(
       unchangedSince(prefixRange(prefix), snapshot.revision),
       unchangedSince(prefixRange(stateKey(prefix)), snapshot.revision),

@@ -67,13 +67,9 @@ async function handleGet(context: Context, deps: KvRouteDeps, shared: SharedRead
   // The permission may have been revoked during the wait.
   if (wait.changeRevision !== undefined) await access.check(context, [{ span, writes: false }]);
   const query: Query = { form, name, separator: params.separator ?? '', isPretty: 'pretty' in params };
-  const {
-    body,
-    revision,
-    modifyIndex: modified,
-  } = await shared.read(JSON.stringify(query), wait, () => runQuery(query, deps));
+  const { body, revision, modifyIndex } = await shared.read(JSON.stringify(query), wait, () => runQuery(query, deps));
   await waits.pacer.waitForTurn();
-  setIndex(context, modified ?? revision, modified === undefined ? wait.index : 0);
+  setIndex(context, modifyIndex ?? revision, modifyIndex === undefined ? wait.index : 0);
   if (body === undefined) return context.body(null, 404);
   return context.body(body, 200, form === 'raw' ? RAW_HEADERS : JSON_HEADERS);
 }

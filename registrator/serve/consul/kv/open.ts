@@ -38,11 +38,11 @@ export interface OpenedKv {
 }
 
 export function openKv(client: Client, options: KvOptions): OpenedKv {
-  const { prefix, node, log, waits, callers, allowAnonymousWrites: anyoneWrites, checks } = options;
+  const { prefix, node, log, waits, callers, allowAnonymousWrites, checks } = options;
   const root = `${normalizePrefix(prefix)}/`;
   const onDamaged = createInvalidRecordLogger(log);
   const store = new KvStore(client, onDamaged);
-  const access = new KvAccess(callers, anyoneWrites);
+  const access = new KvAccess(callers, allowAnonymousWrites);
   const sessions = new Sessions(client, store, { node, log, onDamaged, checks });
   const changes = new ChangeTracker(client, root, 'consul-kv', log);
   const sessionChanges = new ChangeTracker(client, SESSIONS_ROOT, 'consul-sessions', log);

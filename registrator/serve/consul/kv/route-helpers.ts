@@ -61,9 +61,9 @@ export async function waitIfBlocking(
 export class SharedReads {
   readonly #inFlightReads = new Map<string, Promise<unknown>>();
 
-  read<T>(query: string, { changeRevision: changed }: WaitResult, read: () => Promise<T>): Promise<T> {
-    if (changed === undefined) return read();
-    const name = `${changed} ${query}`;
+  read<T>(query: string, { changeRevision }: WaitResult, read: () => Promise<T>): Promise<T> {
+    if (changeRevision === undefined) return read();
+    const name = `${changeRevision} ${query}`;
     const running = this.#inFlightReads.get(name) ?? read().finally(() => this.#inFlightReads.delete(name));
     this.#inFlightReads.set(name, running);
     return running as Promise<T>;

@@ -19,15 +19,15 @@ describe.skipIf(consulBinary === undefined)("Consul's API", () => {
 
   it.for(STEPS)(
     '$method $path $body',
-    async ({ method, path, body, ignoredFields: without, expectedDifference: { why, ...own } = {} }) => {
+    async ({ method, path, body, ignoredFields, expectedDifference: { why, ...own } = {} }) => {
       const request = {
         method,
         ...(body !== undefined && { body: typeof body === 'string' ? body : JSON.stringify(body) }),
       };
       const compare = async (): Promise<void> => {
-        const consulResponse = await fetchNormalized(pair.consul, path, request, without);
+        const consulResponse = await fetchNormalized(pair.consul, path, request, ignoredFields);
         const expected = { ...consulResponse, ...own };
-        expect(await fetchNormalized(pair.agent, path, request, without)).toEqual(expected);
+        expect(await fetchNormalized(pair.agent, path, request, ignoredFields)).toEqual(expected);
         // Fail if a documented difference no longer exists.
         if (why !== undefined) expect(consulResponse).not.toEqual(expected);
       };

@@ -21,7 +21,7 @@ class ScriptClient {
     this.#url = url;
   }
 
-  async runStep({ method, path, body, sessionName: session, retryUntilBody: until }: Step): Promise<object> {
+  async runStep({ method, path, body, sessionName, retryUntilBody }: Step): Promise<object> {
     for (;;) {
       const response = await fetch(`${this.#url}/v1/${this.#expandSessionIds(path)}`, {
         method,
@@ -29,11 +29,11 @@ class ScriptClient {
         redirect: 'manual',
       });
       const text = (await response.text()).trim();
-      if (until !== undefined && text !== until) continue;
+      if (retryUntilBody !== undefined && text !== retryUntilBody) continue;
       const isJson = response.headers.get('content-type')?.startsWith('application/json');
       const value: unknown = isJson ? JSON.parse(text.replace(/"Flags": ?(\d+)/g, '"Flags":"$1"')) : text;
-      if (session !== undefined) {
-        this.#sessions.set(session, (value as { ID: string }).ID);
+      if (sessionName !== undefined) {
+        this.#sessions.set(sessionName, (value as { ID: string }).ID);
         return { status: response.status };
       }
       return { status: response.status, body: this.#normalize(value, '') };

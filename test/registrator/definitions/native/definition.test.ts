@@ -4,8 +4,8 @@ import { parseDefinitionsWithSchema } from '../../../docgen/fields/schemas.ts';
 
 /** Returns the services, or throws an error that lists every problem in the file. */
 function parseDefinitions(name: string, text: string) {
-  const { services, errors: faults } = parseDefinitionsWithSchema(name, text);
-  if (faults.length > 0) throw new Error(faults.join('\n'));
+  const { services, errors } = parseDefinitionsWithSchema(name, text);
+  if (errors.length > 0) throw new Error(errors.join('\n'));
   return services;
 }
 

@@ -45,7 +45,7 @@ export async function startApiAgent(options: ApiAgentOptions) {
     stateDir,
     dnsAddress,
     allowCommands = false,
-    enableDiscovery: discovery,
+    enableDiscovery,
     kv: prefix,
     allowKvWrites: anyoneWrites = true,
     ...rest
@@ -56,7 +56,7 @@ export async function startApiAgent(options: ApiAgentOptions) {
   const log = createRecordingLog();
   const sources = createApiSources(stateDir, allowCommands);
   const node = rest.hostname ?? 'h1';
-  const reporter = discovery ? new NodeReporter(client, { node, role: 'agent', identity: '', log }) : undefined;
+  const reporter = enableDiscovery ? new NodeReporter(client, { node, role: 'agent', identity: '', log }) : undefined;
   const agent = await startAgent(
     {
       hostname: 'h1',
@@ -68,7 +68,7 @@ export async function startApiAgent(options: ApiAgentOptions) {
     },
     { client, log, reporter },
   );
-  const catalog = discovery ? new Catalog(client, '/catalog/', log) : undefined;
+  const catalog = enableDiscovery ? new Catalog(client, '/catalog/', log) : undefined;
   const nodes = catalog && new NodeDirectory(catalog, { client, local: agent.node, log });
   if (reporter !== undefined) agent.node.reportTo(reporter);
   const connect = (credentials: object) => new Client({ endpoints, ...credentials });

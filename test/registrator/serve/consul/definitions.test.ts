@@ -104,7 +104,7 @@ describe('the parser', () => {
   ])('detects the format of a JSON file with %j', (fields, isConsul) => {
     const text = JSON.stringify({ service: { name: 'web', port: 80, ...fields } });
     const found = (['native', 'consul'] as const).map((fallback) => parseDefinitions('a.json', text, fallback));
-    expect(found.flatMap(({ errors: faults }) => faults)).toEqual([]);
+    expect(found.flatMap(({ errors }) => errors)).toEqual([]);
     expect(found.map(({ consul }) => consul !== undefined)).toEqual(isConsul);
   });
 });

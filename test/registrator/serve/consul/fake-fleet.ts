@@ -34,11 +34,7 @@ export interface FleetOptions {
   readonly storage?: CatalogStorage;
 }
 
-export async function startFakeFleet({
-  canReadNodes: mayReadNodes = true,
-  isReachable = true,
-  storage,
-}: FleetOptions = {}) {
+export async function startFakeFleet({ canReadNodes = true, isReachable = true, storage }: FleetOptions = {}) {
   let revision = 1;
   const watches = new Map<string, (item?: WatchItem) => void>();
   const client: MirrorClient = {
@@ -58,7 +54,7 @@ export async function startFakeFleet({
   const denyingClient = { ...client, range: () => Promise.reject(rosterError('PermissionDenied')) };
   const catalog = new Catalog(client, '/catalog/', silentLogger, { hold: { probe: false, storage } });
   const local = new LocalNode('self', { meta: { rack: 'a' }, isServer: true }, () => '10.0.0.1');
-  const nodes = new NodeDirectory(catalog, { client: mayReadNodes ? client : denyingClient, local });
+  const nodes = new NodeDirectory(catalog, { client: canReadNodes ? client : denyingClient, local });
   const app = createCatalogRoutes({
     catalog,
     nodes,

@@ -15,12 +15,8 @@ const withField = (field: string): string => `${yaml}    ${field}\n`;
 function read(file: string, content: string | Buffer): string {
   if (!isDefinitionFile(file)) return 'left alone';
   try {
-    const {
-      services,
-      consul,
-      errors: faults,
-    } = parseDefinitionsWithSchema(file, decodeText(Buffer.from(content as string)));
-    return [...(consul?.services ?? services).map(({ name, port }) => `${name}:${port}`), ...faults].join(' ');
+    const { services, consul, errors } = parseDefinitionsWithSchema(file, decodeText(Buffer.from(content as string)));
+    return [...(consul?.services ?? services).map(({ name, port }) => `${name}:${port}`), ...errors].join(' ');
   } catch (error) {
     return (error as Error).message;
   }

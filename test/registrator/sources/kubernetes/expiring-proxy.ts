@@ -8,12 +8,16 @@ import { pipeline } from 'node:stream';
 import { onTestFinished } from 'vitest';
 import type { KubernetesFixture } from './fixture.ts';
 
-export async function startExpiringProxy({ controlPlane: plane, token }: KubernetesFixture) {
-  const options = { ca: readFileSync(plane.caFile), headers: { authorization: `Bearer ${token}` }, agent: false };
+export async function startExpiringProxy({ controlPlane, token }: KubernetesFixture) {
+  const options = {
+    ca: readFileSync(controlPlane.caFile),
+    headers: { authorization: `Bearer ${token}` },
+    agent: false,
+  };
   let isExpiring = false;
   let areListsBlocked = false;
   const server = createServer((request, response) => {
-    const url = new URL(`https://127.0.0.1:${plane.port}${request.url}`);
+    const url = new URL(`https://127.0.0.1:${controlPlane.port}${request.url}`);
     const isWatch = url.searchParams.has('watch');
     if (areListsBlocked && !isWatch) return void response.destroy();
     if (isExpiring && isWatch && url.pathname.endsWith('/endpointslices')) {
@@ -26,7 +30,7 @@ export async function startExpiringProxy({ controlPlane: plane, token }: Kuberne
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => server.close().closeAllConnections());
-  const kubeconfig = plane.writeKubeconfig({}, `127.0.0.1:${(server.address() as AddressInfo).port}`);
+  const kubeconfig = controlPlane.writeKubeconfig({}, `127.0.0.1:${(server.address() as AddressInfo).port}`);
   writeFileSync(kubeconfig, readFileSync(kubeconfig, 'utf8').replace('https:', 'http:'));
   return {
     kubeconfig,

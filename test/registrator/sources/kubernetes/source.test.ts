@@ -216,9 +216,9 @@ it('has a complete list once ready, converges after any changes and faults, and 
         await harness.runSteps(steps);
         if (harness.actualInstances.join() !== before.lines) expect(harness.source.digest).not.toBe(before.digest);
         expect(harness.actualInstances).toEqual(harness.expected);
-        const { reportCount: reports } = harness;
+        const { reportCount } = harness;
         await harness.runSteps(faults);
-        expect([harness.reportCount, harness.source.freshness.state]).toEqual([reports, 'current']);
+        expect([harness.reportCount, harness.source.freshness.state]).toEqual([reportCount, 'current']);
       } finally {
         await harness.source.close();
       }

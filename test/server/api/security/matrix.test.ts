@@ -17,7 +17,7 @@ import { type Headers, JSON_PATHS, METHODS, type Outcome, TestMember } from './m
 
 /**
  * Tests every RPC across requests, transports, users and tokens. The expected permissions are listed here independently
- * of the server's RPC table. `reader` can read `a`..`rpcCase`, `writer` can write that range, `both` can do both, and `none`
+ * of the server's RPC table. `reader` can read `a`..`c`, `writer` can write that range, `both` can do both, and `none`
  * has no permissions.
  */
 const USERS = ['none', 'reader', 'writer', 'both', 'root'] as const;
@@ -60,7 +60,7 @@ const watch = (name: string, allowedUsers: AllowedUsers, key: string, range_end 
     create_request: { ...createDefaultMessage(m.WatchCreateRequest), key, range_end },
   });
 
-/** Lease IDs, in order: with a key in `a`..`rpcCase`, with a key outside that range, with no keys, and for locks. */
+/** Lease IDs, in order: with a key in `a`..`c`, with a key outside that range, with no keys, and for locks. */
 const PERMITTED_LEASE = 5n;
 const FORBIDDEN_LEASE = 6n;
 const EMPTY_LEASE = 7n;
@@ -325,17 +325,17 @@ describe.each(transports)('over %s', (_transport, call, supportsPath) => {
   );
 
   it.each(supportedCases)('enforces permissions for %s', async (_name, testCase) => {
-    const { path, request, allowedUsers: who, destructive: harmful } = testCase;
+    const { path, request, allowedUsers, destructive } = testCase;
     for (const user of USERS) {
-      const isAllowed = who === 'anybody' || who.includes(user);
-      if (isAllowed && harmful) continue;
+      const isAllowed = allowedUsers === 'anybody' || allowedUsers.includes(user);
+      if (isAllowed && destructive) continue;
       const headers = { authorization: user === 'writer' ? `Bearer ${tokens.get(user)!}` : tokens.get(user)! };
       expect(classifyOutcome(await call(path, request, headers)), user).toBe(isAllowed ? 'may' : 'PermissionDenied');
       checkedCellCount++;
     }
     for (const [state, headers, expectedError] of selectBadTokens(testCase)) {
       expect(classifyOutcome(await call(path, request, headers)), state).toBe(
-        who === 'anybody' ? 'may' : expectedError,
+        allowedUsers === 'anybody' ? 'may' : expectedError,
       );
       checkedCellCount++;
     }
@@ -369,8 +369,8 @@ describe('the access table', () => {
     expect(classifyOutcome(await member.callGrpc(`${AUTH}AuthDisable`, {}, { token: tokens.get('root')! }))).toBe(
       'may',
     );
-    for (const { path, request, destructive: harmful } of CASES) {
-      if (harmful || path === `${AUTH}AuthEnable`) continue;
+    for (const { path, request, destructive } of CASES) {
+      if (destructive || path === `${AUTH}AuthEnable`) continue;
       if (METHODS.get(path)!.kind === 'unary')
         expect(classifyOutcome(await member.callGrpc(path, request)), path).toBe('may');
     }

@@ -210,18 +210,18 @@ describe.skipIf(etcd === undefined)('v2 members, machines, stats and auth, compa
       (testStep) =>
         [`${testStep.method} ${testStep.path} ${testStep.body ?? ''} ${testStep.user ?? ''}`, testStep] as const,
     ),
-  )('%s', async (_name, { method, path, body, type, user, knownDifference: differs }) => {
+  )('%s', async (_name, { method, path, body, type, user, knownDifference }) => {
     const headers: Record<string, string> = {
       ...(type === undefined ? {} : { 'Content-Type': type }),
       ...(user === undefined ? {} : { Authorization: `Basic ${Buffer.from(user).toString('base64')}` }),
     };
     if (path.startsWith('/v2/members')) await waitUntilReconfigurable(new URL(clients[0]!.baseUrl).host);
     const [theirs, ours] = await Promise.all(clients.map((client) => client.sendRequest(method, path, body, headers)));
-    if (differs === undefined) expect(normalizeResponse(ours!)).toEqual(normalizeResponse(theirs!));
+    if (knownDifference === undefined) expect(normalizeResponse(ours!)).toEqual(normalizeResponse(theirs!));
     else
-      expect({ theirsStatus: theirs!.status, oursStatus: ours!.status }, differs.why).toEqual({
-        theirsStatus: differs.etcdStatus,
-        oursStatus: differs.rosterStatus,
+      expect({ theirsStatus: theirs!.status, oursStatus: ours!.status }, knownDifference.why).toEqual({
+        theirsStatus: knownDifference.etcdStatus,
+        oursStatus: knownDifference.rosterStatus,
       });
   });
 });

@@ -42,7 +42,7 @@ describe.skipIf(etcd === undefined)('v2, compared with etcd', () => {
 
   async function runWaitCase(
     client: V2TestClient,
-    { before, wait: path, stepsDuringWatch: during, events }: WatchCase,
+    { before, wait: path, stepsDuringWatch, events }: WatchCase,
     directory: string,
   ): Promise<unknown> {
     const base = await client.fetchIndex();
@@ -51,7 +51,7 @@ describe.skipIf(etcd === undefined)('v2, compared with etcd', () => {
       .replaceAll('@', directory)
       .replace(/#(\d+)/, (_, offset: string) => String(base + Number(offset)));
     const waiting = await client.wait(target);
-    for (const step of during) await client.keys(withDirectory(step, directory));
+    for (const step of stepsDuringWatch) await client.keys(withDirectory(step, directory));
     const arrived = await waiting.waitUntil(() => waiting.lines.length >= events);
     // By the time this request completes, any unexpected event would have arrived.
     await client.fetchIndex();

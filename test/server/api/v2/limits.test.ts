@@ -105,29 +105,29 @@ describe('credentials', () => {
   };
 
   it('are verified against the hash only once until the password changes', () => {
-    const { check, comparisonCount: compared, users } = createFixture();
+    const { check, comparisonCount, users } = createFixture();
     for (let i = 0; i < 5; i++) expect(verify(check, 'a')).toBe('fine');
-    expect(compared()).toBe(1);
+    expect(comparisonCount()).toBe(1);
     users.set('a', new Uint8Array([2]));
     expect(verify(check, 'a')).toBe('fine');
-    expect(compared()).toBe(2);
+    expect(comparisonCount()).toBe(2);
     expect(verify(check, 'a', 'wrong')).toMatchObject({ code: 'AuthFailed' });
     expect(verify(check, 'a', 'wrong')).toMatchObject({ code: 'AuthFailed' });
-    expect(compared()).toBe(4);
+    expect(comparisonCount()).toBe(4);
     users.set('a', new Uint8Array(0));
     expect(verify(check, 'a')).toMatchObject({ code: 'AuthFailed' });
   });
 
   it('are cached up to a limit, with LRU eviction', () => {
-    const { check, comparisonCount: compared } = createFixture();
+    const { check, comparisonCount } = createFixture();
     for (let i = 0; i < CACHED_CREDENTIALS_MAX; i++) verify(check, `u${i}`);
     verify(check, 'u0');
-    expect(compared()).toBe(CACHED_CREDENTIALS_MAX);
+    expect(comparisonCount()).toBe(CACHED_CREDENTIALS_MAX);
     verify(check, 'one more');
     verify(check, 'u0');
-    expect(compared()).toBe(CACHED_CREDENTIALS_MAX + 1);
+    expect(comparisonCount()).toBe(CACHED_CREDENTIALS_MAX + 1);
     verify(check, 'u1');
-    expect(compared()).toBe(CACHED_CREDENTIALS_MAX + 2);
+    expect(comparisonCount()).toBe(CACHED_CREDENTIALS_MAX + 2);
   });
 
   it('are parsed according to RFC 7617', () => {

@@ -116,9 +116,9 @@ async function populate(server: Server): Promise<{ firstHashableRevision: number
 describe.skipIf(etcd === '' || etcdctl === '')('an etcd snapshot', () => {
   it('round-trips through Roster and back to etcd with the same users, roles, leases and HashKV at every revision', async () => {
     const first = trackServer(await startEtcd(etcd));
-    const { firstHashableRevision: readable, lease } = await populate(first);
+    const { firstHashableRevision, lease } = await populate(first);
     const expected = {
-      hashes: await collectHashes(first, readable),
+      hashes: await collectHashes(first, firstHashableRevision),
       administration: await readAuthAndLeases(first, lease),
     };
     expect(Object.keys(expected.hashes).length).toBeGreaterThan(2);
@@ -130,7 +130,7 @@ describe.skipIf(etcd === '' || etcdctl === '')('an etcd snapshot', () => {
     await execute(process.execPath, [rosterMain, 'snapshot', 'restore', fromEtcd, '--data-dir', dataDir]);
     const roster = trackServer(await startRoster(['--data-dir', dataDir]));
     const readState = async (server: Server) => ({
-      hashes: await collectHashes(server, readable),
+      hashes: await collectHashes(server, firstHashableRevision),
       administration: await readAuthAndLeases(server, lease),
     });
     expect(await readState(roster)).toEqual(expected);
@@ -151,8 +151,8 @@ describe.skipIf(etcd === '' || etcdctl === '')('an etcd snapshot', () => {
 
   it("can be restored from a copy of the data directory's database file", async () => {
     const server = trackServer(await startEtcd(etcd, ['--data-dir', join(directory, 'live')]));
-    const { firstHashableRevision: readable, lease } = await populate(server);
-    const expected = await collectHashes(server, readable);
+    const { firstHashableRevision, lease } = await populate(server);
+    const expected = await collectHashes(server, firstHashableRevision);
     const users = await readAuthAndLeases(server, lease);
     await server.kill();
     const db = join(directory, 'db');
@@ -169,7 +169,7 @@ describe.skipIf(etcd === '' || etcdctl === '')('an etcd snapshot', () => {
     await execute(process.execPath, [...restore, '--skip-hash-check']);
     const roster = trackServer(await startRoster(['--data-dir', dataDir]));
     // The last changes exist only in etcd's log, which is not part of the copy.
-    const actual = await collectHashes(roster, readable);
+    const actual = await collectHashes(roster, firstHashableRevision);
     for (const [revision, actualHash] of Object.entries(actual))
       expect({ at: revision, hash: actualHash }).toEqual({ at: revision, hash: expected[Number(revision)] });
     expect(await readAuthAndLeases(roster, lease)).toEqual(users);

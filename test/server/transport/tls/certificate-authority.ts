@@ -68,10 +68,10 @@ export class TestCa {
   }
 
   issue(commonName: string, options: LeafOptions = {}): LeafCertificate {
-    const { altNames: names = 'IP:127.0.0.1,DNS:localhost', usage = 'serverAuth,clientAuth', start, end } = options;
+    const { altNames = 'IP:127.0.0.1,DNS:localhost', usage = 'serverAuth,clientAuth', start, end } = options;
     const key = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-keyout', 'leaf.key'];
     this.#run(['req', '-config', 'openssl.cnf', '-subj', `/CN=${commonName}`, '-out', 'leaf.csr', ...key]);
-    writeFileSync(join(this.#directory, 'leaf.ext'), `subjectAltName=${names}\nextendedKeyUsage=${usage}\n`);
+    writeFileSync(join(this.#directory, 'leaf.ext'), `subjectAltName=${altNames}\nextendedKeyUsage=${usage}\n`);
     const dates = [
       ...(start === undefined ? [] : ['-startdate', start]),
       ...(end === undefined ? [] : ['-enddate', end]),

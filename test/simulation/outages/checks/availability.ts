@@ -50,8 +50,8 @@ export class AvailabilityCheck {
   noteRollback(isRestore: boolean): void {
     this.#outage.reset();
     if (!isRestore) return;
-    for (const [truth, { missingSinceMs: lostMs }] of this.#protectedInstances)
-      if (lostMs !== undefined) this.#protectedInstances.delete(truth);
+    for (const [truth, { missingSinceMs }] of this.#protectedInstances)
+      if (missingSinceMs !== undefined) this.#protectedInstances.delete(truth);
   }
 
   check(): void {
@@ -107,10 +107,10 @@ export class AvailabilityCheck {
     // appears.
     const hasTwin = view.service.some((truth) => truth.isShadowed(view));
     // Exception: until its `json` record arrives, a new instance appears to have weight 1.
-    const isNewStandby = ({ instance, servingTimer: serving }: InstanceTruth) =>
+    const isNewStandby = ({ instance, servingTimer }: InstanceTruth) =>
       instance.traits.weight === 0 &&
-      serving.ms >= 0 &&
-      Math.min(serving.ms, view.connectedMs - RECONNECT_MS) < READER_UPDATE_MS;
+      servingTimer.ms >= 0 &&
+      Math.min(servingTimer.ms, view.connectedMs - RECONNECT_MS) < READER_UPDATE_MS;
     check(
       !hasNewLoss || isCatchingUp || hasTwin || view.service.some(isNewStandby) || ports.length > 0,
       'availability',
@@ -124,7 +124,7 @@ export class AvailabilityCheck {
 
   #track(truth: InstanceTruth, listedTimer: Stopwatch): void {
     const { reader, connectedMs } = this.#view;
-    const { instance, usableTimer: usable, writableTimer: writable } = truth;
+    const { instance, usableTimer, writableTimer } = truth;
     const { holdMs = Number.POSITIVE_INFINITY } = instance.traits;
     // Exception: a renamed host's new registration supersedes the old one and may expire before a reader sees it.
     const isRenamed = nowMs() - (truth.previousRegistration?.expiredMs ?? Number.NEGATIVE_INFINITY) < SUPERSEDED_MS;
@@ -132,14 +132,14 @@ export class AvailabilityCheck {
     // markers.
     const isUninformed = reader.denial === 'everything' && truth.servingTimer.ms < 0;
     // Exception: an instance keeps its tags and zone only briefly without a `json` record.
-    const isUntagged = this.#view.isFiltered && truth.isDocumentDue && writable.ms < 0;
+    const isUntagged = this.#view.isFiltered && truth.isDocumentDue && writableTimer.ms < 0;
     const isHoldable = holdMs > 0 && truth.unmarkedMs < nowMs() && !isRenamed && !isUninformed && !isUntagged;
-    if (usable.ms < 0 || !isHoldable || !canReach(reader.ip, instance.ip)) this.#protectedInstances.delete(truth);
+    if (usableTimer.ms < 0 || !isHoldable || !canReach(reader.ip, instance.ip)) this.#protectedInstances.delete(truth);
     // Exception: a reader holds only instances it has seen, and an earlier removal may still be in flight.
     else if (
-      Math.min(writable.ms, connectedMs, this.#permittedTimer.ms) >= RECONNECT_MS + READER_UPDATE_MS &&
+      Math.min(writableTimer.ms, connectedMs, this.#permittedTimer.ms) >= RECONNECT_MS + READER_UPDATE_MS &&
       truth.hasMarker &&
-      usable.ms >= AGENT_REMOVAL_MS + READER_UPDATE_MS &&
+      usableTimer.ms >= AGENT_REMOVAL_MS + READER_UPDATE_MS &&
       listedTimer.ms >= READER_UPDATE_MS
     ) {
       this.#protectedInstances.set(truth, { seenMs: nowMs(), missingSinceMs: undefined });

@@ -9,10 +9,10 @@ import type { View } from './view.ts';
  * the time since the last accidental deletion.
  */
 export function checkListed(view: View, faultFreeMs: number): void {
-  for (const { instance, usableTimer: usable, writableTimer: writable } of view.instances) {
-    const isDue = Math.min(writable.ms, view.connectedMs, faultFreeMs) >= RECONNECT_MS + READMISSION_MS;
+  for (const { instance, usableTimer, writableTimer } of view.instances) {
+    const isDue = Math.min(writableTimer.ms, view.connectedMs, faultFreeMs) >= RECONNECT_MS + READMISSION_MS;
     check(
-      !isDue || usable.ms < READMISSION_MS || view.ports?.includes(instance.port) === true,
+      !isDue || usableTimer.ms < READMISSION_MS || view.ports?.includes(instance.port) === true,
       'convergence',
       () => `${view}, although ${instance.id} is usable and nothing is in its way`,
     );
@@ -21,9 +21,7 @@ export function checkListed(view: View, faultFreeMs: number): void {
 
 /** Checks that the list is exactly correct at the end of a run. */
 export function checkExactList(view: View): void {
-  const expected = view.instances
-    .filter(({ usableTimer: usable }) => usable.ms >= 0)
-    .map(({ instance }) => instance.port);
+  const expected = view.instances.filter(({ usableTimer }) => usableTimer.ms >= 0).map(({ instance }) => instance.port);
   const isOptional = (port: number) =>
     port >= LEADER_PORT_MIN ||
     view.instances.some((truth) => truth.instance.port === port && truth.usableTimer.ms < 0 && truth.isShadowed(view));

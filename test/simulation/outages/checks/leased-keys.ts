@@ -42,11 +42,11 @@ export class LeasedKeyCheck {
   check(view: View): void {
     if (view.query.service === 'legacy' && view.output.unmarkedPolicy !== undefined) this.#checkKeyRetained(view);
     if (view.connectedMs < RECONNECT_MS) return;
-    const { unmarkedPolicy: unmarked } = view.output;
+    const { unmarkedPolicy } = view.output;
     for (const port of view.ports ?? []) {
       if (port < LEADER_PORT_MIN) continue;
       const storedMs = this.#storedMs.get(`${view.query.service}:${port}`) ?? 0;
-      const isKept = unmarked === 'guard' || (unmarked === 'retain' && storedMs <= this.#rollback.atMs);
+      const isKept = unmarkedPolicy === 'guard' || (unmarkedPolicy === 'retain' && storedMs <= this.#rollback.atMs);
       const goneMs = Math.min(view.connectedMs, nowMs() - Math.max(storedMs, this.#rollback.atMs));
       check(
         isKept ? goneMs < RECONNECT_MS + GUARD_MS : nowMs() - storedMs <= READER_UPDATE_MS,

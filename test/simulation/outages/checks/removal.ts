@@ -12,10 +12,10 @@ export function checkRemovals(view: View): void {
   for (const truth of view.instances) {
     if (truth.isShadowed(view) || truth.removals.size === 0 || isKeptUnmarked(view, truth)) continue;
     for (const removal of truth.removals.values()) {
-      const { cause, sinceMs, informedViews: informed } = removal;
-      if (!informed.has(view) && hasSeenRemoval(view, truth, removal)) informed.add(view);
+      const { cause, sinceMs, informedViews } = removal;
+      if (!informedViews.has(view) && hasSeenRemoval(view, truth, removal)) informedViews.add(view);
       check(
-        !informed.has(view) || !view.includes(truth),
+        !informedViews.has(view) || !view.includes(truth),
         'removal',
         () => `${view}, although ${truth.instance.id} has been ${cause} since ${formatTime(sinceMs)}`,
       );
@@ -25,7 +25,7 @@ export function checkRemovals(view: View): void {
 
 /** Exception: some outputs guard an unmarked instance, and others retain it after a restore. */
 function isKeptUnmarked(view: View, truth: InstanceTruth): boolean {
-  const { output, connectedMs, markersDeniedMs: uninformedMs } = view;
+  const { output, connectedMs, markersDeniedMs } = view;
   const { restoredMs, restoredUnmarkedMs, unmarkedMs, registeredMs } = truth;
   if (output.unmarkedPolicy === undefined) return false;
   // A marker that is created and deleted during a restore or an interruption may never reach the reader.
@@ -34,7 +34,7 @@ function isKeptUnmarked(view: View, truth: InstanceTruth): boolean {
   if (mayBeUnseen && connectedMs < EXPIRY_MS + GUARD_MS) return true;
   const lastMs = Math.max(
     restoredUnmarkedMs,
-    ...(output.unmarkedPolicy === 'guard' ? [unmarkedMs, restoredMs, uninformedMs] : []),
+    ...(output.unmarkedPolicy === 'guard' ? [unmarkedMs, restoredMs, markersDeniedMs] : []),
   );
   // The clock starts when the reader sees the expiry.
   return lastMs > -Infinity && Math.min(nowMs() - lastMs, connectedMs) < EXPIRY_MS + GUARD_MS;

@@ -20,12 +20,12 @@ export class SingleOutage {
     if (this.#lastIntactState === undefined) return false;
     const { atMs, members } = this.#lastIntactState;
     const elapsedMs = nowMs() - atMs;
-    const expiries = members.map(({ disappearedMs: leftMs }) => leftMs).filter((ms) => ms >= atMs);
+    const expiries = members.map(({ disappearedMs }) => disappearedMs).filter((ms) => ms >= atMs);
     return (
       this.#view.connectedMs > elapsedMs &&
       Math.max(...expiries) - Math.min(...expiries) <= EXPIRY_SPREAD_MS &&
       members.every(({ instance }) => instance.traits.weight !== 0) &&
-      members.every(({ usableTimer: usable, instance }) => usable.ms > elapsedMs || instance.traits.holdMs === 0) &&
+      members.every(({ usableTimer, instance }) => usableTimer.ms > elapsedMs || instance.traits.holdMs === 0) &&
       this.#view.service.every((truth) => truth.registeredMs < atMs || members.includes(truth))
     );
   }
@@ -40,19 +40,14 @@ export class SingleOutage {
     // `db` also contains the leader key, which appears and disappears.
     if (reader.denial !== undefined || query.service === 'db') this.reset();
     if (isFiltered || connectedMs < RECONNECT_MS || nowMs() - this.#resetMs < RESTORED_KEY_TRUST_MS) return;
-    const isSettled = ({
-      servingTimer: serving,
-      disappearedMs: leftMs,
-      registeredMs,
-      previousRegistration: twin,
-    }: InstanceTruth) =>
-      leftMs < nowMs() - GUARD_MS - READER_UPDATE_MS &&
-      twin === undefined &&
-      (serving.ms >= READER_UPDATE_MS || registeredMs < 0);
+    const isSettled = ({ servingTimer, disappearedMs, registeredMs, previousRegistration }: InstanceTruth) =>
+      disappearedMs < nowMs() - GUARD_MS - READER_UPDATE_MS &&
+      previousRegistration === undefined &&
+      (servingTimer.ms >= READER_UPDATE_MS || registeredMs < 0);
     if (service.every(isSettled))
       this.#lastIntactState = {
         atMs: nowMs(),
-        members: service.filter(({ servingTimer: serving }) => serving.ms >= 0),
+        members: service.filter(({ servingTimer }) => servingTimer.ms >= 0),
       };
   }
 }

@@ -35,12 +35,14 @@ export class SurplusCheck {
         for (const set of [this.#heldInstances, this.#replacedInstances]) set.delete(truth);
     }
     const isUnsettled = connectedMs < RECONNECT_MS || reader.denial !== undefined;
-    if (isUnsettled || service.some(({ disappearedMs: leftMs }) => leftMs >= this.#changedMs)) {
+    if (isUnsettled || service.some(({ disappearedMs }) => disappearedMs >= this.#changedMs)) {
       this.#changedMs = nowMs() + 1;
       this.#earlierInstances = service.filter(({ registeredMs }) => registeredMs >= 0);
     }
     // Exceptions: a renamed host counts twice, and `db` also contains the leader key.
-    if (service.some(({ previousRegistration: twin, mayBeUnmarked }) => twin !== undefined || mayBeUnmarked)) {
+    if (
+      service.some(({ previousRegistration, mayBeUnmarked }) => previousRegistration !== undefined || mayBeUnmarked)
+    ) {
       this.reset();
       return;
     }
@@ -49,7 +51,7 @@ export class SurplusCheck {
     }
     if (
       nowMs() - this.#changedMs < READER_UPDATE_MS ||
-      !service.some(({ expiredTimer: expired }) => expired.ms >= READER_UPDATE_MS)
+      !service.some(({ expiredTimer }) => expiredTimer.ms >= READER_UPDATE_MS)
     )
       return;
 

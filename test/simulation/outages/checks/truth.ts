@@ -132,10 +132,16 @@ export class InstanceTruth {
    * either.
    */
   isShadowed(view: View): boolean {
-    const { previousRegistration: twin } = this;
-    if (twin === undefined || twin.cleared.has(view)) return false;
-    const settledMs = Math.min(nowMs() - twin.expiredMs, this.writableTimer.ms, this.servingTimer.ms, view.connectedMs);
-    if (settledMs >= RECONNECT_MS && !twin.isAmbiguous && view.reader.denial === undefined) twin.cleared.add(view);
+    const { previousRegistration } = this;
+    if (previousRegistration === undefined || previousRegistration.cleared.has(view)) return false;
+    const settledMs = Math.min(
+      nowMs() - previousRegistration.expiredMs,
+      this.writableTimer.ms,
+      this.servingTimer.ms,
+      view.connectedMs,
+    );
+    if (settledMs >= RECONNECT_MS && !previousRegistration.isAmbiguous && view.reader.denial === undefined)
+      previousRegistration.cleared.add(view);
     return true;
   }
 
@@ -245,11 +251,15 @@ export class InstanceTruth {
   }
 
   #observe(store: Store): void {
-    const { previousRegistration: twin, successor, instance } = this;
-    if (twin !== undefined && twin.silent.update(!twin.isAlive && store.isServing).ms >= EXPIRY_MS) {
-      twin.expiredMs = Math.min(twin.expiredMs, nowMs());
+    const { previousRegistration, successor, instance } = this;
+    if (
+      previousRegistration !== undefined &&
+      previousRegistration.silent.update(!previousRegistration.isAlive && store.isServing).ms >= EXPIRY_MS
+    ) {
+      previousRegistration.expiredMs = Math.min(previousRegistration.expiredMs, nowMs());
     }
-    if (twin?.isAlive && (this.removals.size > 0 || this.silent.ms > RECONNECT_MS)) twin.isAmbiguous = true;
+    if (previousRegistration?.isAlive && (this.removals.size > 0 || this.silent.ms > RECONNECT_MS))
+      previousRegistration.isAmbiguous = true;
     const { host } = successor ?? {};
     successor?.registered.update(host?.agent === 'running' && host.readLinkState(store) === 'up' && !store.isFull);
     if (!store.isServing) return void this.expiredTimer.update(false);

@@ -41,7 +41,7 @@ export const AGENT: Program = {
   outputs: [DNS_OUTPUT, XDS_OUTPUT, CONSUL_OUTPUT, PROMETHEUS_OUTPUT],
   seesAllServices: true,
   start(context) {
-    const { client, log, storage, reportResult: show } = context;
+    const { client, log, storage, reportResult } = context;
     const catalog = new Catalog(client, createDefaultLayouts(), log, { hold: { storage } });
     const nodes = new NodeDirectory(catalog, { client, log });
     nodes.start();
@@ -55,8 +55,10 @@ export const AGENT: Program = {
     });
     const prometheus = createPrometheusRoutes(catalog);
     for (const query of queries) {
-      void watchConsul(consul, query, (ports) => show(CONSUL_OUTPUT, query, ports));
-      queryOnChange(catalog, query, () => scrape(prometheus, query, (ports) => show(PROMETHEUS_OUTPUT, query, ports)));
+      void watchConsul(consul, query, (ports) => reportResult(CONSUL_OUTPUT, query, ports));
+      queryOnChange(catalog, query, () =>
+        scrape(prometheus, query, (ports) => reportResult(PROMETHEUS_OUTPUT, query, ports)),
+      );
     }
     return () => catalog.freshness;
   },
@@ -81,7 +83,7 @@ function queryOnChange(catalog: ServiceLookup, { service }: Query, runQuery: () 
   scheduleQuery();
 }
 
-function watchDns(output: Output, catalog: ServiceLookup, { reportResult: show }: ProgramContext): void {
+function watchDns(output: Output, catalog: ServiceLookup, { reportResult }: ProgramContext): void {
   const zone = new Zone({ domain: 'roster', catalog, ownAddress: () => undefined });
   for (const query of output.queries) {
     queryOnChange(catalog, query, async () => {
@@ -89,12 +91,12 @@ function watchDns(output: Output, catalog: ServiceLookup, { reportResult: show }
       await zone.prepare(question.name);
       const { rcode, answers } = zone.answer(question);
       const ports = answers.map((record) => record.readUInt16BE(SRV_PORT_OFFSET));
-      if (rcode !== 'SERVFAIL') show(output, query, ports);
+      if (rcode !== 'SERVFAIL') reportResult(output, query, ports);
     });
   }
 }
 
-function watchXds(catalog: ServiceLookup, { reportResult: show }: ProgramContext): void {
+function watchXds(catalog: ServiceLookup, { reportResult }: ProgramContext): void {
   const assignments = new Assignments(catalog);
   for (const query of XDS_OUTPUT.queries) {
     assignments.subscribe(query.service, (name) => {
@@ -102,7 +104,7 @@ function watchXds(catalog: ServiceLookup, { reportResult: show }: ProgramContext
       const ports = endpoints
         .flatMap(({ lb_endpoints }) => lb_endpoints)
         .map(({ endpoint }) => endpoint!.address!.socket_address!.port_value!);
-      show(XDS_OUTPUT, query, ports);
+      reportResult(XDS_OUTPUT, query, ports);
     });
   }
 }

@@ -12,7 +12,7 @@ export const APPLICATION: Program = {
   name: 'app',
   outputs: [RESOLVE_OUTPUT],
   seesAllServices: false,
-  start({ client, reportResult: show }) {
+  start({ client, reportResult }) {
     const services = new Map<string, Service>();
     const subscribe = async (query: Query): Promise<void> => {
       const { service: name } = query;
@@ -20,7 +20,7 @@ export const APPLICATION: Program = {
         // Equivalent to `client.resolve` without the dynamic import, which would take real time.
         const service = await new Service(client, name, { snapshot: `${SIMULATED_DIRECTORY}/${name}.json` }).start();
         const report = () =>
-          show(
+          reportResult(
             RESOLVE_OUTPUT,
             query,
             service.value.map(({ port }) => port),

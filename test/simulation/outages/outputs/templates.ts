@@ -42,12 +42,12 @@ export const KEY_RENDERER: Program = {
   name: 'keys',
   outputs: [GETS_OUTPUT],
   seesAllServices: true,
-  start({ client, log, storage, reportResult: show }) {
+  start({ client, log, storage, reportResult }) {
     const mirror = new Mirror(client, log, { watch: true, hold: { storage } });
     const render = () => {
       for (const { query, scope, template } of KEY_RESOURCES) {
         void mirror.snapshot([scope], NEVER_ABORTED, (tree) => {
-          show(
+          reportResult(
             GETS_OUTPUT,
             query,
             parsePorts(template.render(new KeyReader(tree, '', [scope]), { names: NAMES, now: new Date() })),
@@ -79,7 +79,7 @@ export const SERVICE_RENDERER: Program = {
   name: 'renderer',
   outputs: [SERVICE_OUTPUT],
   seesAllServices: true,
-  start({ client, log, storage, reportResult: show }) {
+  start({ client, log, storage, reportResult }) {
     const render = coalesce(() => {
       let isIncomplete = false;
       for (const { query, template } of SERVICE_RESOURCES) {
@@ -87,7 +87,7 @@ export const SERVICE_RENDERER: Program = {
         const services = new ServiceReader(catalog, keys, true);
         try {
           const file = template.render(keys, { names: NAMES, now: new Date(), services });
-          if (!services.isIncomplete) show(SERVICE_OUTPUT, query, parsePorts(file));
+          if (!services.isIncomplete) reportResult(SERVICE_OUTPUT, query, parsePorts(file));
         } catch (error) {
           // The previous file is left unchanged.
           if (!String(error).includes('permission denied')) throw error;

@@ -129,13 +129,13 @@ async function measureRolloutRequests(size: number, journal: Journal): Promise<v
   );
   for (const [index, instance] of instances.entries()) instance.boot((index * 10_000) / size);
   await sleep(WARM_UP_MS + 10_000);
-  const [startMs, { requestCount: requests }] = [nowMs(), store];
+  const [startMs, { requestCount }] = [nowMs(), store];
   await operator.publish('good-2');
   const error = await operator.wait(SETTLE_MS);
   const isComplete = error === undefined && instances.every(({ value }) => value === 'good-2');
   check(isComplete, 'convergence', () => `the rollout has failed: ${error}`);
   journal.note(
     'run',
-    `${size} instances: ${store.requestCount - requests} requests in ${Math.round((nowMs() - startMs) / 1_000)} s`,
+    `${size} instances: ${store.requestCount - requestCount} requests in ${Math.round((nowMs() - startMs) / 1_000)} s`,
   );
 }
