@@ -93,12 +93,15 @@ describe('every long-running reader', () => {
     },
   ])('becomes stale when the cluster $fault, then recovers', async ({ cause, begin, end }) => {
     const logged = Object.values(readers.programs).map(({ stderr }) => stderr.length);
+    const hasWatchEnded = summarize(await readers.freshness()).watch === 'rejected';
     const faultStart = new Date();
     await begin();
     try {
       const states = async () => summarize(await readers.freshness());
       await expect.poll(states, { timeout: STALE_WITHIN_MS }).toEqual(recordWithValue(READERS, cause));
-      for (const { confirmedAt } of Object.values(await readers.freshness())) {
+      for (const [name, { confirmedAt }] of Object.entries(await readers.freshness())) {
+        // An earlier rejection has ended the watch, so its last confirmation keeps aging.
+        if (name === 'watch' && hasWatchEnded) continue;
         expect(faultStart.getTime() - new Date(confirmedAt!).getTime()).toBeLessThan(STALE_WITHIN_MS);
       }
       expect(await readers.metrics()).toEqual(recordWithValue(PROCESS_READERS, 1));
