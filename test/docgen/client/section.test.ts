@@ -67,7 +67,7 @@ it('takes a missing description from the implemented interface', () => {
 });
 
 it('describes the unexported types that signatures use', () => {
-  expect(readSection('client', 'KeyParts')).toContain('`isAtRevision(revision: number): Condition`');
+  expect(readSection('client', 'KeyTxnBuilder')).toContain('`isAtRevision(revision: number): Condition`');
   expect(readSection('client', 'TlsPaths')).toContain('Not exported by name');
   expect(readSection('client', 'Protocol')).toContain("type Protocol = 'tcp' | 'udp' | 'sctp'");
 });
