@@ -44,7 +44,7 @@ const OPERATION_SETTINGS = {
   onetime: toggle('render all templates once and exit; the exit code is 1 on any failure'),
   watch: toggle('watch the store for changes instead of polling it'),
   noop: toggle('print pending changes as a diff without applying them'),
-  'sync-only': toggle('write files without running check_cmd or reload_cmd'),
+  'sync-only': toggle('write files without running checks, reloading services or starting exec_cmd'),
   'keep-stage-file': { ...toggle('keep the temporary file of each render, for debugging'), key: 'keepstagefile' },
   'check-config': toggle('validate all template resources and templates, then exit'),
   stdout: toggle('print the rendered files instead of writing them, then exit'),
@@ -142,7 +142,11 @@ const KEY_SOURCE_SETTINGS = {
     key: 'nodes',
   },
   endpoints: { ...strings('LIST', 'comma-separated server addresses; alias for --node'), aliasOf: 'node' },
-  scheme: choice('http', ['http', 'https'], 'URL scheme for server addresses that do not specify one'),
+  scheme: choice(
+    'http',
+    ['http', 'https'],
+    'URL scheme for server addresses that do not specify one; TLS settings imply https',
+  ),
   'srv-domain': {
     ...string('DOMAIN', 'discover servers from the SRV records for _BACKEND._tcp.DOMAIN'),
     key: 'srv_domain',

@@ -42,7 +42,11 @@ export function readRendererPage(): CommandPage {
 }
 
 function readSetting(name: string, setting: Setting<unknown>): FlagDoc {
-  return { ...readFlag(name, setting), variable: toEnvVarName(name, 'CONFD'), key: setting.key ?? name };
+  const flag = readFlag(name, setting);
+  // Both take effect before the settings file is read, and --version also before the environment is.
+  if (name === 'version') return flag;
+  const variable = toEnvVarName(name, 'CONFD');
+  return name === 'config-file' ? { ...flag, variable } : { ...flag, variable, key: setting.key ?? name };
 }
 
 function readIgnoredSettings(): FlagDoc[] {

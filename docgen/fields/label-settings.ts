@@ -53,6 +53,7 @@ export const ATTRIBUTE_SETTINGS: Settings = {
     description: "The instance's relative share of traffic, as a non-negative integer. An invalid value counts as 1.",
   },
   priority: {
+    fallback: '`1`',
     description: `Failover order. xDS clients use the reachable instances with the lowest value, and SRV records
       include it.`,
   },
@@ -85,7 +86,7 @@ export const CHECK_SETTINGS: Settings = {
     description: `Runs a \`/bin/sh\` script inside the container, with the registered address in \`SERVICE_IP\` and
       \`SERVICE_PORT\`. Passes if it exits with 0. It is killed on timeout.`,
   },
-  check_cmd: { description: 'An alternative name for `SERVICE_CHECK_SCRIPT`, which takes precedence.' },
+  check_cmd: { description: 'An alias for `SERVICE_CHECK_SCRIPT`. Ignored if both are set.' },
   check_ttl: {
     description: "Passes if a heartbeat arrived through the agent's API within this duration, of at least 1 second.",
   },
@@ -103,7 +104,8 @@ export const CHECK_SETTINGS: Settings = {
   },
   check_fall: {
     fallback: `\`${LABEL_CHECK_DEFAULTS.fall}\``,
-    description: 'Consecutive failures to become unhealthy, from 1 to 99.',
+    description:
+      'Consecutive failures to become unhealthy, from 1 to 99. A failing heartbeat takes effect immediately.',
   },
   check_grace: {
     fallback: `\`${formatDuration(CHECK_DEFAULTS.graceMs)}\``,

@@ -19,7 +19,7 @@ const service: Fields<typeof FIELD_SHAPES.service> = {
   port: {
     type: 'integer or `"none"`',
     description: `The port that clients connect to, from 1 to 65535. A service with \`"none"\` appears only in the
-      \`json\` layout, and its checks need a full URL or \`host:port\`.`,
+      \`json\` layout. Its HTTP checks need a full URL, its TCP checks need \`host:port\`, and gRPC checks cannot work.`,
   },
   id: {
     type: 'string',
@@ -114,7 +114,8 @@ const check: Fields<typeof FIELD_SHAPES.check> = {
   fall: {
     type: 'integer',
     default: CHECK_DEFAULTS.fall,
-    description: 'Consecutive failures to become unhealthy, from 1 to 100.',
+    description:
+      'Consecutive failures to become unhealthy, from 1 to 100. A failing heartbeat takes effect immediately.',
   },
   grace: {
     type: 'duration',

@@ -31,6 +31,8 @@ export function formatServicePage(): GeneratedFile {
     '## File format',
     `- The agent reads \`*.toml\`, \`*.yaml\`, \`*.yml\` and \`*.json\` files in its \`--files\` directory. It also reads
   [Consul definitions](../from-consul.md) in HCL or JSON, which this page and the schema do not cover.
+- A JSON file that uses Consul's field names, including the aliases below, is read as a Consul definition unless it also
+  has a field or value that only Roster supports, such as \`ip\`.
 - A file contains one service or a list of services, either at the top level or under \`service\` or \`services\`. A YAML
   file can contain several documents.
 - The agent reads up to 1,000 files, each limited to 1 MiB and ${FILE_SERVICES_MAX.toLocaleString('en-US')} services.

@@ -13,12 +13,15 @@ statuses:`;
 const HTTP_STATUSES = [
   ['400', 'The request is invalid. Unknown query parameters are rejected.'],
   ['401, 403', 'Authentication failed, or permission was denied.'],
-  ['404', 'The key (`KeyNotFound`) or configuration path (`BadPath`) does not exist.'],
+  ['404', 'The key (`KeyNotFound`), lease (`LeaseNotFound`) or configuration path (`BadPath`) does not exist.'],
   ['405', 'The method is unsupported.'],
   ['410', 'Revisions before `compactRevision` have been compacted.'],
   ['412', 'A precondition failed.'],
   ['413', 'The request or configuration is too large.'],
-  ['429, 503', 'The member is overloaded, has no leader or is stopping. Retry.'],
+  [
+    '429, 503',
+    'The member is overloaded or cannot serve the request. Retry, or use another member. After a timeout, a write may still take effect.',
+  ],
   ['431', 'The path and headers exceed 64 KiB. Use gRPC.'],
   ['507', 'The store is out of space.'],
 ];

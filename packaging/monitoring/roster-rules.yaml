@@ -82,15 +82,15 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Files on {{ $labels.instance }} cannot be rendered (count: {{ $value }})"
-          description: The previous versions are still active. Run `roster confd status --listen {{ $labels.instance }}` to see the errors.
+          summary: "Files on {{ $labels.instance }} failed to render, validate or reload (count: {{ $value }})"
+          description: The service may still be using its previous configuration. Run `roster confd status --listen {{ $labels.instance }}` to see the errors.
       - alert: RosterReloadPending
         expr: roster_confd_targets{state="reload_pending"} > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "Files on {{ $labels.instance }} were updated, but the service has not reloaded them (count: {{ $value }})"
-          description: The reload is failing and the renderer is retrying it. Run `roster confd status --listen {{ $labels.instance }}` to see the error.
+          description: The reload is still running or is delayed, for example by min_reload_interval. Run `roster confd status --listen {{ $labels.instance }}` to see the files.
       - alert: RosterRolloutHalted
         expr: max by (job) (roster_rollouts_halted or roster_confd_rollouts_halted) > 0
         for: 1m

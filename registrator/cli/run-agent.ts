@@ -124,7 +124,7 @@ export function addAgentFlags(command: Command): Command {
     )
     .option(
       '--max-withdrawn <percent>',
-      "keep unhealthy instances registered if more than this percentage of a service's instances fail at once",
+      "maximum percentage of a service's instances on this agent to deregister for failing checks; one can always be deregistered",
       parsePercentageFlag,
       100,
     )

@@ -74,7 +74,7 @@ export function addServiceCommand(program: Command, context: Context): void {
   addSubcommand(
     service,
     'explain <name> [id]',
-    'Explains why instances are or are not in use',
+    'Explains why instances are or are not in use: checks, overrides, holds and files',
     UNKNOWN_SERVICE_HELP,
   ).action((name: string, id: string | undefined, flags: PrefixFlags) => explainService(context, name, id, flags));
   service

@@ -22,7 +22,12 @@ export const gatewayFlags = {
     'CA certificates used to verify the endpoints (PEM file); endpoints that fail verification are skipped',
   ),
   'retry-delay': duration(60_000, 1, 'interval between attempts to reach an unavailable endpoint'),
-  'max-connections': integer(10_000, 1, 1_000_000, 'maximum number of concurrent client connections'),
+  'max-connections': integer(
+    10_000,
+    1,
+    1_000_000,
+    'maximum number of concurrent client connections; additional ones are closed',
+  ),
   'log-level': choice('info', ['debug', 'info', 'warn', 'error', 'panic', 'fatal'], 'minimum severity to log'),
   'log-format': choice('json', ['json', 'console'], "log format: 'json', or 'console' for human-readable output"),
 } satisfies FlagTable;
