@@ -188,17 +188,12 @@ it('copies commands from the console with the exact user, role, key, value and r
   onTestFinished(() => void vi.unstubAllGlobals());
   // Import dynamically, because these are browser modules whose types are not available to the tests.
   const load = (name: string) => import(`../../../console/store/${name}.ts`);
-  const [{ formatSaveCommands: saveCommands }, { formatCallCommands: callCommands }] = await Promise.all([
-    load('commands'),
-    load('call-commands'),
-  ]);
+  const [{ formatSaveCommands }, { formatCallCommands }] = await Promise.all([load('commands'), load('call-commands')]);
   await forHostileNames(async (name) => {
-    const grant = callCommands({ path: 'auth/user/grant', request: { user: name, role: `r${name}` } });
-    expect(runInShell('bash', grant.formatRosterctlCommand).slice(2)).toEqual(['user', 'grant-role', name, `r${name}`]);
-    const save = saveCommands(textToByteString(`/${name}`), textToByteString(`v${name}`), 0, name);
-    expect(runInShell('bash', save.formatRosterctlCommand)).toEqual(
-      expect.arrayContaining(['put', `/${name}`, `v${name}`, name]),
-    );
+    const grant = formatCallCommands({ path: 'auth/user/grant', request: { user: name, role: `r${name}` } });
+    expect(runInShell('bash', grant.rosterctl).slice(2)).toEqual(['user', 'grant-role', name, `r${name}`]);
+    const save = formatSaveCommands(textToByteString(`/${name}`), textToByteString(`v${name}`), 0, name);
+    expect(runInShell('bash', save.rosterctl)).toEqual(expect.arrayContaining(['put', `/${name}`, `v${name}`, name]));
   });
 });
 
