@@ -12,3 +12,6 @@ export function groupBy<K, V>(values: Iterable<V>, selectKey: (value: V) => K): 
 
 /** Sorts `app-2` before `app-10`. A collator is many times faster than `localeCompare` with options. */
 export const { compare: compareNames } = new Intl.Collator('en', { numeric: true });
+
+/** Unlike {@link compareNames}, a total order that is the same on every host. */
+export const compareCodeUnits = (a: string, b: string): number => (a < b ? -1 : Number(a > b));

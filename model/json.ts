@@ -36,7 +36,7 @@ export const isIntegerUpTo = (value: unknown, max: number): value is number =>
 
 export const isOptionalString = (value: unknown): value is string | undefined => value === undefined || isString(value);
 
-export const isStringList = (value: unknown): boolean => Array.isArray(value) && value.every(isString);
+export const isStringList = (value: unknown): value is string[] => Array.isArray(value) && value.every(isString);
 
 export const isRecordOf = (value: unknown, isItem: (item: unknown) => boolean): boolean =>
   isObject(value) && Object.values(value).every(isItem);

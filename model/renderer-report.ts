@@ -5,6 +5,7 @@
 
 import { isObject, isOptionalString, isRecordOf, isStringList, parseObjectOrEmpty } from './json.ts';
 import { parseReleaseReport, type Rejection } from './release-report.ts';
+import { isRoutingReport, type RoutingReport } from './routing-report.ts';
 
 /** Prefix of the published keys. Templates never see them. */
 export const PUBLISHED_PREFIX = '/_roster/renderers/';
@@ -61,6 +62,8 @@ export interface PublishedTemplate {
   readonly otherServices?: AppliedList | undefined;
   /** Set if `services` contains only the most recently changed services. */
   readonly servicesTruncated?: true | undefined;
+  /** Set if the template uses `routes`. */
+  readonly routing?: RoutingReport | undefined;
   /** `waiting` means that the first render, a check or the reload is still pending. */
   readonly state: 'ok' | 'waiting' | 'failed';
   /** Store revision at which the output last changed. */
@@ -147,6 +150,7 @@ export function parsePublishedTemplate(text: string): PublishedTemplate | undefi
     isRecordOf(services, isAppliedList) &&
     typeof reloadConfirmed === 'boolean' &&
     isAppliedList(otherServices) &&
+    (fields.routing === undefined || isRoutingReport(fields.routing)) &&
     parseReleaseReport(runs, refuses) !== undefined;
   return isValid ? (fields as unknown as PublishedTemplate) : undefined;
 }

@@ -1,6 +1,6 @@
 /** The service instance type and its encoding in the `address` and `json` layouts. */
 import { InvalidRecord, invalidField, parseObject } from '../invalid-record.ts';
-import { isIntegerUpTo, isObject, isOneOf, isString } from '../json.ts';
+import { isIntegerUpTo, isObject, isOneOf, isString, isStringList } from '../json.ts';
 import { type CheckResult, parseCheckResults } from './check-result.ts';
 import { type ConsulDetails, parseConsulDetails } from './consul-details.ts';
 import { isInstanceAddress } from './ip-address.ts';
@@ -45,6 +45,8 @@ export interface Instance {
   readonly attrs: Readonly<Record<string, string>>;
   /** Additional endpoints (`ip:port`), keyed by a tag such as `lan`. */
   readonly addresses: Readonly<Record<string, string>>;
+  /** The HTTP routes that the instance declares, such as `shop.example.com/api`. They may be invalid. */
+  readonly routes?: readonly string[] | undefined;
   /** Present if the node has node-level checks. */
   readonly host?: HostHealth | undefined;
   /** Present if the instance was registered in Consul's format. */
@@ -75,7 +77,8 @@ export type InstanceName = Pick<Instance, 'name' | 'id'>;
 export function toDocument(definition: InstanceDefinition): object {
   const { name, id, ip, port, protocol, state, tags, attrs, addresses, origin, host, node, consul } = definition;
   const weight = state === 'up' ? parseWeightAttribute(attrs) : 0;
-  return { name, id, ip, port, protocol, state, weight, tags, attrs, addresses, origin, host, node, consul };
+  const routes = definition.routes?.length ? definition.routes : undefined;
+  return { name, id, ip, port, protocol, state, weight, tags, attrs, addresses, origin, host, node, consul, routes };
 }
 
 /** Ignores unknown fields, which newer agents and other writers may add. */
@@ -88,7 +91,7 @@ function parseInstanceFields(
   { name, id }: InstanceName,
   fields: Readonly<Record<string, unknown>>,
 ): Instance | InvalidRecord {
-  const { ip, port, protocol = 'tcp', state = 'up', weight = 1, tags = [] } = fields;
+  const { ip, port, protocol = 'tcp', state = 'up', weight = 1, tags = [], routes } = fields;
   const attrs = parseStringMap(fields.attrs);
   const addresses = parseStringMap(fields.addresses);
   if (!isString(ip) || !isInstanceAddress(ip)) return invalidField('ip', 'an IP address without a zone');
@@ -116,6 +119,8 @@ function parseInstanceFields(
     ...(host && { host }),
     ...(node && { node }),
     ...(consul && { consul }),
+    // Other writers may use this field for something else, which must not invalidate the instance.
+    ...(isStringList(routes) && { routes }),
   };
 }
 

@@ -1,0 +1,106 @@
+/**
+ * The route grammar: `HOST`, `HOST/PATH` or `/PATH`, optionally followed by `:strip`. A valid route contains no
+ * character that is special in a proxy's configuration, so templates can print it unquoted.
+ */
+import { InvalidRecord } from '../invalid-record.ts';
+
+export const INSTANCE_ROUTES_MAX = 64;
+export const HOST_CHARS_MAX = 253;
+export const PATH_CHARS_MAX = 128;
+
+const STRIP_OPTION = ':strip';
+const HOST_LABEL = /^[a-z\d](?:[a-z\d-]{0,61}[a-z\d])?$/i;
+/** RFC 3986's unreserved characters, which never need percent-encoding. */
+const PATH_SEGMENT = /^[\w.~-]+$/;
+
+export interface Route {
+  /** Lowercase, without a trailing dot. Starts with `*.` for a wildcard, and is empty for a route without a host. */
+  readonly host: string;
+  /** Without a trailing slash, so the root is empty. */
+  readonly path: string;
+  /** Whether the path is removed before the request is forwarded. */
+  readonly strip: boolean;
+}
+
+export interface InvalidRoute {
+  /** As declared, so it may contain any character. */
+  readonly text: string;
+  readonly reason: string;
+}
+
+export function parseRoute(text: string): Route | InvalidRecord {
+  const strip = text.endsWith(STRIP_OPTION);
+  const target = strip ? text.slice(0, -STRIP_OPTION.length) : text;
+  if (target === '') return new InvalidRecord('expected HOST, HOST/PATH or /PATH');
+  if (/^\w+:\/\//.test(target)) return new InvalidRecord('remove the scheme; a route matches both HTTP and HTTPS');
+  if (/^[^/]*:\d+(?:\/|$)/.test(target)) return new InvalidRecord('remove the port; a route matches every port');
+  if (target.includes(':')) return new InvalidRecord(`unknown option; the only option is ${STRIP_OPTION}`);
+  const [, hostText = '', pathText = ''] = /^([^/]*)(.*)$/s.exec(target)!;
+  const host = hostText === '' ? '' : parseHost(hostText);
+  if (host instanceof InvalidRecord) return host;
+  const path = parsePath(pathText);
+  return path instanceof InvalidRecord ? path : { host, path, strip: strip && path !== '' };
+}
+
+/** Accepts a wildcard. */
+export function parseHost(text: string): string | InvalidRecord {
+  const host = text.replace(/\.$/, '');
+  if (host.length > HOST_CHARS_MAX) return new InvalidRecord(`the host is longer than ${HOST_CHARS_MAX} characters`);
+  const name = host.replace(/^\*\./, '');
+  if (name.includes('*')) return new InvalidRecord('a wildcard must have the form *.DOMAIN');
+  if (/\P{ASCII}/u.test(name)) return new InvalidRecord('write an international host name in Punycode (xn--)');
+  if (name.split('.').every((label) => HOST_LABEL.test(label))) return host.toLowerCase();
+  return new InvalidRecord('each label of the host must have 1 to 63 letters, digits or inner hyphens');
+}
+
+function parsePath(text: string): string | InvalidRecord {
+  const path = text.replace(/\/$/, '');
+  if (path.length > PATH_CHARS_MAX) return new InvalidRecord(`the path is longer than ${PATH_CHARS_MAX} characters`);
+  if (path.includes('*')) return new InvalidRecord('remove the "*"; a path also matches everything below it');
+  const segments = path.split('/').slice(1);
+  if (segments.some((segment) => /^\.{0,2}$/.test(segment))) {
+    return new InvalidRecord('the path must not have an empty, "." or ".." segment');
+  }
+  if (segments.every((segment) => PATH_SEGMENT.test(segment))) return path;
+  return new InvalidRecord('the path may contain only letters, digits, "-", ".", "_" and "~"');
+}
+
+/** Identifies the requests that the route matches. */
+export function formatRouteKey({ host, path }: Pick<Route, 'host' | 'path'>): string {
+  return `${host}${path}` || '/';
+}
+
+/** The inverse of {@link parseRoute}. */
+export function formatRoute(route: Route): string {
+  return `${formatRouteKey(route)}${route.strip ? STRIP_OPTION : ''}`;
+}
+
+/** Splits a comma-separated label, variable, flag or metadata value. */
+export function splitRoutes(text: string): string[] {
+  return text
+    .split(',')
+    .map((item) => item.trim())
+    .filter((item) => item !== '');
+}
+
+/** Parses the routes that one instance declares. */
+export function parseDeclaredRoutes(texts: readonly string[] = []): { routes: Route[]; invalid: InvalidRoute[] } {
+  const routes: Route[] = [];
+  const invalid: InvalidRoute[] = [];
+  for (const text of texts.slice(0, INSTANCE_ROUTES_MAX)) {
+    const route = parseRoute(text);
+    if (route instanceof InvalidRecord) invalid.push({ text, reason: route.reason });
+    else routes.push(route);
+  }
+  const excess = texts[INSTANCE_ROUTES_MAX];
+  if (excess !== undefined) {
+    const reason = `an instance is limited to ${INSTANCE_ROUTES_MAX} routes; this and all later ones are skipped`;
+    invalid.push({ text: excess, reason });
+  }
+  return { routes, invalid };
+}
+
+export const isWildcard = (host: string): boolean => host.startsWith('*.');
+
+/** Whether `path` is `prefix` or lies below it. */
+export const isWithinPath = (prefix: string, path: string): boolean => `${path}/`.startsWith(`${prefix}/`);

@@ -1,0 +1,84 @@
+/** Decides which service gets each route. Renderers and `rosterctl` reach the same result from the same records. */
+import { compareCodeUnits, groupBy } from '../grouping.ts';
+import type { RoutePolicy } from '../routing-report.ts';
+import type { Claim, RouteProblem, ServiceClaims } from './claims.ts';
+import { admitFairly, type Demand } from './fair-share.ts';
+import { findAssignedDomain, findRouteRejection } from './policy.ts';
+import { formatRoute, formatRouteKey, type Route } from './route.ts';
+
+/**
+ * Keeps a render within its step limit, whatever the instances declare. A route costs {@link ROUTE_COST}, plus one for
+ * each usable instance.
+ */
+export const TABLE_COST_MAX = 60_000;
+export const ROUTE_COST = 10;
+
+/** A route whose last instance has left. It answers 503, so that its requests do not reach a shorter route. */
+export interface RetainedRoute {
+  readonly route: Route;
+  readonly service: string;
+}
+
+export interface RouteTable {
+  /** One claim per route, sorted by host and path. */
+  readonly routes: readonly Claim[];
+  readonly problems: readonly RouteProblem[];
+}
+
+export function buildRouteTable(
+  services: Iterable<ServiceClaims>,
+  policy: RoutePolicy,
+  retained: Iterable<RetainedRoute> = [],
+): RouteTable {
+  const all = [...services];
+  const problems = all.flatMap((each) => each.problems);
+  const claims = all.flatMap((each) => each.claims);
+  const winners = new Map<string, Claim>();
+  for (const [key, [winner, ...losers]] of groupBy(rankClaims(claims), ({ route }) => formatRouteKey(route))) {
+    winners.set(key, winner!);
+    for (const loser of losers) problems.push(describeProblem(loser, 'conflict', describeConflict(winner!, loser)));
+  }
+  for (const { route, service } of retained) {
+    const key = formatRouteKey(route);
+    if (winners.has(key) || findRouteRejection(policy, service, route) !== undefined) continue;
+    winners.set(key, { route, service, instances: [], usable: [] });
+  }
+  const admitted = admitFairly([...winners.values()], TABLE_COST_MAX, (claim) => toDemand(claim, policy));
+  for (const claim of winners.values()) {
+    if (admitted.has(claim) || claim.instances.length === 0) continue;
+    problems.push(describeProblem(claim, 'limit', 'there are too many routes and instances for one renderer'));
+  }
+  const routes = [...admitted].sort(
+    ({ route: a }, { route: b }) => compareCodeUnits(a.host, b.host) || compareCodeUnits(a.path, b.path),
+  );
+  return { routes, problems };
+}
+
+/** Claims with usable instances come first, and among them the one with the oldest registration. */
+function rankClaims(claims: readonly Claim[]): Claim[] {
+  const ranked = claims.map((claim) => {
+    const isUsable = claim.usable.length > 0;
+    const revisions = (isUsable ? claim.usable : claim.instances).map(({ created }) => created);
+    const created = revisions.reduce((oldest, each) => Math.min(oldest, each));
+    return { claim, isUsable, created, name: `${claim.service}/${formatRoute(claim.route)}` };
+  });
+  ranked.sort(
+    (a, b) => Number(b.isUsable) - Number(a.isUsable) || a.created - b.created || compareCodeUnits(a.name, b.name),
+  );
+  return ranked.map(({ claim }) => claim);
+}
+
+function describeConflict(winner: Claim, loser: Claim): string {
+  return winner.service === loser.service
+    ? `other instances declare it as ${formatRoute(winner.route)}`
+    : `the route is served by ${winner.service}`;
+}
+
+export function toDemand({ route, service, usable }: Claim, policy: RoutePolicy): Demand {
+  const isPreferred = findAssignedDomain(policy, route.host) !== undefined;
+  return { service, cost: ROUTE_COST + usable.length, isPreferred };
+}
+
+export function describeProblem({ route, service }: Claim, kind: RouteProblem['kind'], reason: string): RouteProblem {
+  return { route: formatRoute(route), service, kind, reason };
+}

@@ -1,0 +1,34 @@
+/** What a renderer publishes about a file that uses `routes`, so that others can compute the table that it serves. */
+import { isObject, isRecordOf, isString, isStringList } from './json.ts';
+
+/** Limit on the entries of each list in a report. */
+export const REPORTED_ITEMS_MAX = 100;
+
+/** Applied by routes/policy.ts. */
+export interface RoutePolicy {
+  /** The services that may declare routes in each domain, including its subdomains. Other domains are open to all. */
+  readonly domains: Readonly<Record<string, readonly string[]>>;
+  readonly allowHostless: boolean;
+  readonly allowLoopback: boolean;
+}
+
+export interface RoutingReport {
+  readonly policy: RoutePolicy;
+  /** Routes that answer 503 because their last instance has left. `route` is in the form of `formatRoute`. */
+  readonly retained: readonly { readonly route: string; readonly service: string }[];
+  /** One sentence for each certificate that cannot be used. */
+  readonly certificateProblems: readonly string[];
+}
+
+export function isRoutingReport(value: unknown): value is RoutingReport {
+  if (!isObject(value)) return false;
+  const { policy, retained, certificateProblems } = value;
+  return (
+    isObject(policy) &&
+    isRecordOf(policy.domains, isStringList) &&
+    [policy.allowHostless, policy.allowLoopback].every((flag) => typeof flag === 'boolean') &&
+    Array.isArray(retained) &&
+    retained.every((item) => isObject(item) && isString(item.route) && isString(item.service)) &&
+    isStringList(certificateProblems)
+  );
+}
