@@ -8,10 +8,12 @@ import {
   CHECK_SETTINGS,
   DEPENDENCY_SETTINGS,
   REGISTRATION_SETTINGS,
+  ROUTE_SETTINGS,
   type Settings,
 } from './label-settings.ts';
 
 const toVariable = (key: string): string => `SERVICE_${key.toUpperCase()}`;
+const toRouteVariable = (key: string): string => `ROSTER_${key.toUpperCase()}`;
 const toLabel = (key: string): string => LABEL_PREFIX + key.replace(/^check_/, 'check.').replaceAll('_', '-');
 
 function formatSettings(settings: Settings, columns: Readonly<Record<string, (key: string) => string>>): string {
@@ -30,7 +32,13 @@ function formatContainerSettings(settings: Settings): string {
 export function listLabelEntries(): Entry[] {
   const list = (kind: string, scope: string, settings: Settings): Entry[] =>
     Object.entries(settings).map(([key, { description }]) => ({ kind, scope, name: toLabel(key), description }));
-  const labels = { ...REGISTRATION_SETTINGS, ...DEPENDENCY_SETTINGS, ...ATTRIBUTE_SETTINGS, ...CHECK_SETTINGS };
+  const labels = {
+    ...REGISTRATION_SETTINGS,
+    ...DEPENDENCY_SETTINGS,
+    ...ROUTE_SETTINGS,
+    ...ATTRIBUTE_SETTINGS,
+    ...CHECK_SETTINGS,
+  };
   return [...list('label', 'container', labels), ...list('annotation', 'kubernetes', ANNOTATIONS)];
 }
 
@@ -53,6 +61,13 @@ For walkthroughs, see [Service discovery with the agent](../registrator.md) and 
 - An invalid setting skips only the affected port. \`roster registrator explain CONTAINER\` shows the reason.`,
     '### Registration',
     formatContainerSettings({ ...REGISTRATION_SETTINGS, ...DEPENDENCY_SETTINGS }),
+    '### Routes',
+    formatSettings(ROUTE_SETTINGS, { 'Environment variable': toRouteVariable, Label: toLabel }),
+    `- With several registered TCP ports, name the routed one: \`roster.8080.route\` or \`ROSTER_8080_ROUTE\`. A route that
+  matches several ports applies to none.
+- If a port has several names, only the first gets the routes. Routes cannot be templates.
+- \`SERVICE_ROUTE\` is an ordinary attribute and never declares a route. The label also sets the \`route\` attribute.
+- In Consul's format, set the metadata key \`roster-route\`.`,
     '### Attributes',
     `Any other setting, unless it starts with \`SERVICE_CHECK_\`, becomes an attribute with a lowercase name: \`SERVICE_REGION=eu\`
 sets \`region\`. Roster itself interprets the attributes below. With neither \`--layout\` nor \`--prefix\`, the agent publishes

@@ -5,6 +5,7 @@
 import { CHECK_DEFAULTS } from '../../health-checks/check.ts';
 import { DEFAULT_STATUS_RANGES, formatStatuses } from '../../health-checks/statuses.ts';
 import { formatDuration } from '../../lib/flags/duration.ts';
+import { INSTANCE_ROUTES_MAX } from '../../model/routes/route.ts';
 import { READS_MAX } from '../../model/services/reads.ts';
 import { LABEL_CHECK_DEFAULTS } from '../../registrator/definitions/labels/checks.ts';
 import type { AddressMode } from '../../registrator/sources/kubernetes/address-modes.ts';
@@ -72,6 +73,14 @@ export const DEPENDENCY_SETTINGS: Settings = {
     description: `Up to ${READS_MAX} comma-separated keys and prefixes (ending in \`/\`) that the service depends on. The
       console shows them. The value is also kept as an attribute.`,
   },
+};
+
+export const ROUTE_SYNTAX = `A route is \`HOST\`, \`HOST/PATH\` or \`/PATH\`, and a host may start with \`*.\`. Append
+      \`:strip\` to remove the path before forwarding. An instance is limited to ${INSTANCE_ROUTES_MAX} routes. An invalid
+      route is skipped, and the service is still registered.`;
+
+export const ROUTE_SETTINGS: Settings = {
+  route: { description: `Comma-separated HTTP routes to the port. ${ROUTE_SYNTAX}` },
 };
 
 export const CHECK_SETTINGS: Settings = {

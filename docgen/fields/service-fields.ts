@@ -8,6 +8,7 @@ import { OVERRIDE_WEIGHT_MAX } from '../../model/services/override.ts';
 import { READ_KEY_MAX, READS_MAX } from '../../model/services/reads.ts';
 import { FIELD_ALIASES, FIELD_SHAPES } from '../../registrator/definitions/native/definition.ts';
 import { type Fields, type FieldTable, formatChoices } from './field.ts';
+import { ROUTE_SYNTAX } from './label-settings.ts';
 
 const service: Fields<typeof FIELD_SHAPES.service> = {
   name: {
@@ -19,7 +20,7 @@ const service: Fields<typeof FIELD_SHAPES.service> = {
   port: {
     type: 'integer or `"none"`',
     description: `The port that clients connect to, from 1 to 65535. A service with \`"none"\` appears only in the
-      \`json\` layout. Its HTTP checks need a full URL, its TCP checks need \`host:port\`, and gRPC checks cannot work.`,
+      \`json\` layout. Its HTTP checks need a full URL, its TCP checks need \`host:port\`, and it cannot have gRPC checks.`,
   },
   id: {
     type: 'string',
@@ -42,6 +43,10 @@ const service: Fields<typeof FIELD_SHAPES.service> = {
     type: 'list of strings',
     description: `Labels that clients can filter by, as a list or a comma-separated string. In a string, escape a
       literal comma as \`\\,\`. The agent's \`--tags\` are appended.`,
+  },
+  routes: {
+    type: 'list of strings',
+    description: `HTTP routes to the service, as a list or a comma-separated string. ${ROUTE_SYNTAX}`,
   },
   attrs: {
     type: 'map',

@@ -13,6 +13,7 @@ import { type CheckDefinition, makeCheck } from '../../health-checks/definition.
 import type { Logger } from '../../lib/host/log.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
+import { declareRoutes } from '../../model/routes/declaration.ts';
 import { formatDefaultId } from '../../model/services/instance.ts';
 import type { SourceContext } from '../definitions/source-context.ts';
 import type { Service, ServiceChange } from '../service/service.ts';
@@ -34,6 +35,7 @@ export interface ExecOptions
   id?: string;
   tags?: readonly string[];
   attrs?: Readonly<Record<string, string>>;
+  routes?: readonly string[] | undefined;
   /** Health checks, which start once the command is listening. */
   checks?: readonly CheckDefinition[];
   /** Delay between starting the drain and sending the stop signal to the command. */
@@ -141,6 +143,7 @@ function buildCommandService(options: ExecOptions): Service | undefined {
     state: 'up',
     tags: options.tags ?? [],
     attrs: options.attrs ?? {},
+    ...declareRoutes(options.routes),
     origin: `exec:${options.command[0]}`,
   };
 }

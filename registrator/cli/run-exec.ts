@@ -12,7 +12,12 @@ import {
   signalScopeOption,
 } from '../../exec/cli/config-flags.ts';
 import { createCliLogger } from '../../lib/cli/context.ts';
-import { collectAttribute, createIntegerRangeParser, parseDurationFlag } from '../../lib/cli/values.ts';
+import {
+  collectAttribute,
+  createIntegerRangeParser,
+  parseDurationFlag,
+  toRepeatableParser,
+} from '../../lib/cli/values.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import { findFreePort } from '../../lib/host/free-port.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
@@ -26,6 +31,7 @@ export interface ExecFlags extends ServiceFlags, StoreFlags, ConfigFlags, CheckF
   id?: string;
   port?: number;
   attr: Record<string, string>;
+  route?: string[];
   drain: number;
   overrides: boolean;
   killAfter?: number;
@@ -43,6 +49,11 @@ export function addExecFlags(command: Command): Command {
       createIntegerRangeParser(0, 65_535),
     )
     .option('--attr <key=value>', 'service attribute; repeatable', collectAttribute, {})
+    .option(
+      '--route <route>',
+      'HTTP route to the service: HOST, HOST/PATH or /PATH, with :strip appended to remove the path; repeatable',
+      toRepeatableParser(String),
+    )
     .option(
       '--drain <time>',
       'how long to drain the service before sending the stop signal, in milliseconds or as a duration such as 5s',
@@ -73,6 +84,8 @@ export async function runWrappedCommand(
     command: command,
     port: requestedPort === 0 ? await findFreePort() : requestedPort,
     attrs: flags.attr,
+    // ROSTER_ROUTE is not read: in a container, the host's agent already applies it, and the two would compete.
+    routes: flags.route,
     drainMs: flags.drain,
     signalScope: flags.signalScope,
     checks: parseCheckFlags(flags, self),

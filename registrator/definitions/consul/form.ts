@@ -18,6 +18,8 @@ import { type ConsulService, listUnsupportedFields, parseConsulService } from '.
 import { parseRegistratorId, toStoreId } from './store-id.ts';
 
 export const CONSUL_FILE_FORMAT = 'consul-file';
+/** The metadata key that declares a service's routes. */
+export const ROUTE_META_KEY = 'roster-route';
 
 /** A service definition and its source file. `file` is undefined for API registrations. */
 export interface SourcedDefinition {
@@ -72,6 +74,7 @@ export function toRegistration(
     tags: (definition.tags ?? []).filter((tag) => protocol === 'tcp' || tag !== protocol),
     // Drop `weight`: the attribute affects traffic, whereas Consul metadata never does.
     attrs: Object.fromEntries(Object.entries(meta).filter(([key]) => key.toLowerCase() !== 'weight')),
+    routes: meta[ROUTE_META_KEY],
     weight: weights?.passing || undefined,
     addresses: formatTaggedAddresses(definition),
   };

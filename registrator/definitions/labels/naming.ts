@@ -41,6 +41,8 @@ export interface ServiceNaming {
 /** Reserved settings. All other settings, except checks, become attributes. */
 export const RESERVED_KEYS = new Set(['id', 'name', 'tags', 'ignore', 'address', 'addresses']);
 
+export const ROUTE_ATTRIBUTE_CHARS_MAX = 4_096;
+
 /** Returns the reason that the settings exclude a port, or undefined if they do not. */
 export function findSkipReason(settings: Settings, explicit: boolean): string | undefined {
   const ignore = settings.get('ignore');
@@ -71,7 +73,26 @@ export function resolveServiceNaming(
   const extra = context.extraTags.flatMap((tag) => splitList(render(tag, '--tags', context.data)));
   const tags = [...splitList(text('tags')), ...extra, ...(protocol === 'tcp' ? [] : [protocol])];
   const attrs = [...settings.keys()].filter((key) => !RESERVED_KEYS.has(key) && !key.startsWith('check_'));
-  return { names: [...new Set(names)], id, tags, attrs: Object.fromEntries(attrs.map((key) => [key, text(key)])) };
+  const values = attrs.map((key) => [
+    key,
+    isRouteLabel(settings, key) ? readRouteAttribute(settings, text) : text(key),
+  ]);
+  return { names: [...new Set(names)], id, tags, attrs: Object.fromEntries(values) };
+}
+
+/** Whether the setting comes from `roster.route`, as opposed to `SERVICE_ROUTE` or another label. */
+export function isRouteLabel(settings: Settings, key: string): boolean {
+  return key === 'route' && settings.get(key)?.isOwnLabel === true;
+}
+
+/** `roster.route` is also an attribute, but neither its size nor a broken template may prevent registration. */
+function readRouteAttribute(settings: Settings, text: (key: string) => string): string {
+  try {
+    return text('route').slice(0, ROUTE_ATTRIBUTE_CHARS_MAX);
+  } catch (error) {
+    if (!(error instanceof SettingError)) throw error;
+    return settings.get('route')!.value.slice(0, ROUTE_ATTRIBUTE_CHARS_MAX);
+  }
 }
 
 function describeSource(settings: Settings, key: string): string {

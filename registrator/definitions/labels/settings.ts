@@ -12,6 +12,8 @@ export interface Setting {
   readonly source: string;
   /** Whether the setting targets this port specifically, either directly or through a range. */
   readonly ofPort: boolean;
+  /** Whether a `roster.*` label or annotation defined the setting. */
+  readonly isOwnLabel: boolean;
 }
 
 /** Settings keyed by lowercase name, without the prefix or port (`name`, `tags`, `check_http`). */
@@ -24,6 +26,10 @@ interface ParsedName {
   readonly protocol: string | undefined;
 }
 
+/** A setting together with the ports that it names. */
+export type ScopedSetting = Setting & ParsedName;
+
+const ROUTE_VARIABLE_PREFIX = 'ROSTER_';
 const ENV_PREFIX_PATTERN = /^service_/i;
 export const LABEL_PREFIX = 'roster.';
 const PORTS_KEY = new RegExp(`^(\\d+)(?:-(\\d+))?_(?:(${PROTOCOLS.join('|')})_)?(.+)$`);
@@ -40,15 +46,38 @@ export function readPortSettings(
   protocol: Protocol,
   labelKind: 'label' | 'annotation' = 'label',
 ): Settings {
-  const settings = new Map<string, Setting & { rank: number }>();
+  return selectSettings(listSettings(env, labels, labelKind, parseName), port, protocol);
+}
+
+/**
+ * Returns the `ROSTER_ROUTE` variables and `roster.route` labels for all ports. They are read separately from other
+ * settings, because `SERVICE_ROUTE` is an ordinary attribute and must never expose a service.
+ */
+export function listRouteSettings(
+  env: readonly string[],
+  labels: Readonly<Record<string, string>>,
+  labelKind: 'label' | 'annotation' = 'label',
+): ScopedSetting[] {
+  const variables = env.filter((pair) => pair.startsWith(ROUTE_VARIABLE_PREFIX));
+  const own = Object.fromEntries(Object.entries(labels).filter(([name]) => name.startsWith(LABEL_PREFIX)));
+  const parse = (name: string) => parseName(name.replace(new RegExp(`^${ROUTE_VARIABLE_PREFIX}`), 'SERVICE_'));
+  return listSettings(variables, own, labelKind, parse).filter(({ key }) => key === 'route');
+}
+
+/** Among equally specific settings, later ones in the result take precedence. */
+function listSettings(
+  env: readonly string[],
+  labels: Readonly<Record<string, string>>,
+  labelKind: string,
+  parse: typeof parseName,
+): ScopedSetting[] {
+  const settings: ScopedSetting[] = [];
   const addSetting = (name: string, value: string, sourceKind: string): void => {
-    const parsed = parseName(name);
-    if (parsed === undefined || port < parsed.firstPort || port > parsed.last) return;
-    if (parsed.protocol !== undefined && parsed.protocol !== protocol) return;
+    const parsed = parse(name);
+    if (parsed === undefined) return;
     const ofPort = parsed.last !== Number.POSITIVE_INFINITY;
-    const rank = ofPort ? (parsed.protocol === undefined ? 0 : 4) + (parsed.firstPort === parsed.last ? 2 : 1) : 0;
-    if (rank < (settings.get(parsed.key)?.rank ?? 0)) return;
-    settings.set(parsed.key, { value: trimAndUnquote(value), source: `${sourceKind} ${name}`, ofPort, rank });
+    const isOwnLabel = name.startsWith(LABEL_PREFIX);
+    settings.push({ ...parsed, value: trimAndUnquote(value), source: `${sourceKind} ${name}`, ofPort, isOwnLabel });
   };
   for (const pair of env) {
     const at = pair.indexOf('=');
@@ -60,14 +89,30 @@ export function readPortSettings(
   return settings;
 }
 
+/** Returns the most specific setting of each key for one port. */
+export function selectSettings(all: readonly ScopedSetting[], port: number, protocol: Protocol): Settings {
+  const settings = new Map<string, ScopedSetting>();
+  for (const setting of all) {
+    if (!appliesToPort(setting, port, protocol)) continue;
+    const previous = settings.get(setting.key);
+    if (previous === undefined || rankSetting(setting) >= rankSetting(previous)) settings.set(setting.key, setting);
+  }
+  return settings;
+}
+
+export function appliesToPort(setting: ScopedSetting, port: number, protocol: Protocol): boolean {
+  return port >= setting.firstPort && port <= setting.last && (setting.protocol ?? protocol) === protocol;
+}
+
+function rankSetting({ ofPort, protocol, firstPort, last }: ScopedSetting): number {
+  return ofPort ? (protocol === undefined ? 0 : 4) + (firstPort === last ? 2 : 1) : 0;
+}
+
 /** Returns the ports that the settings refer to, such as `443/tcp` for `SERVICE_443_NAME`. */
 export function listConfiguredPorts(env: readonly string[], labels: Readonly<Record<string, string>>): string[] {
-  const names = [...env.map((pair) => pair.split('=', 1)[0]!), ...Object.keys(labels)];
-  return names.flatMap((name) => {
-    const parsed = parseName(name);
-    if (parsed === undefined || parsed.firstPort !== parsed.last) return [];
-    return [`${parsed.firstPort}/${parsed.protocol ?? 'tcp'}`];
-  });
+  return [...listSettings(env, labels, 'label', parseName), ...listRouteSettings(env, {})]
+    .filter(({ firstPort, last }) => firstPort === last)
+    .map(({ firstPort, protocol = 'tcp' }) => `${firstPort}/${protocol}`);
 }
 
 /** Parses `SERVICE_[<port>[-<port>]_[<protocol>_]]<KEY>` (case-insensitive) and dot-separated `roster.` labels. */

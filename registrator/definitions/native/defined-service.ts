@@ -1,3 +1,4 @@
+import { declareRoutes } from '../../../model/routes/declaration.ts';
 import { formatDefaultId } from '../../../model/services/instance.ts';
 import type { Service } from '../../service/service.ts';
 import type { SourceContext } from '../source-context.ts';
@@ -32,5 +33,6 @@ export function buildService(
     },
     ...(addresses === undefined ? {} : { addresses }),
     ...(reads === undefined ? {} : { reads }),
+    ...declareRoutes(definition.routes),
   };
 }

@@ -16,11 +16,12 @@ import { findReadKeyError, READS_MAX } from '../../../model/services/reads.ts';
 import { withPort } from '../../address/tagged.ts';
 import { splitList } from '../labels/settings.ts';
 
-/** Maps Consul field names to their Roster equivalents. */
+/** Maps alternative field names, most of them Consul's, to their Roster equivalents. */
 export const FIELD_ALIASES: Readonly<Record<string, string>> = {
   address: 'ip',
   meta: 'attrs',
   checks: 'check',
+  route: 'routes',
   args: 'command',
   tagged_addresses: 'addresses',
   header: 'headers',
@@ -168,6 +169,10 @@ const fields = z.strictObject({
     .pipe(z.enum(PROTOCOLS, { error: `expected one of ${PROTOCOLS.join(', ')}` }))
     .optional(),
   tags: z.union([z.string().transform(splitList), z.array(text)], { error: 'expected a list of strings' }).optional(),
+  /** Not validated here, because an invalid route must not prevent registration. */
+  routes: z
+    .union([z.string().transform((list) => [list]), z.array(text)], { error: 'expected a list of routes' })
+    .optional(),
   attrs: z.record(z.string(), attribute).optional(),
   /** Overrides the `weight` attribute. */
   weight: z.preprocess(coerceScalar, z.int({ error: WEIGHT_ERROR }).min(0).max(OVERRIDE_WEIGHT_MAX)).optional(),
@@ -185,6 +190,10 @@ const service = fields
   .refine(({ port, check }) => port > 0 || ![check ?? []].flat().some(needsPort), {
     path: ['check'],
     error: 'the service has no port, so the check requires a full URL or "host:port"',
+  })
+  .refine(({ port, check }) => port > 0 || ![check ?? []].flat().some(({ grpc }) => grpc !== undefined), {
+    path: ['check'],
+    error: 'the service has no port, which a gRPC check requires; set the port or use another type of check',
   })
   .transform(({ addresses, ...rest }) => ({
     ...rest,

@@ -26,7 +26,14 @@ import {
   SettingError,
   type SuffixPolicy,
 } from '../../definitions/labels/naming.ts';
-import { readPortSettings, type Setting, type Settings, splitList } from '../../definitions/labels/settings.ts';
+import { assignRoutes, type PortRoutes } from '../../definitions/labels/routes.ts';
+import {
+  listRouteSettings,
+  readPortSettings,
+  type Setting,
+  type Settings,
+  splitList,
+} from '../../definitions/labels/settings.ts';
 import { parseImageName, type Service } from '../../service/service.ts';
 import { ISOLATED_AGENT_MESSAGE, runsOnlyAgent } from './agent-container.ts';
 import { type ContainerFilter, findExclusionReason } from './filter.ts';
@@ -71,6 +78,8 @@ export interface PortReport {
   readonly services: readonly Service[];
   /** The address rule that was applied. */
   readonly rule?: string;
+  /** The label or environment variable that declares the port's routes. */
+  readonly routeSource?: string | undefined;
   /** Why the port has no services. */
   readonly reason?: string;
   /** Whether the reason is a configuration error. The agent logs it at error level. */
@@ -83,6 +92,8 @@ export interface ContainerReport {
   /** Why the entire container is skipped. */
   readonly reason?: string;
   readonly ports: readonly PortReport[];
+  /** Explains each route setting that applies to no port. */
+  readonly routeProblems?: readonly string[];
 }
 
 interface ReachablePort extends ContainerPort {
@@ -90,6 +101,7 @@ interface ReachablePort extends ContainerPort {
   readonly places: readonly SocketAddress[];
   readonly addresses: Readonly<Record<string, string>>;
   readonly rule: string;
+  readonly routing?: PortRoutes | undefined;
 }
 
 /**
@@ -132,12 +144,17 @@ export function evaluateContainer(facts: ContainerInput, options: ContainerOptio
   if (reason !== undefined) return { reason, ports: [] };
   const ports = listContainerPorts(container, peer).map((port) => evaluatePort(port, facts, options));
   // Skipped ports must not cause a port suffix to be added to the remaining service names.
-  const severalPorts = ports.filter((port) => 'places' in port).length > 1;
+  const reachable = ports.filter((port) => 'places' in port);
+  const severalPorts = reachable.length > 1;
+  const { Env: env, Labels: labels } = container.Config;
+  const { byPort, problems } = assignRoutes(listRouteSettings(env ?? [], labels ?? {}), reachable);
   return {
     ports: ports.map((port) => {
       if (!('places' in port)) return port;
-      return buildPortReport(port, () => buildPortServices(port, severalPorts, facts, options));
+      const routed = { ...port, routing: byPort.get(port) };
+      return buildPortReport(routed, () => buildPortServices(routed, severalPorts, facts, options));
     }),
+    ...(problems.length > 0 && { routeProblems: problems }),
   };
 }
 
@@ -207,7 +224,8 @@ function parseRuleSetting<T>({ value, source }: Setting, parse: (text: string) =
 
 function buildPortReport(port: ReachablePort, make: () => Service[]): PortReport {
   try {
-    return { port: formatPort(port), settings: port.settings, services: make(), rule: port.rule };
+    const { settings, rule, routing } = port;
+    return { port: formatPort(port), settings, services: make(), rule, routeSource: routing?.source };
   } catch (error) {
     return buildErrorReport(port, port.settings, error);
   }
@@ -231,9 +249,9 @@ function parseReads({ reads = '' }: Service['attrs']): Pick<Service, 'reads'> {
   return keys.length === 0 ? {} : { reads: keys.slice(0, READS_MAX) };
 }
 
-/** Returns one service for each name and address of a port. */
+/** Returns one service for each name and address of a port. Only the first name gets the routes, or the names would compete for them. */
 function buildPortServices(
-  { port, protocol, settings, places, addresses }: ReachablePort,
+  { port, protocol, settings, places, addresses, routing }: ReachablePort,
   severalPorts: boolean,
   { container, state, checks: context, script }: ContainerInput,
   { hostname, suffix, tags: extraTags }: ContainerOptions,
@@ -248,7 +266,8 @@ function buildPortServices(
     places.map((place, at) => {
       const id = at === 0 ? firstId : `${firstId}@${formatEndpoint(place)}`;
       const tagged = Object.keys(addresses).length === 0 ? {} : { addresses };
-      const service = { id, name, ...place, protocol, state, tags, attrs, ...tagged, ...extras, origin };
+      const routed = routing && name === names[0] ? { routes: routing.routes } : {};
+      const service = { id, name, ...place, protocol, state, tags, attrs, ...tagged, ...routed, ...extras, origin };
       const checks = buildChecksFromSettings(settings, service, context, script);
       return checks.length === 0 ? service : { ...service, checks };
     }),

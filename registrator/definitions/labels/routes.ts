@@ -1,0 +1,66 @@
+/** Decides which port of a container or Kubernetes Service each route setting applies to. */
+import { declareRoutes } from '../../../model/routes/declaration.ts';
+import { splitRoutes } from '../../../model/routes/route.ts';
+import type { Instance, Protocol } from '../../../model/services/instance.ts';
+import { appliesToPort, type ScopedSetting, selectSettings } from './settings.ts';
+
+interface Port {
+  readonly port: number;
+  readonly protocol: Protocol;
+}
+
+/** The routes of one port. */
+export interface PortRoutes {
+  /** The label, annotation or environment variable that declares them. */
+  readonly source: string;
+  readonly routes: NonNullable<Instance['routes']>;
+}
+
+export interface RouteAssignment<P> {
+  readonly byPort: ReadonlyMap<P, PortRoutes>;
+  /** Explains each setting that applies to no port. */
+  readonly problems: readonly string[];
+}
+
+/**
+ * A setting takes effect only if it selects exactly one TCP port among the `registered` ones, because a guess could
+ * expose a port that is meant to be private.
+ */
+export function assignRoutes<P extends Port>(
+  declared: readonly ScopedSetting[],
+  registered: readonly P[],
+): RouteAssignment<P> {
+  const tcpPorts = registered.filter(({ protocol }) => protocol === 'tcp');
+  const byPort = new Map<P, PortRoutes>();
+  const problems: string[] = [];
+  for (const setting of declared) {
+    const { source, value } = setting;
+    if (splitRoutes(value).length === 0) continue;
+    const selected = tcpPorts.filter(({ port }) => appliesToPort(setting, port, 'tcp'));
+    const effective = selected.filter(({ port }) => selectSettings(declared, port, 'tcp').get('route') === setting);
+    if (selected.length === 0) problems.push(`${source} is ignored: ${explainNoPort(tcpPorts)}`);
+    else if (effective.length === 0) continue;
+    else if (selected.length > 1) problems.push(`${source} is ignored: ${explainSeveralPorts(source, selected)}`);
+    else byPort.set(selected[0]!, { source, routes: declareRoutes([value]).routes! });
+  }
+  return { byPort, problems };
+}
+
+function explainNoPort(tcpPorts: readonly Port[]): string {
+  if (tcpPorts.length === 0) return 'no TCP port is registered';
+  return `it names none of the registered TCP ports (${formatPorts(tcpPorts)})`;
+}
+
+function explainSeveralPorts(source: string, ports: readonly Port[]): string {
+  const { port } = ports[0]!;
+  const example = source.startsWith('environment') ? `ROSTER_${port}_ROUTE` : `roster.${port}.route`;
+  return `it matches several TCP ports (${formatPorts(ports)}); name one, as in ${example}`;
+}
+
+/** A container can publish a range of thousands of ports. */
+const LISTED_PORTS_MAX = 8;
+
+function formatPorts(ports: readonly Port[]): string {
+  const listed = ports.slice(0, LISTED_PORTS_MAX).map(({ port }) => port);
+  return [...listed, ...(ports.length > listed.length ? ['...'] : [])].join(', ');
+}
