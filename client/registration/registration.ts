@@ -5,6 +5,9 @@
 import { hostname } from 'node:os';
 import { basename } from 'node:path';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
+import { isStringList } from '../../model/json.ts';
+import { declareRoutes } from '../../model/routes/declaration.ts';
+import { parseDeclaredRoutes } from '../../model/routes/route.ts';
 import {
   formatDefaultId,
   formatEndpoint,
@@ -42,6 +45,11 @@ export interface InstanceDetails {
   attrs?: Readonly<Record<string, string | number | boolean>>;
   /** The relative share of requests that `pick` sends to this instance. Default 1; 0 sends none. */
   weight?: number;
+  /**
+   * HTTP routes to this instance: `HOST`, `HOST/PATH` or `/PATH`, with `:strip` appended to remove the path. An invalid
+   * route is skipped with a process warning.
+   */
+  routes?: readonly string[];
 }
 
 /** Options for `RosterClient.register`. */
@@ -72,7 +80,12 @@ export interface RegisterOptions extends InstanceDetails, KeepOptions {
 }
 
 /** These options are published with the instance, so they count as `data`. */
-const DETAIL_OPTION_NAMES: OptionNames<InstanceDetails> = { tags: 'data', attrs: 'data', weight: 'data' };
+const DETAIL_OPTION_NAMES: OptionNames<InstanceDetails> = {
+  tags: 'data',
+  attrs: 'data',
+  weight: 'data',
+  routes: 'data',
+};
 const checkDetailOptions = createOptionNameCheck<InstanceDetails>(DETAIL_OPTION_NAMES, {
   attrs: ['attributes', 'meta', 'metadata'],
 });
@@ -91,6 +104,7 @@ const checkRegisterOptions = createOptionNameCheck<RegisterOptions>(
   { attrs: ['attributes', 'meta', 'metadata'], address: ['ip', 'host'], layouts: ['prefix'] },
 );
 
+type StoredDetails = Pick<InstanceDefinition, 'tags' | 'attrs' | 'routes'>;
 type Layout = readonly [name: InstanceLayout, prefix: string];
 
 /**
@@ -105,7 +119,7 @@ export class Registration extends ManagedKeys {
   protected override readonly title: string;
   readonly #options: RegisterOptions;
   readonly #layouts: readonly Layout[];
-  #details: Pick<InstanceDefinition, 'tags' | 'attrs'>;
+  #details: StoredDetails;
   #state: ServiceState = 'up';
   readonly #client: KeyCalls;
   readonly #marker: InstanceMarker | undefined;
@@ -132,6 +146,7 @@ export class Registration extends ManagedKeys {
     this.#options = options;
     this.#layouts = layouts.map(parseLayout);
     this.#details = mergeDetails(options);
+    this.#warnAboutRoutes([]);
     this.#marker = options.hold === true ? new InstanceMarker(client, `${name}/${this.id}`) : undefined;
   }
 
@@ -163,7 +178,9 @@ export class Registration extends ManagedKeys {
    */
   async update(details: InstanceDetails): Promise<void> {
     checkDetailOptions('update', details);
+    const { routes = [] } = this.#details;
     this.#details = mergeDetails(details, this.#details);
+    this.#warnAboutRoutes(routes);
     return this.written();
   }
 
@@ -215,6 +232,18 @@ export class Registration extends ManagedKeys {
     return true;
   }
 
+  /** Does not repeat the warnings for the `previous` routes. */
+  #warnAboutRoutes(previous: readonly string[]): void {
+    const warn = (text: string): void => process.emitWarning(`${this.title}: ${text}`, 'RosterWarning');
+    const { routes, invalid } = parseDeclaredRoutes(this.#details.routes);
+    for (const { text, reason } of invalid) {
+      if (!previous.includes(text)) warn(`route ${JSON.stringify(text)} is skipped: ${reason}`);
+    }
+    const isPublished = this.#layouts.some(([layout, prefix]) => layout === 'json' && prefix === DEFAULT_PREFIXES.json);
+    if (routes.length > 0 && previous.length === 0 && !isPublished)
+      warn('routes have no effect; add "json" to layouts');
+  }
+
   #buildDefinition(): InstanceDefinition {
     const { port, protocol = 'tcp', address } = this.#options;
     const { name, id } = this;
@@ -242,9 +271,10 @@ function detectHostAddress(): string {
 }
 
 function mergeDetails(
-  { tags, attrs, weight }: InstanceDetails,
-  previous: Pick<InstanceDefinition, 'tags' | 'attrs'> = { tags: [], attrs: {} },
-): Pick<InstanceDefinition, 'tags' | 'attrs'> {
+  { tags, attrs, weight, routes }: InstanceDetails,
+  previous: StoredDetails = { tags: [], attrs: {} },
+): StoredDetails {
+  if (routes !== undefined && !isStringList(routes)) throw invalidOption('routes', 'a list of strings', routes);
   if (tags !== undefined && !(Array.isArray(tags) && tags.every((tag) => typeof tag === 'string'))) {
     throw invalidOption('tags', 'a list of strings', tags);
   }
@@ -259,6 +289,7 @@ function mergeDetails(
   const effectiveWeight = weight ?? (attrs?.weight === undefined ? weightBefore : undefined);
   return {
     tags: tags ?? previous.tags,
+    ...declareRoutes(routes ?? previous.routes),
     attrs: {
       ...Object.fromEntries(entries),
       ...(effectiveWeight !== undefined && { weight: String(effectiveWeight) }),

@@ -39,7 +39,10 @@ export function listLabelEntries(): Entry[] {
     ...ATTRIBUTE_SETTINGS,
     ...CHECK_SETTINGS,
   };
-  return [...list('label', 'container', labels), ...list('annotation', 'kubernetes', ANNOTATIONS)];
+  return [
+    ...list('label', 'container', labels),
+    ...list('annotation', 'kubernetes', { ...ANNOTATIONS, ...ROUTE_SETTINGS }),
+  ];
 }
 
 export function formatLabelPage(): GeneratedFile {
@@ -67,6 +70,7 @@ For walkthroughs, see [Service discovery with the agent](../registrator.md) and 
   matches several ports applies to none.
 - If a port has several names, only the first gets the routes. Routes cannot be templates.
 - \`SERVICE_ROUTE\` is an ordinary attribute and never declares a route. The label also sets the \`route\` attribute.
+- \`roster registrator exec\` ignores \`ROSTER_ROUTE\`, which is meant for the host's agent. Use \`--route\`.
 - In Consul's format, set the metadata key \`roster-route\`.`,
     '### Attributes',
     `Any other setting, unless it starts with \`SERVICE_CHECK_\`, becomes an attribute with a lowercase name: \`SERVICE_REGION=eu\`
@@ -81,7 +85,7 @@ one day; a number without a unit means milliseconds.`,
     '## Kubernetes annotations',
     `Annotate the Service. To configure one port, insert the Service port's number, not its name: \`roster.80.name\`. Ranges,
 protocols and precedence work as for containers.`,
-    formatSettings(ANNOTATIONS, { Annotation: toLabel }),
+    formatSettings({ ...ANNOTATIONS, ...ROUTE_SETTINGS }, { Annotation: toLabel }),
     formatTable(['`roster.address`', 'One instance per'], modes),
     `- Any other \`roster.*\` annotation becomes an [attribute](#attributes), such as \`roster.weight\`, \`roster.priority\` or
   \`roster.hold\`. \`roster.zone\` overrides the endpoint's zone. The agent always sets \`cluster\` and \`namespace\` itself.

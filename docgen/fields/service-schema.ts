@@ -15,6 +15,9 @@ import { ADDRESS_TABLE, CHECK_TABLE, SERVICE_TABLE } from './service-fields.ts';
 
 /** A list of types would make editors suggest `true`, `false` and `null` for every string. */
 const SCALAR: JsonSchema = { not: { type: ['object', 'array'] } };
+const SCHEMA_FIELD: JsonSchema = {
+  description: 'The location of this schema. Allowed only at the top level of a file.',
+};
 const EMPTY: JsonSchema = { enum: [null, ''] };
 
 /** Nested tables, which have their own definitions. */
@@ -45,7 +48,11 @@ function widen(schema: JsonSchema): JsonSchema {
   return isFreeText ? SCALAR : schema;
 }
 
-function buildDefinition(name: string, table: FieldTable, ignored: readonly string[] = []): JsonSchema {
+function buildDefinition(
+  name: string,
+  table: FieldTable,
+  ignored: readonly string[] = [],
+): ReturnType<typeof buildObjectSchema> {
   const adjust = (type: JsonSchema, field: string): JsonSchema => NESTED[field] ?? widen(type);
   return buildObjectSchema(table, { pointer: `#/definitions/${name}`, spell, adjust, ignored });
 }
@@ -55,14 +62,18 @@ export function formatServiceSchema(): GeneratedFile {
   const services = { anyOf: [allowList(refer('service')), EMPTY] };
   const file = {
     type: 'object',
-    properties: { service: { description: 'The services that the agent registers.', ...services } },
+    properties: {
+      $schema: SCHEMA_FIELD,
+      service: { description: 'The services that the agent registers.', ...services },
+    },
     patternProperties: { [matchNames(['service', 'services'], spell)]: services },
     additionalProperties: false,
   };
+  const service = buildDefinition('service', SERVICE_TABLE, ignored);
   return formatSchemaFile('service', 'Roster service file', {
     anyOf: [file, services],
     definitions: {
-      service: buildDefinition('service', SERVICE_TABLE, ignored),
+      service: { ...service, properties: { $schema: SCHEMA_FIELD, ...service.properties } },
       check: {
         ...buildDefinition('check', CHECK_TABLE, ignored),
         oneOf: PROBES.map((probe) => requireField(CHECK_TABLE, probe, spell)),

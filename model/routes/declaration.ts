@@ -4,6 +4,7 @@ import { INSTANCE_ROUTES_MAX, splitRoutes } from './route.ts';
 
 /** Longer than any valid route, so truncation cannot make a route valid. */
 export const DECLARED_ROUTE_CHARS_MAX = 400;
+const VERBATIM_LIST_CHARS_MAX = 4_096;
 const ELLIPSIS = '...';
 
 /**
@@ -13,6 +14,11 @@ const ELLIPSIS = '...';
 export function declareRoutes(texts: readonly string[] = []): Pick<Instance, 'routes'> {
   const routes = texts.flatMap(splitRoutes).slice(0, INSTANCE_ROUTES_MAX + 1);
   return routes.length === 0 ? {} : { routes: routes.map(truncate) };
+}
+
+/** Bounds a list that is also stored as text, such as an attribute. The result declares the same routes. */
+export function boundRouteList(text: string): string {
+  return text.length <= VERBATIM_LIST_CHARS_MAX ? text : (declareRoutes([text]).routes ?? []).join(',');
 }
 
 function truncate(text: string): string {

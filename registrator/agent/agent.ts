@@ -27,6 +27,7 @@ import { WithdrawalGuard } from '../health/withdrawal-guard.ts';
 import { buildEntries, createEncodeErrorLogger } from '../layouts/entries.ts';
 import type { Layout } from '../layouts/layout.ts';
 import { parseLayout } from '../layouts/layouts.ts';
+import { InvalidRouteLogger } from '../service/invalid-routes.ts';
 import { sanitizeText } from '../service/sanitize-text.ts';
 import type { Service, ServiceChange } from '../service/service.ts';
 import type { Sink } from '../service/sink.ts';
@@ -50,6 +51,7 @@ import { AgentStatePersister } from './state/agent-memory.ts';
 import { handOverLeases, inheritLeases } from './state/lease-handover.ts';
 import { persistAddress } from './state/saved-address.ts';
 import { StateFile } from './state/state-file.ts';
+import { UnpublishedRoutes } from './unpublished-routes.ts';
 
 export const AGENT_DEFAULTS = {
   layouts: ['address'],
@@ -237,6 +239,7 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
       ? state.services()
       : new Map([...state.services()].filter(([, { name }]) => !denials.has(name)));
   };
+  const unpublishedRoutes = new UnpublishedRoutes(layouts, log);
   const createReconciler = (target: WriteTarget): Reconciler =>
     new Reconciler(
       {
@@ -255,7 +258,11 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
       {
         registry: target.registry,
         log,
-        desired: (permitted) => buildEntries(state.services().values(), permitted, onFault),
+        desired(permitted) {
+          const services = state.services();
+          unpublishedRoutes.update(services.values(), permitted);
+          return buildEntries(services.values(), permitted, onFault);
+        },
         remoteInput: () => overrideSource,
         isComplete: () => isReady && state.isComplete,
         onChange: options.onChange,
@@ -274,7 +281,11 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
   // A replica's instances run on other nodes, so they do not go down with it.
   if (!isReplica) deps.reporter?.addSources({ services: () => (counts ??= countByName(state.services().values())) });
   deps.reporter?.addSources({
-    problems: () => [...(isReplica ? [] : findSharedNodeId(writer.status)), ...collector.problems()],
+    problems: () => [
+      ...(isReplica ? [] : findSharedNodeId(writer.status)),
+      ...unpublishedRoutes.listProblems(writer.status.denials),
+      ...collector.problems(),
+    ],
   });
   const fixed = { meta: options.nodeMeta ?? {}, isServer: options.isConsulServer || undefined };
   const node = new LocalNode(options.hostname, fixed, () => findOwnAddress(options));
@@ -400,6 +411,7 @@ export function gatherServices(
   const checks = { heartbeats, resolve: options.allowLinkLocalChecks ? resolveAnyAddress : createGuardedResolver() };
   const sources = createSources(options, checks, log);
   const names = new NameWarnings(log);
+  const invalidRoutes = new InvalidRouteLogger(log);
   // Later stages detect unchanged services by object identity.
   const copies = new WeakMap<Service, Service>();
   const withNode = (service: Service): Service => {
@@ -420,6 +432,7 @@ export function gatherServices(
       new Promise<void>((resolve) => {
         const set: Sink['set'] = (group, services, complete) => {
           names.check(services);
+          invalidRoutes.check(services);
           monitor.set(group, services.map(withNode), complete);
         };
         source.start({ set, setHostChecks: (found) => state.setHostChecks(found), ready: () => resolve() }, context);

@@ -7,13 +7,15 @@ import { dirname, join } from 'node:path';
 import { UsageError } from '../../core/util/usage-error.ts';
 import type { CliContext } from '../../lib/cli/context.ts';
 import { toErrorMessage } from '../../lib/host/log.ts';
+import { declareRoutes } from '../../model/routes/declaration.ts';
 import {
   type ConsulFile,
   type FileProblem,
   mergeFiles,
   PLACEHOLDER_CONTEXT,
 } from '../definitions/consul/config-file.ts';
-import { listUnsupportedFields } from '../definitions/consul/schema.ts';
+import { listUnsupportedFields, ROUTE_META_KEY } from '../definitions/consul/schema.ts';
+import { describeInvalidRoutes } from '../service/invalid-routes.ts';
 import { sanitizeText } from '../service/sanitize-text.ts';
 import { HOST_CHECKS_MAX } from '../sources/api/host-checks.ts';
 import { type Dialect, inferDefaultDialect } from '../sources/files/dialect.ts';
@@ -26,7 +28,7 @@ interface ValidationResult {
   readonly services: number;
 }
 
-/** Resolves to 1 if any definition would be rejected. */
+/** Resolves to 1 if any definition or route would be rejected. */
 export async function runValidate(path: string, dialect: Dialect | undefined, context: CliContext): Promise<number> {
   const files = await listFiles(path);
   const { errors, warnings, services } = await validateFiles(files, dialect ?? inferDefaultDialect(dirname(files[0]!)));
@@ -70,6 +72,7 @@ async function validateFiles(files: readonly string[], dialect: Dialect): Promis
       const found = parseDefinitions(file, text, dialect);
       services += resolveDefinitions(found.services, file, PLACEHOLDER_CONTEXT).length;
       errors.push(...found.errors.map((reason) => ({ file, reason })));
+      errors.push(...found.services.flatMap(({ name, routes }) => findRouteErrors(file, name, routes)));
       warnings.push(...found.warnings.map((reason) => ({ file, reason })));
       if (found.consul !== undefined) consulFiles.set(file, found.consul);
       else if (found.isAmbiguous) {
@@ -81,6 +84,7 @@ async function validateFiles(files: readonly string[], dialect: Dialect): Promis
   }
   const merged = mergeFiles(consulFiles);
   for (const [id, { definition, file }] of merged.services) {
+    errors.push(...findRouteErrors(file, id, [definition.meta?.[ROUTE_META_KEY] ?? '']));
     warnings.push(
       ...listUnsupportedFields(definition).map((text) => ({ file, reason: `service ${JSON.stringify(id)}: ${text}` })),
     );
@@ -93,4 +97,9 @@ async function validateFiles(files: readonly string[], dialect: Dialect): Promis
     warnings: [...warnings, ...merged.warnings],
     services: services + merged.services.size,
   };
+}
+
+function findRouteErrors(file: string, service: string, declared: readonly string[] | undefined): FileProblem[] {
+  const reasons = describeInvalidRoutes(declareRoutes(declared).routes);
+  return reasons.map((reason) => ({ file, reason: `service ${JSON.stringify(service)}: ${reason}` }));
 }

@@ -5,6 +5,7 @@ import { LayoutError } from '../layouts/template-layout.ts';
 import type { Service } from '../service/service.ts';
 import type { ContainerReport, PortReport } from '../sources/docker/services.ts';
 import { describeLiveState, type LiveStates } from './live-states.ts';
+import { describeSetting, explainRoutes } from './routes.ts';
 
 export interface ContainerExplanation {
   readonly name: string;
@@ -25,9 +26,15 @@ export function explainContainer(
 ): string {
   if (state === undefined) return `${name} is not registered: it is not running\n`;
   if (account.reason !== undefined) return `${name} is not registered: ${account.reason}\n`;
-  if (account.ports.length === 0) return `${name} is not registered: it does not publish or expose any ports\n`;
-  const lines = account.ports.flatMap((port) => formatPortLines(port, { name, node, live }, layouts));
-  return `${name} (${state})\n${lines.map((line) => `  ${line}\n`).join('')}`;
+  const title =
+    account.ports.length === 0
+      ? `${name} is not registered: it does not publish or expose any ports`
+      : `${name} (${state})`;
+  const lines = [
+    ...account.ports.flatMap((port) => formatPortLines(port, { name, node, live }, layouts)),
+    ...(account.routeProblems ?? []).map((problem) => `warning: ${problem}`),
+  ];
+  return `${title}\n${lines.map((line) => `  ${line}\n`).join('')}`;
 }
 
 function formatPortLines(
@@ -39,6 +46,7 @@ function formatPortLines(
   return port.services.flatMap((service) => [
     `${port.port} is registered as ${service.name} at ${formatEndpoint(service)}`,
     ...formatOriginLines(port, service, container).map((line) => `  ${line}`),
+    ...explainRoutes(service.routes, port.routeSource, layouts).map((line) => `  ${line}`),
     ...(live === undefined ? [] : [`  ${describeLiveState(live, service)}`]),
     ...layouts.map((layout) => `  ${formatKeyLine(layout, { ...service, node })}`),
   ]);
@@ -62,7 +70,7 @@ function formatOriginLines({ settings, rule }: PortReport, service: Service, con
   const set = LISTED_SETTINGS.filter((key) => settings.get(key)?.value).map(
     (key) => `${key} from ${settings.get(key)!.source}`,
   );
-  const attributes = Object.keys(service.attrs).map((key) => `${key} from ${settings.get(key)!.source}`);
+  const attributes = Object.keys(service.attrs).flatMap((key) => describeSetting(key, settings.get(key)!));
   const checks = (service.checks ?? []).map(({ probe }) => `health check: ${probe.text}`);
   return [`name from ${name}`, `address selected by rule ${rule} from ${address}`, ...set, ...attributes, ...checks];
 }

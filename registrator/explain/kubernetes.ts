@@ -20,6 +20,7 @@ import {
 } from '../sources/kubernetes/instances.ts';
 import type { ServiceObjects } from '../sources/kubernetes/targets.ts';
 import { describeLiveState, type LiveStates } from './live-states.ts';
+import { describeSetting, explainRoutes } from './routes.ts';
 import { diagnoseMissingInstances, type StoreCheckTarget } from './store-check.ts';
 
 /** The running agent's states and the store to check, if the flags specify them. */
@@ -39,7 +40,7 @@ export async function explainService(
     throw error instanceof ApiError ? new UsageError(error.message) : error;
   });
   const title = `${objects.service.namespace}/${objects.service.name}`;
-  const { omission, ports: defined, warnings } = evaluateService(objects, options);
+  const { omission, ports: defined, warnings, routeProblems = [] } = evaluateService(objects, options);
   if (omission !== undefined) return { text: `${title} is not registered: ${omission.reason}\n`, isRegistered: false };
   const { store, cluster } = options;
   const verify = async (port: PortOutcome): Promise<PortOutcome> => {
@@ -53,7 +54,7 @@ export async function explainService(
   const ports = await Promise.all(defined.map(verify));
   const lines = [
     ...ports.flatMap((port) => formatPort(port, options)),
-    ...warnings.map((warning) => `warning: ${warning}`),
+    ...[...routeProblems, ...warnings].map((warning) => `warning: ${warning}`),
   ];
   return {
     text: `${title}\n${lines.map((line) => `  ${line}\n`).join('')}`,
@@ -85,12 +86,19 @@ async function readObjects(
   };
 }
 
-function formatPort({ port, settings, instances, omission }: PortOutcome, { live, store }: ExplainSources): string[] {
+function formatPort(
+  { port, settings, instances, routing, omission }: PortOutcome,
+  { live, store }: ExplainSources,
+): string[] {
   if (omission !== undefined) return [`${port} is not registered: ${omission.reason}`];
   const names = [...new Set(instances.map(({ name }) => name))];
+  const details = [
+    ...[...settings].flatMap(([key, setting]) => (isContainerSetting(key) ? [] : describeSetting(key, setting))),
+    ...explainRoutes(routing?.routes, routing?.source, store?.layouts),
+  ];
   return [
     `${port} ${store ? 'is' : 'would be'} registered as ${names.join(', ')}`,
-    ...[...settings].flatMap(([key, { source }]) => (isContainerSetting(key) ? [] : `  ${key} from ${source}`)),
+    ...details.map((line) => `  ${line}`),
     ...instances
       .filter(({ name }) => name === names[0])
       .flatMap((instance) => [

@@ -44,6 +44,14 @@ const INSTANCES: readonly InstanceCase[] = [
   { title: 'an IPv6 address', address: '[::1]:80', endpoints: ['[::1]:80'], state: 'up' },
   { title: 'a minimal document', json: DOCUMENT, endpoints: [ADDRESS_A], state: 'up' },
   { title: 'unknown fields', json: { ...DOCUMENT, rack: 7, host: 'web-1' }, endpoints: [ADDRESS_A], state: 'up' },
+  ...[['shop.example.com/api:strip'], ['shop.example.com; return 200', ''], 'shop.example.com', [{ path: '/' }]].map(
+    (routes) => ({
+      title: `the routes ${JSON.stringify(routes)}`,
+      json: { ...DOCUMENT, routes },
+      endpoints: [ADDRESS_A],
+      state: 'up',
+    }),
+  ),
   { title: 'both layouts', address: ADDRESS_B, json: DOCUMENT, endpoints: [ADDRESS_A], state: 'up' },
   ...['starting', 'failing', 'draining', 'maintenance'].map((state) => ({
     title: `the state ${state}, and a leftover address`,

@@ -1,4 +1,5 @@
 /** Converts a Consul service definition to a registration. */
+import { boundRouteList } from '../../../model/routes/declaration.ts';
 import { type ConsulDetails, isHostname } from '../../../model/services/consul-details.ts';
 import { isInstanceAddress } from '../../../model/services/ip-address.ts';
 import { findNameError } from '../../../model/services/name-rules.ts';
@@ -14,12 +15,10 @@ import {
   type RegistrationRequest,
 } from '../native/registration.ts';
 import { toRegisteredCheck } from './check.ts';
-import { type ConsulService, listUnsupportedFields, parseConsulService } from './schema.ts';
+import { type ConsulService, listUnsupportedFields, parseConsulService, ROUTE_META_KEY } from './schema.ts';
 import { parseRegistratorId, toStoreId } from './store-id.ts';
 
 export const CONSUL_FILE_FORMAT = 'consul-file';
-/** The metadata key that declares a service's routes. */
-export const ROUTE_META_KEY = 'roster-route';
 
 /** A service definition and its source file. `file` is undefined for API registrations. */
 export interface SourcedDefinition {
@@ -63,7 +62,8 @@ export function toRegistration(
   const hostname = extractHostname(serviceAddress.address);
   const id = toStoreId(context.hostname, alias, serviceAddress.port);
   const { protocol = 'tcp' } = parseRegistratorId(alias) ?? {};
-  const meta = definition.meta ?? {};
+  const routes = definition.meta?.[ROUTE_META_KEY];
+  const meta = { ...definition.meta, ...(routes && { [ROUTE_META_KEY]: boundRouteList(routes) }) };
   const fields = {
     name,
     id,
@@ -74,7 +74,7 @@ export function toRegistration(
     tags: (definition.tags ?? []).filter((tag) => protocol === 'tcp' || tag !== protocol),
     // Drop `weight`: the attribute affects traffic, whereas Consul metadata never does.
     attrs: Object.fromEntries(Object.entries(meta).filter(([key]) => key.toLowerCase() !== 'weight')),
-    routes: meta[ROUTE_META_KEY],
+    routes,
     weight: weights?.passing || undefined,
     addresses: formatTaggedAddresses(definition),
   };

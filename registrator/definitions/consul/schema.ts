@@ -8,7 +8,11 @@ import { CHECK_STATUSES } from '../../../model/services/check-result.ts';
 import { CONSUL_WEIGHT_MAX } from '../../../model/services/consul-details.ts';
 import { RequestError } from '../../request-error.ts';
 
+/** The metadata key that declares a service's routes. */
+export const ROUTE_META_KEY = 'roster-route';
+
 const NO_MESH_MESSAGE = 'Roster does not provide a service mesh';
+const ROUTES_HINT = `in Consul's format, set the metadata key ${ROUTE_META_KEY}`;
 const SUPPORTED_CHECKS_HINT = 'use an HTTP, TCP, gRPC, script or TTL check';
 
 /** Go clients send every unset field with its zero value. */
@@ -126,6 +130,8 @@ const service = fields({
   namespace: tenancy,
   partition: tenancy,
   kind: unsupported(NO_MESH_MESSAGE),
+  route: unsupported(ROUTES_HINT),
+  routes: unsupported(ROUTES_HINT),
   proxy: unsupported(NO_MESH_MESSAGE),
   socketpath: unsupported('services require an address and a port'),
   ports: unsupported('register one service for each port'),

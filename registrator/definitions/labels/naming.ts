@@ -2,6 +2,7 @@
 
 import { compileDataTemplate } from '../../../lib/go-template/data-template.ts';
 import { GoTemplateError } from '../../../lib/go-template/errors.ts';
+import { boundRouteList } from '../../../model/routes/declaration.ts';
 import { formatDefaultId, type Protocol } from '../../../model/services/instance.ts';
 import { findNameError, trimAndUnquote } from '../../../model/services/name-rules.ts';
 import { isTruthy, type Settings, splitList } from './settings.ts';
@@ -41,8 +42,6 @@ export interface ServiceNaming {
 /** Reserved settings. All other settings, except checks, become attributes. */
 export const RESERVED_KEYS = new Set(['id', 'name', 'tags', 'ignore', 'address', 'addresses']);
 
-export const ROUTE_ATTRIBUTE_CHARS_MAX = 4_096;
-
 /** Returns the reason that the settings exclude a port, or undefined if they do not. */
 export function findSkipReason(settings: Settings, explicit: boolean): string | undefined {
   const ignore = settings.get('ignore');
@@ -81,17 +80,17 @@ export function resolveServiceNaming(
 }
 
 /** Whether the setting comes from `roster.route`, as opposed to `SERVICE_ROUTE` or another label. */
-export function isRouteLabel(settings: Settings, key: string): boolean {
+function isRouteLabel(settings: Settings, key: string): boolean {
   return key === 'route' && settings.get(key)?.isOwnLabel === true;
 }
 
 /** `roster.route` is also an attribute, but neither its size nor a broken template may prevent registration. */
 function readRouteAttribute(settings: Settings, text: (key: string) => string): string {
   try {
-    return text('route').slice(0, ROUTE_ATTRIBUTE_CHARS_MAX);
+    return boundRouteList(text('route'));
   } catch (error) {
     if (!(error instanceof SettingError)) throw error;
-    return settings.get('route')!.value.slice(0, ROUTE_ATTRIBUTE_CHARS_MAX);
+    return boundRouteList(settings.get('route')!.value);
   }
 }
 

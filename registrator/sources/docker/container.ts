@@ -118,6 +118,10 @@ export class TrackedContainer {
     clearTimeout(this.#timer);
   }
 
+  get isRunning(): boolean {
+    return this.#state !== 'gone';
+  }
+
   /** Whether a stop signal or crash is on record, in which case the state can change without an event. */
   get isInTransition(): boolean {
     return this.#stop !== undefined || this.#heldUntilMs !== 0;

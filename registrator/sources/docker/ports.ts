@@ -18,6 +18,10 @@ export function findNetworkPeer(container: ContainerInspect): string | undefined
   return mode.startsWith('container:') ? mode.slice('container:'.length) : undefined;
 }
 
+export function isSwarmTask(container: ContainerInspect): boolean {
+  return container.Config.Labels?.['com.docker.swarm.task.id'] !== undefined;
+}
+
 /**
  * Returns the ports that a container exposes or publishes, sorted by number and protocol. A container on the host's or
  * `peer`'s network can also declare ports in its settings. On `peer`'s network, the addresses and published ports come
@@ -59,7 +63,7 @@ export function listContainerPorts(container: ContainerInspect, peer: ContainerI
 function listContainerAddresses(container: ContainerInspect): { network: string; ip: string }[] {
   const mode = container.HostConfig?.NetworkMode ?? '';
   const first = mode === 'default' ? 'bridge' : mode;
-  const isTask = container.Config.Labels?.['com.docker.swarm.task.id'] !== undefined;
+  const isTask = isSwarmTask(container);
   const networks = Object.entries(container.NetworkSettings?.Networks ?? {})
     .filter(([name]) => !isTask || name !== 'ingress')
     .sort(([a], [b]) => Number(b === first) - Number(a === first) || (a < b ? -1 : 1));

@@ -15,6 +15,7 @@ import {
 } from '../../../lib/host/docker/engine.ts';
 import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import { Backoff, sleep } from '../../../lib/host/wait.ts';
+import type { ReportedProblem } from '../../../model/fleet/node-record.ts';
 import type { ServiceState } from '../../../model/services/instance.ts';
 import { selectHostIp } from '../../address/rules.ts';
 import type { Service } from '../../service/service.ts';
@@ -22,8 +23,10 @@ import type { Sink } from '../../service/sink.ts';
 import type { Source } from '../source.ts';
 import { isInContainerNetwork } from './agent-container.ts';
 import { parseSignal, STOP_DRAIN_TIMEOUT_MS, TrackedContainer } from './container.ts';
+import { IgnoredRoutes } from './ignored-routes.ts';
+import { isSwarmTask } from './ports.ts';
 import { createScriptProbe } from './script.ts';
-import { type ContainerOptions, evaluateContainer } from './services.ts';
+import { type ContainerOptions, evaluateContainer, getContainerName } from './services.ts';
 import { SkippedPortLogger } from './skipped-ports.ts';
 
 /** Docker reports container removal as `destroy`, Podman as `remove`. */
@@ -101,6 +104,7 @@ export class DockerSource implements Source {
   readonly #containers = new Map<string, TrackedContainer>();
   readonly #fingerprints = new Map<string, string>();
   readonly #skippedPorts: SkippedPortLogger;
+  readonly #ignoredRoutes: IgnoredRoutes;
   readonly #stopController = new AbortController();
   #sink: Sink | undefined;
   #runLoop: Promise<void> | undefined;
@@ -113,9 +117,16 @@ export class DockerSource implements Source {
     this.#options = options;
     this.#log = log;
     this.#skippedPorts = new SkippedPortLogger(log);
+    this.#ignoredRoutes = new IgnoredRoutes(log);
     // Every pending inspection and wait adds a listener to this signal.
     setMaxListeners(0, this.#stopController.signal);
     this.#engine = new DockerEngine(options.engine, options.callTimeoutMs);
+  }
+
+  get problems(): ReportedProblem[] {
+    return [...this.#containers.values()].flatMap(({ id, isRunning }) =>
+      isRunning ? this.#ignoredRoutes.get(id) : [],
+    );
   }
 
   start(sink: Sink): void {
@@ -289,9 +300,13 @@ export class DockerSource implements Source {
     const { checks } = this.#options;
     const script = createScriptProbe(this.#engine, container.Id);
     const facts = { container, state, peer, checks, script, isAgentIsolated: this.#isAgentIsolated };
-    const { ports } = evaluateContainer(facts, this.#options);
-    this.#skippedPorts.report(container, ports);
-    return ports.flatMap(({ services }) => services);
+    const report = evaluateContainer(facts, this.#options);
+    this.#skippedPorts.report(container, report.ports);
+    const found = report.ports.flatMap(({ services }) => services);
+    // A task without ports of its own is reached through its Swarm service, which has the same settings.
+    if (found.length === 0 && isSwarmTask(container)) this.#ignoredRoutes.forget(container.Id);
+    else this.#ignoredRoutes.report(container.Id, `container ${getContainerName(container)}`, report);
+    return found;
   }
 
   async #refreshContainer(id: string): Promise<void> {
@@ -301,5 +316,6 @@ export class DockerSource implements Source {
     container.close();
     this.#containers.delete(id);
     this.#skippedPorts.forget(id);
+    this.#ignoredRoutes.forget(id);
   }
 }

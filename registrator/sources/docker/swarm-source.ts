@@ -15,9 +15,12 @@ import {
 } from '../../../lib/host/docker/engine.ts';
 import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import { Backoff, sleep } from '../../../lib/host/wait.ts';
+import type { ReportedProblem } from '../../../model/fleet/node-record.ts';
+import { listRouteSettings } from '../../definitions/labels/settings.ts';
 import type { Sink } from '../../service/sink.ts';
 import type { Source } from '../source.ts';
 import { isInContainerNetwork } from './agent-container.ts';
+import { IgnoredRoutes } from './ignored-routes.ts';
 import { type ContainerOptions, evaluateContainer } from './services.ts';
 import { SkippedPortLogger } from './skipped-ports.ts';
 
@@ -36,6 +39,7 @@ export class SwarmSource implements Source {
   readonly #log: Logger;
   readonly #engine: DockerEngine;
   readonly #skippedPorts: SkippedPortLogger;
+  readonly #ignoredRoutes: IgnoredRoutes;
   readonly #stopController = new AbortController();
   #knownServiceIds: ReadonlySet<string> = new Set();
   #runLoop: Promise<void> | undefined;
@@ -45,7 +49,12 @@ export class SwarmSource implements Source {
     this.#log = log;
     this.#engine = new DockerEngine(options.engine);
     this.#skippedPorts = new SkippedPortLogger(log);
+    this.#ignoredRoutes = new IgnoredRoutes(log);
     setMaxListeners(0, this.#stopController.signal);
+  }
+
+  get problems(): ReportedProblem[] {
+    return [...this.#knownServiceIds].flatMap((id) => this.#ignoredRoutes.get(id));
   }
 
   start(sink: Sink): void {
@@ -117,9 +126,13 @@ export class SwarmSource implements Source {
         script: unsupportedScriptProbe,
         isAgentIsolated,
       } as const;
-      const { ports } = evaluateContainer(facts, this.#options);
-      this.#skippedPorts.report(container, ports);
-      const found = ports.flatMap((port) => port.services);
+      const report = evaluateContainer(facts, this.#options);
+      this.#skippedPorts.report(container, report.ports);
+      const found = report.ports.flatMap((port) => port.services);
+      // Tasks with ports of their own apply the container's route settings, but they never see the service's labels.
+      const isLeftToTasks = found.length === 0 && listRouteSettings([], service.Spec.Labels ?? {}).length === 0;
+      if (isLeftToTasks) this.#ignoredRoutes.forget(service.ID);
+      else this.#ignoredRoutes.report(service.ID, `Swarm service ${service.Spec.Name}`, report);
       seen.add(service.ID);
       sink.set(
         `swarm:${service.ID}`,
@@ -130,6 +143,7 @@ export class SwarmSource implements Source {
       if (seen.has(id)) continue;
       sink.set(`swarm:${id}`, []);
       this.#skippedPorts.forget(id);
+      this.#ignoredRoutes.forget(id);
     }
     this.#knownServiceIds = seen;
   }

@@ -148,10 +148,11 @@ function parseText(fileName: string, text: string): unknown[] {
 function extractServices(data: unknown): unknown[] {
   if (Array.isArray(data)) return data;
   if (!isObject(data)) throw new DefinitionError('(file): expected services under "service"');
-  const entries = Object.entries(data);
+  // Editors read `$schema` to find the JSON Schema.
+  const entries = Object.entries(data).filter(([name]) => name !== '$schema');
   if (entries.length === 0) return [];
   if (!entries.some(([name]) => isServicesKey(name))) {
-    if (entries.some(([name]) => name.toLowerCase() === 'name')) return [data];
+    if (entries.some(([name]) => name.toLowerCase() === 'name')) return [Object.fromEntries(entries)];
     throw new DefinitionError(`(file): expected "service", not ${entries.map(([name]) => `"${name}"`).join(', ')}`);
   }
   return entries.flatMap(([name, value]) => {

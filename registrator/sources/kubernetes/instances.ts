@@ -11,7 +11,13 @@ import {
   SettingError,
   type SuffixPolicy,
 } from '../../definitions/labels/naming.ts';
-import { listConfiguredPorts, readPortSettings, type Settings } from '../../definitions/labels/settings.ts';
+import { assignRoutes, type PortRoutes } from '../../definitions/labels/routes.ts';
+import {
+  listConfiguredPorts,
+  listRouteSettings,
+  readPortSettings,
+  type Settings,
+} from '../../definitions/labels/settings.ts';
 import type { Service } from '../../service/service.ts';
 import { ADDRESS_MODES, type AddressMode } from './address-modes.ts';
 import type { KubePort, KubeService } from './api/resources.ts';
@@ -43,6 +49,7 @@ export interface PortOutcome {
   readonly port: string;
   readonly settings: Settings;
   readonly instances: readonly Service[];
+  readonly routing?: PortRoutes | undefined;
   readonly omission?: Omission;
 }
 
@@ -51,6 +58,8 @@ export interface ServiceOutcome {
   readonly omission?: Omission;
   /** Warnings about annotations that have no effect. */
   readonly warnings: readonly string[];
+  /** Explains each route annotation that applies to no port. */
+  readonly routeProblems?: readonly string[];
 }
 
 export function evaluateService(objects: ServiceObjects, options: InstanceOptions): ServiceOutcome {
@@ -63,18 +72,21 @@ export function evaluateService(objects: ServiceObjects, options: InstanceOption
     return { port, settings, ignored: findSkipReason(settings, false) };
   });
   // Ignored ports must not cause a port suffix to be added to the remaining service names.
-  const severalPorts = all.filter(({ ignored }) => ignored === undefined).length > 1;
+  const registered = all.filter(({ ignored }) => ignored === undefined).map(({ port }) => port);
+  const severalPorts = registered.length > 1;
+  const { byPort, problems } = assignRoutes(listRouteSettings([], annotations, 'annotation'), registered);
   const ports = all.map(({ port, settings, ignored }): PortOutcome => {
-    const outcome = { port: `${port.port}/${port.protocol}`, settings, instances: [] };
+    const routing = byPort.get(port);
+    const outcome = { port: `${port.port}/${port.protocol}`, settings, routing, instances: [] };
     try {
-      const found = ignored ?? listInstances(objects, port, settings, { ...options, severalPorts });
+      const found = ignored ?? listInstances(objects, port, settings, { ...options, severalPorts, routing });
       return typeof found === 'string' ? { ...outcome, omission: { reason: found } } : { ...outcome, instances: found };
     } catch (error) {
       if (!(error instanceof SettingError)) throw error;
       return { ...outcome, omission: { reason: error.message, isError: true } };
     }
   });
-  return { ports, warnings: listWarnings(service, ports) };
+  return { ports, warnings: listWarnings(service, ports), routeProblems: problems };
 }
 
 /** Whether a configuration error drops any of the Service's instances or resets their weight. */
@@ -101,12 +113,14 @@ function findOmission({ annotations, labels, type, ports }: KubeService): Omissi
   return ports.length === 0 ? invalid('it has no ports') : undefined;
 }
 
+type PortOptions = InstanceOptions & Pick<PortOutcome, 'routing'> & { readonly severalPorts: boolean };
+
 /** Returns the port's instances, or the reason that it has none. */
 function listInstances(
   objects: ServiceObjects,
   servicePort: KubePort,
   settings: Settings,
-  { cluster, address, suffix, tags: extraTags, severalPorts }: InstanceOptions & { severalPorts: boolean },
+  { cluster, address, suffix, tags: extraTags, severalPorts, routing }: PortOptions,
 ): Service[] | string {
   const { namespace, name: serviceName, labels } = objects.service;
   const { protocol } = servicePort;
@@ -124,7 +138,8 @@ function listInstances(
     data: { metadata: { namespace, name: serviceName, labels } },
   });
   if (names.length > NAMES_MAX) throw new SettingError(`it has more than ${NAMES_MAX} names`);
-  if (Buffer.byteLength(JSON.stringify([names, tags, attrs])) > METADATA_BYTES_MAX) {
+  // Routes have their own limits, which never prevent registration.
+  if (Buffer.byteLength(JSON.stringify([names, tags, { ...attrs, route: undefined }])) > METADATA_BYTES_MAX) {
     throw new SettingError(`its names, tags and attributes exceed ${METADATA_BYTES_MAX} bytes`);
   }
   const targets = findTargets(objects, servicePort, mode);
@@ -141,6 +156,7 @@ function listInstances(
       state,
       tags,
       attrs: { ...(zone && { zone }), ...attrs, cluster, namespace },
+      ...(routing && name === names[0] && { routes: routing.routes }),
       origin,
     })),
   );
@@ -153,7 +169,7 @@ function listWarnings(service: KubeService, ports: readonly PortOutcome[]): stri
     warnings.add(`annotations for port ${named} are ignored: the Service has no such port`);
   }
   for (const annotation of Object.keys(service.annotations)) {
-    const [, portName, key] = /^roster\.([^.]+)\.(name|tags|weight|ignore|address)$/.exec(annotation) ?? [];
+    const [, portName, key] = /^roster\.([^.]+)\.(name|tags|weight|ignore|address|route)$/.exec(annotation) ?? [];
     const port = service.ports.find(({ name }) => name === portName)?.port;
     if (port !== undefined) warnings.add(`annotation ${annotation} does not select a port; use roster.${port}.${key}`);
   }

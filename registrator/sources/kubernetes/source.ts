@@ -51,7 +51,7 @@ export class KubernetesSource implements Source {
   readonly #lastValidAnnotations = new Map<string, KubeService['annotations']>();
   readonly #reportedInstances = new Map<string, readonly Service[]>();
   readonly #problems = new Map<string, readonly string[]>();
-  /** Services with configuration errors that drop instances or reset their weight. */
+  /** Services with configuration errors that drop instances or routes, or reset their weight. */
   readonly #invalidServices = new Set<string>();
   /** Services to recompute in the next flush. */
   readonly #changedServices = new Set<string>();
@@ -236,8 +236,8 @@ export class KubernetesSource implements Source {
    */
   #evaluateWithFallback(key: string, objects: ServiceObjects): ServiceOutcome {
     const outcome = evaluateService(objects, this.#options);
-    if (isInvalid(outcome)) this.#invalidServices.add(key);
-    else this.#lastValidAnnotations.set(key, objects.service.annotations);
+    if (isInvalid(outcome) || outcome.routeProblems?.length) this.#invalidServices.add(key);
+    if (!isInvalid(outcome)) this.#lastValidAnnotations.set(key, objects.service.annotations);
     const annotations = isInvalid(outcome) ? this.#lastValidAnnotations.get(key) : undefined;
     const kept =
       annotations && evaluateService({ ...objects, service: { ...objects.service, annotations } }, this.#options);
@@ -256,12 +256,12 @@ export class KubernetesSource implements Source {
   }
 }
 
-function listProblems({ omission, ports, warnings }: ServiceOutcome, effect: string): string[] {
+function listProblems({ omission, ports, warnings, routeProblems = [] }: ServiceOutcome, effect: string): string[] {
   if (omission?.isError) return [`${effect}: ${omission.reason}`];
   const errors = ports.flatMap((outcome) =>
     outcome.omission?.isError ? `${outcome.port} is ${effect}: ${outcome.omission.reason}` : [],
   );
-  return [...errors, ...warnings];
+  return [...errors, ...routeProblems, ...warnings];
 }
 
 /**

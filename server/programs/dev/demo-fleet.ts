@@ -33,6 +33,7 @@ const SAMPLE_SERVICES = {
   shipping: 2,
   webhooks: 2,
 };
+const SAMPLE_ROUTES: Readonly<Record<string, string>> = { gateway: 'shop.localhost/api:strip' };
 const FIRST_PORT = 8001;
 
 /** Returns the service definitions for the host at `index` in {@link SAMPLE_HOSTS}. */
@@ -41,13 +42,14 @@ export function formatSampleServices(index: number): string {
   const entries = Object.entries(SAMPLE_SERVICES).flatMap(([name, instances], i) => {
     if (index >= instances) return [];
     const reads = name === 'checkout' ? `reads = ["${CHECKOUT_CONFIG_PREFIX}"]\n` : '';
+    const routes = name in SAMPLE_ROUTES ? `routes = ["${SAMPLE_ROUTES[name]}"]\n` : '';
     return `[[service]]
 name = "${name}"
 ip = "${ip}"
 port = ${FIRST_PORT + i}
 tags = ["sample"]
 attrs = { zone = "${zone}" }
-${reads}`;
+${routes}${reads}`;
   });
   return entries.join('\n');
 }

@@ -106,6 +106,7 @@ id = "${name}"
 ip = "127.0.0.1"
 port = ${port}
 tags = ["${tag}"]
+routes = ["shop.localhost"]
 check = { http = "/", interval = "200ms", timeout = "1s", fall = 1 }
 `,
   );

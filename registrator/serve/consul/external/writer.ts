@@ -15,7 +15,9 @@ import type { Catalog } from '../../../catalog/catalog.ts';
 import { resolveNodeName } from '../../../catalog/node.ts';
 import type { NodeDirectory } from '../../../catalog/nodes.ts';
 import type { Layout } from '../../../layouts/layout.ts';
+import { hasRouteLayout, MISSING_ROUTE_LAYOUT } from '../../../layouts/route-layout.ts';
 import { RequestError } from '../../../request-error.ts';
+import { InvalidRouteLogger } from '../../../service/invalid-routes.ts';
 import type { Service } from '../../../service/service.ts';
 import { withPermittedLayouts } from '../../../write/permissions/permitted-layouts.ts';
 import { SerialQueue } from '../../http/pacer.ts';
@@ -44,10 +46,12 @@ type DraftMutator = (draft: NodeDraft) => Promise<void> | void;
 
 export class ExternalWriter {
   readonly #deps: ExternalWriterDeps;
+  readonly #invalidRoutes: InvalidRouteLogger;
   readonly #queue = new SerialQueue();
 
   constructor(deps: ExternalWriterDeps) {
     this.#deps = deps;
+    this.#invalidRoutes = new InvalidRouteLogger(deps.log);
   }
 
   /** Rejects with a {@link RequestError} or a RosterError. */
@@ -88,6 +92,11 @@ export class ExternalWriter {
     for (const edit of edits) {
       if (!(await withPermittedLayouts(layouts, (permitted) => this.#writeInstance(edit, permitted, caller))))
         return false;
+    }
+    const routed = edits.flatMap((edit) => (edit.after?.routes === undefined ? [] : edit.after));
+    this.#invalidRoutes.check(routed);
+    if (routed.length > 0 && !hasRouteLayout(layouts)) {
+      log.warn({ node: name, reason: MISSING_ROUTE_LAYOUT }, 'routes have no effect');
     }
     if (before === after || (await this.#writeNode(name, after, caller))) return true;
     // For compatibility, permission on an instance's keys remains sufficient to register it.

@@ -153,3 +153,13 @@ service:
     expect(() => parseDefinitions('a.json', buildDefinitions(FILE_SERVICES_MAX + 1))).toThrow(/^service: /);
   });
 });
+
+it.each([true, 'shop.Cart'])('rejects the gRPC check %j on a service without a port', (grpc) => {
+  const text = JSON.stringify({ name: 'job', port: 'none', check: { grpc } });
+  expect(() => parseDefinitions('a.json', text)).toThrow('service[0].check: the service has no port, which a gRPC');
+});
+
+it.each([{ name: 'web', port: 80 }, { service: [{ name: 'web', port: 80 }] }])('accepts a schema URL in %j', (file) => {
+  const text = JSON.stringify({ $schema: './service.schema.json', ...file });
+  expect(parseDefinitions('a.json', text)).toMatchObject([{ name: 'web' }]);
+});

@@ -1,0 +1,10 @@
+import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
+import type { Layout } from './layout.ts';
+
+/** Renderers read routes only from the `json` layout under this prefix. */
+export const ROUTE_ROOT = `${DEFAULT_PREFIXES.json}/`;
+export const MISSING_ROUTE_LAYOUT = `the agent does not write the json layout under ${ROUTE_ROOT}; add --layout json`;
+
+export function hasRouteLayout(layouts: readonly Layout[]): boolean {
+  return layouts.some(({ kind, root }) => kind === 'json' && root === ROUTE_ROOT);
+}
