@@ -3,7 +3,6 @@
  * Restarts the renderer when the settings are reloaded. The caller handles signals.
  */
 import { resolveSrv } from 'node:dns/promises';
-import { resolve } from 'node:path';
 import { Client } from '../../client/etcd/client.ts';
 import type { EtcdClient } from '../../client/kv/api.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
@@ -18,6 +17,7 @@ import { checkConfiguration } from './check-configuration.ts';
 import type { Monitor } from './monitor.ts';
 import { type BackendDeps, type OpenedBackends, openBackends } from './open-backends.ts';
 import type { Publisher } from './publisher.ts';
+import { formatIdentity } from './renderer-identity.ts';
 import { MissingKeysError, requireKeys, retryUntilAvailable } from './retry-keys.ts';
 import { readSettings, type Settings } from './settings.ts';
 import { formatUsage } from './settings-table.ts';
@@ -186,7 +186,7 @@ async function openPublisher({ settings, backends, log }: Session): Promise<Publ
   if (publish === 'none' || onetime || backends.store === undefined) return undefined;
   const { Publisher } = await import('./publisher.ts');
   const { NodeReporter } = await import('../../client/presence/node-reporter.ts');
-  const identity = resolve(settings.confDir);
+  const identity = formatIdentity(settings);
   const reporter =
     backends.store instanceof Client
       ? new NodeReporter(backends.store, { node: nodeName, role: 'renderer', identity, log })
@@ -206,7 +206,9 @@ async function openPublisher({ settings, backends, log }: Session): Promise<Publ
  * listed as unreachable.
  */
 function isSameReporter(before: Settings, after: Settings): boolean {
-  return after.publish !== 'none' && before.nodeName === after.nodeName && before.confDir === after.confDir;
+  return (
+    after.publish !== 'none' && before.nodeName === after.nodeName && formatIdentity(before) === formatIdentity(after)
+  );
 }
 
 async function runSession(
@@ -270,6 +272,7 @@ function createRenderer(
 ): Renderer {
   const renderer = new Renderer(backends.open, {
     confDir: settings.confDir,
+    templates: settings.templates,
     prefix: settings.prefix,
     prefixMode: settings.prefixMode,
     noop: settings.noop || settings.stdout,

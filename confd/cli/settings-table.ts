@@ -94,6 +94,16 @@ const OPERATION_SETTINGS = {
 
 const FILE_AND_KEY_SETTINGS = {
   confdir: string('DIR', 'directory that contains conf.d/ and templates/ (default /etc/confd)', '/etc/confd'),
+  template: {
+    ...strings(
+      'SRC:DEST[:COMMAND]',
+      'render the Go template SRC (Handlebars if named *.hbs) to DEST from the keys that it reads, and run COMMAND ' +
+        'after each change; repeatable; implies --watch; conf.d and confd.toml are then read only with --confdir',
+    ),
+    // A command may contain a comma.
+    parse: (text: string): readonly string[] => [text],
+    key: 'templates',
+  },
   'config-file': string('FILE', 'TOML file with these settings (default <confdir>/confd.toml)'),
   prefix: string('PATH', 'key prefix; overrides the prefix in each template resource'),
   'prefix-mode': {
@@ -116,7 +126,11 @@ const FILE_AND_KEY_SETTINGS = {
 
 const OUTAGE_PROTECTION_SETTINGS = {
   'state-dir': {
-    ...string('DIR', 'directory in which to save the last known service instances (default <confdir>/.state)'),
+    ...string(
+      'DIR',
+      'directory in which to save the last known service instances (default <confdir>/.state, or $STATE_DIRECTORY or ' +
+        '~/.local/state/roster/confd with only --template); --template uses a subdirectory',
+    ),
     key: 'state_dir',
   },
   'max-hold': {
@@ -222,7 +236,8 @@ export function formatUsage(): string {
   return `usage: roster confd [flags]
        roster confd status --listen ADDRESS   show a running renderer's status
 
-Renders the confd templates defined in conf.d/*.toml whenever their keys change.
+Renders the templates defined in conf.d/*.toml or by --template whenever their
+keys change.
 
 ${sections.join('\n')}
 Flags can also be set in confd.toml or as environment variables, such as

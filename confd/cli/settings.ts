@@ -16,6 +16,8 @@ import type { Environment } from '../../lib/flags/environment.ts';
 import { mergeLayers, type ParsedFlags, readArgumentLayer, readEnvironmentLayer } from '../../lib/flags/table.ts';
 import { type ListenAddress, parseListenAddress } from '../../lib/http/address.ts';
 import { normalizePath } from '../keys/scope.ts';
+import { parseTemplateFlags, type TemplateFlag } from '../resources/template-flag.ts';
+import { chooseStateDir } from './renderer-identity.ts';
 import { readSettingsFile } from './settings-file.ts';
 import { IGNORED_SETTINGS, SETTINGS } from './settings-table.ts';
 
@@ -35,7 +37,9 @@ export interface Settings {
   keepStageFile: boolean;
   intervalMs: number;
   wait: { minMs: number; maxMs: number } | undefined;
-  confDir: string;
+  /** Undefined if --template is given without --confdir. */
+  confDir: string | undefined;
+  templates: readonly TemplateFlag[];
   prefix: string;
   prefixMode: 'replace' | 'join';
   /** The key sources. If several define the same key, the last one wins. */
@@ -95,6 +99,10 @@ function matchBackendOperand(word: string, earlier: readonly { name: string }[])
   return isBackend && !earlier.some(({ name }) => name === 'backend') ? 'backend' : undefined;
 }
 
+function findConfDir({ values, given }: Flags): string | undefined {
+  return values.template.length === 0 || given.has('confdir') ? values.confdir : undefined;
+}
+
 async function readFlags(argv: readonly string[], environment: Environment): Promise<Flags> {
   // confd's own name for this variable has no underscore between CA and KEYS.
   const variables = { CONFD_CLIENT_CA_KEYS: environment.CONFD_CLIENT_CAKEYS, ...environment };
@@ -102,8 +110,11 @@ async function readFlags(argv: readonly string[], environment: Environment): Pro
     readArgumentLayer(SETTINGS, argv, matchBackendOperand),
     readEnvironmentLayer(SETTINGS, variables, 'CONFD'),
   ];
-  const { values, given } = mergeLayers(SETTINGS, layers);
+  const flags = mergeLayers(SETTINGS, layers);
+  const { values, given } = flags;
   const isExplicit = given.has('config-file');
+  // The default confd.toml belongs to another renderer, and may be unreadable.
+  if (!isExplicit && findConfDir(flags) === undefined) return flags;
   const path = isExplicit ? values['config-file'] : join(values.confdir, 'confd.toml');
   return mergeLayers(SETTINGS, [...layers, await readSettingsFile(path, isExplicit)]);
 }
@@ -231,15 +242,19 @@ export async function readSettings(argv: readonly string[], environment: Environ
   const etcdctl = hasEtcd && !hasRedis ? environment : {};
   const domain = values['srv-domain'];
   const service = values.backend.find((name) => name !== 'file' && name !== 'env') ?? 'etcd';
+  const templates = parseTemplateFlags(values.template, given.get('template') ?? '--template');
+  const confDir = findConfDir(flags);
+  const watch = given.has('watch') ? values.watch : templates.length > 0;
   return {
     onetime: values.onetime || values.stdout,
-    watch: values.watch,
+    watch,
     noop: values.noop,
     syncOnly: values['sync-only'],
     keepStageFile: values['keep-stage-file'],
-    intervalMs: values.watch && !given.has('interval') ? WATCH_INTERVAL_MS : values.interval,
+    intervalMs: watch && !given.has('interval') ? WATCH_INTERVAL_MS : values.interval,
     wait: values.wait,
-    confDir: values.confdir,
+    confDir,
+    templates,
     prefix: values.prefix,
     prefixMode: values['prefix-mode'],
     backends,
@@ -262,7 +277,7 @@ export async function readSettings(argv: readonly string[], environment: Environ
     publish: values.publish,
     nodeName: values['node-name'] || hostname(),
     labels: readLabels(flags),
-    stateDir: values['state-dir'] || `${values.confdir}/.state`,
+    stateDir: chooseStateDir(values['state-dir'], { confDir, templates }, environment),
     maxHoldMs: given.has('max-hold') ? values['max-hold'] : undefined,
     holdProbes: !values['no-hold-probes'],
     logLevel: values['log-level'],

@@ -13,6 +13,19 @@ import type { CanaryOverlay } from './releases.ts';
 /** Called synchronously after the tree changes, with all keys that changed together. */
 export type ChangeListener = (changes: readonly Change[], revision: number) => void;
 
+/** One key, or all keys under a path. */
+export interface KeyRequest {
+  readonly path: string;
+  readonly isDirectory: boolean;
+}
+
+export interface KeySourceOptions {
+  /** Load and watch the scopes automatically. Otherwise, call {@link KeySource.refresh} to read them. */
+  readonly watch: boolean;
+  /** Set if templates add scopes while they render. Even without `watch`, a snapshot then loads what it lacks. */
+  readonly infersScopes?: boolean;
+}
+
 export interface KeySource {
   /** All keys in the loaded scopes. */
   readonly tree: KeyTree;
@@ -29,8 +42,14 @@ export interface KeySource {
   /** Release state for the configurations among the keys, if this renderer takes part in canaries. */
   readonly releases?: CanaryOverlay | undefined;
   onChange(listener: ChangeListener): void;
-  /** Sets the scopes to load. Keys outside all scopes are dropped. */
-  setScopes(scopes: Iterable<string>): void;
+  /** Sets the scopes to load, and the keys to load without their descendants. All other keys may be dropped. */
+  setScopes(scopes: Iterable<string>, singleKeys?: readonly string[]): void;
+  /** Returns the backend's reason if it refuses the read. Implemented by backends with permissions. */
+  findRefusal?(request: KeyRequest, signal: AbortSignal): Promise<Error | undefined>;
+  /** Resolves once a scope or single key is loaded, at any revision. */
+  load(path: string, signal: AbortSignal): Promise<void>;
+  /** Drops the saved instances that no template has requested. Call it once all scopes are known. */
+  dropUnrequested?(): void;
   /** Rereads everything. Rejects if the backend is unreachable or its content is invalid. */
   refresh(signal: AbortSignal): Promise<void>;
   /**
@@ -45,7 +64,7 @@ export interface KeySource {
 }
 
 /** Creates a key source for one renderer run. The renderer closes it. */
-export type KeySourceFactory = (log: Logger, options: { watch: boolean }) => KeySource;
+export type KeySourceFactory = (log: Logger, options: KeySourceOptions) => KeySource;
 
 /** The origin of the renderer's keys: an etcd v3 client, or a factory for any other source. */
 export type KeyOrigin = EtcdClient | KeySourceFactory;

@@ -7,7 +7,6 @@ import type { HoldOptions } from '../../client/catalog/catalog-reader.ts';
 import { describeHolds, type HoldStatus } from '../../client/catalog/report.ts';
 import type { EtcdClient } from '../../client/kv/api.ts';
 import { isDenial } from '../../client/kv/denial.ts';
-import type { KeyRange } from '../../client/kv/key.ts';
 import { readAll } from '../../client/kv/pages.ts';
 import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
 import {
@@ -19,6 +18,7 @@ import {
 } from '../../client/mirror/mirror.ts';
 import { describeStaleReaders, trackFreshness } from '../../client/mirror/report.ts';
 import { Checkpoint } from '../../client/watch/checkpoint.ts';
+import { isTransient, RosterError } from '../../core/errors.ts';
 import { type ByteString, byteStringToUtf8, utf8ToByteString } from '../../core/util/bytes.ts';
 import { type Event, EventType, type KeyValue } from '../../core/wire/messages.ts';
 import type { Logger } from '../../lib/host/log.ts';
@@ -26,11 +26,19 @@ import { Notifier } from '../../lib/host/notifier.ts';
 import { decodeValue } from '../../lib/text/byte-text.ts';
 import { isReportKey } from '../../model/records/system-keys.ts';
 import { HeldKeys } from './held-keys.ts';
-import type { ChangeListener, KeySource } from './key-source.ts';
+import type { ChangeListener, KeyRequest, KeySource, KeySourceOptions } from './key-source.ts';
 import { type Change, isCleanKey, KeyTree } from './key-tree.ts';
-import { findDirectoryScopes } from './narrow-scopes.ts';
+import { findDirectoryScopes, probeRange } from './narrow-scopes.ts';
 import { RetainedKeys } from './retained-keys.ts';
-import { findRangesForScope, inScope, mergeScopes, type ScopeRange } from './scope.ts';
+import {
+  coversKey,
+  findRangesForScope,
+  mergeScopes,
+  type ScopeRange,
+  scopeToRange,
+  singleKeyToRange,
+  toKeyRange,
+} from './scope.ts';
 import { listSmallRanges } from './small-ranges.ts';
 import { type Overlay, StoredKeys } from './stored-keys.ts';
 
@@ -61,14 +69,14 @@ interface MirrorRange extends ScopeRange {
   readonly stop: AbortController;
 }
 
-function createUnloadedRange({ start, end, scopes }: ScopeRange): MirrorRange {
+function createUnloadedRange(range: ScopeRange): MirrorRange {
   const stop = new AbortController();
-  return { start, end, scopes, frontier: 0, lastWrite: 0, count: 0, checkpoint: undefined, toldMany: false, stop };
+  return { ...range, frontier: 0, lastWrite: 0, count: 0, checkpoint: undefined, toldMany: false, stop };
 }
 
 const isLoaded = (range: MirrorRange): boolean => range.checkpoint !== undefined;
-const toKeyRange = ({ start, end }: ScopeRange): KeyRange => ({ key: start, range_end: end });
-const formatRangeId = ({ start, scopes }: ScopeRange): string => JSON.stringify([start, scopes]);
+const formatRangeId = ({ start, scopes, singleKeys }: ScopeRange): string =>
+  JSON.stringify([start, scopes, singleKeys]);
 
 /** Decodes the key, or returns undefined if it is not valid UTF-8. */
 function decodeKey(key: ByteString): string | undefined {
@@ -76,9 +84,7 @@ function decodeKey(key: ByteString): string | undefined {
   return !text.includes('\ufffd') || utf8ToByteString(text) === key ? text : undefined;
 }
 
-export interface MirrorOptions {
-  /** Load and watch ranges automatically. Otherwise, call {@link Mirror.refresh} to list them. */
-  readonly watch: boolean;
+export interface MirrorOptions extends KeySourceOptions {
   /** Log a warning for any range with more keys than this. */
   readonly keyWarningThreshold?: number;
   readonly retainMs?: number;
@@ -94,6 +100,7 @@ export class Mirror implements KeySource {
   readonly #retainedKeys: RetainedKeys;
   readonly #heldKeys: HeldKeys;
   readonly watching: boolean;
+  readonly #infersScopes: boolean;
   readonly #keyWarningThreshold: number;
   readonly #listeners = new Set<ChangeListener>();
   readonly #activity = new Notifier();
@@ -102,7 +109,11 @@ export class Mirror implements KeySource {
   /** In key order. */
   #ranges: MirrorRange[] = [];
   #scopes: readonly string[] = [];
+  #singleKeys: readonly string[] = [];
   readonly #directoryScopes = new Set<string>();
+  #pendingProbes = 0;
+  /** Whether the tree may have saved instances outside all scopes, for templates that have yet to request them. */
+  #hasUnrequestedKeys: boolean;
 
   constructor(client: ListingClient, log: Logger, options: MirrorOptions) {
     this.#keyWarningThreshold = options.keyWarningThreshold ?? KEY_COUNT_WARNING_THRESHOLD;
@@ -110,7 +121,7 @@ export class Mirror implements KeySource {
     this.#log = log;
     this.tracker = trackFreshness('renderer', log);
     const keys = {
-      scopes: () => this.#scopes,
+      scopes: () => [...this.#scopes, ...this.#singleKeys],
       under: (scope: string) => this.#storedKeys.keysUnder(scope),
       release: (released: readonly string[]) => this.#release(released),
     };
@@ -126,6 +137,8 @@ export class Mirror implements KeySource {
       onChange,
     });
     this.watching = options.watch;
+    this.#infersScopes = options.infersScopes ?? false;
+    this.#hasUnrequestedKeys = this.#infersScopes;
   }
 
   get holds(): HoldStatus[] {
@@ -133,7 +146,7 @@ export class Mirror implements KeySource {
   }
 
   get freshness(): Freshness | undefined {
-    return this.#ranges.length === 0 ? undefined : this.tracker.freshness;
+    return this.#ranges.length + this.#pendingProbes === 0 ? undefined : this.tracker.freshness;
   }
 
   get retainedKeys(): number {
@@ -154,10 +167,14 @@ export class Mirror implements KeySource {
   }
 
   /** Sets the scopes to load. Unchanged ranges stay loaded; keys outside all scopes are dropped. */
-  setScopes(scopes: Iterable<string>): void {
+  setScopes(scopes: Iterable<string>, singleKeys: readonly string[] = []): void {
     const previous = new Map(this.#ranges.map((range) => [formatRangeId(range), range]));
     this.#scopes = [...new Set(scopes)];
-    this.#ranges = mergeScopes(this.#scopes, this.#directoryScopes).map(
+    this.#singleKeys = singleKeys;
+    // Inferred scopes come and go, so this set would otherwise grow without limit.
+    const requested = new Set(this.#scopes);
+    for (const scope of this.#directoryScopes) if (!requested.has(scope)) this.#directoryScopes.delete(scope);
+    this.#ranges = mergeScopes(this.#scopes, this.#directoryScopes, singleKeys).map(
       (range) => previous.get(formatRangeId(range)) ?? createUnloadedRange(range),
     );
     // Ranges that are kept are deleted from the map, leaving only the removed ones.
@@ -167,17 +184,39 @@ export class Mirror implements KeySource {
       range.stop.abort();
       this.tracker.forget(range);
     }
-    const dropped: Change[] = [];
-    for (const scope of removed.flatMap((range) => range.scopes)) {
-      for (const key of this.#storedKeys.keysUnder(scope)) {
-        if (this.#findRange(key) !== undefined) continue;
-        this.#heldKeys.forget(key);
-        const change = this.#delete(key);
-        if (change !== undefined) dropped.push(change);
-      }
-    }
-    this.#publish(dropped, 0);
+    this.#dropUncovered(removed.flatMap((range) => this.#listStoredKeys(range)));
     if (this.watching && added.length > 0) this.#spawn(this.#load(added));
+  }
+
+  dropUnrequested(): void {
+    if (this.#hasUnrequestedKeys) this.#dropUncovered(this.#storedKeys.keysUnder(''));
+    this.#hasUnrequestedKeys = false;
+  }
+
+  /** In watch mode, waits for an unreachable store. */
+  async findRefusal({ path, isDirectory }: KeyRequest, signal: AbortSignal): Promise<Error | undefined> {
+    const range = isDirectory ? scopeToRange(path, true) : singleKeyToRange(path);
+    const probe = () => probeRange(this.#client, range, signal);
+    const options = { signal, tracker: this.tracker, source: range, isFatal: () => true };
+    this.#pendingProbes++;
+    try {
+      await (this.watching ? readAndConfirm(options, probe) : probe());
+      signal.throwIfAborted();
+      return undefined;
+    } catch (error) {
+      if (error instanceof RosterError && !isTransient(error)) return error;
+      throw error;
+    } finally {
+      this.#pendingProbes--;
+      this.tracker.forget(range);
+    }
+  }
+
+  async load(path: string, signal: AbortSignal): Promise<void> {
+    while (!this.#findRanges([path]).every(isLoaded)) {
+      signal.throwIfAborted();
+      await this.#awaitRanges(signal);
+    }
   }
 
   /** Relists all ranges at one revision. Rejects if the store is unreachable. */
@@ -214,7 +253,7 @@ export class Mirror implements KeySource {
       if (revision !== undefined) return use(this.tree, revision);
       const ranges = this.#findRanges(scopes);
       if (!ranges.every(isLoaded)) {
-        await this.#activity.next({ signal });
+        await this.#awaitRanges(signal);
         continue;
       }
       const newest = Math.max(...ranges.map((range) => range.lastWrite));
@@ -252,6 +291,33 @@ export class Mirror implements KeySource {
     this.#retainedKeys.close();
   }
 
+  async #awaitRanges(signal: AbortSignal): Promise<void> {
+    if (this.watching || !this.#infersScopes) await this.#activity.next({ signal });
+    else
+      await this.#list(
+        this.#ranges.filter((range) => !isLoaded(range)),
+        signal,
+      );
+  }
+
+  #listStoredKeys(range: ScopeRange): string[] {
+    // A directory's range excludes the key with the same name, which may have its own range.
+    const isInRange = (key: string): boolean => !range.scopes.includes(key) || utf8ToByteString(key) >= range.start;
+    return [
+      ...range.scopes.flatMap((scope) => this.#storedKeys.keysUnder(scope)).filter(isInRange),
+      ...range.singleKeys.filter((key) => this.#storedKeys.has(key)),
+    ];
+  }
+
+  #dropUncovered(keys: readonly string[]): void {
+    const dropped = keys.flatMap((key) => {
+      if (this.#findRange(key) !== undefined) return [];
+      this.#heldKeys.forget(key);
+      return this.#delete(key) ?? [];
+    });
+    this.#publish(dropped, 0);
+  }
+
   #findNewestRevision(): number {
     return Math.max(0, ...this.#ranges.map(({ frontier }) => frontier));
   }
@@ -274,7 +340,7 @@ export class Mirror implements KeySource {
   }
 
   #findRange(key: string): MirrorRange | undefined {
-    return findRangesForScope(this.#ranges, key).find((range) => range.scopes.some((scope) => inScope(scope, key)));
+    return findRangesForScope(this.#ranges, key).find((range) => coversKey(range, key));
   }
 
   #findRanges(scopes: readonly string[]): MirrorRange[] {
@@ -360,7 +426,7 @@ export class Mirror implements KeySource {
       this.#log.debug({ key: key ?? raw }, 'ignoring a key that is not valid UTF-8 or not a normalized path');
       return undefined;
     }
-    return range.scopes.some((scope) => inScope(scope, key)) ? key : undefined;
+    return coversKey(range, key) ? key : undefined;
   }
 
   #publish(changes: readonly Change[], revision: number): void {
@@ -372,6 +438,8 @@ export class Mirror implements KeySource {
    * separately.
    */
   async #list(ranges: readonly MirrorRange[], signal: AbortSignal): Promise<void> {
+    // A concurrent list may narrow the same scopes.
+    const narrowed = new Set(this.#directoryScopes);
     try {
       await this.#listAtOneRevision(ranges, signal);
     } catch (error) {
@@ -381,16 +449,16 @@ export class Mirror implements KeySource {
         ranges.flatMap((range) => range.scopes),
         signal,
       );
-      if (scopes.every((scope) => this.#directoryScopes.has(scope))) throw error;
+      if (scopes.every((scope) => narrowed.has(scope))) throw error;
       for (const scope of scopes) this.#directoryScopes.add(scope);
-      this.setScopes(this.#scopes);
+      this.setScopes(this.#scopes, this.#singleKeys);
       await this.#list(this.watching ? ranges.filter(({ stop }) => !stop.signal.aborted) : this.#ranges, signal);
     }
   }
 
   /** Lists `ranges` at one revision and updates the tree. Publishes only actual changes. */
   async #listAtOneRevision(ranges: readonly MirrorRange[], signal: AbortSignal): Promise<void> {
-    await this.#heldKeys.load((key) => this.#findRange(key) !== undefined);
+    await this.#heldKeys.load((key) => this.#hasUnrequestedKeys || this.#findRange(key) !== undefined);
     const lists: { range: MirrorRange; list: RangeList; isReset: boolean }[] = [];
     let revision = 0;
     while (lists.length < ranges.length) {
@@ -441,7 +509,7 @@ export class Mirror implements KeySource {
       isReset ||= kv.mod_revision <= range.frontier;
     }
     const isMissing = (key: string): boolean => !seen.has(key) && !this.tree.node(key)?.isHeld;
-    const missing = range.scopes.flatMap((scope) => this.#storedKeys.keysUnder(scope)).filter(isMissing);
+    const missing = this.#listStoredKeys(range).filter(isMissing);
     const unmarked = missing.filter((key) => !this.#heldKeys.isMarked(key));
     if (isReset) this.#retainedKeys.retainAfterReset(unmarked);
     else if (cause === 'gap') this.#retainedKeys.retainAfterGap(unmarked);
@@ -473,7 +541,7 @@ export class Mirror implements KeySource {
     for (const range of ranges) {
       const { frontier, count } = range;
       const response = await this.#client.range(
-        { key: range.start, range_end: range.end, revision, min_mod_revision: frontier + 1, keys_only: true, limit: 1 },
+        { ...toKeyRange(range), revision, min_mod_revision: frontier + 1, keys_only: true, limit: 1 },
         { signal },
       );
       revision ||= response.header?.revision ?? 0;

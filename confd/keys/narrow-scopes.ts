@@ -5,7 +5,19 @@
 import { annotateDenial, ignoreDenial, isDenial } from '../../client/kv/denial.ts';
 import type { MirrorClient } from '../../client/mirror/mirror.ts';
 import type { RangeResponse } from '../../core/wire/messages.ts';
-import { scopeToRange } from './scope.ts';
+import { type ScopeRange, scopeToRange, toKeyRange } from './scope.ts';
+
+/** Rejects with an error that names the range if the user cannot read it. */
+export function probeRange(
+  client: MirrorClient,
+  bounds: Pick<ScopeRange, 'start' | 'end'>,
+  signal: AbortSignal,
+): Promise<RangeResponse> {
+  const range = toKeyRange(bounds);
+  return client.range({ ...range, count_only: true }, { signal }).catch((error: unknown) => {
+    throw isDenial(error) ? annotateDenial(error, 'read', range) : error;
+  });
+}
 
 /**
  * Returns the scopes that the user can read only as a directory. Rejects with an error that names the range if the
@@ -16,17 +28,10 @@ export async function findDirectoryScopes(
   scopes: readonly string[],
   signal: AbortSignal,
 ): Promise<string[]> {
-  const probe = (scope: string, isDirectory: boolean): Promise<RangeResponse> => {
-    const { start, end } = scopeToRange(scope, isDirectory);
-    const range = { key: start, range_end: end };
-    return client.range({ ...range, count_only: true }, { signal }).catch((error: unknown) => {
-      throw isDenial(error) ? annotateDenial(error, 'read', range) : error;
-    });
-  };
   const directories: string[] = [];
   for (const scope of scopes) {
-    if (await probe(scope, false).catch(ignoreDenial)) continue;
-    await probe(scope, true);
+    if (await probeRange(client, scopeToRange(scope), signal).catch(ignoreDenial)) continue;
+    await probeRange(client, scopeToRange(scope, true), signal);
     directories.push(scope);
   }
   return directories;

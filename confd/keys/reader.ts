@@ -6,6 +6,7 @@
 import { bytesToText } from '../../lib/text/byte-text.ts';
 import { compileGlob, type Glob } from '../../lib/text/glob.ts';
 import { basePath, compareText, sortText } from '../../lib/text/go-path.ts';
+import type { InferredScopes } from './inferred-scopes.ts';
 import { hasStoredKey, type KeyNode, type KeyTree } from './key-tree.ts';
 import { inScope } from './scope.ts';
 
@@ -51,6 +52,7 @@ export class Reader {
   readonly #outOfScopePaths = new Map<string, string>();
   #visitedCount = 0;
   #includesHeld = true;
+  #inferred: InferredScopes | undefined;
 
   /** `prefix` and `scopes` are normalized paths ('' or `/a/b`). Scopes include the prefix. */
   constructor(tree: KeyTree, prefix: string, scopes: readonly string[], transform?: ValueTransform) {
@@ -63,6 +65,12 @@ export class Reader {
   /** Pass false to hide the keys of held instances from this reader. */
   withHeld(includesHeld: boolean): this {
     this.#includesHeld = includesHeld;
+    return this;
+  }
+
+  /** Makes reads throw unless `inferred` has loaded their path. */
+  withInferred(inferred: InferredScopes | undefined): this {
+    this.#inferred = inferred;
     return this;
   }
 
@@ -108,6 +116,8 @@ export class Reader {
     const directory = this.#prefix + glob.directory;
     if (!this.#isTraversable(directory)) this.#outOfScopePaths.set(pattern, glob.directory || '/');
     this.#globs.set(`${this.#prefix}\0${pattern}`, { prefix: this.#prefix, directory, glob });
+    const isLiteral = glob.segments?.every((segment) => typeof segment === 'string') ?? false;
+    this.#require(isLiteral ? [directory, ...glob.segments!].join('/') : directory, !isLiteral);
     const start = this.#tree.node(directory);
     if (start === undefined) return [];
     const pairs: KeyPair[] = [];
@@ -151,6 +161,10 @@ export class Reader {
       .map((node) => node.name);
   }
 
+  #require(path: string, isDirectory: boolean): void {
+    if (this.#inferred !== undefined && this.#isReadable(path)) this.#inferred.require({ path, isDirectory });
+  }
+
   #toFullPath(path: string): string {
     const trimmed = path.endsWith('/') ? path.slice(0, -1) : path;
     return this.#prefix + trimmed;
@@ -177,6 +191,7 @@ export class Reader {
       this.#outOfScopePaths.set(key, key);
       return undefined;
     }
+    this.#require(fullKey, false);
     const node = this.#tree.node(fullKey);
     return this.#hasValue(node) ? node : undefined;
   }
@@ -197,6 +212,7 @@ export class Reader {
       const path = this.#stripPrefix(fullPath) || '/';
       this.#outOfScopePaths.set(path, path);
     }
+    this.#require(fullPath, true);
     const node = this.#tree.node(fullPath);
     if (node === undefined) return [];
     const all = this.#tree.children(node);

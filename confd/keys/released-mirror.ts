@@ -16,16 +16,18 @@ export const openReleasedKeys =
 
 class ReleaseAwareMirror extends Mirror implements KeySource {
   readonly releases: CanaryOverlay;
+  readonly #infersScopes: boolean;
 
   constructor(client: EtcdClient, log: Logger, options: MirrorOptions & { instance: Instance }) {
     super(client, log, options);
     this.releases = new CanaryOverlay(client, this, options.instance, log);
+    this.#infersScopes = options.infersScopes ?? false;
   }
 
-  override setScopes(scopes: Iterable<string>): void {
+  override setScopes(scopes: Iterable<string>, singleKeys: readonly string[] = []): void {
     const all = [...scopes];
-    super.setScopes(all);
-    this.releases.setScopes(all);
+    super.setScopes(all, singleKeys);
+    this.releases.setScopes([...all, ...singleKeys], this.#infersScopes);
   }
 
   override revisionOf(scopes: readonly string[]): number | undefined {

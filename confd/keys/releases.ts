@@ -78,20 +78,19 @@ export class CanaryOverlay {
   #markKnown = () => {};
   #wasDenied = false;
   readonly #deniedBackoff = new Backoff(RETRY_MIN_MS, DENIED_RETRY_MS);
-  /** Resolves once the assignments are known, or the store has denied access to them. */
-  readonly ready: Promise<void>;
+  #ready: Promise<void>;
 
   constructor(client: EtcdClient, keys: OverlayTarget, instance: Instance, log: Logger) {
     this.#client = client;
     this.#keys = keys;
     this.#instance = instance;
     this.#log = log;
-    this.ready = new Promise((resolve) => {
-      this.#markKnown = () => {
-        this.#areAssignmentsKnown = true;
-        resolve();
-      };
-    });
+    this.#ready = this.#markUnknown();
+  }
+
+  /** Resolves once the assignments are known, or the store has denied access to them. */
+  get ready(): Promise<void> {
+    return this.#ready;
   }
 
   get areAssignmentsKnown(): boolean {
@@ -111,8 +110,11 @@ export class CanaryOverlay {
     this.#listeners.add(listener);
   }
 
-  setScopes(scopes: readonly string[]): void {
+  /** With `awaitsNewScopes`, the assignments are unknown again until the records of the added scopes are read. */
+  setScopes(scopes: readonly string[], awaitsNewScopes: boolean): void {
     if (this.#running !== undefined && scopes.join('\0') === this.#scopes.join('\0')) return;
+    const isNew = (scope: string): boolean => !this.#scopes.some((known) => inScope(known, scope));
+    if (awaitsNewScopes && this.#areAssignmentsKnown && scopes.some(isNew)) this.#ready = this.#markUnknown();
     this.#scopes = scopes;
     this.#watchController.abort();
     // The renderer may lack permission to read the new records.
@@ -134,6 +136,16 @@ export class CanaryOverlay {
     this.#stopped.abort();
     this.#markKnown();
     await this.#running;
+  }
+
+  #markUnknown(): Promise<void> {
+    this.#areAssignmentsKnown = false;
+    return new Promise((resolve) => {
+      this.#markKnown = () => {
+        this.#areAssignmentsKnown = true;
+        resolve();
+      };
+    });
   }
 
   #notify(): void {
@@ -196,7 +208,8 @@ export class CanaryOverlay {
     const desired = this.#computeAssignments();
     const changed = [...desired.values()].filter(({ prefix, source }) => this.#states.get(prefix)?.source !== source);
     for (const state of changed) if (state.canary !== undefined) await this.#startCanary(state, state.canary, signal);
-    this.#markKnown();
+    // After an abort, these are the records of earlier scopes.
+    if (!signal.aborted) this.#markKnown();
     const removed = [...this.#states.keys()].filter((prefix) => !desired.has(prefix));
     const others = changed.filter(({ canary }) => canary === undefined);
     if (others.length + removed.length > 0) {

@@ -2,6 +2,7 @@
  * Scopes describe the keys that a template resource requests. A scope is a normalized path ('' for all keys) that
  * covers the key with that name and all keys under it: `/web` does not cover `/web-admin`.
  */
+import type { KeyRange } from '../../client/kv/key.ts';
 import { type ByteString, utf8ToByteString } from '../../core/util/bytes.ts';
 import { cleanPath } from '../../lib/text/go-path.ts';
 
@@ -31,6 +32,12 @@ export interface ScopeRange {
   readonly start: ByteString;
   readonly end: ByteString;
   readonly scopes: readonly string[];
+  /** Requested without their descendants. */
+  readonly singleKeys: readonly string[];
+}
+
+export function coversKey({ scopes, singleKeys }: ScopeRange, key: string): boolean {
+  return scopes.some((scope) => inScope(scope, key)) || singleKeys.includes(key);
 }
 
 /** '0' is the character after '/', so `[/web, /web0)` covers `/web`, `/web/...` and little else. */
@@ -39,22 +46,42 @@ export function scopeToRange(scope: string, isDirectory = false): { start: ByteS
   return { start: isDirectory || scope === '' ? `${path}/` : path, end: `${path}0` };
 }
 
+export function singleKeyToRange(key: string): { start: ByteString; end: ByteString } {
+  const start = utf8ToByteString(key);
+  return { start, end: `${start}\0` };
+}
+
+/** A permission on a single key does not cover the equivalent range. */
+export function toKeyRange({ start, end }: Pick<ScopeRange, 'start' | 'end'>): KeyRange {
+  return { key: start, range_end: end === `${start}\0` ? '' : end };
+}
+
 /**
  * Returns the smallest set of ranges that covers all scopes, in key order. Nested scopes are dropped and overlapping
  * ranges are merged. For scopes in `directories`, only the keys under the path are covered.
  */
-export function mergeScopes(scopes: Iterable<string>, directories: ReadonlySet<string> = new Set()): ScopeRange[] {
+export function mergeScopes(
+  scopes: Iterable<string>,
+  directories: ReadonlySet<string> = new Set(),
+  singleKeys: Iterable<string> = [],
+): ScopeRange[] {
   const all = new Set(scopes);
-  const ranges = [...all]
-    .filter((scope) => !isInsideAny(scope, all))
-    .map((scope) => ({ ...scopeToRange(scope, directories.has(scope)), scopes: [scope] }))
-    .sort((a, b) => (a.start < b.start ? -1 : 1));
-  const merged: { start: ByteString; end: ByteString; scopes: string[] }[] = [];
+  const listOutermost = (paths: Iterable<string>) => [...new Set(paths)].filter((path) => !isInsideAny(path, all));
+  const merged: { start: ByteString; end: ByteString; scopes: string[]; singleKeys: string[] }[] = [];
+  const ranges: typeof merged = [
+    ...listOutermost(all).map((scope) => ({
+      ...scopeToRange(scope, directories.has(scope)),
+      scopes: [scope],
+      singleKeys: [],
+    })),
+    ...listOutermost(singleKeys).map((key) => ({ ...singleKeyToRange(key), scopes: [], singleKeys: [key] })),
+  ].sort((a, b) => (a.start < b.start ? -1 : 1));
   for (const range of ranges) {
     const last = merged.at(-1);
     if (last !== undefined && range.start < last.end) {
       if (range.end > last.end) last.end = range.end;
       last.scopes.push(...range.scopes);
+      last.singleKeys.push(...range.singleKeys);
     } else merged.push(range);
   }
   return merged;
@@ -78,7 +105,9 @@ export function findRangesForScope<T extends ScopeRange>(ranges: readonly T[], s
   }
   const found: T[] = [];
   for (let at = first; at < ranges.length && ranges[at]!.start < end; at++) {
-    if (ranges[at]!.scopes.some((other) => inScope(other, scope) || inScope(scope, other))) found.push(ranges[at]!);
+    const range = ranges[at]!;
+    const isInside = (path: string): boolean => inScope(scope, path);
+    if (coversKey(range, scope) || range.scopes.some(isInside) || range.singleKeys.some(isInside)) found.push(range);
   }
   return found;
 }

@@ -39,6 +39,11 @@ export class StoredKeys {
     return overlaid === undefined ? this.#tree.delete(key) : this.#store(key, overlaid, undefined);
   }
 
+  has(key: string): boolean {
+    const { stored } = this.#overlayEntries.get(key) ?? { stored: this.#tree.node(key)?.value };
+    return stored !== undefined;
+  }
+
   /** Returns all keys at or under a path. */
   keysUnder(path: string): string[] {
     const keys = [...this.#tree.keysUnder(path)].filter((key) => !this.#overlayEntries.has(key));

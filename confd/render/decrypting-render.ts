@@ -8,6 +8,7 @@
 import type { SecretKeys } from '../../client/secrets/secret-keys.ts';
 import { toErrorMessage } from '../../lib/host/log.ts';
 import { containsCiphertext } from '../../model/config/encrypted-value.ts';
+import type { InferredScopes } from '../keys/inferred-scopes.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
 import { Reader, type Reads } from '../keys/reader.ts';
 import { listReadableScopes, type TemplateResource } from '../resources/template-resource.ts';
@@ -45,6 +46,7 @@ export class DecryptingRender {
     catalog: ServiceCatalog | undefined,
     keys: SecretKeys | undefined,
     item: string | undefined,
+    inferred: InferredScopes | undefined,
   ) {
     this.#resource = resource;
     this.#tree = tree;
@@ -52,7 +54,9 @@ export class DecryptingRender {
     this.#item = item;
     this.#reader = new Reader(tree, resource.prefix, listReadableScopes(resource), (key, value) =>
       this.#decrypt(key, value),
-    ).withHeld(resource.holds);
+    )
+      .withHeld(resource.holds)
+      .withInferred(inferred);
     this.#catalog = catalog;
     this.services = new ServiceReader(catalog, this.#reader, resource.holds);
   }

@@ -47,7 +47,7 @@ export function describeTemplate(
   readBy: KeyIndex,
   rejection?: Failure,
 ): PublishedTemplate {
-  const { file, index, src, dest, scopes, forEach } = template.resource;
+  const { file, index, src, dest, scopes, forEach, infersKeys } = template.resource;
   const units = [...template.units];
   const histories = units.map(({ history }) => history);
   const statuses = template.status();
@@ -59,13 +59,16 @@ export function describeTemplate(
   const onDisk = findWorstState(histories.map((history) => history.onDisk));
   const current = onDisk === 'differs' ? collectOutput((history) => history.current) : undefined;
   const reads = units.some((unit) => unit.hasSecretReads) ? [] : units.flatMap((unit) => readBy.get(unit) ?? []);
+  const summary = reads.length === 0 ? undefined : summarizeReads(reads, PUBLISHED_READS_MAX);
+  const prefixes = infersKeys ? (summary ?? []).map((path) => path.replace(/\/$/, '')) : scopes;
   return {
-    resource: `${relative(directory, file)}${index === 0 ? '' : `#${index + 1}`}`,
+    // Without a resource file, only the destination is unique on the host.
+    resource: infersKeys ? dest : `${relative(directory, file)}${index === 0 ? '' : `#${index + 1}`}`,
     template: src,
     dest,
     engine: template.engine,
-    prefixes: scopes.map((scope) => scope || '/'),
-    reads: reads.length === 0 ? undefined : summarizeReads(reads, PUBLISHED_READS_MAX),
+    prefixes: prefixes.map((scope) => scope || '/'),
+    reads: summary,
     ...template.describeServices(),
     state: error !== undefined ? 'failed' : isDone ? 'ok' : 'waiting',
     revision: findLatest(histories.map(({ revision }) => revision)),

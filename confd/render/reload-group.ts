@@ -7,6 +7,7 @@
 import { Backoff, withTimeout } from '../../lib/host/wait.ts';
 import type { ReloadAction } from '../reload/reload-action.ts';
 import { Reloader, type ReloaderSettings } from '../reload/reloader.ts';
+import type { KeyDiscovery } from './key-discovery.ts';
 import type { PacingSettings } from './pacing.ts';
 import type { ResourceSet } from './resource-set.ts';
 import type { ConcurrencyLimiter } from './slots.ts';
@@ -36,6 +37,7 @@ export const DEFAULT_TIMING: Timing = {
 
 export interface GroupSettings extends PacingSettings, ReloaderSettings {
   index: KeyIndex;
+  discovery: KeyDiscovery;
   timing: Timing;
   /** Limits concurrent file updates across all groups. */
   applySlots: ConcurrencyLimiter;
@@ -63,6 +65,7 @@ export class ReloadGroup {
   readonly #backoff: Backoff;
   #running: Promise<void> | undefined;
   #needsAnotherPass = false;
+  #isOneTime = false;
 
   constructor(action: ReloadAction | undefined, settings: GroupSettings) {
     this.#settings = settings;
@@ -103,6 +106,8 @@ export class ReloadGroup {
 
   /** Called when one of a member's keys or services changes. Starts or schedules a pass. */
   onKeysChanged(member: ResourceSet): void {
+    // The single pass loads keys itself, which must not start a second one beside it.
+    if (this.#isOneTime) return;
     const { leadingEdge, waitMinMs } = this.#settings.timing;
     const now = performance.now();
     const isIsolated = this.#deadlineMs === undefined && now - this.#changedMs >= waitMinMs;
@@ -138,6 +143,7 @@ export class ReloadGroup {
    * process.
    */
   async once(): Promise<boolean> {
+    this.#isOneTime = true;
     this.#reloader.disableChild();
     for (const member of this.#members) this.#dirtyMembers.add(member);
     await this.#runPass(Number.POSITIVE_INFINITY);
@@ -237,11 +243,12 @@ export class ReloadGroup {
     if (this.#settings.keyFile !== undefined) await this.#settings.keyFile.refresh();
     const loaded = await Promise.all(members.map((member) => member.load()));
     const ready = members.filter((_member, index) => loaded[index]);
-    const scopes = ready.flatMap((member) => member.scopes);
-    const { mirror, index, catalog } = this.#settings;
+    const listScopes = () => ready.flatMap((member) => [...member.scopes, ...member.singleKeys]);
+    const inferringRuns = ready.flatMap((member) => member.inferringRuns);
+    const { mirror, index, catalog, discovery } = this.#settings;
     let rendered: ResourceSet[] = [];
     const renderAll = () =>
-      mirror.snapshot(scopes, this.#closed.signal, (tree, revision) => {
+      mirror.snapshot(listScopes(), this.#closed.signal, (tree, revision) => {
         rendered = ready.filter((member) => this.#members.has(member));
         for (const member of rendered) {
           // Changes from here on need another render.
@@ -257,6 +264,7 @@ export class ReloadGroup {
         if (round === LOOKUP_ROUNDS_MAX)
           throw new Error(`too many chained DNS or service lookups in the template; the limit is ${LOOKUP_ROUNDS_MAX}`);
         await Promise.all(rendered.map((member) => member.resolveNames()));
+        for (const run of inferringRuns) await discovery.discover(run, this.#closed.signal);
         if (rendered.some((member) => member.lacksServices)) await catalog?.load(this.#closed.signal);
         await renderAll();
       }
@@ -264,6 +272,7 @@ export class ReloadGroup {
       if (this.#closed.signal.aborted) return [];
       for (const member of ready) member.fail(error);
     }
+    discovery.settle(inferringRuns);
     return rendered;
   }
 

@@ -31,6 +31,7 @@ import {
   watchDirectories,
 } from '../resources/conf-directory.ts';
 import { findRolloutBypassingEdit } from '../resources/paced-edits.ts';
+import type { TemplateFlag } from '../resources/template-flag.ts';
 import type { Resource } from '../resources/template-resource.ts';
 import { ServiceCatalog, type ServiceOrigin } from '../services/service-catalog.ts';
 import { toDependencyKey } from '../services/service-reader.ts';
@@ -38,6 +39,7 @@ import { StagedFileCleaner } from '../targets/stale-stages.ts';
 import { TemplateCache } from '../templates/template-cache.ts';
 import { AcceptedTemplates } from './accepted-templates.ts';
 import { AppliedServices } from './applied-services.ts';
+import { KeyDiscovery } from './key-discovery.ts';
 import type { RolloutStore } from './pacing.ts';
 import { withFileErrors } from './publication.ts';
 import { type Progress, ReleaseReports } from './release-reports.ts';
@@ -56,8 +58,10 @@ const DEFINITIONS_WAIT_MS = 50;
 const READY_CHECK_MS = 50;
 
 export interface RendererOptions {
-  /** Directory that contains `conf.d/` and `templates/`. */
-  confDir: string;
+  /** Directory that contains `conf.d/` and `templates/`, if any. */
+  confDir: string | undefined;
+  /** Templates without a resource file. */
+  templates?: readonly TemplateFlag[];
   log: Logger;
   prefix?: string;
   prefixMode?: PrefixMode;
@@ -133,6 +137,7 @@ export class Renderer {
   readonly #pendingCloses = new Set<Promise<void>>();
   #mirror: KeySource | undefined;
   #catalog: ServiceCatalog | undefined;
+  #discovery: KeyDiscovery | undefined;
   #appliedServices: AppliedServices | undefined;
   #reports: ReleaseReports | undefined;
   #areResourcesLoaded = false;
@@ -162,6 +167,7 @@ export class Renderer {
       await Promise.all([...this.#groups.values()].map((group) => group.once()));
       signal.throwIfAborted();
       if (this.#catalog?.failure !== undefined) throw this.#catalog.failure;
+      if (this.#discovery?.failure !== undefined) throw this.#discovery.failure;
       const failed = this.status().filter(({ error }) => error !== undefined).length;
       return failed + this.#definitionErrors.length;
     } finally {
@@ -183,7 +189,7 @@ export class Renderer {
       return cycles;
     };
     const watcher = await watchDirectories(
-      this.#options.confDir,
+      this.#options,
       {
         onResources: () => {
           clearTimeout(timer);
@@ -203,7 +209,7 @@ export class Renderer {
       while (!signal.aborted) {
         // If the store did not respond, retry with backoff instead of waiting for the full interval.
         await sleep(listed ? options.intervalMs : Math.min(backoff.next(), options.intervalMs), signal);
-        this.#dropUnusedServices();
+        this.#dropUnusedInstances();
         listed = await cycle(true);
         if (listed) backoff.reset();
       }
@@ -221,9 +227,10 @@ export class Renderer {
   /**
    * A failed or in-progress render may not have read all of its services yet, and their held instances must be kept.
    */
-  #dropUnusedServices(): void {
+  #dropUnusedInstances(): void {
     if (this.status().some(({ state }) => state !== 'in sync')) return;
     this.#catalog?.retain(new Set([...this.#resourceSets.values()].flatMap(({ set }) => set.usedServices)));
+    this.#mirror?.dropUnrequested?.();
   }
 
   async #awaitFirstRenders(signal: AbortSignal): Promise<void> {
@@ -243,7 +250,7 @@ export class Renderer {
 
   /** Describes every template for `--publish`. */
   #describe(): PublishedTemplate[] {
-    const directory = resolveResourceDir(this.#options.confDir);
+    const directory = resolveResourceDir(this.#options.confDir ?? '');
     const templates = [...this.#resourceSets.values()].flatMap((entry) =>
       this.#listTemplates([entry]).map(
         ([template, progress]) =>
@@ -254,7 +261,7 @@ export class Renderer {
   }
 
   #listTemplates(entries = [...this.#resourceSets.values()]): [PublishedTemplate, Progress][] {
-    const directory = resolveResourceDir(this.#options.confDir);
+    const directory = resolveResourceDir(this.#options.confDir ?? '');
     return entries.flatMap(({ set, group }) => {
       const isSettled = group.isSettled(set);
       return set.describe(directory, group.retryAtMs, this.#index).map((template): [PublishedTemplate, Progress] => {
@@ -344,14 +351,16 @@ export class Renderer {
   #openKeySource(watch: boolean): KeySource {
     if (this.#mirror !== undefined) throw new Error('a Renderer can run only once');
     const origin = this.#origin;
+    const options = { watch, infersScopes: Boolean(this.#options.templates?.length) };
     const mirror: KeySource =
-      typeof origin === 'function' ? origin(this.#log, { watch }) : new Mirror(origin, this.#log, { watch });
+      typeof origin === 'function' ? origin(this.#log, options) : new Mirror(origin, this.#log, options);
     mirror.onChange((changes, revision) => {
       this.#handleKeyChanges(changes, revision);
       if (changes.filter(({ key }) => this.#appliedServices?.recordKeyChange(key)).length > 0) this.#publish();
     });
     this.#mirror = mirror;
     this.#openCatalog(this.#options.services ?? (typeof origin === 'function' ? undefined : { client: origin }));
+    this.#discovery = new KeyDiscovery(mirror, this.#catalog, () => this.#updateScopes(mirror));
     if (this.#options.publisher !== undefined) this.#appliedServices = new AppliedServices(mirror.tree, this.#catalog);
     if (mirror.releases !== undefined) {
       this.#reports = new ReleaseReports(mirror.releases);
@@ -428,9 +437,10 @@ export class Renderer {
    * Applies the current definitions in conf.d. If a file has become invalid, its last valid definition stays in use.
    */
   async #loadDefinitions(mirror: KeySource): Promise<void> {
-    const { confDir, prefix = '', prefixMode = 'replace' } = this.#options;
+    const { confDir, templates, prefix = '', prefixMode = 'replace' } = this.#options;
     const loaded = await loadResources({
       confDir,
+      templates,
       prefix,
       prefixMode,
       isRunning: this.#areResourcesLoaded,
@@ -477,11 +487,10 @@ export class Renderer {
     // A child may belong to one of the invalid files.
     if (errors.length === 0) this.#trackClose(this.#children.stopOrphans());
     this.#children.startNewAfter(Promise.all(this.#pendingCloses));
-    const sets = [...this.#resourceSets.values()].map(({ set }) => set);
-    const used = sets.flatMap(({ resource }) => resource.templates);
+    const used = [...this.#resourceSets.values()].flatMap(({ set }) => set.resource.templates);
     this.#templates.retain(new Set(used.map(({ src }) => src)));
     this.#accepted.retain(new Set(used.map(({ dest }) => dest)));
-    mirror.setScopes(sets.flatMap((set) => set.scopes));
+    this.#updateScopes(mirror);
     this.#areResourcesLoaded = true;
     this.#publish();
     if (!mirror.watching) return;
@@ -489,6 +498,14 @@ export class Renderer {
     const starting = new Map(added.map(({ group }): [ReloadGroup, ResourceSet[]] => [group, []]));
     for (const { group, set } of added) starting.get(group)!.push(set);
     for (const [group, members] of starting) group.runNow(members);
+  }
+
+  #updateScopes(mirror: KeySource): void {
+    const sets = [...this.#resourceSets.values()].map(({ set }) => set);
+    mirror.setScopes(
+      sets.flatMap((set) => set.scopes),
+      sets.flatMap((set) => set.singleKeys),
+    );
   }
 
   #trackClose(closed: Promise<void>): void {
@@ -537,6 +554,7 @@ export class Renderer {
       log: this.#log,
       mirror,
       index: this.#index,
+      discovery: this.#discovery!,
       timing: { ...DEFAULT_TIMING, ...this.#options.timing },
       applySlots: this.#applySlots,
       reloadSlots: this.#reloadSlots,

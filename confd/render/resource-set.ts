@@ -24,6 +24,7 @@ import { findRolloutConflict, Pacing, type PacingHost, type PacingSettings } fro
 import { describeTemplate } from './publication.ts';
 import type { RenderUnit, Step } from './render-unit.ts';
 import type { ConcurrencyLimiter } from './slots.ts';
+import type { TemplateRun } from './template-run.ts';
 import { TemplateTargets } from './template-targets.ts';
 import type { KeyIndex, UnitStatus } from './unit-types.ts';
 
@@ -111,7 +112,17 @@ export class ResourceSet implements Reloadable {
   }
 
   get scopes(): string[] {
-    return this.resource.templates.flatMap(listReadableScopes);
+    const declared = this.resource.templates.filter(({ infersKeys }) => !infersKeys).flatMap(listReadableScopes);
+    return [...declared, ...this.inferringRuns.flatMap(({ inferred }) => inferred!.directories)];
+  }
+
+  get singleKeys(): string[] {
+    return this.inferringRuns.flatMap(({ inferred }) => inferred!.singleKeys);
+  }
+
+  get inferringRuns(): TemplateRun[] {
+    const targets = this.#targets.filter(({ resource }) => resource.infersKeys);
+    return targets.flatMap(({ units }) => Array.from(units, ({ wanted }) => wanted.run));
   }
 
   get reload(): ReloadSteps {

@@ -5,6 +5,7 @@
 
 import { toErrorMessage } from '../../lib/host/log.ts';
 import type { FailureStage } from '../events.ts';
+import { InferredScopes } from '../keys/inferred-scopes.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
 import type { Reads } from '../keys/reader.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
@@ -27,6 +28,8 @@ export interface RenderResult extends FileContent {
 }
 
 export class TemplateRun {
+  /** Undefined if the resource declares its keys. */
+  readonly inferred: InferredScopes | undefined;
   readonly #resource: TemplateResource;
   readonly #settings: UnitSettings;
   readonly #item: string | undefined;
@@ -55,6 +58,7 @@ export class TemplateRun {
     this.#settings = settings;
     this.#acceptedTemplate = accepted;
     this.#item = item;
+    this.inferred = resource.infersKeys ? new InferredScopes() : undefined;
     this.#fallbackFailure = new FailureState(resource.file, resource.dest, settings);
   }
 
@@ -93,9 +97,13 @@ export class TemplateRun {
     return this.#acceptedTemplate !== undefined && this.#acceptedTemplate !== this.#latestTemplateFailure?.template;
   }
 
-  /** Whether the last render used DNS names or services that are not loaded yet. It had no result and must be repeated. */
+  /** Whether the last render used DNS names, services or keys that are not loaded yet. It must be repeated. */
   get lacksNames(): boolean {
-    return this.#names.unresolved || this.lacksServices;
+    return this.lacksAddresses || this.lacksServices || this.inferred?.missing !== undefined;
+  }
+
+  get lacksAddresses(): boolean {
+    return this.#names.unresolved;
   }
 
   get lacksServices(): boolean {
@@ -118,7 +126,7 @@ export class TemplateRun {
     if (this.hasSecretReads) return new Map();
     const { usedServices, caseVariantNames } = this.#lastRender.services;
     return this.#settings.appliedServices?.capture(
-      this.#resource,
+      { ...this.#resource, scopes: this.inferred?.directories ?? this.#resource.scopes },
       this.#lastRender.reads,
       // An empty service in the report counts as missing.
       new Set([...usedServices].filter((name) => !caseVariantNames.has(name))),
@@ -208,20 +216,36 @@ export class TemplateRun {
     return rendered;
   }
 
+  /** Repeats the last render only to find out what it still lacks. */
+  rehearse(tree: KeyTree): void {
+    this.#lastRender = this.#createRender(tree);
+    for (const template of new Set([this.#latestTemplate, this.#acceptedTemplate])) {
+      try {
+        if (template !== undefined) this.#lastRender.run(template, this.#names, this.#now);
+      } catch {
+        // The final render reports the error.
+      }
+    }
+  }
+
   /** Called when the file is to be removed. */
   end(): void {
     this.#fallbackFailure.clear();
   }
 
   #createRender(tree: KeyTree): DecryptingRender {
-    return new DecryptingRender(this.#resource, tree, this.#settings.catalog, this.#settings.keyFile?.keys, this.#item);
+    const { catalog, keyFile } = this.#settings;
+    this.inferred?.beginRender();
+    return new DecryptingRender(this.#resource, tree, catalog, keyFile?.keys, this.#item, this.inferred);
   }
 
   #run(template: CompiledTemplate, render: DecryptingRender): RenderResult | undefined {
     this.#settings.hooks.onRun?.(this.#resource.dest);
     try {
       const content = render.run(template, this.#names, this.#now);
-      return this.lacksNames ? undefined : { ...content, template, services: this.captureServices() };
+      if (this.lacksNames) return undefined;
+      this.inferred?.recordSuccess();
+      return { ...content, template, services: this.captureServices() };
     } catch (error) {
       const { outside } = this;
       throw outside === undefined ? error : new Error(`${toErrorMessage(error)}; ${outside}`, { cause: error });

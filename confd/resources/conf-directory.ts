@@ -11,10 +11,13 @@ import { readWholeFile } from '../../lib/host/file-calls.ts';
 import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 import { isMountInternal, SETTLE_MS, waitUntilSettled } from '../../lib/host/settled.ts';
 import type { PrefixMode } from '../keys/scope.ts';
+import { createFlagResource, type TemplateFlag } from './template-flag.ts';
 import { parseResources, type Resource, ResourceError } from './template-resource.ts';
 
 export interface ConfDirSettings {
-  confDir: string;
+  /** Undefined if all resources come from `templates`. */
+  confDir: string | undefined;
+  templates?: readonly TemplateFlag[] | undefined;
   prefix: string;
   prefixMode: PrefixMode;
   /** Set if the files have been loaded before, in which case a file being modified may be half-written. */
@@ -29,8 +32,9 @@ export function resolveResourceDir(confDir: string): string {
   return join(confDir, 'conf.d');
 }
 
-export function resolveTemplateDir(confDir: string): string {
-  return join(confDir, 'templates');
+/** Without a confd directory, partials and included files are relative to the working directory. */
+export function resolveTemplateDir(confDir: string | undefined): string {
+  return confDir === undefined ? '.' : join(confDir, 'templates');
 }
 
 export interface LoadedResources {
@@ -87,14 +91,16 @@ async function* readAhead(
   }
 }
 
-/** Reads all resource files in name order. Rejects only if `conf.d` itself cannot be read. */
+/** Returns the `--template` resources, then the files in name order. Rejects only if `conf.d` itself cannot be read. */
 export async function loadResources(settings: ConfDirSettings): Promise<LoadedResources> {
-  const directory = resolveResourceDir(settings.confDir);
+  const { confDir, templates: flags = [] } = settings;
+  const resources = flags.map((flag) => createFlagResource(flag, settings));
+  if (confDir === undefined) return { resources, errors: [], warnings: [] };
+  const directory = resolveResourceDir(confDir);
   const all = await listDirectory(directory);
   const names = all.filter((name) => detectFormat(name) === 'toml' && !isMountInternal(name));
-  const resources: Resource[] = [];
   const errors: ResourceError[] = [];
-  const targets = new Map<string, string>();
+  const targets = new Map(flags.map(({ dest }) => [dest, '--template']));
   for await (const { file, read } of readAhead(
     names.map((name) => join(directory, name)),
     settings.isRunning,
@@ -103,7 +109,7 @@ export async function loadResources(settings: ConfDirSettings): Promise<LoadedRe
       if (read.status === 'rejected') throw read.reason;
       const text = decodeText(read.value);
       const found = parseResources(file, text, {
-        templateDir: resolveTemplateDir(settings.confDir),
+        templateDir: resolveTemplateDir(confDir),
         prefix: settings.prefix,
         prefixMode: settings.prefixMode,
         preview: settings.preview ?? false,
@@ -139,23 +145,28 @@ export interface DirectoryEvents {
 const INOTIFY_LIMIT_CODES = new Set<unknown>(['EMFILE', 'ENFILE', 'ENOSPC']);
 const POLL_INTERVAL_MS = 1_000;
 
-/** Watches both directories until closed. Uses inotify, or polls every second if inotify instances are exhausted. */
+/**
+ * Watches both directories and the `--template` files until closed. Uses inotify, or polls every second if inotify
+ * instances are exhausted.
+ */
 export async function watchDirectories(
-  confDir: string,
+  { confDir, templates: flags = [] }: Pick<ConfDirSettings, 'confDir' | 'templates'>,
   events: DirectoryEvents,
   log: Logger,
 ): Promise<{ close(): Promise<void> }> {
   const templates = resolveTemplateDir(confDir);
+  const directories = confDir === undefined ? [] : [resolveResourceDir(confDir), templates];
+  const files = new Set(flags.map(({ src }) => src));
   let usePolling = false;
   const open = async (): Promise<FSWatcher> => {
-    const watcher = watch([resolveResourceDir(confDir), templates], {
+    const watcher = watch([...directories, ...files], {
       ignoreInitial: true,
       usePolling: usePolling,
       interval: POLL_INTERVAL_MS,
       awaitWriteFinish: { stabilityThreshold: SETTLE_MS, pollInterval: SETTLE_MS / 3 },
     });
     watcher.on('all', (_event, path) => {
-      if (path === templates || path.startsWith(`${templates}/`)) events.onTemplate(path);
+      if (files.has(path) || path === templates || path.startsWith(`${templates}/`)) events.onTemplate(path);
       else events.onResources();
     });
     watcher.on('error', (error) => {

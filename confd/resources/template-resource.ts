@@ -42,6 +42,8 @@ export interface TemplateResource {
   readonly prefix: string;
   /** The requested keys, including the prefix. */
   readonly scopes: readonly string[];
+  /** Set for `--template`, which has no resource file. The template may read any key under the prefix. */
+  readonly infersKeys?: boolean;
   /**
    * Keys of the environment variables that `keys` selects by name; see backends/environment.ts. Undefined if no keys
    * come from the environment.
@@ -219,8 +221,7 @@ class ResourceFile {
     this.#settings = settings;
   }
 
-  read(): Resource[] {
-    const table = this.#parse();
+  read(table = this.#parse()): Resource[] {
     const { template, ...above } = table;
     if (template === undefined) throw this.#createError('the file has no [template] table');
     const list = Array.isArray(template) ? (template as unknown[]) : [template];
@@ -383,7 +384,8 @@ export function expandDest(pattern: string, name: string): string {
 }
 
 /** Returns the scopes of everything that the template may read. */
-export function listReadableScopes({ scopes, variables = [] }: TemplateResource): string[] {
+export function listReadableScopes({ prefix, scopes, variables = [], infersKeys }: TemplateResource): string[] {
+  if (infersKeys) return [prefix];
   return [...scopes, ...variables.filter((key) => !scopes.some((scope) => inScope(scope, key)))];
 }
 
@@ -391,6 +393,11 @@ export function listReadableScopes({ scopes, variables = [] }: TemplateResource)
 export function findBaseDirectory(pattern: string): string {
   const fixed = pattern.slice(0, pattern.search(NAME_PLACEHOLDER));
   return fixed.slice(0, fixed.lastIndexOf('/')) || '/';
+}
+
+/** Like {@link parseResources}, for fields that do not come from a file. `name` identifies them in errors. */
+export function parseResourceTable(name: string, table: Table, settings: ResourceSettings): Resource[] {
+  return new ResourceFile(name, '', settings).read(table);
 }
 
 /** Parses the text of a resource file. Throws {@link ResourceError}. */

@@ -8,6 +8,8 @@ import { checkNestingDepth } from './handlebars-nesting.ts';
 
 export type Engine = 'go' | 'handlebars';
 
+export const hasHandlebarsExtension = (path: string): boolean => /\.(?:hbs|handlebars)$/.test(path);
+
 /**
  * Helpers that existed when Handlebars was the only language, with their minimum and maximum argument counts. Never add
  * to this list: it could change the detected language of existing templates.

@@ -183,7 +183,7 @@ export class TemplateCache {
 
   async #readPartial(path: string, name: string, stamps: Map<string, string>): Promise<Buffer> {
     const file = join(this.#directory, name);
-    if (!file.startsWith(`${this.#directory}/`)) {
+    if (!file.startsWith(join(this.#directory, '/'))) {
       throw new TemplateError(`${path}: partial ${name} is outside ${this.#directory}`);
     }
     const content = await this.#readFile(name, ['', '.hbs'], stamps);
@@ -198,7 +198,7 @@ export class TemplateCache {
     stamps: Map<string, string>,
   ): Promise<Buffer | undefined> {
     const file = join(this.#directory, name);
-    if (!file.startsWith(`${this.#directory}/`)) return undefined;
+    if (!file.startsWith(join(this.#directory, '/'))) return undefined;
     for (const extension of extensions) {
       const stamp = await readStamp(file + extension);
       stamps.set(file + extension, stamp);

@@ -7,7 +7,7 @@ import { GoTemplateError } from '../../lib/go-template/errors.ts';
 import { GoTemplate } from '../../lib/go-template/template.ts';
 import { bytesToText, textToBytes } from '../../lib/text/byte-text.ts';
 import type { Reader } from '../keys/reader.ts';
-import { chooseEngine, describeEngineDifference, type Engine } from './engine-choice.ts';
+import { chooseEngine, describeEngineDifference, type Engine, hasHandlebarsExtension } from './engine-choice.ts';
 import { type Partials, Template, TemplateError } from './handlebars.ts';
 import type { RenderInputs } from './render-inputs.ts';
 
@@ -70,7 +70,7 @@ export function compileTemplate(
 ): CompiledTemplate {
   rejectUtf16(path, bytes);
   const text = bytesToText(bytes);
-  const named = engine ?? (/\.(?:hbs|handlebars)$/.test(path) ? 'handlebars' : undefined);
+  const named = engine ?? (hasHandlebarsExtension(path) ? 'handlebars' : undefined);
   const go = named === 'handlebars' ? undefined : parseGo(path, bytes, included);
   const chosen = named ?? chooseEngine(text, go instanceof GoTemplate);
   if (chosen === 'handlebars') {

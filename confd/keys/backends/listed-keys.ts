@@ -8,7 +8,7 @@ import { RETRY_MAX_MS, RETRY_MIN_MS } from '../../../client/mirror/mirror.ts';
 import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import { Notifier } from '../../../lib/host/notifier.ts';
 import { Backoff, sleep } from '../../../lib/host/wait.ts';
-import type { ChangeListener, KeySource } from '../key-source.ts';
+import type { ChangeListener, KeySource, KeySourceOptions } from '../key-source.ts';
 import { type Change, isCleanKey, KeyTree } from '../key-tree.ts';
 import { inScope } from '../scope.ts';
 import type { Backend, ReadResult } from './backend.ts';
@@ -17,6 +17,7 @@ export class BackendKeySource implements KeySource {
   readonly tree = new KeyTree();
   readonly watching: boolean;
   readonly retainedKeys = 0;
+  readonly #infersScopes: boolean;
   readonly #backend: Backend;
   readonly #log: Logger;
   readonly #listeners = new Set<ChangeListener>();
@@ -33,10 +34,11 @@ export class BackendKeySource implements KeySource {
   #watchLoop: Promise<void> | undefined;
   #pendingRead: Promise<unknown> = Promise.resolve();
 
-  constructor(backend: Backend, log: Logger, options: { watch: boolean }) {
+  constructor(backend: Backend, log: Logger, options: KeySourceOptions) {
     this.#backend = backend;
     this.#log = log;
     this.watching = options.watch;
+    this.#infersScopes = options.infersScopes ?? false;
   }
 
   get freshness(): Freshness | undefined {
@@ -53,8 +55,8 @@ export class BackendKeySource implements KeySource {
     this.#listeners.add(listener);
   }
 
-  setScopes(scopes: Iterable<string>): void {
-    const sorted = [...new Set(scopes)].sort();
+  setScopes(scopes: Iterable<string>, singleKeys: readonly string[] = []): void {
+    const sorted = [...new Set([...scopes, ...singleKeys])].sort();
     if (sorted.join('\0') === this.#scopes.join('\0') && sorted.length === this.#scopes.length) return;
     this.#scopes = sorted;
     this.#loadedScopes = this.#loadedScopes?.filter((scope) => this.#isInScope(scope));
@@ -95,8 +97,13 @@ export class BackendKeySource implements KeySource {
       signal.throwIfAborted();
       const revision = this.revisionOf(scopes);
       if (revision !== undefined) return use(this.tree, revision);
-      await this.#activity.next({ signal });
+      if (this.watching || !this.#infersScopes) await this.#activity.next({ signal });
+      else await this.refresh(signal);
     }
+  }
+
+  load(path: string, signal: AbortSignal): Promise<void> {
+    return this.snapshot([path], signal, () => {});
   }
 
   async close(): Promise<void> {
@@ -154,7 +161,8 @@ export class BackendKeySource implements KeySource {
     if (whole) {
       for (const key of [...this.tree.keysUnder('')]) if (!pairs.has(key)) record(this.tree.delete(key));
     }
-    this.#loadedScopes = scopes;
+    // A scope may have been dropped during the read.
+    this.#loadedScopes = scopes.filter((scope) => this.#isInScope(scope));
     this.#publish(changes);
     this.#activity.notify();
   }

@@ -4,7 +4,7 @@
  */
 import type { HoldStatus } from '../../../client/catalog/report.ts';
 import type { Freshness } from '../../../client/mirror/freshness.ts';
-import type { ChangeListener, KeySource } from '../key-source.ts';
+import type { ChangeListener, KeyRequest, KeySource } from '../key-source.ts';
 import { type Change, KeyTree } from '../key-tree.ts';
 
 export class MergedKeySource implements KeySource {
@@ -45,9 +45,22 @@ export class MergedKeySource implements KeySource {
     this.#listeners.add(listener);
   }
 
-  setScopes(scopes: Iterable<string>): void {
+  setScopes(scopes: Iterable<string>, singleKeys?: readonly string[]): void {
     const all = [...scopes];
-    for (const source of this.#sources) source.setScopes(all);
+    for (const source of this.#sources) source.setScopes(all, singleKeys);
+  }
+
+  async findRefusal(request: KeyRequest, signal: AbortSignal): Promise<Error | undefined> {
+    const refusals = await Promise.all(this.#sources.map(async (source) => source.findRefusal?.(request, signal)));
+    return refusals.find((refusal) => refusal !== undefined);
+  }
+
+  async load(path: string, signal: AbortSignal): Promise<void> {
+    await Promise.all(this.#sources.map((source) => source.load(path, signal)));
+  }
+
+  dropUnrequested(): void {
+    for (const source of this.#sources) source.dropUnrequested?.();
   }
 
   async refresh(signal: AbortSignal): Promise<void> {

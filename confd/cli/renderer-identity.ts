@@ -1,0 +1,40 @@
+/** Keeps the node records and saved state of the renderers on one host apart. */
+import { createHash } from 'node:crypto';
+import { homedir } from 'node:os';
+import { join, resolve } from 'node:path';
+import type { Environment } from '../../lib/flags/environment.ts';
+import type { TemplateFlag } from '../resources/template-flag.ts';
+
+interface Definitions {
+  readonly confDir: string | undefined;
+  readonly templates: readonly TemplateFlag[];
+}
+
+/** Stable across restarts. Two renderers never share a destination, whereas they may share a template. */
+export function formatIdentity({ confDir, templates }: Definitions): string {
+  const dests = templates.map(({ dest }) => dest).sort();
+  return [...(confDir === undefined ? [] : [resolve(confDir)]), ...dests].join('\0');
+}
+
+/** `given` is the value of --state-dir. With --template, each renderer gets its own subdirectory. */
+export function chooseStateDir(given: string, definitions: Definitions, environment: Environment): string {
+  const { confDir, templates } = definitions;
+  const base = given || (confDir === undefined ? findUserStateDir(environment) : `${confDir}/.state`);
+  if (templates.length === 0) return base;
+  return join(base, createHash('sha256').update(formatIdentity(definitions)).digest('hex').slice(0, 16));
+}
+
+function findUserStateDir({ STATE_DIRECTORY, XDG_STATE_HOME, HOME }: Environment): string {
+  // systemd sets STATE_DIRECTORY to a colon-separated list.
+  if (STATE_DIRECTORY) return STATE_DIRECTORY.split(':')[0]!;
+  return join(XDG_STATE_HOME || join(HOME || findHomeDir(), '.local/state'), 'roster/confd');
+}
+
+/** A container's user may have no entry in /etc/passwd. Container runtimes then use the root directory too. */
+function findHomeDir(): string {
+  try {
+    return homedir();
+  } catch {
+    return '/';
+  }
+}
