@@ -80,7 +80,7 @@ describe('the agent', () => {
     const files = await writeFiles({ 'a.toml': 'name = "cart"\nport = 80\nroute = "a.test"' });
     const { log } = await start({ hostname: 'h2', files, layouts: [parseLayout('json:/other')] });
     const readFailing = async () => (await rosterctl(['--endpoints', store.endpoint, 'failing'])).stdout;
-    await expect.poll(readFailing, POLL_OPTIONS).toContain('add --layout json');
+    await expect.poll(readFailing, POLL_OPTIONS).toContain('does not write the json layout');
     expect(log.lines.filter((line) => line === 'warn routes have no effect')).toHaveLength(1);
   });
 

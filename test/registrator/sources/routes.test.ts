@@ -208,7 +208,7 @@ describe('explain', () => {
   it('says why a route has no effect', () => {
     const labels = { 'roster.route': 'a.test' };
     expect(explain(buildContainer(labels, {}, []))).toMatch(/any ports\n {2}warning: label roster.route is ignored/);
-    expect(explain(buildContainer(labels), [parseLayout('json:/other')])).toContain('add --layout json');
+    expect(explain(buildContainer(labels), [parseLayout('json:/other')])).toContain('--layout address --layout json');
     expect(explain(buildContainer({}, { SERVICE_ROUTE: 'a.test' }))).toContain('to declare a route, use roster.route');
   });
 });
