@@ -19,12 +19,15 @@ export interface NodeDetails {
   readonly checks: readonly CheckResult[];
   /** The node is listed under the service `consul`. */
   readonly isServer?: true | undefined;
+  /** The agent's `--datacenter`. Absent in records written before version 0.4.0. */
+  readonly datacenter?: string | undefined;
   /** External nodes only, like `taggedAddresses`. */
   readonly id?: string | undefined;
   readonly taggedAddresses?: StringMap | undefined;
 }
 
 export const isNodeAddress = (text: string): boolean => isInstanceAddress(text) || isHostname(text);
+export const isDatacenterName = (text: string): boolean => /^[\w-]{1,63}$/.test(text);
 
 /** Returns undefined for malformed details, which do not invalidate the node record. */
 export function parseNodeDetails(value: unknown): NodeDetails | undefined {
@@ -34,7 +37,8 @@ export function parseNodeDetails(value: unknown): NodeDetails | undefined {
   if (address !== undefined && !(isString(address) && isNodeAddress(address))) return undefined;
   if (!isStringMap(meta) || !isOptionalString(id) || checks === undefined) return undefined;
   if (taggedAddresses !== undefined && !isStringMap(taggedAddresses)) return undefined;
-  return { address, meta, checks, isServer: value.isServer === true || undefined, id, taggedAddresses };
+  const datacenter = isString(value.datacenter) && isDatacenterName(value.datacenter) ? value.datacenter : undefined;
+  return { address, meta, checks, isServer: value.isServer === true || undefined, datacenter, id, taggedAddresses };
 }
 
 export function parseExternalNode(text: string): NodeDetails | undefined {

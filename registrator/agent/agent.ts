@@ -78,6 +78,8 @@ export interface AgentOptions {
   /** First segment of every default ID. Must be unique among hosts that share a cluster. */
   hostname: string;
   nodeMeta?: Readonly<Record<string, string>>;
+  /** Published in the node record, from which renderers learn it. */
+  datacenter?: string | undefined;
   /** List the node under the `consul` service. */
   isConsulServer?: boolean;
   /** The layouts in which services are written; default: `address`. */
@@ -287,7 +289,11 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
       ...collector.problems(),
     ],
   });
-  const fixed = { meta: options.nodeMeta ?? {}, isServer: options.isConsulServer || undefined };
+  const fixed = {
+    meta: options.nodeMeta ?? {},
+    isServer: options.isConsulServer || undefined,
+    datacenter: options.datacenter,
+  };
   const node = new LocalNode(options.hostname, fixed, () => findOwnAddress(options));
   node.setChecks(state.hostChecks);
   onChange = () => {

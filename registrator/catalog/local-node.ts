@@ -13,7 +13,11 @@ export class LocalNode {
   #details: NodeDetails;
   #addressFoundMs = performance.now();
 
-  constructor(name: string, fixed: Pick<NodeDetails, 'meta' | 'isServer'>, findAddress: () => string | undefined) {
+  constructor(
+    name: string,
+    fixed: Pick<NodeDetails, 'meta' | 'isServer' | 'datacenter'>,
+    findAddress: () => string | undefined,
+  ) {
     this.name = name;
     this.#findAddress = findAddress;
     this.#details = { address: findAddress(), ...fixed, checks: [] };

@@ -1,17 +1,24 @@
 /** Indexes the catalog's nodes and their instances. Works even without read permission on the node records. */
 import { isDeepStrictEqual } from 'node:util';
+import { NodeRecords } from '../../client/catalog/node-records.ts';
 import { DENIED_RETRY_MS } from '../../client/kv/denial.ts';
 import { prefixRange } from '../../client/kv/key.ts';
 import { type MirrorClient, mirror } from '../../client/mirror/mirror.ts';
 import { SetIndex } from '../../core/util/set-index.ts';
 import { type Logger, silentLogger } from '../../lib/host/log.ts';
 import { Notifier } from '../../lib/host/notifier.ts';
+import {
+  type CatalogNode,
+  computeNodeHealth,
+  deriveNode,
+  identifyNode,
+  type NodeFacts,
+  resolveNodeName,
+} from '../../model/fleet/catalog-node.ts';
 import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
 import type { InstanceChange, SettleResult } from '../../model/holds/catalog-state.ts';
 import type { Catalog, ListedInstance } from './catalog.ts';
 import type { LocalNode } from './local-node.ts';
-import { type CatalogNode, computeNodeHealth, identifyNode, type NodeFacts, resolveNodeName } from './node.ts';
-import { NodeRecords } from './node-records.ts';
 
 /** How long the first responses wait for the node records. */
 const RECORDS_WAIT_MS = 2_000;
@@ -120,13 +127,7 @@ export class NodeDirectory {
     const name = resolveNodeName(instance);
     const known = this.#nodes.get(name);
     if (known !== undefined) return known;
-    const facts = { instances: [instance], isLeased: () => true };
-    return {
-      ...identifyNode(name, facts),
-      ...computeNodeHealth(facts),
-      created: instance.created,
-      modified: instance.created,
-    };
+    return deriveNode(name, { instances: [instance], isLeased: () => true }, instance.created);
   }
 
   async #run(): Promise<void> {

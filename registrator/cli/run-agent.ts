@@ -169,6 +169,7 @@ export function buildAgentOptions(
   const options: AgentOptions = {
     ...buildServiceOptions(flags, flags.internal, log),
     ...(cluster && { hostname: cluster, markerWriter: formatKubernetesWriter(cluster) }),
+    datacenter: flags.datacenter,
     nodeMeta: flags.nodeMeta ?? {},
     isConsulServer: flags.consulServer ?? false,
     allAddresses: flags.allAddresses ?? false,

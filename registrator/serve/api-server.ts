@@ -2,8 +2,8 @@
 import { Hono, type MiddlewareHandler } from 'hono';
 import type { ListenAddress } from '../../lib/http/address.ts';
 import { CONNECTIONS_MAX, type Listener, type ListenerOptions } from '../../lib/http/listener.ts';
+import { DEFAULT_DATACENTER } from '../../model/fleet/catalog-node.ts';
 import type { RunningAgent } from '../agent/agent.ts';
-import { DEFAULT_DATACENTER } from '../catalog/node.ts';
 import { RequestError } from '../request-error.ts';
 import type { ApiSources } from '../sources/api/sources.ts';
 import { createServiceRoutes } from './api/routes.ts';

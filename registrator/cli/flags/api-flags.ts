@@ -3,8 +3,8 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { toRepeatableParser } from '../../../lib/cli/values.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
 import { type ListenAddress, parseListenAddress, type TcpAddress } from '../../../lib/http/address.ts';
-import { validateNodeMeta } from '../../../model/fleet/node-details.ts';
-import { DEFAULT_DATACENTER } from '../../catalog/node.ts';
+import { DEFAULT_DATACENTER } from '../../../model/fleet/catalog-node.ts';
+import { isDatacenterName, validateNodeMeta } from '../../../model/fleet/node-details.ts';
 import { type ApiSources, createApiSources } from '../../sources/api/sources.ts';
 import type { TlsFlags } from './server-tls.ts';
 import { parseDomainName, parseKeyPrefix, parseListenFlag } from './values.ts';
@@ -94,7 +94,7 @@ export function createApiSourcesFromFlags({ api, apiCommands = false, stateDir }
 
 /** Lowercases the name, as Consul does. */
 function parseDatacenterName(text: string): string {
-  if (!/^[\w-]{1,63}$/.test(text)) throw new InvalidArgumentError('Expected 1 to 63 letters, digits, "_" or "-".');
+  if (!isDatacenterName(text)) throw new InvalidArgumentError('Expected 1 to 63 letters, digits, "_" or "-".');
   return text.toLowerCase();
 }
 

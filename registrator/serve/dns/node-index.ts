@@ -1,10 +1,10 @@
 /** Node indexes for DNS queries, rebuilt lazily after each change. */
 import { isIP } from 'node:net';
+import type { CatalogNode } from '../../../model/fleet/catalog-node.ts';
+import { listServerInstances } from '../../../model/fleet/consul-entries.ts';
 import { isUsable } from '../../../model/services/catalog.ts';
 import type { Instance } from '../../../model/services/instance.ts';
 import { addressToHex } from '../../catalog/address-hex.ts';
-import { listServerInstances } from '../../catalog/consul-entries.ts';
-import type { CatalogNode } from '../../catalog/node.ts';
 import type { NodeDirectory } from '../../catalog/nodes.ts';
 
 export class NodeIndex {

@@ -1,11 +1,11 @@
 /** Answers DNS questions from the catalog. See `names.ts` for the supported names. */
 import { isIP } from 'node:net';
 import type { Question } from 'dns-packet';
+import { type CatalogNode, DEFAULT_DATACENTER } from '../../../model/fleet/catalog-node.ts';
+import { SERVER_SERVICE } from '../../../model/fleet/consul-entries.ts';
 import { isHostname } from '../../../model/services/consul-details.ts';
 import type { Instance } from '../../../model/services/instance.ts';
 import { reverseNameToHex } from '../../catalog/address-hex.ts';
-import { SERVER_SERVICE } from '../../catalog/consul-entries.ts';
-import { type CatalogNode, DEFAULT_DATACENTER } from '../../catalog/node.ts';
 import type { NodeDirectory } from '../../catalog/nodes.ts';
 import type { ServiceLookup } from '../../catalog/service-lookup.ts';
 import { answerService, type Records, type ZoneResolver } from './answers.ts';

@@ -1,15 +1,15 @@
 /** Routes that describe the agent's own node, the other members and the leader. */
 import { Hono } from 'hono';
 import { ROSTER_VERSION } from '../../../../core/util/roster-version.ts';
+import { type CatalogNode, deriveNodeId } from '../../../../model/fleet/catalog-node.ts';
+import { SERVER_PORT, sortBy } from '../../../../model/fleet/consul-entries.ts';
 import { formatDefaultMaintenanceReason } from '../../../../model/services/consul-view.ts';
 import { formatEndpoint } from '../../../../model/services/instance.ts';
 import type { RunningAgent } from '../../../agent/agent.ts';
 import { waitForStore } from '../../../agent/store-wait.ts';
-import { SERVER_PORT, sortBy } from '../../../catalog/consul-entries.ts';
-import type { CatalogNode } from '../../../catalog/node.ts';
 import { getDatacenter } from '../protocol/datacenter.ts';
 import { rejectOtherDatacenter } from '../protocol/query.ts';
-import { consulJson, deriveNodeId } from '../protocol/views.ts';
+import { consulJson } from '../protocol/views.ts';
 import { type AgentRouteDeps, type DnsAddress, readEnableParam, readReason } from './route-helpers.ts';
 
 /** Clients use this version for feature detection. */

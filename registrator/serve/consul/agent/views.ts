@@ -1,4 +1,6 @@
 /** Converts this agent's services and checks to the JSON format of Consul's agent API. */
+
+import { toTaggedAddressesView } from '../../../../model/fleet/consul-views.ts';
 import { type CheckResult, type CheckStatus, findWorstStatus } from '../../../../model/services/check-result.ts';
 import {
   computeConsulStatus,
@@ -10,7 +12,7 @@ import {
 import { parseWeightAttribute } from '../../../../model/services/instance.ts';
 import type { Service } from '../../../service/service.ts';
 import type { RegisteredService } from '../../../sources/api/registrations.ts';
-import { toHostCheckView, toTaggedAddressesView } from '../protocol/views.ts';
+import { toHostCheckView } from '../protocol/views.ts';
 
 /** A service on this agent. `registered` is undefined for containers and services from native files. */
 export interface LocalService {

@@ -1,9 +1,9 @@
 /** Filters out the parts of a response that the caller cannot read, instead of rejecting the request. */
 import type { Context } from 'hono';
 import { RosterError } from '../../../../core/errors.ts';
+import type { CatalogNode } from '../../../../model/fleet/catalog-node.ts';
+import { SERVER_SERVICE } from '../../../../model/fleet/consul-entries.ts';
 import type { Catalog } from '../../../catalog/catalog.ts';
-import { SERVER_SERVICE } from '../../../catalog/consul-entries.ts';
-import type { CatalogNode } from '../../../catalog/node.ts';
 import type { NodeDirectory } from '../../../catalog/nodes.ts';
 import { RequestError } from '../../../request-error.ts';
 import { prefixAccess } from '../access/caller.ts';

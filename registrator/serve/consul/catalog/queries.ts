@@ -1,6 +1,6 @@
 /** The query behind each catalog and health endpoint. */
-import type { Instance } from '../../../../model/services/instance.ts';
-import type { Catalog } from '../../../catalog/catalog.ts';
+
+import { type CatalogNode, resolveNodeName } from '../../../../model/fleet/catalog-node.ts';
 import {
   type Entry,
   isPassing,
@@ -8,13 +8,7 @@ import {
   SERVER_SERVICE,
   sortBy,
   sortEntries,
-} from '../../../catalog/consul-entries.ts';
-import { type CatalogNode, resolveNodeName } from '../../../catalog/node.ts';
-import type { NodeDirectory } from '../../../catalog/nodes.ts';
-import { CATALOG_FIELDS, CHECK_FIELDS, HEALTH_FIELDS, NODE_FIELDS, SERVICE_FIELDS } from '../filter/fields.ts';
-import type { Fields } from '../filter/filter.ts';
-import type { Result } from './serialize.ts';
-import { nodeTopic, serviceTopic, stateTopic, type Topic } from './topics.ts';
+} from '../../../../model/fleet/consul-entries.ts';
 import {
   type CheckView,
   sortChecks,
@@ -24,7 +18,14 @@ import {
   toNodeView,
   toServiceCheckViews,
   toServiceView,
-} from './views.ts';
+} from '../../../../model/fleet/consul-views.ts';
+import type { Instance } from '../../../../model/services/instance.ts';
+import type { Catalog } from '../../../catalog/catalog.ts';
+import type { NodeDirectory } from '../../../catalog/nodes.ts';
+import { CATALOG_FIELDS, CHECK_FIELDS, HEALTH_FIELDS, NODE_FIELDS, SERVICE_FIELDS } from '../filter/fields.ts';
+import type { Fields } from '../filter/filter.ts';
+import type { Result } from './serialize.ts';
+import { nodeTopic, serviceTopic, stateTopic, type Topic } from './topics.ts';
 
 export interface Query {
   readonly catalog: Catalog;

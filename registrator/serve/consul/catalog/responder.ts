@@ -1,8 +1,8 @@
 /** Responds to catalog and health queries. With `?index`, first blocks until a change affects the query. */
 
 import type { Context } from 'hono';
+import { SERVER_SERVICE } from '../../../../model/fleet/consul-entries.ts';
 import { DETAILS_DENIED_MESSAGE } from '../../../catalog/catalog.ts';
-import { SERVER_SERVICE } from '../../../catalog/consul-entries.ts';
 import { RequestError } from '../../../request-error.ts';
 import { SerialQueue } from '../../http/pacer.ts';
 import { type BlockingQueryLimiter, isClientGone, onClientGone } from '../protocol/blocking-query-limiter.ts';

@@ -1,10 +1,11 @@
 /** Maps catalog changes to the queries that they affect. Each query depends on one topic. */
+
+import { resolveNodeName } from '../../../../model/fleet/catalog-node.ts';
+import { listSerfChecks, listServerInstances } from '../../../../model/fleet/consul-entries.ts';
+import { toServiceView } from '../../../../model/fleet/consul-views.ts';
 import { listServiceChecks } from '../../../../model/services/consul-view.ts';
 import type { ListedInstance } from '../../../catalog/catalog.ts';
-import { listSerfChecks, listServerInstances } from '../../../catalog/consul-entries.ts';
-import { resolveNodeName } from '../../../catalog/node.ts';
 import type { DirectoryChange, NodeChange, NodeDirectory } from '../../../catalog/nodes.ts';
-import { toServiceView } from './views.ts';
 
 /** Health changes do not affect `nodes` or `registrations`. */
 export type Topic = `service/${string}` | `node/${string}` | `state/${string}` | 'nodes' | 'registrations';

@@ -1,4 +1,7 @@
 /** Applies a request to a working copy of a node and its external instances, following Consul's semantics. */
+
+import type { NodeFacts } from '../../../../model/fleet/catalog-node.ts';
+import { sortBy } from '../../../../model/fleet/consul-entries.ts';
 import type { NodeDetails } from '../../../../model/fleet/node-details.ts';
 import { type CheckResult, findWorstStatus } from '../../../../model/services/check-result.ts';
 import type { ConsulDetails } from '../../../../model/services/consul-details.ts';
@@ -6,8 +9,6 @@ import { resolveConsulAddress } from '../../../../model/services/consul-view.ts'
 import { isInstanceAddress } from '../../../../model/services/ip-address.ts';
 import { resolveHostname } from '../../../address/resolve-hostname.ts';
 import type { ListedInstance } from '../../../catalog/catalog.ts';
-import { sortBy } from '../../../catalog/consul-entries.ts';
-import type { NodeFacts } from '../../../catalog/node.ts';
 import { parseConsulRegistration } from '../../../definitions/consul/form.ts';
 import { toStoreId } from '../../../definitions/consul/store-id.ts';
 import { HostState } from '../../../health/host-state.ts';

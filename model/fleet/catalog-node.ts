@@ -1,10 +1,12 @@
 /** A node in the catalog. If its record is unreadable, everything about it is inferred from its instances. */
-import type { NodeDetails } from '../../model/fleet/node-details.ts';
-import type { CheckResult } from '../../model/services/check-result.ts';
-import { resolveConsulAddress } from '../../model/services/consul-view.ts';
-import type { Instance } from '../../model/services/instance.ts';
-import type { ListedInstance } from './catalog.ts';
-import type { RecordedAgent } from './node-records.ts';
+
+import { encodeUtf8 } from '../byte-text.ts';
+import type { CatalogInstance } from '../holds/tracked-instance.ts';
+import type { CheckResult } from '../services/check-result.ts';
+import { resolveConsulAddress } from '../services/consul-view.ts';
+import type { Instance } from '../services/instance.ts';
+import { sha256 } from '../sha256.ts';
+import type { NodeDetails } from './node-details.ts';
 
 export interface NodeIdentity extends Pick<NodeDetails, 'id' | 'meta' | 'taggedAddresses'> {
   readonly name: string;
@@ -30,11 +32,16 @@ export interface CatalogNode extends NodeIdentity, NodeHealth {
   readonly modified: number;
 }
 
+export interface RecordedAgent {
+  readonly details: NodeDetails;
+  readonly isAlive: boolean;
+}
+
 export interface NodeFacts {
   readonly agent?: RecordedAgent | undefined;
   readonly external?: NodeDetails | undefined;
-  readonly instances: readonly ListedInstance[];
-  isLeased(instance: ListedInstance): boolean;
+  readonly instances: readonly CatalogInstance[];
+  isLeased(instance: CatalogInstance): boolean;
 }
 
 /** An instance with no node is assigned to a node named after its address. */
@@ -44,7 +51,8 @@ export function resolveNodeName({ node, id, ip }: Pick<Instance, 'node' | 'id' |
 
 export function identifyNode(name: string, { agent, external, instances, isLeased }: NodeFacts): NodeIdentity {
   const details = agent?.details ?? external;
-  const isExternal = (instance: ListedInstance): boolean => Boolean(external ?? instance.consul) && !isLeased(instance);
+  const isExternal = (instance: CatalogInstance): boolean =>
+    Boolean(external ?? instance.consul) && !isLeased(instance);
   return {
     name,
     id: details?.id,
@@ -76,16 +84,27 @@ export function computeNodeHealth({ agent, external, instances, isLeased }: Node
   };
 }
 
+/** For a reader that does not track when the node changed. */
+export function deriveNode(name: string, facts: NodeFacts, revision: number): CatalogNode {
+  return { ...identifyNode(name, facts), ...computeNodeHealth(facts), created: revision, modified: revision };
+}
+
+/** Consul identifies nodes by UUID. Deriving it from the name gives a node the same ID on every reader. */
+export function deriveNodeId(node: string): string {
+  const hex = sha256(encodeUtf8(node));
+  return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20, 32)].join('-');
+}
+
 const isCritical = ({ status }: CheckResult): boolean => status === 'critical';
 
-function guessAddress(instances: readonly ListedInstance[]): string {
+function guessAddress(instances: readonly CatalogInstance[]): string {
   const first = findFirstInstance(instances);
   return first === undefined ? '127.0.0.1' : resolveConsulAddress(first);
 }
 
 /** Picks the same instance on every reader, regardless of the order in which the instances arrived. */
-function findFirstInstance(instances: readonly ListedInstance[]): ListedInstance | undefined {
-  const precedes = (a: ListedInstance, b: ListedInstance): boolean => (a.id === b.id ? a.name < b.name : a.id < b.id);
+function findFirstInstance(instances: readonly CatalogInstance[]): CatalogInstance | undefined {
+  const precedes = (a: CatalogInstance, b: CatalogInstance): boolean => (a.id === b.id ? a.name < b.name : a.id < b.id);
   return instances.length === 0 ? undefined : instances.reduce((first, each) => (precedes(each, first) ? each : first));
 }
 

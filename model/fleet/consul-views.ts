@@ -1,17 +1,17 @@
-/** JSON representations for Consul's catalog and health endpoints. */
-import type { CheckResult } from '../../../../model/services/check-result.ts';
+/** Nodes, instances and checks in the form of Consul's catalog and health endpoints. Templates see the same values. */
+
+import type { CatalogInstance } from '../holds/tracked-instance.ts';
+import type { CheckResult } from '../services/check-result.ts';
 import {
   listNodeChecks,
   listServiceChecks,
   resolveConsulAddress,
   resolveConsulId,
   resolveConsulMeta,
-} from '../../../../model/services/consul-view.ts';
-import { parseWeightAttribute } from '../../../../model/services/instance.ts';
-import type { ListedInstance } from '../../../catalog/catalog.ts';
-import { type Entry, listSerfChecks, sortBy } from '../../../catalog/consul-entries.ts';
-import type { CatalogNode } from '../../../catalog/node.ts';
-import { deriveNodeId, toTaggedAddressesView } from '../protocol/views.ts';
+} from '../services/consul-view.ts';
+import { parseWeightAttribute } from '../services/instance.ts';
+import { type CatalogNode, deriveNodeId } from './catalog-node.ts';
+import { type Entry, listSerfChecks, sortBy } from './consul-entries.ts';
 
 export type CheckView = ReturnType<typeof toCheckView>;
 
@@ -25,14 +25,14 @@ function getNodeId(node: CatalogNode): string {
   return hashedIds.get(node)!;
 }
 
-function buildTaggedAddresses({ address, taggedAddresses, isExternal }: CatalogNode): object {
+function buildTaggedAddresses({ address, taggedAddresses, isExternal }: CatalogNode): Readonly<Record<string, string>> {
   if (taggedAddresses !== undefined || isExternal) return taggedAddresses ?? {};
   return address.includes(':')
     ? { lan: address, lan_ipv6: address, wan: address, wan_ipv6: address }
     : { lan: address, lan_ipv4: address, wan: address, wan_ipv4: address };
 }
 
-export function toNodeView(node: CatalogNode, datacenter: string): object {
+export function toNodeView(node: CatalogNode, datacenter: string) {
   return {
     ID: getNodeId(node),
     Node: node.name,
@@ -45,7 +45,19 @@ export function toNodeView(node: CatalogNode, datacenter: string): object {
   };
 }
 
-export function toServiceView(instance: ListedInstance) {
+export function toTaggedAddressesView(
+  addresses: CatalogInstance['addresses'] = {},
+): Record<string, { Address: string; Port: number }> {
+  return Object.fromEntries(
+    Object.entries(addresses).map(([tag, address]) => {
+      const colon = address.lastIndexOf(':');
+      const host = address.slice(0, colon).replace(/^\[(.*)\]$/, '$1');
+      return [tag, { Address: host, Port: Number(address.slice(colon + 1)) }];
+    }),
+  );
+}
+
+export function toServiceView(instance: CatalogInstance) {
   const { state, weight, attrs, consul } = instance;
   return {
     ID: resolveConsulId(instance),
@@ -92,21 +104,24 @@ export function toCatalogView({ node, instance }: Entry, datacenter: string) {
   };
 }
 
-/**
- * Builds an entry for `health/service/NAME`. Uses the node checks stored with the instance, since those explain its
- * state.
- */
+/** Builds an entry for `health/service/NAME`. */
 export function toHealthView(entry: Entry, datacenter: string): object {
   const { node, instance } = entry;
+  return { Node: toNodeView(node, datacenter), Service: toServiceView(instance), Checks: toEntryCheckViews(entry) };
+}
+
+/**
+ * Uses the node checks stored with the instance, since those explain its state. They also have its indexes, which
+ * unlike the node's are the same on every reader.
+ */
+export function toEntryCheckViews(entry: Entry): CheckView[] {
+  const { node, instance } = entry;
+  const indexes = { CreateIndex: instance.created, ModifyIndex: instance.modified };
   const nodeChecks = [...listNodeChecks(instance), ...listSerfChecks(node, instance)];
-  return {
-    Node: toNodeView(node, datacenter),
-    Service: toServiceView(instance),
-    Checks: [
-      ...sortChecks(nodeChecks.map((check) => toCheckView(check, node))),
-      ...sortChecks(toServiceCheckViews(entry)),
-    ],
-  };
+  return [
+    ...sortChecks(nodeChecks.map((check) => ({ ...toCheckView(check, node), ...indexes }))),
+    ...sortChecks(toServiceCheckViews(entry)),
+  ];
 }
 
 export function toNodeCheckViews(node: CatalogNode): CheckView[] {
@@ -120,7 +135,7 @@ export function toServiceCheckViews({ node, instance }: Entry): CheckView[] {
 export const sortChecks = (checks: readonly CheckView[]): readonly CheckView[] =>
   sortBy(checks, ({ Node, CheckID, ServiceName }) => `${Node}\0${CheckID}\0${ServiceName}`);
 
-function toCheckView(check: CheckResult, node: CatalogNode, instance?: ListedInstance) {
+function toCheckView(check: CheckResult, node: CatalogNode, instance?: CatalogInstance) {
   return {
     Node: node.name,
     CheckID: check.id,

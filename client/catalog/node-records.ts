@@ -1,17 +1,13 @@
 /** A mirror of the keys under `/_roster/nodes/`, reduced to the fields that discovery needs. */
 
-import { decodeText } from '../../client/kv/key.ts';
-import type { MirrorUpdate } from '../../client/mirror/mirror.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
+import type { RecordedAgent } from '../../model/fleet/catalog-node.ts';
 import { type NodeDetails, parseExternalNode } from '../../model/fleet/node-details.ts';
 import { parseNodeKey, parseNodeRecord, readExternalNodeKey } from '../../model/fleet/node-record.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
-
-export interface RecordedAgent {
-  readonly details: NodeDetails;
-  readonly isAlive: boolean;
-}
+import { decodeText } from '../kv/key.ts';
+import type { MirrorUpdate } from '../mirror/mirror.ts';
 
 export class NodeRecords {
   /** Keyed by node, then by process. Renderers and `exec` report no details, so they are omitted. */

@@ -2,10 +2,11 @@
  * Presents the catalog as Consul does: instances paired with their nodes, the `serfHealth` check, and the `consul`
  * service.
  */
-import type { CheckResult } from '../../model/services/check-result.ts';
-import { computeConsulStatus, resolveConsulId } from '../../model/services/consul-view.ts';
-import type { ListedInstance } from './catalog.ts';
-import type { CatalogNode } from './node.ts';
+
+import type { CatalogInstance } from '../holds/tracked-instance.ts';
+import type { CheckResult } from '../services/check-result.ts';
+import { computeConsulStatus, resolveConsulId } from '../services/consul-view.ts';
+import type { CatalogNode } from './catalog-node.ts';
 
 export const SERVER_SERVICE = 'consul';
 /** Consul's RPC port. Clients only display it. */
@@ -13,7 +14,7 @@ export const SERVER_PORT = 8300;
 
 export interface Entry {
   readonly node: CatalogNode;
-  readonly instance: ListedInstance;
+  readonly instance: CatalogInstance;
 }
 
 const SERF = { id: 'serfHealth', name: 'Serf Health Status', notes: '', type: '' };
@@ -25,7 +26,10 @@ const SERF_CRITICAL: CheckResult = { ...SERF, status: 'critical', output: 'Agent
  * Clients drop all instances on a node whose `serfHealth` is critical, so the check is reported as passing during a
  * hold.
  */
-export function listSerfChecks({ isExternal, isAlive, isHeld }: CatalogNode, instance?: ListedInstance): CheckResult[] {
+export function listSerfChecks(
+  { isExternal, isAlive, isHeld }: CatalogNode,
+  instance?: CatalogInstance,
+): CheckResult[] {
   if (isExternal) return [];
   if (isAlive) return [SERF_PASSING];
   return [isHeld || instance?.held ? SERF_HELD : SERF_CRITICAL];
@@ -36,9 +40,9 @@ export function isPassing({ node, instance }: Entry): boolean {
 }
 
 /** Returns the node's instance of {@link SERVER_SERVICE}, if it has one. */
-export function listServerInstances({ isServer, name, address, checks, created }: CatalogNode): ListedInstance[] {
+export function listServerInstances({ isServer, name, address, checks, created }: CatalogNode): CatalogInstance[] {
   if (!isServer) return [];
-  const instance: ListedInstance = {
+  const instance: CatalogInstance = {
     name: SERVER_SERVICE,
     id: SERVER_SERVICE,
     node: name,
