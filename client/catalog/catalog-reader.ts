@@ -82,6 +82,7 @@ export class CatalogReader {
   readonly #requestedLists = new WeakSet<InstanceList>();
   readonly #loggedHoldServices = new Set<string>();
   #deniedDirectories = new Map<string, number>();
+  #readNodes: () => unknown = () => undefined;
   #areAllListsRequested = false;
   #savedState: Pick<SavedCatalog, 'revision' | 'confirmedMs'> | undefined;
   #firstListMs: number | undefined;
@@ -128,6 +129,16 @@ export class CatalogReader {
     this.#saver?.markChanged();
   }
 
+  /** The node details that are saved with the catalog, because held instances need them after a restart. */
+  get savedNodes(): unknown {
+    return this.#readNodes();
+  }
+
+  saveNodes(read: () => unknown): void {
+    this.#readNodes = read;
+    this.#saver?.markChanged();
+  }
+
   /** Restores the catalog from storage. Resolves with the saved revision, if any. */
   async load(isRead: (key: InstanceKey) => boolean): Promise<number | undefined> {
     const saved = this.#storage && (await loadCatalog(this.#storage, this.#deps.log));
@@ -136,7 +147,8 @@ export class CatalogReader {
   }
 
   restore(saved: SavedCatalog, isRead: (key: InstanceKey) => boolean): void {
-    const { revision, confirmedMs } = saved;
+    const { revision, confirmedMs, nodes } = saved;
+    this.#readNodes = () => nodes;
     this.#savedState = { revision, confirmedMs };
     this.#deniedDirectories = new Map(Object.entries(saved.deniedDirectories ?? {}));
     this.#revision = revision;
@@ -147,9 +159,12 @@ export class CatalogReader {
 
   save(): SavedCatalog {
     const saved = toSavedCatalog(this.state, this.#revision, this.#deps.tracker.freshness.confirmedAt?.getTime() ?? 0);
-    return this.#deniedDirectories.size === 0
-      ? saved
-      : { ...saved, deniedDirectories: Object.fromEntries(this.#deniedDirectories) };
+    const nodes = this.savedNodes;
+    return {
+      ...saved,
+      ...(this.#deniedDirectories.size > 0 && { deniedDirectories: Object.fromEntries(this.#deniedDirectories) }),
+      ...(nodes !== undefined && { nodes }),
+    };
   }
 
   /** Must be called before the keys of a list are stored. Returns whether the store was restored or rebuilt. */

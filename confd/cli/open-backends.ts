@@ -250,6 +250,10 @@ export async function openBackends(
   for (const kind of backends) opened.push(await open(kind));
   const merged: KeySourceFactory = (log, watch) =>
     new MergedKeySource(opened.map((source): KeySource => source(log, watch)));
-  const services = store && { client: store, hold: buildHoldOptions(settings, 'services.json') };
+  const services = store && {
+    client: store,
+    hold: buildHoldOptions(settings, 'services.json'),
+    nodeName: settings.nodeName,
+  };
   return { open: opened.length === 1 ? opened[0]! : merged, store, services, close: () => ownedClient?.close() };
 }

@@ -380,6 +380,7 @@ export class Renderer {
         this.#handleKeyChanges(names.map((name) => ({ key: toDependencyKey(name), names: [] })));
         this.#publish();
       },
+      onNodeChange: (keys) => this.#handleKeyChanges(keys.map((key) => ({ key, names: [] }))),
     });
   }
 

@@ -1,4 +1,5 @@
 /** Provides the instances for `service` and `services`. Starts watching a service when a template first requests it. */
+import { hostname } from 'node:os';
 import { CatalogFeed, type FeedDeps, formatDirectory, LAYOUT_ROOTS } from '../../client/catalog/catalog-feed.ts';
 import { CatalogReader, type HoldOptions } from '../../client/catalog/catalog-reader.ts';
 import type { HoldStatus } from '../../client/catalog/report.ts';
@@ -18,6 +19,7 @@ import { isUsable } from '../../model/services/catalog.ts';
 import type { InstanceRecord } from '../../model/services/layout.ts';
 import { ChangeThrottler } from './change-pacer.ts';
 import { findNameVariants, isVariant } from './name-variants.ts';
+import { NodeCatalog } from './node-catalog.ts';
 import { UntaggedWarning } from './untagged-warning.ts';
 
 /** Maximum number of individually watched services. */
@@ -31,6 +33,8 @@ const LAYOUTS = [{ root: LAYOUT_ROOTS.address }, { root: LAYOUT_ROOTS.json, isOp
 export interface ServiceOrigin {
   readonly client: MirrorClient;
   readonly hold?: HoldOptions | undefined;
+  /** The node that `node` returns without an argument. Default: the hostname. */
+  readonly nodeName?: string | undefined;
 }
 
 export interface CatalogListener {
@@ -38,9 +42,13 @@ export interface CatalogListener {
   onImmediateChange(name: string): void;
   /** Called when templates must be re-rendered. {@link ALL_SERVICES} represents the names and tags of all services. */
   onChange(names: readonly string[]): void;
+  /** Called with the dependency keys of the node data that has changed. */
+  onNodeChange?(keys: readonly string[]): void;
 }
 
 export class ServiceCatalog {
+  readonly nodes: NodeCatalog;
+  readonly nodeName: string;
   readonly #log: Logger;
   readonly #listener: CatalogListener;
   readonly #tracker: FreshnessTracker;
@@ -71,7 +79,8 @@ export class ServiceCatalog {
   #failFast = false;
   #hasWarned = false;
 
-  constructor({ client, hold = {} }: ServiceOrigin, log: Logger, listener: CatalogListener) {
+  constructor({ client, hold = {}, nodeName = hostname() }: ServiceOrigin, log: Logger, listener: CatalogListener) {
+    this.nodeName = nodeName;
     this.#log = log;
     this.#listener = listener;
     const tracker = trackFreshness('catalog', log);
@@ -85,6 +94,13 @@ export class ServiceCatalog {
       if (this.#failFast && !this.#isLoaded) this.#failure = error;
       this.#activity.notify();
     };
+    this.nodes = new NodeCatalog({
+      reader: this.#reader,
+      mirrorOptions: { tracker, onError, signal: this.#stop.signal },
+      log,
+      onLoaded: () => this.#activity.notify(),
+      onChange: (keys) => listener.onNodeChange?.(keys),
+    });
     this.#feedDeps = {
       mirrorOptions: { tracker, onError, isGrouped: true },
       reader: this.#reader,
@@ -103,7 +119,7 @@ export class ServiceCatalog {
 
   /** Undefined while no template uses services. */
   get freshness(): Freshness | undefined {
-    return this.#feeds.size === 0 ? undefined : this.#tracker.freshness;
+    return this.#feeds.size === 0 && !this.nodes.isWatching ? undefined : this.#tracker.freshness;
   }
 
   get holds(): HoldStatus[] {
@@ -138,6 +154,14 @@ export class ServiceCatalog {
     throw createPermissionError(formatDirectory(LAYOUT_ROOTS.json, name), 'cannot confirm that there are no instances');
   }
 
+  /** Returns false if the node records have to be loaded first. */
+  requestNodes(): boolean {
+    if (this.nodes.isReady) return true;
+    if (this.#failure !== undefined) throw new GoCallError(`cannot read the nodes: ${this.#failure.message}`);
+    this.nodes.request();
+    return false;
+  }
+
   /** Called when a template filters the service by tag or attribute. Throws if any are unknown. */
   checkFilter(name: string): void {
     if (this.#hidesDetails(name))
@@ -158,6 +182,10 @@ export class ServiceCatalog {
   isReady(name: string): boolean {
     const feed = this.#findFeed(name);
     return feed !== undefined && this.#readyFeeds.has(feed);
+  }
+
+  isLeased({ name, id }: CatalogInstance): boolean {
+    return (this.#findList(name)?.instances.get(id)?.record.lease ?? '0') !== '0';
   }
 
   /** Returns the latest store revision reflected in these services' lists, or 0 if there is none. */
@@ -182,6 +210,7 @@ export class ServiceCatalog {
       void feed.watch();
     }
     this.#requestedServices.clear();
+    this.nodes.load();
     while (!this.#isLoaded && this.#failure === undefined && !signal.aborted) await this.#activity.next({ signal });
   }
 
@@ -245,6 +274,7 @@ export class ServiceCatalog {
     this.#stop.abort();
     clearTimeout(this.#variantsTimer);
     this.#throttler.close();
+    this.nodes.close();
     this.#untaggedWarning.close();
     this.#tracker.close();
     await this.#loading;
@@ -253,7 +283,7 @@ export class ServiceCatalog {
   }
 
   get #isLoaded(): boolean {
-    return this.#readyFeeds.size === this.#feeds.size;
+    return this.#readyFeeds.size === this.#feeds.size && !this.nodes.isLoading;
   }
 
   #findFeed(name: string): CatalogFeed | undefined {
@@ -387,7 +417,7 @@ const describeAccess = (feed: CatalogFeed): string =>
 const hasAddressRecord = ({ lastRecords }: TrackedInstance): boolean =>
   lastRecords.some(({ layout }) => layout === 'address');
 
-const createPermissionError = (directory: string, problem: string): GoCallError =>
+export const createPermissionError = (directory: string, problem: string): GoCallError =>
   new GoCallError(`${problem}: permission denied; grant read permission on ${directory}`);
 
 /**

@@ -4,14 +4,17 @@
  */
 
 import { formatDirectory, LAYOUT_ROOTS } from '../../client/catalog/catalog-feed.ts';
+import type { CatalogEntry } from '../../lib/go-template/catalog.ts';
 import { GoCallError } from '../../lib/go-template/errors.ts';
 import type { ServiceInstance, ServiceQuery, ServiceSource, ServiceSummary } from '../../lib/go-template/services.ts';
 import { compareText, sortText } from '../../lib/text/go-path.ts';
+import { resolveNodeName } from '../../model/fleet/catalog-node.ts';
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 import { computeConsulStatus } from '../../model/services/consul-view.ts';
 import { formatEndpoint, type Instance, parseWeightAttribute } from '../../model/services/instance.ts';
 import type { Reader } from '../keys/reader.ts';
+import { NodeReader } from './node-reader.ts';
 import type { ServiceCatalog } from './service-catalog.ts';
 
 /** Returns the dependency key for a service. It ends with a slash, so it never collides with a key in the tree. */
@@ -26,6 +29,12 @@ export class ServiceReader implements ServiceSource {
   readonly held = new Map<string, Set<string>>();
   /** The names in {@link usedServices} whose instances were found under a case variant. */
   readonly caseVariantNames = new Set<string>();
+  readonly catalog = new NodeReader({
+    openNodes: () => this.#openNodes(),
+    listInstances: (name) => (name === undefined ? this.#listAllInstances() : this.#listInstances(name)),
+    onListed: (instances) => this.#noteListed(instances),
+    dependOn: (key) => this.#keys.dependOn(key),
+  });
   readonly #listedServices = new Set<string>();
   readonly #catalog: ServiceCatalog | undefined;
   readonly #keys: Reader;
@@ -82,13 +91,10 @@ export class ServiceReader implements ServiceSource {
     const selected = catalog
       .select(name, matches)
       .filter(({ held }) => this.#includeHeld || !held)
-      .map(toServiceInstance)
+      .map((instance) => toServiceInstance(instance, this.catalog.toEntry(instance)))
       .filter(({ state, status }) => states.some((wanted) => [state, status, 'any'].includes(wanted)))
       .sort((a, b) => compareText(a.id, b.id));
-    for (const { id, state, held } of selected) {
-      if (state !== 'up') addId(this.unusable, name, id);
-      if (held) addId(this.held, name, id);
-    }
+    this.#noteListed(selected);
     const detailsError = catalog.findDetailsError(name);
     return detailsError === undefined ? selected : selected.map((instance) => ({ ...instance, detailsError }));
   }
@@ -101,7 +107,7 @@ export class ServiceReader implements ServiceSource {
     const catalog = this.#open(ALL_SERVICES);
     if (catalog === undefined) return [];
     return sortText(catalog.names()).flatMap((name) => {
-      const instances = catalog.select(name).filter(({ held }) => this.#includeHeld || !held);
+      const instances = this.#listInstances(name);
       if (instances.length === 0) return [];
       this.#listedServices.add(name);
       for (const { id, held } of instances) if (held) addId(this.held, name, id);
@@ -110,9 +116,40 @@ export class ServiceReader implements ServiceSource {
     });
   }
 
+  #noteListed(instances: readonly { name: string; id: string; state: string; held?: boolean }[]): void {
+    for (const { name, id, state, held } of instances) {
+      if (state !== 'up') addId(this.unusable, name, id);
+      if (held) addId(this.held, name, id);
+    }
+  }
+
+  /** The service must have been opened. */
+  #listInstances(name: string): CatalogInstance[] {
+    return this.#requireCatalog()
+      .select(name)
+      .filter(({ held }) => this.#includeHeld || !held);
+  }
+
+  #listAllInstances(): CatalogInstance[] {
+    const names = this.#open(ALL_SERVICES)?.names() ?? [];
+    for (const name of names) this.#keys.dependOn(toDependencyKey(name));
+    return names.flatMap((name) => this.#listInstances(name));
+  }
+
+  #requireCatalog(): ServiceCatalog {
+    if (this.#catalog === undefined) throw new GoCallError('services require the etcdv3 backend; add it to --backend');
+    return this.#catalog;
+  }
+
+  #openNodes(): { catalog: ServiceCatalog; isReady: boolean } {
+    const catalog = this.#requireCatalog();
+    const isReady = this.#mayLoad ? catalog.requestNodes() : catalog.nodes.isReady;
+    this.#isIncomplete ||= !isReady;
+    return { catalog, isReady };
+  }
+
   #open(name: string): ServiceCatalog | undefined {
-    const catalog = this.#catalog;
-    if (catalog === undefined) throw new GoCallError('services require the etcdv3 backend; add it to --backend');
+    const catalog = this.#requireCatalog();
     this.usedServices.add(name);
     this.#keys.dependOn(toDependencyKey(name));
     if (this.#mayLoad ? catalog.request(name) : catalog.isReady(name)) return catalog;
@@ -125,14 +162,32 @@ function addId(ids: Map<string, Set<string>>, name: string, id: string): void {
   ids.set(name, (ids.get(name) ?? new Set<string>()).add(id));
 }
 
-function toServiceInstance(instance: CatalogInstance): ServiceInstance {
-  const { id, name, ip, port, protocol, state, tags, attrs, node = ip, held = false } = instance;
+function toServiceInstance(instance: CatalogInstance, entry: CatalogEntry): ServiceInstance {
+  const { id, name, ip, port, protocol, state, tags, attrs, held = false } = instance;
+  const node = resolveNodeName(instance);
   // The stored weight is 0 while an instance is not up, which would defeat a template that fails open.
   const weight = state === 'up' ? instance.weight : parseWeightAttribute(attrs);
   const [endpoint, zone, status] = [formatEndpoint(instance), attrs.zone ?? '', toConsulStatus(instance)];
   const { consul } = instance;
   const details = consul && { consul: { id: consul.id, meta: consul.meta, warningWeight: consul.warningWeight } };
-  return { id, name, node, ip, port, protocol, endpoint, weight, zone, tags, attrs, state, status, held, ...details };
+  return {
+    id,
+    name,
+    node,
+    ip,
+    port,
+    protocol,
+    endpoint,
+    weight,
+    zone,
+    tags,
+    attrs,
+    state,
+    status,
+    held,
+    entry,
+    ...details,
+  };
 }
 
 function toConsulStatus(instance: Instance): string {

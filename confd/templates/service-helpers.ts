@@ -35,7 +35,8 @@ export function listInstances(source: ServiceSource | undefined, name: unknown, 
   return all.filter(hasPort).map(toRecord);
 }
 
-function toRecord({ detailsError, ...instance }: ServiceInstance): object {
+function toRecord(source: ServiceInstance): object {
+  const { detailsError, entry: _, ...instance } = source;
   const entries = Object.entries({ ...instance, attrs: createBareRecord(Object.entries(instance.attrs)) });
   if (detailsError === undefined) return createBareRecord(entries);
   const record = createBareRecord(entries.filter(([field]) => !DETAIL_FIELDS.includes(field)));

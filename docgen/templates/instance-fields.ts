@@ -27,12 +27,23 @@ export const INSTANCE_FIELDS: Readonly<Record<string, InstanceField>> = {
   Held: { handlebars: 'held', description: 'True if only outage protection keeps the instance listed.' },
   Status: {
     handlebars: 'status',
-    description: "The state in Consul's terms: `passing`, `warning`, `critical` or `maintenance`.",
+    description:
+      "The state in Consul's terms: `passing`, `warning`, `critical` or `maintenance`. With `.ctmpl`, as in " +
+      'consul-template, `maintenance` needs a maintenance check, so a draining or paused native instance is `critical`.',
   },
-  Address: { description: "consul-template's name for `.IP`." },
-  NodeAddress: { description: 'The same as `.IP`.' },
-  NodeTaggedAddresses: { description: 'A map in which `lan` and `wan` are both `.IP`.' },
-  NodeMeta: { description: 'Always an empty map.' },
+  Address: { description: "consul-template's name for `.IP`. With `.ctmpl`, the hostname if one was registered." },
+  NodeID: { description: "The node's UUID, as in the Consul API." },
+  NodeAddress: { description: "The address of the node's agent, or that of an external node." },
+  NodeTaggedAddresses: { description: "A map of the node's addresses. For an agent, `lan` and `wan` are its address." },
+  NodeMeta: { description: "A map of the agent's `--node-meta`, or of an external node's metadata." },
+  ServiceTaggedAddresses: {
+    description: "A map of the instance's tagged addresses, each with `.Address` and `.Port`.",
+  },
+  Checks: {
+    description:
+      'The checks of the node and the instance, with the fields of the Consul API, such as `.CheckID`, `.Status` and ' +
+      '`.Output`.',
+  },
   ServiceMeta: { description: "The attributes, with their original names if registered in Consul's format." },
   Weights: { description: '`.Passing` is `.Weight`. `.Warning` is the warning weight of a Consul definition, or 1.' },
 };

@@ -42,13 +42,24 @@ ${formatTable(
 
 - \`healthy\` and \`unhealthy\` are aliases for the states \`up\` and \`failing\`.
 - A dotted name means \`TAG.NAME\`, unless it comes from \`services\` or you add a \`tag\` filter, which can be empty.
-- Go templates also accept consul-template's \`TAG.NAME@dc1~NEAR|STATES\`, and ignore \`~NEAR\`.
+- Go templates also accept consul-template's \`TAG.NAME@DATACENTER~NEAR|STATES\`, and ignore \`~NEAR\`.
 - Letter case is ignored if no name or tag matches exactly. For names, this needs read permission on all services, and new
   spellings appear within 5 s. DNS and the Consul API always ignore case, and \`rosterctl\` never does.`;
 
 const WITHOUT_CATALOG = `Without read permission on \`/catalog/\`, the renderer warns once and sees only healthy addresses, with \`Weight\` 1 and the IP
 as \`Node\`. A render then fails if it uses tags, zones, attributes or protocols, or a service that has had no instances since
 startup.`;
+
+const NODES = `Go templates see the same nodes as the agent's Consul API. The renderer watches \`/_roster/nodes/\` once a template reads a
+node, a check or the datacenter.
+
+- The datacenter is the \`--datacenter\` that the agents report, from version 0.4.0. Any other name outranks \`dc1\`, and is
+  remembered while the agents are down. \`@dc1\` always works, and an unknown name fails the render.
+- If a node's record disappears, its details are kept for 5 minutes, and for as long as one of its instances is held.
+- A node without a record has no metadata, and has the address of its first instance. \`service\` considers only the instances of
+  that service.
+- Without read permission on \`/_roster/nodes/\`, the renderer warns once, and \`service\` treats all nodes as having no record.
+  \`node\`, \`nodes\`, \`datacenters\` and any datacenter other than \`dc1\` then fail the render.`;
 
 const unwrap = (text: string): string => text.replace(/\s*\n\s*/g, ' ');
 const formatNames = (names: readonly string[]): string => names.map(formatCode).join(', ');
@@ -136,6 +147,8 @@ export function formatTemplatePage(): GeneratedFile {
     '## Instance fields',
     formatInstanceFields(),
     WITHOUT_CATALOG,
+    '## Nodes and the datacenter',
+    NODES,
     '## Time methods',
     `In Go, the result of \`datetime\` has these methods of \`time.Time\`: ${formatNames(Object.keys(timeMethods))}.`,
     '## The consul-template dialect',

@@ -7,8 +7,10 @@ import { builtins } from './builtins.ts';
 import { confdFunctions } from './confd-functions.ts';
 import { consulHelpers, consulVariants } from './consul-helpers.ts';
 import { consulKeyFunctions, consulLs } from './consul-key-functions.ts';
+import { executeTemplate } from './execute-template.ts';
 import type { GoFunction } from './function.ts';
 import { include } from './include.ts';
+import { nodeFunctions } from './node-functions.ts';
 import { scratch } from './scratch.ts';
 import { consulService, serviceFunctions } from './service-functions.ts';
 import { utilityFunctions } from './utility-functions.ts';
@@ -31,7 +33,14 @@ function overload(fallback: GoFunction, choose: (args: readonly GoValue[]) => Go
 }
 
 const confdDialect: Functions = { ...builtins, ...utilityFunctions, ...confdFunctions, include };
-const consulAdditions: Functions = { ...serviceFunctions, ...consulKeyFunctions, ...consulHelpers, scratch };
+const consulAdditions: Functions = {
+  ...serviceFunctions,
+  ...consulKeyFunctions,
+  ...consulHelpers,
+  ...nodeFunctions,
+  executeTemplate,
+  scratch,
+};
 const consulDialect: Functions = {
   ...confdDialect,
   ...consulAdditions,

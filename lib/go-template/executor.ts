@@ -9,7 +9,7 @@ import type { GoFunction, RenderContext } from './function.ts';
 import { formatNode, type Statement } from './nodes.ts';
 import type { ParsedTemplates } from './parser.ts';
 import { print } from './printf.ts';
-import { GoInteger, GoList, GoMap, type GoValue, getTypeName, isTrue } from './values.ts';
+import { GoInteger, GoList, GoMap, GoStruct, type GoValue, getTypeName, isTrue } from './values.ts';
 
 /** Maximum depth of nested template calls. */
 export const TEMPLATE_DEPTH_MAX = 500;
@@ -41,6 +41,12 @@ function* iterateRange(value: GoValue, variableCount: number): Generator<[GoValu
   } else throw new GoCallError(`cannot range over a value of type ${getTypeName(value)}`);
 }
 
+/** Unlike `print`, an action prints the struct that a pointer refers to, without the `&`. */
+function dereference(value: GoValue): GoValue {
+  if (!(value instanceof GoStruct && value.type.startsWith('*'))) return value;
+  return new GoStruct(value.type.slice(1), value.fields, value.text);
+}
+
 export class Executor {
   readonly #template: ExecutableTemplate;
   readonly #context: RenderContext;
@@ -53,15 +59,26 @@ export class Executor {
   constructor(template: ExecutableTemplate, context: RenderContext) {
     this.#template = template;
     this.#context = context;
-    this.#evaluator = new Evaluator(template.functions, context);
+    const executeTemplate = (name: ByteString, dot: GoValue): ByteString => this.#capture(name, dot);
+    this.#evaluator = new Evaluator(template.functions, { ...context, executeTemplate });
     this.#name = template.name;
   }
 
   /** Executes the template with `data` as the initial dot and returns the output. Throws {@link GoTemplateError}. */
   run(data?: GoValue): ByteString {
+    return this.#capture(this.#template.name, data);
+  }
+
+  /** Returns a template's output without adding it to that of the calling template. */
+  #capture(name: ByteString, dot: GoValue): ByteString {
+    const outer = { output: this.#output, node: this.#evaluator.node };
+    this.#output = '';
     try {
-      this.#call(this.#template.name, data);
-      return this.#output;
+      this.#call(name, dot);
+      const output = this.#output;
+      this.#output = outer.output;
+      this.#evaluator.node = outer.node;
+      return output;
     } catch (error) {
       if (error instanceof GoCallError) throw this.#createError(error.message);
       // V8 throws a RangeError for a stack overflow and for a string that is too long.
@@ -141,7 +158,7 @@ export class Executor {
 
   #print(value: GoValue): void {
     if (typeof value === 'string') this.#write(value);
-    else this.#write(value === undefined ? '<no value>' : print([value], this.#context.budget));
+    else this.#write(value === undefined ? '<no value>' : print([dereference(value)], this.#context.budget));
   }
 
   #executeConditional({ kind, pipeline, body, otherwise }: Block, dot: GoValue): ControlFlow {

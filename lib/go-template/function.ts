@@ -42,6 +42,8 @@ export interface RenderContext {
   readonly item?: { readonly key: string; readonly value: string } | undefined;
   /** Renders another file with `dot` and returns its output, or undefined if there is no such file. */
   readonly include?: (name: string, dot: GoValue) => ByteString | undefined;
+  /** Returns the output of a template that the current file defines. Set by the executor. */
+  readonly executeTemplate?: (name: ByteString, dot: GoValue) => ByteString;
 }
 
 export interface GoFunction {

@@ -1,4 +1,5 @@
 /** The data source for `service` and `services`, and the `service` filters. Shared by both template languages. */
+import type { CatalogEntry, CatalogSource } from './catalog.ts';
 import { excerpt, GoCallError } from './errors.ts';
 
 export interface ServiceInstance {
@@ -19,6 +20,7 @@ export interface ServiceInstance {
   readonly held: boolean;
   /** The original values, if the instance was registered in Consul's format. */
   readonly consul?: { readonly id: string; readonly meta: ServiceInstance['attrs']; readonly warningWeight: number };
+  readonly entry: CatalogEntry;
   /** Set if the tags, zone, attributes and protocol are unknown. A template that reads them fails with this error. */
   readonly detailsError?: GoCallError | undefined;
 }
@@ -39,6 +41,7 @@ export interface ServiceQuery {
 }
 
 export interface ServiceSource {
+  readonly catalog: CatalogSource;
   /** Sorted by ID. */
   instances(query: ServiceQuery): readonly ServiceInstance[];
   /** Sorted by name. */

@@ -23,8 +23,8 @@ const SPACES = new RegExp(SPACE, 'g');
 
 /** The inverse of `isTrue`, except that a key-value pair of two empty strings also counts as empty. */
 function isEmpty(value: GoValue): boolean {
-  if (value instanceof GoStruct) return value.type !== '*net.SRV' && [...value.fields.values()].every(isEmpty);
-  return !isTrue(value);
+  if (!(value instanceof GoStruct)) return !isTrue(value);
+  return value.type !== '*net.SRV' && [...value.fields.keys()].every((name) => isEmpty(value.fields.get(name)));
 }
 
 function asMap(value: GoValue): GoMap {

@@ -109,13 +109,20 @@ export class GoMap {
   }
 }
 
+/** A struct's fields, in the order in which they are printed. */
+export interface GoFields extends Iterable<[string, GoValue]> {
+  has(name: string): boolean;
+  get(name: string): GoValue;
+  keys(): Iterable<string>;
+}
+
 /** A struct, or a pointer to one. */
 export class GoStruct {
   readonly type: string;
-  readonly fields: ReadonlyMap<string, GoValue>;
+  readonly fields: GoFields;
   /** The string form, for types with a String method. */
   readonly text: ByteString | undefined;
-  constructor(type: string, fields: ReadonlyMap<string, GoValue>, text?: ByteString) {
+  constructor(type: string, fields: GoFields, text?: ByteString) {
     this.text = text;
     this.type = type;
     this.fields = fields;

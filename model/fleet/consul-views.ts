@@ -21,8 +21,9 @@ const hashedIds = new WeakMap<CatalogNode, string>();
  * Unlike in Consul, an external node always has an ID, because Traefik identifies instances by node ID and service ID.
  */
 function getNodeId(node: CatalogNode): string {
-  if (!hashedIds.has(node)) hashedIds.set(node, node.id ?? deriveNodeId(node.name));
-  return hashedIds.get(node)!;
+  const id = hashedIds.get(node) ?? node.id ?? deriveNodeId(node.name);
+  hashedIds.set(node, id);
+  return id;
 }
 
 function buildTaggedAddresses({ address, taggedAddresses, isExternal }: CatalogNode): Readonly<Record<string, string>> {
@@ -32,17 +33,16 @@ function buildTaggedAddresses({ address, taggedAddresses, isExternal }: CatalogN
     : { lan: address, lan_ipv4: address, wan: address, wan_ipv4: address };
 }
 
-export function toNodeView(node: CatalogNode, datacenter: string) {
-  return {
-    ID: getNodeId(node),
-    Node: node.name,
-    Address: node.address,
-    Datacenter: datacenter,
-    TaggedAddresses: buildTaggedAddresses(node),
-    Meta: node.meta,
-    CreateIndex: node.created,
-    ModifyIndex: node.modified,
-  };
+/** The fields of a node that are the same on every reader. */
+export function toNodeIdentityView(node: CatalogNode) {
+  const { name, address, meta } = node;
+  return { ID: getNodeId(node), Node: name, Address: address, TaggedAddresses: buildTaggedAddresses(node), Meta: meta };
+}
+
+export function toNodeView(node: CatalogNode, datacenter: string): object {
+  const { TaggedAddresses, Meta, ...names } = toNodeIdentityView(node);
+  const indexes = { CreateIndex: node.created, ModifyIndex: node.modified };
+  return { ...names, Datacenter: datacenter, TaggedAddresses, Meta, ...indexes };
 }
 
 export function toTaggedAddressesView(

@@ -55,6 +55,8 @@ export interface SavedCatalog {
    * field.
    */
   readonly deniedDirectories?: Readonly<Record<string, number>>;
+  /** What a renderer knows about nodes, as saved by `KnownNodes`. Version 0.3.0 ignores this field. */
+  readonly nodes?: unknown;
 }
 
 export function toSavedCatalog(state: CatalogState, revision: number, confirmedMs: number): SavedCatalog {

@@ -54,6 +54,13 @@ export function computeConsulStatus(instance: ConsulViewSource): CheckStatus {
   return findWorstStatus([...listNodeChecks(instance), ...listServiceChecks(instance)]);
 }
 
+/** The status that Consul's Go client derives from the checks. It recognizes maintenance mode by the check's ID. */
+export function computeAggregatedStatus(instance: ConsulViewSource): CheckStatus | 'maintenance' {
+  const checks = [...listNodeChecks(instance), ...listServiceChecks(instance)];
+  const isPaused = checks.some(({ id }) => id === '_node_maintenance' || id.startsWith('_service_maintenance:'));
+  return isPaused ? 'maintenance' : findWorstStatus(checks);
+}
+
 /** `--max-withdrawn` keeps an instance `up` even though a check is critical, and clients must keep using it. */
 function applyGuard({ state }: ConsulViewSource, checks: readonly CheckResult[]): CheckResult[] {
   return checks.map((check) =>

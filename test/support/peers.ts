@@ -41,7 +41,7 @@ const OPTIONAL_PEERS = {
   tofu: 'micromamba create -p DIR -c conda-forge opentofu, and add DIR/bin to PATH',
   'nginx-resolve':
     'micromamba create -p DIR -c conda-forge "nginx>=1.27.3", and link DIR/sbin/nginx into PATH as nginx-resolve',
-  'consul-template': 'go install github.com/hashicorp/consul-template@latest, and add $(go env GOPATH)/bin to PATH',
+  'consul-template': 'go install github.com/hashicorp/consul-template@v0.41.1, and add $(go env GOPATH)/bin to PATH',
   'consul.js': 'npm install --prefix DIR consul@2, and set NODE_PATH=DIR/node_modules',
 } as const;
 export type Peer = keyof typeof DEBIAN_PACKAGES | keyof typeof OPTIONAL_PEERS;

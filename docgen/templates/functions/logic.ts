@@ -143,6 +143,12 @@ export const STRUCTURE: FunctionGroup = {
         its values, sorted by name. \`.SetX\` and \`.MapSetX\` do not overwrite.`,
       example: inGo('{{scratch.Set "port" 80}}{{scratch.SetX "port" 443}}{{scratch.Get "port"}}', '80'),
     },
+    executeTemplate: {
+      parameters: 'NAME [VALUE]',
+      returns: 'string',
+      description: 'Returns the output of a template that the same file defines, with `VALUE` as its dot.',
+      example: inGo('{{define "host"}}{{.}}.internal{{end}}{{executeTemplate "host" "db" | toUpper}}', 'DB.INTERNAL'),
+    },
     include: {
       parameters: 'FILE [VALUE]',
       returns: 'string',

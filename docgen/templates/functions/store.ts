@@ -149,7 +149,8 @@ export const SERVICES: FunctionGroup = {
       ctmpl: {
         parameters: 'NAME [FILTER...]',
         description: `Sorts by node, includes instances without a port, and omits instances in Consul's \`warning\`
-          state. An instance that was registered in Consul's format has its Consul ID.`,
+          state. An instance that was registered in Consul's format has its Consul ID. Printing or encoding an instance
+          shows only consul-template's fields.`,
         example: inCtmpl(
           '{{range service "web|any"}}{{.Node}}={{.Status}};{{end}}',
           'host1=passing;host2=passing;host3=critical;',
@@ -159,9 +160,34 @@ export const SERVICES: FunctionGroup = {
     services: {
       parameters: '[DATACENTER]',
       returns: 'list',
-      description: `Returns the sorted service names. In Go, each item also has \`.Name\` and \`.Tags\`, and the only
-        valid argument is \`"@dc1"\`. Handlebars takes no argument.`,
+      description: `Returns the sorted service names. In Go, each item also has \`.Name\` and \`.Tags\`, and the
+        argument can name the [datacenter](#nodes-and-the-datacenter), as in \`"@dc1"\`. Handlebars takes no argument.`,
       example: inEach('{{range services}}{{.Name}};{{end}}', '{{#services}}{{this}};{{/services}}', 'db;web;'),
+    },
+    node: {
+      parameters: '[NAME]',
+      returns: 'node and instances',
+      description: `Returns the node as \`.Node\`, with the fields that \`nodes\` lists, or nil if it does not exist.
+        \`.Services\` has its instances in any state, with \`.ID\`, \`.Service\`, \`.Tags\`, \`.Meta\`, \`.Port\`,
+        \`.Address\` and \`.EnableTagOverride\`. \`NAME\` may end in \`@DATACENTER\`, and defaults to the renderer's
+        \`--node-name\`.`,
+      example: inGo(
+        '{{with node "host5"}}{{.Node.Address}}{{range .Services}} {{.Service}}{{end}}{{end}}',
+        '10.0.0.5 db',
+      ),
+    },
+    nodes: {
+      parameters: '[DATACENTER]',
+      returns: 'list of nodes',
+      description: `Returns all [nodes](#nodes-and-the-datacenter), sorted by name, with \`.ID\`, \`.Node\`,
+        \`.Address\`, \`.Datacenter\`, \`.TaggedAddresses\` and \`.Meta\`. Needs read permission on all services.`,
+      example: inGo('{{range nodes}}{{.Node}};{{end}}', 'host1;host2;host3;host5;'),
+    },
+    datacenters: {
+      parameters: '[SKIP_FAILING]',
+      returns: 'list of strings',
+      description: 'Returns the name of the one [datacenter](#nodes-and-the-datacenter). The boolean is ignored.',
+      example: inGo('{{range datacenters}}{{.}}{{end}}', 'dc1'),
     },
     byTag: {
       parameters: 'INSTANCES',

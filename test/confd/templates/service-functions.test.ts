@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { KeyTree } from '../../../confd/keys/key-tree.ts';
 import { Reader } from '../../../confd/keys/reader.ts';
 import { compileTemplate } from '../../../confd/templates/template-engine.ts';
+import type { CatalogEntry, CatalogSource } from '../../../lib/go-template/catalog.ts';
 import type { ServiceInstance, ServiceQuery } from '../../../lib/go-template/services.ts';
 
 const KEYS = {
@@ -16,7 +17,20 @@ const KEYS = {
 function instance(id: string, fields: Partial<ServiceInstance>): ServiceInstance {
   const address = { ip: '10.0.0.1', port: 80, protocol: 'tcp', endpoint: '10.0.0.1:80' };
   const health = { state: 'up', status: 'passing', held: false };
-  return { id, name: 'web', node: 'n', weight: 1, zone: '', tags: [], attrs: {}, ...address, ...health, ...fields };
+  const entry = { readService: () => ({ Address: address.ip }) } as CatalogEntry;
+  return {
+    id,
+    entry,
+    name: 'web',
+    node: 'n',
+    weight: 1,
+    zone: '',
+    tags: [],
+    attrs: {},
+    ...address,
+    ...health,
+    ...fields,
+  };
 }
 
 const INSTANCES = [
@@ -29,6 +43,7 @@ function render(file: string, text: string, queries: ServiceQuery[] = [], instan
   const tree = new KeyTree();
   for (const [key, value] of Object.entries(KEYS)) tree.set(key, value);
   const services = {
+    catalog: { assertDatacenter(_name: string) {} } as CatalogSource,
     instances: (query: ServiceQuery) => {
       queries.push(query);
       return instances;
@@ -101,7 +116,13 @@ describe('a consul-template file', () => {
   it.each([
     ['{{key "t/missing"}}', 'key does not exist: /t/missing'],
     ['{{safeLs "nothing"}}', 'no keys under /nothing/'],
-    ['{{service "web@east"}}', 'other datacenters'],
+    ['{{executeTemplate "missing"}}', 'template "missing" is not defined'],
+    ['{{define "a"}}{{end}}{{executeTemplate "a" 1 2}}', 'expected 1 or 2 arguments, got 3'],
+    ['{{define "a"}}\n{{key "t/missing"}}{{end}}{{executeTemplate "a"}}', /a\.ctmpl:2:\d+: executing "a"/],
+    ['{{define "a"}}{{executeTemplate "a"}}{{end}}{{executeTemplate "a"}}', 'nested'],
+    ['{{nodes "h1"}}', 'expected no argument'],
+    ['{{node "h1?ns=a"}}', 'namespaces, partitions and peers are not supported'],
+    ['{{datacenters "eu"}}', 'expected no argument or one boolean'],
     ['{{service "web?peer=a"}}', 'peers are not supported'],
     ['{{service "web" "healty"}}', 'unknown state'],
     ['{{service "web" "tags=blue"}}', 'unknown filter tags'],

@@ -15,6 +15,7 @@ import { consulVariants } from '../../../lib/go-template/consul-helpers.ts';
 import { DIALECTS } from '../../../lib/go-template/dialects.ts';
 import type { NameLookups } from '../../../lib/go-template/function.ts';
 import { METHODS } from '../../../lib/go-template/scratch.ts';
+import { KnownNodes } from '../../../model/fleet/known-nodes.ts';
 import { formatDefaultId } from '../../../model/services/instance.ts';
 
 const { variable, device, include, dns, srv } = SAMPLE_HOST;
@@ -37,8 +38,14 @@ const instances = SAMPLE_INSTANCES.map((instance) => ({
   id: formatDefaultId(instance.node, instance.name, instance.port, 'tcp'),
   protocol: 'tcp',
   weight: 1,
+  addresses: {},
+  created: 1,
+  modified: 1,
 }));
 const catalog = {
+  nodes: { known: new KnownNodes() },
+  requestNodes: () => true,
+  isLeased: () => true,
   request: () => true,
   checkFilter: () => {},
   findDetailsError: () => undefined,
@@ -85,7 +92,9 @@ describe('the reference describes exactly', () => {
   it('the fields of an instance', () => {
     const listFields = (language: Language): string[] =>
       Object.keys(JSON.parse(render(language, '{{toJson (index (service "web") 0)}}'))).sort();
-    expect(Object.keys(INSTANCE_FIELDS).sort()).toEqual(listFields('go'));
+    expect(Object.keys(INSTANCE_FIELDS).sort()).toEqual(
+      [...new Set([...listFields('go'), ...listFields('ctmpl')])].sort(),
+    );
     const inHandlebars = Object.values(INSTANCE_FIELDS).flatMap(({ handlebars }) => handlebars ?? []);
     expect(inHandlebars.sort()).toEqual(listFields('handlebars'));
   });

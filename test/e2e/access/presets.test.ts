@@ -139,7 +139,7 @@ describe('a preset denies', () => {
     ['/services/api-admin/x', 'rw r r r r r - - - -'],
     ['/_roster/holds/instances/db/x', 'rw r r - r r r r r r'],
     ['/_roster/overrides/api/x', 'rw r r - r r rw r r r'],
-    ['/_roster/nodes/other/x', 'rw rw - - r r - - - r'],
+    ['/_roster/nodes/other/x', 'rw rw - - r r - r - r'],
     ['/_roster/renderers/other/x', '- w - - - r - - - -'],
     ['/_roster/renderers/api-proxy/x', '- w - - - r - rw - -'],
     ['/_roster/backups/x', '- - - - - rw - - - -'],

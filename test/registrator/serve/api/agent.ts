@@ -96,7 +96,14 @@ export async function startApiAgent(options: ApiAgentOptions) {
   if (kv !== undefined) extraRoutes.route('/', kv.routes);
   const guard = createRouteGuard({ agent, sources, callers, layouts, catalogRoot: catalog?.root });
   const hasLeader = createLeaderCheck(agent, client, layouts);
-  const http = await serveApi(agent, sources, api, extraRoutes, { waits, guard, hasLeader, listMembers, dnsAddress });
+  const http = await serveApi(agent, sources, api, extraRoutes, {
+    datacenter: rest.datacenter,
+    waits,
+    guard,
+    hasLeader,
+    listMembers,
+    dnsAddress,
+  });
   const url = `http://127.0.0.1:${http.port}`;
   return {
     agent,
