@@ -16,19 +16,25 @@ export interface RoutingReport {
   readonly policy: RoutePolicy;
   /** Routes that answer 503 because their last instance has left. `route` is in the form of `formatRoute`. */
   readonly retained: readonly { readonly route: string; readonly service: string }[];
+  /** Routes whose upstream includes `count` held instances. The store no longer has their declarations. */
+  readonly held: readonly { readonly route: string; readonly service: string; readonly count: number }[];
   /** One sentence for each certificate that cannot be used. */
   readonly certificateProblems: readonly string[];
 }
 
 export function isRoutingReport(value: unknown): value is RoutingReport {
   if (!isObject(value)) return false;
-  const { policy, retained, certificateProblems } = value;
+  const { policy, retained, held, certificateProblems } = value;
+  const isDeclaration = (item: unknown): item is Record<string, unknown> =>
+    isObject(item) && isString(item.route) && isString(item.service);
   return (
     isObject(policy) &&
     isRecordOf(policy.domains, isStringList) &&
     [policy.allowHostless, policy.allowLoopback].every((flag) => typeof flag === 'boolean') &&
     Array.isArray(retained) &&
-    retained.every((item) => isObject(item) && isString(item.route) && isString(item.service)) &&
+    retained.every(isDeclaration) &&
+    Array.isArray(held) &&
+    held.every((item) => isDeclaration(item) && Number.isSafeInteger(item.count)) &&
     isStringList(certificateProblems)
   );
 }

@@ -121,7 +121,7 @@ function pruneHistory(): void {
 /** Parse cache, so that a change to one key re-parses only that key. */
 const recordCache = new WeakMap<Pair, FleetRecord | undefined>();
 
-function parseRecord(pair: Pair): FleetRecord | undefined {
+export function parseRecord(pair: Pair): FleetRecord | undefined {
   let record = recordCache.get(pair);
   if (record === undefined && !recordCache.has(pair)) {
     record = parseFleetKey(

@@ -145,6 +145,10 @@ export const ROSTER_GROUPS: readonly CommandGroup[] = [
     load: async () => (await import('../commands/services/node-command.ts')).addNodeCommand,
   },
   {
+    commands: { route: 'Lists the routes that services declare' },
+    load: async () => (await import('../commands/services/route-command.ts')).addRouteCommand,
+  },
+  {
     commands: { failing: 'Lists failing services and files with their errors' },
     load: async () => (await import('../commands/diagnose/failing.ts')).addFailingCommand,
   },

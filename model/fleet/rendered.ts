@@ -39,7 +39,7 @@ export function listUnusableIds({ services = {} }: PublishedTemplate, service: s
   return (Object.hasOwn(services, service) && services[service]?.unusable) || [];
 }
 
-function isSameList(applied: AppliedList, records: readonly InstanceRecord[]): boolean {
+export function isSameList(applied: AppliedList, records: readonly InstanceRecord[]): boolean {
   return INSTANCE_LAYOUTS.every((layout) => {
     const instances = records.filter((record) => record.layout === layout).map(({ instance }) => instance);
     return applied[layout] === undefined || applied[layout] === digestInstances(instances);

@@ -37,6 +37,8 @@ export interface RunOptions {
   answer?: (question: string) => Promise<string>;
   /** Makes standard output a terminal. */
   isTerminal?: boolean;
+  /** The width of standard output. */
+  columns?: number;
   /** Keeps stdin open after `stdin` has been written. */
   keepStdinOpen?: boolean;
   /** Text written to stdin every 100 ms until the command exits. */
@@ -52,6 +54,7 @@ export interface RunOptions {
 export async function rosterctl(args: readonly string[], options: RunOptions = {}): Promise<Outcome> {
   const stdout = new OutputCollector(options.onStdout);
   if (options.isTerminal === true) Object.assign(stdout, { isTTY: true });
+  Object.assign(stdout, { columns: options.columns });
   const stdin = new PassThrough();
   const stderr = new OutputCollector((text) => {
     options.onStderr?.(text);

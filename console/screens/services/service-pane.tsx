@@ -23,6 +23,7 @@ import { Instances } from './instances.tsx';
 import { KeysUsed } from './keys-used.tsx';
 import { classifiedServices, describeOutlier } from './outliers.ts';
 import { OverrideDialog, type OverrideRequest } from './override-dialog.tsx';
+import { Routes } from './routes.tsx';
 import { ServiceEvents } from './service-events.tsx';
 import { useServiceHistory } from './service-history.ts';
 import { UsedBy } from './used-by.tsx';
@@ -53,6 +54,7 @@ export function ServicePane({ name, service }: { name: string; service: Service 
           <Instances {...{ instances, history: past, onAsk, isOff }} />
         </section>
       )}
+      <Routes name={name} service={service} />
       <div class="half">
         <UsedBy name={name} />
         <KeysUsed history={past} />

@@ -8,6 +8,7 @@ import { shell } from '../../../core/util/shell-words.ts';
 import { findTeamProblems } from '../../../model/fleet/node-problems.ts';
 import { DEFAULT_ROOTS } from '../../../model/fleet/records.ts';
 import { computeRenderedState } from '../../../model/fleet/rendered.ts';
+import { isRouteProblem, ROUTE_STATE_LABELS, type RouteStatus } from '../../../model/fleet/route-status.ts';
 import { hasOnlyZeroWeights, type ServiceStatus } from '../../../model/fleet/service-status.ts';
 import { SUBSCRIBERS_PREFIX } from '../../../model/releases/report.ts';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
@@ -27,6 +28,7 @@ import {
   warnPermissionDenied,
   wasRead,
 } from '../services/read-fleet.ts';
+import { listRoutes, readServiceRoutes } from '../services/read-routes.ts';
 import { STATUS_SOURCES } from '../services/show.ts';
 import { describeUnreachable, measureUnreachableSeconds } from '../services/unreachable.ts';
 import { readNodes } from './node-checks.ts';
@@ -34,10 +36,22 @@ import { readRollouts } from './rollout-checks.ts';
 
 /** A failure on a specific host. */
 interface Issue {
-  readonly kind: 'service' | 'outage' | 'file' | 'node' | 'hold' | 'reader' | 'problem' | 'rollout';
+  readonly kind:
+    | 'service'
+    | 'outage'
+    | 'file'
+    | 'node'
+    | 'hold'
+    | 'reader'
+    | 'problem'
+    | 'rollout'
+    | 'route'
+    | 'certificate';
   readonly name: string;
   readonly id?: string;
-  /** For a rollout, the name of the instance. */
+  /** The service that declares a route. */
+  readonly service?: string;
+  /** For a rollout, the name of the instance. For a route, the renderers concerned, or '' for all. */
   readonly host: string;
   /** The configuration prefix of a rollout. */
   readonly prefix?: string;
@@ -52,7 +66,7 @@ export function addFailingCommand(program: Command, context: Context): void {
     .description('Lists unhealthy services and failed files, with the cause')
     .addHelpText(
       'after',
-      '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish. Also lists unreachable nodes, held instances, stale\nreaders, agent problems such as invalid definitions, services that have no\ninstances although a renderer uses them, halted rollouts, and the unhealthy\ninstances of rollout groups. A service name also selects the group of that name.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
+      '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish. Also lists unreachable nodes, held instances, stale\nreaders, agent problems such as invalid definitions, services that have no\ninstances although a renderer uses them, halted rollouts, and the unhealthy\ninstances of rollout groups. A service name also selects the group of that name.\nRoutes that are invalid, rejected, over the limit or in conflict are listed too,\nas are unusable certificates. A conflict is not listed once the instances that\nlose it are drained, so drain the old service when you move a route.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
     )
     .action((service: string | undefined) => listFailures(context, service));
 }
@@ -77,10 +91,13 @@ async function listFailures(context: Context, service: string | undefined): Prom
   const isComplete = (name: string): boolean => DEFAULT_ROOTS.every((root) => wasRead(view, `${root}${name}/`));
   const nodes = await findNodeIssues(context, view, service);
   const groups = await findGroups(context, service);
+  const routes = service === undefined ? listRoutes(view) : await readServiceRoutes(context, view, service);
   const issues = [
     ...instances,
     ...view.services.filter(({ name }) => isComplete(name)).flatMap((each) => findOutages(each, nodes)),
     ...findFailedFiles(view, service),
+    ...routes.flatMap(findRouteIssues),
+    ...(service === undefined ? findCertificateIssues(view) : []),
     ...nodes,
     ...groups.flatMap((group) => findRolloutIssues(group, instances)),
   ];
@@ -128,6 +145,27 @@ function findFailedFiles({ records }: FleetView, service: string | undefined): I
   );
 }
 
+/** A planned move looks like a hijacked route until an operator drains the instances that lose. */
+function findRouteIssues({ route: name, service, isDrained, outcomes }: RouteStatus): Issue[] {
+  return outcomes
+    .filter(({ state }) => isRouteProblem(state) && !(state === 'conflict' && isDrained))
+    .map(({ state, renderers, reasons }) => ({
+      kind: 'route',
+      name,
+      service,
+      host: renderers.join(', '),
+      reasons: reasons.map((reason) => `${ROUTE_STATE_LABELS[state]}: ${reason}`),
+    }));
+}
+
+function findCertificateIssues({ records }: FleetView): Issue[] {
+  return records.flatMap((part): Issue | [] => {
+    if (part.kind !== 'file' || !part.record?.routing?.certificateProblems.length) return [];
+    const { dest, resource, routing } = part.record;
+    return { kind: 'certificate', name: dest ?? resource, host: part.node, reasons: routing.certificateProblems };
+  });
+}
+
 async function findGroups(context: Context, service: string | undefined): Promise<GroupProgress[]> {
   const { groups, coverage } = await readRollouts(context);
   const selected = groups.filter(({ group }) => service === undefined || group === service);
@@ -169,7 +207,9 @@ function describeFailedFile(host: string, record: PublishedTemplate): Issue[] {
   return [{ kind: 'file', name: dest ?? resource, host, since, reasons: [error] }];
 }
 
-function describeSubject({ kind, name, id, host, address, prefix }: Issue): string {
+function describeSubject({ kind, name, id, host, address, prefix, service }: Issue): string {
+  if (kind === 'route') return `route ${quote(name)} of ${service}${host && ` on ${host}`}`;
+  if (kind === 'certificate') return `certificates for ${name} on ${host}`;
   if (kind === 'node') return `node ${name}`;
   if (kind === 'rollout') return `rollout of ${name} (${prefix}) on ${host}`;
   return `${id === undefined ? name : `${name}/${id}`}${address === undefined ? '' : ` at ${address}`} on ${host}`;

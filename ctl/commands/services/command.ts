@@ -49,7 +49,7 @@ export function addServiceCommand(program: Command, context: Context): void {
   addSubcommand(
     service,
     'get <name>',
-    'Shows the instances of a service',
+    'Shows the instances and routes of a service',
     `SINCE is a lower bound. On etcd, it is known only for unhealthy and held\ninstances.\n${UNKNOWN_SERVICE_HELP}`,
   )
     .option('--tag <tag>', TAG_HELP)

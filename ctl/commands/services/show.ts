@@ -18,6 +18,8 @@ import {
   resolveLayoutRoots,
   wasRead,
 } from './read-fleet.ts';
+import { readServiceRoutes } from './read-routes.ts';
+import { printRoutes, routeToJson } from './route-table.ts';
 
 export interface ShowFlags extends PrefixFlags {
   readonly tag?: string;
@@ -82,14 +84,20 @@ export async function getService(context: Context, name: string, flags: ShowFlag
   const found = await findService(context, view, name, flags);
   const service = filterByTag(found, flags.tag);
   const instances = await addHistory(context, view, service.instances);
+  // Renderers read only the default layouts.
+  const routes = flags.prefix === undefined ? await readServiceRoutes(context, view, name) : [];
   if (json) {
-    context.print(JSON.stringify({ ...serviceToJson(service), instances: instances.map(instanceToJson) }));
+    const routing = routes.length > 0 && { routes: routes.map(routeToJson) };
+    context.print(JSON.stringify({ ...serviceToJson(service), instances: instances.map(instanceToJson), ...routing }));
     return;
   }
   if (instances.length > 0) printColumns(context, INSTANCE_COLUMNS, instances);
   else if (found.total === 0) printText(context, describeMissingService(found));
   else if (flags.tag !== undefined) printText(context, `${name} has no instances with the tag ${quote(flags.tag)}.`);
   for (const lost of service.lost) printText(context, describeLostInstances(lost));
+  if (routes.length === 0) return;
+  context.print('');
+  printRoutes(context, routes);
 }
 
 export const describeMissingService = ({ name, usedBy }: ServiceStatus): string =>

@@ -1,0 +1,29 @@
+/** Reads what {@link buildRouteStatuses} needs. A route's status depends on all services, not only on its own. */
+import { DEFAULT_ROOTS } from '../../../model/fleet/records.ts';
+import { buildRouteStatuses, mayHaveRoutes, type RouteStatus } from '../../../model/fleet/route-status.ts';
+import { InvalidRecord } from '../../../model/invalid-record.ts';
+import { PUBLISHED_PREFIX } from '../../../model/renderer-report.ts';
+import type { Context } from '../../context/context.ts';
+import { buildView, type FleetReadScope, type FleetView, readSources, wasRead } from './read-fleet.ts';
+
+const listFiles = ({ records }: FleetView) => records.filter((part) => part.kind === 'file');
+
+/** `view` must be a read of all services in the default layouts. */
+export function listRoutes(view: FleetView, service?: string): RouteStatus[] {
+  const records = view.records.flatMap((part) =>
+    part.kind !== 'instance' || part.record instanceof InvalidRecord
+      ? []
+      : { ...part.record, created: part.pair.create_revision },
+  );
+  const hasAllServices = DEFAULT_ROOTS.every((root) => wasRead(view, root));
+  const hasAllFiles = wasRead(view, PUBLISHED_PREFIX);
+  return buildRouteStatuses({ ...view, records, files: listFiles(view), hasAllServices, hasAllFiles }, service);
+}
+
+/** `view` is a read of the service `name`. The other services are read only if it has routes. */
+export async function readServiceRoutes(context: Context, view: FleetView, name: string): Promise<RouteStatus[]> {
+  const service = view.services.find((each) => each.name === name) ?? { name, instances: [] };
+  if (!mayHaveRoutes(service, listFiles(view))) return [];
+  const scope: FleetReadScope = { required: [], optional: ['instances', 'failures', 'overrides', 'nodes', 'files'] };
+  return listRoutes(buildView(await readSources(context, scope), scope), name);
+}

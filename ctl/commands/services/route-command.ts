@@ -1,0 +1,49 @@
+/** The `route` command. */
+import type { Command } from 'commander';
+import type { RouteStatus } from '../../../model/fleet/route-status.ts';
+import type { Context } from '../../context/context.ts';
+import { printText } from '../../output/columns.ts';
+import { checkNames, formatNameList, isJson, quote } from './format.ts';
+import { type FleetView, findService, readFleet, warnIfFilesUnreadable } from './read-fleet.ts';
+import { listRoutes } from './read-routes.ts';
+import { printRoutes, routeToJson } from './route-table.ts';
+import { STATUS_SOURCES } from './show.ts';
+
+export function addRouteCommand(program: Command, context: Context): void {
+  program
+    .command('route')
+    .description('Lists the routes that services declare')
+    .command('list [service]')
+    .description('Lists routes with their services and status')
+    .addHelpText(
+      'after',
+      '\nA route is active only if a renderer that runs with --publish confirms it.\nRenderers are named where they disagree. A retained route answers 503 for an\nhour after its last instance has left. Exits with code 0 whatever the status.\n\nExample:\n  $ rosterctl route list shop',
+    )
+    .action((service: string | undefined) => showRoutes(context, service));
+}
+
+async function showRoutes(context: Context, service: string | undefined): Promise<void> {
+  const json = isJson(context);
+  checkNames(service);
+  const view = await readFleet(context, { required: ['instances'], optional: STATUS_SOURCES });
+  warnIfFilesUnreadable(context, view);
+  const routes = listRoutes(view, service);
+  if (service !== undefined && routes.length === 0) await findService(context, view, service, {});
+  warnIfHeld(context, view, routes, service);
+  if (json) context.print(JSON.stringify(routes.map(routeToJson)));
+  else if (routes.length > 0) printRoutes(context, routes);
+  else printText(context, `No routes found${service === undefined ? '' : ` for ${quote(service)}`}.`);
+}
+
+/** Only a renderer still knows the routes of an expired instance, and its report is limited. */
+function warnIfHeld(context: Context, view: FleetView, routes: readonly RouteStatus[], only: string | undefined): void {
+  const listed = new Set(routes.map(({ service }) => service));
+  const names = view.services
+    .filter(
+      ({ name, instances }) =>
+        name === (only ?? name) && !listed.has(name) && instances.some(({ state }) => state === 'held'),
+    )
+    .map(({ name }) => name);
+  if (names.length > 0)
+    context.warn(`Warning: the held instances of ${formatNameList(names)} may have routes that are not listed`);
+}

@@ -1,0 +1,73 @@
+/** Prints routes for `route list` and `service get`. */
+import {
+  isRouteProblem,
+  ROUTE_STATE_LABELS,
+  type RouteOutcome,
+  type RouteStatus,
+} from '../../../model/fleet/route-status.ts';
+import type { Context } from '../../context/context.ts';
+import { type Column, getTerminalWidth, printColumns, printText } from '../../output/columns.ts';
+import { formatNameList, quote } from './format.ts';
+
+/** The width that the gaps, HEALTHY and a wrapped STATUS need. */
+const RESERVED_WIDTH = 35;
+const NAMES_WIDTH_MIN = 30;
+const ELLIPSIS = '...';
+
+/** Quotes an invalid route, which may be empty or contain spaces. */
+export const formatRouteText = ({ route, outcomes }: RouteStatus): string =>
+  outcomes.some(({ state }) => state === 'invalid') ? quote(route) : route;
+
+export const describeOutcome = ({ state, renderers }: RouteOutcome): string =>
+  ROUTE_STATE_LABELS[state] + (renderers.length === 0 ? '' : ` on ${formatNameList(renderers)}`);
+
+function summarizeRoute({ outcomes, held }: RouteStatus): string {
+  return [...outcomes.map(describeOutcome), ...(held > 0 ? [`${held} held`] : [])].join('; ');
+}
+
+/** Keeps both ends, because routes often differ only in their paths. */
+function shorten(text: string, width: number): string {
+  if (text.length <= width) return text;
+  const head = Math.ceil((width - ELLIPSIS.length) / 2);
+  return `${text.slice(0, head)}${ELLIPSIS}${text.slice(head + ELLIPSIS.length - width)}`;
+}
+
+/** One long route would widen every row, so a terminal shows it shortened, and in full below the table. */
+export function printRoutes(context: Context, routes: readonly RouteStatus[]): void {
+  const width = Math.max(getTerminalWidth(context) - RESERVED_WIDTH, NAMES_WIDTH_MIN);
+  const measure = (cell: (route: RouteStatus) => string) =>
+    routes.reduce((max, each) => Math.max(max, cell(each).length), 0);
+  const longestService = Math.max(
+    measure(({ service }) => service),
+    'SERVICE'.length,
+  );
+  const serviceWidth = Math.min(longestService, Math.max(Math.floor(width / 3), width - measure(formatRouteText)));
+  const routeWidth = width - serviceWidth;
+  const columns: Column<RouteStatus>[] = [
+    { title: 'ROUTE', cell: (route) => shorten(formatRouteText(route), routeWidth) },
+    { title: 'SERVICE', cell: ({ service }) => shorten(service, serviceWidth) },
+    { title: 'HEALTHY', cell: ({ healthy, total }) => `${healthy}/${total}` },
+    { title: 'STATUS', cell: summarizeRoute },
+  ];
+  printColumns(context, columns, routes);
+  const notes = routes.flatMap((route) => {
+    const subject = `${formatRouteText(route)} (${route.service})`;
+    const problems = route.outcomes.flatMap(({ state, reasons }) => (isRouteProblem(state) ? reasons : []));
+    const isShortened = formatRouteText(route).length > routeWidth || route.service.length > serviceWidth;
+    if (problems.length > 0) return problems.map((reason) => `${subject}: ${reason}`);
+    return isShortened ? `${subject}: ${summarizeRoute(route)}` : [];
+  });
+  // A renderer's trouble affects many routes alike.
+  const doubts = routes
+    .flatMap(({ outcomes }) => outcomes.filter(({ state }) => !isRouteProblem(state)))
+    .flatMap(({ state, reasons }) =>
+      reasons.map((reason) => (state === 'unreported' ? reason : `${ROUTE_STATE_LABELS[state]}: ${reason}`)),
+    );
+  if (notes.length + doubts.length > 0) context.print('');
+  for (const note of new Set([...notes, ...doubts])) printText(context, note);
+}
+
+export function routeToJson(status: RouteStatus): object {
+  const { route, service, healthy, total, held, outcomes } = status;
+  return { route, service, healthy, total, held, status: summarizeRoute(status), outcomes };
+}

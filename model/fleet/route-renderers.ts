@@ -1,0 +1,100 @@
+/** The renderers that serve routes, and whether their reports confirm what the store's instances call for. */
+import { groupBy } from '../grouping.ts';
+import { isReloadConfirmed, type PublishedTemplate } from '../renderer-report.ts';
+import type { RoutingReport } from '../routing-report.ts';
+import type { InstanceRecord } from '../services/layout.ts';
+import type { NodeStatus } from './node-status.ts';
+import { isSameList } from './rendered.ts';
+
+/** Why a route that should be served is not known to be. */
+export interface RouteDoubt {
+  readonly state: 'unreported' | 'failed' | 'pending' | 'unconfirmed' | 'unknown';
+  readonly reason: string;
+}
+
+export interface ReportedFile {
+  readonly node: string;
+  /** Undefined if the report is invalid. */
+  readonly record: PublishedTemplate | undefined;
+}
+
+export interface RouteRenderer {
+  /** The node, with the file if it has several. Undefined for the placeholder that stands in for no report. */
+  readonly name: string | undefined;
+  readonly routing: RoutingReport;
+  /** `records` are the service's valid records in both layouts. */
+  findDoubt(service: string, records: readonly InstanceRecord[]): RouteDoubt | undefined;
+}
+
+/** Assumed without a report, so that every possible conflict is shown. */
+export const PERMISSIVE_ROUTING: RoutingReport = {
+  policy: { domains: {}, allowHostless: true, allowLoopback: true },
+  retained: [],
+  held: [],
+  certificateProblems: [],
+};
+
+/** Returns at least one renderer. */
+export function listRouteRenderers(
+  files: readonly ReportedFile[],
+  nodes: readonly NodeStatus[],
+  hasAllFiles: boolean,
+): RouteRenderer[] {
+  const renderers = [...groupBy(files, ({ node }) => node)].flatMap(([node, own]): RouteRenderer[] => {
+    const records = own.flatMap(({ record }) => (record?.routing === undefined ? [] : record));
+    if (records.length === 0 && own.some(({ record }) => record === undefined))
+      return [createPlaceholder(node, { state: 'unknown', reason: `a report from ${node} is invalid` })];
+    const status = nodes.find(({ name }) => name === node);
+    return records.map((record) => {
+      const doubt = findFileDoubt(node, record, status);
+      return {
+        name: records.length === 1 ? node : `${node}:${record.dest ?? record.resource}`,
+        routing: record.routing!,
+        findDoubt: (service, instances) => doubt ?? findServiceDoubt(node, record, service, instances),
+      };
+    });
+  });
+  if (renderers.length > 0) return renderers;
+  const doubt: RouteDoubt = hasAllFiles
+    ? {
+        state: 'unreported',
+        reason: 'no renderer reports routes; start one whose template uses routes, with --publish',
+      }
+    : { state: 'unknown', reason: "the renderers' reports cannot be read" };
+  return [createPlaceholder(undefined, doubt)];
+}
+
+function createPlaceholder(name: string | undefined, doubt: RouteDoubt): RouteRenderer {
+  return { name, routing: PERMISSIVE_ROUTING, findDoubt: () => doubt };
+}
+
+function findFileDoubt(
+  node: string,
+  record: PublishedTemplate,
+  status: NodeStatus | undefined,
+): RouteDoubt | undefined {
+  const file = `${record.dest ?? record.resource} on ${node}`;
+  const processes = status?.processes.filter(({ role }) => role === 'renderer') ?? [];
+  if (processes.length > 0 && processes.every(({ state }) => state !== 'alive'))
+    return { state: 'unknown', reason: `the renderer on ${node} is unreachable` };
+  const [stale] = processes.flatMap((process) => (process.state === 'alive' ? process.stale : []));
+  if (stale !== undefined) return { state: 'unknown', reason: `the renderer on ${node} is stale (${stale.cause})` };
+  if (record.state === 'failed') return { state: 'failed', reason: `${file}: ${record.error ?? 'failed'}` };
+  if (record.state === 'waiting') return { state: 'pending', reason: `${file} is being updated` };
+  if (isReloadConfirmed(record) !== false) return undefined;
+  return { state: 'unconfirmed', reason: `${file}: reload sent, not confirmed; set confirm_reload in its resource` };
+}
+
+function findServiceDoubt(
+  node: string,
+  { dest, resource, services = {}, otherServices, servicesTruncated }: PublishedTemplate,
+  service: string,
+  records: readonly InstanceRecord[],
+): RouteDoubt | undefined {
+  const isListed = Object.hasOwn(services, service);
+  // A truncated report lists the most recently changed services, so the others were applied before them.
+  if (!isListed && servicesTruncated) return undefined;
+  const applied = isListed ? services[service] : otherServices;
+  if (applied !== undefined && isSameList(applied, records)) return undefined;
+  return { state: 'pending', reason: `${dest ?? resource} on ${node} does not have the current instances yet` };
+}

@@ -1,0 +1,196 @@
+/** The operator's view of the declared routes: what each renderer makes of them. Shown by the CLI and the console. */
+import { append, compareCodeUnits, compareNames, groupBy } from '../grouping.ts';
+import { InvalidRecord } from '../invalid-record.ts';
+import { collectClaims, type RoutedInstance, type RouteProblem } from '../routes/claims.ts';
+import { formatRoute, parseRoute } from '../routes/route.ts';
+import { buildRouteTable } from '../routes/table.ts';
+import type { RoutingReport } from '../routing-report.ts';
+import type { InstanceRecord } from '../services/layout.ts';
+import type { Fleet } from './fleet.ts';
+import {
+  listRouteRenderers,
+  PERMISSIVE_ROUTING,
+  type ReportedFile,
+  type RouteDoubt,
+  type RouteRenderer,
+} from './route-renderers.ts';
+import type { ServiceStatus } from './service-status.ts';
+
+const SERVED_STATES = ['active', 'unavailable', 'retained'] as const;
+/** `partial` accompanies another state when only some instances are rejected. */
+const PROBLEM_STATES = ['conflict', 'rejected', 'partial', 'invalid', 'limit'] as const;
+
+export type RouteState = (typeof SERVED_STATES | typeof PROBLEM_STATES)[number] | RouteDoubt['state'];
+
+export const ROUTE_STATE_LABELS: Readonly<Record<RouteState, string>> = {
+  active: 'active',
+  unavailable: 'no healthy instances (503)',
+  retained: 'retained (503)',
+  conflict: 'conflict',
+  rejected: 'rejected',
+  partial: 'instances rejected',
+  invalid: 'invalid',
+  limit: 'over the limit',
+  unreported: 'no renderer',
+  failed: 'file failed',
+  pending: 'pending',
+  unconfirmed: 'reload not confirmed',
+  unknown: 'unknown',
+};
+
+/** Whether the state is the declaration's own fault, as opposed to that of its instances or a renderer. */
+export const isRouteProblem = (state: RouteState): boolean => PROBLEM_STATES.some((each) => each === state);
+
+export interface RouteOutcome {
+  readonly state: RouteState;
+  /** May contain text from users. */
+  readonly reasons: readonly string[];
+  /** The renderers with this outcome. Empty if they all agree. */
+  readonly renderers: readonly string[];
+}
+
+/** One service's declaration of a route. */
+export interface RouteStatus {
+  /** If the route is invalid, an excerpt of the declared text, which may contain any character. */
+  readonly route: string;
+  readonly service: string;
+  readonly healthy: number;
+  /** Includes the held instances. */
+  readonly total: number;
+  readonly held: number;
+  /** Whether it has instances, and an operator has drained them all or put them in maintenance. */
+  readonly isDrained: boolean;
+  readonly outcomes: readonly RouteOutcome[];
+}
+
+export interface RouteSources extends Fleet {
+  /** The valid instance records in all layouts, with the revisions that created their keys. */
+  readonly records: readonly (InstanceRecord & { readonly created: number })[];
+  readonly files: readonly ReportedFile[];
+  /** Whether the instances of all services were read. If not, another service may have any of the routes. */
+  readonly hasAllServices: boolean;
+  readonly hasAllFiles: boolean;
+}
+
+type Declaration = Pick<RouteStatus, 'route' | 'service'>;
+type Finding = Declaration & { readonly state: RouteState; readonly reason?: string };
+
+const formatId = ({ route, service }: Declaration): string => JSON.stringify([service, route]);
+
+const UNREAD_SERVICES: RouteDoubt = {
+  state: 'unknown',
+  reason: 'some services cannot be read, and they may declare the same routes',
+};
+
+/** Sorted by route and service. With `only`, returns the routes of that service. */
+export function buildRouteStatuses(sources: RouteSources, only?: string): RouteStatus[] {
+  const records = groupBy(sources.records, ({ instance }) => instance.name);
+  const instances = new Map([...records].map(([name, own]) => [name, listRoutedInstances(own)]));
+  const renderers = listRouteRenderers(sources.files, sources.nodes, sources.hasAllFiles);
+  const findings = new Map<string, (Finding & { renderer: RouteRenderer })[]>();
+  for (const alike of groupBy(renderers, ({ routing }) => JSON.stringify(routing)).values()) {
+    const evaluated = evaluateRouting(alike[0]!.routing, instances).filter(
+      ({ service }) => service === (only ?? service),
+    );
+    for (const [service, own] of groupBy(evaluated, (finding) => finding.service)) {
+      for (const renderer of alike) {
+        const doubt = sources.hasAllServices
+          ? renderer.findDoubt(service, records.get(service) ?? [])
+          : UNREAD_SERVICES;
+        for (const finding of own)
+          append(findings, formatId(finding), { ...finding, ...(!isRouteProblem(finding.state) && doubt), renderer });
+      }
+    }
+  }
+  const declarers = groupDeclarers(sources.services.filter(({ name }) => name === (only ?? name)));
+  const heldRoutes = groupBy(
+    renderers.flatMap(({ routing }) => routing.held),
+    formatId,
+  );
+  const statuses = [...findings].map(([id, own]): RouteStatus => {
+    const states = declarers.get(id) ?? [];
+    const held = Math.max(0, ...(heldRoutes.get(id) ?? []).map(({ count }) => count));
+    return {
+      route: own[0]!.route,
+      service: own[0]!.service,
+      healthy: states.filter((state) => state === 'up').length,
+      total: states.length + held,
+      held,
+      isDrained:
+        held === 0 && states.length > 0 && states.every((state) => ['draining', 'maintenance'].includes(state)),
+      outcomes: [...groupBy(own, ({ state }) => state)].map(([state, alike]) => {
+        const names = [...new Set(alike.map(({ renderer }) => renderer.name ?? ''))].sort(compareNames);
+        const reasons = [...new Set(alike.flatMap(({ reason }) => reason ?? []))];
+        return { state, reasons, renderers: names.length === renderers.length ? [] : names };
+      }),
+    };
+  });
+  return statuses.sort((a, b) => compareCodeUnits(a.route, b.route) || compareNames(a.service, b.service));
+}
+
+/** Whether {@link buildRouteStatuses} could return anything for the service, which saves reading all the others. */
+export function mayHaveRoutes(
+  { name, instances }: Pick<ServiceStatus, 'name' | 'instances'>,
+  files: readonly ReportedFile[],
+): boolean {
+  const isReported = ({ retained, held }: RoutingReport) =>
+    [...retained, ...held].some(({ service }) => service === name);
+  return (
+    instances.some(({ instance }) => instance?.routes !== undefined) ||
+    files.some(({ record }) => record?.routing !== undefined && isReported(record.routing))
+  );
+}
+
+function listRoutedInstances(records: RouteSources['records']): RoutedInstance[] {
+  // An instance with an unresolved host name has no address yet.
+  return records.flatMap(({ instance, created }) =>
+    instance.routes === undefined || instance.consul?.isUnresolved ? [] : { ...instance, created },
+  );
+}
+
+/** Returns the states of the instances that make each declaration. */
+function groupDeclarers(services: readonly ServiceStatus[]): Map<string, string[]> {
+  const states = new Map<string, string[]>();
+  for (const { name, instance, state } of services.flatMap(({ instances }) => instances)) {
+    if (instance?.routes === undefined) continue;
+    const { claims, problems } = collectClaims(name, [{ ...instance, created: 0 }], PERMISSIVE_ROUTING.policy);
+    const routes = new Set([...claims.map(({ route }) => formatRoute(route)), ...problems.map(({ route }) => route)]);
+    for (const route of routes) append(states, formatId({ route, service: name }), state);
+  }
+  return states;
+}
+
+function evaluateRouting(
+  routing: RoutingReport,
+  registered: ReadonlyMap<string, readonly RoutedInstance[]>,
+): Finding[] {
+  const { policy, held } = routing;
+  const heldByService = groupBy(held, ({ service }) => service);
+  const claims = [...new Set([...registered.keys(), ...heldByService.keys()])].map((name) => {
+    const standIns = (heldByService.get(name) ?? []).map(({ route }) => createHeldStandIn(route));
+    return collectClaims(name, [...(registered.get(name) ?? []), ...standIns], policy);
+  });
+  const retained = routing.retained.flatMap(({ route: text, service }) => {
+    const route = parseRoute(text);
+    return route instanceof InvalidRecord ? [] : { route, service };
+  });
+  const { routes, problems } = buildRouteTable(claims, policy, retained);
+  const served = routes.map(({ route, service, instances, usable }): Finding => {
+    const state = usable.length > 0 ? 'active' : instances.length > 0 ? 'unavailable' : 'retained';
+    return { route: formatRoute(route), service, state };
+  });
+  const servedIds = new Set(served.map(formatId));
+  const toFinding = ({ kind, ...problem }: RouteProblem): Finding => ({
+    ...problem,
+    state: kind === 'rejected' && servedIds.has(formatId(problem)) ? 'partial' : kind,
+  });
+  return [...served, ...problems.map(toFinding)];
+}
+
+/**
+ * The store no longer has a held instance. The renderer reports only that it serves the route, so the stand-in is older
+ * than any other instance and has an address that every policy accepts.
+ */
+function createHeldStandIn(route: string): RoutedInstance {
+  return { id: '', ip: '192.0.2.1', port: 1, protocol: 'tcp', state: 'up', weight: 1, routes: [route], created: 0 };
+}

@@ -1,0 +1,142 @@
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { Client } from '../../../../client/etcd/client.ts';
+import { formatPublishedKey, type PublishedTemplate } from '../../../../model/renderer-report.ts';
+import { DEFAULT_POLICY } from '../../../../model/routes/policy.ts';
+import type { RoutingReport } from '../../../../model/routing-report.ts';
+import type { InstanceDefinition } from '../../../../model/services/instance.ts';
+import { buildInstanceKeys, buildProcessKeys, type Keys } from '../../../model/fleet/keys.ts';
+import { type RunningRoster, startRoster } from '../../../support/roster.ts';
+import { rosterctl } from '../../run-ctl.ts';
+
+let store: RunningRoster;
+let client: Client;
+beforeAll(async () => {
+  store = await startRoster();
+  client = new Client({ endpoints: [store.endpoint] });
+});
+afterAll(async () => {
+  client.close();
+  await store.stop();
+});
+beforeEach(() => client.delete('/', { prefix: true }));
+
+const run = (...args: string[]) => rosterctl(['--endpoints', store.endpoint, ...args], { columns: 80 });
+
+async function put(keys: Keys): Promise<void> {
+  for (const [key, value] of Object.entries(keys)) await client.put(key, value);
+}
+
+const register = (name: string, routes: string[], fields: Partial<InstanceDefinition> = {}, node = 'app-1') =>
+  put(buildInstanceKeys(name, node, { routes, ...fields }));
+
+/** A list without digests matches any instances. */
+async function report(node: string, routing: Partial<RoutingReport> = {}, fields: Partial<PublishedTemplate> = {}) {
+  const record: PublishedTemplate = {
+    ...{ resource: 'r.toml', dest: '/lb.conf', prefixes: [], reloads: 1, state: 'ok', services: {}, otherServices: {} },
+    routing: { policy: DEFAULT_POLICY, retained: [], held: [], certificateProblems: [], ...routing },
+    ...fields,
+  };
+  await client.put(formatPublishedKey(node, 'r.toml'), JSON.stringify(record));
+}
+
+async function listStatuses(...args: string[]): Promise<string[]> {
+  const routes = JSON.parse((await run('route', 'list', '-w', 'json', ...args)).stdout) as Record<string, string>[];
+  return routes.map(({ route, service, status }) => `${route} ${service}: ${status}`);
+}
+
+describe('route list', () => {
+  it('shows every declaration with its status and reason', async () => {
+    await register('shop', ['Shop.example.com']);
+    await register('shop', ['shop.example.com'], { ip: '127.0.0.1' }, 'app-2');
+    await register('api', ['shop.example.com/api'], { state: 'failing' });
+    await register('new', ['shop.example.com', '/all', 'a b']);
+    await register('late', ['db.example.com']);
+    await report('lb-1', {
+      retained: [{ route: 'old.example.com', service: 'old' }],
+      held: [{ route: 'db.example.com', service: 'db', count: 2 }],
+    });
+    expect((await run('route', 'list')).stdout).toMatchInlineSnapshot(`
+      "ROUTE                 SERVICE  HEALTHY  STATUS
+      /all                  new      1/1      rejected
+      "a b"                 new      1/1      invalid
+      db.example.com        db       0/2      active; 2 held
+      db.example.com        late     1/1      conflict
+      old.example.com       old      0/0      retained (503)
+      shop.example.com      new      1/1      conflict
+      shop.example.com      shop     2/2      active; instances rejected
+      shop.example.com/api  api      0/1      no healthy instances (503)
+
+      /all (new): a route without a host requires --allow-hostless-routes
+      "a b" (new): each label of the host must have 1 to 63 letters, digits or inner
+        hyphens
+      db.example.com (late): the route is served by db
+      shop.example.com (new): the route is served by shop
+      shop.example.com (shop): 127.0.0.1 is a loopback address; set --allow-loopback
+        to route to it
+      "
+    `);
+  });
+
+  it('calls a route active only if a renderer confirms it', async () => {
+    await register('shop', ['a.example.com']);
+    const expectStatus = async (status: string) =>
+      expect(await listStatuses()).toEqual([`a.example.com shop: ${status}`]);
+    await expectStatus('no renderer');
+    await client.put(formatPublishedKey('lb-1', 'r.toml'), '{');
+    await expectStatus('unknown');
+    for (const [fields, status] of [
+      [{ state: 'failed', error: 'check: no' }, 'file failed'],
+      [{ state: 'waiting' }, 'pending'],
+      [{ services: { shop: { json: 'outdated' } } }, 'pending'],
+      [{ otherServices: undefined }, 'pending'],
+      [{ reload: 'nginx -s reload', reloadConfirmed: false }, 'reload not confirmed'],
+      [{ reload: 'nginx -s reload', reloadConfirmed: true }, 'active'],
+    ] as const) {
+      await report('lb-1', {}, fields);
+      await expectStatus(status);
+    }
+    await put(buildProcessKeys('lb-1', { role: 'renderer', stale: [{ reader: 'renderer', cause: 'lagging' }] }));
+    await expectStatus('unknown');
+  });
+
+  it('names the renderers where their policies disagree', async () => {
+    await register('first', ['a.example.com']);
+    await register('owner', ['a.example.com']);
+    await report('lb-1');
+    await report('lb-2', { policy: { ...DEFAULT_POLICY, domains: { 'example.com': ['owner'] } } });
+    expect(await listStatuses('first')).toEqual(['a.example.com first: active on lb-1; rejected on lb-2']);
+    expect(await listStatuses('owner')).toEqual(['a.example.com owner: conflict on lb-1; active on lb-2']);
+    expect(await run('route', 'list', 'ownr')).toMatchObject({ code: 1, stderr: expect.stringContaining('"owner"') });
+  });
+
+  it('fits long and hostile text in 80 columns', async () => {
+    const long = `${'a'.repeat(60)}.example.com/${'b'.repeat(100)}`;
+    await register(`evil\u001b[2J${'x'.repeat(90)}`, [long, '\u001b]0;x\u0007\u009b\u202e\nshop.example.com  active']);
+    await register('shop', ['shop.example.com']);
+    const { stdout } = await run('route', 'list');
+    expect(stdout.split('\n').filter((line) => line.length > 80 || /[^ -~]/.test(line))).toEqual([]);
+    expect(stdout).toMatch(/^shop\.example\.com +shop +1\/1 +no renderer$/m);
+    expect(stdout.replaceAll(/\s/g, '')).toContain(long);
+    expect((await run('failing')).stdout).not.toMatch(/[^ -~\n]/);
+  });
+});
+
+it('reports a conflict in failing and service get, until the losing service is drained', async () => {
+  await register('shop', ['a.example.com']);
+  await register('store', ['a.example.com']);
+  await report('lb-1');
+  const stdout = 'route "a.example.com" of store\n  conflict: the route is served by shop\n';
+  expect(await run('failing')).toMatchObject({ code: 1, stdout });
+  expect(await run('failing', 'store')).toMatchObject({ code: 1, stdout });
+  expect(await run('failing', 'shop')).toMatchObject({ code: 0 });
+  expect((await run('service', 'get', 'store')).stdout).toMatch(/^a\.example\.com +store +1\/1 +conflict$/m);
+  await register('shop', ['a.example.com'], { state: 'draining' });
+  expect(await listStatuses()).toEqual(['a.example.com shop: conflict', 'a.example.com store: active']);
+  expect(await run('failing')).toMatchObject({ code: 0 });
+});
+
+it('reports certificate problems in failing', async () => {
+  await report('lb-1', { certificateProblems: ['a.pem has expired'] });
+  const stdout = 'certificates for /lb.conf on lb-1\n  a.pem has expired\n';
+  expect(await run('failing')).toMatchObject({ code: 1, stdout });
+});
