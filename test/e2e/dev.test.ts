@@ -60,6 +60,7 @@ it('roster dev suggests commands that work in the order given, and cleans up on 
       return result.stdout;
     };
     expect(runNext()).toMatch(/web-1 .* 127\.0\.0\.1:\d+ .* healthy.*\nweb-2 /);
+    expect(runNext()).toMatch(/^shop\.localhost +web +2\/2 .*\nshop\.localhost\/api\S* +gateway +3\/3 /m);
     // Start the canary.
     expect(runNext()).toMatch(/1 of 2 \w+ \(web-1\)/);
     await says(/config applied +web-1: greeting="ahoy"/);

@@ -26,9 +26,10 @@ export function formatSteps({ url, consulPort, upstreamsFile, services, grpcClie
   const rosterctl = [...findRosterctl(), '--endpoints', new URL(url).host].map(quoteShellWord).join(' ');
   const steps: Step[] = [
     [
-      'Point rosterctl at the demo, and list the web instances.',
+      'Point rosterctl at the demo, and list the web instances and the routes.',
       `alias rosterctl=${quoteShellWord(rosterctl)}`,
       'rosterctl service get web',
+      'rosterctl route list',
     ],
     [
       `Release a new greeting as a canary. Only ${first.name} receives it.`,
