@@ -3,6 +3,7 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { connect, type RosterClient } from '../../../../client/index.ts';
 import { listGrants } from '../../../../model/access/presets.ts';
+import { NODES_PREFIX } from '../../../../model/fleet/node-record.ts';
 import { TestDeployment } from '../../../e2e/fleet/deployment.ts';
 import { type Store, stores } from '../../stores.ts';
 
@@ -134,8 +135,10 @@ describe.each(stores)('two teams on %s', (kind, start) => {
               ),
             ),
           );
-          expect([key, new Set(errors)]).toEqual([key, new Set(['PermissionDenied'])]);
-          if (kind !== 'Roster') continue;
+          // Templates show the nodes of all instances, and node records quote no values.
+          const read = role === 'renderer' && key.startsWith(NODES_PREFIX) ? 'allowed' : 'PermissionDenied';
+          expect([key, ...errors]).toEqual([key, read, 'PermissionDenied', 'PermissionDenied', read]);
+          if (kind !== 'Roster' || read === 'allowed') continue;
           const paths = [request(`/kv/${key}`), request(`/kv/${key}?history`), request(`/kv/${key}`, 'PUT')];
           expect([key, ...(await Promise.all(paths))]).toEqual([key, 403, 403, 403]);
         }
