@@ -23,7 +23,7 @@ export interface RouteRenderer {
   readonly name: string | undefined;
   readonly routing: RoutingReport;
   /** `records` are the service's valid records in both layouts. */
-  findDoubt(service: string, records: readonly InstanceRecord[]): RouteDoubt | undefined;
+  readonly findDoubt: (service: string, records: readonly InstanceRecord[]) => RouteDoubt | undefined;
 }
 
 /** Assumed without a report, so that every possible conflict is shown. */
@@ -41,15 +41,17 @@ export function listRouteRenderers(
   hasAllFiles: boolean,
 ): RouteRenderer[] {
   const renderers = [...groupBy(files, ({ node }) => node)].flatMap(([node, own]): RouteRenderer[] => {
-    const records = own.flatMap(({ record }) => (record?.routing === undefined ? [] : record));
+    const records = own.flatMap(({ record }) =>
+      record?.routing === undefined ? [] : { record, routing: record.routing },
+    );
     if (records.length === 0 && own.some(({ record }) => record === undefined))
       return [createPlaceholder(node, { state: 'unknown', reason: `a report from ${node} is invalid` })];
     const status = nodes.find(({ name }) => name === node);
-    return records.map((record) => {
+    return records.map(({ record, routing }) => {
       const doubt = findFileDoubt(node, record, status);
       return {
         name: records.length === 1 ? node : `${node}:${record.dest ?? record.resource}`,
-        routing: record.routing!,
+        routing,
         findDoubt: (service, instances) => doubt ?? findServiceDoubt(node, record, service, instances),
       };
     });
@@ -82,7 +84,7 @@ function findFileDoubt(
   if (record.state === 'failed') return { state: 'failed', reason: `${file}: ${record.error ?? 'failed'}` };
   if (record.state === 'waiting') return { state: 'pending', reason: `${file} is being updated` };
   if (isReloadConfirmed(record) !== false) return undefined;
-  return { state: 'unconfirmed', reason: `${file}: reload sent, not confirmed; set confirm_reload in its resource` };
+  return { state: 'unconfirmed', reason: `${file}: reload sent, not confirmed; set confirm_reload in a resource file` };
 }
 
 function findServiceDoubt(

@@ -7,6 +7,7 @@ import { buildRouteTable } from '../routes/table.ts';
 import type { RoutingReport } from '../routing-report.ts';
 import type { InstanceRecord } from '../services/layout.ts';
 import type { Fleet } from './fleet.ts';
+import type { InstanceState } from './instance-status.ts';
 import {
   listRouteRenderers,
   PERMISSIVE_ROUTING,
@@ -74,6 +75,7 @@ export interface RouteSources extends Fleet {
 
 type Declaration = Pick<RouteStatus, 'route' | 'service'>;
 type Finding = Declaration & { readonly state: RouteState; readonly reason?: string };
+type RendererFinding = Finding & { readonly renderer: string };
 
 const formatId = ({ route, service }: Declaration): string => JSON.stringify([service, route]);
 
@@ -84,48 +86,59 @@ const UNREAD_SERVICES: RouteDoubt = {
 
 /** Sorted by route and service. With `only`, returns the routes of that service. */
 export function buildRouteStatuses(sources: RouteSources, only?: string): RouteStatus[] {
-  const records = groupBy(sources.records, ({ instance }) => instance.name);
-  const instances = new Map([...records].map(([name, own]) => [name, listRoutedInstances(own)]));
   const renderers = listRouteRenderers(sources.files, sources.nodes, sources.hasAllFiles);
-  const findings = new Map<string, (Finding & { renderer: RouteRenderer })[]>();
-  for (const alike of groupBy(renderers, ({ routing }) => JSON.stringify(routing)).values()) {
-    const evaluated = evaluateRouting(alike[0]!.routing, instances).filter(
-      ({ service }) => service === (only ?? service),
-    );
-    for (const [service, own] of groupBy(evaluated, (finding) => finding.service)) {
-      for (const renderer of alike) {
-        const doubt = sources.hasAllServices
-          ? renderer.findDoubt(service, records.get(service) ?? [])
-          : UNREAD_SERVICES;
-        for (const finding of own)
-          append(findings, formatId(finding), { ...finding, ...(!isRouteProblem(finding.state) && doubt), renderer });
-      }
-    }
-  }
+  const findings = groupBy(collectFindings(sources, renderers, only), formatId);
   const declarers = groupDeclarers(sources.services.filter(({ name }) => name === (only ?? name)));
   const heldRoutes = groupBy(
     renderers.flatMap(({ routing }) => routing.held),
     formatId,
   );
-  const statuses = [...findings].map(([id, own]): RouteStatus => {
+  const statuses = [...findings].flatMap(([id, own]): RouteStatus | [] => {
+    const [first] = own;
+    if (first === undefined) return [];
     const states = declarers.get(id) ?? [];
-    const held = Math.max(0, ...(heldRoutes.get(id) ?? []).map(({ count }) => count));
+    const held = (heldRoutes.get(id) ?? []).reduce((most, { count }) => Math.max(most, count), 0);
     return {
-      route: own[0]!.route,
-      service: own[0]!.service,
+      route: first.route,
+      service: first.service,
       healthy: states.filter((state) => state === 'up').length,
       total: states.length + held,
       held,
       isDrained:
-        held === 0 && states.length > 0 && states.every((state) => ['draining', 'maintenance'].includes(state)),
-      outcomes: [...groupBy(own, ({ state }) => state)].map(([state, alike]) => {
-        const names = [...new Set(alike.map(({ renderer }) => renderer.name ?? ''))].sort(compareNames);
-        const reasons = [...new Set(alike.flatMap(({ reason }) => reason ?? []))];
-        return { state, reasons, renderers: names.length === renderers.length ? [] : names };
-      }),
+        held === 0 && states.length > 0 && states.every((state) => state === 'draining' || state === 'maintenance'),
+      outcomes: toOutcomes(own, renderers.length),
     };
   });
   return statuses.sort((a, b) => compareCodeUnits(a.route, b.route) || compareNames(a.service, b.service));
+}
+
+function collectFindings(
+  sources: RouteSources,
+  renderers: readonly RouteRenderer[],
+  only: string | undefined,
+): RendererFinding[] {
+  const records = groupBy(sources.records, ({ instance }) => instance.name);
+  const instances = new Map([...records].map(([name, own]) => [name, listRoutedInstances(own)]));
+  // Most renderers report the same, so each distinct report is evaluated once.
+  const evaluations = new Map<string, Finding[]>();
+  return renderers.flatMap(({ name = '', routing, findDoubt }) => {
+    const key = JSON.stringify(routing);
+    const all = evaluations.get(key) ?? evaluateRouting(routing, instances);
+    evaluations.set(key, all);
+    const selected = all.filter(({ service }) => service === (only ?? service));
+    return [...groupBy(selected, ({ service }) => service)].flatMap(([service, own]) => {
+      const doubt = sources.hasAllServices ? findDoubt(service, records.get(service) ?? []) : UNREAD_SERVICES;
+      return own.map((finding) => ({ ...finding, ...(!isRouteProblem(finding.state) && doubt), renderer: name }));
+    });
+  });
+}
+
+function toOutcomes(findings: readonly RendererFinding[], rendererCount: number): RouteOutcome[] {
+  return [...groupBy(findings, ({ state }) => state)].map(([state, alike]) => {
+    const names = [...new Set(alike.map(({ renderer }) => renderer))].sort(compareNames);
+    const reasons = [...new Set(alike.flatMap(({ reason }) => reason ?? []))];
+    return { state, reasons, renderers: names.length === rendererCount ? [] : names };
+  });
 }
 
 /** Whether {@link buildRouteStatuses} could return anything for the service, which saves reading all the others. */
@@ -149,8 +162,8 @@ function listRoutedInstances(records: RouteSources['records']): RoutedInstance[]
 }
 
 /** Returns the states of the instances that make each declaration. */
-function groupDeclarers(services: readonly ServiceStatus[]): Map<string, string[]> {
-  const states = new Map<string, string[]>();
+function groupDeclarers(services: readonly ServiceStatus[]): Map<string, InstanceState[]> {
+  const states = new Map<string, InstanceState[]>();
   for (const { name, instance, state } of services.flatMap(({ instances }) => instances)) {
     if (instance?.routes === undefined) continue;
     const { claims, problems } = collectClaims(name, [{ ...instance, created: 0 }], PERMISSIVE_ROUTING.policy);

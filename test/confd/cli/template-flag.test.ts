@@ -1,4 +1,4 @@
-import { rename, writeFile } from 'node:fs/promises';
+import { rename, rm, writeFile } from 'node:fs/promises';
 import { join, relative, resolve } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
@@ -8,6 +8,7 @@ import { readSettings } from '../../../confd/cli/settings.ts';
 import { Mirror } from '../../../confd/keys/mirror.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { PUBLISHED_PREFIX } from '../../../model/renderer-report.ts';
+import { MARKERS_PREFIX, serializeMarker } from '../../../model/services/hold-marker.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
 import { freePort } from '../../support/ports.ts';
 import { startRoster } from '../../support/roster.ts';
@@ -37,7 +38,10 @@ function run(argv: readonly string[], io: ConfdIo = {}): Promise<number> {
   const log = { ...silentLogger, warn: record, error: record };
   const environment = { HOME: fixture.directory };
   const code = runConfd(argv, stop.signal, { environment, client: fixture.client, log, ...io });
-  closers.push(() => (stop.abort(), code));
+  closers.push(() => {
+    stop.abort();
+    return code;
+  });
   return code;
 }
 
@@ -105,9 +109,11 @@ describe('--template', () => {
 
   it('previews, checks, and reads other backends and an explicit conf.d', async () => {
     let output = '';
-    const print = (text: string | Uint8Array) => void (output += Buffer.from(text).toString());
+    const print = (text: string | Uint8Array) => {
+      output += Buffer.from(text).toString();
+    };
     const io = { print, printBytes: print, environment: { NAME: 'db', DB_HOST: 'h' } };
-    const flag = [...(await define('t.hbs', '{{#if true}}{{getv (printf "/%s/host" (getv "/name"))}}{{/if}}'))];
+    const flag = await define('t.hbs', '{{#if true}}{{getv (printf "/%s/host" (getv "/name"))}}{{/if}}');
     const args = [...flag, '--backend', 'env'];
     expect([await run([...args, '--stdout'], io), output]).toEqual([0, 'h']);
     expect([await run([...args, '--noop', '--onetime'], io), output]).toEqual([0, expect.stringContaining('+h')]);
@@ -123,7 +129,9 @@ describe('--template', () => {
     await fixture.put({ '/a': '1' });
     const address = `127.0.0.1:${await freePort()}`;
     let reload = async () => {};
-    const onReload = (callback: typeof reload) => void (reload = callback);
+    const onReload = (callback: typeof reload) => {
+      reload = callback;
+    };
     void run([...(await define('t', '{{key "a"}}')), '--listen', address, '--publish'], { onReload });
     const readReports = async () =>
       (await fixture.client.getPrefix(PUBLISHED_PREFIX)).kvs.map(({ value }): unknown =>
@@ -135,6 +143,40 @@ describe('--template', () => {
     await fixture.put({ '/a': '2' });
     await eventually(() => fixture.read('t')).toBe('2');
     expect(problems).toEqual([]);
+  });
+
+  it('starts with the canary that selects it', async () => {
+    const publish = (...args: string[]) =>
+      rosterctl(['--endpoints', fixture.endpoint, 'config', 'publish', '/config/web/', ...args]);
+    const args = [
+      ...(await define('t', '{{key "config/web/port"}}', `cat {{dest}} >> ${fixture.outPath('log')}`)),
+      '--publish',
+      '--node-name',
+      'b',
+    ];
+    await publish('port=1', '-m', 'First');
+    void run(args);
+    await eventually(async () => (await publish('port=2', '-m', 'Second', '--canary', 'instance=b')).code).toBe(0);
+    await eventually(() => fixture.read('log')).toBe('12');
+    await closers.pop()!();
+    await rm(fixture.outPath('t'));
+    void run(args);
+    await eventually(() => fixture.read('log')).toBe('122');
+  });
+
+  it('restores the held instances of a directory that it discovers late', async () => {
+    const { ID: lease } = await fixture.client.leaseGrant(600);
+    const marker = serializeMarker({ leases: { '/services/': lease.toString(16) }, writer: 'app-1', writtenMs: 1 });
+    await fixture.put({ '/name': 'web', [`${MARKERS_PREFIX}web/a`]: marker });
+    await fixture.client.put('/services/web/a', '10.0.0.1:80', { lease });
+    const args = [...(await define('t', '{{getvs (printf "/services/%s/*" (getv "/name"))}}')), '--no-hold-probes'];
+    void run(args);
+    await eventually(() => fixture.read('t')).toBe('[10.0.0.1:80]');
+    await closers.pop()!();
+    await Promise.all([fixture.client.delete('/services/web/a'), rm(fixture.outPath('t'))]);
+    void run(args);
+    await eventually(() => fixture.read('t')).toBeDefined();
+    expect(fixture.read('t')).toBe('[10.0.0.1:80]');
   });
 
   it('gives renderers with different destinations their own identity and state', async () => {
