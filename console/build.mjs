@@ -49,6 +49,11 @@ const chunks = [
   { name: createChunkNamer('fleet', 'screens/overview/overview.tsx'), priority: 1 },
 ];
 
+/** The first load lists the file of every chunk, so the many small shared chunks go without a name. */
+function nameChunkFile({ name, isDynamicEntry }) {
+  return isDynamicEntry || name === 'main' || name === 'fleet' ? 'assets/[name]-[hash].js' : 'assets/[hash].js';
+}
+
 /**
  * A screen's styles stay loaded after the user leaves it, so they apply only inside that screen's element (app.tsx).
  * `:where` adds no specificity.
@@ -81,7 +86,7 @@ await build({
   build: {
     rolldownOptions: {
       checks: { pluginTimings: false },
-      output: { codeSplitting: { groups: chunks } },
+      output: { codeSplitting: { groups: chunks }, chunkFileNames: nameChunkFile },
     },
     outDir,
     emptyOutDir: true,

@@ -85,17 +85,6 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
       .waitFor();
   });
 
-  it("shows a service's routes as text, and does not call them active without a renderer", async () => {
-    const routes = ['docs.example.com/v1', '<img src=x>\u202e'];
-    const key = `http://${store.endpoint}/kv/${encodeURIComponent('/catalog/docs/a')}`;
-    await fetch(key, { method: 'PUT', body: JSON.stringify({ ip: '10.0.0.9', port: 80, routes }) });
-    await open('services/docs');
-    const rows = region('Routes').getByRole('listitem');
-    await rows.filter({ hasText: 'docs.example.com/v1' }).getByText('No renderer', { exact: true }).waitFor();
-    await rows.filter({ hasText: '<img src=x>\\u{202e}' }).getByText('Invalid', { exact: true }).waitFor();
-    await fetch(key, { method: 'DELETE' });
-  });
-
   it('finds instances by host', async () => {
     await open('services');
     await page.getByLabel('Search services').fill('host-8');
@@ -243,6 +232,16 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
     await page.locator('.cm-content').getByText('10.0.0.7:80').first().waitFor();
     expect([existsSync(join(directory, 'good.cfg')), existsSync(join(directory, 'never.cfg'))]).toEqual([true, false]);
     expect(tab.errors).toEqual([]);
+  });
+
+  it("shows a service's routes as text, and does not call them active without a renderer", async () => {
+    const routes = ['docs.example.com/v1', '<img src=x>\u202e'];
+    const key = `http://${store.endpoint}/kv/${encodeURIComponent('/catalog/docs/a')}`;
+    await fetch(key, { method: 'PUT', body: JSON.stringify({ ip: '10.0.0.9', port: 80, routes }) });
+    await open('services/docs');
+    const rows = region('Routes').getByRole('listitem');
+    await rows.filter({ hasText: 'docs.example.com/v1' }).getByText('No renderer', { exact: true }).waitFor();
+    await rows.filter({ hasText: '<img src=x>\\u{202e}' }).getByText('Invalid', { exact: true }).waitFor();
   });
 });
 

@@ -32,7 +32,13 @@ const register = (name: string, routes: string[], fields: Partial<InstanceDefini
 /** A list without digests matches any instances. */
 async function report(node: string, routing: Partial<RoutingReport> = {}, fields: Partial<PublishedTemplate> = {}) {
   const record: PublishedTemplate = {
-    ...{ resource: 'r.toml', dest: '/lb.conf', prefixes: [], reloads: 1, state: 'ok', services: {}, otherServices: {} },
+    resource: 'r.toml',
+    dest: '/lb.conf',
+    prefixes: [],
+    reloads: 1,
+    state: 'ok',
+    services: {},
+    otherServices: {},
     routing: { policy: DEFAULT_POLICY, retained: [], held: [], certificateProblems: [], ...routing },
     ...fields,
   };
