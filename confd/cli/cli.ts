@@ -10,6 +10,7 @@ import { type Logger, silentLogger, toErrorMessage } from '../../lib/host/log.ts
 import type { RendererHooks } from '../events.ts';
 import { BackendError } from '../keys/backends/backend.ts';
 import { SecretKeyFile } from '../keys/secret-key-file.ts';
+import { StandaloneProxy } from '../proxies/standalone.ts';
 import { SupervisedChildren } from '../reload/supervised-children.ts';
 import { AcceptedTemplates } from '../render/accepted-templates.ts';
 import { Renderer } from '../render/renderer.ts';
@@ -67,6 +68,7 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, io:
   const printError = io.complain ?? ((text: string) => void process.stderr.write(text));
   const environment = io.environment ?? process.env;
   const children = new SupervisedChildren();
+  let proxy: StandaloneProxy | undefined;
   try {
     if (argv[0] === 'status') {
       const { runStatus } = await import('./status-command.ts');
@@ -77,10 +79,17 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, io:
       print(formatUsage());
       return 0;
     }
-    if (settings.checkConfig) return (await checkConfiguration(settings, environment, print)) ? 0 : EXIT_FAILED;
+    const isPreview = settings.checkConfig || settings.stdout || settings.noop || settings.syncOnly;
+    proxy = settings.proxy && (await StandaloneProxy.create(settings.proxy, isPreview));
+    if (settings.checkConfig) {
+      const confDir = proxy?.confDir ?? settings.confDir;
+      return (await checkConfiguration({ ...settings, confDir }, environment, print)) ? 0 : EXIT_FAILED;
+    }
     // In daemon mode, wait indefinitely for DNS.
     const limitMs = settings.onetime ? settings.timeoutMs : Number.POSITIVE_INFINITY;
-    return await runSessions(await openSession(settings, limitMs, signal, io), argv, signal, io, children);
+    const session = await openSession(settings, limitMs, signal, io);
+    if (!isPreview) await proxy?.start(session.log, signal);
+    return await runSessions(session, argv, signal, io, { children, proxy });
   } catch (error) {
     if (error instanceof UsageError) {
       printError(`roster confd: ${error.message}\nRun roster confd --help for a list of flags.\n`);
@@ -91,6 +100,7 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, io:
     return EXIT_FAILED;
   } finally {
     await children.stopOrphans();
+    await proxy?.close();
   }
 }
 
@@ -125,7 +135,7 @@ async function runSessions(
   argv: readonly string[],
   signal: AbortSignal,
   io: ConfdIo,
-  children: SupervisedChildren,
+  processes: Processes,
 ): Promise<number> {
   let session = first;
   let next: Session | undefined;
@@ -158,7 +168,7 @@ async function runSessions(
     try {
       // Loaded on demand, because importing the metrics library takes longer than a small render.
       if (session.settings.listen !== undefined) monitor ??= new (await import('./monitor.ts')).Monitor();
-      const running = { ...session, children, accepted, stopping: signal, publisher };
+      const running = { ...session, ...processes, accepted, stopping: signal, publisher };
       const code = await runSession(running, AbortSignal.any([signal, restart.signal]), io, monitor);
       if (signal.aborted || next === undefined) return code;
     } finally {
@@ -173,9 +183,13 @@ async function runSessions(
   }
 }
 
-interface RunningSession extends Session {
-  /** Child processes outlive the session. */
+/** These outlive a session. */
+interface Processes {
   children: SupervisedChildren;
+  proxy: StandaloneProxy | undefined;
+}
+
+interface RunningSession extends Session, Processes {
   accepted: AcceptedTemplates;
   stopping: AbortSignal;
   publisher: Publisher | undefined;
@@ -265,13 +279,13 @@ function printFiles(files: ReadonlyMap<string, Uint8Array>, print: (bytes: Uint8
 }
 
 function createRenderer(
-  { settings, backends, keyFile, log, children, accepted, stopping, publisher }: RunningSession,
+  { settings, backends, keyFile, log, children, proxy, accepted, stopping, publisher }: RunningSession,
   io: ConfdIo,
   monitor: Monitor | undefined,
   show?: (dest: string, content: Uint8Array) => void,
 ): Renderer {
   const renderer = new Renderer(backends.open, {
-    confDir: settings.confDir,
+    confDir: proxy?.confDir ?? settings.confDir,
     templates: settings.templates,
     prefix: settings.prefix,
     prefixMode: settings.prefixMode,

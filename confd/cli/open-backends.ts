@@ -250,10 +250,13 @@ export async function openBackends(
   for (const kind of backends) opened.push(await open(kind));
   const merged: KeySourceFactory = (log, watch) =>
     new MergedKeySource(opened.map((source): KeySource => source(log, watch)));
+  const { routePolicy: policy, stateDir, certificateDir, noop, stdout } = settings;
+  const routing = { policy, stateDir, certificateDir, isPreview: noop || stdout };
   const services = store && {
     client: store,
     hold: buildHoldOptions(settings, 'services.json'),
     nodeName: settings.nodeName,
+    routing,
   };
   return { open: opened.length === 1 ? opened[0]! : merged, store, services, close: () => ownedClient?.close() };
 }

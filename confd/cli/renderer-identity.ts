@@ -3,24 +3,27 @@ import { createHash } from 'node:crypto';
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { Environment } from '../../lib/flags/environment.ts';
+import type { ProxyChoice } from '../proxies/standalone.ts';
 import type { TemplateFlag } from '../resources/template-flag.ts';
 
 interface Definitions {
   readonly confDir: string | undefined;
   readonly templates: readonly TemplateFlag[];
+  readonly proxy: ProxyChoice | undefined;
 }
 
 /** Stable across restarts. Two renderers never share a destination, whereas they may share a template. */
-export function formatIdentity({ confDir, templates }: Definitions): string {
+export function formatIdentity({ confDir, templates, proxy }: Definitions): string {
   const dests = templates.map(({ dest }) => dest).sort();
-  return [...(confDir === undefined ? [] : [resolve(confDir)]), ...dests].join('\0');
+  const main = proxy === undefined ? confDir && resolve(confDir) : `${proxy.name}:${proxy.httpPort}`;
+  return [...(main === undefined ? [] : [main]), ...dests].join('\0');
 }
 
-/** `given` is the value of --state-dir. With --template, each renderer gets its own subdirectory. */
+/** `given` is the value of --state-dir. With --template or --proxy, each renderer gets its own subdirectory. */
 export function chooseStateDir(given: string, definitions: Definitions, environment: Environment): string {
-  const { confDir, templates } = definitions;
+  const { confDir, templates, proxy } = definitions;
   const base = given || (confDir === undefined ? findUserStateDir(environment) : `${confDir}/.state`);
-  if (templates.length === 0) return base;
+  if (templates.length === 0 && proxy === undefined) return base;
   return join(base, createHash('sha256').update(formatIdentity(definitions)).digest('hex').slice(0, 16));
 }
 

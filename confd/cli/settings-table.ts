@@ -3,8 +3,9 @@ import { LOG_FORMATS, LOG_LEVELS } from '../../core/util/log-options.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { parseDuration } from '../../lib/flags/duration.ts';
 import { wrapWords } from '../../lib/flags/help.ts';
-import type { Flag } from '../../lib/flags/table.ts';
+import type { Flag, FlagTable } from '../../lib/flags/table.ts';
 import { choice, flag, list, literal } from '../../lib/flags/values.ts';
+import { defineProxyFlags, ROUTE_FLAGS } from '../proxies/flags.ts';
 
 export interface Setting<T> extends Flag<T> {
   /** The lowercase name in confd.toml, if it differs from the flag name. */
@@ -124,12 +125,25 @@ const FILE_AND_KEY_SETTINGS = {
   },
 };
 
+/** Gives each flag a name with underscores in confd.toml. */
+function withFileKeys<Table extends FlagTable>(flags: Table): Table {
+  const entries = Object.entries(flags).map(([name, each]) => [name, { ...each, key: name.replaceAll('-', '_') }]);
+  return Object.fromEntries(entries) as Table;
+}
+
+const ROUTE_SETTINGS = withFileKeys({
+  ...defineProxyFlags(
+    'run this proxy and make it serve the routes, instead of reading conf.d; implies --watch and --publish',
+  ),
+  ...ROUTE_FLAGS,
+});
+
 const OUTAGE_PROTECTION_SETTINGS = {
   'state-dir': {
     ...string(
       'DIR',
       'directory in which to save the last known service instances (default <confdir>/.state, or $STATE_DIRECTORY or ' +
-        '~/.local/state/roster/confd with only --template); --template uses a subdirectory',
+        '~/.local/state/roster/confd without one); --template and --proxy use a subdirectory',
     ),
     key: 'state_dir',
   },
@@ -213,6 +227,7 @@ const IGNORED_FLAGS: object = Object.fromEntries(
 export const SETTINGS = {
   ...OPERATION_SETTINGS,
   ...FILE_AND_KEY_SETTINGS,
+  ...ROUTE_SETTINGS,
   ...OUTAGE_PROTECTION_SETTINGS,
   ...KEY_SOURCE_SETTINGS,
   ...CREDENTIAL_SETTINGS,
@@ -222,6 +237,7 @@ export const SETTINGS = {
 export const SETTING_GROUPS: Readonly<Record<string, Readonly<Record<string, Setting<unknown>>>>> = {
   Operation: OPERATION_SETTINGS,
   'Files and keys': FILE_AND_KEY_SETTINGS,
+  Routes: ROUTE_SETTINGS,
   'Outage protection': OUTAGE_PROTECTION_SETTINGS,
   'Key sources': KEY_SOURCE_SETTINGS,
   Credentials: CREDENTIAL_SETTINGS,

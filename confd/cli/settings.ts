@@ -15,7 +15,10 @@ import {
 import type { Environment } from '../../lib/flags/environment.ts';
 import { mergeLayers, type ParsedFlags, readArgumentLayer, readEnvironmentLayer } from '../../lib/flags/table.ts';
 import { type ListenAddress, parseListenAddress } from '../../lib/http/address.ts';
+import type { RoutePolicy } from '../../model/routing-report.ts';
 import { normalizePath } from '../keys/scope.ts';
+import { checkProxyFlags, parseRoutePolicy } from '../proxies/flags.ts';
+import type { ProxyChoice } from '../proxies/standalone.ts';
 import { parseTemplateFlags, type TemplateFlag } from '../resources/template-flag.ts';
 import { chooseStateDir } from './renderer-identity.ts';
 import { readSettingsFile } from './settings-file.ts';
@@ -37,9 +40,12 @@ export interface Settings {
   keepStageFile: boolean;
   intervalMs: number;
   wait: { minMs: number; maxMs: number } | undefined;
-  /** Undefined if --template is given without --confdir. */
+  /** Undefined with --proxy, or if --template is given without --confdir. */
   confDir: string | undefined;
   templates: readonly TemplateFlag[];
+  proxy: ProxyChoice | undefined;
+  routePolicy: RoutePolicy;
+  certificateDir: string | undefined;
   prefix: string;
   prefixMode: 'replace' | 'join';
   /** The key sources. If several define the same key, the last one wins. */
@@ -100,7 +106,20 @@ function matchBackendOperand(word: string, earlier: readonly { name: string }[])
 }
 
 function findConfDir({ values, given }: Flags): string | undefined {
+  if (values.proxy !== '') return undefined;
   return values.template.length === 0 || given.has('confdir') ? values.confdir : undefined;
+}
+
+function readProxy({ values, given }: Flags): ProxyChoice | undefined {
+  checkProxyFlags(values, given);
+  const { proxy: name, 'proxy-http-port': httpPort, 'proxy-https-port': httpsPort } = values;
+  if (name === '') return undefined;
+  if (values.onetime && !values.stdout) {
+    throw new UsageError(
+      '--proxy keeps the proxy running; to print its configuration, use --stdout instead of --onetime',
+    );
+  }
+  return { name, httpPort, httpsPort };
 }
 
 async function readFlags(argv: readonly string[], environment: Environment): Promise<Flags> {
@@ -202,11 +221,12 @@ function listWarnings({ values, given }: Flags, backends: readonly BackendKind[]
   for (const [name, purpose] of Object.entries(IGNORED_SETTINGS)) {
     if (given.has(name)) warn(name, `: it only applies to ${purpose}`);
   }
+  if (values.proxy !== '' && given.has('confdir')) warn('confdir', ' with --proxy');
   if (values.file.length > 0 && !backends.includes('file')) warn('file', ' without --backend file');
   if (values.publish !== 'none') {
     if (!backends.includes('etcd')) warn('publish', ' without --backend etcdv3');
     if (values.onetime || values.stdout) warn('publish', ' with --onetime');
-  } else if (given.has('label')) warn('label', ' without --publish');
+  } else if (given.has('label') && values.proxy === '') warn('label', ' without --publish');
   return warnings;
 }
 
@@ -244,7 +264,8 @@ export async function readSettings(argv: readonly string[], environment: Environ
   const service = values.backend.find((name) => name !== 'file' && name !== 'env') ?? 'etcd';
   const templates = parseTemplateFlags(values.template, given.get('template') ?? '--template');
   const confDir = findConfDir(flags);
-  const watch = given.has('watch') ? values.watch : templates.length > 0;
+  const proxy = readProxy(flags);
+  const watch = given.has('watch') ? values.watch : templates.length > 0 || proxy !== undefined;
   return {
     onetime: values.onetime || values.stdout,
     watch,
@@ -255,6 +276,9 @@ export async function readSettings(argv: readonly string[], environment: Environ
     wait: values.wait,
     confDir,
     templates,
+    proxy,
+    routePolicy: parseRoutePolicy(values, given.get('assign-domain')),
+    certificateDir: values['certificate-dir'] || undefined,
     prefix: values.prefix,
     prefixMode: values['prefix-mode'],
     backends,
@@ -274,10 +298,10 @@ export async function readSettings(argv: readonly string[], environment: Environ
     timeoutMs: values.timeout,
     listen: values.listen || undefined,
     allowedHosts: values['allow-host'],
-    publish: values.publish,
+    publish: proxy === undefined || given.has('publish') ? values.publish : 'state',
     nodeName: values['node-name'] || hostname(),
     labels: readLabels(flags),
-    stateDir: chooseStateDir(values['state-dir'], { confDir, templates }, environment),
+    stateDir: chooseStateDir(values['state-dir'], { confDir, templates, proxy }, environment),
     maxHoldMs: given.has('max-hold') ? values['max-hold'] : undefined,
     holdProbes: !values['no-hold-probes'],
     logLevel: values['log-level'],

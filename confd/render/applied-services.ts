@@ -89,7 +89,7 @@ export class AppliedServices {
     // A service with no instances appears in the report only if the template requests it by name.
     const others = used.has(ALL_SERVICES) ? (catalog?.names() ?? []) : [];
     const hasInstances = (name: string): boolean =>
-      catalog!.listRecords(name).length + catalog!.listHeldIds(name).length > 0;
+      catalog!.listRecords(name).length + catalog!.listHeld(name).length > 0;
     for (const name of new Set([...used, ...others.filter(hasInstances)])) {
       const list = catalog?.isReady(name) ? this.#fromCatalog(catalog, name) : { address: '' };
       add(name, {

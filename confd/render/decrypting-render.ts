@@ -90,10 +90,16 @@ export class DecryptingRender {
   /** Throws if the template fails or reads a value that cannot be decrypted. */
   run(template: CompiledTemplate, names: NameCache, now: Date): FileContent {
     this.#decryptError = undefined;
-    const content = this.#tryRender(template, this.#reader, { names, now, services: this.services });
+    const content = this.#tryRender(template, this.#reader, {
+      names,
+      now,
+      services: this.services,
+      routes: this.services,
+    });
     const reader = this.#ciphertextReader;
     const services = reader && new ServiceReader(this.#catalog, reader, this.#resource.holds, false);
-    const sealed = reader && this.#tryRender(template, reader, { names: names.cached, now, services });
+    const sealed =
+      reader && this.#tryRender(template, reader, { names: names.cached, now, services, routes: services });
     if (content instanceof Error) throw this.#redactError(content, sealed);
     return {
       content,

@@ -25,6 +25,7 @@ export interface DescribedTemplate {
   readonly units: Iterable<DescribedUnit>;
   status(): readonly UnitStatus[];
   describeServices(): Partial<PublishedTemplate>;
+  describeRouting(): PublishedTemplate['routing'];
 }
 
 export interface DescribedReloads {
@@ -70,6 +71,7 @@ export function describeTemplate(
     prefixes: prefixes.map((scope) => scope || '/'),
     reads: summary,
     ...template.describeServices(),
+    routing: template.describeRouting(),
     state: error !== undefined ? 'failed' : isDone ? 'ok' : 'waiting',
     revision: findLatest(histories.map(({ revision }) => revision)),
     error: error && truncateText(`${error.stage}: ${error.message}`),

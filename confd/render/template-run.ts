@@ -115,6 +115,10 @@ export class TemplateRun {
     return this.#lastRender?.services.usedServices ?? new Set();
   }
 
+  get usesRoutes(): boolean {
+    return this.#lastRender?.services.usesRoutes ?? false;
+  }
+
   /** Services have their own watches, so their revision can be ahead of the keys. */
   get servicesRevision(): number {
     return this.#settings.catalog?.revisionOf(this.usedServices) ?? 0;

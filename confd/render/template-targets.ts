@@ -119,6 +119,11 @@ export class TemplateTargets implements KeyReader {
     return [{ resource: file, dest, state: error === undefined ? 'waiting' : 'failed', revision: 0, error }, ...units];
   }
 
+  describeRouting(): PublishedTemplate['routing'] {
+    const usesRoutes = [...this.#units.values()].some(({ wanted }) => wanted.run.usesRoutes);
+    return usesRoutes && !this.#settings.noop ? this.#settings.catalog?.routes.report : undefined;
+  }
+
   describeServices(): Partial<PublishedTemplate> {
     const applied = this.#settings.appliedServices;
     // A dry run applies nothing, so clients must not wait for it.

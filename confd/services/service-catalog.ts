@@ -15,8 +15,10 @@ import type { InstanceChange, SettleResult } from '../../model/holds/catalog-sta
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { InstanceFilter, InstanceList } from '../../model/holds/instance-list.ts';
 import type { CatalogInstance, TrackedInstance } from '../../model/holds/tracked-instance.ts';
+import { declaresRoutes } from '../../model/routes/claims.ts';
 import { isUsable } from '../../model/services/catalog.ts';
 import type { InstanceRecord } from '../../model/services/layout.ts';
+import { RouteCatalog, type RouteOptions } from '../routes/route-catalog.ts';
 import { ChangeThrottler } from './change-pacer.ts';
 import { findNameVariants, isVariant } from './name-variants.ts';
 import { NodeCatalog } from './node-catalog.ts';
@@ -35,6 +37,7 @@ export interface ServiceOrigin {
   readonly hold?: HoldOptions | undefined;
   /** The node that `node` returns without an argument. Default: the hostname. */
   readonly nodeName?: string | undefined;
+  readonly routing?: RouteOptions | undefined;
 }
 
 export interface CatalogListener {
@@ -49,6 +52,7 @@ export interface CatalogListener {
 export class ServiceCatalog {
   readonly nodes: NodeCatalog;
   readonly nodeName: string;
+  readonly routes: RouteCatalog;
   readonly #log: Logger;
   readonly #listener: CatalogListener;
   readonly #tracker: FreshnessTracker;
@@ -79,7 +83,11 @@ export class ServiceCatalog {
   #failFast = false;
   #hasWarned = false;
 
-  constructor({ client, hold = {}, nodeName = hostname() }: ServiceOrigin, log: Logger, listener: CatalogListener) {
+  constructor(
+    { client, hold = {}, nodeName = hostname(), routing = {} }: ServiceOrigin,
+    log: Logger,
+    listener: CatalogListener,
+  ) {
     this.nodeName = nodeName;
     this.#log = log;
     this.#listener = listener;
@@ -89,6 +97,7 @@ export class ServiceCatalog {
     this.#reader = new CatalogReader(hold, { client, tracker, log, mergesLayouts: true, onChange });
     void this.#reader.markRequested();
     this.#throttler = new ChangeThrottler((names) => listener.onChange(names));
+    this.routes = new RouteCatalog(this, routing, log, () => this.#throttler.add([ALL_SERVICES], true));
     this.#untaggedWarning = new UntaggedWarning((name) => this.listRecords(name), log);
     const onError = (error: RosterError): void => {
       if (this.#failFast && !this.#isLoaded) this.#failure = error;
@@ -175,6 +184,12 @@ export class ServiceCatalog {
     return createPermissionError(formatDirectory(LAYOUT_ROOTS.json, name), 'cannot read the tags and attributes');
   }
 
+  /** Throws if the routes are unknown. Treating them as absent would take every site down. */
+  checkRoutes(): void {
+    if (!this.hasDetails(ALL_SERVICES))
+      throw createPermissionError(formatDirectory(LAYOUT_ROOTS.json, ALL_SERVICES), 'cannot read the routes');
+  }
+
   hasDetails(name: string): boolean {
     return this.#findFeed(name)?.includes(LAYOUT_ROOTS.json) ?? false;
   }
@@ -201,7 +216,7 @@ export class ServiceCatalog {
   /** Resolves when all requested services are loaded, or when `signal` fires. */
   async load(signal: AbortSignal): Promise<void> {
     this.#loading ??= this.#reader.load(() => true).then(() => this.#publish(this.#reader.settle()));
-    await this.#loading;
+    await Promise.all([this.#loading, this.routes.load()]);
     if (this.#stop.signal.aborted) return;
     for (const name of this.#requestedServices) {
       if (this.#feeds.has(name)) continue;
@@ -223,14 +238,14 @@ export class ServiceCatalog {
     return [...new Set([...list.select(filter), ...lost])];
   }
 
-  /** Returns the IDs of the missing instances that any filter could select. */
-  listHeldIds(name: string): string[] {
+  /** Returns the missing instances that any filter could select. */
+  listHeld(name: string): CatalogInstance[] {
     const list = this.#findList(name);
     if (list === undefined) return [];
     const held = new Set<TrackedInstance>(list.held.filter(({ isHidden }) => !isHidden));
     const isKept = (id: string, tracked: TrackedInstance): boolean =>
       held.has(tracked) || (tracked.isUndecided && this.#isLost(list, id));
-    return [...list.instances].filter(([id, tracked]) => isKept(id, tracked)).map(([id]) => id);
+    return [...list.instances].filter(([id, tracked]) => isKept(id, tracked)).map(([, { view }]) => view);
   }
 
   /** Returns the raw store records, before merging. */
@@ -279,7 +294,7 @@ export class ServiceCatalog {
     this.#tracker.close();
     await this.#loading;
     for (const feed of this.#feeds.values()) feed.close();
-    await this.#reader.close();
+    await Promise.all([this.#reader.close(), this.routes.close()]);
   }
 
   get #isLoaded(): boolean {
@@ -378,6 +393,7 @@ export class ServiceCatalog {
     let isUrgent = changes.some(isRemoval);
     for (const list of lists) {
       const { name, instances } = list;
+      this.routes.invalidate(name);
       this.#listener.onImmediateChange(name);
       const serving = [...instances.values()].filter(({ isServing }) => isServing).length;
       if (!this.hasDetails(name) && [...instances.values()].some(hasAddressRecord))
@@ -395,7 +411,8 @@ export class ServiceCatalog {
   #updateSummary(list: InstanceList): boolean {
     const instances = this.select(list.name);
     const tags = [...new Set(instances.flatMap((instance) => instance.tags))].sort();
-    const entry = [tags, instances.every(({ held }) => held), this.#hidesDetails(list.name)];
+    const isRouted = instances.some(declaresRoutes);
+    const entry = [tags, instances.every(({ held }) => held), this.#hidesDetails(list.name), isRouted];
     const summary = instances.length === 0 ? undefined : JSON.stringify(entry);
     if (summary === this.#summaries.get(list.name)) return false;
     if (summary === undefined) this.#summaries.delete(list.name);
@@ -431,5 +448,6 @@ function isRemoval([before, after]: InstanceChange): boolean {
   if (after === undefined || !isUsable(after) || after.held || after.weight < before.weight) return true;
   const losesTag = before.tags.some((tag) => !after.tags.includes(tag));
   const losesAttribute = Object.entries(before.attrs).some(([name, value]) => after.attrs[name] !== value);
-  return before.ip !== after.ip || before.port !== after.port || losesTag || losesAttribute;
+  const changesRoutes = before.routes !== undefined && before.routes.join() !== after.routes?.join();
+  return before.ip !== after.ip || before.port !== after.port || losesTag || losesAttribute || changesRoutes;
 }

@@ -6,6 +6,7 @@
 import { formatDirectory, LAYOUT_ROOTS } from '../../client/catalog/catalog-feed.ts';
 import type { CatalogEntry } from '../../lib/go-template/catalog.ts';
 import { GoCallError } from '../../lib/go-template/errors.ts';
+import type { CertificateSet, RoutedSite, RouteSource } from '../../lib/go-template/routes.ts';
 import type { ServiceInstance, ServiceQuery, ServiceSource, ServiceSummary } from '../../lib/go-template/services.ts';
 import { compareText, sortText } from '../../lib/text/go-path.ts';
 import { resolveNodeName } from '../../model/fleet/catalog-node.ts';
@@ -20,7 +21,7 @@ import type { ServiceCatalog } from './service-catalog.ts';
 /** Returns the dependency key for a service. It ends with a slash, so it never collides with a key in the tree. */
 export const toDependencyKey = (name: string): string => formatDirectory(LAYOUT_ROOTS.address, name);
 
-export class ServiceReader implements ServiceSource {
+export class ServiceReader implements ServiceSource, RouteSource {
   /** The names that the render requested, plus {@link ALL_SERVICES} for `services`. */
   readonly usedServices = new Set<string>();
   /** IDs of the unusable instances returned to the render, keyed by service. */
@@ -41,6 +42,8 @@ export class ServiceReader implements ServiceSource {
   readonly #includeHeld: boolean;
   readonly #mayLoad: boolean;
   #isIncomplete = false;
+  #usesRoutes = false;
+  #sites: readonly RoutedSite[] | undefined;
 
   /** `keys` records the dependencies. If `mayLoad` is false, the render sees only services that are already loaded. */
   constructor(catalog: ServiceCatalog | undefined, keys: Reader, includeHeld: boolean, mayLoad = true) {
@@ -52,6 +55,10 @@ export class ServiceReader implements ServiceSource {
 
   get isIncomplete(): boolean {
     return this.#isIncomplete;
+  }
+
+  get usesRoutes(): boolean {
+    return this.#usesRoutes;
   }
 
   /** Like Consul, matches names and tags case-insensitively, but only if there is no exact match. */
@@ -114,6 +121,31 @@ export class ServiceReader implements ServiceSource {
       const tags = sortText([...new Set(instances.flatMap((instance) => instance.tags))]);
       return { name, tags, detailsError: catalog.findDetailsError(name) };
     });
+  }
+
+  sites(): readonly RoutedSite[] {
+    const catalog = this.#openRoutes();
+    if (catalog === undefined || this.#sites !== undefined) return this.#sites ?? [];
+    const { sites, services } = catalog.routes.read(this.#includeHeld);
+    for (const [name, heldIds] of services) {
+      this.#open(name);
+      for (const id of heldIds) addId(this.held, name, id);
+    }
+    this.#sites = sites;
+    return sites;
+  }
+
+  certificates(): CertificateSet | undefined {
+    return this.#openRoutes()?.routes.certificates;
+  }
+
+  #openRoutes(): ServiceCatalog | undefined {
+    this.#usesRoutes = true;
+    const isLoaded = this.#catalog?.routes.request();
+    const catalog = this.#open(ALL_SERVICES);
+    catalog?.checkRoutes();
+    this.#isIncomplete ||= !isLoaded;
+    return isLoaded ? catalog : undefined;
   }
 
   #noteListed(instances: readonly { name: string; id: string; state: string; held?: boolean }[]): void {

@@ -14,6 +14,7 @@ import { formatTime, printf } from './format-helpers.ts';
 import { checkNestingDepth } from './handlebars-nesting.ts';
 import { getRenderBudget, withBudget } from './render-budget.ts';
 import type { RenderInputs } from './render-inputs.ts';
+import { findCertificates, listSites } from './route-helpers.ts';
 import { listInstances, listServices } from './service-helpers.ts';
 import {
   contains,
@@ -146,6 +147,8 @@ const RENAMED_HELPERS: Readonly<Record<string, string>> = {
   has: 'has item',
   service: 'service instances',
   services: 'service names',
+  routes: 'routed sites',
+  certificates: 'certificate set',
 };
 /**
  * Internal name of the helper that starts each program. It charges the program's steps and literal text to the budget.
@@ -171,6 +174,8 @@ const arity: Readonly<Record<string, readonly [number, number]>> = {
   [INDEX_HELPER]: [2, Number.POSITIVE_INFINITY],
   has: [2, 2],
   services: [0, 0],
+  routes: [0, 0],
+  certificates: [0, 0],
   getv: [1, 2],
   set: [2, 2],
   var: [1, 2],
@@ -238,6 +243,19 @@ function wrapServicesHelper(helper: Handlebars.HelperDelegate): Handlebars.Helpe
   };
 }
 
+/** Below the top level, `{{#routes}}` is Handlebars' built-in block on a field, even if the field is missing. */
+function asTopLevelHelper(name: string, run: () => unknown): Handlebars.HelperDelegate {
+  const helper = asHelper(name, run);
+  return function (this: unknown, ...all: unknown[]): unknown {
+    const options = all.at(-1) as Options;
+    if (options.fn === undefined) return Reflect.apply(helper, undefined, all);
+    if (this === (options.data as { root: unknown }).root) return Reflect.apply(helper, this, all);
+    const isField = typeof this === 'object' && this !== null && Object.hasOwn(this, name);
+    const field = isField ? (this as Record<string, unknown>)[name] : undefined;
+    return environment.helpers.blockHelperMissing!.call(this, field, options);
+  };
+}
+
 /** Charges text to the budget before it is added to the output. */
 function chargeOutput(length: number): void {
   const render = requireActiveRender('template');
@@ -283,6 +301,10 @@ function createEnvironment(): typeof Handlebars {
     ),
     [RENAMED_HELPERS.services!]: wrapServicesHelper(
       asHelper('services', () => listServices(requireActiveRender('services').services)),
+    ),
+    [RENAMED_HELPERS.routes!]: asTopLevelHelper('routes', () => listSites(requireActiveRender('routes').routes)),
+    [RENAMED_HELPERS.certificates!]: asTopLevelHelper('certificates', () =>
+      findCertificates(requireActiveRender('certificates').routes),
     ),
   });
   return environment;
@@ -478,7 +500,7 @@ class Rewriter extends Handlebars.Visitor {
     const { original } = call.path as hbs.AST.PathExpression;
     if (!Object.hasOwn(RENAMED_HELPERS, original) || (original !== 'index' && this.#blockParams.includes(original)))
       return;
-    const isCall = call.params.length > 0 || (original === 'services' && call.type !== 'MustacheStatement');
+    const isCall = call.params.length > 0 || (arity[original]?.[1] === 0 && call.type !== 'MustacheStatement');
     if (isCall) call.path = createPath(RENAMED_HELPERS[original]!, call.loc);
   }
 }

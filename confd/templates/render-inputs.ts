@@ -1,4 +1,5 @@
 import type { NameLookups } from '../../lib/go-template/function.ts';
+import type { RouteSource } from '../../lib/go-template/routes.ts';
 import type { ServiceSource } from '../../lib/go-template/services.ts';
 import type { KeyPair } from '../keys/reader.ts';
 
@@ -6,6 +7,7 @@ import type { KeyPair } from '../keys/reader.ts';
 export interface RenderInputs {
   readonly names: NameLookups;
   readonly services?: ServiceSource | undefined;
+  readonly routes?: RouteSource | undefined;
   readonly now: Date;
   /** With `for_each`, this file's key-value pair, which is the template's initial context. */
   readonly item?: KeyPair | undefined;

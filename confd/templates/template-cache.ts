@@ -15,7 +15,7 @@ import { type CompiledTemplate, compileTemplate } from './template-engine.ts';
 export const PARTIALS_MAX = 100;
 const BYTE_ORDER_MARK = Buffer.from('\ufeff');
 const MISSING_FILE_STAMP = 'missing';
-const SERVICE_CALL = /\{\{[^{}]{0,200}\bservice\s/;
+const SERVICE_CALL = /\{\{[^{}]{0,200}(?:\bservice\s|\broutes\b)/;
 
 /** The content of a template and all of its dependencies. */
 class TemplateSources {

@@ -5,7 +5,8 @@ import type { GeneratedFile } from '../common/section.ts';
 import type { Example, FunctionGroup, Language, TemplateFunction } from './functions/function.ts';
 import { FUNCTION_GROUPS } from './functions/groups.ts';
 import { INSTANCE_FIELDS } from './instance-fields.ts';
-import { SAMPLE_HOST, SAMPLE_INSTANCES, SAMPLE_KEYS } from './sample.ts';
+import { formatRouteFields } from './route-fields.ts';
+import { SAMPLE_HOST, SAMPLE_INSTANCES, SAMPLE_KEYS, SAMPLE_ROUTES } from './sample.ts';
 
 const LANGUAGE_NAMES: Readonly<Record<Language, string>> = { go: 'Go', handlebars: 'Handlebars', ctmpl: '.ctmpl' };
 const LABEL_WIDTH = 'Handlebars: '.length;
@@ -119,6 +120,7 @@ function formatSample(): string[] {
     formatTable(['Key', 'Value'], keys),
     formatTable(['Service', 'Node', 'Endpoint', 'State', 'Tags', 'Zone'], instances),
     `- The host is \`${name}\`. Its interface \`${device.name}\` has the addresses ${device.IPv4} and ${device.IPv6}.
+- The \`web\` instances declare the route \`${SAMPLE_ROUTES.web}\`.
 - The only environment variable is \`${variable.name}=${variable.value}\`, and the keys last changed at ${time}.
 - \`${dns.name}\` resolves to ${dns.addresses.join(' and ')}. The SRV record \`${srv.name}\` points to its port ${srv.port}.
 - \`templates/${include.name}\` contains \`${include.text}\`.`,
@@ -147,6 +149,8 @@ export function formatTemplatePage(): GeneratedFile {
     '## Instance fields',
     formatInstanceFields(),
     WITHOUT_CATALOG,
+    '## Route fields',
+    formatRouteFields(),
     '## Nodes and the datacenter',
     NODES,
     '## Time methods',

@@ -20,6 +20,8 @@ export const SAMPLE_INSTANCES: readonly SampleInstance[] = [
   { name: 'db', node: 'host5', ip: '10.0.0.5', port: 5432, state: 'up', tags: [], attrs: {} },
 ];
 
+export const SAMPLE_ROUTES: Readonly<Record<string, string>> = { web: 'shop.example.com' };
+
 export const SAMPLE_HOST = {
   name: 'proxy1',
   time: '2025-03-14T09:30:00Z',

@@ -11,6 +11,7 @@ import { executeTemplate } from './execute-template.ts';
 import type { GoFunction } from './function.ts';
 import { include } from './include.ts';
 import { nodeFunctions } from './node-functions.ts';
+import { routeFunctions } from './route-functions.ts';
 import { scratch } from './scratch.ts';
 import { consulService, serviceFunctions } from './service-functions.ts';
 import { utilityFunctions } from './utility-functions.ts';
@@ -39,6 +40,7 @@ const consulAdditions: Functions = {
   ...consulHelpers,
   ...nodeFunctions,
   executeTemplate,
+  ...routeFunctions,
   scratch,
 };
 const consulDialect: Functions = {

@@ -1,6 +1,7 @@
 /** Types for template functions and the context they run in. */
 import type { ByteString } from '../../core/util/bytes.ts';
 import type { Budget } from './budget.ts';
+import type { RouteSource } from './routes.ts';
 import type { ServiceSource } from './services.ts';
 import type { GoValue } from './values.ts';
 
@@ -35,6 +36,7 @@ export interface RenderContext {
   readonly keys: KeySource;
   readonly names: NameLookups;
   readonly services?: ServiceSource | undefined;
+  readonly routes?: RouteSource | undefined;
   readonly budget: Budget;
   /** The result of `datetime`. */
   readonly now: Date;

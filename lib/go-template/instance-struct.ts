@@ -50,8 +50,21 @@ const CONSUL_FIELDS: FieldReaders<ServiceInstance> = {
 };
 
 const PRINTED_CONSUL_FIELDS = [
-  ...['Node', 'NodeID', 'NodeAddress', 'NodeTaggedAddresses', 'NodeMeta', 'ServiceMeta', 'Address'],
-  ...['ServiceTaggedAddresses', 'ID', 'Name', 'Tags', 'Checks', 'Status', 'Port', 'Weights'],
+  'Node',
+  'NodeID',
+  'NodeAddress',
+  'NodeTaggedAddresses',
+  'NodeMeta',
+  'ServiceMeta',
+  'Address',
+  'ServiceTaggedAddresses',
+  'ID',
+  'Name',
+  'Tags',
+  'Checks',
+  'Status',
+  'Port',
+  'Weights',
 ];
 
 export const toInstanceStruct = (instance: ServiceInstance): GoStruct =>

@@ -1,8 +1,9 @@
 /** The operator's view of the declared routes: what each renderer makes of them. Shown by the CLI and the console. */
 import { append, compareCodeUnits, compareNames, groupBy } from '../grouping.ts';
 import { InvalidRecord } from '../invalid-record.ts';
-import { collectClaims, type RoutedInstance, type RouteProblem } from '../routes/claims.ts';
+import { collectClaims, declaresRoutes, type RoutedInstance, type RouteProblem } from '../routes/claims.ts';
 import { formatRoute, parseRoute } from '../routes/route.ts';
+import { arrangeSites } from '../routes/sites.ts';
 import { buildRouteTable } from '../routes/table.ts';
 import type { RoutingReport } from '../routing-report.ts';
 import type { InstanceRecord } from '../services/layout.ts';
@@ -155,10 +156,7 @@ export function mayHaveRoutes(
 }
 
 function listRoutedInstances(records: RouteSources['records']): RoutedInstance[] {
-  // An instance with an unresolved host name has no address yet.
-  return records.flatMap(({ instance, created }) =>
-    instance.routes === undefined || instance.consul?.isUnresolved ? [] : { ...instance, created },
-  );
+  return records.flatMap(({ instance, created }) => (declaresRoutes(instance) ? { ...instance, created } : []));
 }
 
 /** Returns the states of the instances that make each declaration. */
@@ -187,8 +185,9 @@ function evaluateRouting(
     const route = parseRoute(text);
     return route instanceof InvalidRecord ? [] : { route, service };
   });
-  const { routes, problems } = buildRouteTable(claims, policy, retained);
-  const served = routes.map(({ route, service, instances, usable }): Finding => {
+  const table = buildRouteTable(claims, policy, retained);
+  const problems = [...table.problems, ...arrangeSites(table, policy).problems];
+  const served = table.routes.map(({ route, service, instances, usable }): Finding => {
     const state = usable.length > 0 ? 'active' : instances.length > 0 ? 'unavailable' : 'retained';
     return { route: formatRoute(route), service, state };
   });

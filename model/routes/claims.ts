@@ -39,6 +39,11 @@ export interface ServiceClaims {
   readonly problems: readonly RouteProblem[];
 }
 
+/** An instance whose host name is unresolved has no address yet. */
+export function declaresRoutes({ routes = [], consul }: Pick<Instance, 'routes' | 'consul'>): boolean {
+  return routes.length > 0 && !consul?.isUnresolved;
+}
+
 export function collectClaims(
   service: string,
   instances: Iterable<RoutedInstance>,
@@ -55,8 +60,7 @@ export function collectClaims(
       const text = formatRoute(route);
       const rejection = findRouteRejection(policy, service, route) ?? findInstanceRejection(policy, instance);
       if (rejection !== undefined) report(text, 'rejected', rejection);
-      else if (declared.has(text)) declared.get(text)!.instances.add(instance);
-      else declared.set(text, { route, instances: new Set([instance]) });
+      else declared.set(text, { route, instances: (declared.get(text)?.instances ?? new Set()).add(instance) });
     }
   }
   const claims = [...declared.values()].map(({ route, instances: declaring }): Claim => {

@@ -40,20 +40,21 @@ export function findAssignedDomain({ domains }: RoutePolicy, host: string): stri
   return candidates.find((domain) => Object.hasOwn(domains, domain));
 }
 
-/** Whether `service` may receive requests for `host`. */
-export function mayServeHost(policy: RoutePolicy, service: string, host: string): boolean {
+/** Returns the services that may receive requests for `host`, or undefined if all may. */
+export function findOwners(policy: RoutePolicy, host: string): readonly string[] | undefined {
   const domain = findAssignedDomain(policy, host);
-  return domain === undefined || policy.domains[domain]!.includes(service);
+  return domain === undefined ? undefined : policy.domains[domain];
 }
 
 /** Returns the reason that the policy rejects the route, or undefined if it allows it. */
 export function findRouteRejection(policy: RoutePolicy, service: string, { host }: Route): string | undefined {
   if (host === '' && !policy.allowHostless) return 'a route without a host requires --allow-hostless-routes';
-  if (mayServeHost(policy, service, host)) return undefined;
-  const domain = findAssignedDomain(policy, host)!;
+  const owners = findOwners(policy, host);
+  if (owners === undefined || owners.includes(service)) return undefined;
+  const domain = findAssignedDomain(policy, host);
   return domain === ANY_DOMAIN
-    ? '--domain does not assign this host to the service'
-    : `--domain assigns ${domain} to ${policy.domains[domain]!.join(', ') || 'no service'}`;
+    ? '--assign-domain does not give this host to the service'
+    : `${domain} is assigned to ${owners.join(', ') || 'no service'}`;
 }
 
 /** Returns the reason that the policy rejects an upstream address, or undefined if it allows it. */

@@ -35,7 +35,7 @@ export function parseRoute(text: string): Route | InvalidRecord {
   if (/^\w+:\/\//.test(target)) return new InvalidRecord('remove the scheme; a route matches both HTTP and HTTPS');
   if (/^[^/]*:\d+(?:\/|$)/.test(target)) return new InvalidRecord('remove the port; a route matches every port');
   if (target.includes(':')) return new InvalidRecord(`unknown option; the only option is ${STRIP_OPTION}`);
-  const [, hostText = '', pathText = ''] = /^([^/]*)(.*)$/s.exec(target)!;
+  const [, hostText = '', pathText = ''] = /^([^/]*)(.*)$/s.exec(target) ?? [];
   const host = hostText === '' ? '' : parseHost(hostText);
   if (host instanceof InvalidRecord) return host;
   const path = parsePath(pathText);

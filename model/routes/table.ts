@@ -1,13 +1,14 @@
 /** Decides which service gets each route. Renderers and `rosterctl` reach the same result from the same records. */
-import { compareCodeUnits, groupBy } from '../grouping.ts';
+import { compareCodeUnits } from '../grouping.ts';
 import type { RoutePolicy } from '../routing-report.ts';
 import type { Claim, RouteProblem, ServiceClaims } from './claims.ts';
 import { admitFairly, type Demand } from './fair-share.ts';
 import { findAssignedDomain, findRouteRejection } from './policy.ts';
 import { formatRoute, formatRouteKey, type Route } from './route.ts';
+import { estimateShares } from './upstream.ts';
 
 /**
- * Keeps a render within its step limit, whatever the instances declare. A route costs {@link ROUTE_COST}, plus one for
+ * Keeps a render within its step limit, whatever the instances declare. A route costs {@link ROUTE_COST}, plus about one for
  * each usable instance.
  */
 export const TABLE_COST_MAX = 60_000;
@@ -34,9 +35,11 @@ export function buildRouteTable(
   const problems = all.flatMap((each) => each.problems);
   const claims = all.flatMap((each) => each.claims);
   const winners = new Map<string, Claim>();
-  for (const [key, [winner, ...losers]] of groupBy(rankClaims(claims), ({ route }) => formatRouteKey(route))) {
-    winners.set(key, winner!);
-    for (const loser of losers) problems.push(describeProblem(loser, 'conflict', describeConflict(winner!, loser)));
+  for (const claim of rankClaims(claims)) {
+    const key = formatRouteKey(claim.route);
+    const winner = winners.get(key);
+    if (winner === undefined) winners.set(key, claim);
+    else problems.push(describeProblem(claim, 'conflict', describeConflict(winner, claim)));
   }
   for (const { route, service } of retained) {
     const key = formatRouteKey(route);
@@ -76,7 +79,7 @@ function describeConflict(winner: Claim, loser: Claim): string {
 
 export function toDemand({ route, service, usable }: Claim, policy: RoutePolicy): Demand {
   const isPreferred = findAssignedDomain(policy, route.host) !== undefined;
-  return { service, cost: ROUTE_COST + usable.length, isPreferred };
+  return { service, cost: ROUTE_COST + estimateShares(usable), isPreferred };
 }
 
 export function describeProblem({ route, service }: Claim, kind: RouteProblem['kind'], reason: string): RouteProblem {

@@ -272,6 +272,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   'server/programs/setup': ['lib/host', 'server/storage', 'server/config', 'lib/flags', 'core'],
   'server/programs/tls': ['server/programs/setup', 'server/transport/tls', 'lib/flags', 'core'],
   'server/programs/init': [
+    'confd/proxies',
     'lib/host/log.ts',
     'server/storage/disk',
     'server/programs/setup',
@@ -402,7 +403,9 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   // Events that the renderer emits while it runs.
   'confd/events.ts': [],
   'confd/keys': ['model', 'client', 'lib/formats', 'lib/text', 'lib/host', 'core/wire', 'core/util', 'core/errors.ts'],
+  'confd/routes': ['model', 'lib/go-template', 'lib/host', 'core/util'],
   'confd/services': [
+    'confd/routes',
     'confd/keys',
     'model',
     'client',
@@ -415,6 +418,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   ],
   'confd/templates': ['confd/keys', 'lib/go-template', 'lib/text', 'lib/host', 'core/util'],
   'confd/reload': ['confd/events.ts', 'lib/host', 'lib/process'],
+  'confd/proxies': ['confd/reload', 'model', 'lib/flags', 'lib/host', 'core/util'],
   'confd/resources': [
     'confd/reload',
     'confd/templates',

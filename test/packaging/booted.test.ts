@@ -80,6 +80,18 @@ systemctl start proxy
 echo 'error_log /var/log/nginx/checked.log; events {}' > /etc/nginx/checked.conf
 systemd-run --unit checked --service-type forking nginx -c /etc/nginx/checked.conf`;
 
+/** Routes to the store itself, which is the only HTTP server at hand. */
+const ROUTES_SCRIPT = `systemctl stop checked
+rm /etc/confd/conf.d/*
+cat > /etc/roster/services.d/web.toml <<'END'
+[[service]]
+name = "store"
+ip = "127.0.0.1"
+port = 2379
+routes = ["store.localhost/v:strip"]
+END
+systemctl start roster`;
+
 const canRun = BootedSystemd.findSkipReason() === undefined && (TIER !== 'soak' || findDownload('npm') !== undefined);
 
 describe.skipIf(!canRun)('systemd units', () => {
@@ -145,6 +157,24 @@ describe.skipIf(!canRun)('systemd units', () => {
     await systemd.run('systemctl stop roster-registrator');
     expect(await readCreateRevision()).toBeUndefined();
     await systemd.run('systemctl stop roster');
+  });
+
+  it('serve a route through each packaged proxy after roster init', async (context) => {
+    requirePeers(context, 'nginx', 'haproxy', 'caddy', 'curl');
+    await systemd.run(ROUTES_SCRIPT);
+    await systemd.run('roster init agent --endpoints 127.0.0.1 --no-docker --now');
+    for (const proxy of ['nginx', 'haproxy', 'caddy']) {
+      const init = `roster init renderer --proxy ${proxy} --allow-loopback --now`;
+      await systemd.run(`systemctl start ${proxy}`);
+      if (proxy !== 'nginx') await expect(systemd.run(init)).rejects.toThrow(`/etc/${proxy}/`);
+      expect(await systemd.run(proxy === 'nginx' ? init : `${init} --force`)).toContain('started roster-confd');
+      const request = () => systemd.run('curl --silent http://store.localhost/v/version || true');
+      await expect.poll(request, POLL_OPTIONS).toContain('etcdserver');
+      const list = `${process.execPath} /opt/program/project/node_modules/rosterd/dist/ctl/main.js route list`;
+      await expect.poll(() => systemd.run(list), POLL_OPTIONS).toMatch(/1\/1 +active/);
+      await systemd.run(`systemctl stop roster-confd ${proxy}`);
+    }
+    await systemd.run(`systemctl stop ${UNITS.join(' ')}; rm /etc/confd/conf.d/routes.toml`);
   });
 
   it('become ready without koffi', async () => {

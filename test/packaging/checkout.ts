@@ -15,7 +15,14 @@ export async function copyCheckout(directory: string): Promise<void> {
 /** Copies the runtime files to where `npm install` would put them. Much faster than packing and installing. */
 export async function copyInstallation(project: string): Promise<void> {
   const copy = (path: string, to: string) => cp(join(PACKAGE_ROOT, path), join(to, path), { recursive: true });
-  for (const path of ['package.json', 'dist/server/main.js', 'dist/chunks', 'dist/threads', 'dist/console'])
+  for (const path of [
+    'package.json',
+    'dist/server/main.js',
+    'dist/ctl/main.js',
+    'dist/chunks',
+    'dist/threads',
+    'dist/console',
+  ])
     await copy(path, join(project, 'node_modules/rosterd'));
   const { packages } = JSON.parse(await readFile(join(PACKAGE_ROOT, 'package-lock.json'), 'utf8'));
   for (const [path, { dev }] of Object.entries<{ dev?: boolean }>(packages))

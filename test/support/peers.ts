@@ -10,6 +10,8 @@ const DEBIAN_PACKAGES = {
   etcdctl: 'etcd-client',
   nginx: 'nginx',
   haproxy: 'haproxy',
+  caddy: 'caddy',
+  openssl: 'openssl',
   'redis-server': 'redis-server',
   dockerd: 'docker.io',
   docker: 'docker.io',

@@ -5,6 +5,7 @@ import { FORMATTING, QUOTING } from './formatting.ts';
 import type { FunctionGroup } from './function.ts';
 import { DNS, HOST } from './host.ts';
 import { LOGIC, STRUCTURE } from './logic.ts';
+import { ROUTES } from './routes.ts';
 import { CONSUL_KEYS, KEYS, SERVICES } from './store.ts';
 import { PATTERNS, STRINGS } from './strings.ts';
 
@@ -13,6 +14,7 @@ export const FUNCTION_GROUPS: readonly FunctionGroup[] = [
   KEYS,
   CONSUL_KEYS,
   SERVICES,
+  ROUTES,
   STRINGS,
   PATTERNS,
   FORMATTING,

@@ -1,31 +1,58 @@
 /** `roster init agent|renderer|backup`: connects a packaged service to a cluster. */
 import { resolve } from 'node:path';
 import { UsageError } from '../../../core/util/usage-error.ts';
-import { type FlagTable, parseFlags } from '../../../lib/flags/table.ts';
+import { type FlagTable, type FlagValues, parseFlags } from '../../../lib/flags/table.ts';
 import { flag, list } from '../../../lib/flags/values.ts';
 import { toEndpointUrl } from '../setup/addresses.ts';
 import { checkBundle, resolveBundleFiles } from '../setup/bundle.ts';
-import { grantFileOwnership, SERVICES, serviceFlags } from '../setup/services.ts';
+import { grantFileOwnership, SERVICES, serviceFlags, startService } from '../setup/services.ts';
 import { SettingsFile } from '../setup/settings-file.ts';
+import { rendererFlags, setRoutingVariables, writeProxyFiles } from './proxy.ts';
 
 const SERVICES_DIR = '/etc/roster/services.d';
+const CONFIGURED_VARIABLE = /^(?:ETCDCTL_ENDPOINTS|CONFD_NODE|CONFD_PUBLISH)$/;
 
 export const clientFlags = {
   endpoints: list('addresses or URLs of the members'),
   'no-docker': flag(false, `make the agent register only the services in ${SERVICES_DIR}`),
+  now: flag(false, 'also enable the service, and start or restart it'),
 } as const satisfies FlagTable;
 
 export async function initClient(role: 'agent' | 'renderer' | 'backup', args: readonly string[]): Promise<string> {
-  const { values } = parseFlags({ ...clientFlags, ...serviceFlags }, args, {});
-  if (values.endpoints.length === 0) throw new UsageError(`roster init ${role} requires --endpoints`);
+  const flags = parseFlags({ ...clientFlags, ...rendererFlags, ...serviceFlags }, args, {});
+  const { values, given } = flags;
+  const rendererFlag = Object.keys(rendererFlags).find((name) => given.has(name));
+  if (rendererFlag !== undefined && role !== 'renderer') {
+    throw new UsageError(`--${rendererFlag} applies only to roster init renderer`);
+  }
+  // Routing can be added to a renderer that is already connected, or that uses the local member.
+  if (values.endpoints.length === 0 && (rendererFlag === undefined || values.tls !== '')) {
+    throw new UsageError(`roster init ${role} requires --endpoints`);
+  }
+  if (values.now && values.output !== '') throw new UsageError('--now cannot be combined with --output');
   if (values['no-docker'] && role !== 'agent') throw new UsageError('--no-docker applies only to roster init agent');
-  const tls = values.tls === '' ? undefined : resolveBundleFiles(values.tls);
-  const endpoints = values.endpoints.map((endpoint) => toEndpointUrl(endpoint, tls !== undefined)).join(',');
-  if (tls !== undefined) checkBundle(values.tls, 'client');
   const service = SERVICES[role];
   const file = new SettingsFile(resolve(values.output || service.settings));
+  const wasConfigured = Object.keys(file.variables).some((name) => CONFIGURED_VARIABLE.test(name));
+  const tlsFiles = values.endpoints.length > 0 ? setConnection(file, values) : [];
+  if (role === 'agent') setSources(file, values['no-docker']);
+  if (role === 'renderer') setRoutingVariables(file, flags);
+  const isPackaged = values.output === '';
+  if (isPackaged) grantFileOwnership(service, tlsFiles);
+  const lines = writeProxyFiles(file, flags);
+  await file.save();
+  const written = [`wrote ${file.path}`, ...lines].map((line) => `${line}\n`).join('');
+  if (values.now) return `${written}${startService(service)}`;
+  const start = `systemctl ${wasConfigured ? 'restart' : 'enable --now'} ${service.unit}`;
+  return `${written}${isPackaged ? `\nTo apply the settings:\n  ${start}\n` : ''}`;
+}
+
+/** Returns the TLS files that the service must be able to read. */
+function setConnection(file: SettingsFile, values: FlagValues<typeof clientFlags & typeof serviceFlags>): string[] {
+  const tls = values.tls === '' ? undefined : resolveBundleFiles(values.tls);
+  const endpoints = values.endpoints.map((endpoint) => toEndpointUrl(endpoint, tls !== undefined)).join(',');
   if (tls === undefined) file.rejectTlsRemoval();
-  const wasConfigured = Object.keys(file.variables).some((name) => /^(?:ETCDCTL_ENDPOINTS|CONFD_NODE)$/.test(name));
+  else checkBundle(values.tls, 'client');
   file.set(
     {
       ETCDCTL_ENDPOINTS: endpoints,
@@ -40,12 +67,7 @@ export async function initClient(role: 'agent' | 'renderer' | 'backup', args: re
     },
     values,
   );
-  if (role === 'agent') setSources(file, values['no-docker']);
-  const isPackaged = values.output === '';
-  if (isPackaged) grantFileOwnership(service, Object.values(tls ?? {}));
-  await file.save();
-  const start = `systemctl ${wasConfigured ? 'restart' : 'enable --now'} ${service.unit}`;
-  return `wrote ${file.path}\n${isPackaged ? `\nTo apply the settings:\n  ${start}\n` : ''}`;
+  return Object.values(tls ?? {});
 }
 
 function setSources(file: SettingsFile, noDocker: boolean): void {

@@ -5,11 +5,13 @@ import { memberFlags } from '../setup/member-setup.ts';
 import { serviceFlags } from '../setup/services.ts';
 import { clientFlags, initClient } from './client.ts';
 import { initMember } from './member.ts';
+import { rendererFlags } from './proxy.ts';
 import { initStandaloneUnit, type Prompt, standaloneUnitFlags } from './standalone-unit.ts';
 
 export const INIT_HELP = `usage: roster init member [flags]
        roster init agent --endpoints LIST [flags]
        roster init renderer --endpoints LIST [flags]
+       roster init renderer --proxy nginx|haproxy|caddy [flags]
        roster init backup --endpoints LIST [flags]
 
 Configures a packaged service in /etc/default, keeping unrelated settings, and
@@ -29,6 +31,9 @@ ${describeFlags(Object.fromEntries(Object.entries(memberFlags).filter(([name]) =
 Flags for the other services:
 ${describeFlags(clientFlags)}
 
+Flags for the renderer:
+${describeFlags(rendererFlags)}
+
 Without a subcommand, generates a YAML file and a separate unit for a member
 without TLS. In a terminal, prompts for the members unless --name, --address,
 or --members is set.
@@ -43,7 +48,7 @@ export async function runInit(args: readonly string[], ask?: Prompt): Promise<st
   const [role = '-', ...rest] = args;
   if (role === 'member') return initMember(rest);
   if (role === 'agent' || role === 'renderer' || role === 'backup') return initClient(role, rest);
-  const needsRole = args.some((arg) => /^--?(?:tls|endpoints|output)(?:=|$)/.test(arg));
+  const needsRole = args.some((arg) => /^--?(?:tls|endpoints|output|proxy)(?:=|$)/.test(arg));
   if (role.startsWith('-') && !needsRole) return initStandaloneUnit(args, ask);
   throw new UsageError('expected member, agent, renderer or backup after roster init');
 }

@@ -33,6 +33,8 @@ export const serviceFlags = {
   force: flag(false, 'replace conflicting settings'),
 } as const satisfies FlagTable;
 
+const START_MS_MAX = 30_000;
+
 /** Paths hidden by `ProtectHome=` and `PrivateTmp=`. */
 const HIDDEN_PATHS = /^\/(?:home|root|run\/user|tmp|var\/tmp)\//;
 
@@ -127,6 +129,20 @@ export function checkMemberUnit(): void {
   throw setupError(
     `${LOCAL_MEMBER_UNIT} uses --config-file and would ignore ${SERVICES.member.settings}; remove it and run systemctl daemon-reload to use the packaged unit`,
   );
+}
+
+/** Returns the line to print. Throws a RosterError unless the service reports that it is ready. */
+export function startService({ unit }: Service): string {
+  systemctl('enable', unit);
+  // The units wait for the cluster indefinitely, and systemd keeps starting them after this timeout.
+  const { status, stderr, error } = spawnSync('systemctl', ['restart', unit], {
+    encoding: 'utf8',
+    timeout: START_MS_MAX,
+  });
+  if (status === 0) return `started ${unit}\n`;
+  const problem =
+    error === undefined ? `failed to start: ${stderr.trim()}` : `is not ready after ${START_MS_MAX / 1_000} s`;
+  throw setupError(`the settings are saved, but ${unit} ${problem}\nSee: journalctl -u ${unit}`, error);
 }
 
 export function systemctl(...args: string[]): string {

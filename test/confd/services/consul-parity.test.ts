@@ -20,8 +20,20 @@ const INSTANCE_COUNT = 11;
 /** Ten `serfHealth` checks, one for each native instance, two for maintenance and three that are registered. */
 const CHECK_COUNT = 19;
 const INSTANCE_FIELDS = [
-  ...['Node', 'NodeID', 'NodeAddress', 'NodeTaggedAddresses', 'NodeMeta', 'ServiceMeta', 'Address'],
-  ...['ServiceTaggedAddresses', 'ID', 'Name', 'Tags', 'Status', 'Port', 'Weights'],
+  'Node',
+  'NodeID',
+  'NodeAddress',
+  'NodeTaggedAddresses',
+  'NodeMeta',
+  'ServiceMeta',
+  'Address',
+  'ServiceTaggedAddresses',
+  'ID',
+  'Name',
+  'Tags',
+  'Status',
+  'Port',
+  'Weights',
 ];
 
 let store: RunningStore;
@@ -37,8 +49,14 @@ const get = async (path: string) => JSON.parse((await agents[0]!.ask('GET', `/v1
 
 async function startAgent(hostname: string, ip: string, nodeMeta: Record<string, string>): Promise<Agent> {
   const agent = await startApiAgent({
-    ...{ endpoint: store.endpoint, layouts: [parseLayout('address'), parseLayout('json')], enableDiscovery: true },
-    ...{ hostname, address: [{ kind: 'ip', ip }], nodeMeta, datacenter: 'eu', isConsulServer: hostname === 'h2' },
+    endpoint: store.endpoint,
+    layouts: [parseLayout('address'), parseLayout('json')],
+    enableDiscovery: true,
+    hostname,
+    address: [{ kind: 'ip', ip }],
+    nodeMeta,
+    datacenter: 'eu',
+    isConsulServer: hostname === 'h2',
     allowLoopback: true,
   });
   agents.push(agent);
@@ -71,15 +89,16 @@ beforeAll(async () => {
   await register(h3, 'on-paused-node', 85);
   await put(h3, 'agent/maintenance?enable=true');
   await put(h1, 'catalog/register', {
-    ...{
-      Node: 'rds',
-      Address: 'db.example.com',
-      NodeMeta: { external: 'true' },
-      TaggedAddresses: { wan: '127.0.4.1' },
-    },
+    Node: 'rds',
+    Address: 'db.example.com',
+    NodeMeta: { external: 'true' },
+    TaggedAddresses: { wan: '127.0.4.1' },
     Service: { Service: 'web', ID: 'external', Address: '127.0.4.2', Port: 86 },
     Check: {
-      ...{ CheckID: 'ping', Name: 'Ping', Status: 'passing', ServiceID: 'external' },
+      CheckID: 'ping',
+      Name: 'Ping',
+      Status: 'passing',
+      ServiceID: 'external',
       Definition: { http: 'http://127.0.4.2/', Interval: '10s', Header: { Accept: ['a', 'b'] }, TLSSkipVerify: true },
     },
   });
@@ -133,18 +152,35 @@ it('shows the instances, nodes and datacenter of the Consul API', async () => {
   expect(instances).toHaveLength(INSTANCE_COUNT);
   for (const { Node, Service, Checks } of entries) {
     expect(instances.find(({ ID }: { ID: string }) => ID === Service.ID)).toEqual({
-      ...{ Node: Node.Node, NodeID: Node.ID, NodeAddress: Node.Address, NodeMeta: Node.Meta },
-      ...{ NodeTaggedAddresses: Node.TaggedAddresses, ServiceTaggedAddresses: Service.TaggedAddresses },
-      ...{ ID: Service.ID, Name: Service.Service, Address: Service.Address, Port: Service.Port },
-      ...{ Tags: Service.Tags.toSorted(), ServiceMeta: Service.Meta, Weights: Service.Weights },
+      Node: Node.Node,
+      NodeID: Node.ID,
+      NodeAddress: Node.Address,
+      NodeMeta: Node.Meta,
+      NodeTaggedAddresses: Node.TaggedAddresses,
+      ServiceTaggedAddresses: Service.TaggedAddresses,
+      ID: Service.ID,
+      Name: Service.Service,
+      Address: Service.Address,
+      Port: Service.Port,
+      Tags: Service.Tags.toSorted(),
+      ServiceMeta: Service.Meta,
+      Weights: Service.Weights,
       Checks: Checks.map((check: object) => ({ ...check, ExposedPort: 0, Definition: expect.any(Object) })),
       Status: expect.any(String),
     });
   }
   expect(Object.fromEntries(instances.map(({ ID, Status }: Record<string, string>) => [ID, Status]))).toEqual({
-    ...{ full: 'passing', named: 'passing', warning: 'warning', critical: 'critical', external: 'passing' },
-    ...{ paused: 'maintenance', 'on-paused-node': 'maintenance' },
-    ...{ 'native-0': 'passing', 'native-1': 'critical', 'native-2': 'passing', 'native-3': 'critical' },
+    full: 'passing',
+    named: 'passing',
+    warning: 'warning',
+    critical: 'critical',
+    external: 'passing',
+    paused: 'maintenance',
+    'on-paused-node': 'maintenance',
+    'native-0': 'passing',
+    'native-1': 'critical',
+    'native-2': 'passing',
+    'native-3': 'critical',
   });
   const served = await get('catalog/nodes');
   expect(served).toMatchObject(NODES.toSorted((a, b) => a.localeCompare(b)).map((Node) => ({ Node })));

@@ -3,6 +3,7 @@ import os from 'node:os';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { KeyTree } from '../../../confd/keys/key-tree.ts';
 import { Reader } from '../../../confd/keys/reader.ts';
+import { RouteCatalog } from '../../../confd/routes/route-catalog.ts';
 import type { ServiceCatalog } from '../../../confd/services/service-catalog.ts';
 import { ServiceReader } from '../../../confd/services/service-reader.ts';
 import { listHelperNames } from '../../../confd/templates/handlebars.ts';
@@ -10,11 +11,12 @@ import { compileTemplate } from '../../../confd/templates/template-engine.ts';
 import type { Language } from '../../../docgen/templates/functions/function.ts';
 import { FUNCTION_GROUPS } from '../../../docgen/templates/functions/groups.ts';
 import { INSTANCE_FIELDS } from '../../../docgen/templates/instance-fields.ts';
-import { SAMPLE_HOST, SAMPLE_INSTANCES, SAMPLE_KEYS } from '../../../docgen/templates/sample.ts';
+import { SAMPLE_HOST, SAMPLE_INSTANCES, SAMPLE_KEYS, SAMPLE_ROUTES } from '../../../docgen/templates/sample.ts';
 import { consulVariants } from '../../../lib/go-template/consul-helpers.ts';
 import { DIALECTS } from '../../../lib/go-template/dialects.ts';
 import type { NameLookups } from '../../../lib/go-template/function.ts';
 import { METHODS } from '../../../lib/go-template/scratch.ts';
+import { silentLogger } from '../../../lib/host/log.ts';
 import { KnownNodes } from '../../../model/fleet/known-nodes.ts';
 import { formatDefaultId } from '../../../model/services/instance.ts';
 
@@ -41,6 +43,7 @@ const instances = SAMPLE_INSTANCES.map((instance) => ({
   addresses: {},
   created: 1,
   modified: 1,
+  routes: [SAMPLE_ROUTES[instance.name] ?? []].flat(),
 }));
 const catalog = {
   nodes: { known: new KnownNodes() },
@@ -48,11 +51,17 @@ const catalog = {
   isLeased: () => true,
   request: () => true,
   checkFilter: () => {},
+  checkRoutes: () => {},
+  listHeld: () => [],
   findDetailsError: () => undefined,
   names: () => [...new Set(instances.map(({ name }) => name))],
   select: (name: string, filter = (_instance: object) => true) =>
     instances.filter((instance) => instance.name === name && filter(instance)),
 } as unknown as ServiceCatalog;
+const routes = new RouteCatalog(catalog, {}, silentLogger, () => {});
+Object.assign(catalog, { routes });
+routes.request();
+await routes.load();
 const names: NameLookups = {
   addresses: (name) => (name === dns.name ? dns.addresses : []),
   services: (name) => (name === srv.name ? [srv] : []),
@@ -64,8 +73,9 @@ function render(language: Language, template: string): string {
   const keys = new Reader(tree, '', ['']);
   const engine = language === 'handlebars' ? 'handlebars' : 'go';
   const included = new Map([[include.name, Buffer.from(include.text)]]);
+  const services = new ServiceReader(catalog, keys, true);
   return compileTemplate(`example.${language}`, Buffer.from(template), engine, {}, included)
-    .render(keys, { names, services: new ServiceReader(catalog, keys, true), now: new Date(SAMPLE_HOST.time) })
+    .render(keys, { names, services, routes: services, now: new Date(SAMPLE_HOST.time) })
     .toString();
 }
 

@@ -1,0 +1,88 @@
+import { join } from 'node:path';
+import { shell } from '../../core/util/shell-words.ts';
+import { DOT_SEGMENT, formatResource, HEADER, type ProxyOptions, type ProxySetup } from './setup.ts';
+
+export const resolveAdminSocket = (runDir: string): string => join(runDir, 'admin.sock');
+
+/** On its own, a configuration without sites. */
+export function formatGlobalOptions(
+  { httpPort, httpsPort }: Pick<ProxyOptions, 'httpPort' | 'httpsPort'>,
+  runDir: string | undefined,
+): string {
+  const admin = runDir === undefined ? '' : `\tadmin unix/${resolveAdminSocket(runDir)}\n`;
+  return `{
+${admin}\thttp_port ${httpPort}
+\thttps_port ${httpsPort}
+\tauto_https disable_redirects
+\tskip_install_trust
+}
+`;
+}
+
+function formatTemplate(options: ProxyOptions): string {
+  return `${HEADER}
+${formatGlobalOptions(options, options.standalone?.runDir)}
+{{/* Caddy obtains a certificate for each host in this list. */ -}}
+http://
+{{- range routes}}{{if .Host}}{{$host := .Host}}{{range .Routes}}{{if not .Inherited}},
+https://{{$host}}{{break}}{{end}}{{end}}{{end}}{{end}} {
+	@dot_segment vars_regexp {http.request.uri} (?i)^[^?]*${DOT_SEGMENT}(/|%2f|[?]|$)
+	route {
+		respond @dot_segment 400
+		request_header X-Real-IP {remote_host}
+		request_header -X-Forwarded-Prefix
+		request_header -X-Forwarded-Port
+		request_header -Forwarded
+{{- range $site, $_ := routes}}
+
+		@site{{$site}} header_regexp Host (?i)^{{.Pattern}}[.]?(:[0-9]*)?$
+		route @site{{$site}} {
+{{- range $route, $_ := .Routes}}
+			@path{{$route}} path_regexp ^{{.Pattern}}(/|$)
+			route @path{{$route}} {
+{{- if .Pattern}}
+{{- /* The route matched the decoded path with its slashes merged. The raw path must match too. */}}
+				@ambiguous not vars_regexp {http.request.uri} ^{{.Pattern}}(/|[?]|$)
+				respond @ambiguous 400
+{{- end}}
+{{- if .Strip}}
+				uri path_regexp ^{{.Pattern}}/? /
+				request_header X-Forwarded-Prefix {{.Path}}
+{{- end}}
+{{- if .Servers}}
+				reverse_proxy {{.WeightedEndpoints}} {
+					lb_try_duration 4s
+					lb_try_interval 10ms
+					fail_duration 2s
+					max_fails 3
+					transport http {
+						dial_timeout 1s
+						response_header_timeout 60s
+					}
+				}
+{{- else}}
+				respond 503
+{{- end}}
+			}
+{{- end}}
+			respond 404
+		}
+{{- end}}
+		respond 404
+	}
+}
+`;
+}
+
+export function setUpCaddy(options: ProxyOptions): ProxySetup {
+  const { runDir = '/etc/caddy', program = 'caddy' } = options.standalone ?? {};
+  const dest = join(runDir, 'Caddyfile');
+  const resource = formatResource(dest, {
+    // `caddy validate` would create a certificate authority in the renderer's home directory.
+    check_cmd: `${shell`${program}`} adapt --adapter caddyfile --config {{src}} > /dev/null`,
+    reload_cmd: [program, 'reload', '--config', '{{dest}}'],
+    confirm_reload: 'status',
+    rollback: true,
+  });
+  return { dest, resource, template: formatTemplate(options) };
+}

@@ -1,0 +1,54 @@
+/** The routing flags that `roster confd` and `roster init renderer` share. */
+import { UsageError } from '../../core/util/usage-error.ts';
+import type { FlagTable, FlagValues } from '../../lib/flags/table.ts';
+import { choice, flag, integer, list, literal } from '../../lib/flags/values.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
+import { parseDomains } from '../../model/routes/policy.ts';
+import type { RoutePolicy } from '../../model/routing-report.ts';
+import { PROXY_NAMES, type ProxyName } from './proxies.ts';
+
+/** These become part of the generated template. */
+export function defineProxyFlags(help: string) {
+  return {
+    proxy: choice<ProxyName | ''>('', PROXY_NAMES, help),
+    'proxy-http-port': { ...integer(80, 1, 65_535, 'HTTP port for --proxy (default 80)'), takes: 'PORT' },
+    'proxy-https-port': { ...integer(443, 1, 65_535, 'HTTPS port for --proxy (default 443)'), takes: 'PORT' },
+  } as const satisfies FlagTable;
+}
+
+/** These affect the `routes` and `certificates` functions in any template. */
+export const ROUTE_FLAGS = {
+  'assign-domain': {
+    ...list(''),
+    takes: 'DOMAIN=SERVICE[,...]',
+    help: 'route DOMAIN and its subdomains only to these services; * stands for all other domains; repeatable',
+    repeatable: true,
+  },
+  'allow-hostless-routes': flag(false, 'serve routes without a host, which match requests for any host'),
+  'allow-loopback': flag(false, 'route to loopback addresses, which any registration can then reach on this host'),
+  'certificate-dir': {
+    ...literal('', 'directory with the PEM certificates and keys that nginx and HAProxy use for HTTPS'),
+    takes: 'DIR',
+  },
+} as const satisfies FlagTable;
+
+/** `source` names the flag or variable that set the domains. Throws a UsageError. */
+export function parseRoutePolicy(values: FlagValues<typeof ROUTE_FLAGS>, source = '--assign-domain'): RoutePolicy {
+  const domains = parseDomains(values['assign-domain']);
+  if (domains instanceof InvalidRecord) throw new UsageError(`${source}: ${domains.reason}`);
+  return { domains, allowHostless: values['allow-hostless-routes'], allowLoopback: values['allow-loopback'] };
+}
+
+/** Throws a UsageError if a flag would silently have no effect. */
+export function checkProxyFlags(
+  values: FlagValues<ReturnType<typeof defineProxyFlags> & typeof ROUTE_FLAGS>,
+  given: ReadonlyMap<string, string>,
+): void {
+  const port = given.get('proxy-http-port') ?? given.get('proxy-https-port');
+  if (values.proxy === '' && port !== undefined) throw new UsageError(`${port} requires --proxy`);
+  if (values['proxy-http-port'] === values['proxy-https-port'])
+    throw new UsageError('--proxy-http-port and --proxy-https-port must differ');
+  if (values.proxy === 'caddy' && values['certificate-dir'] !== '') {
+    throw new UsageError(`${given.get('certificate-dir')} does not apply to Caddy, which obtains its own certificates`);
+  }
+}

@@ -1,0 +1,157 @@
+/** Derives a renderer's routes from its instances. Does nothing until a template asks for them. */
+import { join } from 'node:path';
+import type { CertificateSet, RoutedSite } from '../../lib/go-template/routes.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import type { InstanceFilter } from '../../model/holds/instance-list.ts';
+import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
+import {
+  type Claim,
+  collectClaims,
+  declaresRoutes,
+  type RouteProblem,
+  type ServiceClaims,
+} from '../../model/routes/claims.ts';
+import { DEFAULT_POLICY } from '../../model/routes/policy.ts';
+import { formatRoute, INSTANCE_ROUTES_MAX } from '../../model/routes/route.ts';
+import { arrangeSites } from '../../model/routes/sites.ts';
+import { buildRouteTable, type RouteTable } from '../../model/routes/table.ts';
+import { REPORTED_ITEMS_MAX, type RoutePolicy, type RoutingReport } from '../../model/routing-report.ts';
+import { CertificateStore } from './certificates/certificate-store.ts';
+import { ProblemLog } from './problem-log.ts';
+import { RouteMemory } from './route-memory.ts';
+import { toSiteView } from './site-view.ts';
+
+export interface RouteOptions {
+  readonly policy?: RoutePolicy;
+  /** Holds the remembered routes and the validated certificates. */
+  readonly stateDir?: string;
+  readonly certificateDir?: string | undefined;
+  /** Set if nothing may be written. */
+  readonly isPreview?: boolean;
+}
+
+/** The part of the service catalog that routes need. */
+export interface InstanceSource {
+  names(): string[];
+  select(name: string, filter?: InstanceFilter): CatalogInstance[];
+  /** Includes the instances that only some filters select. */
+  listHeld(name: string): CatalogInstance[];
+}
+
+export interface ServedRoutes {
+  readonly sites: readonly RoutedSite[];
+  /** The services that declare routes, each with the IDs of the held instances that receive traffic. */
+  readonly services: ReadonlyMap<string, readonly string[]>;
+}
+
+export class RouteCatalog {
+  readonly #source: InstanceSource;
+  readonly #policy: RoutePolicy;
+  readonly #memory: RouteMemory;
+  readonly #certificates: CertificateStore | undefined;
+  readonly #problemLog: ProblemLog<RouteProblem>;
+  /** Cached per service until it changes. */
+  readonly #claims = new Map<string, ServiceClaims>();
+  #summary: Pick<RoutingReport, 'retained' | 'held'> = { retained: [], held: [] };
+  #status: 'unused' | 'requested' | 'loaded' = 'unused';
+  #loading: Promise<void> | undefined;
+
+  /** `onChange` is called when the routes change although no instance has. */
+  constructor(source: InstanceSource, options: RouteOptions, log: Logger, onChange: () => void) {
+    const { policy = DEFAULT_POLICY, stateDir, certificateDir, isPreview = false } = options;
+    this.#source = source;
+    this.#policy = policy;
+    this.#memory = new RouteMemory(stateDir && !isPreview ? join(stateDir, 'routes.json') : undefined, log, onChange);
+    this.#problemLog = new ProblemLog(log, 'a declared route is not served');
+    if (stateDir === undefined || certificateDir === undefined) return;
+    const paths = { source: certificateDir, copies: join(stateDir, 'certificates') };
+    this.#certificates = new CertificateStore(paths, { isPreview, log, onChange });
+  }
+
+  get report(): RoutingReport {
+    const certificateProblems = this.#certificates?.problems.slice(0, REPORTED_ITEMS_MAX) ?? [];
+    return { policy: this.#policy, ...this.#summary, certificateProblems };
+  }
+
+  get certificates(): CertificateSet | undefined {
+    return this.#certificates?.summary;
+  }
+
+  /** Returns false if {@link load} has to run first. */
+  request(): boolean {
+    if (this.#status === 'unused') this.#status = 'requested';
+    return this.#status === 'loaded';
+  }
+
+  async load(): Promise<void> {
+    if (this.#status === 'unused') return;
+    this.#loading ??= Promise.all([this.#memory.load(), this.#certificates?.start()]).then(() => {
+      this.#status = 'loaded';
+    });
+    await this.#loading;
+  }
+
+  invalidate(name: string): void {
+    this.#claims.delete(name);
+  }
+
+  read(includeHeld: boolean): ServedRoutes {
+    const names = this.#source.names();
+    const full = this.#buildTable(names.map((name) => this.#getClaims(name)));
+    this.#memory.update(full.routes);
+    const table = includeHeld ? full : this.#buildTable(names.map((name) => this.#collect(name, [])));
+    this.#summary = summarize(table);
+    const { sites, problems } = arrangeSites(table, this.#policy);
+    this.#problemLog.update([...full.problems, ...problems]);
+    const services = new Map(names.filter((name) => isRouted(this.#getClaims(name))).map(withoutHeld));
+    for (const { service, usable } of table.routes)
+      for (const { id, held } of usable) if (held) services.get(service)!.push(id);
+    return { sites: sites.map((site) => toSiteView(site, (host) => this.#certificates?.find(host))), services };
+  }
+
+  async close(): Promise<void> {
+    await this.#loading;
+    await Promise.all([this.#memory.close(), this.#certificates?.close()]);
+  }
+
+  #buildTable(claims: readonly ServiceClaims[]): RouteTable {
+    return buildRouteTable(claims, this.#policy, this.#memory.list());
+  }
+
+  #getClaims(name: string): ServiceClaims {
+    const claims = this.#claims.get(name) ?? this.#collect(name, this.#selectHeld(name));
+    this.#claims.set(name, claims);
+    return claims;
+  }
+
+  #collect(name: string, held: readonly CatalogInstance[]): ServiceClaims {
+    const registered = this.#source.select(name).filter((instance) => !instance.held);
+    const instances = [...registered, ...held].filter(declaresRoutes);
+    return collectClaims(name, instances, this.#policy);
+  }
+
+  /** A route is a filter, so an instance can be held for one of its routes and replaced in another. */
+  #selectHeld(name: string): CatalogInstance[] {
+    const listRoutes = ({ routes = [] }: CatalogInstance): string[] => routes.slice(0, INSTANCE_ROUTES_MAX);
+    return [...new Set(this.#source.listHeld(name).flatMap(listRoutes))].flatMap((route) =>
+      this.#source
+        .select(name, ({ routes }) => routes?.includes(route) ?? false)
+        .filter(({ held }) => held)
+        .map((instance) => ({ ...instance, routes: [route] })),
+    );
+  }
+}
+
+/** Returns the parts of the table that cannot be derived from the store. */
+function summarize({ routes }: RouteTable): Pick<RoutingReport, 'retained' | 'held'> {
+  const identify = ({ route, service }: Claim) => ({ route: formatRoute(route), service });
+  const held = routes.flatMap((claim) => {
+    const count = claim.usable.filter((instance) => instance.held).length;
+    return count === 0 ? [] : { ...identify(claim), count };
+  });
+  const retained = routes.filter(({ instances }) => instances.length === 0).map(identify);
+  return { retained: retained.slice(0, REPORTED_ITEMS_MAX), held: held.slice(0, REPORTED_ITEMS_MAX) };
+}
+
+const isRouted = ({ claims, problems }: ServiceClaims): boolean => claims.length + problems.length > 0;
+const withoutHeld = (name: string): [string, string[]] => [name, []];

@@ -1,0 +1,88 @@
+/** Remembers each route for an hour after its last instance has left, also across restarts. */
+import { readFile } from 'node:fs/promises';
+import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
+import { replaceStateFile } from '../../lib/host/replace-file.ts';
+import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
+import { isObject, isString, parseObjectOrEmpty } from '../../model/json.ts';
+import type { Claim } from '../../model/routes/claims.ts';
+import { formatRoute, formatRouteKey, parseRoute } from '../../model/routes/route.ts';
+import type { RetainedRoute } from '../../model/routes/table.ts';
+
+export const RETENTION_MS = 3_600_000;
+
+interface RememberedRoute extends RetainedRoute {
+  /** When the last instance left, in Unix milliseconds. */
+  readonly leftMs: number | undefined;
+}
+
+export class RouteMemory {
+  readonly #path: string | undefined;
+  readonly #log: Logger;
+  readonly #expiry: ScheduledTask;
+  readonly #saver = new ScheduledTask(() => this.#save());
+  #routes = new Map<string, RememberedRoute>();
+  #savedText = '';
+  #hasFailed = false;
+
+  /** Without a `path`, nothing is saved. */
+  constructor(path: string | undefined, log: Logger, onExpiry: () => void) {
+    this.#path = path;
+    this.#log = log;
+    this.#expiry = new ScheduledTask(onExpiry, { unref: true });
+  }
+
+  /** Never rejects. Without its file, the renderer only forgets the routes that have no instances. */
+  async load(): Promise<void> {
+    this.#savedText = this.#path === undefined ? '' : await readFile(this.#path, 'utf8').catch(() => '');
+    const { routes } = parseObjectOrEmpty(this.#savedText);
+    for (const { route: text, service, leftMs } of Array.isArray(routes) ? routes.filter(isObject) : []) {
+      const route = parseRoute(isString(text) ? text : '');
+      if (route instanceof InvalidRecord || !isString(service)) continue;
+      // The clock may have been set back.
+      const clamped = typeof leftMs === 'number' ? Math.min(leftMs, Date.now()) : undefined;
+      this.#routes.set(formatRouteKey(route), { route, service, leftMs: clamped });
+    }
+  }
+
+  /** The routes that had instances within the last hour. */
+  list(): RetainedRoute[] {
+    const nowMs = Date.now();
+    return [...this.#routes.values()].filter(({ leftMs = nowMs }) => nowMs - leftMs < RETENTION_MS);
+  }
+
+  /** Replaces the memory with the routes of a table, whose limit therefore bounds it. */
+  update(claims: readonly Claim[]): void {
+    const nowMs = Date.now();
+    const previous = this.#routes;
+    this.#routes = new Map();
+    for (const { route, service, instances } of claims) {
+      const key = formatRouteKey(route);
+      const leftMs = instances.length > 0 ? undefined : (previous.get(key)?.leftMs ?? nowMs);
+      this.#routes.set(key, { route, service, leftMs });
+      if (leftMs !== undefined) this.#expiry.runIn(leftMs + RETENTION_MS - nowMs);
+    }
+    this.#saver.runNow();
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#expiry.close(), this.#saver.close()]);
+    if (this.#routes.size > 0) await this.#save();
+  }
+
+  async #save(): Promise<void> {
+    if (this.#path === undefined) return;
+    const routes = [...this.#routes.values()].map((each) => ({ ...each, route: formatRoute(each.route) }));
+    const text = `${JSON.stringify({ format: 1, routes })}\n`;
+    if (text === this.#savedText) return;
+    try {
+      await replaceStateFile(this.#path, text);
+      this.#savedText = text;
+      this.#hasFailed = false;
+    } catch (error) {
+      const message = 'cannot save the routes, so a restart will forget those without instances; check --state-dir';
+      if (!this.#hasFailed) this.#log.warn({ reason: toErrorMessage(error) }, message);
+      this.#hasFailed = true;
+    }
+  }
+}

@@ -1,0 +1,49 @@
+/** Converts sites to the data that templates see. */
+import type { RoutedSite, SiteRoute } from '../../lib/go-template/routes.ts';
+import type { Claim } from '../../model/routes/claims.ts';
+import type { Site } from '../../model/routes/sites.ts';
+import { formatUpstreamName, listServers, repeatByWeight } from '../../model/routes/upstream.ts';
+
+/** Claims are reused until their service changes. */
+const views = new WeakMap<Claim, SiteRoute>();
+
+/** A character class needs no backslash, which each proxy would quote differently. */
+const escapeDots = (text: string): string => text.replaceAll('.', '[.]');
+
+function formatHostPattern({ kind, host }: Site): string {
+  if (kind === 'any') return '.*';
+  return kind === 'subdomains' ? `.+${escapeDots(`.${host}`)}` : escapeDots(host).replace('*', '[^.]+');
+}
+
+function toRouteView(claim: Claim): SiteRoute {
+  const { route, service, usable } = claim;
+  const cached = views.get(claim);
+  if (cached !== undefined) return cached;
+  const servers = listServers(usable);
+  const view = {
+    path: route.path || '/',
+    pattern: escapeDots(route.path),
+    strip: route.strip,
+    service,
+    upstream: formatUpstreamName(route),
+    inherited: false,
+    servers,
+    weightedEndpoints: repeatByWeight(servers).join(' '),
+  };
+  views.set(claim, view);
+  return view;
+}
+
+export function toSiteView(site: Site, findCertificate: (host: string) => string | undefined): RoutedSite {
+  const host = site.kind === 'subdomains' ? '' : site.host;
+  return {
+    host,
+    pattern: formatHostPattern(site),
+    exact: site.kind === 'exact',
+    certificate: findCertificate(host) ?? '',
+    routes: [
+      ...site.own.map(toRouteView),
+      ...site.inherited.map((claim) => ({ ...toRouteView(claim), inherited: true })),
+    ],
+  };
+}

@@ -1,0 +1,45 @@
+/** The data of the `routes` and `certificates` functions. Shared by both template languages. */
+
+export type RouteServer = {
+  readonly name: string;
+  readonly endpoint: string;
+  readonly ip: string;
+  readonly port: number;
+  readonly weight: number;
+};
+
+export type SiteRoute = {
+  readonly path: string;
+  readonly pattern: string;
+  readonly strip: boolean;
+  readonly service: string;
+  readonly upstream: string;
+  readonly inherited: boolean;
+  readonly servers: readonly RouteServer[];
+  readonly weightedEndpoints: string;
+};
+
+export type RoutedSite = {
+  readonly host: string;
+  readonly pattern: string;
+  readonly exact: boolean;
+  readonly certificate: string;
+  readonly routes: readonly SiteRoute[];
+};
+
+export type CertificateSet = {
+  readonly directory: string;
+  readonly digest: string;
+};
+
+export interface RouteSource {
+  /** In matching order. */
+  sites(): readonly RoutedSite[];
+  /** Undefined if there is no usable certificate. */
+  certificates(): CertificateSet | undefined;
+}
+
+/** The steps that converting the sites is charged. */
+export function countRouteSteps(sites: readonly RoutedSite[]): number {
+  return sites.flatMap(({ routes }) => routes).reduce((steps, { servers }) => steps + 4 + servers.length, 0);
+}

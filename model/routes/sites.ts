@@ -1,0 +1,89 @@
+/**
+ * Arranges a route table for proxies that first select a site by the request's host, and then never leave it. A site
+ * therefore repeats the wildcard and hostless routes that its own routes do not cover.
+ */
+import { compareCodeUnits, groupBy } from '../grouping.ts';
+import type { RoutePolicy } from '../routing-report.ts';
+import type { Claim, RouteProblem } from './claims.ts';
+import { admitFairly } from './fair-share.ts';
+import { ANY_DOMAIN, findOwners } from './policy.ts';
+import { isWildcard, isWithinPath } from './route.ts';
+import { describeProblem, type RouteTable, toDemand } from './table.ts';
+
+/** Like the table's own limit, for the repeated routes. */
+export const INHERITED_COST_MAX = 30_000;
+
+/** In matching order. `subdomains` matches at any depth, and only keeps hostless routes out of an assigned domain. */
+const SITE_KINDS = ['exact', 'wildcard', 'subdomains', 'any'] as const;
+
+export interface Site {
+  readonly kind: (typeof SITE_KINDS)[number];
+  /** As in a route. For `subdomains`, the parent domain. */
+  readonly host: string;
+  /** Longest path first. */
+  readonly own: readonly Claim[];
+  /** Tried in order after `own`. */
+  readonly inherited: readonly Claim[];
+}
+
+type RoutesByHost = ReadonlyMap<string, readonly Claim[]>;
+
+/** Returns the sites in matching order, and the routes that could not be repeated. */
+export function arrangeSites({ routes }: RouteTable, policy: RoutePolicy): { sites: Site[]; problems: RouteProblem[] } {
+  const longestFirst = routes.toSorted((a, b) => b.route.path.length - a.route.path.length);
+  const byHost = groupBy(longestFirst, ({ route }) => route.host);
+  const sites = [...[...byHost.keys()].map((host) => createSite(host, byHost)), ...createGuards(byHost, policy)];
+  sites.sort(compareSites);
+  const copies = new Map<Claim, number>();
+  for (const site of sites)
+    for (const claim of listInheritable(site, byHost, policy)) copies.set(claim, (copies.get(claim) ?? 0) + 1);
+  const admitted = admitFairly([...copies.keys()], INHERITED_COST_MAX, (claim) => {
+    const demand = toDemand(claim, policy);
+    return { ...demand, cost: demand.cost * (copies.get(claim) ?? 0) };
+  });
+  return {
+    sites: sites.map((site) => ({
+      ...site,
+      inherited: listInheritable(site, byHost, policy).filter((claim) => admitted.has(claim)),
+    })),
+    problems: [...copies.keys()]
+      .filter((claim) => !admitted.has(claim))
+      .map((claim) =>
+        describeProblem(claim, 'limit', 'too many hosts would inherit it, so hosts with their own routes do not'),
+      ),
+  };
+}
+
+function createSite(host: string, byHost: RoutesByHost): Site {
+  const kind = host === '' ? 'any' : isWildcard(host) ? 'wildcard' : 'exact';
+  return { kind, host, own: byHost.get(host) ?? [], inherited: [] };
+}
+
+/** Without a site of its own, an assigned domain's requests would reach other services' broader routes. */
+function createGuards(byHost: RoutesByHost, { domains }: RoutePolicy): Site[] {
+  return Object.keys(domains)
+    .filter((domain) => domain !== ANY_DOMAIN)
+    .flatMap((domain) => {
+      const isExposed = !byHost.has(domain) && (byHost.has('') || byHost.has(toWildcard(domain)));
+      const exact = createSite(domain, byHost);
+      const subdomains: Site = { ...exact, kind: 'subdomains', own: [] };
+      return [...(isExposed ? [exact] : []), ...(byHost.has('') ? [subdomains] : [])];
+    });
+}
+
+function listInheritable({ kind, host, own }: Site, byHost: RoutesByHost, policy: RoutePolicy): Claim[] {
+  if (kind === 'any' || own.at(-1)?.route.path === '') return [];
+  const broader = [...((kind === 'exact' && byHost.get(toWildcard(host))) || []), ...(byHost.get('') ?? [])];
+  const owners = findOwners(policy, host);
+  return broader.filter(
+    ({ route, service }) =>
+      (owners?.includes(service) ?? true) && !own.some((claim) => isWithinPath(claim.route.path, route.path)),
+  );
+}
+
+const toWildcard = (host: string): string => host.replace(/^[^.]+/, '*');
+
+function compareSites(a: Site, b: Site): number {
+  const bySpecificity = a.kind === 'subdomains' && b.kind === 'subdomains' ? b.host.length - a.host.length : 0;
+  return SITE_KINDS.indexOf(a.kind) - SITE_KINDS.indexOf(b.kind) || bySpecificity || compareCodeUnits(a.host, b.host);
+}

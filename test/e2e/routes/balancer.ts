@@ -1,0 +1,184 @@
+/** A store, a renderer that runs a real proxy, and services that describe the requests they receive. */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises';
+import { createServer, request as httpRequest, type IncomingHttpHeaders, type Server } from 'node:http';
+import { request as httpsRequest, type RequestOptions } from 'node:https';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'vitest';
+import { WebSocketServer } from 'ws';
+import { Client } from '../../../client/etcd/client.ts';
+import { put } from '../../../client/kv/txn.ts';
+import type { ProxyName } from '../../../confd/proxies/proxies.ts';
+import { PUBLISHED_PREFIX, type PublishedTemplate, parsePublishedTemplate } from '../../../model/renderer-report.ts';
+import { freePort } from '../../support/ports.ts';
+import { type RunningRoster, rosterMain, startRoster } from '../../support/roster.ts';
+
+export interface Reply {
+  readonly status: number;
+  readonly service?: string;
+  readonly port?: number;
+  readonly url?: string;
+  readonly headers?: IncomingHttpHeaders;
+}
+
+export type Fields = Readonly<Record<string, unknown>>;
+
+export const eventually = <T>(read: () => T) => expect.poll(read, { interval: 20, timeout: 60_000 });
+
+export class Balancer {
+  readonly proxy: ProxyName;
+  directory!: string;
+  httpPort!: number;
+  httpsPort!: number;
+  client!: Client;
+  store!: RunningRoster;
+  log = '';
+  #renderer: ChildProcess | undefined;
+  readonly #servers: Server[] = [];
+  readonly #portsByService = new Map<string, number>();
+  #generation = 0;
+  #ownsStore = false;
+
+  constructor(proxy: ProxyName) {
+    this.proxy = proxy;
+  }
+
+  get certificateDir(): string {
+    return join(this.directory, 'certificates');
+  }
+
+  /** Several balancers can share a store, which the caller then stops. */
+  async open(shared?: RunningRoster): Promise<void> {
+    this.directory = await mkdtemp(join(tmpdir(), 'roster-routes-'));
+    await mkdir(this.certificateDir);
+    [this.httpPort, this.httpsPort, this.store] = [await freePort(), await freePort(), shared ?? (await startRoster())];
+    this.#ownsStore = shared === undefined;
+    this.client = new Client({ endpoints: [this.store.endpoint] });
+  }
+
+  /** Restarts the renderer and its proxy. Unless `keepState` is set, they remember nothing. */
+  async start(flags: readonly string[] = [], keepState = false): Promise<void> {
+    await this.#stopRenderer();
+    const stateDir = join(this.directory, 'state');
+    if (!keepState) await rm(stateDir, { recursive: true, force: true });
+    const settings = {
+      proxy: this.proxy,
+      node: this.store.endpoint,
+      'node-name': this.proxy,
+      'state-dir': stateDir,
+      'proxy-http-port': this.httpPort,
+      'proxy-https-port': this.httpsPort,
+      'allow-loopback': true,
+      ...(this.proxy !== 'caddy' && { 'certificate-dir': this.certificateDir }),
+    };
+    const args = ['confd', ...Object.entries(settings).map(([name, value]) => `--${name}=${value}`), ...flags];
+    // Caddy keeps its CA under HOME. The dead proxy keeps it from contacting a public one.
+    const env = { PATH: process.env.PATH, HOME: this.directory, HTTPS_PROXY: 'http://127.0.0.1:1', TMPDIR: tmpdir() };
+    this.#renderer = spawn(process.execPath, [rosterMain, ...args], { env, stdio: ['ignore', 'ignore', 'pipe'] });
+    this.#renderer.stderr!.on('data', (chunk) => {
+      this.log = `${this.log}${chunk}`.slice(-100_000);
+    });
+    await this.applied();
+  }
+
+  /** Starts another instance's server, and returns its port. */
+  async listen(service: string): Promise<number> {
+    const server = createServer(({ url, headers, socket }, response) => {
+      response.end(JSON.stringify({ service, port: socket.localPort, url, headers, peer: socket.remotePort }));
+    });
+    new WebSocketServer({ server }).on('connection', (socket, { url }) => {
+      socket.on('message', (message: Buffer) => socket.send(`${service} ${url} ${message.toString()}`));
+    });
+    this.#servers.push(server.listen(0, '127.0.0.1'));
+    await once(server, 'listening');
+    return (server.address() as AddressInfo).port;
+  }
+
+  /** Returns the record of an instance that uses the service's shared server. */
+  async describe(service: string, routes: unknown, fields: Fields = {}): Promise<string> {
+    if (!this.#portsByService.has(service)) this.#portsByService.set(service, await this.listen(service));
+    return JSON.stringify({ ip: '127.0.0.1', port: this.#portsByService.get(service), routes, ...fields });
+  }
+
+  /** `key` is `<service>/<id>`. */
+  async register(key: string, routes: readonly string[], fields: Fields = {}): Promise<void> {
+    await this.client.put(`/catalog/${key}`, await this.describe(key.split('/')[0]!, routes, fields));
+  }
+
+  /** Keyed like {@link register}. */
+  async putAll(records: readonly (readonly [key: string, value: string])[]): Promise<void> {
+    for (let at = 0; at < records.length; at += 50) {
+      const batch = records.slice(at, at + 50);
+      await this.client.txn({ success: batch.map(([key, value]) => put(`/catalog/${key}`, Buffer.from(value))) });
+    }
+  }
+
+  async clear(): Promise<void> {
+    await this.#stopRenderer();
+    await this.client.delete('/catalog/', { prefix: true });
+  }
+
+  /** Waits until the renderer confirms that the proxy serves everything that was written before. */
+  async applied(): Promise<void> {
+    // A truncated report lists the services that changed last, or that were listed last.
+    const name = `zz-${this.proxy}-${++this.#generation}`;
+    await this.client.put(`/catalog/${name}/1`, JSON.stringify({ ip: '10.0.0.1', port: 80 }));
+    const describeState = async (): Promise<unknown> => {
+      const { state, error, services, reloadConfirmed } = (await this.readReport()) ?? {};
+      return (
+        (state === 'ok' && reloadConfirmed && Boolean(services?.[name]?.json)) ||
+        `${state} ${error}\n${this.log.slice(-3_000)}`
+      );
+    };
+    await eventually(describeState).toBe(true);
+  }
+
+  async readReport(): Promise<PublishedTemplate | undefined> {
+    const { kvs } = await this.client.getPrefix(`${PUBLISHED_PREFIX}${this.proxy}/`);
+    return kvs[0] && parsePublishedTemplate(Buffer.from(kvs[0].value).toString());
+  }
+
+  async readFile(): Promise<string> {
+    return readFile((await this.readReport())!.dest!, 'utf8');
+  }
+
+  /** Sends `url` unchanged, on a new connection. With `ca`, uses HTTPS. */
+  fetch(host: string, url = '/', options: RequestOptions = {}): Promise<Reply> {
+    const isTls = options.ca !== undefined;
+    const target = { host: '127.0.0.1', port: isTls ? this.httpsPort : this.httpPort, path: url, agent: false };
+    const all = { ...target, ...options, servername: host, headers: { host, ...options.headers } };
+    return new Promise((resolve, reject) => {
+      const call = (isTls ? httpsRequest : httpRequest)(all, (response) => {
+        const status = response.statusCode!;
+        const toReply = (chunks: Buffer[]) => ({
+          status,
+          ...(status === 200 && JSON.parse(Buffer.concat(chunks).toString())),
+        });
+        response.toArray().then(toReply).then(resolve, reject);
+      });
+      call.on('error', reject).end();
+    });
+  }
+
+  /** Returns the name of the service that answered, or else the status. */
+  async ask(host: string, url = '/', options: RequestOptions = {}): Promise<string | number> {
+    const { service, status } = await this.fetch(host, url, options);
+    return service ?? status;
+  }
+
+  async close(): Promise<void> {
+    await this.#stopRenderer();
+    for (const server of this.#servers) server.close().closeAllConnections();
+    this.client?.close();
+    if (this.#ownsStore) await this.store.stop();
+    await rm(this.directory, { recursive: true, force: true });
+  }
+
+  async #stopRenderer(): Promise<void> {
+    if (this.#renderer?.kill()) await once(this.#renderer, 'exit');
+    this.#renderer = undefined;
+  }
+}

@@ -1,0 +1,216 @@
+/** One suite for the generated setups of all three proxies. */
+import { once } from 'node:events';
+import { readFile, writeFile } from 'node:fs/promises';
+import { Agent } from 'node:http';
+import { join } from 'node:path';
+import fc from 'fast-check';
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { WebSocket } from 'ws';
+import { PROXY_NAMES } from '../../../confd/proxies/proxies.ts';
+import * as oracle from '../../model/routes/oracle.ts';
+import { TestCa } from '../../server/transport/tls/certificate-authority.ts';
+import { requirePeers } from '../../support/peers.ts';
+import { freePort } from '../../support/ports.ts';
+import { byTier, readEnvInteger } from '../../support/tier.ts';
+import { Balancer, eventually } from './balancer.ts';
+
+describe.each(PROXY_NAMES)('%s', (proxy) => {
+  const balancer = new Balancer(proxy);
+  beforeAll(() => balancer.open());
+  afterAll(() => balancer.close());
+  beforeEach(async (context) => {
+    requirePeers(context, proxy, 'openssl');
+    await balancer.clear();
+  });
+
+  it('follows the matching rules', async () => {
+    await balancer.register('shop/1', ['shop.a.localhost']);
+    await balancer.register('api/1', ['shop.a.localhost/api:strip', 'docs.a.localhost/api']);
+    await balancer.register('tenants/1', ['*.a.localhost']);
+    await balancer.register('status/1', ['/status']);
+    await balancer.register('admin/1', ['shop.a.localhost/admin'], { state: 'failing' });
+    await balancer.register('hidden/1', [], { attrs: { route: 'hidden.localhost' } });
+    await balancer.start(['--allow-hostless-routes']);
+    const expected = {
+      'shop.a.localhost /': 'shop /',
+      'SHOP.a.localhost.:81 /x?y=%2f': 'shop /x?y=%2f',
+      'shop.a.localhost /api': 'api /',
+      'shop.a.localhost /api?x': 'api /?x',
+      'shop.a.localhost /api/a%2Fb//c?x': 'api /a%2Fb//c?x',
+      'shop.a.localhost /apiary': 'shop /apiary',
+      'shop.a.localhost /API': 'shop /API',
+      'shop.a.localhost /status': 'shop /status',
+      'shop.a.localhost /admin/x': 503,
+      'shop.a.localhost /x/../admin': 400,
+      'shop.a.localhost /x/%2e%2E/y': 400,
+      'shop.a.localhost //api': 400,
+      'shop.a.localhost /%61pi': 400,
+      'shop.a.localhost /api%2Fx': 400,
+      'docs.a.localhost /api/x': 'api /api/x',
+      'docs.a.localhost /x': 'tenants /x',
+      'other.a.localhost /status': 'tenants /status',
+      'x.other.a.localhost /': 404,
+      'a.localhost /status': 'status /status',
+      'hidden.localhost /': 404,
+    };
+    const actual: Record<string, unknown> = {};
+    for (const request of Object.keys(expected)) {
+      const { status, service, url } = await balancer.fetch(...(request.split(' ') as [string, string]));
+      actual[request] = status === 200 ? `${service} ${url}` : status;
+    }
+    expect(actual).toEqual(expected);
+  });
+
+  it('agrees with the rules for random routes, domains and requests', async () => {
+    const firstSeed = readEnvInteger('FC_SEED', 1);
+    const statuses = new Set<number>();
+    for (let seed = firstSeed; seed < firstSeed + byTier({ quick: 1, ci: 3, soak: 60 }); seed++) {
+      const [declarations, assigned] = fc.sample(fc.tuple(oracle.declarations, oracle.domains), {
+        seed,
+        numRuns: 1,
+      })[0]!;
+      const domains = seed % 2 === 0 ? assigned : {};
+      await balancer.clear();
+      for (const [id, each] of declarations.entries()) {
+        const state = each.isHealthy ? 'up' : 'failing';
+        await balancer.register(`${each.service}/${id}`, [oracle.formatDeclaration(each)], { state });
+      }
+      const flags = Object.entries(domains).flatMap(([domain, services]) => [
+        '--assign-domain',
+        `${domain}=${services.join()}`,
+      ]);
+      await balancer.start(['--allow-hostless-routes', ...flags]);
+      for (const { host, url } of fc.sample(oracle.request, { seed, numRuns: 400 })) {
+        const { status, service, url: received } = await balancer.fetch(host, url);
+        const expected = oracle.predict(declarations, domains, host, url);
+        expect({ status, service, url: received }, `seed ${seed}: ${host} ${url}`).toEqual(expected);
+        statuses.add(status);
+      }
+    }
+    expect(statuses).toContain(200);
+    expect(statuses).toContain(400);
+  });
+
+  it('forwards headers and WebSockets, reuses connections, and balances by weight around a dead instance', async () => {
+    const heavy = await balancer.listen('web');
+    await balancer.register('web/light', ['a.localhost', 'a.localhost/app:strip']);
+    await balancer.register('web/heavy', ['a.localhost'], { port: heavy, weight: 4 });
+    await balancer.register('web/dead', ['a.localhost'], { port: await freePort() });
+    await balancer.register('web/idle', ['a.localhost'], { port: await balancer.listen('idle'), weight: 0 });
+    await balancer.start();
+
+    const names = [
+      'x-real-ip',
+      'forwarded',
+      ...['for', 'proto', 'host', 'prefix', 'port'].map((name) => `x-forwarded-${name}`),
+    ];
+    const spoofed = { headers: Object.fromEntries(names.map((name) => [name, 'spoofed'])) };
+    const { headers } = await balancer.fetch('a.localhost:81', '/', spoofed);
+    expect(JSON.stringify(headers)).not.toContain('spoofed');
+    expect(headers).toMatchObject({
+      host: 'a.localhost:81',
+      'x-real-ip': '127.0.0.1',
+      'x-forwarded-for': '127.0.0.1',
+      'x-forwarded-proto': 'http',
+      'x-forwarded-host': 'a.localhost:81',
+    });
+    expect((await balancer.fetch('a.localhost', '/app/x', spoofed)).headers!['x-forwarded-prefix']).toBe('/app');
+
+    const socket = new WebSocket(`ws://127.0.0.1:${balancer.httpPort}/app/live`, { headers: { host: 'a.localhost' } });
+    await once(socket, 'open');
+    socket.send('hello');
+    expect(String((await once(socket, 'message'))[0])).toBe('web /live hello');
+    socket.terminate();
+
+    const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+    const replies = [];
+    for (let count = 0; count < 300; count++) replies.push(await balancer.fetch('a.localhost', '/', { agent }));
+    agent.destroy();
+    expect(new Set(replies.map(({ service, status }) => service ?? status))).toEqual(new Set(['web']));
+    // Caddy chooses at random. Both bounds are over five standard deviations away.
+    expect(replies.filter(({ port }) => port === heavy).length).toSatisfy(
+      (count: number) => count > 190 && count < 285,
+    );
+    expect(new Set(replies.map((reply) => (reply as { peer?: number }).peer)).size).toBeLessThan(100);
+  });
+
+  it('moves a route without a gap, and answers 503 once it has no instances, also after a restart', async () => {
+    await balancer.register('shop/1', ['a.localhost']);
+    await balancer.register('old/1', ['a.localhost/api']);
+    await balancer.register('new/1', ['a.localhost/api']);
+    await balancer.start();
+    expect(await balancer.ask('a.localhost', '/api')).toBe('old');
+    await balancer.client.delete('/catalog/old/1');
+    const answers = new Set<unknown>();
+    await eventually(async () => answers.add(await balancer.ask('a.localhost', '/api'))).toContain('new');
+    expect([...answers].filter((answer) => answer !== 'old')).toEqual(['new']);
+
+    await balancer.client.delete('/catalog/new/1');
+    await balancer.applied();
+    expect(await balancer.ask('a.localhost', '/api')).toBe(503);
+    await balancer.start([], true);
+    expect([await balancer.ask('a.localhost', '/api'), await balancer.ask('a.localhost', '/')]).toEqual([503, 'shop']);
+    expect((await balancer.readReport())!.routing!.retained).toEqual([{ route: 'a.localhost/api', service: 'new' }]);
+  });
+
+  if (proxy === 'caddy')
+    it('serves HTTPS with certificates that it obtains itself', async () => {
+      await balancer.register('web/1', ['a.localhost']);
+      await balancer.start();
+      const ca = await readFile(join(balancer.directory, '.local/share/caddy/pki/authorities/local/root.crt'));
+      await eventually(() => balancer.fetch('a.localhost', '/', { ca })).toMatchObject({
+        headers: { 'x-forwarded-proto': 'https' },
+      });
+      expect(await balancer.ask('a.localhost', '/x/../y', { ca })).toBe(400);
+    });
+  else
+    it('serves HTTPS for the hosts that have a usable certificate', async ({ onTestFinished }) => {
+      const [authority, renewer] = [new TestCa('first'), new TestCa('second')];
+      for (const each of [authority, renewer]) onTestFinished(() => each.remove());
+      const write = (name: string, text: string) => writeFile(join(balancer.certificateDir, name), text);
+      const issue = (host: string, issuer = authority) => issuer.issue('site', { altNames: `DNS:${host}` });
+      const [good, wildcard, mismatched] = [issue('good.test'), issue('*.w.test'), issue('broken.test')];
+      await write('good.pem', good.key + good.cert);
+      await write('w.crt', wildcard.cert);
+      await write('w.key', wildcard.key);
+      await write('broken.pem', mismatched.cert + good.key);
+      await balancer.register('web/1', ['good.test', 'a.w.test', '*.w.test', 'broken.test', 'missing.test']);
+      await balancer.start();
+      const ca = authority.cert;
+      expect((await balancer.fetch('good.test', '/', { ca })).headers).toMatchObject({ 'x-forwarded-proto': 'https' });
+      for (const host of ['a.w.test', 'b.w.test']) expect(await balancer.ask(host, '/', { ca })).toBe('web');
+      for (const host of ['broken.test', 'missing.test']) {
+        await expect(balancer.fetch(host, '/', { ca })).rejects.toThrow(/unrecognized name/);
+        expect(await balancer.ask(host)).toBe('web');
+      }
+
+      const renewed = issue('good.test', renewer);
+      await write('good.pem', renewed.cert + renewed.key);
+      await write('w.key', '');
+      await eventually(() => balancer.ask('good.test', '/', { ca: renewer.cert })).toBe('web');
+      await eventually(async () => (await balancer.readReport())!.routing!.certificateProblems).toEqual([
+        expect.stringContaining('broken.pem: the key does not match'),
+        expect.stringMatching(/w\.crt: found no private key.*still using its last valid version/),
+      ]);
+      expect(await balancer.ask('a.w.test', '/', { ca })).toBe('web');
+    });
+
+  it('loads 1,000 routes, and follows an instance change', async () => {
+    const format = (index: number) => `h${index % byTier({ quick: 50, ci: 50, soak: 1_000 })}.localhost/p${index}`;
+    const records: [string, string][] = [];
+    for (let index = 0; index < 1_000; index++)
+      records.push([`s${index}/1`, await balancer.describe('old', [format(index)])]);
+    await balancer.putAll(records);
+    await balancer.start();
+    expect(await balancer.ask(format(999).split('/')[0]!, '/p999')).toBe('old');
+    const { reloads } = (await balancer.readReport())!;
+    await balancer.client.put('/catalog/s999/2', await balancer.describe('new', [format(999)]));
+    await balancer.client.delete('/catalog/s999/1');
+    await balancer.applied();
+    expect([
+      await balancer.ask(format(999).split('/')[0]!, '/p999'),
+      await balancer.ask('h0.localhost', '/p0'),
+    ]).toEqual(['new', 'old']);
+    expect((await balancer.readReport())!.reloads === reloads).toBe(proxy === 'haproxy');
+  });
+});

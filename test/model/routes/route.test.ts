@@ -1,0 +1,135 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { InvalidRecord } from '../../../model/invalid-record.ts';
+import { canonicalizeAddress, classifyAddress } from '../../../model/routes/address-class.ts';
+import { parseDomains } from '../../../model/routes/policy.ts';
+import {
+  formatRoute,
+  formatRouteKey,
+  parseDeclaredRoutes,
+  parseRoute,
+  type Route,
+} from '../../../model/routes/route.ts';
+import { formatUpstreamName, listServers, repeatByWeight } from '../../../model/routes/upstream.ts';
+import { hostileRoute, validRoute } from '../../support/route-arbitraries.ts';
+import { scaleRuns } from '../../support/tier.ts';
+
+const parse = (text: string) => parseRoute(text) as Route;
+
+describe('the grammar', () => {
+  it.each([
+    ['Shop.Example.com.', 'shop.example.com'],
+    ['shop.example.com/', 'shop.example.com'],
+    ['shop.example.com:strip', 'shop.example.com'],
+    ['*.example.com/Api/v1.0/:strip', '*.example.com/Api/v1.0:strip'],
+    ['/.well-known', '/.well-known'],
+    ['/', '/'],
+  ])('reads %s as %s', (text, canonical) => {
+    expect(formatRoute(parse(text))).toBe(canonical);
+  });
+
+  it.each([
+    ['', 'expected HOST'],
+    ['https://a.com', 'remove the scheme'],
+    ['a.com:8080/x', 'remove the port'],
+    ['a.com/x:trim', 'unknown option'],
+    ['a.*.com', '*.DOMAIN'],
+    ['*', '*.DOMAIN'],
+    ['\u212a.com', 'Punycode'],
+    ['a..com', 'each label'],
+    ['a.com\n', 'each label'],
+    ['a.com/x/*', 'remove the "*"'],
+    ['a.com//x', 'empty'],
+    ['a.com/x/../y', '".." segment'],
+    ['a.com/x%2fy', 'only letters'],
+    [`a.com/${'x'.repeat(128)}`, 'longer than 128'],
+    [`${'a.'.repeat(126)}aa`, 'longer than 253'],
+  ])('explains why %j is invalid', (text, reason) => {
+    expect(parseRoute(text)).toEqual({ reason: expect.stringContaining(reason) });
+  });
+
+  it('accepts only text that needs no quoting, and reads its own output', () => {
+    fc.assert(
+      fc.property(fc.oneof(validRoute, hostileRoute), (text) => {
+        const route = parseRoute(text);
+        if (route instanceof InvalidRecord) return;
+        expect(formatRouteKey(route)).toMatch(/^(?:\*\.)?[\w./~-]+$/);
+        expect(parseRoute(formatRoute(route))).toEqual(route);
+      }),
+      { numRuns: scaleRuns(5_000) },
+    );
+  });
+
+  it('skips the routes beyond the limit with one explanation', () => {
+    const { routes, invalid } = parseDeclaredRoutes(Array.from({ length: 70 }, (_, index) => `/${index}`));
+    expect(routes).toHaveLength(64);
+    expect(invalid).toEqual([{ text: '/64', reason: expect.stringContaining('limited to 64 routes') }]);
+  });
+});
+
+describe('domain assignments', () => {
+  it('accumulate, and continue after a comma', () => {
+    expect(parseDomains(['A.com=shop', 'api', '*=', 'a.com.=blog'])).toEqual({
+      'a.com': ['shop', 'api', 'blog'],
+      '*': [],
+    });
+  });
+
+  it.each([['a.com'], ['*.a.com=shop'], ['=shop'], ['a.com/x=shop']])('reject %s', (item) => {
+    expect(parseDomains([item])).toBeInstanceOf(InvalidRecord);
+  });
+});
+
+describe('upstream addresses', () => {
+  it.each([
+    ['routable', '10.0.0.1 169.253.0.1 223.0.0.1 fd00::1 fe8::1 ff::1 ::ffff:10.0.0.1'],
+    ['loopback', '127.0.0.1 127.9.9.9 ::1 0:0:0:0:0:0:0:1 ::ffff:127.0.0.1 ::FFFF:7F00:1 ::127.0.0.1'],
+    [
+      'reserved',
+      '169.254.169.254 ::ffff:a9fe:a9fe 64:ff9b::169.254.0.1 FE80::1 febf::1 fd00:ec2:0::0254 100.100.100.200',
+    ],
+    ['reserved', '0.0.0.0 :: ::ffff:0.0.0.0 224.0.0.1 255.255.255.255 ff02::1'],
+  ])('are %s: %s', (kind, addresses) => {
+    for (const ip of addresses.split(' ')) expect.soft(classifyAddress(ip), ip).toBe(kind);
+  });
+
+  it('are written in canonical form', () => {
+    expect(canonicalizeAddress('1:2:3:4:5:6:7::')).toBe('1:2:3:4:5:6:7:0');
+  });
+});
+
+describe('upstreams', () => {
+  const toServers = (...weights: number[]) =>
+    listServers(
+      weights.map((weight, id) => ({
+        id: `${id}`,
+        ip: '::A',
+        port: id + 1,
+        protocol: 'tcp',
+        state: 'up',
+        weight,
+        created: 1,
+      })),
+    );
+
+  it('have distinct names, even if case is ignored', () => {
+    const pieces = ['', '/', '/a', '/A', 'a', '_', '~', '5f', '41', '.', '-'];
+    const paths = pieces.flatMap((a) => pieces.flatMap((b) => pieces.flatMap((c) => pieces.map((d) => a + b + c + d))));
+    const texts = ['', 'a', '*.a', 'any', 'wildcard.a'].flatMap((host) => paths.map((path) => host + path));
+    const routes = texts.map(parseRoute).filter((route): route is Route => !(route instanceof InvalidRecord));
+    const names = new Set(routes.map((route) => formatUpstreamName(route).toLowerCase()));
+    expect(names.size).toBe(new Set(routes.map(formatRouteKey)).size);
+    expect([...names].filter((name) => !/^[\w.-]+$/.test(name))).toEqual([]);
+  });
+
+  it('scale weights into the range that every proxy accepts', () => {
+    expect(toServers(3, 1).map(({ weight }) => weight)).toEqual([3, 1]);
+    expect(toServers(Number.MAX_SAFE_INTEGER, 2 ** 52, 1).map(({ weight }) => weight)).toEqual([256, 128, 1]);
+  });
+
+  it('repeat endpoints as few times as the weights allow', () => {
+    expect(repeatByWeight(toServers(200, 100))).toEqual(['[::a]:1', '[::a]:1', '[::a]:2']);
+    expect(repeatByWeight(toServers(256, 255, 1)).length).toBeLessThan(110);
+    expect(repeatByWeight([])).toEqual([]);
+  });
+});
