@@ -6,9 +6,10 @@ import { afterEach, beforeEach, it } from 'vitest';
 import { buildCloneScript } from '../packaging/checkout.ts';
 import { requireNamespaces } from '../support/namespaces.ts';
 import { NPM_OFFLINE_ENV, requireDownload } from '../support/offline.ts';
+import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { byTier } from '../support/tier.ts';
-import { allocateMemberPorts, followPage, formatWaitLoop, parseCommandBlocks, readPage } from './pages.ts';
+import { allocateMemberPorts, followPage, formatWaitLoop } from './pages.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const TIMEOUT_MS = byTier({ ci: 180_000, soak: 1_200_000 });
@@ -55,6 +56,7 @@ it('every command in the README works in a fresh clone', {
 }, async (context) => {
   requireNamespaces(context, 'net');
   requireDownload(context, 'npm');
+  requirePeers(context, 'nginx', 'curl');
   const { endpoint, env } = await allocateMemberPorts();
   const port = await freePort();
   await followPage('README.md', {
@@ -65,7 +67,10 @@ it('every command in the README works in a fresh clone', {
     replace: {
       // The demo uses port 2379, so run it in its own network namespace. Only npm receives the termination signal.
       '\nnpm start': "\nTMPDIR=$PWD timeout --foreground 10m unshare --net sh -c 'ip link set lo up; exec npm start'",
-      'exec --name web --port 8080': `exec --ip 10.0.0.7 --name web --port ${port}`,
+      // The test's namespace has only loopback addresses.
+      '--proxy-http-port 8080': `--proxy-http-port ${port} --allow-loopback --state-dir state`,
+      'exec --name web': 'exec --ip 127.0.0.1 --name web',
+      'localhost:8080': `localhost:${port} --noproxy '*'`,
     },
     steps: {
       'npm ci\nnpm start': {
@@ -81,20 +86,18 @@ it('every command in the README works in a fresh clone', {
       },
       'roster serve': {
         before: `cat > server.js <<'END'
-require('http').createServer().listen(process.env.PORT);
+require('http').createServer((_, response) => response.end('hello\\n')).listen(process.env.PORT);
 // Ends with its parent, which the end of the page kills.
 const parent = process.ppid;
 setInterval(() => process.ppid === parent || process.exit(), 500);
 END`,
         background: {
           'roster serve': 'rosterctl endpoint health',
-          'roster registrator exec': 'rosterctl get --prefix /services/web/ | grep 10.0.0.7',
+          'roster registrator exec': 'rosterctl route list | grep active',
+          'roster confd': 'rosterctl get --prefix /_roster/renderers/ | grep .',
         },
       },
-      'mkdir conf.d': {
-        after: 'finish',
-        expectedOutput: parseCommandBlocks(readPage('README.md')).at(-1)!.printed!.replace('8080', String(port)),
-      },
+      curl: { after: 'finish' },
     },
   });
 });

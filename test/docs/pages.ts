@@ -33,6 +33,11 @@ export const SKIPPED_BLOCKS: readonly { page: string; startsWith: string; reason
   { page: 'docs/deploy.md', startsWith: 'npm run package', reason: '.ci/run runs it' },
   { page: 'docs/deploy.md', startsWith: 'docker build', reason: 'test/packaging/containers.test.ts runs it' },
   { page: 'docs/from-consul.md', startsWith: 'cat > web.tmpl', reason: 'Debian has no consul-template' },
+  {
+    page: 'docs/routes.md',
+    startsWith: 'roster init renderer',
+    reason: 'test/packaging/booted.test.ts runs init, and test/e2e/routes/containers.test.ts the labeled containers',
+  },
   { page: 'docs/start.md', startsWith: 'mkdir ~/shop', reason: 'test/e2e/install.test.ts runs it' },
 ];
 

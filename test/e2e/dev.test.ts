@@ -102,7 +102,7 @@ it.skipIf(chromium === undefined)(
       const [, url] = await says(READY_PATTERN);
       const { page, errors } = await openTab(browser, url!);
       await page.getByRole('heading', { name: 'All services healthy' }).waitFor();
-      for (const name of ['Services 24', 'Rendered files 3']) await page.getByRole('heading', { name }).waitFor();
+      for (const name of ['Services 24', 'Rendered files 4']) await page.getByRole('heading', { name }).waitFor();
       await page.getByRole('list', { name: 'Legend' }).waitFor();
       expect(await page.getByLabel('Display name').count()).toBe(0);
       const authors = async () => new Set(await page.locator('.people .what b').allTextContents());

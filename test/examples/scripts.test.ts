@@ -1,5 +1,5 @@
 /** Runs the example scripts as a user does. test/packaging/containers.test.ts runs the Compose example. */
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -45,6 +45,18 @@ it('the nginx example balances between two instances, and stops everything on ex
 
   expect(await example.stop()).toMatchObject({ code: 0, leftovers: [] });
   await expect(request()).rejects.toThrow();
+});
+
+it('the routes example serves two services, and rosterctl confirms it', async (context) => {
+  requirePeers(context, 'nginx', 'curl');
+  const example = startExample('routes', { STORE_PORT: await freePort(), PROXY_PORT: await freePort() });
+  await expect.poll(example.readOutput, { timeout: 90_000 }).toContain('Press Ctrl-C');
+  expect(example.readOutput()).toMatch(
+    /^shop.localhost +shop +1\/1 +active\n^shop.localhost\/api:strip +api +1\/1 +active$/m,
+  );
+  const urls = example.readOutput().match(/(?<=curl ).*/g)!;
+  expect(execFileSync('curl', ['--silent', '--noproxy', '*', ...urls], { encoding: 'utf8' })).toBe('shop\napi\n');
+  expect(await example.stop()).toMatchObject({ code: 0, leftovers: [] });
 });
 
 it('the rollout example completes a valid release, and rolls back one that halts', async () => {

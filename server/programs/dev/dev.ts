@@ -13,6 +13,7 @@ import { tryPort } from '../../../lib/host/free-port.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { waitForAbort } from '../../../lib/host/wait.ts';
 import { DEMO_MEMBER_NAME } from '../../../model/demo.ts';
+import { DEFAULT_POLICY } from '../../../model/routes/policy.ts';
 import { formatEndpoint } from '../../../model/services/instance.ts';
 import { NAME_KEY } from '../../../model/store-name.ts';
 import type { ServiceChange } from '../../../registrator/service/service.ts';
@@ -132,6 +133,7 @@ async function start(signal: AbortSignal, print: PrintLine, closers: (() => Prom
       confDir,
       log: silentLogger,
       publisher,
+      services: { client: rendererClient, routing: { policy: { ...DEFAULT_POLICY, allowLoopback: true } } },
       hooks: {
         onRender({ dest }) {
           if (dest !== workspace.upstreamsFile) return;
