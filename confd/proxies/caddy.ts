@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { shell } from '../../core/util/shell-words.ts';
-import { DOT_SEGMENT, formatResource, HEADER, type ProxyOptions, type ProxySetup } from './setup.ts';
+import { DOT_SEGMENT, formatResource, HEADER, LOOP, type ProxyOptions, type ProxySetup } from './setup.ts';
 
 export const resolveAdminSocket = (runDir: string): string => join(runDir, 'admin.sock');
 
@@ -27,8 +27,11 @@ http://
 {{- range routes}}{{if .Host}}{{$host := .Host}}{{range .Routes}}{{if not .Inherited}},
 https://{{$host}}{{break}}{{end}}{{end}}{{end}}{{end}} {
 	@dot_segment vars_regexp {http.request.uri} (?i)^[^?]*${DOT_SEGMENT}(/|%2f|[?]|$)
+	@loop header_regexp Cdn-Loop ${LOOP}
 	route {
 		respond @dot_segment 400
+		respond @loop 508
+		request_header CDN-Loop "roster, {header.CDN-Loop}"
 		request_header X-Real-IP {remote_host}
 		request_header -X-Forwarded-Prefix
 		request_header -X-Forwarded-Port

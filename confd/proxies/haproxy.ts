@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { DOT_SEGMENT, formatResource, HEADER, type ProxyOptions, type ProxySetup } from './setup.ts';
+import { DOT_SEGMENT, formatResource, HEADER, LOOP, type ProxyOptions, type ProxySetup } from './setup.ts';
 
 const PACKAGED_SETTINGS = `  log /dev/log local0
   chroot /var/lib/haproxy
@@ -46,6 +46,8 @@ frontend routes
   http-request set-var(txn.path) path,url_dec,regsub(/+,/,g),concat(/)
   http-request deny deny_status 400 unless { var(txn.path) -m beg / }
   http-request deny deny_status 400 if { path -m reg -i ${DOT_SEGMENT}(/|%2f|$) }
+  http-request return status 508 if { req.fhdr(cdn-loop) -m reg ${LOOP} }
+  http-request set-header CDN-Loop "roster, %[req.fhdr(cdn-loop)]"
   http-request set-header X-Real-IP %[src,regsub(^::ffff:,)]
   http-request set-header X-Forwarded-For %[req.hdr(x-real-ip)]
   http-request set-header X-Forwarded-Proto %[ssl_fc,iif(https,http)]

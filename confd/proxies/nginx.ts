@@ -1,6 +1,14 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { DOT_SEGMENT, formatResource, HEADER, type ProxyOptions, type ProxySetup, type Standalone } from './setup.ts';
+import {
+  DOT_SEGMENT,
+  formatResource,
+  HEADER,
+  LOOP,
+  type ProxyOptions,
+  type ProxySetup,
+  type Standalone,
+} from './setup.ts';
 
 /** The file is included last, so that it never becomes the default server in place of a hand-written site. */
 function findDest(): string {
@@ -47,6 +55,7 @@ server {
 {{- /* Unlike a plain name, a pattern cannot overflow nginx's hash table or take over a hand-written site. */}}
   server_name ~^{{.Pattern}}$;
   ${rejectDotSegments}
+  if ($http_cdn_loop ~ "${LOOP}") { return 508; }
   set $roster_prefix "";
 
   client_max_body_size 0;
@@ -65,6 +74,7 @@ server {
   proxy_set_header X-Forwarded-Prefix $roster_prefix;
   proxy_set_header X-Forwarded-Port "";
   proxy_set_header Forwarded "";
+  proxy_set_header CDN-Loop "roster, $http_cdn_loop";
 {{range .Routes}}
   location ~ "^{{.Pattern}}(/|\\z)" {
 {{- if .Pattern}}

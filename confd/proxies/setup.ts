@@ -27,6 +27,12 @@ export const TEMPLATE_NAME = 'routes.tmpl';
 /** Matches a `.` or `..` segment in a raw path, also if percent-encoded. Each proxy ends the expression differently. */
 export const DOT_SEGMENT = '(/|%2f)([.]|%2e)([.]|%2e)?';
 
+/**
+ * Matches a CDN-Loop header (RFC 8586) after five passes. An instance with a load balancer's own address would otherwise
+ * use up all connections with one request.
+ */
+export const LOOP = '(roster.*){5}';
+
 type Fields = Readonly<Record<string, string | boolean | readonly string[]>>;
 
 /** `shared` contains the fields that apply once the file is in place. */

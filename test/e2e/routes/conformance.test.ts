@@ -30,6 +30,7 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
     await balancer.register('status/1', ['/status']);
     await balancer.register('admin/1', ['shop.a.localhost/admin'], { state: 'failing' });
     await balancer.register('hidden/1', [], { attrs: { route: 'hidden.localhost' } });
+    await balancer.register('loop/1', ['loop.localhost'], { port: balancer.httpPort });
     await balancer.start(['--allow-hostless-routes']);
     const expected = {
       'shop.a.localhost /': 'shop /',
@@ -52,6 +53,7 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
       'x.other.a.localhost /': 404,
       'a.localhost /status': 'status /status',
       'hidden.localhost /': 404,
+      'loop.localhost /': 508,
     };
     const actual: Record<string, unknown> = {};
     for (const request of Object.keys(expected)) {
