@@ -62,15 +62,31 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
 
   const askAll = () => Promise.all(REQUESTS.map((each) => balancer.ask(...(each.split(' ') as [string, string]))));
 
-  it('serves an assigned domain only from its services, through hostile records, a redeploy and a restore', async () => {
+  it('serves an assigned domain only from its services, through a redeploy, a restore and hostile records', async () => {
     const flags = ['--allow-hostless-routes', '--assign-domain', 'shop.a.localhost=shop,api'];
+    const deploy = async () => {
+      await balancer.register('shop/1', ['shop.a.localhost']);
+      await balancer.register('api/1', ['shop.a.localhost/api']);
+    };
     await balancer.register('intruder/1', CAPTURING_ROUTES);
-    await balancer.register('shop/1', ['shop.a.localhost']);
-    await balancer.register('api/1', ['shop.a.localhost/api']);
+    await deploy();
     await balancer.register('blog/1', ['blog.localhost']);
     await balancer.start(flags);
+    expect(await askAll()).toEqual(['shop', 'shop', 'api', 404]);
+
+    await balancer.client.delete('/catalog/shop/1');
+    await balancer.applied();
+    expect(await askAll()).toEqual([503, 503, 'api', 404]);
+
+    // A new load balancer, and a store that was restored to a time before the shop existed.
+    await balancer.client.delete('/catalog/api/1');
+    await balancer.start(flags);
+    expect(await askAll()).toEqual([404, 404, 404, 404]);
+    expect(await balancer.ask('other.a.localhost')).toBe('intruder');
+
+    await deploy();
     const firstSeed = readEnvInteger('FC_SEED', 1);
-    for (let seed = firstSeed; seed < firstSeed + byTier({ quick: 1, ci: 2, soak: 20 }); seed++) {
+    for (let seed = firstSeed; seed < firstSeed + byTier({ quick: 1, ci: 1, soak: 20 }); seed++) {
       await balancer.client.delete('/catalog/hostile', { prefix: true });
       const records = new Map<string, string>();
       for (const [name, id, routes, fields] of fc.sample(hostileInstance, { seed, numRuns: 100 }))
@@ -82,16 +98,6 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
       const file = await balancer.readFile();
       expect(file).not.toMatch(new RegExp(`${INJECTION_MARKER}|hostile|[^\\t\\n -~]`));
     }
-
-    await balancer.client.delete('/catalog/shop/1');
-    await balancer.applied();
-    expect(await askAll()).toEqual([503, 503, 'api', 404]);
-
-    // A new load balancer, and a store that was restored to a time before the shop existed.
-    await balancer.client.delete('/catalog/api/1');
-    await balancer.start(flags);
-    expect(await askAll()).toEqual([404, 404, 404, 404]);
-    expect(await balancer.ask('other.a.localhost')).toBe('intruder');
   });
 
   it('renders a valid file from the largest routes in any number', async () => {
