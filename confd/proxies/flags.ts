@@ -11,8 +11,14 @@ import { PROXY_NAMES, type ProxyName } from './proxies.ts';
 export function defineProxyFlags(help: string) {
   return {
     proxy: choice<ProxyName | ''>('', PROXY_NAMES, help),
-    'proxy-http-port': { ...integer(80, 1, 65_535, 'HTTP port for --proxy (default 80)'), takes: 'PORT' },
-    'proxy-https-port': { ...integer(443, 1, 65_535, 'HTTPS port for --proxy (default 443)'), takes: 'PORT' },
+    'proxy-http-port': {
+      ...integer(80, 1, 65_535, 'port on which --proxy accepts plain requests, on all addresses (default 80)'),
+      takes: 'PORT',
+    },
+    'proxy-https-port': {
+      ...integer(443, 1, 65_535, 'port on which --proxy accepts TLS, once a host has a certificate (default 443)'),
+      takes: 'PORT',
+    },
   } as const satisfies FlagTable;
 }
 
