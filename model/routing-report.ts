@@ -1,5 +1,5 @@
 /** What a renderer publishes about a file that uses `routes`, so that others can compute the table that it serves. */
-import { isObject, isRecordOf, isString, isStringList } from './json.ts';
+import { isObject, isOptionalString, isRecordOf, isString, isStringList } from './json.ts';
 
 /** Limit on the entries of each list in a report. */
 export const REPORTED_ITEMS_MAX = 100;
@@ -12,19 +12,29 @@ export interface RoutePolicy {
   readonly allowLoopback: boolean;
 }
 
+/** A host for which the proxy has not answered the renderer's probe. */
+export interface UnservedHost {
+  /** As in a route. Omitted if there are too many to list, in which case the entry stands for all hosts. */
+  readonly host?: string | undefined;
+  /** Omitted while a reload may still be pending. */
+  readonly reason?: string | undefined;
+}
+
 export interface RoutingReport {
   readonly policy: RoutePolicy;
   /** Routes that answer 503 because their last instance has left. `route` is in the form of `formatRoute`. */
   readonly retained: readonly { readonly route: string; readonly service: string }[];
   /** Routes whose upstream includes `count` held instances. The store no longer has their declarations. */
   readonly held: readonly { readonly route: string; readonly service: string; readonly count: number }[];
+  /** Omitted if the renderer does not probe. */
+  readonly unserved?: readonly UnservedHost[] | undefined;
   /** One sentence for each certificate that cannot be used. */
   readonly certificateProblems: readonly string[];
 }
 
 export function isRoutingReport(value: unknown): value is RoutingReport {
   if (!isObject(value)) return false;
-  const { policy, retained, held, certificateProblems } = value;
+  const { policy, retained, held, unserved = [], certificateProblems } = value;
   const isDeclaration = (item: unknown): item is Record<string, unknown> =>
     isObject(item) && isString(item.route) && isString(item.service);
   return (
@@ -35,6 +45,8 @@ export function isRoutingReport(value: unknown): value is RoutingReport {
     retained.every(isDeclaration) &&
     Array.isArray(held) &&
     held.every((item) => isDeclaration(item) && Number.isSafeInteger(item.count)) &&
+    Array.isArray(unserved) &&
+    unserved.every((item) => isObject(item) && [item.host, item.reason].every(isOptionalString)) &&
     isStringList(certificateProblems)
   );
 }

@@ -80,16 +80,16 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, io:
       return 0;
     }
     const isPreview = settings.checkConfig || settings.stdout || settings.noop || settings.syncOnly;
-    proxy = settings.proxy && (await StandaloneProxy.create(settings.proxy, isPreview));
+    proxy = settings.proxy && (await StandaloneProxy.create(settings.proxy));
     if (settings.checkConfig) {
       const confDir = proxy?.confDir ?? settings.confDir;
       return (await checkConfiguration({ ...settings, confDir }, environment, print)) ? 0 : EXIT_FAILED;
     }
     // In daemon mode, wait indefinitely for DNS.
     const limitMs = settings.onetime ? settings.timeoutMs : Number.POSITIVE_INFINITY;
-    const session = await openSession(settings, limitMs, signal, io);
-    if (!isPreview) await proxy?.start(session.log, signal);
-    return await runSessions(session, argv, signal, io, { children, proxy });
+    // Started first, because finding the store can take indefinitely.
+    if (!isPreview) await proxy?.start(settings.stateDir, openLog(settings, io), signal);
+    return await runSessions(await openSession(settings, limitMs, signal, io), argv, signal, io, { children, proxy });
   } catch (error) {
     if (error instanceof UsageError) {
       printError(`roster confd: ${error.message}\nRun roster confd --help for a list of flags.\n`);
@@ -109,8 +109,7 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, io:
  * a {@link BackendError}.
  */
 async function openSession(settings: Settings, limitMs: number, signal: AbortSignal, io: ConfdIo): Promise<Session> {
-  const { logLevel: level, logFormat: format } = settings;
-  const log = io.log ?? io.openLog?.({ level, format }) ?? silentLogger;
+  const log = openLog(settings, io);
   const deps = {
     environment: io.environment ?? process.env,
     client: io.client,
@@ -120,6 +119,10 @@ async function openSession(settings: Settings, limitMs: number, signal: AbortSig
   const opened = await retryUntilAvailable(() => openBackends(settings, deps, log), limitMs, signal, log);
   for (const warning of settings.warnings) log.warn({}, warning);
   return { settings, backends: opened, keyFile, log };
+}
+
+function openLog({ logLevel: level, logFormat: format }: Settings, io: ConfdIo): Logger {
+  return io.log ?? io.openLog?.({ level, format }) ?? silentLogger;
 }
 
 async function readKeyFile({ secretKeyFile }: Settings, log: Logger): Promise<SecretKeyFile | undefined> {

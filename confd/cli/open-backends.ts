@@ -250,8 +250,9 @@ export async function openBackends(
   for (const kind of backends) opened.push(await open(kind));
   const merged: KeySourceFactory = (log, watch) =>
     new MergedKeySource(opened.map((source): KeySource => source(log, watch)));
-  const { routePolicy: policy, stateDir, certificateDir, noop, stdout } = settings;
-  const routing = { policy, stateDir, certificateDir, isPreview: noop || stdout };
+  const { routePolicy: policy, stateDir, certificateDir, noop, stdout, onetime } = settings;
+  const probePort = onetime || noop ? undefined : settings.routeProbePort;
+  const routing = { policy, stateDir, certificateDir, probePort, isPreview: noop || stdout };
   const services = store && {
     client: store,
     hold: buildHoldOptions(settings, 'services.json'),

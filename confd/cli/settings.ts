@@ -45,6 +45,7 @@ export interface Settings {
   templates: readonly TemplateFlag[];
   proxy: ProxyChoice | undefined;
   routePolicy: RoutePolicy;
+  routeProbePort: number | undefined;
   certificateDir: string | undefined;
   prefix: string;
   prefixMode: 'replace' | 'join';
@@ -278,6 +279,7 @@ export async function readSettings(argv: readonly string[], environment: Environ
     templates,
     proxy,
     routePolicy: parseRoutePolicy(values, given.get('assign-domain')),
+    routeProbePort: given.has('route-probe-port') ? values['route-probe-port'] || undefined : proxy?.httpPort,
     certificateDir: values['certificate-dir'] || undefined,
     prefix: values.prefix,
     prefixMode: values['prefix-mode'],

@@ -1,15 +1,18 @@
 import { join } from 'node:path';
 import { shell } from '../../core/util/shell-words.ts';
-import { DOT_SEGMENT, formatResource, HEADER, LOOP, type ProxyOptions, type ProxySetup } from './setup.ts';
+import { PROBE_HEADER, PROBE_STATUS } from '../routes/route-probe.ts';
+import {
+  DOT_SEGMENT,
+  formatResource,
+  HEADER,
+  LOOP,
+  type ProxyOptions,
+  type ProxySetup,
+  resolvePidFile,
+} from './setup.ts';
 
-export const resolveAdminSocket = (runDir: string): string => join(runDir, 'admin.sock');
-
-/** On its own, a configuration without sites. */
-export function formatGlobalOptions(
-  { httpPort, httpsPort }: Pick<ProxyOptions, 'httpPort' | 'httpsPort'>,
-  runDir: string | undefined,
-): string {
-  const admin = runDir === undefined ? '' : `\tadmin unix/${resolveAdminSocket(runDir)}\n`;
+function formatGlobalOptions({ httpPort, httpsPort, standalone }: ProxyOptions): string {
+  const admin = standalone === undefined ? '' : `\tadmin "unix/${join(standalone.runDir, 'admin.sock')}"\n`;
   return `{
 ${admin}\thttp_port ${httpPort}
 \thttps_port ${httpsPort}
@@ -21,18 +24,19 @@ ${admin}\thttp_port ${httpPort}
 
 function formatTemplate(options: ProxyOptions): string {
   return `${HEADER}
-${formatGlobalOptions(options, options.standalone?.runDir)}
+${formatGlobalOptions(options)}
 {{/* Caddy obtains a certificate for each host in this list. */ -}}
 http://
 {{- range routes}}{{if .Host}}{{$host := .Host}}{{range .Routes}}{{if not .Inherited}},
 https://{{$host}}{{break}}{{end}}{{end}}{{end}}{{end}} {
 	@dot_segment vars_regexp {http.request.uri} (?i)^[^?]*${DOT_SEGMENT}(/|%2f|[?]|$)
 	@loop header_regexp Cdn-Loop ${LOOP}
+	@probe header ${PROBE_HEADER} *
 	route {
 		respond @dot_segment 400
 		respond @loop 508
-		request_header CDN-Loop "roster, {header.CDN-Loop}"
-		request_header X-Real-IP {remote_host}
+		respond @probe ${PROBE_STATUS}
+		request_header -*_*
 		request_header -X-Forwarded-Prefix
 		request_header -X-Forwarded-Port
 		request_header -Forwarded
@@ -50,10 +54,14 @@ https://{{$host}}{{break}}{{end}}{{end}}{{end}}{{end}} {
 {{- end}}
 {{- if .Strip}}
 				uri path_regexp ^{{.Pattern}}/? /
-				request_header X-Forwarded-Prefix {{.Path}}
 {{- end}}
 {{- if .Servers}}
 				reverse_proxy {{.WeightedEndpoints}} {
+					header_up CDN-Loop "roster, {header.CDN-Loop}"
+					header_up X-Real-IP {remote_host}
+{{- if .Strip}}
+					header_up X-Forwarded-Prefix {{.Path}}
+{{- end}}
 					lb_try_duration 4s
 					lb_try_interval 10ms
 					fail_duration 2s
@@ -78,8 +86,8 @@ https://{{$host}}{{break}}{{end}}{{end}}{{end}}{{end}} {
 }
 
 export function setUpCaddy(options: ProxyOptions): ProxySetup {
-  const { runDir = '/etc/caddy', program = 'caddy' } = options.standalone ?? {};
-  const dest = join(runDir, 'Caddyfile');
+  const { runDir, destDir = '/etc/caddy', program = 'caddy' } = options.standalone ?? {};
+  const dest = join(destDir, 'Caddyfile');
   const resource = formatResource(dest, {
     // `caddy validate` would create a certificate authority in the renderer's home directory.
     check_cmd: `${shell`${program}`} adapt --adapter caddyfile --config {{src}} > /dev/null`,
@@ -87,5 +95,8 @@ export function setUpCaddy(options: ProxyOptions): ProxySetup {
     confirm_reload: 'status',
     rollback: true,
   });
-  return { dest, resource, template: formatTemplate(options) };
+  const setup = { dest, resource, template: formatTemplate(options) };
+  if (runDir === undefined) return setup;
+  const command = [program, 'run', '--pidfile', resolvePidFile(runDir), '--config', dest];
+  return { ...setup, standalone: { command, emptyConfig: formatGlobalOptions(options) } };
 }

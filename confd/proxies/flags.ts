@@ -32,6 +32,15 @@ export const ROUTE_FLAGS = {
   },
   'allow-hostless-routes': flag(false, 'serve routes without a host, which match requests for any host'),
   'allow-loopback': flag(false, 'route to loopback addresses, which any registration can then reach on this host'),
+  'route-probe-port': {
+    ...integer(
+      0,
+      0,
+      65_535,
+      "confirm each route with a request to this port on 127.0.0.1; 0 turns that off (default: --proxy's HTTP port)",
+    ),
+    takes: 'PORT',
+  },
   'certificate-dir': {
     ...literal('', 'directory with the PEM certificates and keys that nginx and HAProxy use for HTTPS'),
     takes: 'DIR',

@@ -1,5 +1,14 @@
 import { join } from 'node:path';
-import { DOT_SEGMENT, formatResource, HEADER, LOOP, type ProxyOptions, type ProxySetup } from './setup.ts';
+import { PROBE_HEADER, PROBE_STATUS } from '../routes/route-probe.ts';
+import {
+  DOT_SEGMENT,
+  formatResource,
+  HEADER,
+  LOOP,
+  type ProxyOptions,
+  type ProxySetup,
+  resolvePidFile,
+} from './setup.ts';
 
 const PACKAGED_SETTINGS = `  log /dev/log local0
   chroot /var/lib/haproxy
@@ -9,16 +18,21 @@ const PACKAGED_SETTINGS = `  log /dev/log local0
 
 /** HAProxy sizes its tables by the descriptor limit, which container engines can set to a billion. */
 const STANDALONE_SETTINGS = `  log stdout format raw local0
+  noreuseport
   fd-hard-limit 100000`;
 
-function formatTemplate({ httpPort, httpsPort, hasIpv6, standalone }: ProxyOptions, socket: string): string {
+function formatGlobal(settings: string, socket: string): string {
+  return `global
+${settings}
+  stats socket "${socket}" mode 600 level admin
+  ssl-default-bind-options ssl-min-ver TLSv1.2
+`;
+}
+
+function formatTemplate({ httpPort, httpsPort, hasIpv6 }: ProxyOptions, global: string): string {
   const bind = (port: number): string => (hasIpv6 ? `bind :::${port} v4v6` : `bind :${port}`);
   return `${HEADER}
-global
-${standalone === undefined ? PACKAGED_SETTINGS : STANDALONE_SETTINGS}
-  stats socket ${socket} mode 600 level admin
-  ssl-default-bind-options ssl-min-ver TLSv1.2
-
+${global}
 defaults
   mode http
   log global
@@ -47,6 +61,8 @@ frontend routes
   http-request deny deny_status 400 unless { var(txn.path) -m beg / }
   http-request deny deny_status 400 if { path -m reg -i ${DOT_SEGMENT}(/|%2f|$) }
   http-request return status 508 if { req.fhdr(cdn-loop) -m reg ${LOOP} }
+  http-request return status ${PROBE_STATUS} if { req.fhdr(${PROBE_HEADER}) -m found }
+  http-request del-header _ -m sub
   http-request set-header CDN-Loop "roster, %[req.fhdr(cdn-loop)]"
   http-request set-header X-Real-IP %[src,regsub(^::ffff:,)]
   http-request set-header X-Forwarded-For %[req.hdr(x-real-ip)]
@@ -90,17 +106,18 @@ backend {{.Upstream}}
 }
 
 export function setUpHaproxy(options: ProxyOptions): ProxySetup {
-  const { runDir, program = 'haproxy' } = options.standalone ?? {};
-  const dest = join(runDir ?? '/etc/haproxy', 'haproxy.cfg');
+  const { runDir, destDir = '/etc/haproxy', program = 'haproxy' } = options.standalone ?? {};
+  const dest = join(destDir, 'haproxy.cfg');
   const socket = join(runDir ?? '/run/haproxy', 'admin.sock');
+  const pidFile = runDir === undefined ? '/run/haproxy.pid' : resolvePidFile(runDir);
+  const global = formatGlobal(runDir === undefined ? PACKAGED_SETTINGS : STANDALONE_SETTINGS, socket);
   const resource = formatResource(dest, {
     check_cmd: [program, '-c', '-q', '-f', '{{src}}'],
-    ...(runDir === undefined
-      ? { reload_pid_file: '/run/haproxy.pid' }
-      : { exec_cmd: [program, '-W', '-db', '-f', dest] }),
+    reload_pid_file: pidFile,
     reload_signal: 'SIGUSR2',
     haproxy_socket: socket,
     confirm_reload: 'haproxy',
   });
-  return { dest, resource, template: formatTemplate(options, socket) };
+  const standalone = { command: [program, '-W', '-db', '-p', pidFile, '-f', dest], emptyConfig: global };
+  return { dest, resource, template: formatTemplate(options, global), ...(runDir !== undefined && { standalone }) };
 }

@@ -1,5 +1,6 @@
-import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { readFileOrEmpty } from '../../lib/host/read-file.ts';
+import { PROBE_HEADER, PROBE_STATUS } from '../routes/route-probe.ts';
 import {
   DOT_SEGMENT,
   formatResource,
@@ -7,13 +8,14 @@ import {
   LOOP,
   type ProxyOptions,
   type ProxySetup,
+  resolvePidFile,
   type Standalone,
 } from './setup.ts';
 
 /** The file is included last, so that it never becomes the default server in place of a hand-written site. */
 function findDest(): string {
-  const sites = '/etc/nginx/sites-enabled';
-  return existsSync(sites) ? `${sites}/zz-roster` : '/etc/nginx/conf.d/zz-roster.conf';
+  const usesSites = /^\s*include\s+\S*sites-enabled\/\*\s*;/m.test(readFileOrEmpty('/etc/nginx/nginx.conf'));
+  return usesSites ? '/etc/nginx/sites-enabled/zz-roster' : '/etc/nginx/conf.d/zz-roster.conf';
 }
 
 function formatSites({ httpPort, httpsPort, hasIpv6 }: ProxyOptions): string {
@@ -23,6 +25,7 @@ function formatSites({ httpPort, httpsPort, hasIpv6 }: ProxyOptions): string {
 # Certificates: {{.Digest}}
 {{- end}}
 
+map $http_host $roster_port { ~(:[0-9]+)$ $1; default ""; }
 map $http_upgrade $roster_connection { ~*^websocket$ upgrade; default ""; }
 map $http_upgrade $roster_upgrade { ~*^websocket$ websocket; default ""; }
 {{range routes}}{{range .Routes}}{{if and .Servers (not .Inherited)}}
@@ -40,7 +43,8 @@ server {
   ${listen(`${httpsPort} ssl`)}
   ssl_reject_handshake on;
 {{- end}}
-  server_name roster.invalid;
+  server_name _roster;
+  large_client_header_buffers 4 16k;
   ${rejectDotSegments}
   return 404;
 }
@@ -56,21 +60,25 @@ server {
   server_name ~^{{.Pattern}}$;
   ${rejectDotSegments}
   if ($http_cdn_loop ~ "${LOOP}") { return 508; }
+  if ($http_${PROBE_HEADER.toLowerCase().replaceAll('-', '_')}) { return ${PROBE_STATUS}; }
   set $roster_prefix "";
 
+  large_client_header_buffers 4 16k;
+  proxy_buffer_size 16k;
+  proxy_buffers 8 16k;
   client_max_body_size 0;
   proxy_request_buffering off;
   proxy_http_version 1.1;
   proxy_connect_timeout 1s;
   proxy_read_timeout 60s;
   proxy_next_upstream_tries 4;
-  proxy_set_header Host $http_host;
+  proxy_set_header Host $host$roster_port;
   proxy_set_header Upgrade $roster_upgrade;
   proxy_set_header Connection $roster_connection;
   proxy_set_header X-Real-IP $remote_addr;
   proxy_set_header X-Forwarded-For $remote_addr;
   proxy_set_header X-Forwarded-Proto $scheme;
-  proxy_set_header X-Forwarded-Host $http_host;
+  proxy_set_header X-Forwarded-Host $host$roster_port;
   proxy_set_header X-Forwarded-Prefix $roster_prefix;
   proxy_set_header X-Forwarded-Port "";
   proxy_set_header Forwarded "";
@@ -96,20 +104,11 @@ server {
 {{end}}`;
 }
 
-function setUpStandalone(options: ProxyOptions, { program, runDir }: Standalone): ProxySetup {
-  const dest = join(runDir, 'nginx.conf');
-  const nginx = [program, '-e', 'stderr', '-p', runDir];
+function setUpStandalone(options: ProxyOptions, { program, runDir, destDir }: Standalone): ProxySetup {
+  const [dest, pidFile] = [join(destDir, 'nginx.conf'), resolvePidFile(runDir)];
+  const nginx = [program, '-e', 'stderr', '-p', runDir, '-g', `pid "${pidFile}";`];
   const tempPaths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
-  return {
-    dest,
-    resource: formatResource(dest, {
-      check_cmd: [...nginx, '-t', '-q', '-c', '{{src}}'],
-      exec_cmd: [...nginx, '-c', dest],
-      reload_signal: 'SIGHUP',
-      confirm_reload: 'nginx',
-    }),
-    template: `daemon off;
-pid nginx.pid;
+  const formatMain = (sites: string): string => `daemon off;
 error_log stderr;
 worker_processes auto;
 events { worker_connections 1024; }
@@ -117,8 +116,14 @@ http {
 access_log off;
 ssl_protocols TLSv1.2 TLSv1.3;
 ${tempPaths.join('\n')}
-${formatSites(options)}}
-`,
+${sites}}
+`;
+  const check = [...nginx, '-t', '-q', '-c', '{{src}}'];
+  return {
+    dest,
+    resource: formatResource(dest, { check_cmd: check, reload_pid_file: pidFile, confirm_reload: 'nginx' }),
+    template: formatMain(formatSites(options)),
+    standalone: { command: [...nginx, '-c', dest], emptyConfig: formatMain('') },
   };
 }
 

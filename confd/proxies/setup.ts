@@ -1,4 +1,5 @@
 /** The generated resource and template that make a proxy serve the routes. */
+import { join } from 'node:path';
 
 export interface ProxyOptions {
   readonly httpPort: number;
@@ -10,8 +11,10 @@ export interface ProxyOptions {
 
 export interface Standalone {
   readonly program: string;
-  /** Holds all of the proxy's files. */
+  /** Holds the PID file, sockets and temporary files. */
   readonly runDir: string;
+  /** Holds the rendered file. */
+  readonly destDir: string;
 }
 
 export interface ProxySetup {
@@ -20,7 +23,11 @@ export interface ProxySetup {
   /** Refers to the template as {@link TEMPLATE_NAME}. */
   readonly resource: string;
   readonly template: string;
+  /** With {@link ProxyOptions.standalone}: how to start the proxy, and a file with which it starts but serves nothing. */
+  readonly standalone?: { readonly command: readonly string[]; readonly emptyConfig: string };
 }
+
+export const resolvePidFile = (runDir: string): string => join(runDir, 'proxy.pid');
 
 export const TEMPLATE_NAME = 'routes.tmpl';
 

@@ -1,17 +1,21 @@
-/** `roster confd --proxy`: generates a temporary configuration directory, whose resource runs the proxy. */
+/**
+ * `roster confd --proxy`: runs the proxy, with a generated configuration directory. The rendered file is kept in the state
+ * directory, so that the proxy starts with the last known routes even while the store is unreachable.
+ */
 import { existsSync } from 'node:fs';
-import { chmod, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { delimiter, dirname, join } from 'node:path';
+import { delimiter, dirname, join, resolve } from 'node:path';
 import { UsageError } from '../../core/util/usage-error.ts';
-import type { Logger } from '../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
+import { replaceFile } from '../../lib/host/replace-file.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { SupervisedChild } from '../reload/supervised-child.ts';
-import { formatGlobalOptions, resolveAdminSocket } from './caddy.ts';
 import { hasIpv6, listSetupFiles, type ProxyName, setUpProxy } from './proxies.ts';
-import type { ProxyOptions } from './setup.ts';
+import { endPreviousRun, RUN_DIR_PREFIX, saveRunRecord } from './run-record.ts';
+import { type ProxyOptions, type ProxySetup, resolvePidFile } from './setup.ts';
 
-const CADDY_START_MS_MAX = 10_000;
+const START_MS_MAX = 30_000;
 const POLL_MS = 20;
 /** Debian installs nginx and HAProxy here, which is only in root's PATH. */
 const SYSTEM_DIRECTORIES = ['/usr/local/sbin', '/usr/sbin'];
@@ -21,51 +25,67 @@ export interface ProxyChoice extends Pick<ProxyOptions, 'httpPort' | 'httpsPort'
 }
 
 export class StandaloneProxy {
+  /** Temporary, because nginx's workers cannot enter the state directory, and socket paths must be short. */
   readonly confDir: string;
   readonly #choice: ProxyChoice;
-  #caddy: SupervisedChild | undefined;
+  #child: SupervisedChild | undefined;
 
   private constructor(confDir: string, choice: ProxyChoice) {
     this.confDir = confDir;
     this.#choice = choice;
   }
 
-  /** Rejects with a UsageError if the proxy is not installed, unless this is only a preview. */
-  static async create(choice: ProxyChoice, isPreview: boolean): Promise<StandaloneProxy> {
-    const program = findProgram(choice.name);
-    if (program === undefined && !isPreview) throw new UsageError(`--proxy: ${choice.name} is not installed`);
-    const runDir = await mkdtemp(join(tmpdir(), `roster-${choice.name}-`));
+  /** Writes the configuration directory, which is enough for a preview. */
+  static async create(choice: ProxyChoice): Promise<StandaloneProxy> {
+    const proxy = new StandaloneProxy(await mkdtemp(join(tmpdir(), RUN_DIR_PREFIX)), choice);
     // nginx's workers drop their privileges, and buffer large responses in subdirectories.
-    await chmod(runDir, choice.name === 'nginx' ? 0o711 : 0o700);
-    const setup = setUpProxy(choice.name, {
-      ...choice,
-      hasIpv6: hasIpv6(),
-      standalone: { runDir, program: program ?? choice.name },
-    });
-    for (const [path, text] of listSetupFiles(setup, runDir)) {
-      await mkdir(dirname(path), { recursive: true });
-      await writeFile(path, text);
-    }
-    return new StandaloneProxy(runDir, choice);
+    if (choice.name === 'nginx') await chmod(proxy.confDir, 0o711);
+    await proxy.#generate(proxy.confDir);
+    return proxy;
   }
 
-  /** Caddy reloads through its admin API and not on a signal, so its resource cannot start it. */
-  async start(log: Logger, signal: AbortSignal): Promise<void> {
-    if (this.#choice.name !== 'caddy') return;
-    const config = join(this.confDir, 'Caddyfile');
-    await writeFile(config, formatGlobalOptions(this.#choice, this.confDir));
-    this.#caddy = new SupervisedChild([findProgram('caddy')!, 'run', '--config', config], undefined);
-    this.#caddy.log = log;
-    await this.#caddy.reload();
-    const endMs = performance.now() + CADDY_START_MS_MAX;
-    // After a timeout, the first reload fails and reports the cause.
-    while (!existsSync(resolveAdminSocket(this.confDir)) && performance.now() < endMs && !signal.aborted)
-      await sleep(POLL_MS, signal);
+  /** Rejects with a UsageError if the proxy is not installed, or another renderer runs it. */
+  async start(stateDir: string, log: Logger, signal: AbortSignal): Promise<void> {
+    const { name } = this.#choice;
+    if (findProgram(name) === undefined) throw new UsageError(`--proxy: ${name} is not installed`);
+    const previousRunDir = await endPreviousRun(stateDir);
+    const destDir = await saveRunRecord(stateDir, this.confDir).then(
+      () => resolve(stateDir),
+      (error: unknown) => {
+        const message =
+          "cannot save the proxy's configuration, so a restart during an outage will lose it; check --state-dir";
+        log.warn({ reason: toErrorMessage(error) }, message);
+        return this.confDir;
+      },
+    );
+    const { dest, standalone } = await this.#generate(destDir);
+    const { command, emptyConfig } = standalone!;
+    const saved = previousRunDir && (await readFile(dest, 'utf8').catch(() => undefined));
+    await replaceFile(dest, saved ? saved.replaceAll(previousRunDir, this.confDir) : emptyConfig);
+    const child = new SupervisedChild(command, undefined);
+    this.#child = child;
+    child.log = log;
+    await child.reload();
+    // If the proxy fails to start, it is restarted with the first rendered file, whose reload reports any failure.
+    const isStarting = (): boolean => child.pid !== undefined && !existsSync(resolvePidFile(this.confDir));
+    const endMs = performance.now() + START_MS_MAX;
+    while (isStarting() && performance.now() < endMs && !signal.aborted) await sleep(POLL_MS, signal);
   }
 
   async close(): Promise<void> {
-    await this.#caddy?.stop();
+    await this.#child?.stop();
     await rm(this.confDir, { recursive: true, force: true });
+  }
+
+  async #generate(destDir: string): Promise<ProxySetup> {
+    const { name } = this.#choice;
+    const standalone = { program: findProgram(name) ?? name, runDir: this.confDir, destDir };
+    const setup = setUpProxy(name, { ...this.#choice, hasIpv6: hasIpv6(), standalone });
+    for (const [path, text] of listSetupFiles(setup, this.confDir)) {
+      await mkdir(dirname(path), { recursive: true });
+      await writeFile(path, text);
+    }
+    return setup;
   }
 }
 

@@ -37,8 +37,12 @@ export function createFlagResource(
   settings: Omit<ResourceSettings, 'templateDir'>,
 ): Resource {
   // There is no field to override language detection with, so only the file name decides.
-  const engine = hasHandlebarsExtension(src) ? 'handlebars' : 'go';
-  const table = { template: { src, dest, engine, reload_cmd: command } };
+  const engine = hasHandlebarsExtension(src) ? 'handlebars' : 'consul';
+  const table = { template: { src, dest, reload_cmd: command } };
   const resource = parseResourceTable(src, table, { ...settings, templateDir: '/' })[0]!;
-  return { ...resource, id: dest, templates: resource.templates.map((each) => ({ ...each, infersKeys: true })) };
+  return {
+    ...resource,
+    id: dest,
+    templates: resource.templates.map((each) => ({ ...each, engine, infersKeys: true })),
+  };
 }

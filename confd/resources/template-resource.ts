@@ -11,7 +11,7 @@ import type { Confirmation, NginxLocation } from '../reload/confirmation.ts';
 import { expandCommandPlaceholders } from '../reload/placeholders.ts';
 import type { ReloadSteps } from '../reload/reload.ts';
 import type { ReloadAction } from '../reload/reload-action.ts';
-import type { Engine } from '../templates/engine-choice.ts';
+import type { EngineSetting } from '../templates/engine-choice.ts';
 import { hasPlaceholder, RELOAD_FIELDS, type SharedFields, SharedSchema, Template } from './resource-fields.ts';
 import { parseRolloutSettings, type RolloutSettings } from './rollout-fields.ts';
 
@@ -33,7 +33,7 @@ export interface TemplateResource {
   /** Template path, including its directory. */
   readonly src: string;
   /** Template language. If undefined, it is detected from the file's name or content. */
-  readonly engine: Engine | undefined;
+  readonly engine: EngineSetting | undefined;
   /** Absolute path of the target. With `forEach`, `{{name}}` is a placeholder for the name. */
   readonly dest: string;
   /** With for_each, the path under which each name gets its own file, as the template sees it. */

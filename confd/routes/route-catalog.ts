@@ -19,6 +19,7 @@ import { REPORTED_ITEMS_MAX, type RoutePolicy, type RoutingReport } from '../../
 import { CertificateStore } from './certificates/certificate-store.ts';
 import { ProblemLog } from './problem-log.ts';
 import { RouteMemory } from './route-memory.ts';
+import { RouteProbe } from './route-probe.ts';
 import { toSiteView } from './site-view.ts';
 
 export interface RouteOptions {
@@ -26,6 +27,8 @@ export interface RouteOptions {
   /** Holds the remembered routes and the validated certificates. */
   readonly stateDir?: string;
   readonly certificateDir?: string | undefined;
+  /** The port on which the proxy is asked whether it serves the routes. */
+  readonly probePort?: number | undefined;
   /** Set if nothing may be written. */
   readonly isPreview?: boolean;
 }
@@ -49,6 +52,7 @@ export class RouteCatalog {
   readonly #policy: RoutePolicy;
   readonly #memory: RouteMemory;
   readonly #certificates: CertificateStore | undefined;
+  readonly #probe: RouteProbe | undefined;
   readonly #problemLog: ProblemLog<RouteProblem>;
   /** Cached per service until it changes. */
   readonly #claims = new Map<string, ServiceClaims>();
@@ -58,11 +62,12 @@ export class RouteCatalog {
 
   /** `onChange` is called when the routes change although no instance has. */
   constructor(source: InstanceSource, options: RouteOptions, log: Logger, onChange: () => void) {
-    const { policy = DEFAULT_POLICY, stateDir, certificateDir, isPreview = false } = options;
+    const { policy = DEFAULT_POLICY, stateDir, certificateDir, probePort, isPreview = false } = options;
     this.#source = source;
     this.#policy = policy;
     this.#memory = new RouteMemory(stateDir && !isPreview ? join(stateDir, 'routes.json') : undefined, log, onChange);
     this.#problemLog = new ProblemLog(log, 'a declared route is not served');
+    this.#probe = probePort === undefined ? undefined : new RouteProbe(probePort, log, onChange);
     if (stateDir === undefined || certificateDir === undefined) return;
     const paths = { source: certificateDir, copies: join(stateDir, 'certificates') };
     this.#certificates = new CertificateStore(paths, { isPreview, log, onChange });
@@ -70,7 +75,7 @@ export class RouteCatalog {
 
   get report(): RoutingReport {
     const certificateProblems = this.#certificates?.problems.slice(0, REPORTED_ITEMS_MAX) ?? [];
-    return { policy: this.#policy, ...this.#summary, certificateProblems };
+    return { policy: this.#policy, ...this.#summary, unserved: this.#probe?.unserved, certificateProblems };
   }
 
   get certificates(): CertificateSet | undefined {
@@ -101,7 +106,8 @@ export class RouteCatalog {
     this.#memory.update(full.routes);
     const table = includeHeld ? full : this.#buildTable(names.map((name) => this.#collect(name, [])));
     this.#summary = summarize(table);
-    const { sites, problems } = arrangeSites(table, this.#policy);
+    const { sites, problems } = arrangeSites(table, this.#policy, this.#certificates?.names);
+    this.#probe?.update(new Set(table.routes.map(({ route }) => route.host)));
     this.#problemLog.update([...full.problems, ...problems]);
     const services = new Map(names.filter((name) => isRouted(this.#getClaims(name))).map(withoutHeld));
     for (const { service, usable } of table.routes)
@@ -111,7 +117,7 @@ export class RouteCatalog {
 
   async close(): Promise<void> {
     await this.#loading;
-    await Promise.all([this.#memory.close(), this.#certificates?.close()]);
+    await Promise.all([this.#memory.close(), this.#certificates?.close(), this.#probe?.close()]);
   }
 
   #buildTable(claims: readonly ServiceClaims[]): RouteTable {

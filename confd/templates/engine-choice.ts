@@ -7,6 +7,8 @@ import Handlebars from 'handlebars';
 import { checkNestingDepth } from './handlebars-nesting.ts';
 
 export type Engine = 'go' | 'handlebars';
+/** `consul` is Go, in consul-template's dialect whatever the file's name. Only --template selects it. */
+export type EngineSetting = Engine | 'consul';
 
 export const hasHandlebarsExtension = (path: string): boolean => /\.(?:hbs|handlebars)$/.test(path);
 

@@ -7,7 +7,7 @@ import { findIncludedFiles } from '../../lib/go-template/include.ts';
 import { readWholeFile, statFile } from '../../lib/host/file-calls.ts';
 import { waitUntilSettled } from '../../lib/host/settled.ts';
 import { bytesToText } from '../../lib/text/byte-text.ts';
-import type { Engine } from './engine-choice.ts';
+import type { EngineSetting } from './engine-choice.ts';
 import { findPartialNames, TemplateError } from './handlebars.ts';
 import { type CompiledTemplate, compileTemplate } from './template-engine.ts';
 
@@ -88,7 +88,7 @@ export class TemplateCache {
    * Rejects if the file cannot be read or is not a valid template. If `engine` is undefined, it is detected from the
    * file's name or content.
    */
-  async load(path: string, engine?: Engine): Promise<CompiledTemplate> {
+  async load(path: string, engine?: EngineSetting): Promise<CompiledTemplate> {
     const id = `${engine ?? ''}:${path}`;
     const cached = this.#entries.get(id);
     if (cached !== undefined && (await this.#isCurrent(cached))) return cached.template;
@@ -159,7 +159,7 @@ export class TemplateCache {
     path: string,
     { main, partials, includedFiles }: TemplateSources,
     stamps: Map<string, string>,
-    engine: Engine | undefined,
+    engine: EngineSetting | undefined,
   ): Promise<void> {
     const queue = [main];
     const addFile = (files: Map<string, Buffer>, name: string, content: Buffer): void => {
@@ -171,7 +171,9 @@ export class TemplateCache {
     };
     for (let next = queue.pop(); next !== undefined; next = queue.pop()) {
       const text = bytesToText(next);
-      for (const name of engine !== 'go' && /\{\{~?#?>/.test(text) ? findPartialNames(text) : []) {
+      for (const name of engine !== 'go' && engine !== 'consul' && /\{\{~?#?>/.test(text)
+        ? findPartialNames(text)
+        : []) {
         if (!partials.has(name)) addFile(partials, name, await this.#readPartial(path, name, stamps));
       }
       for (const name of engine === 'handlebars' ? [] : findIncludedFiles(text)) {

@@ -7,7 +7,13 @@ import { GoTemplateError } from '../../lib/go-template/errors.ts';
 import { GoTemplate } from '../../lib/go-template/template.ts';
 import { bytesToText, textToBytes } from '../../lib/text/byte-text.ts';
 import type { Reader } from '../keys/reader.ts';
-import { chooseEngine, describeEngineDifference, type Engine, hasHandlebarsExtension } from './engine-choice.ts';
+import {
+  chooseEngine,
+  describeEngineDifference,
+  type Engine,
+  type EngineSetting,
+  hasHandlebarsExtension,
+} from './engine-choice.ts';
 import { type Partials, Template, TemplateError } from './handlebars.ts';
 import type { RenderInputs } from './render-inputs.ts';
 
@@ -32,11 +38,12 @@ function rejectUtf16(path: string, bytes: Buffer): void {
 /** Contents of the files that a Go template includes, by name. */
 export type IncludedFiles = ReadonlyMap<string, Buffer>;
 
-function withHint<T>(engine: Engine, run: () => T): T {
+function withHint<T>(engine: EngineSetting, run: () => T): T {
   try {
     return run();
   } catch (error) {
     if (!(error instanceof TemplateError || error instanceof GoTemplateError)) throw error;
+    if (engine === 'consul') throw new TemplateError(error.message, { cause: error, place: error.place });
     const other = engine === 'go' ? 'handlebars' : 'go';
     const hint =
       `(parsed as ${LANGUAGE_LABELS[engine]}; ` +
@@ -45,11 +52,17 @@ function withHint<T>(engine: Engine, run: () => T): T {
   }
 }
 
-function parseGo(path: string, bytes: Buffer, files: IncludedFiles): GoTemplate | GoTemplateError {
+function parseGo(
+  path: string,
+  bytes: Buffer,
+  files: IncludedFiles,
+  prefersConsul: boolean,
+): GoTemplate | GoTemplateError {
   const includes = new Map<string, GoTemplate>();
   try {
-    const template = new GoTemplate(path, bytes.toString('latin1'), includes);
-    for (const [name, content] of files) includes.set(name, new GoTemplate(name, content.toString('latin1'), includes));
+    const template = new GoTemplate(path, bytes.toString('latin1'), includes, prefersConsul);
+    for (const [name, content] of files)
+      includes.set(name, new GoTemplate(name, content.toString('latin1'), includes, prefersConsul));
     return template;
   } catch (error) {
     if (error instanceof GoTemplateError) return error;
@@ -64,14 +77,14 @@ function parseGo(path: string, bytes: Buffer, files: IncludedFiles): GoTemplate 
 export function compileTemplate(
   path: string,
   bytes: Buffer,
-  engine?: Engine,
+  engine?: EngineSetting,
   partials: Partials = {},
   included: IncludedFiles = new Map(),
 ): CompiledTemplate {
   rejectUtf16(path, bytes);
   const text = bytesToText(bytes);
   const named = engine ?? (hasHandlebarsExtension(path) ? 'handlebars' : undefined);
-  const go = named === 'handlebars' ? undefined : parseGo(path, bytes, included);
+  const go = named === 'handlebars' ? undefined : parseGo(path, bytes, included, named === 'consul');
   const chosen = named ?? chooseEngine(text, go instanceof GoTemplate);
   if (chosen === 'handlebars') {
     const template = withHint(chosen, () => new Template(path, text, partials));
@@ -91,7 +104,7 @@ export function compileTemplate(
     throw go;
   });
   return {
-    engine: chosen,
+    engine: 'go',
     warning: undefined,
     render: (keys, moment) =>
       Buffer.from(

@@ -25,6 +25,8 @@ all of these conditions hold:
 - It calls none of \`get\`, \`gets\`, \`getv\`, \`getvs\`, \`exists\` and \`lsdir\`.
 - It calls a consul-template function. \`ls\` does not need this if its path has no leading slash.
 
+With \`--template\`, only the second condition applies.
+
 Other Go templates that call a consul-template function keep confd's argument order, except where only consul-template's
 makes sense: if the text is piped into \`split\`, \`contains\`, \`regexReplaceAll\`, \`trimPrefix\` or \`trimSuffix\`, or if the list
 comes last in \`join\` or \`contains\`.`;

@@ -16,7 +16,8 @@ serve api shop.localhost/api:strip
 
 XDG_DATA_HOME=$work XDG_CONFIG_HOME=$work start renderer roster confd --proxy "$proxy" --state-dir state \
   --proxy-http-port "$port" --proxy-https-port $((port + 1)) --allow-loopback
-for name in shop api; do rosterctl service wait $name --healthy 1 --rendered --timeout 1m > /dev/null; done
+are_active() { [ "$(rosterctl route list | grep -c 'active$')" = 2 ]; }
+wait_for are_active
 rosterctl route list
 
 cat <<END

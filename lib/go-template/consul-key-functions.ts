@@ -7,13 +7,28 @@ import { missingKeyError, readValue } from './store-functions.ts';
 import { GoList, GoMap, GoStruct, type GoValue } from './values.ts';
 
 /** Returns '' for the root, or `/a/b`. */
-const toPath = (key: GoValue): ByteString => `/${key as ByteString}`.replace(/^\/+/, '/').replace(/\/+$/, '');
+function toPath(key: GoValue, context: RenderContext): ByteString {
+  const [, name, suffix] = /^(.*)@([\w-]+)$/s.exec(key as ByteString) ?? [];
+  const path = suffix !== undefined && isLocalDatacenter(suffix, context) ? name : key;
+  return `/${path as ByteString}`.replace(/^\/+/, '/').replace(/\/+$/, '');
+}
+
+/** Any other suffix is part of the key, because Roster's keys may contain `@`. */
+function isLocalDatacenter(name: string, { services }: RenderContext): boolean {
+  try {
+    services?.catalog.assertDatacenter(name);
+    return services !== undefined;
+  } catch (error) {
+    if (error instanceof GoCallError) return false;
+    throw error;
+  }
+}
 
 const createConsulKeyPair = (path: GoValue, key: ByteString, value: GoValue): GoStruct =>
   new GoStruct('*dependency.KeyPair', new Map(Object.entries({ Path: path, Key: key, Value: value })));
 
 function readPairs(prefix: GoValue, isRecursive: boolean, context: RenderContext): GoList {
-  const root = toPath(prefix);
+  const root = toPath(prefix, context);
   const found: [ByteString, ByteString][] = [];
   const directories = prefix === '' ? [] : [root];
   for (const directory of directories) {
@@ -43,7 +58,7 @@ function defineList(isRecursive: boolean, mayBeEmpty: boolean): GoFunction {
     run: ([prefix], context) => {
       const pairs = readPairs(prefix, isRecursive, context);
       if (pairs.length === 0 && !mayBeEmpty)
-        throw new GoCallError(`no keys under ${byteStringToText(toPath(prefix))}/`);
+        throw new GoCallError(`no keys under ${byteStringToText(toPath(prefix, context))}/`);
       return pairs;
     },
   };
@@ -94,16 +109,19 @@ export const consulKeyFunctions: Readonly<Record<string, GoFunction>> = {
   key: {
     parameters: ['string'],
     run: ([key], context) => {
-      const value = key === '' ? '' : readValue(toPath(key), context);
-      if (value === undefined) throw missingKeyError(toPath(key));
+      const value = key === '' ? '' : readValue(toPath(key, context), context);
+      if (value === undefined) throw missingKeyError(toPath(key, context));
       return value;
     },
   },
   keyOrDefault: {
     parameters: ['string', 'string'],
-    run: ([key, fallback], context) => readValue(toPath(key), context) || fallback,
+    run: ([key, fallback], context) => readValue(toPath(key, context), context) || fallback,
   },
-  keyExists: { parameters: ['string'], run: ([key], context) => readValue(toPath(key), context) !== undefined },
+  keyExists: {
+    parameters: ['string'],
+    run: ([key], context) => readValue(toPath(key, context), context) !== undefined,
+  },
   tree: defineList(true, true),
   safeLs: defineList(false, false),
   safeTree: defineList(true, false),

@@ -87,9 +87,14 @@ export const DIALECTS = {
 
 export const isFunction = (name: string): boolean => DIALECTS.mixed.has(name);
 
-/** `called` holds the names of the functions that the template calls. */
-export function chooseFunctions(file: string, called: ReadonlySet<string>): ReadonlyMap<string, GoFunction> {
+/** `called` holds the names of the functions that the template calls. With `prefersConsul`, the file's name is ignored. */
+export function chooseFunctions(
+  file: string,
+  called: ReadonlySet<string>,
+  prefersConsul = false,
+): ReadonlyMap<string, GoFunction> {
   const usesConfdKeyFunctions = ['get', 'gets', 'getv', 'getvs', 'exists', 'lsdir'].some((name) => called.has(name));
+  if (prefersConsul && !usesConfdKeyFunctions) return DIALECTS.consul;
   const isConsul = file.endsWith('.ctmpl') && !usesConfdKeyFunctions;
   if ([...called].some((name) => Object.hasOwn(consulAdditions, name)))
     return isConsul ? DIALECTS.consul : DIALECTS.mixed;

@@ -31,7 +31,7 @@ export class GoTemplate {
    * `file` is the name to use in error messages. Throws {@link GoTemplateError} with the line and column if the
    * template is invalid.
    */
-  constructor(file: string, source: ByteString, includes: Includes = new Map()) {
+  constructor(file: string, source: ByteString, includes: Includes = new Map(), prefersConsul = false) {
     const name = textToByteString(basename(file));
     const called = new Set<string>();
     const recordCall = (functionName: string): string | undefined => {
@@ -39,7 +39,7 @@ export class GoTemplate {
       return describeMissingFunction(functionName);
     };
     const templates = parseTemplates(source, { file, name, describeMissingFunction: recordCall });
-    this.#template = { file, name, source, templates, functions: chooseFunctions(file, called) };
+    this.#template = { file, name, source, templates, functions: chooseFunctions(file, called, prefersConsul) };
     this.#includes = includes;
   }
 

@@ -8,7 +8,7 @@ import { isSameList } from './rendered.ts';
 
 /** Why a route that should be served is not known to be. */
 export interface RouteDoubt {
-  readonly state: 'unreported' | 'failed' | 'pending' | 'unconfirmed' | 'unknown';
+  readonly state: 'unreported' | 'failed' | 'pending' | 'unconfirmed' | 'unserved' | 'unknown';
   readonly reason: string;
 }
 
@@ -24,6 +24,15 @@ export interface RouteRenderer {
   readonly routing: RoutingReport;
   /** `records` are the service's valid records in both layouts. */
   readonly findDoubt: (service: string, records: readonly InstanceRecord[]) => RouteDoubt | undefined;
+}
+
+/** Returns a doubt if the proxy of the renderer `name` has not answered for the route's host. */
+export function findProbeDoubt(name: string, routing: RoutingReport, route: string): RouteDoubt | undefined {
+  const routeHost = route.replace(/\/.*/s, '');
+  const unserved = routing.unserved?.find(({ host = routeHost }) => host === routeHost);
+  if (unserved === undefined) return undefined;
+  if (unserved.reason === undefined) return { state: 'pending', reason: `the proxy on ${name} has not answered yet` };
+  return { state: 'unserved', reason: `${name}: ${unserved.reason}` };
 }
 
 /** Assumed without a report, so that every possible conflict is shown. */

@@ -10,6 +10,7 @@ import type { InstanceRecord } from '../services/layout.ts';
 import type { Fleet } from './fleet.ts';
 import type { InstanceState } from './instance-status.ts';
 import {
+  findProbeDoubt,
   listRouteRenderers,
   PERMISSIVE_ROUTING,
   type ReportedFile,
@@ -34,9 +35,10 @@ export const ROUTE_STATE_LABELS: Readonly<Record<RouteState, string>> = {
   invalid: 'invalid',
   limit: 'over the limit',
   unreported: 'no renderer',
-  failed: 'file failed',
+  failed: 'update failed',
   pending: 'pending',
   unconfirmed: 'reload not confirmed',
+  unserved: 'not served',
   unknown: 'unknown',
 };
 
@@ -129,7 +131,10 @@ function collectFindings(
     const selected = all.filter(({ service }) => service === (only ?? service));
     return [...groupBy(selected, ({ service }) => service)].flatMap(([service, own]) => {
       const doubt = sources.hasAllServices ? findDoubt(service, records.get(service) ?? []) : UNREAD_SERVICES;
-      return own.map((finding) => ({ ...finding, ...(!isRouteProblem(finding.state) && doubt), renderer: name }));
+      return own.map((finding) => {
+        const override = !isRouteProblem(finding.state) && (doubt ?? findProbeDoubt(name, routing, finding.route));
+        return { ...finding, ...override, renderer: name };
+      });
     });
   });
 }

@@ -23,6 +23,9 @@ export function parseDomains(items: readonly string[]): RoutePolicy['domains'] |
     }
     if (services === undefined) return new InvalidRecord(`expected DOMAIN=SERVICE, not ${JSON.stringify(item)}`);
     const service = item.slice(at + 1);
+    // Otherwise, a second assignment with the wrong separator would be lost, leaving its domain open.
+    if (/[\s=;/]/.test(service))
+      return new InvalidRecord(`${JSON.stringify(item)}: separate services and assignments with commas`);
     if (service !== '') services.push(service);
   }
   return Object.fromEntries(domains);

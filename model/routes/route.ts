@@ -56,7 +56,7 @@ export function parseHost(text: string): string | InvalidRecord {
 function parsePath(text: string): string | InvalidRecord {
   const path = text.replace(/\/$/, '');
   if (path.length > PATH_CHARS_MAX) return new InvalidRecord(`the path is longer than ${PATH_CHARS_MAX} characters`);
-  if (path.includes('*')) return new InvalidRecord('remove the "*"; a path also matches everything below it');
+  if (path.includes('*')) return new InvalidRecord('remove the "*"; a path also matches everything under it');
   const segments = path.split('/').slice(1);
   if (segments.some((segment) => /^\.{0,2}$/.test(segment))) {
     return new InvalidRecord('the path must not have an empty, "." or ".." segment');

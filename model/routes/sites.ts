@@ -7,7 +7,7 @@ import type { RoutePolicy } from '../routing-report.ts';
 import type { Claim, RouteProblem } from './claims.ts';
 import { admitFairly } from './fair-share.ts';
 import { ANY_DOMAIN, findOwners } from './policy.ts';
-import { isWildcard, isWithinPath } from './route.ts';
+import { isWildcard, isWithinPath, parseHost } from './route.ts';
 import { describeProblem, type RouteTable, toDemand } from './table.ts';
 
 /** Like the table's own limit, for the repeated routes. */
@@ -28,12 +28,25 @@ export interface Site {
 
 type RoutesByHost = ReadonlyMap<string, readonly Claim[]>;
 
-/** Returns the sites in matching order, and the routes that could not be repeated. */
-export function arrangeSites({ routes }: RouteTable, policy: RoutePolicy): { sites: Site[]; problems: RouteProblem[] } {
+/**
+ * Returns the sites in matching order, and the routes that could not be repeated. Each of `certificateNames` that a broader
+ * route matches gets a site too, because nginx selects the certificate by site.
+ */
+export function arrangeSites(
+  { routes }: RouteTable,
+  policy: RoutePolicy,
+  certificateNames: readonly string[] = [],
+): { sites: Site[]; problems: RouteProblem[] } {
   const longestFirst = routes.toSorted((a, b) => b.route.path.length - a.route.path.length);
   const byHost = groupBy(longestFirst, ({ route }) => route.host);
-  const sites = [...[...byHost.keys()].map((host) => createSite(host, byHost)), ...createGuards(byHost, policy)];
-  sites.sort(compareSites);
+  const required = [...[...byHost.keys()].map((host) => createSite(host, byHost)), ...createGuards(byHost, policy)];
+  const named = new Set(required.flatMap(({ kind, host }) => (kind === 'subdomains' ? [] : host)));
+  const optional = new Set(
+    certificateNames
+      .filter((name) => parseHost(name) === name && !named.has(name))
+      .map((name) => createSite(name, byHost)),
+  );
+  const sites = [...required, ...optional].sort(compareSites);
   const copies = new Map<Claim, number>();
   for (const site of sites)
     for (const claim of listInheritable(site, byHost, policy)) copies.set(claim, (copies.get(claim) ?? 0) + 1);
@@ -42,10 +55,12 @@ export function arrangeSites({ routes }: RouteTable, policy: RoutePolicy): { sit
     return { ...demand, cost: demand.cost * (copies.get(claim) ?? 0) };
   });
   return {
-    sites: sites.map((site) => ({
-      ...site,
-      inherited: listInheritable(site, byHost, policy).filter((claim) => admitted.has(claim)),
-    })),
+    sites: sites.flatMap((site) => {
+      const inheritable = listInheritable(site, byHost, policy);
+      const inherited = inheritable.filter((claim) => admitted.has(claim));
+      const isComplete = inherited.length > 0 && inherited.length === inheritable.length;
+      return isComplete || !optional.has(site) ? { ...site, inherited } : [];
+    }),
     problems: [...copies.keys()]
       .filter((claim) => !admitted.has(claim))
       .map((claim) =>

@@ -25,6 +25,7 @@ export function explainRoutes(
 
 /** Names the origin of a setting. The `route` attribute must not be mistaken for a route. */
 export function describeSetting(key: string, { source, isOwnLabel }: Setting): string[] {
+  if (key === 'routes') return [`attribute routes from ${source}`];
   if (key !== 'route') return [`${key} from ${source}`];
   return isOwnLabel ? [] : [`attribute route from ${source}; to declare a route, use roster.route or ROSTER_ROUTE`];
 }

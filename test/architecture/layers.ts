@@ -418,7 +418,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   ],
   'confd/templates': ['confd/keys', 'lib/go-template', 'lib/text', 'lib/host', 'core/util'],
   'confd/reload': ['confd/events.ts', 'lib/host', 'lib/process'],
-  'confd/proxies': ['confd/reload', 'model', 'lib/flags', 'lib/host', 'core/util'],
+  'confd/proxies': ['confd/reload', 'confd/routes', 'model', 'lib/flags', 'lib/host', 'lib/process', 'core/util'],
   'confd/resources': [
     'confd/reload',
     'confd/templates',

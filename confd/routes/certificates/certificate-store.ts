@@ -58,6 +58,11 @@ export class CertificateStore {
     return this.#problems;
   }
 
+  /** The DNS names of the usable certificates. */
+  get names(): string[] {
+    return [...this.#copyByName.keys()];
+  }
+
   /** Returns the path of the certificate for a host or wildcard. */
   find(host: string): string | undefined {
     return this.#copyByName.get(host) ?? this.#copyByName.get(host.replace(/^[^.]+/, '*'));

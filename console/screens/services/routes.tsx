@@ -32,6 +32,7 @@ const ROUTE_BADGES: Readonly<Record<RouteState, readonly [Shape, string, string]
   unreported: ['wait', 'No renderer', ''],
   failed: ['fail', 'Update failed', 'bad'],
   pending: ['wait', 'Pending', ''],
+  unserved: ['fail', 'Not served', 'bad'],
   unconfirmed: ['wait', 'Reload not confirmed', ''],
   unknown: ['wait', 'Status unknown', 'warn'],
 };

@@ -108,6 +108,7 @@ export const services: Readonly<Record<string, string>> = {
   'Route rejected': '路由被拒绝',
   'Instances rejected': '部分实例被拒绝',
   'Over the limit': '超出限制',
+  'Not served': '未提供服务',
   'No renderer': '没有渲染器',
   'Reload not confirmed': '重载未确认',
   'Status unknown': '状态未知',

@@ -148,7 +148,7 @@ function findFailedFiles({ records }: FleetView, service: string | undefined): I
 /** A planned move looks like a hijacked route until an operator drains the instances that lose. */
 function findRouteIssues({ route: name, service, isDrained, outcomes }: RouteStatus): Issue[] {
   return outcomes
-    .filter(({ state }) => isRouteProblem(state) && !(state === 'conflict' && isDrained))
+    .filter(({ state }) => (isRouteProblem(state) || state === 'unserved') && !(state === 'conflict' && isDrained))
     .map(({ state, renderers, reasons }) => ({
       kind: 'route',
       name,

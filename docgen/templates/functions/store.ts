@@ -75,7 +75,7 @@ export const CONSUL_KEYS: FunctionGroup = {
   title: 'Keys, as in consul-template',
   introduction: `The leading slash of a path is optional. A pair has the fields \`.Key\` (relative to the path),
     \`.Path\` and \`.Value\`. Where consul-template would wait for a key, the render fails and leaves the destination
-    unchanged.`,
+    unchanged. A suffix that names the datacenter, such as \`@dc1\`, is ignored; any other \`@\` is part of the path.`,
   functions: {
     key: {
       parameters: 'KEY',

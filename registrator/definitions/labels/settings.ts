@@ -50,7 +50,7 @@ export function readPortSettings(
 }
 
 /**
- * Returns the `ROSTER_ROUTE` variables and `roster.route` labels for all ports. They are read separately from other
+ * Returns the `ROSTER_ROUTE` variables and `roster.route` labels for all ports, including mistaken plurals. They are read separately from other
  * settings, because `SERVICE_ROUTE` is an ordinary attribute and must never expose a service.
  */
 export function listRouteSettings(
@@ -61,7 +61,7 @@ export function listRouteSettings(
   const variables = env.filter((pair) => pair.startsWith(ROUTE_VARIABLE_PREFIX));
   const own = Object.fromEntries(Object.entries(labels).filter(([name]) => name.startsWith(LABEL_PREFIX)));
   const parse = (name: string) => parseName(name.replace(new RegExp(`^${ROUTE_VARIABLE_PREFIX}`), 'SERVICE_'));
-  return listSettings(variables, own, labelKind, parse).filter(({ key }) => key === 'route');
+  return listSettings(variables, own, labelKind, parse).filter(({ key }) => key === 'route' || key === 'routes');
 }
 
 /** Among equally specific settings, later ones in the result take precedence. */
@@ -110,7 +110,10 @@ function rankSetting({ ofPort, protocol, firstPort, last }: ScopedSetting): numb
 
 /** Returns the ports that the settings refer to, such as `443/tcp` for `SERVICE_443_NAME`. */
 export function listConfiguredPorts(env: readonly string[], labels: Readonly<Record<string, string>>): string[] {
-  return [...listSettings(env, labels, 'label', parseName), ...listRouteSettings(env, {})]
+  return [
+    ...listSettings(env, labels, 'label', parseName),
+    ...listRouteSettings(env, {}).filter(({ key }) => key === 'route'),
+  ]
     .filter(({ firstPort, last }) => firstPort === last)
     .map(({ firstPort, protocol = 'tcp' }) => `${firstPort}/${protocol}`);
 }

@@ -34,8 +34,12 @@ export function setRoutingVariables(file: SettingsFile, { values, given }: Flags
     given.has(name),
   );
   file.set(Object.fromEntries(names.map((name) => [toEnvVarName(name, 'CONFD'), String(resolved[name])])), values);
-  // Lets rosterctl confirm that the routes are served.
-  if (values.proxy !== '') file.setDefault('CONFD_PUBLISH', 'state');
+  if (values.proxy === '') return;
+  // These let rosterctl confirm that the routes are served.
+  file.setDefault('CONFD_PUBLISH', 'state');
+  const isOff = file.variables.CONFD_ROUTE_PROBE_PORT === '0';
+  if (!isOff && !given.has('route-probe-port'))
+    file.set({ CONFD_ROUTE_PROBE_PORT: `${values['proxy-http-port']}` }, values);
 }
 
 /** Returns the lines to print. Writes nothing if a file is in the way and --force is not set. */

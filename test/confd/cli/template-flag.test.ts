@@ -46,6 +46,13 @@ function run(argv: readonly string[], io: ConfdIo = {}): Promise<number> {
 }
 
 describe('--template', () => {
+  it("uses consul-template's dialect for any file name, and accepts a datacenter after a key", async () => {
+    await fixture.put({ '/a/b': 'x', '/a/b@corp': 'y' });
+    const text = '{{split "," "a,b"}} {{keyOrDefault "a/b@dc1" "-"}} {{key "a/b@corp"}} {{len (tree "a@dc1")}}';
+    expect(await run([...(await define('t.tpl', text)), '--onetime'])).toBe(0);
+    expect(fixture.read('t.tpl')).toBe('[a b] x y 2');
+  });
+
   it('follows computed keys, writes only complete files, and drops what it no longer reads', async () => {
     await fixture.put({ '/env': 'a', '/a/host': '1', '/a/list/x': 'x', '/b/host': '2', '/dev/host': 'no' });
     const setScopes = vi.spyOn(Mirror.prototype, 'setScopes');

@@ -61,14 +61,24 @@ export class Balancer {
 
   /** Restarts the renderer and its proxy. Unless `keepState` is set, they remember nothing. */
   async start(flags: readonly string[] = [], keepState = false): Promise<void> {
-    await this.#stopRenderer();
-    const stateDir = join(this.directory, 'state');
-    if (!keepState) await rm(stateDir, { recursive: true, force: true });
+    await this.stopRenderer();
+    if (!keepState) await rm(join(this.directory, 'state'), { recursive: true, force: true });
+    this.launch(flags);
+    await this.applied();
+  }
+
+  /** Leaves the proxy running. */
+  async killRenderer(): Promise<void> {
+    this.#renderer!.kill('SIGKILL');
+    await once(this.#renderer!, 'exit');
+  }
+
+  launch(flags: readonly string[]): void {
     const settings = {
       proxy: this.proxy,
       node: this.store.endpoint,
       'node-name': this.proxy,
-      'state-dir': stateDir,
+      'state-dir': join(this.directory, 'state'),
       'proxy-http-port': this.httpPort,
       'proxy-https-port': this.httpsPort,
       'allow-loopback': true,
@@ -81,12 +91,12 @@ export class Balancer {
     this.#renderer.stderr!.on('data', (chunk) => {
       this.log = `${this.log}${chunk}`.slice(-100_000);
     });
-    await this.applied();
   }
 
   /** Starts another instance's server, and returns its port. */
   async listen(service: string): Promise<number> {
     const server = createServer(({ url, headers, socket }, response) => {
+      response.setHeader('set-cookie', 'c'.repeat(6_000));
       response.end(JSON.stringify({ service, port: socket.localPort, url, headers, peer: socket.remotePort }));
     });
     new WebSocketServer({ server }).on('connection', (socket, { url }) => {
@@ -117,7 +127,7 @@ export class Balancer {
   }
 
   async clear(): Promise<void> {
-    await this.#stopRenderer();
+    await this.stopRenderer();
     await this.client.delete('/catalog/', { prefix: true });
   }
 
@@ -170,14 +180,14 @@ export class Balancer {
   }
 
   async close(): Promise<void> {
-    await this.#stopRenderer();
+    await this.stopRenderer();
     for (const server of this.#servers) server.close().closeAllConnections();
     this.client?.close();
     if (this.#ownsStore) await this.store.stop();
     await rm(this.directory, { recursive: true, force: true });
   }
 
-  async #stopRenderer(): Promise<void> {
+  async stopRenderer(): Promise<void> {
     if (this.#renderer?.kill()) await once(this.#renderer, 'exit');
     this.#renderer = undefined;
   }

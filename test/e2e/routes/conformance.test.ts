@@ -103,6 +103,7 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
 
     const names = [
       'x-real-ip',
+      'x_real_ip',
       'forwarded',
       ...['for', 'proto', 'host', 'prefix', 'port'].map((name) => `x-forwarded-${name}`),
     ];
@@ -117,6 +118,10 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
       'x-forwarded-host': 'a.localhost:81',
     });
     expect((await balancer.fetch('a.localhost', '/app/x', spoofed)).headers!['x-forwarded-prefix']).toBe('/app');
+
+    const hopByHop = { headers: { connection: 'X-Real-IP', cookie: 'c'.repeat(9_000) } };
+    expect((await balancer.fetch('a.localhost', '/', hopByHop)).headers).toMatchObject({ 'x-real-ip': '127.0.0.1' });
+    expect((await balancer.fetch('b.localhost', 'http://a.localhost/')).headers?.host).not.toBe('b.localhost');
 
     const socket = new WebSocket(`ws://127.0.0.1:${balancer.httpPort}/app/live`, { headers: { host: 'a.localhost' } });
     await once(socket, 'open');
@@ -155,6 +160,23 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
     expect((await balancer.readReport())!.routing!.retained).toEqual([{ route: 'a.localhost/api', service: 'new' }]);
   });
 
+  it('takes over from a killed renderer, and serves the last routes while the store is down', async () => {
+    await balancer.register('old/1', ['old.localhost']);
+    await balancer.start();
+    await balancer.killRenderer();
+    await balancer.register('new/1', ['new.localhost']);
+    await balancer.start([], true);
+    for (let count = 0; count < 20; count++) expect(await balancer.ask('new.localhost')).toBe('new');
+
+    await balancer.stopRenderer();
+    await balancer.store.kill();
+    balancer.launch([]);
+    await eventually(() => balancer.ask('new.localhost')).toBe('new');
+    await balancer.store.start();
+    await balancer.applied();
+    await eventually(async () => (await balancer.readReport())!.routing!.unserved).toEqual([]);
+  });
+
   if (proxy === 'caddy')
     it('serves HTTPS with certificates that it obtains itself', async () => {
       await balancer.register('web/1', ['a.localhost']);
@@ -173,14 +195,23 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
       const issue = (host: string, issuer = authority) => issuer.issue('site', { altNames: `DNS:${host}` });
       const [good, wildcard, mismatched] = [issue('good.test'), issue('*.w.test'), issue('broken.test')];
       await write('good.pem', good.key + good.cert);
+      await write('exact.pem', Object.values(issue('a.e.test')).join(''));
       await write('w.crt', wildcard.cert);
       await write('w.key', wildcard.key);
       await write('broken.pem', mismatched.cert + good.key);
-      await balancer.register('web/1', ['good.test', 'a.w.test', '*.w.test', 'broken.test', 'missing.test']);
+      await balancer.register('web/1', [
+        'good.test',
+        'a.w.test',
+        '*.w.test',
+        '*.e.test',
+        'broken.test',
+        'missing.test',
+      ]);
       await balancer.start();
       const ca = authority.cert;
       expect((await balancer.fetch('good.test', '/', { ca })).headers).toMatchObject({ 'x-forwarded-proto': 'https' });
-      for (const host of ['a.w.test', 'b.w.test']) expect(await balancer.ask(host, '/', { ca })).toBe('web');
+      for (const host of ['a.w.test', 'b.w.test', 'a.e.test'])
+        expect(await balancer.ask(host, '/', { ca })).toBe('web');
       for (const host of ['broken.test', 'missing.test']) {
         await expect(balancer.fetch(host, '/', { ca })).rejects.toThrow(/unrecognized name/);
         expect(await balancer.ask(host)).toBe('web');

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { isForbiddenAddress } from '../../../lib/host/forbidden-address.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { canonicalizeAddress, classifyAddress } from '../../../model/routes/address-class.ts';
 import { parseDomains } from '../../../model/routes/policy.ts';
@@ -75,9 +76,12 @@ describe('domain assignments', () => {
     });
   });
 
-  it.each([['a.com'], ['*.a.com=shop'], ['=shop'], ['a.com/x=shop']])('reject %s', (item) => {
-    expect(parseDomains([item])).toBeInstanceOf(InvalidRecord);
-  });
+  it.each([['a.com'], ['*.a.com=shop'], ['=shop'], ['a.com/x=shop'], ['a.com=shop b.com=blog'], ['a.com=shop;api']])(
+    'reject %s',
+    (item) => {
+      expect(parseDomains([item])).toBeInstanceOf(InvalidRecord);
+    },
+  );
 });
 
 describe('upstream addresses', () => {
@@ -91,6 +95,11 @@ describe('upstream addresses', () => {
     ['reserved', '0.0.0.0 :: ::ffff:0.0.0.0 224.0.0.1 255.255.255.255 ff02::1'],
   ])('are %s: %s', (kind, addresses) => {
     for (const ip of addresses.split(' ')) expect.soft(classifyAddress(ip), ip).toBe(kind);
+  });
+
+  it('are reserved wherever health checks may not connect', () => {
+    const addresses = ['169.254.1.1', 'fe80::1', 'fd00:ec2::254', '168.63.129.16', '100.100.100.200', '192.0.0.192'];
+    expect(addresses.filter(isForbiddenAddress).map(classifyAddress)).toEqual(addresses.map(() => 'reserved'));
   });
 
   it('are written in canonical form', () => {

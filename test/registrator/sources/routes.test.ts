@@ -147,6 +147,7 @@ describe('the routed port', () => {
   it.for<[Record<string, string>, Record<string, string>, string[], string[], string?]>([
     [{ 'roster.route': 'a' }, {}, TWO, [], `label roster.route is ignored: ${SEVERAL} roster.80.route`],
     [{}, { ROSTER_ROUTE: 'a' }, TWO, [], `${SEVERAL} ROSTER_80_ROUTE`],
+    [{ 'roster.routes': 'a' }, {}, ['80/tcp'], [], 'label roster.routes is ignored: the name is singular'],
     [{ 'roster.1-9999.route': 'a' }, {}, TWO, [], SEVERAL],
     [{ 'roster.80.route': 'a' }, { ROSTER_9090_ROUTE: 'b' }, TWO, ['web-80 a', 'web-9090 b']],
     [{ 'roster.80.route': 'a', 'roster.route': 'b' }, {}, TWO, ['web-80 a'], SEVERAL],

@@ -91,7 +91,7 @@ describe('route list', () => {
     await client.put(formatPublishedKey('lb-1', 'r.toml'), '{');
     await expectStatus('unknown');
     for (const [fields, status] of [
-      [{ state: 'failed', error: 'check: no' }, 'file failed'],
+      [{ state: 'failed', error: 'check: no' }, 'update failed'],
       [{ state: 'waiting' }, 'pending'],
       [{ services: { shop: { json: 'outdated' } } }, 'pending'],
       [{ otherServices: undefined }, 'pending'],
@@ -103,6 +103,15 @@ describe('route list', () => {
     }
     await put(buildProcessKeys('lb-1', { role: 'renderer', stale: [{ reader: 'renderer', cause: 'lagging' }] }));
     await expectStatus('unknown');
+  });
+
+  it("does not call a route active if the proxy fails the renderer's probe", async () => {
+    await register('shop', ['a.example.com/x:strip', 'b.example.com', 'c.example.com']);
+    await report('lb-1', { unserved: [{ host: 'a.example.com', reason: 'status 200' }, { host: 'b.example.com' }] });
+    expect((await listStatuses()).map((line) => line.split(': ')[1])).toEqual(['not served', 'pending', 'active']);
+    expect(await run('failing')).toMatchObject({ code: 1, stdout: expect.stringContaining('lb-1: status 200') });
+    await report('lb-1', { unserved: [{ reason: 'no answer' }] });
+    expect((await listStatuses()).filter((line) => line.endsWith('not served'))).toHaveLength(3);
   });
 
   it('names the renderers where their policies disagree', async () => {

@@ -1,0 +1,36 @@
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { expect, it, onTestFinished } from 'vitest';
+import { PROBE_STATUS, RouteProbe } from '../../../confd/routes/route-probe.ts';
+import { silentLogger } from '../../../lib/host/log.ts';
+
+it('reports the hosts that another site answers for, and all hosts once the proxy stops', async () => {
+  const shadowed = new Set(['b.com']);
+  const server = createServer(({ headers }, response) => {
+    response.writeHead(shadowed.has(headers.host!) ? 200 : PROBE_STATUS).end();
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  let reported: unknown;
+  const timing = { intervalMs: 10, retryMs: 5, graceMs: 20 };
+  const probe = new RouteProbe(
+    (server.address() as AddressInfo).port,
+    silentLogger,
+    () => (reported = probe.unserved),
+    timing,
+  );
+  onTestFinished(() => probe.close());
+  const expectReport = (expected: unknown) => expect.poll(() => reported, { timeout: 20_000 }).toEqual(expected);
+
+  probe.update(new Set(['a.com', 'b.com', '*.c.com']));
+  expect(probe.unserved).toEqual([{ host: 'a.com' }, { host: 'b.com' }, { host: '*.c.com' }]);
+  await expectReport([{ host: 'b.com', reason: expect.stringContaining('status 200') }]);
+  shadowed.clear();
+  await expectReport([]);
+  shadowed.add('roster-probe.c.com');
+  await expectReport([{ host: '*.c.com', reason: expect.stringContaining('status 200') }]);
+
+  server.close();
+  probe.update(new Set(Array.from({ length: 101 }, (_, index) => `h${index}.com`)));
+  await expectReport([{ reason: expect.stringContaining('ECONNREFUSED') }]);
+});
