@@ -90,7 +90,10 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
       await balancer.client.delete('/catalog/hostile', { prefix: true });
       const records = new Map<string, string>();
       for (const [name, id, routes, fields] of fc.sample(hostileInstance, { seed, numRuns: 100 }))
-        records.set(`hostile${name}/${id}`.toWellFormed(), await balancer.describe('intruder', routes, fields));
+        records.set(
+          Buffer.from(`hostile${name}/${id}`).toString(),
+          await balancer.describe('intruder', routes, fields),
+        );
       await balancer.putAll([...records]);
       await balancer.applied();
       expect(await askAll(), `seed ${seed}`).toEqual(['shop', 'shop', 'api', 404]);
