@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { shell } from '../../core/util/shell-words.ts';
-import { PROBE_HEADER, PROBE_STATUS } from '../routes/route-probe.ts';
+import { PROBE_HEADER } from '../routes/route-probe.ts';
 import {
   DOT_SEGMENT,
   formatResource,
@@ -31,11 +31,14 @@ http://
 https://{{$host}}{{break}}{{end}}{{end}}{{end}}{{end}} {
 	@dot_segment vars_regexp {http.request.uri} (?i)^[^?]*${DOT_SEGMENT}(/|%2f|[?]|$)
 	@loop header_regexp Cdn-Loop ${LOOP}
-	@probe header ${PROBE_HEADER} *
+	@probe {
+		method OPTIONS
+		remote_ip 127.0.0.1
+		header ${PROBE_HEADER} *
+	}
 	route {
 		respond @dot_segment 400
 		respond @loop 508
-		respond @probe ${PROBE_STATUS}
 		request_header -*_*
 		request_header -X-Forwarded-Prefix
 		request_header -X-Forwarded-Port
@@ -44,6 +47,8 @@ https://{{$host}}{{break}}{{end}}{{end}}{{end}}{{end}} {
 
 		@site{{$site}} header_regexp Host (?i)^{{.Pattern}}[.]?(:[0-9]*)?$
 		route @site{{$site}} {
+{{- /* Lets the renderer confirm the routes. Add your own rules, such as redirects, after this one. */}}
+			respond @probe "{{.Digest}}" 200
 {{- range $route, $_ := .Routes}}
 			@path{{$route}} path_regexp ^{{.Pattern}}(/|$)
 			route @path{{$route}} {

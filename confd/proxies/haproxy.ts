@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { PROBE_HEADER, PROBE_STATUS } from '../routes/route-probe.ts';
+import { PROBE_HEADER } from '../routes/route-probe.ts';
 import {
   DOT_SEGMENT,
   formatResource,
@@ -9,6 +9,8 @@ import {
   type ProxySetup,
   resolvePidFile,
 } from './setup.ts';
+
+const PROBE = `METH_OPTIONS { src 127.0.0.1 } { req.fhdr(${PROBE_HEADER}) -m found }`;
 
 const PACKAGED_SETTINGS = `  log /dev/log local0
   chroot /var/lib/haproxy
@@ -57,11 +59,12 @@ frontend routes
   description certificates {{.Digest}}
 {{- end}}
   http-request set-var(txn.host) req.fhdr(host),field(1,:),rtrim(.),lower
+{{- /* Lets the renderer confirm the routes. Add your own rules, such as redirects, after this one. */}}
+  http-request allow if ${PROBE}
   http-request set-var(txn.path) path,url_dec,regsub(/+,/,g),concat(/)
   http-request deny deny_status 400 unless { var(txn.path) -m beg / }
   http-request deny deny_status 400 if { path -m reg -i ${DOT_SEGMENT}(/|%2f|$) }
   http-request return status 508 if { req.fhdr(cdn-loop) -m reg ${LOOP} }
-  http-request return status ${PROBE_STATUS} if { req.fhdr(${PROBE_HEADER}) -m found }
   http-request del-header _ -m sub
   http-request set-header CDN-Loop "roster, %[req.fhdr(cdn-loop)]"
   http-request set-header X-Real-IP %[src,regsub(^::ffff:,)]
@@ -71,6 +74,7 @@ frontend routes
   http-request del-header X-Forwarded-Prefix
   http-request del-header X-Forwarded-Port
   http-request del-header Forwarded
+  use_backend probe if ${PROBE}
 {{range routes}}
 {{- $host := printf "{ var(txn.host) -m reg ^%s$ }" .Pattern}}
 {{- if .Exact}}{{$host = printf "{ var(txn.host) -m str %s }" .Host}}{{end}}
@@ -84,6 +88,12 @@ frontend routes
 {{- end}}
 {{- end}}
   default_backend not_found
+
+backend probe
+{{- range routes}}
+{{- $host := printf "-m reg ^%s$" .Pattern}}{{if .Exact}}{{$host = printf "-m str %s" .Host}}{{end}}
+  http-request return status 200 content-type text/plain string {{.Digest}} if { var(txn.host) {{$host}} }
+{{- end}}
 
 backend not_found
   http-request return status 404 content-type text/plain string "Not Found"
@@ -112,7 +122,7 @@ export function setUpHaproxy(options: ProxyOptions): ProxySetup {
   const pidFile = runDir === undefined ? '/run/haproxy.pid' : resolvePidFile(runDir);
   const global = formatGlobal(runDir === undefined ? PACKAGED_SETTINGS : STANDALONE_SETTINGS, socket);
   const resource = formatResource(dest, {
-    check_cmd: [program, '-c', '-q', '-f', '{{src}}'],
+    check_cmd: [program, '-c', '-f', '{{src}}'],
     reload_pid_file: pidFile,
     reload_signal: 'SIGUSR2',
     haproxy_socket: socket,

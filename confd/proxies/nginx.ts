@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { readFileOrEmpty } from '../../lib/host/read-file.ts';
-import { PROBE_HEADER, PROBE_STATUS } from '../routes/route-probe.ts';
+import { PROBE_HEADER } from '../routes/route-probe.ts';
 import {
   DOT_SEGMENT,
   formatResource,
@@ -25,6 +25,7 @@ function formatSites({ httpPort, httpsPort, hasIpv6 }: ProxyOptions): string {
 # Certificates: {{.Digest}}
 {{- end}}
 
+map "$request_method $remote_addr $http_${PROBE_HEADER.toLowerCase().replaceAll('-', '_')}" $roster_probe { "~^OPTIONS 127.0.0.1 1$" 1; }
 map $http_host $roster_port { ~(:[0-9]+)$ $1; default ""; }
 map $http_upgrade $roster_connection { ~*^websocket$ upgrade; default ""; }
 map $http_upgrade $roster_upgrade { ~*^websocket$ websocket; default ""; }
@@ -60,7 +61,8 @@ server {
   server_name ~^{{.Pattern}}$;
   ${rejectDotSegments}
   if ($http_cdn_loop ~ "${LOOP}") { return 508; }
-  if ($http_${PROBE_HEADER.toLowerCase().replaceAll('-', '_')}) { return ${PROBE_STATUS}; }
+{{- /* Lets the renderer confirm the routes. Add your own rules, such as redirects, after this one. */}}
+  if ($roster_probe) { return 200 {{.Digest}}; }
   set $roster_prefix "";
 
   large_client_header_buffers 4 16k;

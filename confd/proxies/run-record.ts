@@ -40,8 +40,9 @@ export async function endPreviousRun(stateDir: string): Promise<string | undefin
 }
 
 async function stopGroup(leader: ProcessInfo): Promise<void> {
-  sendSignal(leader.pid, 'SIGTERM');
-  const endMs = performance.now() + STOP_MS_MAX;
-  while (isRunning(leader) && performance.now() < endMs) await sleep(POLL_MS);
-  if (isRunning(leader)) sendSignal(-leader.pid, 'SIGKILL');
+  for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
+    if (isRunning(leader)) sendSignal(-leader.pid, signal);
+    const endMs = performance.now() + STOP_MS_MAX;
+    while (isRunning(leader) && performance.now() < endMs) await sleep(POLL_MS);
+  }
 }

@@ -3,10 +3,12 @@
  * directory, so that the proxy starts with the last known routes even while the store is unreachable.
  */
 import { existsSync } from 'node:fs';
-import { chmod, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, mkdtemp, readdir, readFile, rm, utimes, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join, resolve } from 'node:path';
 import { UsageError } from '../../core/util/usage-error.ts';
+import { startListening } from '../../lib/host/listen.ts';
 import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 import { replaceFile } from '../../lib/host/replace-file.ts';
 import { sleep } from '../../lib/host/wait.ts';
@@ -17,6 +19,7 @@ import { type ProxyOptions, type ProxySetup, resolvePidFile } from './setup.ts';
 
 const START_MS_MAX = 30_000;
 const POLL_MS = 20;
+const TOUCH_INTERVAL_MS = 3_600_000;
 /** Debian installs nginx and HAProxy here, which is only in root's PATH. */
 const SYSTEM_DIRECTORIES = ['/usr/local/sbin', '/usr/sbin'];
 
@@ -29,6 +32,7 @@ export class StandaloneProxy {
   readonly confDir: string;
   readonly #choice: ProxyChoice;
   #child: SupervisedChild | undefined;
+  #toucher: NodeJS.Timeout | undefined;
 
   private constructor(confDir: string, choice: ProxyChoice) {
     this.confDir = confDir;
@@ -44,11 +48,12 @@ export class StandaloneProxy {
     return proxy;
   }
 
-  /** Rejects with a UsageError if the proxy is not installed, or another renderer runs it. */
+  /** Rejects with a UsageError if the proxy is not installed, or its ports are in use. */
   async start(stateDir: string, log: Logger, signal: AbortSignal): Promise<void> {
     const { name } = this.#choice;
     if (findProgram(name) === undefined) throw new UsageError(`--proxy: ${name} is not installed`);
     const previousRunDir = await endPreviousRun(stateDir);
+    await assertPortsFree(this.#choice);
     const destDir = await saveRunRecord(stateDir, this.confDir).then(
       () => resolve(stateDir),
       (error: unknown) => {
@@ -62,6 +67,9 @@ export class StandaloneProxy {
     const { command, emptyConfig } = standalone!;
     const saved = previousRunDir && (await readFile(dest, 'utf8').catch(() => undefined));
     await replaceFile(dest, saved ? saved.replaceAll(previousRunDir, this.confDir) : emptyConfig);
+    if (saved)
+      log.info({ dest }, 'starting with the saved configuration; flags and certificates apply once the store responds');
+    this.#toucher = setInterval(() => void touchAll(this.confDir), TOUCH_INTERVAL_MS).unref();
     const child = new SupervisedChild(command, undefined);
     this.#child = child;
     child.log = log;
@@ -73,6 +81,7 @@ export class StandaloneProxy {
   }
 
   async close(): Promise<void> {
+    clearInterval(this.#toucher);
     await this.#child?.stop();
     await rm(this.confDir, { recursive: true, force: true });
   }
@@ -87,6 +96,26 @@ export class StandaloneProxy {
     }
     return setup;
   }
+}
+
+/** Caddy would silently share a port with another Caddy. The others bind their HTTPS port only once they have certificates. */
+async function assertPortsFree({ name, httpPort, httpsPort }: ProxyChoice): Promise<void> {
+  for (const port of name === 'caddy' ? [httpPort, httpsPort] : [httpPort]) {
+    const server = createServer((socket) => socket.destroy());
+    // Other errors are ignored, because the proxy may have a capability that the renderer lacks.
+    const result = await startListening(server, { port }).catch((error: NodeJS.ErrnoException) => error.code);
+    await new Promise((resolve) => server.close(resolve));
+    if (result !== 'EADDRINUSE') continue;
+    const flag = port === httpPort ? '--proxy-http-port' : '--proxy-https-port';
+    throw new UsageError(`--proxy: port ${port} is in use; stop the process that listens on it, or set ${flag}`);
+  }
+}
+
+/** Cleaners such as systemd-tmpfiles delete temporary files by age. */
+async function touchAll(directory: string): Promise<void> {
+  const now = new Date();
+  const names = await readdir(directory, { recursive: true }).catch(() => []);
+  await Promise.allSettled(['.', ...names].map((name) => utimes(join(directory, name), now, now)));
 }
 
 function findProgram(name: string): string | undefined {

@@ -107,12 +107,14 @@ export class RouteCatalog {
     const table = includeHeld ? full : this.#buildTable(names.map((name) => this.#collect(name, [])));
     this.#summary = summarize(table);
     const { sites, problems } = arrangeSites(table, this.#policy, this.#certificates?.names);
-    this.#probe?.update(new Set(table.routes.map(({ route }) => route.host)));
     this.#problemLog.update([...full.problems, ...problems]);
     const services = new Map(names.filter((name) => isRouted(this.#getClaims(name))).map(withoutHeld));
     for (const { service, usable } of table.routes)
       for (const { id, held } of usable) if (held) services.get(service)!.push(id);
-    return { sites: sites.map((site) => toSiteView(site, (host) => this.#certificates?.find(host))), services };
+    const views = sites.map((site) => toSiteView(site, (host) => this.#certificates?.find(host)));
+    const declared = views.filter(({ routes }) => routes.some(({ inherited }) => !inherited));
+    this.#probe?.update(new Map(declared.map(({ host, digest }) => [host, digest])));
+    return { sites: views, services };
   }
 
   async close(): Promise<void> {

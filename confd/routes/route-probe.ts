@@ -8,12 +8,11 @@ import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
 import { REPORTED_ITEMS_MAX, type UnservedHost } from '../../model/routing-report.ts';
 import { ProblemLog } from './problem-log.ts';
 
-/** The templates answer a request with this header themselves, with {@link PROBE_STATUS}. */
+/** The templates answer an OPTIONS request from 127.0.0.1 that has this header with the site's digest. */
 export const PROBE_HEADER = 'X-Roster-Probe';
-export const PROBE_STATUS = 204;
 
 export interface ProbeTiming {
-  /** In each interval, one served host is probed in turn, along with all unserved ones. */
+  /** In each interval, some served hosts are probed in turn, along with all unserved ones. */
   readonly intervalMs: number;
   /** The interval while a host is within its grace period. */
   readonly retryMs: number;
@@ -23,6 +22,8 @@ export interface ProbeTiming {
 
 const DEFAULT_TIMING: ProbeTiming = { intervalMs: 5_000, retryMs: 250, graceMs: 10_000 };
 const TIMEOUT_MS = 2_000;
+/** Every served host is probed within this many intervals. */
+const ROUND_INTERVALS = 60;
 
 interface Failure {
   readonly reason: string;
@@ -35,6 +36,7 @@ export class RouteProbe {
   readonly #onChange: () => void;
   readonly #problemLog: ProblemLog<UnservedHost>;
   readonly #task = new ScheduledTask(() => this.#run(), { unref: true });
+  #digests: ReadonlyMap<string, string> = new Map();
   /** In the order of their next turns. */
   readonly #served = new Set<string>();
   /** `reason` is set once the grace period is over. */
@@ -54,13 +56,14 @@ export class RouteProbe {
     return [{ reason: all.find(({ reason }) => reason !== undefined)?.reason }];
   }
 
-  /** `hosts` are as in routes. A new host counts as unserved until it has answered. */
-  update(hosts: ReadonlySet<string>): void {
+  /** `digests` is keyed by host, as in routes. A host counts as unserved until it has answered with its digest. */
+  update(digests: ReadonlyMap<string, string>): void {
     for (const known of [this.#served, this.#unserved])
-      for (const host of known.keys()) if (!hosts.has(host)) known.delete(host);
-    const added = [...hosts].filter((host) => !this.#served.has(host) && !this.#unserved.has(host));
-    this.#suspect(added);
-    if (added.length > 0) this.#task.runIn(this.#timing.retryMs);
+      for (const host of known.keys()) if (!digests.has(host)) known.delete(host);
+    const changed = [...digests.keys()].filter((host) => digests.get(host) !== this.#digests.get(host));
+    this.#digests = digests;
+    this.#suspect(changed.filter((host) => !this.#unserved.has(host)));
+    if (changed.length > 0) this.#task.runIn(this.#timing.retryMs);
   }
 
   close(): Promise<void> {
@@ -86,10 +89,13 @@ export class RouteProbe {
 
   /** If one host has stopped being served, the others may have too. */
   async #probeNextServed(): Promise<void> {
-    const [host] = this.#served;
-    if (host === undefined) return;
-    if (await this.#probe(host)) this.#suspect([...this.#served]);
-    else if (this.#served.delete(host)) this.#served.add(host);
+    for (const host of [...this.#served].slice(0, Math.ceil(this.#served.size / ROUND_INTERVALS))) {
+      const failure = await this.#probe(host);
+      if (!this.#served.has(host)) continue;
+      if (failure !== undefined) return this.#suspect([...this.#served]);
+      this.#served.delete(host);
+      this.#served.add(host);
+    }
   }
 
   async #probeUnserved(): Promise<void> {
@@ -106,18 +112,29 @@ export class RouteProbe {
   #probe(routeHost: string): Promise<Failure | undefined> {
     const host = routeHost.replace('*', 'roster-probe') || 'roster-probe.invalid';
     const headers = { host, [PROBE_HEADER]: '1' };
-    const options = { host: '127.0.0.1', port: this.#port, method: 'HEAD', headers, agent: false };
+    const options = { host: '127.0.0.1', port: this.#port, method: 'OPTIONS', headers, agent: false };
     return new Promise((resolve) => {
       const call = request({ ...options, signal: AbortSignal.timeout(TIMEOUT_MS) }, (response) => {
-        response.on('error', () => {}).resume();
-        const reason = `the probe got status ${response.statusCode}; another site has the host, or the proxy does not include the file`;
-        resolve(response.statusCode === PROBE_STATUS ? undefined : { reason, isUnreachable: false });
+        // A digest is too short to be split, and another site's response may be of any size.
+        const finish = (chunk?: Buffer): void => {
+          const isServed = chunk !== undefined && chunk.toString() === this.#digests.get(routeHost);
+          resolve(isServed ? undefined : { reason: describeWrongAnswer(response.statusCode), isUnreachable: false });
+          call.destroy();
+        };
+        response
+          .once('data', finish)
+          .once('end', finish)
+          .on('error', () => finish());
       });
       call.on('error', (error: NodeJS.ErrnoException) => {
         const cause = error.name === 'AbortError' ? 'timed out' : toErrorMessage(error);
-        resolve({ reason: `no answer on port ${this.#port}: ${cause}`, isUnreachable: error.code !== 'ECONNRESET' });
+        resolve({ reason: `the proxy is unreachable: ${cause}`, isUnreachable: error.code !== 'ECONNRESET' });
       });
       call.end();
     });
   }
 }
+
+const describeWrongAnswer = (status: number | undefined): string =>
+  `the probe got an unexpected response (status ${status}); the proxy has not loaded the file, another site serves the ` +
+  "host, or a rule precedes the template's probe rule; --route-probe-port 0 turns the probe off";

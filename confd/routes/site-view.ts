@@ -1,4 +1,5 @@
 /** Converts sites to the data that templates see. */
+import { createHash } from 'node:crypto';
 import type { RoutedSite, SiteRoute } from '../../lib/go-template/routes.ts';
 import type { Claim } from '../../model/routes/claims.ts';
 import type { Site } from '../../model/routes/sites.ts';
@@ -36,14 +37,18 @@ function toRouteView(claim: Claim): SiteRoute {
 
 export function toSiteView(site: Site, findCertificate: (host: string) => string | undefined): RoutedSite {
   const host = site.kind === 'subdomains' ? '' : site.host;
+  const routes = [
+    ...site.own.map(toRouteView),
+    ...site.inherited.map((claim) => ({ ...toRouteView(claim), inherited: true })),
+  ];
+  // It omits the servers, so that HAProxy can change them without a reload.
+  const identity = JSON.stringify([host, routes.map(({ upstream, strip }) => [upstream, strip])]);
   return {
     host,
     pattern: formatHostPattern(site),
     exact: site.kind === 'exact',
     certificate: findCertificate(host) ?? '',
-    routes: [
-      ...site.own.map(toRouteView),
-      ...site.inherited.map((claim) => ({ ...toRouteView(claim), inherited: true })),
-    ],
+    digest: createHash('sha256').update(identity).digest('hex').slice(0, 16),
+    routes,
   };
 }

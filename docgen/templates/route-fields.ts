@@ -8,6 +8,8 @@ const SITE_FIELDS: Readonly<Record<keyof RoutedSite, string>> = {
   pattern: 'A regular expression, without anchors, for the lowercase host without its port and trailing dot.',
   exact: 'True if the site matches only `host` itself.',
   certificate: 'The path of a PEM file with the certificate chain and key for the host, or an empty string.',
+  digest:
+    "Changes with the site's routes, but not with their servers. It is the response that `--route-probe-port` expects.",
   routes: 'The routes, in matching order. Can be empty for an assigned domain.',
 };
 

@@ -24,6 +24,7 @@ export type RoutedSite = {
   readonly pattern: string;
   readonly exact: boolean;
   readonly certificate: string;
+  readonly digest: string;
   readonly routes: readonly SiteRoute[];
 };
 

@@ -31,8 +31,9 @@ export function findProbeDoubt(name: string, routing: RoutingReport, route: stri
   const routeHost = route.replace(/\/.*/s, '');
   const unserved = routing.unserved?.find(({ host = routeHost }) => host === routeHost);
   if (unserved === undefined) return undefined;
-  if (unserved.reason === undefined) return { state: 'pending', reason: `the proxy on ${name} has not answered yet` };
-  return { state: 'unserved', reason: `${name}: ${unserved.reason}` };
+  if (unserved.reason === undefined)
+    return { state: 'pending', reason: `waiting for the proxy on ${name} to confirm it` };
+  return { state: 'unserved', reason: `on ${name}, ${unserved.reason}` };
 }
 
 /** Assumed without a report, so that every possible conflict is shown. */

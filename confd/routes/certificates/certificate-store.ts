@@ -3,6 +3,7 @@
  * later cannot fail its next reload or restart, and its host keeps the last usable certificate.
  */
 import { createHash } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { mkdir, rename, rm } from 'node:fs/promises';
 import { join, relative, resolve } from 'node:path';
 import type { CertificateSet } from '../../../lib/go-template/routes.ts';
@@ -143,7 +144,7 @@ export class CertificateStore {
   async #writeCopies(desired: Certificates): Promise<void> {
     const { isPreview } = this.#deps;
     for (const [copy, certificate] of desired) {
-      if (this.#copies.get(copy)?.pem === certificate.pem) continue;
+      if (this.#copies.get(copy)?.pem === certificate.pem && (isPreview || existsSync(copy))) continue;
       if (!isPreview) {
         await mkdir(this.#copiesDir, { recursive: true, mode: 0o700 });
         // HAProxy loads every file in the directory, so the temporary file must be outside it.

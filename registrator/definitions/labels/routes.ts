@@ -38,7 +38,8 @@ export function assignRoutes<P extends Port>(
     if (splitRoutes(value).length === 0) continue;
     const selected = tcpPorts.filter(({ port }) => appliesToPort(setting, port, 'tcp'));
     const effective = selected.filter(({ port }) => selectSettings(declared, port, 'tcp').get('route') === setting);
-    if (setting.key === 'routes') problems.push(`${source} is ignored: the name is singular, even for several routes`);
+    if (setting.key === 'routes')
+      problems.push(`${source} is ignored: the name is singular; use roster.route, with commas between routes`);
     else if (selected.length === 0) problems.push(`${source} is ignored: ${explainNoPort(tcpPorts)}`);
     else if (effective.length === 0) continue;
     else if (selected.length > 1) problems.push(`${source} is ignored: ${explainSeveralPorts(source, selected)}`);

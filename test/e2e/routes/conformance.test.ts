@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
+import { runConfd } from '../../../confd/cli/cli.ts';
 import { PROXY_NAMES } from '../../../confd/proxies/proxies.ts';
 import * as oracle from '../../model/routes/oracle.ts';
 import { TestCa } from '../../server/transport/tls/certificate-authority.ts';
@@ -61,6 +62,17 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
       actual[request] = status === 200 ? `${service} ${url}` : status;
     }
     expect(actual).toEqual(expected);
+    await eventually(async () => (await balancer.readReport())!.routing!.unserved).toEqual([]);
+    const probe = { headers: { 'x-roster-probe': '1' } };
+    for (const options of [probe, { ...probe, method: 'OPTIONS', localAddress: '127.0.0.2' }])
+      expect(await balancer.ask('shop.a.localhost', '/', options)).toBe('shop');
+    const second = ['--proxy', proxy, '--proxy-http-port', `${balancer.httpPort}`, '--state-dir', balancer.directory];
+    const complaints: string[] = [];
+    await runConfd(second, new AbortController().signal, {
+      environment: {},
+      complain: (text) => complaints.push(text),
+    });
+    expect(complaints).toEqual([expect.stringContaining(`port ${balancer.httpPort} is in use`)]);
   });
 
   it('agrees with the rules for random routes, domains and requests', async () => {

@@ -109,7 +109,7 @@ describe('route list', () => {
     await register('shop', ['a.example.com/x:strip', 'b.example.com', 'c.example.com']);
     await report('lb-1', { unserved: [{ host: 'a.example.com', reason: 'status 200' }, { host: 'b.example.com' }] });
     expect((await listStatuses()).map((line) => line.split(': ')[1])).toEqual(['not served', 'pending', 'active']);
-    expect(await run('failing')).toMatchObject({ code: 1, stdout: expect.stringContaining('lb-1: status 200') });
+    expect(await run('failing')).toMatchObject({ code: 1, stdout: expect.stringContaining('on lb-1, status 200') });
     await report('lb-1', { unserved: [{ reason: 'no answer' }] });
     expect((await listStatuses()).filter((line) => line.endsWith('not served'))).toHaveLength(3);
   });
