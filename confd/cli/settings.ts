@@ -120,7 +120,7 @@ function readProxy({ values, given }: Flags): ProxyChoice | undefined {
       '--proxy keeps the proxy running; to print its configuration, use --stdout instead of --onetime',
     );
   }
-  return { name, httpPort, httpsPort };
+  return { name, httpPort, httpsPort, usesHttps: name === 'caddy' || values['certificate-dir'] !== '' };
 }
 
 async function readFlags(argv: readonly string[], environment: Environment): Promise<Flags> {

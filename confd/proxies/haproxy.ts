@@ -92,7 +92,7 @@ frontend routes
 backend probe
 {{- range routes}}
 {{- $host := printf "-m reg ^%s$" .Pattern}}{{if .Exact}}{{$host = printf "-m str %s" .Host}}{{end}}
-  http-request return status 200 content-type text/plain string {{.Digest}} if { var(txn.host) {{$host}} }
+  http-request return status 200 content-type text/plain string {{.RoutesDigest}} if { var(txn.host) {{$host}} }
 {{- end}}
 
 backend not_found

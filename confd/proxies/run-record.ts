@@ -31,7 +31,9 @@ export async function endPreviousRun(stateDir: string): Promise<string | undefin
   const leaders = listProcesses().filter(
     (each) => each.pid === each.group && readArguments(each.pid).some((word) => word.includes(resolvePidFile(runDir))),
   );
-  if (leaders.some(({ parent }) => parent === pid)) {
+  const owned = leaders.find(({ parent }) => parent === pid);
+  // That renderer may be shutting down.
+  if (owned !== undefined && !(await waitForExit(owned))) {
     throw new UsageError(`--proxy: the renderer with PID ${Number(pid)} already runs this proxy`);
   }
   for (const leader of leaders) await stopGroup(leader);
@@ -42,7 +44,13 @@ export async function endPreviousRun(stateDir: string): Promise<string | undefin
 async function stopGroup(leader: ProcessInfo): Promise<void> {
   for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
     if (isRunning(leader)) sendSignal(-leader.pid, signal);
-    const endMs = performance.now() + STOP_MS_MAX;
-    while (isRunning(leader) && performance.now() < endMs) await sleep(POLL_MS);
+    await waitForExit(leader);
   }
+}
+
+/** Returns false after a timeout. */
+async function waitForExit(target: ProcessInfo): Promise<boolean> {
+  const endMs = performance.now() + STOP_MS_MAX;
+  while (isRunning(target) && performance.now() < endMs) await sleep(POLL_MS);
+  return !isRunning(target);
 }

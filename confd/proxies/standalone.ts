@@ -25,6 +25,7 @@ const SYSTEM_DIRECTORIES = ['/usr/local/sbin', '/usr/sbin'];
 
 export interface ProxyChoice extends Pick<ProxyOptions, 'httpPort' | 'httpsPort'> {
   readonly name: ProxyName;
+  readonly usesHttps: boolean;
 }
 
 export class StandaloneProxy {
@@ -98,9 +99,9 @@ export class StandaloneProxy {
   }
 }
 
-/** Caddy would silently share a port with another Caddy. The others bind their HTTPS port only once they have certificates. */
-async function assertPortsFree({ name, httpPort, httpsPort }: ProxyChoice): Promise<void> {
-  for (const port of name === 'caddy' ? [httpPort, httpsPort] : [httpPort]) {
+/** Caddy would silently share a port with another Caddy. The others would fail only once they have a certificate. */
+async function assertPortsFree({ httpPort, httpsPort, usesHttps }: ProxyChoice): Promise<void> {
+  for (const port of usesHttps ? [httpPort, httpsPort] : [httpPort]) {
     const server = createServer((socket) => socket.destroy());
     // Other errors are ignored, because the proxy may have a capability that the renderer lacks.
     const result = await startListening(server, { port }).catch((error: NodeJS.ErrnoException) => error.code);

@@ -113,7 +113,7 @@ export class RouteCatalog {
       for (const { id, held } of usable) if (held) services.get(service)!.push(id);
     const views = sites.map((site) => toSiteView(site, (host) => this.#certificates?.find(host)));
     const declared = views.filter(({ routes }) => routes.some(({ inherited }) => !inherited));
-    this.#probe?.update(new Map(declared.map(({ host, digest }) => [host, digest])));
+    this.#probe?.update(new Map(declared.map(({ host, digest, routesDigest }) => [host, [digest, routesDigest]])));
     return { sites: views, services };
   }
 

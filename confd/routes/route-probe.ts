@@ -36,7 +36,7 @@ export class RouteProbe {
   readonly #onChange: () => void;
   readonly #problemLog: ProblemLog<UnservedHost>;
   readonly #task = new ScheduledTask(() => this.#run(), { unref: true });
-  #digests: ReadonlyMap<string, string> = new Map();
+  #digests: ReadonlyMap<string, readonly string[]> = new Map();
   /** In the order of their next turns. */
   readonly #served = new Set<string>();
   /** `reason` is set once the grace period is over. */
@@ -56,13 +56,13 @@ export class RouteProbe {
     return [{ reason: all.find(({ reason }) => reason !== undefined)?.reason }];
   }
 
-  /** `digests` is keyed by host, as in routes. A host counts as unserved until it has answered with its digest. */
-  update(digests: ReadonlyMap<string, string>): void {
+  /** `digests` is keyed by host, as in routes. A host counts as unserved until it has answered with one of its digests. */
+  update(digests: ReadonlyMap<string, readonly string[]>): void {
     for (const known of [this.#served, this.#unserved])
       for (const host of known.keys()) if (!digests.has(host)) known.delete(host);
-    const changed = [...digests.keys()].filter((host) => digests.get(host) !== this.#digests.get(host));
+    const changed = [...digests.keys()].filter((host) => digests.get(host)?.join() !== this.#digests.get(host)?.join());
     this.#digests = digests;
-    this.#suspect(changed.filter((host) => !this.#unserved.has(host)));
+    this.#suspect(changed.filter((host) => this.#unserved.get(host)?.reason === undefined));
     if (changed.length > 0) this.#task.runIn(this.#timing.retryMs);
   }
 
@@ -117,7 +117,7 @@ export class RouteProbe {
       const call = request({ ...options, signal: AbortSignal.timeout(TIMEOUT_MS) }, (response) => {
         // A digest is too short to be split, and another site's response may be of any size.
         const finish = (chunk?: Buffer): void => {
-          const isServed = chunk !== undefined && chunk.toString() === this.#digests.get(routeHost);
+          const isServed = chunk !== undefined && this.#digests.get(routeHost)?.includes(chunk.toString());
           resolve(isServed ? undefined : { reason: describeWrongAnswer(response.statusCode), isUnreachable: false });
           call.destroy();
         };

@@ -11,6 +11,8 @@ const views = new WeakMap<Claim, SiteRoute>();
 /** A character class needs no backslash, which each proxy would quote differently. */
 const escapeDots = (text: string): string => text.replaceAll('.', '[.]');
 
+const hash = (value: unknown): string => createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 16);
+
 function formatHostPattern({ kind, host }: Site): string {
   if (kind === 'any') return '.*';
   return kind === 'subdomains' ? `.+${escapeDots(`.${host}`)}` : escapeDots(host).replace('*', '[^.]+');
@@ -41,14 +43,14 @@ export function toSiteView(site: Site, findCertificate: (host: string) => string
     ...site.own.map(toRouteView),
     ...site.inherited.map((claim) => ({ ...toRouteView(claim), inherited: true })),
   ];
-  // It omits the servers, so that HAProxy can change them without a reload.
-  const identity = JSON.stringify([host, routes.map(({ upstream, strip }) => [upstream, strip])]);
+  const routesDigest = hash([host, routes.map(({ upstream, strip }) => [upstream, strip])]);
   return {
     host,
     pattern: formatHostPattern(site),
     exact: site.kind === 'exact',
     certificate: findCertificate(host) ?? '',
-    digest: createHash('sha256').update(identity).digest('hex').slice(0, 16),
+    digest: hash([routesDigest, routes.map(({ servers }) => servers)]),
+    routesDigest,
     routes,
   };
 }

@@ -8,8 +8,9 @@ const SITE_FIELDS: Readonly<Record<keyof RoutedSite, string>> = {
   pattern: 'A regular expression, without anchors, for the lowercase host without its port and trailing dot.',
   exact: 'True if the site matches only `host` itself.',
   certificate: 'The path of a PEM file with the certificate chain and key for the host, or an empty string.',
-  digest:
-    "Changes with the site's routes, but not with their servers. It is the response that `--route-probe-port` expects.",
+  digest: "Changes with the site's routes and servers. `--route-probe-port` expects it as the response to a probe.",
+  routesDigest:
+    'Like `digest`, and also accepted by the probe, but it ignores the servers, so HAProxy needs no reload for them.',
   routes: 'The routes, in matching order. Can be empty for an assigned domain.',
 };
 

@@ -25,6 +25,7 @@ export type RoutedSite = {
   readonly exact: boolean;
   readonly certificate: string;
   readonly digest: string;
+  readonly routesDigest: string;
   readonly routes: readonly SiteRoute[];
 };
 

@@ -23,19 +23,19 @@ it('reports the hosts that another site or an old file serves, and all hosts onc
   const expectReport = (expected: unknown) => expect.poll(() => reported, { timeout: 20_000 }).toEqual(expected);
 
   const hosts = ['a.com', 'b.com', '*.c.com'];
-  probe.update(new Map(hosts.map((host) => [host, 'v1'])));
+  probe.update(new Map(hosts.map((host) => [host, ['v1']])));
   expect(probe.unserved).toEqual([{ host: 'a.com' }, { host: 'b.com' }, { host: '*.c.com' }]);
   await expectReport([{ host: 'b.com', reason: expect.stringContaining('status 200') }]);
   shadowed.clear();
   await expectReport([]);
-  probe.update(new Map(hosts.map((host) => [host, host === 'a.com' ? 'v2' : 'v1'])));
+  probe.update(new Map(hosts.map((host) => [host, host === 'a.com' ? ['v2'] : ['v2', 'v1']])));
   await expectReport([{ host: 'a.com', reason: expect.stringContaining('has not loaded the file') }]);
-  probe.update(new Map(hosts.map((host) => [host, 'v1'])));
+  probe.update(new Map(hosts.map((host) => [host, ['v1']])));
   await expectReport([]);
   shadowed.add('roster-probe.c.com');
   await expectReport([{ host: '*.c.com', reason: expect.stringContaining('status 200') }]);
 
   server.close();
-  probe.update(new Map(Array.from({ length: 101 }, (_, index) => [`h${index}.com`, 'v1'])));
+  probe.update(new Map(Array.from({ length: 101 }, (_, index) => [`h${index}.com`, ['v1']])));
   await expectReport([{ reason: expect.stringContaining('ECONNREFUSED') }]);
 });

@@ -40,6 +40,17 @@ it.each(Object.entries(TEMPLATES))(
   },
 );
 
+it('an instance change alters the digest of a site, but not its routes digest', async () => {
+  await define('digests', '{{range routes}}{{.Digest}}\n{{.RoutesDigest}}{{end}}');
+  const render = async (port: number) => {
+    await fixture.put({ '/catalog/web/1': document(port, 'a.com') });
+    await fixture.createRenderer().once(new AbortController().signal);
+    return fixture.readLines('digests');
+  };
+  const [before, after] = [await render(1), await render(2)];
+  expect(before.map((digest, index) => digest === after[index])).toEqual([false, true]);
+});
+
 it('a Handlebars block below the top level still reads a field named routes', async () => {
   await define(
     'hbs',

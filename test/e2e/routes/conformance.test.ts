@@ -68,11 +68,14 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
       expect(await balancer.ask('shop.a.localhost', '/', options)).toBe('shop');
     const second = ['--proxy', proxy, '--proxy-http-port', `${balancer.httpPort}`, '--state-dir', balancer.directory];
     const complaints: string[] = [];
-    await runConfd(second, new AbortController().signal, {
-      environment: {},
-      complain: (text) => complaints.push(text),
-    });
-    expect(complaints).toEqual([expect.stringContaining(`port ${balancer.httpPort} is in use`)]);
+    const io = { environment: {}, complain: (text: string) => complaints.push(text) };
+    await runConfd(second, new AbortController().signal, io);
+    const https = ['--proxy-http-port', `${await freePort()}`, '--proxy-https-port', `${balancer.httpPort}`];
+    const certificates = proxy === 'caddy' ? [] : ['--certificate-dir', balancer.certificateDir];
+    await runConfd([...second, ...https, ...certificates], new AbortController().signal, io);
+    expect(complaints).toEqual(
+      ['http', 'https'].map((scheme) => expect.stringMatching(`is in use.*--proxy-${scheme}-port`)),
+    );
   });
 
   it('agrees with the rules for random routes, domains and requests', async () => {
