@@ -102,7 +102,7 @@ export class StandaloneProxy {
 /** Caddy would silently share a port with another Caddy. The others would fail only once they have a certificate. */
 async function assertPortsFree({ httpPort, httpsPort, usesHttps }: ProxyChoice): Promise<void> {
   for (const port of usesHttps ? [httpPort, httpsPort] : [httpPort]) {
-    const server = createServer((socket) => socket.destroy());
+    const server = createServer().on('connection', (socket) => socket.destroy());
     // Other errors are ignored, because the proxy may have a capability that the renderer lacks.
     const result = await startListening(server, { port }).catch((error: NodeJS.ErrnoException) => error.code);
     await new Promise((resolve) => server.close(resolve));
