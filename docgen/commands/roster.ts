@@ -7,6 +7,7 @@ import { proxyFlags } from '../../server/programs/grpc-proxy/flags.ts';
 import { DEV_HELP, ROSTER_HELP } from '../../server/programs/help.ts';
 import { clientFlags } from '../../server/programs/init/client.ts';
 import { INIT_HELP } from '../../server/programs/init/command.ts';
+import { rendererFlags } from '../../server/programs/init/proxy.ts';
 import { standaloneFlags } from '../../server/programs/init/standalone-unit.ts';
 import { JOIN_HELP, joinFlags } from '../../server/programs/join/command.ts';
 import { RECOVER_HELP, recoverFlags } from '../../server/programs/recover.ts';
@@ -77,7 +78,10 @@ function readInit(): CommandDoc[] {
     },
     readSubcommand('init member', 'configure this host as a member of a new cluster', INIT_HELP, memberFlags),
     readSubcommand('init agent', 'connect the packaged agent to a cluster', INIT_HELP, agentFlags),
-    readSubcommand('init renderer', 'connect the packaged renderer to a cluster', INIT_HELP, otherFlags),
+    readSubcommand('init renderer', 'connect the packaged renderer to a cluster', INIT_HELP, {
+      ...otherFlags,
+      ...rendererFlags,
+    }),
     readSubcommand('init backup', 'connect the packaged backup timer to a cluster', INIT_HELP, otherFlags),
   ];
 }
