@@ -3,6 +3,7 @@
  * service.
  */
 
+import { compareCodeUnits } from '../grouping.ts';
 import type { CatalogInstance } from '../holds/tracked-instance.ts';
 import type { CheckResult } from '../services/check-result.ts';
 import { computeConsulStatus, resolveConsulId } from '../services/consul-view.ts';
@@ -65,10 +66,9 @@ export function listServerInstances({ isServer, name, address, checks, created }
 /** Sorts case-insensitively, as Consul does. */
 export function sortBy<T>(items: readonly T[], toKey: (item: T) => string): readonly T[] {
   if (items.length < 2) return items;
-  const compare = (a: string, b: string): number => (a < b ? -1 : Number(a > b));
   return items
     .map((item) => ({ item, key: toKey(item).toLowerCase() }))
-    .sort((a, b) => compare(a.key, b.key) || compare(toKey(a.item), toKey(b.item)))
+    .sort((a, b) => compareCodeUnits(a.key, b.key) || compareCodeUnits(toKey(a.item), toKey(b.item)))
     .map(({ item }) => item);
 }
 
