@@ -53,7 +53,7 @@ import {
   type RequestMetadata,
   wasUnhandled,
 } from '../transport/endpoint.ts';
-import { EndpointSet } from '../transport/endpoint-set.ts';
+import { EndpointSet, type MemberFallback } from '../transport/endpoint-set.ts';
 import type { Credentials } from '../transport/login.ts';
 import type { TlsOptions } from '../transport/tls.ts';
 import { Checkpoint } from '../watch/checkpoint.ts';
@@ -93,18 +93,20 @@ export class Client extends KeyCalls {
   readonly #leases: LeaseKeeper;
   readonly #lifetime = new AbortController();
   readonly #options: ClientOptions;
+  readonly #fallback: MemberFallback | undefined;
   /** Cached metadata for writes that have no reason. */
   readonly #defaultMetadata: RequestMetadata;
 
-  /** Creates a client that connects lazily on its first call. */
-  constructor(options: ClientOptions) {
+  /** Creates a client that connects lazily on its first call. `fallback` is for Roster's own programs. */
+  constructor(options: ClientOptions, fallback?: MemberFallback) {
     super();
     this.#options = options;
+    this.#fallback = fallback;
     this.#defaultMetadata = buildAuthorshipHeaders(
       { author: options.author ?? formatDefaultAuthor() },
       invalidArgumentError,
     );
-    this.#endpoints = new EndpointSet(options.endpoints, options.tls, options.connection, options);
+    this.#endpoints = new EndpointSet(options.endpoints, options.tls, options.connection, options, fallback);
     this.#timeoutMs = options.timeoutMs ?? 5_000;
     this.#dialTimeoutMs = options.dialTimeoutMs ?? 2_000;
     this.#watches = new WatchHub(this.#endpoints, async (key, call) => {
@@ -384,7 +386,8 @@ export class Client extends KeyCalls {
    * have closed this client.
    */
   async #revokeKeptLease(id: bigint, options: CallOptions | undefined): Promise<void> {
-    const client = this.closed.aborted ? new Client(this.#options) : this;
+    const fallback = this.#fallback && { ...this.#fallback, polls: false };
+    const client = this.closed.aborted ? new Client(this.#options, fallback) : this;
     try {
       await client.leaseRevoke(id, options);
     } catch (error) {

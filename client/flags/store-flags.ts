@@ -20,6 +20,8 @@ import type { Environment } from '../../lib/flags/environment.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { formatAgentAuthor } from '../etcd/author-name.ts';
 import { Client } from '../etcd/client.ts';
+import type { MemberFallback } from '../transport/endpoint-set.ts';
+import { KnownMembers } from '../transport/known-members.ts';
 import type { Credentials } from '../transport/login.ts';
 import type { TlsOptions } from '../transport/tls.ts';
 
@@ -42,6 +44,32 @@ export function addStoreFlags(command: Command, { redis = true } = {}): Command 
     .option('--key <file>', 'private key for --cert')
     .option('--insecure-skip-tls-verify', 'skip verification of the server certificate; for testing only');
 }
+
+export interface FallbackFlags {
+  readonly learnMembers?: boolean;
+}
+
+export function addFallbackFlags(command: Command): Command {
+  return command
+    .optionsGroup('Failover:')
+    .option('--no-learn-members', 'do not fall back to other cluster members when no endpoint is reachable');
+}
+
+/**
+ * Returns undefined if the fallback is turned off. A short run uses the saved members without updating them.
+ * @throws UsageError if an endpoint is invalid
+ */
+export function createMemberFallback(
+  { endpoints, tls }: StoreSettings,
+  { learnMembers, stateDir }: FallbackFlags & { readonly stateDir?: string | undefined },
+  log: Logger,
+  { isShortRun = false } = {},
+): MemberFallback | undefined {
+  if (learnMembers === false || endpoints.some(isRedisUrl)) return undefined;
+  return { members: asUsageError(() => new KnownMembers({ endpoints, tls, stateDir, log })), polls: !isShortRun };
+}
+
+export const isRedisUrl = (endpoint: string): boolean => /^rediss?:/i.test(endpoint);
 
 export interface StoreSettings extends Credentials {
   readonly endpoints: string[];
@@ -69,8 +97,12 @@ export function resolveStoreSettings(flags: StoreFlags, env: Environment, log: L
 }
 
 /** @throws UsageError if a flag or environment variable is invalid */
-export function openStore(settings: StoreSettings, program: 'registrator' | 'exec' = 'registrator'): Client {
-  return asUsageError(() => new Client({ ...settings, author: formatAgentAuthor(program) }));
+export function openStore(
+  settings: StoreSettings,
+  program: 'registrator' | 'exec' = 'registrator',
+  fallback?: MemberFallback,
+): Client {
+  return asUsageError(() => new Client({ ...settings, author: formatAgentAuthor(program) }, fallback));
 }
 
 /**
@@ -83,9 +115,16 @@ export function shuffleEndpoints(endpoints: readonly string[]): string[] {
 }
 
 /** Returns a factory for clients that connect to the same store with different credentials. */
-export function createClientFactory({ endpoints: list, tls }: StoreSettings): (credentials: Credentials) => Client {
+export function createClientFactory(
+  { endpoints: list, tls }: StoreSettings,
+  fallback?: MemberFallback,
+): (credentials: Credentials) => Client {
   const author = formatAgentAuthor('registrator');
-  return (credentials) => new Client({ endpoints: list, ...(tls && { tls }), author, ...credentials });
+  return (credentials) =>
+    new Client(
+      { endpoints: list, ...(tls && { tls }), author, ...credentials },
+      fallback && { ...fallback, polls: false },
+    );
 }
 
 export function asUsageError<T>(action: () => T): T {

@@ -1,13 +1,16 @@
 /**
  * Tracks a client's endpoints and which one is active. A connected endpoint stays active until a caller reports a
- * failure.
+ * failure. Learned members, if any, are tried after the configured endpoints.
  */
 
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { type ConnectionOptions, canceledError, Endpoint } from './endpoint.ts';
 import type { DialRace } from './grpc/channel.ts';
+import type { KnownMembers } from './known-members.ts';
+import { LearnedEndpoints } from './learned-endpoints.ts';
 import { type Credentials, Login } from './login.ts';
+import { MemberPoller } from './member-poller.ts';
 import type { TlsOptions } from './tls.ts';
 
 /** Timeout for a login outside of a call. Servers with a high --bcrypt-cost take seconds per login, and queue them. */
@@ -16,6 +19,15 @@ const LOGIN_MS_MAX = 60_000;
 const RETRY_DELAY_MS_MIN = 50;
 /** Maximum number of endpoints, well above the size of any cluster. */
 export const ENDPOINTS_MAX = 64;
+/** How long silent configured endpoints can delay the learned ones, which may be all that is left of the cluster. */
+const HEAD_START_MS_MAX = 1_000;
+
+/** Lets a client fall back to members that are not among its endpoints. */
+export interface MemberFallback {
+  readonly members: KnownMembers;
+  /** Whether this client keeps `members` up to date. One client per long-running program does. */
+  readonly polls: boolean;
+}
 
 class ConnectionRace {
   winner: Endpoint | undefined;
@@ -37,6 +49,8 @@ export class EndpointSet {
   readonly #createEndpoint: (name: string) => Endpoint;
   /** The credentials, shared by all endpoints. */
   readonly login: Login;
+  readonly #learned: LearnedEndpoints | undefined;
+  readonly #poller: MemberPoller | undefined;
   #currentIndex = 0;
   /** A slow connection attempt keeps running while the next endpoint is tried. */
   #race = new ConnectionRace();
@@ -47,6 +61,7 @@ export class EndpointSet {
     tls: TlsOptions | undefined,
     connection: ConnectionOptions = {},
     identity: Credentials = {},
+    fallback?: MemberFallback,
   ) {
     // JavaScript callers have no compiler to catch this.
     if (!Array.isArray(names)) {
@@ -61,11 +76,19 @@ export class EndpointSet {
     this.login = new Login(identity);
     this.#createEndpoint = (name) => new Endpoint(name, tls, connection, () => this.login.token);
     this.#endpoints = names.map(this.#createEndpoint);
+    if (fallback === undefined) return;
+    // The operator chose to skip verification only for the endpoints that they named.
+    const verifyingTls = tls?.insecureSkipVerify ? { ...tls, insecureSkipVerify: false } : tls;
+    this.#learned = new LearnedEndpoints(
+      fallback.members,
+      (url, clusterId) => new Endpoint(url, verifyingTls, connection, () => this.login.token, clusterId),
+    );
+    if (fallback.polls) this.#poller = new MemberPoller(fallback.members, this.login);
   }
 
   /** Whether a connection attempt is still pending, possibly waiting for its handshake. */
   get mayBeQueued(): boolean {
-    return this.#endpoints.some(({ mayBeQueued }) => mayBeQueued);
+    return [...this.#endpoints, ...this.#listLearned()].some(({ mayBeQueued }) => mayBeQueued);
   }
 
   /** Returns the endpoint with this name, creating it if it is not in the list. */
@@ -91,41 +114,73 @@ export class EndpointSet {
     only?: Endpoint,
     callDeadline = Date.now() + LOGIN_MS_MAX,
   ): Promise<Endpoint> {
-    const candidates = only === undefined ? this.#endpoints : [only];
+    const configured = only === undefined ? this.#endpoints : [only];
+    const learned = only === undefined ? this.#listLearned() : [];
     const first = only === undefined ? this.#currentIndex : 0;
     if (this.#race.winner !== undefined) this.#race = new ConnectionRace();
     const race = only === undefined ? this.#race : undefined;
     for (let round = 0; ; round++) {
-      for (let i = 0; i < candidates.length; i++) {
-        const next = candidates[(first + i) % candidates.length]!;
-        const share = (deadline - Date.now()) / (candidates.length - i);
-        const isConnected = !race?.winner && (await next.connect(Date.now() + share, signal, race?.enter(next)));
-        const endpoint = isConnected ? next : race?.winner;
-        if (this.#closed) throw otherError(GrpcStatus.CANCELLED, 'the client is closed');
-        if (signal?.aborted) throw canceledError(signal);
-        if (endpoint !== undefined) {
-          if (only === undefined) this.#currentIndex = candidates.indexOf(endpoint);
-          try {
-            await this.login.ensureToken(endpoint, callDeadline, signal);
-          } catch (error) {
-            this.report(endpoint, error);
-            throw error;
-          }
-          return endpoint;
+      const headStartMs = Math.min((deadline - Date.now()) / 2, HEAD_START_MS_MAX);
+      const configuredDeadline = learned.length === 0 ? deadline : Date.now() + headStartMs;
+      const endpoint =
+        (only === undefined ? this.#learned?.active : undefined) ??
+        (await this.#connectAny(configured, first, configuredDeadline, race, signal)) ??
+        (await this.#connectAny(learned, 0, deadline, race, signal));
+      if (endpoint !== undefined) {
+        if (only === undefined) this.#markActive(endpoint);
+        try {
+          await this.login.ensureToken(endpoint, callDeadline, signal);
+        } catch (error) {
+          this.report(endpoint, error);
+          throw error;
         }
+        if (only === undefined) this.#poller?.follow(endpoint);
+        return endpoint;
       }
-      const delayMs = computeRetryDelay(candidates, deadline - Date.now(), round === 0);
+      const delayMs = computeRetryDelay([...configured, ...learned], deadline - Date.now(), round === 0);
       if (delayMs === undefined) break;
       await sleep(delayMs, signal);
     }
-    const reasons = await Promise.all(
-      candidates.map(async (candidate) => `${candidate.name}: ${await candidate.reason(callDeadline)}`),
-    );
+    const reasons = await Promise.all([
+      ...configured.map(async (candidate) => `${candidate.name}: ${await candidate.reason(callDeadline)}`),
+      ...learned.map(async (candidate) => `${candidate.name} (learned): ${await candidate.reason(callDeadline)}`),
+    ]);
     throw otherError(GrpcStatus.UNAVAILABLE, reasons.join('; '));
+  }
+
+  /** Tries each candidate once, starting at index `first`, with an equal share of the time until `deadline`. */
+  async #connectAny(
+    candidates: readonly Endpoint[],
+    first: number,
+    deadline: number,
+    race: ConnectionRace | undefined,
+    signal: AbortSignal | undefined,
+  ): Promise<Endpoint | undefined> {
+    for (let i = 0; i < candidates.length; i++) {
+      const next = candidates[(first + i) % candidates.length]!;
+      const share = (deadline - Date.now()) / (candidates.length - i);
+      const isConnected = !race?.winner && (await next.connect(Date.now() + share, signal, race?.enter(next)));
+      const endpoint = isConnected ? next : race?.winner;
+      if (this.#closed) throw otherError(GrpcStatus.CANCELLED, 'the client is closed');
+      if (signal?.aborted) throw canceledError(signal);
+      if (endpoint !== undefined) return endpoint;
+    }
+    return undefined;
+  }
+
+  #listLearned(): readonly Endpoint[] {
+    return this.#closed ? [] : (this.#learned?.list() ?? []);
+  }
+
+  #markActive(endpoint: Endpoint): void {
+    const index = this.#endpoints.indexOf(endpoint);
+    if (index >= 0) this.#currentIndex = index;
+    this.#learned?.markActive(endpoint);
   }
 
   /** Marks `endpoint` as failed, so that the next call starts with a different endpoint. */
   markFailed(endpoint: Endpoint): void {
+    this.#learned?.markFailed(endpoint);
     if (this.#endpoints[this.#currentIndex] === endpoint)
       this.#currentIndex = (this.#currentIndex + 1) % this.#endpoints.length;
   }
@@ -137,6 +192,8 @@ export class EndpointSet {
 
   close(): void {
     this.#closed = true;
+    this.#poller?.close();
+    this.#learned?.close();
     for (const endpoint of this.#endpoints) endpoint.close();
     for (const endpoint of this.#extraEndpoints.values()) endpoint.close();
   }

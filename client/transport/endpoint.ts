@@ -7,6 +7,7 @@ import type { ClientRpc } from '../../core/rpc/rpc.ts';
 import { decode, encode } from '../../core/wire/binary.ts';
 import { onAbort } from '../../lib/host/wait.ts';
 import { type Address, parseEndpoint, toSocketAddress } from './address.ts';
+import { verifyCluster, WrongClusterError } from './cluster-identity.ts';
 import { diagnoseConnectionFailure } from './connection-probe.ts';
 import { Channel, type DialRace, type Request } from './grpc/channel.ts';
 import { GrpcError } from './grpc/grpc-error.ts';
@@ -63,9 +64,9 @@ export interface ConnectionOptions {
 
 export class Endpoint {
   readonly name: string;
+  readonly address: Address;
   readonly #channel: Channel;
   readonly #getToken: () => string | undefined;
-  readonly #address: Address;
   readonly #tls: TlsOptions;
   #probe: { readonly reason: string; readonly untilMs: number; readonly result: Promise<string> } | undefined;
 
@@ -74,16 +75,18 @@ export class Endpoint {
     tls: TlsOptions | undefined,
     connection: ConnectionOptions = {},
     token: () => string | undefined = () => undefined,
+    /** If set, each connection is used only after the server has reported this cluster ID. */
+    clusterId?: bigint,
   ) {
     this.name = name;
-    this.#address = parseEndpoint(name, tls !== undefined);
+    this.address = parseEndpoint(name, tls !== undefined);
     this.#tls = tls ?? {};
     this.#getToken = token;
-    const { host, target, secure, path } = this.#address;
+    const { host, target, secure, path } = this.address;
     if (secure) loadSecureContext(this.#tls);
     const { keepaliveTimeMs, keepaliveTimeoutMs, sendBytesMax, receiveBytesMax, responseBudget } = connection;
     this.#channel = new Channel({
-      address: toSocketAddress(this.#address),
+      address: toSocketAddress(this.address),
       authority: path === undefined ? target : host,
       tls: secure ? () => buildTlsConnectOptions(host, this.#tls) : undefined,
       keepalive: {
@@ -94,12 +97,22 @@ export class Endpoint {
       sendBytesMax: sendBytesMax || undefined,
       receiveBytesMax: receiveBytesMax || undefined,
       responseBudget,
+      verify: clusterId === undefined ? undefined : (pending) => verifyCluster(pending, clusterId),
     });
+  }
+
+  get isConnected(): boolean {
+    return this.#channel.isConnected;
+  }
+
+  /** The number of connections established so far. */
+  get connectionCount(): number {
+    return this.#channel.connectionCount;
   }
 
   /** A busy member queues TLS handshakes. */
   get mayBeQueued(): boolean {
-    return this.#address.secure && this.#channel.isDialing;
+    return this.address.secure && this.#channel.isDialing;
   }
 
   get backoffMs(): number {
@@ -115,9 +128,9 @@ export class Endpoint {
   async reason(deadline: number): Promise<string> {
     // Without a reason, the attempt is still pending, and a probe would only add to the load of a slow server.
     const reason = this.#channel.reason || 'no response';
-    if (SELF_EXPLANATORY_REASONS.test(reason)) return reason;
+    if (SELF_EXPLANATORY_REASONS.test(reason) || this.#channel.connectError instanceof WrongClusterError) return reason;
     if (this.#probe?.reason !== reason || performance.now() >= this.#probe.untilMs) {
-      const result = diagnoseConnectionFailure(this.#address, this.#tls, Math.min(deadline, Date.now() + PROBE_MS_MAX));
+      const result = diagnoseConnectionFailure(this.address, this.#tls, Math.min(deadline, Date.now() + PROBE_MS_MAX));
       this.#probe = { reason, untilMs: performance.now() + PROBE_INTERVAL_MS, result };
     }
     return this.#probe.result;
@@ -191,6 +204,11 @@ export class Endpoint {
 
   close(): void {
     this.#channel.close();
+  }
+
+  /** Closes an endpoint that has left the cluster. Its calls fail as if it were unreachable. */
+  retire(): void {
+    this.#channel.retire('the server is no longer a member');
   }
 
   #buildRequest({ path }: ClientRpc, metadata: RequestMetadata, deadline: number | undefined): Request {

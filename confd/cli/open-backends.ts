@@ -9,6 +9,7 @@ import { createCatalogFileStorage } from '../../client/catalog/catalog-storage.t
 import { formatAgentAuthor } from '../../client/etcd/author-name.ts';
 import { Client } from '../../client/etcd/client.ts';
 import type { EtcdClient } from '../../client/kv/api.ts';
+import { KnownMembers } from '../../client/transport/known-members.ts';
 import { type Credentials, resolvePassword } from '../../client/transport/login.ts';
 import type { TlsOptions } from '../../client/transport/tls.ts';
 import { RosterError } from '../../core/errors.ts';
@@ -102,17 +103,20 @@ function withScheme(node: string, scheme: Settings['scheme']): string {
   return scheme === undefined || node.includes('://') ? node : `${scheme}://${node}`;
 }
 
-function connectStore(settings: Settings, endpoints: readonly string[], { tls, password }: Secrets): Client {
-  const { username, passwordFile, authToken, scheme } = settings;
+function connectStore(settings: Settings, nodes: readonly string[], { tls, password }: Secrets, log: Logger): Client {
+  const { username, passwordFile, authToken, scheme, stateDir, learnMembers, onetime, noop } = settings;
   if (passwordFile !== undefined && username === undefined) throw new UsageError('--password-file requires --username');
   try {
-    return new Client({
-      endpoints: endpoints.map((node) => withScheme(node, scheme)),
+    const endpoints = nodes.map((node) => withScheme(node, scheme));
+    const members = learnMembers ? new KnownMembers({ endpoints, tls, stateDir, log }) : undefined;
+    const options = {
+      endpoints,
       author: formatAgentAuthor('confd'),
       ...(tls && { tls }),
       ...(username === undefined ? {} : { user: username, password: password ?? '' }),
       ...(authToken === undefined ? {} : { token: authToken }),
-    });
+    };
+    return new Client(options, members && { members, polls: !onetime && !noop });
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
     const flag = /endpoint/.test(error.message) ? '--node' : '--client-ca-keys, --client-cert, --client-key';
@@ -237,7 +241,7 @@ export async function openBackends(
     }
     const nodes = kind === first ? found : undefined;
     if (kind === 'redis') return openRedis(settings, nodes ?? settings.redisNodes, secrets);
-    if (deps.client === undefined) ownedClient = connectStore(settings, nodes ?? settings.endpoints, secrets);
+    if (deps.client === undefined) ownedClient = connectStore(settings, nodes ?? settings.endpoints, secrets, logger);
     const client = (deps.client ?? ownedClient)!;
     store = client;
     const { publish, onetime, noop, nodeName } = settings;

@@ -170,6 +170,10 @@ const KEY_SOURCE_SETTINGS = {
     key: 'nodes',
   },
   endpoints: { ...strings('LIST', 'comma-separated server addresses; alias for --node'), aliasOf: 'node' },
+  'no-learn-members': {
+    ...toggle('do not fall back to other cluster members when no server address is reachable'),
+    key: 'no_learn_members',
+  },
   scheme: choice(
     'http',
     ['http', 'https'],

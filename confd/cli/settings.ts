@@ -92,6 +92,8 @@ export interface Settings {
   /** Undefined selects the default. */
   maxHoldMs: number | undefined;
   holdProbes: boolean;
+  /** Whether to fall back to members that are not among the endpoints. */
+  learnMembers: boolean;
   logLevel: LogLevel;
   logFormat: LogFormat;
   /** One-sentence warnings about settings that have no effect. */
@@ -306,6 +308,7 @@ export async function readSettings(argv: readonly string[], environment: Environ
     stateDir: chooseStateDir(values['state-dir'], { confDir, templates, proxy }, environment),
     maxHoldMs: given.has('max-hold') ? values['max-hold'] : undefined,
     holdProbes: !values['no-hold-probes'],
+    learnMembers: !values['no-learn-members'],
     logLevel: values['log-level'],
     logFormat: values['log-format'],
     warnings: listWarnings(flags, backends),

@@ -1,7 +1,15 @@
 /** The `roster exec` CLI, which supplies configuration to a command without loading the agent. */
 import { hostname } from 'node:os';
 import { Command } from 'commander';
-import { addStoreFlags, openStore, resolveStoreSettings, type StoreFlags } from '../../client/flags/store-flags.ts';
+import {
+  addFallbackFlags,
+  addStoreFlags,
+  createMemberFallback,
+  type FallbackFlags,
+  openStore,
+  resolveStoreSettings,
+  type StoreFlags,
+} from '../../client/flags/store-flags.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import {
   addLogFlags,
@@ -32,6 +40,7 @@ Example:
 type Flags = ConfigFlags &
   CheckFlags &
   StoreFlags &
+  FallbackFlags &
   LogFlags & { port?: number; killAfter?: number; signalScope: SignalScope };
 
 /** Resolves with the exit status. */
@@ -59,7 +68,7 @@ export function createExecCommand(context: CliContext): Command {
     'the command is healthy only once it listens on this TCP port',
     createIntegerRangeParser(1, 65_535),
   );
-  return addLogFlags(addStoreFlags(command, { redis: false }))
+  return addLogFlags(addFallbackFlags(addStoreFlags(command, { redis: false })))
     .addOption(killAfterOption())
     .addOption(signalScopeOption());
 }
@@ -74,7 +83,8 @@ async function run(self: Command, context: CliContext): Promise<number> {
     throw new UsageError('--check-grpc, and --check-http with a path, require --port');
   const { env = process.env, signals = process, stdio, descriptors, onReady: onConfigured } = context;
   const log = createCliLogger(context, flags);
-  const client = openStore(resolveStoreSettings(flags, env, log), 'exec');
+  const settings = resolveStoreSettings(flags, env, log);
+  const client = openStore(settings, 'exec', createMemberFallback(settings, flags, log));
   try {
     const updater = await openUpdater(client, flags, { inherited: env, fixed: {}, defaultInstance: hostname(), log });
     const command = [file, ...args] as const;

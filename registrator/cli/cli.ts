@@ -4,7 +4,7 @@
  */
 
 import { Command } from 'commander';
-import { addStoreFlags } from '../../client/flags/store-flags.ts';
+import { addFallbackFlags, addStoreFlags } from '../../client/flags/store-flags.ts';
 import { findSimilarNames } from '../../core/util/similar-names.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { redirectCommandOutput, reportUsageError } from '../../lib/cli/context.ts';
@@ -59,17 +59,19 @@ export function createRegistratorCommand(context: AgentCliContext, done: (status
     .enablePositionalOptions();
   redirectCommandOutput(command, context);
   command.argument('[registry]', 'registry URI, such as redis://HOST:PORT; shorthand for --endpoints and --prefix');
-  addAgentFlags(addServiceFlags(addStoreFlags(command))).action(async (uri: string | undefined, flags: AgentFlags) => {
-    if (uri !== undefined && flags.endpoints !== undefined)
-      throw new UsageError('the registry is specified twice; use either --endpoints or the URI');
-    done(await runAgent({ ...flags, ...(uri === undefined ? {} : parseRegistryUri(uri)) }, env, context));
-  });
+  addAgentFlags(addServiceFlags(addFallbackFlags(addStoreFlags(command)))).action(
+    async (uri: string | undefined, flags: AgentFlags) => {
+      if (uri !== undefined && flags.endpoints !== undefined)
+        throw new UsageError('the registry is specified twice; use either --endpoints or the URI');
+      done(await runAgent({ ...flags, ...(uri === undefined ? {} : parseRegistryUri(uri)) }, env, context));
+    },
+  );
   const exec = new Command('exec')
     .description('run a command as a service: register it once it is listening and drain it before it stops')
     .passThroughOptions()
     .argument('<command...>', 'the command and its arguments, after --');
   redirectCommandOutput(exec, context);
-  addExecFlags(addServiceFlags(addStoreFlags(exec))).action(
+  addExecFlags(addServiceFlags(addFallbackFlags(addStoreFlags(exec)))).action(
     async (words: [string, ...string[]], flags: ExecFlags, self: Command) => {
       done(await runWrappedCommand(words, mergeParentFlags(self, flags), self, env, context));
     },
@@ -80,7 +82,7 @@ export function createRegistratorCommand(context: AgentCliContext, done: (status
     )
     .argument('<container>', 'container name or ID, or NAMESPACE/SERVICE with --kubernetes');
   redirectCommandOutput(explain, context);
-  addAgentFlags(addServiceFlags(addStoreFlags(explain))).action(
+  addAgentFlags(addServiceFlags(addFallbackFlags(addStoreFlags(explain)))).action(
     async (id: string, flags: AgentFlags, self: Command) => {
       done(await runExplain(id, mergeParentFlags(self, flags), env, context));
     },

@@ -4,7 +4,13 @@
  */
 
 import { type Command, Option } from 'commander';
-import { resolveStoreSettings, type StoreFlags, shuffleEndpoints } from '../../client/flags/store-flags.ts';
+import {
+  createMemberFallback,
+  type FallbackFlags,
+  resolveStoreSettings,
+  type StoreFlags,
+  shuffleEndpoints,
+} from '../../client/flags/store-flags.ts';
 import { NodeReporter } from '../../client/presence/node-reporter.ts';
 import { RosterError } from '../../core/errors.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
@@ -40,7 +46,7 @@ import { type OpenedRegistry, openRegistry } from './startup/open-registry.ts';
 import { openServers } from './startup/open-servers.ts';
 import { RESTART_SIGNAL, runUntilSignal, StopSignals } from './startup/stop-signals.ts';
 
-export interface AgentFlags extends ServiceFlags, StoreFlags, ApiFlags, KubernetesFlags {
+export interface AgentFlags extends FallbackFlags, ServiceFlags, StoreFlags, ApiFlags, KubernetesFlags {
   docker: string | boolean;
   files?: string;
   filesFormat?: Dialect;
@@ -217,7 +223,8 @@ export async function runAgent(flags: AgentFlags, env: Environment, context: Age
     // Each EndpointSlice update is already a batch.
     options.coalesceMs = 0;
   }
-  const store = await openRegistry({ ...settings, endpoints: shuffleEndpoints(settings.endpoints) });
+  const fallback = createMemberFallback(settings, flags, log, { isShortRun: flags.once || flags.dryRun });
+  const store = await openRegistry({ ...settings, endpoints: shuffleEndpoints(settings.endpoints) }, fallback);
   try {
     if (kubernetes && !store.client) throw new UsageError('--kubernetes requires an etcd v3 store, not Redis');
     if (flags.dryRun) {

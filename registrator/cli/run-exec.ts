@@ -1,7 +1,12 @@
 /** `roster registrator exec -- COMMAND`: runs the command as a service with the given flags. */
 import type { Command } from 'commander';
 import { parseKeyPart } from '../../client/flags/key-part.ts';
-import { resolveStoreSettings, type StoreFlags } from '../../client/flags/store-flags.ts';
+import {
+  createMemberFallback,
+  type FallbackFlags,
+  resolveStoreSettings,
+  type StoreFlags,
+} from '../../client/flags/store-flags.ts';
 import { NodeReporter } from '../../client/presence/node-reporter.ts';
 import { addCheckFlags, type CheckFlags, parseCheckFlags } from '../../exec/cli/check-flags.ts';
 import {
@@ -26,7 +31,7 @@ import type { AgentCliContext } from './context.ts';
 import { buildServiceOptions, type ServiceFlags } from './flags/service-flags.ts';
 import { openRegistry } from './startup/open-registry.ts';
 
-export interface ExecFlags extends ServiceFlags, StoreFlags, ConfigFlags, CheckFlags {
+export interface ExecFlags extends ServiceFlags, StoreFlags, FallbackFlags, ConfigFlags, CheckFlags {
   name?: string;
   id?: string;
   port?: number;
@@ -95,7 +100,8 @@ export async function runWrappedCommand(
   if (flags.killAfter !== undefined) options.killAfterMs = flags.killAfter;
   if (context.onChange !== undefined) options.onChange = context.onChange;
   const log = createCliLogger(context, flags);
-  const store = await openRegistry(resolveStoreSettings(flags, env, log));
+  const settings = resolveStoreSettings(flags, env, log);
+  const store = await openRegistry(settings, createMemberFallback(settings, flags, log));
   const { client } = store;
   // With --port 0, the assigned port is excluded from the identity, because it changes on every start.
   const identity = `exec:${flags.name ?? command[0]}:${flags.id ?? requestedPort}`;

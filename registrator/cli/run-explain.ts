@@ -1,6 +1,6 @@
 /** `roster registrator explain NAME`: inspects a container or Kubernetes Service once and applies the agent's flags to it. */
 
-import { openStore, resolveStoreSettings } from '../../client/flags/store-flags.ts';
+import { createMemberFallback, openStore, resolveStoreSettings } from '../../client/flags/store-flags.ts';
 import { RosterError } from '../../core/errors.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { Heartbeats } from '../../health-checks/heartbeats.ts';
@@ -38,8 +38,9 @@ async function explainKubernetes(
 ): Promise<number> {
   const options = buildAgentOptions(flags, env, context);
   const cluster = await openKubernetes(flags, options, env, silentLogger);
-  const client =
-    withEtcdctlVariables(flags, env).endpoints && openStore(resolveStoreSettings(flags, env, silentLogger));
+  const settings = withEtcdctlVariables(flags, env).endpoints && resolveStoreSettings(flags, env, silentLogger);
+  const fallback = settings && createMemberFallback(settings, flags, silentLogger, { isShortRun: true });
+  const client = settings && openStore(settings, 'registrator', fallback);
   try {
     const live = flags.listen && (await fetchLiveStates(flags.listen));
     const store = client && { client, layouts: options.layouts ?? [] };

@@ -3,6 +3,7 @@
  * of node:http2. Never retries a call.
  */
 
+import type { IncomingHttpHeaders } from 'node:http2';
 import { GrpcStatus } from '../../../core/errors.ts';
 import { onAbort, withTimeout } from '../../../lib/host/wait.ts';
 import { Call, type CallEvents } from './call.ts';
@@ -20,6 +21,16 @@ export interface ChannelOptions extends DialTarget {
   readonly receiveBytesMax?: number | undefined;
   /** Shared by all channels in the process. Applies to unary responses only. */
   readonly responseBudget?: ResponseBudget | undefined;
+  /** Checks each new connection before any call can use it. If it rejects, the connection attempt fails. */
+  readonly verify?: ((connection: PendingConnection) => Promise<void>) | undefined;
+}
+
+/** A connection that is being verified. Its requests carry no metadata. */
+export interface PendingConnection {
+  /** Makes a unary call. Rejects with a GrpcError. */
+  call(path: string, message: Uint8Array): Promise<Buffer>;
+  /** Sends a GET request. Resolves with undefined if there is no response. */
+  readHeaders(path: string): Promise<IncomingHttpHeaders | undefined>;
 }
 
 export interface Request {
@@ -45,6 +56,8 @@ const BACKOFF_MS_MIN = 50;
 const BACKOFF_MS_MAX = 1_000;
 /** Timeout for a single connection attempt. */
 const CONNECT_MS_MAX = 20_000;
+/** Response size limit for a server that has not been verified. */
+const UNVERIFIED_BYTES_MAX = 1024 * 1024;
 /** Maximum number of digits in a grpc-timeout value. */
 const TIMEOUT_DIGITS_MAX = 8;
 
@@ -61,9 +74,15 @@ export class Channel {
   reason = '';
   /** The underlying error of the last failed connection attempt. */
   connectError: unknown;
+  /** The number of connections established so far. */
+  connectionCount = 0;
 
   constructor(options: ChannelOptions) {
     this.#options = options;
+  }
+
+  get isConnected(): boolean {
+    return this.#connection !== undefined;
   }
 
   get isDialing(): boolean {
@@ -92,10 +111,15 @@ export class Channel {
   }
 
   /** Starts a call. Throws a GrpcError if there is no connection. */
-  call({ path, metadata, deadline }: Request, events: CallEvents): Call {
-    const { authority, tls, sendBytesMax = Infinity, receiveBytesMax = Infinity } = this.#options;
-    const connection = this.#connection;
+  call(request: Request, events: CallEvents): Call {
+    return this.#call(this.#connection, request, events);
+  }
+
+  #call(connection: Connection | undefined, { path, metadata, deadline }: Request, events: CallEvents): Call {
     if (connection === undefined) throw notConnectedError(this.reason);
+    const { authority, tls, sendBytesMax = Infinity } = this.#options;
+    const isVerified = connection === this.#connection;
+    const receiveBytesMax = isVerified ? (this.#options.receiveBytesMax ?? Infinity) : UNVERIFIED_BYTES_MAX;
     for (const [name, value] of Object.entries(metadata)) checkMetadataValue(name, value);
     const stream = openStream(() =>
       connection.request({
@@ -128,12 +152,21 @@ export class Channel {
 
   /** Sends one message and resolves with the response. Rejects with a GrpcError. */
   unary(request: Request, message: Uint8Array, signal?: AbortSignal): Promise<Buffer> {
+    return this.#unary(this.#connection, request, message, signal);
+  }
+
+  #unary(
+    connection: Connection | undefined,
+    request: Request,
+    message: Uint8Array,
+    signal?: AbortSignal,
+  ): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       let response: Buffer | undefined;
       let removeListener = (): void => {};
       let releaseBudget = (): void => {};
       const { responseBudget } = this.#options;
-      const call = this.call(request, {
+      const call = this.#call(connection, request, {
         onMessageLength: (bytes) => {
           if (responseBudget !== undefined) releaseBudget = responseBudget.reserve(bytes);
         },
@@ -162,6 +195,13 @@ export class Channel {
     this.#connection = undefined;
   }
 
+  /** Like `close`, but calls fail with UNAVAILABLE, so that their callers move to another server. */
+  retire(reason: string): void {
+    this.reason = reason;
+    this.#closing.abort();
+    this.#connection?.destroy(reason);
+  }
+
   async #dial(race: DialRace | undefined): Promise<boolean> {
     const keepalive = { ...KEEPALIVE, ...this.#options.keepalive };
     const attempt = new AbortController();
@@ -170,11 +210,13 @@ export class Channel {
     const timer = setTimeout(() => attempt.abort(), CONNECT_MS_MAX).unref();
     try {
       const connection = await openConnection(this.#options, keepalive, attempt.signal);
+      if (this.#options.verify !== undefined) await this.#verify(connection, this.#options.verify, attempt.signal);
       if (this.#closing.signal.aborted) {
         connection.close();
         return false;
       }
       this.#connection = connection;
+      this.connectionCount++;
       this.reason = '';
       this.#nextBackoffMs = BACKOFF_MS_MIN;
       connection.onLost = () => {
@@ -196,6 +238,44 @@ export class Channel {
       leaveRace();
     }
   }
+
+  async #verify(
+    connection: Connection,
+    verify: NonNullable<ChannelOptions['verify']>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { authority, tls } = this.#options;
+    const removeListener = onAbort(signal, () => connection.destroy('no response'));
+    try {
+      await verify({
+        call: (path, message) => this.#unary(connection, { path, metadata: {} }, message),
+        readHeaders: (path) =>
+          readHeaders(connection, {
+            ':scheme': tls === undefined ? 'http' : 'https',
+            ':authority': authority,
+            ':path': path,
+          }),
+      });
+      if (connection.disconnectReason !== undefined) throw new Error(connection.disconnectReason);
+    } catch (error) {
+      const lostReason = connection.disconnectReason;
+      connection.destroy('the verification failed');
+      throw lostReason === undefined ? error : new Error(lostReason);
+    } finally {
+      removeListener();
+    }
+  }
+}
+
+function readHeaders(
+  connection: Connection,
+  request: Record<string, string>,
+): Promise<IncomingHttpHeaders | undefined> {
+  return new Promise((resolve) => {
+    const stream = openStream(() => connection.request({ ':method': 'GET', ...request }));
+    stream.on('error', () => {}).once('close', () => resolve(undefined));
+    stream.once('response', resolve).resume().end();
+  });
 }
 
 function notConnectedError(reason: string): GrpcError {

@@ -110,6 +110,12 @@ export class Connection {
     setTimeout(() => this.#socket.destroy(), CLOSE_TIMEOUT_MS).unref();
   }
 
+  /** Fails all calls as if the connection had been lost. */
+  destroy(reason: string): void {
+    this.#markLost(reason);
+    this.#session.destroy();
+  }
+
   #markLost(reason: string): void {
     if (this.#disconnectReason !== undefined) return;
     this.#disconnectReason = reason;
@@ -123,10 +129,8 @@ export class Connection {
 
   #ping(): void {
     const { timeoutMs } = this.#keepalive;
-    const cancel = setIoTimeout(() => {
-      this.#markLost(`no response to a keepalive ping within ${timeoutMs / 1_000} s`);
-      this.#session.destroy();
-    }, timeoutMs);
+    const onTimeout = (): void => this.destroy(`no response to a keepalive ping within ${timeoutMs / 1_000} s`);
+    const cancel = setIoTimeout(onTimeout, timeoutMs);
     const onAck = (): void => {
       cancel();
       this.#isUnresponsive = false;

@@ -2,7 +2,8 @@
 import { isIP } from 'node:net';
 import type { RedisOptions } from 'ioredis';
 import type { Client } from '../../../client/etcd/client.ts';
-import { createClientFactory, openStore, type StoreSettings } from '../../../client/flags/store-flags.ts';
+import { createClientFactory, isRedisUrl, openStore, type StoreSettings } from '../../../client/flags/store-flags.ts';
+import type { MemberFallback } from '../../../client/transport/endpoint-set.ts';
 import { type Credentials, resolvePassword } from '../../../client/transport/login.ts';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { buildTlsOptions } from '../../../lib/host/pem.ts';
@@ -24,11 +25,11 @@ export interface OpenedRegistry {
 }
 
 /** Rejects with a UsageError if a flag or environment variable is invalid. */
-export async function openRegistry(settings: StoreSettings): Promise<OpenedRegistry> {
+export async function openRegistry(settings: StoreSettings, fallback?: MemberFallback): Promise<OpenedRegistry> {
   const [url, ...others] = settings.endpoints;
-  const connect = createClientFactory(settings);
-  if (!settings.endpoints.some((endpoint) => /^rediss?:/i.test(endpoint))) {
-    const client = openStore(settings);
+  const connect = createClientFactory(settings, fallback);
+  if (!settings.endpoints.some(isRedisUrl)) {
+    const client = openStore(settings, 'registrator', fallback);
     return { registry: new EtcdRegistry(client), client, connect, close: () => client.close() };
   }
   if (others.length > 0)

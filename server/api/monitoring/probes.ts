@@ -8,7 +8,7 @@ import { AlarmType } from '../../../core/wire/messages.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import type { HealthCounts } from './health-counts.ts';
 
-export type HealthContext = Pick<RpcContext, 'node' | 'machine' | 'isLearner' | 'quota'>;
+export type HealthContext = Pick<RpcContext, 'identity' | 'node' | 'machine' | 'isLearner' | 'quota'>;
 
 /** Returns the failure reason, or '' if the check passes. */
 type Check = (context: HealthContext) => string | Promise<string>;
@@ -44,6 +44,11 @@ export function mountProbes(app: Hono, context: HealthContext, counts: HealthCou
     return c.text(`${JSON.stringify({ health: 'false', reason })}\n`, 503);
   });
   app.all('/health', methodNotAllowed);
+  // Clients check the ID before they send credentials to a member that they have learned about.
+  app.use('/livez', (c, next) => {
+    c.header('X-Etcd-Cluster-Id', context.identity.clusterId.toString(16));
+    return next();
+  });
   mountChecks(app, 'livez', LIVEZ_CHECKS, context, counts);
   mountChecks(app, 'readyz', READYZ_CHECKS, context, counts);
 }

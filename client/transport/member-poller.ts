@@ -1,0 +1,67 @@
+/** Keeps the known members up to date over the connection that a client already has. Never connects by itself. */
+import { isPermanent } from '../../core/errors.ts';
+import { rpcs } from '../../core/rpc/table.ts';
+import { toErrorMessage } from '../../lib/host/log.ts';
+import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
+import type { Endpoint } from './endpoint.ts';
+import type { KnownMembers, MemberUrls } from './known-members.ts';
+import type { Login } from './login.ts';
+
+const CALL_TIMEOUT_MS = 5_000;
+/** A denied request is written to the audit log, so it is repeated this many times less often. */
+const DENIED_INTERVAL_FACTOR = 40;
+
+export class MemberPoller {
+  readonly #members: KnownMembers;
+  readonly #login: Login;
+  readonly #task = new ScheduledTask(() => this.#poll(), { unref: true });
+  #endpoint: Endpoint | undefined;
+  #connectionCount = 0;
+
+  constructor(members: KnownMembers, login: Login) {
+    this.#members = members;
+    this.#login = login;
+  }
+
+  /** Polls `endpoint` from now on. A new connection is polled at once, because it often follows a member's removal. */
+  follow(endpoint: Endpoint): void {
+    if (endpoint === this.#endpoint && endpoint.connectionCount === this.#connectionCount) return;
+    this.#endpoint = endpoint;
+    this.#connectionCount = endpoint.connectionCount;
+    this.#task.runIn(0);
+  }
+
+  close(): void {
+    void this.#task.close();
+  }
+
+  async #poll(): Promise<void> {
+    const endpoint = this.#endpoint!;
+    let intervalMs = this.#members.refreshIntervalMs;
+    try {
+      // A member that is cut off has an outdated list, so only a change needs the quorum's confirmation.
+      if (endpoint.isConnected && (await this.#list(endpoint, false)) !== this.#members.current)
+        this.#members.replace(await this.#list(endpoint, true));
+    } catch (error) {
+      if (isPermanent(error)) intervalMs *= DENIED_INTERVAL_FACTOR;
+      if (!this.#task.isClosed)
+        this.#members.log.debug({ reason: toErrorMessage(error) }, 'cannot list the cluster members');
+    }
+    await this.#members.save();
+    this.#task.runIn(intervalMs * (2 / 3 + (Math.random() * 2) / 3));
+  }
+
+  async #list(endpoint: Endpoint, linearizable: boolean): Promise<MemberUrls> {
+    const deadline = Date.now() + CALL_TIMEOUT_MS;
+    for (let mayRetry = true; ; mayRetry = false) {
+      await this.#login.ensureToken(endpoint, deadline);
+      const { token } = this.#login;
+      try {
+        const response = await endpoint.unary(rpcs.memberList, { linearizable }, deadline);
+        return await this.#members.interpret(response, endpoint.address);
+      } catch (error) {
+        if (!mayRetry || !this.#login.invalidateRejectedToken(error, token)) throw error;
+      }
+    }
+  }
+}
