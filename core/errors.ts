@@ -100,6 +100,22 @@ const ERROR_TABLE = {
   DeadlineExceeded: [S.DEADLINE_EXCEEDED, 'etcdserver: context deadline exceeded'],
   /** Roster-specific: a conditional write from the Roster client did not match its key's revision. */
   ConditionFailed: [S.FAILED_PRECONDITION, 'condition not met'],
+  // Roster-specific: tokens and enrollment.
+  TokenUnknown: [S.UNAUTHENTICATED, 'the token is not known to this cluster'],
+  TokenExpired: [S.UNAUTHENTICATED, 'the token has expired'],
+  TokenRevoked: [S.UNAUTHENTICATED, 'the token has been revoked'],
+  TokenNotFound: [S.NOT_FOUND, 'no token has this name'],
+  TokenAlreadyExist: [S.ALREADY_EXISTS, 'a token with this name already exists'],
+  TokensUnsupported: [S.FAILED_PRECONDITION, 'tokens and revocation require Roster 0.4.0 or later on every member'],
+  DowngradeLosesCredentials: [
+    S.FAILED_PRECONDITION,
+    'versions before 0.4.0 would reject all tokens and enrolled hosts, and accept revoked certificates',
+  ],
+  PoolHasRootRole: [S.PERMISSION_DENIED, 'the user of a join token or host must not have the root role'],
+  HostNameInUse: [S.ALREADY_EXISTS, 'another host has this node name; it becomes free after a minute without use'],
+  HostRevoked: [S.PERMISSION_DENIED, 'this node name has been revoked'],
+  HostLimitReached: [S.RESOURCE_EXHAUSTED, 'the join token has reached its host limit'],
+  CertificateRequired: [S.UNAUTHENTICATED, 'a client certificate is required while authentication is disabled'],
 } as const satisfies Record<string, readonly [GrpcStatus, string]>;
 
 /** Identifies a specific failure, such as `LeaseNotFound`, independently of its message. */

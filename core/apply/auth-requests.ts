@@ -34,14 +34,15 @@ export function applyAuthRequest(
  */
 function login(
   auth: AuthStore,
-  { user, token_hash, auth_revision }: Login,
+  { user, token_hash, auth_revision, credential }: Login,
   index: number,
   revision: number,
 ): ResultOf<Pick<InternalRequest, 'auth_login'>> {
   if (!auth.enabled) return rosterError('AuthNotEnabled');
   if (auth_revision !== auth.revision) return rosterError('AuthOldRevision');
   if (auth.user(user) === undefined) return rosterError('AuthFailed');
-  auth.tokens.add(token_hash, user, index);
+  if (credential !== undefined && auth.credentials.get(credential)?.revoked_ms !== 0) return rosterError('AuthFailed');
+  auth.tokens.add(token_hash, user, index, credential);
   return { header: createHeader(revision), index };
 }
 
@@ -51,8 +52,10 @@ function resolveAuthChange(auth: AuthStore, request: InternalRequest): (() => Ma
   if (request.auth_enable !== undefined) return () => auth.enable();
   if (request.auth_disable !== undefined) return () => auth.disable();
   if (auth_user_add !== undefined) return () => auth.addUser(auth_user_add);
-  if (request.auth_user_delete !== undefined) return () => auth.deleteUser(request.auth_user_delete!.name);
-  if (auth_user_change_password !== undefined) return () => auth.changePassword(auth_user_change_password);
+  if (request.auth_user_delete !== undefined)
+    return () => auth.deleteUser(request.auth_user_delete!.name, request.time_ms);
+  if (auth_user_change_password !== undefined)
+    return () => auth.changePassword(auth_user_change_password, request.time_ms);
   if (auth_user_grant_role !== undefined)
     return () => auth.grantRole(auth_user_grant_role.user, auth_user_grant_role.role);
   if (auth_user_revoke_role !== undefined)

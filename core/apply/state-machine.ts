@@ -6,6 +6,8 @@
 
 import { AuthStore } from '../auth/auth-store.ts';
 import { authorizeEntry } from '../auth/authorization.ts';
+import { isActive } from '../auth/credential-rules.ts';
+import { CREDENTIALS_MIN_VERSION } from '../auth/credentials.ts';
 import { LEGACY_TOKEN_LIMITS, TOKEN_LIMITS, TOKEN_LIMITS_MIN_VERSION } from '../auth/login-tokens.ts';
 import { RosterError, rosterError } from '../errors.ts';
 import type { Lessor } from '../lease/lessor.ts';
@@ -55,6 +57,7 @@ import type {
   TxnResponse,
 } from '../wire/messages.ts';
 import {
+  type CredentialChange,
   type DowngradeTarget,
   type InternalRequest,
   type LeaseCheckpoint,
@@ -69,6 +72,7 @@ import { resolveAuthor } from './author.ts';
 import { applyDeleteRange, applyPut } from './changes.ts';
 import { ChildrenReader, type ChildrenRequest } from './children-reader.ts';
 import { CompactionPacer } from './compaction-pacer.ts';
+import { applyCredentialChange } from './credential-requests.ts';
 import { HashQueue } from './hashes.ts';
 import { createHeader } from './header.ts';
 import {
@@ -233,6 +237,15 @@ export class StateMachine implements Machine {
     return compareRosterVersions(this.#applied.release, release) >= 0;
   }
 
+  /** Returns an error if the downgrade is not forced and would lock out clients or readmit revoked certificates. */
+  checkDowngrade({ version, force }: DowngradeTarget, timeMs: number): RosterError | undefined {
+    if (force === true || !predatesCredentials(version)) return undefined;
+    const { credentials } = this.auth;
+    const isLossless =
+      credentials.revokedCertificates.size === 0 && credentials.filter((each) => isActive(each, timeMs)).length === 0;
+    return isLossless ? undefined : rosterError('DowngradeLosesCredentials');
+  }
+
   /** Set between installing a snapshot and resetting the log; see core/log/after-snapshot.ts. */
   get snapshotMark(): SnapshotMark | undefined {
     return this.#snapshotMark;
@@ -245,7 +258,7 @@ export class StateMachine implements Machine {
     const { revision } = this.store;
     const result = request === undefined ? undefined : this.#run(request, index);
     if (this.store.revision > revision && request?.time_ms !== undefined)
-      this.store.recordAuthor(resolveAuthor(request));
+      this.store.recordAuthor(resolveAuthor(request, this.auth.credentials));
     this.#applied.index = index;
     this.#applied.term = term;
     return result;
@@ -477,7 +490,9 @@ export class StateMachine implements Machine {
     if (request.member_attributes !== undefined)
       return applyMemberAttributes(this.membership, request.member_attributes);
     if (request.alarm !== undefined) return this.alarms.apply(request.alarm, this.store.revision);
-    if (request.downgrade !== undefined) return this.#downgrade(request.downgrade);
+    if (request.downgrade !== undefined) return this.#downgrade(request.downgrade, request.time_ms ?? 0);
+    if (request.credential_change !== undefined)
+      return this.#changeCredentials(request.credential_change, request, index);
     if (request.cluster_version !== undefined) {
       this.#setAgreedVersion(request.cluster_version.release);
       return applyClusterVersion(this.membership, request.cluster_version);
@@ -487,8 +502,24 @@ export class StateMachine implements Machine {
     return result;
   }
 
+  #changeCredentials(change: CredentialChange, { time_ms, requester }: InternalRequest, index: number): ApplyResult {
+    // A downgrade may have begun since the entry was proposed.
+    if (time_ms === undefined || !this.allMembersSupport(CREDENTIALS_MIN_VERSION))
+      return rosterError('TokensUnsupported');
+    const memberIds = this.membership.members.map(({ ID }) => ID);
+    const outcome = applyCredentialChange({ auth: this.auth, index, timeMs: time_ms, requester, memberIds }, change);
+    return outcome instanceof RosterError ? outcome : { header: createHeader(this.store.revision), ...outcome };
+  }
+
   /** From this entry on, nothing is written that the target version cannot read. */
-  #downgrade(target: DowngradeTarget): EmptyResult {
+  #downgrade(target: DowngradeTarget, timeMs: number): EmptyResult | RosterError {
+    const error = this.checkDowngrade(target, timeMs);
+    if (error !== undefined) return error;
+    if (predatesCredentials(target.version)) {
+      this.auth.credentials.clear();
+      // Older versions would accept them as password logins.
+      this.auth.tokens.revokeDerived();
+    }
     const release = parseRosterVersion(target.version);
     if (release !== undefined) this.#setAgreedVersion(minRosterVersion(this.#applied.release, release));
     return applyDowngrade(this.membership, target);
@@ -559,4 +590,9 @@ export class StateMachine implements Machine {
     }
     return { header: createHeader(this.store.revision) };
   }
+}
+
+function predatesCredentials(version: string): boolean {
+  const release = parseRosterVersion(version);
+  return release !== undefined && compareRosterVersions(release, CREDENTIALS_MIN_VERSION) < 0;
 }

@@ -8,6 +8,7 @@ import { BACKEND_KEY_BYTES_MAX, type Backend } from '../mvcc/backend.ts';
 import { type ByteString, utf8Length } from '../util/bytes.ts';
 import type { Permission, Role, User } from '../wire/messages.ts';
 import type { UserCredentials } from '../wire/stored.ts';
+import { Credentials } from './credentials.ts';
 import { LoginTokens } from './login-tokens.ts';
 import { Permit, ROOT_ROLE } from './permit.ts';
 import { toKeyRange } from './ranges.ts';
@@ -37,6 +38,7 @@ export class AuthStore {
    */
   onChange: (() => void) | undefined;
   readonly tokens: LoginTokens;
+  readonly credentials: Credentials;
   #backend: Backend;
   #enabled = false;
   #revision = 1;
@@ -50,6 +52,7 @@ export class AuthStore {
   constructor(backend: Backend) {
     this.#backend = backend;
     this.tokens = new LoginTokens(backend);
+    this.credentials = new Credentials(backend);
   }
 
   /**
@@ -59,6 +62,7 @@ export class AuthStore {
   restore(backend: Backend = this.#backend): void {
     const { enabled, revision, users, roles } = readRecords(backend);
     this.tokens.restore(backend);
+    this.credentials.restore(backend);
     this.#backend = backend;
     this.#enabled = enabled;
     this.#revision = revision;
@@ -66,6 +70,7 @@ export class AuthStore {
     this.#roles = new Map(roles.map((role) => [role.name, role]));
     this.#permits.clear();
     this.onChange?.();
+    this.credentials.onCertificatesChange?.();
   }
 
   get enabled(): boolean {
@@ -119,7 +124,7 @@ export class AuthStore {
     return undefined;
   }
 
-  /** Invalidates all tokens. */
+  /** Invalidates all login tokens. Credentials remain, like users. */
   disable(): MaybeError {
     if (!this.#enabled) return undefined;
     this.#setEnabled(false);
@@ -145,21 +150,24 @@ export class AuthStore {
     return undefined;
   }
 
-  deleteUser(name: string): MaybeError {
+  /** `timeMs` is recorded as the time at which the user's credentials were revoked. */
+  deleteUser(name: string, timeMs = 0): MaybeError {
     if (this.#enabled && name === ROOT_USER) return rosterError('InvalidAuthMgmt');
     if (!this.#users.delete(name)) return rosterError('UserNotFound');
     deleteUserRow(this.#backend, name);
+    this.credentials.revokeForUser(name, timeMs, false);
     this.tokens.revokeForUser(name);
     this.#recordChange();
     return undefined;
   }
 
   /** A user created without a password cannot be given one. */
-  changePassword({ name, password_hash }: UserCredentials): MaybeError {
+  changePassword({ name, password_hash }: UserCredentials, timeMs = 0): MaybeError {
     const user = this.#users.get(name);
     if (user === undefined) return rosterError('UserNotFound');
     const password = user.options?.no_password === true ? new Uint8Array(0) : password_hash;
     this.#putUser({ ...user, password });
+    this.credentials.revokeForUser(name, timeMs, true);
     this.tokens.revokeForUser(name);
     this.#recordChange();
     return undefined;

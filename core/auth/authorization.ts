@@ -3,7 +3,7 @@
  * also when the same requests and reads are served. Access is denied by default: a type that is missing from the table
  * is a compile error, and a request without a requester is rejected.
  */
-import { rosterError } from '../errors.ts';
+import { RosterError, rosterError } from '../errors.ts';
 import { assert } from '../util/assert.ts';
 import type { ByteString } from '../util/bytes.ts';
 import type {
@@ -17,6 +17,7 @@ import type {
 import type { InternalRequest, V2Request } from '../wire/stored.ts';
 import { V2Op } from '../wire/stored.ts';
 import type { AuthStore, MaybeError } from './auth-store.ts';
+import { verifyCredential } from './credential-rules.ts';
 import { BACKUP_ROLE, type Permit } from './permit.ts';
 
 /** The keys attached to each lease. */
@@ -183,6 +184,8 @@ const ENTRY_AUTHORIZERS: { readonly [K in EntryKind]-?: EntryAuthorizer<K> } = {
   auth_login: CLUSTER_INTERNAL,
   auth_tokens_renew: CLUSTER_INTERNAL,
   auth_tokens_end: CLUSTER_INTERNAL,
+  // Members propose enrollments, password exchanges and logouts as themselves, after verifying the caller's secret.
+  credential_change: requireRoot,
   // Members also raise and clear alarms internally. Client requests are authorized before they are proposed
   // (core/rpc/table.ts).
   alarm: CLUSTER_INTERNAL,
@@ -210,6 +213,10 @@ export function authorizeEntry(auth: AuthStore, request: Omit<InternalRequest, '
   const authorize = ENTRY_AUTHORIZERS[kind] as EntryAuthorizer<EntryKind>;
   if (authorize === CLUSTER_INTERNAL) return undefined;
   if (requester === undefined || requester.user === '') return rosterError('UserEmpty');
+  if (requester.credential !== undefined) {
+    const credential = verifyCredential(auth, requester.credential, request.time_ms ?? 0);
+    if (credential instanceof RosterError) return credential;
+  }
   if (requester.auth_revision < auth.revision) return rosterError('AuthOldRevision');
   const permit = auth.permit(requester.user);
   if (permit === undefined) return rosterError('PermissionDenied');

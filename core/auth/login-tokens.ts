@@ -81,9 +81,9 @@ export class LoginTokens {
 
   // ---- mutations, applied in log order; `index` is the entry's index
 
-  add(hash: ByteString, user: string, index: number): void {
+  add(hash: ByteString, user: string, index: number, credential?: ByteString): void {
     this.#remove(hash);
-    this.#put({ hash, user, index, renewed: index, place: 0 });
+    this.#put({ hash, user, index, renewed: index, place: 0, ...(credential !== undefined && { credential }) });
     const userTokens = this.#byUser.get(user)!;
     if (userTokens.size > this.limits.perUser) this.#evictOldest(userTokens);
     if (this.#byHash.size > this.limits.total) this.#evictOldest(this.#byHash);
@@ -109,6 +109,11 @@ export class LoginTokens {
     if (tokens !== undefined) this.revoke([...tokens.keys()]);
   }
 
+  /** Revokes the tokens that were obtained with a credential rather than a password. */
+  revokeDerived(): void {
+    this.revoke([...this.all()].filter(({ credential }) => credential !== undefined).map(({ hash }) => hash));
+  }
+
   revokeAll(): void {
     this.revoke([...this.#byHash.keys()]);
   }
@@ -116,9 +121,8 @@ export class LoginTokens {
   // ---- internals
 
   #put(token: LoginToken): void {
-    const { hash, user, index, renewed, place } = token;
     this.#addToIndexes(token);
-    this.#backend.put('auth', PREFIX + hash, encode(StoredToken, { user, index, renewed, place }));
+    this.#backend.put('auth', PREFIX + token.hash, encode(StoredToken, token));
   }
 
   #addToIndexes(token: LoginToken): void {

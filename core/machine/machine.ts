@@ -8,6 +8,7 @@ import type { ConfState } from '../raft/messages.ts';
 import type { ByteString } from '../util/bytes.ts';
 import type { V2StoreError } from '../v2/errors.ts';
 import type { V2Result } from '../v2/node.ts';
+import type { CredentialResponse } from '../wire/credentials.ts';
 import type * as m from '../wire/messages.ts';
 import type { InternalRequest, LeaseCheckpoint, MemberChange } from '../wire/stored.ts';
 
@@ -44,6 +45,7 @@ export interface ApplyResults {
   auth_login: EmptyResult & { index: number };
   auth_tokens_renew: EmptyResult;
   auth_tokens_end: EmptyResult;
+  credential_change: CredentialResponse;
 }
 
 export interface EmptyResult {

@@ -161,12 +161,13 @@ export class AuthorBlock {
   }
 
   /** Returns the note's index in {@link #notes}, adding the note if it is new. Searches newest first. */
-  #internNote({ name, kind, reason, automated }: StoredNote): number {
+  #internNote({ name, kind, reason, automated, token }: StoredNote): number {
     for (let i = this.#notes.length - 1; i >= 0; i--) {
       const note = this.#notes[i]!;
-      if (note.name === name && note.kind === kind && note.reason === reason && note.automated === automated) return i;
+      const isSameAuthor = note.name === name && note.kind === kind && note.token === token;
+      if (isSameAuthor && note.reason === reason && note.automated === automated) return i;
     }
-    return this.#notes.push({ name, kind, reason, automated }) - 1;
+    return this.#notes.push({ name, kind, reason, automated, ...(token !== undefined && { token }) }) - 1;
   }
 }
 

@@ -36,15 +36,24 @@ export interface Access<Req extends object = object, Res extends object = object
    * If set, the token is checked once per stream. After that, the user only has to still exist with the same password.
    */
   readonly bound?: true;
+  /**
+   * With --client-cert-optional, a caller without a certificate needs a valid credential for every RPC except a `probe`,
+   * and a `login` while auth is enabled.
+   */
+  readonly anonymous?: 'probe' | 'login';
   /** An additional check on the response, run before it is sent. */
   answer?(permit: Permit, response: Res, leases: LeaseKeys): MaybeError;
 }
 
 /** Allows all callers, authenticated or not. */
 export const PUBLIC_ACCESS: Access = { when: 'never', checkRequest: allowAnyUser };
+export const PROBE_ACCESS: Access = { ...PUBLIC_ACCESS, anonymous: 'probe' };
+/** For the RPCs that a caller needs in order to obtain a credential. */
+export const LOGIN_ACCESS: Access = { ...PUBLIC_ACCESS, anonymous: 'login' };
 /** Allows any authenticated user. */
 export const AUTHENTICATED_ACCESS = {
   local: { when: 'local', checkRequest: allowAnyUser },
+  confirmed: { when: 'confirmed', checkRequest: allowAnyUser },
   handler: { when: 'handler', checkRequest: allowAnyUser },
 } as const satisfies Record<string, Access>;
 /** Allows users with the root role. */

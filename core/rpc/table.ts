@@ -14,6 +14,7 @@ import {
   denyUnless,
   requireRoot,
 } from '../auth/authorization.ts';
+import * as c from '../wire/credentials.ts';
 import * as h from '../wire/history.ts';
 import * as m from '../wire/messages.ts';
 import {
@@ -23,6 +24,8 @@ import {
   authorizeObserver,
   authorizeParticipant,
   authorizeWatchMessage,
+  LOGIN_ACCESS,
+  PROBE_ACCESS,
   PUBLIC_ACCESS,
   ROOT_ACCESS,
 } from './access.ts';
@@ -264,7 +267,7 @@ export const rpcs = {
     http: ['/v3/auth/status'],
   }),
   authenticate: rpc('/etcdserverpb.Auth/Authenticate', m.AuthenticateRequest, m.AuthenticateResponse, {
-    access: PUBLIC_ACCESS,
+    access: LOGIN_ACCESS,
     http: ['/v3/auth/authenticate'],
   }),
   /** Permissions are checked before the expensive password hashing. */
@@ -333,16 +336,92 @@ export const rpcs = {
     { writes: true, access: ROOT_ACCESS.handler, http: ['/v3/auth/role/revoke'] },
   ),
 
+  // ---- tokens, hosts and revocations (Roster only). Callers choose the secrets, so changes can be repeated.
+
+  tokenCreate: rpc('/roster.Credentials/TokenCreate', c.TokenCreateRequest, c.CredentialResponse, {
+    writes: true,
+    repeatable: true,
+    access: ROOT_ACCESS.confirmed,
+    http: ['/v3/credentials/token/create'],
+  }),
+  tokenExchange: rpc('/roster.Credentials/TokenExchange', c.TokenExchangeRequest, c.CredentialResponse, {
+    writes: true,
+    repeatable: true,
+    access: LOGIN_ACCESS,
+    http: ['/v3/credentials/token/exchange'],
+  }),
+  tokenRevoke: rpc('/roster.Credentials/TokenRevoke', c.NameRequest, c.CredentialResponse, {
+    writes: true,
+    repeatable: true,
+    access: ROOT_ACCESS.confirmed,
+    http: ['/v3/credentials/token/revoke'],
+  }),
+  tokenLogout: rpc('/roster.Credentials/TokenLogout', c.EmptyRequest, c.CredentialResponse, {
+    writes: true,
+    repeatable: true,
+    access: AUTHENTICATED_ACCESS.confirmed,
+    http: ['/v3/credentials/token/logout'],
+  }),
+  identity: rpc('/roster.Credentials/Identity', c.EmptyRequest, c.IdentityResponse, {
+    access: AUTHENTICATED_ACCESS.local,
+    http: ['/v3/credentials/identity'],
+  }),
+  credentialList: rpc('/roster.Credentials/List', c.CredentialListRequest, c.CredentialListResponse, {
+    access: ROOT_ACCESS.fresh,
+    http: ['/v3/credentials/list'],
+  }),
+  caBundle: rpc('/roster.Credentials/CaBundle', c.EmptyRequest, c.CaBundleResponse, {
+    access: LOGIN_ACCESS,
+    http: ['/v3/credentials/cabundle'],
+  }),
+  hostEnroll: rpc('/roster.Credentials/HostEnroll', c.HostEnrollRequest, c.CredentialResponse, {
+    writes: true,
+    repeatable: true,
+    access: LOGIN_ACCESS,
+    http: ['/v3/credentials/host/enroll'],
+  }),
+  /** Like a login, it only updates bookkeeping, so it is not audited as a write. */
+  hostCheckIn: rpc('/roster.Credentials/HostCheckIn', c.HostCheckInRequest, c.CaBundleResponse, {
+    access: AUTHENTICATED_ACCESS.confirmed,
+    http: ['/v3/credentials/host/checkin'],
+  }),
+  hostRevoke: rpc('/roster.Credentials/HostRevoke', c.NameRequest, c.CredentialResponse, {
+    writes: true,
+    repeatable: true,
+    access: ROOT_ACCESS.confirmed,
+    http: ['/v3/credentials/host/revoke'],
+  }),
+  hostForget: rpc('/roster.Credentials/HostForget', c.NameRequest, c.CredentialResponse, {
+    writes: true,
+    repeatable: true,
+    access: ROOT_ACCESS.confirmed,
+    http: ['/v3/credentials/host/forget'],
+  }),
+  rejectedHosts: rpc('/roster.Credentials/RejectedHosts', c.EmptyRequest, c.RejectedHostsResponse, {
+    access: ROOT_ACCESS.local,
+    http: ['/v3/credentials/host/rejected'],
+  }),
+  certificateRevoke: rpc('/roster.Credentials/CertificateRevoke', c.RevokedCertificate, c.CredentialResponse, {
+    writes: true,
+    repeatable: true,
+    access: ROOT_ACCESS.confirmed,
+    http: ['/v3/credentials/certificate/revoke'],
+  }),
+  revocationList: rpc('/roster.Credentials/RevocationList', c.EmptyRequest, c.RevocationListResponse, {
+    access: ROOT_ACCESS.fresh,
+    http: ['/v3/credentials/revocations'],
+  }),
+
   // ---- gRPC health checks
 
   healthCheck: rpc('/grpc.health.v1.Health/Check', m.HealthCheckRequest, m.HealthCheckResponse, {
-    access: PUBLIC_ACCESS,
+    access: PROBE_ACCESS,
   }),
   healthWatch: rpc('/grpc.health.v1.Health/Watch', m.HealthCheckRequest, m.HealthCheckResponse, {
     streaming: 'responses',
-    access: PUBLIC_ACCESS,
+    access: PROBE_ACCESS,
   }),
-  healthList: rpc('/grpc.health.v1.Health/List', m.HealthListRequest, m.HealthListResponse, { access: PUBLIC_ACCESS }),
+  healthList: rpc('/grpc.health.v1.Health/List', m.HealthListRequest, m.HealthListResponse, { access: PROBE_ACCESS }),
 };
 
 /** A transaction that contains only reads. */

@@ -14,6 +14,7 @@ import {
   enumeration,
   key,
   message,
+  oneof,
   repeated,
   revision,
   string,
@@ -58,6 +59,8 @@ export const Author = message('roster.Author', {
    * version 0.3.0.
    */
   automated: bool(5),
+  /** The name of the token that the user authenticated with, if any. */
+  token: oneof('credential', string(6)),
 });
 export type Author = Decoded<typeof Author>;
 

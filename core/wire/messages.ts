@@ -487,6 +487,8 @@ export const DowngradeAction = {
 export const DowngradeRequest = message('etcdserverpb.DowngradeRequest', {
   action: enumeration(1, DowngradeAction),
   version: string(2),
+  /** Roster only: deletes the tokens and revocations that the target version does not support. */
+  force: oneof('roster', bool(1000)),
 });
 export type DowngradeRequest = Decoded<typeof DowngradeRequest>;
 export const DowngradeResponse = message('etcdserverpb.DowngradeResponse', {

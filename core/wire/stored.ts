@@ -2,6 +2,7 @@
  * Messages that Roster persists in its log and database. Field numbers must never be reused, because later versions and
  * members running other versions read this data.
  */
+import { NameRequest, RevokedCertificate, TokenCreateRequest } from './credentials.ts';
 import { AuthorKind } from './history.ts';
 import {
   AlarmAction,
@@ -149,6 +150,10 @@ export const InternalRequest = message('roster.InternalRequest', {
     'request',
     sub(33, () => TokenHashes),
   ),
+  credential_change: oneof(
+    'request',
+    sub(34, () => CredentialChange),
+  ),
   alarm: oneof(
     'request',
     sub(40, () => AlarmChange),
@@ -237,6 +242,8 @@ export const Requester = message('roster.Requester', {
   auth_revision: counter(2),
   /** The request originates from the cluster itself and skips permission checks. */
   internal: bool(3),
+  /** The hash of the token that the user authenticated with, which must still be valid when the entry is applied. */
+  credential: oneof('via', key(4)),
 });
 export type Requester = Decoded<typeof Requester>;
 
@@ -249,6 +256,8 @@ export const Signature = message('roster.Signature', {
   reason: string(3),
   /** The client is an agent or renderer. */
   automated: bool(4),
+  /** The name of the token that verified `name`, if any. */
+  token: oneof('credential', string(5)),
 });
 export type Signature = Decoded<typeof Signature>;
 
@@ -258,6 +267,7 @@ export const StoredNote = message('roster.StoredNote', {
   kind: enumeration(2, AuthorKind),
   reason: string(3),
   automated: bool(4),
+  token: oneof('credential', string(5)),
 });
 export type StoredNote = Decoded<typeof StoredNote>;
 
@@ -292,6 +302,8 @@ export const Login = message('roster.Login', {
   token_hash: key(2),
   /** The auth revision at which the password was checked. */
   auth_revision: counter(3),
+  /** The hash of the token that was given as the password, if any. */
+  credential: oneof('via', key(4)),
 });
 export type Login = Decoded<typeof Login>;
 
@@ -309,8 +321,85 @@ export const StoredToken = message('roster.StoredToken', {
    */
   renewed: counter(3),
   place: counter(4),
+  /** As in {@link Login}. */
+  credential: oneof('via', key(5)),
 });
 export type StoredToken = Decoded<typeof StoredToken>;
+
+/** A change to tokens, host credentials or revocations. Exactly one field is set. Never contains a secret. */
+export const CredentialChange = message('roster.CredentialChange', {
+  token_create: oneof(
+    'change',
+    sub(1, () => TokenCreateRequest),
+  ),
+  token_exchange: oneof(
+    'change',
+    sub(2, () => PasswordExchange),
+  ),
+  token_revoke: oneof(
+    'change',
+    sub(3, () => NameRequest),
+  ),
+  host_enroll: oneof(
+    'change',
+    sub(4, () => Enrollment),
+  ),
+  host_check_in: oneof(
+    'change',
+    sub(5, () => HostCheckIn),
+  ),
+  host_revoke: oneof(
+    'change',
+    sub(6, () => NameRequest),
+  ),
+  host_forget: oneof(
+    'change',
+    sub(7, () => NameRequest),
+  ),
+  certificate_revoke: oneof(
+    'change',
+    sub(8, () => RevokedCertificate),
+  ),
+  report: oneof(
+    'change',
+    sub(9, () => CredentialReport),
+  ),
+});
+export type CredentialChange = Decoded<typeof CredentialChange>;
+
+export const PasswordExchange = message('roster.PasswordExchange', {
+  user: string(1),
+  hash: key(2),
+  ttl_seconds: counter(3),
+  /** The auth revision at which the password was checked. */
+  auth_revision: counter(4),
+});
+export type PasswordExchange = Decoded<typeof PasswordExchange>;
+
+export const Enrollment = message('roster.Enrollment', { join_hash: key(1), name: string(2), hash: key(3) });
+export type Enrollment = Decoded<typeof Enrollment>;
+
+export const HostCheckIn = message('roster.HostCheckIn', { hash: key(1), boot_id: string(2), ca_digest: string(3) });
+export type HostCheckIn = Decoded<typeof HostCheckIn>;
+
+/** What one member has observed about credentials, which it identifies by their hashes. */
+export const CredentialReport = message('roster.CredentialReport', {
+  member: uint64(1),
+  used: repeated(key(2)),
+  idle: repeated(sub(3, () => IdleReport)),
+  /** Records that are past their retention period. */
+  collect: repeated(key(4)),
+});
+export type CredentialReport = Decoded<typeof CredentialReport>;
+
+/** A member has seen no use of a claimed host credential for a minute; see core/auth/enrollment.ts. */
+export const IdleReport = message('roster.IdleReport', {
+  hash: key(1),
+  claim_index: counter(2),
+  /** The claim itself has stood for a minute, so members that are down need not agree. */
+  has_waited: bool(3),
+});
+export type IdleReport = Decoded<typeof IdleReport>;
 
 /** Attributes that a member publishes at startup. Peer URLs are set earlier, when the member is added. */
 export const MemberAttributes = message('roster.MemberAttributes', {
@@ -352,7 +441,11 @@ export type StoredAlarm = Decoded<typeof StoredAlarm>;
 /**
  * The etcd API version (`3.6.0`) or Roster version (`0.1.0`) to downgrade to. An empty string cancels the downgrade.
  */
-export const DowngradeTarget = message('roster.DowngradeTarget', { version: string(1) });
+export const DowngradeTarget = message('roster.DowngradeTarget', {
+  version: string(1),
+  /** As in DowngradeRequest. */
+  force: oneof('roster', bool(2)),
+});
 export type DowngradeTarget = Decoded<typeof DowngradeTarget>;
 
 /** A lease's remaining TTL as measured by the leader. 0 means the full TTL. */

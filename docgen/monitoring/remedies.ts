@@ -77,7 +77,28 @@ export const CLUSTER_REMEDIES = {
   NoInflightDowngrade: 'There is no downgrade to cancel.',
 } satisfies Remedies;
 
-export const REMEDIES: Readonly<Record<ErrorCode, string>> = { ...KEY_REMEDIES, ...AUTH_REMEDIES, ...CLUSTER_REMEDIES };
+const TOKEN_REMEDIES = {
+  TokenUnknown: 'The token belongs to another cluster, or is newer than a restored snapshot. Create a new one.',
+  TokenExpired: 'Create a new token, or log in again.',
+  TokenRevoked: 'The token or host was revoked, its user was deleted, or the password changed. Create a new token.',
+  TokenNotFound: 'Check the name in the list of tokens.',
+  TokenAlreadyExist: 'Choose another name, or revoke the existing token first.',
+  TokensUnsupported: 'Upgrade every member, or cancel the downgrade. A new cluster needs all members to have started.',
+  DowngradeLosesCredentials:
+    'Move clients to passwords or certificates, then force the downgrade, which deletes these records.',
+  PoolHasRootRole: 'Revoke the root role from the user, or choose another user.',
+  HostNameInUse: 'Give each host its own name. A reinstalled host only has to retry.',
+  HostRevoked: 'To allow the name again, run `rosterctl node forget`.',
+  HostLimitReached: 'Revoke hosts that no longer exist, or create a join token with a higher limit.',
+  CertificateRequired: 'Connect with a client certificate, and enable authentication.',
+} satisfies Remedies;
+
+export const REMEDIES: Readonly<Record<ErrorCode, string>> = {
+  ...KEY_REMEDIES,
+  ...AUTH_REMEDIES,
+  ...TOKEN_REMEDIES,
+  ...CLUSTER_REMEDIES,
+};
 
 /** The codes that only the HTTP API returns, with their statuses. A test compares them with the source. */
 export const HTTP_CODES: Readonly<Record<string, readonly [status: string, remedy: string]>> = {

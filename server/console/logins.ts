@@ -3,7 +3,7 @@
  * timeout, or when the user is deleted or changes password. This applies only to the console, because etcd clients
  * reauthenticate automatically and keep their watches when a token expires.
  */
-import { type RosterError, rosterError } from '../../core/errors.ts';
+import { RosterError, rosterError } from '../../core/errors.ts';
 import type { CallContext, Method, Responder, StreamHandler } from '../../lib/grpc/call/service.ts';
 import type { RpcContext } from '../api/rpc/context.ts';
 import { StreamInterceptor } from '../api/rpc/stream-interceptor.ts';
@@ -103,12 +103,13 @@ export class Logins {
       done(undefined);
       return;
     }
-    security.tokens.identify(
+    security.identify(
       token,
       (identity) => {
+        if (identity instanceof RosterError) return done(undefined);
         const { auth } = machine;
-        const current = identity?.revision === undefined || identity.revision >= auth.revision;
-        done(identity !== undefined && current && auth.user(identity.user) !== undefined ? identity.user : undefined);
+        const current = identity.revision === undefined || identity.revision >= auth.revision;
+        done(current && auth.user(identity.user) !== undefined ? identity.user : undefined);
       },
       passive,
     );

@@ -5,6 +5,7 @@
 import type { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import type { ProposedRequest, ResultOf } from '../../../core/machine/machine.ts';
 import type { Rpc } from '../../../core/rpc/rpc.ts';
+import type { ByteString } from '../../../core/util/bytes.ts';
 import type { FanOutResponse } from './fan-out-response.ts';
 import type { RequestGate } from './request-gate.ts';
 
@@ -46,6 +47,8 @@ export interface CallContext {
   readonly requests?: RequestGate;
   /** Common name in the verified certificate of a client that is connected to this server directly. */
   readonly commonName?: string | undefined;
+  /** Whether the client omitted its certificate on a listener with --client-cert-optional. */
+  readonly lacksCertificate?: boolean | undefined;
   /**
    * Permission checks for the caller. The guard sets this for every stream, and for unary calls while auth is enabled.
    */
@@ -66,6 +69,8 @@ export interface Admission {
   readonly user: string | undefined;
   /** The user on whose behalf the caller writes, once a proposal has verified its token. */
   readonly author: string | undefined;
+  /** The API token or host credential that identified the caller, and the name to log for it. */
+  readonly credential: { readonly hash: ByteString; readonly name: string } | undefined;
   /** Checks against this member's state. */
   check(request: object, done: CheckCallback): void;
   /** Like `check`, but rejects only after a ReadIndex, because this member may lag behind. */

@@ -4,14 +4,15 @@
  * core/rpc/table.ts.
  */
 import { authorizeEntry } from '../../../core/auth/authorization.ts';
+import { formatCredentialName } from '../../../core/auth/credentials.ts';
 import type { Permit } from '../../../core/auth/permit.ts';
-import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
+import { GrpcStatus, isTransient, otherError, RosterError, rosterError } from '../../../core/errors.ts';
 import type { ProposedRequest, ResultOf } from '../../../core/machine/machine.ts';
 import type { Access } from '../../../core/rpc/access.ts';
 import { bytesEqual } from '../../../core/util/bytes.ts';
 import { AUTHOR_TOKEN_HEADER } from '../../../core/wire/history.ts';
 import type { Admission, CallContext, CheckCallback } from '../../../lib/grpc/call/service.ts';
-import type { KnownUser } from '../security/tokens.ts';
+import { type CallerCredential, type KnownUser, toCallerError } from '../security/tokens.ts';
 import type { RpcContext } from './context.ts';
 
 /** Maximum number of times a request is re-proposed because the auth state changed after its caller was identified. */
@@ -23,12 +24,17 @@ const BEARER_PREFIX = 'Bearer ';
 interface Session {
   readonly user: string;
   readonly password: Uint8Array;
+  /** If set, the session depends on this credential instead of the password. */
+  readonly credential: CallerCredential | undefined;
 }
 
 export class CallAdmission implements Admission {
   decided = false;
   user: string | undefined;
   author: string | undefined;
+  credential: Admission['credential'];
+  /** Called whenever a credential identifies the caller. */
+  onCredential: ((credential: CallerCredential) => void) | undefined;
   readonly #context: RpcContext;
   readonly #call: CallContext;
   readonly #access: Access;
@@ -38,6 +44,12 @@ export class CallAdmission implements Admission {
     this.#context = context;
     this.#call = call;
     this.#access = access;
+  }
+
+  /** Checks only that the caller is an existing user, once per call. */
+  authenticate(done: CheckCallback): void {
+    if (this.#session !== undefined) done(undefined);
+    else this.#withPermit((permit) => done(permit instanceof RosterError ? permit : undefined));
   }
 
   check(request: object, done: CheckCallback): void {
@@ -70,11 +82,7 @@ export class CallAdmission implements Admission {
       this.check(request, done);
       return;
     }
-    if (!this.#isValid(session)) {
-      done(rosterError('InvalidAuthToken'));
-      return;
-    }
-    done(this.#access.checkRequest(auth.permit(session.user)!, request, this.#leases));
+    done(this.#checkSession(session) ?? this.#access.checkRequest(auth.permit(session.user)!, request, this.#leases));
   }
 
   propose<R extends ProposedRequest>(request: R, done: (result: ResultOf<R>) => void): void {
@@ -84,8 +92,9 @@ export class CallAdmission implements Admission {
       return;
     }
     const { machine, security } = this.#context;
-    security.tokens.identify(token, (author) => {
-      if (author === undefined || (author.revision ?? Infinity) < machine.auth.revision) {
+    security.identify(token, (author) => {
+      if (isTransient(author)) return done(author as RosterError);
+      if (author instanceof RosterError || (author.revision ?? Infinity) < machine.auth.revision) {
         // InvalidAuthToken would make the caller replace its own token.
         return done(otherError(GrpcStatus.INVALID_ARGUMENT, `the ${AUTHOR_TOKEN_HEADER} header is not a valid token`));
       }
@@ -95,6 +104,7 @@ export class CallAdmission implements Admission {
         verified: true,
         reason: request.signature?.reason ?? '',
         automated: false,
+        ...(author.credential !== undefined && { token: this.#describe(author.credential).name }),
       };
       this.#propose(machine.keepsAuthors ? { ...request, signature } : request, done, AUTH_CHANGED_RETRIES_MAX, false);
     });
@@ -113,7 +123,7 @@ export class CallAdmission implements Admission {
       const stamped =
         caller instanceof RosterError || caller === undefined ? request : this.#withRequester(request, caller);
       const denial = !auth.enabled
-        ? undefined
+        ? this.#checkCertificate()
         : caller instanceof RosterError
           ? caller
           : authorizeEntry(auth, stamped, machine.lessor);
@@ -136,9 +146,13 @@ export class CallAdmission implements Admission {
     });
   }
 
-  #withRequester<R extends ProposedRequest>(request: R, { user, revision }: KnownUser): R {
+  #withRequester<R extends ProposedRequest>(request: R, { user, revision, credential }: KnownUser): R {
     const auth_revision = revision ?? this.#context.machine.auth.revision;
-    return { ...request, requester: { user, auth_revision, internal: false } };
+    const requester = { user, auth_revision, internal: false };
+    return {
+      ...request,
+      requester: credential === undefined ? requester : { ...requester, credential: credential.hash },
+    };
   }
 
   // ---- identification
@@ -164,18 +178,23 @@ export class CallAdmission implements Admission {
   #withPermit(done: (permit: Permit | RosterError | undefined) => void): void {
     const { auth } = this.#context.machine;
     if (!auth.enabled) {
-      done(undefined);
+      done(this.#checkCertificate());
       return;
     }
     const session = this.#session;
-    if (this.#access.bound && session !== undefined && this.#isValid(session)) {
+    if (this.#access.bound && session !== undefined && this.#checkSession(session) === undefined) {
       done(auth.permit(session.user));
       return;
     }
     this.#identify((caller) => {
-      if (!auth.enabled) done(undefined);
+      if (!auth.enabled) done(this.#checkCertificate());
       else done(caller instanceof RosterError ? caller : this.#resolvePermit(caller));
     });
+  }
+
+  /** Called while auth is disabled, which can happen after the guard has admitted the call. */
+  #checkCertificate(): RosterError | undefined {
+    return this.#call.lacksCertificate === true ? rosterError('CertificateRequired') : undefined;
   }
 
   #resolvePermit(caller: KnownUser | undefined): Permit | RosterError {
@@ -184,17 +203,26 @@ export class CallAdmission implements Admission {
     if (caller.revision !== undefined && caller.revision < auth.revision) return rosterError('AuthOldRevision');
     const permit = auth.permit(caller.user);
     if (permit === undefined) return rosterError('PermissionDenied');
-    this.#session = { user: caller.user, password: auth.user(caller.user)!.password };
+    this.#session = { user: caller.user, password: auth.user(caller.user)!.password, credential: caller.credential };
     return permit;
   }
 
   /**
-   * Whether the user still exists with the same password hash. Hashes are salted, so a recreated user has a different
-   * hash.
+   * Checks that the credential is still valid, or that the user still exists with the same password hash. Hashes are
+   * salted, so a recreated user has a different hash.
    */
-  #isValid({ user, password }: Session): boolean {
+  #checkSession({ user, password, credential }: Session): RosterError | undefined {
+    if (credential !== undefined) {
+      const record = this.#context.security.credentials.verify(credential.hash);
+      return record instanceof RosterError ? toCallerError(credential, record) : undefined;
+    }
     const known = this.#context.machine.auth.user(user);
-    return known !== undefined && bytesEqual(known.password, password);
+    return known !== undefined && bytesEqual(known.password, password) ? undefined : rosterError('InvalidAuthToken');
+  }
+
+  /** The credential must have just been verified. */
+  #describe({ hash }: CallerCredential): NonNullable<Admission['credential']> {
+    return { hash, name: formatCredentialName(this.#context.machine.auth.credentials.get(hash)!) };
   }
 
   /**
@@ -205,13 +233,23 @@ export class CallAdmission implements Admission {
       if (!(caller instanceof RosterError)) this.user = caller?.user;
       decide(caller);
     };
-    const token = this.#call.metadata('token') ?? this.#call.metadata('authorization');
+    const token = readToken(this.#call);
     if (token === undefined) {
       const user = this.#call.commonName;
       done(user === undefined || user === '' ? undefined : { user, revision: undefined });
       return;
     }
-    const bare = token.startsWith(BEARER_PREFIX) ? token.slice(BEARER_PREFIX.length) : token;
-    this.#context.security.tokens.identify(bare, (identity) => done(identity ?? rosterError('InvalidAuthToken')));
+    this.#context.security.identify(token, (caller) => {
+      if (!(caller instanceof RosterError) && caller.credential !== undefined) {
+        this.credential ??= this.#describe(caller.credential);
+        this.onCredential?.(caller.credential);
+      }
+      done(caller);
+    });
   }
+}
+
+export function readToken(call: CallContext): string | undefined {
+  const token = call.metadata('token') ?? call.metadata('authorization');
+  return token?.startsWith(BEARER_PREFIX) ? token.slice(BEARER_PREFIX.length) : token;
 }

@@ -12,6 +12,12 @@ const AUTH_ERROR_CODES: ReadonlySet<ErrorCode | 'Other'> = new Set<ErrorCode>([
   'PermissionDenied',
   'InvalidAuthToken',
   'UserEmpty',
+  'TokenUnknown',
+  'TokenExpired',
+  'TokenRevoked',
+  'PoolHasRootRole',
+  'HostRevoked',
+  'CertificateRequired',
 ]);
 /** With these statuses, the entry may have been applied even though the client received an error. */
 const UNKNOWN_OUTCOME_STATUSES: ReadonlySet<GrpcStatus> = new Set([
@@ -86,9 +92,11 @@ function wrapStream(context: RpcContext, method: StreamMethod): StreamMethod {
 function describeCaller({ admission, commonName, remote }: CallContext): {
   user?: string;
   via?: string;
+  token?: string;
   remote: string;
 } {
   const user = admission?.user ?? commonName;
   if (user === undefined || user === '') return { remote };
-  return admission?.author === undefined ? { user, remote } : { user: admission.author, via: user, remote };
+  const sender = admission?.credential === undefined ? { remote } : { token: admission.credential.name, remote };
+  return admission?.author === undefined ? { user, ...sender } : { user: admission.author, via: user, ...sender };
 }

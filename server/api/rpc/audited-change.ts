@@ -108,7 +108,9 @@ function formatKey(key: ByteString): string {
 
 /** Fields of lease, member, user and role requests that are safe to log. */
 const LOGGED_FIELDS: ReadonlySet<string> = new Set(
-  'name user role ID TTL peerURLs isLearner targetID memberID alarm version revision physical perm'.split(' '),
+  'name user role ID TTL peerURLs isLearner targetID memberID alarm version revision physical perm force kind ttl_seconds hosts_max reopen issued_before'.split(
+    ' ',
+  ),
 );
 
 /** IDs are logged in hexadecimal, as in rosterctl. A server-assigned lease ID is taken from the response. */

@@ -43,6 +43,8 @@ export interface RpcContext {
   readonly quota?: SpaceQuota;
   /** See --audit-log. */
   readonly audit?: AuditSink;
+  /** Returns the current contents of --trusted-ca-file. */
+  readonly readCaBundle?: () => string;
 }
 
 /**
@@ -60,7 +62,10 @@ export interface RpcLimits {
 
 /** Creates a context whose members come from the state machine. Security defaults to etcd's defaults. */
 export function createRpcContext(
-  parts: Pick<RpcContext, 'identity' | 'node' | 'machine' | 'limits' | 'quota' | 'audit' | 'stopping'> & {
+  parts: Pick<
+    RpcContext,
+    'identity' | 'node' | 'machine' | 'limits' | 'quota' | 'audit' | 'stopping' | 'readCaBundle'
+  > & {
     security?: Security;
     reads?: ReadBudget;
     confirmedReads?: RequestQueue;

@@ -12,6 +12,7 @@ import {
 } from '../../../core/membership/roster-versions.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import * as m from '../../../core/wire/messages.ts';
+import type { DowngradeTarget } from '../../../core/wire/stored.ts';
 import { type Method, type UnaryCallback, unary } from '../../../lib/grpc/call/service.ts';
 import { ROSTER_VERSION } from '../../config/version.ts';
 import { completeResponse, createResponseHeader, type RpcContext } from './context.ts';
@@ -19,17 +20,18 @@ import { completeResponse, createResponseHeader, type RpcContext } from './conte
 const { VALIDATE, ENABLE, CANCEL } = m.DowngradeAction.values;
 
 export function createDowngradeMethod(context: RpcContext): Method {
-  return unary(rpcs.downgrade, (_call, { action, version }, done) => {
+  return unary(rpcs.downgrade, (_call, { action, version, force }, done) => {
+    const requested = force === true ? { version, force } : { version };
     switch (action) {
       case VALIDATE:
-        return validateTarget(context, version, done, (target) => done(buildResponse(context, target)));
+        return validateTarget(context, requested, done, (target) => done(buildResponse(context, target.version)));
       case ENABLE:
-        return validateTarget(context, version, done, (target) => propose(context, target, done));
+        return validateTarget(context, requested, done, (target) => propose(context, target, done));
       case CANCEL:
         return context.node.linearizableRead((error) => {
           if (error !== undefined) done(error);
           else if (context.machine.membership.downgradeTarget === '') done(buildResponse(context));
-          else propose(context, '', done);
+          else propose(context, { version: '' }, done);
         });
       default:
         return done(otherError(GrpcStatus.UNKNOWN, 'etcdserver: unknown method'));
@@ -40,16 +42,18 @@ export function createDowngradeMethod(context: RpcContext): Method {
 /** `onValid` receives the full target version, such as `3.6.0`. */
 function validateTarget(
   context: RpcContext,
-  version: string,
+  requested: DowngradeTarget,
   done: UnaryCallback<m.DowngradeResponse>,
-  onValid: (target: string) => void,
+  onValid: (target: DowngradeTarget) => void,
 ): void {
   context.node.linearizableRead((error) => {
     const { clusterVersion, downgradeTarget } = context.machine.membership;
-    const target = checkTarget(version, clusterVersion, downgradeTarget !== '');
-    if (error !== undefined) done(error);
-    else if (typeof target === 'string') onValid(target);
-    else done(target);
+    const version = error ?? checkTarget(requested.version, clusterVersion, downgradeTarget !== '');
+    if (typeof version !== 'string') return done(version);
+    const target = { ...requested, version };
+    const refusal = context.machine.checkDowngrade(target, Date.now());
+    if (refusal === undefined) onValid(target);
+    else done(refusal);
   });
 }
 
@@ -74,8 +78,8 @@ export function checkTarget(version: string, clusterVersion: string, enabled: bo
   return enabled ? rosterError('DowngradeInProcess') : `${Number(requested[1])}.${Number(requested[2])}.0`;
 }
 
-function propose(context: RpcContext, version: string, done: UnaryCallback<m.DowngradeResponse>): void {
-  context.node.propose({ downgrade: { version } }, (result) => {
+function propose(context: RpcContext, downgrade: DowngradeTarget, done: UnaryCallback<m.DowngradeResponse>): void {
+  context.node.propose({ downgrade }, (result) => {
     const outcome = completeResponse(context, result) as RosterError | m.DowngradeResponse;
     done(outcome instanceof Error ? outcome : buildResponse(context));
   });

@@ -5,6 +5,7 @@
  * - open streams that require a leader are closed if the cluster stays leaderless
  * - the `client-api-version` metadata must be valid UTF-8
  * - while auth is enabled, the caller must have the permissions that the RPC declares (core/rpc/access.ts)
+ * - a caller without a certificate (--client-cert-optional) must be authenticated before any handler sees its request
  */
 import { RosterError, rosterError } from '../../../core/errors.ts';
 import type { Access } from '../../../core/rpc/access.ts';
@@ -22,7 +23,8 @@ import type {
   UnaryCallback,
   UnaryMethod,
 } from '../../../lib/grpc/call/service.ts';
-import { CallAdmission } from './admission.ts';
+import { CallAdmission, readToken } from './admission.ts';
+import { CallerStream } from './caller-stream.ts';
 import { CheckedStream } from './checked-stream.ts';
 import type { RpcContext } from './context.ts';
 import { StreamInterceptor } from './stream-interceptor.ts';
@@ -58,25 +60,38 @@ class Guard {
       handle: (call, request, done) => {
         const forLearner =
           learner === 'always' || (learner === 'serializable' && (request as RangeRequest).serializable);
-        const rejection = this.#checkPreconditions(call, forLearner);
+        const rejection = this.#checkPreconditions(call, access, forLearner);
         if (rejection !== undefined) done(rejection);
-        else if (access.when === 'never' || !this.#context.machine.auth.enabled) method.handle(call, request, done);
-        else this.#admit(method, call, request, done);
+        else if (isUnchecked(call, access) || !this.#context.machine.auth.enabled) method.handle(call, request, done);
+        else {
+          const admission = new CallAdmission(this.#context, call, access);
+          call.admission = admission;
+          if (call.lacksCertificate !== true) this.#admit(method, call, admission, request, done);
+          else
+            admission.authenticate((denial) =>
+              denial === undefined ? this.#admit(method, call, admission, request, done) : done(denial),
+            );
+        }
       },
     };
   }
 
   /** Called only while auth is enabled. */
-  #admit(method: UnaryMethod, call: CallContext, request: object, done: UnaryCallback<object>): void {
+  #admit(
+    method: UnaryMethod,
+    call: CallContext,
+    admission: Admission,
+    request: object,
+    done: UnaryCallback<object>,
+  ): void {
     const { access } = method;
-    const admission = new CallAdmission(this.#context, call, access);
-    call.admission = admission;
     const respond: UnaryCallback<object> = (result) => {
       if (result instanceof RosterError) return done(result);
       assert(admission.decided, `${method.path} replied without an authorization check`);
       admission.checkResponse(result, (denial) => done(denial ?? result));
     };
-    if (access.when === 'handler') method.handle(call, request, respond);
+    if (access.when === 'never') method.handle(call, request, done);
+    else if (access.when === 'handler') method.handle(call, request, respond);
     else {
       this.#check(access, admission, request, (denial) => {
         if (denial === undefined) method.handle(call, request, respond);
@@ -99,7 +114,7 @@ class Guard {
     return {
       ...method,
       open: (call, responder) => {
-        const rejection = this.#checkPreconditions(call, method.learner === 'always');
+        const rejection = this.#checkPreconditions(call, method.access, method.learner === 'always');
         if (rejection !== undefined) {
           responder.end(rejection);
           return NOOP_HANDLER;
@@ -111,13 +126,30 @@ class Guard {
     };
   }
 
-  /** Auth may be enabled while the stream is open, so every message is checked. */
   #open(method: StreamMethod, call: CallContext, responder: Responder<object>): StreamHandler<object> {
     const { access } = method;
-    if (access.when === 'never') return method.open(call, responder);
+    if (isUnchecked(call, access)) return method.open(call, responder);
     const admission = new CallAdmission(this.#context, call, access);
     call.admission = admission;
-    if (access.when === 'handler') return method.open(call, responder);
+    const lacksCertificate = call.lacksCertificate === true;
+    if (!lacksCertificate && readToken(call) === undefined)
+      return this.#openChecked(method, call, admission, responder);
+    const stream = new CallerStream(responder, this.#context);
+    admission.onCredential = (credential) => stream.bind(credential);
+    if (!lacksCertificate) return stream.begin(this.#openChecked(method, call, admission, stream));
+    const gate = new CheckedStream(stream, (_request, done) => admission.authenticate(done), call.requests);
+    return stream.begin(gate.begin(this.#openChecked(method, call, admission, gate))).requireAuth();
+  }
+
+  /** Auth may be enabled while the stream is open, so every message is checked. */
+  #openChecked(
+    method: StreamMethod,
+    call: CallContext,
+    admission: Admission,
+    responder: Responder<object>,
+  ): StreamHandler<object> {
+    const { access } = method;
+    if (access.when === 'never' || access.when === 'handler') return method.open(call, responder);
     const { auth } = this.#context.machine;
     const stream = new CheckedStream(
       responder,
@@ -130,7 +162,10 @@ class Guard {
     return stream.begin(method.open(call, stream));
   }
 
-  #checkPreconditions(call: CallContext, forLearner: boolean): RosterError | undefined {
+  #checkPreconditions(call: CallContext, access: Access, forLearner: boolean): RosterError | undefined {
+    if (call.lacksCertificate === true && access.anonymous !== 'probe' && !this.#context.machine.auth.enabled) {
+      return rosterError('CertificateRequired');
+    }
     if (!forLearner && this.#context.isLearner()) return rosterError('NotSupportedForLearner');
     if (!isUtf8Text(call.metadata(CLIENT_API_VERSION_KEY))) return rosterError('InvalidClientAPIVersion');
     if (requiresLeader(call) && !hasLeader(this.#context)) return rosterError('NoLeader');
@@ -139,6 +174,10 @@ class Guard {
 }
 
 const NOOP_HANDLER: StreamHandler<object> = { message: () => {}, halfClose: () => {}, cancel: () => {} };
+
+function isUnchecked(call: CallContext, { when, anonymous }: Access): boolean {
+  return when === 'never' && (anonymous !== undefined || call.lacksCertificate !== true);
+}
 
 /** `text` has one character per header byte. */
 function isUtf8Text(text: string | undefined): boolean {

@@ -49,9 +49,9 @@ export class InnerCalls {
   constructor(methods: InnerMethods, call: CallContext) {
     this.#methods = methods;
     // Inner calls are not canceled along with the client's call, because they are needed for cleanup afterward.
-    const { remote, commonName } = call;
+    const { remote, commonName, lacksCertificate } = call;
     const base = { metadata: (name: string) => call.metadata(name), cancelled: false, onCancel: () => {} };
-    this.#call = { ...base, remote, commonName };
+    this.#call = { ...base, remote, commonName, lacksCertificate };
     call.onCancel(() => this.end(rosterError('Canceled')));
     if (methods.stopped) this.end(rosterError('Stopped'));
     else if (!call.cancelled) methods.callers.add(this);

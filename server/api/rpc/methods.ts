@@ -5,6 +5,7 @@ import { withAudit } from './audit.ts';
 import { createAuthMethods } from './auth.ts';
 import { createClusterMethods } from './cluster.ts';
 import type { RpcContext } from './context.ts';
+import { createCredentialMethods } from './credentials.ts';
 import { createElectionMethods } from './election.ts';
 import { withGuards } from './guard.ts';
 import { createHealthMethods } from './health.ts';
@@ -26,6 +27,7 @@ export function createAllMethods(context: RpcContext): Method[] {
     ...createClusterMethods(context),
     ...createMaintenanceMethods(context),
     ...createAuthMethods(context),
+    ...createCredentialMethods(context),
     ...createHealthMethods(),
   ]);
   // Lock and Election call the other methods through their guards.

@@ -1,10 +1,14 @@
 /**
  * JSON Web Tokens (RFC 7519) in etcd's format, with the claims `username`, `revision` and `exp`. All members share the
  * key, so tokens do not need to be stored. Tokens issued at an older auth revision are invalid.
+ *
+ * A token obtained with a credential has the claims `sub`, `credential` and `exp` instead, so that etcd and older
+ * versions, which could not enforce its revocation, reject it.
  */
 import type { KeyObject } from 'node:crypto';
 import type { JWTPayload, JWTVerifyResult } from 'jose';
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
+import type { ByteString } from '../../../core/util/bytes.ts';
 import type { KnownUser, Tokens } from './tokens.ts';
 
 /** Maximum number of cached tokens. A cached token's signature is not verified again. */
@@ -48,13 +52,17 @@ export class JwtTokens implements Tokens {
     );
   }
 
-  issue(user: string, revision: number, done: (token: string | RosterError) => void): void {
+  issue(user: string, revision: number, done: (token: string | RosterError) => void, credential?: ByteString): void {
     const { signKey, ttlSeconds } = this.#options;
     if (signKey === undefined) {
       done(otherError(GrpcStatus.UNKNOWN, 'auth: token signing attempted with verify-only key'));
       return;
     }
-    const claims = { username: user, revision, exp: nowSeconds() + ttlSeconds };
+    const exp = nowSeconds() + ttlSeconds;
+    const claims =
+      credential === undefined
+        ? { username: user, revision, exp }
+        : { sub: user, credential: Buffer.from(credential, 'latin1').toString('base64url'), exp };
     void forwardToCallback(this.#sign(claims, signKey), (token) => {
       if (token instanceof Error)
         done(otherError(GrpcStatus.INTERNAL, 'cannot sign the authentication token', { cause: token }));
@@ -84,20 +92,29 @@ export class JwtTokens implements Tokens {
     return new SignJWT(claims).setProtectedHeader({ alg: this.#options.method, typ: 'JWT' }).sign(key);
   }
 
-  /** Other parties may sign with the same key, so the claims can contain anything (etcd PR 15676). */
-  #acceptClaims(token: string, { username, revision, exp }: JWTPayload): KnownUser | undefined {
-    if (typeof username !== 'string' || username === '') return undefined;
-    if (typeof revision !== 'number' || !Number.isSafeInteger(revision) || revision < 0) return undefined;
-    const identity = { user: username, revision };
+  #acceptClaims(token: string, claims: JWTPayload): KnownUser | undefined {
+    const identity = parseClaims(claims);
+    if (identity === undefined) return undefined;
     if (this.#verifiedTokens.size >= CACHED_TOKENS_MAX) {
       for (const oldest of this.#verifiedTokens.keys()) {
         this.#verifiedTokens.delete(oldest);
         break;
       }
     }
-    this.#verifiedTokens.set(token, { identity, expiresAt: exp ?? Number.POSITIVE_INFINITY });
+    this.#verifiedTokens.set(token, { identity, expiresAt: claims.exp ?? Number.POSITIVE_INFINITY });
     return identity;
   }
+}
+
+/** Other parties may sign with the same key, so the claims can contain anything (etcd PR 15676). */
+function parseClaims({ username, revision, sub, credential }: JWTPayload): KnownUser | undefined {
+  if (username === undefined && typeof sub === 'string' && typeof credential === 'string') {
+    const hash = Buffer.from(credential, 'base64url').toString('latin1');
+    return { user: sub, revision: undefined, credential: { hash, isDerived: true } };
+  }
+  if (typeof username !== 'string' || username === '') return undefined;
+  if (typeof revision !== 'number' || !Number.isSafeInteger(revision) || revision < 0) return undefined;
+  return { user: username, revision };
 }
 
 /** Loaded on demand, because most members never see a JWT. */

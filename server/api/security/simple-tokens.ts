@@ -3,12 +3,13 @@
  * replicated, so a token is valid on every member and survives restarts. A token expires once no member has seen it
  * used for its TTL: each member reports the tokens it sees, and the leader removes expired tokens.
  */
-import { createHash, randomInt } from 'node:crypto';
+import { randomInt } from 'node:crypto';
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import type { LoginToken } from '../../../core/auth/login-tokens.ts';
 import { RosterError } from '../../../core/errors.ts';
 import type { Node } from '../../../core/node/node.ts';
-import { type ByteString, toByteString } from '../../../core/util/bytes.ts';
+import type { ByteString } from '../../../core/util/bytes.ts';
+import { hashSecret } from '../../../lib/host/token-secret.ts';
 import type { KnownUser, Tokens } from './tokens.ts';
 
 /** etcd's default for --auth-token-ttl. */
@@ -80,7 +81,7 @@ export class SimpleTokens implements Tokens {
     this.#options.node.linearizableRead(() => done(this.#useToken(hash, index, passive)));
   }
 
-  issue(user: string, revision: number, done: (token: string | RosterError) => void): void {
+  issue(user: string, revision: number, done: (token: string | RosterError) => void, credential?: ByteString): void {
     const { machine, clock, onTokenLimit } = this.#options;
     if (machine.auth.tokens.isFull(user) && clock.nowMs() - this.#limitReportedMs >= LIMIT_REPORT_MS) {
       this.#limitReportedMs = clock.nowMs();
@@ -88,7 +89,12 @@ export class SimpleTokens implements Tokens {
     }
     let secret = '';
     for (let i = 0; i < SECRET_LETTERS; i++) secret += LETTERS[randomInt(LETTERS.length)]!;
-    const auth_login = { user, token_hash: hashSecret(secret), auth_revision: revision };
+    const auth_login = {
+      user,
+      token_hash: hashSecret(secret),
+      auth_revision: revision,
+      ...(credential !== undefined && { credential }),
+    };
     this.#options.node.propose({ auth_login }, (result) =>
       done(result instanceof RosterError ? result : `${secret}.${result.index}`),
     );
@@ -154,7 +160,9 @@ export class SimpleTokens implements Tokens {
     const usage = this.#trackUsage(token, now);
     if (now - computeLastUseMs(usage) >= this.#ttlMs) return undefined;
     if (!passive) usage.lastUsedAtMs = now;
-    return { user: token.user, revision: undefined };
+    const { user, credential } = token;
+    if (credential === undefined) return { user, revision: undefined };
+    return { user, revision: undefined, credential: { hash: credential, isDerived: true } };
   }
 
   #trackUsage({ hash, renewed }: LoginToken, now: number): TokenUsage {
@@ -179,9 +187,4 @@ export class SimpleTokens implements Tokens {
 
 function computeLastUseMs({ reportedAtMs, lastUsedAtMs }: TokenUsage): number {
   return Math.max(reportedAtMs, lastUsedAtMs);
-}
-
-/** Only the hash of the secret is replicated, so the log, database and backups contain no usable tokens. */
-function hashSecret(secret: string): ByteString {
-  return toByteString(createHash('sha256').update(secret).digest());
 }

@@ -3,9 +3,10 @@
  * a certificate.
  */
 import type { Context } from 'hono';
-import type { RosterError } from '../../../core/errors.ts';
+import { RosterError, rosterError } from '../../../core/errors.ts';
 import { AUTHOR_HEADER, REASON_HEADER } from '../../../core/wire/history.ts';
 import { readCommonName } from '../../../lib/grpc/http2/common-name.ts';
+import { isSecret } from '../../../lib/host/token-secret.ts';
 import type { HttpEnvironment } from '../http/access-control.ts';
 import { HttpCall } from '../http/http-call.ts';
 import type { RpcContext } from '../rpc/context.ts';
@@ -14,7 +15,7 @@ import { type CredentialVerifier, parseBasicAuth } from './credentials.ts';
 export class V2Call extends HttpCall {
   /** The user identified by password or certificate. */
   commonName: string | undefined;
-  readonly #authorization: string | undefined;
+  #authorization: string | undefined;
 
   constructor(c: Context) {
     super(c);
@@ -35,13 +36,24 @@ export class V2Call extends HttpCall {
    * Verifies Basic credentials if they are present and auth is enabled. Returns undefined if there is nothing to
    * verify.
    */
-  identify({ machine }: RpcContext, check: CredentialVerifier): Promise<RosterError | undefined> | undefined {
+  identify({ machine, security }: RpcContext, check: CredentialVerifier): Promise<RosterError | undefined> | undefined {
     if (this.#authorization === undefined || !machine.auth.enabled) return undefined;
     const credentials = parseBasicAuth(this.#authorization);
     if (credentials === undefined) return undefined;
+    const { user, password } = credentials;
+    if (isSecret(password)) {
+      // From here on it is a token, so that the call ends with the credential.
+      this.#authorization = password;
+      return new Promise((resolve) => {
+        security.identify(password, (caller) => {
+          if (caller instanceof RosterError) resolve(caller);
+          else resolve(user === '' || user === caller.user ? undefined : rosterError('AuthFailed'));
+        });
+      });
+    }
     return new Promise((resolve) => {
       check.check(credentials, this, (error) => {
-        if (error === undefined) this.commonName = credentials.user;
+        if (error === undefined) this.commonName = user;
         resolve(error);
       });
     });

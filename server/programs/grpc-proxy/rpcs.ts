@@ -25,6 +25,17 @@ export const passthroughRpcs: readonly AnyRpc[] = [
   rpcs.userList,
   rpcs.roleGet,
   rpcs.roleList,
+  rpcs.tokenCreate,
+  rpcs.tokenExchange,
+  rpcs.identity,
+  rpcs.credentialList,
+  rpcs.caBundle,
+  rpcs.hostEnroll,
+  rpcs.hostCheckIn,
+  rpcs.hostForget,
+  rpcs.rejectedHosts,
+  rpcs.certificateRevoke,
+  rpcs.revocationList,
 ];
 
 /** These RPCs change permissions, or keys that the request does not name, so they invalidate the whole cache. */
@@ -41,4 +52,7 @@ export const invalidatingRpcs: readonly AnyRpc[] = [
   rpcs.roleDelete,
   rpcs.roleGrantPermission,
   rpcs.roleRevokePermission,
+  rpcs.tokenRevoke,
+  rpcs.tokenLogout,
+  rpcs.hostRevoke,
 ];

@@ -22,6 +22,7 @@ export interface RpcDeps {
   readonly quota: Quota;
   readonly audit: AuditSink | undefined;
   readonly measurements: Measurements;
+  readonly readCaBundle: () => string;
   /** Aborted when the member stops. */
   readonly stopping: AbortSignal;
 }
@@ -46,6 +47,7 @@ export function createRpcs(deps: RpcDeps): Rpcs {
     quota,
     ...(audit === undefined ? {} : { audit }),
     stopping,
+    readCaBundle: deps.readCaBundle,
   });
   const slowCalls = new SlowCallReporter((slow: SlowCall) => log.warn(slow, 'request took too long'));
   const methods = instrumentMethods(createAllMethods(context), {

@@ -146,6 +146,7 @@ export class Server implements RunningServer {
       audit: options.audit,
       measurements,
       stopping: shutdown.signal,
+      readCaBundle: () => tls.client?.credentials.ca?.map((pem) => `${pem.trim()}\n`).join('') ?? '',
     });
     this.#schemas = rpcs.context.schemas;
     const peers = new Peers({

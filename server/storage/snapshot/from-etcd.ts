@@ -3,6 +3,7 @@
  * to the old cluster: members, alarms, and versions. The inverse of to-etcd.ts.
  */
 import type { StateRow } from '../../../core/apply/state-rows.ts';
+import { CREDENTIAL_ROW_PREFIX } from '../../../core/auth/credentials.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { isAuthorsRow } from '../../../core/mvcc/authors.ts';
 import { BACKEND_KEY_BYTES_MAX, BUCKETS, type Bucket } from '../../../core/mvcc/backend.ts';
@@ -13,7 +14,7 @@ import { User } from '../../../core/wire/messages.ts';
 import { pageError } from '../bbolt/format.ts';
 import type { BboltReader, BucketRows } from '../bbolt/reader.ts';
 import { SnapshotFacts } from './format.ts';
-import { FACTS_KEY, META_PREFIX, PAIR_PREFIX, ROSTER_BUCKET } from './roster-bucket.ts';
+import { AUTH_PREFIX, FACTS_KEY, META_PREFIX, PAIR_PREFIX, ROSTER_BUCKET } from './roster-bucket.ts';
 
 /** Target size of each chunk of rows. */
 const CHUNK_BYTES = 256 * 1024;
@@ -32,7 +33,7 @@ export function* readEtcdRows(reader: BboltReader): Generator<StateRow[], void> 
   yield* chunkRows('key', readKeyRows(reader));
   yield* chunkRows('meta', readMetaRows(reader));
   yield* chunkRows('lease', readBucketRows(reader, 'lease'));
-  yield* chunkRows('auth', readSelectedRows(reader, 'auth', KEPT_AUTH_KEYS));
+  yield* chunkRows('auth', readAuthRows(reader));
   yield* chunkRows('authUsers', readUserRows(reader));
   yield* chunkRows('authRoles', readBucketRows(reader, 'authRoles'));
 }
@@ -94,6 +95,13 @@ function withoutUnusableHash(row: Uint8Array): Uint8Array {
     // A corrupt row is reported later, when the auth store is loaded.
     if (error instanceof RosterError) return row;
     throw error;
+  }
+}
+
+function* readAuthRows(reader: BboltReader): Generator<Row, void> {
+  yield* readSelectedRows(reader, 'auth', KEPT_AUTH_KEYS);
+  for (const [key, value] of readBucketRows(reader, ROSTER_BUCKET)) {
+    if (key.startsWith(AUTH_PREFIX + CREDENTIAL_ROW_PREFIX)) yield [key.slice(AUTH_PREFIX.length), value];
   }
 }
 

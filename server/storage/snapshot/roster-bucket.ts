@@ -1,7 +1,7 @@
 /**
  * The bucket that Roster adds to snapshot files for data that etcd has no place for: the snapshot's origin, the
- * reserved key range (which holds v2 API directories), and change authors. etcd's tools preserve the bucket but never
- * read it.
+ * reserved key range (which holds v2 API directories), change authors and credentials. etcd's tools preserve the bucket
+ * but never read it.
  */
 import { decodePairKey } from '../../../core/mvcc/pairs.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
@@ -15,6 +15,8 @@ export const FACTS_KEY: ByteString = 'facts';
 export const PAIR_PREFIX: ByteString = 'pair/';
 /** Row key prefix for an authors row, followed by its key in the `meta` bucket. */
 export const META_PREFIX: ByteString = 'row/';
+/** Row key prefix for a token, host credential or revocation, followed by its key in the `auth` bucket. */
+export const AUTH_PREFIX: ByteString = 'token/';
 
 /**
  * Whether a row in the `key` bucket holds a key from the reserved range. For nearly all rows, checking one byte is

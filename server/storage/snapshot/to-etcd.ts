@@ -1,21 +1,22 @@
 /**
  * Writes Roster's state as the rows of an etcd database, in etcd's order and format. The content differs as follows:
  * - No cluster or storage version: etcd will not start with a newer version, and each server writes its own.
- * - No auth tokens: they belong to the cluster that issued them, and expired tokens must not become valid again.
- * - Keys in the reserved range and change authors are stored in a Roster-specific bucket.
+ * - No login tokens: they belong to the cluster that issued them, and expired tokens must not become valid again.
+ * - Keys in the reserved range, change authors and credentials are stored in a Roster-specific bucket.
  */
 import type { ViewReader } from '../../../core/apply/state-reader.ts';
+import { CREDENTIAL_ROW_PREFIX } from '../../../core/auth/credentials.ts';
 import { AUTHOR_ROW_KEY_RANGE } from '../../../core/mvcc/authors.ts';
 import type { Bucket } from '../../../core/mvcc/backend.ts';
 import { parseRevision, tombstoneKey, tryDecodeRevision } from '../../../core/mvcc/revision.ts';
 import type { BorrowedRow } from '../../../core/util/borrowed-row.ts';
-import { type ByteString, EMPTY_BYTES, fromByteString, toByteString } from '../../../core/util/bytes.ts';
+import { type ByteString, EMPTY_BYTES, fromByteString, prefixEnd, toByteString } from '../../../core/util/bytes.ts';
 import { decode, encode } from '../../../core/wire/binary.ts';
 import { AlarmMember, Member } from '../../../core/wire/messages.ts';
 import { StoredAlarm } from '../../../core/wire/stored.ts';
 import type { BboltWriter, Layout } from '../bbolt/writer.ts';
 import { SnapshotFacts } from './format.ts';
-import { FACTS_KEY, isReservedPair, META_PREFIX, PAIR_PREFIX, ROSTER_BUCKET } from './roster-bucket.ts';
+import { AUTH_PREFIX, FACTS_KEY, isReservedPair, META_PREFIX, PAIR_PREFIX, ROSTER_BUCKET } from './roster-bucket.ts';
 
 /** Number of row bytes to read between yields. */
 const SLICE_BYTES = 128 * 1024;
@@ -70,6 +71,8 @@ export function* writeState(state: ViewReader, facts: SnapshotFacts, writer: Bbo
     );
   }
   yield* scanRows(state, 'meta', (key, value) => writer.add(META_PREFIX + key, value), ...AUTHOR_ROW_KEY_RANGE);
+  const copyCredential: RowVisitor = (key, value) => writer.add(AUTH_PREFIX + key, value);
+  yield* scanRows(state, 'auth', copyCredential, CREDENTIAL_ROW_PREFIX, prefixEnd(CREDENTIAL_ROW_PREFIX));
   return writer.finish();
 }
 
