@@ -364,6 +364,7 @@ export const rpcs = {
   }),
   identity: rpc('/roster.Credentials/Identity', c.EmptyRequest, c.IdentityResponse, {
     access: AUTHENTICATED_ACCESS.local,
+    learner: 'always',
     http: ['/v3/credentials/identity'],
   }),
   credentialList: rpc('/roster.Credentials/List', c.CredentialListRequest, c.CredentialListResponse, {

@@ -5,6 +5,7 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { UsageError } from '../../core/util/usage-error.ts';
+import { redactSecrets } from '../../lib/host/token-secret.ts';
 import type { Logger } from './log.ts';
 
 /** Maximum size of buffered lines, in characters. */
@@ -59,7 +60,7 @@ export class AuditLog implements AuditSink {
   }
 
   add(entry: object): void {
-    const line = `${JSON.stringify({ ts: new Date().toISOString(), ...entry })}\n`;
+    const line = `${redactSecrets(JSON.stringify({ ts: new Date().toISOString(), ...entry }))}\n`;
     if (this.#bufferedChars + line.length > BUFFERED_CHARS_MAX || this.#closing) {
       this.#droppedLineCount++;
       return;

@@ -24,6 +24,10 @@ export const tlsFlags = {
     false,
     'require client certificates signed by --trusted-ca-file; when authentication is enabled, the common name is used as the username',
   ),
+  'client-cert-optional': flag(
+    false,
+    'also accept clients without a certificate while authentication is enabled; they need a token or password for everything except health probes, login and enrollment',
+  ),
   'client-crl-file': text('', 'revocation list for client certificates (X.509 CRL, PEM or DER file)'),
   'client-cert-allowed-hostname': list('accept only client certificates that are valid for one of these hostnames'),
   'auto-tls': flag(false, 'generate a self-signed certificate for client connections if --cert-file is not set'),
@@ -86,6 +90,9 @@ export function checkTlsFlags(values: TlsFlags & ListenUrls): void {
     }
     if (values[auth] && values[ca] === '') throw new UsageError(`--${auth} requires --${ca}`);
     if (values[crl] !== '' && values[ca] === '') throw new UsageError(`--${crl} has no effect without --${ca}`);
+  }
+  if (values['client-cert-optional'] && values['trusted-ca-file'] === '') {
+    throw new UsageError('--client-cert-optional requires --trusted-ca-file');
   }
   checkNames(values);
   checkVersions(values);

@@ -6,9 +6,10 @@
 
 import type { Context, Hono } from 'hono';
 import { createMiddleware } from 'hono/factory';
-import { RosterError } from '../../core/errors.ts';
+import { RosterError, rosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { parseObjectOrEmpty } from '../../model/json.ts';
+import { lacksClientCertificate } from '../api/http/access-control.ts';
 import { BodyTooLarge, readBody } from '../api/http/request-body.ts';
 import { buildErrorResponseParts } from '../api/kv/errors.ts';
 import { ROSTER_VERSION } from '../config/version.ts';
@@ -76,7 +77,7 @@ export function mountConsole(app: Hono, options: ConsoleOptions): void {
 class Console {
   /** Rejects unknown Host headers and cross-site requests, and adds the security headers. */
   readonly guard = createMiddleware(async (c, next) => {
-    const rejection = this.#checkOrigin(c);
+    const rejection = this.#checkOrigin(c) ?? this.#checkCertificate(c);
     if (rejection === undefined) await next();
     else c.res = rejection;
     for (const [name, value] of Object.entries(HEADERS)) c.res.headers.set(name, value);
@@ -175,6 +176,9 @@ class Console {
       return c.json({ error: READ_ONLY_MESSAGES[reason], code: 'ReadOnly' }, 403);
     }
     const token = enabled ? session.login?.token : undefined;
+    if (lacksClientCertificate(connection) && (await this.#logins.resolveUser(token, true)) === undefined) {
+      return renderError(c, rosterError(token === undefined ? 'UserEmpty' : 'InvalidAuthToken'));
+    }
     if (path === '/cluster') {
       const status = await this.#api.call(rpcs.status.http[0]!, {}, token, connection);
       return status instanceof RosterError ? renderError(c, status) : c.json(await this.#options.cluster.read());
@@ -190,6 +194,12 @@ class Console {
 
   #hasRequestToken(c: Context, session: Session | undefined): session is Session {
     return session !== undefined && isRequestToken(session, c.req.header(REQUEST_TOKEN_HEADER));
+  }
+
+  /** Without authentication, there is no login page that a caller without a certificate could use. */
+  #checkCertificate(c: Context): Response | undefined {
+    const isAllowed = this.#options.context.machine.auth.enabled || !lacksClientCertificate(readConnection(c));
+    return isAllowed ? undefined : renderError(c, rosterError('CertificateRequired'));
   }
 
   #checkOrigin(c: Context): Response | undefined {

@@ -122,7 +122,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   // Runs without an agent.
   exec: ['health-checks', 'client', 'model', 'lib/cli', 'lib/flags', 'lib/host', 'lib/process', 'core/util'],
 
-  'server/config': ['lib/flags', 'lib/formats', 'core/util', 'core/errors.ts'],
+  'server/config': ['lib/host/token-secret.ts', 'lib/flags', 'lib/formats', 'core/util', 'core/errors.ts'],
 
   'server/transport/listen': ['server/transport/tls', 'server/config', 'lib/grpc/http2', 'lib/host/listen.ts'],
   'server/transport/tls': ['server/config', 'lib/host', 'core/errors.ts'],
@@ -183,6 +183,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   ],
   'server/api/schemas': ['server/api/threads', 'server/config', 'lib/formats', 'model', 'core'],
   'server/api/rpc': [
+    'lib/host/token-secret.ts',
     'model/records/authors.ts',
     'lib/grpc/call',
     'server/api/schemas',
@@ -234,6 +235,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'core',
   ],
   'server/api/v2': [
+    'lib/host/token-secret.ts',
     'lib/text',
     'lib/formats/schema',
     'lib/grpc/call',

@@ -6,10 +6,20 @@ import type { Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
 
 const ignoredSockets = new WeakSet<Duplex>();
+const uncertifiedSockets = new WeakSet<Duplex>();
 
 /** Marks a connection whose certificate grants access but does not identify a user. */
 export function ignoreCommonName(socket: Duplex): void {
   ignoredSockets.add(socket);
+}
+
+/** Marks a connection that was accepted only because client certificates are optional. */
+export function markMissingCertificate(socket: Duplex): void {
+  uncertifiedSockets.add(socket);
+}
+
+export function isCertificateMissing(socket: Duplex): boolean {
+  return uncertifiedSockets.has(socket);
 }
 
 /**

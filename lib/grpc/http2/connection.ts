@@ -3,7 +3,7 @@
  * shutdown. receiver.ts validates incoming frames, sender.ts writes outgoing frames, and `onStream` handles requests.
  */
 import type { Duplex } from 'node:stream';
-import { readCommonName } from './common-name.ts';
+import { isCertificateMissing, readCommonName } from './common-name.ts';
 import {
   CLIENT_PREFACE,
   ErrorCode,
@@ -86,6 +86,7 @@ export class Http2Connection {
     const owner: ReceiverOwner = {
       remote: this.remote,
       commonName: readCommonName(socket),
+      lacksCertificate: isCertificateMissing(socket),
       totals: options.totals,
       onStream: options.onStream,
       fail: (code, text) => this.#fail(code, text),

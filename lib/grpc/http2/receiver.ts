@@ -29,6 +29,7 @@ import { StreamTable } from './stream-table.ts';
 export interface ReceiverOwner {
   readonly remote: string;
   readonly commonName: string | undefined;
+  readonly lacksCertificate: boolean;
   readonly totals: ConnectionTotals | undefined;
   onStream(stream: Http2Stream): void;
   /** Ends the connection with an error. */
@@ -89,6 +90,10 @@ export class Receiver implements FrameSink, StreamOwner {
 
   get commonName(): string | undefined {
     return this.#owner.commonName;
+  }
+
+  get lacksCertificate(): boolean {
+    return this.#owner.lacksCertificate;
   }
 
   /** Ignores all subsequent frames. */

@@ -37,6 +37,7 @@ export interface StreamOwner {
   readonly remote: string;
   /** Common name in the peer's verified certificate. */
   readonly commonName: string | undefined;
+  readonly lacksCertificate: boolean;
   /** Monotonic time in milliseconds, as of the last tick. */
   readonly coarseNowMs: number;
   /** Returns `bytes` to the connection's receive window. */
@@ -109,6 +110,10 @@ export class Http2Stream {
   /** Common name in the peer's verified certificate, if any. */
   get commonName(): string | undefined {
     return this.#owner.commonName;
+  }
+
+  get lacksCertificate(): boolean {
+    return this.#owner.lacksCertificate;
   }
 
   /** Output waiting for the peer's window or for the socket. */

@@ -62,6 +62,10 @@ export abstract class Call extends DeadlineEntry implements StreamEvents, CallCo
     return this.stream.commonName;
   }
 
+  get lacksCertificate(): boolean {
+    return this.stream.lacksCertificate;
+  }
+
   onCancel(listener: () => void): void {
     if (this.cancelled) listener();
     else if (this.#cancelListeners === undefined) this.#cancelListeners = [listener];

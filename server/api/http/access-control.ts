@@ -3,18 +3,25 @@ import type { Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
 import type { Context, MiddlewareHandler } from 'hono';
 import { parseOrigin } from '../../../lib/flags/values.ts';
-import { readCommonName } from '../../../lib/grpc/http2/common-name.ts';
+import { isCertificateMissing, readCommonName } from '../../../lib/grpc/http2/common-name.ts';
 
 /** A request's connection details: the HTTP/1.1 message, or the listener's information about an HTTP/2 connection. */
 export interface HttpEnvironment {
   readonly incoming?: { readonly socket: Duplex };
   readonly commonName?: string | undefined;
+  readonly lacksCertificate?: boolean;
 }
 
 /** Returns the common name of the client's certificate, if there is one. */
 export function readClientCommonName(environment: HttpEnvironment | undefined): string | undefined {
   const socket = environment?.incoming?.socket;
   return socket === undefined ? environment?.commonName : readCommonName(socket);
+}
+
+/** Whether the client omitted its certificate on a listener with --client-cert-optional. */
+export function lacksClientCertificate(environment: HttpEnvironment | undefined): boolean {
+  const socket = environment?.incoming?.socket;
+  return socket === undefined ? environment?.lacksCertificate === true : isCertificateMissing(socket);
 }
 
 export interface AccessControl {

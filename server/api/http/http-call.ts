@@ -1,12 +1,13 @@
 /**
  * The context of an RPC that arrived as an HTTP request: metadata, deadline and cancellation. Headers become metadata
- * as in grpc-gateway. Certificates are ignored here.
+ * as in grpc-gateway. A certificate's name is ignored here.
  */
 import type { Context } from 'hono';
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
 import { RequestGate } from '../../../lib/grpc/call/request-gate.ts';
 import type { Admission, CallContext } from '../../../lib/grpc/call/service.ts';
 import { parseTimeout } from '../../../lib/grpc/server/deadlines.ts';
+import { type HttpEnvironment, lacksClientCertificate } from './access-control.ts';
 
 /** The maximum delay that setTimeout accepts. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
@@ -20,6 +21,7 @@ export class HttpCall implements CallContext {
   /** Set by callers that know when a response has been sent. */
   whenSent: CallContext['whenSent'];
   readonly remote: string;
+  readonly lacksCertificate: boolean;
   readonly requests = new RequestGate();
   readonly #context: Context;
   #cancelListeners: (() => void)[] = [];
@@ -29,6 +31,7 @@ export class HttpCall implements CallContext {
     this.#context = context;
     const environment = context.env as { incoming?: { socket?: { remoteAddress?: string } } } | undefined;
     this.remote = environment?.incoming?.socket?.remoteAddress ?? '';
+    this.lacksCertificate = lacksClientCertificate(context.env as HttpEnvironment | undefined);
     const { signal } = context.req.raw;
     if (signal.aborted) this.cancelled = true;
     else signal.addEventListener('abort', () => this.cancel(), { once: true });

@@ -17,11 +17,12 @@ const KINDS: Readonly<Record<number, string>> = Object.fromEntries(
 /** Returns null if no author was recorded for the change. */
 export function toAuthorJson(author: Author | undefined): object | null {
   if (author === undefined || author.time_ms === 0) return null;
-  const { time_ms, name, kind, reason } = author;
+  const { time_ms, name, kind, reason, token } = author;
   return {
     time: new Date(time_ms).toISOString(),
     ...(name === '' ? {} : { name }),
     kind: KINDS[kind],
+    ...(token === undefined ? {} : { token }),
     ...(reason === '' ? {} : { reason }),
   };
 }

@@ -27,11 +27,11 @@ export class CallAuthenticator {
    * Calls `run` with the caller's credentials. If the token obtained for a password has expired, retries once with a
    * new one.
    */
-  async run(
+  async run<Result>(
     c: Context,
-    run: (call: KvCall) => Promise<Response>,
+    run: (call: KvCall) => Promise<Result>,
     credentials: Credentials = readCredentials(c),
-  ): Promise<Response> {
+  ): Promise<Result> {
     try {
       return await run(new KvCall(c, await this.#resolveToken(c, credentials, false)));
     } catch (error) {

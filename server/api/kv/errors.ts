@@ -33,6 +33,7 @@ export function badRequest(code: string, text: string, hint: string): HttpError 
 }
 
 const AUTH_HINT = 'Authenticate with curl -u USER:PASSWORD, or send an Authorization: Bearer TOKEN header.';
+const TOKEN_HINT = 'Ask an administrator for a new token.';
 const RETRY_HINT = 'Try again, or use another member.';
 
 /** HTTP status and hint for each store error. Unlisted errors use grpc-gateway's status. */
@@ -49,6 +50,10 @@ const STATUSES_AND_HINTS: Readonly<Record<string, readonly [status: number, hint
   AuthFailed: [401, AUTH_HINT],
   InvalidAuthToken: [401, AUTH_HINT],
   AuthOldRevision: [401, AUTH_HINT],
+  TokenUnknown: [401, TOKEN_HINT],
+  TokenExpired: [401, TOKEN_HINT],
+  TokenRevoked: [401, TOKEN_HINT],
+  CertificateRequired: [401, 'Connect with a client certificate, or ask an administrator to enable authentication.'],
   PermissionDenied: [403, 'Ask an administrator for access to these keys (rosterctl role grant-permission).'],
   NotSupportedForLearner: [503, 'This member is a learner. Send the request to a voting member.'],
   NoLeader: [503, `The cluster has no leader. ${RETRY_HINT} Add ?serializable to read local data, which may be stale.`],

@@ -50,6 +50,12 @@ export function readCredentials(c: Context): Credentials {
   return { kind: 'password', name: text.slice(0, colon), password: text.slice(colon + 1) };
 }
 
+/** Like {@link readCredentials}, but also accepts the header in which Spring Cloud Config clients send a token. */
+export function readConfigCredentials(c: Context): Credentials {
+  const token = c.req.header('x-config-token');
+  return token === undefined ? readCredentials(c) : { kind: 'token', token };
+}
+
 /**
  * Whether this is a WebSocket opened by a cross-origin page. Browsers allow that without a CORS check, and attach
  * stored passwords and certificates. Only a token in the subprotocol list comes from the page itself.

@@ -255,7 +255,8 @@ export class ClientListeners {
         remote: stream.remote,
         cut: () => stream.reset(ErrorCode.CANCEL),
       };
-      const environment = secure ? { ...streamInfo, commonName: stream.commonName } : streamInfo;
+      const { commonName, lacksCertificate } = stream;
+      const environment = secure ? { ...streamInfo, commonName, lacksCertificate } : streamInfo;
       const fetch = (request: Request) => http!.app.fetch(request, environment);
       serveFetch(stream, fetch, limits, (error) =>
         this.#log.error({ error }, 'unexpected error while handling an HTTP request'),

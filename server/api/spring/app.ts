@@ -10,7 +10,7 @@ import type { Method } from '../../../lib/grpc/call/service.ts';
 import { createBufferedBody } from '../http/buffered-body.ts';
 import { CallAuthenticator } from '../kv/callers.ts';
 import { badRequest, HttpError, toErrorResponse } from '../kv/errors.ts';
-import { type KvCall, readCredentials } from '../kv/kv-call.ts';
+import { type KvCall, readConfigCredentials } from '../kv/kv-call.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import { parseAddress } from './address.ts';
 import { authorize } from './permission.ts';
@@ -48,9 +48,7 @@ export function createConfigApp({ context, methods, hasStrictLabels = false }: C
   app.all('/config/*', async (c) => {
     try {
       const request = parseRequest(c, hasStrictLabels);
-      const token = c.req.header('x-config-token');
-      const credentials = token === undefined ? readCredentials(c) : ({ kind: 'token', token } as const);
-      return await callers.run(c, (call) => serve(route, call, request), credentials);
+      return await callers.run(c, (call) => serve(route, call, request), readConfigCredentials(c));
     } catch (error) {
       if (error instanceof RosterError) return toErrorResponse(error, context.machine.store.compactRevision);
       throw error;

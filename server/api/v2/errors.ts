@@ -1,5 +1,5 @@
 /** v2 API errors (etcd: v2error), each with a code, a message and an HTTP status. */
-import { RosterError } from '../../../core/errors.ts';
+import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import { type ByteString, byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import type { V2StoreError } from '../../../core/v2/errors.ts';
 import { extractSchemaPrefix } from '../../../lib/formats/schema/rejection.ts';
@@ -72,11 +72,11 @@ export function fromRpcError(error: RosterError): V2Error {
 }
 
 /** Whether the caller is unknown or lacks permission. */
-export function isUnauthorized({ code }: RosterError): boolean {
+export function isUnauthorized({ code, status }: RosterError): boolean {
   return (
-    code === 'PermissionDenied' ||
+    status === GrpcStatus.UNAUTHENTICATED ||
+    status === GrpcStatus.PERMISSION_DENIED ||
     code === 'UserEmpty' ||
-    code === 'InvalidAuthToken' ||
     code === 'AuthFailed' ||
     code === 'UserNotFound'
   );

@@ -93,6 +93,6 @@ export function createClientApi(deps: ClientApiDeps): ClientListeners {
     },
     onBug,
   });
-  listeners.serve({ client, monitoring: createMonitoringApp({ context, metrics, health, onBug }) });
+  listeners.serve({ client, monitoring: createMonitoringApp({ context, methods, metrics, health, onBug }) });
   return listeners;
 }

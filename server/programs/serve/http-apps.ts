@@ -7,6 +7,7 @@ import { normalizeGatewayPath } from '../../api/gateway/legacy-prefix.ts';
 import { type AccessControl, accessControl, rejectCommonNames } from '../../api/http/access-control.ts';
 import { createApp, type Feature } from '../../api/http/app.ts';
 import { createKvApp } from '../../api/kv/app.ts';
+import { createCredentialGate } from '../../api/kv/credential-gate.ts';
 import { readKeyPath } from '../../api/kv/target.ts';
 import { mountDebug } from '../../api/monitoring/debug.ts';
 import type { HealthCounts } from '../../api/monitoring/health-counts.ts';
@@ -24,6 +25,7 @@ import { CONSOLE_PATHS } from '../../console/openapi.ts';
 
 export interface MonitoringOptions {
   context: RpcContext;
+  methods: readonly Method[];
   metrics: Metrics;
   health: HealthCounts;
   /** Called when a request fails unexpectedly, which is a bug. */
@@ -31,7 +33,6 @@ export interface MonitoringOptions {
 }
 
 export interface ClientAppOptions extends MonitoringOptions {
-  methods: readonly Method[];
   access: AccessControl;
   /** See --enable-pprof. */
   pprof: boolean;
@@ -59,6 +60,8 @@ export function createClientApp(options: ClientAppOptions): Hono {
     // Must come first, because the CORS headers must not apply to cookie-authenticated routes.
     createConsoleFeature(options),
     (app) => app.use(accessControl(options.access)),
+    // The console has its own gate. Every other feature must come after this one.
+    createGateFeature(options),
     createMonitoringFeature(options),
     (app) =>
       app.get('/version', (c) => c.json(buildVersions(machine.membership.clusterVersion, machine.agreedVersion))),
@@ -96,7 +99,11 @@ function createConsoleFeature({ console, access, ...options }: ClientAppOptions)
 
 /** Creates the app served on --listen-metrics-urls, which has only probes and metrics. */
 export function createMonitoringApp(options: MonitoringOptions): Hono {
-  return createApp({ features: [createMonitoringFeature(options)], onBug: options.onBug });
+  return createApp({ features: [createGateFeature(options), createMonitoringFeature(options)], onBug: options.onBug });
+}
+
+function createGateFeature({ context, methods }: MonitoringOptions): Feature {
+  return (app) => app.use(createCredentialGate(context, methods));
 }
 
 function createMonitoringFeature({ context, metrics, health }: MonitoringOptions): Feature {

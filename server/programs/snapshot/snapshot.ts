@@ -67,6 +67,10 @@ all. FILE can also be a directory created by rosterctl backup.
 ${describeFlags(restoreFlags)}
 `;
 
+const REVOCATION_REMINDER = `Tokens, hosts and certificates that were revoked after this snapshot are valid again.
+Repeat those revocations once the cluster is running.
+`;
+
 /**
  * Runs the command and returns its standard output. `onNote` receives lines for standard error. Throws UsageError or
  * RosterError.
@@ -108,7 +112,7 @@ async function runRestore(
   parseInitialCluster(initialCluster);
   const dataDir = values['data-dir'] || `${values.name}.etcd`;
   const source = await resolveSource(file, values.until);
-  const { identity, revision, facts } = await restoreSnapshot({
+  const { identity, revision, facts, hasCredentials } = await restoreSnapshot({
     ...source,
     dataDir,
     walDir: values['wal-dir'] || undefined,
@@ -125,7 +129,8 @@ async function runRestore(
   const from = facts.cluster_id === 0n ? '' : `cluster ${hex(facts.cluster_id)}, `;
   return (
     `${source.notes.map((note) => `${note}\n`).join('')}restored ${source.file} (${from}entry ${facts.index}) into ${dataDir}: ` +
-    `member ${hex(identity.memberId)} of cluster ${hex(identity.clusterId)}, revision ${revision}\n`
+    `member ${hex(identity.memberId)} of cluster ${hex(identity.clusterId)}, revision ${revision}\n` +
+    (hasCredentials ? REVOCATION_REMINDER : '')
   );
 }
 

@@ -51,7 +51,11 @@ export interface RestoreResult {
   readonly revision: number;
   /** The origin of the snapshot. */
   readonly facts: SnapshotFacts;
+  /** Whether the snapshot has tokens, host credentials or revocations. */
+  readonly hasCredentials: boolean;
 }
+
+type VerifiedState = Pick<RestoreResult, 'revision' | 'hasCredentials'>;
 
 /** The restored state's log position. No member will ever request this entry, because all members start with it. */
 const INITIAL_LOG_POSITION = { index: 1, term: 1, release: '' } as const;
@@ -67,10 +71,10 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<RestoreR
     try {
       if (options.walDir !== undefined) cleanups.push(claimEmptyDirectory(resolve(options.walDir), 'wal-dir'));
       const temporary = join(target, TEMPORARY_DIR);
-      const revision = await buildDataDir(temporary, file, options, identity);
+      const restored = await buildDataDir(temporary, file, options, identity);
       inheritOwner(temporary, target);
       moveIntoPlace(temporary, target);
-      return { identity, revision, facts: file.facts };
+      return { identity, ...restored, facts: file.facts };
     } catch (error) {
       for (const cleanup of cleanups) cleanup();
       throw error;
@@ -105,7 +109,7 @@ async function buildDataDir(
   file: SnapshotFile,
   options: RestoreOptions,
   identity: Identity,
-): Promise<number> {
+): Promise<VerifiedState> {
   const { walDir } = options;
   const dataDir = await openDataDir(path, walDir === undefined ? {} : { walDir });
   try {
@@ -115,13 +119,13 @@ async function buildDataDir(
       const added = await addChanges(backend, options.changesAfter?.(copied));
       writeCluster(backend, options, formatOrigin(file.facts, options.bumpRevision, added));
       await commitBackend(backend);
-      const revision = await verifyState(backend);
+      const { revision, hasCredentials } = await verifyState(backend);
       if (options.bumpRevision > 0) {
         scheduleCompaction(backend, revision + options.bumpRevision);
         await commitBackend(backend);
       }
       await createLog(dataDir.walPath, identity, INITIAL_LOG_POSITION);
-      return revision + options.bumpRevision;
+      return { revision: revision + options.bumpRevision, hasCredentials };
     } finally {
       await fromCallback((done) => backend.close(done));
     }
@@ -171,13 +175,12 @@ function formatOrigin({ cluster_id, index, term }: SnapshotFacts, bumpRevision: 
   return `${cluster_id.toString(16)}-${term}-${index}-${bumpRevision}${added === 0 ? '' : `-${added}`}`;
 }
 
-/**
- * Loads the whole state as startup would, and returns its revision. Throws a RosterError if the state is inconsistent.
- */
-async function verifyState(backend: Backend): Promise<number> {
+/** Loads the whole state as startup would. Throws a RosterError if the state is inconsistent. */
+async function verifyState(backend: Backend): Promise<VerifiedState> {
   const machine = createStateMachine({ backend, clock: { nowMs: () => 0 } });
   for (const _ of machine.restore()) await nextTurn();
-  return machine.store.revision;
+  const { size, revokedHosts, revokedCertificates } = machine.auth.credentials;
+  return { revision: machine.store.revision, hasCredentials: size + revokedHosts.size + revokedCertificates.size > 0 };
 }
 
 /** Moves the marker file last, because without it the directory is not recognized as a data directory. */

@@ -29,7 +29,8 @@ export function checkClientCertificate(
 ): string | undefined {
   if (!tls.policy.demandCertificate) return undefined;
   // Without a client certificate, Node returns an empty object.
-  if (certificate?.raw === undefined) return 'the client presented no certificate';
+  if (certificate?.raw === undefined)
+    return tls.policy.isCertificateOptional ? undefined : 'the client presented no certificate';
   if (!socket.authorized && !isPinned(certificate, tls))
     return describeChainError(String(socket.authorizationError), certificate);
   return checkRevocation(certificate as DetailedPeerCertificate, tls) ?? checkAllowedNames(certificate, tls);

@@ -85,6 +85,7 @@ function policyFromFlags(flags: MemberTlsFlags, prefix: '' | 'peer-'): Partial<T
   return {
     // As in etcd, a trusted CA file alone already requires client certificates.
     demandCertificate: flags[`${prefix}client-cert-auth`] || flags[`${prefix}trusted-ca-file`] !== '',
+    isCertificateOptional: !peer && flags['client-cert-optional'],
     nameIsUser: !peer && flags['client-cert-auth'],
     allowedCn: peer ? flags['peer-cert-allowed-cn'] : [],
     allowedHostname: flags[peer ? 'peer-cert-allowed-hostname' : 'client-cert-allowed-hostname'],

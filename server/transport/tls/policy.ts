@@ -4,6 +4,8 @@ import type { Credentials } from './credentials.ts';
 export interface TlsPolicy {
   /** Clients must present a certificate signed by a trusted CA. */
   readonly demandCertificate: boolean;
+  /** A client may present none instead, and must then authenticate each request. An invalid one is still rejected. */
+  readonly isCertificateOptional: boolean;
   /** The client certificate's common name is used as the username. */
   readonly nameIsUser: boolean;
   /** If non-empty, the remote certificate must have one of these common names or be valid for one of these hosts. */
@@ -27,6 +29,7 @@ export interface TlsSettings {
 
 export const DEFAULT_POLICY: TlsPolicy = Object.freeze({
   demandCertificate: false,
+  isCertificateOptional: false,
   nameIsUser: false,
   allowedCn: [],
   allowedHostname: [],
