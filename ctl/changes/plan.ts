@@ -88,7 +88,7 @@ const estimateSize = ({ key, before, after }: Change): number =>
   key.length + (before?.value.length ?? 0) + (after?.value.length ?? 0) + 256;
 
 async function confirmChanges(context: Context, changes: number): Promise<boolean> {
-  const answer = await confirm(context.io, `Apply ${changes === 1 ? 'this change' : 'these changes'}? [y/N] `);
+  const answer = await confirm(context, `Apply ${changes === 1 ? 'this change' : 'these changes'}`);
   if (answer !== undefined) return answer;
   const failure = new CommandError(
     'cannot ask for confirmation because standard input is not a terminal: nothing was changed',

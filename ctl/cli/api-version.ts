@@ -17,7 +17,7 @@ const GROUPS_BY_API_VERSION: Readonly<Record<ApiVersion, readonly CommandGroup[]
 /** Global flags that take the next argument as their value. */
 const VALUE_FLAGS = new Set(
   (
-    '--endpoints -w --write-out --dial-timeout --command-timeout --keepalive-time --keepalive-timeout ' +
+    '--endpoints --context -w --write-out --dial-timeout --command-timeout --keepalive-time --keepalive-timeout ' +
     '--max-request-bytes --max-recv-bytes --cert --key --cacert --user --password --password-file ' +
     '--auth-jwt-token -d --discovery-srv --discovery-srv-name -m --message --author -o --output -D --peers -C ' +
     '--endpoint --cert-file --key-file --ca-file --username -u --timeout --total-timeout'
@@ -81,9 +81,14 @@ function findCommand(word: string, preferred: ApiVersion): { generation: ApiVers
   for (const generation of order) {
     if (listCommandNames(GROUPS_BY_API_VERSION[generation]).includes(word)) return { generation, name: word };
   }
-  for (const generation of order) {
-    const name = resolveAbbreviation(listCommandNames(GROUPS_BY_API_VERSION[generation]), word);
-    if (name !== undefined) return { generation, name };
+  for (const includesYielding of [false, true]) {
+    for (const generation of order) {
+      const groups = GROUPS_BY_API_VERSION[generation].filter(
+        (group) => includesYielding || !group.yieldsAbbreviations,
+      );
+      const name = resolveAbbreviation(listCommandNames(groups), word);
+      if (name !== undefined) return { generation, name };
+    }
   }
   return undefined;
 }

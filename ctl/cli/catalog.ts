@@ -156,6 +156,16 @@ export const ROSTER_GROUPS: readonly CommandGroup[] = [
     commands: { doctor: 'Diagnoses cluster problems and suggests fixes' },
     load: async () => (await import('../commands/diagnose/doctor.ts')).addDoctorCommand,
   },
+  {
+    commands: {
+      login: 'Logs in to a cluster and saves it as the current context',
+      logout: 'Removes the credential from the current context',
+      context: 'Lists, selects and deletes saved contexts',
+    },
+    load: async () => (await import('../commands/contexts/command.ts')).addContextCommands,
+    managesContexts: true,
+    yieldsAbbreviations: true,
+  },
 ];
 
 /** Commands compatible with etcdctl under ETCDCTL_API=2. */

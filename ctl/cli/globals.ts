@@ -3,19 +3,22 @@
  * precedence.
  */
 import { type Command, Option } from 'commander';
+import type { Credentials } from '../../client/transport/login.ts';
 import { parseBooleanVariable } from '../../lib/flags/boolean.ts';
 import { DEFAULT_ENDPOINT, splitEndpoints } from '../../lib/flags/connection.ts';
 import { parseDuration } from '../../lib/flags/duration.ts';
 import { toEnvVarName } from '../../lib/flags/environment.ts';
 import { toErrorMessage } from '../../lib/host/log.ts';
 import { loadTlsOptions, readCredentials } from '../connection/credentials.ts';
-import { CommandError, Exit, type Globals, type Io } from '../context/context.ts';
+import { CONTEXT_FLAG_HELP, loadContextTls, selectContext } from '../connection/select-context.ts';
+import { CommandError, type Context, Exit, type Globals, type Io } from '../context/context.ts';
 import { FORMATS, type Format, isExportFormat } from '../context/format.ts';
 import { createDefaultTrueOption } from '../input/arguments.ts';
 import { expectText } from '../input/raw-input.ts';
 
 interface Flags {
   endpoints: string;
+  context: string;
   writeOut: string;
   hex: boolean;
   debug: boolean;
@@ -51,6 +54,7 @@ export function createGlobalOptions(): Option[] {
       'comma-separated member addresses: host:port, or http://, https:// or unix:// URLs',
       DEFAULT_ENDPOINT,
     ),
+    stringOption('--context <name>', CONTEXT_FLAG_HELP),
     stringOption('-w, --write-out <format>', 'output format: fields, json, protobuf, simple, table', 'simple'),
     new Option('--hex', 'print byte strings and IDs in hexadecimal'),
     new Option('--debug', 'print the endpoints in use to standard error'),
@@ -78,10 +82,28 @@ export function createGlobalOptions(): Option[] {
 }
 
 /** Rejects with a CommandError if a flag or environment variable is invalid. */
-export async function readGlobals(program: Command, io: Io, action = program): Promise<Globals> {
+export async function readGlobals(
+  program: Command,
+  context: Context,
+  action: Command,
+  usesContext: boolean,
+): Promise<Globals> {
+  const { io } = context;
   const flags = mergeEnvFlags(program, io);
-  const endpoints = await resolveEndpoints(flags);
-  const tls = loadTlsOptions({ ...flags, endpoints }, { forceTls: !flags.insecureTransport });
+  const isFlag = (name: keyof Flags): boolean => program.getOptionValueSource(name) === 'cli';
+  const hasEndpoints = isFlag('endpoints') || Boolean(io.env.ETCDCTL_ENDPOINTS || flags.discoverySrv);
+  const contextRequest = { name: flags.context, isFlag: isFlag('context'), hasEndpoints };
+  const saved = usesContext ? selectContext(io.env, contextRequest) : undefined;
+  context.savedContextName = saved?.name;
+  const endpoints = saved === undefined ? await resolveEndpoints(flags) : [...saved.endpoints];
+  const { cacert, cert, key, insecureSkipTlsVerify } = flags;
+  const tls =
+    saved === undefined
+      ? loadTlsOptions({ ...flags, endpoints }, { forceTls: !flags.insecureTransport })
+      : loadContextTls(saved, flags);
+  // The server prefers a token to a certificate, so the saved token would hide the user of an explicit --cert.
+  const savedCredentials = saved?.token === undefined || cert ? {} : { token: saved.token };
+  const orSaved = (given: Credentials): Credentials => (Object.keys(given).length > 0 ? given : savedCredentials);
   return {
     endpoints,
     dialTimeoutMs: parseDurationFlag('dial-timeout', flags.dialTimeout),
@@ -90,9 +112,11 @@ export async function readGlobals(program: Command, io: Io, action = program): P
     hex: flags.hex,
     debug: flags.debug,
     tls,
+    tlsFiles: { cacert, cert, key, insecureSkipTlsVerify },
+    contextRequest,
     author: flags.author || undefined,
     message: flags.message.trim(),
-    credentials: await readCredentials(io, flags, 'Password: '),
+    credentials: orSaved(await readCredentials(io, flags, 'Password: ')),
     connection: {
       keepaliveTimeMs: parseDurationFlag('keepalive-time', flags.keepaliveTime),
       keepaliveTimeoutMs: parseDurationFlag('keepalive-timeout', flags.keepaliveTimeout),

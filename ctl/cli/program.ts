@@ -69,7 +69,8 @@ async function addGlobals(
   for (const option of createGlobalOptions()) program.addOption(option.hideHelp());
   program.addHelpText('after', formatHelpFooter);
   program.hook('preAction', async (_, action) => {
-    context.globals = await readGlobals(program, context.io, action);
+    const usesContext = group?.offline !== true && group?.managesContexts !== true;
+    context.globals = await readGlobals(program, context, action, usesContext);
     if (context.globals.debug) context.warn(`endpoints: ${context.globals.endpoints.join(', ')}`);
     if (group?.offline !== true) await context.loadClient();
   });

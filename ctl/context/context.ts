@@ -5,9 +5,10 @@ import type { ConnectionOptions } from '../../client/transport/endpoint.ts';
 import type { Credentials } from '../../client/transport/login.ts';
 import type { RosterError } from '../../core/errors.ts';
 import { assert } from '../../core/util/assert.ts';
+import type { TlsSettings } from '../../lib/flags/connection.ts';
 import { textToBytes } from '../../lib/text/byte-text.ts';
 import type { Format } from './format.ts';
-import { findErrorHint } from './hints.ts';
+import { findContextHint, findErrorHint } from './hints.ts';
 
 /** etcdctl's exit codes (pkg/cobrautl). */
 export const Exit = {
@@ -62,6 +63,16 @@ export interface Io {
   signal: AbortSignal;
 }
 
+/** What the flags and environment variables say about which saved context to use. */
+export interface ContextRequest {
+  /** The value of --context or its variable. */
+  readonly name: string | undefined;
+  /** Whether --context is on the command line. */
+  readonly isFlag: boolean;
+  /** Whether the endpoints are set explicitly. */
+  readonly hasEndpoints: boolean;
+}
+
 /** The parsed global flags. */
 export interface Globals {
   endpoints: string[];
@@ -71,6 +82,9 @@ export interface Globals {
   hex: boolean;
   debug: boolean;
   tls: TlsOptions | undefined;
+  /** The TLS flags as given, without the context's settings. */
+  tlsFiles: TlsSettings;
+  contextRequest: ContextRequest;
   credentials: Credentials;
   connection: ConnectionOptions;
   /** The author recorded with writes, or undefined for the client's default. */
@@ -97,6 +111,8 @@ export class Context {
    * Explicit exit code for a command that returns normally. Takes precedence even if the user interrupted the command.
    */
   exitCode: number | undefined;
+  /** The name of the saved context that supplied the endpoints, if any. */
+  savedContextName: string | undefined;
   #globals: Globals | undefined;
   #Client: typeof Client | undefined;
   #client: Client | undefined;
@@ -185,7 +201,8 @@ export class Context {
 
   /** Prints a suggested fix for `error`, if there is one. */
   printHint(error: RosterError): void {
-    const text = findErrorHint(error);
+    const name = this.savedContextName;
+    const text = (name === undefined ? undefined : findContextHint(error, name)) ?? findErrorHint(error);
     if (text !== undefined) this.warn(`hint: ${text}`);
   }
 

@@ -1,6 +1,6 @@
 /** One-sentence hints for actionable errors. */
 
-import { type ErrorCode, GrpcStatus, type RosterError } from '../../core/errors.ts';
+import { type ErrorCode, GrpcStatus, hasCode, type RosterError } from '../../core/errors.ts';
 import { shell } from '../../core/util/shell-words.ts';
 import { extractSchemaPrefix } from '../../lib/formats/schema/rejection.ts';
 
@@ -88,6 +88,14 @@ export function findErrorHint(error: RosterError): string | undefined {
     return 'run rosterctl doctor to find the cause, or increase --command-timeout';
   }
   return undefined;
+}
+
+/** Returns a hint that replaces the usual one if the connection settings came from the saved context `name`. */
+export function findContextHint(error: RosterError, name: string): string | undefined {
+  if (hasCode(error, 'UserEmpty', 'TokenExpired', 'TokenRevoked', 'TokenUnknown'))
+    return `run rosterctl login --name ${name} to log in again`;
+  if (error.status !== GrpcStatus.UNAVAILABLE || error.code !== 'Other') return undefined;
+  return `${findErrorHint(error)} (the settings come from context "${name}")`;
 }
 
 export const formatSchemaHint = (prefix: string): string =>

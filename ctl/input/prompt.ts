@@ -2,7 +2,7 @@
 import { createInterface } from 'node:readline';
 import { readHiddenLine } from '../../lib/host/hidden-input.ts';
 import { REPLACEMENT_CHARACTER } from '../../lib/host/raw-process.ts';
-import { CommandError, Exit, type Io } from '../context/context.ts';
+import { CommandError, type Context, Exit, type Io } from '../context/context.ts';
 
 /** Reads a line without echoing it. Rejects with a CommandError if there is no terminal. */
 export async function promptSecret(io: Io, question: string): Promise<string> {
@@ -27,9 +27,13 @@ export async function promptNewPassword(io: Io, user: string): Promise<string> {
   return first;
 }
 
-/** Returns whether the user typed y or yes, or undefined if there is no terminal. */
-export async function confirm(io: Io, question: string): Promise<boolean | undefined> {
-  const line = await promptLine(io, question);
+/**
+ * Asks whether to perform `action`, such as "Apply this change", and names the saved context that it would affect.
+ * Returns whether the user typed y or yes, or undefined if there is no terminal.
+ */
+export async function confirm({ io, savedContextName }: Context, action: string): Promise<boolean | undefined> {
+  const place = savedContextName === undefined ? '' : ` in context "${savedContextName}"`;
+  const line = await promptLine(io, `${action}${place}? [y/N] `);
   return line === undefined ? undefined : /^\s*y(?:es)?\s*$/i.test(line);
 }
 

@@ -7,6 +7,7 @@ import { parseDuration } from '../../../lib/flags/duration.ts';
 import { readTlsFiles } from '../../../lib/host/credential-files.ts';
 import type { Pem } from '../../../lib/host/pem.ts';
 import { readUserAndPassword } from '../../connection/credentials.ts';
+import { CONTEXT_FLAG_HELP, loadContextTls, selectContext } from '../../connection/select-context.ts';
 import { discoverEndpoints } from '../../connection/srv-discovery.ts';
 import type { Context } from '../../context/context.ts';
 import { expectText } from '../../input/raw-input.ts';
@@ -28,6 +29,7 @@ interface Flags {
   certFile?: string;
   keyFile?: string;
   caFile?: string;
+  context?: string;
   username?: string;
   timeout: string;
   totalTimeout: string;
@@ -40,6 +42,7 @@ export const FLAG_ENV_VARS: Readonly<Record<string, string>> = {
   peers: 'ETCDCTL_PEERS',
   endpoint: 'ETCDCTL_ENDPOINT',
   endpoints: 'ETCDCTL_ENDPOINTS',
+  context: 'ETCDCTL_CONTEXT',
   certFile: 'ETCDCTL_CERT_FILE',
   keyFile: 'ETCDCTL_KEY_FILE',
   caFile: 'ETCDCTL_CA_FILE',
@@ -59,6 +62,7 @@ export function addV2GlobalFlags(program: Command, context: Context): void {
     .addOption(new Option('-C, --peers <list>', 'alias for --endpoints').hideHelp())
     .addOption(new Option('--endpoint <list>', 'alias for --endpoints').hideHelp())
     .option('--endpoints <list>', `comma-separated member addresses (default: ${DEFAULT_ENDPOINTS})`)
+    .option('--context <name>', CONTEXT_FLAG_HELP)
     .option('--cert-file <file>', 'TLS client certificate file')
     .option('--key-file <file>', 'private key file for --cert-file')
     .option('--ca-file <file>', 'CA bundle used to verify the server certificate')
@@ -87,20 +91,32 @@ async function createStore(program: Command, context: Context): Promise<V2Client
   if (output !== 'simple' && output !== 'extended' && output !== 'json') {
     throw badArgumentsError(`unsupported output format ${JSON.stringify(output)}: use simple, extended or json`);
   }
+  const saved = selectContext(context.io.env, {
+    name: flags.context,
+    isFlag: program.getOptionValueSource('context') === 'cli',
+    hasEndpoints: Boolean(flags.discoverySrv || flags.peers || flags.endpoint || flags.endpoints),
+  });
+  context.savedContextName = saved?.name;
+  const { caFile: cacert, certFile: cert, keyFile: key } = flags;
+  // The v2 API accepts a token as its user's password.
+  const savedCredentials =
+    saved?.token && saved.user && !cert ? { user: saved.user, password: saved.token } : undefined;
   return new V2Client(context, {
-    endpoints: await resolveEndpoints(flags),
+    endpoints: saved === undefined ? await resolveEndpoints(flags) : [...saved.endpoints],
     sync: flags.sync,
     debug: flags.debug === true,
     output,
     timeoutMs: parseDurationFlag(flags.timeout),
     totalTimeoutMs: parseDurationFlag(flags.totalTimeout),
-    tls: loadTls(flags),
+    tls: saved === undefined ? loadTls(flags) : (loadContextTls(saved, { cacert, cert, key }) ?? {}),
     authorHeaders: buildAuthorshipHeaders(
       { author: flags.author ?? formatDefaultAuthor(), reason: flags.message?.trim() },
       badArgumentsError,
     ),
     credentials:
-      flags.username === undefined ? undefined : await readUserAndPassword(context.io, flags.username, 'Password: '),
+      flags.username === undefined
+        ? savedCredentials
+        : await readUserAndPassword(context.io, flags.username, 'Password: '),
   });
 }
 

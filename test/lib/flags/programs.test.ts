@@ -5,6 +5,7 @@ import { resolveStoreSettings } from '../../../client/flags/store-flags.ts';
 import { openBackends } from '../../../confd/cli/open-backends.ts';
 import { readSettings } from '../../../confd/cli/settings.ts';
 import { createGlobalOptions, readGlobals } from '../../../ctl/cli/globals.ts';
+import { Context } from '../../../ctl/context/context.ts';
 import { normalizeArgs } from '../../../ctl/input/arguments.ts';
 import { parseDurationFlag } from '../../../lib/cli/values.ts';
 import type { Environment } from '../../../lib/flags/environment.ts';
@@ -19,7 +20,8 @@ function readCtlSettings(args: readonly string[], env: Environment = {}) {
   for (const option of createGlobalOptions()) program.addOption(option);
   program.parse(normalizeArgs(program, args), { from: 'user' });
   const { stdin, stdout, stderr } = process;
-  return readGlobals(program, { stdin, stdout, stderr, env, signal: new AbortController().signal });
+  const context = new Context({ stdin, stdout, stderr, env, signal: new AbortController().signal });
+  return readGlobals(program, context, program, true);
 }
 
 const readRendererSettings = async (args: readonly string[], env: Environment = {}) =>
