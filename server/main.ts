@@ -77,7 +77,7 @@ const commands: Readonly<Record<string, Command>> = {
   },
   async tls(args) {
     const { runTls } = await import('./programs/tls/command.ts');
-    return printOutput(await runTls(args));
+    return printOutput(await runTls(args, process.env));
   },
   async join(args) {
     exitOnSignals();

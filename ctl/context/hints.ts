@@ -32,7 +32,10 @@ const HINTS_BY_MESSAGE: readonly (readonly [RegExp, string])[] = [
   [/requires a client certificate/, 'pass --cert and --key'],
   [/extended key usage/, 'pass a --cert that has the clientAuth extended key usage'],
   [/rejected the client certificate: it /, 'pass a currently valid certificate with --cert and --key'],
-  [/rejected the client certificate/, "pass a --cert signed by a CA in the server's --trusted-ca-file"],
+  [
+    /rejected the client certificate/,
+    "pass a --cert that is signed by a CA in the server's --trusted-ca-file and is not revoked",
+  ],
   [/certificate does not match the host/, 'set --endpoints to a hostname or address listed in the certificate'],
   [
     /not trusted: .*has expired/,

@@ -16,7 +16,8 @@ import { serviceFlags } from '../../server/programs/setup/services.ts';
 import { restoreFlags, SNAPSHOT_HELP, statusFlags } from '../../server/programs/snapshot/snapshot.ts';
 import { GATEWAY_HELP } from '../../server/programs/tcp-gateway/command.ts';
 import { gatewayFlags } from '../../server/programs/tcp-gateway/flags.ts';
-import { certificateFlags, TLS_HELP } from '../../server/programs/tls/command.ts';
+import { TLS_HELP } from '../../server/programs/tls/command.ts';
+import { certificateFlags, revokeFlags } from '../../server/programs/tls/flags.ts';
 import type { CommandDoc, CommandPage } from './command.ts';
 import { readFlagTable } from './flag-table.ts';
 import { readProse, readUsage } from './help-text.ts';
@@ -95,5 +96,11 @@ function readTls(): CommandDoc[] {
     renew: 'reissue the named certificates, or all of them',
     rotate: 'start or finish replacing the certificate authorities',
   }).map(([word, summary]) => readSubcommand(`tls ${word}`, summary, TLS_HELP, certificateFlags));
-  return [tls, ...subcommands.map((command) => ({ ...command, sharesFlagsWith: tls }))];
+  const revoke = readSubcommand(
+    'tls revoke',
+    'make the cluster reject the client certificates issued to each user so far',
+    TLS_HELP,
+    revokeFlags,
+  );
+  return [tls, ...subcommands.map((command) => ({ ...command, sharesFlagsWith: tls })), revoke];
 }

@@ -8,7 +8,7 @@ export const ROSTER_HELP = `usage: roster COMMAND [flags]
   exec          run a command with its configuration as environment variables
   confd         render configuration files from keys and keep them up to date
   dev           run a local demo with a cluster, an agent, and a renderer
-  tls           create and renew certificates for members and users
+  tls           create, renew and revoke certificates for members and users
   init          configure a member, agent, renderer, or backups on this host
   join          add this host to a running cluster, or replace a dead member
   config        show the effective roster serve settings and their sources

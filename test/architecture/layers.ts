@@ -272,7 +272,14 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   'server/programs/service-manager': [],
   // Shared by the commands that set up a host.
   'server/programs/setup': ['lib/host', 'server/storage', 'server/config', 'lib/flags', 'core'],
-  'server/programs/tls': ['server/programs/setup', 'server/transport/tls', 'lib/flags', 'core'],
+  'server/programs/tls': [
+    'server/programs/setup',
+    'server/transport/tls',
+    'client',
+    'lib/flags',
+    'lib/host/wait.ts',
+    'core',
+  ],
   'server/programs/init': [
     'confd/proxies',
     'lib/host/log.ts',

@@ -12,7 +12,7 @@ const LOGIN_HELP = `
 Asks for a password or token, unless the global flags provide a credential. A
 password is never saved: it is exchanged for a token that lasts 30 days or until
 the password changes. The context also holds the endpoints, a copy of --cacert,
-and the paths of --cert and --key. Without endpoints, renews an existing context.
+and the paths of --cert and --key. Without endpoints, renews a saved context.
 
 Contexts are saved in $XDG_CONFIG_HOME/roster/contexts.json (by default under
 ~/.config). Commands ignore them if endpoints are set by a flag or variable.

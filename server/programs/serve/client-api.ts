@@ -1,4 +1,5 @@
 /** A member's client-facing API: the HTTP apps built on its RPCs, and the listeners that serve both. */
+import type { Credentials } from '../../../core/auth/credentials.ts';
 import { ClientListeners } from '../../api/listeners/client-listeners.ts';
 import { HealthCounts } from '../../api/monitoring/health-counts.ts';
 import { createMetrics } from '../../api/monitoring/metrics.ts';
@@ -14,6 +15,7 @@ import type { Problem } from '../../member/problems/problem.ts';
 import { checkProductionSettings } from '../../member/start/production-settings.ts';
 import { listensLocally } from '../../member/start/start-warnings.ts';
 import type { Storage } from '../../member/start/storage.ts';
+import { RevokedNames } from '../../transport/tls/revoked-names.ts';
 import type { Tls } from '../../transport/tls/tls.ts';
 import { createClientApp, createMonitoringApp } from './http-apps.ts';
 import type { Rpcs } from './rpcs.ts';
@@ -36,6 +38,7 @@ export function createClientApi(deps: ClientApiDeps): ClientListeners {
   const { flags, tls, log, space, rpcs, peers, leaderChanges, measurements } = deps;
   const { context, methods, traffic } = rpcs;
   const { machine } = context;
+  if (tls !== undefined) enforceRevocations(tls, machine.auth.credentials);
   const listeners = new ClientListeners({ flags, tls, methods, log });
   const health = new HealthCounts();
   const metrics = createMetrics(context, {
@@ -95,4 +98,10 @@ export function createClientApi(deps: ClientApiDeps): ClientListeners {
   });
   listeners.serve({ client, monitoring: createMonitoringApp({ context, methods, metrics, health, onBug }) });
   return listeners;
+}
+
+function enforceRevocations(tls: Tls, credentials: Credentials): void {
+  const revoked = new RevokedNames((name) => credentials.findRevokedCertificate(name)?.issued_before);
+  tls.revokedNames = revoked;
+  credentials.onCertificatesChange = () => revoked.recheck();
 }

@@ -1,25 +1,20 @@
-/** `roster tls`: creates and renews certificates, offline. */
+/** `roster tls`: creates and renews certificates offline, and revokes them in a cluster. */
 import { UsageError } from '../../../core/util/usage-error.ts';
+import type { Environment } from '../../../lib/flags/environment.ts';
 import { describeFlags } from '../../../lib/flags/help.ts';
-import { type FlagTable, parseFlags, splitOperands } from '../../../lib/flags/table.ts';
-import { integer, literal } from '../../../lib/flags/values.ts';
+import { parseFlags, splitOperands } from '../../../lib/flags/table.ts';
 import { isHost, isWildcard } from '../setup/addresses.ts';
 import { type CertificateSubject, readCertificate } from '../setup/bundle.ts';
 import { setupError } from '../setup/files.ts';
+import { CA_VALIDITY_DAYS, certificateFlags, revokeFlags, revokeOnlyFlags } from './flags.ts';
 import { Pki } from './pki.ts';
-
-const CA_VALIDITY_DAYS = 3650;
-
-export const certificateFlags = {
-  dir: literal('tls', 'directory for the CAs and certificates'),
-  days: integer(365, 1, 36_500, `validity period in days; the default for a CA is ${CA_VALIDITY_DAYS}`),
-} as const satisfies FlagTable;
 
 export const TLS_HELP = `usage: roster tls ca [flags]
        roster tls member NAME=ADDRESS[,ADDRESS]... [flags]
        roster tls client USER... [flags]
        roster tls renew [NAME...] [flags]
        roster tls rotate start|finish [flags]
+       roster tls revoke USER... [flags]
 
 Creates certificates without contacting the cluster. The client port and the
 peer port have separate certificate authorities (CAs), so a user can never act
@@ -31,17 +26,25 @@ roster init or roster join. Services reload the files when you overwrite them.
 To replace the CAs, run rotate start, renew, and rotate finish. Copy every
 subdirectory to its host after each of the three steps.
 
+Only revoke contacts the cluster. The members then reject every certificate that
+has been issued to USER so far, and close its connections. Certificates issued
+afterward work. The connection can also be set with the ETCDCTL_* variables.
+
 ${describeFlags(certificateFlags)}
+
+Flags of revoke:
+${describeFlags(revokeOnlyFlags)}
 `;
 
 /** Returns the command's standard output. Rejects with a UsageError or RosterError. */
-export async function runTls(args: readonly string[]): Promise<string> {
+export async function runTls(args: readonly string[], environment: Environment = {}): Promise<string> {
   if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return TLS_HELP;
-  const { operands, flagArgs } = splitOperands(certificateFlags, args);
+  const { operands, flagArgs } = splitOperands({ ...certificateFlags, ...revokeFlags }, args);
+  const [command, ...words] = operands;
+  if (command === 'revoke') return runRevoke(words, flagArgs, environment);
   const { values, given } = parseFlags(certificateFlags, flagArgs, {});
   const { dir, days } = values;
   const caDays = given.has('days') ? days : CA_VALIDITY_DAYS;
-  const [command, ...words] = operands;
   if (dir === '') throw new UsageError('--dir cannot be empty');
   switch (command) {
     case 'ca': {
@@ -59,8 +62,21 @@ export async function runTls(args: readonly string[]): Promise<string> {
     case 'rotate':
       return rotateAuthorities(dir, words.join(' '), caDays);
     default:
-      throw new UsageError('roster tls requires a subcommand: ca, member, client, renew or rotate');
+      throw new UsageError('roster tls requires a subcommand: ca, member, client, renew, rotate or revoke');
   }
+}
+
+async function runRevoke(
+  words: readonly string[],
+  flagArgs: readonly string[],
+  environment: Environment,
+): Promise<string> {
+  if (words.length === 0) throw new UsageError('roster tls revoke requires at least one name');
+  const names = parseSubjects('client', words).map(({ name }) => name);
+  const { values } = parseFlags(revokeFlags, flagArgs, {});
+  if (values.dir === '') throw new UsageError('--dir cannot be empty');
+  const { revokeCertificates } = await import('./revoke.ts');
+  return revokeCertificates(names, values, environment);
 }
 
 function parseSubjects(kind: CertificateSubject['kind'], words: readonly string[]): CertificateSubject[] {

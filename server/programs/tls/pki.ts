@@ -13,6 +13,7 @@ import {
 } from '../setup/bundle.ts';
 import { setupError, writePrivateFile } from '../setup/files.ts';
 import { CertificateAuthority } from './authority.ts';
+import { computeValidFromSeconds, readValidFromSeconds, waitUntilIssuingAfter } from './issue-time.ts';
 
 export class Pki {
   readonly #directory: string;
@@ -34,6 +35,17 @@ export class Pki {
     const pki = new Pki(directory);
     for (const authority of pki.authorities) authority.check();
     return pki;
+  }
+
+  /** For commands that sign nothing, and therefore work while the CA keys are stored elsewhere. */
+  static openWithoutKeys(directory: string): Pki {
+    const pki = new Pki(directory);
+    if (!existsSync(pki.clientCaFile)) throw setupError(`${pki.clientCaFile} does not exist; set --dir`);
+    return pki;
+  }
+
+  get clientCaFile(): string {
+    return this.#openAuthority('').certFile;
   }
 
   get authorities(): CertificateAuthority[] {
@@ -63,6 +75,7 @@ export class Pki {
       const existing = this.find(name)?.kind ?? kind;
       if (existing !== kind) throw setupError(`${name} already has a ${existing} certificate; choose another name`);
     }
+    await this.#waitUntilNewer(holders);
     for (const holder of holders) {
       // Write the peer files first, so that a partially written member bundle never looks like a client bundle.
       for (const prefix of listTlsPrefixes(holder.kind).toReversed()) {
@@ -97,6 +110,14 @@ export class Pki {
     }
     for (const authority of this.authorities) await authority.finishRotation();
     await this.#updateTrustFiles();
+  }
+
+  /** `revoke --keep-current` tells a client certificate from its predecessor by its start of validity. */
+  async #waitUntilNewer(holders: readonly CertificateSubject[]): Promise<void> {
+    const now = computeValidFromSeconds();
+    const isRecent = ({ name }: CertificateSubject): boolean =>
+      this.find(name)?.kind === 'client' && readValidFromSeconds(readCertificate(this.resolveBundlePath(name))) === now;
+    if (holders.some(isRecent)) await waitUntilIssuingAfter(now);
   }
 
   async #updateTrustFiles(): Promise<void> {

@@ -7,7 +7,7 @@ import { toAddressBytes } from './ip-address.ts';
 
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 /** Certificates are backdated to tolerate clock skew. */
-const BACKDATE_MS = 3_600_000;
+export const BACKDATE_MS = 3_600_000;
 const DAY_MS = 86_400_000;
 
 /** A certificate and its private key, in PEM format. */

@@ -8,6 +8,7 @@ import { createServer, type Server, type TLSSocket } from 'node:tls';
 import { checkPeerAddress } from './address-check.ts';
 import { checkClientCertificate, readClientCertificate } from './certificate-check.ts';
 import type { ConnectionRejection } from './rejection-log.ts';
+import { REVOKED_REASON } from './revoked-names.ts';
 import type { Tls } from './tls.ts';
 
 export interface HandshakeLimits {
@@ -66,18 +67,31 @@ function checkClient(socket: TLSSocket, { tls, onSecure, onRejected }: TlsServer
   // Read now, because a destroyed socket has no address.
   const remote = getRemoteAddress(socket);
   const certificate = readClientCertificate(socket, tls);
+  // Only the description is kept for the life of the connection, because the certificate is much larger.
+  const reject = createRejecter(socket, { remote, ...describeCertificate(certificate) }, onRejected);
+  const rejectRevoked = reject.bind(undefined, REVOKED_REASON);
   const settle = (reason: string | undefined): void => {
     onDone();
-    if (reason === undefined) {
-      if (!socket.destroyed) onSecure(socket);
-      return;
-    }
-    onRejected({ remote, reason, ...describeCertificate(certificate) });
-    socket.destroy();
+    if (reason !== undefined) reject(reason);
+    else if (certificate !== undefined && tls.revokedNames?.admit(socket, certificate, rejectRevoked) === false)
+      rejectRevoked();
+    else if (!socket.destroyed) onSecure(socket);
   };
   const reason = checkClientCertificate(socket, certificate, tls);
   if (reason !== undefined || !tls.policy.checkAddress || certificate === undefined) settle(reason);
   else void checkPeerAddress(remote, certificate).then(settle);
+}
+
+function createRejecter(
+  socket: TLSSocket,
+  client: Omit<ConnectionRejection, 'reason'>,
+  onRejected: TlsServerOptions['onRejected'],
+): (reason: string) => void {
+  return (reason) => {
+    const { remote, ...names } = client;
+    onRejected({ remote, reason, ...names });
+    socket.destroy();
+  };
 }
 
 function describeCertificate(

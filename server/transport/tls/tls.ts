@@ -8,6 +8,7 @@ import { buildTrustOptions } from '../../../lib/host/trust-anchors.ts';
 import { checkServerCertificate } from './certificate-check.ts';
 import type { Credentials } from './credentials.ts';
 import { DEFAULT_POLICY, type TlsPolicy } from './policy.ts';
+import type { RevokedNames } from './revoked-names.ts';
 
 export class Tls {
   readonly policy: TlsPolicy;
@@ -15,6 +16,8 @@ export class Tls {
   readonly #listeners = new Set<() => void>();
   /** The reason the changed files could not be loaded, or undefined if the current files are in use. */
   reloadError: string | undefined;
+  /** The cluster's revocations. Set for a member's client listeners before they accept connections. */
+  revokedNames: RevokedNames | undefined;
 
   constructor(policy: Partial<TlsPolicy>, credentials: Credentials) {
     this.policy = { ...DEFAULT_POLICY, ...policy };

@@ -78,7 +78,7 @@ describe.skipIf(!hasOpenssl)('rosterctl over TLS', () => {
     expect(await runForError(`get a --cacert ${ca} ${writeCertFlags('foreign', foreign)}`)).toEqual({
       code: 1,
       error: 'Error: SERVER: the server rejected the client certificate (CN=foreign, issued by CN=others)',
-      hint: "hint: pass a --cert signed by a CA in the server's --trusted-ca-file",
+      hint: "hint: pass a --cert that is signed by a CA in the server's --trusted-ca-file and is not revoked",
     });
     expect(await runForError(`get a --cacert ${ca} ${writeCertFlags('old', old)}`)).toEqual({
       code: 1,

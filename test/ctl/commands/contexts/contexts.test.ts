@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, it, vi } from 'vitest';
 import { Client } from '../../../../client/etcd/client.ts';
 import { CredentialCalls } from '../../../../client/etcd/credentials.ts';
 import { selectApi } from '../../../../ctl/cli/api-version.ts';
@@ -34,7 +34,7 @@ beforeAll(async () => {
   const client = new Client({ endpoints: [member.endpoint], user: 'root', password: 'root-pw' });
   const create = () => new CredentialCalls(client).createToken({ name: 'ci', user: 'root', ttlSeconds: 0 });
   // A new cluster supports tokens once it has agreed on its version.
-  await expect.poll(async () => (apiToken = (await create()).secret)).toBeDefined();
+  apiToken = (await vi.waitFor(create, { timeout: 30_000 })).secret;
   client.close();
 });
 afterAll(() => member.stop());
