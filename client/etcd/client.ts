@@ -97,7 +97,11 @@ export class Client extends KeyCalls {
   /** Cached metadata for writes that have no reason. */
   readonly #defaultMetadata: RequestMetadata;
 
-  /** Creates a client that connects lazily on its first call. `fallback` is for Roster's own programs. */
+  /** Creates a client that connects lazily on its first call. */
+  constructor(options: ClientOptions);
+  /** @internal */
+  constructor(options: ClientOptions, fallback: MemberFallback | undefined);
+  /** @internal */
   constructor(options: ClientOptions, fallback?: MemberFallback) {
     super();
     this.#options = options;

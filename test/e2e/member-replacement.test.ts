@@ -70,12 +70,17 @@ it('hosts follow the cluster through the replacement of all members, and across 
   const startAgent = (...flags: string[]) =>
     start(
       ...'registrator --no-docker --hostname h --ip 127.0.0.1 --allow-loopback --user root:secret'.split(' '),
-      ...['--endpoints', first, '--files', path('services'), '--state-dir', path('agent'), ...flags],
+      `--endpoints=${first}`,
+      `--files=${path('services')}`,
+      `--state-dir=${path('agent')}`,
+      ...flags,
     );
   const startRenderer = () =>
     start(
       ...'confd --username root --password secret --no-hold-probes'.split(' '),
-      ...['--endpoints', all, '--template', `${path('list.tmpl')}:${path('list')}`, '--state-dir', path('renderer')],
+      `--endpoints=${all}`,
+      `--template=${path('list.tmpl')}:${path('list')}`,
+      `--state-dir=${path('renderer')}`,
     );
   const hosts = [startAgent(), startRenderer()];
   const script = `echo "$COLOR" > ${path('color')}; exec sleep 300`;

@@ -7,8 +7,12 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { Client, type ClientOptions } from '../../../client/etcd/client.ts';
 import { KnownMembers, type KnownMembersOptions } from '../../../client/transport/known-members.ts';
+import type { TlsOptions } from '../../../client/transport/tls.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
+import { readTlsFiles } from '../../../lib/host/credential-files.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
+import { startNode } from '../../../server/programs/embedded/embedded.ts';
+import { createPki } from '../../server/programs/setup/directory.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { startFaultProxy } from '../../support/fault-proxy.ts';
 import { requirePeers } from '../../support/peers.ts';
@@ -32,8 +36,8 @@ beforeAll(async () => {
 afterAll(() => member.stop());
 
 /** Resolves with the cluster ID. */
-async function enableAuth(endpoint: string): Promise<bigint> {
-  const client = new Client({ endpoints: [endpoint] });
+async function enableAuth(endpoint: string, tls?: TlsOptions): Promise<bigint> {
+  const client = new Client({ endpoints: [endpoint], ...(tls && { tls }) });
   try {
     await client.call(rpcs.userAdd, { name: ROOT.user, password: ROOT.password });
     await client.call(rpcs.userGrantRole, { user: 'root', role: 'root' });
@@ -174,4 +178,30 @@ it('restores saved members only for the same endpoints, and ignores a damaged fi
   expect(load('127.0.0.1:3')).toEqual([]);
   writeFileSync(join(stateDir, readdirSync(stateDir)[0]!), '{"urls":7}');
   expect(load('127.0.0.1:1', '127.0.0.1:2')).toEqual([]);
+});
+
+it('verifies both the certificate and the cluster of a member whose client certificates are optional', async () => {
+  const { path } = await createPki('127.0.0.1');
+  const port = await freePort();
+  const url = `https://127.0.0.1:${port}`;
+  const flags = {
+    'listen-client-urls': url,
+    'advertise-client-urls': url,
+    'cert-file': path('a/cert.pem'),
+    'key-file': path('a/key.pem'),
+    'trusted-ca-file': path('ca.pem'),
+    'client-cert-optional': true,
+    'bcrypt-cost': 4,
+  };
+  const node = await startNode({ port, flags });
+  onTestFinished(() => node.stop());
+  const ca = path('ca.pem');
+  const id = await enableAuth(url, readTlsFiles({ ca, cert: path('root/cert.pem'), key: path('root/key.pem') }));
+  const read = (options: Partial<ClientOptions>) => {
+    const { client, members } = open({ endpoints: [`https://${deadEndpoint}`], ...ROOT, ...options });
+    members.replace({ clusterId: id, urls: [url] });
+    return client.range({ key: 'a' });
+  };
+  await expect(read({ tls: readTlsFiles({ ca }) })).resolves.toMatchObject({ header: { cluster_id: id } });
+  await expect(read({ tls: { insecureSkipVerify: true }, dialTimeoutMs: 500 })).rejects.toThrow(`${url} (learned): `);
 });

@@ -2,13 +2,13 @@ import { once } from 'node:events';
 import { cpSync, readFileSync, rmSync } from 'node:fs';
 import { connect, type TLSSocket } from 'node:tls';
 import { expect, it, onTestFinished } from 'vitest';
-import { startNode } from '../../../../server/programs/embedded/embedded.ts';
+import { type Flags, startNode } from '../../../../server/programs/embedded/embedded.ts';
 import { rosterctl } from '../../../ctl/run-ctl.ts';
 import { freePort } from '../../../support/ports.ts';
 import { createPki } from '../setup/directory.ts';
 
 /** Starts a member that authenticates by certificate on a client, an HTTP-only and a metrics listener. */
-async function startSecureMember() {
+async function startSecureMember(extraFlags: Flags = {}) {
   const { tls, path } = await createPki('127.0.0.1');
   const ports = [await freePort(), await freePort(), await freePort()];
   const [url, httpUrl, metricsUrl] = ports.map((port) => `https://127.0.0.1:${port}`) as [string, string, string];
@@ -21,6 +21,7 @@ async function startSecureMember() {
     'key-file': path('a/key.pem'),
     'trusted-ca-file': path('ca.pem'),
     'client-cert-auth': true,
+    ...extraFlags,
   };
   const start = () => startNode({ dataDir: path('data'), port: ports[0]!, flags });
   let node = await start();
@@ -104,7 +105,7 @@ it('rejects all earlier certificates of a name, on every listener and after a re
 });
 
 it("revokes root's certificate only once it has been replaced", async () => {
-  const { tls, ctl, revoke, copy } = await startSecureMember();
+  const { tls, ctl, revoke, copy } = await startSecureMember({ 'client-cert-optional': true });
   await expect(revoke('root')).rejects.toThrow('run roster tls client root, then');
   copy('root', 'lost');
   await tls('client root');
