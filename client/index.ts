@@ -28,7 +28,7 @@ export type {
 export { CompareResult, CompareTarget, EventType, FilterType, SortOrder, SortTarget } from '../core/wire/messages.ts';
 export type { ConfigTree } from '../model/config/tree.ts';
 export type { Change, Changes, ChangesOptions } from './app/changes.ts';
-export { readPasswordFile, readTlsFiles } from './app/credential-files.ts';
+export { readPasswordFile, readTlsFiles, readTokenFile } from './app/credential-files.ts';
 export type { Entry } from './app/entry.ts';
 export type { EntryOptions, GetOptions, HistoryOptions, PastChange } from './app/history.ts';
 export type { Listing, ListOptions, Page } from './app/listing.ts';

@@ -1,6 +1,7 @@
 #!/usr/bin/env node
 /** Entry point for rosterctl. Calls run.ts and exits when the command finishes. */
 import type { Writable } from 'node:stream';
+import { takeEnvironment } from '../lib/flags/token-variable.ts';
 import { listStopSignals, onStopRequest, signalToExitCode } from '../lib/host/stop-requests.ts';
 import { run } from './cli/run.ts';
 import { CommandError, Exit } from './context/context.ts';
@@ -33,7 +34,7 @@ void main().then(async (code) => {
 async function main(): Promise<number> {
   const { stdin, stdout, stderr } = process;
   try {
-    const { args, env } = recoverRawInput(process.argv.slice(2), process.env);
+    const { args, env } = recoverRawInput(process.argv.slice(2), takeEnvironment());
     return await run(args, { stdin, stdout, stderr, env, signal: interruptController.signal });
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;

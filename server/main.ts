@@ -3,6 +3,7 @@ import { GrpcStatus, RosterError } from '../core/errors.ts';
 import { utf8ToText } from '../core/util/bytes.ts';
 import { findSimilarNames } from '../core/util/similar-names.ts';
 import { UsageError } from '../core/util/usage-error.ts';
+import { takeEnvironment } from '../lib/flags/token-variable.ts';
 import { requireSupportedPlatform } from '../lib/host/platform.ts';
 import { REPLACEMENT_CHARACTER, readArgumentBytes } from '../lib/host/raw-process.ts';
 /**
@@ -77,14 +78,14 @@ const commands: Readonly<Record<string, Command>> = {
   },
   async tls(args) {
     const { runTls } = await import('./programs/tls/command.ts');
-    return printOutput(await runTls(args, process.env));
+    return printOutput(await runTls(args, takeEnvironment()));
   },
   async join(args) {
     exitOnSignals();
     // Exiting with 0 would report an unfinished join as a success.
     onStdoutClosed = () => {};
     const { runJoin } = await import('./programs/join/command.ts');
-    await runJoin(args, process.env, (line) => void printOutput(`${line}\n`));
+    await runJoin(args, takeEnvironment(), (line) => void printOutput(`${line}\n`));
     return 0;
   },
   async config(args) {

@@ -27,3 +27,12 @@ export function readPasswordFile(path: string, options: files.ReloadOptions = {}
   checkOptions('readPasswordFile', options);
   return files.readPasswordFile(path, options);
 }
+
+/**
+ * Reads an API token immediately, and rereads it whenever the cluster rejects it. Pass the result as `token`. Throws if
+ * the file is initially unusable.
+ */
+export function readTokenFile(path: string, options: files.ReloadOptions = {}): () => string {
+  checkOptions('readTokenFile', options);
+  return files.readTokenFile(path, options);
+}

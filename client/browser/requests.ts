@@ -40,7 +40,7 @@ export class StoreError extends Error {
 export interface ConnectionOptions {
   /** The address of a member, such as `https://store.example:2379`. */
   readonly url: string;
-  /** A store-issued token or a JWT. */
+  /** An API token, a login token or a JWT. */
   readonly token?: string | undefined;
   /** The user to authenticate as, together with `password`. */
   readonly user?: string | undefined;

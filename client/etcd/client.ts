@@ -346,7 +346,7 @@ export class Client extends KeyCalls {
         // Connecting consumed most of the timeout. Failing over would cost an already busy cluster another handshake.
         if (isLate && error.status === GrpcStatus.DEADLINE_EXCEEDED) throw error;
         this.#endpoints.report(endpoint, error);
-        if (error.status !== GrpcStatus.UNAVAILABLE) throw error;
+        if (error.status !== GrpcStatus.UNAVAILABLE) throw this.#endpoints.login.toOutage(error) ?? error;
         const delayMs = backoff.next();
         const mayRetry = method.repeatable || wasUnhandled(error);
         if (!mayRetry || Date.now() + delayMs >= started + this.#dialTimeoutMs) throw error;

@@ -14,6 +14,7 @@ import {
   loadTls,
   selectAuthMethod,
   splitEndpoints,
+  TOKEN_FILE_HELP,
   withEtcdctlVariables,
 } from '../../lib/flags/connection.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
@@ -35,6 +36,7 @@ export function addStoreFlags(command: Command, { redis = true } = {}): Command 
       `comma-separated cluster endpoints${redis ? ', or redis://host:port' : ''} (default: ${DEFAULT_ENDPOINT})`,
       toFlagParser(parseEndpoints),
     )
+    .option('--token-file <file>', TOKEN_FILE_HELP)
     .option('--user <name:password>', 'authenticate as this user')
     .option('--password <password>', 'password, if not included in --user')
     .option('--password-file <file>', 'file that contains the password; reread at each login')
@@ -77,7 +79,7 @@ export interface StoreSettings extends Credentials {
 }
 
 /**
- * Merges the flags with the environment variables, and loads the certificates and password.
+ * Merges the flags with the environment variables, and loads the certificates and credentials.
  * @throws UsageError if a flag or environment variable is invalid
  */
 export function resolveStoreSettings(flags: StoreFlags, env: Environment, log: Logger): StoreSettings {
@@ -102,7 +104,9 @@ export function openStore(
   program: 'registrator' | 'exec' = 'registrator',
   fallback?: MemberFallback,
 ): Client {
-  return asUsageError(() => new Client({ ...settings, author: formatAgentAuthor(program) }, fallback));
+  return asUsageError(
+    () => new Client({ ...settings, waitsForToken: true, author: formatAgentAuthor(program) }, fallback),
+  );
 }
 
 /**

@@ -1,9 +1,10 @@
 /**
- * Client credentials: either a fixed token, or a username and password that are exchanged for a token initially and
+ * Client credentials: either a token, or a username and password that are exchanged for a token initially and
  * whenever the server stops accepting it.
  */
-import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
+import { GrpcStatus, hasCode, otherError, RosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
+import { isSecret, parseApiToken, SECRET_PREFIX } from '../../lib/host/token-secret.ts';
 import { Backoff, sleep, withTimeout } from '../../lib/host/wait.ts';
 import { canceledError, type Endpoint } from './endpoint.ts';
 
@@ -21,16 +22,20 @@ export interface Credentials {
   user?: string;
   /** If this is a function, it is called for each login. */
   password?: string | (() => string);
-  /** An externally issued token, such as a JWT. */
-  token?: string;
+  /** An API token or a JWT. If this is a function, it is called again whenever the token is rejected. */
+  token?: string | (() => string);
+  /** @internal Reports a rejected API token as an outage, so that a daemon keeps its data and retries. */
+  waitsForToken?: boolean;
 }
 
-export const resolvePassword = (password: Credentials['password']): string | undefined =>
-  typeof password === 'function' ? password() : password;
+export const resolveSecret = (secret: Credentials['password' | 'token']): string | undefined =>
+  typeof secret === 'function' ? secret() : secret;
 
 export class Login {
   readonly #user: string | undefined;
   readonly #password: Credentials['password'];
+  readonly #tokenSource: Credentials['token'];
+  readonly #waitsForToken: boolean;
   #token: string | undefined;
   #isAuthenticated: boolean;
   #hasSucceeded = false;
@@ -39,10 +44,13 @@ export class Login {
   readonly #backoff = new Backoff(OVERLOAD_BACKOFF_MS_MIN, OVERLOAD_BACKOFF_MS_MAX);
   #overload: { readonly error: RosterError; readonly untilMs: number } | undefined;
 
-  constructor({ user, password, token }: Credentials) {
+  constructor({ user, password, token, waitsForToken = false }: Credentials) {
     this.#user = user;
     this.#password = password;
-    this.#token = token;
+    this.#tokenSource = token;
+    this.#waitsForToken = waitsForToken;
+    const first = resolveSecret(token);
+    this.#token = first?.startsWith(SECRET_PREFIX) ? parseApiToken(first, 'the token') : first;
     this.#isAuthenticated = user === undefined;
   }
 
@@ -86,7 +94,7 @@ export class Login {
   async #attemptLogin(endpoint: Endpoint, deadline: number, signal?: AbortSignal): Promise<void> {
     const started = Date.now();
     try {
-      const request = { name: this.#user!, password: resolvePassword(this.#password) ?? '' };
+      const request = { name: this.#user!, password: resolveSecret(this.#password) ?? '' };
       this.#token = (await endpoint.unary(rpcs.authenticate, request, deadline, signal)).token;
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;
@@ -109,13 +117,23 @@ export class Login {
     return error.code === 'AuthFailed' && this.#hasSucceeded && typeof this.#password === 'function';
   }
 
+  /** Returns `error` with the status of an outage if the client waits for a valid token and `error` rejects its own. */
+  toOutage(error: RosterError): RosterError | undefined {
+    if (!this.#waitsForToken || !isTokenRejection(error) || !isSecret(this.#token ?? '')) return undefined;
+    return new RosterError(error.code, GrpcStatus.UNAVAILABLE, error.message, { cause: error });
+  }
+
   /**
-   * Returns whether a request that used the token `sent` and failed with `error` may succeed after a new login. If so,
-   * discards the token, unless another request has already discarded or replaced it.
+   * Returns whether a request that used the token `sent` and failed with `error` may succeed with a new token. If so,
+   * discards or rereads the token, unless another request has already discarded or replaced it.
    */
   invalidateRejectedToken(error: unknown, sent: string | undefined): boolean {
-    if (this.#user === undefined || !(error instanceof RosterError) || !LOGIN_REQUIRED_CODES.has(error.code))
-      return false;
+    if (this.#user === undefined) {
+      if (!isTokenRejection(error)) return false;
+      if (sent === this.#token && typeof this.#tokenSource === 'function') this.#token = this.#tokenSource();
+      return sent !== this.#token;
+    }
+    if (!(error instanceof RosterError) || !LOGIN_REQUIRED_CODES.has(error.code)) return false;
     if (sent === this.#token) {
       this.#token = undefined;
       this.#isAuthenticated = false;
@@ -123,6 +141,10 @@ export class Login {
     return true;
   }
 }
+
+/** `InvalidAuthToken` is the answer to an expired JWT, and to an API token on a member that predates tokens. */
+const isTokenRejection = (error: unknown): boolean =>
+  hasCode(error, 'TokenUnknown', 'TokenExpired', 'TokenRevoked', 'InvalidAuthToken');
 
 /** `UserEmpty` means that a request had no token, for example because auth was off at the last login. */
 const LOGIN_REQUIRED_CODES: ReadonlySet<string | undefined> = new Set([

@@ -59,11 +59,14 @@ export class PersistentStream<Req extends object, Res extends object> {
     this.#stream?.cancel();
   }
 
-  /** Reopens the stream if `error`, received in a response, requires a new login. Returns true in that case. */
+  /** Reopens the stream if `error`, received in a response, requires a new token. Returns true in that case. */
   renewLogin(error: RosterError): boolean {
-    const renewable = this.#endpoints.login.invalidateRejectedToken(error, this.#token);
-    if (renewable) this.restart(otherError(GrpcStatus.UNAVAILABLE, error.message, { cause: error }));
-    return renewable;
+    const { login } = this.#endpoints;
+    const reason = login.invalidateRejectedToken(error, this.#token)
+      ? otherError(GrpcStatus.UNAVAILABLE, error.message, { cause: error })
+      : login.toOutage(error);
+    if (reason !== undefined) this.restart(reason);
+    return reason !== undefined;
   }
 
   /** Sends on the current stream. Returns false if there is none; `opened` is called once there is. */
@@ -114,6 +117,11 @@ export class PersistentStream<Req extends object, Res extends object> {
       // If the token expired in the meantime, the next attempt gets a new one.
       if (this.#endpoints.login.invalidateRejectedToken(error, token)) {
         return otherError(GrpcStatus.UNAVAILABLE, `${endpoint.name}: ${error.message}`, { cause: error });
+      }
+      const outage = this.#endpoints.login.toOutage(this.#restartReason ?? error);
+      if (outage !== undefined) {
+        this.#owner.unreachable?.(outage);
+        return outage;
       }
       this.#endpoints.markFailed(endpoint);
       return this.#restartReason ?? error;

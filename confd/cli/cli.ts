@@ -6,6 +6,7 @@ import { resolveSrv } from 'node:dns/promises';
 import { Client } from '../../client/etcd/client.ts';
 import type { EtcdClient } from '../../client/kv/api.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
+import { omitToken, takeEnvironment } from '../../lib/flags/token-variable.ts';
 import { type Logger, silentLogger, toErrorMessage } from '../../lib/host/log.ts';
 import type { RendererHooks } from '../events.ts';
 import { BackendError } from '../keys/backends/backend.ts';
@@ -63,10 +64,11 @@ interface Session {
  * Runs the command and returns the exit code: 0 for success, 1 for a failure, 2 for invalid settings, 3 if required
  * keys did not appear in time. When `signal` fires, a running reload completes first.
  */
-export async function runConfd(argv: readonly string[], signal: AbortSignal, io: ConfdIo = {}): Promise<number> {
+export async function runConfd(argv: readonly string[], signal: AbortSignal, given: ConfdIo = {}): Promise<number> {
+  const environment = given.environment ?? takeEnvironment();
+  const io = { ...given, environment };
   const print = io.print ?? ((text: string) => void process.stdout.write(text));
   const printError = io.complain ?? ((text: string) => void process.stderr.write(text));
-  const environment = io.environment ?? process.env;
   const children = new SupervisedChildren();
   let proxy: StandaloneProxy | undefined;
   try {
@@ -83,7 +85,7 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, io:
     proxy = settings.proxy && (await StandaloneProxy.create(settings.proxy));
     if (settings.checkConfig) {
       const confDir = proxy?.confDir ?? settings.confDir;
-      return (await checkConfiguration({ ...settings, confDir }, environment, print)) ? 0 : EXIT_FAILED;
+      return (await checkConfiguration({ ...settings, confDir }, omitToken(environment), print)) ? 0 : EXIT_FAILED;
     }
     // In daemon mode, wait indefinitely for DNS.
     const limitMs = settings.onetime ? settings.timeoutMs : Number.POSITIVE_INFINITY;
@@ -111,7 +113,7 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, io:
 async function openSession(settings: Settings, limitMs: number, signal: AbortSignal, io: ConfdIo): Promise<Session> {
   const log = openLog(settings, io);
   const deps = {
-    environment: io.environment ?? process.env,
+    environment: omitToken(io.environment ?? process.env),
     client: io.client,
     resolveSrv: io.resolveSrv ?? resolveSrv,
   };
@@ -305,7 +307,7 @@ function createRenderer(
     log,
     print: io.print ?? ((text) => void process.stdout.write(text)),
     hooks: monitor?.createHooks(io.hooks) ?? io.hooks ?? {},
-    ...(settings.backends.includes('env') ? { environment: io.environment ?? process.env } : {}),
+    ...(settings.backends.includes('env') ? { environment: omitToken(io.environment ?? process.env) } : {}),
     ...(show === undefined ? {} : { onOutput: show }),
     ...(publisher === undefined ? {} : { publisher }),
     ...(io.onReady === undefined ? {} : { onReady: io.onReady }),

@@ -10,11 +10,11 @@ import { formatAgentAuthor } from '../../client/etcd/author-name.ts';
 import { Client } from '../../client/etcd/client.ts';
 import type { EtcdClient } from '../../client/kv/api.ts';
 import { KnownMembers } from '../../client/transport/known-members.ts';
-import { type Credentials, resolvePassword } from '../../client/transport/login.ts';
+import { type Credentials, resolveSecret } from '../../client/transport/login.ts';
 import type { TlsOptions } from '../../client/transport/tls.ts';
 import { RosterError } from '../../core/errors.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { loadTls } from '../../lib/flags/connection.ts';
+import { loadCredentials, loadTls, selectAuthMethod } from '../../lib/flags/connection.ts';
 import { readPasswordFile } from '../../lib/host/credential-files.ts';
 import { type Logger, silentLogger, toErrorMessage } from '../../lib/host/log.ts';
 import { buildTlsOptions } from '../../lib/host/pem.ts';
@@ -56,6 +56,7 @@ interface Secrets {
   /** Undefined if nodes without a scheme use plaintext. */
   readonly tls?: TlsOptions | undefined;
   readonly password?: Credentials['password'];
+  readonly token?: Credentials['token'];
 }
 
 function readSecrets(settings: Settings, log: Logger): Secrets {
@@ -64,7 +65,7 @@ function readSecrets(settings: Settings, log: Logger): Secrets {
     throw new UsageError('--password-file cannot be combined with another password setting');
   }
   const onProblem = (message: string): void => log.warn({}, message);
-  const { endpoints, scheme } = settings;
+  const { endpoints, scheme, tokenFile, apiToken, authToken } = settings;
   // Version 0.2.0 accepts an incomplete key pair and connects over TLS without a client certificate.
   const isUnpaired = !cert !== !key;
   if (isUnpaired)
@@ -80,6 +81,7 @@ function readSecrets(settings: Settings, log: Logger): Secrets {
         { forceTls, labels: TLS_LABELS, onProblem },
       ),
       password: passwordFile === undefined ? password : readPasswordFile(passwordFile, { onProblem }),
+      token: loadCredentials(selectAuthMethod({ tokenFile, apiToken, authJwtToken: authToken }), { onProblem }).token,
     };
   } catch (error) {
     throw new UsageError(toErrorMessage(error));
@@ -103,8 +105,13 @@ function withScheme(node: string, scheme: Settings['scheme']): string {
   return scheme === undefined || node.includes('://') ? node : `${scheme}://${node}`;
 }
 
-function connectStore(settings: Settings, nodes: readonly string[], { tls, password }: Secrets, log: Logger): Client {
-  const { username, passwordFile, authToken, scheme, stateDir, learnMembers, onetime, noop } = settings;
+function connectStore(
+  settings: Settings,
+  nodes: readonly string[],
+  { tls, password, token }: Secrets,
+  log: Logger,
+): Client {
+  const { username, passwordFile, scheme, stateDir, learnMembers, onetime, noop } = settings;
   if (passwordFile !== undefined && username === undefined) throw new UsageError('--password-file requires --username');
   try {
     const endpoints = nodes.map((node) => withScheme(node, scheme));
@@ -114,11 +121,12 @@ function connectStore(settings: Settings, nodes: readonly string[], { tls, passw
       author: formatAgentAuthor('confd'),
       ...(tls && { tls }),
       ...(username === undefined ? {} : { user: username, password: password ?? '' }),
-      ...(authToken === undefined ? {} : { token: authToken }),
+      ...(token === undefined ? {} : { token, waitsForToken: !onetime }),
     };
     return new Client(options, members && { members, polls: !onetime && !noop });
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
+    if (error.message.startsWith('the token')) throw new UsageError(`--auth-token: ${error.message}`);
     const flag = /endpoint/.test(error.message) ? '--node' : '--client-ca-keys, --client-cert, --client-key';
     throw new UsageError(`${flag}: ${error.message}`);
   }
@@ -185,7 +193,7 @@ async function openRedis(
   );
   const { Redis } = await import('ioredis');
   const connect = (node: RedisOptions) => {
-    const secret = node.password ?? (ownsCredentials ? resolvePassword(password) : undefined);
+    const secret = node.password ?? (ownsCredentials ? resolveSecret(password) : undefined);
     return new Redis({
       ...node,
       ...(secret !== undefined && { password: secret }),

@@ -1,6 +1,7 @@
 /** All `roster confd` settings, including those inherited from confd: names, types and `--help` text. */
 import { LOG_FORMATS, LOG_LEVELS } from '../../core/util/log-options.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
+import { TOKEN_FILE_HELP } from '../../lib/flags/connection.ts';
 import { parseDuration } from '../../lib/flags/duration.ts';
 import { wrapWords } from '../../lib/flags/help.ts';
 import type { Flag, FlagTable } from '../../lib/flags/table.ts';
@@ -194,6 +195,7 @@ const KEY_SOURCE_SETTINGS = {
 };
 
 const CREDENTIAL_SETTINGS = {
+  'token-file': { ...string('FILE', TOKEN_FILE_HELP), key: 'token_file' },
   username: string('NAME', 'username for authentication'),
   password: string('PASSWORD', 'password; set CONFD_PASSWORD instead to hide it from the process list'),
   'password-file': { ...string('FILE', 'file that contains the password; reread at each login'), key: 'password_file' },

@@ -65,6 +65,8 @@ export interface Settings {
   password: string | undefined;
   passwordFile: string | undefined;
   authToken: string | undefined;
+  tokenFile?: string | undefined;
+  apiToken?: string | undefined;
   clientCert: string | undefined;
   clientKey: string | undefined;
   clientCa: string | undefined;
@@ -142,7 +144,7 @@ async function readFlags(argv: readonly string[], environment: Environment): Pro
 }
 
 type TlsSettings = Pick<Settings, 'clientCa' | 'clientCert' | 'clientKey' | 'clientInsecure' | 'forceTls'>;
-type LoginSettings = Pick<Settings, 'username' | 'password' | 'passwordFile' | 'authToken'>;
+type LoginSettings = Pick<Settings, 'username' | 'password' | 'passwordFile' | 'authToken' | 'tokenFile' | 'apiToken'>;
 
 /**
  * A certificate and its key must come from the same source: the renderer's settings or, failing that, etcdctl's
@@ -167,11 +169,14 @@ function readTls({ values, given }: Flags, etcdctl: Environment): TlsSettings {
   };
 }
 
+const NO_LOGIN = { username: undefined, password: undefined, passwordFile: undefined, authToken: undefined };
+
 /**
- * etcdctl's environment variables apply only if the renderer has no credentials of its own. --password-file works with
+ * ROSTER_TOKEN and etcdctl's environment variables apply only if the renderer has no credentials of its own. --password-file works with
  * either source.
  */
 function readLogin({ values, given }: Flags, etcdctl: Environment): LoginSettings {
+  if (values['token-file'] !== '') return { ...NO_LOGIN, tokenFile: values['token-file'] };
   const own: LoginSettings = {
     username: values.username || undefined,
     password: values.password || undefined,
@@ -181,13 +186,17 @@ function readLogin({ values, given }: Flags, etcdctl: Environment): LoginSetting
   if (['username', 'password', 'auth-token'].some((name) => given.has(name))) return own;
   const overrides = given.has('password-file') && { passwordFile: values['password-file'], authJwtToken: '' };
   const settings = withEtcdctlVariables({ insecureSkipTlsVerify: false, ...overrides }, etcdctl);
-  if (!settings.user && !settings.authJwtToken) return own;
+  if (!settings.user && !settings.authJwtToken && !settings.tokenFile && !settings.apiToken) return own;
   const login = selectAuthMethod(settings);
   switch (login.kind) {
     case 'anonymous':
       return own;
     case 'token':
       return { ...own, authToken: login.token };
+    case 'token-file':
+      return { ...own, tokenFile: login.tokenFile };
+    case 'api-token':
+      return { ...own, apiToken: login.apiToken };
     case 'password':
       return { ...own, username: login.user, password: login.password };
     case 'password-file':

@@ -19,7 +19,7 @@ const VALUE_FLAGS = new Set(
   (
     '--endpoints --context -w --write-out --dial-timeout --command-timeout --keepalive-time --keepalive-timeout ' +
     '--max-request-bytes --max-recv-bytes --cert --key --cacert --user --password --password-file ' +
-    '--auth-jwt-token -d --discovery-srv --discovery-srv-name -m --message --author -o --output -D --peers -C ' +
+    '--token-file --auth-jwt-token -d --discovery-srv --discovery-srv-name -m --message --author -o --output -D --peers -C ' +
     '--endpoint --cert-file --key-file --ca-file --username -u --timeout --total-timeout'
   ).split(' '),
 );

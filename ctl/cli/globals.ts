@@ -5,7 +5,7 @@
 import { type Command, Option } from 'commander';
 import type { Credentials } from '../../client/transport/login.ts';
 import { parseBooleanVariable } from '../../lib/flags/boolean.ts';
-import { DEFAULT_ENDPOINT, splitEndpoints } from '../../lib/flags/connection.ts';
+import { DEFAULT_ENDPOINT, resolveTokenSettings, splitEndpoints, TOKEN_FILE_HELP } from '../../lib/flags/connection.ts';
 import { parseDuration } from '../../lib/flags/duration.ts';
 import { toEnvVarName } from '../../lib/flags/environment.ts';
 import { toErrorMessage } from '../../lib/host/log.ts';
@@ -38,6 +38,7 @@ interface Flags {
   password: string;
   passwordFile: string;
   authJwtToken: string;
+  tokenFile: string;
   discoverySrv: string;
   discoverySrvName: string;
   author: string;
@@ -70,6 +71,7 @@ export function createGlobalOptions(): Option[] {
     stringOption('--cert <file>', 'TLS client certificate file'),
     stringOption('--key <file>', 'private key file for --cert'),
     stringOption('--cacert <file>', 'CA bundle used to verify the server certificate'),
+    stringOption('--token-file <file>', TOKEN_FILE_HELP),
     stringOption('--user <name:password>', 'username; prompts if the password is omitted'),
     stringOption('--password <password>', 'password, if not included in --user'),
     stringOption('--password-file <file>', 'password file, reread on each authentication'),
@@ -104,6 +106,7 @@ export async function readGlobals(
   // The server prefers a token to a certificate, so the saved token would hide the user of an explicit --cert.
   const savedCredentials = saved?.token === undefined || cert ? {} : { token: saved.token };
   const orSaved = (given: Credentials): Credentials => (Object.keys(given).length > 0 ? given : savedCredentials);
+  const tokenSettings = resolveTokenSettings(program.opts(), io.env);
   return {
     endpoints,
     dialTimeoutMs: parseDurationFlag('dial-timeout', flags.dialTimeout),
@@ -116,7 +119,7 @@ export async function readGlobals(
     contextRequest,
     author: flags.author || undefined,
     message: flags.message.trim(),
-    credentials: orSaved(await readCredentials(io, flags, 'Password: ')),
+    credentials: orSaved(await readCredentials(io, { ...flags, ...tokenSettings }, 'Password: ')),
     connection: {
       keepaliveTimeMs: parseDurationFlag('keepalive-time', flags.keepaliveTime),
       keepaliveTimeoutMs: parseDurationFlag('keepalive-timeout', flags.keepaliveTimeout),

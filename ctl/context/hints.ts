@@ -10,6 +10,11 @@ const HINTS: Partial<Record<ErrorCode, string>> = {
   Corrupt: 'run rosterctl doctor to find the inconsistent member, then replace that member',
   UserEmpty: 'authentication is enabled; pass --user NAME[:PASSWORD] or set ETCDCTL_USER',
   AuthFailed: 'check the username and password',
+  TokenUnknown: 'check --endpoints; a restore from an older snapshot also removes newer tokens',
+  TokenExpired: 'create a new token with rosterctl token create',
+  TokenRevoked: 'create a new token with rosterctl token create',
+  TokensUnsupported:
+    'run rosterctl endpoint status --cluster to see the versions; with etcd, use a password or certificate',
   PermissionDenied: 'run rosterctl user get NAME --detail to list the permissions of a user',
   NoLeader: 'the cluster may have lost quorum; run rosterctl doctor to see which members are running',
   LeaderChanged: 'a new leader was elected during the request; try again',

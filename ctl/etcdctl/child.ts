@@ -1,5 +1,6 @@
 /** Runs the user-supplied commands for watch, exec-watch and lock, with additional environment variables. */
 import { type ChildProcess, spawn } from 'node:child_process';
+import { omitToken } from '../../lib/flags/token-variable.ts';
 import { textToBytes } from '../../lib/text/byte-text.ts';
 import type { Context } from '../context/context.ts';
 import { humanizeBytes } from '../output/text.ts';
@@ -53,7 +54,7 @@ function spawnChild(
   variables: Variables,
   input?: Uint8Array,
 ): ChildProcess {
-  const env = { ...io.env, ...variables };
+  const env = { ...omitToken(io.env), ...variables };
   const binaryVariables = Object.entries(env).filter(([, value]) => value !== undefined && !isText(value));
   const [file, ...args] =
     binaryVariables.length > 0 || !command.every(isText)

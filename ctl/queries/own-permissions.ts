@@ -4,6 +4,7 @@
 import { X509Certificate } from 'node:crypto';
 import { ignoreDenial } from '../../client/kv/denial.ts';
 import { readJwtUser } from '../../client/transport/jwt.ts';
+import { resolveSecret } from '../../client/transport/login.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { type ByteString, prefixEnd } from '../../core/util/bytes.ts';
 import { PermissionType } from '../../core/wire/messages.ts';
@@ -37,7 +38,7 @@ async function readGrantedPrefixes({ client, call, globals }: Context): Promise<
 /** No RPC returns the caller's username, and simple tokens do not contain it. */
 function findUserName({ credentials: { user, token }, tls }: Globals): string | undefined {
   if (user !== undefined) return user;
-  if (token !== undefined) return readJwtUser(token);
+  if (token !== undefined) return readJwtUser(resolveSecret(token)!);
   if (tls?.cert === undefined) return undefined;
   const name: unknown = new X509Certificate(tls.cert).toLegacyObject().subject?.CN;
   return typeof name === 'string' ? name : undefined;

@@ -24,6 +24,7 @@ const API_FLAG: FlagDoc = {
 };
 
 const VARIABLES = {
+  ROSTER_TOKEN: 'API token, unless a flag sets a credential; hidden from the commands that `rosterctl` runs',
   ETCDCTL_WATCH_KEY: 'key for `rosterctl watch`, instead of the argument',
   ETCDCTL_WATCH_RANGE_END: 'end of the range for `rosterctl watch`; requires ETCDCTL_WATCH_KEY',
 };

@@ -20,6 +20,7 @@ import {
   reportUsageError,
 } from '../../lib/cli/context.ts';
 import { createIntegerRangeParser } from '../../lib/cli/values.ts';
+import { takeEnvironment } from '../../lib/flags/token-variable.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
 import { watchLocalHealth } from '../health.ts';
 import { Supervisor } from '../supervisor.ts';
@@ -81,7 +82,7 @@ async function run(self: Command, context: CliContext): Promise<number> {
   const checks = parseCheckFlags(flags, self);
   if (flags.port === undefined && (flags.checkGrpc || flags.checkHttp?.startsWith('/')))
     throw new UsageError('--check-grpc, and --check-http with a path, require --port');
-  const { env = process.env, signals = process, stdio, descriptors, onReady: onConfigured } = context;
+  const { env = takeEnvironment(), signals = process, stdio, descriptors, onReady: onConfigured } = context;
   const log = createCliLogger(context, flags);
   const settings = resolveStoreSettings(flags, env, log);
   const client = openStore(settings, 'exec', createMemberFallback(settings, flags, log));

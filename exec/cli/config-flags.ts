@@ -75,7 +75,7 @@ export function addConfigFlags(command: Command, defaults: { instance: string; g
     .option('--keep-case', 'do not convert variable names to uppercase')
     .option('--allow-empty', 'accept a configuration without keys')
     .option('--allow-encrypted', 'pass encrypted values to a command that decrypts them itself')
-    .option('--keep-credentials', 'let the command inherit the ETCDCTL_* credentials')
+    .option('--keep-credentials', 'let the command inherit the ETCDCTL_* credentials, but never ROSTER_TOKEN')
     .optionsGroup(ROLLOUT_HELP_GROUP)
     .option(
       '--max-parallel <count>',

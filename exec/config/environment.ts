@@ -1,6 +1,7 @@
 /** Builds a wrapped command's environment from its configuration. Error messages never include values. */
 
 import type { Environment } from '../../lib/flags/environment.ts';
+import { omitToken } from '../../lib/flags/token-variable.ts';
 import { containsCiphertext } from '../../model/config/encrypted-value.ts';
 import { EnvironmentError, toEnvironment } from '../../model/config/environment.ts';
 import type { ConfigLayer } from '../../model/config/layers.ts';
@@ -18,7 +19,7 @@ const PROTECTED_VARIABLES = [
   /^(?:NODE_(?:OPTIONS|PATH)|PYTHON(?:PATH|HOME|STARTUP|USERBASE|WARNINGS)|(?:PERL5?|RUBY)(?:LIB|OPT))$/,
   /^(?:CLASSPATH|JAVA_TOOL_OPTIONS|(?:JDK)?_JAVA_OPTIONS|DOTNET_STARTUP_HOOKS|PHPRC|PHP_INI_SCAN_DIR)$/,
 ];
-const CREDENTIAL_VARIABLE = /^ETCDCTL_(?:USER|USERNAME|PASSWORD|PASSWORD_FILE|AUTH_JWT_TOKEN|CERT|KEY)$/;
+const CREDENTIAL_VARIABLE = /^ETCDCTL_(?:USER|USERNAME|PASSWORD|PASSWORD_FILE|AUTH_JWT_TOKEN|TOKEN_FILE|CERT|KEY)$/;
 
 export interface EnvironmentRules {
   readonly envPrefix?: string;
@@ -36,7 +37,7 @@ export function buildEnvironment(
   rules: EnvironmentRules,
   layers: readonly ConfigLayer[] = [],
 ): Environment {
-  const variables = Object.entries(inherited).filter(
+  const variables = Object.entries(omitToken(inherited)).filter(
     ([name]) => rules.keepCredentials || !CREDENTIAL_VARIABLE.test(name),
   );
   let totalBytes = 0;

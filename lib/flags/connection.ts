@@ -1,9 +1,17 @@
 /** Cluster connection settings, using etcdctl's flag names and environment variables. */
 import { UsageError } from '../../core/util/usage-error.ts';
-import { type ReloadOptions, readPasswordFile, readTlsFiles, type TlsFileOptions } from '../host/credential-files.ts';
+import {
+  type ReloadOptions,
+  readPasswordFile,
+  readTlsFiles,
+  readTokenFile,
+  type TlsFileOptions,
+} from '../host/credential-files.ts';
 import type { Pem } from '../host/pem.ts';
+import { parseApiToken } from '../host/token-secret.ts';
 import { parseBooleanVariable } from './boolean.ts';
 import type { Environment } from './environment.ts';
+import { TOKEN_VARIABLE } from './token-variable.ts';
 
 export const DEFAULT_ENDPOINT = '127.0.0.1:2379';
 
@@ -21,6 +29,9 @@ export interface AuthSettings {
   readonly password?: string | undefined;
   readonly passwordFile?: string | undefined;
   readonly authJwtToken?: string | undefined;
+  readonly tokenFile?: string | undefined;
+  /** The value of ROSTER_TOKEN. There is no flag for it, because arguments appear in the process list. */
+  readonly apiToken?: string | undefined;
 }
 
 export interface ConnectionSettings extends TlsSettings, AuthSettings {
@@ -35,7 +46,7 @@ export function splitEndpoints(text: string): string[] {
 }
 
 /**
- * Fills in undefined settings from the ETCDCTL_* environment variables. Empty variables are ignored.
+ * Fills in undefined settings from ROSTER_TOKEN and the ETCDCTL_* environment variables. Empty variables are ignored.
  * @throws UsageError
  */
 export function withEtcdctlVariables(settings: ConnectionSettings, environment: Environment): ConnectionSettings {
@@ -48,6 +59,7 @@ export function withEtcdctlVariables(settings: ConnectionSettings, environment: 
     password: settings.password ?? read('PASSWORD'),
     passwordFile: settings.passwordFile ?? read('PASSWORD_FILE'),
     authJwtToken: settings.authJwtToken ?? read('AUTH_JWT_TOKEN'),
+    ...resolveTokenSettings(settings, environment),
     cacert: settings.cacert ?? read('CACERT'),
     cert: settings.cert ?? read('CERT'),
     key: settings.key ?? read('KEY'),
@@ -56,9 +68,23 @@ export function withEtcdctlVariables(settings: ConnectionSettings, environment: 
   };
 }
 
+export const TOKEN_FILE_HELP = `file that contains an API token; reread if the token is rejected (or set ${TOKEN_VARIABLE})`;
+
+/** A token in the environment applies only if `flags` has no credential, so that `--user` can override it. */
+export function resolveTokenSettings(
+  flags: AuthSettings,
+  environment: Environment,
+): Pick<AuthSettings, 'tokenFile' | 'apiToken'> {
+  const { tokenFile, user, passwordFile, authJwtToken } = flags;
+  if (tokenFile || user || passwordFile || authJwtToken) return { tokenFile };
+  return { tokenFile: environment.ETCDCTL_TOKEN_FILE || undefined, apiToken: environment[TOKEN_VARIABLE] || undefined };
+}
+
 export type AuthMethod =
   | { readonly kind: 'anonymous' }
   | { readonly kind: 'token'; readonly token: string }
+  | { readonly kind: 'token-file'; readonly tokenFile: string }
+  | { readonly kind: 'api-token'; readonly apiToken: string }
   | { readonly kind: 'password'; readonly user: string; readonly password: string }
   | { readonly kind: 'password-file'; readonly user: string; readonly passwordFile: string }
   | { readonly kind: 'password-missing'; readonly user: string };
@@ -67,7 +93,10 @@ export type AuthMethod =
  * A token takes precedence over a user.
  * @throws UsageError if the settings contradict each other
  */
-export function selectAuthMethod({ user, password, passwordFile, authJwtToken }: AuthSettings): AuthMethod {
+export function selectAuthMethod(settings: AuthSettings): AuthMethod {
+  const { user, password, passwordFile, authJwtToken, tokenFile, apiToken } = settings;
+  if (apiToken) return { kind: 'api-token', apiToken };
+  if (tokenFile) return { kind: 'token-file', tokenFile };
   if (authJwtToken) return { kind: 'token', token: authJwtToken };
   if (passwordFile) {
     if (user && !user.includes(':') && !password) return { kind: 'password-file', user, passwordFile };
@@ -84,16 +113,20 @@ export function splitUser(text: string): { user: string; password: string } | un
   return colon < 0 ? undefined : { user: text.slice(0, colon), password: text.slice(colon + 1) };
 }
 
-/** Throws a UsageError if the password is missing, and a RosterError if its file is unusable. */
+/** Throws a UsageError if the password is missing, and a RosterError if a file or token is unusable. */
 export function loadCredentials(
   login: AuthMethod,
   options?: ReloadOptions,
-): { user?: string; password?: string | (() => string); token?: string } {
+): { user?: string; password?: string | (() => string); token?: string | (() => string) } {
   switch (login.kind) {
     case 'anonymous':
       return {};
     case 'token':
       return { token: login.token };
+    case 'token-file':
+      return { token: readTokenFile(login.tokenFile, options) };
+    case 'api-token':
+      return { token: parseApiToken(login.apiToken, TOKEN_VARIABLE) };
     case 'password':
       return { user: login.user, password: login.password };
     case 'password-file':

@@ -1,5 +1,5 @@
 /**
- * Certificate and password files for long-running clients. The files are reread for each connection or login, so
+ * Certificate, password and token files for long-running clients. The files are reread for each connection or login, so
  * rotating them requires no restart.
  */
 import { readFileSync, statSync } from 'node:fs';
@@ -8,6 +8,7 @@ import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { decodeText } from '../../core/util/decode-text.ts';
 import { toErrorMessage } from './log.ts';
 import { checkPem, type Pem } from './pem.ts';
+import { looksLikeToken, parseApiToken } from './token-secret.ts';
 
 const PEM_FIELDS = ['ca', 'cert', 'key'] as const;
 /** The CA certificates, the client certificate, or its private key. */
@@ -70,10 +71,24 @@ export function readPasswordFile(path: string, { onProblem }: ReloadOptions = {}
   return withFallback(read(), read, 'password', onProblem);
 }
 
+/** Returns a function that reads the API token. Throws if the file is unusable now. */
+export function readTokenFile(path: string, { onProblem }: ReloadOptions = {}): () => string {
+  const readBytes = createFileReader(path, 'the token file');
+  const read = (): string => {
+    const bytes = readBytes();
+    try {
+      return parseApiToken(decodeText(bytes), 'its content');
+    } catch (error) {
+      throw unusableFileError(`cannot use the token file ${path}`, error);
+    }
+  };
+  return withFallback(read(), read, 'token', onProblem);
+}
+
 /** Caches the contents of a pipe, as in `--key <(command)`, because a pipe can be read only once. */
 function createFileReader(path: string, label: string): () => Buffer {
-  // If PEM data is passed as the path, the read error would leak the key.
-  if (typeof path !== 'string' || path.includes('-----BEGIN')) {
+  // If PEM data or a token is passed as the path, the read error would leak it.
+  if (typeof path !== 'string' || path.includes('-----BEGIN') || looksLikeToken(path)) {
     throw otherError(GrpcStatus.INVALID_ARGUMENT, `expected a file path for ${label}`);
   }
   let piped: Buffer | undefined;

@@ -8,6 +8,7 @@ import { addFallbackFlags, addStoreFlags } from '../../client/flags/store-flags.
 import { findSimilarNames } from '../../core/util/similar-names.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { redirectCommandOutput, reportUsageError } from '../../lib/cli/context.ts';
+import { takeEnvironment } from '../../lib/flags/token-variable.ts';
 import type { AgentCliContext } from './context.ts';
 import { parseRegistryUri, translateLegacyFlags } from './flags/registry-uri.ts';
 import { addServiceFlags } from './flags/service-flags.ts';
@@ -52,7 +53,7 @@ and -retry-interval have no effect because the agent always renews and retries.`
 
 /** Builds the command to mount under `roster`. Calls `done` with the exit code when the command finishes. */
 export function createRegistratorCommand(context: AgentCliContext, done: (status: number) => void): Command {
-  const env = context.env ?? process.env;
+  const env = context.env ?? takeEnvironment();
   const command = new Command('roster registrator')
     .description('register services from Docker containers, Kubernetes, service files or a wrapped command')
     .addHelpText('after', GLIDERLABS_HELP)

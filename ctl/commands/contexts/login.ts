@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import type { Client } from '../../../client/etcd/client.ts';
 import { CredentialCalls } from '../../../client/etcd/credentials.ts';
 import { parseEndpoint } from '../../../client/transport/address.ts';
-import { type Credentials, resolvePassword } from '../../../client/transport/login.ts';
+import { type Credentials, resolveSecret } from '../../../client/transport/login.ts';
 import { hasCode } from '../../../core/errors.ts';
 import type { Credential } from '../../../core/wire/credentials.ts';
 import { splitEndpoints } from '../../../lib/flags/connection.ts';
@@ -100,8 +100,8 @@ async function promptForCredentials({ io }: Context): Promise<Credentials> {
 
 async function verifyCredentials(context: Context, target: SavedContext, credentials: Credentials): Promise<Identity> {
   const { user } = credentials;
-  const password = resolvePassword(credentials.password) ?? '';
-  const token = isSecret(password) ? password : credentials.token;
+  const password = resolveSecret(credentials.password) ?? '';
+  const token = isSecret(password) ? password : resolveSecret(credentials.token);
   const client = context.createClient({
     endpoints: target.endpoints,
     tls: loadContextTls(target),

@@ -3,17 +3,19 @@
 import { type Command, Option } from 'commander';
 import { formatDefaultAuthor } from '../../../client/etcd/author-name.ts';
 import { buildAuthorshipHeaders } from '../../../client/options/authorship.ts';
+import { resolveSecret } from '../../../client/transport/login.ts';
+import { resolveTokenSettings, TOKEN_FILE_HELP } from '../../../lib/flags/connection.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
 import { readTlsFiles } from '../../../lib/host/credential-files.ts';
 import type { Pem } from '../../../lib/host/pem.ts';
-import { readUserAndPassword } from '../../connection/credentials.ts';
+import { readCredentials, readUserAndPassword } from '../../connection/credentials.ts';
 import { CONTEXT_FLAG_HELP, loadContextTls, selectContext } from '../../connection/select-context.ts';
 import { discoverEndpoints } from '../../connection/srv-discovery.ts';
-import type { Context } from '../../context/context.ts';
+import { type Context, type Io } from '../../context/context.ts';
 import { expectText } from '../../input/raw-input.ts';
 import { setStore } from './current-store.ts';
 import { badArgumentsError } from './exit.ts';
-import { V2Client } from './store.ts';
+import { V2Client, type V2Settings } from './store.ts';
 
 const DEFAULT_ENDPOINTS = 'http://127.0.0.1:2379,http://127.0.0.1:4001';
 
@@ -31,6 +33,7 @@ interface Flags {
   caFile?: string;
   context?: string;
   username?: string;
+  tokenFile?: string;
   timeout: string;
   totalTimeout: string;
   author?: string;
@@ -47,6 +50,7 @@ export const FLAG_ENV_VARS: Readonly<Record<string, string>> = {
   keyFile: 'ETCDCTL_KEY_FILE',
   caFile: 'ETCDCTL_CA_FILE',
   username: 'ETCDCTL_USERNAME',
+  tokenFile: 'ETCDCTL_TOKEN_FILE',
   discoverySrv: 'ETCDCTL_DISCOVERY_SRV',
   author: 'ETCDCTL_AUTHOR',
   message: 'ETCDCTL_MESSAGE',
@@ -66,6 +70,7 @@ export function addV2GlobalFlags(program: Command, context: Context): void {
     .option('--cert-file <file>', 'TLS client certificate file')
     .option('--key-file <file>', 'private key file for --cert-file')
     .option('--ca-file <file>', 'CA bundle used to verify the server certificate')
+    .option('--token-file <file>', TOKEN_FILE_HELP)
     .option('-u, --username <name:password>', 'username; prompts if the password is omitted')
     .option('--timeout <duration>', 'timeout for each request', '2s')
     .option('--total-timeout <duration>', 'timeout for the whole command (except watches)', '5s')
@@ -114,10 +119,17 @@ async function createStore(program: Command, context: Context): Promise<V2Client
       badArgumentsError,
     ),
     credentials:
-      flags.username === undefined
+      (await readToken(program.opts(), context.io)) ??
+      (flags.username === undefined
         ? savedCredentials
-        : await readUserAndPassword(context.io, flags.username, 'Password: '),
+        : await readUserAndPassword(context.io, flags.username, 'Password: ')),
   });
+}
+
+async function readToken({ username: user, tokenFile }: Flags, io: Io): Promise<V2Settings['credentials']> {
+  const { token } = await readCredentials(io, resolveTokenSettings({ user, tokenFile }, io.env), '');
+  const password = resolveSecret(token);
+  return password === undefined ? undefined : { user: '', password };
 }
 
 function parseDurationFlag(text: string): number {

@@ -4,7 +4,7 @@ import type { RedisOptions } from 'ioredis';
 import type { Client } from '../../../client/etcd/client.ts';
 import { createClientFactory, isRedisUrl, openStore, type StoreSettings } from '../../../client/flags/store-flags.ts';
 import type { MemberFallback } from '../../../client/transport/endpoint-set.ts';
-import { type Credentials, resolvePassword } from '../../../client/transport/login.ts';
+import { type Credentials, resolveSecret } from '../../../client/transport/login.ts';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { buildTlsOptions } from '../../../lib/host/pem.ts';
 import { EtcdRegistry } from '../../write/registries/etcd-registry.ts';
@@ -59,7 +59,7 @@ export function buildRedisOptions(
   }
   const host = url.hostname.replace(/^\[(.*)\]$/, '$1');
   const username = decodeURIComponent(url.username) || user;
-  const secret = decodeURIComponent(url.password) || resolvePassword(password);
+  const secret = decodeURIComponent(url.password) || resolveSecret(password);
   return {
     host,
     port: Number(url.port || 6379),

@@ -1,8 +1,11 @@
 /** `roster init agent|renderer|backup`: connects a packaged service to a cluster. */
+import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { type FlagTable, type FlagValues, parseFlags } from '../../../lib/flags/table.ts';
-import { flag, list } from '../../../lib/flags/values.ts';
+import { flag, list, literal } from '../../../lib/flags/values.ts';
+import { readTlsFiles, readTokenFile } from '../../../lib/host/credential-files.ts';
+import { checkPem } from '../../../lib/host/pem.ts';
 import { toEndpointUrl } from '../setup/addresses.ts';
 import { checkBundle, resolveBundleFiles } from '../setup/bundle.ts';
 import { grantFileOwnership, SERVICES, serviceFlags, startService } from '../setup/services.ts';
@@ -14,9 +17,13 @@ const CONFIGURED_VARIABLE = /^(?:ETCDCTL_ENDPOINTS|CONFD_NODE|CONFD_PUBLISH)$/;
 
 export const clientFlags = {
   endpoints: list('addresses or URLs of the members'),
+  'token-file': literal('', "file that contains the service's API token; the settings refer to this file"),
+  cacert: literal('', 'CA certificates for verifying the members, to use TLS without --tls'),
   'no-docker': flag(false, `make the agent register only the services in ${SERVICES_DIR}`),
   now: flag(false, 'also enable the service, and start or restart it'),
 } as const satisfies FlagTable;
+
+type ClientValues = FlagValues<typeof clientFlags & typeof serviceFlags>;
 
 export async function initClient(role: 'agent' | 'renderer' | 'backup', args: readonly string[]): Promise<string> {
   const flags = parseFlags({ ...clientFlags, ...rendererFlags, ...serviceFlags }, args, {});
@@ -26,7 +33,10 @@ export async function initClient(role: 'agent' | 'renderer' | 'backup', args: re
     throw new UsageError(`--${rendererFlag} applies only to roster init renderer`);
   }
   // Routing can be added to a renderer that is already connected, or that uses the local member.
-  if (values.endpoints.length === 0 && (rendererFlag === undefined || values.tls !== '')) {
+  if (
+    values.endpoints.length === 0 &&
+    (rendererFlag === undefined || values.tls || values.cacert || values['token-file'])
+  ) {
     throw new UsageError(`roster init ${role} requires --endpoints`);
   }
   if (values.now && values.output !== '') throw new UsageError('--now cannot be combined with --output');
@@ -34,11 +44,11 @@ export async function initClient(role: 'agent' | 'renderer' | 'backup', args: re
   const service = SERVICES[role];
   const file = new SettingsFile(resolve(values.output || service.settings));
   const wasConfigured = Object.keys(file.variables).some((name) => CONFIGURED_VARIABLE.test(name));
-  const tlsFiles = values.endpoints.length > 0 ? setConnection(file, values) : [];
+  const credentialFiles = values.endpoints.length > 0 ? setConnection(file, values) : [];
   if (role === 'agent') setSources(file, values['no-docker']);
   if (role === 'renderer') setRoutingVariables(file, flags);
   const isPackaged = values.output === '';
-  if (isPackaged) grantFileOwnership(service, tlsFiles);
+  if (isPackaged) grantFileOwnership(service, credentialFiles);
   const lines = writeProxyFiles(file, flags);
   await file.save();
   const written = [`wrote ${file.path}`, ...lines].map((line) => `${line}\n`).join('');
@@ -47,12 +57,13 @@ export async function initClient(role: 'agent' | 'renderer' | 'backup', args: re
   return `${written}${isPackaged ? `\nTo apply the settings:\n  ${start}\n` : ''}`;
 }
 
-/** Returns the TLS files that the service must be able to read. */
-function setConnection(file: SettingsFile, values: FlagValues<typeof clientFlags & typeof serviceFlags>): string[] {
-  const tls = values.tls === '' ? undefined : resolveBundleFiles(values.tls);
+/** Returns the files that the service must be able to read. */
+function setConnection(file: SettingsFile, values: ClientValues): string[] {
+  const tls = resolveTlsFiles(values);
   const endpoints = values.endpoints.map((endpoint) => toEndpointUrl(endpoint, tls !== undefined)).join(',');
   if (tls === undefined) file.rejectTlsRemoval();
-  else checkBundle(values.tls, 'client');
+  const tokenFile = values['token-file'] === '' ? undefined : resolveTokenFile(values['token-file']);
+  if (tokenFile !== undefined) file.set({ ETCDCTL_TOKEN_FILE: tokenFile, ROSTER_TOKEN: undefined }, values);
   file.set(
     {
       ETCDCTL_ENDPOINTS: endpoints,
@@ -67,7 +78,25 @@ function setConnection(file: SettingsFile, values: FlagValues<typeof clientFlags
     },
     values,
   );
-  return Object.values(tls ?? {});
+  return [...Object.values(tls ?? {}), ...(tokenFile === undefined ? [] : [tokenFile])];
+}
+
+function resolveTlsFiles({ tls, cacert }: ClientValues): { ca: string; cert?: string; key?: string } | undefined {
+  if (tls !== '' && cacert !== '') throw new UsageError('--cacert cannot be combined with --tls');
+  if (tls !== '') {
+    checkBundle(tls, 'client');
+    return resolveBundleFiles(tls);
+  }
+  if (cacert === '') return undefined;
+  checkPem(readTlsFiles({ ca: cacert }));
+  return { ca: resolve(cacert) };
+}
+
+function resolveTokenFile(path: string): string {
+  readTokenFile(path);
+  if (!statSync(path).isFile())
+    throw new UsageError('--token-file must be a regular file, because the service rereads it');
+  return resolve(path);
 }
 
 function setSources(file: SettingsFile, noDocker: boolean): void {

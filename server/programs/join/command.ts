@@ -28,6 +28,7 @@ export const joinFlags = {
   cacert: literal('', 'CA certificates for verifying the cluster (default: from --tls)'),
   cert: literal('', 'client certificate of a user with the root role'),
   key: literal('', 'private key for --cert'),
+  'token-file': literal('', 'file that contains an API token of a user with the root role (or set ROSTER_TOKEN)'),
   user: literal('', 'user with the root role, as NAME or NAME:PASSWORD'),
   'password-file': literal('', 'file that contains the password for --user'),
   timeout: duration(300_000, 0, 'how long to wait for the cluster and for the promotion'),
@@ -95,6 +96,7 @@ function connect(
     cacert: values.cacert || (values.tls === '' ? undefined : resolveBundleFiles(values.tls).ca),
     cert: values.cert || undefined,
     key: values.key || undefined,
+    tokenFile: values['token-file'] || undefined,
     user: values.user || undefined,
     passwordFile: values['password-file'] || undefined,
   };

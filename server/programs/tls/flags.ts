@@ -15,6 +15,7 @@ export const revokeOnlyFlags = {
   cacert: literal('', 'CA certificates for verifying the cluster (default: from --dir)'),
   cert: literal('', "client certificate of a user with the root role (default: root's in --dir)"),
   key: literal('', 'private key for --cert'),
+  'token-file': literal('', 'file that contains an API token of a user with the root role (or set ROSTER_TOKEN)'),
   user: literal('', 'user with the root role, as NAME or NAME:PASSWORD'),
   'password-file': literal('', 'file that contains the password for --user'),
 } as const satisfies FlagTable;

@@ -90,6 +90,7 @@ function resolveConnection(pki: Pki, flags: RevokeFlags, environment: Environmen
     cacert: flags.cacert || undefined,
     cert: flags.cert || undefined,
     key: flags.key || undefined,
+    tokenFile: flags['token-file'] || undefined,
     user: flags.user || undefined,
     passwordFile: flags['password-file'] || undefined,
   };
