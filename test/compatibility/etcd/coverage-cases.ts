@@ -140,6 +140,32 @@ const historyCases: Case[] = [
   ...toCases('roster.History/RevisionAt', { time_ms: Date.now() }),
 ];
 
+const CREDENTIALS = 'roster.Credentials/';
+const hash = 'h'.repeat(32);
+const credentialCases: Case[] = [
+  ...toCases(
+    `${CREDENTIALS}TokenCreate`,
+    ...[1, 2, 3].map((kind) => ({
+      hash,
+      kind,
+      name: 't',
+      user: 'nobody',
+      ttl_seconds: 60,
+      hosts_max: 1,
+      reopen: true,
+    })),
+  ),
+  ...toCases(`${CREDENTIALS}TokenExchange`, { user: 'root', password: 'root', hash, ttl_seconds: 60 }),
+  ...toCases(`${CREDENTIALS}List`, { cursor: hash }),
+  ...toCases(`${CREDENTIALS}HostEnroll`, { join_secret: 'x', name: 'n', hash }),
+  ...toCases(`${CREDENTIALS}HostCheckIn`, { boot_id: 'b', ca_digest: 'c' }),
+  ...toCases(`${CREDENTIALS}CertificateRevoke`, { name: '', issued_before: 1, revoked_ms: 1 }),
+  ...['TokenRevoke', 'HostRevoke', 'HostForget'].flatMap((method) => toCases(CREDENTIALS + method, { name: 'n' })),
+  ...['TokenLogout', 'Identity', 'CaBundle', 'RejectedHosts', 'RevocationList'].flatMap((method) =>
+    toCases(CREDENTIALS + method, {}),
+  ),
+];
+
 const leaseCases: Case[] = [
   ...toCases(
     `${LEASE}LeaseGrant`,
@@ -203,7 +229,12 @@ const maintenanceCases: Case[] = [
   ...toCases(`${MAINTENANCE}HashKV`, {}, { revision: 8 }, { revision: 1 }, { revision: 99_999 }),
   ...toCases(`${MAINTENANCE}Snapshot`, {}),
   ...toCases(`${MAINTENANCE}MoveLeader`, { targetID: 1n }, (server) => ({ targetID: server.selfId })),
-  ...toCases(`${MAINTENANCE}Downgrade`, { action: 0, version: '3.6.0' }, { action: 1, version: 'x' }, { action: 2 }),
+  ...toCases(
+    `${MAINTENANCE}Downgrade`,
+    { action: 0, version: '3.6.0' },
+    { action: 1, version: 'x', force: true },
+    { action: 2 },
+  ),
 ];
 
 const recipeCases: Case[] = [
@@ -276,6 +307,7 @@ export const CASES: readonly Case[] = [
   ...kvCases,
   ...watchCases,
   ...historyCases,
+  ...credentialCases,
   ...cluster,
   ...maintenanceCases,
   ...recipeCases,

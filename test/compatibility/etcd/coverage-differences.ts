@@ -2,7 +2,9 @@
  * Every difference from etcd 3.4.23 that coverage.test.ts finds, with its reason. Each entry suppresses only the
  * difference it describes, and an entry that matches nothing fails the test.
  */
+
 import { isDeepStrictEqual } from 'node:util';
+import { rpcs } from '../../../core/rpc/table.ts';
 import type { CallResult, Json, Protocol } from './rpc-client.ts';
 
 export interface CoverageMismatch {
@@ -25,7 +27,9 @@ export const RPCS_MISSING_IN_3_4: ReadonlyMap<string, string> = new Map([
   ['/etcdserverpb.Auth/AuthStatus', '3.5'],
   ['/etcdserverpb.Maintenance/Downgrade', '3.5'],
   ['/grpc.health.v1.Health/List', 'with the grpc-go of 3.6'],
-  ...['Changes', 'Authors', 'RevisionAt'].map((name) => [`/roster.History/${name}`, 'only Roster'] as const),
+  ...Object.values(rpcs)
+    .filter(({ path }) => path.startsWith('/roster.'))
+    .map(({ path }) => [path, 'only Roster'] as const),
 ]);
 
 const MAINTENANCE = '/etcdserverpb.Maintenance/';

@@ -141,6 +141,7 @@ for (const kind of [
   // An empty name would make the request itself fail with UserEmpty, which these tests use to detect a missing caller.
   CASES.push([kind, { [kind]: { ...createDefaultMessage(type), name: 'someone' } }, []]);
 }
+CASES.push(['a credential change', { credential_change: { host_revoke: { name: 'web' } } }, []]);
 
 describe('an entry', () => {
   it.each(CASES)('with %s is applied only for authorized users', (_name, request, allowedUsers) => {

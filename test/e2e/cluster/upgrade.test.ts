@@ -1,4 +1,5 @@
 import { afterAll, expect, it } from 'vitest';
+import { generateSecret, hashSecret } from '../../../lib/host/token-secret.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import { findExecutable } from '../../support/executable.ts';
 import { rosterMain } from '../../support/roster.ts';
@@ -200,7 +201,20 @@ for (const { commit, version, program } of VERSIONS) {
         };
 
         await addAndRemoveMember(current!);
+        const secret = generateSecret();
+        const createToken = () => {
+          const request = {
+            name: 'ci',
+            user: 'reader',
+            hash: Buffer.from(hashSecret(secret), 'latin1').toString('base64'),
+          };
+          return callGateway(cluster.members[0]!, 'credentials/token/create', request, cluster.token).then(
+            () => 'created',
+            String,
+          );
+        };
         for (const member of [...cluster.members]) {
+          if (member !== cluster.members[0]) expect(await createToken()).toContain('0.4.0 or later on every member');
           await restart(member, current!);
           await exerciseFeatures(cluster, `up-${member.name}`);
         }
@@ -208,6 +222,13 @@ for (const { commit, version, program } of VERSIONS) {
         const author = await writeUntilAuthorRecorded(cluster, token);
         expect(author).toMatchObject({ name: 'root', kind: 'USER', reason: 'upgrade' });
         const downgradeRequest = { action: 'ENABLE', version };
+        await expect.poll(createToken).toBe('created');
+        for (const member of cluster.members)
+          await callGateway(member, 'kv/range', { key: base64(AUTHORED_KEY) }, secret);
+        await expect(
+          callGateway(cluster.members[0]!, 'maintenance/downgrade', downgradeRequest, token),
+        ).rejects.toThrow('would reject all tokens');
+        await callGateway(cluster.members[0]!, 'credentials/token/revoke', { name: 'ci' }, token);
         expect(await callGateway(cluster.members[0]!, 'maintenance/downgrade', downgradeRequest, token)).toMatchObject({
           version,
         });

@@ -13,6 +13,19 @@ const COMPACTION_SETTINGS = { compactions: 0.1, keys: 2, watchers: 3 } as const;
 
 export const STATE_BUGS: readonly PlantedBug[] = [
   {
+    name: "a restarted member forgets which hosts' names are taken",
+    patches: [
+      {
+        file: 'core/auth/credentials',
+        find: 'for (const credential of this.#records.values())\n            this.#addToIndexes(credential);',
+        replace: '',
+      },
+    ],
+    settings: { credentialMs: 50, faults: ['crashAll'], strokeMs: 3_000 },
+    checkers: ['credentials', 'state'],
+    schedulesMax: 10,
+  },
+  {
     name: 'authors are not stored with their changes',
     patches: [{ file: 'core/apply/state-machine', find: 'this.store.authors.flush();', replace: '' }],
     settings: { faults: ['kill', 'crashAll'], strokeMs: 1_000 },

@@ -69,7 +69,7 @@ export function formatResult(result: object | undefined): string {
 }
 
 /** Hashes the readable state. The hash is identical on all members that have applied the same entries. */
-export function computeStateDigest({ store, lessor }: StateMachine): string {
+export function computeStateDigest({ store, lessor, backend }: StateMachine): string {
   const digest = new Digest().number(store.revision).number(store.compactRevision);
   const all = store.range('\0', '\0');
   if (typeof all === 'string') throw new Error('the latest revision can always be read');
@@ -78,6 +78,10 @@ export function computeStateDigest({ store, lessor }: StateMachine): string {
     const lease = lessor.timeToLive(id);
     digest.text(`${id} ${lease?.ttlSeconds} ${lease?.keys().sort().join()}`);
   }
+  backend.scan('auth', '', undefined, (key, row) => {
+    digest.text(key).bytes(row);
+    return true;
+  });
   return digest.value;
 }
 

@@ -44,6 +44,8 @@ export interface Settings {
   faults: readonly Fault[];
   /** Mean time between membership changes, or 0 to disable them. */
   memberChangeMs: number;
+  /** Mean time between changes to tokens and host credentials, or 0 to disable them. */
+  credentialMs: number;
   /** Whether members stay offline while the operator replaces every peer they know about (turnover.ts). */
   turnover: boolean;
   /** The operator removes a voter only if the voter count exceeds this. */
@@ -103,6 +105,7 @@ export function deriveSettings(seed: number): Settings {
     lastingMs: pickBetween(500, 6_000),
     faults: FAULTS.filter(() => prng.int(2) === 0),
     memberChangeMs: prng.int(2) === 0 ? 0 : pickBetween(500, 4_000),
+    credentialMs: seed % 3 === 0 ? 100 : 0,
     turnover: false,
     votersMin: 1 + prng.int(3),
     loss: pickZeroOrUpTo(0.2),

@@ -25,7 +25,13 @@ describe('a simulated cluster running production code', () => {
     // Every fault must fire at least once; otherwise the run proves nothing about it.
     const fired = /^faults that fired: (.*)$/m.exec(output)![1];
     for (const fault of FAULTS) expect(fired).toContain(`${fault} `);
-    for (const counter of ['snapshotInstalled', 'member:promote', 'refillDone', 'leasesExpired'])
+    for (const counter of [
+      'snapshotInstalled',
+      'member:promote',
+      'refillDone',
+      'leasesExpired',
+      'credential:HostNameInUse',
+    ])
       expect(output).toContain(counter);
   });
 

@@ -11,6 +11,7 @@ import { Prng } from '../../../core/util/prng.ts';
 import type { MemberChange } from '../../../core/wire/stored.ts';
 import type { Bug } from './bugs.ts';
 import { Client, type OperationHistory } from './clients.ts';
+import { CredentialAdmin } from './credential-admin.ts';
 import { isIndeterminate } from './history.ts';
 import type { Host } from './host.ts';
 import { groupStepsByKey } from './key-history.ts';
@@ -84,6 +85,7 @@ export class Simulation implements Host {
   readonly #network: Network;
   readonly #nemesis: Nemesis;
   readonly #operator: Operator;
+  readonly #credentialAdmin: CredentialAdmin;
   readonly #history: OperationHistory = { operations: [], logicalTime: 0 };
   readonly #leaseCheck: LeaseCheck;
   readonly #clients: Client[];
@@ -108,6 +110,7 @@ export class Simulation implements Host {
       member?.schedule(1, () => member.node?.reportUnreachable(to));
     };
     this.#operator = new Operator(this, createPrng(7));
+    this.#credentialAdmin = new CredentialAdmin(this, createPrng(8));
     this.#nemesis = new Nemesis(this, this.#network, createPrng(1));
     this.#leaseCheck = new LeaseCheck(drift);
     this.#clients = Array.from(
@@ -175,6 +178,7 @@ export class Simulation implements Host {
       for (const holder of this.#leaseHolders) holder.start();
       for (const watcher of this.#watchers) watcher.start();
       this.#operator.start();
+      this.#credentialAdmin.start();
       this.#nemesis.start();
       this.time.runUntil(this.settings.faultMs);
       this.#heal();
@@ -197,6 +201,7 @@ export class Simulation implements Host {
   /** Heals all faults and checks liveness: a quorum must acknowledge a write in time. */
   #heal(): void {
     this.#operator.end();
+    this.#credentialAdmin.end();
     this.#nemesis.end((member, dead) => this.hasQuorumWithout(new Set([...dead, member])));
     for (const watcher of this.#watchers) watcher.faultsDisabled = true;
     let [written, read] = [false, false];

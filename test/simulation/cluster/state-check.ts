@@ -6,6 +6,7 @@ import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import type { StatePoint } from '../../../core/machine/machine.ts';
 import type { ConfState } from '../../../core/raft/messages.ts';
 import type { InternalRequest, MemberChange } from '../../../core/wire/stored.ts';
+import { CredentialCheck } from './credential-check.ts';
 import { computeRowsDigest, computeStateDigest, formatAuthor, formatResult } from './digest.ts';
 import { check } from './violation.ts';
 
@@ -45,6 +46,7 @@ export class StateCheck {
   confIndex = 0;
   /** A summary of the state after each entry, by index. Some also include a hash of the full state. */
   readonly #summaries: string[] = [];
+  readonly #credentials = new CredentialCheck();
 
   /** Records that a member applied an entry. `machine` holds the resulting state. */
   onApply(
@@ -56,6 +58,7 @@ export class StateCheck {
     machine: StateMachine,
     atMs: number,
   ): void {
+    if (request?.credential_change ?? request?.auth_user_delete) this.#credentials.check(id, machine);
     const text = formatResult(result);
     const summary = summarizeState(machine);
     const known = this.entries[index];
@@ -107,6 +110,7 @@ export class StateCheck {
       CHECKER_NAME,
       () => `${id} installed entry ${index} with configuration ${own}, was told ${expected}`,
     );
+    this.#credentials.check(id, machine);
     this.#checkSameState(id, index, summarizeState(machine), machine);
     const all = machine.store.range('\0', '\0');
     if (typeof all === 'string') throw new Error('the latest revision can always be read');

@@ -46,7 +46,13 @@ async function post(
 
 describe('RPC table', () => {
   it("contains exactly the etcd paths plus Roster's extensions", () => {
-    const extensions = ['authors', 'changes', 'revisionat'].map((name) => `history/${name}`);
+    const under = (prefix: string, ...names: string[]) => names.map((name) => `${prefix}/${name}`);
+    const extensions = [
+      ...under('history', 'authors', 'changes', 'revisionat'),
+      ...under('credentials', 'cabundle', 'certificate/revoke', 'identity', 'list', 'revocations'),
+      ...under('credentials/host', 'checkin', 'enroll', 'forget', 'rejected', 'revoke'),
+      ...under('credentials/token', 'create', 'exchange', 'logout', 'revoke'),
+    ];
     const paths = [...PATHS, ...extensions].map((path) => `/v3/${path}`);
     expect([...METHODS.values()].flatMap(({ http }) => http).sort()).toEqual(paths.sort());
   });

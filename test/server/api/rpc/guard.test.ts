@@ -23,10 +23,10 @@ describe('a learner', () => {
     expect(r.ok<m.RangeResponse>(RANGE, { key: 'a', serializable: true }).count).toBe(0);
   });
 
-  it('rejects all calls except Status, Snapshot and serializable reads', () => {
+  it('rejects all calls except Status, Snapshot, Identity and serializable reads', () => {
     const r = createLearner();
     for (const { path, kind } of r.paths) {
-      if (path === STATUS || path === '/etcdserverpb.Maintenance/Snapshot') continue;
+      if ([STATUS, '/etcdserverpb.Maintenance/Snapshot', '/roster.Credentials/Identity'].includes(path)) continue;
       if (kind === 'unary') expect(r.code(path, { key: 'a' }), path).toBe('NotSupportedForLearner');
       else expect(r.open(path).ended, path).toBe('NotSupportedForLearner');
     }

@@ -2,6 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { GrpcStatus, rosterError } from '../../../../core/errors.ts';
 import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import * as m from '../../../../core/wire/messages.ts';
+import { generateSecret, hashSecret } from '../../../../lib/host/token-secret.ts';
 import {
   compare,
   deleteRequest,
@@ -55,6 +56,8 @@ const auth = (method: string, allowedUsers: AllowedUsers, request: object = {}, 
   rpcCase(`/etcdserverpb.Auth/${method}`, name, allowedUsers, request);
 const maintenance = (method: string, allowedUsers: AllowedUsers, request: object = {}, name = '') =>
   rpcCase(`/etcdserverpb.Maintenance/${method}`, name, allowedUsers, request);
+const credentials = (method: string, allowedUsers: AllowedUsers) =>
+  rpcCase(`/roster.Credentials/${method}`, '', allowedUsers);
 const watch = (name: string, allowedUsers: AllowedUsers, key: string, range_end = '') =>
   rpcCase('/etcdserverpb.Watch/Watch', name, allowedUsers, {
     create_request: { ...createDefaultMessage(m.WatchCreateRequest), key, range_end },
@@ -187,6 +190,12 @@ const CASES: Case[] = [
   auth('RoleDelete', ROOT_ONLY, { role: 'nothing' }),
   auth('RoleGrantPermission', ROOT_ONLY, { name: 'nothing', perm: { permType: 0, key: 'a', range_end: '' } }),
   auth('RoleRevokePermission', ROOT_ONLY, { role: 'nothing', key: 'a' }),
+  ...['TokenExchange', 'HostEnroll', 'CaBundle'].map((method) => credentials(method, 'anybody')),
+  ...['Identity', 'TokenLogout', 'HostCheckIn'].map((method) => credentials(method, ALL_USERS)),
+  ...['TokenCreate', 'TokenRevoke', 'HostRevoke', 'HostForget', 'CertificateRevoke'].map((method) =>
+    credentials(method, ROOT_ONLY),
+  ),
+  ...['List', 'RejectedHosts', 'RevocationList'].map((method) => credentials(method, ROOT_ONLY)),
   lock('Lock', 'with a permitted name', READ_WRITERS, { name: 'b', lease: LOCK_LEASE }),
   lock('Lock', 'with a forbidden name', ROOT_ONLY, { name: 'y', lease: FORBIDDEN_LEASE }),
   lock('Unlock', 'with a permitted key', WRITERS, { key: 'b/8' }),
@@ -226,6 +235,8 @@ function classifyOutcome(outcome: Outcome): string {
 
 let member: TestMember;
 const tokens = new Map<string, string>();
+/** Each user's API token. */
+const secrets = new Map<string, string>();
 let checkedCellCount = 0;
 
 const AUTH = '/etcdserverpb.Auth/';
@@ -259,6 +270,10 @@ beforeAll(async () => {
   await member.ok('/etcdserverpb.KV/Put', putRequest('b', 'v', { lease: PERMITTED_LEASE }));
   await member.ok('/etcdserverpb.KV/Put', putRequest('x', 'v', { lease: FORBIDDEN_LEASE }));
   await member.ok('/etcdserverpb.KV/Put', putRequest('x2', 'v'));
+  for (const user of USERS) {
+    secrets.set(user, generateSecret());
+    await member.ok('/roster.Credentials/TokenCreate', { name: user, user, hash: hashSecret(secrets.get(user)!) });
+  }
   await change('AuthEnable', {});
   for (const name of [...USERS, 'gone', 'changed']) tokens.set(name, await member.login(name, `${name}'s`));
   const asRoot = { token: tokens.get('root')! };
@@ -319,7 +334,7 @@ const transports: [string, Transport, (path: string) => boolean][] = [
   ['JSON', (path, request, headers) => member.json(path, request, headers), (path) => JSON_PATHS.has(path)],
 ];
 
-describe.each(transports)('over %s', (_transport, call, supportsPath) => {
+describe.each(transports)('over %s', (transport, call, supportsPath) => {
   const supportedCases = CASES.filter(({ path }) => supportsPath(path)).map(
     (testCase) => [`${testCase.path.split('.').at(-1)} ${testCase.name}`.trim(), testCase] as const,
   );
@@ -329,7 +344,9 @@ describe.each(transports)('over %s', (_transport, call, supportsPath) => {
     for (const user of USERS) {
       const isAllowed = allowedUsers === 'anybody' || allowedUsers.includes(user);
       if (isAllowed && destructive) continue;
-      const headers = { authorization: user === 'writer' ? `Bearer ${tokens.get(user)!}` : tokens.get(user)! };
+      // Each case gets login tokens over one transport, and API tokens over the other.
+      const token = ((CASES.indexOf(testCase) % 2 === 0) === (transport === 'gRPC') ? tokens : secrets).get(user)!;
+      const headers = { authorization: user === 'writer' ? `Bearer ${token}` : token };
       expect(classifyOutcome(await call(path, request, headers)), user).toBe(isAllowed ? 'may' : 'PermissionDenied');
       checkedCellCount++;
     }

@@ -9,6 +9,7 @@ import { fromJson, toJson } from '../../../../core/wire/json.ts';
 import type * as m from '../../../../core/wire/messages.ts';
 import type { Method } from '../../../../lib/grpc/call/service.ts';
 import { readServeFlags } from '../../../../server/config/serve-flags.ts';
+import type { ServeOptions } from '../../../../server/programs/serve/running-server.ts';
 import { type RunningServer, startServer } from '../../../../server/programs/serve/serve.ts';
 import { freePort } from '../../../support/ports.ts';
 import { RpcHarness } from '../rpc/harness.ts';
@@ -32,6 +33,8 @@ export class TestMember {
   /** The member's log lines. */
   readonly lines: string[] = [];
   readonly directory: string;
+  /** Takes effect at the next start. */
+  options: ServeOptions = {};
   readonly #flags: readonly string[];
   #server: RunningServer | undefined;
   #client: grpc.Client | undefined;
@@ -60,7 +63,7 @@ export class TestMember {
     ];
     args.push('--listen-peer-urls', 'http://127.0.0.1:0', '--bcrypt-cost', '4', ...this.#flags);
     const log = pino({ level: 'debug' }, { write: (line: string) => void this.lines.push(line) });
-    this.#server = await startServer(readServeFlags(args, {}), log);
+    this.#server = await startServer(readServeFlags(args, {}), log, undefined, this.options);
     this.#client = new grpc.Client(this.endpoint, grpc.credentials.createInsecure(), { 'grpc.enable_retries': 0 });
   }
 
