@@ -1,7 +1,7 @@
 import { type ErrorCode, GrpcStatus, rosterError } from '../../core/errors.ts';
 import { formatCode, formatPage, formatTable } from '../common/markdown.ts';
 import type { Section } from '../common/section.ts';
-import { AUTH_REMEDIES, CLUSTER_REMEDIES, HTTP_CODES, KEY_REMEDIES, REMEDIES } from './remedies.ts';
+import { AUTH_REMEDIES, CLUSTER_REMEDIES, HTTP_CODES, KEY_REMEDIES, REMEDIES, TOKEN_REMEDIES } from './remedies.ts';
 
 const SUMMARY = `Every error code, with its message, status and remedy. Errors use etcd's messages and gRPC statuses. The
 [client library](../client.md) and the [HTTP API](../http.md) also return the code. Unlisted errors have the code \`Other\`. Commands
@@ -35,6 +35,8 @@ export function generateErrors(): Section {
     formatErrors(KEY_REMEDIES),
     '## Authentication',
     formatErrors(AUTH_REMEDIES),
+    '## Tokens and enrollment',
+    formatErrors(TOKEN_REMEDIES),
     '## Cluster',
     'After a timeout, a write may still take effect, so read the key before you retry.',
     formatErrors(CLUSTER_REMEDIES),

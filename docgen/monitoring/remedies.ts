@@ -77,7 +77,7 @@ export const CLUSTER_REMEDIES = {
   NoInflightDowngrade: 'There is no downgrade to cancel.',
 } satisfies Remedies;
 
-const TOKEN_REMEDIES = {
+export const TOKEN_REMEDIES = {
   TokenUnknown: 'The token belongs to another cluster, or is newer than a restored snapshot. Create a new one.',
   TokenExpired: 'Create a new token, or log in again.',
   TokenRevoked: 'The token or host was revoked, its user was deleted, or the password changed. Create a new token.',
