@@ -25,17 +25,23 @@ const isInsecureConnection = (): boolean =>
 export function Login(): JSX.Element {
   const [error, setError] = useState<unknown>();
   const [busy, setBusy] = useState(false);
+  const [usesToken, setUsesToken] = useState(false);
   const form = useRef<HTMLFormElement>(null);
   const members = useMemberReachability();
   useEffect(() => {
     document.title = `${t('Log in')} · ${getStoreName()}`;
     form.current!.querySelector<HTMLInputElement>('input:placeholder-shown')?.focus();
-  }, []);
+  }, [usesToken]);
+  const switchMethod = () => {
+    setUsesToken(!usesToken);
+    setError(undefined);
+  };
   const submit = (event: Event) => {
     event.preventDefault();
     const data = new FormData(form.current!);
     setBusy(true);
-    login(data.get('name') as string, data.get('password') as string)
+    const read = (name: string) => data.get(name) as string;
+    (usesToken ? login('', read('token').trim()) : login(read('name'), read('password')))
       .catch(setError)
       .finally(() => setBusy(false));
   };
@@ -50,38 +56,57 @@ export function Login(): JSX.Element {
         <h1>{t('Log in to {name}', { name: getStoreName() })}</h1>
         <SessionExpiredNotice />
         {error === undefined ? null : <ErrorMessage what={t('Login failed.')} error={error} />}
-        <label>
-          {t('Username')}
-          <input
-            class="field"
-            name="name"
-            defaultValue={getLastUser()}
-            placeholder=" "
-            autocomplete="username"
-            autocapitalize="off"
-            required
-          />
-        </label>
-        <label>
-          {t('Password')}
-          <input
-            class="field"
-            name="password"
-            type="password"
-            placeholder=" "
-            autocomplete="current-password"
-            required
-          />
-        </label>
-        <button type="submit" class="btn main" disabled={busy}>
-          {t('Log in')}
-        </button>
+        {usesToken ? <TokenField /> : <PasswordFields />}
+        <div class="login-actions">
+          <button type="submit" class="btn main" disabled={busy}>
+            {t('Log in')}
+          </button>
+          <button type="button" class="link" onClick={switchMethod}>
+            {usesToken ? t('Use a password') : t('Use a token')}
+          </button>
+        </div>
         {isInsecureConnection() ? (
-          <p class="warn">{t('This connection is not encrypted. Your password could be intercepted.')}</p>
+          <p class="warn">
+            {usesToken
+              ? t('This connection is not encrypted. Your token could be intercepted.')
+              : t('This connection is not encrypted. Your password could be intercepted.')}
+          </p>
         ) : null}
         <p class="soft at">{describeConnection(members)}</p>
       </form>
     </main>
+  );
+}
+
+function PasswordFields(): JSX.Element {
+  return (
+    <>
+      <label>
+        {t('Username')}
+        <input
+          class="field"
+          name="name"
+          defaultValue={getLastUser()}
+          placeholder=" "
+          autocomplete="username"
+          autocapitalize="off"
+          required
+        />
+      </label>
+      <label>
+        {t('Password')}
+        <input class="field" name="password" type="password" placeholder=" " autocomplete="current-password" required />
+      </label>
+    </>
+  );
+}
+
+function TokenField(): JSX.Element {
+  return (
+    <label>
+      {t('Token')}
+      <input class="field" name="token" type="password" placeholder=" " autocomplete="off" required />
+    </label>
   );
 }
 

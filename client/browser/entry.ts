@@ -36,6 +36,7 @@ interface WireAuthor {
   readonly name?: string;
   readonly kind: Author['kind'];
   readonly reason?: string;
+  readonly token?: string;
 }
 
 export function toEntry(pair: WireKeyValue): Entry {
@@ -56,8 +57,8 @@ export function toEntry(pair: WireKeyValue): Entry {
 export function parseAuthorField({ author }: Pick<WireKeyValue, 'author'>): { author?: Author } {
   if (author === undefined) return {};
   if (author === null) return { author: UNKNOWN_AUTHOR };
-  const { time, name, kind, reason } = author;
-  return { author: { time: new Date(time), name, kind, reason } };
+  const { time, name, kind, reason, token } = author;
+  return { author: { time: new Date(time), name, kind, reason, ...(token && { token }) } };
 }
 
 export function decodeKey({ key, keyEncoding }: Pick<WireKeyValue, 'key' | 'keyEncoding'>): string {

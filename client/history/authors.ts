@@ -15,12 +15,13 @@ const AUTHOR_KINDS: ReadonlyMap<number, Author['kind']> = new Map([
 
 export function toAuthor(wire: WireAuthor | undefined): Author {
   if (wire === undefined || wire.time_ms === 0) return UNKNOWN_AUTHOR;
-  const { time_ms, name, kind, reason } = wire;
+  const { time_ms, name, kind, reason, token } = wire;
   return {
     time: new Date(time_ms),
     name: name === '' ? undefined : name,
     kind: AUTHOR_KINDS.get(kind) ?? 'unknown',
     reason: reason === '' ? undefined : reason,
+    ...(token && { token }),
   };
 }
 

@@ -14,6 +14,8 @@ export interface Author {
   readonly kind: 'user' | 'claimed' | 'lease' | 'unknown';
   /** The reason for the change, if the writer provided one. */
   readonly reason: string | undefined;
+  /** The name of the token that the user authenticated with, if any. */
+  readonly token?: string;
 }
 
 export const UNKNOWN_AUTHOR: Author = { time: undefined, name: undefined, kind: 'unknown', reason: undefined };

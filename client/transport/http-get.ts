@@ -9,12 +9,13 @@ export interface HttpResponse {
   readonly headers: IncomingMessage['headers'];
 }
 
-/** Rejects with an Error that describes any response other than 200. */
+/** Rejects with an Error that describes any response other than 200. `token` is sent only over TLS. */
 export async function httpGet(
   endpoint: string,
   path: string,
   tls: TlsOptions | undefined,
   signal: AbortSignal,
+  token?: string,
 ): Promise<HttpResponse> {
   const address = parseEndpoint(endpoint, tls !== undefined);
   const target = toSocketAddress(address);
@@ -22,7 +23,10 @@ export async function httpGet(
     path,
     signal,
     agent: false,
-    headers: { host: address.path === undefined ? address.target : address.host },
+    headers: {
+      host: address.path === undefined ? address.target : address.host,
+      ...(address.secure && token !== undefined && { authorization: `Bearer ${token}` }),
+    },
     ...('path' in target ? { socketPath: target.path } : target),
     ...(address.secure && buildTlsConnectOptions(address.host, tls ?? {})),
   };

@@ -23,6 +23,8 @@ export interface Change {
   readonly author: string;
   /** Whether the name is client-supplied and unverified. */
   readonly claimed: boolean;
+  /** The name of the token that the author used, if any. */
+  readonly token?: string | undefined;
   readonly reason: string;
   /** Whether the change is automated: made by an agent, a lease expiry or an anonymous client. */
   readonly byProgram: boolean;
@@ -34,6 +36,7 @@ interface WireAuthor {
   readonly kind?: string;
   readonly reason?: string;
   readonly automated?: boolean;
+  readonly token?: string;
 }
 
 interface WireChange {
@@ -83,6 +86,7 @@ function parseChange({ type, key: name64, revision: at, create_revision: created
     time: Number(ms) === 0 ? undefined : Number(ms),
     author: name,
     claimed,
+    token: author.token,
     reason,
     byProgram: !isUserChange(key, { name, claimed, automated }) || isBookkeeping(key, isNew),
   };

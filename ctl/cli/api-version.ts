@@ -52,7 +52,20 @@ export function selectApi(line: readonly string[], env: Io['env']): ApiSelection
   const v2Flags = V2_ONLY_FLAGS[found.name];
   if (v2Flags !== undefined && args.some((arg) => v2Flags.test(arg))) found = { ...found, generation: 2 };
   args[at] = found.name;
+  if (found.name === 'token') renameTokenUserFlag(args, at + 1);
   return { ...found, groups: GROUPS_BY_API_VERSION[found.generation], args };
+}
+
+/** After `token create`, `--user NAME` is the token's user. `NAME:PASSWORD` remains the global flag. */
+function renameTokenUserFlag(args: string[], from: number): void {
+  const at = from + findCommandIndex(args.slice(from));
+  if (!args[at] || !'create'.startsWith(args[at])) return;
+  for (let i = at + 1; i < args.length && args[i] !== '--'; i++) {
+    const arg = args[i]!;
+    const value = arg === '--user' ? (args[i + 1] ?? '') : /^--user=(.*)/s.exec(arg)?.[1];
+    if (value !== undefined && !value.includes(':')) args[i] = arg.replace('--user', '--token-user');
+    if (VALUE_FLAGS.has(arg)) i++;
+  }
 }
 
 function extractApiFlag(line: readonly string[]): { api: string | undefined; args: string[] } {

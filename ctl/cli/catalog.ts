@@ -157,6 +157,11 @@ export const ROSTER_GROUPS: readonly CommandGroup[] = [
     load: async () => (await import('../commands/diagnose/doctor.ts')).addDoctorCommand,
   },
   {
+    commands: { token: 'Creates, lists and revokes tokens' },
+    load: async () => (await import('../commands/tokens/command.ts')).addTokenCommands,
+    yieldsAbbreviations: true,
+  },
+  {
     commands: {
       login: 'Logs in to a cluster and saves it as the current context',
       logout: 'Removes the credential from the current context',

@@ -17,11 +17,13 @@ export async function fetchServerTime(context: Context, endpoint: string, path: 
   return Number.isNaN(ms) ? undefined : ms;
 }
 
-function get({ globals, io }: Context, endpoint: string, path: string): Promise<HttpResponse> {
+/** Without a client certificate, a member with --client-cert-optional requires a token. */
+function get({ client, globals, io }: Context, endpoint: string, path: string): Promise<HttpResponse> {
   return httpGet(
     endpoint,
     path,
     globals.tls,
     AbortSignal.any([io.signal, AbortSignal.timeout(globals.commandTimeoutMs)]),
+    globals.tls?.cert === undefined ? client.token : undefined,
   );
 }

@@ -13,6 +13,9 @@ const HINTS: Partial<Record<ErrorCode, string>> = {
   TokenUnknown: 'check --endpoints; a restore from an older snapshot also removes newer tokens',
   TokenExpired: 'create a new token with rosterctl token create',
   TokenRevoked: 'create a new token with rosterctl token create',
+  TokenNotFound: 'run rosterctl token list to see the names',
+  TokenAlreadyExist: 'choose another name, or revoke the existing token first',
+  DowngradeLosesCredentials: 'move all clients to passwords or certificates, then add --force',
   TokensUnsupported:
     'run rosterctl endpoint status --cluster to see the versions; with etcd, use a password or certificate',
   PermissionDenied: 'run rosterctl user get NAME --detail to list the permissions of a user',

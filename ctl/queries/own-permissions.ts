@@ -2,12 +2,14 @@
  * Determines which prefixes the current user can read, so that a command can return partial results instead of failing.
  */
 import { X509Certificate } from 'node:crypto';
+import { CredentialCalls } from '../../client/etcd/credentials.ts';
 import { ignoreDenial } from '../../client/kv/denial.ts';
 import { readJwtUser } from '../../client/transport/jwt.ts';
 import { resolveSecret } from '../../client/transport/login.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { type ByteString, prefixEnd } from '../../core/util/bytes.ts';
 import { PermissionType } from '../../core/wire/messages.ts';
+import { isSecret } from '../../lib/host/token-secret.ts';
 import type { Context, Globals } from '../context/context.ts';
 
 const grantedPrefixCache = new WeakMap<Context, Promise<ByteString[]>>();
@@ -25,7 +27,9 @@ export function warnPartialResult(context: Context, subject: string): void {
 
 /** Like etcd, the store lets every user read their own roles. */
 async function readGrantedPrefixes({ client, call, globals }: Context): Promise<ByteString[]> {
-  const name = findUserName(globals);
+  const name = isSecret(client.token ?? '')
+    ? (await new CredentialCalls(client).identify(call)).user
+    : findUserName(globals);
   const user = name === undefined ? undefined : await client.call(rpcs.userGet, { name }, call).catch(ignoreDenial);
   const roles = await Promise.all((user?.roles ?? []).map((role) => client.call(rpcs.roleGet, { role }, call)));
   const prefixes = roles
@@ -35,7 +39,7 @@ async function readGrantedPrefixes({ client, call, globals }: Context): Promise<
   return [...new Set(prefixes)].sort();
 }
 
-/** No RPC returns the caller's username, and simple tokens do not contain it. */
+/** etcd has no RPC that returns the caller's username, and simple tokens do not contain it. */
 function findUserName({ credentials: { user, token }, tls }: Globals): string | undefined {
   if (user !== undefined) return user;
   if (token !== undefined) return readJwtUser(resolveSecret(token)!);

@@ -37,7 +37,8 @@ export function parseApiToken(text: string, source: string): string {
   throw otherError(GrpcStatus.INVALID_ARGUMENT, `${source} ${describeTokenFault(token)}`);
 }
 
-function describeTokenFault(text: string): string {
+/** Completes the sentence "the token ..." for text that is not a secret. */
+export function describeTokenFault(text: string): string {
   if (text === '') return 'is empty';
   if (text.startsWith(JOIN_TOKEN_PREFIX)) {
     return 'is a join token, which can only enroll hosts; use it with --join-file, or create an API token';

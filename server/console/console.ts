@@ -8,6 +8,7 @@ import type { Context, Hono } from 'hono';
 import { createMiddleware } from 'hono/factory';
 import { RosterError, rosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
+import { describeTokenFault, isSecret } from '../../lib/host/token-secret.ts';
 import { parseObjectOrEmpty } from '../../model/json.ts';
 import { lacksClientCertificate } from '../api/http/access-control.ts';
 import { BodyTooLarge, readBody } from '../api/http/request-body.ts';
@@ -143,6 +144,8 @@ class Console {
     if (typeof name !== 'string' || typeof password !== 'string') {
       return c.json({ error: 'expected a JSON object with the string fields "name" and "password"' }, 400);
     }
+    const fault = name === '' && password !== '' && !isSecret(password) ? describeTokenFault(password) : undefined;
+    if (fault !== undefined) return c.json({ error: `the token ${fault}` }, 400);
     const result = await this.#api.call(rpcs.authenticate.http[0]!, { name, password }, undefined, readConnection(c));
     if (result instanceof RosterError) return renderError(c, result);
     // Revoke the previous login, which other tabs may still be using.

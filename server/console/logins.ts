@@ -3,7 +3,7 @@
  * timeout, or when the user is deleted or changes password. This applies only to the console, because etcd clients
  * reauthenticate automatically and keep their watches when a token expires.
  */
-import { RosterError, rosterError } from '../../core/errors.ts';
+import { hasCode, RosterError, rosterError } from '../../core/errors.ts';
 import type { CallContext, Method, Responder, StreamHandler } from '../../lib/grpc/call/service.ts';
 import type { RpcContext } from '../api/rpc/context.ts';
 import { StreamInterceptor } from '../api/rpc/stream-interceptor.ts';
@@ -148,5 +148,5 @@ function loginEndedError(): RosterError {
 
 /** Whether a stream was closed because its login ended. */
 export function isLoginEnded(error: RosterError | undefined): boolean {
-  return error?.code === 'InvalidAuthToken';
+  return hasCode(error, 'InvalidAuthToken', 'TokenRevoked', 'TokenExpired', 'TokenUnknown');
 }

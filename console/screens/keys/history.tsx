@@ -65,7 +65,7 @@ interface EntryProps {
 }
 
 function Entry({ open, version, older, isLatest, isCurrent }: EntryProps): JSX.Element {
-  const { revision, type, author, time, reason, created } = version.change;
+  const { revision, type, author, token, time, reason, created } = version.change;
   const href = buildKeyUrl(open.key, isLatest && type === 'put' ? {} : { rev: revision });
   return (
     <li class={isCurrent ? 'on' : undefined}>
@@ -76,6 +76,7 @@ function Entry({ open, version, older, isLatest, isCurrent }: EntryProps): JSX.E
             {time === undefined ? t('revision {n}', { n: revision }) : formatDayAndTime(time)}
           </time>
         </span>
+        {token === undefined ? null : <span class="why soft">{t('Token: {name}', { name: token })}</span>}
         {reason === '' ? null : <span class="why">{reason}</span>}
         <ChangeSummary
           before={created ? undefined : older?.pair?.value}

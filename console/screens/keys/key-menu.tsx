@@ -68,11 +68,12 @@ export function KeyMenu({ open, revision }: { open: OpenKey; revision: number })
 }
 
 function KeyMetadata({ pair, change }: { pair: Pair; change: Change | undefined }): JSX.Element {
-  const { author = '', claimed = false, time } = change ?? {};
+  const { author = '', claimed = false, token, time } = change ?? {};
   const facts: [string, string][] = [
     ...(author === ''
       ? []
       : [[t('Author'), claimed ? t('{name} (unverified)', { name: author }) : author] satisfies [string, string]]),
+    ...(token === undefined ? [] : [[t('Token'), token] satisfies [string, string]]),
     ...(time === undefined ? [] : [[t('Modified'), formatDayAndTime(time)] satisfies [string, string]]),
     [t('Revision'), formatNumber(pair.modRevision)],
     [t('Version'), formatNumber(pair.version)],

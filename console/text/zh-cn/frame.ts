@@ -63,5 +63,10 @@ export const frame: Readonly<Record<string, string>> = {
   'Reachable members: {n} of {all}.': '可达成员：{n}/{all}。',
   'Cluster name': '集群名称',
   'Failed to save the name.': '保存名称失败。',
+  'This connection is not encrypted. Your token could be intercepted.': '此连接未加密，令牌可能被截获。',
+  Token: '令牌',
+  'Token: {name}': '令牌：{name}',
+  'Use a password': '使用密码',
+  'Use a token': '使用令牌',
   Username: '用户名',
 };

@@ -17,6 +17,7 @@ import { checkNodes } from './node-checks.ts';
 import { isRoster, parseMemberReadiness, parseProblems, parseProductionSettings } from './problems.ts';
 import { checkProduction, formatChecklist } from './production.ts';
 import { checkRollouts } from './rollout-checks.ts';
+import { checkTokens } from './token-checks.ts';
 
 interface DoctorFlags {
   readonly beforeUpgrade?: boolean;
@@ -59,7 +60,7 @@ async function doctor(context: Context, { beforeUpgrade: upgrade, production }: 
   const found: Note[] = [...collectFindings(examination), ...(upgrade ? checkUpgradeReadiness(examination) : [])];
   // If no member is readable, the findings above already explain the problem.
   if (examined.some(({ status, readError }) => status !== undefined && readError === undefined)) {
-    found.push(...(await checkNodes(context)), ...(await checkRollouts(context)));
+    found.push(...(await checkNodes(context)), ...(await checkRollouts(context)), ...(await checkTokens(context)));
   }
   const hasErrors = found.some(({ severity }) => severity === 'wrong');
   const checklist = production ? checkProduction(examination, await readAuthStatus(context)) : [];

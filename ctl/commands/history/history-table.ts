@@ -1,6 +1,6 @@
 /**
- * Formats the `rosterctl history` table, with columns for the time, author and change. The reason, if any, goes below
- * the change.
+ * Formats the `rosterctl history` table, with columns for the time, author and change. The reason and token, if any,
+ * go below the change.
  */
 
 import { formatDisplayKey, formatValuePreview } from '../../changes/change-format.ts';
@@ -35,7 +35,9 @@ export function formatHistoryTable(changes: readonly ChangeWithValue[], width: n
     for (const line of more) lines.push(indent + line);
     // Print the reason only once per transaction.
     if (changes[index + 1]?.revision === change.revision) continue;
-    for (const line of wrapText(sanitizeForTerminal(change.author.reason ?? ''), room - COLUMN_GAP.length))
+    const { reason = '', token } = change.author;
+    const note = token === undefined ? reason : `${reason} (token ${token})`.trimStart();
+    for (const line of wrapText(sanitizeForTerminal(note), room - COLUMN_GAP.length))
       lines.push(`${indent}${COLUMN_GAP}${line}`);
   }
   return lines;

@@ -197,12 +197,12 @@ function resolveRange(name: string, { prefix }: HistoryFlags): KeyRange {
 }
 
 function toHistoryJson({ type, key, revision, author, version, value }: ChangeWithValue, withKey: boolean): object {
-  const { time, name, kind, reason } = author;
+  const { time, name, kind, reason, token } = author;
   return {
     revision,
     type: type === 'put' ? 'PUT' : 'DELETE',
     ...(withKey && { key: encodeJsonKey(byteStringToText(key)) }),
     ...(value !== undefined && { version, value: toBase64(value) }),
-    author: time === undefined ? null : { time: time.toISOString(), name, kind, reason },
+    author: time === undefined ? null : { time: time.toISOString(), name, kind, reason, token },
   };
 }

@@ -159,12 +159,16 @@ function addDowngradeCommands(program: Command, context: Context): void {
   ] as const) {
     downgrade
       .command(`${name} [args...]`)
-      .usage('<TARGET_VERSION>')
+      .usage('<TARGET_VERSION> [options]')
       .description(text)
-      .action((args: string[]) => {
+      .option(
+        '--force',
+        'proceed although tokens and host credentials stop working, and revoked certificates work again',
+      )
+      .action((args: string[], { force }: { force?: true }) => {
         if (args.length < 1) throw new CommandError('TARGET_VERSION not provided', Exit.BAD_ARGUMENTS);
         if (args.length > 1) throw new CommandError('too many arguments', Exit.BAD_ARGUMENTS);
-        return sendDowngradeRequest(context, name, action, args[0]!);
+        return sendDowngradeRequest(context, name, action, args[0]!, force);
       });
   }
   downgrade
@@ -173,10 +177,16 @@ function addDowngradeCommands(program: Command, context: Context): void {
     .action(() => sendDowngradeRequest(context, 'cancel', CANCEL, ''));
 }
 
-async function sendDowngradeRequest(context: Context, name: string, action: number, target: string): Promise<void> {
+async function sendDowngradeRequest(
+  context: Context,
+  name: string,
+  action: number,
+  target: string,
+  force?: true,
+): Promise<void> {
   // Strip the prefix from versions such as v3.7, because only etcd 3.8 accepts it.
   const version = target.replace(/^v(?=\d)/, '');
-  const message = await context.client.call(rpcs.downgrade, { action, version }, context.call);
+  const message = await context.client.call(rpcs.downgrade, { action, version, ...(force && { force }) }, context.call);
   const simple = () => context.print(`Downgrade ${name} success, cluster version ${message.version}`);
   printResponse(context, { type: DowngradeResponse, message, simple });
 }

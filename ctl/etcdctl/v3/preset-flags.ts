@@ -1,4 +1,4 @@
-/** The flags of `user add` that select a role preset and its scope. */
+/** The flags of `user add` and `token create` that select a role preset and its scope. */
 import type { Command } from 'commander';
 import { type Grant, isScopedBy, listGrants, PRESETS, type Preset, type Scope } from '../../../model/access/presets.ts';
 import { findReservedPrefix } from '../../../model/prefixes.ts';

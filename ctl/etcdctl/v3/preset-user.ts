@@ -1,36 +1,42 @@
 /**
- * `user add --preset`. The auth API has no transactions, so each step is idempotent and an interrupted command can be
- * rerun. Nothing is revoked, because running applications may depend on existing permissions.
+ * Users with a role preset. The auth API has no transactions, so each step is idempotent and an interrupted command can
+ * be rerun. Nothing is revoked, because running applications may depend on existing permissions.
  */
 import { prefixRange } from '../../../client/kv/key.ts';
 import { BACKUP_ROLE } from '../../../core/auth/permit.ts';
 import { type ErrorCode, RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { type AuthUserAddRequest, type Permission, PermissionType } from '../../../core/wire/messages.ts';
-import type { Grant } from '../../../model/access/presets.ts';
+import type { Grant, Preset } from '../../../model/access/presets.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { applyChange } from '../../output/apply-change.ts';
 import type { ScopedPreset } from './preset-flags.ts';
 
 const { READ, WRITE, READWRITE } = PermissionType.values;
 const PERMISSION_TYPES = { read: READ, write: WRITE, readwrite: READWRITE };
 
-/** `describeUser` may prompt for a password, and is called only for a new user. */
-export async function addPresetUser(
+export function formatPresetRole(preset: Preset, user: string): string {
+  return preset === 'backup' ? BACKUP_ROLE : `roster:${preset}:${user}`;
+}
+
+/**
+ * Creates the user and the role, which the caller then grants. `describeUser` may prompt for a password, and is called
+ * only for a new user.
+ */
+export async function preparePresetUser(
   context: Context,
   name: string,
   { preset, grants }: ScopedPreset,
   describeUser: () => Promise<Partial<AuthUserAddRequest>>,
-): Promise<void> {
+): Promise<{ role: string; outcome: string }> {
   const { client, call } = context;
-  const role = preset === 'backup' ? BACKUP_ROLE : `roster:${preset}:${name}`;
+  const role = formatPresetRole(preset, name);
   const existing = await client.call(rpcs.userGet, { name }, call).catch(ignoreErrorCode('UserNotFound'));
   if (existing === undefined && role !== BACKUP_ROLE) await checkLeftoverRole(context, role, grants);
   if (existing === undefined) await client.call(rpcs.userAdd, await describeUser(), call);
   else context.warn(`User ${name} already exists, and keeps its password and roles`);
   await ensureRole(context, role, grants);
   const outcome = existing === undefined ? `User ${name} created with role ${role}` : `User ${name} has role ${role}`;
-  await applyChange(context, rpcs.userGrantRole, { user: name, role }, outcome);
+  return { role, outcome };
 }
 
 /** A role outlives its user, and a new user with the same name must not inherit a wider scope. */

@@ -13,7 +13,7 @@ import { applyChange } from '../../output/apply-change.ts';
 import { formatFieldLine, formatHeaderFields } from '../../output/fields.ts';
 import { printResponse } from '../../output/print.ts';
 import { addPresetFlags, type PresetFlags, parsePresetFlags } from './preset-flags.ts';
-import { addPresetUser } from './preset-user.ts';
+import { preparePresetUser } from './preset-user.ts';
 import { printRole } from './role.ts';
 
 interface AddFlags extends PresetFlags {
@@ -141,8 +141,9 @@ async function add(context: Context, args: readonly string[], flags: AddFlags): 
     password: password ?? (await readPassword(context, name, flags.interactive)),
     options: { no_password: flags.password === false },
   });
-  if (preset === undefined) await applyChange(context, rpcs.userAdd, await describeUser(), `User ${name} created`);
-  else await addPresetUser(context, name, preset, describeUser);
+  if (preset === undefined) return applyChange(context, rpcs.userAdd, await describeUser(), `User ${name} created`);
+  const { role, outcome } = await preparePresetUser(context, name, preset, describeUser);
+  await applyChange(context, rpcs.userGrantRole, { user: name, role }, outcome);
 }
 
 function parseNewUser(text: string, flags: AddFlags): { name: string; password?: string } {

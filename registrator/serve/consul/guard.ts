@@ -71,10 +71,23 @@ export function createRouteGuard(deps: GuardDeps): Hono {
       } catch (error) {
         return toErrorResponse(error as Error, context);
       }
-      return next();
+      await next();
+      if (['index', 'hash'].some((name) => context.req.query(name))) await recheckAfterWait(deps, context);
+      return context.res;
     });
   }
   return app;
+}
+
+/** Replaces the response to a blocking query if its token was revoked during the wait. */
+async function recheckAfterWait({ callers }: GuardDeps, context: Context): Promise<void> {
+  try {
+    await callers.recheckApiToken(context);
+  } catch (error) {
+    // Hono would otherwise copy the headers of the discarded response.
+    context.res = undefined;
+    context.res = toErrorResponse(error as Error, context);
+  }
 }
 
 /** `/v1/catalog/register` and `deregister` also check the keys that they write. */

@@ -38,6 +38,7 @@ const SCHEMAS: Json = {
           '`claimed` means the name is unverified. `lease` means the key was deleted when its lease expired.',
       },
       reason: text('Reason for the change, if the client provided one.'),
+      token: text('Name of the token that the user authenticated with, if any.'),
     },
     ['time', 'kind'],
   ),

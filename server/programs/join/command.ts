@@ -102,8 +102,8 @@ function connect(
   };
   const settings = withEtcdctlVariables(given, environment);
   // The new member will require a client certificate, even if the others do not.
-  if (values.tls !== '' && settings.cert === undefined) {
-    throw new UsageError('--tls requires the --cert and --key of a user with the root role');
+  if (values.tls !== '' && settings.cert === undefined && !values['client-cert-optional']) {
+    throw new UsageError('--tls requires the --cert and --key of a user with the root role, or --client-cert-optional');
   }
   const tls = loadTls(settings);
   const endpoints = addresses.map((address) => toEndpointUrl(address, tls !== undefined));

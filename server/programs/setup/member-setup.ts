@@ -5,7 +5,7 @@ import { RosterError } from '../../../core/errors.ts';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { type Environment, toEnvVarName } from '../../../lib/flags/environment.ts';
 import type { FlagTable, FlagValues } from '../../../lib/flags/table.ts';
-import { literal, text } from '../../../lib/flags/values.ts';
+import { flag, literal, text } from '../../../lib/flags/values.ts';
 import type { Identity } from '../../config/identity.ts';
 import { readServeFlags, type ServeFlags } from '../../config/serve-flags.ts';
 import { MARKER_FILE, readMarker } from '../../storage/disk/marker.ts';
@@ -34,6 +34,10 @@ export const memberFlags = {
     '',
     `data directory; the packaged unit needs ReadWritePaths= for another location (default: the current setting, or ${DATA_DIR})`,
   ),
+  'client-cert-optional': flag(
+    false,
+    'with --tls, also accept clients that have a token or password but no certificate',
+  ),
   ...serviceFlags,
 } as const satisfies FlagTable;
 
@@ -57,6 +61,7 @@ export class MemberSetup {
   constructor(values: MemberFlags, name: string, members: MemberPlan['members']) {
     const { tls, 'client-port': clientPort, 'peer-port': peerPort } = values;
     if (clientPort === peerPort) throw new UsageError('--client-port and --peer-port must differ');
+    if (values['client-cert-optional'] && tls === '') throw new UsageError('--client-cert-optional requires --tls');
     if (tls !== '') checkBundle(tls, 'member', members.get(name));
     this.isPackaged = values.output === '';
     if (this.isPackaged) checkMemberUnit();
@@ -67,6 +72,7 @@ export class MemberSetup {
     this.#tlsDirectory = tls;
     const settings = { name, 'data-dir': dataDir, 'config-file': undefined, ...buildUrlSettings(this.#plan) };
     this.file.set(toVariables({ ...settings, ...buildTlsSettings(tls) }), values);
+    if (values['client-cert-optional']) this.file.set({ ETCD_CLIENT_CERT_OPTIONAL: 'true' }, values);
   }
 
   /** The flags that the member would start with. Throws a UsageError if they are invalid. */

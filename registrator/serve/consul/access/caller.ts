@@ -1,10 +1,11 @@
 /** A caller that has presented a token, and its permissions in the store. */
 
 import type { Client } from '../../../../client/etcd/client.ts';
+import { CredentialCalls } from '../../../../client/etcd/credentials.ts';
 import type { CallOptions, DelegatedCall } from '../../../../client/kv/api.ts';
 import { ignoreDenial } from '../../../../client/kv/denial.ts';
 import { absent, del, get, present } from '../../../../client/kv/txn.ts';
-import { isPermanent, RosterError } from '../../../../core/errors.ts';
+import { isPermanent, RosterError, rosterError } from '../../../../core/errors.ts';
 import type { RequestOp } from '../../../../core/wire/messages.ts';
 import { RequestError } from '../../../request-error.ts';
 import { packOps, type Span, toTarget } from './transactions.ts';
@@ -20,6 +21,8 @@ export class Caller {
   readonly #client: Client;
   /** The error from the store's most recent rejection of the token. Cleared once the token is accepted. */
   #rejection: RequestError | undefined;
+  /** When the API token expires: 0 if never, and undefined until the store has answered. */
+  #expiresMs: number | undefined;
 
   /** `client` must use the caller's credentials. */
   constructor(id: string, client: Client) {
@@ -33,6 +36,36 @@ export class Caller {
    */
   get attribution(): DelegatedCall {
     return { authorToken: this.#client.token };
+  }
+
+  get knowsExpiry(): boolean {
+    return this.#expiresMs !== undefined;
+  }
+
+  /**
+   * Checks that an API token is still valid, which costs no Raft entry. If the store is unreachable, goes by the expiry
+   * and the last answer. Rejects with a {@link RequestError} otherwise.
+   */
+  async verifyApiToken(options: CallOptions): Promise<void> {
+    try {
+      const { credential } = await new CredentialCalls(this.#client).identify(options);
+      this.#expiresMs = credential?.expires_ms ?? 0;
+      this.#rejection = undefined;
+    } catch (error) {
+      if (!(error instanceof RosterError)) throw error;
+      if (isPermanent(error)) this.#reject(error);
+      this.checkLastAnswer();
+    }
+  }
+
+  /** @throws RequestError if the token is known to be invalid */
+  checkLastAnswer(): void {
+    if (this.#expiresMs && Date.now() >= this.#expiresMs) this.#reject(rosterError('TokenExpired'));
+    if (this.#rejection !== undefined) throw this.#rejection;
+  }
+
+  #reject({ message }: RosterError): void {
+    this.#rejection = new RequestError(403, `ACL not found: ${message}`);
   }
 
   close(): void {
@@ -55,7 +88,7 @@ export class Caller {
       if (!(error instanceof RosterError) || error.kind !== 'refused') throw error;
       // "Too many requests" does not imply an invalid token, but the store also returns it after repeated wrong
       // passwords.
-      if (isPermanent(error)) this.#rejection = new RequestError(403, `ACL not found: ${error.message}`);
+      if (isPermanent(error)) this.#reject(error);
       throw this.#rejection ?? error;
     }
   }

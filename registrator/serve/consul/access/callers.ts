@@ -10,7 +10,7 @@ import type { Credentials } from '../../../../client/transport/login.ts';
 import { isTransient, RosterError } from '../../../../core/errors.ts';
 import { RequestError } from '../../../request-error.ts';
 import { type Access, Caller } from './caller.ts';
-import { deriveIdentity, extractToken, parseCredentials } from './token.ts';
+import { deriveIdentity, extractToken, isApiToken, parseCredentials } from './token.ts';
 
 /** Maximum number of callers with open store connections. */
 export const CALLERS_MAX = 100;
@@ -80,7 +80,7 @@ export class CallerCache {
   /**
    * Like {@link check}, for requests that are served from memory and must work during an outage. While the store is
    * unreachable or overloaded, its last decision is reused, as with Consul's `extend-cache` down policy. A grant newer
-   * than `maxAgeMs` is reused without contacting the store.
+   * than `maxAgeMs` is reused, unless it was for an API token that is no longer valid.
    */
   async checkLocal(
     context: Context,
@@ -102,17 +102,25 @@ export class CallerCache {
     const { caller, grants } = this.#getOrConnect(token);
     const name = JSON.stringify(accesses);
     const grantedMs = grants.get(name);
-    if (grantedMs !== undefined && performance.now() - grantedMs < maxAgeMs) return;
+    if (grantedMs !== undefined && performance.now() - grantedMs < maxAgeMs) return this.recheckApiToken(context);
+    if (!caller.knowsExpiry) await this.recheckApiToken(context);
     try {
       await caller.check(accesses, grantedMs === undefined ? {} : { timeoutMs: RECHECK_TIMEOUT_MS });
     } catch (error) {
-      if (grantedMs !== undefined && isTransient(error)) return;
+      if (grantedMs !== undefined && isTransient(error)) return caller.checkLastAnswer();
       if (error instanceof RequestError) grants.delete(name);
       throw error;
     }
     grants.delete(name);
     grants.set(name, performance.now());
     if (grants.size > GRANTS_MAX) grants.delete(grants.keys().next().value!);
+  }
+
+  /** Rejects with a {@link RequestError} if the request's API token has been revoked or has expired since its check. */
+  async recheckApiToken(context: Context): Promise<void> {
+    const token = extractToken(context);
+    if (token === undefined || !this.#hasAuth || !isApiToken(token)) return;
+    await this.#getOrConnect(token).caller.verifyApiToken({ timeoutMs: RECHECK_TIMEOUT_MS });
   }
 
   #checkAnonymous(token: string | undefined): void {

@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import type { Context } from 'hono';
 import { readJwtUser } from '../../../../client/transport/jwt.ts';
 import type { Credentials } from '../../../../client/transport/login.ts';
+import { describeTokenFault, isSecret, SECRET_PREFIX } from '../../../../lib/host/token-secret.ts';
 import { RequestError } from '../../../request-error.ts';
 
 /** Reads the token from any of the headers or parameters that Consul clients use. */
@@ -15,14 +16,20 @@ export function extractToken({ req }: Context): string | undefined {
   return consulToken || authToken || req.query('token') || authorization || undefined;
 }
 
-/** @throws RequestError if the token contains invalid characters */
+/** @throws RequestError if the token is malformed */
 export function parseCredentials(token: string): Credentials {
   const colon = token.indexOf(':');
   if (colon >= 0) return { user: token.slice(0, colon), password: token.slice(colon + 1) };
   // HTTP/2 drops an invalid header, and the store would then identify the request by the agent's certificate.
   if (!/^[!-~]+$/.test(token)) throw new RequestError(403, 'ACL not found: the token contains invalid characters');
+  if (token.startsWith(SECRET_PREFIX) && !isSecret(token)) {
+    throw new RequestError(403, `ACL not found: the token ${describeTokenFault(token)}`);
+  }
   return { token };
 }
+
+/** Whether `token` is an API token, alone or as a password. */
+export const isApiToken = (token: string): boolean => isSecret(token.slice(token.indexOf(':') + 1));
 
 /** Returns a stable identity for the holder of an accepted token, without revealing the token. */
 export function deriveIdentity(token: string): string {
