@@ -25,6 +25,7 @@ import {
   type CredentialResponse,
   type RevokedCertificate,
   type TokenCreateRequest,
+  toNodeName,
 } from '../wire/credentials.ts';
 import type {
   CredentialChange,
@@ -172,7 +173,7 @@ function revokeHost({ auth: { credentials }, timeMs }: CredentialEntry, name: st
     }
     credentials.revokedHosts.put({ name, revoked_ms: timeMs });
   }
-  const hosts = credentials.filter((each) => each.kind === HOST && each.name === name);
+  const hosts = credentials.filter((each) => each.kind === HOST && toNodeName(each.name) === name);
   const revoked = hosts.map((host) => credentials.revoke(host, timeMs));
   const parents = new Set(hosts.map(({ parent }) => parent));
   const joinTokens = credentials.filter((each) => parents.has(each.hash) && isActive(each, timeMs));

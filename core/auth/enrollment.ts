@@ -8,7 +8,7 @@
  * outage can shorten it.
  */
 import { RosterError, rosterError } from '../errors.ts';
-import type { Credential } from '../wire/credentials.ts';
+import { type Credential, toNodeName } from '../wire/credentials.ts';
 import type { Enrollment } from '../wire/stored.ts';
 import type { AuthStore } from './auth-store.ts';
 import { checkNewCredential, verifyCredential } from './credential-rules.ts';
@@ -32,7 +32,7 @@ export function planEnrollment(
   if (holder?.hash === hash) return { action: 'keep', host: holder };
   const join = verifyCredential(auth, join_hash, timeMs, 'enrollment');
   if (join instanceof RosterError) return join;
-  if (credentials.isHostRevoked(name)) return rosterError('HostRevoked');
+  if (credentials.isHostRevoked(toNodeName(name))) return rosterError('HostRevoked');
   const error = checkNewCredential(auth, hash);
   if (error !== undefined) return error;
   if (holder?.parent !== join_hash && credentials.countHosts(join_hash) >= join.hosts_max) {

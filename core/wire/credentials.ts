@@ -35,7 +35,7 @@ export const Credential = message('roster.Credential', {
   /** The SHA-256 of the secret. */
   hash: key(1),
   kind: enumeration(2, CredentialKind),
-  /** The token's name, or the host's node name. */
+  /** The token's name, or the host's name, which starts with its node name. */
   name: string(3),
   user: string(4),
   /** The user who created it. Empty for a host, or if authentication was disabled. */
@@ -61,6 +61,10 @@ export const Credential = message('roster.Credential', {
   claim: sub(15, () => NameClaim),
 });
 export type Credential = Decoded<typeof Credential>;
+
+/** The agent enrolls under its node name, and the node's other programs as `NODE/PROGRAM`. */
+export const formatHostName = (node: string, program: string): string => `${node}/${program}`;
+export const toNodeName = (hostName: string): string => hostName.split('/', 1)[0]!;
 
 /** Asks the members whether a host is gone. Any use of the host's credential cancels the claim. */
 export const NameClaim = message('roster.NameClaim', {
