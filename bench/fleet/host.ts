@@ -2,10 +2,9 @@
  * A simulated fleet host: the components of `roster registrator --state-dir DIR --catalog on-demand`, without its
  * listeners.
  */
-import { join } from 'node:path';
 import { Client, type ClientOptions } from '../../client/etcd/client.ts';
-import { shuffleEndpoints } from '../../client/flags/store-flags.ts';
 import { NodeReporter } from '../../client/presence/node-reporter.ts';
+import { shuffleEndpoints } from '../../client/transport/endpoint-set.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { startAgent } from '../../registrator/agent/agent.ts';
 import { OverrideWatch } from '../../registrator/agent/overrides.ts';
@@ -19,6 +18,7 @@ import {
   INSTANCES_PER_SERVICE,
   type Plan,
   POPULAR_SERVICE,
+  resolveStateDir,
   TTL_SECONDS,
 } from './plan.ts';
 
@@ -40,7 +40,7 @@ export interface HostDeps {
 
 export async function startHost(plan: Plan, index: number, { connection, log, onWeight }: HostDeps): Promise<Host> {
   const [hostname, layouts, ttlSeconds] = [formatHostname(index), createDefaultLayouts(), TTL_SECONDS];
-  const stateDir = join(plan.directory, 'hosts', hostname);
+  const stateDir = resolveStateDir(plan, index);
   const client = new Client({ ...connection, endpoints: shuffleEndpoints(connection.endpoints) });
   let sink: Sink;
   const setWeight = (weight: number): void => sink.set('bench', buildInstances(index, weight));

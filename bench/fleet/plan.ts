@@ -1,4 +1,5 @@
 /** Fleet layout. Service size stays constant as the fleet grows, so the work per agent does too. */
+import { join } from 'node:path';
 import type { Service } from '../../registrator/service/service.ts';
 
 export const INSTANCES_PER_AGENT = 10;
@@ -8,8 +9,8 @@ export const POPULAR_SERVICE = 'service-0-0';
 export const TTL_SECONDS = 15;
 export const PASSWORD = 'fleet-password';
 
-/** `password`: all agents share one user. `passwords`: each agent has its own user. */
-export const AUTH_METHODS = ['certificate', 'password', 'passwords'] as const;
+/** `password`: all agents share one user. `passwords`: each agent has its own user. `token`: they enroll. */
+export const AUTH_METHODS = ['certificate', 'password', 'passwords', 'token'] as const;
 
 export interface Plan {
   readonly agents: number;
@@ -21,6 +22,9 @@ export interface Plan {
 }
 
 export const formatHostname = (agent: number): string => `host-${agent}`;
+export const resolveStateDir = ({ directory }: Plan, agent: number): string =>
+  join(directory, 'hosts', formatHostname(agent));
+export const resolveJoinFile = ({ directory }: Plan): string => join(directory, 'agent.token');
 export const resolveUsername = ({ auth }: Plan, agent: number): string =>
   auth === 'passwords' ? formatHostname(agent) : 'agent';
 

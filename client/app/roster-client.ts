@@ -47,7 +47,7 @@ export interface ConnectOptions extends Partial<ClientOptions> {
 export type ConnectTarget = string | readonly string[] | ConnectOptions;
 
 /** Silently ignoring a misspelled `endpoints` would connect the application to the wrong store. */
-const checkConnectOptions = createOptionNameCheck<Omit<ConnectOptions, 'waitsForToken'>>(
+const checkConnectOptions = createOptionNameCheck<Omit<ConnectOptions, 'waitsForToken' | 'createEnroller'>>(
   {
     endpoints: 'data',
     url: 'data',

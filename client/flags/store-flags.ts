@@ -2,7 +2,7 @@
  * Store connection flags. Their names and semantics match etcdctl's, and each can also be set through an ETCDCTL_<NAME>
  * environment variable.
  */
-import { randomInt } from 'node:crypto';
+import { hostname } from 'node:os';
 import type { Command } from 'commander';
 import { RosterError } from '../../core/errors.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
@@ -18,7 +18,10 @@ import {
   withEtcdctlVariables,
 } from '../../lib/flags/connection.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
+import { JOIN_FILE_HELP, type JoinFlags, selectJoinFile } from '../../lib/flags/join-file.ts';
 import type { Logger } from '../../lib/host/log.ts';
+import type { HostOptions } from '../enrollment/host-identity.ts';
+import { prepareJoin } from '../enrollment/join.ts';
 import { formatAgentAuthor } from '../etcd/author-name.ts';
 import { Client } from '../etcd/client.ts';
 import type { MemberFallback } from '../transport/endpoint-set.ts';
@@ -26,7 +29,7 @@ import { KnownMembers } from '../transport/known-members.ts';
 import type { Credentials } from '../transport/login.ts';
 import type { TlsOptions } from '../transport/tls.ts';
 
-export type StoreFlags = ConnectionSettings;
+export type StoreFlags = ConnectionSettings & JoinFlags;
 
 export function addStoreFlags(command: Command, { redis = true } = {}): Command {
   return command
@@ -36,6 +39,7 @@ export function addStoreFlags(command: Command, { redis = true } = {}): Command 
       `comma-separated cluster endpoints${redis ? ', or redis://host:port' : ''} (default: ${DEFAULT_ENDPOINT})`,
       toFlagParser(parseEndpoints),
     )
+    .option('--join-file <file>', `${JOIN_FILE_HELP}; requires --state-dir`)
     .option('--token-file <file>', TOKEN_FILE_HELP)
     .option('--user <name:password>', 'authenticate as this user')
     .option('--password <password>', 'password, if not included in --user')
@@ -79,13 +83,25 @@ export interface StoreSettings extends Credentials {
 }
 
 /**
- * Merges the flags with the environment variables, and loads the certificates and credentials.
+ * Merges the flags with the environment variables, and loads the certificates and credentials. With a join file, the
+ * program enrolls as `host`.
  * @throws UsageError if a flag or environment variable is invalid
  */
-export function resolveStoreSettings(flags: StoreFlags, env: Environment, log: Logger): StoreSettings {
+export function resolveStoreSettings(
+  flags: StoreFlags & { readonly stateDir?: string | undefined },
+  env: Environment,
+  log: Logger,
+  host: Pick<HostOptions, 'program' | 'node'> = { program: 'exec', node: hostname() },
+): StoreSettings {
   const settings = withEtcdctlVariables(flags, env);
   const { endpoints = [DEFAULT_ENDPOINT], insecureSkipTlsVerify } = settings;
   if (endpoints.length === 0) throw new UsageError('ETCDCTL_ENDPOINTS: expected at least one host:port');
+  const joinFile = selectJoinFile(flags, env);
+  if (joinFile !== undefined) {
+    const { stateDir } = flags;
+    if (!stateDir) throw new UsageError("--join-file requires --state-dir, a directory for the host's credential");
+    return asUsageError(() => prepareJoin({ ...host, joinFile, stateDir, endpoints: settings.endpoints, log }));
+  }
   const onProblem = (message: string): void => log.warn({}, message);
   return asUsageError(() => {
     // The agent has no --insecure-transport, so skipping verification also selects TLS for endpoints without a scheme.
@@ -107,15 +123,6 @@ export function openStore(
   return asUsageError(
     () => new Client({ ...settings, waitsForToken: true, author: formatAgentAuthor(program) }, fallback),
   );
-}
-
-/**
- * Clients prefer their first endpoint, so without shuffling, a fleet that shares one list would send all of its load to
- * one member.
- */
-export function shuffleEndpoints(endpoints: readonly string[]): string[] {
-  const rest = [...endpoints];
-  return endpoints.flatMap(() => rest.splice(randomInt(rest.length), 1));
 }
 
 /** Returns a factory for clients that connect to the same store with different credentials. */

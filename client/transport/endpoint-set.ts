@@ -3,6 +3,7 @@
  * failure. Learned members, if any, are tried after the configured endpoints.
  */
 
+import { randomInt } from 'node:crypto';
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { type ConnectionOptions, canceledError, Endpoint } from './endpoint.ts';
@@ -27,6 +28,15 @@ export interface MemberFallback {
   readonly members: KnownMembers;
   /** Whether this client keeps `members` up to date. One client per long-running program does. */
   readonly polls: boolean;
+}
+
+/**
+ * Clients prefer their first endpoint, so without shuffling, a fleet that shares one list would send all of its load to
+ * one member.
+ */
+export function shuffleEndpoints(endpoints: readonly string[]): string[] {
+  const rest = [...endpoints];
+  return endpoints.flatMap(() => rest.splice(randomInt(rest.length), 1));
 }
 
 class ConnectionRace {
@@ -104,16 +114,21 @@ export class EndpointSet {
   }
 
   /**
-   * Returns a connected, authenticated endpoint. Tries every endpoint until `deadline` (epoch ms), then rejects with
+   * Returns a connected, authenticated endpoint. Tries every endpoint until `dialDeadline` (epoch ms), then rejects with
    * UNAVAILABLE and the reason for each failure. Login may take until `callDeadline`, the deadline for the whole call.
    * If this rejects, nothing other than the login has been sent.
    */
   async connect(
-    deadline: number,
+    dialDeadline: number,
     signal?: AbortSignal,
     only?: Endpoint,
     callDeadline = Date.now() + LOGIN_MS_MAX,
   ): Promise<Endpoint> {
+    const startedMs = Date.now();
+    const { enroller } = this.login;
+    if (enroller !== undefined) await enroller.ensureTrust(callDeadline, signal);
+    // A new host first fetches the CA, which does not count as time spent dialing.
+    const deadline = enroller ? Math.min(dialDeadline + Date.now() - startedMs, callDeadline) : dialDeadline;
     const configured = only === undefined ? this.#endpoints : [only];
     const learned = only === undefined ? this.#listLearned() : [];
     const first = only === undefined ? this.#currentIndex : 0;
@@ -193,6 +208,7 @@ export class EndpointSet {
   close(): void {
     this.#closed = true;
     this.#poller?.close();
+    this.login.enroller?.close();
     this.#learned?.close();
     for (const endpoint of this.#endpoints) endpoint.close();
     for (const endpoint of this.#extraEndpoints.values()) endpoint.close();

@@ -26,12 +26,25 @@ export interface Credentials {
   token?: string | (() => string);
   /** @internal Reports a rejected API token as an outage, so that a daemon keeps its data and retries. */
   waitsForToken?: boolean;
+  /** @internal Set if `token` is a host's own secret, which the store may not know yet. */
+  createEnroller?: () => Enroller;
+}
+
+/** @internal Registers a host's secret. Deadlines are in epoch ms, and failures have the status of an outage. */
+export interface Enroller {
+  /** Resolves once the client has a CA with which to verify the servers. */
+  ensureTrust(deadline: number, signal?: AbortSignal): Promise<void>;
+  ensureEnrolled(endpoint: Endpoint, deadline: number, signal?: AbortSignal): Promise<void>;
+  /** Returns whether enrolling again may resolve `error`. If so, the next call does that first. */
+  handleRejection(error: unknown): boolean;
+  close(): void;
 }
 
 export const resolveSecret = (secret: Credentials['password' | 'token']): string | undefined =>
   typeof secret === 'function' ? secret() : secret;
 
 export class Login {
+  readonly enroller: Enroller | undefined;
   readonly #user: string | undefined;
   readonly #password: Credentials['password'];
   readonly #tokenSource: Credentials['token'];
@@ -44,7 +57,8 @@ export class Login {
   readonly #backoff = new Backoff(OVERLOAD_BACKOFF_MS_MIN, OVERLOAD_BACKOFF_MS_MAX);
   #overload: { readonly error: RosterError; readonly untilMs: number } | undefined;
 
-  constructor({ user, password, token, waitsForToken = false }: Credentials) {
+  constructor({ user, password, token, waitsForToken = false, createEnroller }: Credentials) {
+    this.enroller = createEnroller?.();
     this.#user = user;
     this.#password = password;
     this.#tokenSource = token;
@@ -64,6 +78,7 @@ export class Login {
    * password check can take the server seconds. Rejects with a RosterError if the login is rejected.
    */
   async ensureToken(endpoint: Endpoint, deadline: number, signal?: AbortSignal): Promise<void> {
+    if (this.enroller !== undefined) return this.enroller.ensureEnrolled(endpoint, deadline, signal);
     const started = Date.now();
     while (!this.#isAuthenticated) {
       if (this.#pendingLogin === undefined) {
@@ -128,6 +143,7 @@ export class Login {
    * discards or rereads the token, unless another request has already discarded or replaced it.
    */
   invalidateRejectedToken(error: unknown, sent: string | undefined): boolean {
+    if (this.enroller !== undefined) return this.enroller.handleRejection(error);
     if (this.#user === undefined) {
       if (!isTokenRejection(error)) return false;
       if (sent === this.#token && typeof this.#tokenSource === 'function') this.#token = this.#tokenSource();

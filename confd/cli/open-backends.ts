@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import type { RedisOptions } from 'ioredis';
 import type { HoldOptions } from '../../client/catalog/catalog-reader.ts';
 import { createCatalogFileStorage } from '../../client/catalog/catalog-storage.ts';
+import { type JoinedConnection, prepareJoin } from '../../client/enrollment/join.ts';
 import { formatAgentAuthor } from '../../client/etcd/author-name.ts';
 import { Client } from '../../client/etcd/client.ts';
 import type { EtcdClient } from '../../client/kv/api.ts';
@@ -57,6 +58,7 @@ interface Secrets {
   readonly tls?: TlsOptions | undefined;
   readonly password?: Credentials['password'];
   readonly token?: Credentials['token'];
+  readonly createEnroller?: Credentials['createEnroller'];
 }
 
 function readSecrets(settings: Settings, log: Logger): Secrets {
@@ -105,10 +107,24 @@ function withScheme(node: string, scheme: Settings['scheme']): string {
   return scheme === undefined || node.includes('://') ? node : `${scheme}://${node}`;
 }
 
+function joinCluster(
+  { join: settings, scheme, nodeName: node }: Settings,
+  discovered: readonly string[] | undefined,
+  log: Logger,
+): JoinedConnection | undefined {
+  if (settings === undefined) return undefined;
+  const endpoints = (discovered ?? settings.endpoints)?.map((each) => withScheme(each, scheme));
+  try {
+    return prepareJoin({ ...settings, endpoints, node, program: 'renderer', log });
+  } catch (error) {
+    throw error instanceof RosterError ? new UsageError(error.message) : error;
+  }
+}
+
 function connectStore(
   settings: Settings,
   nodes: readonly string[],
-  { tls, password, token }: Secrets,
+  { tls, password, token, createEnroller }: Secrets,
   log: Logger,
 ): Client {
   const { username, passwordFile, scheme, stateDir, learnMembers, onetime, noop } = settings;
@@ -122,6 +138,7 @@ function connectStore(
       ...(tls && { tls }),
       ...(username === undefined ? {} : { user: username, password: password ?? '' }),
       ...(token === undefined ? {} : { token, waitsForToken: !onetime }),
+      ...(createEnroller && { createEnroller }),
     };
     return new Client(options, members && { members, polls: !onetime && !noop });
   } catch (error) {
@@ -249,7 +266,10 @@ export async function openBackends(
     }
     const nodes = kind === first ? found : undefined;
     if (kind === 'redis') return openRedis(settings, nodes ?? settings.redisNodes, secrets);
-    if (deps.client === undefined) ownedClient = connectStore(settings, nodes ?? settings.endpoints, secrets, logger);
+    if (deps.client === undefined) {
+      const joined = joinCluster(settings, nodes, logger);
+      ownedClient = connectStore(settings, joined?.endpoints ?? nodes ?? settings.endpoints, joined ?? secrets, logger);
+    }
     const client = (deps.client ?? ownedClient)!;
     store = client;
     const { publish, onetime, noop, nodeName } = settings;

@@ -19,10 +19,15 @@ export function formatIdentity({ confDir, templates, proxy }: Definitions): stri
   return [...(main === undefined ? [] : [main]), ...dests].join('\0');
 }
 
-/** `given` is the value of --state-dir. With --template or --proxy, each renderer gets its own subdirectory. */
+/** `given` is the value of --state-dir. */
+export function chooseBaseStateDir(given: string, confDir: string | undefined, environment: Environment): string {
+  return given || (confDir === undefined ? findUserStateDir(environment) : `${confDir}/.state`);
+}
+
+/** With --template or --proxy, each renderer gets its own subdirectory. */
 export function chooseStateDir(given: string, definitions: Definitions, environment: Environment): string {
   const { confDir, templates, proxy } = definitions;
-  const base = given || (confDir === undefined ? findUserStateDir(environment) : `${confDir}/.state`);
+  const base = chooseBaseStateDir(given, confDir, environment);
   if (templates.length === 0 && proxy === undefined) return base;
   return join(base, createHash('sha256').update(formatIdentity(definitions)).digest('hex').slice(0, 16));
 }

@@ -4,6 +4,7 @@ import { UsageError } from '../../core/util/usage-error.ts';
 import { TOKEN_FILE_HELP } from '../../lib/flags/connection.ts';
 import { parseDuration } from '../../lib/flags/duration.ts';
 import { wrapWords } from '../../lib/flags/help.ts';
+import { JOIN_FILE_HELP } from '../../lib/flags/join-file.ts';
 import type { Flag, FlagTable } from '../../lib/flags/table.ts';
 import { choice, flag, list, literal } from '../../lib/flags/values.ts';
 import { defineProxyFlags, ROUTE_FLAGS } from '../proxies/flags.ts';
@@ -143,7 +144,7 @@ const OUTAGE_PROTECTION_SETTINGS = {
   'state-dir': {
     ...string(
       'DIR',
-      'directory in which to save the last known service instances (default <confdir>/.state, or $STATE_DIRECTORY or ' +
+      'directory in which to save the host credential and last known service instances (default <confdir>/.state, or $STATE_DIRECTORY or ' +
         '~/.local/state/roster/confd without one); --template and --proxy use a subdirectory',
     ),
     key: 'state_dir',
@@ -195,6 +196,7 @@ const KEY_SOURCE_SETTINGS = {
 };
 
 const CREDENTIAL_SETTINGS = {
+  'join-file': { ...string('FILE', JOIN_FILE_HELP), key: 'join_file' },
   'token-file': { ...string('FILE', TOKEN_FILE_HELP), key: 'token_file' },
   username: string('NAME', 'username for authentication'),
   password: string('PASSWORD', 'password; set CONFD_PASSWORD instead to hide it from the process list'),

@@ -13,6 +13,7 @@ import {
   withEtcdctlVariables,
 } from '../../lib/flags/connection.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
+import { selectJoinFile } from '../../lib/flags/join-file.ts';
 import { mergeLayers, type ParsedFlags, readArgumentLayer, readEnvironmentLayer } from '../../lib/flags/table.ts';
 import { type ListenAddress, parseListenAddress } from '../../lib/http/address.ts';
 import type { RoutePolicy } from '../../model/routing-report.ts';
@@ -20,7 +21,7 @@ import { normalizePath } from '../keys/scope.ts';
 import { checkProxyFlags, parseRoutePolicy } from '../proxies/flags.ts';
 import type { ProxyChoice } from '../proxies/standalone.ts';
 import { parseTemplateFlags, type TemplateFlag } from '../resources/template-flag.ts';
-import { chooseStateDir } from './renderer-identity.ts';
+import { chooseBaseStateDir, chooseStateDir } from './renderer-identity.ts';
 import { readSettingsFile } from './settings-file.ts';
 import { IGNORED_SETTINGS, SETTINGS } from './settings-table.ts';
 
@@ -31,6 +32,14 @@ export type BackendKind = (typeof BACKENDS)[keyof typeof BACKENDS];
 const UNSUPPORTED_BACKENDS = new Set('consul zookeeper vault dynamodb ssm rancher secretsmanager acm imds'.split(' '));
 const WATCH_INTERVAL_MS = 60_000;
 const DEFAULT_REDIS = '127.0.0.1:6379';
+
+interface JoinSettings {
+  readonly joinFile: string;
+  /** Not the renderer's subdirectory, so that it stays enrolled when its templates or its proxy change. */
+  readonly stateDir: string;
+  /** Undefined selects those in the join token. */
+  readonly endpoints: readonly string[] | undefined;
+}
 
 export interface Settings {
   onetime: boolean;
@@ -67,6 +76,8 @@ export interface Settings {
   authToken: string | undefined;
   tokenFile?: string | undefined;
   apiToken?: string | undefined;
+  /** Replaces the other credentials and the TLS settings. */
+  join?: JoinSettings;
   clientCert: string | undefined;
   clientKey: string | undefined;
   clientCa: string | undefined;
@@ -206,6 +217,21 @@ function readLogin({ values, given }: Flags, etcdctl: Environment): LoginSetting
   }
 }
 
+function findJoinFile({ values }: Flags, etcdctl: Environment): string | undefined {
+  const own = {
+    joinFile: values['join-file'],
+    tokenFile: values['token-file'],
+    user: values.username,
+    passwordFile: values['password-file'],
+    authJwtToken: values['auth-token'],
+    cacert: values['client-ca-keys'],
+    cert: values['client-cert'],
+    key: values['client-key'],
+    insecureSkipTlsVerify: values['client-insecure'],
+  };
+  return selectJoinFile(own, etcdctl);
+}
+
 function readBackends({ values, given }: Flags): BackendKind[] {
   const source = given.get('backend') ?? '--backend';
   const backends = values.backend.map((name) => parseBackendKind(name, source));
@@ -272,6 +298,8 @@ export async function readSettings(argv: readonly string[], environment: Environ
   const endpoints = nodes.filter((node) => !isRedis(node));
   // Ignore etcdctl's variables when Redis is used, because their certificates and credentials would apply to Redis too.
   const etcdctl = hasEtcd && !hasRedis ? environment : {};
+  const joinFile = findJoinFile(flags, etcdctl);
+  const inherited = joinFile === undefined ? etcdctl : {};
   const domain = values['srv-domain'];
   const service = values.backend.find((name) => name !== 'file' && name !== 'env') ?? 'etcd';
   const templates = parseTemplateFlags(values.template, given.get('template') ?? '--template');
@@ -302,8 +330,15 @@ export async function readSettings(argv: readonly string[], environment: Environ
     files: values.file,
     filter: values.filter || '*',
     separator: values.separator || '/',
-    ...readLogin(flags, etcdctl),
-    ...readTls(flags, etcdctl),
+    ...readLogin(flags, inherited),
+    ...readTls(flags, inherited),
+    ...(joinFile !== undefined && {
+      join: {
+        joinFile,
+        stateDir: chooseBaseStateDir(values['state-dir'], confDir, environment),
+        endpoints: endpoints.length > 0 ? endpoints : undefined,
+      },
+    }),
     secretKeyFile: values['secret-key-file'] || undefined,
     checkConfig: values['check-config'],
     stdout: values.stdout,

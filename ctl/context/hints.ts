@@ -35,6 +35,7 @@ const HINTS: Partial<Record<ErrorCode, string>> = {
 
 /** Hints matched by message text, for errors that have no specific code. The first match wins. */
 const HINTS_BY_MESSAGE: readonly (readonly [RegExp, string])[] = [
+  [/^cannot (?:enroll|join the cluster)/, 'check --join-file; rosterctl doctor lists the hosts that cannot enroll'],
   [/expects TLS/, 'use an https:// endpoint; for a private CA, also pass --cacert'],
   [/does not use TLS/, 'use an http:// endpoint'],
   [/requires a client certificate/, 'pass --cert and --key'],

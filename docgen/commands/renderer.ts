@@ -17,6 +17,7 @@ const VARIABLES = {
   CONFD_CLIENT_CAKEYS: "the original confd's name for CONFD_CLIENT_CA_KEYS",
   ETCDCTL_ENDPOINTS: 'cluster endpoints, if --node is not set',
   ETCDCTL_PEERS: 'cluster endpoints, if neither --node nor ETCDCTL_ENDPOINTS is set',
+  ETCDCTL_JOIN_FILE: 'file that contains a join token, if the renderer has no credentials or TLS settings of its own',
   ROSTER_TOKEN: 'API token, if the renderer has no credentials of its own; hidden from templates and commands',
   'ETCDCTL_*':
     'the credentials and TLS settings of rosterctl, such as ETCDCTL_USER and ETCDCTL_CACERT, if the renderer has none of its own; ignored with the Redis backend',

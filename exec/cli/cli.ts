@@ -42,7 +42,7 @@ type Flags = ConfigFlags &
   CheckFlags &
   StoreFlags &
   FallbackFlags &
-  LogFlags & { port?: number; killAfter?: number; signalScope: SignalScope };
+  LogFlags & { stateDir?: string; port?: number; killAfter?: number; signalScope: SignalScope };
 
 /** Resolves with the exit status. */
 export async function runExecCli(argv: readonly string[], context: CliContext = {}): Promise<number> {
@@ -69,9 +69,11 @@ export function createExecCommand(context: CliContext): Command {
     'the command is healthy only once it listens on this TCP port',
     createIntegerRangeParser(1, 65_535),
   );
-  return addLogFlags(addFallbackFlags(addStoreFlags(command, { redis: false })))
-    .addOption(killAfterOption())
-    .addOption(signalScopeOption());
+  addFallbackFlags(addStoreFlags(command, { redis: false })).option(
+    '--state-dir <dir>',
+    'directory in which to persist the host credential and cluster members',
+  );
+  return addLogFlags(command).addOption(killAfterOption()).addOption(signalScopeOption());
 }
 
 async function run(self: Command, context: CliContext): Promise<number> {

@@ -6,6 +6,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { decodeText } from '../../core/util/decode-text.ts';
+import { type JoinToken, parseJoinToken } from './join-token.ts';
 import { toErrorMessage } from './log.ts';
 import { checkPem, type Pem } from './pem.ts';
 import { looksLikeToken, parseApiToken } from './token-secret.ts';
@@ -83,6 +84,20 @@ export function readTokenFile(path: string, { onProblem }: ReloadOptions = {}): 
     }
   };
   return withFallback(read(), read, 'token', onProblem);
+}
+
+/** Returns a function that reads the join token. Throws if the file is unusable now. */
+export function readJoinFile(path: string, { onProblem }: ReloadOptions = {}): () => JoinToken {
+  const readBytes = createFileReader(path, 'the join file');
+  const read = (): JoinToken => {
+    const bytes = readBytes();
+    try {
+      return parseJoinToken(decodeText(bytes));
+    } catch (error) {
+      throw unusableFileError(`cannot use the join file ${path}`, error);
+    }
+  };
+  return withFallback(read(), read, 'join token', onProblem);
 }
 
 /** Caches the contents of a pipe, as in `--key <(command)`, because a pipe can be read only once. */

@@ -4,7 +4,7 @@
  */
 import { X509Certificate } from 'node:crypto';
 
-const CERTIFICATE_PATTERN = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
+export const CERTIFICATE_PATTERN = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
 const ANY_PURPOSE = '2.5.29.37.0';
 /** The extended key usages of TLS, with their DER encodings. */
 const PURPOSES = {

@@ -3,15 +3,16 @@
  * `--dry-run`.
  */
 
+import { hostname } from 'node:os';
 import { type Command, Option } from 'commander';
 import {
   createMemberFallback,
   type FallbackFlags,
   resolveStoreSettings,
   type StoreFlags,
-  shuffleEndpoints,
 } from '../../client/flags/store-flags.ts';
 import { NodeReporter } from '../../client/presence/node-reporter.ts';
+import { shuffleEndpoints } from '../../client/transport/endpoint-set.ts';
 import { RosterError } from '../../core/errors.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { createCliLogger } from '../../lib/cli/context.ts';
@@ -202,6 +203,11 @@ export function buildAgentOptions(
   return options;
 }
 
+/** The replicas of a Kubernetes agent share a node ID, so each enrolls under its pod's name. */
+export function identifyAgent({ kubernetes }: AgentFlags, options: AgentOptions): { program: 'agent'; node: string } {
+  return { program: 'agent', node: kubernetes ? hostname() : options.hostname };
+}
+
 function resolveEngine({ docker }: AgentFlags, env: Environment): LocatedEngine {
   try {
     return locateEngine(env, typeof docker === 'string' ? docker : undefined);
@@ -216,7 +222,7 @@ export async function runAgent(flags: AgentFlags, env: Environment, context: Age
   const directoryError = checkFilesDirectory(options.files);
   // A long-running agent waits for the directory to appear.
   if (directoryError !== undefined && (flags.once || flags.dryRun)) return reportFailure(directoryError, context);
-  const settings = resolveStoreSettings(flags, env, log);
+  const settings = resolveStoreSettings(flags, env, log, identifyAgent(flags, options));
   const kubernetes = flags.kubernetes ? await openKubernetes(flags, options, env, log) : undefined;
   if (kubernetes) {
     options.sources = [kubernetes.source];

@@ -100,7 +100,7 @@ export async function runWrappedCommand(
   if (flags.killAfter !== undefined) options.killAfterMs = flags.killAfter;
   if (context.onChange !== undefined) options.onChange = context.onChange;
   const log = createCliLogger(context, flags);
-  const settings = resolveStoreSettings(flags, env, log);
+  const settings = resolveStoreSettings(flags, env, log, { program: 'exec', node: options.hostname });
   const store = await openRegistry(settings, createMemberFallback(settings, flags, log));
   const { client } = store;
   // With --port 0, the assigned port is excluded from the identity, because it changes on every start.

@@ -8,6 +8,7 @@ import { createGuardedResolver } from '../../health-checks/resolver.ts';
 import type { CliContext } from '../../lib/cli/context.ts';
 import { withEtcdctlVariables } from '../../lib/flags/connection.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
+import { selectJoinFile } from '../../lib/flags/join-file.ts';
 import { DockerEngine, EngineError, parseEngineAddress } from '../../lib/host/docker/engine.ts';
 import { silentLogger } from '../../lib/host/log.ts';
 import { hostAddresses } from '../address/host.ts';
@@ -20,7 +21,7 @@ import { createScriptProbe } from '../sources/docker/script.ts';
 import { deriveContainerState, evaluateContainer, getContainerName } from '../sources/docker/services.ts';
 import { describeStoreError } from '../write/store-errors.ts';
 import { openKubernetes } from './flags/kubernetes-flags.ts';
-import { type AgentFlags, buildAgentOptions } from './run-agent.ts';
+import { type AgentFlags, buildAgentOptions, identifyAgent } from './run-agent.ts';
 import { runUntilSignal } from './startup/stop-signals.ts';
 
 /** Resolves to 0 if the agent would register the container or Service, and to 1 otherwise. */
@@ -38,7 +39,8 @@ async function explainKubernetes(
 ): Promise<number> {
   const options = buildAgentOptions(flags, env, context);
   const cluster = await openKubernetes(flags, options, env, silentLogger);
-  const settings = withEtcdctlVariables(flags, env).endpoints && resolveStoreSettings(flags, env, silentLogger);
+  const hasStore = withEtcdctlVariables(flags, env).endpoints !== undefined || selectJoinFile(flags, env) !== undefined;
+  const settings = hasStore ? resolveStoreSettings(flags, env, silentLogger, identifyAgent(flags, options)) : undefined;
   const fallback = settings && createMemberFallback(settings, flags, silentLogger, { isShortRun: true });
   const client = settings && openStore(settings, 'registrator', fallback);
   try {

@@ -19,7 +19,7 @@ export const LAYERS: Record<string, readonly string[]> = {
     'kv transport',
     'watch',
     'etcd mirror',
-    'history live presence',
+    'enrollment history live presence',
     'catalog registration secrets',
     'config',
     'recipes rollout',
@@ -109,6 +109,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
 
   // Shared by the agent and `roster exec`.
   'client/flags': [
+    'client/enrollment',
     'client/etcd',
     'client/transport',
     'model',

@@ -8,6 +8,7 @@ import type { Command } from 'commander';
 import type { FreshnessTracker } from '../../../client/mirror/freshness.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
+import { JOIN_FILE_HELP } from '../../../lib/flags/join-file.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import { BACKUP_REPORT_KEY, serializeBackupReport } from '../../../model/backup-report.ts';
 import { type DirectoryLock, lockDirectory } from '../../../server/storage/disk/directory-lock.ts';
@@ -20,8 +21,9 @@ import { createIntegerParser } from '../../input/numbers.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { humanizeBytes } from '../../output/text.ts';
 import { ChangeArchiver } from './archiver.ts';
+import { applyJoinFile, type BackupJoinFlags } from './join.ts';
 
-interface BackupFlags {
+interface BackupFlags extends BackupJoinFlags {
   /** `every` and `keepFor` are in milliseconds. */
   every?: number;
   keep?: number;
@@ -57,6 +59,8 @@ export function addBackupCommand(program: Command, context: Context): void {
     .option('--archive', 'also archive every change, for point-in-time recovery (requires --every)')
     .option('--report', 'record each backup in the store, for doctor and the backup age alert')
     .option(...LISTEN_FLAG)
+    .option('--join-file <file>', `${JOIN_FILE_HELP} (or set ETCDCTL_JOIN_FILE)`)
+    .option('--state-dir <dir>', 'directory for the host credential of --join-file (default: $STATE_DIRECTORY)')
     .addHelpText(
       'after',
       `
@@ -71,7 +75,7 @@ Examples:
 To copy the data directory of a stopped member:
   $ rosterctl backup --data-dir DIR --backup-dir DIR`,
     )
-    .action((args: string[], flags: BackupFlags) => backup(context, args, flags));
+    .action((args: string[], flags: BackupFlags) => backup(context, args, { ...program.opts(), ...flags }));
 }
 
 function createDurationParser(flag: string): (text: string) => number {
@@ -94,6 +98,7 @@ async function backup(context: Context, args: readonly string[], flags: BackupFl
   }
   if (flags.keep !== undefined && flags.keep < 1)
     throw new CommandError('--keep must be at least 1', Exit.BAD_ARGUMENTS);
+  applyJoinFile(context, flags);
   const directory = args[0]!;
   const lock = await openBackupDirectory(directory);
   try {

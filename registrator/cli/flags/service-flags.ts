@@ -36,7 +36,7 @@ export function addServiceFlags(command: Command): Command {
     )
     .option(
       '--state-dir <dir>',
-      'directory in which to persist the node ID, API registrations, health state, catalog and cluster members',
+      'directory in which to persist the node ID, host credential, API registrations, health state, catalog and cluster members',
     )
     .option(
       '--ip <address>',

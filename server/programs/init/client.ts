@@ -8,15 +8,21 @@ import { readTlsFiles, readTokenFile } from '../../../lib/host/credential-files.
 import { checkPem } from '../../../lib/host/pem.ts';
 import { toEndpointUrl } from '../setup/addresses.ts';
 import { checkBundle, resolveBundleFiles } from '../setup/bundle.ts';
-import { grantFileOwnership, SERVICES, serviceFlags, startService } from '../setup/services.ts';
+import { writePrivateFile } from '../setup/files.ts';
+import { grantFileOwnership, SERVICES, serviceFlags, startService, systemctl } from '../setup/services.ts';
 import { SettingsFile } from '../setup/settings-file.ts';
+import { setJoinFile } from './join-file.ts';
 import { rendererFlags, setRoutingVariables, writeProxyFiles } from './proxy.ts';
 
 const SERVICES_DIR = '/etc/roster/services.d';
-const CONFIGURED_VARIABLE = /^(?:ETCDCTL_ENDPOINTS|CONFD_NODE|CONFD_PUBLISH)$/;
+const CONFIGURED_VARIABLE = /^(?:ETCDCTL_ENDPOINTS|ETCDCTL_JOIN_FILE|CONFD_NODE|CONFD_PUBLISH)$/;
 
 export const clientFlags = {
   endpoints: list('addresses or URLs of the members'),
+  'join-file': literal(
+    '',
+    'file that contains a join token, which supplies the endpoints; the service gets a private copy',
+  ),
   'token-file': literal('', "file that contains the service's API token; the settings refer to this file"),
   cacert: literal('', 'CA certificates for verifying the members, to use TLS without --tls'),
   'no-docker': flag(false, `make the agent register only the services in ${SERVICES_DIR}`),
@@ -32,41 +38,60 @@ export async function initClient(role: 'agent' | 'renderer' | 'backup', args: re
   if (rendererFlag !== undefined && role !== 'renderer') {
     throw new UsageError(`--${rendererFlag} applies only to roster init renderer`);
   }
+  const isJoining = given.has('join-file');
+  if (isJoining && (values.tls || values.cacert || values['token-file'])) {
+    throw new UsageError('--join-file cannot be combined with --tls, --cacert or --token-file');
+  }
   // Routing can be added to a renderer that is already connected, or that uses the local member.
   if (
+    !isJoining &&
     values.endpoints.length === 0 &&
     (rendererFlag === undefined || values.tls || values.cacert || values['token-file'])
   ) {
-    throw new UsageError(`roster init ${role} requires --endpoints`);
+    throw new UsageError(`roster init ${role} requires --endpoints or --join-file`);
   }
   if (values.now && values.output !== '') throw new UsageError('--now cannot be combined with --output');
   if (values['no-docker'] && role !== 'agent') throw new UsageError('--no-docker applies only to roster init agent');
   const service = SERVICES[role];
   const file = new SettingsFile(resolve(values.output || service.settings));
   const wasConfigured = Object.keys(file.variables).some((name) => CONFIGURED_VARIABLE.test(name));
-  const credentialFiles = values.endpoints.length > 0 ? setConnection(file, values) : [];
+  const isPackaged = values.output === '';
+  const joinCopy = isJoining
+    ? setJoinFile(file, isPackaged ? `/etc/roster/${role}.join` : `${file.path}.join`, values)
+    : undefined;
+  const credentialFiles = !isJoining && values.endpoints.length > 0 ? setConnection(file, values) : [];
   if (role === 'agent') setSources(file, values['no-docker']);
   if (role === 'renderer') setRoutingVariables(file, flags);
-  const isPackaged = values.output === '';
-  if (isPackaged) grantFileOwnership(service, credentialFiles);
-  const lines = writeProxyFiles(file, flags);
+  if (joinCopy !== undefined) await writePrivateFile(joinCopy.path, joinCopy.text);
+  if (isPackaged) grantFileOwnership(service, joinCopy === undefined ? credentialFiles : [joinCopy.path]);
+  const lines = [...(joinCopy === undefined ? [] : [`wrote ${joinCopy.path}`]), ...writeProxyFiles(file, flags)];
   await file.save();
   const written = [`wrote ${file.path}`, ...lines].map((line) => `${line}\n`).join('');
-  if (values.now) return `${written}${startService(service)}`;
+  // The join token may expire before the timer fires.
+  const firstRun = isJoining && role === 'backup' ? ['start', '--no-block', 'roster-backup.service'] : undefined;
+  if (values.now) {
+    const started = startService(service);
+    if (firstRun !== undefined) systemctl(...firstRun);
+    return `${written}${started}`;
+  }
   const start = `systemctl ${wasConfigured ? 'restart' : 'enable --now'} ${service.unit}`;
-  return `${written}${isPackaged ? `\nTo apply the settings:\n  ${start}\n` : ''}`;
+  const commands = firstRun === undefined ? start : `${start}\n  systemctl ${firstRun.join(' ')}`;
+  return `${written}${isPackaged ? `\nTo apply the settings:\n  ${commands}\n` : ''}`;
 }
 
 /** Returns the files that the service must be able to read. */
 function setConnection(file: SettingsFile, values: ClientValues): string[] {
   const tls = resolveTlsFiles(values);
-  const endpoints = values.endpoints.map((endpoint) => toEndpointUrl(endpoint, tls !== undefined)).join(',');
+  const usesTls = tls !== undefined || file.variables.ETCDCTL_JOIN_FILE !== undefined;
+  const endpoints = values.endpoints.map((endpoint) => toEndpointUrl(endpoint, usesTls)).join(',');
   if (tls === undefined) file.rejectTlsRemoval();
   const tokenFile = values['token-file'] === '' ? undefined : resolveTokenFile(values['token-file']);
   if (tokenFile !== undefined) file.set({ ETCDCTL_TOKEN_FILE: tokenFile, ROSTER_TOKEN: undefined }, values);
   file.set(
     {
       ETCDCTL_ENDPOINTS: endpoints,
+      // New endpoints alone keep a host enrolled.
+      ...((tls ?? tokenFile) !== undefined && { ETCDCTL_JOIN_FILE: undefined }),
       ETCDCTL_CACERT: tls?.ca,
       ETCDCTL_CERT: tls?.cert,
       ETCDCTL_KEY: tls?.key,

@@ -9,6 +9,7 @@ import { rendererFlags } from './proxy.ts';
 import { initStandaloneUnit, type Prompt, standaloneUnitFlags } from './standalone-unit.ts';
 
 export const INIT_HELP = `usage: roster init member [flags]
+       roster init agent|renderer|backup --join-file FILE [flags]
        roster init agent --endpoints LIST [flags]
        roster init renderer --endpoints LIST [flags]
        roster init renderer --proxy nginx|haproxy|caddy [flags]
@@ -48,7 +49,7 @@ export async function runInit(args: readonly string[], ask?: Prompt): Promise<st
   const [role = '-', ...rest] = args;
   if (role === 'member') return initMember(rest);
   if (role === 'agent' || role === 'renderer' || role === 'backup') return initClient(role, rest);
-  const needsRole = args.some((arg) => /^--?(?:tls|endpoints|output|proxy)(?:=|$)/.test(arg));
+  const needsRole = args.some((arg) => /^--?(?:tls|endpoints|join-file|output|proxy)(?:=|$)/.test(arg));
   if (role.startsWith('-') && !needsRole) return initStandaloneUnit(args, ask);
   throw new UsageError('expected member, agent, renderer or backup after roster init');
 }

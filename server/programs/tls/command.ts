@@ -130,6 +130,10 @@ async function rotateAuthorities(directory: string, step: string, days: number):
   1. Copy every subdirectory to its host.
   2. Run roster tls renew, and copy them again.
   3. Run roster tls rotate finish, and copy them again.
+
+Enrolled hosts fetch the new CA by themselves. Before step 2, check that
+rosterctl doctor lists no host without it. Step 2 invalidates the join tokens
+created before step 1: new hosts then need a token that was created after it.
 `;
   }
   if (step !== 'finish') throw new UsageError('roster tls rotate requires a step: start or finish');

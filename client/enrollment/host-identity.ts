@@ -1,0 +1,132 @@
+/** A program's name, secret and trusted CAs, combined from its join token and its state directory. */
+import { join, resolve } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import { GrpcStatus, otherError } from '../../core/errors.ts';
+import { formatHostName } from '../../core/wire/credentials.ts';
+import { readJoinFile } from '../../lib/host/credential-files.ts';
+import type { JoinSettings, JoinToken } from '../../lib/host/join-token.ts';
+import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
+import type { TlsOptions } from '../transport/tls.ts';
+import { type Authorities, formatAuthorities } from './ca-bundle.ts';
+import {
+  digestParts,
+  type HostSecret,
+  loadCluster,
+  loadOrCreateSecret,
+  type SavedCluster,
+  saveCluster,
+} from './host-state.ts';
+
+/** Matches no server. Omitting the CAs would select the system's. */
+const NO_AUTHORITY = '-----BEGIN CERTIFICATE-----\n-----END CERTIFICATE-----\n';
+const DIRECTORY_DIGITS = 6;
+
+export interface HostOptions {
+  readonly joinFile: string;
+  readonly stateDir: string;
+  readonly node: string;
+  readonly program: 'agent' | 'renderer' | 'exec' | 'backup';
+  readonly log: Logger;
+}
+
+export class HostIdentity {
+  readonly name: string;
+  readonly credential: HostSecret;
+  readonly tls: TlsOptions = { reload: () => ({ ca: formatAuthorities(this.authorities) || NO_AUTHORITY }) };
+  readonly #options: HostOptions;
+  readonly #clusterPath: string;
+  #rereadToken: (() => JoinToken) | undefined;
+  #cluster: SavedCluster;
+  #saved: SavedCluster | undefined;
+  #hasSaveFailed = false;
+  #lacksPinnedCa: boolean;
+
+  /** Throws a RosterError if the state directory is unusable, or if the join file is and the host has not joined yet. */
+  constructor(options: HostOptions) {
+    this.#options = options;
+    this.name = chooseName(options);
+    this.#clusterPath = join(options.stateDir, `cluster-${options.program}`);
+    const saved = loadCluster(this.#clusterPath);
+    const settings = this.#readSettings(saved);
+    const { caFingerprints } = settings;
+    // After a rotation, the same token must not make the host trust the retired CA again.
+    const hasSamePins = isDeepStrictEqual(caFingerprints, saved?.settings.caFingerprints);
+    const missing = hasSamePins ? [] : caFingerprints.filter((each) => !saved?.authorities.has(each));
+    // A token for an unrelated CA may belong to another cluster, which must not learn this one's secret.
+    const known = missing.length < caFingerprints.length ? saved : undefined;
+    this.#cluster = { id: digestParts(caFingerprints), authorities: new Map(), ...known, settings };
+    this.#saved = saved;
+    this.#lacksPinnedCa = missing.length > 0;
+    this.credential = loadOrCreateSecret(options.stateDir, this.#cluster, this.name);
+  }
+
+  get settings(): JoinSettings {
+    return this.#cluster.settings;
+  }
+
+  /** Empty until a server has offered a CA that the join token pins. */
+  get authorities(): Authorities {
+    return this.#cluster.authorities;
+  }
+
+  /** Whether the join token is newer than the saved CAs. */
+  get lacksPinnedCa(): boolean {
+    return this.#lacksPinnedCa;
+  }
+
+  /** Rereads the file, which may have been replaced. Returns undefined if it has no token for this host's pool. */
+  readJoinSecret(): string | undefined {
+    try {
+      const { user, secret } = this.#readToken();
+      return user === this.settings.user ? secret : undefined;
+    } catch {
+      return undefined;
+    }
+  }
+
+  /** Applies to new connections. Never rejects. */
+  async trust(authorities: Authorities): Promise<void> {
+    const cluster = { ...this.#cluster, authorities };
+    this.#cluster = cluster;
+    this.#lacksPinnedCa = false;
+    if (isDeepStrictEqual(cluster, this.#saved)) return;
+    try {
+      await saveCluster(this.#clusterPath, cluster);
+      this.#saved = cluster;
+      this.#hasSaveFailed = false;
+    } catch (error) {
+      const reason = toErrorMessage(error);
+      if (!this.#hasSaveFailed) this.#options.log.warn({ reason }, "cannot save the cluster's CA; check --state-dir");
+      this.#hasSaveFailed = true;
+    }
+  }
+
+  /** The CAs that the host would still trust after a restart. */
+  get savedAuthorities(): Authorities {
+    return this.#saved?.authorities ?? new Map();
+  }
+
+  #readSettings(saved: SavedCluster | undefined): JoinSettings {
+    try {
+      const { secret: _secret, ...settings } = this.#readToken();
+      return settings;
+    } catch (error) {
+      if (saved === undefined) throw error;
+      this.#options.log.warn({ reason: toErrorMessage(error) }, 'using the saved host credential without a join token');
+      return saved.settings;
+    }
+  }
+
+  #readToken(): JoinToken {
+    const { joinFile, log } = this.#options;
+    this.#rereadToken ??= readJoinFile(joinFile, { onProblem: (message) => log.warn({}, message) });
+    return this.#rereadToken();
+  }
+}
+
+/** The programs of a host cannot read each other's state directories, so each directory has its own credential. */
+function chooseName({ node, program, stateDir }: HostOptions): string {
+  if (node.includes('/')) throw otherError(GrpcStatus.INVALID_ARGUMENT, 'a node name with a slash cannot enroll');
+  if (program === 'agent') return node;
+  return formatHostName(node, `${program}-${digestParts([resolve(stateDir)]).slice(0, DIRECTORY_DIGITS)}`);
+}

@@ -1,0 +1,43 @@
+/** Lets `backup` connect as an enrolled host. */
+import { hostname } from 'node:os';
+import { prepareJoin } from '../../../client/enrollment/join.ts';
+import type { AuthSettings, TlsSettings } from '../../../lib/flags/connection.ts';
+import { type JoinFlags, selectJoinFile } from '../../../lib/flags/join-file.ts';
+import { type Logger, silentLogger, toErrorMessage } from '../../../lib/host/log.ts';
+import { CommandError, type Context, Exit } from '../../context/context.ts';
+
+export interface BackupJoinFlags extends JoinFlags, AuthSettings, TlsSettings {
+  readonly stateDir?: string;
+}
+
+/** Replaces the connection settings if there is a join file. Must precede the first use of the client. */
+export function applyJoinFile(context: Context, flags: BackupJoinFlags): void {
+  const { globals, io } = context;
+  try {
+    const joinFile = selectJoinFile(flags, io.env);
+    if (joinFile === undefined) return;
+    if (globals.contextRequest.isFlag) throw new Error('--join-file cannot be combined with --context');
+    // The backup directory would not do, because it gets copied to other places. systemd separates paths with colons.
+    const stateDir = flags.stateDir || io.env.STATE_DIRECTORY?.split(':')[0];
+    if (!stateDir) throw new Error("--join-file requires --state-dir, a directory for the host's credential");
+    const { endpoints, tls, ...credentials } = prepareJoin({
+      joinFile,
+      stateDir,
+      node: hostname(),
+      program: 'backup',
+      endpoints: globals.contextRequest.hasEndpoints ? globals.endpoints : undefined,
+      log: createWarningLogger(context),
+    });
+    context.globals = { ...globals, endpoints, tls, credentials };
+    context.savedContextName = undefined;
+  } catch (error) {
+    throw new CommandError(toErrorMessage(error), Exit.BAD_ARGUMENTS);
+  }
+}
+
+function createWarningLogger(context: Context): Logger {
+  return {
+    ...silentLogger,
+    warn: (fields, message) => context.warn(`Warning: ${[message, ...Object.values(fields).map(String)].join(': ')}`),
+  };
+}
