@@ -13,6 +13,7 @@ import { unsupportedFormatError } from '../../output/print.ts';
 import { wrapText } from '../../output/wrap.ts';
 import { checkUpgradeReadiness, type Note } from './before-upgrade.ts';
 import { type ClusterReport, collectFindings, type EndpointReport } from './findings.ts';
+import { checkHosts } from './host-checks.ts';
 import { checkNodes } from './node-checks.ts';
 import { isRoster, parseMemberReadiness, parseProblems, parseProductionSettings } from './problems.ts';
 import { checkProduction, formatChecklist } from './production.ts';
@@ -59,8 +60,10 @@ async function doctor(context: Context, { beforeUpgrade: upgrade, production }: 
   const examination = { members, examined, given: endpoints, certificate: inspectClientCertificate(context) };
   const found: Note[] = [...collectFindings(examination), ...(upgrade ? checkUpgradeReadiness(examination) : [])];
   // If no member is readable, the findings above already explain the problem.
-  if (examined.some(({ status, readError }) => status !== undefined && readError === undefined)) {
+  const readable = examined.flatMap(({ endpoint, status, readError }) => (status && !readError ? endpoint : []));
+  if (readable.length > 0) {
     found.push(...(await checkNodes(context)), ...(await checkRollouts(context)), ...(await checkTokens(context)));
+    found.push(...(await checkHosts(context, readable)));
   }
   const hasErrors = found.some(({ severity }) => severity === 'wrong');
   const checklist = production ? checkProduction(examination, await readAuthStatus(context)) : [];

@@ -2,8 +2,10 @@
  * The `node forget` command: removes the records left behind by an unreachable or stopped node, so that a new host can
  * reuse its name.
  */
+import { CredentialCalls } from '../../../client/etcd/credentials.ts';
 import { isDenial } from '../../../client/kv/denial.ts';
 import { absent, del, unchanged } from '../../../client/kv/txn.ts';
+import { hasCode } from '../../../core/errors.ts';
 import { formatNodeKey } from '../../../model/fleet/node-record.ts';
 import { isRegistered } from '../../../model/fleet/node-status.ts';
 import { parseObjectOrEmpty } from '../../../model/json.ts';
@@ -30,16 +32,32 @@ export async function forgetNode(context: Context, name: string): Promise<void> 
     context.warn(`Warning: overrides stay without readwrite permission on ${OVERRIDES_PREFIX} and ${DRAINS_PREFIX}`);
     return 0;
   });
-  if (forgotten + overrides === 0) {
+  const wasRevoked = await liftRevocation(context, name);
+  if (forgotten + overrides === 0 && !wasRevoked) {
     findNode(view, name);
     throw new CommandError(`node ${quote(name)} is alive; stop its agents and renderers instead`);
   }
-  if (json) return context.print(JSON.stringify({ node: name, forgotten, overrides }));
+  if (json)
+    return context.print(JSON.stringify({ node: name, forgotten, overrides, ...(wasRevoked && { wasRevoked }) }));
   const removed = [
     ...(forgotten === 0 ? [] : [forgotten === 1 ? 'the unreachable process' : `${forgotten} unreachable processes`]),
     ...(overrides === 0 ? [] : [formatQuantity(overrides, 'override')]),
   ];
-  printText(context, `Forgot ${removed.join(' and ')} on ${name}.`);
+  if (removed.length > 0) printText(context, `Forgot ${removed.join(' and ')} on ${name}.`);
+  if (wasRevoked) printText(context, `Node ${name} can enroll again. Its old credentials stay revoked.`);
+}
+
+/** Only root can do this. Other users can still remove records. */
+async function liftRevocation({ client, call }: Context, name: string): Promise<boolean> {
+  const calls = new CredentialCalls(client);
+  try {
+    if (!(await calls.listRevocations(call)).hosts.some((host) => host.name === name)) return false;
+  } catch (error) {
+    if (isDenial(error) || hasCode(error, 'TokensUnsupported')) return false;
+    throw error;
+  }
+  await calls.forgetHost(name, call);
+  return true;
 }
 
 async function removeProcesses({ client, call }: Context, { records }: FleetView, name: string): Promise<number> {

@@ -6,6 +6,7 @@ import { addSubcommand, addWaitFlags, minRemainingOption, RENDERED_HELP, UNCONFI
 import { forgetNode } from './forget-node.ts';
 import { drainInstances, listNodes, resumeInstances } from './nodes.ts';
 import type { PrefixFlags } from './read-fleet.ts';
+import { revokeNode } from './revoke-node.ts';
 
 export function addNodeCommand(program: Command, context: Context): void {
   const node = program.command('node').description('Lists, drains and resumes the hosts of agents and renderers');
@@ -31,12 +32,18 @@ export function addNodeCommand(program: Command, context: Context): void {
     'Ends the drain of a node',
     `A maintenance or a "service drain" of its instances stays in effect.\n${UNCONFIRMED_HELP}`,
   ).action((name: string, flags: ChangeFlags) => resumeInstances(context, name, flags));
+  addSubcommand(
+    node,
+    'revoke <name>',
+    "Revokes an enrolled node's credentials and removes its instances",
+    'Covers all programs of the node, and ends the holds of its instances. The name\ncannot enroll again until "rosterctl node forget". Requires the root role.',
+  ).action((name: string, flags: PrefixFlags) => revokeNode(context, name, flags));
   node
     .command('forget <name>')
     .description('Removes the records and overrides of an unreachable or stopped node')
     .addHelpText(
       'after',
-      '\nDrains, maintenance and weights stay while the node has a running agent or a\nregistered instance. Held instances stay; release them with\n"rosterctl service forget". Exits with code 1 if there is nothing to remove.',
+      '\nDrains, maintenance and weights stay while the node has a running agent or a\nregistered instance. Held instances stay; release them with\n"rosterctl service forget". Exits with code 1 if there is nothing to remove.\n\nAlso lets a revoked name enroll again. Its old credentials stay revoked.',
     )
     .action((name: string) => forgetNode(context, name));
 }

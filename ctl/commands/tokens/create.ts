@@ -1,21 +1,25 @@
 /** `token create`: validates the request, sets up the user, and prints the secret. */
-import { CredentialCalls, type IssuedToken } from '../../../client/etcd/credentials.ts';
+import { CredentialCalls, type NewToken } from '../../../client/etcd/credentials.ts';
 import { checkTokenCreate, isActive } from '../../../core/auth/credential-rules.ts';
 import { hasCode, rosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
-import { CredentialKind } from '../../../core/wire/credentials.ts';
+import { type Credential, CredentialKind } from '../../../core/wire/credentials.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
+import { formatJoinToken } from '../../../lib/host/join-token.ts';
 import { hashSecret, looksLikeToken } from '../../../lib/host/token-secret.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { type PresetFlags, parsePresetFlags, type ScopedPreset } from '../../etcdctl/v3/preset-flags.ts';
 import { formatPresetRole, preparePresetUser } from '../../etcdctl/v3/preset-user.ts';
-import { formatLongTime } from '../../output/time.ts';
-import { isJson, quote } from '../services/format.ts';
-import { isToken, toTokenJson } from './format.ts';
+import { formatNameList, formatQuantity, isJson, quote } from '../services/format.ts';
+import { describeExpiry, isToken, toTokenJson } from './format.ts';
+import { describeCluster, JOIN_TTL_DEFAULT } from './join.ts';
 
 export interface CreateFlags extends PresetFlags {
   readonly tokenUser?: string;
   readonly ttl?: string;
+  readonly join?: boolean;
+  readonly maxHosts?: number;
+  readonly joinEndpoints?: string;
 }
 
 const usageError = (message: string) => new CommandError(message, Exit.BAD_ARGUMENTS);
@@ -25,30 +29,37 @@ export async function createToken(context: Context, name: string, flags: CreateF
   const preset = parsePresetFlags(flags);
   if (preset === undefined && flags.tokenUser === undefined)
     throw usageError('token create requires --user or --preset');
-  const request = { name, user: flags.tokenUser ?? name, ttlSeconds: parseTtl(flags.ttl ?? '0') };
+  if (!flags.join && (flags.maxHosts ?? flags.joinEndpoints) !== undefined)
+    throw usageError('--max-hosts and --join-endpoints require --join');
+  const user = flags.tokenUser ?? name;
+  const ttlSeconds = parseTtl(flags.ttl ?? (flags.join ? JOIN_TTL_DEFAULT : '0'));
+  const request = { name, user, ttlSeconds, join: flags.join ? { hostsMax: flags.maxHosts } : undefined };
   checkRequest(request);
+  const cluster = flags.join ? await describeCluster(context, flags.joinEndpoints) : undefined;
   if (preset !== undefined) {
     await checkNameIsFree(context, name);
     if (flags.tokenUser === undefined) await checkNoOtherRoles(context, name, preset);
-    await addUser(context, request.user, preset);
+    await addUser(context, user, preset);
   }
-  const issued = await new CredentialCalls(context.client).createToken(request, context.call);
-  if (asJson) context.print(JSON.stringify({ ...toTokenJson(issued.credential), token: issued.secret }));
-  else printToken(context, issued);
-  if (issued.credential.creator === '')
-    context.warn('Warning: the token has no effect until authentication is enabled');
+  const { secret, credential } = await new CredentialCalls(context.client).createToken(request, context.call);
+  const token = cluster === undefined ? secret : formatJoinToken({ ...cluster, name, user, secret });
+  if (asJson) context.print(JSON.stringify({ ...toTokenJson(credential), token }));
+  else printToken(context, token, credential, cluster?.endpoints);
+  if (credential.creator === '') context.warn('Warning: the token has no effect until authentication is enabled');
 }
 
-function parseTtl(text: string): number {
+export function parseTtl(text: string): number {
   const ms = text === '0' ? 0 : parseDuration(text);
   if (ms === undefined || ms < 0) throw usageError('--ttl must be a duration such as 12h or 90d, or 0 for no expiry');
   return Math.ceil(ms / 1000);
 }
 
 /** Applies the store's rules before a preset changes any user. */
-function checkRequest({ name, user, ttlSeconds }: { name: string; user: string; ttlSeconds: number }): void {
+export function checkRequest({ name, user, ttlSeconds, join }: NewToken): void {
   if (looksLikeToken(name)) throw usageError('the name looks like a secret; choose a name such as deploy-web');
-  const fields = { hash: hashSecret(''), kind: CredentialKind.values.API, hosts_max: 0, reopen: false };
+  if (join?.hostsMax !== undefined && join.hostsMax < 1) throw usageError('--max-hosts must be at least 1');
+  const kind = CredentialKind.values[join === undefined ? 'API' : 'JOIN'];
+  const fields = { hash: hashSecret(''), kind, hosts_max: join?.hostsMax ?? 0, reopen: false };
   const error = checkTokenCreate({ ...fields, name, user, ttl_seconds: ttlSeconds });
   if (error !== undefined) throw usageError(error.message);
 }
@@ -74,16 +85,17 @@ async function checkNoOtherRoles({ client, call }: Context, name: string, { pres
   throw error;
 }
 
-async function addUser(context: Context, user: string, preset: ScopedPreset): Promise<void> {
+export async function addUser(context: Context, user: string, preset: ScopedPreset): Promise<void> {
   const describeUser = async () => ({ name: user, options: { no_password: true } });
   const { role, outcome } = await preparePresetUser(context, user, preset, describeUser);
   await context.client.call(rpcs.userGrantRole, { user, role }, context.call);
   context.warn(outcome);
 }
 
-function printToken(context: Context, { secret, credential: { name, user, expires_ms } }: IssuedToken): void {
-  context.print(secret);
-  const expiry = expires_ms === 0 ? 'It does not expire.' : `It expires at ${formatLongTime(new Date(expires_ms))}.`;
-  context.warn(`Token ${name} created for user ${quote(user)}`);
-  context.warn(`${expiry} The secret cannot be shown again.`);
+function printToken(context: Context, token: string, credential: Credential, endpoints?: readonly string[]): void {
+  context.print(token);
+  context.warn(`Token ${credential.name} created for user ${quote(credential.user)}`);
+  if (endpoints !== undefined)
+    context.warn(`It enrolls up to ${formatQuantity(credential.hosts_max, 'host')} at ${formatNameList(endpoints)}.`);
+  context.warn(`${describeExpiry(credential)} The secret cannot be shown again.`);
 }

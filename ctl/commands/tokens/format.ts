@@ -3,6 +3,7 @@ import { isExpired } from '../../../core/auth/credential-rules.ts';
 import { type Credential, CredentialKind } from '../../../core/wire/credentials.ts';
 import type { Context } from '../../context/context.ts';
 import { printColumns } from '../../output/columns.ts';
+import { formatLongTime } from '../../output/time.ts';
 import { formatAge } from '../services/format.ts';
 
 const { API, LOGIN, JOIN, HOST } = CredentialKind.values;
@@ -10,10 +11,10 @@ const KIND_NAMES: Readonly<Record<number, string>> = { [API]: 'api', [LOGIN]: 'l
 /** The store records a use about this often. */
 const USE_RESOLUTION_SECONDS = 3600;
 
-/** Host credentials are listed and revoked as nodes. */
+/** Host credentials are listed by `token hosts`, and revoked as nodes. */
 export const isToken = ({ kind }: Credential): boolean => kind !== HOST;
 
-const toTime = (ms: number): string | null => (ms === 0 ? null : new Date(ms).toISOString());
+export const toTime = (ms: number): string | null => (ms === 0 ? null : new Date(ms).toISOString());
 
 export function toTokenJson(token: Credential): object {
   return {
@@ -26,6 +27,7 @@ export function toTokenJson(token: Credential): object {
     expires: toTime(token.expires_ms),
     lastUsed: toTime(token.used_ms),
     revoked: toTime(token.revoked_ms),
+    ...(token.kind === JOIN && { maxHosts: token.hosts_max }),
   };
 }
 
@@ -45,13 +47,16 @@ export function printTokenTable(context: Context, tokens: readonly Credential[])
   );
 }
 
+export const describeExpiry = ({ expires_ms }: Credential): string =>
+  expires_ms === 0 ? 'It does not expire.' : `It expires at ${formatLongTime(new Date(expires_ms))}.`;
+
 export function formatExpiry(token: Credential, nowMs: number): string {
   if (token.revoked_ms !== 0) return 'revoked';
   if (isExpired(token, nowMs)) return 'expired';
   return token.expires_ms === 0 ? 'never' : `in ${formatAge((token.expires_ms - nowMs) / 1000)}`;
 }
 
-function formatLastUse({ used_ms }: Credential, nowMs: number): string | undefined {
+export function formatLastUse({ used_ms }: Credential, nowMs: number): string | undefined {
   if (used_ms === 0) return undefined;
   const seconds = (nowMs - used_ms) / 1000;
   return seconds < USE_RESOLUTION_SECONDS ? '<1h ago' : `${formatAge(seconds)} ago`;

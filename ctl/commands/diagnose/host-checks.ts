@@ -1,0 +1,69 @@
+/** Reports hosts that cannot enroll, that lack a CA, or that share a credential. */
+import { type Authorities, hasAuthorities, parseAuthorities } from '../../../client/enrollment/ca-bundle.ts';
+import { CredentialCalls } from '../../../client/etcd/credentials.ts';
+import { hasCode, RosterError } from '../../../core/errors.ts';
+import { type Credential, CredentialKind, type RejectedHost } from '../../../core/wire/credentials.ts';
+import { groupBy } from '../../../model/grouping.ts';
+import type { Context } from '../../context/context.ts';
+import { sanitizeForTerminal } from '../../output/columns.ts';
+import type { Note } from './before-upgrade.ts';
+
+/** Running clones take turns at every check-in. */
+const CLONE_WINDOW_MS = 10 * 60_000;
+/** The last use is recorded about once an hour. */
+const IN_USE_MS = 2 * 3_600_000;
+/** More than elsewhere, because the operator has to act on each host. */
+const LISTED_HOSTS_MAX = 100;
+
+const REJECTED_REMEDY =
+  'For an expired, unknown or full join token, run rosterctl token reopen FILE. The hosts retry by themselves.';
+const CA_REMEDY = 'Running hosts fetch it within a minute of every member having it. Wait before roster tls renew.';
+const CLONE_REMEDY = 'Give each copy its own node name, and delete the credential files in its state directory.';
+
+export interface HostReport {
+  readonly credentials: readonly Credential[];
+  readonly rejected: readonly RejectedHost[];
+  /** The CAs of all members. */
+  readonly authorities: Authorities;
+}
+
+/** `endpoints` are the members that can serve reads. Only root sees the hosts. */
+export async function checkHosts({ client, call }: Context, endpoints: readonly string[]): Promise<Note[]> {
+  const calls = new CredentialCalls(client);
+  try {
+    const credentials = await calls.list(call);
+    const rejected = await Promise.all(endpoints.map((endpoint) => calls.listRejectedHosts(endpoint, call)));
+    const bundles = await Promise.all(endpoints.map((endpoint) => calls.fetchCaBundle({ ...call, endpoint })));
+    const report = { credentials, rejected: rejected.flat(), authorities: parseAuthorities(bundles.join('')) };
+    return findHostProblems(report, Date.now());
+  } catch (error) {
+    if (!(error instanceof RosterError)) throw error;
+    if (hasCode(error, 'PermissionDenied', 'TokensUnsupported', 'AuthNotEnabled', 'UserEmpty')) return [];
+    return [{ severity: 'note', text: `cannot check enrolled hosts: ${error.message}`, remedy: '' }];
+  }
+}
+
+export function findHostProblems({ credentials, rejected, authorities }: HostReport, nowMs: number): Note[] {
+  const hosts = credentials.filter(({ kind, revoked_ms }) => kind === CredentialKind.values.HOST && revoked_ms === 0);
+  const latest = new Map(rejected.toSorted((a, b) => a.time_ms - b.time_ms).map((each) => [each.name, each]));
+  const lacking = hosts.filter(({ ca_digest }) => !hasAuthorities(ca_digest, authorities));
+  const isInUse = ({ used_ms }: Credential): boolean => nowMs - used_ms < IN_USE_MS;
+  const idle = lacking.filter((host) => !isInUse(host));
+  const clones = hosts.filter(({ cloned_ms }) => cloned_ms !== 0 && nowMs - cloned_ms < CLONE_WINDOW_MS);
+  return [
+    ...[...groupBy([...latest.values()], ({ reason }) => reason)].flatMap(([reason, group]) =>
+      report('warning', `hosts cannot enroll (${reason})`, group, REJECTED_REMEDY),
+    ),
+    ...report('warning', 'hosts have not confirmed the newest CA', lacking.filter(isInUse), CA_REMEDY),
+    ...report('note', 'idle hosts lack the newest CA', idle, 'After roster tls renew, they need a new join token.'),
+    ...report('warning', 'several machines share the credential of a host', clones, CLONE_REMEDY),
+  ];
+}
+
+function report(severity: Note['severity'], text: string, hosts: readonly { name: string }[], remedy: string): Note[] {
+  const names = [...new Set(hosts.map(({ name }) => name))].sort();
+  if (names.length === 0) return [];
+  const rest = names.length > LISTED_HOSTS_MAX ? ` and ${names.length - LISTED_HOSTS_MAX} more` : '';
+  const list = names.slice(0, LISTED_HOSTS_MAX).join(', ');
+  return [{ severity, text: sanitizeForTerminal(`${text}: ${list}${rest}`), remedy }];
+}

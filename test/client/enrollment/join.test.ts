@@ -1,0 +1,170 @@
+import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { formatCaDigest, parseAuthorities } from '../../../client/enrollment/ca-bundle.ts';
+import { type JoinOptions, prepareJoin } from '../../../client/enrollment/join.ts';
+import { Client } from '../../../client/etcd/client.ts';
+import { CredentialCalls } from '../../../client/etcd/credentials.ts';
+import { formatJoinToken, parseJoinToken } from '../../../lib/host/join-token.ts';
+import { silentLogger } from '../../../lib/host/log.ts';
+import { sleep } from '../../../lib/host/wait.ts';
+import { startFaultProxy } from '../../support/fault-proxy.ts';
+import { PATIENCE, SecureCluster } from '../../support/secure-cluster.ts';
+
+const cluster = new SecureCluster();
+const { path } = cluster;
+let joinFile: string;
+
+beforeAll(async () => {
+  await cluster.start(1);
+  joinFile = await cluster.createJoinFile('web');
+}, 120_000);
+afterAll(() => cluster.stop());
+
+function startHost(node: string, options: Partial<JoinOptions> = {}) {
+  const warnings: string[] = [];
+  const log = { ...silentLogger, warn: (_fields: object, message: string) => void warnings.push(message) };
+  const defaults = { joinFile, node, stateDir: path(node), program: 'agent', log, checkInIntervalMs: 200 } as const;
+  const connection = prepareJoin({ ...defaults, ...options });
+  const client = new Client({ ...connection, waitsForToken: true, timeoutMs: 30_000 });
+  onTestFinished(() => client.close());
+  const calls = new CredentialCalls(client);
+  /** Returns the host's name, or the error. */
+  const identify = () => calls.identify().then(({ credential }) => credential!.name, String);
+  return { client, calls, connection, identify, warnings };
+}
+
+function editToken(name: string, changes: object): string {
+  writeFileSync(path(name), formatJoinToken({ ...parseJoinToken(readFileSync(joinFile, 'utf8')), ...changes }));
+  return path(name);
+}
+
+it('enrolls each program separately, privately, and without changing the auth revision', async () => {
+  const before = await cluster.succeed('auth status');
+  expect(await startHost('one').identify()).toBe('one');
+  const renderer = startHost('one', { program: 'renderer', stateDir: path('one-renderer') });
+  expect(await renderer.identify()).toMatch(/^one\/renderer-\w{6}$/);
+  expect(await cluster.succeed('auth status')).toBe(before);
+  expect(readdirSync(path('one')).map((name) => statSync(path('one', name)).mode & 0o77)).toEqual([0, 0]);
+  expect(await startHost('one', { joinFile: path('deleted') }).identify()).toBe('one');
+  expect(() => startHost('two', { joinFile: path('deleted') })).toThrow('cannot read the join file');
+  expect(await startHost('one', { stateDir: path('other') }).identify()).toContain('another host has this node name');
+});
+
+it('sends no secret to a server that the token does not vouch for', async () => {
+  const host = startHost('wrong-ca', { joinFile: editToken('wrong-ca.token', { caFingerprints: ['other'] }) });
+  await expect(host.calls.identify()).rejects.toMatchObject({
+    kind: 'unreachable',
+    message: expect.stringContaining('CA does not match'),
+  });
+  expect(await cluster.listHosts()).not.toContain('wrong-ca');
+  // The agent's Consul API shares these settings with clients that do not enroll.
+  const { endpoints, tls } = host.connection;
+  const other = new Client({ endpoints, tls, dialTimeoutMs: 1_000 });
+  onTestFinished(() => other.close());
+  await expect(new CredentialCalls(other).fetchCaBundle()).rejects.toMatchObject({ kind: 'unreachable' });
+  expect(() => startHost('plain', { endpoints: ['http://127.0.0.1:1'] })).toThrow('requires TLS');
+});
+
+it('uses another secret for a token with an unrelated CA', async () => {
+  const first = startHost('moved');
+  expect(await first.identify()).toBe('moved');
+  const second = startHost('moved', { joinFile: editToken('moved.token', { caFingerprints: ['other'] }) });
+  expect(second.connection.token).not.toBe(first.connection.token);
+});
+
+it('ends up with one credential wherever the host is interrupted', async () => {
+  const proxy = await startFaultProxy(new URL(cluster.members[0]!.url).host);
+  onTestFinished(() => proxy.close());
+  proxy.answerDelayMs = 5;
+  for (let step = 0, isDone = false; !isDone; step++) {
+    expect(step).toBeLessThan(50);
+    const [node, last] = [`crash-${step}`, proxy.answers + step];
+    const host = startHost(node, { endpoints: [proxy.endpoint] });
+    void host.identify().then((result) => {
+      isDone = result === node;
+    });
+    await expect.poll(() => isDone || proxy.answers >= last, { ...PATIENCE, interval: 1 }).toBe(true);
+    host.client.close();
+    proxy.cut();
+    expect(await startHost(node).identify()).toBe(node);
+    expect((await cluster.listHosts()).filter((name) => name === node)).toHaveLength(1);
+  }
+});
+
+it('never enrolls again after a revocation, until the name and the credential are both gone', async () => {
+  const hosts = [startHost('lost'), startHost('lost', { program: 'exec' })];
+  for (const host of hosts) expect(await host.identify()).toMatch(/^lost/);
+  const { stdout, stderr } = await cluster.ctl('node revoke lost');
+  expect(stdout).toContain('2 credentials');
+  expect(stderr).toContain('rosterctl token revoke web');
+  for (const { calls } of hosts)
+    await expect(calls.identify()).rejects.toMatchObject({ code: 'TokenRevoked', kind: 'unreachable' });
+  expect(hosts[0]!.warnings).toEqual([expect.stringContaining('delete this file')]);
+  expect(await startHost('lost', { program: 'backup' }).identify()).toContain('the node has been revoked');
+  expect(await cluster.succeed('token hosts')).toContain('Revoked nodes: lost');
+  expect(await cluster.succeed('node forget lost')).toContain('can enroll again');
+  expect(await startHost('lost').identify()).toContain('revoked');
+  rmSync(path('lost'), { recursive: true });
+  expect(await startHost('lost').identify()).toBe('lost');
+});
+
+it('waits for a full or expired token to be reopened, and is listed by doctor meanwhile', async () => {
+  const file = await cluster.createJoinFile('small', '--preset agent --max-hosts 1 --ttl 0');
+  expect(await startHost('first', { joinFile: file }).identify()).toBe('first');
+  const host = startHost('second', { joinFile: file });
+  expect(await host.identify()).toContain('token reopen --max-hosts');
+  expect((await cluster.ctl('doctor')).stdout).toMatch(/cannot enroll \(.*host limit\): second\./);
+  expect(await cluster.succeed(`token reopen ${file} --max-hosts 5`)).toContain('does not expire');
+  await expect.poll(host.identify, PATIENCE).toBe('second');
+
+  await cluster.succeed(`token reopen ${file} --ttl 1s`);
+  await sleep(1_000);
+  const late = startHost('third', { joinFile: file });
+  expect(await late.identify()).toContain('the join token has expired');
+  await cluster.succeed(`token reopen ${file}`);
+  await expect.poll(late.identify, PATIENCE).toBe('third');
+  await cluster.succeed('token revoke small');
+  expect(await late.identify()).toBe('third');
+  expect((await cluster.ctl(`token reopen ${file}`)).stderr).toContain('has been revoked');
+});
+
+it('is reported by doctor if two machines share its credential', async () => {
+  const { calls } = startHost('cloned', { checkInIntervalMs: 600_000 });
+  const ca_digest = formatCaDigest(parseAuthorities(readFileSync(path('tls/ca.pem'), 'utf8')));
+  for (const boot_id of ['a', 'b', 'a']) await calls.checkIn({ boot_id, ca_digest });
+  expect((await cluster.ctl('doctor')).stdout).toContain('share the credential of a host: cloned.');
+});
+
+it('follows a CA rotation, but not a bundle that would lock it out', async () => {
+  const host = startHost('rotating');
+  const offline = startHost('offline');
+  for (const each of [host, offline]) await each.identify();
+  offline.client.close();
+  const readDigest = async () => (await host.calls.identify().catch(() => undefined))?.credential?.ca_digest;
+  const waitForBundle = async () => {
+    await cluster.restart();
+    const expected = formatCaDigest(parseAuthorities(readFileSync(path('tls/ca.pem'), 'utf8')));
+    await expect.poll(readDigest, PATIENCE).toBe(expected);
+  };
+  expect(await cluster.tls('rotate start')).toContain('invalidates the join tokens');
+  await waitForBundle();
+  const lacking = /newest CA: (.*?)\. /.exec((await cluster.ctl('doctor')).stdout)![1]!.split(', ');
+  expect([lacking.includes('offline'), lacking.includes('rotating')]).toEqual([true, false]);
+  const newFile = await cluster.createJoinFile('renewed', '--user web');
+  await cluster.tls('renew');
+  await cluster.tls('rotate finish');
+  await waitForBundle();
+
+  expect(await startHost('rotating').identify()).toBe('rotating');
+  expect(await startHost('new').identify()).toContain('CA does not match');
+  const returned = startHost('offline', { joinFile: newFile });
+  expect(returned.connection.token).toBe(offline.connection.token);
+  await expect.poll(returned.identify, PATIENCE).toBe('offline');
+
+  cpSync(path('tls/peer-ca.pem'), path('tls/m/ca.pem'));
+  await cluster.members[0]!.process!.kill('SIGKILL');
+  cluster.launch(cluster.members[0]!);
+  await expect.poll(host.identify, PATIENCE).toBe('rotating');
+  await expect.poll(() => host.warnings, PATIENCE).toContainEqual(expect.stringContaining('keeping the previous one'));
+  expect(await startHost('rotating').identify()).toBe('rotating');
+});
