@@ -1,15 +1,21 @@
 /** Three members with TLS and authentication. The ports are fixed, because the benchmark has its own network namespace. */
 import { execFileSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { hashSync } from 'bcryptjs';
+import { parseAuthorities } from '../../client/enrollment/ca-bundle.ts';
 import { Client } from '../../client/etcd/client.ts';
+import { CredentialCalls } from '../../client/etcd/credentials.ts';
 import { prefixRange } from '../../client/kv/key.ts';
+import { hasCode } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
+import { formatJoinToken } from '../../lib/host/join-token.ts';
+import { sleep } from '../../lib/host/wait.ts';
 import { listGrants } from '../../model/access/presets.ts';
 import { resolveBundleFiles, type TlsPrefix } from '../../server/programs/setup/bundle.ts';
 import { ROSTER_MAIN } from '../support/programs.ts';
 import { MemberUnderTest } from '../support/servers.ts';
-import { PASSWORD, type Plan, resolveUsername } from './plan.ts';
+import { PASSWORD, type Plan, resolveJoinFile, resolveUsername } from './plan.ts';
 
 const MEMBER_NAMES = ['a', 'b', 'c'];
 const BCRYPT_COST = 10;
@@ -17,6 +23,8 @@ const PERMISSION_TYPES = { read: 0, write: 1, readwrite: 2 } as const;
 /** Only agents use this address, so that a partition does not cut off the benchmark and the renderer. */
 const AGENT_ADDRESS = '127.0.0.2';
 const LOCAL_PORT = 2370;
+/** A new cluster supports tokens once every member has reported its version. */
+const TOKEN_ATTEMPTS_MAX = 60;
 
 export const AGENT_ENDPOINTS = MEMBER_NAMES.map((_, index) => `https://${AGENT_ADDRESS}:${2380 + index}`);
 export const LOCAL_ENDPOINTS = MEMBER_NAMES.map((_, index) => `http://127.0.0.1:${LOCAL_PORT + index}`);
@@ -43,6 +51,7 @@ export async function startCluster(plan: Plan): Promise<Cluster> {
   await Promise.all(members.map((member) => member.waitUntilHealthy()));
   const client = new Client({ endpoints: LOCAL_ENDPOINTS, user: 'root', password: PASSWORD, timeoutMs: 30_000 });
   await enableAuth(plan, client);
+  if (plan.auth === 'token') await writeJoinFile(plan, client);
   return { members, client };
 }
 
@@ -69,12 +78,28 @@ function createMember(plan: Plan, name: string, index: number): MemberUnderTest 
     'cert-file': client.cert,
     'key-file': client.key,
     ...(plan.auth === 'certificate' && { 'trusted-ca-file': client.ca, 'client-cert-auth': true }),
+    ...(plan.auth === 'token' && { 'trusted-ca-file': client.ca, 'client-cert-optional': true }),
     'peer-cert-file': peer.cert,
     'peer-key-file': peer.key,
     'peer-trusted-ca-file': peer.ca,
   };
   const flags = Object.entries(settings).map(([flag, value]) => `--${flag}=${value}`);
   return new MemberUnderTest('roster', LOCAL_PORT + index, dataDir, flags);
+}
+
+async function writeJoinFile(plan: Plan, client: Client): Promise<void> {
+  const request = { name: 'agents', user: 'agent', ttlSeconds: 0, join: { hostsMax: plan.agents } };
+  const caFingerprints = [...parseAuthorities(readFileSync(resolveCertificateFiles(plan, 'agent').ca, 'utf8')).keys()];
+  for (let attempt = 1; ; attempt++) {
+    try {
+      const { secret } = await new CredentialCalls(client).createToken(request);
+      const token = formatJoinToken({ ...request, endpoints: AGENT_ENDPOINTS, caFingerprints, secret });
+      return writeFileSync(resolveJoinFile(plan), token);
+    } catch (error) {
+      if (!hasCode(error, 'TokensUnsupported') || attempt === TOKEN_ATTEMPTS_MAX) throw error;
+      await sleep(500);
+    }
+  }
 }
 
 async function enableAuth(plan: Plan, client: Client): Promise<void> {

@@ -14,7 +14,8 @@ import type { Job } from './site-main.ts';
 
 const help = `npm run bench -- fleet [options]
   --agents 100,1000   fleet sizes; each agent has ten instances and reads one service
-  --auth certificate  or password (one shared user), or passwords (a user for each)
+  --auth LIST         certificate (default), token (agents enroll), password (one
+                      shared user) or passwords (a user for each)
   --starting N        start at most N agents at a time (default: all)
   --phases LIST       what follows the cold start (default: all)
       idle            30 s without changes
@@ -63,21 +64,29 @@ export async function benchFleet(args: string[]): Promise<void> {
   });
   const sizes = values.agents.split(',').map(Number);
   const phases = [...new Set(`start,${values.phases}`.split(','))];
-  const auth = AUTH_METHODS.find((method) => method === values.auth);
+  const methods = values.auth.split(',').map((name) => AUTH_METHODS.find((method) => method === name));
   const isValid =
     Number(values.starting) >= 1 &&
     sizes.every((size) => Number.isInteger(size) && size >= INSTANCES_PER_SERVICE) &&
     phases.every((phase) => Object.hasOwn(PHASES, phase));
-  if (values.help || auth === undefined || !isValid) {
+  if (values.help || !methods.every((method) => method !== undefined) || !isValid) {
     process.exitCode = values.help ? 0 : 2;
     return console.log(help);
   }
+  const run = { phases, isVerbose: values.verbose };
+  for (const auth of methods) await benchMethod({ auth, sizes, startingMax: Number(values.starting) }, run);
+}
+
+async function benchMethod(
+  { auth, sizes, startingMax }: { auth: Plan['auth']; sizes: readonly number[]; startingMax: number },
+  { phases, isVerbose }: Pick<Job, 'phases' | 'isVerbose'>,
+): Promise<void> {
   // Counts include idle traffic, so smaller fleets are observed for as long as the largest.
   let windowsMs = phases.map(() => WINDOW_MS_MIN);
   const results: { agents: number; outcomes: Outcome[] }[] = [];
   for (const agents of sizes.toSorted((a, b) => b - a)) {
-    const starting = Math.min(Number(values.starting), agents);
-    const outcomes = await runTestbed({ agents, starting, auth }, { phases, windowsMs, isVerbose: values.verbose });
+    const starting = Math.min(startingMax, agents);
+    const outcomes = await runTestbed({ agents, starting, auth }, { phases, windowsMs, isVerbose });
     windowsMs = outcomes.map(({ windowMs = 0 }) => windowMs);
     results.unshift({ agents, outcomes });
   }

@@ -1,4 +1,5 @@
 /** The benchmark phases, in execution order. */
+import { rpcs } from '../../core/rpc/table.ts';
 import { monotonicMs } from '../../lib/host/boot.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { formatNumber } from '../report/tables.ts';
@@ -25,11 +26,14 @@ const PAST_TTL_MS = (TTL_SECONDS + 5) * 1_000;
 
 export const PHASES: Readonly<Record<string, (testbed: Testbed, windowMs: number) => Promise<Outcome>>> = {
   async start(testbed, windowMs) {
-    const hashSeconds = testbed.plan.auth === 'certificate' ? undefined : await timeHashes(testbed.plan.agents);
+    const hashSeconds = testbed.plan.auth.startsWith('password') ? await timeHashes(testbed.plan.agents) : undefined;
+    const readAuthRevision = async () => (await testbed.cluster.client.call(rpcs.authStatus, {})).authRevision;
+    const authRevision = await readAuthRevision();
     const outcome = await measureRecovery(testbed, windowMs, async () => {
       await testbed.shards.broadcast('start', Math.ceil(testbed.plan.starting / testbed.shards.pids.length));
       await testbed.waitUntilSettled(0);
     });
+    if ((await readAuthRevision()) !== authRevision) throw new Error('starting the fleet changed the auth revision');
     return hashSeconds
       ? { ...outcome, remark: `one hash for each agent takes ${formatNumber(hashSeconds)} s` }
       : outcome;

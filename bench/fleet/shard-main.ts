@@ -2,11 +2,13 @@
 
 import { readFileSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { prepareJoin } from '../../client/enrollment/join.ts';
+import type { ClientOptions } from '../../client/etcd/client.ts';
 import { monotonicMs } from '../../lib/host/boot.ts';
 import { silentLogger } from '../../lib/host/log.ts';
 import { AGENT_ENDPOINTS, resolveCertificateFiles } from './cluster.ts';
 import { type Host, startHost } from './host.ts';
-import { PASSWORD, type Plan, resolveUsername } from './plan.ts';
+import { formatHostname, PASSWORD, type Plan, resolveJoinFile, resolveStateDir, resolveUsername } from './plan.ts';
 
 const AGENTS_PER_PROGRESS_LOG = 200;
 
@@ -24,11 +26,21 @@ function warn({ reason = '' }: { reason?: string }, message: string): void {
   warnings.set(text, (warnings.get(text) ?? 0) + 1);
 }
 
-async function start(index: number): Promise<Host> {
+const log = { ...silentLogger, warn, error: warn };
+
+function chooseConnection(index: number): ClientOptions {
+  if (plan.auth === 'token') {
+    const files = { joinFile: resolveJoinFile(plan), stateDir: resolveStateDir(plan, index) };
+    return { ...prepareJoin({ ...files, node: formatHostname(index), program: 'agent', log }), waitsForToken: true };
+  }
   const credentials = !identity && { user: resolveUsername(plan, index), password: PASSWORD };
+  return { endpoints: AGENT_ENDPOINTS, tls, ...credentials };
+}
+
+async function start(index: number): Promise<Host> {
   const host = await startHost(plan, index, {
-    connection: { endpoints: AGENT_ENDPOINTS, tls, ...credentials },
-    log: { ...silentLogger, warn, error: warn },
+    connection: chooseConnection(index),
+    log,
     onWeight(weight) {
       if (weight === pendingChange?.weight && pendingChange.hosts.delete(index) && pendingChange.hosts.size === 0)
         pendingChange.resolve(monotonicMs());
