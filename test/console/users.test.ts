@@ -1,5 +1,6 @@
 import type { Browser, BrowserContext, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { rosterctl } from '../ctl/run-ctl.ts';
 import { TestMember } from '../server/api/security/member.ts';
 import { findPeer } from '../support/peers.ts';
 import { startChromium } from './chromium.ts';
@@ -59,6 +60,27 @@ describe.skipIf(chromiumPath === undefined)('users sharing a browser', () => {
   /** Marks the page's global object, which holds all module state, so that tests can detect a reload. */
   const mark = (page: Page) => page.evaluate(() => Object.assign(globalThis, { marked: true }));
   const isMarked = (page: Page) => page.evaluate(() => 'marked' in globalThis);
+
+  it('logs in with a token, names it in the history, and ends the session when it is revoked', async () => {
+    await start();
+    const ctl = async (line: string) =>
+      (await rosterctl(['--endpoints', member.url, '--user', 'root:pass', ...line.split(' ')])).stdout;
+    let token = '';
+    await expect
+      .poll(async () => (token = await ctl('token create laptop --user root')), { timeout: 30_000 })
+      .not.toBe('');
+    await rosterctl(['--endpoints', member.url, 'put', '/secret/a', 'b'], { env: { ROSTER_TOKEN: token } });
+    const page = await open('keys//secret/a');
+    await page.getByRole('button', { name: 'Use a token' }).click();
+    await page.getByLabel('Token', { exact: true }).fill(token.slice(0, -2));
+    await loginButton(page).click();
+    await page.getByText('the checksum does not match').waitFor();
+    await page.getByLabel('Token', { exact: true }).fill(token);
+    await loginButton(page).click();
+    await page.getByText('Token: laptop').waitFor();
+    await ctl('token revoke laptop');
+    await loginButton(page).waitFor();
+  });
 
   it('are prompted to log in on every tab after logout, with no state left from the previous user', async () => {
     await start();

@@ -85,6 +85,7 @@ function setConnection(file: SettingsFile, values: ClientValues): string[] {
   const usesTls = tls !== undefined || file.variables.ETCDCTL_JOIN_FILE !== undefined;
   const endpoints = values.endpoints.map((endpoint) => toEndpointUrl(endpoint, usesTls)).join(',');
   if (tls === undefined) file.rejectTlsRemoval();
+  if (values.tls !== '') checkBundle(values.tls, 'client');
   const tokenFile = values['token-file'] === '' ? undefined : resolveTokenFile(values['token-file']);
   if (tokenFile !== undefined) file.set({ ETCDCTL_TOKEN_FILE: tokenFile, ROSTER_TOKEN: undefined }, values);
   file.set(
@@ -108,10 +109,7 @@ function setConnection(file: SettingsFile, values: ClientValues): string[] {
 
 function resolveTlsFiles({ tls, cacert }: ClientValues): { ca: string; cert?: string; key?: string } | undefined {
   if (tls !== '' && cacert !== '') throw new UsageError('--cacert cannot be combined with --tls');
-  if (tls !== '') {
-    checkBundle(tls, 'client');
-    return resolveBundleFiles(tls);
-  }
+  if (tls !== '') return resolveBundleFiles(tls);
   if (cacert === '') return undefined;
   checkPem(readTlsFiles({ ca: cacert }));
   return { ca: resolve(cacert) };

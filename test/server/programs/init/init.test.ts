@@ -1,6 +1,7 @@
 import { cpSync, existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { generateSecret } from '../../../../lib/host/token-secret.ts';
 import { parseEnvironmentFile, updateEnvironmentFile } from '../../../../server/config/environment-file.ts';
 import { readServeConfiguration } from '../../../../server/config/serve-flags.ts';
 import { runInit } from '../../../../server/programs/init/command.ts';
@@ -43,6 +44,31 @@ describe('roster init with a subcommand', () => {
     const before = read();
     await expect(init(`${line} --force`)).rejects.toThrow('uses TLS; set --tls');
     expect(read()).toBe(before);
+  });
+
+  it('makes client certificates optional only on request', async () => {
+    const { init, read } = await createFixture();
+    await expect(init('member --client-cert-optional')).rejects.toThrow('requires --tls');
+    await init('member --tls @a');
+    const before = read();
+    expect(before).not.toContain('OPTIONAL');
+    await init('member --tls @a --client-cert-optional');
+    await init('member --tls @a');
+    expect(read()).toBe(`${before}ETCD_CLIENT_CERT_OPTIONAL=true\n`);
+  });
+
+  it('connects a service with a token file and a CA, without copying the secret', async () => {
+    const { path, init, read } = await createFixture();
+    const line = 'backup --endpoints h --cacert @a/ca.pem --token-file @token';
+    writeFileSync(path('token'), 'wrong');
+    await expect(init(line)).rejects.toThrow('not an API token');
+    writeFileSync(path('token'), generateSecret());
+    await init(line);
+    expect(read().trim().split('\n').sort()).toEqual([
+      `ETCDCTL_CACERT=${path('a/ca.pem')}`,
+      'ETCDCTL_ENDPOINTS=https://h:2379',
+      `ETCDCTL_TOKEN_FILE=${path('token')}`,
+    ]);
   });
 
   it('neither enables compaction nor claims to protect data in an existing data directory', async () => {

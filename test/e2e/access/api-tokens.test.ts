@@ -1,0 +1,132 @@
+/** Long-running programs that authenticate with API tokens, on a member that does not require client certificates. */
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import { runInit } from '../../../server/programs/init/command.ts';
+import { runTls } from '../../../server/programs/tls/command.ts';
+import { Prometheus } from '../../server/api/monitoring/prometheus.ts';
+import { findPeer } from '../../support/peers.ts';
+import { freePort } from '../../support/ports.ts';
+import { rosterMain } from '../../support/roster.ts';
+import { enableTokens, type TokenCluster } from '../../support/tokens.ts';
+import { TestProcess } from '../discovery/harness.ts';
+
+const prometheusPath = findPeer('prometheus');
+const directory = mkdtempSync(join(tmpdir(), 'roster-api-tokens-'));
+const path = (name: string) => join(directory, name);
+const read = (name: string) => readFileSync(path(name), 'utf8');
+const eventually = <T>(check: () => T | Promise<T>) => vi.waitFor(check, { timeout: 30_000, interval: 50 });
+const ca = path('tls/a/ca.pem');
+let address: string;
+let member: TestProcess;
+let cluster: TokenCluster;
+
+function start(args: readonly string[], env: Record<string, string> = {}): TestProcess {
+  const connection = { ETCDCTL_ENDPOINTS: `https://${address}`, ETCDCTL_CACERT: ca };
+  const program = new TestProcess(process.execPath, [rosterMain, ...args], { ...connection, ...env });
+  onTestFinished(() => program.kill('SIGTERM'));
+  return program;
+}
+
+beforeAll(async () => {
+  const port = await freePort();
+  address = `127.0.0.1:${port}`;
+  for (const line of ['ca', 'member a=127.0.0.1', 'client root']) {
+    await runTls([...line.split(' '), '--dir', path('tls')], {});
+  }
+  const ports = ['--client-port', String(port), '--peer-port', String(await freePort())];
+  const files = ['--tls', path('tls/a'), '--data-dir', path('data'), '--output', path('member.env')];
+  await runInit(['member', '--client-cert-optional', ...ports, ...files]);
+  writeFileSync(path('member.env'), read('member.env').replace(/^ETCD_ROOT_PASSWORD=.*\n/m, ''));
+  const serve = ['serve', '--env-file', path('member.env'), '--bcrypt-cost', '4'];
+  member = new TestProcess(process.execPath, [rosterMain, ...serve]);
+  const certificate = ['--cert', path('tls/root/cert.pem'), '--key', path('tls/root/key.pem')];
+  cluster = await enableTokens(`https://${address}`, ['--cacert', ca, ...certificate]);
+});
+afterAll(async () => {
+  await member?.kill('SIGKILL');
+  rmSync(directory, { recursive: true });
+});
+
+it('keeps lists and files while a token is revoked, says why, and resumes after a rotation', async () => {
+  const issue = async (name: string) => {
+    const secret = await cluster.succeed(`token create ${name} --user root`);
+    writeFileSync(path('host.token'), `${secret}\n`);
+    return secret;
+  };
+  const secret = await issue('host-1');
+  await cluster.succeed('put /app/color red');
+  mkdirSync(path('services'));
+  writeFileSync(path('services/web.json'), JSON.stringify({ name: 'web', address: '127.0.0.1', port: 9 }));
+  writeFileSync(path('out.tmpl'), '{{getv "/app/color"}} {{len (service "web")}}');
+  const [api, status] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
+  const common = (name: string) => ['--token-file', path('host.token'), '--state-dir', path(name)];
+  const agent = start([
+    ...['registrator', '--no-docker', '--files', path('services'), '--listen', api, '--discovery'],
+    ...common('agent'),
+  ]);
+  const renderer = start([
+    ...['confd', '--watch', '--template', `${path('out.tmpl')}:${path('out')}`, '--listen', status],
+    ...common('renderer'),
+  ]);
+  const listWeb = async () => (await (await fetch(`http://${api}/v1/health/service/web`)).json()) as unknown[];
+  await eventually(() => expect(read('out')).toBe('red 1'));
+  await eventually(async () => expect(await listWeb()).toHaveLength(1));
+
+  await cluster.succeed('token revoke host-1');
+  await cluster.succeed('put /app/color blue');
+  for (const program of [agent, renderer]) await eventually(() => expect(program.stderr).toContain('has been revoked'));
+  expect([read('out'), (await listWeb()).length]).toEqual(['red 1', 1]);
+
+  await issue('host-2');
+  await eventually(() => expect(read('out')).toBe('blue 1'));
+  writeFileSync(path('services/db.json'), JSON.stringify({ name: 'db', address: '127.0.0.1', port: 9 }));
+  await eventually(async () => expect(await cluster.succeed('service list')).toContain('db'));
+  expect(agent.stderr + renderer.stderr + member.stderr).not.toContain(secret);
+  console.log(agent.stderr, renderer.stderr);
+});
+
+it('hides ROSTER_TOKEN from templates and from every kind of command', async () => {
+  const env = { ROSTER_TOKEN: await cluster.succeed('token create hidden --user root'), MARK: 'visible' };
+  await cluster.succeed('put /config/app/a 1');
+  const dump = (name: string) => `env > ${path(name)}`;
+  writeFileSync(path('env.tmpl'), '{{getenv "MARK"}} {{getenv "ROSTER_TOKEN"}} {{getv "/roster/token" ""}}');
+  const template = `${path('env.tmpl')}:${path('template')}:${dump('reload')}`;
+  start(['confd', '--onetime', '--backend', 'etcd', '--backend', 'env', '--template', template], env);
+  start(['exec', '--config', '/config/app/', '--keep-credentials', '--', 'sh', '-c', dump('exec')], env);
+  const service = ['--name', 'app', '--port', String(await freePort()), '--state-dir', path('exec-state')];
+  start(['registrator', 'exec', ...service, '--', 'sh', '-c', dump('service')], env);
+  mkdirSync(path('checked'));
+  const checked = {
+    name: 'checked',
+    address: '127.0.0.1',
+    port: 9,
+    check: { args: ['sh', '-c', dump('check')], interval: '1s' },
+  };
+  writeFileSync(path('checked/a.json'), JSON.stringify({ service: checked }));
+  start(['registrator', '--no-docker', '--files', path('checked'), '--state-dir', path('checker')], env);
+  for (const name of ['template', 'reload', 'exec', 'service', 'check']) {
+    await eventually(() => expect(read(name), name).toContain('visible'));
+    expect(read(name), name).not.toContain(env.ROSTER_TOKEN);
+  }
+});
+
+it('lets doctor read the metrics with a token and no certificate', async () => {
+  const env = { ROSTER_TOKEN: await cluster.succeed('token create doctor --user root') };
+  const { stdout } = await cluster.ctl(`--cacert ${ca} doctor --production -w json`, { env });
+  expect(JSON.parse(stdout)).toEqual(JSON.parse((await cluster.asRoot('doctor --production -w json')).stdout));
+});
+
+it.skipIf(prometheusPath === undefined)('lets Prometheus scrape with a token and no certificate', async () => {
+  await cluster.succeed('user add prometheus --no-password');
+  writeFileSync(path('prometheus.token'), `${await cluster.succeed('token create scrape --user prometheus')}\n`);
+  const anonymous = { scheme: 'https', tls_config: { ca_file: ca }, static_configs: [{ targets: [address] }] };
+  const token = { ...anonymous, authorization: { credentials_file: path('prometheus.token') } };
+  const prometheus = await Prometheus.start(prometheusPath!, { anonymous, token });
+  onTestFinished(() => prometheus.stop());
+  const readUp = async () => Object.fromEntries((await prometheus.query('up')).map((up) => [up.labels.job!, up.value]));
+  await eventually(async () => expect(await readUp()).toEqual({ anonymous: 0, token: 1 }));
+  await cluster.succeed('token revoke scrape');
+  await eventually(async () => expect(await readUp()).toEqual({ anonymous: 0, token: 0 }));
+});
