@@ -10,6 +10,7 @@ const HINTS: Partial<Record<ErrorCode, string>> = {
   Corrupt: 'run rosterctl doctor to find the inconsistent member, then replace that member',
   UserEmpty: 'authentication is enabled; pass --user NAME[:PASSWORD] or set ETCDCTL_USER',
   AuthFailed: 'check the username and password',
+  InvalidAuthToken: 'API tokens require Roster 0.4.0 or later on every member; other tokens may have expired',
   TokenUnknown: 'check --endpoints; a restore from an older snapshot also removes newer tokens',
   TokenExpired: 'create a new token with rosterctl token create',
   TokenRevoked: 'create a new token with rosterctl token create',

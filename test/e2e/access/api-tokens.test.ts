@@ -49,7 +49,7 @@ afterAll(async () => {
   rmSync(directory, { recursive: true });
 });
 
-it('keeps lists and files while a token is revoked, says why, and resumes after a rotation', async () => {
+it('keeps lists and files while a token is revoked, even across a restart, and resumes after a rotation', async () => {
   const issue = async (name: string) => {
     const secret = await cluster.succeed(`token create ${name} --user root`);
     writeFileSync(path('host.token'), `${secret}\n`);
@@ -58,33 +58,40 @@ it('keeps lists and files while a token is revoked, says why, and resumes after 
   const secret = await issue('host-1');
   await cluster.succeed('put /app/color red');
   mkdirSync(path('services'));
-  writeFileSync(path('services/web.json'), JSON.stringify({ name: 'web', address: '127.0.0.1', port: 9 }));
+  const define = (name: string) => writeFileSync(path(`services/${name}.toml`), `[[service]]\nname = "${name}"\nport = 9\n`);
+  define('web');
   writeFileSync(path('out.tmpl'), '{{getv "/app/color"}} {{len (service "web")}}');
   const [api, status] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
   const common = (name: string) => ['--token-file', path('host.token'), '--state-dir', path(name)];
-  const agent = start([
-    ...['registrator', '--no-docker', '--files', path('services'), '--listen', api, '--discovery'],
-    ...common('agent'),
-  ]);
-  const renderer = start([
-    ...['confd', '--watch', '--template', `${path('out.tmpl')}:${path('out')}`, '--listen', status],
-    ...common('renderer'),
-  ]);
+  const sources = ['--no-docker', '--files', path('services'), '--ip', '127.0.0.1', '--layout', 'json'];
+  const startAgent = () => start(['registrator', ...sources, '--api', api, ...common('agent')]);
+  const template = `${path('out.tmpl')}:${path('out')}`;
+  const startRenderer = () => start(['confd', '--watch', '--template', template, '--listen', status, ...common('renderer')]);
+  const [agent, renderer] = [startAgent(), startRenderer()];
   const listWeb = async () => (await (await fetch(`http://${api}/v1/health/service/web`)).json()) as unknown[];
-  await eventually(() => expect(read('out')).toBe('red 1'));
+  await eventually(() => expect(read('out'), agent.stderr).toBe('red 1'));
   await eventually(async () => expect(await listWeb()).toHaveLength(1));
 
   await cluster.succeed('token revoke host-1');
   await cluster.succeed('put /app/color blue');
-  for (const program of [agent, renderer]) await eventually(() => expect(program.stderr).toContain('has been revoked'));
-  expect([read('out'), (await listWeb()).length]).toEqual(['red 1', 1]);
+  const expectOutage = async (...programs: TestProcess[]) => {
+    for (const program of programs) await eventually(() => expect(program.stderr).toContain('has been revoked'));
+    await eventually(async () => expect(await listWeb()).toHaveLength(1));
+    expect(read('out')).toBe('red 1');
+    for (const host of [api, status]) {
+      const readHealth = async () => (await fetch(`http://${host}/health`)).text();
+      await eventually(async () => expect(await readHealth()).toMatch(/is stale.*the token has been revoked/));
+    }
+    for (const { stderr } of [...programs, member]) expect(stderr).not.toContain(secret);
+  };
+  await expectOutage(agent, renderer);
+  await Promise.all([agent.kill('SIGTERM'), renderer.kill('SIGTERM')]);
+  await expectOutage(startAgent(), startRenderer());
 
   await issue('host-2');
   await eventually(() => expect(read('out')).toBe('blue 1'));
-  writeFileSync(path('services/db.json'), JSON.stringify({ name: 'db', address: '127.0.0.1', port: 9 }));
+  define('db');
   await eventually(async () => expect(await cluster.succeed('service list')).toContain('db'));
-  expect(agent.stderr + renderer.stderr + member.stderr).not.toContain(secret);
-  console.log(agent.stderr, renderer.stderr);
 });
 
 it('hides ROSTER_TOKEN from templates and from every kind of command', async () => {
