@@ -4,7 +4,7 @@
  */
 
 import { formatDisplayKey, formatValuePreview } from '../../changes/change-format.ts';
-import { formatAuthor } from '../../output/author.ts';
+import { formatAuthor, formatTokenNote } from '../../output/author.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { formatShortTime } from '../../output/time.ts';
 import { splitByWidth, wrapText } from '../../output/wrap.ts';
@@ -35,8 +35,7 @@ export function formatHistoryTable(changes: readonly ChangeWithValue[], width: n
     for (const line of more) lines.push(indent + line);
     // Print the reason only once per transaction.
     if (changes[index + 1]?.revision === change.revision) continue;
-    const { reason = '', token } = change.author;
-    const note = token === undefined ? reason : `${reason} (token ${token})`.trimStart();
+    const note = [change.author.reason, formatTokenNote(change.author)].filter(Boolean).join(' ');
     for (const line of wrapText(sanitizeForTerminal(note), room - COLUMN_GAP.length))
       lines.push(`${indent}${COLUMN_GAP}${line}`);
   }

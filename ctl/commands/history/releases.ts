@@ -15,7 +15,7 @@ import { getCanaryRelease, getStableRelease } from '../../../model/releases/stat
 import { formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
 import { getTerminalWidth } from '../../changes/plan.ts';
 import type { Context } from '../../context/context.ts';
-import { formatAuthor } from '../../output/author.ts';
+import { formatAuthor, formatTokenNote } from '../../output/author.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { encodeJsonKey } from '../../output/text.ts';
 import { formatShortTime } from '../../output/time.ts';
@@ -109,10 +109,10 @@ function printTable(
   const isInline = width - messageColumn >= MESSAGE_WIDTH_MIN;
   const indent = ' '.repeat(isInline ? messageColumn : widths[0]! + 2 * COLUMN_GAP.length);
   context.print(isInline ? `${padCells(head)}MESSAGE` : padCells(head).trimEnd());
-  for (const [i, { message, source, editors }] of rows.entries()) {
+  for (const [i, { author, message, source, editors }] of rows.entries()) {
     const edited = editors.length === 0 ? '' : `(also written by ${editors.map(formatAuthor).join(', ')})`;
     const lines = wrapText(
-      [sanitizeForTerminal(message), source, edited].filter(Boolean).join(' '),
+      [sanitizeForTerminal(message), source, formatTokenNote(author), edited].filter(Boolean).join(' '),
       Math.max(width - indent.length, MESSAGE_WIDTH_MIN),
     );
     const inlineMessage = isInline ? (lines.shift() ?? '') : '';
@@ -132,13 +132,13 @@ function printJson(
   drifted: readonly ByteString[],
 ): void {
   const name = (key: ByteString) => encodeJsonKey(byteStringToText(key));
-  const releases = rows.map(({ release, author: { time, name: by, kind }, editors, message, again, current, only }) => {
+  const releases = rows.map(({ release, author: { time, name: by, kind, token }, editors, message, again, current, only }) => {
     const more = {
       ...(again !== undefined && { again }),
       ...(only !== '' && { only }),
       ...(editors.length > 0 && { editors: editors.map((editor) => editor.name) }),
     };
-    return { release, at: time!.toISOString(), by, message, ...more, current, verified: kind === 'user' };
+    return { release, at: time!.toISOString(), by, token, message, ...more, current, verified: kind === 'user' };
   });
   context.print(JSON.stringify({ prefix: name(prefix), releases, changed: drifted.map(name) }));
 }
