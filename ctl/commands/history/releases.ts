@@ -132,13 +132,15 @@ function printJson(
   drifted: readonly ByteString[],
 ): void {
   const name = (key: ByteString) => encodeJsonKey(byteStringToText(key));
-  const releases = rows.map(({ release, author: { time, name: by, kind, token }, editors, message, again, current, only }) => {
-    const more = {
-      ...(again !== undefined && { again }),
-      ...(only !== '' && { only }),
-      ...(editors.length > 0 && { editors: editors.map((editor) => editor.name) }),
-    };
-    return { release, at: time!.toISOString(), by, token, message, ...more, current, verified: kind === 'user' };
-  });
+  const releases = rows.map(
+    ({ release, author: { time, name: by, kind, token }, editors, message, again, current, only }) => {
+      const more = {
+        ...(again !== undefined && { again }),
+        ...(only !== '' && { only }),
+        ...(editors.length > 0 && { editors: editors.map((editor) => editor.name) }),
+      };
+      return { release, at: time!.toISOString(), by, token, message, ...more, current, verified: kind === 'user' };
+    },
+  );
   context.print(JSON.stringify({ prefix: name(prefix), releases, changed: drifted.map(name) }));
 }

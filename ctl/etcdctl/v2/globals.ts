@@ -11,7 +11,7 @@ import type { Pem } from '../../../lib/host/pem.ts';
 import { readCredentials, readUserAndPassword } from '../../connection/credentials.ts';
 import { CONTEXT_FLAG_HELP, loadContextTls, selectContext } from '../../connection/select-context.ts';
 import { discoverEndpoints } from '../../connection/srv-discovery.ts';
-import { type Context, type Io } from '../../context/context.ts';
+import type { Context, Io } from '../../context/context.ts';
 import { expectText } from '../../input/raw-input.ts';
 import { setStore } from './current-store.ts';
 import { badArgumentsError } from './exit.ts';

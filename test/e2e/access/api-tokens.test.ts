@@ -58,7 +58,8 @@ it('keeps lists and files while a token is revoked, even across a restart, and r
   const secret = await issue('host-1');
   await cluster.succeed('put /app/color red');
   mkdirSync(path('services'));
-  const define = (name: string) => writeFileSync(path(`services/${name}.toml`), `[[service]]\nname = "${name}"\nport = 9\n`);
+  const define = (name: string) =>
+    writeFileSync(path(`services/${name}.toml`), `[[service]]\nname = "${name}"\nport = 9\n`);
   define('web');
   writeFileSync(path('out.tmpl'), '{{getv "/app/color"}} {{len (service "web")}}');
   const [api, status] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
@@ -66,7 +67,8 @@ it('keeps lists and files while a token is revoked, even across a restart, and r
   const sources = ['--no-docker', '--files', path('services'), '--ip', '127.0.0.1', '--layout', 'json'];
   const startAgent = () => start(['registrator', ...sources, '--api', api, ...common('agent')]);
   const template = `${path('out.tmpl')}:${path('out')}`;
-  const startRenderer = () => start(['confd', '--watch', '--template', template, '--listen', status, ...common('renderer')]);
+  const startRenderer = () =>
+    start(['confd', '--watch', '--template', template, '--listen', status, ...common('renderer')]);
   const [agent, renderer] = [startAgent(), startRenderer()];
   const listWeb = async () => (await (await fetch(`http://${api}/v1/health/service/web`)).json()) as unknown[];
   await eventually(() => expect(read('out'), agent.stderr).toBe('red 1'));
