@@ -259,6 +259,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'core',
   ],
   'server/console': [
+    'lib/host/token-secret.ts',
     'model',
     'server/api',
     'server/member/measurements',
@@ -283,7 +284,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   ],
   'server/programs/init': [
     'confd/proxies',
-    'lib/host/log.ts',
+    'lib/host',
     'server/storage/disk',
     'server/programs/setup',
     'server/config',
@@ -363,6 +364,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'registrator',
     'exec',
     'confd',
+    'lib/flags/token-variable.ts',
     'lib/host',
     'lib/process',
     'core',
@@ -371,6 +373,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   // Offline access to snapshot files and data directories: `rosterctl snapshot` runs the same code as `roster
   // snapshot`.
   ctl: [
+    'core/auth/credential-rules.ts',
     'core/auth/permit.ts',
     'server/programs/snapshot',
     'server/storage',

@@ -39,14 +39,13 @@ An agent enrolls as NODE, and other programs as NODE/PROGRAM-ID. Each counts
 toward the join token's host limit. Revoke them with "rosterctl node revoke".`;
 
 const REVOKE_HELP = `
-Also ends the streams and logins that use the token. Tokens that it created keep
-working, and are listed so that you can review them.`;
+Tokens that it created keep working, and are listed so that you can review them.`;
 
 export function addTokenCommands(program: Command, context: Context): void {
   const token = program.command('token').description('Creates, lists and revokes tokens');
   addPresetFlags(token.command('create <name>').option('--user <name>', 'user whose permissions the token has'))
     // The global --user would consume the flag above, so selectApi renames it to this one.
-    .addOption(new Option('--token-user <name>').hideHelp())
+    .addOption(new Option('--token-user <name>', 'alias for --user').hideHelp())
     .option('--ttl <duration>', 'lifetime, such as 12h or 90d; 0 for no expiry (default: 0, or 24h with --join)')
     .option('--join', 'create a join token, with which hosts enroll')
     .option(
@@ -76,7 +75,7 @@ export function addTokenCommands(program: Command, context: Context): void {
     .action((path: string, flags: ReopenFlags) => reopenToken(context, path, flags));
   token
     .command('revoke <name>')
-    .description('Revokes a token')
+    .description('Revokes a token, and ends its streams and logins')
     .addHelpText('after', REVOKE_HELP)
     .action((name: string) => revokeToken(context, name));
 }

@@ -34,7 +34,7 @@ it('creates a scoped token and its user, prints only the secret, and names the t
   expect((await withToken(stdout, 'put /config/db/a 1')).stderr).toContain('permission denied');
   expect(await cluster.succeed('history /config/web/a -w table')).toContain('(token deploy-web)');
   expect(await cluster.succeed('history /config/web/a -w json')).toContain('"token":"deploy-web"');
-  expect(await withToken(stdout, 'config publish /config/web/')).toMatchObject({ code: 0 });
+  expect(await withToken(stdout, 'config publish /config/web/ a=2 -m first')).toMatchObject({ code: 0 });
   expect(await cluster.succeed('history /config/web/')).toContain('(token deploy-web)');
   const list = await cluster.asRoot('token list', { isTerminal: true, columns: 80 });
   expect(list.stdout).toMatch(/^deploy-web +api +deploy-web +root +in (?:89|90)d /m);
