@@ -127,6 +127,17 @@ it('lets doctor read the metrics with a token and no certificate', async () => {
   expect(JSON.parse(stdout)).toEqual(JSON.parse((await cluster.asRoot('doctor --production -w json')).stdout));
 });
 
+it('revokes a certificate with a token', async () => {
+  const env = {
+    ETCDCTL_ENDPOINTS: `https://${address}`,
+    ROSTER_TOKEN: await cluster.succeed('token create pki --user root'),
+  };
+  await runTls(['client', 'lost', '--dir', path('tls')], {});
+  await runTls(['revoke', 'lost', '--dir', path('tls')], env);
+  await cluster.succeed('token revoke pki');
+  await expect(runTls(['revoke', 'lost', '--dir', path('tls')], env)).rejects.toThrow('the token has been revoked');
+});
+
 it.skipIf(prometheusPath === undefined)('lets Prometheus scrape with a token and no certificate', async () => {
   await cluster.succeed('user add prometheus --no-password');
   writeFileSync(path('prometheus.token'), `${await cluster.succeed('token create scrape --user prometheus')}\n`);
