@@ -35,7 +35,8 @@ export class SharedAttempt {
         this.#pending = undefined;
       });
       if (await withTimeout(this.#pending, Math.max(deadline - Date.now(), 0), signal)) return;
-      throw otherError(GrpcStatus.DEADLINE_EXCEEDED, 'the cluster has not responded yet');
+      // Not a timeout of the attempt, which continues. Failing over would cost a busy cluster another handshake.
+      throw otherError(GrpcStatus.ABORTED, 'the cluster has not responded yet');
     } catch (cause) {
       if (!(cause instanceof RosterError) || cause.kind === 'cancelled') throw cause;
       throw signal?.aborted

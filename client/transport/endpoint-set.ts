@@ -146,7 +146,8 @@ export class EndpointSet {
         try {
           await this.login.ensureToken(endpoint, callDeadline, signal);
         } catch (error) {
-          this.report(endpoint, error);
+          // Every enrollment failure looks like an outage. Only its cause tells whether another member would help.
+          this.report(endpoint, enroller === undefined ? error : (error as Error).cause);
           throw error;
         }
         if (only === undefined) this.#poller?.follow(endpoint);

@@ -15,7 +15,7 @@ import { rosterctl } from '../../ctl/run-ctl.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { PATIENCE, SecureCluster } from '../../support/secure-cluster.ts';
 import { byTier } from '../../support/tier.ts';
-import { startNginx, stopNginx } from '../discovery/harness.ts';
+import { buildServiceSource, startNginx, stopNginx } from '../discovery/harness.ts';
 import { fetchRoot, LoadGenerator, waitForUpstreams } from '../discovery/requests.ts';
 
 const TIMEOUT_MS = byTier({ quick: 240_000, ci: 240_000, soak: 1_200_000 });
@@ -170,5 +170,21 @@ it.runIf(KILL_DELAYS_MS.length > 0)('keeps one credential per host across kills'
   const web = await cluster.createJoinFile('web');
   for (const delayMs of KILL_DELAYS_MS)
     await (await killDuringEnrollment(cluster, `web-${delayMs}`, web, delayMs)).kill('SIGTERM');
-  await expectNoLeaks(cluster, 1 + KILL_DELAYS_MS.length);
+  const flags = '--name web --hostname web-9999 --port 0 --ip 127.0.0.1 --allow-loopback'.split(' ');
+  const server = ['--', process.execPath, '-e', buildServiceSource('web', 'env')];
+  const exec = cluster.spawn([
+    'registrator',
+    'exec',
+    ...flags,
+    '--join-file',
+    web,
+    '--state-dir',
+    cluster.path('exec'),
+    ...server,
+  ]);
+  onTestFinished(() => exec.kill('SIGTERM'));
+  await expect.poll(() => listRegistered(cluster), PATIENCE).toBe('web-9999');
+  await expectNoLeaks(cluster, 2 + KILL_DELAYS_MS.length);
+  expect(await cluster.succeed('node revoke web-9999')).toContain('with 1 credential, and removed 1 instance.');
+  expect(await listRegistered(cluster)).toBe('');
 });
