@@ -1,5 +1,5 @@
 /**
- * Usage: node production-load.mjs CLIENT-LIBRARY BUNDLE PROXY-URL ENDPOINT...
+ * Usage: node production-load.mjs CLIENT-LIBRARY CREDENTIAL-DIR PROXY-URL ENDPOINT...
  * Generates load from a test host. Logs acknowledged keys to /run/writes, and the result of each request to
  * /run/responses.
  */
@@ -10,10 +10,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 const INTERVAL_MS = 20;
 
-const [library, bundle, url, ...endpoints] = process.argv.slice(2);
-const { Client, readTlsFiles } = await import(library);
-const tls = readTlsFiles({ ca: `${bundle}/ca.pem`, cert: `${bundle}/cert.pem`, key: `${bundle}/key.pem` });
-const client = new Client({ endpoints, tls });
+const [library, directory, url, ...endpoints] = process.argv.slice(2);
+const { Client, readTlsFiles, readTokenFile } = await import(library);
+const tls = readTlsFiles({ ca: `${directory}/ca.pem` });
+const client = new Client({ endpoints, tls, token: readTokenFile(`${directory}/token`) });
 
 async function write(i) {
   const key = `/load/${i}`;

@@ -18,11 +18,14 @@ const ADDRESSES = Object.values(MEMBERS);
 const [AGENT, PROXY] = ['10.0.0.4', '10.0.0.5'] as const;
 
 const {
+  'Connect people, Prometheus and pipelines': CONNECT,
   'Replace a dead member': REPLACE,
   'Rotate certificates': ROTATE,
   ...sections
 } = readRunbook('docs/production.md');
 const SETUP = Object.values(sections).join('');
+/** Runs a command as a client that has the CA, but no certificate. */
+const WITHOUT_CERTIFICATE = 'ETCDCTL_CACERT=tls/ca.pem ETCDCTL_CERT= ETCDCTL_KEY=';
 
 const buildServiceDefinition = (weight: number) => `[[service]]
 name = "web"
@@ -70,15 +73,17 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
     rmSync(directory, { recursive: true, force: true });
   });
 
-  /** The load generator shares the agent's certificate, so the guide's rotation steps cover it too. */
   async function startLoad() {
     hosts.install(AGENT, process.execPath);
     await run(`scp -r '${PACKAGE_ROOT}'{package.json,dist/client,dist/chunks,test/docs/production-load.mjs} root@${AGENT}:/opt/
+      rosterctl user add load --no-password
       rosterctl role add load
       rosterctl role grant-permission load write --prefix /load/
-      rosterctl user grant-role agent load`);
+      rosterctl user grant-role load load
+      rosterctl token create load --user load > token
+      scp token tls/ca.pem root@${AGENT}:/opt/`);
     await expect.poll(() => hosts.run(AGENT, `bash -c ': < /dev/tcp/${PROXY}/80'`), POLL_OPTIONS).toBe('');
-    const args = `/opt/client/index.js /etc/roster/agent http://${PROXY} ${ADDRESSES.join(' ')}`;
+    const args = `/opt/client/index.js /opt http://${PROXY} ${ADDRESSES.join(' ')}`;
     await hosts.run(AGENT, `touch /run/writes; systemd-run --unit roster-load node /opt/production-load.mjs ${args}`);
   }
 
@@ -127,17 +132,41 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
       .poll(() => hosts.run(PROXY, 'ls -A /etc/nginx'), POLL_OPTIONS)
       .toContain('.nginx.conf.roster-confirmed');
     expect(await hosts.run(AGENT, 'systemctl is-active roster-backup.timer; ls /var/backups/roster')).toContain('.db');
-    for (const user of ['agent', 'renderer', 'backup']) {
-      const put = `ETCDCTL_CERT=tls/${user}/cert.pem ETCDCTL_KEY=tls/${user}/key.pem rosterctl put /config/a 1`;
-      await expect(run(put)).rejects.toThrow('permission denied');
+    const enrolled = await run('rosterctl token hosts');
+    for (const name of [/host4 /, /host4\/backup-/, /host5\/renderer-/]) expect(enrolled).toMatch(name);
+  });
+
+  it('admits a person, Prometheus and a pipeline without client certificates', async (context) => {
+    requirePeers(context, 'curl');
+    await run(CONNECT!);
+    const request = (path: string, flags = '') =>
+      run(`curl --silent --show-error --fail --cacert tls/ca.pem ${flags} https://${MEMBERS.a}:2379${path}`);
+    const callConsole = async (name: string, flags = '') =>
+      JSON.parse(await request(`/console/api/${name}`, `--cookie cookies --cookie-jar cookies ${flags}`));
+    const { token: requestToken } = await callConsole('session');
+    const body = `'{"name":"","password":"'$(cat tokens/alice)'"}'`;
+    await callConsole('login', `--header x-roster-token:${requestToken} --json ${body}`);
+    expect(JSON.stringify(await callConsole('session'))).toContain('"alice"');
+
+    await expect(request('/metrics')).rejects.toThrow(/error: 40[13]/);
+    expect(await request('/metrics', '--oauth2-bearer $(cat tokens/prometheus)')).toContain('etcd_server_has_leader 1');
+
+    const runAs = (token: string, args: string) =>
+      run(`${WITHOUT_CERTIFICATE} ROSTER_TOKEN=$(cat tokens/${token}) rosterctl ${args}`);
+    await run('mkdir config; printf 8080 > config/port');
+    await runAs('deploy-web', 'apply config --prefix /config/web/ -m first');
+    expect(await run('rosterctl get /config/web/port --print-value-only')).toBe('8080\n');
+    for (const token of ['alice', 'prometheus', 'deploy-web']) {
+      await expect(runAs(token, 'put /config/a 1')).rejects.toThrow('permission denied');
     }
   });
 
   it('rejects settings that a packaged service could not use', async () => {
+    await run(`scp -r tls/root root@${PROXY}:/run/`);
     const initBackup = (directory: string) =>
       hosts.run(
         PROXY,
-        `mkdir -m 700 ${directory}; cp /etc/roster/renderer/* ${directory}
+        `mkdir -m 700 ${directory}; cp /run/root/* ${directory}
         roster init backup --endpoints ${MEMBERS.a} --tls ${directory}`,
       );
     await expect(initBackup('/root/tls')).rejects.toThrow('move the files under /etc/roster');
@@ -177,7 +206,12 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
   });
 
   it('rotates the CAs and every certificate', async () => {
-    await run(`cp -r tls old\n${ROTATE}`);
+    const [start, finish] = ROTATE!.split('rosterctl doctor\n');
+    await run(`cp -r tls old\n${start}\nscp tls/ca.pem root@${AGENT}:/opt/`);
+    await expect
+      .poll(() => run('rosterctl doctor'), { ...POLL_OPTIONS, interval: 2000 })
+      .not.toMatch(/newest CA|cannot check enrolled/);
+    await run(finish!);
     const useOld = 'ETCDCTL_CERT=old/root/cert.pem ETCDCTL_KEY=old/root/key.pem rosterctl get a 2>&1 || true';
     await expect.poll(() => run(useOld), POLL_OPTIONS).toContain('certificate');
     await expectWorking();
