@@ -47,8 +47,8 @@ export class HostEnroller implements Enroller {
   readonly #host: HostIdentity;
   readonly #options: EnrollerOptions;
   readonly #closing = new AbortController();
-  readonly #caFetch = new SharedAttempt((cause) => `cannot join the cluster: ${cause.message}`);
-  readonly #enrollment = new SharedAttempt((cause) => `cannot enroll as ${this.#host.name}: ${this.#explain(cause)}`);
+  readonly #caFetch: SharedAttempt;
+  readonly #enrollment: SharedAttempt;
   readonly #task = new ScheduledTask(() => this.#poll(), { unref: true });
   /** `new` has never been sent to the store. `known` is assumed until the store says otherwise. */
   #state: 'new' | 'unknown' | 'known';
@@ -60,6 +60,11 @@ export class HostEnroller implements Enroller {
   constructor(host: HostIdentity, options: EnrollerOptions) {
     this.#host = host;
     this.#options = options;
+    this.#caFetch = new SharedAttempt((cause) => `cannot join the cluster: ${cause.message}`, options.log);
+    this.#enrollment = new SharedAttempt(
+      (cause) => `cannot enroll as ${host.name}: ${this.#explain(cause)}`,
+      options.log,
+    );
     this.#state = host.credential.isNew ? 'new' : 'known';
   }
 

@@ -1,5 +1,6 @@
 /** A step that all of a client's calls wait for. They share each attempt and its backoff, so they cannot add load. */
 import { GrpcStatus, isPermanent, otherError, RosterError } from '../../core/errors.ts';
+import type { Logger } from '../../lib/host/log.ts';
 import { Backoff, sleep, withTimeout } from '../../lib/host/wait.ts';
 import { canceledError } from '../transport/endpoint.ts';
 
@@ -11,13 +12,17 @@ const FAILURE_DELAY_MS = 50;
 
 export class SharedAttempt {
   readonly #describe: (cause: RosterError) => string;
+  readonly #log: Logger;
   readonly #outageBackoff = new Backoff();
   readonly #rejectionBackoff = new Backoff(REJECTED_MS_MIN, REJECTED_MS_MAX);
+  #lastRejection = '';
   #pending: Promise<true> | undefined;
   #failure: { readonly cause: RosterError; readonly untilMs: number } | undefined;
 
-  constructor(describe: (cause: RosterError) => string) {
+  /** Rejections are logged here, because a reader that is already stale does not log a new reason. */
+  constructor(describe: (cause: RosterError) => string, log: Logger) {
     this.#describe = describe;
+    this.#log = log;
   }
 
   /**
@@ -49,12 +54,19 @@ export class SharedAttempt {
     try {
       await work();
     } catch (cause) {
+      if (isPermanent(cause)) this.#logRejection(this.#describe(cause));
       const backoff = isPermanent(cause) ? this.#rejectionBackoff : this.#outageBackoff;
       if (cause instanceof RosterError) this.#failure = { cause, untilMs: performance.now() + backoff.next() };
       throw cause;
     }
     this.#outageBackoff.reset();
     this.#rejectionBackoff.reset();
+    this.#lastRejection = '';
     return true;
+  }
+
+  #logRejection(message: string): void {
+    if (message !== this.#lastRejection) this.#log.error({}, message);
+    this.#lastRejection = message;
   }
 }

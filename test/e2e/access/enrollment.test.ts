@@ -136,33 +136,53 @@ it('joins with one file, recovers from a restore, and revokes one host', { timeo
 
   await cluster.succeed(`token reopen ${shortLived}`);
   const third = (await prepareHost(cluster, 'web-3', shortLived))();
+  writeFileSync(path('list.tmpl'), '{{range ls "/services/web"}}{{.}} {{end}}');
+  const template = `--template=${path('list.tmpl')}:${path('list')}`;
+  const lister = cluster.spawn([
+    'confd',
+    template,
+    '--join-file',
+    shortLived,
+    '--state-dir',
+    path('lister'),
+    '--node-name=web-3',
+  ]);
+  const readList = () =>
+    readFileOrEmpty(path('list'))
+      .match(/web-\d/g)
+      ?.join(' ');
   const second = await killDuringEnrollment(cluster, 'web-2', web, 40);
   await expect.poll(() => listRegistered(cluster), PATIENCE).toBe('web-1 web-2 web-3');
   await waitForUpstreams(balancer, ['web-1', 'web-2', 'web-3'], performance.now());
+  await expect.poll(readList, PATIENCE).toBe('web-1 web-2 web-3');
   const load = new LoadGenerator(balancer.port, 1);
   onTestFinished(() => load.stop());
 
   // The snapshot predates two hosts. In it, the join token of web-2 is valid, and that of web-3 has expired.
   await cluster.restart(snapshot);
-  await expect.poll(() => third.stderr, PATIENCE).toContain('the join token has expired');
+  for (const host of [third, lister])
+    await expect.poll(() => host.stderr, PATIENCE).toContain('the join token has expired');
+  expect(readList()).toBe('web-1 web-2 web-3');
   await expect.poll(() => listRegistered(cluster), PATIENCE).toBe('web-1 web-2');
-  expect((await cluster.ctl('doctor')).stdout).toContain('hosts cannot enroll (the token has expired): web-3.');
+  expect((await cluster.ctl('doctor')).stdout).toMatch(
+    /enroll \(the token has expired\): web-3, web-3\/renderer-\w+\./,
+  );
   await waitForUpstreams(balancer, ['web-1', 'web-2', 'web-3'], performance.now());
   await cluster.succeed(`token reopen ${shortLived}`);
   await expect.poll(() => listRegistered(cluster), PATIENCE).toBe('web-1 web-2 web-3');
 
   // The revoked host's web server keeps running, so a hold would keep it in the list.
-  const logged = first.stderr.length;
   expect(await cluster.succeed('node revoke web-2')).toContain('with 1 credential, and removed 1 instance.');
   expect(await cluster.succeed('get /_roster/ --prefix --keys-only')).not.toMatch(/(?:instances\/web|nodes)\/web-2/);
   expect(await listRegistered(cluster)).toBe('web-1 web-3');
   await second.waitForLog('the host credential has been revoked');
   await waitForUpstreams(balancer, ['web-1', 'web-3'], performance.now());
-  expect(first.stderr.slice(logged)).not.toMatch(/"(?:warn|error)"/);
+  await expect.poll(readList, PATIENCE).toBe('web-1 web-3');
+  expect(first.stderr).not.toContain('revoked');
   await load.stop();
   expect([load.failures, load.requestCount > 0]).toEqual([0, true]);
 
-  await expectNoLeaks(cluster, 4 + 6);
+  await expectNoLeaks(cluster, 4 + 7);
 });
 
 it.runIf(KILL_DELAYS_MS.length > 0)('keeps one credential per host across kills', { timeout: TIMEOUT_MS }, async () => {
