@@ -287,8 +287,15 @@ const RPC_TRANSPORTS: Readonly<Record<string, RpcTransport>> = {
 function listRoutes(createApp: typeof createClientApp): string[] {
   const { context, methods } = new RpcHarness();
   const options = {
-    ...{ context, methods, health: new HealthCounts(), access: { cors: ['*'], hostWhitelist: ['*'] } },
-    ...{ pprof: true, gateway: true, v2: {}, maxRequestBytes: 1000, console: { mode: 'on', cluster: {}, urls: [] } },
+    context,
+    methods,
+    health: new HealthCounts(),
+    access: { cors: ['*'], hostWhitelist: ['*'] },
+    pprof: true,
+    gateway: true,
+    v2: {},
+    maxRequestBytes: 1000,
+    console: { mode: 'on', cluster: {}, urls: [] },
   } as unknown as ClientAppOptions;
   const gatewayPaths = [...METHODS.values()].flatMap(({ http }) => http);
   const paths = new Set(createApp(options).routes.map(({ path }) => path));
