@@ -44,6 +44,7 @@ const clientCalls: Record<string, Call | string> = {
   fromByteString: NO_OPTIONS,
   keyBytes: NO_OPTIONS,
   prefixRange: NO_OPTIONS,
+  readTokenFile: NO_OPTIONS,
   Client: BYTE_CLIENT,
   RosterError: NO_OPTIONS,
   RosterClient: NO_OPTIONS,
