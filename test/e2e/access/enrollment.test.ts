@@ -136,7 +136,7 @@ it('joins with one file, recovers from a restore, and revokes one host', { timeo
 
   await cluster.succeed(`token reopen ${shortLived}`);
   const third = (await prepareHost(cluster, 'web-3', shortLived))();
-  writeFileSync(path('list.tmpl'), '{{range ls "/services/web"}}{{.}} {{end}}');
+  writeFileSync(path('list.tmpl'), '{{range ls "services/web"}}{{.Key}} {{end}}');
   const template = `--template=${path('list.tmpl')}:${path('list')}`;
   const lister = cluster.spawn([
     'confd',
