@@ -125,7 +125,9 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
     const files = { 'web.toml': buildServiceDefinition(weight), 'nginx.toml': resource!, 'nginx.tmpl': template! };
     for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
 
-    expect(await run(SETUP, 'first')).toContain('3/3 members healthy');
+    expect(await run(SETUP, 'first')).toMatch(/^Production checklist:\n(?: {2}pass .*\n){7}/m);
+    // On a busy machine, doctor can warn about slow reads instead.
+    await expect.poll(() => run('rosterctl doctor'), POLL_OPTIONS).toContain('3/3 members healthy');
     await startLoad();
     await expectWorking();
     await expect

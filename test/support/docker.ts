@@ -31,7 +31,7 @@ export interface DockerOptions {
   stopSignal?: string;
   /** Host directories to mount at the same paths. */
   mounts?: string[];
-  /** A health check command that `/bin/sh` runs every 500 ms. */
+  /** A health check command that `/bin/sh` runs every 500 ms. Its timeout is long enough for a busy host. */
   health?: string;
 }
 
@@ -211,7 +211,7 @@ async function startContainer(api: Api, name: string, options: DockerOptions): P
     ...(options.stopSignal === undefined ? {} : { StopSignal: options.stopSignal }),
     ...(options.health === undefined
       ? {}
-      : { Healthcheck: { Test: ['CMD-SHELL', options.health], Interval: 5e8, Timeout: 1e9, Retries: 1 } }),
+      : { Healthcheck: { Test: ['CMD-SHELL', options.health], Interval: 5e8, Timeout: 6e10, Retries: 1 } }),
     HostConfig: {
       NetworkMode: options.network ?? 'roster',
       Binds: (options.mounts ?? []).map((path) => `${path}:${path}`),

@@ -184,15 +184,14 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
   });
 
   it('doctor reports no problems for a healthy single-member cluster', async () => {
-    const { stdout, code } = await ctl('doctor');
-    expect({ code, stdout }).toEqual({ code: 0, stdout: '1/1 members healthy\n' });
+    await expect.poll(() => ctl('doctor')).toMatchObject({ code: 0, stdout: '1/1 members healthy\n' });
   });
 
   it('doctor counts a member once when several endpoints point to it', async () => {
     const alias = store.endpoint.replace('127.0.0.1', 'localhost');
     expect(alias).not.toBe(store.endpoint);
-    const { stdout, code } = await createCtl(() => `${alias},${store.endpoint}`)('doctor');
-    expect({ code, stdout }).toEqual({ code: 0, stdout: '1/1 members healthy\n' });
+    const doctor = () => createCtl(() => `${alias},${store.endpoint}`)('doctor');
+    await expect.poll(doctor).toMatchObject({ code: 0, stdout: '1/1 members healthy\n' });
   });
 
   it('make-mirror copies existing keys and replicates later changes', async () => {

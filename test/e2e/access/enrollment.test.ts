@@ -119,7 +119,10 @@ it('joins with one file, recovers from a restore, and revokes one host', { timeo
 
   const first = (await prepareHost(cluster, 'web-1', web))();
   const rendererEnv = await initService(cluster, 'renderer', 'edge', edge);
-  cluster.spawn(['confd', '--watch', '--confdir', balancer.confDir, '--state-dir', path('renderer')], rendererEnv);
+  const renderer = cluster.spawn(
+    ['confd', '--watch', '--confdir', balancer.confDir, '--state-dir', path('renderer')],
+    rendererEnv,
+  );
   const command = ['--config', '/config/web/', '--', 'sh', '-c', `env > ${path('child-env')}`];
   const exec = cluster.spawn(['exec', '--state-dir', path('exec'), ...command], rendererEnv);
   expect(await exec.exited, exec.stderr).toBe(0);
@@ -159,7 +162,11 @@ it('joins with one file, recovers from a restore, and revokes one host', { timeo
   onTestFinished(() => load.stop());
 
   // The snapshot predates two hosts. In it, the join token of web-2 is valid, and that of web-3 has expired.
+  // web-2 waits until the renderer has seen the restore. Otherwise, web-3 could be a minority, which is not held.
+  second.child.kill('SIGSTOP');
   await cluster.restart(snapshot);
+  await expect.poll(() => renderer.stderr, PATIENCE).toContain('holding those');
+  second.child.kill('SIGCONT');
   for (const host of [third, lister])
     await expect.poll(() => host.stderr, PATIENCE).toContain('the join token has expired');
   expect(readList()).toBe('web-1 web-2 web-3');

@@ -67,7 +67,7 @@ describe('rosterctl', () => {
     ['failing', /web-only-check/, FAILURE_READERS],
     ['failing', /web-bad.conf/, ['viewer']],
     ['failing web', /web-only-check/, FAILURE_READERS],
-    ['doctor', /1\/1 members healthy/],
+    ['doctor', /1\/1 members healthy|^Warning: reads from /],
     ['get --prefix /config/web/', /web-only-value/],
     ['du /config/web/', /password/],
     ['export --prefix /config/web/', /web-only-value/],

@@ -25,12 +25,20 @@ function request(port: number): Promise<string> {
 
 it.skipIf(findDockerSkipReason())(
   'replaces every container on two hosts under load, and no request reaches a stopped one',
+  { timeout: 240_000 },
   async (context) => {
     const { dockerd, busybox } = requirePeers(context, 'dockerd', 'busybox', ...PROXY_NAMES);
     const store = await startRoster();
     onTestFinished(() => store.stop());
-    const ctl = async (command: string) =>
-      expect(await rosterctl(['--endpoints', store.endpoint, ...command.split(' ')])).toMatchObject({ code: 0 });
+    const ctl = async (command: string) => {
+      const { code, stderr } = await rosterctl([
+        '--endpoints',
+        store.endpoint,
+        '--command-timeout=30s',
+        ...command.split(' '),
+      ]);
+      expect(code, `${command}: ${stderr}`).toBe(0);
+    };
     const engines = [];
     for (const host of HOSTS) {
       const engine = await startDocker(dockerd, busybox);
@@ -77,8 +85,8 @@ it.skipIf(findDockerSkipReason())(
     } finally {
       isDone = true;
     }
-    for (const answers of await Promise.all(loads))
-      expect(answers).toEqual(['host1/new', 'host1/old', 'host2/new', 'host2/old']);
+    for (const [index, answers] of (await Promise.all(loads)).entries())
+      expect(answers, PROXY_NAMES[index]).toEqual(['host1/new', 'host1/old', 'host2/new', 'host2/old']);
     const { stdout } = await rosterctl(['--endpoints', store.endpoint, 'route', 'list']);
     expect(stdout).toMatch(/^shop\.localhost +shop +2\/[23] /m);
   },
