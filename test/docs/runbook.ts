@@ -3,15 +3,13 @@ import { execFile } from 'node:child_process';
 import { parseCommandBlocks, readPage } from './pages.ts';
 
 /** Returns each section's commands, keyed by heading. Sections without commands are omitted. */
-export function readRunbook(page: string): Record<string, string> {
-  const sections = readPage(page)
-    .split(/^## /m)
-    .map((text) => [
-      text.split('\n')[0],
-      parseCommandBlocks(text)
-        .map(({ commands }) => commands)
-        .join(''),
-    ]);
+export function readRunbook(page: string, markdown = readPage(page)): Record<string, string> {
+  const sections = markdown.split(/^## /m).map((text) => [
+    text.split('\n')[0],
+    parseCommandBlocks(text)
+      .map(({ commands }) => commands)
+      .join(''),
+  ]);
   return Object.fromEntries(sections.filter(([, commands]) => commands !== ''));
 }
 

@@ -1,10 +1,10 @@
 /** Fresh Debian hosts with booted systemd and the Roster package, on a bridge in the test's network namespace. */
 import { execFileSync } from 'node:child_process';
-import { cpSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { vi } from 'vitest';
-import { releaseDir } from '../support/executable.ts';
 import { BootedSystemd } from './booted.ts';
+import { resolveDebianPackagePath } from './debian-package.ts';
 
 const BRIDGE = 'roster-hosts';
 /** The hosts run no SSH server, so these stubs enter their namespaces instead. */
@@ -28,7 +28,8 @@ export class DebianHosts {
   readonly #root: string;
   readonly #hosts = new Map<string, BootedSystemd>();
 
-  constructor(directory: string, root: string) {
+  /** The hosts start with `archive` installed. */
+  constructor(directory: string, root: string, archive = resolveDebianPackagePath()) {
     this.bin = join(directory, 'bin');
     this.#sharedDir = join(directory, 'shared');
     this.#root = root;
@@ -36,9 +37,7 @@ export class DebianHosts {
     for (const [name, text] of Object.entries(SSH_STUBS)) {
       writeFileSync(join(this.bin, name), `#!/bin/sh -e\n${text}\n`, { mode: 0o755 });
     }
-    const suffix = process.arch === 'x64' ? '_amd64.deb' : '_arm64.deb';
-    const archive = readdirSync(dirname(releaseDir)).find((name) => name.endsWith(suffix))!;
-    cpSync(join(dirname(releaseDir), archive), join(this.#sharedDir, 'roster.deb'));
+    cpSync(archive, join(this.#sharedDir, 'roster.deb'));
     // Pin the MAC address. Otherwise the bridge changes it when a host leaves.
     runShell(`ip link add ${BRIDGE} address 02:00:00:00:01:00 type bridge
       ip address add 10.0.0.100/24 dev ${BRIDGE}; ip link set ${BRIDGE} up`);

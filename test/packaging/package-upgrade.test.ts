@@ -1,16 +1,14 @@
 /** Upgrades the package under load on three systemd hosts, each running a member, an agent, a renderer and nginx. */
 import { execFile } from 'node:child_process';
-import { cpSync, mkdirSync, symlinkSync } from 'node:fs';
-import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
 import { ROSTER_VERSION } from '../../server/config/version.ts';
-import { buildVersion, hasCommit } from '../e2e/cluster/releases.ts';
-import { findExecutable, releaseDir } from '../support/executable.ts';
+import { hasCommit } from '../e2e/cluster/releases.ts';
+import { findExecutable } from '../support/executable.ts';
 import { requirePeers } from '../support/peers.ts';
 import { TIER } from '../support/tier.ts';
 import { BootedSystemd } from './booted.ts';
-import { resolveDebianPackagePath } from './debian-package.ts';
+import { buildPackages } from './old-package.ts';
 import { UNITS } from './units.ts';
 
 const PREVIOUS_VERSIONS = [
@@ -68,23 +66,6 @@ keys = ["/services/web"]
 reload_cmd = "systemctl reload-or-restart nginx"
 END
 systemctl enable --now ${UNITS.join(' ')}`;
-
-/** Returns a directory with old.deb and new.deb. */
-async function buildPackages(commit: string, version: string): Promise<string> {
-  const { folder, remove } = buildVersion(commit);
-  onTestFinished(remove);
-  const output = join(folder, 'release');
-  mkdirSync(output);
-  // Tests have no network access, so they cannot download Node.js.
-  symlinkSync(join(dirname(releaseDir), 'parts'), join(output, 'parts'));
-  const env = { ...process.env, DPKG_DEB_COMPRESSOR_TYPE: 'none' };
-  for (const script of ['console/build.mjs', 'packaging/build.mjs', 'packaging/release/package.mjs']) {
-    await promisify(execFile)(process.execPath, [script], { cwd: folder, env, ...LONG_TIMEOUT });
-  }
-  cpSync(resolveDebianPackagePath(output, version), join(output, 'old.deb'));
-  cpSync(resolveDebianPackagePath(), join(output, 'new.deb'));
-  return output;
-}
 
 async function startHost(packages: string): Promise<BootedSystemd> {
   const systemd = await BootedSystemd.boot(packages);

@@ -1,0 +1,111 @@
+/** Sets up a cluster with the production guide of 0.3.0, then upgrades it and moves it to tokens under load. */
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { hasCommit } from '../e2e/cluster/releases.ts';
+import { BootedSystemd } from '../packaging/booted.ts';
+import { DebianHosts } from '../packaging/debian-hosts.ts';
+import { buildPackages } from '../packaging/old-package.ts';
+import { findExecutable, releaseDir } from '../support/executable.ts';
+import { findDownload } from '../support/offline.ts';
+import { requirePeers } from '../support/peers.ts';
+import { TIER } from '../support/tier.ts';
+import { readPage } from './pages.ts';
+import { readRunbook, runInSession } from './runbook.ts';
+
+const COMMIT = '0057cb10';
+const POLL_OPTIONS = { timeout: 120_000, interval: 500 };
+const MEMBERS = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
+const [AGENT, PROXY] = ['10.0.0.4', '10.0.0.5'] as const;
+const HOST_BY_ROLE = { agent: AGENT, backup: AGENT, renderer: PROXY };
+
+const canRun =
+  TIER === 'soak' &&
+  process.env.ROSTER_TEST_NETWORK !== 'host' &&
+  hasCommit(COMMIT) &&
+  findExecutable() !== undefined &&
+  BootedSystemd.findSkipReason() === undefined;
+const root = canRun ? findDownload('debianRoot') : undefined;
+
+const readOldPage = (page: string) => execFileSync('git', ['show', `${COMMIT}:${page}`], { encoding: 'utf8' });
+
+/** Returns the inline code of the manual's procedure that starts with `prefix`. */
+function quoteManual(prefix: string): string {
+  const [section] = /## Move to tokens\n.*?\n## /s.exec(readPage('docs/upgrading.md'))!;
+  return section.split('`').find((code) => code.startsWith(prefix))!;
+}
+
+it.skipIf(root === undefined)('a 0.3.0 cluster moves to tokens without a failed request', async (context) => {
+  const { nginx, curl } = requirePeers(context, 'nginx', 'curl');
+  const packages = await buildPackages(COMMIT, '0.3.0');
+  const directory = mkdtempSync(join(tmpdir(), 'roster-move-'));
+  const hosts = new DebianHosts(directory, root!, join(packages, 'old.deb'));
+  onTestFinished(async ({ task }) => {
+    if (task.result?.state === 'fail') process.stderr.write(await hosts.readLogs());
+    await hosts.close();
+    rmSync(directory, { recursive: true, force: true });
+  });
+  const programs = join(packages, `linux-${process.arch}`);
+  const run = (commands: string) =>
+    runInSession(directory, `${hosts.bin}:${programs}:${process.env.PATH}`, commands, 'pw');
+  const waitForMembers = () =>
+    expect.poll(() => run('rosterctl endpoint health && echo ok'), POLL_OPTIONS).toMatch(/^ok$/m);
+
+  await Promise.all([...MEMBERS, AGENT, PROXY].map((address) => hosts.boot(address)));
+  for (const address of [AGENT, PROXY]) {
+    hosts.install(address, nginx);
+    await hosts.run(
+      address,
+      `mkdir -p /etc/nginx /var/log/nginx /var/lib/nginx
+      echo 'events {} http { server { listen 8080; return 200 web; } }' > /etc/nginx/nginx.conf
+      systemd-run --service-type forking nginx`,
+    );
+  }
+  const [, resource, template] = /```toml\n(.*?)```\s+```go\n(.*?)```/s.exec(readOldPage('docs/load-balancing.md'))!;
+  const files = {
+    'web.toml': '[[service]]\nname = "web"\nport = 8080\ntags = ["blue"]\nattrs = { zone = "a" }\n',
+    'nginx.toml': resource!,
+    'nginx.tmpl': template!,
+  };
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
+  const guide = readRunbook('docs/production.md', readOldPage('docs/production.md'));
+  await run(Object.values(guide).slice(0, 4).join(''));
+  hosts.install(AGENT, curl);
+  const request = `curl --silent --max-time 30 --write-out ' %{http_code}\\n' http://${PROXY}`;
+  await expect.poll(() => hosts.run(AGENT, request), POLL_OPTIONS).toBe('web 200\n');
+  const readCreation = async () =>
+    JSON.parse(await run('rosterctl --command-timeout 30s get --prefix /services/web/ -w json')).kvs[0].create_revision;
+  const created = await readCreation();
+  await hosts.run(AGENT, `exec > /run/responses 2>&1; while sleep 0.02; do ${request} || true; done &`);
+
+  for (const address of [...MEMBERS, AGENT, PROXY]) {
+    await run(`scp ${packages}/new.deb root@${address}:/root/`);
+    await hosts.run(address, 'rm -f /usr/sbin/policy-rc.d; dpkg --install /root/new.deb');
+    if (MEMBERS.includes(address)) await hosts.run(address, 'systemctl restart roster');
+    await waitForMembers();
+  }
+  await run(`export PATH=${releaseDir}:$PATH`);
+  for (const address of MEMBERS) {
+    await hosts.run(address, `echo ${quoteManual('ETCD_')} >> /etc/default/roster; systemctl restart roster`);
+    await waitForMembers();
+  }
+  for (const [role, address] of Object.entries(HOST_BY_ROLE)) {
+    await run(
+      `${quoteManual('rosterctl token create').replaceAll('agent', role)} > FILE; scp FILE root@${address}:/root/`,
+    );
+    await hosts.run(address, `cd /root; ${quoteManual('roster init').replace('agent', role)}`);
+  }
+  for (const name of [/host4 /, /host4\/backup-/, /host5\/renderer-/])
+    await expect.poll(() => run('rosterctl token hosts'), POLL_OPTIONS).toMatch(name);
+  await run(quoteManual('roster tls revoke'));
+  await expect(
+    run('ETCDCTL_CERT=tls/agent/cert.pem ETCDCTL_KEY=tls/agent/key.pem rosterctl get /services/'),
+  ).rejects.toThrow();
+
+  expect(await readCreation()).toBe(created);
+  await hosts.run(AGENT, 'echo weight = 7 >> /etc/roster/services.d/web.toml; systemctl start roster-backup');
+  await expect.poll(() => hosts.run(PROXY, 'cat /etc/nginx/nginx.conf'), POLL_OPTIONS).toContain('weight=7;');
+  expect(await hosts.run(AGENT, 'sort -u /run/responses')).toBe('web 200\n');
+});
