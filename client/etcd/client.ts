@@ -60,6 +60,7 @@ import { Checkpoint } from '../watch/checkpoint.ts';
 import { Watch } from '../watch/watch.ts';
 import { WatchHub } from '../watch/watch-hub.ts';
 import { formatDefaultAuthor } from './author-name.ts';
+import { watchCredential } from './credential-watch.ts';
 import { LeaseKeeper } from './lease-keeper.ts';
 
 /** The endpoints, credentials and timeouts of a byte-level client. */
@@ -123,6 +124,11 @@ export class Client extends KeyCalls {
   /** The current auth token. Undefined before the first call, or if there are no credentials. */
   get token(): string | undefined {
     return this.#endpoints.login.token;
+  }
+
+  /** @internal Keeps a stream open, and calls `listener` once the store rejects this client's credential. */
+  onCredentialRejected(listener: (error: RosterError) => void): void {
+    watchCredential(this.#endpoints, this.closed, listener);
   }
 
   // ---- keys
@@ -256,6 +262,11 @@ export class Client extends KeyCalls {
 
   memberList(options?: CallTarget & { serializable?: boolean }): Promise<MemberListResponse> {
     return this.#call(rpcs.memberList, { linearizable: options?.serializable !== true }, options);
+  }
+
+  /** @internal Saves the learned members now, for a program that is about to exit. */
+  refreshMembers(): Promise<void> {
+    return this.#endpoints.refreshMembers();
   }
 
   /** Lists all active alarms in the cluster. */

@@ -20,7 +20,7 @@ export async function verifyCluster(connection: PendingConnection, expected: big
   throw new WrongClusterError(
     actual === undefined
       ? 'the server did not report its cluster ID'
-      : `the server belongs to cluster ${actual.toString(16)}, not ${expected.toString(16)}`,
+      : `the server belongs to cluster ${actual.toString(16)}, not ${expected.toString(16)}; after a restore or rebuild, update the endpoints`,
   );
 }
 

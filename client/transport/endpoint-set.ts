@@ -89,9 +89,11 @@ export class EndpointSet {
     if (fallback === undefined) return;
     // The operator chose to skip verification only for the endpoints that they named.
     const verifyingTls = tls?.insecureSkipVerify ? { ...tls, insecureSkipVerify: false } : tls;
+    // A restore changes the cluster ID. An enrolled host recognizes its cluster by the pinned CA and its own credential.
+    const checksId = this.login.enroller === undefined;
     this.#learned = new LearnedEndpoints(
       fallback.members,
-      (url, clusterId) => new Endpoint(url, verifyingTls, connection, () => this.login.token, clusterId),
+      (url, id) => new Endpoint(url, verifyingTls, connection, () => this.login.token, checksId ? id : undefined),
     );
     if (fallback.polls) this.#poller = new MemberPoller(fallback.members, this.login);
   }
@@ -99,6 +101,11 @@ export class EndpointSet {
   /** Whether a connection attempt is still pending, possibly waiting for its handshake. */
   get mayBeQueued(): boolean {
     return [...this.#endpoints, ...this.#listLearned()].some(({ mayBeQueued }) => mayBeQueued);
+  }
+
+  /** Updates and saves the known members now. Never rejects. */
+  async refreshMembers(): Promise<void> {
+    await this.#poller?.refresh();
   }
 
   /** Returns the endpoint with this name, creating it if it is not in the list. */

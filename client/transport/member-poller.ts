@@ -36,19 +36,25 @@ export class MemberPoller {
   }
 
   async #poll(): Promise<void> {
-    const endpoint = this.#endpoint!;
-    let intervalMs = this.#members.refreshIntervalMs;
+    const intervalMs = this.#members.refreshIntervalMs * ((await this.refresh()) ? 1 : DENIED_INTERVAL_FACTOR);
+    this.#task.runIn(intervalMs * (2 / 3 + (Math.random() * 2) / 3));
+  }
+
+  /** Resolves with false if the request was denied. Never rejects. */
+  async refresh(): Promise<boolean> {
+    const endpoint = this.#endpoint;
+    let isAllowed = true;
     try {
       // A member that is cut off has an outdated list, so only a change needs the quorum's confirmation.
-      if (endpoint.isConnected && (await this.#list(endpoint, false)) !== this.#members.current)
+      if (endpoint?.isConnected && (await this.#list(endpoint, false)) !== this.#members.current)
         this.#members.replace(await this.#list(endpoint, true));
     } catch (error) {
-      if (isPermanent(error)) intervalMs *= DENIED_INTERVAL_FACTOR;
+      isAllowed = !isPermanent(error);
       if (!this.#task.isClosed)
         this.#members.log.debug({ reason: toErrorMessage(error) }, 'cannot list the cluster members');
     }
     await this.#members.save();
-    this.#task.runIn(intervalMs * (2 / 3 + (Math.random() * 2) / 3));
+    return isAllowed;
   }
 
   async #list(endpoint: Endpoint, linearizable: boolean): Promise<MemberUrls> {

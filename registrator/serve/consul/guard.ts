@@ -2,7 +2,7 @@
  * Defines the permissions required by each agent route, in both the Consul and native APIs. The first matching rule
  * wins. A route with no rule requires only a valid token.
  */
-import { type Context, Hono } from 'hono';
+import { type Context, Hono, type Next } from 'hono';
 import type { RunningAgent } from '../../agent/agent.ts';
 import { parseConsulCheck } from '../../definitions/consul/schema.ts';
 import type { Layout } from '../../layouts/layout.ts';
@@ -41,6 +41,7 @@ type Rule = readonly [methods: string[], paths: string[], needs: AccessResolver,
 /** Returns middleware to mount before the routes. */
 export function createRouteGuard(deps: GuardDeps): Hono {
   const app = new Hono();
+  app.get('/v1/*', (context, next) => (isBlocking(context) ? runBlocking(deps, context, next) : next()));
   for (const path of LOCAL_ROUTES) {
     // Wait for services to load: clients treat a 404 as final, and a service that is not loaded yet would bypass
     // authorization.
@@ -71,20 +72,20 @@ export function createRouteGuard(deps: GuardDeps): Hono {
       } catch (error) {
         return toErrorResponse(error as Error, context);
       }
-      await next();
-      if (['index', 'hash'].some((name) => context.req.query(name))) await recheckAfterWait(deps, context);
-      return context.res;
+      return next();
     });
   }
   return app;
 }
 
-/** Replaces the response to a blocking query if its token was revoked during the wait. */
-async function recheckAfterWait({ callers }: GuardDeps, context: Context): Promise<void> {
+const isBlocking = ({ req }: Context): boolean => Boolean(req.query('index') || req.query('hash'));
+
+/** Sending the error also cancels the query, as if the client had disconnected. */
+async function runBlocking({ callers }: GuardDeps, context: Context, next: Next): Promise<void> {
   try {
-    await callers.recheckApiToken(context);
+    await callers.runBlocking(context, next);
   } catch (error) {
-    // Hono would otherwise copy the headers of the discarded response.
+    // Hono would otherwise copy the headers of a discarded response.
     context.res = undefined;
     context.res = toErrorResponse(error as Error, context);
   }

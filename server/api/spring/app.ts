@@ -7,6 +7,7 @@ import { type Context, Hono } from 'hono';
 import { RosterError, rosterError } from '../../../core/errors.ts';
 import { LocalRpcClient } from '../../../lib/grpc/call/local-rpc-client.ts';
 import type { Method } from '../../../lib/grpc/call/service.ts';
+import { onAbort } from '../../../lib/host/wait.ts';
 import { createBufferedBody } from '../http/buffered-body.ts';
 import { CallAuthenticator } from '../kv/callers.ts';
 import { badRequest, HttpError, toErrorResponse } from '../kv/errors.ts';
@@ -116,12 +117,32 @@ async function serve(route: RouteDeps, call: KvCall, request: ConfigRequest): Pr
       const remainingMs = untilMs - performance.now();
       if (remainingMs > 0 && !isAborted()) {
         // A partitioned member sees no changes, so a quiet watch does not prove that nothing changed.
-        if (!(await watch.wait(remainingMs, signal)) && !isAborted()) await authorize(route.own, call, prefixes, false);
+        const hasChanged = await whileValid(route, call, signal, (waitSignal) => watch.wait(remainingMs, waitSignal));
+        if (!hasChanged && !isAborted()) await authorize(route.own, call, prefixes, false);
         if (!isAborted() && !snapshot.isCurrent) return undefined;
       }
       return new Response(null, { status: 304, headers: buildHeaders(result.etag, watch.revision) });
     });
     if (response !== undefined) return response;
+  }
+}
+
+/** Passes `wait` a signal that also fires when the caller's token is revoked or expires. */
+async function whileValid<T>(
+  { context }: RouteDeps,
+  { admission }: KvCall,
+  signal: AbortSignal,
+  wait: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  if (admission?.credential === undefined) return wait(signal);
+  const ended = new AbortController();
+  const stopListening = onAbort(signal, () => ended.abort());
+  const unsubscribe = context.security.credentials.onEnd(admission.credential.hash, () => ended.abort());
+  try {
+    return await wait(ended.signal);
+  } finally {
+    stopListening();
+    unsubscribe();
   }
 }
 

@@ -57,12 +57,7 @@ export function createLeaseProxyMethods(deps: LeaseProxyDeps): Method[] {
         const renewals =
           renewalsByCaller.get(caller.id) ?? new RenewalBatcher(deps, caller, () => renewalsByCaller.delete(caller.id));
         renewalsByCaller.set(caller.id, renewals);
-        renewals.openCallCount++;
-        let open = true;
-        const close = () => {
-          if (open) renewals.onCallClosed();
-          open = false;
-        };
+        const close = () => renewals.onCallClosed(reject);
         // Called on error, or once all responses have been sent after the client's half-close.
         const end = (error?: RosterError) => {
           close();
@@ -73,6 +68,11 @@ export function createLeaseProxyMethods(deps: LeaseProxyDeps): Method[] {
           { send, end, onDrain: undefined },
           call.requests,
         );
+        const reject = (error: RosterError): void => {
+          responses.drop();
+          end(error);
+        };
+        renewals.openCalls.add(reject);
         return {
           message: (request: m.LeaseKeepAliveRequest) => renewals.renew(request.ID, responses.next()),
           halfClose: () => responses.finish(),
@@ -92,8 +92,8 @@ interface Renewal {
 }
 
 class RenewalBatcher {
-  /** Number of open client streams. */
-  openCallCount = 0;
+  /** A function that ends each open client stream. */
+  readonly openCalls = new Set<(error: RosterError) => void>();
   readonly #deps: LeaseProxyDeps;
   readonly #stream: PersistentStream<m.LeaseKeepAliveRequest, m.LeaseKeepAliveResponse>;
   readonly #onEnd: () => void;
@@ -130,9 +130,8 @@ class RenewalBatcher {
     this.#send(ID);
   }
 
-  onCallClosed(): void {
-    this.openCallCount--;
-    this.#endWhenIdle();
+  onCallClosed(call: (error: RosterError) => void): void {
+    if (this.openCalls.delete(call)) this.#endWhenIdle();
   }
 
   #send(ID: bigint): void {
@@ -153,6 +152,8 @@ class RenewalBatcher {
     const cutoffMs = performance.now() - RENEWAL_RETRY_WINDOW_MS;
     for (const [ID, { sinceMs }] of [...this.#pendingRenewals])
       if (!isTransient || sinceMs < cutoffMs) this.#settle(ID, error);
+    // As on a member, a revoked token also ends the streams that are idle.
+    if (error.status === GrpcStatus.UNAUTHENTICATED) for (const reject of [...this.openCalls]) reject(error);
     this.#endWhenIdle();
   }
 
@@ -165,7 +166,7 @@ class RenewalBatcher {
   }
 
   #endWhenIdle(): void {
-    if (this.openCallCount > 0 || this.#pendingRenewals.size > 0) return;
+    if (this.openCalls.size > 0 || this.#pendingRenewals.size > 0) return;
     this.#stream.stop();
     this.#onEnd();
   }

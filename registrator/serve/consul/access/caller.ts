@@ -19,15 +19,21 @@ export class Caller {
   /** Identical for all of a user's passwords and JWTs. Unverified until the store has accepted a request. */
   readonly id: string;
   readonly #client: Client;
+  readonly #onRevoked: ((rejection: RequestError) => void) | undefined;
   /** The error from the store's most recent rejection of the token. Cleared once the token is accepted. */
   #rejection: RequestError | undefined;
   /** When the API token expires: 0 if never, and undefined until the store has answered. */
   #expiresMs: number | undefined;
+  #isWatched = false;
 
-  /** `client` must use the caller's credentials. */
-  constructor(id: string, client: Client) {
+  /**
+   * `client` must use the caller's credentials. With `onRevoked`, the caller keeps a stream to the store open, so that it
+   * learns of a revocation between requests.
+   */
+  constructor(id: string, client: Client, onRevoked?: (rejection: RequestError) => void) {
     this.id = id;
     this.#client = client;
+    this.#onRevoked = onRevoked;
   }
 
   /**
@@ -50,7 +56,7 @@ export class Caller {
     try {
       const { credential } = await new CredentialCalls(this.#client).identify(options);
       this.#expiresMs = credential?.expires_ms ?? 0;
-      this.#rejection = undefined;
+      this.#accept();
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;
       if (isPermanent(error)) this.#reject(error);
@@ -64,8 +70,19 @@ export class Caller {
     if (this.#rejection !== undefined) throw this.#rejection;
   }
 
-  #reject({ message }: RosterError): void {
+  #accept(): void {
+    this.#rejection = undefined;
+    if (this.#isWatched || this.#onRevoked === undefined) return;
+    this.#isWatched = true;
+    this.#client.onCredentialRejected((error) => {
+      this.#isWatched = false;
+      this.#onRevoked?.(this.#reject(error));
+    });
+  }
+
+  #reject({ message }: RosterError): RequestError {
     this.#rejection = new RequestError(403, `ACL not found: ${message}`);
+    return this.#rejection;
   }
 
   close(): void {
@@ -82,7 +99,7 @@ export class Caller {
     const compare = accesses.slice(0, 1).flatMap(({ span: { key } }) => [absent(key), present(key)]);
     try {
       const response = await this.#client.txn({ compare, success }, options).catch(ignoreDenial);
-      this.#rejection = undefined;
+      this.#accept();
       return response !== undefined;
     } catch (error) {
       if (!(error instanceof RosterError) || error.kind !== 'refused') throw error;

@@ -39,6 +39,8 @@ export class CallerCache {
   readonly #stop = new AbortController();
   /** Keyed by token, in LRU order (most recently used last). */
   readonly #cache = new Map<string, CachedCaller>();
+  /** The blocking queries in progress, keyed by token. */
+  readonly #waiters = new Map<string, Set<(rejection: RequestError) => void>>();
   /** The last known authentication status, or undefined before the first response. */
   #hasAuth: boolean | undefined;
   #pendingRefresh: Promise<void> | undefined;
@@ -102,8 +104,8 @@ export class CallerCache {
     const { caller, grants } = this.#getOrConnect(token);
     const name = JSON.stringify(accesses);
     const grantedMs = grants.get(name);
-    if (grantedMs !== undefined && performance.now() - grantedMs < maxAgeMs) return this.recheckApiToken(context);
-    if (!caller.knowsExpiry) await this.recheckApiToken(context);
+    if (grantedMs !== undefined && performance.now() - grantedMs < maxAgeMs) return this.#recheckApiToken(token);
+    if (!caller.knowsExpiry) await this.#recheckApiToken(token);
     try {
       await caller.check(accesses, grantedMs === undefined ? {} : { timeoutMs: RECHECK_TIMEOUT_MS });
     } catch (error) {
@@ -116,10 +118,24 @@ export class CallerCache {
     if (grants.size > GRANTS_MAX) grants.delete(grants.keys().next().value!);
   }
 
-  /** Rejects with a {@link RequestError} if the request's API token has been revoked or has expired since its check. */
-  async recheckApiToken(context: Context): Promise<void> {
+  /** Runs a blocking query. Rejects with a {@link RequestError} as soon as its token is revoked or expires. */
+  async runBlocking(context: Context, query: () => Promise<void>): Promise<void> {
     const token = extractToken(context);
-    if (token === undefined || !this.#hasAuth || !isApiToken(token)) return;
+    if (token === undefined) return query();
+    const waiters = this.#waiters.get(token) ?? new Set();
+    this.#waiters.set(token, waiters);
+    await new Promise<void>((resolve, reject) => {
+      waiters.add(reject);
+      void query()
+        .then(resolve, reject)
+        .finally(() => waiters.delete(reject) && waiters.size === 0 && this.#waiters.delete(token));
+    });
+    // The caller may have left the cache during the wait, and its stream with it.
+    await this.#recheckApiToken(token);
+  }
+
+  async #recheckApiToken(token: string): Promise<void> {
+    if (!this.#hasAuth || !isApiToken(token)) return;
     await this.#getOrConnect(token).caller.verifyApiToken({ timeoutMs: RECHECK_TIMEOUT_MS });
   }
 
@@ -159,10 +175,7 @@ export class CallerCache {
   }
 
   #getOrConnect(token: string): CachedCaller {
-    const cached = this.#cache.get(token) ?? {
-      caller: new Caller(deriveIdentity(token), this.#options.connect(parseCredentials(token))),
-      grants: new Map<string, number>(),
-    };
+    const cached = this.#cache.get(token) ?? { caller: this.#connect(token), grants: new Map<string, number>() };
     this.#cache.delete(token);
     this.#cache.set(token, cached);
     const [oldest] = this.#cache;
@@ -171,5 +184,15 @@ export class CallerCache {
       oldest[1].caller.close();
     }
     return cached;
+  }
+
+  #connect(token: string): Caller {
+    const credentials = parseCredentials(token);
+    const endQueries = (rejection: RequestError): void => {
+      for (const reject of this.#waiters.get(token) ?? []) reject(rejection);
+    };
+    // A login token or JWT may have been obtained with an API token.
+    const isRevocable = credentials.token !== undefined || isApiToken(token);
+    return new Caller(deriveIdentity(token), this.#options.connect(credentials), isRevocable ? endQueries : undefined);
   }
 }

@@ -45,15 +45,35 @@ it.each([
   expect(await ask(token, 'GET', '/v1/kv/a')).toMatchObject(REVOKED);
 });
 
-it('withholds the answer to a blocking query whose token was revoked during the wait', async () => {
-  const token = await cluster.succeed('token create blocking --user root');
-  const url = `${agent.url}/v1/catalog/service/web`;
-  const index = (await fetch(url)).headers.get('x-consul-index')!;
-  const query = ask(token, 'GET', `/v1/catalog/service/web?index=${index}&wait=30s`);
-  await ask(token, 'GET', '/v1/catalog/services');
-  await cluster.succeed('token revoke blocking');
+/** Each form has its own token. */
+async function createTokenForms(name: string): Promise<string[]> {
+  const [alone, password, parent] = [
+    await cluster.succeed(`token create ${name}-0 --user root`),
+    await cluster.succeed(`token create ${name}-1 --user root`),
+    await cluster.succeed(`token create ${name}-2 --user root`),
+  ];
+  const body = JSON.stringify({ name: 'root', password: parent });
+  const login = await fetch(`http://${store.endpoint}/v3/auth/authenticate`, { method: 'POST', body });
+  return [alone, `root:${password}`, ((await login.json()) as { token: string }).token];
+}
+
+it('ends the blocking queries of a token when it is revoked, and no others', async () => {
+  const paths = ['/v1/catalog/service/web', '/v1/health/service/web', '/v1/kv/a', '/v1/session/list'];
+  const block = (token: string) =>
+    paths.map(async (path) => {
+      const index = (await fetch(agent.url + path)).headers.get('x-consul-index')!;
+      return ask(token, 'GET', `${path}?index=${index}&wait=5m`);
+    });
+  const tokens = await createTokenForms('blocking');
+  const queries = tokens.map(block);
+  const [other] = block(await cluster.succeed('token create other --user root')).map((query) => query.catch(String));
+  for (const [i, token] of tokens.entries()) {
+    await ask(token, 'GET', '/v1/catalog/services');
+    await cluster.succeed(`token revoke blocking-${i}`);
+    for (const query of queries[i]!) expect(await query).toMatchObject({ status: 403 });
+  }
   await register('root:pw', 'late');
-  expect(await query).toMatchObject(REVOKED);
+  expect(await other).toMatchObject({ status: 200 });
 });
 
 it('reports a typo in a token', async () => {
@@ -64,12 +84,21 @@ it('reports a typo in a token', async () => {
   });
 });
 
-it('reuses a grant during an outage only until the token expires', async () => {
+it('reuses a grant during an outage only if the token was neither revoked before nor has expired', async () => {
   const lasting = await cluster.succeed('token create lasting --user root');
-  const brief = await cluster.succeed('token create brief --user root --ttl 3s');
   const list = async (token: string) => (await ask(token, 'GET', '/v1/agent/services')).status;
+  const idle = await createTokenForms('idle');
+  for (const [i, token] of idle.entries()) {
+    expect(await list(token)).toBe(200);
+    // This query only shows when the agent has learned of the revocation.
+    const index = (await fetch(`${agent.url}/v1/catalog/services`)).headers.get('x-consul-index')!;
+    const query = ask(token, 'GET', `/v1/catalog/services?index=${index}&wait=5m`);
+    await cluster.succeed(`token revoke idle-${i}`);
+    await query;
+  }
+  const brief = await cluster.succeed('token create brief --user root --ttl 10s');
   expect([await list(brief), await list(lasting)]).toEqual([200, 200]);
   await store.kill();
   await vi.waitFor(async () => expect(await list(brief)).toBe(403), { timeout: 30_000 });
-  expect(await list(lasting)).toBe(200);
+  expect(await Promise.all([lasting, ...idle].map(list))).toEqual([200, 403, 403, 403]);
 });
