@@ -17,7 +17,6 @@ export interface Connection extends HttpEnvironment {
   readonly incoming?: HttpEnvironment['incoming'] & { readonly url?: string };
   /** Set instead of `incoming` for HTTP/2 streams. */
   readonly target?: string;
-  readonly remote?: string;
   readonly webSocket?: true;
 }
 

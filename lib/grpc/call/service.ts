@@ -67,8 +67,8 @@ export interface Admission {
   readonly decided: boolean;
   /** Name of the caller, once a check has identified it. */
   readonly user: string | undefined;
-  /** The user on whose behalf the caller writes, once a proposal has verified its token. */
-  readonly author: string | undefined;
+  /** The user on whose behalf the caller writes, and the name of its API token, once a proposal has verified them. */
+  readonly author: { readonly user: string; readonly token: string | undefined } | undefined;
   /** The API token or host credential that identified the caller, and the name to log for it. */
   readonly credential: { readonly hash: ByteString; readonly name: string } | undefined;
   /** Checks against this member's state. */

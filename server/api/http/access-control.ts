@@ -8,6 +8,8 @@ import { isCertificateMissing, readCommonName } from '../../../lib/grpc/http2/co
 /** A request's connection details: the HTTP/1.1 message, or the listener's information about an HTTP/2 connection. */
 export interface HttpEnvironment {
   readonly incoming?: { readonly socket: Duplex };
+  /** These three are set instead of `incoming` for HTTP/2 streams. */
+  readonly remote?: string;
   readonly commonName?: string | undefined;
   readonly lacksCertificate?: boolean;
 }

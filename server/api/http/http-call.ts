@@ -29,9 +29,10 @@ export class HttpCall implements CallContext {
 
   constructor(context: Context) {
     this.#context = context;
-    const environment = context.env as { incoming?: { socket?: { remoteAddress?: string } } } | undefined;
-    this.remote = environment?.incoming?.socket?.remoteAddress ?? '';
-    this.lacksCertificate = lacksClientCertificate(context.env as HttpEnvironment | undefined);
+    const environment = context.env as HttpEnvironment | undefined;
+    const socket = environment?.incoming?.socket as { remoteAddress?: string } | undefined;
+    this.remote = environment?.remote ?? socket?.remoteAddress ?? '';
+    this.lacksCertificate = lacksClientCertificate(environment);
     const { signal } = context.req.raw;
     if (signal.aborted) this.cancelled = true;
     else signal.addEventListener('abort', () => this.cancel(), { once: true });

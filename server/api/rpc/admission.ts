@@ -31,7 +31,7 @@ interface Session {
 export class CallAdmission implements Admission {
   decided = false;
   user: string | undefined;
-  author: string | undefined;
+  author: Admission['author'];
   credential: Admission['credential'];
   /** Called whenever a credential identifies the caller. */
   onCredential: ((credential: CallerCredential) => void) | undefined;
@@ -98,13 +98,13 @@ export class CallAdmission implements Admission {
         // InvalidAuthToken would make the caller replace its own token.
         return done(otherError(GrpcStatus.INVALID_ARGUMENT, `the ${AUTHOR_TOKEN_HEADER} header is not a valid token`));
       }
-      this.author = author.user;
+      this.author = { user: author.user, token: author.credential && this.#describe(author.credential).name };
       const signature = {
         name: author.user,
         verified: true,
         reason: request.signature?.reason ?? '',
         automated: false,
-        ...(author.credential !== undefined && { token: this.#describe(author.credential).name }),
+        ...(this.author.token !== undefined && { token: this.author.token }),
       };
       this.#propose(machine.keepsAuthors ? { ...request, signature } : request, done, AUTH_CHANGED_RETRIES_MAX, false);
     });

@@ -89,14 +89,11 @@ function wrapStream(context: RpcContext, method: StreamMethod): StreamMethod {
 }
 
 /** While auth is disabled, the user is the common name of the client certificate, if any. */
-function describeCaller({ admission, commonName, remote }: CallContext): {
-  user?: string;
-  via?: string;
-  token?: string;
-  remote: string;
-} {
+function describeCaller({ admission, commonName, remote }: CallContext): object {
   const user = admission?.user ?? commonName;
   if (user === undefined || user === '') return { remote };
-  const sender = admission?.credential === undefined ? { remote } : { token: admission.credential.name, remote };
-  return admission?.author === undefined ? { user, ...sender } : { user: admission.author, via: user, ...sender };
+  const [author, token] = [admission?.author, admission?.credential?.name];
+  if (author === undefined) return { user, ...(token && { token }), remote };
+  const authorToken = author.token && { token: author.token };
+  return { user: author.user, ...authorToken, via: user, ...(token && { via_token: token }), remote };
 }

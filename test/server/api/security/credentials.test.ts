@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { Client, type ClientOptions } from '../../../../client/etcd/client.ts';
 import { CredentialCalls } from '../../../../client/etcd/credentials.ts';
+import { put } from '../../../../client/kv/txn.ts';
 import { type ErrorCode, rosterError } from '../../../../core/errors.ts';
 import { rpcs } from '../../../../core/rpc/table.ts';
 import { createDefaultMessage } from '../../../../core/wire/binary.ts';
@@ -148,9 +149,25 @@ describe('an API token', () => {
     const client = connect({ endpoints: [proxy.endpoint], token: secret });
     const onCreated = vi.fn();
     const ended = expect(client.watch('watched', { onCreated }).next()).rejects.toThrow('revoked');
+    const rejected = new Promise((resolve) => client.onCredentialRejected(resolve));
     await expect.poll(() => onCreated.mock.calls.length).toBe(1);
+    await client.leaseKeepAliveOnce(1n);
     await admin.revokeToken(name);
     await ended;
+    expect(await rejected).toMatchObject(withCode('TokenRevoked'));
+  });
+
+  it('ends its long polls for configuration', async () => {
+    const { name, secret } = await createToken('app');
+    await root.put('/config/polled/a', '1');
+    const poll = (headers = {}) =>
+      fetch(`${members[1]!.url}/config/polled-default.json?wait=300`, {
+        headers: { authorization: secret, ...headers },
+      });
+    const waiting = poll({ 'if-none-match': (await poll()).headers.get('etag') });
+    await poll();
+    await admin.revokeToken(name);
+    expect((await waiting).status).toBe(401);
   });
 
   it('ends its streams when it expires', async () => {
@@ -239,13 +256,12 @@ describe('a host', () => {
     await expect(callsWith(secret).identify()).rejects.toMatchObject(withCode('TokenRevoked'));
   });
 
-  it('is locked out while its pool has the root role', async () => {
+  it('keeps its pool from getting the root role, which would lock it out', async () => {
     await addUser('pool');
-    const { secret: joinSecret } = await createToken('pool', 0, true);
-    const streams = await openStreams(await enroll(joinSecret, 'db-1'));
-    await root.call(rpcs.userGrantRole, { user: 'pool', role: 'root' });
-    await expectEnd(streams, 'PoolHasRootRole');
-    await expect(enroll(joinSecret, 'db-2')).rejects.toMatchObject(withCode('PoolHasRootRole'));
+    const host = callsWith(await enroll((await createToken('pool', 0, true)).secret, 'db-1'));
+    const grant = root.call(rpcs.userGrantRole, { user: 'pool', role: 'root' });
+    await expect(grant).rejects.toMatchObject(withCode('PoolHasRootRole'));
+    await host.identify();
   });
 
   it('is reported as cloned when an earlier boot ID returns, and writes nothing while it is unchanged', async () => {
@@ -306,6 +322,9 @@ it('a JWT obtained with a token ends with it, and the audit log names the token'
   expect(JSON.parse(Buffer.from(jwt.split('.')[1]!, 'base64url').toString())).not.toHaveProperty('username');
   await connect({ token: jwt }, member).put('k', 'v');
   expect(entries.at(-1)).toMatchObject({ user: 'app', token: 'ci', keys: ['k'] });
+  const agent = await calls.createToken({ name: 'agent', user: 'root', ttlSeconds: 0 });
+  await connect({ token: agent.secret }, member).txn({ success: [put('k', Buffer.from('w'))] }, { authorToken: jwt });
+  expect(entries.at(-1)).toMatchObject({ user: 'app', token: 'ci', via: 'root', via_token: 'agent' });
   const stream = await openWatch(member, jwt);
   await calls.revokeToken('ci');
   await expectEnd([stream], 'InvalidAuthToken');

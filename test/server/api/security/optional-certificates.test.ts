@@ -108,8 +108,9 @@ let member: TestMember;
 let admin: Client;
 let ports: Record<'client' | 'metrics' | 'gateway' | 'proxy', number>;
 
-async function startMember(...flags: string[]): Promise<TestMember> {
+async function startMember(flags: readonly string[], options?: TestMember['options']): Promise<TestMember> {
   const started = new TestMember(await mkdtemp(join(tmpdir(), 'roster-optional-')), flags);
+  if (options !== undefined) started.options = options;
   cleanups.push(() => started.stop());
   await started.start('https');
   return started;
@@ -122,12 +123,12 @@ beforeAll(async () => {
   cleanups.push(files.remove, () => agent.destroy());
   tlsFlags = [...files.flags, '--client-cert-optional'];
   const metrics = await freePort();
-  member = await startMember(
+  member = await startMember([
     ...tlsFlags,
     '--enable-v2',
     '--enable-pprof',
     `--listen-metrics-urls=https://127.0.0.1:${metrics}`,
-  );
+  ]);
   const client = Number(new URL(member.url).port);
   const remotes = new Remotes([{ host: '127.0.0.1', port: client, priority: 0, weight: 0 }], undefined, () => {});
   const log = createLogger({ level: 'fatal', format: 'json' });
@@ -411,10 +412,18 @@ it('ends open streams without a certificate when authentication is disabled', as
 
 it('also guards --listen-client-http-urls', async () => {
   const port = await freePort();
-  await startMember(...tlsFlags, `--listen-client-http-urls=https://127.0.0.1:${port}`);
+  await startMember([...tlsFlags, `--listen-client-http-urls=https://127.0.0.1:${port}`]);
   const send = overHttp2(() => port);
   await checkRoutes(send, CLIENT_ROUTES, false);
   await checkRpcs(overJson(send), false);
+});
+
+it('records the address of an HTTP/2 caller', async () => {
+  const entries: object[] = [];
+  const audited = await startMember(tlsFlags, { audit: { add: (entry) => void entries.push(entry) } });
+  const send = overHttp2(() => Number(new URL(audited.url).port));
+  await send('/v3/kv/put', {}, '{"key":"YQ=="}');
+  expect(entries).toMatchObject([{ remote: expect.stringMatching(/^127\.0\.0\.1:\d+$/) }]);
 });
 
 it('never logs or stores a secret', async () => {
