@@ -22,6 +22,7 @@ import { loadContextTls } from '../../connection/select-context.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { promptLine, promptSecret } from '../../input/prompt.ts';
 import { printText } from '../../output/columns.ts';
+import { describeTokenEnd, revokeLoginToken } from './login-token.ts';
 import { warnIfOverridden } from './overrides.ts';
 
 type Identity = Pick<SavedContext, 'user' | 'token' | 'expires' | 'ownsToken'>;
@@ -33,11 +34,22 @@ export async function logIn(context: Context, operands: readonly string[], name:
   requireContextFilePath(env);
   withContext(readContextFile(env), target);
   const identity = await authenticate(context, target);
+  const replaced = readContextFile(env).contexts.find((saved) => saved.name === target.name);
   await updateContextFile(env, (file) => ({ ...withContext(file, { ...target, ...identity }), current: target.name }));
   const { user, expires } = identity;
   if (user !== undefined) printText(context, `Logged in as ${user}${expires ? ` until ${expires}` : ''}.`);
   context.print(`Saved context "${target.name}" and made it current.`);
+  if (replaced !== undefined && replaced.token !== identity.token) await revokeReplacedToken(context, replaced, target);
   warnIfOverridden(context);
+}
+
+async function revokeReplacedToken(context: Context, replaced: SavedContext, target: SavedContext): Promise<void> {
+  // The saved CA may have been retired, which is one reason to log in again.
+  const isSameCluster = replaced.endpoints.some((endpoint) => target.endpoints.includes(endpoint));
+  const reason = await revokeLoginToken(context, isSameCluster ? { ...replaced, ca: target.ca } : replaced);
+  if (reason === undefined) return;
+  context.warn(`Warning: cannot revoke the previous token: ${reason}`);
+  context.warn(`hint: ${describeTokenEnd(replaced)}`);
 }
 
 /** Returns the context without its token. */

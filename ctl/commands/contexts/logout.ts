@@ -1,9 +1,8 @@
 /** `rosterctl logout`. */
-import { CredentialCalls } from '../../../client/etcd/credentials.ts';
-import { hasCode, RosterError } from '../../../core/errors.ts';
-import { type SavedContext, updateContextFile, withContext } from '../../connection/context-file.ts';
-import { loadContextTls, selectContext } from '../../connection/select-context.ts';
+import { updateContextFile, withContext } from '../../connection/context-file.ts';
+import { selectContext } from '../../connection/select-context.ts';
 import { CommandError, type Context } from '../../context/context.ts';
+import { describeTokenEnd, revokeLoginToken } from './login-token.ts';
 
 export async function logOut(context: Context): Promise<void> {
   const { env } = context.io;
@@ -17,26 +16,12 @@ export async function logOut(context: Context): Promise<void> {
   }
   // The token leaves the disk first, because the cluster may be unreachable.
   await updateContextFile(env, (file) => withContext(file, { name, endpoints, ca, insecureSkipTlsVerify }));
-  if (saved.ownsToken && token !== undefined) await revokeToken(context, saved, token);
-  context.print(`Logged out of context "${name}".`);
-  if (!saved.ownsToken) context.print(`The ${token === undefined ? 'certificate' : 'token'} itself was not revoked.`);
-}
-
-async function revokeToken(context: Context, saved: SavedContext, token: string): Promise<void> {
-  try {
-    const client = context.createClient({
-      endpoints: saved.endpoints,
-      tls: loadContextTls(saved),
-      credentials: { token },
-    });
-    await new CredentialCalls(client).logOut(context.call).finally(() => client.close());
-  } catch (error) {
-    if (hasCode(error, 'TokenExpired', 'TokenRevoked', 'TokenUnknown')) return;
-    if (!(error instanceof RosterError || error instanceof CommandError)) throw error;
-    const failure = new CommandError(
-      `removed the token from context "${saved.name}", but cannot revoke it: ${error.message}`,
-    );
-    failure.hint = `the token expires at ${saved.expires}, or when the password changes`;
+  const reason = await revokeLoginToken(context, saved);
+  if (reason !== undefined) {
+    const failure = new CommandError(`removed the token from context "${name}", but cannot revoke it: ${reason}`);
+    failure.hint = describeTokenEnd(saved);
     throw failure;
   }
+  context.print(`Logged out of context "${name}".`);
+  if (!saved.ownsToken) context.print(`The ${token === undefined ? 'certificate' : 'token'} itself was not revoked.`);
 }

@@ -86,6 +86,14 @@ it('revokes an exchanged token on logout, and logs in again by name', async () =
   expect(await ctl('get a')).toMatchObject({ code: 0 });
 });
 
+it('revokes the exchanged token that another login replaces', async () => {
+  await logIn();
+  const { token } = readSaved()[0]!;
+  expect(await ctl('login --user root:root-pw')).toMatchObject({ code: 0, stderr: '' });
+  expect((await ctl(`get a --auth-jwt-token ${token}`)).stderr).toContain('the token has been revoked');
+  expect(await ctl('get a')).toMatchObject({ code: 0 });
+});
+
 it('removes the token and fails if logout cannot reach the cluster', async () => {
   const gone = { name: 'gone', endpoints: [`http://127.0.0.1:${await freePort()}`], token: apiToken, ownsToken: true };
   writeSaved(JSON.stringify({ current: 'gone', contexts: [gone] }));
