@@ -1,15 +1,22 @@
-/** The environment variable that holds an API token, and how it is kept from child processes and templates. */
+/** The environment variable that holds an API token, and how tokens are kept from child processes and templates. */
+import { looksLikeToken } from '../host/token-secret.ts';
 import type { Environment } from './environment.ts';
 
 export const TOKEN_VARIABLE = 'ROSTER_TOKEN';
 
-/** Returns a copy of the process's environment, and removes the token from the original, which children inherit. */
+/** A token also works as a password or JWT in these. Other variables may be meant for the child. */
+const OWN_VARIABLE = /^(?:ETCDCTL|CONFD|REGISTRATOR)_/;
+
+const holdsToken = ([name, value = '']: [string, string | undefined]): boolean =>
+  name === TOKEN_VARIABLE || (OWN_VARIABLE.test(name) && looksLikeToken(value));
+
+/** Returns a copy of the process's environment, and removes the tokens from the original, which children inherit. */
 export function takeEnvironment(): Environment {
   const environment = { ...process.env };
-  delete process.env[TOKEN_VARIABLE];
+  for (const [name] of Object.entries(environment).filter(holdsToken)) delete process.env[name];
   return environment;
 }
 
-export function omitToken({ [TOKEN_VARIABLE]: _token, ...rest }: Environment): Environment {
-  return rest;
+export function omitToken(environment: Environment): Environment {
+  return Object.fromEntries(Object.entries(environment).filter((variable) => !holdsToken(variable)));
 }
