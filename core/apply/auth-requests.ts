@@ -1,5 +1,6 @@
 /** Applies user, role, and token log entries to the auth store. Each entry yields its RPC response. */
 import type { AuthStore, MaybeError } from '../auth/auth-store.ts';
+import { checkRoleGrant } from '../auth/credential-rules.ts';
 import { type RosterError, rosterError } from '../errors.ts';
 import type { EmptyResult, ResultOf } from '../machine/machine.ts';
 import type { InternalRequest, Login } from '../wire/stored.ts';
@@ -56,8 +57,10 @@ function resolveAuthChange(auth: AuthStore, request: InternalRequest): (() => Ma
     return () => auth.deleteUser(request.auth_user_delete!.name, request.time_ms);
   if (auth_user_change_password !== undefined)
     return () => auth.changePassword(auth_user_change_password, request.time_ms);
-  if (auth_user_grant_role !== undefined)
-    return () => auth.grantRole(auth_user_grant_role.user, auth_user_grant_role.role);
+  if (auth_user_grant_role !== undefined) {
+    const { user, role } = auth_user_grant_role;
+    return () => checkRoleGrant(auth, user, role, request.time_ms ?? 0) ?? auth.grantRole(user, role);
+  }
   if (auth_user_revoke_role !== undefined)
     return () => auth.revokeRole(auth_user_revoke_role.name, auth_user_revoke_role.role);
   if (request.auth_role_add !== undefined) return () => auth.addRole(request.auth_role_add!.name);

@@ -15,6 +15,7 @@ import {
 } from '../wire/credentials.ts';
 import type { AuthStore, MaybeError } from './auth-store.ts';
 import { TOKEN_HASH_BYTES } from './login-tokens.ts';
+import { ROOT_ROLE } from './permit.ts';
 
 const { API, JOIN, HOST } = CredentialKind.values;
 const DAY_SECONDS = 86_400;
@@ -124,6 +125,13 @@ function invalidError(text: string): RosterError {
 
 export function limitError(what: string, limit: number, remedy: string): RosterError {
   return otherError(GrpcStatus.RESOURCE_EXHAUSTED, `the store already has ${limit} ${what}; ${remedy}`);
+}
+
+/** The root role would lock out all hosts of a pool. */
+export function checkRoleGrant({ credentials }: AuthStore, user: string, role: string, timeMs: number): MaybeError {
+  if (role !== ROOT_ROLE) return undefined;
+  const own = credentials.filter((each) => each.user === user && isActive(each, timeMs));
+  return own.some(({ kind }) => kind === JOIN || kind === HOST) ? rosterError('PoolHasRootRole') : undefined;
 }
 
 /** Returns an error if there is no room for another credential with this hash. */

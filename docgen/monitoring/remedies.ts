@@ -86,7 +86,7 @@ export const TOKEN_REMEDIES = {
   TokensUnsupported: 'Upgrade every member, or cancel the downgrade. A new cluster needs all members to have started.',
   DowngradeLosesCredentials:
     'Move clients to passwords or certificates, then force the downgrade, which deletes these records.',
-  PoolHasRootRole: 'Revoke the root role from the user, or choose another user.',
+  PoolHasRootRole: 'Use separate users for hosts and for administration.',
   HostNameInUse: 'Give each host its own name. A reinstalled host only has to retry.',
   HostRevoked: 'To allow the name again, run `rosterctl node forget`.',
   HostLimitReached: 'Revoke hosts that no longer exist, or create a join token with a higher limit.',

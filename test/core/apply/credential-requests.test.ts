@@ -196,8 +196,11 @@ const STEPS = [
       ];
     }
     if (model.roots.delete(name)) return [h.run({ auth_user_revoke_role: { name, role: 'root' } }), 'ok'];
-    model.roots.add(name);
-    return [h.run({ auth_user_grant_role: { user: name, role: 'root' } }), 'ok'];
+    const isPool = model
+      .find((each) => each.user === name && model.nowMs < each.expiresMs)
+      .some(([, { kind }]) => kind === 'JOIN' || kind === 'HOST');
+    if (!isPool) model.roots.add(name);
+    return [h.run({ auth_user_grant_role: { user: name, role: 'root' } }), isPool ? 'PoolHasRootRole' : 'ok'];
   }),
 ];
 
