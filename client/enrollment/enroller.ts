@@ -3,7 +3,6 @@
  * that the store has forgotten registers the same hash again, so every step is safe to repeat.
  */
 import { type ErrorCode, hasCode, RosterError } from '../../core/errors.ts';
-import { readBootId } from '../../lib/host/boot.ts';
 import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
 import { withTimeout } from '../../lib/host/wait.ts';
@@ -144,7 +143,10 @@ export class HostEnroller implements Enroller {
   }
 
   async #checkIn(endpoint: Endpoint): Promise<void> {
-    const report = () => ({ boot_id: readBootId(), ca_digest: formatCaDigest(this.#host.savedAuthorities) });
+    const report = () => ({
+      boot_id: this.#host.credential.copyId,
+      ca_digest: formatCaDigest(this.#host.savedAuthorities),
+    });
     const reported = report();
     const pem = await this.#bindCalls(endpoint).checkIn(reported);
     const { authorities } = this.#host;

@@ -7,6 +7,7 @@ import * as fs from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
+import { readBootId } from '../../lib/host/boot.ts';
 import { type JoinSettings, parseJoinSettings } from '../../lib/host/join-token.ts';
 import { toErrorMessage } from '../../lib/host/log.ts';
 import { readFileOrEmpty } from '../../lib/host/read-file.ts';
@@ -27,6 +28,8 @@ export interface HostSecret {
   readonly secret: string;
   /** Whether it was generated just now, and therefore cannot be registered yet. */
   readonly isNew: boolean;
+  /** Differs between copies of the file, whether they are on cloned machines or in containers of one image. */
+  readonly copyId: string;
 }
 
 export const digestParts = (parts: readonly string[]): string =>
@@ -58,7 +61,8 @@ export function loadOrCreateSecret(stateDir: string, { id, settings }: SavedClus
     withDescriptor(stateDir, 'r', fs.fsyncSync);
     const secret = fs.readFileSync(path, 'utf8').trim();
     if (!isSecret(secret)) throw new Error('the file is damaged; delete it to enroll again');
-    return { path, secret, isNew };
+    const { dev, ino } = fs.statSync(path, { bigint: true });
+    return { path, secret, isNew, copyId: digestParts([readBootId(), `${dev}`, `${ino}`]) };
   } catch (cause) {
     const text = `cannot use the host credential ${path}: ${toErrorMessage(cause)}`;
     throw otherError(GrpcStatus.FAILED_PRECONDITION, text, { cause });

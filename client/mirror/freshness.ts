@@ -6,6 +6,7 @@ import { RosterError } from '../../core/errors.ts';
 import { toErrorMessage } from '../../lib/host/log.ts';
 import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
 import type { HeartbeatGroup } from '../kv/api.ts';
+import { isMaskedRejection } from '../transport/login.ts';
 import { LagError } from '../watch/lag-error.ts';
 
 /** Shorter failures are not reported, because they may just be a leader election or a restart. */
@@ -177,5 +178,5 @@ function classifyStaleCause(error: unknown): StaleCause {
   if (error instanceof LagError) return 'lagging';
   if (!(error instanceof RosterError)) return 'failed';
   if (error.code === 'NoLeader') return 'no-leader';
-  return error.kind === 'refused' ? 'rejected' : 'unreachable';
+  return error.kind === 'refused' || isMaskedRejection(error) ? 'rejected' : 'unreachable';
 }

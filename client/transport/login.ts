@@ -2,7 +2,7 @@
  * Client credentials: either a token, or a username and password that are exchanged for a token initially and
  * whenever the server stops accepting it.
  */
-import { GrpcStatus, hasCode, otherError, RosterError } from '../../core/errors.ts';
+import { type ErrorCode, GrpcStatus, hasCode, otherError, RosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { isSecret, parseApiToken, SECRET_PREFIX } from '../../lib/host/token-secret.ts';
 import { Backoff, sleep, withTimeout } from '../../lib/host/wait.ts';
@@ -157,6 +157,21 @@ export class Login {
     return true;
   }
 }
+
+/** Whether `error` has the status of an outage only so that a daemon keeps its data until its credential works. */
+export function isMaskedRejection({ status, cause }: RosterError): boolean {
+  return status === GrpcStatus.UNAVAILABLE && hasCode(cause, ...MASKED_CODES);
+}
+
+const MASKED_CODES: readonly ErrorCode[] = [
+  'TokenUnknown',
+  'TokenExpired',
+  'TokenRevoked',
+  'HostRevoked',
+  'HostNameInUse',
+  'HostLimitReached',
+  'PoolHasRootRole',
+];
 
 /** `InvalidAuthToken` is the answer to an expired JWT, and to an API token on a member that predates tokens. */
 const isTokenRejection = (error: unknown): boolean =>

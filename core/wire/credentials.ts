@@ -51,7 +51,7 @@ export const Credential = message('roster.Credential', {
   revoked_ms: counter(10),
   /** The maximum number of hosts that a join token may have enrolled at once. */
   hosts_max: counter(11),
-  /** The boot IDs that a host has reported, most recent first. */
+  /** The IDs that a host has reported, most recent first. Each boot and each copy of a credential has its own. */
   boot_ids: repeated(string(12)),
   /** When a host last reported an earlier boot ID again, which means that two hosts share the credential. */
   cloned_ms: counter(13),

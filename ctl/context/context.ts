@@ -2,6 +2,7 @@
 import type { Readable, Writable } from 'node:stream';
 import type { Client, TlsOptions } from '../../client/index.ts';
 import type { ConnectionOptions } from '../../client/transport/endpoint.ts';
+import type { MemberFallback } from '../../client/transport/endpoint-set.ts';
 import type { Credentials } from '../../client/transport/login.ts';
 import type { RosterError } from '../../core/errors.ts';
 import { assert } from '../../core/util/assert.ts';
@@ -86,6 +87,8 @@ export interface Globals {
   tlsFiles: TlsSettings;
   contextRequest: ContextRequest;
   credentials: Credentials;
+  /** Set for a backup job that has joined as a host. */
+  fallback?: MemberFallback | undefined;
   connection: ConnectionOptions;
   /** The author recorded with writes, or undefined for the client's default. */
   author: string | undefined;
@@ -159,15 +162,18 @@ export class Context {
       author,
     } = this.globals;
     const tls = 'tls' in overrides ? overrides.tls : globalTls;
-    return new this.#Client({
-      endpoints: overrides.endpoints ?? endpoints,
-      timeoutMs: commandTimeoutMs,
-      dialTimeoutMs,
-      connection,
-      ...(author !== undefined && { author }),
-      ...(overrides.credentials ?? credentials),
-      ...(tls === undefined ? {} : { tls }),
-    });
+    return new this.#Client(
+      {
+        endpoints: overrides.endpoints ?? endpoints,
+        timeoutMs: commandTimeoutMs,
+        dialTimeoutMs,
+        connection,
+        ...(author !== undefined && { author }),
+        ...(overrides.credentials ?? credentials),
+        ...(tls === undefined ? {} : { tls }),
+      },
+      overrides.endpoints === undefined ? this.globals.fallback : undefined,
+    );
   }
 
   /** Per-call options: a signal that aborts on user interrupt, and the reason to record with writes. */

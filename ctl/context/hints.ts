@@ -8,7 +8,7 @@ const HINTS: Partial<Record<ErrorCode, string>> = {
   NoSpace:
     'run rosterctl doctor to check for a full disk or an exceeded quota; if the quota is exceeded, run compaction REV, defrag and alarm disarm, or raise --quota-backend-bytes',
   Corrupt: 'run rosterctl doctor to find the inconsistent member, then replace that member',
-  UserEmpty: 'authentication is enabled; pass --user NAME[:PASSWORD] or set ETCDCTL_USER',
+  UserEmpty: 'authentication is enabled; pass --user NAME[:PASSWORD] or --token-file, or run rosterctl login',
   AuthFailed: 'check the username and password',
   InvalidAuthToken: 'API tokens require Roster 0.4.0 or later on every member; other tokens may have expired',
   TokenUnknown: 'check --endpoints; a restore from an older snapshot also removes newer tokens',

@@ -10,10 +10,6 @@ export function describeStoreError(error: unknown, prefixes: readonly string[] =
       return 'the cluster requires authentication; set --user NAME:PASSWORD, or --cert and --key';
     case 'AuthFailed':
       return 'authentication failed; check --user and --password';
-    case 'TokenUnknown':
-    case 'TokenExpired':
-    case 'TokenRevoked':
-      return `${error.message}; provide a new token`;
     case 'PermissionDenied':
       return `permission denied: grant the user a role with readwrite permission on ${prefixes.join(' and ') || 'the key prefix'}`;
     default:

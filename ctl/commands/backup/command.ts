@@ -61,6 +61,7 @@ export function addBackupCommand(program: Command, context: Context): void {
     .option(...LISTEN_FLAG)
     .option('--join-file <file>', `${JOIN_FILE_HELP} (or set ETCDCTL_JOIN_FILE)`)
     .option('--state-dir <dir>', 'directory for the host credential of --join-file (default: $STATE_DIRECTORY)')
+    .option('--no-learn-members', 'with --join-file, do not fall back to other members when no endpoint is reachable')
     .addHelpText(
       'after',
       `
@@ -134,6 +135,7 @@ async function runBackups(
     await takeSnapshot(context, directory);
     await prune(context, directory, flags);
     if (flags.report) await reportBackup(context);
+    await context.client.refreshMembers();
     return;
   }
   const archiver = flags.archive === true ? new ChangeArchiver(context, directory, tracker) : undefined;

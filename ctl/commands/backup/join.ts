@@ -1,12 +1,13 @@
 /** Lets `backup` connect as an enrolled host. */
 import { hostname } from 'node:os';
 import { prepareJoin } from '../../../client/enrollment/join.ts';
+import { createMemberFallback, type FallbackFlags } from '../../../client/flags/store-flags.ts';
 import type { AuthSettings, TlsSettings } from '../../../lib/flags/connection.ts';
 import { type JoinFlags, selectJoinFile } from '../../../lib/flags/join-file.ts';
 import { type Logger, silentLogger, toErrorMessage } from '../../../lib/host/log.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 
-export interface BackupJoinFlags extends JoinFlags, AuthSettings, TlsSettings {
+export interface BackupJoinFlags extends JoinFlags, FallbackFlags, AuthSettings, TlsSettings {
   readonly stateDir?: string;
 }
 
@@ -20,15 +21,17 @@ export function applyJoinFile(context: Context, flags: BackupJoinFlags): void {
     // The backup directory would not do, because it gets copied to other places. systemd separates paths with colons.
     const stateDir = flags.stateDir || io.env.STATE_DIRECTORY?.split(':')[0];
     if (!stateDir) throw new Error("--join-file requires --state-dir, a directory for the host's credential");
+    const log = createWarningLogger(context);
     const { endpoints, tls, ...credentials } = prepareJoin({
       joinFile,
       stateDir,
       node: hostname(),
       program: 'backup',
       endpoints: globals.contextRequest.hasEndpoints ? globals.endpoints : undefined,
-      log: createWarningLogger(context),
+      log,
     });
-    context.globals = { ...globals, endpoints, tls, credentials };
+    const fallback = createMemberFallback({ endpoints, tls }, { ...flags, stateDir }, log);
+    context.globals = { ...globals, endpoints, tls, credentials, fallback };
     context.savedContextName = undefined;
   } catch (error) {
     throw new CommandError(toErrorMessage(error), Exit.BAD_ARGUMENTS);

@@ -1,7 +1,7 @@
-/** Reports hosts that cannot enroll, that lack a CA, or that share a credential. */
+/** Reports hosts that cannot enroll, that lack a CA, or that share a credential or a name. */
 import { type Authorities, hasAuthorities, parseAuthorities } from '../../../client/enrollment/ca-bundle.ts';
 import { CredentialCalls } from '../../../client/etcd/credentials.ts';
-import { hasCode, RosterError } from '../../../core/errors.ts';
+import { hasCode, RosterError, rosterError } from '../../../core/errors.ts';
 import { type Credential, CredentialKind, type RejectedHost } from '../../../core/wire/credentials.ts';
 import { groupBy } from '../../../model/grouping.ts';
 import type { Context } from '../../context/context.ts';
@@ -15,8 +15,22 @@ const IN_USE_MS = 2 * 3_600_000;
 /** More than elsewhere, because the operator has to act on each host. */
 const LISTED_HOSTS_MAX = 100;
 
-const REJECTED_REMEDY =
-  'For an expired, unknown or full join token, run rosterctl token reopen FILE. The hosts retry by themselves.';
+const REOPEN_REMEDY = "Run rosterctl token reopen with the hosts' join file. They retry by themselves.";
+/** Keyed by the reason that members report. */
+const REJECTED_REMEDIES: ReadonlyMap<string, string> = new Map(
+  (
+    [
+      ['TokenExpired', REOPEN_REMEDY],
+      ['TokenUnknown', REOPEN_REMEDY],
+      ['HostLimitReached', "Run rosterctl token reopen --max-hosts N with the hosts' join file."],
+      ['TokenRevoked', 'Give them a new join file.'],
+      ['HostRevoked', 'To readmit one, run rosterctl node forget NAME.'],
+      ['HostNameInUse', 'If the other host is still running, rename one of them.'],
+    ] as const
+  ).map(([code, remedy]) => [rosterError(code).message, remedy]),
+);
+const SHARED_NAME_REMEDY =
+  'Unless a host has just changed pools, rename one: they share node records, and node revoke would revoke both.';
 const CA_REMEDY = 'Running hosts fetch it within a minute of every member having it. Wait before roster tls renew.';
 const CLONE_REMEDY = 'Give each copy its own node name, and delete the credential files in its state directory.';
 
@@ -50,13 +64,15 @@ export function findHostProblems({ credentials, rejected, authorities }: HostRep
   const isInUse = ({ used_ms }: Credential): boolean => nowMs - used_ms < IN_USE_MS;
   const idle = lacking.filter((host) => !isInUse(host));
   const clones = hosts.filter(({ cloned_ms }) => cloned_ms !== 0 && nowMs - cloned_ms < CLONE_WINDOW_MS);
+  const sharedNames = [...groupBy(hosts.filter(isInUse), ({ name }) => name).values()].flatMap((same) => same.slice(1));
   return [
     ...[...groupBy([...latest.values()], ({ reason }) => reason)].flatMap(([reason, group]) =>
-      report('warning', `hosts cannot enroll (${reason})`, group, REJECTED_REMEDY),
+      report('warning', `hosts cannot enroll (${reason})`, group, REJECTED_REMEDIES.get(reason) ?? ''),
     ),
     ...report('warning', 'hosts have not confirmed the newest CA', lacking.filter(isInUse), CA_REMEDY),
     ...report('note', 'idle hosts lack the newest CA', idle, 'After roster tls renew, they need a new join token.'),
     ...report('warning', 'several machines share the credential of a host', clones, CLONE_REMEDY),
+    ...report('warning', 'hosts of different pools have the same name', sharedNames, SHARED_NAME_REMEDY),
   ];
 }
 

@@ -48,6 +48,9 @@ export async function revokeNode(context: Context, name: string, { prefix }: Pre
     context.print('The name cannot enroll again until you run rosterctl node forget.');
   }
   if (revoked.length === 0) context.warn('Warning: no host has enrolled under this name; check rosterctl token hosts');
+  const agentPools = new Set(revoked.flatMap((host) => (host.name === name ? host.user : [])));
+  if (agentPools.size > 1)
+    context.warn(`Warning: agents of several pools had this name: ${[...agentPools].join(', ')}`);
   for (const token of tokens) {
     context.warn(`Warning: the host may know join token ${token}, which is still valid and can enroll other names`);
     context.warn(shell`hint: run rosterctl token revoke ${[token]}; enrolled hosts keep working`);

@@ -1,5 +1,7 @@
 /** The `auth enable|disable|status` and `user add|delete|get|list|passwd|grant-role|revoke-role` commands. */
+
 import type { Command } from 'commander';
+import { CredentialCalls } from '../../../client/etcd/credentials.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { AuthStatusResponse } from '../../../core/wire/messages.ts';
@@ -89,8 +91,11 @@ function addAuthCommands(program: Command, context: Context): void {
     .description('Disables authentication')
     .action(async (args: string[]) => {
       expectArguments(args, 0, 'auth disable command does not accept any arguments');
+      const hasTokens = await hasActiveTokens(context);
       await context.client.call(rpcs.authDisable, {}, context.call);
       context.print('Authentication Disabled');
+      if (hasTokens)
+        context.warn('Warning: members with --client-cert-optional now reject clients that have only a token');
     });
   auth
     .command('status [args...]')
@@ -244,4 +249,10 @@ async function revokeRole(context: Context, args: readonly string[]): Promise<vo
   expectArguments(args, 2, 'user revoke-role requires user name and role name as its argument');
   const [name, role] = args as [string, string];
   await applyChange(context, rpcs.userRevokeRole, { name, role }, `Role ${role} is revoked from user ${name}`);
+}
+
+async function hasActiveTokens({ client, call }: Context): Promise<boolean> {
+  // If this fails for another reason than an older store, the next call reports it.
+  const credentials = await new CredentialCalls(client).list(call).catch(() => []);
+  return credentials.some(({ revoked_ms }) => revoked_ms === 0);
 }

@@ -6,7 +6,7 @@
 import { type AddressInfo, createServer as createNetServer, type Server, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
-import { ignoreCommonName, markMissingCertificate } from '../../../lib/grpc/http2/common-name.ts';
+import { ignoreCommonName, markMissingCertificate, readCommonName } from '../../../lib/grpc/http2/common-name.ts';
 import { type ConnectionEnd, Http2Connection, type Http2Options } from '../../../lib/grpc/http2/connection.ts';
 import { CLIENT_PREFACE } from '../../../lib/grpc/http2/frames.ts';
 import type { ConnectionRejection } from '../tls/rejection-log.ts';
@@ -112,9 +112,9 @@ class PortListener implements Listener {
         },
         alpnProtocols: ['h2', 'http/1.1'],
         onSecure: (socket) => {
+          // A certificate without a name is a proxy's, which must not vouch for its callers.
+          if (tls.policy.isCertificateOptional && readCommonName(socket) === undefined) markMissingCertificate(socket);
           if (!tls.policy.nameIsUser) ignoreCommonName(socket);
-          if (tls.policy.isCertificateOptional && socket.getPeerCertificate()?.raw === undefined)
-            markMissingCertificate(socket);
           this.#onSecure(socket);
         },
         onRejected,

@@ -4,10 +4,15 @@ import { formatCaDigest, parseAuthorities } from '../../../client/enrollment/ca-
 import { type JoinOptions, prepareJoin } from '../../../client/enrollment/join.ts';
 import { Client } from '../../../client/etcd/client.ts';
 import { CredentialCalls } from '../../../client/etcd/credentials.ts';
+import type { MemberFallback } from '../../../client/transport/endpoint-set.ts';
+import { KnownMembers } from '../../../client/transport/known-members.ts';
 import { formatJoinToken, parseJoinToken } from '../../../lib/host/join-token.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { sleep } from '../../../lib/host/wait.ts';
+import { issueCertificate } from '../../../server/transport/tls/issue.ts';
+import { rosterctl } from '../../ctl/run-ctl.ts';
 import { startFaultProxy } from '../../support/fault-proxy.ts';
+import { freePort } from '../../support/ports.ts';
 import { PATIENCE, SecureCluster } from '../../support/secure-cluster.ts';
 
 const cluster = new SecureCluster();
@@ -20,18 +25,20 @@ beforeAll(async () => {
 }, 120_000);
 afterAll(() => cluster.stop());
 
-function startHost(node: string, options: Partial<JoinOptions> = {}) {
+function startHost(node: string, options: Partial<JoinOptions> = {}, fallback?: MemberFallback) {
   const warnings: string[] = [];
   const log = { ...silentLogger, warn: (_fields: object, message: string) => void warnings.push(message) };
   const defaults = { joinFile, node, stateDir: path(node), program: 'agent', log, checkInIntervalMs: 200 } as const;
   const connection = prepareJoin({ ...defaults, ...options });
-  const client = new Client({ ...connection, waitsForToken: true, timeoutMs: 30_000 });
+  const client = new Client({ ...connection, waitsForToken: true, timeoutMs: 30_000 }, fallback);
   onTestFinished(() => client.close());
   const calls = new CredentialCalls(client);
   /** Returns the host's name, or the error. */
   const identify = () => calls.identify().then(({ credential }) => credential!.name, String);
   return { client, calls, connection, identify, warnings };
 }
+
+const runDoctor = async () => (await cluster.ctl('doctor')).stdout;
 
 function editToken(name: string, changes: object): string {
   writeFileSync(path(name), formatJoinToken({ ...parseJoinToken(readFileSync(joinFile, 'utf8')), ...changes }));
@@ -128,11 +135,56 @@ it('waits for a full or expired token to be reopened, and is listed by doctor me
   expect((await cluster.ctl(`token reopen ${file}`)).stderr).toContain('has been revoked');
 });
 
-it('is reported by doctor if two machines share its credential', async () => {
-  const { calls } = startHost('cloned', { checkInIntervalMs: 600_000 });
-  const ca_digest = formatCaDigest(parseAuthorities(readFileSync(path('tls/ca.pem'), 'utf8')));
-  for (const boot_id of ['a', 'b', 'a']) await calls.checkIn({ boot_id, ca_digest });
-  expect((await cluster.ctl('doctor')).stdout).toContain('share the credential of a host: cloned.');
+it('is reported by doctor if a copy of its credential is in use, but not if its directory is shared', async () => {
+  for (const name of ['cloned', 'shared', 'shared']) await startHost(name).identify();
+  cpSync(path('cloned'), path('clone'), { recursive: true });
+  await startHost('cloned', { stateDir: path('clone') }).identify();
+  await expect.poll(runDoctor, PATIENCE).toContain('share the credential of a host: cloned.');
+});
+
+it('is reported by doctor and node revoke if another pool has a host with its name', async () => {
+  const other = { joinFile: await cluster.createJoinFile('billing'), stateDir: path('other-twin') };
+  for (const host of [startHost('twin'), startHost('twin', other)]) expect(await host.identify()).toBe('twin');
+  expect(await runDoctor()).toContain('hosts of different pools have the same name: twin.');
+  expect((await cluster.ctl('node revoke twin')).stderr).toContain('several pools had this name: web, billing');
+});
+
+it('falls back to a learned member whose cluster ID a restore has changed', async () => {
+  await startHost('restored').identify();
+  const endpoints = [`https://127.0.0.1:${await freePort()}`];
+  const members = new KnownMembers({ endpoints });
+  members.replace({ clusterId: 1n, urls: [cluster.members[0]!.url] });
+  const host = startHost('restored', { endpoints }, { members, polls: true });
+  expect(await host.identify()).toBe('restored');
+  // The agent's other clients rely on the new ID.
+  await expect.poll(() => members.current.clusterId, PATIENCE).not.toBe(1n);
+  expect(members.current.urls).toEqual([cluster.members[0]!.url]);
+});
+
+it('lets a backup job learn the members', async () => {
+  const file = await cluster.createJoinFile('backup', '--preset backup');
+  const flags = ['--join-file', file, '--state-dir', path('backup'), '--command-timeout=30s', '--dial-timeout=30s'];
+  const endpoints = [cluster.members[0]!.url, `https://127.0.0.1:${await freePort()}`];
+  const backUp = (endpoint: string) => rosterctl(['backup', path('backups'), '--endpoints', endpoint, ...flags]);
+  expect(await backUp(endpoints[0]!)).toMatchObject({ code: 0, stderr: '' });
+  // As if the job had learned this member before its only endpoint was retired.
+  const members = new KnownMembers({ endpoints: endpoints.slice(1), stateDir: path('backup') });
+  members.replace({ clusterId: 1n, urls: endpoints.slice(0, 1) });
+  await members.save();
+  expect(await backUp(endpoints[1]!)).toMatchObject({ code: 0, stderr: '' });
+  expect(new KnownMembers({ endpoints: endpoints.slice(1), stateDir: path('backup') }).current.clusterId).not.toBe(1n);
+});
+
+it('treats a certificate without a name, as a proxy has, like no certificate', async () => {
+  const [cert, key] = ['tls/ca.pem', 'tls/ca.key'].map((name) => readFileSync(path(name), 'utf8')) as [string, string];
+  const request = { subject: { O: 'proxies' }, usage: ['clientAuth'], validityDays: 1 } as const;
+  const tls = { ca: cert, ...(await issueCertificate(request, { cert, key })) };
+  const client = new Client({ endpoints: [cluster.members[0]!.url], tls, timeoutMs: 30_000 });
+  onTestFinished(() => client.close());
+  await expect(client.status(cluster.members[0]!.url)).rejects.toMatchObject({ code: 'UserEmpty' });
+  expect((await cluster.ctl('auth disable')).stderr).toContain('now reject clients that have only a token');
+  onTestFinished(async () => void (await cluster.succeed('auth enable')));
+  await expect(client.range({ key: 'a' })).rejects.toMatchObject({ code: 'CertificateRequired' });
 });
 
 it('follows a CA rotation, but not a bundle that would lock it out', async () => {

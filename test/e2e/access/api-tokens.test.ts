@@ -82,7 +82,9 @@ it('keeps lists and files while a token is revoked, even across a restart, and r
     expect(read('out')).toBe('red 1');
     for (const host of [api, status]) {
       const readHealth = async () => (await fetch(`http://${host}/health`)).text();
-      await eventually(async () => expect(await readHealth()).toMatch(/is stale.*the token has been revoked/));
+      await eventually(async () =>
+        expect(await readHealth()).toMatch(/is stale: the store is rejecting requests.*the token has been revoked/),
+      );
     }
     for (const { stderr } of [...programs, member]) expect(stderr).not.toContain(secret);
   };
@@ -96,11 +98,15 @@ it('keeps lists and files while a token is revoked, even across a restart, and r
   await eventually(async () => expect(await cluster.succeed('service list')).toContain('db'));
 });
 
-it('hides ROSTER_TOKEN from templates and from every kind of command', async () => {
-  const env = { ROSTER_TOKEN: await cluster.succeed('token create hidden --user root'), MARK: 'visible' };
+it('hides tokens from templates and from every kind of command', async () => {
+  const secret = await cluster.succeed('token create hidden --user root');
+  const env = { ROSTER_TOKEN: secret, CONFD_AUTH_TOKEN: secret, ETCDCTL_USER: `root:${secret}`, MARK: 'visible' };
   await cluster.succeed('put /config/app/a 1');
   const dump = (name: string) => `env > ${path(name)}`;
-  writeFileSync(path('env.tmpl'), '{{getenv "MARK"}} {{getenv "ROSTER_TOKEN"}} {{getv "/roster/token" ""}}');
+  writeFileSync(
+    path('env.tmpl'),
+    '{{getenv "MARK"}} {{getenv "ROSTER_TOKEN"}} {{getenv "CONFD_AUTH_TOKEN"}} {{getv "/roster/token" ""}}',
+  );
   const template = `${path('env.tmpl')}:${path('template')}:${dump('reload')}`;
   start(['confd', '--onetime', '--backend', 'etcd', '--backend', 'env', '--template', template], env);
   start(['exec', '--config', '/config/app/', '--keep-credentials', '--', 'sh', '-c', dump('exec')], env);

@@ -1,6 +1,8 @@
 /** Shared dependencies and helpers for the KV routes. */
+
 import type { Context, ErrorHandler, MiddlewareHandler } from 'hono';
 import { bodyLimit } from 'hono/body-limit';
+import { isMaskedRejection } from '../../../../client/transport/login.ts';
 import { GrpcStatus, RosterError } from '../../../../core/errors.ts';
 import { RequestError } from '../../../request-error.ts';
 import type { Span } from '../access/transactions.ts';
@@ -95,6 +97,8 @@ export function createKvErrorHandler(root: string): ErrorHandler {
 export function toErrorResponse(error: Error, context: Context, denial = 'lacks a required permission'): Response {
   if (error instanceof RequestError) return context.text(error.message, error.status);
   if (!(error instanceof RosterError)) throw error;
+  if (isMaskedRejection(error))
+    return context.text(`The cluster rejects the agent's credential: ${error.message}`, 500);
   if (error.kind === 'unreachable') return context.text('No cluster leader', 500);
   if (error.status === GrpcStatus.PERMISSION_DENIED) {
     return context.text(`Permission denied: the agent's cluster user ${denial}`, 403);

@@ -219,7 +219,7 @@ describe('rosterctl on connection failures', () => {
       }
       const rejected = await ctl('get a');
       expect(rejected.stderr).toBe(
-        'Error: etcdserver: user name is empty\nhint: authentication is enabled; pass --user NAME[:PASSWORD] or set ETCDCTL_USER\n',
+        'Error: etcdserver: user name is empty\nhint: authentication is enabled; pass --user NAME[:PASSWORD] or --token-file, or run rosterctl login\n',
       );
       const interrupt = new AbortController();
       let text = '';
