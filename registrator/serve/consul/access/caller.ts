@@ -44,6 +44,10 @@ export class Caller {
     return { authorToken: this.#client.token };
   }
 
+  get isRejected(): boolean {
+    return this.#rejection !== undefined;
+  }
+
   get knowsExpiry(): boolean {
     return this.#expiresMs !== undefined;
   }

@@ -3,19 +3,21 @@
  * Otherwise, tokens cannot be verified and every request is anonymous.
  */
 import type { Context } from 'hono';
-import { isAuthEnabled } from '../../../../client/etcd/auth-status.ts';
+import { type AuthStatus, readAuthStatus } from '../../../../client/etcd/auth-status.ts';
 import type { Client } from '../../../../client/etcd/client.ts';
 import { retryTransient } from '../../../../client/kv/retry-transient.ts';
 import type { Credentials } from '../../../../client/transport/login.ts';
 import { isTransient, RosterError } from '../../../../core/errors.ts';
+import { ScheduledTask } from '../../../../lib/host/scheduled-task.ts';
 import { RequestError } from '../../../request-error.ts';
 import { type Access, Caller } from './caller.ts';
+import { Grants } from './grants.ts';
 import { deriveIdentity, extractToken, isApiToken, parseCredentials } from './token.ts';
 
 /** Maximum number of callers with open store connections. */
 export const CALLERS_MAX = 100;
-/** Maximum number of cached grants per caller. */
-export const GRANTS_MAX = 5_000;
+/** How often an agent with cached grants asks whether users or roles have changed. */
+const AUTH_POLL_INTERVAL_MS = 3_000;
 /** How long to wait for the store when a cached decision is available as a fallback. */
 const RECHECK_TIMEOUT_MS = 1_000;
 const CONSUL_TOKEN = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
@@ -29,8 +31,7 @@ export interface CallerCacheOptions {
 
 interface CachedCaller {
   readonly caller: Caller;
-  /** When the store last granted each access list, keyed by the list's JSON. */
-  readonly grants: Map<string, number>;
+  readonly grants: Grants;
 }
 
 export class CallerCache {
@@ -43,6 +44,10 @@ export class CallerCache {
   readonly #waiters = new Map<string, Set<(rejection: RequestError) => void>>();
   /** The last known authentication status, or undefined before the first response. */
   #hasAuth: boolean | undefined;
+  #authRevision: AuthStatus['authRevision'];
+  /** The auth revision at which all cached grants were last confirmed. */
+  #prunedRevision: AuthStatus['authRevision'];
+  readonly #pruneTask = new ScheduledTask(() => this.#pruneGrants(), { unref: true });
   #pendingRefresh: Promise<void> | undefined;
 
   /** `agentClient` is undefined for Redis. */
@@ -61,6 +66,7 @@ export class CallerCache {
 
   close(): void {
     this.#stop.abort();
+    void this.#pruneTask.close();
     this.#clearCallers();
   }
 
@@ -102,20 +108,19 @@ export class CallerCache {
     if (token === undefined || !this.#hasAuth) return this.#checkAnonymous(token);
     const accesses = await listAccesses();
     const { caller, grants } = this.#getOrConnect(token);
-    const name = JSON.stringify(accesses);
-    const grantedMs = grants.get(name);
-    if (grantedMs !== undefined && performance.now() - grantedMs < maxAgeMs) return this.#recheckApiToken(token);
+    const ageMs = grants.readAgeMs(accesses);
+    if (ageMs !== undefined && ageMs < maxAgeMs && !caller.isRejected) return this.#recheckApiToken(token);
     if (!caller.knowsExpiry) await this.#recheckApiToken(token);
     try {
-      await caller.check(accesses, grantedMs === undefined ? {} : { timeoutMs: RECHECK_TIMEOUT_MS });
+      await caller.check(accesses, ageMs === undefined ? {} : { timeoutMs: RECHECK_TIMEOUT_MS });
     } catch (error) {
-      if (grantedMs !== undefined && isTransient(error)) return caller.checkLastAnswer();
-      if (error instanceof RequestError) grants.delete(name);
+      if (isTransient(error)) caller.checkLastAnswer();
+      if (ageMs !== undefined && isTransient(error)) return;
+      if (error instanceof RequestError) grants.delete(accesses);
       throw error;
     }
-    grants.delete(name);
-    grants.set(name, performance.now());
-    if (grants.size > GRANTS_MAX) grants.delete(grants.keys().next().value!);
+    grants.add(accesses);
+    this.#pruneTask.runIn(AUTH_POLL_INTERVAL_MS);
   }
 
   /** Runs a blocking query. Rejects with a {@link RequestError} as soon as its token is revoked or expires. */
@@ -139,6 +144,33 @@ export class CallerCache {
     await this.#getOrConnect(token).caller.verifyApiToken({ timeoutMs: RECHECK_TIMEOUT_MS });
   }
 
+  /** Without this, an outage would revive the grants of a caller that has been idle since it lost them. */
+  async #pruneGrants(): Promise<void> {
+    await this.#refreshAuthStatus();
+    const revision = this.#authRevision;
+    const callers = [...this.#cache].filter(([, { grants }]) => !grants.isEmpty);
+    if (callers.length === 0 || revision === undefined) return;
+    this.#pruneTask.runIn(AUTH_POLL_INTERVAL_MS);
+    if (revision === this.#prunedRevision) return;
+    let isComplete = true;
+    for (const [token, { caller, grants }] of callers) {
+      try {
+        await grants.prune((accesses) => caller.isAllowed(accesses));
+      } catch (error) {
+        if (error instanceof RequestError) {
+          grants.clear();
+          this.#endQueries(token, error);
+        } else if (error instanceof RosterError) isComplete = false;
+        else throw error;
+      }
+    }
+    if (isComplete) this.#prunedRevision = revision;
+  }
+
+  #endQueries(token: string, rejection: RequestError): void {
+    for (const reject of this.#waiters.get(token) ?? []) reject(rejection);
+  }
+
   #checkAnonymous(token: string | undefined): void {
     if (!this.#options.requireToken) return;
     const reason = token === undefined ? 'the request has no token' : 'authentication is disabled on the cluster';
@@ -146,9 +178,10 @@ export class CallerCache {
   }
 
   async #readAuthStatus(timeoutMs?: number): Promise<boolean> {
-    this.#hasAuth =
-      this.#agentClient !== undefined &&
-      (await isAuthEnabled(this.#agentClient, timeoutMs === undefined ? {} : { timeoutMs }));
+    const status =
+      this.#agentClient && (await readAuthStatus(this.#agentClient, timeoutMs === undefined ? {} : { timeoutMs }));
+    this.#hasAuth = status?.enabled ?? false;
+    this.#authRevision = status?.authRevision;
     // A client that authenticates now would get no token, and would later be identified by the agent's certificate.
     if (!this.#hasAuth) this.#clearCallers();
     return this.#hasAuth;
@@ -175,7 +208,7 @@ export class CallerCache {
   }
 
   #getOrConnect(token: string): CachedCaller {
-    const cached = this.#cache.get(token) ?? { caller: this.#connect(token), grants: new Map<string, number>() };
+    const cached = this.#cache.get(token) ?? { caller: this.#connect(token), grants: new Grants() };
     this.#cache.delete(token);
     this.#cache.set(token, cached);
     const [oldest] = this.#cache;
@@ -188,9 +221,7 @@ export class CallerCache {
 
   #connect(token: string): Caller {
     const credentials = parseCredentials(token);
-    const endQueries = (rejection: RequestError): void => {
-      for (const reject of this.#waiters.get(token) ?? []) reject(rejection);
-    };
+    const endQueries = (rejection: RequestError): void => this.#endQueries(token, rejection);
     // A login token or JWT may have been obtained with an API token.
     const isRevocable = credentials.token !== undefined || isApiToken(token);
     return new Caller(deriveIdentity(token), this.#options.connect(credentials), isRevocable ? endQueries : undefined);

@@ -218,8 +218,7 @@ describe('services', () => {
       ['GET', '/v1/health/service/web'],
       ['PUT', '/v1/agent/check/pass/service:web1'],
     ];
-    for (const request of [requests[0]!, ...requests])
-      expect(await fetchStatus('ann:pw', request, isolatedAgent)).toBe(200);
+    for (const request of requests) expect(await fetchStatus('ann:pw', request, isolatedAgent)).toBe(200);
     relay.cut();
     const statuses = (token: string) =>
       Promise.all(requests.map((request) => fetchStatus(token, request, isolatedAgent)));

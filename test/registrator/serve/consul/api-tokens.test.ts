@@ -45,6 +45,19 @@ it.each([
   expect(await ask(token, 'GET', '/v1/kv/a')).toMatchObject(REVOKED);
 });
 
+async function block(token: string, path: string) {
+  const index = (await fetch(agent.url + path)).headers.get('x-consul-index')!;
+  return ask(token, 'GET', `${path}?index=${index}&wait=5m`);
+}
+
+/** Repeats a blocking query, which may return without a change, and resolves with the status that ends it. */
+async function follow(token: string, path: string): Promise<number> {
+  for (;;) {
+    const { status } = await block(token, path);
+    if (status !== 200) return status;
+  }
+}
+
 /** Each form has its own token. */
 async function createTokenForms(name: string): Promise<string[]> {
   const [alone, password, parent] = [
@@ -59,21 +72,20 @@ async function createTokenForms(name: string): Promise<string[]> {
 
 it('ends the blocking queries of a token when it is revoked, and no others', async () => {
   const paths = ['/v1/catalog/service/web', '/v1/health/service/web', '/v1/kv/a', '/v1/session/list'];
-  const block = (token: string) =>
-    paths.map(async (path) => {
-      const index = (await fetch(agent.url + path)).headers.get('x-consul-index')!;
-      return ask(token, 'GET', `${path}?index=${index}&wait=5m`);
-    });
   const tokens = await createTokenForms('blocking');
-  const queries = tokens.map(block);
-  const [other] = block(await cluster.succeed('token create other --user root')).map((query) => query.catch(String));
+  const queries = tokens.map((token) => Promise.all(paths.map((path) => follow(token, path))));
+  const other = await cluster.succeed('token create other --user root');
+  let answer: object | undefined;
+  void block(other, paths[0]!).then((response) => {
+    answer = response;
+  });
   for (const [i, token] of tokens.entries()) {
     await ask(token, 'GET', '/v1/catalog/services');
     await cluster.succeed(`token revoke blocking-${i}`);
-    for (const query of queries[i]!) expect(await query).toMatchObject({ status: 403 });
+    expect(await queries[i]).toEqual([403, 403, 403, 403]);
   }
-  await register('root:pw', 'late');
-  expect(await other).toMatchObject({ status: 200 });
+  let count = 0;
+  await expect.poll(() => register('root:pw', `late-${count++}`).then(() => answer)).toMatchObject({ status: 200 });
 });
 
 it('reports a typo in a token', async () => {
@@ -84,6 +96,27 @@ it('reports a typo in a token', async () => {
   });
 });
 
+/** Users that lost their access while they were idle, for the outage test below. */
+const FORMER_USERS = { deleted: 'user delete deleted', changed: 'user passwd changed --interactive=false' };
+
+it('drops the grants of an idle user that was deleted, has a new password, or has lost its role', async () => {
+  await cluster.succeed('role add writer');
+  await cluster.succeed('role grant-permission writer readwrite --prefix /catalog/');
+  for (const user of [...Object.keys(FORMER_USERS), 'demoted']) {
+    await cluster.succeed(`user add ${user}:pw`);
+    await cluster.succeed(`user grant-role ${user} writer`);
+    expect((await ask(`${user}:pw`, 'GET', '/v1/agent/services')).status).toBe(200);
+    expect((await register(`${user}:pw`, user)).status).toBe(200);
+  }
+  await cluster.succeed('user revoke-role demoted writer');
+  for (const [user, command] of Object.entries(FORMER_USERS)) {
+    const query = follow(`${user}:pw`, '/v1/catalog/service/none');
+    await ask(`${user}:pw`, 'GET', '/v1/catalog/services');
+    expect(await cluster.asRoot(command, { stdin: 'new\n' })).toMatchObject({ code: 0 });
+    expect(await query).toBe(403);
+  }
+});
+
 it('reuses a grant during an outage only if the token was neither revoked before nor has expired', async () => {
   const lasting = await cluster.succeed('token create lasting --user root');
   const list = async (token: string) => (await ask(token, 'GET', '/v1/agent/services')).status;
@@ -91,8 +124,7 @@ it('reuses a grant during an outage only if the token was neither revoked before
   for (const [i, token] of idle.entries()) {
     expect(await list(token)).toBe(200);
     // This query only shows when the agent has learned of the revocation.
-    const index = (await fetch(`${agent.url}/v1/catalog/services`)).headers.get('x-consul-index')!;
-    const query = ask(token, 'GET', `/v1/catalog/services?index=${index}&wait=5m`);
+    const query = follow(token, '/v1/catalog/services');
     await cluster.succeed(`token revoke idle-${i}`);
     await query;
   }
@@ -101,4 +133,7 @@ it('reuses a grant during an outage only if the token was neither revoked before
   await store.kill();
   await vi.waitFor(async () => expect(await list(brief)).toBe(403), { timeout: 30_000 });
   expect(await Promise.all([lasting, ...idle].map(list))).toEqual([200, 403, 403, 403]);
+  const former = [...Object.keys(FORMER_USERS), 'demoted'].map((user) => `${user}:pw`);
+  expect(await Promise.all(former.map(list))).toEqual([403, 403, 500]);
+  expect((await register(idle[0]!, 'new')).status).toBe(403);
 });
