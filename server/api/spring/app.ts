@@ -7,7 +7,6 @@ import { type Context, Hono } from 'hono';
 import { RosterError, rosterError } from '../../../core/errors.ts';
 import { LocalRpcClient } from '../../../lib/grpc/call/local-rpc-client.ts';
 import type { Method } from '../../../lib/grpc/call/service.ts';
-import { onAbort } from '../../../lib/host/wait.ts';
 import { createBufferedBody } from '../http/buffered-body.ts';
 import { CallAuthenticator } from '../kv/callers.ts';
 import { badRequest, HttpError, toErrorResponse } from '../kv/errors.ts';
@@ -136,12 +135,13 @@ async function whileValid<T>(
 ): Promise<T> {
   if (admission?.credential === undefined) return wait(signal);
   const ended = new AbortController();
-  const stopListening = onAbort(signal, () => ended.abort());
-  const unsubscribe = context.security.credentials.onEnd(admission.credential.hash, () => ended.abort());
+  const end = (): void => ended.abort();
+  signal.addEventListener('abort', end);
+  const unsubscribe = context.security.credentials.onEnd(admission.credential.hash, end);
   try {
     return await wait(ended.signal);
   } finally {
-    stopListening();
+    signal.removeEventListener('abort', end);
     unsubscribe();
   }
 }
