@@ -125,7 +125,13 @@ describe.skipIf(chromiumPath === undefined)('the Keys screen', () => {
     await tree.evaluate((element) => {
       element.scrollTop = 0;
     });
-    await page.getByRole('treeitem', { name: 'Search in /flat/…' }).click();
+    const field = page.getByPlaceholder('Search in /flat/');
+    await expect
+      .poll(async () => {
+        if ((await field.count()) === 0) await page.getByRole('treeitem', { name: 'Search in /flat/…' }).click();
+        return field.count();
+      })
+      .toBe(1);
     await page.keyboard.type('k051');
     await page.getByText('10 matches in 1,000 keys').waitFor();
     await page.keyboard.press('Escape');
