@@ -281,7 +281,10 @@ export class CatalogFeed {
     const key = splitInstanceKey(text);
     layout.rereads.get(text)?.abort();
     if (isDeleted) this.#deps.skippedKeys.set(text, undefined);
-    if (key?.prefix === layout.root && key.name !== '') return this.#isSoleSource(key.name) ? key : undefined;
+    if (key?.prefix === layout.root && key.name !== '') {
+      // All records share the layout's copy of the prefix.
+      return this.#isSoleSource(key.name) ? { prefix: layout.root, name: key.name, id: key.id } : undefined;
+    }
     if (!isDeleted) this.#deps.skippedKeys.set(text, 'the key must be <prefix>/<name>/<id>');
     return undefined;
   }

@@ -13,7 +13,13 @@ import {
   type SettleResult,
 } from '../../model/holds/catalog-state.ts';
 import type { InstanceList } from '../../model/holds/instance-list.ts';
-import { restoreCatalog, type SavedCatalog, toSavedCatalog } from '../../model/holds/saved-catalog.ts';
+import {
+  collectCatalog,
+  restoreCatalog,
+  type SavedCatalog,
+  type StreamedCatalog,
+  streamCatalog,
+} from '../../model/holds/saved-catalog.ts';
 import type { StoredValue } from '../../model/holds/tracked-instance.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { HOLD_MS_MAX } from '../../model/services/hold-marker.ts';
@@ -110,7 +116,7 @@ export class CatalogReader {
       this.state.recordProbe(list, held, result);
       this.#settleTask.runIn(BATCH_MS);
     });
-    this.#saver = storage && new CatalogSaver(storage, () => this.save(), log);
+    this.#saver = storage && new CatalogSaver(storage, () => this.#stream(), log);
   }
 
   get holds(): HoldStatus[] {
@@ -158,7 +164,11 @@ export class CatalogReader {
   }
 
   save(): SavedCatalog {
-    const saved = toSavedCatalog(this.state, this.#revision, this.#deps.tracker.freshness.confirmedAt?.getTime() ?? 0);
+    return collectCatalog(this.#stream());
+  }
+
+  #stream(): StreamedCatalog {
+    const saved = streamCatalog(this.state, this.#revision, this.#deps.tracker.freshness.confirmedAt?.getTime() ?? 0);
     const nodes = this.savedNodes;
     return {
       ...saved,

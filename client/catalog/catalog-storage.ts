@@ -4,7 +4,12 @@ import { dirname } from 'node:path';
 import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 import { replaceFile } from '../../lib/host/replace-file.ts';
 import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
-import { parseSavedCatalog, type SavedCatalog, serializeSavedCatalog } from '../../model/holds/saved-catalog.ts';
+import {
+  parseSavedCatalog,
+  type SavedCatalog,
+  type StreamedCatalog,
+  serializeSavedCatalog,
+} from '../../model/holds/saved-catalog.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 
 const SAVE_INTERVAL_MS_MIN = 1_000;
@@ -14,7 +19,7 @@ const SAVE_TIME_FRACTION = 0.05;
 export interface CatalogStorage {
   /** Resolves with undefined if nothing has been saved. */
   load(): Promise<unknown>;
-  save(catalog: SavedCatalog): Promise<void>;
+  save(catalog: StreamedCatalog): Promise<void>;
 }
 
 export function createCatalogFileStorage(path: string): CatalogStorage {
@@ -49,14 +54,14 @@ export async function loadCatalog(storage: CatalogStorage, log: Logger): Promise
 
 export class CatalogSaver {
   readonly #storage: CatalogStorage;
-  readonly #getCatalog: () => SavedCatalog;
+  readonly #getCatalog: () => StreamedCatalog;
   readonly #log: Logger;
   readonly #saveTask = new ScheduledTask(() => this.#saveIfDue(), { unref: true });
   #nextSaveMs = 0;
   #hasChanged = false;
   #hasFailed = false;
 
-  constructor(storage: CatalogStorage, read: () => SavedCatalog, log: Logger) {
+  constructor(storage: CatalogStorage, read: () => StreamedCatalog, log: Logger) {
     this.#storage = storage;
     this.#getCatalog = read;
     this.#log = log;

@@ -232,7 +232,10 @@ export class Service extends Live<readonly ServiceInstance[]> {
 }
 
 function toServiceInstance({ created: _created, modified: _modified, ...instance }: CatalogInstance): ServiceInstance {
-  return { ...instance, address: formatEndpoint(instance) };
+  // Empty lists and maps are shared between instances, and callers may modify theirs.
+  const { tags, attrs, addresses } = instance;
+  const copies = { tags: [...tags], attrs: { ...attrs }, addresses: { ...addresses } };
+  return Object.assign(instance, copies, { address: formatEndpoint(instance) });
 }
 
 /** The library has no logger, so warnings are emitted as process warnings. */

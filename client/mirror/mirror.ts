@@ -74,18 +74,11 @@ export async function* mirror(
   range: KeyRange,
   options: MirrorOptions,
 ): AsyncGenerator<MirrorUpdate, void, void> {
-  const { signal, tracker, keysOnly } = options;
+  const { signal, tracker } = options;
   let cause: ListCause = 'start';
   for (let checkpoint = options.from; !signal.aborted; checkpoint = undefined) {
-    if (checkpoint === undefined) {
-      const isFirst: boolean = cause === 'start';
-      const revision = isFirst ? (options.revision ?? 0) : 0;
-      const request = { signal, revision, keysOnly: keysOnly === 'all' || (keysOnly === 'first' && isFirst) };
-      const list: RangeList | undefined = await readAndConfirm(options, () => readAll(client, range, request));
-      if (list === undefined) return;
-      checkpoint = new Checkpoint(client, range, list);
-      yield { kind: 'list', cause, checkpoint, ...list };
-    }
+    checkpoint ??= yield* listRange(client, range, options, cause);
+    if (checkpoint === undefined) return;
     cause = 'gap';
     // A caller with thousands of ranges is slow to start their watches, but that should not force it to reread them
     // all.
@@ -96,6 +89,24 @@ export async function* mirror(
     }
     if (cause === 'reset') tracker.noteReset();
   }
+}
+
+/** A separate generator, so that the list is not retained while the range is watched. Returns undefined if aborted. */
+async function* listRange(
+  client: MirrorClient,
+  range: KeyRange,
+  options: MirrorOptions,
+  cause: ListCause,
+): AsyncGenerator<MirrorUpdate, Checkpoint | undefined, void> {
+  const { signal, keysOnly } = options;
+  const isFirst = cause === 'start';
+  const revision = isFirst ? (options.revision ?? 0) : 0;
+  const request = { signal, revision, keysOnly: keysOnly === 'all' || (keysOnly === 'first' && isFirst) };
+  const list = await readAndConfirm(options, () => readAll(client, range, request));
+  if (list === undefined) return undefined;
+  const checkpoint = new Checkpoint(client, range, list);
+  yield { kind: 'list', cause, checkpoint, ...list };
+  return checkpoint;
 }
 
 /** Yields every change after `checkpoint`, for readers that keep no copy. Ends with a `compacted` item if changes are lost. */

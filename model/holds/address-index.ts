@@ -11,24 +11,35 @@ import type { Registration, TrackedInstance } from './tracked-instance.ts';
 
 export const formatAddress = (instance: Instance): string => `${instance.protocol}/${formatEndpoint(instance)}`;
 
+type Entry = readonly [TrackedInstance, InstanceList];
+
 export class AddressIndex {
-  readonly #byAddress = new Map<string, Map<TrackedInstance, InstanceList>>();
+  /** Most addresses have one instance, for which a map would take several times the memory. */
+  readonly #byAddress = new Map<string, Entry | Map<TrackedInstance, InstanceList>>();
 
   add(list: InstanceList, tracked: TrackedInstance): void {
     const address = formatAddress(tracked.instance);
-    this.#byAddress.set(address, (this.#byAddress.get(address) ?? new Map()).set(tracked, list));
+    const found = this.#byAddress.get(address);
+    if (found instanceof Map) found.set(tracked, list);
+    else this.#byAddress.set(address, found === undefined ? [tracked, list] : new Map([found, [tracked, list]]));
   }
 
   delete(tracked: TrackedInstance, indexed: Instance): void {
     const address = formatAddress(indexed);
     const found = this.#byAddress.get(address);
-    if (found?.delete(tracked) && found.size === 0) this.#byAddress.delete(address);
+    const isEmpty = found instanceof Map ? found.delete(tracked) && found.size === 0 : found?.[0] === tracked;
+    if (isEmpty) this.#byAddress.delete(address);
+  }
+
+  #list(address: string): Iterable<Entry> {
+    const found = this.#byAddress.get(address);
+    return found instanceof Map ? found : found === undefined ? [] : [found];
   }
 
   /** Finds the instances that previously used a new registration's address under a different lease. */
   *findPredecessors({ instance, lease, created }: Registration): Iterable<[TrackedInstance, InstanceList]> {
     if (instance.port === 0) return;
-    for (const [other, list] of this.#byAddress.get(formatAddress(instance)) ?? []) {
+    for (const [other, list] of this.#list(formatAddress(instance))) {
       const isSame = other.instance.name === instance.name && other.instance.id === instance.id;
       if (isSame || other.record.lease === lease) continue;
       // Revisions cannot be compared across a restore, which only a missing instance can predate.
@@ -41,9 +52,7 @@ export class AddressIndex {
     if (!list.hasMissing) return;
     const instances = Array.from(changed, ({ instance }) => instance).filter(({ port }) => port !== 0);
     for (const address of new Set(instances.map(formatAddress))) {
-      const copies = [...(this.#byAddress.get(address) ?? [])].flatMap(([tracked, owner]) =>
-        owner === list ? tracked : [],
-      );
+      const copies = [...this.#list(address)].flatMap(([tracked, owner]) => (owner === list ? tracked : []));
       const registered = copies.filter(({ isMissing }) => !isMissing);
       yield* copies.filter((copy) => copy.isMissing && registered.some((other) => isReplacement(other, copy, nowMs)));
     }

@@ -58,7 +58,10 @@ export function parseRegistration(
 ): Registration | InvalidRecord {
   const { value, lease, created, modified } = stored;
   const record = parseInstanceRecord(`${name}/${id}`, value);
-  return record instanceof InvalidRecord ? record : { ...record, prefix, value, lease, created, modified };
+  if (record instanceof InvalidRecord) return record;
+  // With a spread in first place, V8 would give each of these objects its own shape.
+  const instance = { created, modified, ...record.instance };
+  return { layout: record.layout, instance, prefix, value, lease, created, modified };
 }
 
 export class CatalogState {
@@ -93,7 +96,11 @@ export class CatalogState {
   }
 
   getLists(name = ALL_SERVICES): readonly InstanceList[] {
-    return name === ALL_SERVICES ? [...this.#lists.values()].flat() : (this.#lists.get(name) ?? []);
+    if (name !== ALL_SERVICES) return this.#lists.get(name) ?? [];
+    // Several times faster than `flat`.
+    const all: InstanceList[] = [];
+    for (const lists of this.#lists.values()) all.push(...lists);
+    return all;
   }
 
   findList({ prefix, name }: Omit<InstanceKey, 'id'>): InstanceList | undefined {
@@ -242,6 +249,7 @@ export class CatalogState {
       this.#dirtyInstances.delete(list);
       lists.add(list);
       this.#settleList(list, instances, nowMs, changes);
+      list.version++;
       for (const tracked of instances) {
         const doubted =
           !list.has(tracked) || tracked.mark?.state === 'retracted' ? tracked.takeSuspectRecord() : undefined;
@@ -286,6 +294,7 @@ export class CatalogState {
   }
 
   #markDirty(list: InstanceList, tracked?: TrackedInstance): void {
+    list.version++;
     const dirty = this.#dirtyInstances.get(list) ?? new Set<TrackedInstance>();
     if (tracked !== undefined) dirty.add(tracked);
     this.#dirtyInstances.set(list, dirty);

@@ -17,6 +17,8 @@ export class InstanceList {
   readonly instances = new Map<string, TrackedInstance>();
   /** The instances that were serving before the current outage, by ID. Empty if there is no outage. */
   readonly baseline = new Map<string, Instance>();
+  /** Increases whenever the result of a query may have changed, so that readers can cache it. */
+  version = 0;
   readonly #policy: retention.HoldPolicy;
   readonly #missingInstances = new Set<TrackedInstance>();
   /** The time at which each unholdable instance was lost, oldest first. */

@@ -7,7 +7,7 @@ import { type CatalogState, type InstanceKey, parseRegistration } from './catalo
 import type { InstanceList } from './instance-list.ts';
 import { type InstanceState, REGISTERED } from './instance-state.ts';
 import type { Mark } from './mark.ts';
-import type { Registration, StoredValue, TrackedInstance } from './tracked-instance.ts';
+import type { CatalogInstance, Registration, StoredValue, TrackedInstance } from './tracked-instance.ts';
 
 const FORMAT_VERSION = 1;
 export const CHUNK_CHARS = 128 * 1024;
@@ -59,13 +59,29 @@ export interface SavedCatalog {
   readonly nodes?: unknown;
 }
 
-export function toSavedCatalog(state: CatalogState, revision: number, confirmedMs: number): SavedCatalog {
-  return { format: FORMAT_VERSION, revision, confirmedMs, lists: state.getLists().map(toSavedList) };
+/** A catalog whose lists are converted as they are read, and may therefore be newer than its other fields. */
+export type StreamedCatalog = Omit<SavedCatalog, 'lists'> & { readonly lists: Iterable<SavedList> };
+
+export function streamCatalog(state: CatalogState, revision: number, confirmedMs: number): StreamedCatalog {
+  function* convert(): Iterable<SavedList> {
+    for (const list of state.getLists()) yield toSavedList(list);
+  }
+  return { format: FORMAT_VERSION, revision, confirmedMs, lists: convert() };
 }
+
+export const collectCatalog = (catalog: StreamedCatalog): SavedCatalog => ({ ...catalog, lists: [...catalog.lists] });
 
 function toSavedList({ name, instances, baseline }: InstanceList): SavedList {
   const kept = [...instances.values()].filter(({ isMissing, isMarked }) => !isMissing || isMarked);
-  return { name, instances: kept.map(toSavedInstance), before: [...baseline.values()] };
+  return { name, instances: kept.map(toSavedInstance), before: Array.from(baseline.values(), omitRevisions) };
+}
+
+function omitRevisions({
+  created: _created,
+  modified: _modified,
+  ...instance
+}: Instance & Partial<CatalogInstance>): Instance {
+  return instance;
 }
 
 function toSavedInstance(tracked: TrackedInstance): SavedInstance {
@@ -99,10 +115,12 @@ function toSavedRecord({ prefix, value, lease, created, modified }: Registration
 /**
  * Yields the JSON in chunks of whole services, because serializing a large catalog in one go would stall the reader.
  */
-export function* serializeSavedCatalog({ lists, ...header }: SavedCatalog): Iterable<string> {
+export function* serializeSavedCatalog({ lists, ...header }: StreamedCatalog): Iterable<string> {
   let chunk = `${JSON.stringify(header).slice(0, -1)},"lists":[`;
-  for (const [index, list] of lists.entries()) {
-    chunk += `${index > 0 ? ',' : ''}${JSON.stringify(list)}`;
+  let separator = '';
+  for (const list of lists) {
+    chunk += `${separator}${JSON.stringify(list)}`;
+    separator = ',';
     if (chunk.length < CHUNK_CHARS) continue;
     yield chunk;
     chunk = '';

@@ -27,6 +27,7 @@ export interface StoredValue {
 }
 
 export interface Registration extends InstanceRecord, StoredValue {
+  readonly instance: CatalogInstance;
   /** The layout's prefix, with a trailing slash. */
   readonly prefix: string;
 }
@@ -57,7 +58,7 @@ export class TrackedInstance {
   #supersededMs = Number.NEGATIVE_INFINITY;
   #wasMarked = false;
   #detailsUntilMs = 0;
-  #view: CatalogInstance | undefined;
+  #heldView: CatalogInstance | undefined;
   #publishedView: CatalogInstance | undefined;
 
   constructor(record: Registration) {
@@ -94,11 +95,9 @@ export class TrackedInstance {
 
   /** Returns the same object until something changes, so that outputs can cache by identity. */
   get view(): CatalogInstance {
-    const { instance, created, modified } = this.#record;
-    if (this.#view === undefined || (this.#view.held === true) !== this.isMissing) {
-      this.#view = { ...instance, created, modified, ...(this.isMissing && { held: true }) };
-    }
-    return this.#view;
+    if (!this.isMissing) return this.#record.instance;
+    this.#heldView ??= { ...this.#record.instance, held: true };
+    return this.#heldView;
   }
 
   /** The view last published to listeners. */
@@ -186,7 +185,8 @@ export class TrackedInstance {
   put(record: Registration, isReset: boolean): void {
     if (!isReset) this.#restoreProbation = undefined;
     this.delete(record.prefix);
-    this.#records = [...this.#records, record];
+    // A spread would leave room for 16 more records.
+    this.#records = this.#records.concat(record);
     this.#supersededMs = Number.NEGATIVE_INFINITY;
     this.confirm();
   }
@@ -246,7 +246,7 @@ export class TrackedInstance {
       this.apply({ kind: 'registered' });
       if (!this.#shouldKeepDetails(latest, nowMs) && latest !== this.#record) {
         this.#record = latest;
-        this.#view = undefined;
+        this.#heldView = undefined;
       }
     }
     this.#mark = updateMark(this.#mark, this.#lastRecords, facts);

@@ -21,6 +21,10 @@ export type ServiceState = (typeof STATES)[number];
 
 const PORT_MAX = 65_535;
 
+/** Shared, because a reader can have tens of thousands of instances without tags or attributes. */
+const NO_TAGS: readonly string[] = [];
+const NO_ENTRIES: Readonly<Record<string, string>> = {};
+
 /** One copy of a service, as recorded in the store. */
 export interface Instance {
   /** The name of the service that the instance belongs to. */
@@ -91,7 +95,7 @@ function parseInstanceFields(
   { name, id }: InstanceName,
   fields: Readonly<Record<string, unknown>>,
 ): Instance | InvalidRecord {
-  const { ip, port, protocol = 'tcp', state = 'up', weight = 1, tags = [], routes } = fields;
+  const { ip, port, protocol = 'tcp', state = 'up', weight = 1, tags = NO_TAGS, routes } = fields;
   const attrs = parseStringMap(fields.attrs);
   const addresses = parseStringMap(fields.addresses);
   if (!isString(ip) || !isInstanceAddress(ip)) return invalidField('ip', 'an IP address without a zone');
@@ -113,7 +117,7 @@ function parseInstanceFields(
     protocol,
     state,
     weight,
-    tags,
+    tags: tags.length === 0 ? NO_TAGS : tags,
     attrs,
     addresses,
     ...(host && { host }),
@@ -125,10 +129,12 @@ function parseInstanceFields(
 }
 
 /** Drops the `__proto__` key, which is unsafe for callers that copy the map. */
-function parseStringMap(value: unknown = {}): Readonly<Record<string, string>> | undefined {
+function parseStringMap(value: unknown = NO_ENTRIES): Readonly<Record<string, string>> | undefined {
   if (!isObject(value)) return undefined;
   const { __proto__: _, ...map } = value;
-  return Object.values(map).every(isString) ? (map as Record<string, string>) : undefined;
+  const values = Object.values(map);
+  if (values.length === 0) return NO_ENTRIES;
+  return values.every(isString) ? (map as Record<string, string>) : undefined;
 }
 
 /**

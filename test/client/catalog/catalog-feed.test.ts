@@ -14,6 +14,7 @@ import { compileTemplate } from '../../../confd/templates/template-engine.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { waitForAbort } from '../../../lib/host/wait.ts';
 import { ALL_SERVICES } from '../../../model/holds/hold-records.ts';
+import { collectCatalog, type StreamedCatalog } from '../../../model/holds/saved-catalog.ts';
 import { isUsable } from '../../../model/services/catalog.ts';
 import { MARKERS_PREFIX, serializeMarker } from '../../../model/services/hold-marker.ts';
 import type { Instance } from '../../../model/services/instance.ts';
@@ -383,7 +384,7 @@ describe('an agent that restarts with a saved catalog', () => {
   const saved = new Map<string, unknown>();
   const storage = {
     load: async () => saved.get(name),
-    save: async (catalog: unknown) => void saved.set(name, catalog),
+    save: async (catalog: StreamedCatalog) => void saved.set(name, collectCatalog(catalog)),
   };
 
   it('keeps its documents when it has no permissions', async () => {

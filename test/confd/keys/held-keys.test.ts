@@ -7,13 +7,16 @@ import { StoredKeys } from '../../../confd/keys/stored-keys.ts';
 import { utf8ToByteString } from '../../../core/util/bytes.ts';
 import type { KeyValue } from '../../../core/wire/messages.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
-import type { SavedCatalog } from '../../../model/holds/saved-catalog.ts';
+import { collectCatalog, type SavedCatalog, type StreamedCatalog } from '../../../model/holds/saved-catalog.ts';
 
 it('marks every instance in a directory as unproven when a restore brings it back', async () => {
   const [tree, tracker] = [new KeyTree(), new FreshnessTracker()];
   const stored = new StoredKeys(tree);
   const saved: SavedCatalog[] = [];
-  const storage = { load: async () => undefined, save: async (catalog: SavedCatalog) => void saved.push(catalog) };
+  const storage = {
+    load: async () => undefined,
+    save: async (catalog: StreamedCatalog) => void saved.push(collectCatalog(catalog)),
+  };
   const deps = { client: {} as MirrorClient, tracker, log: silentLogger, tree, stored, onChange() {} };
   const keys = new HeldKeys({ maxMs: 0, storage }, deps);
   onTestFinished(() => tracker.close());

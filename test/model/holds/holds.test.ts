@@ -6,11 +6,12 @@ import { ALL_SERVICES, RECORD_PREFIXES } from '../../../model/holds/hold-records
 import { RESET_WINDOW_MS } from '../../../model/holds/marker-horizon.ts';
 import {
   CHUNK_CHARS,
+  collectCatalog,
   parseSavedCatalog,
   restoreCatalog,
   type SavedCatalog,
   serializeSavedCatalog,
-  toSavedCatalog,
+  streamCatalog,
 } from '../../../model/holds/saved-catalog.ts';
 import type { CatalogInstance, Registration } from '../../../model/holds/tracked-instance.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
@@ -18,6 +19,7 @@ import { coversMarker, HOLD_MS_MAX, MARKERS_PREFIX, serializeMarker } from '../.
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { scaleRuns } from '../../support/tier.ts';
 
+const toSavedCatalog = (...args: Parameters<typeof streamCatalog>) => collectCatalog(streamCatalog(...args));
 const LAYOUTS = ['/services/', '/catalog/'];
 const derivePort = (id: string) => 1_000 + id.charCodeAt(0);
 const formatIds = (list: CatalogInstance[]) =>
