@@ -20,6 +20,7 @@ import { isUsable } from '../../model/services/catalog.ts';
 import type { InstanceRecord } from '../../model/services/layout.ts';
 import { RouteCatalog, type RouteOptions } from '../routes/route-catalog.ts';
 import { ChangeThrottler } from './change-pacer.ts';
+import { collectTags, compareById, getListIndex, type ListIndex } from './list-index.ts';
 import { findNameVariants, isVariant } from './name-variants.ts';
 import { NodeCatalog } from './node-catalog.ts';
 import { UntaggedWarning } from './untagged-warning.ts';
@@ -233,15 +234,29 @@ export class ServiceCatalog {
   select(name: string, filter?: InstanceFilter): CatalogInstance[] {
     const list = this.#findList(name);
     if (list === undefined) return [];
+    if (!list.hasMissing) return list.select(filter);
     // Without a marker, only the guard keeps a restore from emptying the list.
     const lost = list.selectGuarded(filter).filter(({ id, held }) => held && this.#isLost(list, id));
     return [...new Set([...list.select(filter), ...lost])];
   }
 
+  /** Like {@link select}, but sorted by ID. */
+  selectSorted(name: string, filter?: InstanceFilter): readonly CatalogInstance[] {
+    const { registered } = this.findIndex(name) ?? {};
+    if (registered === undefined) return this.select(name, filter).sort(compareById);
+    return filter === undefined ? registered : registered.filter(filter);
+  }
+
+  /** Undefined if the service has no instances, or some are missing, so that its list depends on the filter. */
+  findIndex(name: string): ListIndex | undefined {
+    const list = this.#findList(name);
+    return list === undefined || list.hasMissing || list.instances.size === 0 ? undefined : getListIndex(list);
+  }
+
   /** Returns the missing instances that any filter could select. */
   listHeld(name: string): CatalogInstance[] {
     const list = this.#findList(name);
-    if (list === undefined) return [];
+    if (list === undefined || !list.hasMissing) return [];
     const held = new Set<TrackedInstance>(list.held.filter(({ isHidden }) => !isHidden));
     const isKept = (id: string, tracked: TrackedInstance): boolean =>
       held.has(tracked) || (tracked.isUndecided && this.#isLost(list, id));
@@ -409,8 +424,8 @@ export class ServiceCatalog {
 
   /** Returns whether the list's entry in `services` has changed. */
   #updateSummary(list: InstanceList): boolean {
-    const instances = this.select(list.name);
-    const tags = [...new Set(instances.flatMap((instance) => instance.tags))].sort();
+    const instances = this.selectSorted(list.name);
+    const tags = this.findIndex(list.name)?.tags ?? collectTags(instances);
     const isRouted = instances.some(declaresRoutes);
     const entry = [tags, instances.every(({ held }) => held), this.#hidesDetails(list.name), isRouted];
     const summary = instances.length === 0 ? undefined : JSON.stringify(entry);

@@ -4,19 +4,18 @@
  */
 
 import { formatDirectory, LAYOUT_ROOTS } from '../../client/catalog/catalog-feed.ts';
-import type { CatalogEntry } from '../../lib/go-template/catalog.ts';
 import { GoCallError } from '../../lib/go-template/errors.ts';
 import type { CertificateSet, RoutedSite, RouteSource } from '../../lib/go-template/routes.ts';
 import type { ServiceInstance, ServiceQuery, ServiceSource, ServiceSummary } from '../../lib/go-template/services.ts';
 import { compareText, sortText } from '../../lib/text/go-path.ts';
-import { resolveNodeName } from '../../model/fleet/catalog-node.ts';
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
-import { computeConsulStatus } from '../../model/services/consul-view.ts';
-import { formatEndpoint, type Instance, parseWeightAttribute } from '../../model/services/instance.ts';
+import type { Instance } from '../../model/services/instance.ts';
 import type { Reader } from '../keys/reader.ts';
+import { collectTags } from './list-index.ts';
 import { NodeReader } from './node-reader.ts';
 import type { ServiceCatalog } from './service-catalog.ts';
+import { TemplateInstance, toConsulStatus } from './template-instance.ts';
 
 /** Returns the dependency key for a service. It ends with a slash, so it never collides with a key in the tree. */
 export const toDependencyKey = (name: string): string => formatDirectory(LAYOUT_ROOTS.address, name);
@@ -67,7 +66,7 @@ export class ServiceReader implements ServiceSource, RouteSource {
     if (name.includes('/')) throw new GoCallError('a service name cannot contain "/"');
     const catalog = name === '' ? undefined : this.#open(name);
     if (catalog === undefined) return [];
-    const hasInstances = (each: string): boolean => catalog.select(each).length > 0;
+    const hasInstances = (each: string): boolean => catalog.selectSorted(each).length > 0;
     if (hasInstances(name)) return this.#select(catalog, query);
     // If all services are being watched, a new case variant arrives on that watch.
     this.#keys.dependOn(toDependencyKey(ALL_SERVICES));
@@ -87,7 +86,7 @@ export class ServiceReader implements ServiceSource, RouteSource {
     if (tags.length + attrs.length > 0) catalog.checkFilter(name);
     const tagTests = tags.map((tag) => {
       const hasTag = (instance: Instance): boolean => instance.tags.includes(tag);
-      if (catalog.select(name, hasTag).some(hasTag)) return hasTag;
+      if (catalog.selectSorted(name, hasTag).length > 0) return hasTag;
       return (instance: Instance) => instance.tags.some((other) => other.toLowerCase() === tag.toLowerCase());
     });
     const matches = (instance: Instance): boolean =>
@@ -95,15 +94,13 @@ export class ServiceReader implements ServiceSource, RouteSource {
       !instance.consul?.isUnresolved &&
       tagTests.every((test) => test(instance)) &&
       attrs.every(([key, value]) => (Object.hasOwn(instance.attrs, key) ? instance.attrs[key] : '') === value);
-    const selected = catalog
-      .select(name, matches)
-      .filter(({ held }) => this.#includeHeld || !held)
-      .map((instance) => toServiceInstance(instance, this.catalog.toEntry(instance)))
-      .filter(({ state, status }) => states.some((wanted) => [state, status, 'any'].includes(wanted)))
-      .sort((a, b) => compareText(a.id, b.id));
+    const isWanted = (instance: CatalogInstance): boolean =>
+      (this.#includeHeld || !instance.held) &&
+      (states.includes(instance.state) || states.includes('any') || states.includes(toConsulStatus(instance)));
+    const selected = catalog.selectSorted(name, matches).filter(isWanted);
     this.#noteListed(selected);
     const detailsError = catalog.findDetailsError(name);
-    return detailsError === undefined ? selected : selected.map((instance) => ({ ...instance, detailsError }));
+    return selected.map((instance) => new TemplateInstance(instance, this.catalog.toEntry(instance), detailsError));
   }
 
   hasListed(name: string): boolean {
@@ -114,13 +111,18 @@ export class ServiceReader implements ServiceSource, RouteSource {
     const catalog = this.#open(ALL_SERVICES);
     if (catalog === undefined) return [];
     return sortText(catalog.names()).flatMap((name) => {
-      const instances = this.#listInstances(name);
-      if (instances.length === 0) return [];
+      const tags = catalog.findIndex(name)?.tags ?? this.#readTagsWithHeld(name);
+      if (tags === undefined) return [];
       this.#listedServices.add(name);
-      for (const { id, held } of instances) if (held) addId(this.held, name, id);
-      const tags = sortText([...new Set(instances.flatMap((instance) => instance.tags))]);
       return { name, tags, detailsError: catalog.findDetailsError(name) };
     });
+  }
+
+  /** Returns undefined if the service has no instances. */
+  #readTagsWithHeld(name: string): readonly string[] | undefined {
+    const instances = this.#listInstances(name);
+    for (const { id, held } of instances) if (held) addId(this.held, name, id);
+    return instances.length === 0 ? undefined : collectTags(instances);
   }
 
   sites(): readonly RoutedSite[] {
@@ -192,38 +194,4 @@ export class ServiceReader implements ServiceSource, RouteSource {
 
 function addId(ids: Map<string, Set<string>>, name: string, id: string): void {
   ids.set(name, (ids.get(name) ?? new Set<string>()).add(id));
-}
-
-function toServiceInstance(instance: CatalogInstance, entry: CatalogEntry): ServiceInstance {
-  const { id, name, ip, port, protocol, state, tags, attrs, held = false } = instance;
-  const node = resolveNodeName(instance);
-  // The stored weight is 0 while an instance is not up, which would defeat a template that fails open.
-  const weight = state === 'up' ? instance.weight : parseWeightAttribute(attrs);
-  const [endpoint, zone, status] = [formatEndpoint(instance), attrs.zone ?? '', toConsulStatus(instance)];
-  const { consul } = instance;
-  const details = consul && { consul: { id: consul.id, meta: consul.meta, warningWeight: consul.warningWeight } };
-  return {
-    id,
-    name,
-    node,
-    ip,
-    port,
-    protocol,
-    endpoint,
-    weight,
-    zone,
-    tags,
-    attrs,
-    state,
-    status,
-    held,
-    entry,
-    ...details,
-  };
-}
-
-function toConsulStatus(instance: Instance): string {
-  const { state } = instance;
-  if (state === 'up') return computeConsulStatus(instance);
-  return state === 'draining' || state === 'maintenance' ? 'maintenance' : 'critical';
 }

@@ -8,7 +8,7 @@ import {
   toTaggedQuery,
 } from '../../lib/go-template/services.ts';
 import { getRenderBudget } from './render-budget.ts';
-import { createBareRecord, expectString, HelperError } from './text-helpers.ts';
+import { createBareRecord, createEmptyRecord, expectString, HelperError } from './text-helpers.ts';
 
 /** Budget cost of converting one instance. */
 const INSTANCE_STEPS = 8;
@@ -35,11 +35,26 @@ export function listInstances(source: ServiceSource | undefined, name: unknown, 
   return all.filter(hasPort).map(toRecord);
 }
 
-function toRecord(source: ServiceInstance): object {
-  const { detailsError, entry: _, ...instance } = source;
-  const entries = Object.entries({ ...instance, attrs: createBareRecord(Object.entries(instance.attrs)) });
-  if (detailsError === undefined) return createBareRecord(entries);
-  const record = createBareRecord(entries.filter(([field]) => !DETAIL_FIELDS.includes(field)));
+function toRecord(instance: ServiceInstance): object {
+  const { consul, detailsError } = instance;
+  // Copying the fields in a loop takes ten times as long.
+  const record = createEmptyRecord();
+  record.id = instance.id;
+  record.name = instance.name;
+  record.node = instance.node;
+  record.ip = instance.ip;
+  record.port = instance.port;
+  record.protocol = instance.protocol;
+  record.endpoint = instance.endpoint;
+  record.weight = instance.weight;
+  record.zone = instance.zone;
+  record.tags = instance.tags;
+  record.attrs = createBareRecord(Object.entries(instance.attrs));
+  record.state = instance.state;
+  record.status = instance.status;
+  record.held = instance.held;
+  if (consul !== undefined) record.consul = { id: consul.id, meta: consul.meta, warningWeight: consul.warningWeight };
+  if (detailsError === undefined) return record;
   const get = (): never => {
     throw detailsError;
   };

@@ -49,12 +49,14 @@ export const PRINTED_OBJECT = `\0object ${randomUUID()}\0`;
  */
 const BARE_PROTOTYPE: object = Object.freeze(Object.create(null, { toString: { value: () => PRINTED_OBJECT } }));
 
+export const createEmptyRecord = (): Record<string, unknown> => Object.create(BARE_PROTOTYPE);
+
 /**
  * Creates an object without other inherited properties, so that keys such as `__proto__` and `constructor` are ordinary
  * keys.
  */
 export function createBareRecord(entries: Iterable<readonly [string, unknown]>): object {
-  const record: object = Object.create(BARE_PROTOTYPE);
+  const record = createEmptyRecord();
   for (const [key, value] of entries) {
     Object.defineProperty(record, key, { value, enumerable: true, writable: false, configurable: false });
   }

@@ -10,6 +10,8 @@ import { type GoValue, isTrue } from './values.ts';
 /** Sentinel for a command with no piped input. A piped nil still counts as input. */
 const NO_PIPED_INPUT = Symbol('none');
 
+const NO_ARGUMENTS: readonly Operand[] = [];
+
 /** A function or method call and its arguments. */
 interface Call {
   readonly name: ByteString;
@@ -67,7 +69,8 @@ export class Evaluator {
   }
 
   #evalCommand(command: Command, dot: GoValue, piped: GoValue | typeof NO_PIPED_INPUT): GoValue {
-    const [first, ...args] = command.operands;
+    const first = command.operands[0];
+    const args = command.operands.length === 1 ? NO_ARGUMENTS : command.operands.slice(1);
     if (first.kind === 'function')
       return this.#evalFunction(first, { name: first.name, node: command, args, piped, dot });
     if (first.kind === 'field' || first.kind === 'variable' || first.kind === 'chain') {
@@ -119,11 +122,15 @@ export class Evaluator {
     if (node.kind === 'chain') value = this.#evalOperand(node.of, dot);
     if (node.names.length === 0) this.#assertNoArguments(node, args, piped);
     const last = node.names.length - 1;
-    node.names.forEach((name, index) => {
+    for (let index = 0; index <= last; index++) {
       this.node = node;
-      const input = index < last ? { args: [], piped: NO_PIPED_INPUT } : { args, piped };
-      value = this.#evalField(value, { name, node, dot, ...input } as Call);
-    });
+      const name = node.names[index]!;
+      const call: Call =
+        index < last
+          ? { name, node, args: NO_ARGUMENTS, piped: NO_PIPED_INPUT, dot }
+          : { name, node, args, piped, dot };
+      value = this.#evalField(value, call);
+    }
     return value;
   }
 

@@ -7,6 +7,7 @@ import { computePosition, excerpt, GoCallError, GoTemplateError } from './errors
 import { Evaluator } from './evaluator.ts';
 import type { GoFunction, RenderContext } from './function.ts';
 import { formatNode, type Statement } from './nodes.ts';
+import { Output } from './output.ts';
 import type { ParsedTemplates } from './parser.ts';
 import { print } from './printf.ts';
 import { GoInteger, GoList, GoMap, GoStruct, type GoValue, getTypeName, isTrue } from './values.ts';
@@ -27,18 +28,25 @@ export interface ExecutableTemplate {
   readonly functions: ReadonlyMap<string, GoFunction>;
 }
 
-/** Yields the index and item for each iteration of `range`. */
-function* iterateRange(value: GoValue, variableCount: number): Generator<[GoValue, GoValue]> {
-  if (value === undefined || value === null) return;
-  if (value instanceof GoList) {
-    for (let i = 0; i < value.length; i++) yield [BigInt(i), value.at(i)];
-  } else if (value instanceof GoMap) {
-    for (const key of value.sortedKeys()) yield [key, value.entries.get(key)];
-  } else if (typeof value === 'bigint' || value instanceof GoInteger) {
-    if (variableCount > 1) throw new GoCallError('cannot use two variables to range over a number');
-    const end = value instanceof GoInteger ? value.value : value;
-    for (let i = 0n; i < end; i++) yield [undefined, value instanceof GoInteger ? new GoInteger(value.type, i) : i];
-  } else throw new GoCallError(`cannot range over a value of type ${getTypeName(value)}`);
+/** The iterations of a `range`. Indexes are created on demand, because few loops use them. */
+interface Iterations {
+  readonly count: number;
+  indexAt(position: number): GoValue;
+  itemAt(position: number): GoValue;
+}
+
+function planRange(value: GoValue, variableCount: number): Iterations {
+  if (value === undefined || value === null) return { count: 0, indexAt: BigInt, itemAt: BigInt };
+  if (value instanceof GoList) return { count: value.length, indexAt: BigInt, itemAt: (at) => value.at(at) };
+  if (value instanceof GoMap) {
+    const keys = value.sortedKeys();
+    return { count: keys.length, indexAt: (at) => keys[at], itemAt: (at) => value.entries.get(keys[at]!) };
+  }
+  if (typeof value !== 'bigint' && !(value instanceof GoInteger))
+    throw new GoCallError(`cannot range over a value of type ${getTypeName(value)}`);
+  if (variableCount > 1) throw new GoCallError('cannot use two variables to range over a number');
+  if (typeof value === 'bigint') return { count: Number(value), indexAt: BigInt, itemAt: BigInt };
+  return { count: Number(value.value), indexAt: BigInt, itemAt: (at) => new GoInteger(value.type, BigInt(at)) };
 }
 
 /** Unlike `print`, an action prints the struct that a pointer refers to, without the `&`. */
@@ -51,7 +59,7 @@ export class Executor {
   readonly #template: ExecutableTemplate;
   readonly #context: RenderContext;
   readonly #evaluator: Evaluator;
-  #output: ByteString = '';
+  #output = new Output();
   #depth = 0;
   /** Name of the currently executing template. */
   #name: ByteString;
@@ -72,10 +80,10 @@ export class Executor {
   /** Returns a template's output without adding it to that of the calling template. */
   #capture(name: ByteString, dot: GoValue): ByteString {
     const outer = { output: this.#output, node: this.#evaluator.node };
-    this.#output = '';
+    this.#output = new Output();
     try {
       this.#call(name, dot);
-      const output = this.#output;
+      const output = this.#output.read();
       this.#output = outer.output;
       this.#evaluator.node = outer.node;
       return output;
@@ -99,7 +107,7 @@ export class Executor {
 
   #write(text: ByteString): void {
     this.#context.budget.chargeString(this.#output.length + text.length, text.length);
-    this.#output += text;
+    this.#output.write(text);
   }
 
   #call(name: ByteString, dot: GoValue): void {
@@ -180,21 +188,21 @@ export class Executor {
     evaluator.node = statement;
     const { variables: names, assigns } = statement.pipeline;
     const inner = variables.length;
-    let empty = true;
-    for (const [index, item] of iterateRange(value, names.length)) {
-      empty = false;
-      const values = names.length === 2 ? [index, item] : [item];
-      names.forEach((name, i) => {
-        if (assigns) evaluator.assign(name, values[i]);
-        else variables[inner - names.length + i]!.value = values[i];
-      });
+    const { count, indexAt, itemAt } = planRange(value, names.length);
+    for (let position = 0; position < count; position++) {
+      const item = itemAt(position);
+      for (let i = 0; i < names.length; i++) {
+        const assigned = i === names.length - 1 ? item : indexAt(position);
+        if (assigns) evaluator.assign(names[i]!, assigned);
+        else variables[inner - names.length + i]!.value = assigned;
+      }
       const flow = this.#executeList(statement.body, item);
-      variables.length = inner;
+      if (variables.length > inner) variables.length = inner;
       evaluator.node = statement;
       this.#context.budget.spend(1);
       if (flow === 'break') break;
     }
-    const flow = empty ? this.#executeList(statement.otherwise, dot) : 'next';
+    const flow = count <= 0 ? this.#executeList(statement.otherwise, dot) : 'next';
     variables.length = outer;
     return flow;
   }

@@ -2,7 +2,7 @@
 import { textToByteString } from '../text/byte-text.ts';
 import { createStruct, toAddressMap, toCheckStruct, toStringMap, toTags } from './consul-structs.ts';
 import { type FieldReaders, LazyFields } from './lazy-fields.ts';
-import type { ServiceInstance, ServiceSummary } from './services.ts';
+import { readConsulId, type ServiceInstance, type ServiceSummary } from './services.ts';
 import { GoList, GoStruct } from './values.ts';
 
 const TYPE = '*dependency.HealthService';
@@ -45,6 +45,7 @@ const PRINTED_FIELDS = Object.keys(FIELDS).filter((name) => name !== 'Checks');
 
 const CONSUL_FIELDS: FieldReaders<ServiceInstance> = {
   ...FIELDS,
+  ID: (instance) => textToByteString(readConsulId(instance)),
   Address: ({ entry }) => textToByteString(entry.readService().Address),
   Status: ({ entry }) => entry.readStatus(),
 };

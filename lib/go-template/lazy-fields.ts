@@ -7,7 +7,8 @@ export class LazyFields<T> implements GoFields {
   readonly #subject: T;
   readonly #readers: FieldReaders<T>;
   readonly #listed: readonly string[];
-  readonly #values = new Map<string, GoValue>();
+  /** Lists and maps keep their identity, because a template can modify them. Most renders read none. */
+  #objects: Map<string, GoValue> | undefined;
 
   /** Printing or encoding the struct shows the `listed` fields. The others can only be read by name. */
   constructor(subject: T, readers: FieldReaders<T>, listed: readonly string[] = Object.keys(readers)) {
@@ -21,8 +22,10 @@ export class LazyFields<T> implements GoFields {
   }
 
   get(name: string): GoValue {
-    if (!this.#values.has(name) && this.has(name)) this.#values.set(name, this.#readers[name]!(this.#subject));
-    return this.#values.get(name);
+    if (!this.has(name)) return undefined;
+    const value = this.#objects?.get(name) ?? this.#readers[name]!(this.#subject);
+    if (typeof value === 'object') this.#objects = (this.#objects ?? new Map()).set(name, value);
+    return value;
   }
 
   keys(): Iterable<string> {

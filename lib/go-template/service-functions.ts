@@ -10,6 +10,7 @@ import type { GoFunction, RenderContext } from './function.ts';
 import { toConsulInstanceStruct, toInstanceStruct, toSummaryStruct } from './instance-struct.ts';
 import {
   hasPort,
+  readConsulId,
   type ServiceFilter,
   type ServiceInstance,
   type ServiceQuery,
@@ -68,9 +69,7 @@ function defineService(
  * the warning state.
  */
 export const consulService = defineService('passing', toConsulInstanceStruct, (all) =>
-  all
-    .map((instance) => ({ ...instance, id: instance.consul?.id ?? instance.id }))
-    .sort((a, b) => compareText(a.node, b.node) || compareText(a.id, b.id)),
+  all.toSorted((a, b) => compareText(a.node, b.node) || compareText(readConsulId(a), readConsulId(b))),
 );
 
 export const serviceFunctions: Readonly<Record<string, GoFunction>> = {

@@ -19,7 +19,9 @@ export interface ServiceInstance {
   readonly status: string;
   readonly held: boolean;
   /** The original values, if the instance was registered in Consul's format. */
-  readonly consul?: { readonly id: string; readonly meta: ServiceInstance['attrs']; readonly warningWeight: number };
+  readonly consul?:
+    | { readonly id: string; readonly meta: ServiceInstance['attrs']; readonly warningWeight: number }
+    | undefined;
   readonly entry: CatalogEntry;
   /** Set if the tags, zone, attributes and protocol are unknown. A template that reads them fails with this error. */
   readonly detailsError?: GoCallError | undefined;
@@ -109,3 +111,5 @@ export function toTaggedQuery(
 
 /** Proxies do not accept port 0, so one such instance would make the whole file invalid. */
 export const hasPort = ({ port }: ServiceInstance): boolean => port !== 0;
+
+export const readConsulId = ({ consul, id }: ServiceInstance): string => consul?.id ?? id;
