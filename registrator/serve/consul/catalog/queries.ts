@@ -25,6 +25,7 @@ import type { NodeDirectory } from '../../../catalog/nodes.ts';
 import { CATALOG_FIELDS, CHECK_FIELDS, HEALTH_FIELDS, NODE_FIELDS, SERVICE_FIELDS } from '../filter/fields.ts';
 import type { Fields } from '../filter/filter.ts';
 import type { Result } from './serialize.ts';
+import type { EntryResult } from './serialize-entries.ts';
 import { nodeTopic, serviceTopic, stateTopic, type Topic } from './topics.ts';
 
 export interface Query {
@@ -49,7 +50,7 @@ export interface Endpoint {
   readonly supportsPassing?: true;
   topic(subject: string): Topic;
   /** Takes a snapshot, from which the rows may be computed later. */
-  read(query: Query): Result;
+  read(query: Query): Result | EntryResult;
 }
 
 const BY_SERVICE = { subject: 'service name', topic: serviceTopic } as const;
@@ -87,14 +88,14 @@ function readServices(query: Query): Result<ReturnType<typeof toCatalogView>> {
   };
 }
 
-function readService(query: Query): Result {
-  return { rows: lazyFlatMap(selectEntries(query), (entry) => [toCatalogView(entry, query.datacenter)]) };
+function readService(query: Query): EntryResult {
+  return { entries: selectEntries(query), toRow: (entry) => toCatalogView(entry, query.datacenter) };
 }
 
-function readServiceHealth(query: Query): Result {
+function readServiceHealth(query: Query): EntryResult {
   const { onlyPassing, datacenter } = query;
-  const view = (entry: Entry) => (onlyPassing && !isPassing(entry) ? [] : [toHealthView(entry, datacenter)]);
-  return { rows: lazyFlatMap(selectEntries(query), view) };
+  const toRow = (entry: Entry) => (onlyPassing && !isPassing(entry) ? undefined : toHealthView(entry, datacenter));
+  return { entries: selectEntries(query), toRow };
 }
 
 function readServiceChecks(query: Query): Result {

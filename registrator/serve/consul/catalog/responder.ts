@@ -22,6 +22,7 @@ import type { Endpoint, Query } from './queries.ts';
 import { ResponseCache } from './response-cache.ts';
 import { SendBudget } from './send-budget.ts';
 import { serialize } from './serialize.ts';
+import { type EncodedResponse, serializeEntries } from './serialize-entries.ts';
 import { findTopics, isCatalogWide, type Topic } from './topics.ts';
 
 /** Maximum time to wait for the initial sync. */
@@ -35,7 +36,7 @@ export interface CatalogRouteDeps extends AccessDeps {
 
 export class Responder {
   readonly #deps: CatalogRouteDeps;
-  readonly #cache = new ResponseCache();
+  readonly #cache = new ResponseCache<EncodedResponse>();
   readonly #sendBudget = new SendBudget();
   /**
    * Responses are built one at a time to bound memory use. Separate queues keep small responses from waiting behind
@@ -79,9 +80,9 @@ export class Responder {
     const headers = buildHeaders(context, responseIndex, this.#cache.has(key));
     // Return partial results, because an error would block updates for clients that only need addresses.
     if (hidesDetails) headers['x-consul-results-filtered-by-acls'] = 'true';
-    const build = (isAbandoned: () => boolean): Promise<Buffer> =>
-      this.#build(context, endpoint, { index, subject, services, onlyPassing }, isAbandoned);
-    const body = await this.#cache.get(key, index, () => isClientGone(context), build);
+    const build = (isAbandoned: () => boolean, previous?: Promise<EncodedResponse>): Promise<EncodedResponse> =>
+      this.#build(context, endpoint, { index, subject, services, onlyPassing }, isAbandoned, previous);
+    const { body } = await this.#cache.get(key, index, () => isClientGone(context), build);
     this.#sendBudget.reserve(body, (release) => onClientGone(context, release));
     await waits.pacer.waitForTurn();
     return new Response(body, { headers });
@@ -123,16 +124,22 @@ export class Responder {
     endpoint: Endpoint,
     selection: Pick<Query, 'index' | 'subject' | 'services' | 'onlyPassing'>,
     isAbandoned: () => boolean,
-  ): Promise<Buffer> {
+    previous: Promise<EncodedResponse> | undefined,
+  ): Promise<EncodedResponse> {
     const { catalog, nodes, waits } = this.#deps;
     const { req } = context;
     return this.#buildQueues[isCatalogWide(endpoint.topic(selection.subject)) ? 'wide' : 'narrow'].run(async () => {
+      // The previous build was in the same queue, so it has finished.
+      const reusable = await previous?.catch(() => undefined);
       if (waits.pacer.isSliceExhausted) await waits.pacer.waitForTurn();
       if (isAbandoned()) throw new RequestError(503, 'the request was canceled');
       const select = readFilter(context, endpoint.fields);
       const [datacenter, tags, nodeMeta] = [getDatacenter(context), req.queries('tag') ?? [], readNodeMeta(context)];
       const result = endpoint.read({ catalog, nodes, datacenter, tags, nodeMeta, ...selection });
-      return serialize(result, select, req.query('pretty') !== undefined, waits.pacer);
+      const isPretty = req.query('pretty') !== undefined;
+      if ('entries' in result) return serializeEntries(result, select, isPretty, waits.pacer, reusable);
+      const body = await serialize(result, select, isPretty, waits.pacer);
+      return { body, byteLength: body.length };
     });
   }
 }
