@@ -44,19 +44,25 @@ export class MarkerContents {
 
   /**
    * Lists markers first, so that a writer claiming an address can find every marker that the address record references.
+   * If `keys` is set, compares only those.
    */
   listChangedRecords(
     stored: ReadonlyMap<string, { readonly content: RecordContent } | undefined>,
+    keys?: ReadonlySet<string>,
   ): [key: string, RecordContent][] {
     const changed: [string, RecordContent][] = [];
     for (const contents of [this.#markers, this.#addresses]) {
-      for (const [key, content] of contents)
-        if (!isSameContent(stored.get(key)?.content, content)) changed.push([key, content]);
+      for (const key of (keys ?? contents).keys()) {
+        const content = contents.get(key);
+        if (content !== undefined && !isSameContent(stored.get(key)?.content, content)) changed.push([key, content]);
+      }
     }
     return changed;
   }
 
-  update(instances: MarkedInstances): void {
+  /** If `changedNames` is set, all other instances stay as they are. Returns the keys that may need a write. */
+  update(instances: MarkedInstances, changedNames?: ReadonlySet<string>): string[] {
+    const markerKeys: string[] = [];
     const touched = new Map<string, Set<string>>();
     const touch = (instance: MarkedInstance): Set<string> | undefined => {
       if (instance.port === 0) return undefined;
@@ -66,8 +72,9 @@ export class MarkerContents {
       touched.set(key, names);
       return names;
     };
-    for (const [name, previous] of this.#instances) {
-      if (isSameInstance(previous, instances.get(name))) continue;
+    for (const name of (changedNames ?? this.#instances).keys()) {
+      const previous = this.#instances.get(name);
+      if (previous === undefined || isSameInstance(previous, instances.get(name))) continue;
       this.#instances.delete(name);
       this.#markers.delete(MARKERS_PREFIX + name);
       touch(previous)?.delete(name);
@@ -81,6 +88,7 @@ export class MarkerContents {
         fixedMs: readHoldAttribute(instance.attrs),
         node: instance.remoteNode,
       });
+      markerKeys.push(MARKERS_PREFIX + name);
       touch(instance)?.add(name);
     }
     for (const [key, names] of touched) {
@@ -90,6 +98,7 @@ export class MarkerContents {
         this.#namesByAddress.delete(key);
       }
     }
+    return [...markerKeys, ...touched.keys()];
   }
 }
 
@@ -110,7 +119,7 @@ function isSameContent(stored: RecordContent | undefined, desired: RecordContent
   return stored.fixedMs === desired.fixedMs && stored.node === desired.node && hasSameLeases(stored, desired);
 }
 
-/** Runs for every instance after each change, so a generic deep comparison would be too slow. */
+/** Runs for every instance in each verification, so a generic deep comparison would be too slow. */
 function hasSameLeases(a: Pick<MarkedInstance, 'leases'>, b: Pick<MarkedInstance, 'leases'>): boolean {
   for (const [prefix, lease] of a.leases) if (b.leases.get(prefix) !== lease) return false;
   return a.leases.size === b.leases.size;

@@ -57,6 +57,8 @@ export class MarkerWriter {
    * record unchanged.
    */
   readonly #retractedMarkers = new Set<string>();
+  /** The only keys that may need a write. Undefined if any key may, as after a verification or a failed write. */
+  #pendingKeys: Set<string> | undefined;
   #lease: KeptLease | undefined;
   /**
    * The writer record is rewritten after every change, so its revision reveals whether the store has lost any writes.
@@ -88,10 +90,18 @@ export class MarkerWriter {
     this.#digest = digest;
   }
 
-  /** Must succeed before an instance is removed. Performs only deletes, which a full store still allows. */
-  async retract(usable: { has(fullName: string): boolean }, options: CallOptions): Promise<void> {
+  /**
+   * Must succeed before an instance is removed. Performs only deletes, which a full store still allows. If
+   * `changedNames` is set, considers only those instances.
+   */
+  async retract(
+    usable: { has(fullName: string): boolean },
+    options: CallOptions,
+    changedNames?: ReadonlySet<string>,
+  ): Promise<void> {
     const keys: string[] = [];
-    for (const [key, name] of this.#markerNames) if (!usable.has(name)) keys.push(key);
+    for (const name of changedNames ?? this.#markerNames.values())
+      if (!usable.has(name) && this.#markerNames.has(MARKERS_PREFIX + name)) keys.push(MARKERS_PREFIX + name);
     if (keys.length === 0) return;
     const written = keys.filter((key) => this.#storedRecords.get(key) !== undefined);
     try {
@@ -104,7 +114,10 @@ export class MarkerWriter {
   }
 
   async #delete(keys: readonly string[], options: CallOptions): Promise<void> {
-    for (const key of keys) this.#storedRecords.set(key, undefined);
+    for (const key of keys) {
+      this.#storedRecords.set(key, undefined);
+      this.#pendingKeys?.add(key);
+    }
     await commitInBatches(
       this.#client,
       keys.map((key) => this.#guardByLease(key, del(key))),
@@ -138,6 +151,7 @@ export class MarkerWriter {
   async verify(options: CallOptions): Promise<void> {
     const lease = this.#lease;
     if (lease === undefined) return;
+    this.#pendingKeys = undefined;
     const keys = [...this.#markerNames.keys()];
     const [recordKey, sentinelKey] = [this.#formatRecordKey(lease), formatSentinelKey(lease.id)];
     let [record, sentinel, ...markers] = await readInBatches(this.#client, [recordKey, sentinelKey, ...keys], options);
@@ -158,18 +172,26 @@ export class MarkerWriter {
   /**
    * Writes the markers that have changed. Call this after writing the instances. With `isComplete`, also deletes
    * markers left by previous runs. Resolves with false if the store has lost earlier writes, in which case it must be
-   * called again.
+   * called again. If `changedNames` is set, `instances` covers only those, and the others stay as last published.
    */
-  async publish(instances: MarkedInstances, isComplete: boolean, options: CallOptions): Promise<boolean> {
+  async publish(
+    instances: MarkedInstances,
+    isComplete: boolean,
+    options: CallOptions,
+    changedNames?: ReadonlySet<string>,
+  ): Promise<boolean> {
     if (isComplete && this.#sinceMs !== 0) {
       this.#sinceMs = 0;
       this.#isRecordDue = true;
     }
-    this.#desiredRecords.update(instances);
-    if (!(await this.#write(options))) {
+    for (const key of this.#desiredRecords.update(instances, changedNames)) this.#pendingKeys?.add(key);
+    const keys = changedNames && this.#pendingKeys;
+    this.#pendingKeys = undefined;
+    if (!(await this.#write(keys, options))) {
       await this.#restartWithNewLease(options);
       return false;
     }
+    this.#pendingKeys = new Set();
     if (this.#sinceMs === 0 && this.#isSweepDue) await this.#sweep(options);
     return true;
   }
@@ -198,12 +220,12 @@ export class MarkerWriter {
   }
 
   /** Resolves with false if the store has lost the lease or the writer record. */
-  async #write(options: CallOptions): Promise<boolean> {
+  async #write(keys: ReadonlySet<string> | undefined, options: CallOptions): Promise<boolean> {
     if (this.#lease?.lost.aborted) return false;
     const desired = this.#desiredRecords;
-    const changed = desired.listChangedRecords(this.#storedRecords);
-    const vacated = [...this.#storedRecords.keys()].filter(
-      (key) => !desired.has(key) && key.startsWith(ADDRESSES_PREFIX),
+    const changed = desired.listChangedRecords(this.#storedRecords, keys);
+    const vacated = [...(keys ?? this.#storedRecords).keys()].filter(
+      (key) => !desired.has(key) && key.startsWith(ADDRESSES_PREFIX) && this.#storedRecords.has(key),
     );
     if (changed.length + vacated.length === 0 && !this.#isRecordDue) return true;
     // Keep the lease through a store outage of any length.

@@ -24,12 +24,13 @@ import type { SourceContext } from '../definitions/source-context.ts';
 import { FlapDamper, type UsableInstanceFinder } from '../health/flap-damper.ts';
 import { HealthMonitor } from '../health/monitor.ts';
 import { WithdrawalGuard } from '../health/withdrawal-guard.ts';
-import { buildEntries, createEncodeErrorLogger } from '../layouts/entries.ts';
+import { createEncodeErrorLogger } from '../layouts/entries.ts';
+import { EntryIndex } from '../layouts/entry-index.ts';
 import type { Layout } from '../layouts/layout.ts';
 import { parseLayout } from '../layouts/layouts.ts';
 import { InvalidRouteLogger } from '../service/invalid-routes.ts';
 import { sanitizeText } from '../service/sanitize-text.ts';
-import type { Service, ServiceChange } from '../service/service.ts';
+import type { Service, ServiceChange, ServiceSet } from '../service/service.ts';
 import type { Sink } from '../service/sink.ts';
 import { type ApiSources, createApiSources } from '../sources/api/sources.ts';
 import type { ContainerFilter } from '../sources/docker/filter.ts';
@@ -166,7 +167,7 @@ export interface RunningAgent extends Pick<ServiceCollector, 'reload' | 'definit
   readonly loaded: Promise<void>;
   /** Returns the services that should currently be registered, keyed by `<name>/<id>`. */
   services(): ReadonlyMap<string, Service>;
-  /** Like {@link services}, but omits services that the agent lacks permission to write. */
+  /** Like {@link services}, but unordered, updated in place, and without services that the agent may not write. */
   permittedServices(): ReadonlyMap<string, Service>;
   readonly node: LocalNode;
   readonly writes: WriteStatus;
@@ -235,15 +236,18 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
   const findUsable = isReplica ? undefined : createUsableFinder(registry, layouts);
   const collector = gatherServices(options, log, () => onChange(), findUsable);
   const { state } = collector;
-  const permittedServices = (): ReadonlyMap<string, Service> => {
+  const omitDenied = (services: ReadonlyMap<string, Service>): ReadonlyMap<string, Service> => {
     const { denials } = writer.status;
-    return denials.size === 0
-      ? state.services()
-      : new Map([...state.services()].filter(([, { name }]) => !denials.has(name)));
+    return denials.size === 0 ? services : new Map([...services].filter(([, { name }]) => !denials.has(name)));
+  };
+  const permitted: ServiceSet = {
+    services: () => omitDenied(state.services()),
+    liveServices: () => omitDenied(state.liveServices()),
   };
   const unpublishedRoutes = new UnpublishedRoutes(layouts, log);
-  const createReconciler = (target: WriteTarget): Reconciler =>
-    new Reconciler(
+  const createReconciler = (target: WriteTarget): Reconciler => {
+    const entries = new EntryIndex(state, onFault);
+    return new Reconciler(
       {
         layouts,
         hostname: options.hostname,
@@ -260,15 +264,14 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
       {
         registry: target.registry,
         log,
-        desired(permitted) {
-          const services = state.services();
-          unpublishedRoutes.update(services.values(), permitted);
-          return buildEntries(services.values(), permitted, onFault);
+        desired(permittedLayouts) {
+          unpublishedRoutes.update(state, permittedLayouts);
+          return entries.update(permittedLayouts);
         },
         remoteInput: () => overrideSource,
         isComplete: () => isReady && state.isComplete,
         onChange: options.onChange,
-        records: withRecords ? new ReportSource(options.hostname, () => permittedServices().values(), log) : undefined,
+        records: withRecords ? new ReportSource(options.hostname, permitted, log) : undefined,
         markers: target.markerClient && {
           client: target.markerClient,
           writer: options.markerWriter ?? options.hostname,
@@ -278,6 +281,7 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
         },
       },
     );
+  };
   const writer = deps.replicate?.(createReconciler) ?? createReconciler({ registry, markerClient, inheritedLeases });
   let counts: Record<string, number> | undefined;
   // A replica's instances run on other nodes, so they do not go down with it.
@@ -323,7 +327,7 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
       ]);
     }),
     services: () => state.services(),
-    permittedServices,
+    permittedServices: permitted.liveServices,
     node,
     reload: () => collector.reload(),
     definitionErrors: () => collector.definitionErrors(),

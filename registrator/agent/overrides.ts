@@ -48,8 +48,10 @@ function findScope(services: ReadonlyMap<string, Service>): Scope {
     if (consul?.formerId !== undefined) paths.set(`${name}/${consul.formerId}`, consul.formerId.endsWith(':'));
   }
   if (paths.size <= OVERRIDE_RANGES_MAX) return paths;
-  const names = new Set(Array.from(services.values(), ({ name }) => name));
-  return new Map(names.size > OVERRIDE_RANGES_MAX ? [['', true]] : [...names].map((name) => [`${name}/`, true]));
+  const names = new Set<string>();
+  for (const { name } of services.values())
+    if (names.add(name).size > OVERRIDE_RANGES_MAX) return new Map([['', true]]);
+  return new Map([...names].map((name) => [`${name}/`, true]));
 }
 
 async function readScope(client: KeyCalls, scope: Scope, options: CallOptions): Promise<RangeResults> {

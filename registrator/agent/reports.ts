@@ -10,26 +10,35 @@ import {
 import { formatEndpoint } from '../../model/services/instance.ts';
 import { READS_MAX, READS_PREFIX, type ReadsRecord } from '../../model/services/reads.ts';
 import { sanitizeText } from '../service/sanitize-text.ts';
-import { fullName, type Service } from '../service/service.ts';
+import { fullName, type Service, type ServiceSet } from '../service/service.ts';
+import { ChangeCursor, listKeysToUpdate } from '../service/tracked-map.ts';
 import type { RecordSource } from '../write/records.ts';
+
+const mayHaveRecord = ({ failures, state, reads }: Service): boolean =>
+  failures !== undefined || state === 'starting' || (reads ?? []).length > 0;
 
 export class ReportSource implements RecordSource {
   readonly #agentName: string;
-  readonly #listServices: () => Iterable<Service>;
+  readonly #services: ServiceSet;
   readonly #log: Logger;
+  readonly #cursor = new ChangeCursor<Service>();
+  /** The services for which {@link mayHaveRecord} is true, keyed by `<name>/<id>`. */
+  readonly #candidates = new Map<string, Service>();
+  /** The latest record of each failing service. It is current while it matches the value in `#failures`. */
+  readonly #serializedFailures = new WeakMap<Service, string>();
   /** Failure records by key, for services that are failing or have not passed their checks since this agent started. */
   #failures: ReadonlyMap<string, string> = new Map();
   #isFull = false;
 
   /** `agent` is the agent's node ID. */
-  constructor(agent: string, services: () => Iterable<Service>, log: Logger) {
+  constructor(agent: string, services: ServiceSet, log: Logger) {
     this.#agentName = agent;
-    this.#listServices = services;
+    this.#services = services;
     this.#log = log;
   }
 
   listRestorableKeys(): string[] {
-    return [...this.#listServices()].map((service) => `${FAILURES_PREFIX}${fullName(service)}`);
+    return Array.from(this.#services.services().keys(), (name) => FAILURES_PREFIX + name);
   }
 
   restore(found: ReadonlyMap<string, string>): void {
@@ -37,7 +46,7 @@ export class ReportSource implements RecordSource {
   }
 
   listDesired(): Map<string, { readonly value: string }> {
-    const services = [...this.#listServices()];
+    const services = this.#listCandidates();
     const previousFailures = this.#failures;
     const failures = new Map<string, string>();
     const records = new Map<string, { readonly value: string }>();
@@ -48,7 +57,7 @@ export class ReportSource implements RecordSource {
       const previous = previousFailures.get(key);
       if ((service.failures ?? []).length > 0) {
         if (++failing > FAILURES_MAX) continue;
-        const value = JSON.stringify(mergeWithPrevious(previous, buildFailureRecord(service, this.#agentName)));
+        const value = this.#serializeFailure(service, previous);
         failures.set(key, value);
         records.set(key, { value });
       } else if (service.state === 'starting' && previous !== undefined) failures.set(key, previous);
@@ -57,6 +66,25 @@ export class ReportSource implements RecordSource {
     this.#warnIfOverLimit(failing);
     for (const [key, value] of buildReadsRecords(this.#agentName, services)) records.set(key, { value });
     return records;
+  }
+
+  #listCandidates(): Service[] {
+    const services = this.#services.liveServices();
+    for (const name of listKeysToUpdate(services, this.#candidates, this.#cursor.advance(services))) {
+      const service = services.get(name);
+      if (service !== undefined && mayHaveRecord(service)) this.#candidates.set(name, service);
+      else this.#candidates.delete(name);
+    }
+    // Above the limit, the order decides which failures are published.
+    const isOverLimit = [...this.#candidates.values()].filter(({ failures }) => failures).length > FAILURES_MAX;
+    return [...(isOverLimit ? this.#services.services() : this.#candidates).values()];
+  }
+
+  #serializeFailure(service: Service, previous: string | undefined): string {
+    if (previous !== undefined && previous === this.#serializedFailures.get(service)) return previous;
+    const value = JSON.stringify(mergeWithPrevious(previous, buildFailureRecord(service, this.#agentName)));
+    this.#serializedFailures.set(service, value);
+    return value;
   }
 
   #warnIfOverLimit(failing: number): void {

@@ -7,6 +7,7 @@ import { sleep } from '../../lib/host/wait.ts';
 import { listGroups, listServedGroups } from '../../model/holds/groups.ts';
 import type { Instance } from '../../model/services/instance.ts';
 import type { Service } from '../service/service.ts';
+import { ChangeCursor, listKeysToUpdate, TrackedMap } from '../service/tracked-map.ts';
 
 /** How long an instance must stay healthy before readmission, by number of recent failures (starting at one). */
 export const FLAP_DELAYS_MS: readonly number[] = [0, 2_000, 4_000, 8_000, 16_000, 30_000];
@@ -44,6 +45,8 @@ export class FlapDamper {
   readonly #log: Logger;
   /** Keyed by `<name>/<id>`. */
   readonly #histories = new Map<string, FlapHistory>();
+  readonly #cursor = new ChangeCursor<Service>();
+  readonly #dampedServices = new TrackedMap<Service>();
   /** Names of the services being polled. */
   readonly #polledServices = new Set<string>();
   readonly #closeController = new AbortController();
@@ -55,24 +58,29 @@ export class FlapDamper {
     this.#log = log;
   }
 
-  /** Returns the services, marking those with delayed readmission as `failing`. */
-  apply(services: ReadonlyMap<string, Service>): Map<string, Service> {
-    for (const [key, history] of this.#histories) {
-      if (services.has(key)) continue;
-      cancelDelay(history);
-      this.#histories.delete(key);
+  /** Returns the services, marking those with delayed readmission as `failing`. The result is updated in place. */
+  apply(services: ReadonlyMap<string, Service>): ReadonlyMap<string, Service> {
+    for (const key of listKeysToUpdate(services, this.#histories, this.#cursor.advance(services))) {
+      const service = services.get(key);
+      if (service === undefined) this.#forget(key);
+      else {
+        const { delay } = this.#observe(key, service);
+        this.#dampedServices.set(key, delay === undefined ? service : withDelay(service, delay));
+      }
     }
-    const result = new Map(services);
-    for (const [key, service] of services) {
-      const { delay } = this.#observe(key, service);
-      if (delay !== undefined) result.set(key, withDelay(service, delay));
-    }
-    return result;
+    return this.#dampedServices;
   }
 
   close(): void {
     this.#closeController.abort();
     for (const history of this.#histories.values()) clearTimeout(history.delay?.timer);
+  }
+
+  #forget(key: string): void {
+    const history = this.#histories.get(key);
+    if (history !== undefined) cancelDelay(history);
+    this.#histories.delete(key);
+    this.#dampedServices.delete(key);
   }
 
   #observe(key: string, service: Service): FlapHistory {
@@ -109,6 +117,7 @@ export class FlapDamper {
   #readmit(history: FlapHistory, reason: string): void {
     const { name, id } = history.service;
     cancelDelay(history);
+    this.#cursor.reset();
     this.#log.info({ name, id, reason }, 'flapping instance readmitted');
     this.#onChange();
   }

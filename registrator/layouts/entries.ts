@@ -30,7 +30,11 @@ export function createEncodeErrorLogger(log: Logger): EncodeErrorHandler {
 /** Cached by object identity, so that a change to one service does not reserialize all the others. */
 const cache = new WeakMap<Service, { readonly layouts: readonly Layout[]; readonly entries: readonly Entry[] }>();
 
-function listEntries(service: Service, layouts: readonly Layout[], onFault: EncodeErrorHandler): readonly Entry[] {
+export function listEntries(
+  service: Service,
+  layouts: readonly Layout[],
+  onFault: EncodeErrorHandler,
+): readonly Entry[] {
   const cached = cache.get(service);
   if (cached?.layouts === layouts) return cached.entries;
   const entries: Entry[] = [];

@@ -22,6 +22,14 @@ export interface Service extends InstanceDefinition {
   readonly reason?: string;
 }
 
+/** Two views of the same services, both keyed by `<name>/<id>`. */
+export interface ServiceSet {
+  /** Returns a snapshot in the order in which the sources reported the services. Takes linear time after a change. */
+  services(): ReadonlyMap<string, Service>;
+  /** Returns a map in no particular order, which later calls may update in place. A `ChangeCursor` can follow it. */
+  liveServices(): ReadonlyMap<string, Service>;
+}
+
 /** A change to one service that the store has acknowledged. */
 export interface ServiceChange {
   readonly kind: 'up' | 'moved' | 'down';

@@ -3,6 +3,7 @@ import type { Logger } from '../../lib/host/log.ts';
 import { formatEndpoint } from '../../model/services/instance.ts';
 import type { Entry } from '../layouts/entries.ts';
 import type { Service, ServiceChange } from '../service/service.ts';
+import { type Changes, pickChanged } from '../service/tracked-map.ts';
 import type { StoredPair } from './plan.ts';
 
 export class ChangeAnnouncer {
@@ -16,13 +17,17 @@ export class ChangeAnnouncer {
   }
 
   /** Reports the differences between the keys known to be in the store and the keys announced so far. */
-  compare(entries: ReadonlyMap<string, Entry>, stored: ReadonlyMap<string, StoredPair>): void {
-    for (const [key, { service, value }] of this.#announcedEntries) {
+  compare(
+    entries: ReadonlyMap<string, Entry>,
+    stored: ReadonlyMap<string, StoredPair>,
+    changes?: Changes<Entry>,
+  ): void {
+    for (const [key, { service, value }] of pickChanged(this.#announcedEntries, changes)) {
       if (entries.has(key) || stored.has(key)) continue;
       this.#announcedEntries.delete(key);
       this.#announce({ kind: 'down', service, key, value }, 'service down');
     }
-    for (const [key, { value, service, told }] of entries) {
+    for (const [key, { value, service, told }] of pickChanged(entries, changes)) {
       const pair = stored.get(key);
       const known = this.#announcedEntries.get(key);
       const previousValue = known?.value;

@@ -37,7 +37,8 @@ export class KeyWatches {
       this.#watches.delete(key);
     }
     for (const key of desired.keys()) {
-      if (this.#watches.size < WATCHED_KEYS_MAX && !this.#watches.has(key)) void this.#watch(key);
+      if (this.#watches.size === WATCHED_KEYS_MAX || this.#registry.watch === undefined) break;
+      if (!this.#watches.has(key)) void this.#watch(key);
     }
   }
 

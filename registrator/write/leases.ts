@@ -70,15 +70,14 @@ export class Leases {
   }
 
   /** Drops lost leases and recounts the keys on the rest. Grants a new lease if none remain. */
-  async refresh(keys: Iterable<{ readonly lease: bigint }>, signal: AbortSignal): Promise<void> {
+  async refresh(countKeys: (lease: bigint) => number, signal: AbortSignal): Promise<void> {
     for (const lease of this.live) if (lease.lost.aborted) this.drop(lease.id);
     for (const id of this.#suspectIds) {
       const options = { signal, timeoutMs: this.#options.callTimeoutMs };
       if (this.isLive(id) && (await this.#registry.readLeaseTtlMs(id, options)) === undefined) this.drop(id);
       this.#suspectIds.delete(id);
     }
-    this.#keyCounts = new Map();
-    for (const { lease } of keys) this.#keyCounts.set(lease, (this.#keyCounts.get(lease) ?? 0) + 1);
+    this.#keyCounts = new Map(this.live.map(({ id }) => [id, countKeys(id)]));
     if (this.#activeLeases.size === 0) await this.#grant(signal);
     this.#reportLostLeases();
   }

@@ -14,6 +14,7 @@ import { isUsable } from '../../model/services/catalog.ts';
 import { HOLDS_PREFIX } from '../../model/services/hold-marker.ts';
 import type { Entry } from '../layouts/entries.ts';
 import { fullName, type Service } from '../service/service.ts';
+import { type Changes, pickChanged } from '../service/tracked-map.ts';
 import type { StoredPair } from './plan.ts';
 import { describeStoreError } from './store-errors.ts';
 
@@ -40,6 +41,12 @@ export interface MarkerEvents {
   onRetry(): void;
 }
 
+interface Pass {
+  readonly isComplete: boolean;
+  /** The only keys that have changed since the previous pass, which succeeded. */
+  readonly changes?: Changes<Entry> | undefined;
+}
+
 const needsMarker = ({ service, layout }: Entry, pair: StoredPair | undefined): boolean =>
   layout.kind !== undefined && isUsable(service) && !pair?.yielded;
 
@@ -53,6 +60,8 @@ export class Markers {
   #isRejected = false;
   /** True if a complete pass has started but has not yet published its markers. */
   #isOverdue: boolean;
+  /** How far the latest pass got. Unless it published, the next pass compares every marker. */
+  #progress: 'started' | 'retracted' | 'published' = 'started';
   readonly #isReplica: boolean;
   readonly #readDigest: MarkerOptions['readDigest'];
   readonly #transientClient: MarkerClient | undefined;
@@ -85,21 +94,24 @@ export class Markers {
   async retract(
     desired: DesiredEntries,
     stored: StoredEntries,
-    isComplete: boolean,
+    { isComplete, changes: passChanges }: Pass,
     options: CallOptions,
   ): Promise<void> {
     if (this.#transientClient !== undefined) return;
+    const changes = this.#progress === 'published' && !this.#isOverdue ? passChanges : undefined;
+    this.#progress = 'started';
     const usable = new Set<string>();
     let last: Service | undefined;
-    for (const entry of desired.values()) {
+    for (const entry of pickChanged(desired, changes).values()) {
       // This loop delays every removal, so skip the remaining layouts of an instance that is already counted.
       if (entry.service === last || !needsMarker(entry, stored.get(entry.key))) continue;
       last = entry.service;
       usable.add(fullName(last));
     }
     await this.#tolerateRejection(async () => {
-      await this.#writer.retract(usable, options);
+      await this.#writer.retract(usable, options, changes && listChangedNames(desired, changes));
       if (isComplete && this.#isOverdue) await this.#writer.retractInherited(usable, options);
+      this.#progress = 'retracted';
     });
     this.#isOverdue ||= isComplete;
   }
@@ -112,7 +124,7 @@ export class Markers {
   async publish(
     desired: DesiredEntries,
     stored: StoredEntries,
-    { isComplete, isVerifying }: { isComplete: boolean; isVerifying: boolean },
+    { isComplete, isVerifying, changes }: Pass & { readonly isVerifying: boolean },
     options: CallOptions,
   ): Promise<void> {
     if (this.#isRejected && !isVerifying) return;
@@ -124,8 +136,10 @@ export class Markers {
     }
     await this.#tolerateRejection(async () => {
       this.#writer.setDigest(this.#readDigest?.());
-      if (!(await this.#writer.publish(this.#findUsableInstances(desired, stored), isComplete, options)))
-        this.#onRetry();
+      const instances = this.#findUsableInstances(pickChanged(desired, changes), stored);
+      const names = changes && listChangedNames(desired, changes);
+      if (!(await this.#writer.publish(instances, isComplete, options, names))) this.#onRetry();
+      else if (this.#progress === 'retracted') this.#progress = 'published';
       this.#isRejected = false;
       if (isComplete) this.#isOverdue = false;
     });
@@ -180,4 +194,10 @@ export class Markers {
       this.#isRejected = true;
     }
   }
+}
+
+/** Lists the instances that have or had one of the changed keys. */
+function listChangedNames(desired: DesiredEntries, changes: Changes<Entry>): Set<string> {
+  const entries = [...changes.values(), ...pickChanged(desired, changes).values()];
+  return new Set(entries.flatMap((entry) => (entry === undefined ? [] : fullName(entry.service))));
 }

@@ -13,6 +13,7 @@ import { isUsable } from '../../model/services/catalog.ts';
 import type { Entry } from '../layouts/entries.ts';
 import type { Layout } from '../layouts/layout.ts';
 import type { ServiceChange } from '../service/service.ts';
+import { ChangeCursor, type Changes, pickChanged } from '../service/tracked-map.ts';
 import { ChangeAnnouncer } from './announcer.ts';
 import { KeyWatches } from './key-watches.ts';
 import { Leases } from './leases.ts';
@@ -56,7 +57,10 @@ export interface RemoteInput {
 export interface ReconcilerDeps {
   registry: Registry;
   log: Logger;
-  /** Returns the keys that the store should hold. Called before every comparison. */
+  /**
+   * Returns the keys that the store should hold. Called before every comparison. If the result is a `TrackedMap`, only
+   * this call may modify it, and it must change all of a service's keys together.
+   */
   desired: (layouts: readonly Layout[]) => ReadonlyMap<string, Entry>;
   remoteInput?: () => RemoteInput | undefined;
   /** Whether all of this host's services are known, so that obsolete keys from a previous run can be removed. */
@@ -111,6 +115,11 @@ export class Reconciler implements Writer {
   readonly #inheritedLeases: Set<bigint>;
   readonly #previousRun: PreviousRun;
   readonly #states = new Set<SyncState>(['unverified', 'unswept']);
+  /**
+   * A successful pass leaves nothing to write, so the next pass compares only the desired keys that have changed. Any
+   * event that could break that rule resets the cursor: a verification, a failed pass, or incomplete sources.
+   */
+  readonly #cursor = new ChangeCursor<Entry>();
   /**
    * When to list the keys again, as a `Date.now()` timestamp. By then, a write with an unknown outcome has either been
    * applied or never will be.
@@ -290,16 +299,16 @@ export class Reconciler implements Writer {
     const { signal } = this.#stopController;
     const { pairs } = this.#storedKeys;
     await this.#resumeLeases();
-    await this.#leases
-      .refresh([...pairs.values(), ...(this.#records?.pairs.values() ?? [])], signal)
-      .catch(async (error: unknown) => {
-        if (!hasCode(error, 'NoSpace')) throw error;
-        // A full store grants no leases, but markers must still be retracted so that readers do not hold those
-        // instances when they expire.
-        const { isComplete, desired } = await this.#readDesired();
-        await this.#markers?.retract(desired, pairs, isComplete, this.#callOptions());
-        throw error;
-      });
+    const countKeys = (lease: bigint): number =>
+      this.#storedKeys.countKeys(lease) + (this.#records?.countKeys(lease) ?? 0);
+    await this.#leases.refresh(countKeys, signal).catch(async (error: unknown) => {
+      if (!hasCode(error, 'NoSpace')) throw error;
+      // A full store grants no leases, but markers must still be retracted so that readers do not hold those
+      // instances when they expire.
+      const { isComplete, desired } = await this.#readDesired();
+      await this.#markers?.retract(desired, pairs, { isComplete }, this.#callOptions());
+      throw error;
+    });
     if (isVerifying && (await this.#permissions.layouts.recheck(this.#callOptions()))) this.#states.add('unverified');
     // Continuous changes postpone periodic verification, but must not keep a newly permitted service excluded.
     await this.#permissions.services.recheck(isVerifying ? 0 : this.#options.verifyMs, this.#callOptions());
@@ -309,19 +318,23 @@ export class Reconciler implements Writer {
     if (mayBeBehind && planWrites(desired, pairs, this.#leases).some(({ kind }) => kind === 'put')) {
       // The instance may have been drained while this agent was disconnected.
       await this.#deps.remoteInput?.()?.refresh(this.#callOptions());
-      const known = desired;
+      const known = new Set(desired.keys());
       ({ isComplete, desired } = await this.#readDesired());
-      if ([...desired.keys()].some((key) => !known.has(key)))
-        await this.#storedKeys.verify(desired, this.#callOptions());
+      if ([...desired.keys()].some((key) => !known.has(key))) await this.#verify(desired, this.#callOptions());
     }
-    this.#storedKeys.forgetForeignKeys(desired);
-    await this.#markers?.retract(desired, pairs, isComplete, this.#callOptions());
+    if (mayBeBehind) this.#cursor.reset();
+    let changes = this.#cursor.advance(desired);
+    if (!isComplete) this.#cursor.reset();
+    this.#storedKeys.forgetForeignKeys(desired, changes);
+    await this.#markers?.retract(desired, pairs, { isComplete, changes }, this.#callOptions());
     try {
-      await this.#write(desired, isComplete);
+      await this.#write(desired, isComplete, changes);
     } finally {
-      this.#announcer.compare(desired, pairs);
+      // A conflicting write leads to a verification, which may find differences in any key.
+      if (this.#cursor.isReset) changes = undefined;
+      this.#announcer.compare(desired, pairs, changes);
     }
-    await this.#markers?.publish(desired, pairs, { isComplete, isVerifying }, this.#callOptions());
+    await this.#markers?.publish(desired, pairs, { isComplete, isVerifying, changes }, this.#callOptions());
     const sentinelKey = this.#markers?.sentinelKey;
     this.#markerWatch.update(new Map(sentinelKey === undefined ? [] : [[sentinelKey, {}]]));
     if (isComplete && this.#states.has('unswept')) await this.#sweep(desired);
@@ -364,17 +377,20 @@ export class Reconciler implements Writer {
     try {
       await this.#runPass(isVerifying);
     } catch (error) {
+      this.#cursor.reset();
       if (!isDenial(error) || !(await this.#permissions.handleDenial(error, this.#callOptions()))) throw error;
       await this.#runPassSkippingDenied(isVerifying);
     }
   }
 
-  async #write(desired: ReadonlyMap<string, Entry>, isComplete: boolean): Promise<void> {
+  async #write(desired: ReadonlyMap<string, Entry>, isComplete: boolean, changes?: Changes<Entry>): Promise<void> {
     try {
-      for (let attempts = 1; !(await this.#transactions.write(this.#plan(desired, isComplete))); attempts++) {
+      let writes = this.#plan(desired, isComplete, changes);
+      for (let attempts = 1; !(await this.#transactions.write(writes)); attempts++) {
         if (attempts === ATTEMPTS_MAX)
           throw otherError(GrpcStatus.ABORTED, "cannot update this agent's keys: too many conflicting writes");
-        await this.#storedKeys.verify(desired, this.#callOptions());
+        await this.#verify(desired, this.#callOptions());
+        writes = this.#plan(desired, isComplete);
       }
     } catch (error) {
       if (error instanceof RosterError && error.code === 'NoSpace') await this.#removeUnusableInstances(desired);
@@ -384,7 +400,7 @@ export class Reconciler implements Writer {
 
   /** A full store rejects any transaction that contains a put, but unhealthy instances must still be removed. */
   async #removeUnusableInstances(desired: ReadonlyMap<string, Entry>): Promise<void> {
-    await this.#storedKeys.verify(desired, this.#callOptions());
+    await this.#verify(desired, this.#callOptions());
     const kept = [...desired].filter(([key, { service, value }]) => {
       return isUsable(service) || this.#storedKeys.pairs.get(key)?.value === value;
     });
@@ -392,9 +408,10 @@ export class Reconciler implements Writer {
     await this.#transactions.write(writes.filter(({ kind }) => kind === 'delete'));
   }
 
-  #plan(desired: ReadonlyMap<string, Entry>, isComplete: boolean): PlannedWrite[] {
-    if (this.#states.has('unswept')) this.#previousRun.recordLeases(this.#storedKeys.pairs);
-    return planWrites(desired, this.#storedKeys.pairs, this.#leases).filter((write) => {
+  #plan(desired: ReadonlyMap<string, Entry>, isComplete: boolean, changes?: Changes<Entry>): PlannedWrite[] {
+    const { pairs } = this.#storedKeys;
+    if (this.#states.has('unswept')) this.#previousRun.recordLeases(pairs);
+    return planWrites(pickChanged(desired, changes), pickChanged(pairs, changes), this.#leases).filter((write) => {
       if (write.kind !== 'put' || write.holder === 0n || this.#leases.isOwn(write.holder)) return true;
       // Keep the previous run's record until the checks have a result.
       if (!isComplete && desired.get(write.key)?.service.state === 'starting') return false;
@@ -431,14 +448,19 @@ export class Reconciler implements Writer {
       const keys = (await listLeasedKeys(this.#deps.registry, leases, options)).filter(
         (key) => isManagedKey(key) && !isRecordKey(key) && this.#roots.some((root) => key.startsWith(root)),
       );
-      await this.#storedKeys.verify(desired, options, keys);
+      await this.#verify(desired, options, keys);
       this.#states.delete('unlisted');
       if (relist) this.#relistAtMs = undefined;
     } else if (verify) {
-      await this.#storedKeys.verify(desired, options);
+      await this.#verify(desired, options);
       await this.#conflictDetector.check(options);
     }
     if (verify) this.#lastVerifiedMs = performance.now();
+  }
+
+  #verify(desired: ReadonlyMap<string, Entry>, options: CallOptions, others?: readonly string[]): Promise<void> {
+    this.#cursor.reset();
+    return this.#storedKeys.verify(desired, options, others);
   }
 
   async #sweep(desired: ReadonlyMap<string, Entry>): Promise<void> {

@@ -70,6 +70,10 @@ export class RecordWriter {
     return this.#storedKeys.pairs;
   }
 
+  countKeys(lease: bigint): number {
+    return this.#storedKeys.countKeys(lease);
+  }
+
   /** Adopts a record attached to a lease inherited from the previous process. */
   assume(key: string, lease: bigint): void {
     this.#storedKeys.assume(key, lease);

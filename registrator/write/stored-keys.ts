@@ -4,6 +4,7 @@ import type { CallOptions } from '../../client/kv/api.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { parseInstanceRecord } from '../../model/services/layout.ts';
+import { type Changes, pickChanged } from '../service/tracked-map.ts';
 import { type LeaseLookup, type StoredPair, toBatches } from './plan.ts';
 import type { Registry, StoredKey, Write } from './registries/registry.ts';
 
@@ -19,6 +20,7 @@ export class StoredKeys {
   readonly #leases: LeaseLookup;
   readonly #log: Logger;
   readonly #pairs = new Map<string, StoredPair>();
+  readonly #countsByLease = new Map<bigint, number>();
 
   constructor(registry: Registry, hostname: string, leases: LeaseLookup, log: Logger) {
     this.#registry = registry;
@@ -29,6 +31,10 @@ export class StoredKeys {
 
   get pairs(): ReadonlyMap<string, StoredPair> {
     return this.#pairs;
+  }
+
+  countKeys(lease: bigint): number {
+    return this.#countsByLease.get(lease) ?? 0;
   }
 
   /** Reads the desired keys, the cached keys and `others`. */
@@ -46,8 +52,8 @@ export class StoredKeys {
   /** Records writes that the store has acknowledged. */
   recordWritten(writes: readonly Write[]): void {
     for (const write of writes) {
-      if (write.kind !== 'put') this.#pairs.delete(write.key);
-      else this.#pairs.set(write.key, { value: write.value, lease: write.lease, yielded: false });
+      if (write.kind !== 'put') this.#delete(write.key);
+      else this.#set(write.key, { value: write.value, lease: write.lease, yielded: false });
     }
   }
 
@@ -60,13 +66,13 @@ export class StoredKeys {
 
   /** Records that a key may be on a lease of this agent, with an unknown value. */
   assume(key: string, lease: bigint): void {
-    this.#pairs.set(key, { value: undefined, lease, yielded: false });
+    this.#set(key, { value: undefined, lease, yielded: false });
   }
 
   /** Drops other agents' keys that this agent no longer needs. */
-  forgetForeignKeys(desired: DesiredKeys): void {
-    for (const [key, { lease }] of this.#pairs) {
-      if (!desired.has(key) && !this.#leases.isOwn(lease)) this.#pairs.delete(key);
+  forgetForeignKeys(desired: DesiredKeys, changes?: Changes<unknown>): void {
+    for (const [key, { lease }] of pickChanged(this.#pairs, changes)) {
+      if (!desired.has(key) && !this.#leases.isOwn(lease)) this.#delete(key);
     }
   }
 
@@ -76,13 +82,32 @@ export class StoredKeys {
     for (const [key, { lease }] of this.#pairs) {
       if (!isDropped(key)) continue;
       leases.add(lease);
-      this.#pairs.delete(key);
+      this.#delete(key);
     }
     return leases;
   }
 
   forgetAll(): void {
     this.#pairs.clear();
+    this.#countsByLease.clear();
+  }
+
+  #set(key: string, pair: StoredPair): void {
+    this.#count(this.#pairs.get(key), -1);
+    this.#count(pair, 1);
+    this.#pairs.set(key, pair);
+  }
+
+  #delete(key: string): void {
+    this.#count(this.#pairs.get(key), -1);
+    this.#pairs.delete(key);
+  }
+
+  #count(pair: StoredPair | undefined, step: 1 | -1): void {
+    if (pair === undefined) return;
+    const count = this.countKeys(pair.lease) + step;
+    if (count === 0) this.#countsByLease.delete(pair.lease);
+    else this.#countsByLease.set(pair.lease, count);
   }
 
   /** Records a key's stored value, and detects when another agent has taken over the key. */
@@ -94,7 +119,7 @@ export class StoredKeys {
           { key },
           'restoring a service key that was deleted from the store; to take an instance out of service, drain it',
         );
-      this.#pairs.delete(key);
+      this.#delete(key);
       return;
     }
     const { value, lease } = found;
@@ -108,7 +133,7 @@ export class StoredKeys {
           'services',
       );
     }
-    this.#pairs.set(key, { value, lease, yielded });
+    this.#set(key, { value, lease, yielded });
   }
 
   /** An ID that starts with a node's name belongs to that node. Any other ID may move between nodes. */

@@ -9,7 +9,8 @@ import type { Override } from '../../../model/services/override.ts';
 import type { FlapDamper } from '../../health/flap-damper.ts';
 import { HostState } from '../../health/host-state.ts';
 import type { WithdrawalGuard } from '../../health/withdrawal-guard.ts';
-import { fullName, type Service } from '../../service/service.ts';
+import { fullName, type Service, type ServiceSet } from '../../service/service.ts';
+import { ChangeCursor, TrackedMap } from '../../service/tracked-map.ts';
 import { OverrideIndex } from './override-index.ts';
 
 /** Maximum number of maintenance entries, which can outlive their services. The oldest entry is evicted first. */
@@ -18,7 +19,7 @@ export const MAINTENANCE_ENTRIES_MAX = 10_000;
 /** A Consul service stays in maintenance mode when it is re-registered with a different name or port. */
 const toMaintenanceKey = (service: Service): string => (service.consul ? `/${service.consul.id}` : fullName(service));
 
-export class DesiredState {
+export class DesiredState implements ServiceSet {
   readonly #log: Logger;
   readonly #onChange: () => void;
   readonly #guard: WithdrawalGuard | undefined;
@@ -31,8 +32,14 @@ export class DesiredState {
   #overrides = new OverrideIndex(new Map(), () => false);
   #conflicts: ReadonlySet<string> = new Set();
   #draining = false;
-  /** The merged services, before the damper and the guard are applied. Cached until the next update. */
-  #mergedServices: ReadonlyMap<string, Service> | undefined;
+  /** The merged services, before the damper and the guard are applied. */
+  readonly #mergedServices = new TrackedMap<Service>();
+  /** The groups that have changed since the last merge, with their services at that time. */
+  readonly #changedGroups = new Map<string, readonly Service[]>();
+  #needsFullMerge = false;
+  /** The damped services in reported order. Cached until a group or a damped service changes. */
+  #orderedServices: ReadonlyMap<string, Service> | undefined;
+  readonly #orderCursor = new ChangeCursor<Service>();
   /** Called just before a drain or maintenance ends for the selected services. */
   onResume: (isResumed: (service: Service) => boolean) => void = () => {};
 
@@ -41,10 +48,7 @@ export class DesiredState {
     this.#damper = damper;
     this.#guard = guard;
     this.#log = log;
-    this.#onChange = () => {
-      this.#mergedServices = undefined;
-      onChange();
-    };
+    this.#onChange = onChange;
   }
 
   /** Whether every group was read in full. */
@@ -59,18 +63,23 @@ export class DesiredState {
     else this.#incompleteGroups.add(group);
     if (services.length === 0) this.#groups.delete(group);
     else this.#groups.set(group, services);
+    const merged = this.#changedGroups.get(group) ?? previous;
+    // Forgetting a group that came and went bounds the map on a standby, which may never merge.
+    if (merged.length + services.length === 0) this.#changedGroups.delete(group);
+    else this.#changedGroups.set(group, merged);
+    this.#orderedServices = undefined;
     this.#onChange();
   }
 
   /** Marks all services as draining, because the agent is about to stop. */
   drain(): void {
     this.#draining = true;
-    this.#onChange();
+    this.#invalidateAll();
   }
 
   /** Enables or disables maintenance mode for a service. Returns false if the service does not exist. */
   setMaintenance(service: string, on: boolean, reason = ''): boolean {
-    const found = this.services().get(service);
+    const found = this.liveServices().get(service);
     if (found === undefined) return false;
     const key = toMaintenanceKey(found);
     if (!on && this.#maintenanceReasons.has(key)) this.onResume((each) => fullName(each) === service);
@@ -79,7 +88,7 @@ export class DesiredState {
     else this.#maintenanceReasons.delete(key);
     const [oldest] = this.#maintenanceReasons.keys();
     if (this.#maintenanceReasons.size > MAINTENANCE_ENTRIES_MAX) this.#maintenanceReasons.delete(oldest!);
-    this.#onChange();
+    this.#invalidateAll();
     return true;
   }
 
@@ -102,7 +111,7 @@ export class DesiredState {
     const host = new HostState(checks);
     if (this.#host.isInMaintenance && !host.isInMaintenance) this.onResume(() => true);
     this.#host = host;
-    this.#onChange();
+    this.#invalidateAll();
   }
 
   /** Replaces the overrides, keyed by `<name>/<id>`. */
@@ -114,17 +123,58 @@ export class DesiredState {
       (service) => this.#overrides.find(service).state !== undefined && index.find(service).state === undefined,
     );
     this.#overrides = index;
-    this.#onChange();
+    this.#invalidateAll();
   }
 
   /**
    * Returns the services, keyed by `<name>/<id>`. If two groups define the same service, the group added first wins.
    */
   services(): ReadonlyMap<string, Service> {
-    this.#mergedServices ??= this.#merge();
+    const damped = this.#listDampedServices();
+    if (this.#orderCursor.advance(damped)?.size !== 0) this.#orderedServices = undefined;
+    this.#orderedServices ??= this.#sortAsReported(damped);
     // The guard comes last, so that delayed instances count toward its limit.
-    const damped = this.#damper?.apply(this.#mergedServices) ?? this.#mergedServices;
-    return this.#guard?.apply(damped) ?? damped;
+    return this.#guard?.apply(this.#orderedServices) ?? this.#orderedServices;
+  }
+
+  liveServices(): ReadonlyMap<string, Service> {
+    // The guard's decisions depend on the order.
+    return this.#guard === undefined ? this.#listDampedServices() : this.services();
+  }
+
+  #invalidateAll(): void {
+    this.#needsFullMerge = true;
+    this.#onChange();
+  }
+
+  #listDampedServices(): ReadonlyMap<string, Service> {
+    if (this.#needsFullMerge || !this.#mergeChangedGroups()) this.#mergedServices.replaceAll(this.#merge());
+    this.#needsFullMerge = false;
+    this.#changedGroups.clear();
+    return this.#damper?.apply(this.#mergedServices) ?? this.#mergedServices;
+  }
+
+  #sortAsReported(services: ReadonlyMap<string, Service>): Map<string, Service> {
+    const sorted = new Map<string, Service>();
+    for (const group of this.#groups.values())
+      for (const name of group.map(fullName)) sorted.set(name, services.get(name)!);
+    return sorted;
+  }
+
+  /** Returns false if the result depends on other groups, in which case all groups must be merged. */
+  #mergeChangedGroups(): boolean {
+    if (this.#changedGroups.size === 0) return true;
+    if (this.#conflicts.size > 0 || this.#overrides.dependsOnOtherServices) return false;
+    const vacated = new Set([...this.#changedGroups.values()].flat().map(fullName));
+    for (const group of this.#changedGroups.keys()) {
+      for (const service of this.#groups.get(group) ?? []) {
+        const name = fullName(service);
+        if (!vacated.delete(name) && this.#mergedServices.has(name)) return false;
+        this.#mergedServices.set(name, this.#host.apply(this.#applyOverrides(service)));
+      }
+    }
+    for (const name of vacated) this.#mergedServices.delete(name);
+    return true;
   }
 
   *#listReportedServices(): Iterable<Service> {

@@ -8,6 +8,7 @@ export class OverrideIndex {
   readonly #overrides: ReadonlyMap<string, Override>;
   readonly #isDefined: (path: string) => boolean;
   #pathsByStem: ReadonlyMap<string, readonly string[]> | undefined;
+  #dependsOnOtherServices = false;
 
   /**
    * Both arguments use `<name>/<id>` paths. If `isDefined` returns true for a path, its override applies only to that
@@ -18,6 +19,11 @@ export class OverrideIndex {
     this.#isDefined = isDefined;
   }
 
+  /** Whether a result so far could change when another service is added or removed. */
+  get dependsOnOtherServices(): boolean {
+    return this.#dependsOnOtherServices;
+  }
+
   /** The current ID takes precedence. */
   find(service: Service): Override {
     if (this.#overrides.size === 0) return {};
@@ -26,11 +32,12 @@ export class OverrideIndex {
     if (consul === undefined) return current;
     this.#pathsByStem ??= groupBy(this.#overrides.keys(), stripPort);
     const paths = [...(this.#pathsByStem.get(stripPort(`${name}/${id}`)) ?? []), `${name}/${consul.formerId ?? id}`];
-    return paths
-      .filter(
-        (path) =>
-          this.#overrides.has(path) && isFormerId(service, path.slice(name.length + 1)) && !this.#isDefined(path),
-      )
+    const formerPaths = paths.filter(
+      (path) => this.#overrides.has(path) && isFormerId(service, path.slice(name.length + 1)),
+    );
+    this.#dependsOnOtherServices ||= formerPaths.length > 0;
+    return formerPaths
+      .filter((path) => !this.#isDefined(path))
       .map((path) => this.#overrides.get(path)!)
       .reduce(
         (found, former) => ({ state: found.state ?? former.state, weight: found.weight ?? former.weight }),

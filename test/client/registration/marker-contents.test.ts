@@ -33,6 +33,7 @@ it('matches a full recomputation after any edits, and lists exactly the changed 
   const property = fc.property(batches, (all) => {
     const instances = new Map<string, MarkedInstance>();
     const contents = new MarkerContents();
+    const partial = new MarkerContents();
     let stored = new Map<string, { content: RecordContent }>();
     for (const batch of all) {
       for (const [name, fields] of batch) {
@@ -41,10 +42,14 @@ it('matches a full recomputation after any edits, and lists exactly the changed 
       }
       const fresh = new MarkerContents();
       for (const target of [contents, fresh]) target.update(instances);
+      const names = new Set<string>(batch.map(([name]) => name));
+      const keys = new Set(partial.update(new Map([...instances].filter(([name]) => names.has(name))), names));
       const expected = fresh.listChangedRecords(new Map());
       const differing = expected.filter(([key, content]) => !isDeepStrictEqual(stored.get(key)?.content, content));
       expect(new Map(contents.listChangedRecords(new Map()))).toEqual(new Map(expected));
       expect(new Map(contents.listChangedRecords(stored))).toEqual(new Map(differing));
+      expect(new Map(partial.listChangedRecords(new Map()))).toEqual(new Map(expected));
+      expect(new Map(partial.listChangedRecords(stored, keys))).toEqual(new Map(differing));
       stored = new Map(expected.map(([key, content]) => [key, { content }]));
     }
   });

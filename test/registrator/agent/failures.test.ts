@@ -23,6 +23,7 @@ import { startEtcd } from '../../support/etcd.ts';
 import { findPeer } from '../../support/peers.ts';
 import { createRecordingLog, type RunningStore, readContents, startStore } from '../store.ts';
 import { eventually } from '../wait.ts';
+import { toServiceSet } from './service-set.ts';
 
 const WARNING = 'warn cannot publish health check failures; service registration is not affected';
 
@@ -237,7 +238,11 @@ describe('ReportSource', () => {
 
   it('resets the start time only if the service was healthy in between', () => {
     let services = [geo({ state: 'failing', failures: [failure(1)] })];
-    const reports = new ReportSource('h1', () => services, createRecordingLog());
+    const reports = new ReportSource(
+      'h1',
+      toServiceSet(() => services),
+      createRecordingLog(),
+    );
     const [first] = parseRecords(reports);
     expect(first).toMatchObject({ since: '1970-01-01T00:00:00.001Z', checks: [{ output: 'at 1' }] });
     const applyStates = (...states: Service[]) => {
@@ -264,7 +269,11 @@ describe('ReportSource', () => {
 
   it('ignores malformed records written by other applications', () => {
     for (const stored of ['', 'null', '{"checks":3}', '{"checks":[{"check":"tcp","since":"soon"}]}', '[]']) {
-      const reports = new ReportSource('h1', () => [geo({ failures: [failure(1)] })], createRecordingLog());
+      const reports = new ReportSource(
+        'h1',
+        toServiceSet(() => [geo({ failures: [failure(1)] })]),
+        createRecordingLog(),
+      );
       reports.restore(new Map([[`${FAILURES_PREFIX}geo/a`, stored]]));
       expect(parseRecords(reports)[0]!.checks).toMatchObject([{ output: 'at 1' }]);
     }
@@ -274,7 +283,11 @@ describe('ReportSource', () => {
     const failures = Array.from({ length: FAILED_CHECKS_MAX + 1 }, (_, i) => failure(i));
     const services = Array.from({ length: FAILURES_MAX + 1 }, (_, i) => geo({ id: `${i}`, failures }));
     const log = createRecordingLog();
-    const reports = new ReportSource('h1', () => services, log);
+    const reports = new ReportSource(
+      'h1',
+      toServiceSet(() => services),
+      log,
+    );
     for (const round of [1, 2]) expect(parseRecords(reports), `round ${round}`).toHaveLength(FAILURES_MAX);
     expect(parseRecords(reports)[0]!.checks).toHaveLength(FAILED_CHECKS_MAX);
     expect(log.lines).toEqual([

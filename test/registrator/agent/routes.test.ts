@@ -18,6 +18,7 @@ import { scaleRuns } from '../../support/tier.ts';
 import { FakeEngine } from '../sources/docker/fake-engine.ts';
 import { buildContainer, evaluate, HOST_ADDRESS } from '../sources/route-fixtures.ts';
 import { createRecordingLog, type RunningStore, readContents, startStore } from '../store.ts';
+import { toServiceSet } from './service-set.ts';
 
 let store: RunningStore;
 let client: Client;
@@ -89,9 +90,15 @@ describe('the agent', () => {
     const { services } = evaluate(buildContainer({ 'roster.route': 'a.test' })).ports[0]!;
     const routes = new UnpublishedRoutes(layouts, createRecordingLog());
     const problem = (text: string) => [{ subject: 'routes', reason: expect.stringContaining(text), services: ['web'] }];
-    routes.update(services, withoutImplicitLayout(layouts));
+    routes.update(
+      toServiceSet(() => services),
+      withoutImplicitLayout(layouts),
+    );
     expect(routes.listProblems(new Map())).toEqual(problem('readwrite permission on /catalog/'));
-    routes.update(services, layouts);
+    routes.update(
+      toServiceSet(() => services),
+      layouts,
+    );
     expect(routes.listProblems(new Map([['other', 'denied']]))).toEqual([]);
     expect(routes.listProblems(new Map([['web', 'denied']]))).toEqual(problem('denied'));
   });
