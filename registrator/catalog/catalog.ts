@@ -22,6 +22,7 @@ import type { Layout } from '../layouts/layout.ts';
 import { dnsLabel } from '../layouts/layouts.ts';
 import { addressToHex } from './address-hex.ts';
 import type { ServiceLookup } from './service-lookup.ts';
+import { SparseIndex } from './sparse-index.ts';
 
 export type ListedInstance = CatalogInstance;
 
@@ -67,7 +68,7 @@ export class Catalog implements ServiceLookup {
   /** Names of services with listed instances, keyed by lowercase name. */
   readonly #namesByLowercase = new SetIndex<string>();
   /** Instances, keyed by address ({@link addressToHex}). */
-  readonly #instancesByAddress = new SetIndex<ListedInstance>();
+  readonly #instancesByAddress = new SparseIndex<ListedInstance>();
   #runLoop: Promise<void> | undefined;
   #revision = 0;
   #isListed = false;

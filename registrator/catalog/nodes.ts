@@ -13,15 +13,20 @@ import {
   deriveNode,
   identifyNode,
   type NodeFacts,
+  type NodeHealth,
+  type NodeIdentity,
   resolveNodeName,
 } from '../../model/fleet/catalog-node.ts';
 import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
 import type { InstanceChange, SettleResult } from '../../model/holds/catalog-state.ts';
 import type { Catalog, ListedInstance } from './catalog.ts';
 import type { LocalNode } from './local-node.ts';
+import { SparseIndex } from './sparse-index.ts';
 
 /** How long the first responses wait for the node records. */
 const RECORDS_WAIT_MS = 2_000;
+const NO_META: CatalogNode['meta'] = {};
+const NO_CHECKS: CatalogNode['checks'] = [];
 
 export interface NodeChange {
   readonly before: CatalogNode | undefined;
@@ -53,8 +58,8 @@ export class NodeDirectory {
   readonly #records = new NodeRecords();
   readonly #nodes = new Map<string, CatalogNode>();
   /** Node names, keyed by lowercase name. */
-  readonly #namesByLowercase = new SetIndex<string>();
-  readonly #instances = new SetIndex<ListedInstance>();
+  readonly #namesByLowercase = new SparseIndex<string>();
+  readonly #instances = new SparseIndex<ListedInstance>();
   /** Held instances in the unfiltered list, keyed by service. */
   readonly #heldInstances = new SetIndex<ListedInstance>();
   /** Services with a held instance under any filter. */
@@ -109,16 +114,14 @@ export class NodeDirectory {
 
   /** Ignores case, unless several names differ only in case. Returns the same object until the node changes. */
   get(name: string): CatalogNode | undefined {
-    return (
-      this.#nodes.get(name) ?? this.#nodes.get([...this.#namesByLowercase.get(name.toLowerCase())].sort()[0] ?? '')
-    );
+    return this.#nodes.get(name) ?? this.#nodes.get(this.#namesByLowercase.get(name.toLowerCase()).sort()[0] ?? '');
   }
 
   listAll(): CatalogNode[] {
     return [...this.#nodes.values()];
   }
 
-  listInstances({ name }: CatalogNode): ReadonlySet<ListedInstance> {
+  listInstances({ name }: CatalogNode): ListedInstance[] {
     return this.#instances.get(name);
   }
 
@@ -218,7 +221,7 @@ export class NodeDirectory {
     const isHealthOnly = before !== undefined && matchesFields(before, identity);
     if (isHealthOnly && matchesFields(before, health)) return undefined;
     const modified = isHealthOnly ? before.modified : this.revision;
-    const after = { ...identity, ...health, created: before?.created ?? modified, modified };
+    const after = createNode(identity, health, before?.created ?? modified, modified);
     this.#nodes.set(name, after);
     this.#namesByLowercase.add(name.toLowerCase(), name);
     return { before, after, isHealthOnly };
@@ -229,7 +232,7 @@ export class NodeDirectory {
     return {
       agent: name === local?.name ? { details: local.details, isAlive: true } : this.#records.findAgent(name),
       external: this.#records.findExternal(name),
-      instances: [...this.#instances.get(name)],
+      instances: this.#instances.get(name),
       isLeased: (instance) => this.#catalog.isLeased(instance),
     };
   }
@@ -242,6 +245,15 @@ export class NodeDirectory {
   #waitUntil(isDone: () => boolean, timeoutMs: number): Promise<void> {
     return this.#progressNotifier.waitUntil(isDone, { signal: this.#stop.signal, timeoutMs });
   }
+}
+
+/** Lists every field, because V8 gives each object that is built from several spreads its own hidden class. */
+function createNode(identity: NodeIdentity, health: NodeHealth, created: number, modified: number): CatalogNode {
+  const { name, id, address, taggedAddresses, isServer, isExternal } = identity;
+  const { isAlive, isHeld } = health;
+  const meta = Object.keys(identity.meta).length === 0 ? NO_META : identity.meta;
+  const checks = health.checks.length === 0 ? NO_CHECKS : health.checks;
+  return { name, id, address, taggedAddresses, meta, isServer, isExternal, checks, isAlive, isHeld, created, modified };
 }
 
 function matchesFields(node: CatalogNode, part: Partial<CatalogNode>): boolean {
