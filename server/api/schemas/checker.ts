@@ -11,7 +11,7 @@ import {
   VALIDATION_TIMEOUT_MESSAGE,
 } from '../../../lib/formats/schema/rejection.ts';
 import { readBundleSource } from '../../config/package-files.ts';
-import { JobThreads, JobTimeoutError, type Task } from '../threads/job-threads.ts';
+import { type BatchLimits, JobThreads, JobTimeoutError, type Task } from '../threads/job-threads.ts';
 import type { SchemaViolation, ValidationJob } from './thread.ts';
 
 const FAST_TIMEOUT_MS = 100;
@@ -25,6 +25,13 @@ const SLOW_KEYS_MAX = 3;
 /** How long a schema's slow keys are tracked after its last timeout. */
 const SLOW_KEYS_TTL_MS = 60_000;
 
+/** A trip to the thread costs more than a typical check. Copying a batch blocks the event loop, so its size is limited. */
+const FAST_BATCH: BatchLimits<ValidationJob> = {
+  jobsMax: 256,
+  bytesMax: 1024 * 1024,
+  measure: (job) => job.schema.length + sumValueBytes(job),
+};
+
 /** Evaluates the source code passed as `data` as a CommonJS module. */
 const THREAD_CODE = `(text) => {
   const module = { exports: {} };
@@ -33,11 +40,12 @@ const THREAD_CODE = `(text) => {
 }`;
 
 /** Threads start lazily, so a store without schemas never starts one or loads its code. */
-const createThread = () =>
+const createThread = (batch?: BatchLimits<ValidationJob>) =>
   new JobThreads<ValidationJob, SchemaViolation>({
     code: THREAD_CODE,
     data: () => readBundleSource('dist/threads/schemas.cjs'),
     threadsMax: 1,
+    batch,
   });
 
 export interface Check {
@@ -54,7 +62,7 @@ interface SlowKeys {
 }
 
 export class SchemaChecker {
-  readonly #fastThread = createThread();
+  readonly #fastThread = createThread(FAST_BATCH);
   readonly #slowThread = createThread();
   /** Checks that are queued or running on the fast thread. */
   readonly #fastChecks = new Map<Check, Task<ValidationJob, SchemaViolation>>();

@@ -1,13 +1,14 @@
-import { afterEach, expect, it } from 'vitest';
-import { JobThreads, JobTimeoutError } from '../../../../server/api/threads/job-threads.ts';
+import fc from 'fast-check';
+import { afterEach, describe, expect, it } from 'vitest';
+import { type BatchLimits, JobThreads, JobTimeoutError } from '../../../../server/api/threads/job-threads.ts';
 
 /** Each job is the body of a function that the thread runs. */
 const WORKER_CODE = '() => (job) => new Function("require", job)(require)';
 const THREAD_ID_JOB = 'return require("node:worker_threads").threadId';
 
 let threads: JobThreads<string, unknown>;
-function createPool(threadsMax: number): JobThreads<string, unknown> {
-  threads = new JobThreads({ code: WORKER_CODE, threadsMax });
+function createPool(threadsMax: number, batch?: BatchLimits<string>): JobThreads<string, unknown> {
+  threads = new JobThreads({ code: WORKER_CODE, threadsMax, batch });
   return threads;
 }
 afterEach(() => threads.close(new Error('the test is over')));
@@ -80,3 +81,66 @@ it('fails all jobs when the pool is closed', async () => {
   await pool.close(reason);
   expect(await Promise.all(jobs)).toEqual([reason, reason]);
 });
+
+describe('batches', () => {
+  const LIMITS: BatchLimits<string> = { jobsMax: 4, bytesMax: 1_000, measure: (job) => job.length };
+  const NEVER_MS = 600_000;
+
+  /** The first job starts the thread, so that the others queue up behind it. */
+  const runQueued = async (pool: JobThreads<string, unknown>, jobs: readonly (readonly [string, number?])[]) =>
+    (await Promise.all([run(pool, ''), ...jobs.map(([job, timeoutMs]) => run(pool, job, timeoutMs))])).slice(1);
+
+  it('are limited by count and by size', async () => {
+    const pool = createPool(1, LIMITS);
+    // Only jobs of the same batch run without a microtask checkpoint between them.
+    const position =
+      'queueMicrotask(() => { globalThis.count = 0 }); return globalThis.count = (globalThis.count ?? 0) + 1';
+    const pad = (bytes: number) => [position.padEnd(bytes)] as const;
+    expect(await runQueued(pool, [0, 0, 0, 0, 0, 0].map(pad))).toEqual([1, 2, 3, 4, 1, 2]);
+    expect(await runQueued(pool, [500, 500, 500, 2_000, 500].map(pad))).toEqual([1, 2, 1, 1, 1]);
+  });
+
+  it('give each job the result that it gets without batching', async () => {
+    const job = fc.oneof(
+      { weight: 6, arbitrary: fc.nat(99).map((n) => [`return ${n}`, NEVER_MS] as const) },
+      { weight: 2, arbitrary: fc.nat(99).map((n) => [`throw new Error("${n}")`, NEVER_MS] as const) },
+      // Long enough that the thread sends the replies collected so far.
+      { weight: 2, arbitrary: fc.constant([blockFor(3), NEVER_MS] as const) },
+      { weight: 1, arbitrary: fc.constant(['process.exit()', NEVER_MS] as const) },
+      { weight: 1, arbitrary: fc.constant([blockFor(NEVER_MS), 5] as const) },
+    );
+    const unbatched = new JobThreads<string, unknown>({ code: WORKER_CODE, threadsMax: 1 });
+    const pool = createPool(1, LIMITS);
+    const property = fc.asyncProperty(fc.array(job, { minLength: 4, maxLength: 10 }), async (jobs) => {
+      const [actual, expected] = await Promise.all([runQueued(pool, jobs), runQueued(unbatched, jobs)]);
+      expect(actual).toEqual(expected);
+      expect(pool.jobCount).toBe(0);
+    });
+    await fc.assert(property, { numRuns: 10 }).finally(() => unbatched.close(new Error('the test is over')));
+  });
+
+  it("apply each job's own timeout, counted from the start of that job", async () => {
+    const jobs = [
+      [blockFor(50), NEVER_MS],
+      [blockFor(NEVER_MS), 5],
+      ['return 1', NEVER_MS],
+    ] as const;
+    expect(await runQueued(createPool(1, LIMITS), jobs)).toEqual(['timed-out', new JobTimeoutError(), 1]);
+  });
+
+  it('run their other jobs again when one is canceled', async () => {
+    const pool = createPool(1, LIMITS);
+    const [first, before] = [run(pool, ''), run(pool, 'return 1')];
+    const endless = pool.add(blockFor(NEVER_MS), () => expect.unreachable());
+    const after = run(pool, 'return 2');
+    await first;
+    expect(pool.cancel(endless, false), 'it has been sent').toBe(false);
+    expect(pool.cancel(endless, true)).toBe(true);
+    expect(await Promise.all([before, after])).toEqual([1, 2]);
+  });
+});
+
+/** Returns a job that blocks its thread without using CPU time. */
+function blockFor(ms: number): string {
+  return `return Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ${ms})`;
+}
