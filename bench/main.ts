@@ -2,6 +2,7 @@
 
 import { benchRegistrators } from './agents/registrators.ts';
 import { benchRenderers } from './agents/renderers.ts';
+import { benchCatalog } from './catalog/command.ts';
 import { benchConsole } from './console/console.ts';
 import { benchConsul } from './discovery/consul.ts';
 import { benchDns } from './discovery/dns.ts';
@@ -32,6 +33,7 @@ const benchmarks: Readonly<Record<string, (args: string[]) => Promise<void>>> = 
   bigread: benchBigRead,
   table: benchTable,
   report: benchReport,
+  catalog: benchCatalog,
   children: benchChildren,
   console: benchConsole,
   consul: benchConsul,

@@ -17,7 +17,7 @@ import {
   type KeyStore,
   type RendererTarget,
 } from './renderer-targets.ts';
-import { WAIT_TIMEOUT_MS, waitUntil } from './wait-until.ts';
+import { WAIT_TIMEOUT_MS, waitForIdle, waitUntil } from './wait-until.ts';
 
 const help = `npm run bench -- renderers [options]
   --confd PATH             also measure this confd, on the same store
@@ -31,8 +31,6 @@ const KEYS_PER_SERVICE = 10;
 const PUT_BATCH_SIZE = 60;
 const WARM_UP_CHANGES = 3;
 const CHANGES_MS_MAX = 20_000;
-/** Exceeds the 100 ms that consul-template waits between responses for the same keys. */
-const PAUSE_MS = 200;
 const TABLE_HEADER = [
   'templates',
   'renderer',
@@ -148,13 +146,4 @@ async function measureRenderLatencyMs(store: KeyStore, out: string, service: str
   } finally {
     watcher.close();
   }
-}
-
-/** Waits until the process is idle, so that a change does not queue behind the previous one. */
-function waitForIdle(pid: number): Promise<void> {
-  return waitUntil('an idle renderer', async () => {
-    const before = await readCpuSeconds(pid);
-    await sleep(PAUSE_MS);
-    return ((await readCpuSeconds(pid)) - before) * 1000 < PAUSE_MS / 4;
-  });
 }

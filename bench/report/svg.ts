@@ -1,4 +1,4 @@
-/** Renders line charts as self-contained SVG, with a logarithmic x axis and a y axis that starts at zero. */
+/** Renders line charts as self-contained SVG, with a logarithmic x axis. */
 
 export interface Series {
   readonly name: string;
@@ -10,28 +10,32 @@ export interface Chart {
   readonly title: string;
   readonly xLabel: string;
   readonly yLabel: string;
+  /** Makes the y axis logarithmic, which requires positive values. By default, it is linear and starts at zero. */
+  readonly isLogY?: boolean;
   readonly series: readonly Series[];
 }
 
 const WIDTH = 560;
 const HEIGHT = 320;
 const MARGIN_LEFT = 72;
-const MARGIN_RIGHT = 90;
+const MARGIN_RIGHT_MIN = 90;
 const MARGIN_TOP = 36;
 const MARGIN_BOTTOM = 48;
-const COLORS = ['#b35900', '#0b6bcb', '#2f7d32', '#7b1fa2'];
+const COLORS = ['#b35900', '#0b6bcb', '#2f7d32', '#7b1fa2', '#555'];
 const Y_TICKS = 4;
 const LABEL_HEIGHT = 14;
+const LABEL_CHARACTER_WIDTH = 7.5;
 
-export function renderLineChart({ title, xLabel, yLabel, series }: Chart): string {
+export function renderLineChart({ title, xLabel, yLabel, isLogY, series }: Chart): string {
   const xs = [...new Set(series.flatMap(({ points }) => points.map(([x]) => x)))].sort((a, b) => a - b);
-  const top = roundUpAxisMax(Math.max(0, ...series.flatMap(({ points }) => points.map(([, y]) => y))));
+  const yAxis = (isLogY ? buildLogAxis : buildLinearAxis)(series.flatMap(({ points }) => points.map(([, y]) => y)));
+  const right = WIDTH - Math.max(MARGIN_RIGHT_MIN, ...series.map(({ name }) => name.length * LABEL_CHARACTER_WIDTH));
   const [first, last] = [xs[0] ?? 1, xs.at(-1) ?? 1];
   const scaleX = (x: number): number =>
     first === last
-      ? (MARGIN_LEFT + WIDTH - MARGIN_RIGHT) / 2
-      : interpolate(Math.log(x / first) / Math.log(last / first), MARGIN_LEFT, WIDTH - MARGIN_RIGHT);
-  const scaleY = (y: number): number => interpolate(y / top, HEIGHT - MARGIN_BOTTOM, MARGIN_TOP);
+      ? (MARGIN_LEFT + right) / 2
+      : interpolate(Math.log(x / first) / Math.log(last / first), MARGIN_LEFT, right);
+  const scaleY = (y: number): number => interpolate(yAxis.toFraction(y), HEIGHT - MARGIN_BOTTOM, MARGIN_TOP);
   const parts = [
     `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${HEIGHT}" font-family="sans-serif" font-size="12">`,
     `<title>${escapeXml(title)}</title>`,
@@ -40,16 +44,34 @@ export function renderLineChart({ title, xLabel, yLabel, series }: Chart): strin
     renderText(WIDTH / 2, HEIGHT - 10, xLabel, 'middle'),
     `<text transform="translate(14 ${HEIGHT / 2}) rotate(-90)" text-anchor="middle">${escapeXml(yLabel)}</text>`,
   ];
-  for (let tick = 0; tick <= Y_TICKS; tick++) {
-    const y = (top * tick) / Y_TICKS;
-    parts.push(`<path d="M${MARGIN_LEFT} ${scaleY(y)}H${WIDTH - MARGIN_RIGHT}" stroke="#ddd"/>`);
+  for (const y of yAxis.ticks) {
+    parts.push(`<path d="M${MARGIN_LEFT} ${scaleY(y)}H${right}" stroke="#ddd"/>`);
     parts.push(renderText(MARGIN_LEFT - 6, scaleY(y) + 4, formatCompact(y), 'end'));
   }
   for (const x of xs) parts.push(renderText(scaleX(x), HEIGHT - MARGIN_BOTTOM + 18, formatCompact(x), 'middle'));
-  const labels = separateLabels(series.map(({ points }) => scaleY(points.at(-1)?.[1] ?? 0)));
+  const labels = separateLabels(series.map(({ points }) => scaleY(points.at(-1)?.[1] ?? yAxis.ticks[0]!)));
   for (const [i, line] of series.entries())
     parts.push(...renderSeries(line, COLORS[i % COLORS.length]!, labels[i]!, scaleX, scaleY));
   return `${[...parts, '</svg>'].join('\n')}\n`;
+}
+
+interface Axis {
+  readonly ticks: readonly number[];
+  /** Maps the first tick to 0 and the last to 1. */
+  toFraction(value: number): number;
+}
+
+function buildLinearAxis(values: readonly number[]): Axis {
+  const top = roundUpAxisMax(Math.max(0, ...values));
+  const ticks = Array.from({ length: Y_TICKS + 1 }, (_, tick) => (top * tick) / Y_TICKS);
+  return { ticks, toFraction: (value) => value / top };
+}
+
+function buildLogAxis(values: readonly number[]): Axis {
+  const lowest = Math.floor(Math.log10(Math.min(...values)));
+  const decades = Math.max(1, Math.ceil(Math.log10(Math.max(...values))) - lowest);
+  const ticks = Array.from({ length: decades + 1 }, (_, tick) => 10 ** (lowest + tick));
+  return { ticks, toFraction: (value) => (Math.log10(value) - lowest) / decades };
 }
 
 function renderSeries(

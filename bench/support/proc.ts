@@ -26,6 +26,14 @@ export async function readCpuSeconds(pid: number): Promise<number> {
   return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND;
 }
 
+/** Like {@link readCpuSeconds}, but not rounded to 10 ms. Excludes threads that have exited. */
+export async function readPreciseCpuMs(pid: number): Promise<number> {
+  let ns = 0;
+  for (const thread of await readdir(`/proc/${pid}/task`))
+    ns += Number.parseInt(await readFile(`/proc/${pid}/task/${thread}/schedstat`, 'latin1').catch(() => '0'), 10);
+  return ns / 1e6;
+}
+
 /** Returns the allocated size of all files under a directory. Ignores files that are deleted during the scan. */
 export async function readDiskUsage(directory: string): Promise<number> {
   let bytes = 0;

@@ -1,10 +1,16 @@
 /** Runs agents and the tools they are compared with as child processes that do not outlive the benchmark. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** This build's compiled `roster` entry point. */
-export const ROSTER_MAIN = fileURLToPath(new URL('../../server/main.js', import.meta.url));
+/** Returns the compiled entry point of `roster` or `rosterctl` in a built checkout, by default this one. */
+export function resolveEntryPoint(program: 'server' | 'ctl', checkout?: string): string {
+  if (checkout !== undefined) return resolve(checkout, 'dist', program, 'main.js');
+  return fileURLToPath(new URL(`../../${program}/main.js`, import.meta.url));
+}
+
+export const ROSTER_MAIN = resolveEntryPoint('server');
 
 const runningProcesses = new Set<ChildProcess>();
 process.once('exit', () => {
@@ -49,9 +55,15 @@ export async function startProgram(
   };
 }
 
+export interface RosterOptions extends ProgramOptions {
+  /** The built checkout to run instead of this one. */
+  readonly checkout?: string | undefined;
+}
+
 /** Starts a `roster` subcommand. */
-export function startRoster(args: readonly string[], options?: ProgramOptions): Promise<Program> {
-  return startProgram(process.execPath, [...readProfilingFlags(), ROSTER_MAIN, ...args], options);
+export function startRoster(args: readonly string[], options?: RosterOptions): Promise<Program> {
+  const main = resolveEntryPoint('server', options?.checkout);
+  return startProgram(process.execPath, [...readProfilingFlags(), main, ...args], options);
 }
 
 /** Set `ROSTER_BENCH_NODE_FLAGS="--cpu-prof"` to profile the Roster processes. */

@@ -6,11 +6,11 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { getEtcdBinary } from './etcd-binary.ts';
 import type { LoopDelay } from './loop-probe.ts';
 import { steadyPort } from './ports.ts';
-import { ROSTER_MAIN, readProfilingFlags } from './programs.ts';
+import { ROSTER_MAIN, readProfilingFlags, resolveEntryPoint } from './programs.ts';
 
 const START_TIMEOUT_MS = 120_000;
 const LOG_FLAGS = ['--log-level', 'error'];
@@ -134,8 +134,7 @@ export async function startServers(
     const flags = [...extra, '--name', `node${i}`, '--data-dir', memberDir, '--initial-cluster', initial];
     flags.push('--listen-client-urls', url(client), '--advertise-client-urls', url(client));
     flags.push('--listen-peer-urls', url(peer), '--initial-advertise-peer-urls', url(peer));
-    const main = checkout === undefined ? ROSTER_MAIN : join(resolve(checkout), 'dist/server/main.js');
-    return new MemberUnderTest(name, client, memberDir, flags, main);
+    return new MemberUnderTest(name, client, memberDir, flags, resolveEntryPoint('server', checkout));
   });
   const stop = async (): Promise<void> => {
     await Promise.all(members.map((member) => member.stop('SIGTERM')));

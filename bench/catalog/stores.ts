@@ -1,0 +1,71 @@
+/** Keeps a catalog in Roster or in Consul. */
+import { startConsul } from '../support/consul-targets.ts';
+import { startServers } from '../support/servers.ts';
+import type { Instance } from './catalog.ts';
+
+export interface CatalogStore {
+  /** `host:port`. */
+  readonly endpoint: string;
+  readonly pid: number;
+  add(instances: readonly Instance[]): Promise<void>;
+  remove(instances: readonly Instance[]): Promise<void>;
+  stop(): Promise<void>;
+}
+
+/** Consul limits a transaction to 64 operations, and an instance takes two. */
+const INSTANCES_PER_TXN = 32;
+/** consul-template opens one connection per service. */
+const CONSUL_CONNECTIONS_MAX = 100_000;
+
+/** Runs the built `checkout`, or this build if it is undefined. */
+export async function startRosterStore(checkout: string | undefined): Promise<CatalogStore> {
+  const { members, stop } = await startServers(checkout === undefined ? 'roster' : 'before', 1, { checkout });
+  const { port, pid } = members[0]!;
+  const endpoint = `127.0.0.1:${port}`;
+  const encodeKey = ({ service, node, port }: Instance): string =>
+    btoa(`/services/${service}/${node}:${service}:${port}`);
+  const write = (instances: readonly Instance[], toOperation: (instance: Instance) => object): Promise<void> =>
+    sendInBatches('POST', `http://${endpoint}/v3/kv/txn`, instances, (batch) => ({ success: batch.map(toOperation) }));
+  return {
+    endpoint,
+    pid,
+    add: (instances) =>
+      write(instances, (each) => ({
+        request_put: { key: encodeKey(each), value: btoa(`${each.address}:${each.port}`) },
+      })),
+    remove: (instances) => write(instances, (each) => ({ request_delete_range: { key: encodeKey(each) } })),
+    stop,
+  };
+}
+
+export async function startConsulStore(program: string): Promise<CatalogStore> {
+  const { port, pids, stop } = await startConsul(program, CONSUL_CONNECTIONS_MAX);
+  const endpoint = `127.0.0.1:${port}`;
+  const write = (instances: readonly Instance[], toOperations: (instance: Instance) => object[]): Promise<void> =>
+    sendInBatches('PUT', `http://${endpoint}/v1/txn`, instances, (batch) => batch.flatMap(toOperations));
+  return {
+    endpoint,
+    pid: pids.server!,
+    add: (instances) =>
+      write(instances, ({ service, node, address, port }) => [
+        { Node: { Verb: 'set', Node: { Node: node, Address: address } } },
+        { Service: { Verb: 'set', Node: node, Service: { ID: service, Service: service, Port: port } } },
+      ]),
+    remove: (instances) => write(instances, ({ node }) => [{ Node: { Verb: 'delete', Node: { Node: node } } }]),
+    stop,
+  };
+}
+
+async function sendInBatches(
+  method: string,
+  url: string,
+  instances: readonly Instance[],
+  toBody: (batch: readonly Instance[]) => object,
+): Promise<void> {
+  for (let at = 0; at < instances.length; at += INSTANCES_PER_TXN) {
+    const body = JSON.stringify(toBody(instances.slice(at, at + INSTANCES_PER_TXN)));
+    const response = await fetch(url, { method, body });
+    const text = await response.text();
+    if (!response.ok) throw new Error(`${method} ${url}: ${response.status} ${text}`);
+  }
+}
