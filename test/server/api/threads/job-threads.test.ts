@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 import { type BatchLimits, JobThreads, JobTimeoutError } from '../../../../server/api/threads/job-threads.ts';
 
 /** Each job is the body of a function that the thread runs. */
@@ -116,7 +116,8 @@ describe('batches', () => {
       expect(actual).toEqual(expected);
       expect(pool.jobCount).toBe(0);
     });
-    await fc.assert(property, { numRuns: 10 }).finally(() => unbatched.close(new Error('the test is over')));
+    onTestFinished(() => unbatched.close(new Error('the test is over')));
+    await fc.assert(property, { numRuns: 10 });
   });
 
   it("apply each job's own timeout, counted from the start of that job", async () => {
