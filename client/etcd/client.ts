@@ -60,7 +60,6 @@ import { Checkpoint } from '../watch/checkpoint.ts';
 import { Watch } from '../watch/watch.ts';
 import { WatchHub } from '../watch/watch-hub.ts';
 import { formatDefaultAuthor } from './author-name.ts';
-import { watchCredential } from './credential-watch.ts';
 import { LeaseKeeper } from './lease-keeper.ts';
 
 /** The endpoints, credentials and timeouts of a byte-level client. */
@@ -84,6 +83,11 @@ export interface ClientOptions extends Credentials {
    */
   author?: string;
 }
+
+const endpointSets = new WeakMap<Client, EndpointSet>();
+
+/** @internal For Roster's own programs. A method would become part of the library's API. */
+export const getEndpointSet = (client: Client): EndpointSet => endpointSets.get(client)!;
 
 /** The byte-level etcd v3 client, with failover between endpoints. `RosterClient.etcd` returns one. */
 export class Client extends KeyCalls {
@@ -112,6 +116,7 @@ export class Client extends KeyCalls {
       invalidArgumentError,
     );
     this.#endpoints = new EndpointSet(options.endpoints, options.tls, options.connection, options, fallback);
+    endpointSets.set(this, this.#endpoints);
     this.#timeoutMs = options.timeoutMs ?? 5_000;
     this.#dialTimeoutMs = options.dialTimeoutMs ?? 2_000;
     this.#watches = new WatchHub(this.#endpoints, async (key, call) => {
@@ -124,11 +129,6 @@ export class Client extends KeyCalls {
   /** The current auth token. Undefined before the first call, or if there are no credentials. */
   get token(): string | undefined {
     return this.#endpoints.login.token;
-  }
-
-  /** @internal Keeps a stream open, and calls `listener` once the store rejects this client's credential. */
-  onCredentialRejected(listener: (error: RosterError) => void): void {
-    watchCredential(this.#endpoints, this.closed, listener);
   }
 
   // ---- keys
@@ -262,11 +262,6 @@ export class Client extends KeyCalls {
 
   memberList(options?: CallTarget & { serializable?: boolean }): Promise<MemberListResponse> {
     return this.#call(rpcs.memberList, { linearizable: options?.serializable !== true }, options);
-  }
-
-  /** @internal Saves the learned members now, for a program that is about to exit. */
-  refreshMembers(): Promise<void> {
-    return this.#endpoints.refreshMembers();
   }
 
   /** Lists all active alarms in the cluster. */

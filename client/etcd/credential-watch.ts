@@ -2,15 +2,11 @@
 import { isPermanent, type RosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { onAbort } from '../../lib/host/wait.ts';
-import type { EndpointSet } from '../transport/endpoint-set.ts';
 import { PersistentStream } from '../transport/persistent-stream.ts';
+import { type Client, getEndpointSet } from './client.ts';
 
-/** Calls `onRejected` at most once, and not after `signal` has fired. */
-export function watchCredential(
-  endpoints: EndpointSet,
-  signal: AbortSignal,
-  onRejected: (error: RosterError) => void,
-): void {
+/** Keeps a stream open until the client is closed or `onRejected` is called. */
+export function watchCredential(client: Client, onRejected: (error: RosterError) => void): void {
   const owner = {
     // Members identify a stream's caller by its first message. No lease has this ID, so it needs no permission.
     opened: (): void => void stream.send({ ID: 0n }),
@@ -22,7 +18,7 @@ export function watchCredential(
       onRejected(error);
     },
   };
-  const stream = new PersistentStream(endpoints, rpcs.leaseKeepAlive, owner, {});
+  const stream = new PersistentStream(getEndpointSet(client), rpcs.leaseKeepAlive, owner, {});
   stream.start();
-  const unsubscribe = onAbort(signal, () => stream.stop());
+  const unsubscribe = onAbort(client.closed, () => stream.stop());
 }

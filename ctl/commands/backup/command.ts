@@ -5,6 +5,7 @@
 import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import type { Command } from 'commander';
+import { getEndpointSet } from '../../../client/etcd/client.ts';
 import type { FreshnessTracker } from '../../../client/mirror/freshness.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
@@ -135,7 +136,8 @@ async function runBackups(
     await takeSnapshot(context, directory);
     await prune(context, directory, flags);
     if (flags.report) await reportBackup(context);
-    await context.client.refreshMembers();
+    // The background poll may not have finished yet.
+    await getEndpointSet(context.client).refreshMembers();
     return;
   }
   const archiver = flags.archive === true ? new ChangeArchiver(context, directory, tracker) : undefined;

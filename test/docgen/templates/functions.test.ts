@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { KeyTree } from '../../../confd/keys/key-tree.ts';
 import { Reader } from '../../../confd/keys/reader.ts';
 import { RouteCatalog } from '../../../confd/routes/route-catalog.ts';
-import type { ServiceCatalog } from '../../../confd/services/service-catalog.ts';
+import { ServiceCatalog } from '../../../confd/services/service-catalog.ts';
 import { ServiceReader } from '../../../confd/services/service-reader.ts';
 import { listHelperNames } from '../../../confd/templates/handlebars.ts';
 import { compileTemplate } from '../../../confd/templates/template-engine.ts';
@@ -55,8 +55,10 @@ const catalog = {
   listHeld: () => [],
   findDetailsError: () => undefined,
   names: () => [...new Set(instances.map(({ name }) => name))],
+  findIndex: () => undefined,
   select: (name: string, filter = (_instance: object) => true) =>
     instances.filter((instance) => instance.name === name && filter(instance)),
+  selectSorted: ServiceCatalog.prototype.selectSorted,
 } as unknown as ServiceCatalog;
 const routes = new RouteCatalog(catalog, {}, silentLogger, () => {});
 Object.assign(catalog, { routes });

@@ -1,6 +1,7 @@
 /** A caller that has presented a token, and its permissions in the store. */
 
 import type { Client } from '../../../../client/etcd/client.ts';
+import { watchCredential } from '../../../../client/etcd/credential-watch.ts';
 import { CredentialCalls } from '../../../../client/etcd/credentials.ts';
 import type { CallOptions, DelegatedCall } from '../../../../client/kv/api.ts';
 import { ignoreDenial } from '../../../../client/kv/denial.ts';
@@ -78,7 +79,7 @@ export class Caller {
     this.#rejection = undefined;
     if (this.#isWatched || this.#onRevoked === undefined) return;
     this.#isWatched = true;
-    this.#client.onCredentialRejected((error) => {
+    watchCredential(this.#client, (error) => {
       this.#isWatched = false;
       this.#onRevoked?.(this.#reject(error));
     });

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { Client, type ClientOptions } from '../../../../client/etcd/client.ts';
+import { watchCredential } from '../../../../client/etcd/credential-watch.ts';
 import { CredentialCalls } from '../../../../client/etcd/credentials.ts';
 import { put } from '../../../../client/kv/txn.ts';
 import { type ErrorCode, rosterError } from '../../../../core/errors.ts';
@@ -149,7 +150,7 @@ describe('an API token', () => {
     const client = connect({ endpoints: [proxy.endpoint], token: secret });
     const onCreated = vi.fn();
     const ended = expect(client.watch('watched', { onCreated }).next()).rejects.toThrow('revoked');
-    const rejected = new Promise((resolve) => client.onCredentialRejected(resolve));
+    const rejected = new Promise((resolve) => watchCredential(client, resolve));
     await expect.poll(() => onCreated.mock.calls.length).toBe(1);
     await client.leaseKeepAliveOnce(1n);
     await admin.revokeToken(name);
