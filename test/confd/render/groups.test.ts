@@ -124,13 +124,13 @@ describe('a rollback', () => {
     await fixture.put({ '/app/a': '1' });
     await fixture.writeTemplate('x', '{{getv "/app/a"}}');
     await writeFile(fixture.outPath('x'), 'old');
-    await defineResource('reload_cmd = "test -e OUT/permit"');
+    // Both reloads of the first two attempts fail. A recovery between them would blame the new file.
+    await defineResource('reload_cmd = "echo >> OUT/calls; test $(wc -l < OUT/calls) -gt 4"');
     const renderer = fixture.start();
-    await expect.poll(() => fixture.reloads.length).toBeGreaterThan(3);
-    await writeFile(fixture.outPath('permit'), '');
+    await expect.poll(() => fixture.reloads.length).toBeGreaterThan(4);
     await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
     expect(fixture.read('x')).toBe('1');
-    expect(await fixture.listFiles()).toEqual(['permit', 'x']);
+    expect(await fixture.listFiles()).toEqual(['calls', 'x']);
   });
 
   it('does not restore a file left behind by version 0.1.0', async () => {
