@@ -52,8 +52,9 @@ export async function checkHosts({ client, call }: Context, endpoints: readonly 
     return findHostProblems(report, Date.now());
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
-    if (hasCode(error, 'PermissionDenied', 'TokensUnsupported', 'AuthNotEnabled', 'UserEmpty')) return [];
-    return [{ severity: 'note', text: `cannot check enrolled hosts: ${error.message}`, remedy: '' }];
+    if (hasCode(error, 'TokensUnsupported', 'AuthNotEnabled')) return [];
+    const reason = hasCode(error, 'PermissionDenied', 'UserEmpty') ? ' without the root role' : `: ${error.message}`;
+    return [{ severity: 'note', text: `cannot check enrolled hosts${reason}`, remedy: '' }];
   }
 }
 

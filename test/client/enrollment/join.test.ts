@@ -142,6 +142,13 @@ it('is reported by doctor if a copy of its credential is in use, but not if its 
   await expect.poll(runDoctor, PATIENCE).toContain('share the credential of a host: cloned.');
 });
 
+it('is reported as unchecked by doctor if the caller lacks the root role', async () => {
+  const skipped = 'cannot check enrolled hosts without the root role';
+  writeFileSync(path('auditor.token'), await cluster.succeed('token create auditor --preset viewer'));
+  expect((await cluster.ctl(`--token-file ${path('auditor.token')} doctor`)).stdout).toContain(skipped);
+  expect(await runDoctor()).not.toContain(skipped);
+});
+
 it('is reported by doctor and node revoke if another pool has a host with its name', async () => {
   const other = { joinFile: await cluster.createJoinFile('billing'), stateDir: path('other-twin') };
   for (const host of [startHost('twin'), startHost('twin', other)]) expect(await host.identify()).toBe('twin');
