@@ -16,7 +16,7 @@ const FETCH_MS_MAX = 30_000;
 /** Certificates in PEM format, by the SHA-256 of their DER encoding in base64url. */
 export type Authorities = ReadonlyMap<string, string>;
 
-/** Skips everything but valid certificates, and encodes those anew, so that the result has no unverified text. */
+/** Skips everything but valid certificates, and re-encodes those, so that the result has no unverified text. */
 export function parseAuthorities(pem: string): Authorities {
   const authorities = new Map<string, string>();
   for (const [block] of pem.matchAll(CERTIFICATE_PATTERN)) {

@@ -57,47 +57,39 @@ export function readTlsFiles(paths: TlsPaths, { labels = LABELS, check, onProble
 
 /** Returns a function that reads the password, without its final line break. Throws if the file is unusable now. */
 export function readPasswordFile(path: string, { onProblem }: ReloadOptions = {}): () => string {
-  const readBytes = createFileReader(path, 'the password file');
-  const read = (): string => {
-    const bytes = readBytes();
-    try {
-      const password = decodeText(bytes).replace(/[\r\n]+$/, '');
-      if (password === '') throw new Error('the file is empty');
-      if (password.includes('\n')) throw new Error('the file has more than one line');
-      return password;
-    } catch (error) {
-      throw unusableFileError(`cannot use the password file ${path}`, error);
-    }
-  };
+  const read = createTextReader(path, 'the password file', parsePassword);
   return withFallback(read(), read, 'password', onProblem);
+}
+
+function parsePassword(text: string): string {
+  const password = text.replace(/[\r\n]+$/, '');
+  if (password === '') throw new Error('the file is empty');
+  if (password.includes('\n')) throw new Error('the file has more than one line');
+  return password;
 }
 
 /** Returns a function that reads the API token. Throws if the file is unusable now. */
 export function readTokenFile(path: string, { onProblem }: ReloadOptions = {}): () => string {
-  const readBytes = createFileReader(path, 'the token file');
-  const read = (): string => {
-    const bytes = readBytes();
-    try {
-      return parseApiToken(decodeText(bytes), 'its content');
-    } catch (error) {
-      throw unusableFileError(`cannot use the token file ${path}`, error);
-    }
-  };
+  const read = createTextReader(path, 'the token file', (text) => parseApiToken(text, 'its content'));
   return withFallback(read(), read, 'token', onProblem);
 }
 
 /** Returns a function that reads the join token. Throws if the file is unusable now. */
 export function readJoinFile(path: string, { onProblem }: ReloadOptions = {}): () => JoinToken {
-  const readBytes = createFileReader(path, 'the join file');
-  const read = (): JoinToken => {
+  const read = createTextReader(path, 'the join file', parseJoinToken);
+  return withFallback(read(), read, 'join token', onProblem);
+}
+
+function createTextReader<T>(path: string, label: string, parse: (text: string) => T): () => T {
+  const readBytes = createFileReader(path, label);
+  return () => {
     const bytes = readBytes();
     try {
-      return parseJoinToken(decodeText(bytes));
+      return parse(decodeText(bytes));
     } catch (error) {
-      throw unusableFileError(`cannot use the join file ${path}`, error);
+      throw unusableFileError(`cannot use ${label} ${path}`, error);
     }
   };
-  return withFallback(read(), read, 'join token', onProblem);
 }
 
 /** Caches the contents of a pipe, as in `--key <(command)`, because a pipe can be read only once. */

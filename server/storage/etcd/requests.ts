@@ -43,21 +43,21 @@ export function toRosterRequest(request: RaftRequest, has: (rule: VersionRule) =
   const result: InternalRequest = { ...createDefaultMessage(InternalRequest), ...shared };
   if (user !== undefined) {
     const no_password = user.options?.no_password === true;
-    const password_hash = no_password ? new Uint8Array(0) : resolveSecretHash(user, has);
+    const password_hash = no_password ? new Uint8Array(0) : resolvePasswordHash(user, has);
     result.auth_user_add = { name: user.name, no_password, password_hash };
   }
   if (change !== undefined) {
     result.auth_user_change_password = {
       name: change.name,
       no_password: false,
-      password_hash: resolveSecretHash(change, has),
+      password_hash: resolvePasswordHash(change, has),
     };
   }
   return result;
 }
 
 /** etcd 3.4 writes the plaintext password to the log, so it may need hashing here. */
-function resolveSecretHash(
+function resolvePasswordHash(
   user: { password: string; hashedPassword: string },
   has: (rule: VersionRule) => boolean,
 ): Uint8Array {

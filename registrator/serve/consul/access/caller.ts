@@ -54,7 +54,7 @@ export class Caller {
   }
 
   /**
-   * Checks that an API token is still valid, which costs no Raft entry. If the store is unreachable, goes by the expiry
+   * Checks that an API token is still valid, which costs no Raft entry. If the store is unreachable, relies on the expiry
    * and the last answer. Rejects with a {@link RequestError} otherwise.
    */
   async verifyApiToken(options: CallOptions): Promise<void> {
