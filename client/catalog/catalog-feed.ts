@@ -260,12 +260,13 @@ export class CatalogFeed {
     layout.access = 'listed';
     this.#setReadUntil(layout, undefined);
     cancelRereads(layout);
+    const known = this.#listInstances(layout);
     for (const kv of kvs) {
       const key = this.#parseInstanceKey(layout, kv, false);
       if (key !== undefined) this.#put(layout, key, kv, revision, isReset);
     }
     const listed = new Set(kvs.map(({ key }) => byteStringToUtf8(key)));
-    for (const [key, tracked] of this.#listInstances(layout)) {
+    for (const [key, tracked] of known) {
       if (listed.has(formatKey(key))) continue;
       if (isReset) onLost?.(tracked);
       this.#delete(key, revision);

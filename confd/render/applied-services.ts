@@ -88,15 +88,11 @@ export class AppliedServices {
     const catalog = this.#catalog;
     // A service with no instances appears in the report only if the template requests it by name.
     const others = used.has(ALL_SERVICES) ? (catalog?.names() ?? []) : [];
-    const hasInstances = (name: string): boolean =>
-      catalog!.listRecords(name).length + catalog!.listHeld(name).length > 0;
-    for (const name of new Set([...used, ...others.filter(hasInstances)])) {
+    for (const name of [...used, ...others.filter((other) => !used.has(other) && catalog!.hasInstances(other))]) {
       const list = catalog?.isReady(name) ? this.#fromCatalog(catalog, name) : { address: '' };
-      add(name, {
-        ...list,
-        held: [...(received?.held.get(name) ?? [])],
-        unusable: [...(received?.unusable.get(name) ?? [])],
-      });
+      const [held, unusable] = [received?.held.get(name), received?.unusable.get(name)];
+      // Most lists are shared with the cache, because a render can use thousands.
+      add(name, held || unusable ? { ...list, held: [...(held ?? [])], unusable: [...(unusable ?? [])] } : list);
     }
     for (const [layout, name] of this.#findKeyUses(resource, reads)) add(name, this.#fromTree(layout, name));
     return lists;
@@ -106,13 +102,11 @@ export class AppliedServices {
    * Updates the lists of a file that no change affected, skipping services whose templates have not been notified yet.
    */
   refresh(applied: ServiceLists | undefined, current: ServiceLists): ServiceLists {
+    const isUsed = (name: string): boolean => name !== ALL_SERVICES && (current.has(name) || !!applied?.has(name));
+    const pending = this.#catalog?.listPending().filter(isUsed) ?? [];
+    if (pending.length === 0) return current;
     const lists = new Map(current);
-    for (const name of new Set([...current.keys(), ...(applied?.keys() ?? [])])) {
-      if (name === ALL_SERVICES || !this.#catalog?.isPending(name)) continue;
-      const earlier = applied?.get(name);
-      if (earlier !== undefined) lists.set(name, earlier);
-      else lists.set(name, markUnapplied(current.get(name) ?? {}));
-    }
+    for (const name of pending) lists.set(name, applied?.get(name) ?? markUnapplied(current.get(name)!));
     return lists;
   }
 

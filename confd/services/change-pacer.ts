@@ -18,8 +18,8 @@ export class ChangeThrottler {
     this.#notify = notify;
   }
 
-  isPending(name: string): boolean {
-    return this.#pending.has(name);
+  listPending(): string[] {
+    return [...this.#pending];
   }
 
   /**

@@ -209,9 +209,9 @@ export class ServiceCatalog {
     return Math.max(0, ...[...names].map((name) => this.#findFeed(name)?.revision ?? 0));
   }
 
-  /** Whether the service has a change that templates have not been notified of. */
-  isPending(name: string): boolean {
-    return this.#throttler.isPending(name);
+  /** Returns the services with a change that templates have not been notified of. */
+  listPending(): string[] {
+    return this.#throttler.listPending();
   }
 
   /** Resolves when all requested services are loaded, or when `signal` fires. */
@@ -266,6 +266,12 @@ export class ServiceCatalog {
   /** Returns the raw store records, before merging. */
   listRecords(name: string): InstanceRecord[] {
     return [...(this.#findList(name)?.instances.values() ?? [])].flatMap(({ records }) => records);
+  }
+
+  /** Whether the service has a record in the store or a held instance. */
+  hasInstances(name: string): boolean {
+    for (const { records } of this.#findList(name)?.instances.values() ?? []) if (records.length > 0) return true;
+    return this.listHeld(name).length > 0;
   }
 
   names(): string[] {

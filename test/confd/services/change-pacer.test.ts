@@ -13,7 +13,7 @@ it('batches a burst of additions but forwards a removal immediately', () => {
   }
   expect(notified).toEqual([['web'], ['web'], ['web']]);
   pacer.add(['api'], false);
-  expect(pacer.isPending('api')).toBe(true);
+  expect(pacer.listPending()).toContain('api');
   pacer.add(['web'], true);
   expect(notified.slice(3)).toEqual([['api', 'web']]);
   expect(vi.getTimerCount()).toBe(0);
@@ -26,10 +26,10 @@ it('does not delay an addition after a change that is invisible to templates', (
   pacer.add(['web'], false, false);
   vi.advanceTimersByTime(ADDITION_INTERVAL_MS);
   pacer.add(['api'], false);
-  expect(pacer.isPending('api')).toBe(false);
+  expect(pacer.listPending()).toEqual([]);
   pacer.add(['db'], false);
   pacer.add(['web'], false, false);
   vi.advanceTimersByTime(ADDITION_INTERVAL_MS);
   pacer.add(['api'], false);
-  expect(pacer.isPending('api')).toBe(true);
+  expect(pacer.listPending()).toContain('api');
 });
