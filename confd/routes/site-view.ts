@@ -6,7 +6,9 @@ import type { Site } from '../../model/routes/sites.ts';
 import { formatUpstreamName, listServers, repeatByWeight } from '../../model/routes/upstream.ts';
 
 /** Claims are reused until their service changes. */
-const views = new WeakMap<Claim, SiteRoute>();
+const routeViews = new WeakMap<Claim, SiteRoute>();
+/** Keyed by the site's first own claim, which determines its host. */
+const siteViews = new WeakMap<Claim, { readonly site: Site; readonly view: RoutedSite }>();
 
 /** A character class needs no backslash, which each proxy would quote differently. */
 const escapeDots = (text: string): string => text.replaceAll('.', '[.]');
@@ -20,7 +22,7 @@ function formatHostPattern({ kind, host }: Site): string {
 
 function toRouteView(claim: Claim): SiteRoute {
   const { route, service, usable } = claim;
-  const cached = views.get(claim);
+  const cached = routeViews.get(claim);
   if (cached !== undefined) return cached;
   const servers = listServers(usable);
   const view = {
@@ -33,12 +35,28 @@ function toRouteView(claim: Claim): SiteRoute {
     servers,
     weightedEndpoints: repeatByWeight(servers).join(' '),
   };
-  views.set(claim, view);
+  routeViews.set(claim, view);
   return view;
 }
 
 export function toSiteView(site: Site, findCertificate: (host: string) => string | undefined): RoutedSite {
   const host = site.kind === 'subdomains' ? '' : site.host;
+  const certificate = findCertificate(host) ?? '';
+  const [first] = site.own;
+  const cached = first && siteViews.get(first);
+  if (cached?.view.certificate === certificate && hasSameClaims(cached.site, site)) return cached.view;
+  const view = buildSiteView(site, host, certificate);
+  if (first !== undefined) siteViews.set(first, { site, view });
+  return view;
+}
+
+function hasSameClaims(a: Site, b: Site): boolean {
+  return (['own', 'inherited'] as const).every(
+    (kind) => a[kind].length === b[kind].length && a[kind].every((claim, at) => claim === b[kind][at]),
+  );
+}
+
+function buildSiteView(site: Site, host: string, certificate: string): RoutedSite {
   const routes = [
     ...site.own.map(toRouteView),
     ...site.inherited.map((claim) => ({ ...toRouteView(claim), inherited: true })),
@@ -48,7 +66,7 @@ export function toSiteView(site: Site, findCertificate: (host: string) => string
     host,
     pattern: formatHostPattern(site),
     exact: site.kind === 'exact',
-    certificate: findCertificate(host) ?? '',
+    certificate,
     digest: hash([routesDigest, routes.map(({ servers }) => servers)]),
     routesDigest,
     routes,

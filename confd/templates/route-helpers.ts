@@ -2,7 +2,7 @@
 import { GoCallError } from '../../lib/go-template/errors.ts';
 import { countRouteSteps, type RouteSource } from '../../lib/go-template/routes.ts';
 import { getRenderBudget } from './render-budget.ts';
-import { createBareRecord, HelperError } from './text-helpers.ts';
+import { createEmptyRecord, HelperError } from './text-helpers.ts';
 
 function readRoutes<T>(name: string, source: RouteSource | undefined, run: (source: RouteSource) => T): T {
   if (source === undefined) throw new HelperError(`${name}: routes are not available here`);
@@ -16,7 +16,9 @@ function readRoutes<T>(name: string, source: RouteSource | undefined, run: (sour
 function toContext(data: unknown): unknown {
   if (Array.isArray(data)) return data.map(toContext);
   if (typeof data !== 'object' || data === null) return data;
-  return createBareRecord(Object.entries(data).map(([name, value]) => [name, toContext(value)]));
+  const record = createEmptyRecord();
+  for (const name of Object.keys(data)) record[name] = toContext((data as Record<string, unknown>)[name]);
+  return record;
 }
 
 export function listSites(source: RouteSource | undefined): unknown {

@@ -2,10 +2,15 @@
 import { textToByteString } from '../text/byte-text.ts';
 import { GoCallError } from './errors.ts';
 import type { GoFunction, RenderContext } from './function.ts';
+import { type FieldReaders, LazyFields } from './lazy-fields.ts';
 import { countRouteSteps, type RouteSource } from './routes.ts';
 import { GoList, GoStruct, type GoValue } from './values.ts';
 
-type Data = string | number | boolean | readonly Data[] | { readonly [field: string]: Data };
+type Data = string | number | boolean | readonly Data[] | Fields;
+type Fields = { readonly [field: string]: Data };
+
+/** Keyed by struct type. All structs of a type have the same fields. */
+const fieldReaders = new Map<string, { readonly readers: FieldReaders<Fields>; readonly names: readonly string[] }>();
 
 function requireRouteSource({ routes }: RenderContext): RouteSource {
   if (routes === undefined) throw new GoCallError('routes are not available here');
@@ -25,10 +30,18 @@ function toValue(data: Data, type: string): GoValue {
       data.map((item: Data) => toValue(item, type)),
     );
   }
-  const fields = new Map<string, GoValue>();
-  for (const [name, value] of Object.entries(data))
-    fields.set(toGoFieldName(name), toValue(value, name === 'routes' ? 'Route' : 'Server'));
-  return new GoStruct(type, fields);
+  return toStruct(data as Fields, type);
+}
+
+function toStruct(data: Fields, type: string): GoStruct {
+  let known = fieldReaders.get(type);
+  if (known === undefined) {
+    const read = (name: string) => (fields: Fields) => toValue(fields[name]!, name === 'routes' ? 'Route' : 'Server');
+    const readers = Object.fromEntries(Object.keys(data).map((name) => [toGoFieldName(name), read(name)]));
+    known = { readers, names: Object.keys(readers) };
+    fieldReaders.set(type, known);
+  }
+  return new GoStruct(type, new LazyFields(data, known.readers, known.names));
 }
 
 export const routeFunctions: Readonly<Record<string, GoFunction>> = {
