@@ -36,7 +36,11 @@ const commands: Readonly<Record<string, Command>> = {
   serve,
   dev,
   registrator: (args) =>
-    runWithOwnSignals(args, async () => (await import('../registrator/cli/cli.ts')).runRegistrator),
+    runWithOwnSignals(args, async () => {
+      const { runRegistrator } = await import('../registrator/cli/cli.ts');
+      (await import('./programs/v8-settings.ts')).tuneV8ForReader();
+      return runRegistrator;
+    }),
   exec: (args) => runWithOwnSignals(args, async () => (await import('../exec/cli/cli.ts')).runExecCli),
   async confd(args) {
     if (args.some((arg) => /^--?version$/.test(arg))) return commands.version!([]);
@@ -46,7 +50,7 @@ const commands: Readonly<Record<string, Command>> = {
     // manager as the renderer's.
     for (const name of ['NOTIFY_SOCKET', 'WATCHDOG_USEC', 'WATCHDOG_PID']) delete process.env[name];
     const { runConfd } = await import('../confd/cli/cli.ts');
-    (await import('./programs/v8-settings.ts')).tuneV8ForRenderer();
+    (await import('./programs/v8-settings.ts')).tuneV8ForReader();
     const onReload = (reload: () => Promise<void>) => onHangup(manager, reload);
     return runConfd(args, signal, { onReady, openLog: createLogger, onReload });
   },

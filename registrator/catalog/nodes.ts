@@ -57,7 +57,7 @@ export class NodeDirectory {
   readonly #sources: NodeSources;
   readonly #records = new NodeRecords();
   readonly #nodes = new Map<string, CatalogNode>();
-  /** Node names, keyed by lowercase name. */
+  /** The node names that are not lowercase, keyed by their lowercase form. */
   readonly #namesByLowercase = new SparseIndex<string>();
   readonly #instances = new SparseIndex<ListedInstance>();
   /** Held instances in the unfiltered list, keyed by service. */
@@ -114,7 +114,11 @@ export class NodeDirectory {
 
   /** Ignores case, unless several names differ only in case. Returns the same object until the node changes. */
   get(name: string): CatalogNode | undefined {
-    return this.#nodes.get(name) ?? this.#nodes.get(this.#namesByLowercase.get(name.toLowerCase()).sort()[0] ?? '');
+    const exact = this.#nodes.get(name);
+    if (exact !== undefined) return exact;
+    const lowercase = name.toLowerCase();
+    const variants = [lowercase, ...this.#namesByLowercase.get(lowercase)].sort();
+    return this.#nodes.get(variants.find((variant) => this.#nodes.has(variant)) ?? lowercase);
   }
 
   listAll(): CatalogNode[] {
@@ -223,7 +227,7 @@ export class NodeDirectory {
     const modified = isHealthOnly ? before.modified : this.revision;
     const after = createNode(identity, health, before?.created ?? modified, modified);
     this.#nodes.set(name, after);
-    this.#namesByLowercase.add(name.toLowerCase(), name);
+    if (name !== name.toLowerCase()) this.#namesByLowercase.add(name.toLowerCase(), name);
     return { before, after, isHealthOnly };
   }
 

@@ -1,6 +1,6 @@
 /**
- * V8 garbage collector and compiler settings for a process that runs only a member or only a renderer. They are set
- * once at startup, because Node.js warns against changing them in a running process.
+ * V8 garbage collector and compiler settings for a process that runs only a member, an agent or a renderer. They
+ * are set once at startup, because Node.js warns against changing them in a running process.
  */
 import { setFlagsFromString } from 'node:v8';
 
@@ -22,9 +22,10 @@ const MEMBER_SETTINGS: readonly Setting[] = [
   ...(Number.parseInt(process.versions.v8, 10) < 12 ? [['interrupt-budget', 6_000] as const] : []),
 ];
 
-// While thousands of templates load, V8 would let the heap grow to several times its live size.
-const RENDERER_SETTINGS: readonly Setting[] = [['heap-growing-percent', 80]];
-const RENDERER_LOAD_MS = 1_000;
+// With a large catalog or thousands of templates, V8 would let the heap grow to several times its live size.
+const READER_SETTINGS: readonly Setting[] = [['heap-growing-percent', 40]];
+/** Shorter than the first read of a large catalog, during which V8 sets the limit for the heap. */
+const READER_LOAD_MS = 200;
 
 /** Returns the flags to set, excluding any that the operator passed to Node.js. */
 export function buildV8Flags(nodeArguments: readonly string[], settings = MEMBER_SETTINGS): string[] {
@@ -34,11 +35,11 @@ export function buildV8Flags(nodeArguments: readonly string[], settings = MEMBER
     .map(([name, value]) => (value === false ? `--no-${name}` : `--${name}=${value}`));
 }
 
-/** Takes effect once the renderer has loaded its modules, because V8 rejects cached code after a flag has changed. */
-export function tuneV8ForRenderer(): void {
+/** Takes effect once the process has loaded its modules, because V8 rejects cached code after a flag has changed. */
+export function tuneV8ForReader(): void {
   setTimeout(() => {
-    for (const flag of buildV8Flags(process.execArgv, RENDERER_SETTINGS)) setFlagsFromString(flag);
-  }, RENDERER_LOAD_MS).unref();
+    for (const flag of buildV8Flags(process.execArgv, READER_SETTINGS)) setFlagsFromString(flag);
+  }, READER_LOAD_MS).unref();
 }
 
 /** Call this after the member has started, because V8 rejects cached code once a flag has changed. */
