@@ -10,7 +10,7 @@ import { Client } from '../../client/etcd/client.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { Histogram } from '../support/histogram.ts';
 import { steadyPort } from '../support/ports.ts';
-import { readCpuSeconds, readMemory } from '../support/proc.ts';
+import { readCpuSeconds, readMemory, readPreciseCpuMs } from '../support/proc.ts';
 import { type Program, startRoster } from '../support/programs.ts';
 import { startServers } from '../support/servers.ts';
 import { ControlPlane } from './control-plane.ts';
@@ -43,7 +43,6 @@ export async function benchKubernetes(args: string[]): Promise<void> {
   });
   if (values.help) return console.log(help);
   const settings = Object.fromEntries(Object.entries(values).map(([name, text]) => [name, Number(text)])) as Settings;
-  if (!(settings.changes <= settings.services)) throw new Error('--changes must not exceed --services');
   const directory = mkdtempSync(join(tmpdir(), 'roster-bench-kubernetes-'));
   // Separate stores, so that the API server's own writes are not counted.
   const stores = [await startServers('roster', 1), await startServers('roster', 1)];
@@ -93,8 +92,9 @@ class BenchmarkRun {
     const standby = await this.#start(agent);
     await this.#start(['confd', '--watch', '--confdir', this.#directory, '--node', this.#endpoint]);
     await this.#measureIdle(leader);
-    await this.#measureChanges('removal to file', false, changes, pause);
-    await this.#measureChanges('addition to file', true, Math.ceil(changes / 20), ADDITION_PAUSE_MS);
+    await this.#measureChanges('removal to file', leader, false, changes, pause);
+    const additions = Math.min(Math.ceil(changes / 20), changes % services || services);
+    await this.#measureChanges('addition to file', leader, true, additions, ADDITION_PAUSE_MS);
     for (const [role, { pid }] of Object.entries({ leader, standby })) {
       const { residentBytes, peakBytes } = await readMemory(pid);
       report(`${role} memory`, `${residentBytes >>> 20} MiB, peak ${peakBytes >>> 20} MiB`);
@@ -160,14 +160,34 @@ class BenchmarkRun {
     report(`idle for ${idle} s`, `${(await readRevision()) - revision} writes, leader CPU ${percent.toFixed(1)}%`);
   }
 
-  async #measureChanges(title: string, isReady: boolean, count: number, pauseMs: number): Promise<void> {
+  async #measureChanges(
+    title: string,
+    { pid }: Program,
+    isReady: boolean,
+    count: number,
+    pauseMs: number,
+  ): Promise<void> {
+    const { services } = this.#settings;
     const latencies = new Histogram();
-    for (let service = 0; service < count; service++) {
+    let cpuMs = 0;
+    for (let change = 0; change < count; change++) {
+      if (change % services === 0) {
+        // Every Service has been changed, so they are all changed back first.
+        if (change > 0) await this.#setReadinessOfAll(!isReady);
+        await sleep(ADDITION_PAUSE_MS);
+      }
+      const cpuBeforeMs = await readPreciseCpuMs(pid);
+      latencies.record(await this.#timeReadinessChange(change % services, isReady));
       await sleep(pauseMs);
-      latencies.record(await this.#timeReadinessChange(service, isReady));
+      cpuMs += (await readPreciseCpuMs(pid)) - cpuBeforeMs;
     }
     const [p50, p99] = [0.5, 0.99].map((share) => latencies.percentile(share).toFixed(0));
-    report(title, `p50 ${p50} ms, p99 ${p99} ms (${count} changes)`);
+    report(title, `p50 ${p50} ms, p99 ${p99} ms, leader CPU ${(cpuMs / count).toFixed(1)} ms (${count} changes)`);
+  }
+
+  async #setReadinessOfAll(isReady: boolean): Promise<void> {
+    const services = Array.from({ length: this.#settings.services }, (_, service) => service);
+    await Promise.all(services.map((service) => this.#timeReadinessChange(service, isReady)));
   }
 
   /** Returns the milliseconds from sending the API server request until the rendered file reflects the change. */
