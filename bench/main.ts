@@ -18,6 +18,7 @@ import { benchBigRead } from './store/big-read.ts';
 import { benchCatchup } from './store/catchup.ts';
 import { benchChildren } from './store/children.ts';
 import { benchCores } from './store/cores.ts';
+import { benchGoClient } from './store/go-client.ts';
 import { benchOverwrite } from './store/overwrite.ts';
 import { benchPut } from './store/put.ts';
 import { benchSnapshots } from './store/snapshots.ts';
@@ -28,6 +29,7 @@ import { killAllServers } from './support/servers.ts';
 
 const benchmarks: Readonly<Record<string, (args: string[]) => Promise<void>>> = {
   put: benchPut,
+  goclient: benchGoClient,
   catchup: benchCatchup,
   overwrite: benchOverwrite,
   bigread: benchBigRead,
