@@ -1,7 +1,8 @@
 /**
- * Runs schema checks off the event loop, on two threads. Every check starts on the fast thread. A check that times out
- * there restarts on the slow thread, which also runs later checks for the same key. A pattern that never terminates
- * therefore delays other keys only once, and a check delayed by a busy host gets a second attempt.
+ * Runs schema checks off the event loop. Checks start on the fast thread. A check that times out there restarts on the
+ * slow thread, which also runs later checks for the same key. A pattern that never terminates therefore delays other
+ * keys only once, and a check delayed by a busy host gets a second attempt. A schema with several slow keys is suspect:
+ * its other checks start on a third thread, where they cannot delay other schemas.
  */
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
@@ -20,7 +21,10 @@ export const CHECKS_MAX = 4_096;
 export const CHECK_BYTES_MAX = 64 * 1024 * 1024;
 /** Maximum number of checks on the slow thread, each of which may take a second. */
 export const SLOW_CHECKS_MAX = 8;
-/** Once a schema has this many slow keys, all of its keys go to the slow thread. */
+/** The part of the overall limits that suspect schemas may use. */
+export const SUSPECT_CHECKS_MAX = 1_024;
+const SUSPECT_BYTES_MAX = 16 * 1024 * 1024;
+/** A schema is suspect once it has this many slow keys. */
 const SLOW_KEYS_MAX = 3;
 /** How long a schema's slow keys are tracked after its last timeout. */
 const SLOW_KEYS_TTL_MS = 60_000;
@@ -61,49 +65,72 @@ interface SlowKeys {
   readonly timer: NodeJS.Timeout;
 }
 
+/** A thread that gives each check a short first attempt. */
+interface Lane {
+  readonly thread: JobThreads<ValidationJob, SchemaViolation>;
+  /** Checks that are queued or running. */
+  readonly checks: Map<Check, Task<ValidationJob, SchemaViolation>>;
+  bytes: number;
+}
+
+const createLane = (): Lane => ({ thread: createThread(FAST_BATCH), checks: new Map(), bytes: 0 });
+
 export class SchemaChecker {
-  readonly #fastThread = createThread(FAST_BATCH);
+  readonly #fastLane = createLane();
+  readonly #suspectLane = createLane();
   readonly #slowThread = createThread();
-  /** Checks that are queued or running on the fast thread. */
-  readonly #fastChecks = new Map<Check, Task<ValidationJob, SchemaViolation>>();
   readonly #slowKeys = new Map<ByteString, SlowKeys>();
   #bytes = 0;
   #isClosed = false;
 
   add(check: Check): void {
     const bytes = measureJob(check.job);
+    const count = this.#fastLane.checks.size + this.#suspectLane.checks.size;
     if (this.#isClosed) check.done(rosterError('Stopped'));
-    else if (this.#fastChecks.size >= CHECKS_MAX || this.#bytes + bytes > CHECK_BYTES_MAX) {
+    else if (count >= CHECKS_MAX || this.#bytes + bytes > CHECK_BYTES_MAX) {
       check.done(rosterError('RequestTooManyRequests'));
     } else {
       this.#bytes += bytes;
-      if (this.#isSlow(check)) this.#runOnSlowThread(check);
-      else this.#runOnFastThread(check);
+      this.#run(check);
     }
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
     for (const { timer } of this.#slowKeys.values()) clearTimeout(timer);
-    await Promise.all([this.#fastThread, this.#slowThread].map((thread) => thread.close(rosterError('Stopped'))));
+    const threads = [this.#fastLane.thread, this.#suspectLane.thread, this.#slowThread];
+    await Promise.all(threads.map((thread) => thread.close(rosterError('Stopped'))));
   }
 
-  #runOnFastThread(check: Check): void {
+  #run(check: Check): void {
+    const lane = this.#chooseLane(check);
+    if (lane === undefined) this.#runOnSlowThread(check);
+    else if (lane === this.#suspectLane && (lane.checks.size >= SUSPECT_CHECKS_MAX || lane.bytes >= SUSPECT_BYTES_MAX))
+      this.#finish(check, rosterError('RequestTooManyRequests'));
+    else this.#runInLane(check, lane);
+  }
+
+  /** Returns undefined for a slow key. */
+  #chooseLane({ prefix, key }: Check): Lane | undefined {
+    const keys = this.#slowKeys.get(prefix)?.keys;
+    if (keys?.has(key)) return undefined;
+    return (keys?.size ?? 0) >= SLOW_KEYS_MAX ? this.#suspectLane : this.#fastLane;
+  }
+
+  #runInLane(check: Check, lane: Lane): void {
     const onResult = (result: SchemaViolation | Error) => {
-      this.#fastChecks.delete(check);
-      if (result instanceof JobTimeoutError) this.#onFastTimeout(check);
+      leaveLane(check, lane);
+      if (result instanceof JobTimeoutError) this.#onTimeout(check, lane);
       else this.#finish(check, result);
     };
-    const task = this.#fastThread.add(
-      check.job,
-      onResult,
-      FAST_TIMEOUT_MS + computeParseBudgetMs(sumValueBytes(check.job)),
-    );
+    const task = lane.thread.add(check.job, onResult, FAST_TIMEOUT_MS + computeParseBudgetMs(sumValueBytes(check.job)));
     // If the thread failed to start, the check has already failed and must not be recorded.
-    if (this.#fastThread.jobCount > 0) this.#fastChecks.set(check, task);
+    if (lane.thread.jobCount === 0) return;
+    lane.checks.set(check, task);
+    lane.bytes += measureJob(check.job);
   }
 
-  #onFastTimeout(check: Check): void {
+  #onTimeout(check: Check, lane: Lane): void {
     const { prefix, key } = check;
     const slow = this.#slowKeys.get(prefix) ?? {
       keys: new Set(),
@@ -113,17 +140,18 @@ export class SchemaChecker {
     slow.timer.refresh();
     if (slow.keys.size < SLOW_KEYS_MAX) slow.keys.add(key);
     this.#runOnSlowThread(check);
+    // Once a suspect schema has filled the slow thread, its backlog is shed, because each check could cost a restart.
+    const isFlooding = lane === this.#suspectLane && this.#slowThread.jobCount >= SLOW_CHECKS_MAX;
+    const isShed = (other: Check): boolean => isFlooding && other.prefix === prefix;
     // Cancel the running check last, because canceling it starts a new thread for the next queued check.
-    for (const [other, task] of [...this.#fastChecks].reverse()) {
-      if (!this.#isSlow(other) || !this.#fastThread.cancel(task, true)) continue;
-      this.#fastChecks.delete(other);
-      this.#runOnSlowThread(other);
+    const canceled = [...lane.checks]
+      .reverse()
+      .filter(([other, task]) => (isShed(other) || this.#chooseLane(other) !== lane) && lane.thread.cancel(task, true));
+    for (const [other] of canceled.reverse()) {
+      leaveLane(other, lane);
+      if (isShed(other)) this.#finish(other, rosterError('RequestTooManyRequests'));
+      else this.#run(other);
     }
-  }
-
-  #isSlow({ prefix, key }: Check): boolean {
-    const keys = this.#slowKeys.get(prefix)?.keys;
-    return keys !== undefined && (keys.has(key) || keys.size >= SLOW_KEYS_MAX);
   }
 
   #runOnSlowThread(check: Check): void {
@@ -144,6 +172,10 @@ export class SchemaChecker {
     if (!(result instanceof Error) || result instanceof RosterError) done(result);
     else done(otherError(GrpcStatus.INTERNAL, `etcdserver: cannot run schema validation: ${result.message}`));
   }
+}
+
+function leaveLane(check: Check, lane: Lane): void {
+  if (lane.checks.delete(check)) lane.bytes -= measureJob(check.job);
 }
 
 const sumValueBytes = ({ values }: ValidationJob): number =>

@@ -1,6 +1,12 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { RosterError } from '../../../../core/errors.ts';
-import { CHECK_BYTES_MAX, CHECKS_MAX, SchemaChecker, SLOW_CHECKS_MAX } from '../../../../server/api/schemas/checker.ts';
+import {
+  CHECK_BYTES_MAX,
+  CHECKS_MAX,
+  SchemaChecker,
+  SLOW_CHECKS_MAX,
+  SUSPECT_CHECKS_MAX,
+} from '../../../../server/api/schemas/checker.ts';
 import { send } from '../kv/http-requests.ts';
 import { TestMember } from '../security/member.ts';
 
@@ -184,15 +190,27 @@ describe('queued checks', () => {
     expect(await large).toBe('Stopped');
   });
 
+  it('accept a burst of valid values under a schema with several slow keys', async () => {
+    const checker = new SchemaChecker();
+    const addAll = (count: number, prefix: string, value: string) =>
+      Promise.all(Array.from({ length: count }, (_, i) => add(checker, BACKTRACKING_SCHEMA, prefix + i, value)));
+    await addAll(3, 'slow', BACKTRACKING_INPUT);
+    const results = await addAll(SUSPECT_CHECKS_MAX + 1, 'valid', 'aa');
+    await checker.close();
+    expect(results).toEqual([...Array(SUSPECT_CHECKS_MAX).fill(null), 'RequestTooManyRequests']);
+  });
+
   it('all move off the fast thread when several keys under their schema are slow', async () => {
     const checker = new SchemaChecker();
     const slowChecks = Array.from({ length: 200 }, (_, i) =>
       add(checker, BACKTRACKING_SCHEMA, `k${i}`, BACKTRACKING_INPUT),
     );
     expect(await add(checker, PORTS_SCHEMA, 'a', '1')).toBeNull();
+    // The flood is shed without running each check until it times out.
+    await Promise.all(slowChecks.slice(-100));
     await checker.close();
     const rejected = (await Promise.all(slowChecks)).filter((result) => result === 'RequestTooManyRequests');
-    expect(rejected.length).toBeGreaterThan(180);
+    expect(rejected.length).toBeGreaterThanOrEqual(100);
   });
 });
 
