@@ -210,6 +210,11 @@ export class Catalog implements ServiceLookup {
     return this.#reader.state.getLists().flatMap((list) => list.select(filter));
   }
 
+  /** Includes services whose missing instances are not listed. */
+  listNames(): string[] {
+    return this.#reader.state.getLists().map(({ name }) => name);
+  }
+
   listByName(name: string, filter?: InstanceFilter): ListedInstance[] {
     return this.#findLists(name).flatMap((list) => list.select(filter));
   }

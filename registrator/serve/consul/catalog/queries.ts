@@ -24,8 +24,10 @@ import type { Catalog } from '../../../catalog/catalog.ts';
 import type { NodeDirectory } from '../../../catalog/nodes.ts';
 import { CATALOG_FIELDS, CHECK_FIELDS, HEALTH_FIELDS, NODE_FIELDS, SERVICE_FIELDS } from '../filter/fields.ts';
 import type { Fields } from '../filter/filter.ts';
+import type { TopicIndexes } from './indexes.ts';
 import type { Result } from './serialize.ts';
 import type { EntryResult } from './serialize-entries.ts';
+import type { ServicesResult } from './serialize-services.ts';
 import { nodeTopic, serviceTopic, stateTopic, type Topic } from './topics.ts';
 
 export interface Query {
@@ -34,6 +36,7 @@ export interface Query {
   readonly datacenter: string;
   /** The index of the query's topic. */
   readonly index: number;
+  readonly indexes: TopicIndexes;
   /** The last segment of the path. */
   readonly subject: string;
   /** The spellings of the service name that the caller may read. */
@@ -50,7 +53,7 @@ export interface Endpoint {
   readonly supportsPassing?: true;
   topic(subject: string): Topic;
   /** Takes a snapshot, from which the rows may be computed later. */
-  read(query: Query): Result | EntryResult;
+  read(query: Query): Result | EntryResult | ServicesResult;
 }
 
 const BY_SERVICE = { subject: 'service name', topic: serviceTopic } as const;
@@ -72,19 +75,13 @@ export const ENDPOINTS: Readonly<Record<string, Endpoint>> = {
   '/health/connect': CONNECT_ENDPOINT,
 };
 
-function readServices(query: Query): Result<ReturnType<typeof toCatalogView>> {
-  const groups = selectNodes(query).map((node) => listEntries(query, node));
+function readServices(query: Query): ServicesResult {
+  const { catalog, indexes, nodeMeta, datacenter } = query;
+  const toRows = (entry: Entry) => (hasMeta(entry.node, nodeMeta) ? [toCatalogView(entry, datacenter)] : []);
   return {
-    rows: lazyFlatMap(lazyFlatMap(groups, sortEntries), (entry) => [toCatalogView(entry, query.datacenter)]),
-    assemble(rows) {
-      const tags = new Map<string, Set<string>>();
-      for (const { ServiceName, ServiceTags } of rows) {
-        const known = tags.get(ServiceName) ?? new Set();
-        tags.set(ServiceName, known);
-        for (const tag of ServiceTags) known.add(tag);
-      }
-      return Object.fromEntries([...tags.keys()].sort().map((name) => [name, [...tags.get(name)!]]));
-    },
+    names: [...new Set([SERVER_SERVICE, ...catalog.listNames()])],
+    readIndex: (name) => indexes.get(serviceTopic(name)),
+    readRows: (name) => lazyFlatMap(selectEntries({ ...query, services: [name], tags: [], nodeMeta: [] }), toRows),
   };
 }
 
@@ -149,8 +146,12 @@ function listEntries({ nodes }: Query, node: CatalogNode): Entry[] {
 }
 
 function selectNodes({ nodes, nodeMeta }: Query): readonly CatalogNode[] {
-  const found = nodes.listAll().filter(({ meta }) => nodeMeta.every(([key, value]) => meta[key] === value));
+  const found = nodes.listAll().filter((node) => hasMeta(node, nodeMeta));
   return sortBy(found, ({ name }) => name);
+}
+
+function hasMeta({ meta }: CatalogNode, wanted: Query['nodeMeta']): boolean {
+  return wanted.every(([key, value]) => meta[key] === value);
 }
 
 function selectEntries({ catalog, nodes, services, tags, nodeMeta }: Query): readonly Entry[] {

@@ -21,8 +21,9 @@ import { TopicIndexes } from './indexes.ts';
 import type { Endpoint, Query } from './queries.ts';
 import { ResponseCache } from './response-cache.ts';
 import { SendBudget } from './send-budget.ts';
-import { serialize } from './serialize.ts';
-import { type EncodedResponse, serializeEntries } from './serialize-entries.ts';
+import { type EncodedResponse, serialize } from './serialize.ts';
+import { serializeEntries } from './serialize-entries.ts';
+import { serializeServices } from './serialize-services.ts';
 import { findTopics, isCatalogWide, type Topic } from './topics.ts';
 
 /** Maximum time to wait for the initial sync. */
@@ -81,7 +82,7 @@ export class Responder {
     // Return partial results, because an error would block updates for clients that only need addresses.
     if (hidesDetails) headers['x-consul-results-filtered-by-acls'] = 'true';
     const build = (isAbandoned: () => boolean, previous?: Promise<EncodedResponse>): Promise<EncodedResponse> =>
-      this.#build(context, endpoint, { index, subject, services, onlyPassing }, isAbandoned, previous);
+      this.#build(context, endpoint, { index, indexes, subject, services, onlyPassing }, isAbandoned, previous);
     const { body } = await this.#cache.get(key, index, () => isClientGone(context), build);
     this.#sendBudget.reserve(body, (release) => onClientGone(context, release));
     await waits.pacer.waitForTurn();
@@ -122,7 +123,7 @@ export class Responder {
   #build(
     context: Context,
     endpoint: Endpoint,
-    selection: Pick<Query, 'index' | 'subject' | 'services' | 'onlyPassing'>,
+    selection: Pick<Query, 'index' | 'indexes' | 'subject' | 'services' | 'onlyPassing'>,
     isAbandoned: () => boolean,
     previous: Promise<EncodedResponse> | undefined,
   ): Promise<EncodedResponse> {
@@ -138,6 +139,7 @@ export class Responder {
       const result = endpoint.read({ catalog, nodes, datacenter, tags, nodeMeta, ...selection });
       const isPretty = req.query('pretty') !== undefined;
       if ('entries' in result) return serializeEntries(result, select, isPretty, waits.pacer, reusable);
+      if ('names' in result) return serializeServices(result, select, isPretty, waits.pacer, reusable);
       const body = await serialize(result, select, isPretty, waits.pacer);
       return { body, byteLength: body.length };
     });

@@ -5,7 +5,7 @@
 import type { Entry } from '../../../../model/fleet/consul-entries.ts';
 import type { Pacer } from '../../http/pacer.ts';
 import type { EntrySelector } from '../filter/filter.ts';
-import { BATCH_ROWS } from './serialize.ts';
+import { BATCH_ROWS, type EncodedResponse } from './serialize.ts';
 
 /** The approximate memory that locating one row takes. */
 const ROW_INDEX_BYTES = 56;
@@ -16,14 +16,6 @@ export interface EntryResult {
   readonly entries: readonly Entry[];
   /** Must depend only on the entry and the query's parameters. Returns undefined to omit the entry. */
   toRow(entry: Entry): object | undefined;
-}
-
-export interface EncodedResponse {
-  readonly body: Buffer;
-  /** Includes the memory that `rows` takes. */
-  readonly byteLength: number;
-  /** Each entry's row spans two consecutive offsets in the body, and starts with a separator unless it is empty. */
-  readonly rows?: { readonly entries: readonly Entry[]; readonly offsets: Uint32Array };
 }
 
 export async function serializeEntries(

@@ -1,4 +1,5 @@
 /** Filters and encodes a query result in batches, yielding to the event loop between them. */
+import type { Entry } from '../../../../model/fleet/consul-entries.ts';
 import type { Pacer } from '../../http/pacer.ts';
 import type { EntrySelector } from '../filter/filter.ts';
 
@@ -9,6 +10,22 @@ export interface Result<Row extends object = object> {
   readonly rows: Iterable<Row>;
   /** Builds the response from the selected rows. By default, the response is an array of the rows. */
   assemble?(rows: Row[]): unknown;
+}
+
+export interface ServiceSummary {
+  readonly index: number;
+  /** Undefined if the query selects none of the service's instances. */
+  readonly tags: readonly string[] | undefined;
+}
+
+/** A response, and what the next response to the same query can reuse. */
+export interface EncodedResponse {
+  readonly body: Buffer;
+  /** Includes the memory of the other fields. */
+  readonly byteLength: number;
+  /** Each entry's row spans two consecutive offsets in the body, and starts with a separator unless it is empty. */
+  readonly rows?: { readonly entries: readonly Entry[]; readonly offsets: Uint32Array };
+  readonly summaries?: ReadonlyMap<string, ServiceSummary>;
 }
 
 export async function serialize(
@@ -33,7 +50,7 @@ export async function serialize(
   return Buffer.from(`${JSON.stringify(result.assemble ? result.assemble(selected) : [], null, indent)}\n`);
 }
 
-function* inBatches<T>(items: Iterable<T>): Iterable<T[]> {
+export function* inBatches<T>(items: Iterable<T>): Iterable<T[]> {
   const batch: T[] = [];
   for (const item of items) if (batch.push(item) === BATCH_ROWS) yield batch.splice(0);
   yield batch;

@@ -9,11 +9,14 @@ const PATHS = [
     (parameters) => `health/service/web?${parameters}`,
   ),
   'catalog/service/web?',
+  ...['', 'pretty', 'node-meta=rack:a', 'filter=ServicePort==81', 'filter=NodeMeta.rack==a'].map(
+    (parameters) => `catalog/services?${parameters}`,
+  ),
 ];
 const MARKER = { leases: { '/catalog/': LEASE.toString(16) }, fixedMs: 3_600_000, writer: 'h1', writtenMs: 1 };
 
 const node = fc.constantFrom('h1', 'H1', 'h2');
-const path = fc.constantFrom('web/a', 'web/b', 'web/c', 'Web/a');
+const path = fc.constantFrom('web/a', 'web/b', 'web/c', 'Web/a', 'db/a');
 const instance = fc.record(
   {
     ip: fc.constantFrom('10.0.0.2', '10.0.0.3'),
@@ -71,4 +74,16 @@ it('encodes only the rows that have changed', async () => {
   onTestFinished(() => stringify.mockRestore());
   expect((await fleet.get('health/service/web')).body).toHaveLength(3);
   expect(stringify.mock.calls.flatMap(([rows]) => rows?.[0]?.Service?.Port ?? [])).toEqual([2]);
+});
+
+it('reads only the services that have changed to list all services', async () => {
+  const fleet = await startFakeFleet();
+  onTestFinished(fleet.close);
+  const put = (name: string, ...tags: string[]): Write => [`/catalog/${name}/1`, { ip: '10.0.0.2', port: 80, tags }];
+  await fleet.write(put('web', 'a'), put('db', 'b'));
+  await fleet.get('catalog/services');
+  await fleet.write(put('web', 'c'));
+  const read = vi.spyOn(fleet.catalog, 'instancesOf');
+  expect((await fleet.get('catalog/services')).body).toMatchObject({ db: ['b'], web: ['c'] });
+  expect(read.mock.calls.map(([name]) => name)).toEqual(['web']);
 });
