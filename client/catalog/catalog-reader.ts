@@ -168,7 +168,8 @@ export class CatalogReader {
   }
 
   #stream(): StreamedCatalog {
-    const saved = streamCatalog(this.state, this.#revision, this.#deps.tracker.freshness.confirmedAt?.getTime() ?? 0);
+    const confirmedMs = this.#deps.tracker.freshness.confirmedAt?.getTime() ?? 0;
+    const saved = streamCatalog(this.state, () => this.#revision, confirmedMs);
     const nodes = this.savedNodes;
     return {
       ...saved,

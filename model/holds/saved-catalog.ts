@@ -60,16 +60,22 @@ export interface SavedCatalog {
 }
 
 /** A catalog whose lists are converted as they are read, and may therefore be newer than its other fields. */
-export type StreamedCatalog = Omit<SavedCatalog, 'lists'> & { readonly lists: Iterable<SavedList> };
+export interface StreamedCatalog extends Omit<SavedCatalog, 'lists' | 'revision'> {
+  readonly lists: Iterable<SavedList>;
+  /** Must be read after the lists. A revision that is older than a record could hide a restore. */
+  readRevision(this: void): number;
+}
 
-export function streamCatalog(state: CatalogState, revision: number, confirmedMs: number): StreamedCatalog {
+export function streamCatalog(state: CatalogState, readRevision: () => number, confirmedMs: number): StreamedCatalog {
   function* convert(): Iterable<SavedList> {
     for (const list of state.getLists()) yield toSavedList(list);
   }
-  return { format: FORMAT_VERSION, revision, confirmedMs, lists: convert() };
+  return { format: FORMAT_VERSION, readRevision, confirmedMs, lists: convert() };
 }
 
-export const collectCatalog = (catalog: StreamedCatalog): SavedCatalog => ({ ...catalog, lists: [...catalog.lists] });
+export function collectCatalog({ lists, readRevision, ...header }: StreamedCatalog): SavedCatalog {
+  return { ...header, lists: [...lists], revision: readRevision() };
+}
 
 function toSavedList({ name, instances, baseline }: InstanceList): SavedList {
   const kept = [...instances.values()].filter(({ isMissing, isMarked }) => !isMissing || isMarked);
@@ -115,7 +121,7 @@ function toSavedRecord({ prefix, value, lease, created, modified }: Registration
 /**
  * Yields the JSON in chunks of whole services, because serializing a large catalog in one go would stall the reader.
  */
-export function* serializeSavedCatalog({ lists, ...header }: StreamedCatalog): Iterable<string> {
+export function* serializeSavedCatalog({ lists, readRevision, ...header }: StreamedCatalog): Iterable<string> {
   let chunk = `${JSON.stringify(header).slice(0, -1)},"lists":[`;
   let separator = '';
   for (const list of lists) {
@@ -125,7 +131,7 @@ export function* serializeSavedCatalog({ lists, ...header }: StreamedCatalog): I
     yield chunk;
     chunk = '';
   }
-  yield `${chunk}]}\n`;
+  yield `${chunk}],"revision":${readRevision()}}\n`;
 }
 
 export function parseSavedCatalog(json: unknown): SavedCatalog | InvalidRecord {

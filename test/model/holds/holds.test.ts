@@ -19,7 +19,8 @@ import { coversMarker, HOLD_MS_MAX, MARKERS_PREFIX, serializeMarker } from '../.
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { scaleRuns } from '../../support/tier.ts';
 
-const toSavedCatalog = (...args: Parameters<typeof streamCatalog>) => collectCatalog(streamCatalog(...args));
+const toSavedCatalog = (state: CatalogState, revision: number, confirmedMs: number) =>
+  collectCatalog(streamCatalog(state, () => revision, confirmedMs));
 const LAYOUTS = ['/services/', '/catalog/'];
 const derivePort = (id: string) => 1_000 + id.charCodeAt(0);
 const formatIds = (list: CatalogInstance[]) =>
@@ -559,7 +560,19 @@ it.each([0, 1, 3_000])('writes a catalog of %i services as JSON in bounded chunk
   const reader = new Reader();
   for (let n = 1; n <= count; n++) reader.registerUnmarked('a', { name: `s${n}`, port: n });
   const saved = toSavedCatalog(reader.state, 9, 1);
-  const chunks = [...serializeSavedCatalog(saved)];
+  const chunks = [...serializeSavedCatalog(streamCatalog(reader.state, () => 9, 1))];
   expect(chunks.join('')).toBe(`${JSON.stringify(saved)}\n`);
   for (const { length } of chunks) expect(length).toBeLessThan(CHUNK_CHARS + 1_000);
+});
+
+it('saves a revision that covers the changes made during the save', () => {
+  const reader = new Reader();
+  for (let n = 1; n <= 3_000; n++) reader.registerUnmarked('a', { name: `s${n}`, port: n });
+  let [revision, text] = [0, ''];
+  for (const chunk of serializeSavedCatalog(streamCatalog(reader.state, () => revision, 1))) {
+    text += chunk;
+    revision++;
+  }
+  expect(revision).toBeGreaterThan(1);
+  expect(JSON.parse(text).revision).toBe(revision - 1);
 });
