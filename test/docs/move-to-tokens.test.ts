@@ -11,11 +11,12 @@ import { buildPackages } from '../packaging/old-package.ts';
 import { findExecutable, releaseDir } from '../support/executable.ts';
 import { findDownload } from '../support/offline.ts';
 import { requirePeers } from '../support/peers.ts';
+import { RELEASED_COMMITS } from '../support/released-versions.ts';
 import { TIER } from '../support/tier.ts';
 import { readPage } from './pages.ts';
 import { readRunbook, runInSession } from './runbook.ts';
 
-const COMMIT = '0057cb10';
+const COMMIT = RELEASED_COMMITS['0.3.0'];
 const POLL_OPTIONS = { timeout: 120_000, interval: 500 };
 const MEMBERS = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
 const [AGENT, PROXY] = ['10.0.0.4', '10.0.0.5'] as const;

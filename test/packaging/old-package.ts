@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { cpSync, mkdirSync, symlinkSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { onTestFinished } from 'vitest';
@@ -18,7 +18,11 @@ export async function buildPackages(commit: string, version: string): Promise<st
   // Tests have no network access, so they cannot download Node.js.
   symlinkSync(join(dirname(releaseDir), 'parts'), join(output, 'parts'));
   const env = { ...process.env, DPKG_DEB_COMPRESSOR_TYPE: 'none' };
-  for (const script of ['console/build.mjs', 'packaging/build.mjs', 'packaging/package.mjs']) {
+  // The script moved in 0.4.0.
+  const packageScript = ['packaging/package.mjs', 'packaging/release/package.mjs'].find((path) =>
+    existsSync(join(folder, path)),
+  )!;
+  for (const script of ['console/build.mjs', 'packaging/build.mjs', packageScript]) {
     await promisify(execFile)(process.execPath, [script], { cwd: folder, env, timeout: BUILD_TIMEOUT_MS });
   }
   cpSync(resolveDebianPackagePath(output, version), join(output, 'old.deb'));

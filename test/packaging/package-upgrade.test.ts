@@ -6,15 +6,14 @@ import { ROSTER_VERSION } from '../../server/config/version.ts';
 import { hasCommit } from '../e2e/cluster/releases.ts';
 import { findExecutable } from '../support/executable.ts';
 import { requirePeers } from '../support/peers.ts';
+import { RELEASED_VERSIONS } from '../support/released-versions.ts';
 import { TIER } from '../support/tier.ts';
 import { BootedSystemd } from './booted.ts';
 import { buildPackages } from './old-package.ts';
 import { UNITS } from './units.ts';
 
-const PREVIOUS_VERSIONS = [
-  { commit: '0057cb10', version: '0.3.0' },
-  { commit: '799d9692', version: '0.2.0' },
-];
+/** 0.1.0 had no Debian package. */
+const PREVIOUS_VERSIONS = RELEASED_VERSIONS.filter(({ version }) => version !== '0.1.0');
 const POLL_OPTIONS = { timeout: 120_000, interval: 500 };
 const LONG_TIMEOUT = { timeout: 1_200_000 };
 const HOSTS = [1, 2, 3];

@@ -3,6 +3,7 @@ import { text } from 'node:stream/consumers';
 import { Help } from 'commander';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { run as runRosterctl } from '../../../ctl/cli/run.ts';
+import { RELEASED_VERSIONS } from '../../support/released-versions.ts';
 import { findMissing, readLists } from './lists.ts';
 import { observeSurface } from './observe.ts';
 import { createRunner, type Run } from './observers/build.ts';
@@ -10,8 +11,8 @@ import { createRunner, type Run } from './observers/build.ts';
 /** Released entries that the product no longer has, each with its reason. */
 const KNOWN_BREAKS = [
   // Both have been gauges, as in etcd, since the second build of 0.1.0.
-  '0.1.0-c66def1: metric server etcd_server_proposals_applied_total counter',
-  '0.1.0-c66def1: metric server etcd_server_proposals_committed_total counter',
+  '0.1.0-early: metric server etcd_server_proposals_applied_total counter',
+  '0.1.0-early: metric server etcd_server_proposals_committed_total counter',
 ];
 
 const runBuild = createRunner(process.cwd());
@@ -35,6 +36,10 @@ function revealHiddenNames(): void {
     for (const spy of spies) spy.mockRestore();
   });
 }
+
+it('has a list for every released version', () => {
+  expect([...readLists().keys()].sort()).toEqual(RELEASED_VERSIONS.map(({ name }) => name).sort());
+});
 
 it('keeps the exports, commands, flags, routes and metrics of every released version', async () => {
   revealHiddenNames();

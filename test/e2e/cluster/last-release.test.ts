@@ -8,13 +8,14 @@ import { PutRequest } from '../../../core/wire/messages.ts';
 import { bytes, counter, key, message, repeated, string, sub } from '../../../core/wire/schema.ts';
 import { InternalRequest } from '../../../core/wire/stored.ts';
 import { MemoryBackend } from '../../../server/storage/memory/memory-backend.ts';
+import { RELEASED_COMMITS } from '../../support/released-versions.ts';
 import { buildVersion, hasCommit, type VersionBuild } from './releases.ts';
 
 /**
  * Verifies the compatibility rules in CONTRIBUTING.md against the actual 0.1.0 code. The rules define what a newer
  * version may store and send while 0.1.0 members are running.
  */
-const COMMIT = '80910da';
+const COMMIT = RELEASED_COMMITS['0.1.0'];
 
 const Extra = message('test.Extra', { text: string(1) });
 

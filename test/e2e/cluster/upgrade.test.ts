@@ -2,6 +2,7 @@ import { afterAll, expect, it } from 'vitest';
 import { generateSecret, hashSecret } from '../../../lib/host/token-secret.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import { findExecutable } from '../../support/executable.ts';
+import { RELEASED_VERSIONS } from '../../support/released-versions.ts';
 import { rosterMain } from '../../support/roster.ts';
 import { byTier } from '../../support/tier.ts';
 import { verifyFinalState } from './chaos.ts';
@@ -14,12 +15,9 @@ import { Workload } from './workload.ts';
  * Performs a rolling upgrade from an earlier version to the current one and back, while clients read, write and watch.
  * Each version also joins a cluster led by the other and receives the full state from it.
  */
-const PREVIOUS_VERSION = { commit: '0057cb10', version: '0.3.0', program: 'npm' };
-const OLDER_VERSIONS = [
-  { commit: '799d9692', version: '0.2.0', program: 'npm' },
-  { commit: '80910da', version: '0.1.0', program: 'npm' },
-  { commit: 'c66def1', version: '0.1.0', program: 'npm' },
-];
+const NPM_VERSIONS = RELEASED_VERSIONS.map((released) => ({ ...released, program: 'npm' }));
+const PREVIOUS_VERSION = NPM_VERSIONS.at(-1)!;
+const OLDER_VERSIONS = NPM_VERSIONS.slice(0, -1);
 const VERSIONS = byTier({
   ci: [PREVIOUS_VERSION],
   soak: [PREVIOUS_VERSION, ...OLDER_VERSIONS, { ...PREVIOUS_VERSION, program: 'executable' }],
@@ -122,7 +120,7 @@ async function writeUntilAuthorRecorded(cluster: Cluster, token: string): Promis
 }
 
 // The first version uses data format 1.
-for (const { commit } of byTier({ ci: OLDER_VERSIONS.slice(-1), soak: OLDER_VERSIONS })) {
+for (const { commit } of byTier({ ci: OLDER_VERSIONS.slice(0, 1), soak: OLDER_VERSIONS })) {
   it.skipIf(!hasCommit(commit))(`the current version opens data written by ${commit}`, async () => {
     const build = buildVersion(commit);
     builds.push(build);

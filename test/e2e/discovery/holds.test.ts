@@ -16,13 +16,14 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import { AlarmAction, AlarmType } from '../../../core/wire/messages.ts';
 import { MARKERS_PREFIX } from '../../../model/services/hold-marker.ts';
 import { freePort } from '../../support/ports.ts';
+import { RELEASED_COMMITS } from '../../support/released-versions.ts';
 import { type RunningRoster, rosterctlMain, rosterMain, startRoster } from '../../support/roster.ts';
 import { TIER } from '../../support/tier.ts';
 import { buildVersion, hasCommit } from '../cluster/releases.ts';
 import { TestProcess } from './harness.ts';
 
-const VERSION_0_2 = '799d9692';
-const VERSION_0_3 = '0057cb10';
+const VERSION_0_2 = RELEASED_COMMITS['0.2.0'];
+const VERSION_0_3 = RELEASED_COMMITS['0.3.0'];
 const cleanups: (() => unknown)[] = [];
 let store: RunningRoster;
 let client: Client;

@@ -6,10 +6,11 @@ import { afterAll, beforeAll, describe, expect, it, type TestContext } from 'vit
 import type { listGrants, Preset } from '../../../model/access/presets.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { requirePeers } from '../../support/peers.ts';
+import { RELEASED_COMMITS } from '../../support/released-versions.ts';
 import { buildVersion, hasCommit, type VersionBuild } from '../cluster/releases.ts';
 import { CONCURRENT_TEST_OPTIONS, Fleet, PREFIX, waitUntil } from './fleet.ts';
 
-const VERSION_0_3 = '0057cb10';
+const VERSION_0_3 = RELEASED_COMMITS['0.3.0'];
 const SHARED_PREFIX = '/config/shared/';
 const PAY_PREFIX = '/config/pay/';
 

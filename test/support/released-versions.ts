@@ -1,0 +1,15 @@
+/** The commit of every released version, oldest first. The upgrade and compatibility tests build these commits. */
+export const RELEASED_COMMITS = {
+  // An earlier build of 0.1.0, which uses data format 1.
+  '0.1.0-early': 'c66def1',
+  '0.1.0': '80910da',
+  '0.2.0': '799d9692',
+  '0.3.0': '0057cb10',
+} as const;
+
+/** `version` is the version that the build reports. */
+export const RELEASED_VERSIONS = Object.entries<string>(RELEASED_COMMITS).map(([name, commit]) => ({
+  name,
+  version: name.split('-')[0]!,
+  commit,
+}));
