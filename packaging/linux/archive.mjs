@@ -1,9 +1,9 @@
 /** Builds the tarball of the standalone binary, which runs from wherever it is unpacked. */
-import { execFileSync } from 'node:child_process';
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { runTar } from './tar.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const CONTENT = {
@@ -17,6 +17,8 @@ const CONTENT = {
   docs: 'docs',
 };
 
+export const formatArchiveName = (version, arch) => `roster-${version}-linux-${arch}.tar.gz`;
+
 /** `directory` contains the binary, its symlink, the licenses and the SBOM. `file` must end in `.tar.gz`. */
 export function buildArchive(directory, file, { isFast }) {
   const work = mkdtempSync(join(tmpdir(), 'roster-package-'));
@@ -26,18 +28,7 @@ export function buildArchive(directory, file, { isFast }) {
     cpSync(directory, top, { recursive: true, verbatimSymlinks: true });
     for (const [from, to] of Object.entries(CONTENT)) cpSync(join(root, from), join(top, to), { recursive: true });
     const compression = isFast ? '--use-compress-program=gzip -1' : '--gzip';
-    execFileSync('tar', [
-      '--owner=0',
-      '--group=0',
-      '--numeric-owner',
-      '--sort=name',
-      compression,
-      '-cf',
-      file,
-      '-C',
-      work,
-      name,
-    ]);
+    runTar([compression, '-cf', file, '-C', work, name]);
   } finally {
     rmSync(work, { recursive: true, force: true });
   }

@@ -5,11 +5,10 @@ import { join } from 'node:path';
 
 const NAME = 'SHA256SUMS';
 
+export const hashFile = (path) => createHash('sha256').update(readFileSync(path)).digest('hex');
+
 export function writeChecksums(directory) {
-  const names = readdirSync(directory).filter((name) => /\.(?:tar\.gz|deb)$/.test(name));
-  const lines = names.sort().map((name) => {
-    const hash = createHash('sha256').update(readFileSync(join(directory, name)));
-    return `${hash.digest('hex')}  ${name}\n`;
-  });
+  const names = readdirSync(directory).filter((name) => /\.(?:tar\.gz|tgz|deb|cdx\.json|md)$/.test(name));
+  const lines = names.sort().map((name) => `${hashFile(join(directory, name))}  ${name}\n`);
   writeFileSync(join(directory, NAME), lines.join(''));
 }

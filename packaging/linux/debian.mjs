@@ -3,6 +3,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import {
   chmodSync,
   cpSync,
+  lstatSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -37,6 +38,8 @@ const CONFIG_DIRECTORIES = ['etc/roster/services.d', 'etc/confd/conf.d', 'etc/co
 
 /** Maps Node.js architecture names to Debian's. */
 export const DEBIAN_ARCHITECTURES = { x64: 'amd64', arm64: 'arm64' };
+
+export const formatDebianPackageName = (version, arch) => `roster_${version}_${DEBIAN_ARCHITECTURES[arch]}.deb`;
 
 export const hasDpkg = () => spawnSync('dpkg-deb', ['--version'], { stdio: 'ignore' }).status === 0;
 
@@ -99,9 +102,14 @@ function setModes(work) {
   }
 }
 
+/** Counts KiB as dpkg-gencontrol does. The result of `du` depends on the file system. */
+function computeInstalledSize(work) {
+  const entries = readdirSync(work, { recursive: true }).map((path) => lstatSync(join(work, path)));
+  return entries.reduce((sum, entry) => sum + (entry.isFile() ? Math.ceil(entry.size / 1024) : 1), 0);
+}
+
 function writeControl(work, { version, arch }) {
-  const [kibibytes] = execFileSync('du', ['-sk', work], { encoding: 'utf8' }).split('\t');
-  const values = { VERSION: version, ARCHITECTURE: DEBIAN_ARCHITECTURES[arch], SIZE: kibibytes };
+  const values = { VERSION: version, ARCHITECTURE: DEBIAN_ARCHITECTURES[arch], SIZE: computeInstalledSize(work) };
   const control = readFileSync(join(root, 'packaging/debian/control'), 'utf8');
   const controlDirectory = join(work, 'DEBIAN');
   mkdirSync(controlDirectory, { mode: 0o755 });

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { buildExecutable } from '../executable/build.mjs';
-import { buildArchive } from '../linux/archive.mjs';
+import { buildArchive, formatArchiveName } from '../linux/archive.mjs';
 import { writeChecksums } from '../linux/checksums.mjs';
-import { buildDebianPackage, DEBIAN_ARCHITECTURES, hasDpkg } from '../linux/debian.mjs';
+import { buildDebianPackage, formatDebianPackageName, hasDpkg } from '../linux/debian.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const release = join(root, 'release');
@@ -60,11 +60,11 @@ async function buildArtifacts() {
     nodeArchives: values['node-archives'],
     skipped,
   });
-  const archive = join(release, `roster-${version}-linux-${arch}.tar.gz`);
+  const archive = join(release, formatArchiveName(version, arch));
   buildArchive(folder, archive, { isFast });
   const artifacts = [join(folder, 'roster'), archive];
   if (hasDpkg()) {
-    const file = join(release, `roster_${version}_${DEBIAN_ARCHITECTURES[arch]}.deb`);
+    const file = join(release, formatDebianPackageName(version, arch));
     buildDebianPackage({ folder, file, version, arch, isFast });
     artifacts.push(file);
   } else skipped('dpkg-deb is not installed, so the Debian package was skipped; install dpkg');
