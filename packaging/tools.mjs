@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 /** The flags override settings inherited from the parent npm command through the environment. */
-const INSTALL_COMMAND =
+export const INSTALL_COMMAND =
   'npm ci --prefix . --global=false --dry-run=false --include=dev --include=optional --ignore-scripts --no-audit --no-fund';
 
 /**

@@ -1,1 +1,1 @@
-export const DOWNLOADS: Readonly<Record<'npm' | 'imageCache' | 'debianRoot', string>>;
+export const DOWNLOADS: Readonly<Record<'npm' | 'imageCache' | 'buildCache' | 'debianRoot' | 'exampleRoot', string>>;

@@ -16,6 +16,8 @@ const { dependencies, optionalDependencies } = lock.packages[''];
 export const ARCHIVE_PROJECT = { dependencies, optionalDependencies };
 /** `packages` lists the dependencies of Roster's Debian package. */
 export const DEBIAN = { suite: 'bookworm', packages: ['systemd', 'libatomic1', 'libstdc++6'] };
+/** Adds the programs that the README's main example and an install from Git need. */
+export const EXAMPLE_DEBIAN = { ...DEBIAN, packages: [...DEBIAN.packages, 'nginx-light', 'curl', 'git', 'iproute2'] };
 
 export const DOWNLOADS = {
   /**
@@ -24,5 +26,9 @@ export const DOWNLOADS = {
   npm: join(CACHE, `npm-${digest(lock)}`),
   /** An npm cache with only the archive's dependencies, small enough for a container image. */
   imageCache: join(CACHE, `image-cache-${digest(ARCHIVE_PROJECT)}`),
+  /** An npm cache with everything that an install from Git needs. Soak tier only. */
+  buildCache: join(CACHE, `build-cache-${digest(lock)}`),
   debianRoot: resolve(process.env.ROSTER_DEBIAN_ROOT || join(CACHE, `debian-${digest(DEBIAN)}`)),
+  /** Soak tier only. */
+  exampleRoot: join(CACHE, `debian-${digest(EXAMPLE_DEBIAN)}`),
 };

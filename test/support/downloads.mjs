@@ -17,7 +17,7 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { ARCHIVE_PROJECT, DEBIAN, DOWNLOADS } from './download-cache.mjs';
+import { ARCHIVE_PROJECT, DEBIAN, DOWNLOADS, EXAMPLE_DEBIAN } from './download-cache.mjs';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const TIMEOUT_MS = 15 * 60_000;
@@ -63,6 +63,13 @@ function installArchiveDependencies(...flags) {
   });
 }
 
+function installLockedPackages(...flags) {
+  withTempDirectory(join(tmpdir(), 'roster-downloads-'), (project) => {
+    for (const name of ['package.json', 'package-lock.json']) copyFileSync(join(ROOT, name), join(project, name));
+    run('npm', ['ci', ...NPM_FLAGS, ...flags], project);
+  });
+}
+
 /** True after `npm ci`. If npm changes its cache layout, the only cost is a redundant install. */
 function areLockedPackagesCached() {
   const content = join(run('npm', ['config', 'get', 'cache'], ROOT).trim(), '_cacache/content-v2');
@@ -78,10 +85,7 @@ function areLockedPackagesCached() {
 function fillNpmCache() {
   if (!areLockedPackagesCached()) {
     note("adding the locked packages to npm's cache");
-    withTempDirectory(join(tmpdir(), 'roster-downloads-'), (project) => {
-      for (const name of ['package.json', 'package-lock.json']) copyFileSync(join(ROOT, name), join(project, name));
-      run('npm', ['ci', ...NPM_FLAGS], project);
-    });
+    installLockedPackages();
   }
   // Always run this: since the last run, another npm command may have cached a newer version's metadata without its
   // tarball.
@@ -94,20 +98,31 @@ function createImageCache() {
   createAtomically(DOWNLOADS.imageCache, (cache) => installArchiveDependencies('--cache', cache));
 }
 
-function createDebianRoot() {
-  if (existsSync(DOWNLOADS.debianRoot)) return;
+function createBuildCache() {
+  createAtomically(DOWNLOADS.buildCache, (cache) => {
+    installLockedPackages('--cache', cache);
+    installArchiveDependencies('--cache', cache);
+  });
+}
+
+function createDebianRoot(path, { suite, packages }) {
+  if (existsSync(path)) return;
   // Prefer mmdebstrap, which uses a fraction of the CPU time.
   const program = ['mmdebstrap', 'debootstrap'].find(isInstalled);
   if (program === undefined) return note('skipping the Debian root: apt-get install mmdebstrap');
-  const flags = [`--variant=${program === 'mmdebstrap' ? 'essential' : 'minbase'}`, `--include=${DEBIAN.packages}`];
-  createAtomically(DOWNLOADS.debianRoot, (root) =>
-    run(program, [...flags, DEBIAN.suite, root, 'http://deb.debian.org/debian']),
+  const flags = [`--variant=${program === 'mmdebstrap' ? 'essential' : 'minbase'}`, `--include=${packages}`];
+  createAtomically(path, (root) =>
+    run(program, [...flags, suite, root, 'http://deb.debian.org/debian']),
   );
 }
 
 const isRoot = process.platform === 'linux' && process.getuid() === 0;
 if (!isRoot) note('skipping the Debian root and the packages for container images: their tests need root on Linux');
-for (const download of isRoot ? [fillNpmCache, createImageCache, createDebianRoot] : [fillNpmCache]) {
+const downloads = [fillNpmCache];
+if (isRoot) downloads.push(createImageCache, () => createDebianRoot(DOWNLOADS.debianRoot, DEBIAN));
+if (isRoot && process.env.ROSTER_TEST_TIER === 'soak')
+  downloads.push(createBuildCache, () => createDebianRoot(DOWNLOADS.exampleRoot, EXAMPLE_DEBIAN));
+for (const download of downloads) {
   try {
     download();
   } catch (error) {

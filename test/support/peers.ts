@@ -31,6 +31,7 @@ const DEBIAN_PACKAGES = {
   'systemd-tmpfiles': 'systemd',
   lintian: 'lintian',
   mandoc: 'mandoc',
+  'qemu-aarch64-static': 'qemu-user-static',
 } as const;
 /** Programs that Debian does not package, mapped to install instructions. Tests that need them are always optional. */
 const OPTIONAL_PEERS = {

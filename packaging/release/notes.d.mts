@@ -1,0 +1,1 @@
+export function formatReleaseNotes(changelog: string, version: string, commit: string): string;
