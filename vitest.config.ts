@@ -2,7 +2,8 @@ import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { fastPool, slowPool } from './test/support/runner/pool.ts';
 import { LongFirstSequencer } from './test/support/runner/sequencer.ts';
-import { listSlowTests } from './test/support/runner/slow-tests.ts';
+import { listSlowTests, listTests } from './test/support/runner/slow-tests.ts';
+import { selectPart } from './test/support/runner/soak-parts.ts';
 import { trackAwaits } from './test/support/runner/track-awaits.ts';
 import { byTier, readEnvInteger, readTier } from './test/support/tier.ts';
 
@@ -12,6 +13,10 @@ delete process.env.NODE_EXTRA_CA_CERTS;
 const slowTests = listSlowTests();
 // This test compiles the package twice. Sharing the CPU with other slow tests makes its duration unpredictable.
 const exclusiveTests = ['test/docs/install.test.ts'];
+const soakPart = process.env.ROSTER_SOAK_PART;
+const allTests = listTests();
+const selectedTests = new Set(selectPart(allTests, soakPart));
+const otherParts = allTests.filter((file) => !selectedTests.has(file));
 const cores = availableParallelism();
 const buildTimeouts = (ms: number) => {
   const limit = byTier({ ci: ms, soak: 30 * ms });
@@ -28,7 +33,7 @@ export default defineConfig({
         test: {
           name: 'fast',
           include: ['test/**/*.test.ts'],
-          exclude: slowTests,
+          exclude: [...slowTests, ...otherParts],
           env: { ROSTER_TEST_TIER: readTier('quick') },
           pool: fastPool,
           maxWorkers: Math.min(cores + 1, 8),
@@ -40,7 +45,7 @@ export default defineConfig({
         test: {
           name: 'slow',
           include: slowTests,
-          exclude: exclusiveTests,
+          exclude: [...exclusiveTests, ...otherParts],
           pool: slowPool,
           // These tests spend more than half of their time waiting for processes and timers.
           maxWorkers: Math.min(2 * cores + 1, 8),
@@ -53,12 +58,15 @@ export default defineConfig({
         test: {
           name: 'slow-alone',
           include: exclusiveTests,
+          exclude: otherParts,
           pool: slowPool,
           sequence: { groupOrder: 2 },
           ...buildTimeouts(120_000),
         },
       },
     ],
+    // A part may have only fast tests or only slow tests.
+    passWithNoTests: Boolean(soakPart),
     sequence: { sequencer: LongFirstSequencer },
     runner: './test/support/runner/runner.ts',
     setupFiles: ['./test/support/runner/setup.ts'],

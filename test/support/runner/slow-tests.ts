@@ -14,10 +14,13 @@ function startsProcesses(file: string, seen = new Set<string>()): boolean {
   return helpers.some((helper) => helper.startsWith('test/') && startsProcesses(helper, seen));
 }
 
-/** Lists the test files that `npm run test:slow` runs and `npm test` excludes: those that spawn other processes. */
-export function listSlowTests(): string[] {
+export function listTests(): string[] {
   return readdirSync('test', { recursive: true, encoding: 'utf8' })
     .filter((file) => file.endsWith('.test.ts'))
-    .map((file) => `test/${file}`)
-    .filter((file) => SLOW_DIRECTORIES.test(file) || startsProcesses(file));
+    .map((file) => `test/${file}`);
+}
+
+/** Lists the test files that `npm run test:slow` runs and `npm test` excludes: those that spawn other processes. */
+export function listSlowTests(): string[] {
+  return listTests().filter((file) => SLOW_DIRECTORIES.test(file) || startsProcesses(file));
 }
