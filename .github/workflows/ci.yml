@@ -5,7 +5,7 @@ on:
     branches: [main]
   pull_request:
   schedule:
-    - cron: '17 2 * * 6'
+    - cron: "17 2 * * 6"
   workflow_dispatch:
 
 permissions:

@@ -48,7 +48,8 @@ export async function buildExecutable({ arch, folder, nodeVersion, nodeArchives,
   const strip = describeStrip(arch);
   // Strip first: stripping the finished binary would corrupt it.
   if (canRun(strip.program)) execFileSync(strip.program, ['-s', node, join(modules, 'addons/lmdb.node')]);
-  else skipped(`${strip.program} is not installed, so the binary is 35 MB larger; run apt-get install ${strip.packages}`);
+  else
+    skipped(`${strip.program} is not installed, so the binary is 35 MB larger; run apt-get install ${strip.packages}`);
 
   const names = readdirSync(modules, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
   const paths = names.map((entry) => join(entry.parentPath, entry.name)).sort();

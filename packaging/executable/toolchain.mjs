@@ -6,7 +6,8 @@ const TARGETS = {
   arm64: { cpu: 'aarch64', debian: 'arm64' },
 };
 
-export const canRun = (program, ...args) => spawnSync(program, [...args, '--version'], { stdio: 'ignore' }).status === 0;
+export const canRun = (program, ...args) =>
+  spawnSync(program, [...args, '--version'], { stdio: 'ignore' }).status === 0;
 
 export function describeStrip(arch) {
   if (arch === process.arch) return { program: 'strip', packages: 'binutils' };

@@ -51,7 +51,10 @@ export function buildImage({ folder, libraries, file, version, arch, created }) 
 
 /** Reads the settings from the Dockerfile, so that both images behave the same. */
 function readContainerConfig() {
-  const stage = readFileSync(DOCKERFILE, 'utf8').replaceAll('\\\n', ' ').split(/^FROM /m).at(-1);
+  const stage = readFileSync(DOCKERFILE, 'utf8')
+    .replaceAll('\\\n', ' ')
+    .split(/^FROM /m)
+    .at(-1);
   const read = (instruction) => new RegExp(`^${instruction} (.*)$`, 'm').exec(stage)[1];
   const readWords = (instruction) => read(instruction).split(/ +/);
   const toSet = (keys) => Object.fromEntries(keys.map((key) => [key, {}]));

@@ -10,10 +10,15 @@ const formatList = (lines) => lines.map((line) => `\n  ${line}`).join('');
 
 export function checkWorkingTree(root) {
   if (readCurrentCommit() === '') throw new Error(`${root} is not a Git checkout; clone the repository`);
-  const status = execFileSync('git', ['status', '--porcelain', '--untracked-files=normal'], { cwd: root, encoding: 'utf8' });
+  const status = execFileSync('git', ['status', '--porcelain', '--untracked-files=normal'], {
+    cwd: root,
+    encoding: 'utf8',
+  });
   if (status === '') return;
   const changes = formatList(status.trimEnd().split('\n'));
-  throw new Error(`the working tree has uncommitted changes; commit them or run git stash --include-untracked:${changes}`);
+  throw new Error(
+    `the working tree has uncommitted changes; commit them or run git stash --include-untracked:${changes}`,
+  );
 }
 
 export function checkVersions(root, version) {

@@ -111,9 +111,7 @@ function createDebianRoot(path, { suite, packages }) {
   const program = ['mmdebstrap', 'debootstrap'].find(isInstalled);
   if (program === undefined) return note('skipping the Debian root: apt-get install mmdebstrap');
   const flags = [`--variant=${program === 'mmdebstrap' ? 'essential' : 'minbase'}`, `--include=${packages}`];
-  createAtomically(path, (root) =>
-    run(program, [...flags, suite, root, 'http://deb.debian.org/debian']),
-  );
+  createAtomically(path, (root) => run(program, [...flags, suite, root, 'http://deb.debian.org/debian']));
 }
 
 const isRoot = process.platform === 'linux' && process.getuid() === 0;

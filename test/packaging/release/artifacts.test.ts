@@ -32,9 +32,13 @@ describe.skipIf(release === undefined)('release artifacts', () => {
         .map((suffix) => `roster-${ROSTER_VERSION}-${suffix}`),
     ].sort();
     expect(readdirSync(release!).sort()).toEqual([...names, 'SHA256SUMS'].sort());
-    expect(execFileSync('sha256sum', ['--check', 'SHA256SUMS'], { cwd: release, env: { PATH: process.env.PATH }, encoding: 'utf8' })).toBe(
-      names.map((name) => `${name}: OK\n`).join(''),
-    );
+    expect(
+      execFileSync('sha256sum', ['--check', 'SHA256SUMS'], {
+        cwd: release,
+        env: { PATH: process.env.PATH },
+        encoding: 'utf8',
+      }),
+    ).toBe(names.map((name) => `${name}: OK\n`).join(''));
   });
 
   it('are identical when built later, in another directory, and with another umask and time zone', async () => {
@@ -60,14 +64,33 @@ describe.skipIf(release === undefined)('release artifacts', () => {
     execFileSync('cmp', [join(programs, 'roster'), join(root, 'usr/bin/roster')]);
 
     const { endpoint, env } = await allocateMemberPorts();
-    const store = new TestProcess(qemu, ['-L', root, join(programs, 'roster'), 'serve', '--data-dir', join(directory, 'data')], env);
+    const store = new TestProcess(
+      qemu,
+      ['-L', root, join(programs, 'roster'), 'serve', '--data-dir', join(directory, 'data')],
+      env,
+    );
     try {
       await expect.poll(() => fetchStatus(`http://${endpoint}/readyz`), { timeout: 300_000 }).toBe(200);
       const ctl = (...args: string[]) =>
-        spawnSync(qemu, ['-L', root, join(programs, 'rosterctl'), '--endpoints', endpoint, '--dial-timeout', '60s', '--command-timeout', '60s', ...args], {
-          env: { NODE_DEBUG: 'roster' },
-          encoding: 'utf8',
-        });
+        spawnSync(
+          qemu,
+          [
+            '-L',
+            root,
+            join(programs, 'rosterctl'),
+            '--endpoints',
+            endpoint,
+            '--dial-timeout',
+            '60s',
+            '--command-timeout',
+            '60s',
+            ...args,
+          ],
+          {
+            env: { NODE_DEBUG: 'roster' },
+            encoding: 'utf8',
+          },
+        );
       expect(ctl('put', '/a', 'apple').stdout).toBe('OK\n');
       const { stdout, stderr } = ctl('get', '/a');
       expect(stdout).toBe('/a\napple\n');

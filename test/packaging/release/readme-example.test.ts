@@ -23,7 +23,8 @@ const TARBALL = `roster-${ROSTER_VERSION}-linux-${process.arch}`;
 const APPLICATION = "require('http').createServer((_, response) => response.end('hello\\n')).listen(process.env.PORT);";
 
 const release = findRelease();
-const root = release !== undefined && BootedSystemd.findSkipReason() === undefined ? findDownload('exampleRoot') : undefined;
+const root =
+  release !== undefined && BootedSystemd.findSkipReason() === undefined ? findDownload('exampleRoot') : undefined;
 const execute = async (program: string, ...args: string[]) => (await promisify(execFile)(program, args)).stdout;
 const readOutput = (script: string) => execFileSync('sh', ['-c', script], { encoding: 'utf8' }).trim();
 
@@ -32,7 +33,10 @@ async function runExample(shell: Shell, { isServing = false } = {}): Promise<voi
   const blocks = parseCommandBlocks(readPage('README.md'));
   const first = blocks.findIndex(({ commands }) => commands.startsWith('roster serve\n'));
   const [start, check] = blocks.slice(first);
-  const commands = start!.commands.trim().split('\n').slice(isServing ? 1 : 0);
+  const commands = start!.commands
+    .trim()
+    .split('\n')
+    .slice(isServing ? 1 : 0);
   const run = (script: string) => shell(`cd /root; export HOME=/root\n${script}`);
   await run(`cp ${FILES}/server.js .`);
   for (const command of commands) await run(`${command} >> example.log 2>&1 < /dev/null &`);
@@ -59,7 +63,9 @@ describe.skipIf(root === undefined)("the README's main example", () => {
   async function startHost(): Promise<Shell> {
     const systemd = await BootedSystemd.boot(files, root);
     onTestFinished(() => systemd.stop());
-    await expect.poll(() => systemd.run('systemctl is-system-running || true'), POLL_OPTIONS).toMatch(/running|degraded/);
+    await expect
+      .poll(() => systemd.run('systemctl is-system-running || true'), POLL_OPTIONS)
+      .toMatch(/running|degraded/);
     await systemd.run(`ip link add eth0 type veth peer name peer0
       ip link set peer0 up && ip link set eth0 up
       ip address add 10.0.0.7/24 dev eth0 && ip route add default via 10.0.0.1
@@ -105,7 +111,15 @@ describe.skipIf(root === undefined)("the README's main example", () => {
 
   it('runs from a Git URL', async (context) => {
     const shell = await startNpmHost(requireDownload(context, 'buildCache'));
-    await execute('git', 'clone', '--quiet', '--bare', '--depth=1', `file://${process.cwd()}`, join(files, 'roster.git'));
+    await execute(
+      'git',
+      'clone',
+      '--quiet',
+      '--bare',
+      '--depth=1',
+      `file://${process.cwd()}`,
+      join(files, 'roster.git'),
+    );
     await shell(`mkdir /opt/shop && cd /opt/shop && npm init --yes && npm install git+file://${FILES}/roster.git`);
     await runExample((script) => shell(`PATH=/opt/shop/node_modules/.bin:$PATH\n${script}`));
   });
