@@ -55,6 +55,8 @@ describe.skipIf(root === undefined)("the README's main example", () => {
     cpSync(release!, files, { recursive: true });
     // The example's application needs Node.js, even where Roster does not.
     cpSync(process.execPath, join(files, 'node'));
+    const npm = join(realpathSync(readOutput('command -v npm')), '../..');
+    cpSync(npm, join(files, 'npm'), { recursive: true, verbatimSymlinks: true });
     writeFileSync(join(files, 'server.js'), APPLICATION);
   });
   afterAll(() => rmSync(files, { recursive: true, force: true }));
@@ -75,14 +77,13 @@ describe.skipIf(root === undefined)("the README's main example", () => {
 
   /** Boots a host with npm, which installs from a copy of `cache`. */
   async function startNpmHost(cache: string): Promise<Shell> {
-    cpSync(join(realpathSync(readOutput('command -v npm')), '../..'), join(files, 'npm'), { recursive: true });
-    cpSync(cache, join(files, 'cache'), { recursive: true });
+    cpSync(cache, join(files, basename(cache)), { recursive: true });
     const shell = await startHost();
     await shell(`ln -s ${FILES}/npm/bin/npm-cli.js /usr/local/bin/npm`);
     const env = {
       ...NPM_OFFLINE_ENV,
       HOME: '/root',
-      npm_config_cache: `${FILES}/cache`,
+      npm_config_cache: `${FILES}/${basename(cache)}`,
       npm_config_prefix: '/usr/local',
       // The cache is keyed by URL.
       npm_config_registry: readOutput('npm config get registry'),
