@@ -2,8 +2,9 @@ import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { fastPool, slowPool } from './test/support/runner/pool.ts';
 import { LongFirstSequencer } from './test/support/runner/sequencer.ts';
-import { listSlowTests, listTests } from './test/support/runner/slow-tests.ts';
+import { listSlowTests } from './test/support/runner/slow-tests.ts';
 import { selectPart } from './test/support/runner/soak-parts.ts';
+import { listTests } from './test/support/runner/test-files.ts';
 import { trackAwaits } from './test/support/runner/track-awaits.ts';
 import { byTier, readEnvInteger, readTier } from './test/support/tier.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { listTests } from '../support/runner/slow-tests.ts';
 import { findParts, selectPart } from '../support/runner/soak-parts.ts';
+import { listTests } from '../support/runner/test-files.ts';
 
 describe('soak parts', () => {
   const parts = { outer: ['test/a/', 'test/c/'], inner: ['test/a/b/'], empty: ['test/d/'] };

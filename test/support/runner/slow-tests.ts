@@ -1,5 +1,6 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { listTests } from './test-files.ts';
 
 /** Tests that use real clusters or compare against etcd. */
 const SLOW_DIRECTORIES = /^test\/(?:e2e|compatibility\/(?!consumers)[^/]+)\//;
@@ -12,12 +13,6 @@ function startsProcesses(file: string, seen = new Set<string>()): boolean {
   if (text.includes("from 'node:child_process'")) return true;
   const helpers = [...text.matchAll(/ from '(\.[^']+)'/g)].map(([, path]) => join(dirname(file), path!));
   return helpers.some((helper) => helper.startsWith('test/') && startsProcesses(helper, seen));
-}
-
-export function listTests(): string[] {
-  return readdirSync('test', { recursive: true, encoding: 'utf8' })
-    .filter((file) => file.endsWith('.test.ts'))
-    .map((file) => `test/${file}`);
 }
 
 /** Lists the test files that `npm run test:slow` runs and `npm test` excludes: those that spawn other processes. */
