@@ -15,9 +15,8 @@ const slowTests = listSlowTests();
 // This test compiles the package twice. Sharing the CPU with other slow tests makes its duration unpredictable.
 const exclusiveTests = ['test/docs/install.test.ts'];
 const soakPart = process.env.ROSTER_SOAK_PART;
-const allTests = listTests();
-const selectedTests = new Set(selectPart(allTests, soakPart));
-const otherParts = allTests.filter((file) => !selectedTests.has(file));
+const selectedTests = selectPart(listTests(), soakPart);
+const selectAmong = (files: readonly string[]) => files.filter((file) => selectedTests.includes(file));
 const cores = availableParallelism();
 const buildTimeouts = (ms: number) => {
   const limit = byTier({ ci: ms, soak: 30 * ms });
@@ -33,8 +32,8 @@ export default defineConfig({
         extends: true,
         test: {
           name: 'fast',
-          include: ['test/**/*.test.ts'],
-          exclude: [...slowTests, ...otherParts],
+          include: soakPart ? selectedTests : ['test/**/*.test.ts'],
+          exclude: selectAmong(slowTests),
           env: { ROSTER_TEST_TIER: readTier('quick') },
           pool: fastPool,
           maxWorkers: Math.min(cores + 1, 8),
@@ -45,8 +44,8 @@ export default defineConfig({
         extends: true,
         test: {
           name: 'slow',
-          include: slowTests,
-          exclude: [...exclusiveTests, ...otherParts],
+          include: selectAmong(slowTests),
+          exclude: exclusiveTests,
           pool: slowPool,
           // These tests spend more than half of their time waiting for processes and timers.
           maxWorkers: Math.min(2 * cores + 1, 8),
@@ -58,8 +57,7 @@ export default defineConfig({
         extends: true,
         test: {
           name: 'slow-alone',
-          include: exclusiveTests,
-          exclude: otherParts,
+          include: selectAmong(exclusiveTests),
           pool: slowPool,
           sequence: { groupOrder: 2 },
           ...buildTimeouts(120_000),
