@@ -3,7 +3,7 @@
  */
 import { execFile } from 'node:child_process';
 import { copyFile, mkdtemp, readFile, rm, symlink } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -13,6 +13,8 @@ import { applyPatch } from '../cluster/patch-loader.ts';
 import { BUGS } from './bugs.ts';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
+/** With one worker, the soak tier's outage seeds alone take most of an hour. */
+const WORKERS = byTier({ ci: 1, soak: availableParallelism() });
 
 let buildDir: string;
 
@@ -30,7 +32,7 @@ afterAll(() => rm(buildDir, { recursive: true, force: true }));
 function simulate(...args: string[]): Promise<{ code: unknown; output: string }> {
   const main = join(buildDir, 'test', 'simulation', 'outages', 'main.js');
   return new Promise((resolve) => {
-    execFile(process.execPath, [main, '--workers', '1', ...args], (error, stdout, stderr) =>
+    execFile(process.execPath, [main, '--workers', String(WORKERS), ...args], (error, stdout, stderr) =>
       resolve({ code: error === null ? 0 : error.code, output: stdout + stderr }),
     );
   });
