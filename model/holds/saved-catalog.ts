@@ -61,20 +61,17 @@ export interface SavedCatalog {
 
 /** A catalog whose lists are converted as they are read, and may therefore be newer than its other fields. */
 export interface StreamedCatalog extends Omit<SavedCatalog, 'lists' | 'revision'> {
-  readonly lists: Iterable<SavedList>;
+  readonly lists: readonly InstanceList[];
   /** Must be read after the lists. A revision that is older than a record could hide a restore. */
   readRevision(this: void): number;
 }
 
 export function streamCatalog(state: CatalogState, readRevision: () => number, confirmedMs: number): StreamedCatalog {
-  function* convert(): Iterable<SavedList> {
-    for (const list of state.getLists()) yield toSavedList(list);
-  }
-  return { format: FORMAT_VERSION, readRevision, confirmedMs, lists: convert() };
+  return { format: FORMAT_VERSION, readRevision, confirmedMs, lists: state.getLists() };
 }
 
 export function collectCatalog({ lists, readRevision, ...header }: StreamedCatalog): SavedCatalog {
-  return { ...header, lists: [...lists], revision: readRevision() };
+  return { ...header, lists: lists.map(toSavedList), revision: readRevision() };
 }
 
 function toSavedList({ name, instances, baseline }: InstanceList): SavedList {
@@ -125,13 +122,24 @@ export function* serializeSavedCatalog({ lists, readRevision, ...header }: Strea
   let chunk = `${JSON.stringify(header).slice(0, -1)},"lists":[`;
   let separator = '';
   for (const list of lists) {
-    chunk += `${separator}${JSON.stringify(list)}`;
+    chunk += `${separator}${serializeList(list)}`;
     separator = ',';
     if (chunk.length < CHUNK_CHARS) continue;
     yield chunk;
     chunk = '';
   }
   yield `${chunk}],"revision":${readRevision()}}\n`;
+}
+
+const serializedLists = new WeakMap<InstanceList, { readonly version: number; readonly text: string }>();
+
+function serializeList(list: InstanceList): string {
+  let serialized = serializedLists.get(list);
+  if (serialized?.version !== list.version) {
+    serialized = { version: list.version, text: JSON.stringify(toSavedList(list)) };
+    serializedLists.set(list, serialized);
+  }
+  return serialized.text;
 }
 
 export function parseSavedCatalog(json: unknown): SavedCatalog | InvalidRecord {

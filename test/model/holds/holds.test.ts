@@ -29,6 +29,12 @@ const formatIds = (list: CatalogInstance[]) =>
     .sort()
     .join(' ');
 
+/** Serialized lists are reused until they change. Every scenario in this file checks that none is stale. */
+function expectCurrentSerialization(state: CatalogState): void {
+  const chunks = serializeSavedCatalog(streamCatalog(state, () => 1, 1));
+  expect([...chunks].join('')).toBe(`${JSON.stringify(toSavedCatalog(state, 1, 1))}\n`);
+}
+
 interface InstanceOptions {
   name?: string;
   tags?: string[];
@@ -118,6 +124,7 @@ class Reader {
   wait(ms: number) {
     this.now += ms;
     this.state.settle(this.now);
+    if (this.state.getLists().length < 10) expectCurrentSerialization(this.state);
     return this;
   }
 
