@@ -1,4 +1,5 @@
 /** Types and helpers shared by the simulated readers. */
+import type { CatalogStorage } from '../../../../client/catalog/catalog-storage.ts';
 import type { Client } from '../../../../client/etcd/client.ts';
 import type { Freshness } from '../../../../client/mirror/freshness.ts';
 import type { Logger } from '../../../../lib/host/log.ts';
@@ -38,7 +39,7 @@ export interface ProgramContext {
   readonly client: Client;
   readonly log: Logger;
   /** Persists across process restarts. */
-  readonly storage: { load(): Promise<unknown>; save(state: unknown): Promise<void> };
+  readonly storage: CatalogStorage;
   reportResult(output: Output, query: Query, ports: readonly number[]): void;
 }
 

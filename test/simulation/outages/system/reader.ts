@@ -1,4 +1,5 @@
 /** A host that runs an application with outputs, as seen by its users. */
+import { serializeSavedCatalog } from '../../../../model/holds/saved-catalog.ts';
 import type { Journal } from '../journal.ts';
 import { formatQuery, type Output, type Program, type Query, type ReadFreshness } from '../outputs/output.ts';
 import { nowMs, Process } from '../platform/scheduler.ts';
@@ -52,7 +53,7 @@ export class Reader {
         storage: {
           load: async () => (this.#savedState === undefined ? undefined : JSON.parse(this.#savedState)),
           save: async (state) => {
-            this.#savedState = JSON.stringify(state);
+            this.#savedState = [...serializeSavedCatalog(state)].join('');
           },
         },
         reportResult: (output, query, ports) => this.#recordResult(output, query, ports),
