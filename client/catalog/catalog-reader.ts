@@ -26,9 +26,10 @@ import { HOLD_MS_MAX } from '../../model/services/hold-marker.ts';
 import { decodeText } from '../kv/key.ts';
 import type { FreshnessTracker } from '../mirror/freshness.ts';
 import type { MirrorClient } from '../mirror/mirror.ts';
+import { type Probe, probeTcp } from '../transport/tcp-probe.ts';
 import { BUMPED_REVISIONS_MIN } from '../watch/checkpoint.ts';
 import { CatalogSaver, type CatalogStorage, loadCatalog } from './catalog-storage.ts';
-import { type Probe, Prober, probeTcp } from './prober.ts';
+import { Prober } from './prober.ts';
 import { RecordMirrors } from './record-mirrors.ts';
 import { type HoldStatus, toHoldStatus } from './report.ts';
 

@@ -1,48 +1,14 @@
 /** Checks that held instances still accept TCP connections. */
-import { connect } from 'node:net';
-import { isForbiddenAddress } from '../../lib/host/forbidden-address.ts';
-import { findLocalError } from '../../lib/host/local-errors.ts';
-import { onAbort } from '../../lib/host/wait.ts';
 import type { ProbeResult } from '../../model/holds/catalog-state.ts';
 import type { InstanceList } from '../../model/holds/instance-list.ts';
 import type { TrackedInstance } from '../../model/holds/tracked-instance.ts';
 import { formatEndpoint } from '../../model/services/instance.ts';
+import type { Probe } from '../transport/tcp-probe.ts';
 
 export const PROBE_INTERVAL_MS = 5_000;
 const PROBE_JITTER_MS = 1_000;
-/** Long enough for two SYN retransmissions, so that a single lost packet does not hide an instance. */
-const PROBE_TIMEOUT_MS = 3_500;
 /** Maximum number of concurrent probes. Each uses a file descriptor. */
 export const PROBES_MAX = 256;
-
-/** Resolves with undefined if the probe could not be performed. */
-export type Probe = (ip: string, port: number, signal: AbortSignal) => Promise<ProbeResult | undefined>;
-
-export const probeAnyAddress: Probe = (host, port, signal) =>
-  new Promise((resolve) => {
-    const socket = connect({ host, port }).unref();
-    let unsubscribe = (): void => {};
-    const finish = (result: ProbeResult | undefined): void => {
-      clearTimeout(timer);
-      unsubscribe();
-      socket.destroy();
-      resolve(result);
-    };
-    // After a process stall, timers fire before sockets are polled, so give the socket one more chance.
-    const timer = setTimeout(() => setImmediate(finish, 'timeout'), PROBE_TIMEOUT_MS).unref();
-    socket.on('connect', () => finish('open'));
-    socket.on('error', (error: NodeJS.ErrnoException) => {
-      if (findLocalError(error) !== undefined) finish(undefined);
-      else finish(error.code === 'ECONNREFUSED' ? 'refused' : 'timeout');
-    });
-    unsubscribe = onAbort(signal, () => finish(undefined));
-  });
-
-/**
- * Anyone with write permission controls these addresses, so link-local and metadata addresses are never probed or held.
- */
-export const probeTcp: Probe = async (ip, port, signal) =>
-  isForbiddenAddress(ip) ? 'refused' : probeAnyAddress(ip, port, signal);
 
 type OnResult = (list: InstanceList, held: TrackedInstance, result: ProbeResult) => void;
 

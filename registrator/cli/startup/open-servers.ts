@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { Hono } from 'hono';
 import { createCatalogFileStorage } from '../../../client/catalog/catalog-storage.ts';
-import { probeAnyAddress } from '../../../client/catalog/prober.ts';
+import { probeAnyAddress } from '../../../client/transport/tcp-probe.ts';
 import { mergeHolds } from '../../../client/catalog/report.ts';
 import type { Client } from '../../../client/etcd/client.ts';
 import type { Readers } from '../../../client/mirror/report.ts';

@@ -62,7 +62,7 @@ const OUTAGE_BUGS: readonly Bug[] = [
     name: 'keeps-refused',
     patches: [
       {
-        file: 'client/catalog/prober',
+        file: 'client/transport/tcp-probe',
         find: "code === 'ECONNREFUSED' ? 'refused'",
         replace: "code === 'ECONNREFUSED' ? 'open'",
       },
