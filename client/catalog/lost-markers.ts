@@ -7,6 +7,8 @@ import {
   coversMarker,
   formatWriterPrefix,
   MARKERS_PREFIX,
+  PRUNE_RECORD_KEY,
+  parsePruneRecord,
   parseWriterRecord,
   WRITERS_PREFIX,
 } from '../../model/services/hold-marker.ts';
@@ -21,6 +23,8 @@ export interface LostMarkerDeps {
   readonly client: MirrorClient;
   readonly tracker: FreshnessTracker;
   readonly signal: AbortSignal;
+  /** Whether the list followed a restore or rebuild. */
+  readonly isReset: boolean;
   onDeleted(markers: readonly LostMarker[]): void;
   /** Returns the retry delay in milliseconds. */
   onDenied(): number;
@@ -37,15 +41,20 @@ export async function watchLostMarkers(markers: readonly LostMarker[], deps: Los
 }
 
 async function watchWriters(prefix: string, pending: MarkersByWriter, deps: LostMarkerDeps): Promise<void> {
-  const { client, tracker, signal, onDenied, onDeleted } = deps;
+  const { client, tracker, signal, isReset, onDenied, onDeleted } = deps;
   const options = { signal, tracker, source: pending, onDenied };
+  // Only the first list counts, because later rounds say nothing about the time that the reader missed.
+  let mayBePruned = !isReset;
   for await (const update of mirror(client, prefixRange(prefix), options)) {
     let records: readonly KeyValue[] = [];
     if (update.kind === 'list') records = update.kvs;
     if (update.kind === 'events')
       records = update.events.filter(({ type }) => type === EventType.values.PUT).map(({ kv }) => kv);
+    const covered = records.flatMap((record) => findCoveredMarkers(record, pending));
+    const pruned = mayBePruned ? await findPrunedMarkers(client, records, pending, options) : [];
+    mayBePruned = false;
     const deleted: LostMarker[] = [];
-    for (const marker of records.flatMap((record) => findCoveredMarkers(record, pending))) {
+    for (const marker of [...covered, ...pruned]) {
       if (isStillLost(marker) && (await isMissing(client, marker, options))) deleted.push(marker);
     }
     if (signal.aborted) break;
@@ -60,11 +69,31 @@ async function watchWriters(prefix: string, pending: MarkersByWriter, deps: Lost
 }
 
 function findCoveredMarkers({ key, value }: KeyValue, pending: MarkersByWriter): LostMarker[] {
-  const text = byteStringToUtf8(key);
-  const markers = pending.get(text.slice(0, text.lastIndexOf('/') + 1));
+  const markers = pending.get(toWriterPrefix(key));
   const record = markers && parseWriterRecord(decodeText(value));
   return record === undefined ? [] : markers!.filter(({ origin }) => coversMarker(record, origin));
 }
+
+/** Finds the markers whose writers have no record, if they are old enough for that record to have been pruned. */
+async function findPrunedMarkers(
+  client: MirrorClient,
+  records: readonly KeyValue[],
+  pending: MarkersByWriter,
+  options: TailOptions,
+): Promise<LostMarker[]> {
+  const recorded = new Set(records.map(({ key }) => toWriterPrefix(key)));
+  const orphans = [...pending]
+    .flatMap(([writer, markers]) => (recorded.has(writer) ? [] : markers))
+    .filter(({ wasPresent }) => wasPresent);
+  if (orphans.length === 0) return [];
+  const read = () => client.range({ key: PRUNE_RECORD_KEY }, { signal: options.signal });
+  const stored = (await readAndConfirm(options, read))?.kvs[0];
+  if (stored === undefined) return [];
+  const { prunedRevision } = parsePruneRecord(decodeText(stored.value));
+  return orphans.filter(({ tracked }) => tracked.record.created < prunedRevision);
+}
+
+const toWriterPrefix = (key: string): string => byteStringToUtf8(key.slice(0, key.lastIndexOf('/') + 1));
 
 /**
  * Reads the marker directly, because the writer may have restored it along with its record, and that event arrives on a

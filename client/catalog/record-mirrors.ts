@@ -102,7 +102,7 @@ export class RecordMirrors {
         search = new AbortController();
         // After a gap this long, the record of a writer that shut down cleanly may have expired.
         if (gapMs >= HOLD_MS_MAX && !isReset) for (const marker of lost) state.retractMarker(marker);
-        else void this.#watchLostMarkers(lost, search.signal);
+        else void this.#watchLostMarkers(lost, isReset, search.signal);
         this.#resumedFromMs = undefined;
       } else {
         for (const { type, kv } of update.events) {
@@ -116,7 +116,7 @@ export class RecordMirrors {
     tracker.forget(range);
   }
 
-  #watchLostMarkers(lost: readonly LostMarker[], signal: AbortSignal): Promise<void> {
+  #watchLostMarkers(lost: readonly LostMarker[], isReset: boolean, signal: AbortSignal): Promise<void> {
     const { client, state, tracker, onChange } = this.#deps;
     const onDeleted = (markers: readonly LostMarker[]): void => {
       for (const marker of markers) state.retractMarker(marker);
@@ -127,6 +127,6 @@ export class RecordMirrors {
       onDeleted(lost);
       return DENIED_RETRY_MS;
     };
-    return watchLostMarkers(lost, { client, tracker, signal, onDeleted, onDenied });
+    return watchLostMarkers(lost, { client, tracker, signal, isReset, onDeleted, onDenied });
   }
 }

@@ -31,6 +31,8 @@ import { RETRY_MAX_MS } from '../mirror/mirror.ts';
 import type { Readers } from '../mirror/report.ts';
 import { KEEP_TTL_SECONDS, ManagedKeys } from './kept-keys.ts';
 import type { DesiredKeys } from './lease-writer.ts';
+import { pruneNodeRecords } from './prune-nodes.ts';
+import { revokeLeases, waitForRound } from './prune-round.ts';
 
 /** Maximum number of processes with the same name on one node. */
 export const NAME_SLOTS_MAX = 100;
@@ -81,6 +83,7 @@ export class NodeReporter extends ManagedKeys {
   #timers: NodeJS.Timeout[] | undefined;
   #isDenied = false;
   #hasWarned = false;
+  #hasPruned = false;
 
   /** The caller closes the client after {@link close}. */
   constructor(client: ReporterClient, options: NodeReporterOptions) {
@@ -115,7 +118,8 @@ export class NodeReporter extends ManagedKeys {
       const nodeKey = parseNodeKey(pair.key);
       const liveness = nodeKey && formatNodeKey({ ...nodeKey, isLiveness: true });
       if (liveness === undefined || kvs.some(({ key }) => key === liveness)) continue;
-      await this.#client.txn({ compare: [absent(liveness)], success: [del(pair)] }, options);
+      const { succeeded } = await this.#client.txn({ compare: [absent(liveness)], success: [del(pair)] }, options);
+      if (succeeded && pair.lease !== 0n) await revokeLeases(this.#client, [pair.lease], options);
     }
   }
 
@@ -142,7 +146,12 @@ export class NodeReporter extends ManagedKeys {
   protected override async afterWrite(lease: bigint | undefined, options: CallOptions): Promise<void> {
     if (this.#wasStale) this.#respondedWhileStaleMs ??= performance.now();
     if (this.#slot > NAME_SLOTS_MAX) return;
-    if (!this.#isReclaiming && lease !== undefined) return this.#writeRecord(lease, options);
+    if (!this.#isReclaiming && lease !== undefined) {
+      await this.#writeRecord(lease, options);
+      if (this.#hasPruned) return;
+      this.#hasPruned = true;
+      return waitForRound(pruneNodeRecords(this.#client, this.#options.node));
+    }
     if (this.#isReclaiming) this.#isReclaiming = false;
     else await this.#resolveConflict(options);
     this.reconcile();

@@ -20,13 +20,16 @@ import { commitInBatches, readInBatches } from '../kv/batches.ts';
 import { isDenial } from '../kv/denial.ts';
 import { decodeText, encodeValue } from '../kv/key.ts';
 import { del, hasLease, put } from '../kv/txn.ts';
+import { type PruneClient, revokeLeases, waitForRound } from '../presence/prune-round.ts';
 import { evictMarkers, ignoreRejection, listEvictions, parseServiceName } from './address-claims.ts';
+import { evictDeadInstances } from './dead-instances.ts';
 import { type MarkedInstances, MarkerContents, type RecordContent } from './marker-contents.ts';
+import { pruneWriters } from './prune-writers.ts';
 
-export type MarkerClient = Pick<EtcdClient, 'getPrefix' | 'txn' | 'keepLease'> & {
-  leaseRevoke(id: bigint, options?: CallOptions): Promise<void>;
-  leaseTimeToLive?(id: bigint, options?: CallOptions & { keys?: boolean }): Promise<LeaseTimeToLiveResponse>;
-};
+export type MarkerClient = PruneClient &
+  Pick<EtcdClient, 'getPrefix'> & {
+    leaseTimeToLive?(id: bigint, options?: CallOptions & { keys?: boolean }): Promise<LeaseTimeToLiveResponse>;
+  };
 
 export interface MarkerWriterEvents {
   /** The store has lost acknowledged writes. */
@@ -66,6 +69,8 @@ export class MarkerWriter {
   #recordRevision = 0;
   #isRecordDue = false;
   #isSweepDue = true;
+  #hasPrunedWriters = false;
+  #hasEvictedDead = false;
   /** Markers left by previous runs, with their leases. Loaded only when a sweep is overdue. */
   #inheritedMarkers: Map<string, bigint> | undefined;
   #sinceMs = Date.now();
@@ -193,6 +198,7 @@ export class MarkerWriter {
     }
     this.#pendingKeys = new Set();
     if (this.#sinceMs === 0 && this.#isSweepDue) await this.#sweep(options);
+    await this.#prune(instances);
     return true;
   }
 
@@ -319,14 +325,25 @@ export class MarkerWriter {
   }
 
   async #sweep(options: CallOptions): Promise<void> {
-    for (const { lease } of await this.#listRecords(options)) {
-      if (lease === 0n || lease === this.#lease?.id) continue;
-      await this.#client.leaseRevoke(lease, options).catch((error: unknown) => {
-        if (!hasCode(error, 'LeaseNotFound')) throw error;
-      });
-    }
+    const leases = (await this.#listRecords(options)).map(({ lease }) => lease);
+    const inherited = leases.filter((lease) => lease !== 0n && lease !== this.#lease?.id);
+    await revokeLeases(this.#client, inherited, options);
     this.#isSweepDue = false;
     this.#inheritedMarkers = undefined;
+  }
+
+  /** Each step runs once per writer, so the pruning keeps pace with the starts that cause the leftovers. */
+  async #prune(instances: MarkedInstances): Promise<void> {
+    const rounds: Promise<void>[] = [];
+    if (!this.#hasPrunedWriters && this.#lease !== undefined) {
+      this.#hasPrunedWriters = true;
+      rounds.push(pruneWriters(this.#client));
+    }
+    if (!this.#hasEvictedDead && instances.size > 0) {
+      this.#hasEvictedDead = true;
+      rounds.push(evictDeadInstances(this.#client, new Set(Array.from(instances.values(), ({ ip }) => ip))));
+    }
+    if (rounds.length > 0) await waitForRound(Promise.all(rounds));
   }
 
   async #listInheritedMarkers(options: CallOptions): Promise<Map<string, bigint>> {

@@ -29,6 +29,8 @@ export interface LostMarker {
   readonly list: InstanceList;
   readonly tracked: TrackedInstance;
   readonly origin: MarkerOrigin;
+  /** False if an earlier list already lacked the marker. */
+  readonly wasPresent: boolean;
 }
 
 /** False once the marker has been written again or retracted, or the instance was released. */
@@ -218,8 +220,8 @@ export class CatalogState {
         const { mark } = tracked;
         if (range.prefix !== MARKERS_PREFIX || mark === undefined || mark.state === 'retracted') continue;
         if (this.records.getMarkerFacts(list.name, id).marker !== undefined) continue;
+        lost.push({ list, tracked, origin: mark, wasPresent: mark.state === 'present' });
         tracked.setMarkState('lost');
-        lost.push({ list, tracked, origin: mark });
       }
     }
     return lost;

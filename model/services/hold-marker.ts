@@ -21,6 +21,9 @@ export const ADDRESSES_PREFIX = `${HOLDS_PREFIX}addresses/`;
 /** Followed by `<writer>/<lease>`. A restarted agent finds the markers of its previous run through these leases. */
 export const WRITERS_PREFIX = `${HOLDS_PREFIX}writers/`;
 
+/** See {@link PruneRecord}. No writer's prefix contains `#`. */
+export const PRUNE_RECORD_KEY = `${WRITERS_PREFIX}#/prune/record`;
+
 export const HOLD_MS_MAX = 24 * 3_600_000;
 /**
  * Leases are renewed after a third of their TTL, so the marker lease outlives its owner by at least {@link
@@ -58,9 +61,20 @@ export interface WriterRecord {
   readonly digest?: string | undefined;
 }
 
+/** The outcome of the latest round of pruning stopped writers. */
+export interface PruneRecord {
+  /** Writers that had no markers left at this revision may have lost their records. */
+  readonly prunedRevision: number;
+  /** The leases that the next round may revoke, in hexadecimal. */
+  readonly candidates: readonly string[];
+}
+
 const isCount = (value: unknown): value is number => isIntegerUpTo(value, Number.MAX_SAFE_INTEGER);
 
 export const formatWriterPrefix = (writer: string): string => `${WRITERS_PREFIX}${encodeURIComponent(writer)}/`;
+
+export const isWriterRecordKey = (key: string, lease: bigint): boolean =>
+  lease !== 0n && key.endsWith(`/${lease.toString(16)}`);
 
 export function serializeMarker({ leases, fixedMs, node, writer, writtenMs }: HoldMarker): string {
   return JSON.stringify({ leases, fixedMs, node, writer, writtenMs });
@@ -99,9 +113,25 @@ export function coversMarker(record: WriterRecord, { writtenMs }: MarkerOrigin):
   return record.sinceMs <= writtenMs && writtenMs <= record.writtenMs;
 }
 
+export function serializePruneRecord({ prunedRevision, candidates }: PruneRecord): string {
+  return JSON.stringify({ prunedRevision, candidates });
+}
+
+/** An invalid record counts as one that has pruned nothing. */
+export function parsePruneRecord(text: string): PruneRecord {
+  const { prunedRevision, candidates } = parseObjectOrEmpty(text);
+  return isCount(prunedRevision) && isStringList(candidates)
+    ? { prunedRevision, candidates: candidates as string[] }
+    : { prunedRevision: 0, candidates: [] };
+}
+
 export function formatAddressKey(instance: Pick<Instance, 'ip' | 'port' | 'protocol'>): string {
   return `${ADDRESSES_PREFIX}${instance.protocol}/${formatEndpoint(instance)}`;
 }
+
+/** The prefix of the keys of all TCP addresses on one IP address. It is followed by the port. */
+export const formatHostAddressPrefix = (ip: string): string =>
+  formatAddressKey({ ip, port: 1, protocol: 'tcp' }).slice(0, -1);
 
 /**
  * An empty key attached to a writer's lease. Any writer that claims one of its addresses deletes this key, so the owner

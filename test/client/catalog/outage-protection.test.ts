@@ -8,10 +8,11 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { createCatalogFileStorage } from '../../../client/catalog/catalog-storage.ts';
 import { Client, connect } from '../../../client/index.ts';
 import { forgetInstances } from '../../../client/registration/forget.ts';
+import { runWriterRound } from '../../../client/registration/prune-writers.ts';
 import { Mirror } from '../../../confd/keys/mirror.ts';
 import { Reader } from '../../../confd/keys/reader.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
-import { MARKERS_PREFIX } from '../../../model/services/hold-marker.ts';
+import { formatWriterPrefix, HOLDS_PREFIX, MARKERS_PREFIX } from '../../../model/services/hold-marker.ts';
 import { startAgent } from '../../../registrator/agent/agent.ts';
 import { Catalog } from '../../../registrator/catalog/catalog.ts';
 import { createDefaultLayouts } from '../../../registrator/layouts/layouts.ts';
@@ -155,6 +156,45 @@ describe.each([
     await readers.close();
     expect(await forgetInstances(client, name, 'a')).toEqual({ forgotten: ['a'], registered: [] });
     await (await startReaders(folder)).reach('b*');
+  });
+
+  async function pruneAllWriters() {
+    await runWriterRound(client, 0);
+    await runWriterRound(client, 0);
+  }
+
+  it('does not hold an instance that stopped while the readers were offline, even if its writer was pruned', async () => {
+    const { folder, hosts, readers, cut } = await startDeployment('ab');
+    cut();
+    await readers.reach('a* b*');
+    await readers.close();
+    hosts[0]!.relay.restore();
+    await poll(() => client.get(`/services/${name}/a`)).toBeDefined();
+    await hosts[0]!.agent.close();
+    await pruneAllWriters();
+    expect((await client.getPrefix(formatWriterPrefix(`${name}-a`))).kvs).toEqual([]);
+    await (await startReaders(folder)).reach('b*');
+  });
+
+  it('keeps holding an instance whose records were lost, however many writers are pruned afterward', async () => {
+    const { folder, readers, cut } = await startDeployment('a');
+    const stopAndPrune = async (id: string) => {
+      await (await addHost(id, (await listen()).port, {}, `${name}-other`)).agent.close();
+      await pruneAllWriters();
+    };
+    cut();
+    await readers.reach('a*');
+    await readers.close();
+    await client.delete(HOLDS_PREFIX, { prefix: true });
+    const restarted = await startReaders(folder);
+    await restarted.reach('a*');
+    await restarted.close();
+    await stopAndPrune('x');
+    const { lists } = await startReaders(folder);
+    // A later change shows that the readers have caught up.
+    await addHost('z', (await listen()).port, { weight: '0' });
+    await poll(() => lists()[1]).toContain('z');
+    expect(lists()[1]).toBe('a* z');
   });
 
   it('releases an instance when an agent registers its address for another service', async () => {

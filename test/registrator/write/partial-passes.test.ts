@@ -46,6 +46,7 @@ async function start() {
   const registry: Registry = Object.assign(new EtcdRegistry(client), { watch: undefined as never });
   const markerClient: MarkerClient = {
     getPrefix: client.getPrefix.bind(client),
+    range: client.range.bind(client),
     txn: client.txn.bind(client),
     keepLease: client.keepLease.bind(client),
     leaseRevoke: client.leaseRevoke.bind(client),

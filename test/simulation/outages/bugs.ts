@@ -226,6 +226,19 @@ const OUTAGE_BUGS: readonly Bug[] = [
     checker: 'removal',
   },
   {
+    name: 'ignores-pruning',
+    patches: [{ file: 'client/catalog/lost-markers', find: 'mayBePruned = !isReset', replace: 'mayBePruned = false' }],
+    faults: ['restartReaders', 'stopAgents', 'pruneWriters'],
+    checker: 'removal',
+    isRare: true,
+  },
+  {
+    name: 'prunes-marked-writers',
+    patches: [{ file: 'client/registration/prune-writers', find: '!marking.has(lease)', replace: 'true' }],
+    faults: ['partitionHosts', 'pruneWriters'],
+    checker: 'availability',
+  },
+  {
     name: 'ignores-forget',
     patches: [{ file: 'model/holds/mark', find: 'forgottenAt > mark.forgottenAt', replace: 'false' }],
     faults: ['rebuildStore', 'killAgents', 'forgetService'],

@@ -1,5 +1,6 @@
 /** Operator commands, both intentional and accidental. */
 import { forgetInstances } from '../../../../client/registration/forget.ts';
+import { runWriterRound } from '../../../../client/registration/prune-writers.ts';
 import { RosterError } from '../../../../core/errors.ts';
 import { DEFAULT_PREFIXES } from '../../../../model/services/layout.ts';
 import { OVERRIDES_PREFIX, serializeOverride } from '../../../../model/services/override.ts';
@@ -38,6 +39,19 @@ export const OPERATOR_FAULTS = {
       context.note(`forget ${name}`);
       await forgetInstances(client, name);
     }),
+
+  /** Spares no stopped writer, as if other processes had already filled the quota. */
+  async pruneWriters(context) {
+    const runRound = () =>
+      context.operate(async (client) => {
+        if (context.fleet.store.isFull) return;
+        context.note('prune the writers');
+        await runWriterRound(client, 0);
+      });
+    await runRound();
+    await context.wait();
+    await runRound();
+  },
 
   compactStore: (context) =>
     context.operate(async (client) => {
