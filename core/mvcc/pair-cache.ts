@@ -11,6 +11,8 @@ export const PAIR_CACHE_BYTES_MAX = 64 * 2 ** 20;
 export const CACHED_PAIR_BYTES_MAX = 2 ** 18;
 /** Memory overhead of a pair beyond its bytes. */
 const PAIR_OVERHEAD_BYTES = 300;
+/** The queue may hold this many keys without a cached pair, plus one for each cached pair. */
+export const STALE_QUEUED_KEYS_MAX = 1_024;
 
 /**
  * Uses clock eviction: pairs are evicted in insertion order, but a pair that was read since it was queued gets a second
@@ -19,6 +21,7 @@ const PAIR_OVERHEAD_BYTES = 300;
 export class PairCache {
   readonly #bytesMax: number;
   #bytes = 0;
+  #pairCount = 0;
   #queue: KeyIndex[] = [];
   #head = 0;
 
@@ -46,9 +49,11 @@ export class PairCache {
     entry.cachedPair = pair;
     entry.cachedBytes = bytes;
     this.#bytes += bytes;
+    this.#pairCount++;
     if (!entry.queued) {
       entry.queued = true;
       this.#queue.push(entry);
+      if (this.#queue.length - this.#head > 2 * this.#pairCount + STALE_QUEUED_KEYS_MAX) this.#dropStaleKeys();
     }
     if (this.#bytes > this.#bytesMax) this.#evict();
   }
@@ -58,7 +63,20 @@ export class PairCache {
     if (entry.cachedPair === undefined) return;
     // The size is stored on the entry because the pair itself is probably no longer in the CPU cache.
     this.#bytes -= entry.cachedBytes;
+    this.#pairCount--;
     entry.cachedPair = undefined;
+  }
+
+  /** Eviction alone would retain deleted keys forever in a cache that never fills. */
+  #dropStaleKeys(): void {
+    const kept: KeyIndex[] = [];
+    for (let index = this.#head; index < this.#queue.length; index++) {
+      const entry = this.#queue[index]!;
+      if (entry.cachedPair === undefined) entry.queued = false;
+      else kept.push(entry);
+    }
+    this.#queue = kept;
+    this.#head = 0;
   }
 
   #evict(): void {

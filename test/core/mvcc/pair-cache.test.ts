@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { KeyIndex } from '../../../core/mvcc/key-index.ts';
-import { CACHED_PAIR_BYTES_MAX, PairCache } from '../../../core/mvcc/pair-cache.ts';
+import { CACHED_PAIR_BYTES_MAX, PairCache, STALE_QUEUED_KEYS_MAX } from '../../../core/mvcc/pair-cache.ts';
 
 /** A stand-in for an encoded key-value pair of the given size. */
 const pair = (bytes: number) => new Uint8Array(bytes);
@@ -17,6 +17,26 @@ describe('PairCache', () => {
     expect(cache.get(entries[49]!)).toBeDefined();
     expect(cache.get(entries[20]!)).toBeUndefined();
     expect(entries.filter((entry) => entry.cachedPair !== undefined).length).toBe(9);
+  });
+
+  it('lets go of deleted keys even if it never fills, and still evicts the others', () => {
+    const cache = new PairCache(10_000);
+    const kept = new KeyIndex('kept', 2, 1, false, 2, 0);
+    cache.set(kept, pair(700));
+    const deleted = Array.from(
+      { length: 5 * STALE_QUEUED_KEYS_MAX },
+      (_, i) => new KeyIndex(`k${i}`, 2, 1, false, 2, 0),
+    );
+    for (const entry of deleted) {
+      cache.set(entry, pair(700));
+      cache.invalidate(entry);
+    }
+    expect(deleted.filter(({ queued }) => queued).length).toBeLessThanOrEqual(STALE_QUEUED_KEYS_MAX + 4);
+    expect(kept.cachedPair).toBeDefined();
+
+    for (const entry of deleted.slice(0, 20)) cache.set(entry, pair(700));
+    expect(kept.cachedPair).toBeUndefined();
+    expect(cache.bytes).toBeLessThanOrEqual(10_000);
   });
 
   it('fills up to exactly its limit', () => {
