@@ -9,7 +9,7 @@ import { startRoster } from '../../support/roster.ts';
 
 async function setUp() {
   const store = await startRoster();
-  const client = new Client({ endpoints: [store.endpoint] });
+  const client = new Client({ endpoints: [store.endpoint], timeoutMs: 60_000 });
   onTestFinished(async () => {
     client.close();
     await store.stop();

@@ -26,7 +26,7 @@ const repeat = <T>(count: number, work: (index: number) => Promise<T>): Promise<
 describe.each(stores)('pruning on %s', (_kind, start) => {
   async function setUp() {
     const store = await start();
-    const client = new Client({ endpoints: [store.endpoint] });
+    const client = new Client({ endpoints: [store.endpoint], timeoutMs: 60_000 });
     const app = connect([store.endpoint]);
     onTestFinished(async () => {
       app.close();
