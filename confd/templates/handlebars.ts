@@ -5,6 +5,7 @@
  */
 import Handlebars from 'handlebars';
 import { GoCallError } from '../../lib/go-template/errors.ts';
+import { Output } from '../../lib/go-template/output.ts';
 import { toErrorMessage } from '../../lib/host/log.ts';
 import { BadPatternError } from '../../lib/text/glob.ts';
 import { sortText } from '../../lib/text/go-path.ts';
@@ -192,15 +193,17 @@ function renderBlock(context: unknown, result: unknown, options: Options): strin
   if (typeof result === 'boolean') return result ? options.fn(context) : options.inverse(context);
   if (!Array.isArray(result)) return options.fn(result);
   if (result.length === 0) return options.inverse(context);
-  let text = '';
+  const output = new Output();
+  // The iterations share a frame, as they do in the built-in `each`.
+  const data = Handlebars.createFrame(options.data as object) as Record<string, unknown>;
   result.forEach((item: unknown, index) => {
-    const data = options.data === undefined ? undefined : Handlebars.createFrame(options.data as object);
-    if (data !== undefined) {
-      Object.assign(data, { index, key: index, first: index === 0, last: index === result.length - 1 });
-    }
-    text += options.fn(item, { data, blockParams: [item, index] });
+    data.index = index;
+    data.key = index;
+    data.first = index === 0;
+    data.last = index === result.length - 1;
+    output.write(options.fn(item, { data, blockParams: [item, index] }));
   });
-  return text;
+  return output.read();
 }
 
 /**
