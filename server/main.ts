@@ -38,7 +38,7 @@ const commands: Readonly<Record<string, Command>> = {
   registrator: (args) =>
     runWithOwnSignals(args, async () => {
       const { runRegistrator } = await import('../registrator/cli/cli.ts');
-      (await import('./programs/v8-settings.ts')).tuneV8ForReader();
+      (await import('./programs/v8-settings.ts')).tuneV8ForReader('agent');
       return runRegistrator;
     }),
   exec: (args) => runWithOwnSignals(args, async () => (await import('../exec/cli/cli.ts')).runExecCli),
@@ -50,7 +50,7 @@ const commands: Readonly<Record<string, Command>> = {
     // manager as the renderer's.
     for (const name of ['NOTIFY_SOCKET', 'WATCHDOG_USEC', 'WATCHDOG_PID']) delete process.env[name];
     const { runConfd } = await import('../confd/cli/cli.ts');
-    (await import('./programs/v8-settings.ts')).tuneV8ForReader();
+    (await import('./programs/v8-settings.ts')).tuneV8ForReader('renderer');
     const onReload = (reload: () => Promise<void>) => onHangup(manager, reload);
     return runConfd(args, signal, { onReady, openLog: createLogger, onReload });
   },

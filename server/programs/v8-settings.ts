@@ -22,8 +22,9 @@ const MEMBER_SETTINGS: readonly Setting[] = [
   ...(Number.parseInt(process.versions.v8, 10) < 12 ? [['interrupt-budget', 6_000] as const] : []),
 ];
 
-// With a large catalog or thousands of templates, V8 would let the heap grow to several times its live size.
-const READER_SETTINGS: readonly Setting[] = [['heap-growing-percent', 40]];
+// With a large catalog or thousands of templates, V8 would let the heap grow to several times its live size. Renders
+// leave more garbage, so the agent's limit would cost a renderer a third more CPU time.
+const HEAP_GROWTH_PERCENT = { agent: 40, renderer: 80 };
 /** Shorter than the first read of a large catalog, during which V8 sets the limit for the heap. */
 const READER_LOAD_MS = 200;
 
@@ -36,9 +37,10 @@ export function buildV8Flags(nodeArguments: readonly string[], settings = MEMBER
 }
 
 /** Takes effect once the process has loaded its modules, because V8 rejects cached code after a flag has changed. */
-export function tuneV8ForReader(): void {
+export function tuneV8ForReader(role: keyof typeof HEAP_GROWTH_PERCENT): void {
+  const settings: Setting[] = [['heap-growing-percent', HEAP_GROWTH_PERCENT[role]]];
   setTimeout(() => {
-    for (const flag of buildV8Flags(process.execArgv, READER_SETTINGS)) setFlagsFromString(flag);
+    for (const flag of buildV8Flags(process.execArgv, settings)) setFlagsFromString(flag);
   }, READER_LOAD_MS).unref();
 }
 
