@@ -50,6 +50,8 @@ function addNode(topics: Set<Topic>, { before, after, isHealthOnly }: NodeChange
   }
 }
 
+/** Includes `held`, because a held instance is not listed unless it fills a vacancy. */
 function computeRegistrationKey(instance: ListedInstance): string {
-  return JSON.stringify([resolveNodeName(instance), { ...toServiceView(instance), CreateIndex: 0, ModifyIndex: 0 }]);
+  const view = { ...toServiceView(instance), CreateIndex: 0, ModifyIndex: 0 };
+  return JSON.stringify([resolveNodeName(instance), instance.held, view]);
 }

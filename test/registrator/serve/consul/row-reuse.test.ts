@@ -87,3 +87,20 @@ it('reads only the services that have changed to list all services', async () =>
   expect((await fleet.get('catalog/services')).body).toMatchObject({ db: ['b'], web: ['c'] });
   expect(read.mock.calls.map(([name]) => name)).toEqual(['web']);
 });
+
+it('drops the tags of an expired instance that is held but not listed', async () => {
+  const fleet = await startFakeFleet();
+  onTestFinished(fleet.close);
+  const put = (id: string, port: number, ...tags: string[]): Write[] => [
+    [`/catalog/web/${id}`, { ip: '10.0.0.2', port, tags }],
+    [`${MARKERS_PREFIX}web/${id}`, MARKER],
+  ];
+  await fleet.write(...put('a', 80), ...put('b', 81), ...put('c', 82, 'v1'));
+  await fleet.write(...put('a', 80), ...put('b', 81), ...put('c', 82, 'v1'));
+  const before = await fleet.get('catalog/services');
+  await fleet.write(['/catalog/web/c']);
+  const after = await fleet.get('catalog/services');
+  expect([before.body.web, after.body.web]).toEqual([['v1'], []]);
+  expect(fleet.catalog.instancesOf('web', ({ tags }) => tags.includes('v1'))).toMatchObject([{ held: true }]);
+  expect(after.index).toBeGreaterThan(before.index);
+});
