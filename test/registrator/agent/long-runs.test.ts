@@ -4,12 +4,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
+import { NODES_PREFIX } from '../../../model/fleet/node-record.ts';
+import { WRITERS_PREFIX } from '../../../model/services/hold-marker.ts';
 import { type AgentOptions, type RunningAgent, startAgent } from '../../../registrator/agent/agent.ts';
 import { parseLayout } from '../../../registrator/layouts/layouts.ts';
 import { rosterMain } from '../../support/roster.ts';
 import { byTier, readEnvInteger } from '../../support/tier.ts';
 import { FakeEngine } from '../sources/docker/fake-engine.ts';
-import { type RunningStore, readContents, startRelay, startStore } from '../store.ts';
+import { type RunningStore, readContents, recordEvents, startRelay, startStore } from '../store.ts';
 import { eventually, pause } from '../wait.ts';
 
 /**
@@ -145,6 +147,13 @@ describe(`long runs (${RUN_MS / 1_000} s)`, TIMEOUT, () => {
   });
 
   it('an agent with 1,000 services writes nothing while idle', async () => {
+    // In the shared store, leases from earlier tests could expire during the run.
+    const store = await startStore();
+    const client = new Client({ endpoints: [store.endpoint] });
+    cleanups.push(
+      () => store.stop(),
+      () => client.close(),
+    );
     const directory = await mkdtemp(join(tmpdir(), 'roster-idle-'));
     const services = Array.from({ length: 1_000 }, (_, index) => ({
       name: `s${index}`,
@@ -166,18 +175,21 @@ describe(`long runs (${RUN_MS / 1_000} s)`, TIMEOUT, () => {
     const agent = spawn(process.execPath, [rosterMain, 'registrator', ...flags], { stdio: 'ignore' });
     const exited = new Promise((resolve) => agent.once('exit', resolve));
     try {
-      const areAllRegistered = async () => Object.keys((await readContents(client, prefix)).pairs).length === 1_000;
-      await eventually('all services', areAllRegistered);
-      // The writer record is written after the last hold marker.
-      await eventually(
-        'all markers',
-        async () => (await client.getPrefix('/_roster/holds/writers/idle/')).kvs.length > 0,
-      );
+      const readValues = async (under: string) => Object.values((await readContents(client, under)).pairs);
+      const hasRecord = async (under: string, field: string, expected: number) =>
+        (await readValues(under)).some((value) => JSON.parse(value)[field] === expected);
+      await eventually('all services', async () => (await readValues(prefix)).length === 1_000);
+      await eventually('the complete writer record', () => hasRecord(WRITERS_PREFIX, 'sinceMs', 0));
+      await eventually('the complete node record', () => hasRecord(NODES_PREFIX, 'instances', 1_000));
       const { revision } = await readContents(client, prefix);
+      const watching = new AbortController();
+      cleanups.push(() => watching.abort());
+      const writes = await recordEvents(client, '/', watching.signal);
       const beforeMs = await readCpuTimeMs(agent.pid!);
       await pause(RUN_MS);
       const usedMs = (await readCpuTimeMs(agent.pid!)) - beforeMs;
       const after = await readContents(client, prefix);
+      expect(writes).toEqual([]);
       expect({ revision: after.revision, keys: Object.keys(after.pairs).length }).toEqual({ revision, keys: 1_000 });
       const status = await readFile(`/proc/${agent.pid}/status`, 'utf8');
       const memory = Math.round(Number(/VmRSS:\s+(\d+)/.exec(status)![1]) / 1024);
