@@ -10,6 +10,7 @@ import {
   PutRequest,
   RangeRequest,
   type RequestOp,
+  type TxnRequest,
   type TxnResponse,
 } from '../../core/wire/messages.ts';
 import type { Key } from './api.ts';
@@ -41,6 +42,19 @@ export function del(target: Target): RequestOp {
 /** An unconditional nested transaction. */
 export function nested(success: RequestOp[]): RequestOp {
   return { request_txn: { compare: [], success, failure: [] } };
+}
+
+/** A nested transaction that runs `operation` only if `condition` holds. */
+export function guarded(condition: Compare, operation: RequestOp): RequestOp {
+  return { request_txn: { compare: [condition], success: [operation], failure: [] } };
+}
+
+/**
+ * A transaction that only evaluates `conditions`. It includes a read, because a member would otherwise evaluate them
+ * on its local state, which can be stale.
+ */
+export function linearizableCheck(conditions: [Compare, ...Compare[]]): Pick<TxnRequest, 'compare' | 'success'> {
+  return { compare: conditions, success: [get({ key: conditions[0].key }, { count_only: true })] };
 }
 
 /** True if the key does not exist, or the range is empty. */

@@ -1,6 +1,6 @@
 /** Fencing: makes the store reject a deposed leader's writes, including those already in flight. */
 import type { Client } from '../../client/etcd/client.ts';
-import { created } from '../../client/kv/txn.ts';
+import { created, linearizableCheck } from '../../client/kv/txn.ts';
 import type { QueueEntry } from '../../client/recipes/wait-queue.ts';
 import type { MarkerClient } from '../../client/registration/marker-writer.ts';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
@@ -13,11 +13,9 @@ export type FencedClient = StoreClient & MarkerClient;
  * condition fails.
  */
 export function fenceClient(client: Client, electionKey: QueueEntry, onDeposed: () => void): FencedClient {
+  const isLeader = created(electionKey.key, electionKey.revision);
   const txnIfLeader: FencedClient['txn'] = async (request, options) => {
-    const response = await client.txn(
-      { ...request, compare: [created(electionKey.key, electionKey.revision)] },
-      options,
-    );
+    const response = await client.txn({ ...request, compare: [isLeader] }, options);
     if (response.succeeded) return response;
     onDeposed();
     throw otherError(GrpcStatus.CANCELLED, 'this replica is no longer the leader');
@@ -41,7 +39,7 @@ export function fenceClient(client: Client, electionKey: QueueEntry, onDeposed: 
     // Revocation cannot be conditional, so check leadership first. A lease listed before a successful check cannot
     // belong to a successor.
     async leaseRevoke(id, options) {
-      await txnIfLeader({}, options);
+      await txnIfLeader(linearizableCheck([isLeader]), options);
       await client.leaseRevoke(id, options);
     },
   };

@@ -2,7 +2,7 @@
 import { CredentialCalls } from '../../../client/etcd/credentials.ts';
 import { decodeText, prefixRange } from '../../../client/kv/key.ts';
 import { readAll } from '../../../client/kv/pages.ts';
-import { del, unchanged } from '../../../client/kv/txn.ts';
+import { del, guarded, unchanged } from '../../../client/kv/txn.ts';
 import { hasCode, RosterError } from '../../../core/errors.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import { shell } from '../../../core/util/shell-words.ts';
@@ -126,9 +126,9 @@ function partitionRecords({ services, records }: FleetView, name: string) {
 /** Leaves a key alone if another host has written it since. */
 async function deleteKeys({ client, call }: Context, pairs: readonly KeyValue[]): Promise<void> {
   for (let at = 0; at < pairs.length; at += DELETES_PER_TXN) {
-    const success = pairs.slice(at, at + DELETES_PER_TXN).map((pair) => ({
-      request_txn: { compare: [unchanged(pair, pair.mod_revision)], success: [del(pair)], failure: [] },
-    }));
+    const success = pairs
+      .slice(at, at + DELETES_PER_TXN)
+      .map((pair) => guarded(unchanged(pair, pair.mod_revision), del(pair)));
     await client.txn({ success }, call);
   }
 }

@@ -3,7 +3,7 @@
 import type { Client } from '../../../client/etcd/client.ts';
 import type { CallOptions, EtcdClient, KeepLeaseOptions, KeptLease, WatchHistory } from '../../../client/kv/api.ts';
 import { prefixRange } from '../../../client/kv/key.ts';
-import { del, get, hasLease, put, unchanged } from '../../../client/kv/txn.ts';
+import { del, get, guarded, hasLease, put, unchanged } from '../../../client/kv/txn.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import { EventType, type KeyValue, type RequestOp } from '../../../core/wire/messages.ts';
@@ -88,5 +88,5 @@ function toRequestOp(write: Write): RequestOp {
   const { key } = write;
   if (write.kind === 'put') return put(key, new TextEncoder().encode(write.value), write.lease);
   const guard = write.kind === 'delete' ? hasLease(key, write.lease) : unchanged(key, write.seen.revision);
-  return { request_txn: { compare: [guard], success: [del(key)], failure: [] } };
+  return guarded(guard, del(key));
 }

@@ -1,6 +1,7 @@
 import { expect, it, vi } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
 import { campaign } from '../../../client/recipes/election.ts';
+import { isSerializable } from '../../../core/apply/txn.ts';
 import { fenceClient } from '../../../registrator/replication/fence.ts';
 import { EtcdRegistry } from '../../../registrator/write/registries/etcd-registry.ts';
 import { BATCH_KEYS_MAX, type Write } from '../../../registrator/write/registries/registry.ts';
@@ -31,7 +32,15 @@ it.for(['Roster', 'etcd'])(
 
     await leadership.resign();
     await expect(registry.write(deletes, {})).rejects.toThrow('no longer the leader');
+    const txn = vi.spyOn(client, 'txn');
     await expect(fenced.leaseRevoke(lease)).rejects.toThrow('no longer the leader');
+    const checks = txn.mock.calls.map(([{ compare = [], success = [], failure = [] }]) => ({
+      compare,
+      success,
+      failure,
+    }));
+    expect(checks.map(isSerializable), 'a lagging follower must not evaluate the fence').toEqual([false]);
+    txn.mockRestore();
     expect(onDeposed).toHaveBeenCalled();
     expect(await registry.list('/k/', {})).toHaveLength(BATCH_KEYS_MAX);
   },
