@@ -1,11 +1,12 @@
 /** Lets one process at a time prune the leftovers under a prefix. See model/pruning.ts. */
 import { hasCode, RosterError } from '../../core/errors.ts';
+import type { Compare } from '../../core/wire/messages.ts';
 import { withTimeout } from '../../lib/host/wait.ts';
 import { formatPruneClaimKey, PRUNE_INTERVAL_SECONDS } from '../../model/pruning.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { splitIntoBatches } from '../kv/batches.ts';
 import { prefixRange } from '../kv/key.ts';
-import { absent, get, getKeyValueAt, put } from '../kv/txn.ts';
+import { absent, get, getKeyValueAt, linearizableCheck, put } from '../kv/txn.ts';
 
 /** Long enough for a typical round, and short enough not to hold up a drain. */
 const ROUND_WAIT_MS = 1_000;
@@ -52,4 +53,19 @@ export async function revokeLeases(
       if (!hasCode(error, 'LeaseNotFound')) throw error;
     });
   for (const batch of splitIntoBatches(leases, PARALLEL_REVOCATIONS_MAX, () => 0)) await Promise.all(batch.map(revoke));
+}
+
+export interface Leftover {
+  readonly lease: bigint;
+  /** Holds only while the owner has not returned. */
+  readonly compare: [Compare, ...Compare[]];
+}
+
+/** Revocation cannot be conditional, so each leftover is checked immediately before its lease is revoked. */
+export async function revokeLeftovers(client: PruneClient, leftovers: readonly Leftover[]): Promise<void> {
+  const revoke = async ({ lease, compare }: Leftover): Promise<void> => {
+    if ((await client.txn(linearizableCheck(compare))).succeeded) await revokeLeases(client, [lease], {});
+  };
+  for (const batch of splitIntoBatches(leftovers, PARALLEL_REVOCATIONS_MAX, () => 0))
+    await Promise.all(batch.map(revoke));
 }

@@ -2,7 +2,7 @@
  * Releases the holds on instances that previously used an address, because a probe would now reach the new instance.
  */
 import { isPermanent } from '../../core/errors.ts';
-import type { KeyValue } from '../../core/wire/messages.ts';
+import type { KeyValue, RequestOp } from '../../core/wire/messages.ts';
 import { groupBy } from '../../model/grouping.ts';
 import {
   formatAddressKey,
@@ -15,7 +15,7 @@ import type { CallOptions } from '../kv/api.ts';
 import { commitInBatches, readInBatches, type TxnClient } from '../kv/batches.ts';
 import { ignoreDenial } from '../kv/denial.ts';
 import { decodeText } from '../kv/key.ts';
-import { del } from '../kv/txn.ts';
+import { del, guarded, unchanged } from '../kv/txn.ts';
 
 export interface Eviction {
   /** `<name>/<id>` of the instance. */
@@ -23,6 +23,8 @@ export interface Eviction {
   /** The key and lease of the address record that listed the instance. */
   readonly addressKey: string;
   readonly lease: bigint;
+  /** If set, the marker is evicted only if it was last written at this revision. */
+  readonly revision?: number;
 }
 
 /** Extracts the service name from `<name>/<id>`. */
@@ -44,12 +46,16 @@ export async function evictMarkers(
 ): Promise<void> {
   // Permissions are per service, and the address may have belonged to another team.
   for (const group of groupBy(evictions, ({ name }) => parseServiceName(name)).values()) {
-    const deletions = group.map(({ name }) => del(MARKERS_PREFIX + name));
-    await commitInBatches(client, deletions, options).catch(ignoreDenial);
+    await commitInBatches(client, group.map(deleteMarker), options).catch(ignoreDenial);
   }
   const owners = new Set(evictions.map(({ lease }) => lease));
   const deletions = Array.from(owners, (lease) => del(formatSentinelKey(lease)));
   await commitInBatches(client, deletions, options);
+}
+
+function deleteMarker({ name, revision }: Eviction): RequestOp {
+  const key = MARKERS_PREFIX + name;
+  return revision === undefined ? del(key) : guarded(unchanged(key, revision), del(key));
 }
 
 /** Evicts the previous owners of these addresses, on behalf of instances that write no markers of their own. */

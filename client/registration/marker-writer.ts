@@ -19,7 +19,7 @@ import type { CallOptions, EtcdClient, KeptLease } from '../kv/api.ts';
 import { commitInBatches, readInBatches } from '../kv/batches.ts';
 import { isDenial } from '../kv/denial.ts';
 import { decodeText, encodeValue } from '../kv/key.ts';
-import { del, hasLease, put } from '../kv/txn.ts';
+import { del, guarded, hasLease, put } from '../kv/txn.ts';
 import { type PruneClient, revokeLeases, waitForRound } from '../presence/prune-round.ts';
 import { evictMarkers, ignoreRejection, listEvictions, parseServiceName } from './address-claims.ts';
 import { evictDeadInstances } from './dead-instances.ts';
@@ -366,7 +366,7 @@ export class MarkerWriter {
   }
 
   #guardByLease(key: string, operation: RequestOp, lease = this.#lease?.id ?? 0n): RequestOp {
-    return { request_txn: { compare: [hasLease(key, lease)], success: [operation], failure: [] } };
+    return guarded(hasLease(key, lease), operation);
   }
 }
 

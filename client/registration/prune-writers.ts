@@ -14,17 +14,30 @@ import {
   MARKERS_PREFIX,
   PRUNE_RECORD_KEY,
   parsePruneRecord,
+  SENTINELS_PREFIX,
   serializePruneRecord,
   WRITERS_PREFIX,
 } from '../../model/services/hold-marker.ts';
 import { commitInBatches, readInBatches } from '../kv/batches.ts';
 import { decodeText, encodeValue, prefixRange } from '../kv/key.ts';
 import { readAll } from '../kv/pages.ts';
-import { del, put } from '../kv/txn.ts';
-import { claimRound, type PruneClient, revokeLeases } from '../presence/prune-round.ts';
+import { absent, del, put, unchanged } from '../kv/txn.ts';
+import { claimRound, type Leftover, type PruneClient, revokeLeftovers } from '../presence/prune-round.ts';
 
 /** Limits the size of the prune record, and allows for 40 starts per second. */
 export const CANDIDATES_PER_ROUND_MAX = 5_000;
+/**
+ * Writers that have responded are probed in rotation, because each probe makes a running writer verify its keys. This
+ * allows for one of them to stop per second.
+ */
+export const RECHECKS_PER_ROUND_MAX = 200;
+
+/** A writer that has no markers. */
+interface IdleWriter {
+  readonly record: KeyValue;
+  /** 0 if the sentinel is missing. */
+  readonly sentinelRevision: number;
+}
 
 export async function pruneWriters(client: PruneClient): Promise<void> {
   if (await claimRound(client, WRITERS_PREFIX, LEFTOVERS_MAX)) await runWriterRound(client, LEFTOVERS_MAX);
@@ -36,36 +49,56 @@ export async function runWriterRound(client: PruneClient, keptCount: number): Pr
   const previous = parsePruneRecord(stored === undefined ? '' : decodeText(stored.value));
   const previousRevision = stored?.mod_revision ?? 0;
   const idle = await listIdleWriters(client);
-  const surplus = idle.sort((a, b) => measureLifetime(b) - measureLifetime(a)).slice(keptCount);
-  if (surplus.length === 0) return;
+  if (idle.length <= keptCount) return;
 
+  const silent = idle
+    .filter(({ sentinelRevision }) => sentinelRevision === 0)
+    .sort((a, b) => measureLifetime(b.record) - measureLifetime(a.record));
   const candidates = new Set(previous.candidates);
-  const unchanged = surplus
-    .filter(({ lease, mod_revision }) => candidates.has(lease.toString(16)) && mod_revision < previousRevision)
-    .map(({ lease }) => lease);
-  const sentinels = await readInBatches(client, unchanged.map(formatSentinelKey), {});
-  const stopped = new Set(unchanged.filter((_, index) => sentinels[index] === undefined));
-  const next = surplus.flatMap(({ lease }) => (stopped.has(lease) ? [] : lease));
-  // Stopped writers stay candidates, in case this round is interrupted.
-  const listed = [...[...stopped].slice(0, CANDIDATES_PER_ROUND_MAX), ...next.slice(0, CANDIDATES_PER_ROUND_MAX)];
-  const record = serializePruneRecord({
-    prunedRevision: stopped.size > 0 ? previousRevision : previous.prunedRevision,
-    candidates: listed.map((lease) => lease.toString(16)),
+  const stopped = silent
+    .slice(keptCount)
+    .filter(({ record }) => candidates.has(record.lease.toString(16)) && record.mod_revision < previousRevision);
+  const probed = selectProbes(idle);
+  // Silent writers stay candidates, in case this round is interrupted or longer-lived writers displace them.
+  const listed = [...silent.slice(-CANDIDATES_PER_ROUND_MAX), ...probed];
+  const outcome = serializePruneRecord({
+    prunedRevision: stopped.length > 0 ? previousRevision : previous.prunedRevision,
+    candidates: listed.map(({ record }) => record.lease.toString(16)),
   });
-  const deletions = listed.filter((lease) => !stopped.has(lease)).map((lease) => del(formatSentinelKey(lease)));
-  // Readers must find the revision before they can miss a writer record.
-  await commitInBatches(client, [...deletions, put(PRUNE_RECORD_KEY, encodeValue(record))], {});
-  await revokeLeases(client, [...stopped], {});
+  const deletions = probed.map(({ record }) => del(formatSentinelKey(record.lease)));
+  await commitInBatches(client, deletions, {});
+  // Readers must find the revision before they can miss a writer record. A delayed round must not lower it.
+  const { succeeded } = await client.txn({
+    compare: [unchanged(PRUNE_RECORD_KEY, previousRevision)],
+    success: [put(PRUNE_RECORD_KEY, encodeValue(outcome))],
+  });
+  if (succeeded) await revokeLeftovers(client, stopped.map(toLeftover));
 }
 
-/** Returns the records of the writers that have no markers. */
-async function listIdleWriters(client: PruneClient): Promise<KeyValue[]> {
-  const listing = { keysOnly: true };
-  const records = await readAll(client, prefixRange(WRITERS_PREFIX), listing);
-  const markers = await readAll(client, prefixRange(MARKERS_PREFIX), listing);
-  const marking = new Set(markers.kvs.map(({ lease }) => lease));
-  return records.kvs.filter(({ key, lease }) => isWriterRecordKey(byteStringToUtf8(key), lease) && !marking.has(lease));
+function selectProbes(idle: readonly IdleWriter[]): IdleWriter[] {
+  const unprobed = idle.filter((writer) => writer.sentinelRevision > 0 && !hasResponded(writer));
+  const responded = idle.filter(hasResponded).sort((a, b) => a.sentinelRevision - b.sentinelRevision);
+  return [...unprobed, ...responded.slice(0, RECHECKS_PER_ROUND_MAX)].slice(0, CANDIDATES_PER_ROUND_MAX);
 }
+
+async function listIdleWriters(client: PruneClient): Promise<IdleWriter[]> {
+  const list = async (prefix: string): Promise<KeyValue[]> =>
+    (await readAll(client, prefixRange(prefix), { keysOnly: true })).kvs;
+  const records = await list(WRITERS_PREFIX);
+  const marking = new Set((await list(MARKERS_PREFIX)).map(({ lease }) => lease));
+  const sentinels = new Map((await list(SENTINELS_PREFIX)).map(({ lease, mod_revision }) => [lease, mod_revision]));
+  return records
+    .filter(({ key, lease }) => isWriterRecordKey(byteStringToUtf8(key), lease) && !marking.has(lease))
+    .map((record) => ({ record, sentinelRevision: sentinels.get(record.lease) ?? 0 }));
+}
+
+const toLeftover = ({ record }: IdleWriter): Leftover => ({
+  lease: record.lease,
+  compare: [unchanged(record, record.mod_revision), absent(formatSentinelKey(record.lease))],
+});
+
+/** Whether the writer has restored its sentinel since its last write, and so is probably still running. */
+const hasResponded = ({ record, sentinelRevision }: IdleWriter): boolean => sentinelRevision > record.mod_revision;
 
 /** In revisions, from the writer's first write to its last. */
 const measureLifetime = ({ create_revision, mod_revision }: KeyValue): number => mod_revision - create_revision;

@@ -18,6 +18,8 @@ export const MARKERS_PREFIX = `${HOLDS_PREFIX}instances/`;
  * their holds.
  */
 export const ADDRESSES_PREFIX = `${HOLDS_PREFIX}addresses/`;
+/** See {@link formatSentinelKey}. */
+export const SENTINELS_PREFIX = `${ADDRESSES_PREFIX}sentinels/`;
 /** Followed by `<writer>/<lease>`. A restarted agent finds the markers of its previous run through these leases. */
 export const WRITERS_PREFIX = `${HOLDS_PREFIX}writers/`;
 
@@ -137,7 +139,7 @@ export const formatHostAddressPrefix = (ip: string): string =>
  * An empty key attached to a writer's lease. Any writer that claims one of its addresses deletes this key, so the owner
  * needs a single watch instead of one per marker.
  */
-export const formatSentinelKey = (lease: bigint): string => `${ADDRESSES_PREFIX}sentinels/${lease.toString(16)}`;
+export const formatSentinelKey = (lease: bigint): string => SENTINELS_PREFIX + lease.toString(16);
 
 /** Instances are named `<name>/<id>`. */
 export function serializeAddressRecord(instances: readonly string[]): string {

@@ -5,8 +5,14 @@ import { Client, connect } from '../../../client/index.ts';
 import { commitInBatches } from '../../../client/kv/batches.ts';
 import { decodeText } from '../../../client/kv/key.ts';
 import { put } from '../../../client/kv/txn.ts';
+import { evictDeadInstances } from '../../../client/registration/dead-instances.ts';
 import { MarkerWriter } from '../../../client/registration/marker-writer.ts';
-import { CANDIDATES_PER_ROUND_MAX, runWriterRound } from '../../../client/registration/prune-writers.ts';
+import {
+  CANDIDATES_PER_ROUND_MAX,
+  RECHECKS_PER_ROUND_MAX,
+  runWriterRound,
+} from '../../../client/registration/prune-writers.ts';
+import type { TxnRequest } from '../../../core/wire/messages.ts';
 import { EXPIRED_PER_HOST_MAX, LEFTOVERS_MAX } from '../../../model/pruning.ts';
 import {
   formatWriterPrefix,
@@ -14,10 +20,12 @@ import {
   MARKERS_PREFIX,
   PRUNE_RECORD_KEY,
   parsePruneRecord,
+  SENTINELS_PREFIX,
   WRITERS_PREFIX,
 } from '../../../model/services/hold-marker.ts';
 import { stores } from '../../ctl/stores.ts';
 import { freePort } from '../../support/ports.ts';
+import { interceptTxn } from '../presence/intercept.ts';
 import { skipPruneInterval } from '../presence/prune-interval.ts';
 
 const repeat = <T>(count: number, work: (index: number) => Promise<T>): Promise<T[]> =>
@@ -100,6 +108,90 @@ describe.each(stores)('pruning on %s', (_kind, start) => {
     const instance = { ip: '10.0.0.1', port: 1, protocol: 'tcp', attrs: {}, leases: new Map() } as const;
     expect(await writer.publish(new Map([['job/a', instance]]), true, {})).toBe(true);
     expect([await count(MARKERS_PREFIX), await count(formatWriterPrefix('a'))]).toEqual([1, 1]);
+  });
+
+  it('spares a writer that returns with a marker during the round', async () => {
+    const { client, count, startWriter } = await setUp();
+    const writer = await startWriter('a', 1);
+    await writer.retract(new Set(), {});
+    await runWriterRound(client, 0);
+    const instance = { ip: '10.0.0.1', port: 1, protocol: 'tcp', attrs: {}, leases: new Map() } as const;
+    const writesRecord = ({ success = [] }: Partial<TxnRequest>) =>
+      success.some((op) => op.request_put?.key === PRUNE_RECORD_KEY);
+    const publish = () => writer.publish(new Map([['job/a', instance]]), true, {});
+
+    await runWriterRound(interceptTxn(client, writesRecord, publish), 0);
+
+    expect(await count(MARKERS_PREFIX)).toBe(1);
+  });
+
+  it('abandons a round that later rounds have overtaken', async () => {
+    const { client, startWriter, runTwoRounds } = await setUp();
+    await (await startWriter('a', 1)).release({});
+    const readRecord = async () => parsePruneRecord(decodeText((await client.get(PRUNE_RECORD_KEY))!.value));
+    const deletesKeys = ({ success = [] }: Partial<TxnRequest>) => success.some((op) => op.request_delete_range);
+
+    await runWriterRound(
+      interceptTxn(client, deletesKeys, () => runTwoRounds(0)),
+      0,
+    );
+
+    expect((await readRecord()).prunedRevision).toBeGreaterThan(0);
+  });
+
+  it('probes running writers in rotation, and does not count them as leftovers', async () => {
+    const { client, count, startWriter } = await setUp();
+    const startIdleWriter = async (id: string, port: number) => {
+      const writer = await startWriter(id, port, '192.0.2.1');
+      await writer.retract(new Set(), {});
+      return writer;
+    };
+    const running = await repeat(RECHECKS_PER_ROUND_MAX + 20, (index) =>
+      startIdleWriter(`running-${index}`, 1 + index),
+    );
+    for (const index of [0, 1, 2]) (await startIdleWriter(`stopped-${index}`, 1_000 + index)).close();
+    // The running writers now rank as the longest-lived.
+    for (const writer of running) await writer.publish(new Map(), true, {});
+    async function listProbed(): Promise<MarkerWriter[]> {
+      await runWriterRound(client, 3);
+      const sentinels = new Set((await client.getPrefix(SENTINELS_PREFIX)).kvs.map(({ key }) => key));
+      const probed = running.filter(({ sentinelKey }) => !sentinels.has(sentinelKey!));
+      await Promise.all(probed.map((writer) => writer.verify({})));
+      return probed;
+    }
+
+    const [first, second, third] = [await listProbed(), await listProbed(), await listProbed()];
+
+    expect([first.length, second.length, third.length]).toEqual([
+      running.length,
+      RECHECKS_PER_ROUND_MAX,
+      RECHECKS_PER_ROUND_MAX,
+    ]);
+    expect(new Set([...second, ...third]).size).toBe(running.length);
+    expect(await count(`${WRITERS_PREFIX}stopped-`)).toBe(3);
+
+    for (const writer of running.splice(0)) writer.close();
+    for (let round = 0; round < 4; round++) await runWriterRound(client, 3);
+    expect((await count(`${WRITERS_PREFIX}running-`)) + (await count(`${WRITERS_PREFIX}stopped-`))).toBe(3);
+  });
+
+  it('keeps the new marker of an instance that restarts during the probes', async () => {
+    const { client, count, startWriter } = await setUp();
+    for (let index = 0; index < EXPIRED_PER_HOST_MAX + 3; index++)
+      (await startWriter(`dead-${index}`, await freePort())).close();
+    // The round that ran during the setup has evicted the first one.
+    await skipPruneInterval(client);
+    const marker = `${MARKERS_PREFIX}job/dead-1`;
+    const readsInstance = ({ success = [] }: Partial<TxnRequest>) =>
+      success.some((op) => op.request_range?.key === '/services/job/dead-1');
+
+    await evictDeadInstances(
+      interceptTxn(client, readsInstance, () => client.put(marker, 'new')),
+      new Set(['127.0.0.1']),
+    );
+
+    expect(await client.get(marker)).toBeDefined();
+    expect(await count(MARKERS_PREFIX)).toBe(EXPIRED_PER_HOST_MAX + 1);
   });
 
   it('limits the candidates of one round', async () => {
