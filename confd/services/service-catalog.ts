@@ -102,13 +102,13 @@ export class ServiceCatalog {
     this.#untaggedWarning = new UntaggedWarning((name) => this.listRecords(name), log);
     const onError = (error: RosterError): void => {
       if (this.#failFast && !this.#isLoaded) this.#failure = error;
-      this.#activity.notify();
+      this.#notifyIfDone();
     };
     this.nodes = new NodeCatalog({
       reader: this.#reader,
       mirrorOptions: { tracker, onError, signal: this.#stop.signal },
       log,
-      onLoaded: () => this.#activity.notify(),
+      onLoaded: () => this.#notifyIfDone(),
       onChange: (keys) => listener.onNodeChange?.(keys),
     });
     this.#feedDeps = {
@@ -227,7 +227,7 @@ export class ServiceCatalog {
     }
     this.#requestedServices.clear();
     this.nodes.load();
-    while (!this.#isLoaded && this.#failure === undefined && !signal.aborted) await this.#activity.next({ signal });
+    while (!this.#isDone && !signal.aborted) await this.#activity.next({ signal });
   }
 
   /** Returns the registered instances in any state, followed by the held instances that backfill the filtered list. */
@@ -322,6 +322,15 @@ export class ServiceCatalog {
     return this.#readyFeeds.size === this.#feeds.size && !this.nodes.isLoading;
   }
 
+  get #isDone(): boolean {
+    return this.#isLoaded || this.#failure !== undefined;
+  }
+
+  /** Every template can be waiting, so waking them for each feed would take quadratic time. */
+  #notifyIfDone(): void {
+    if (this.#isDone) this.#activity.notify();
+  }
+
   #findFeed(name: string): CatalogFeed | undefined {
     const all = this.#feeds.get(ALL_SERVICES);
     // A user may be allowed to read one service although the whole prefix is denied.
@@ -362,7 +371,7 @@ export class ServiceCatalog {
     await this.#loadVariants(feed);
     this.#verifyingFeeds.delete(feed);
     this.#markReady(feed);
-    this.#activity.notify();
+    this.#notifyIfDone();
   }
 
   #markReady(feed: CatalogFeed): void {
