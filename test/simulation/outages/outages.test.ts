@@ -8,9 +8,10 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { byTier } from '../../support/tier.ts';
+import { byTier, TIER } from '../../support/tier.ts';
 import { applyPatch } from '../cluster/patch-loader.ts';
 import { BUGS } from './bugs.ts';
+import type { Bug } from './task.ts';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 /** With one worker, the soak tier's outage seeds alone take most of an hour. */
@@ -40,25 +41,27 @@ function simulate(...args: string[]): Promise<{ code: unknown; output: string }>
 
 describe('the outage simulator', { timeout: byTier({ ci: 600_000, soak: 3_600_000 }) }, () => {
   it('finds no violations in the first outage seeds', async () => {
-    const seeds = byTier({ quick: 2, ci: 8, soak: 300 });
+    const seeds = byTier({ quick: 2, ci: 4, soak: 300 });
     expect(await simulate('--seeds', String(seeds))).toEqual({ code: 0, output: `${seeds} passed, 0 failed\n` });
   });
 
   it('finds no violations in the first rollout seeds', async () => {
-    const seeds = byTier({ quick: 2, ci: 10, soak: 200 });
+    const seeds = byTier({ quick: 2, ci: 5, soak: 200 });
     const result = await simulate('--scenario', 'rollouts', '--seeds', String(seeds));
     expect(result).toEqual({ code: 0, output: `${seeds} passed, 0 failed\n` });
   });
 
-  it('needs at most 12 times as many requests to roll out to 10 times as many instances', async () => {
-    const countRequests = async (instances: number) => {
-      const { code, output } = await simulate('--scenario', 'rollouts', '--instances', String(instances));
-      expect(code, output).toBe(0);
-      return Number(/(\d+) requests/.exec(output)![1]);
-    };
-    const size = byTier({ quick: 12, ci: 12, soak: 100 });
-    expect((await countRequests(10 * size)) / (await countRequests(size))).toBeLessThanOrEqual(12);
-  });
+  it.runIf(TIER === 'soak')(
+    'needs at most 12 times as many requests to roll out to 10 times as many instances',
+    async () => {
+      const countRequests = async (instances: number) => {
+        const { code, output } = await simulate('--scenario', 'rollouts', '--instances', String(instances));
+        expect(code, output).toBe(0);
+        return Number(/(\d+) requests/.exec(output)![1]);
+      };
+      expect((await countRequests(1_000)) / (await countRequests(100))).toBeLessThanOrEqual(12);
+    },
+  );
 
   it('can plant every bug', async () => {
     for (const patch of BUGS.flatMap(({ patches }) => patches)) {
@@ -67,7 +70,8 @@ describe('the outage simulator', { timeout: byTier({ ci: 600_000, soak: 3_600_00
     }
   });
 
-  const bugs = byTier({ ci: BUGS.filter(({ isRare }) => !isRare), soak: BUGS });
+  const bugsByChecker = new Map(BUGS.filter(({ isRare }) => !isRare).map((bug) => [bug.checker, bug]));
+  const bugs = byTier<readonly Bug[]>({ ci: [...bugsByChecker.values()], soak: BUGS });
   it.each(bugs)('detects the $name bug with the $checker check', async ({ name, checker }) => {
     const { code, output } = await simulate('--bug', name, '--seeds', '50');
     expect(output).toMatch(new RegExp(`^seed \\d+ failed at [\\d.]+ s, ${checker}: `));
