@@ -52,26 +52,30 @@ export function waitForAbort(signal: AbortSignal): Promise<void> {
 
 /** Resolves after `ms`, or as soon as `signal` fires. */
 export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    if (signal?.aborted) {
-      resolve();
-      return;
-    }
-    const done = (): void => {
-      clearTimeout(timer);
-      removeAbortListener();
-      resolve();
-    };
-    let timer: NodeJS.Timeout;
-    const wait = (remainingMs: number): void => {
-      timer =
-        remainingMs > TIMER_MS_MAX
-          ? setTimeout(wait, TIMER_MS_MAX, remainingMs - TIMER_MS_MAX)
-          : setTimeout(done, remainingMs);
-    };
-    wait(ms);
-    const removeAbortListener = onAbort(signal, done);
-  });
+  return new Promise((resolve) => void startTimer(resolve, ms, signal));
+}
+
+/** Calls `onEnd` after `ms`, when `signal` fires, or when the returned function is called. */
+function startTimer(onEnd: () => void, ms: number, signal: AbortSignal | undefined): () => void {
+  if (signal?.aborted) {
+    onEnd();
+    return () => {};
+  }
+  const end = (): void => {
+    clearTimeout(timer);
+    removeAbortListener();
+    onEnd();
+  };
+  let timer: NodeJS.Timeout;
+  const wait = (remainingMs: number): void => {
+    timer =
+      remainingMs > TIMER_MS_MAX
+        ? setTimeout(wait, TIMER_MS_MAX, remainingMs - TIMER_MS_MAX)
+        : setTimeout(end, remainingMs);
+  };
+  wait(ms);
+  const removeAbortListener = onAbort(signal, end);
+  return end;
 }
 
 /**
@@ -94,6 +98,9 @@ export function setIoTimeout(onTimeout: () => void, ms: number): () => void {
   };
 }
 
+/** Shared, because the default reason captures a stack trace on every abort. */
+const FINISHED = new DOMException('This operation was aborted', 'AbortError');
+
 /** Runs `work` with a signal that fires when `signal` does, or when the work finishes. */
 export async function withChildSignal<T>(signal: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const inner = new AbortController();
@@ -102,15 +109,20 @@ export async function withChildSignal<T>(signal: AbortSignal, work: (signal: Abo
     return await work(inner.signal);
   } finally {
     removeAbortListener();
-    inner.abort();
+    inner.abort(FINISHED);
   }
 }
 
 /** Resolves with the result of `work`, or with undefined after `ms` or when `signal` fires. The work continues. */
-export function withTimeout<T>(
-  work: Promise<T>,
-  ms: number,
-  signal: AbortSignal = new AbortController().signal,
-): Promise<T | undefined> {
-  return withChildSignal(signal, (childSignal) => Promise.race([work, sleep(ms, childSignal).then(() => undefined)]));
+export async function withTimeout<T>(work: Promise<T>, ms: number, signal?: AbortSignal): Promise<T | undefined> {
+  // A child signal would cost as much CPU time as a refused connection attempt, which also waits here.
+  let endTimer!: () => void;
+  const timeout = new Promise<undefined>((resolve) => {
+    endTimer = startTimer(() => resolve(undefined), ms, signal);
+  });
+  try {
+    return await Promise.race([work, timeout]);
+  } finally {
+    endTimer();
+  }
 }
