@@ -176,12 +176,15 @@ export function maskEvent(value: unknown, base: number): unknown {
     if (name === 'modifiedIndex' || name === 'createdIndex') return [name, (field as number) - base];
     if (name === 'index') return [name, field === 0 ? 0 : (field as number) - base];
     if (name === 'expiration') return [name, Number.isNaN(Date.parse(field as string)) ? field : 'a time'];
-    // The two requests may run a second or more apart.
-    if (name === 'ttl') return [name, `about ${Math.round((field as number) / 10) * 10}`];
+    if (name === 'ttl') return [name, `about ${roundTtl(field as number)}`];
     return [name, maskEvent(field, base)];
   });
   return Object.fromEntries(fields);
 }
+
+/** The two servers' TTLs can differ by a second, so a long one must not reach a rounding boundary during a test. */
+const roundTtl = (seconds: number): number =>
+  seconds > 100 ? Math.ceil(seconds / 100) * 100 : Math.round(seconds / 10) * 10;
 
 /** Rewrites in-order key names and the indexes in error causes relative to `base`. */
 function maskNumbers(text: string, base: number): string {
