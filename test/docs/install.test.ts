@@ -8,11 +8,11 @@ import { requireNamespaces } from '../support/namespaces.ts';
 import { NPM_OFFLINE_ENV, requireDownload } from '../support/offline.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
-import { byTier, TIER } from '../support/tier.ts';
+import { byTier } from '../support/tier.ts';
 import { allocateMemberPorts, followPage, formatWaitLoop } from './pages.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
-const TIMEOUT_MS = byTier({ ci: 360_000, soak: 1_200_000 });
+const TIMEOUT_MS = byTier({ ci: 180_000, soak: 1_200_000 });
 /** Extra time for the test, so that the page times out first and the error shows how far it got. */
 const TIMEOUT_MARGIN_MS = 30_000;
 
@@ -30,30 +30,26 @@ const buildNpmEnv = () => ({
 });
 
 // The page clones and compiles the package twice.
-it.runIf(TIER === 'soak')(
-  'every command on the install page works',
-  { timeout: 3 * TIMEOUT_MS + TIMEOUT_MARGIN_MS },
-  async (context) => {
-    requireDownload(context, 'npm');
-    await followPage('docs/install.md', {
-      env: {
-        ...buildNpmEnv(),
-        // Redirect the page's Git URL to this repository.
-        GIT_CONFIG_COUNT: '1',
-        GIT_CONFIG_KEY_0: `url.file://${ROOT}.insteadOf`,
-        GIT_CONFIG_VALUE_0: 'https://git.example.org/roster.git',
-      },
-      skipInstall: true,
-      timeoutMs: 3 * TIMEOUT_MS,
-      steps: {
-        'git clone': { expectedOutput: /^rosterd-\d+\.\d+\.\d+\.tgz$/m },
-        'npm install --global': { expectedOutput: /^roster \d[\s\S]*^rosterctl /m },
-        'mkdir shop': { expectedOutput: /^roster \d/m },
-        'mkdir from-git': { expectedOutput: /^roster \d/m },
-      },
-    });
-  },
-);
+it('every command on the install page works', { timeout: 3 * TIMEOUT_MS + TIMEOUT_MARGIN_MS }, async (context) => {
+  requireDownload(context, 'npm');
+  await followPage('docs/install.md', {
+    env: {
+      ...buildNpmEnv(),
+      // Redirect the page's Git URL to this repository.
+      GIT_CONFIG_COUNT: '1',
+      GIT_CONFIG_KEY_0: `url.file://${ROOT}.insteadOf`,
+      GIT_CONFIG_VALUE_0: 'https://git.example.org/roster.git',
+    },
+    skipInstall: true,
+    timeoutMs: 3 * TIMEOUT_MS,
+    steps: {
+      'git clone': { expectedOutput: /^rosterd-\d+\.\d+\.\d+\.tgz$/m },
+      'npm install --global': { expectedOutput: /^roster \d[\s\S]*^rosterctl /m },
+      'mkdir shop': { expectedOutput: /^roster \d/m },
+      'mkdir from-git': { expectedOutput: /^roster \d/m },
+    },
+  });
+});
 
 it('every command in the README works in a fresh clone', {
   timeout: TIMEOUT_MS + TIMEOUT_MARGIN_MS,
