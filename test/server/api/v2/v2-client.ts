@@ -3,6 +3,7 @@
  * servers.
  */
 import { Agent, request as httpRequest, type IncomingMessage } from 'node:http';
+import { expect } from 'vitest';
 
 export const RESPONSE_TIMEOUT_MS = 20_000;
 
@@ -145,6 +146,18 @@ export class V2WatchStream {
   }
 }
 
+/** The two requests may run a second or more apart. Rounding would still separate TTLs on either side of a boundary. */
+class Ttl {
+  readonly seconds: number;
+
+  constructor(seconds: number) {
+    this.seconds = seconds;
+  }
+}
+expect.addEqualityTesters([
+  (a, b) => (a instanceof Ttl && b instanceof Ttl ? Math.abs(a.seconds - b.seconds) < 5 : undefined),
+]);
+
 /** Normalizes a response so that all indexes are relative to `base`, the index at the start of the case. */
 export function maskResponse({ status, headers, text }: V2TestResponse, base: number): Json {
   const body = maskBody(text, base);
@@ -176,15 +189,11 @@ export function maskEvent(value: unknown, base: number): unknown {
     if (name === 'modifiedIndex' || name === 'createdIndex') return [name, (field as number) - base];
     if (name === 'index') return [name, field === 0 ? 0 : (field as number) - base];
     if (name === 'expiration') return [name, Number.isNaN(Date.parse(field as string)) ? field : 'a time'];
-    if (name === 'ttl') return [name, `about ${roundTtl(field as number)}`];
+    if (name === 'ttl') return [name, new Ttl(field as number)];
     return [name, maskEvent(field, base)];
   });
   return Object.fromEntries(fields);
 }
-
-/** The two servers' TTLs can differ by a second, so a long one must not reach a rounding boundary during a test. */
-const roundTtl = (seconds: number): number =>
-  seconds > 100 ? Math.ceil(seconds / 100) * 100 : Math.round(seconds / 10) * 10;
 
 /** Rewrites in-order key names and the indexes in error causes relative to `base`. */
 function maskNumbers(text: string, base: number): string {
