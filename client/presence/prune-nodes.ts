@@ -12,7 +12,7 @@ import {
 } from '../../model/fleet/node-record.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { LEFTOVERS_MAX } from '../../model/pruning.ts';
-import { MARKERS_PREFIX, parseMarker } from '../../model/services/hold-marker.ts';
+import { MARKERS_PREFIX, parseExecNode, parseMarker } from '../../model/services/hold-marker.ts';
 import { readInBatches } from '../kv/batches.ts';
 import { ignoreDenial, isDenial } from '../kv/denial.ts';
 import { decodeText, prefixRange } from '../kv/key.ts';
@@ -64,13 +64,15 @@ function parseProcess(stored: KeyValue | undefined): UnreachableProcess | undefi
   return { nodeKey: parseNodeKey(byteStringToUtf8(stored.key))!, stored, record };
 }
 
-/** Keyed by `<node>/<name>`, the start of the writer name of an `exec`. */
+/** Keyed by `<node>/<name>`. */
 async function countExecMarkers(client: PruneClient): Promise<Map<string, number>> {
   const counts = new Map<string, number>();
-  for (const { value } of (await readAll(client, prefixRange(MARKERS_PREFIX))).kvs) {
+  for (const { key, value } of (await readAll(client, prefixRange(MARKERS_PREFIX))).kvs) {
     const marker = parseMarker(decodeText(value));
-    if (marker instanceof InvalidRecord) continue;
-    const owner = marker.writer.split('/', 2).join('/');
+    const fullName = byteStringToUtf8(key).slice(MARKERS_PREFIX.length);
+    const node = marker instanceof InvalidRecord ? undefined : parseExecNode(marker.writer, fullName);
+    if (node === undefined) continue;
+    const owner = `${node}/${fullName.slice(0, fullName.indexOf('/'))}`;
     counts.set(owner, (counts.get(owner) ?? 0) + 1);
   }
   return counts;

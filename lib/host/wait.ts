@@ -115,7 +115,7 @@ export async function withChildSignal<T>(signal: AbortSignal, work: (signal: Abo
 
 /** Resolves with the result of `work`, or with undefined after `ms` or when `signal` fires. The work continues. */
 export async function withTimeout<T>(work: Promise<T>, ms: number, signal?: AbortSignal): Promise<T | undefined> {
-  // A child signal would cost as much CPU time as a refused connection attempt, which also waits here.
+  // Uses no child signal, because one is expensive and every connection attempt calls this.
   let endTimer!: () => void;
   const timeout = new Promise<undefined>((resolve) => {
     endTimer = startTimer(() => resolve(undefined), ms, signal);

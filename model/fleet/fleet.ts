@@ -1,10 +1,11 @@
 /** The services and nodes described by a set of keys. Shown by both the CLI and the console. */
 import { append, compareNames } from '../grouping.ts';
+import { parseExecNode } from '../services/hold-marker.ts';
 import type { InstanceHold, InstanceStatus } from './instance-status.ts';
 import { listReferencedServices } from './named-services.ts';
 import { EVERY_SERVICE } from './node-record.ts';
 import { buildNodeStatus, buildProcessStatuses, isRegistered, type NodeStatus } from './node-status.ts';
-import { type FleetRecord, type InstancePart, isInstancePart, type NodePart, parseWriterNode } from './records.ts';
+import { type FleetRecord, type InstancePart, isInstancePart, type NodePart } from './records.ts';
 import { buildInstances, buildServiceStatus, type LostInstances, type ServiceStatus } from './service-status.ts';
 
 export interface Fleet {
@@ -52,8 +53,8 @@ function dropSupersededMarkers(
   const described = new Set(parts.flatMap(({ kind, id }) => (kind === 'marker' ? [] : id)));
   return parts.filter((part) => {
     if (part.kind !== 'marker' || described.has(part.id) || holds?.has(part.id)) return true;
-    const node = parseWriterNode(part.writer);
-    if (node === undefined || part.writer !== `${node}/${part.name}/${part.id}`) return true;
+    const node = parseExecNode(part.writer, `${part.name}/${part.id}`);
+    if (node === undefined) return true;
     return buildProcessStatuses(nodeParts.get(node) ?? []).some(
       ({ state, services }) => state === 'unreachable' && Object.hasOwn(services, part.name),
     );

@@ -2,6 +2,7 @@
 import { InvalidRecord } from '../invalid-record.ts';
 import { isUsable, mergeRecords } from '../services/catalog.ts';
 import type { FailedCheck, FailureRecord } from '../services/failure.ts';
+import { parseWriterNode } from '../services/hold-marker.ts';
 import {
   formatEndpoint,
   type Instance,
@@ -12,7 +13,7 @@ import {
 } from '../services/instance.ts';
 import type { InstanceRecord } from '../services/layout.ts';
 import type { Override } from '../services/override.ts';
-import { type InstancePart, parseWriterNode } from './records.ts';
+import type { InstancePart } from './records.ts';
 
 /**
  * - `invalid`: the instance has keys, but no output can parse any of them.

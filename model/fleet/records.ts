@@ -43,10 +43,6 @@ export type FleetRecord = InstancePart | NodePart;
 
 export const isInstancePart = (record: FleetRecord): record is InstancePart => 'id' in record;
 
-/** An agent writes markers as `<node>`, `exec` as `<node>/<name>/<id>`, and `client.register` as `program/<name>/<id>`. */
-export const parseWriterNode = (writer: string): string | undefined =>
-  writer.startsWith('program/') ? undefined : writer.split('/', 1)[0];
-
 /** `roots` are the layout prefixes, with trailing slashes. Returns undefined for an irrelevant key. */
 export function parseFleetKey(stored: FleetKey, roots: readonly string[] = DEFAULT_ROOTS): FleetRecord | undefined {
   const { key, value, lease } = stored;

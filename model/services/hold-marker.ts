@@ -78,6 +78,16 @@ export const formatWriterPrefix = (writer: string): string => `${WRITERS_PREFIX}
 export const isWriterRecordKey = (key: string, lease: bigint): boolean =>
   lease !== 0n && key.endsWith(`/${lease.toString(16)}`);
 
+/** An agent writes markers as `<node>`, `exec` as `<node>/<name>/<id>`, and `client.register` as `program/<name>/<id>`. */
+export const parseWriterNode = (writer: string): string | undefined =>
+  writer.startsWith('program/') ? undefined : writer.split('/', 1)[0];
+
+/** Returns the node if `writer` is the `exec` that runs the instance `<name>/<id>`. */
+export function parseExecNode(writer: string, fullName: string): string | undefined {
+  const node = parseWriterNode(writer);
+  return node !== undefined && writer === `${node}/${fullName}` ? node : undefined;
+}
+
 export function serializeMarker({ leases, fixedMs, node, writer, writtenMs }: HoldMarker): string {
   return JSON.stringify({ leases, fixedMs, node, writer, writtenMs });
 }
