@@ -14,6 +14,8 @@ import {
 
 /** Listing the interfaces is slow on a host with many containers. */
 const POLL_MS = 5_000;
+/** Lets startup, and a burst of registrations, share one listing. */
+const MAX_AGE_MS = 1_000;
 
 export interface NetworkState {
   readonly interfaces: ReturnType<typeof networkInterfaces>;
@@ -24,6 +26,8 @@ const readNetwork = (): NetworkState => ({ interfaces: networkInterfaces(), rout
 
 export class HostNetwork {
   readonly #readNetwork: () => NetworkState;
+  readonly #nowMs: () => number;
+  #readAtMs = Number.NEGATIVE_INFINITY;
   #addresses: readonly HostAddress[] = [];
   #removedAddresses: readonly string[] = [];
   #changeCount = 0;
@@ -31,12 +35,14 @@ export class HostNetwork {
   #preferredRoutes: readonly DefaultRoute[] = [];
   #currentRoutes: readonly DefaultRoute[] = [];
 
-  constructor(read = readNetwork) {
+  constructor(read = readNetwork, nowMs = (): number => performance.now()) {
     this.#readNetwork = read;
+    this.#nowMs = nowMs;
   }
 
   /** Returns the host's addresses in order of preference. */
   addresses(): readonly HostAddress[] {
+    if (this.#nowMs() - this.#readAtMs < MAX_AGE_MS) return this.#addresses;
     let state: NetworkState;
     try {
       state = this.#readNetwork();
@@ -44,6 +50,7 @@ export class HostNetwork {
       // Listing interfaces requires a file descriptor, so it can fail.
       return this.#addresses;
     }
+    this.#readAtMs = this.#nowMs();
     this.#update(state);
     return this.#addresses;
   }
@@ -60,6 +67,7 @@ export class HostNetwork {
     if (address === undefined) return;
     this.#preferredRoutes = [{ interface: address.interface, family: isIPv4(ip) ? 4 : 6, metric: 0 }];
     this.#addresses = [address, ...this.#addresses.filter((each) => each !== address)];
+    this.#readAtMs = Number.NEGATIVE_INFINITY;
   }
 
   /** Addresses that the host has lost but that remain listed because there is no replacement. */

@@ -76,13 +76,31 @@ it.each<[string, string[][]]>([
   ],
 ])("the host's address %s", (_name, steps) => {
   let state = '';
-  const network = new HostNetwork(() => parseState(state));
+  let nowMs = 0;
+  const network = new HostNetwork(
+    () => parseState(state),
+    () => nowMs,
+  );
   const chosen = steps.map(([next]) => {
     state = next!;
+    nowMs += 1_000;
     const { ip } = network.addresses()[0]!;
     return network.removedAddresses.includes(ip) ? `${ip} departed` : ip;
   });
   expect(chosen).toEqual(steps.map(([, expected]) => expected));
+});
+
+it('lists the interfaces at most once a second', () => {
+  let [nowMs, listings] = [0, 0];
+  const network = new HostNetwork(
+    () => parseState(`eth0=10.0.0.${++listings} via eth0`),
+    () => nowMs,
+  );
+  const addresses = [0, 0, 999, 1_000, 1_999].map((ms) => {
+    nowMs = ms;
+    return network.addresses()[0]!.ip;
+  });
+  expect(addresses).toEqual(['10.0.0.1', '10.0.0.1', '10.0.0.1', '10.0.0.2', '10.0.0.2']);
 });
 
 it('keeps the address across restarts until the host loses it or the rules change', () => {
