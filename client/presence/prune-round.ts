@@ -19,7 +19,9 @@ export type PruneClient = Pick<EtcdClient, 'range' | 'txn' | 'keepLease'> & {
 /** Resolves with true if `prefix` has more than `keysMax` keys, and no other round has begun within the interval. */
 export async function claimRound(client: PruneClient, prefix: string, keysMax: number): Promise<boolean> {
   const key = formatPruneClaimKey(prefix);
-  const read = await client.txn({ success: [get(key), get(prefixRange(prefix), { count_only: true })] });
+  // Every process asks at startup. A stale answer only postpones a round, so it does not need a quorum.
+  const reads = [get(key, { serializable: true }), get(prefixRange(prefix), { serializable: true, count_only: true })];
+  const read = await client.txn({ success: reads });
   if (getKeyValueAt(read, 0) !== undefined || read.responses[1]!.response_range!.count <= keysMax) return false;
   const lease = await client.keepLease(PRUNE_INTERVAL_SECONDS);
   lease.close();
