@@ -52,10 +52,9 @@ jobs:
           init-shell: none
           micromamba-binary-path: /usr/local/bin/micromamba
       - run: chown -R root:root .
-      - run: .ci/run "$PART"
+      - run: .ci/run ${PART:+"$PART"}
         env:
           PART: ${{ matrix.part }}
-          ROSTER_TEST_TIER: ${{ matrix.part && 'soak' || 'ci' }}
 
   audit:
     runs-on: ubuntu-24.04
