@@ -12,8 +12,6 @@ import { byTier, readEnvInteger, readTier } from './test/support/tier.ts';
 delete process.env.NODE_EXTRA_CA_CERTS;
 
 const slowTests = listSlowTests();
-// This test compiles the package twice. Sharing the CPU with other slow tests makes its duration unpredictable.
-const exclusiveTests = ['test/docs/install.test.ts'];
 const soakPart = process.env.ROSTER_SOAK_PART;
 const selectedTests = selectPart(listTests(), soakPart);
 const selectAmong = (files: readonly string[]) => files.filter((file) => selectedTests.includes(file));
@@ -45,21 +43,10 @@ export default defineConfig({
         test: {
           name: 'slow',
           include: selectAmong(slowTests),
-          exclude: exclusiveTests,
           pool: slowPool,
           // These tests spend more than half of their time waiting for processes and timers.
           maxWorkers: Math.min(2 * cores + 1, 8),
           sequence: { groupOrder: 1 },
-          ...buildTimeouts(120_000),
-        },
-      },
-      {
-        extends: true,
-        test: {
-          name: 'slow-alone',
-          include: selectAmong(exclusiveTests),
-          pool: slowPool,
-          sequence: { groupOrder: 2 },
           ...buildTimeouts(120_000),
         },
       },

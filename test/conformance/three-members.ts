@@ -1,15 +1,13 @@
 import { afterAll, beforeAll } from 'vitest';
 import { type Cluster, withLatency, wrapClusterAsStore } from '../support/stores.ts';
+import { TIER } from '../support/tier.ts';
 import { clientSuite } from './client.ts';
 import { clusterFaultsSuite } from './cluster-faults.ts';
 import { connectionFaultsSuite } from './connection-faults.ts';
 import { textClientSuite } from './text-client.ts';
 
-/**
- * Runs the single-member client suites and the cluster-only tests, with a faulty connection to each member. If
- * `isComplete` is false, runs only the cluster-only tests.
- */
-export function threeMembersSuite(startCluster: () => Promise<Cluster>, { isComplete = true } = {}): void {
+/** Runs the cluster-only tests, with a faulty connection to each member. Soak runs add the single-member suites. */
+export function threeMembersSuite(startCluster: () => Promise<Cluster>): void {
   // All suites share one cluster, because they use different keys.
   let cluster: Cluster;
   beforeAll(async () => {
@@ -19,7 +17,7 @@ export function threeMembersSuite(startCluster: () => Promise<Cluster>, { isComp
   const store = async () => ({ ...wrapClusterAsStore(cluster), stop: async () => {} });
 
   // The first two suites count revisions, so they must run before the suites that leave leased keys behind.
-  if (isComplete) {
+  if (TIER === 'soak') {
     clientSuite(async () => withLatency(await store()));
     textClientSuite(async () => withLatency(await store()));
     connectionFaultsSuite(store);

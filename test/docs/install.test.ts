@@ -8,11 +8,11 @@ import { requireNamespaces } from '../support/namespaces.ts';
 import { NPM_OFFLINE_ENV, requireDownload } from '../support/offline.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
-import { byTier } from '../support/tier.ts';
 import { allocateMemberPorts, followPage, formatWaitLoop } from './pages.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
-const TIMEOUT_MS = byTier({ ci: 180_000, soak: 1_200_000 });
+/** Compilation takes several times longer next to other tests. */
+const TIMEOUT_MS = 400_000;
 /** Extra time for the test, so that the page times out first and the error shows how far it got. */
 const TIMEOUT_MARGIN_MS = 30_000;
 

@@ -8,6 +8,7 @@ import { DebianHosts } from '../packaging/debian-hosts.ts';
 import { findExecutable, releaseDir } from '../support/executable.ts';
 import { findDownload } from '../support/offline.ts';
 import { requirePeers } from '../support/peers.ts';
+import { SOAK_ONLY } from '../support/tier.ts';
 import { readPage } from './pages.ts';
 import { readRunbook, runInSession } from './runbook.ts';
 
@@ -186,7 +187,7 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
     await expectWorking();
   });
 
-  it('resumes a join that is killed at any of its systemd calls', async () => {
+  it('resumes a join that is killed at any of its systemd calls', SOAK_ONLY, async () => {
     await hosts.run(MEMBERS.b, 'systemctl disable --now roster; rm -r /var/lib/roster; mkdir /opt/fault');
     await run(`scp -r tls/root root@${MEMBERS.b}:/run/`);
     const command = `roster join ${MEMBERS.a} --replace b --tls /etc/roster/b --cert /run/root/cert.pem --key /run/root/key.pem`;
@@ -207,7 +208,7 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
     await expectWorking();
   });
 
-  it('rotates the CAs and every certificate', async () => {
+  it('rotates the CAs and every certificate', SOAK_ONLY, async () => {
     const [start, finish] = ROTATE!.split('rosterctl doctor\n');
     await run(`cp -r tls old\n${start}\nscp tls/ca.pem root@${AGENT}:/opt/`);
     await expect

@@ -9,7 +9,7 @@ import { byTier } from '../support/tier.ts';
  * Kills the server repeatedly while 100 clients write. After every restart, each acknowledged put must be present and
  * the revision must not have decreased. Watchers that resume by revision must see every event exactly once.
  */
-const KILLS = byTier({ ci: 6, soak: 100 });
+const KILLS = byTier({ ci: 3, soak: 100 });
 const CLIENTS = 100;
 const WATCHERS = 3;
 const SEED = 20_261_122;

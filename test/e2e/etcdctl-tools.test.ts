@@ -94,8 +94,12 @@ const put = (key: string, value: string) => ({ request_put: { key: base64(key), 
 
 describe.skipIf(etcd === '' || etcdctl === '')('etcdctl make-mirror', () => {
   it.each([
-    ...(TIER === 'soak' ? [['roster', 'roster'] as const] : []),
-    ['roster', 'etcd'],
+    ...(TIER === 'soak'
+      ? ([
+          ['roster', 'roster'],
+          ['roster', 'etcd'],
+        ] as const)
+      : []),
     ['etcd', 'roster'],
   ] as const)('copies %s to %s and replicates later changes', async (from, to) => {
     const [source, target] = await Promise.all([start(from), start(to)]);

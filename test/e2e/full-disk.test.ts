@@ -9,6 +9,7 @@ import { rosterctl } from '../ctl/run-ctl.ts';
 import { requireNamespaces, SmallDisk } from '../support/namespaces.ts';
 import { freePort } from '../support/ports.ts';
 import { MEMBER_NODE_FLAGS, rosterMain } from '../support/roster.ts';
+import { SOAK_ONLY } from '../support/tier.ts';
 
 const TIMEOUT_MS = 120_000;
 const BALLAST = 'ballast';
@@ -156,7 +157,7 @@ describe('a member whose disk is full', { timeout: 4 * TIMEOUT_MS }, () => {
     await node.putUntil('ok');
   });
 
-  it('keeps writing to its existing log files when only the --wal-dir disk is full', async (context) => {
+  it('keeps writing to its existing log files when only the --wal-dir disk is full', SOAK_ONLY, async (context) => {
     const data = `${directory}-data`;
     try {
       const node = await startMember(context, (mountPoint) => [

@@ -3,6 +3,7 @@ import { Client } from '../../client/etcd/client.ts';
 import { createDefaultMessage } from '../../core/wire/binary.ts';
 import { PutRequest } from '../../core/wire/messages.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
+import { SOAK_ONLY } from '../support/tier.ts';
 
 const KEYS = 60_000;
 const READERS = 12;
@@ -14,7 +15,7 @@ afterEach(async () => {
   await roster?.stop();
 });
 
-it('stays up while many clients read all keys concurrently through every API', async () => {
+it('stays up while many clients read all keys concurrently through every API', SOAK_ONLY, async () => {
   vi.stubEnv('NODE_OPTIONS', `--max-old-space-size=${HEAP_MIB}`);
   roster = await startRoster();
   const { endpoint } = roster;

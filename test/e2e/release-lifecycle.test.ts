@@ -2,14 +2,14 @@ import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Store, stores } from '../ctl/stores.ts';
+import { type Store, tieredStores } from '../ctl/stores.ts';
 import { rosterctlMain } from '../support/roster.ts';
 
 const PREFIX = '/config/web/';
 const WATCHER_SCRIPT = fileURLToPath(new URL('release-watcher.mjs', import.meta.url));
 
 /** The applications run in real child processes, as they do in production. */
-describe.each(stores)('releases to 20 instances on %s', (_name, start) => {
+describe.each(tieredStores)('releases to 20 instances on %s', (_name, start) => {
   let store: Store;
   const children: ChildProcess[] = [];
   /** The current value of `pool` in each instance. */

@@ -12,6 +12,7 @@ import { buildHttpServerCommand, findDockerSkipReason, type RunningDocker, start
 import { findExecutable, releaseDir } from '../support/executable.ts';
 import { NPM_OFFLINE_ENV, requireDownload } from '../support/offline.ts';
 import { findPeer, requirePeers } from '../support/peers.ts';
+import { SOAK_ONLY } from '../support/tier.ts';
 import { copyCheckout } from './checkout.ts';
 import { findVolumePath, inspect, NETWORK, startServices, toContainerName } from './compose.ts';
 import { importBaseImage } from './image.ts';
@@ -64,7 +65,7 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('container imag
     await engine.api('DELETE', '/containers/roster?force=1');
   });
 
-  it('also builds from the npm tarball, as in version 0.1.0', async (context) => {
+  it('also builds from the npm tarball, as in version 0.1.0', SOAK_ONLY, async (context) => {
     await importNodeImage(engine, 'node:26-slim', requireDownload(context, 'imageCache'), busybox!);
     await copyCheckout(join(directory, 'checkout'));
     const build = 'npm pack --silent && docker build --quiet --file packaging/docker/Dockerfile --tag roster-npm .';

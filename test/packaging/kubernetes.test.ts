@@ -11,6 +11,7 @@ import { rosterctl } from '../ctl/run-ctl.ts';
 import { TestProcess } from '../e2e/discovery/harness.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
+import { SOAK_ONLY } from '../support/tier.ts';
 import { type Container, findManifest, KUBERNETES_DIRECTORY, readManifests } from './manifests.ts';
 import { fetchStatus, startRosterCommand } from './roster-command.ts';
 
@@ -140,12 +141,12 @@ describe('the Kubernetes manifests', () => {
       client.close();
     });
 
-    it('scale up to five members in one step', async () => {
+    it('scale up to five members in one step', SOAK_ONLY, async () => {
       await Promise.all(['roster-3', 'roster-4'].map(startMember));
       await expect.poll(countVoters, POLL_OPTIONS).toBe(5);
     });
 
-    it('replace an initial member that lost its volume', async () => {
+    it('replace an initial member that lost its volume', SOAK_ONLY, async () => {
       await running.get('roster-1')!.kill('SIGTERM');
       await rm(join(directory, 'roster-1'), { recursive: true });
       await expect.poll(() => ctl('member', 'remove', 'roster-1'), POLL_OPTIONS).toMatchObject({ code: 0 });
@@ -153,7 +154,7 @@ describe('the Kubernetes manifests', () => {
       await expect.poll(countVoters, POLL_OPTIONS).toBe(5);
     });
 
-    it('restart without a running cluster, even on volumes from earlier manifests', async () => {
+    it('restart without a running cluster, even on volumes from earlier manifests', SOAK_ONLY, async () => {
       await Promise.all([...running.values()].map((member) => member.kill('SIGKILL')));
       for (const pod of ['roster-0', 'roster-3']) await rm(join(directory, pod, 'member.env'));
       await Promise.all(['roster-0', 'roster-3', 'roster-4'].map(startMember));

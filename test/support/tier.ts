@@ -15,6 +15,9 @@ export function readTier(fallback: Tier): Tier {
 
 export const TIER = readTier('ci');
 
+/** Test options for a variant of a scenario that CI already covers, or for a test of scale. */
+export const SOAK_ONLY = { skip: TIER !== 'soak' };
+
 /** A value for each tier. `quick` defaults to the `ci` value. */
 export interface PerTier<T> {
   readonly quick?: T;

@@ -6,9 +6,9 @@ import { TIER } from '../../support/tier.ts';
 
 const etcd = findPeer('etcd');
 
-describe.skipIf(etcd === undefined)(
+describe.skipIf(etcd === undefined || TIER !== 'soak')(
   'client against a three-member Debian etcd cluster behind faulty proxies (apt-get install etcd-server)',
   () => {
-    threeMembersSuite(() => startEtcdCluster(3, etcd), { isComplete: TIER === 'soak' });
+    threeMembersSuite(() => startEtcdCluster(3, etcd));
   },
 );

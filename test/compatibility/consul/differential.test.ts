@@ -6,14 +6,14 @@ import { readFile } from 'node:fs/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { findPeer } from '../../support/peers.ts';
 import { startRoster } from '../../support/roster.ts';
-import { byTier, readEnvInteger, scaleRuns } from '../../support/tier.ts';
+import { byTier, readEnvInteger } from '../../support/tier.ts';
 import { Comparison } from './comparison.ts';
 import { createConsulImplementation, createRosterImplementation, Datacenter } from './datacenter.ts';
 import { DIFFERENCES } from './differences.ts';
 import { listReads, RequestGenerator, STATE_READS } from './requests.ts';
 
 const SEED = readEnvInteger('ROSTER_CONSUL_SEED', byTier({ ci: 1, soak: Date.now() % 1e6 }));
-const STEP_COUNT = readEnvInteger('ROSTER_CONSUL_STEPS', scaleRuns(200));
+const STEP_COUNT = readEnvInteger('ROSTER_CONSUL_STEPS', byTier({ ci: 50, soak: 2_000 }));
 /** Each step compares the state and a sample of the other reads. All reads are compared every `SWEEP_STEPS` steps. */
 const SAMPLE_SIZE = 12;
 const SWEEP_STEPS = 50;

@@ -13,7 +13,7 @@ import type { Transport } from './server-client.ts';
  * Sends the same operations to a real etcd and to Roster. `ROSTER_DIFF_OPS` sets the approximate number of operations,
  * and `ROSTER_DIFF_SEED` makes the sequences reproducible.
  */
-const OPERATION_COUNT = readEnvInteger('ROSTER_DIFF_OPS', byTier({ ci: 800, soak: 20_000 }));
+const OPERATION_COUNT = readEnvInteger('ROSTER_DIFF_OPS', byTier({ ci: 400, soak: 20_000 }));
 const SEED = readEnvInteger('ROSTER_DIFF_SEED', 20_261_122);
 // Set `ROSTER_DIFF_SHRINK=0` to report the first failing sequence without shrinking it. Each shrink attempt starts new
 // servers.

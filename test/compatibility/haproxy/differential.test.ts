@@ -8,13 +8,13 @@ import { Prng } from '../../../core/util/prng.ts';
 import { hasOpenssl, TestCa, TlsDirectory } from '../../server/transport/tls/certificate-authority.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
-import { byTier, readEnvInteger, scaleRuns } from '../../support/tier.ts';
+import { byTier, readEnvInteger } from '../../support/tier.ts';
 import { Haproxy, type Row } from './process.ts';
 import { type Environment, RandomConfig } from './random-config.ts';
 import { Upstreams } from './upstreams.ts';
 
 const FIRST_SEED = readEnvInteger('ROSTER_HAPROXY_SEED', byTier({ ci: 1, soak: randomInt(1e9) }));
-const SEED_COUNT = readEnvInteger('ROSTER_HAPROXY_SEEDS', scaleRuns(15));
+const SEED_COUNT = readEnvInteger('ROSTER_HAPROXY_SEEDS', byTier({ ci: 5, soak: 150 }));
 const STEP_COUNT = 8;
 const SETTLE_POLL_OPTIONS = { timeout: 20_000, interval: 25 };
 

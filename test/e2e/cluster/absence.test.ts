@@ -9,7 +9,7 @@ import { Cluster } from './cluster.ts';
  * asserts a limit generous enough for slow machines.
  * To benchmark: `ABSENCE_ROUNDS=20 ABSENCE_LIMIT_MS=10000 npx vitest run test/e2e/cluster/absence.test.ts`.
  */
-const rounds = readEnvInteger('ABSENCE_ROUNDS', byTier({ ci: 2, soak: 20 }));
+const rounds = readEnvInteger('ABSENCE_ROUNDS', byTier({ ci: 1, soak: 20 }));
 const limitMs = readEnvInteger('ABSENCE_LIMIT_MS', 60_000);
 const ROUND_MS = 60_000;
 

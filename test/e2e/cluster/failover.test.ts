@@ -11,8 +11,8 @@ import type { ClusterKind } from './processes.ts';
  * To benchmark: `FAILOVER_KILLS=50 FAILOVER_TERMS=20 npx vitest run test/e2e/cluster/failover.test.ts`. Add
  * `FAILOVER_KIND=etcd` to measure etcd.
  */
-const kills = readEnvInteger('FAILOVER_KILLS', byTier({ ci: 2, soak: 50 }));
-const terminations = readEnvInteger('FAILOVER_TERMS', byTier({ ci: 2, soak: 20 }));
+const kills = readEnvInteger('FAILOVER_KILLS', byTier({ ci: 1, soak: 50 }));
+const terminations = readEnvInteger('FAILOVER_TERMS', byTier({ ci: 1, soak: 20 }));
 const kind = (process.env.FAILOVER_KIND ?? 'roster') as ClusterKind;
 const isInstalled = kind === 'roster' || findPeer('etcd') !== undefined;
 

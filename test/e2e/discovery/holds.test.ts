@@ -18,7 +18,7 @@ import { MARKERS_PREFIX } from '../../../model/services/hold-marker.ts';
 import { freePort } from '../../support/ports.ts';
 import { RELEASED_COMMITS } from '../../support/released-versions.ts';
 import { type RunningRoster, rosterctlMain, rosterMain, startRoster } from '../../support/roster.ts';
-import { TIER } from '../../support/tier.ts';
+import { SOAK_ONLY, TIER } from '../../support/tier.ts';
 import { buildVersion, hasCommit } from '../cluster/releases.ts';
 import { TestProcess } from './harness.ts';
 
@@ -146,7 +146,7 @@ it.each(['removed', 'removed after a restart', 'stopped after a restart'])(
   },
 );
 
-it('keeps working without holds when users have only the permissions that 0.2.0 required', async () => {
+it('keeps working without holds when users have only the permissions that 0.2.0 required', SOAK_ONLY, async () => {
   await ctl('role', 'add', 'old');
   await ctl('role', 'grant-permission', 'old', 'readwrite', '/services', '--prefix');
   for (const user of ['root', 'old']) {
@@ -198,7 +198,7 @@ it.skipIf(!hasCommit(VERSION_0_3))('interoperates with 0.3.0 agents and readers'
   ]);
 });
 
-it.skipIf(!hasCommit(VERSION_0_3))(
+it.skipIf(TIER !== 'soak' || !hasCommit(VERSION_0_3))(
   'preserves a hold in the state directories across an upgrade from 0.3.0 and a downgrade',
   async () => {
     const old = buildVersion(VERSION_0_3);

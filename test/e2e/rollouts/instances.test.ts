@@ -1,6 +1,7 @@
 /** Tests how real instances take turns when they are signaled, restarted or added. */
 import { describe, expect, it } from 'vitest';
 import { requirePeers } from '../../support/peers.ts';
+import { byTier } from '../../support/tier.ts';
 import { CONCURRENT_TEST_OPTIONS, Fleet, type Instance, PREFIX, waitUntil } from './fleet.ts';
 
 describe('an instance', CONCURRENT_TEST_OPTIONS, () => {
@@ -125,16 +126,19 @@ describe('a renderer', CONCURRENT_TEST_OPTIONS, () => {
     expect([await fleet.fetchServedValues(), fleet.events.length]).toEqual([['10-good', '10-good'], length]);
   });
 
-  it.for(['service "web"', 'services'])('rejects max_parallel with {{range %s}}', async (call, context) => {
-    const fleet = await Fleet.start(context);
-    await fleet.publish('10');
-    await fleet.add('exec_cmd', 1, { fields: 'max_parallel = 1' });
-    await fleet.waitUntilServing('10');
-    fleet.write('web-1/templates/pool.tmpl', `{{range ${call}}}{{end}}11`);
-    await fleet.restart(fleet.instances[0]!);
-    await fleet.instances[0]!.process.waitForLog('max_parallel cannot be used with a template that lists services');
-    expect(fleet.read('web-1/pool')).toBe('10');
-  });
+  it.for(byTier({ ci: ['service "web"'], soak: ['service "web"', 'services'] }))(
+    'rejects max_parallel with {{range %s}}',
+    async (call, context) => {
+      const fleet = await Fleet.start(context);
+      await fleet.publish('10');
+      await fleet.add('exec_cmd', 1, { fields: 'max_parallel = 1' });
+      await fleet.waitUntilServing('10');
+      fleet.write('web-1/templates/pool.tmpl', `{{range ${call}}}{{end}}11`);
+      await fleet.restart(fleet.instances[0]!);
+      await fleet.instances[0]!.process.waitForLog('max_parallel cannot be used with a template that lists services');
+      expect(fleet.read('web-1/pool')).toBe('10');
+    },
+  );
 
   it('is selected as a canary by --label, and does not report a release that keeps crashing', async (context) => {
     const fleet = await Fleet.start(context);

@@ -12,7 +12,7 @@ import * as oracle from '../../model/routes/oracle.ts';
 import { TestCa } from '../../server/transport/tls/certificate-authority.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
-import { byTier, readEnvInteger } from '../../support/tier.ts';
+import { byTier, readEnvInteger, SOAK_ONLY } from '../../support/tier.ts';
 import { Balancer, eventually } from './balancer.ts';
 
 describe.each(PROXY_NAMES)('%s', (proxy) => {
@@ -81,7 +81,7 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
   it('agrees with the rules for random routes, domains and requests', async () => {
     const firstSeed = readEnvInteger('FC_SEED', 1);
     const statuses = new Set<number>();
-    for (let seed = firstSeed; seed < firstSeed + byTier({ quick: 1, ci: 3, soak: 60 }); seed++) {
+    for (let seed = firstSeed; seed < firstSeed + byTier({ ci: 1, soak: 60 }); seed++) {
       const [declarations, assigned] = fc.sample(fc.tuple(oracle.declarations, oracle.domains), {
         seed,
         numRuns: 1,
@@ -243,8 +243,8 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
       expect(await balancer.ask('a.w.test', '/', { ca })).toBe('web');
     });
 
-  it('loads 1,000 routes, and follows an instance change', async () => {
-    const format = (index: number) => `h${index % byTier({ quick: 50, ci: 50, soak: 1_000 })}.localhost/p${index}`;
+  it('loads 1,000 routes, and follows an instance change', SOAK_ONLY, async () => {
+    const format = (index: number) => `h${index}.localhost/p${index}`;
     const records: [string, string][] = [];
     for (let index = 0; index < 1_000; index++)
       records.push([`s${index}/1`, await balancer.describe('old', [format(index)])]);

@@ -9,7 +9,7 @@ import { PROXY_NAMES } from '../../../confd/proxies/proxies.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { rosterMain } from '../../support/roster.ts';
 import { hostileName, hostileRoutes, INJECTION_MARKER } from '../../support/route-arbitraries.ts';
-import { byTier, readEnvInteger } from '../../support/tier.ts';
+import { byTier, readEnvInteger, TIER } from '../../support/tier.ts';
 import { Balancer } from './balancer.ts';
 
 const run = promisify(execFile);
@@ -103,7 +103,10 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
     }
   });
 
-  it('renders a valid file from the largest routes in any number', async () => {
+  // Caddy needs most of a minute to check this file.
+  it('renders a valid file from the largest routes in any number', {
+    skip: proxy === 'caddy' && TIER !== 'soak',
+  }, async () => {
     const domain = `${'a'.repeat(63)}.`.repeat(3).concat('b'.repeat(40), '.localhost');
     const path = (index: number) => `/${index}`.padEnd(128, '_');
     const records: [string, string][] = [];

@@ -8,6 +8,7 @@ import { createTempDirFactory } from '../../ctl/temp-dirs.ts';
 import type { TestProcess } from '../../e2e/discovery/harness.ts';
 import { eventually } from '../../registrator/wait.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
+import { TIER } from '../../support/tier.ts';
 import { EventLog } from './event-log.ts';
 import { type SupervisorFixture, startRenderer, startWrapper } from './supervisors.ts';
 
@@ -67,8 +68,13 @@ const SUPERVISORS: Record<string, (fixture: SupervisorFixture, command: Command)
   'registrator exec': createWrapperStarter('registrator', 'exec', '--port', '0', '--ip', '127.0.0.1'),
 };
 
+const supervisorCount = Object.keys(SUPERVISORS).length;
+
 describe.concurrent.each(Object.entries(SUPERVISORS))('%s', (supervisor, start) => {
-  it.for(Object.entries(PROGRAMS))('reloads, restarts and stops %s', async ([name, program], context) => {
+  // The supervisors share one process runner, so CI gives each a different share of the programs.
+  const share = Object.keys(SUPERVISORS).indexOf(supervisor);
+  const programs = Object.entries(PROGRAMS).filter((_, index) => TIER === 'soak' || index % supervisorCount === share);
+  it.for(programs)('reloads, restarts and stops %s', async ([name, program], context) => {
     const { site, log, actors } = await createFixture(context);
     const { actor, reload, restart } = await start(site, program(log));
     actors.push(actor);

@@ -8,9 +8,10 @@ import { eventually } from '../../registrator/wait.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
+import { byTier } from '../../support/tier.ts';
 import { type SupervisorFixture, startRenderer, startWrapper } from './supervisors.ts';
 
-const RELOADS = 20;
+const RELOADS = byTier({ ci: 5, soak: 20 });
 
 /** Each server responds with its worker's PID, after a delay that keeps requests in flight. */
 const SERVERS = {

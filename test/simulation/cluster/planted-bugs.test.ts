@@ -10,7 +10,7 @@ import { type CompiledSimulator, compileSimulator } from './compile.ts';
 import { applyPatch } from './patch-loader.ts';
 import { PLANTED_BUGS } from './planted-bugs.ts';
 
-const SCHEDULES_MAX = byTier({ ci: 10, soak: Infinity });
+const SCHEDULES_MAX = byTier({ ci: 5, soak: Infinity });
 
 let simulator: CompiledSimulator;
 beforeAll(async () => {

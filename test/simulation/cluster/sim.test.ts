@@ -7,7 +7,7 @@ import { runSeed, type Task } from './seed-run.ts';
 import { deriveSettings, FAULTS } from './settings.ts';
 import { SHRINK_RUNS_MAX, shrink } from './shrink.ts';
 
-const SEED_COUNT = byTier({ ci: 60, soak: 2_000 });
+const SEED_COUNT = byTier({ ci: 40, soak: 2_000 });
 const SEED_TIMEOUT_MS = 4_000;
 
 let simulator: CompiledSimulator;

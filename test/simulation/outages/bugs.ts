@@ -49,14 +49,12 @@ const OUTAGE_BUGS: readonly Bug[] = [
     patches: [{ file: 'model/holds/retention', find: '!facts.canReadRecords || ', replace: '' }],
     faults: ['denyReaders', 'deregisterInstances'],
     checker: 'removal',
-    isRare: true,
   },
   {
     name: 'ignores-fixed-hold',
     patches: [{ file: 'model/holds/retention', find: 'mark?.fixedMs ?? maxMs', replace: 'maxMs' }],
     faults: ['partitionHosts'],
     checker: 'removal',
-    isRare: true,
   },
   {
     name: 'keeps-refused',
@@ -111,7 +109,6 @@ const OUTAGE_BUGS: readonly Bug[] = [
     ],
     faults: ['partitionHosts'],
     checker: 'availability',
-    isRare: true,
   },
   {
     name: 'no-vacancies',
@@ -148,7 +145,6 @@ const OUTAGE_BUGS: readonly Bug[] = [
     ],
     faults: ['partitionEachHost'],
     checker: 'availability',
-    isRare: true,
   },
   {
     name: 'no-guard',
@@ -175,7 +171,6 @@ const OUTAGE_BUGS: readonly Bug[] = [
     ],
     faults: ['deletePrefix', 'partitionHosts'],
     checker: 'availability',
-    isRare: true,
   },
   {
     name: 'never-supersedes',
@@ -188,28 +183,24 @@ const OUTAGE_BUGS: readonly Bug[] = [
     patches: [{ file: 'model/holds/catalog-state', find: 'duplicate.supersede(nowMs)', replace: '' }],
     faults: ['renameHosts', 'drainInstances'],
     checker: 'removal',
-    isRare: true,
   },
   {
     name: 'no-unproven',
     patches: [{ file: 'model/holds/catalog-state', find: 'isReset && !isKnownAlive(known)', replace: 'false' }],
     faults: ['restoreRemoval'],
     checker: 'removal',
-    isRare: true,
   },
   {
     name: 'no-marker-horizon',
     patches: [{ file: 'model/holds/catalog-state', find: 'this.horizon.read(nowMs)', replace: 'Infinity' }],
     faults: ['scaleUpInRebuild'],
     checker: 'availability',
-    isRare: true,
   },
   {
     name: 'no-doubted',
     patches: [{ file: 'model/holds/catalog-state', find: '&& isProtected(known)', replace: '&& false' }],
     faults: ['restoreRemoval'],
     checker: 'availability',
-    isRare: true,
   },
   {
     name: 'retracts-lost-markers',
@@ -230,7 +221,6 @@ const OUTAGE_BUGS: readonly Bug[] = [
     patches: [{ file: 'client/catalog/lost-markers', find: 'mayBePruned = !isReset', replace: 'mayBePruned = false' }],
     faults: ['restartReaders', 'stopAgents', 'pruneWriters'],
     checker: 'removal',
-    isRare: true,
   },
   {
     name: 'prunes-marked-writers',
@@ -243,7 +233,6 @@ const OUTAGE_BUGS: readonly Bug[] = [
     patches: [{ file: 'model/holds/mark', find: 'forgottenAt > mark.forgottenAt', replace: 'false' }],
     faults: ['rebuildStore', 'killAgents', 'forgetService'],
     checker: 'removal',
-    isRare: true,
   },
   {
     name: 'no-details-grace',
@@ -268,7 +257,6 @@ const OUTAGE_BUGS: readonly Bug[] = [
     ],
     faults: ['restoreRemoval'],
     checker: 'removal',
-    isRare: true,
   },
   {
     name: 'keeps-inherited-markers',
@@ -281,7 +269,6 @@ const OUTAGE_BUGS: readonly Bug[] = [
     ],
     faults: ['fillStore', 'restartReplicas', 'restartAgents', 'deregisterInstances'],
     checker: 'removal',
-    isRare: true,
   },
   {
     name: 'no-sweep',

@@ -11,7 +11,6 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { byTier, TIER } from '../../support/tier.ts';
 import { applyPatch } from '../cluster/patch-loader.ts';
 import { BUGS } from './bugs.ts';
-import type { Bug } from './task.ts';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 /** With one worker, the soak tier's outage seeds alone take most of an hour. */
@@ -41,12 +40,12 @@ function simulate(...args: string[]): Promise<{ code: unknown; output: string }>
 
 describe('the outage simulator', { timeout: byTier({ ci: 600_000, soak: 3_600_000 }) }, () => {
   it('finds no violations in the first outage seeds', async () => {
-    const seeds = byTier({ quick: 2, ci: 4, soak: 300 });
+    const seeds = byTier({ ci: 2, soak: 300 });
     expect(await simulate('--seeds', String(seeds))).toEqual({ code: 0, output: `${seeds} passed, 0 failed\n` });
   });
 
   it('finds no violations in the first rollout seeds', async () => {
-    const seeds = byTier({ quick: 2, ci: 5, soak: 200 });
+    const seeds = byTier({ ci: 3, soak: 200 });
     const result = await simulate('--scenario', 'rollouts', '--seeds', String(seeds));
     expect(result).toEqual({ code: 0, output: `${seeds} passed, 0 failed\n` });
   });
@@ -70,8 +69,10 @@ describe('the outage simulator', { timeout: byTier({ ci: 600_000, soak: 3_600_00
     }
   });
 
-  const bugsByChecker = new Map(BUGS.filter(({ isRare }) => !isRare).map((bug) => [bug.checker, bug]));
-  const bugs = byTier<readonly Bug[]>({ ci: [...bugsByChecker.values()], soak: BUGS });
+  // One bug from each scenario shows that the simulator can fail.
+  const bugs = BUGS.filter(
+    ({ name }) => TIER === 'soak' || ['keeps-replaced', 'full-store-restarts-all'].includes(name),
+  );
   it.each(bugs)('detects the $name bug with the $checker check', async ({ name, checker }) => {
     const { code, output } = await simulate('--bug', name, '--seeds', '50');
     expect(output).toMatch(new RegExp(`^seed \\d+ failed at [\\d.]+ s, ${checker}: `));

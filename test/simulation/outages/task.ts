@@ -31,6 +31,4 @@ export interface Bug {
   readonly faults: readonly string[];
   /** The check that must detect the bug. */
   readonly checker: string;
-  /** Whether detection takes several seeds. Only the soak tier searches for such bugs. */
-  readonly isRare?: boolean;
 }

@@ -2,11 +2,11 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/index.ts';
 import { putMany } from '../../put-many.ts';
 import { rosterctl } from '../../run-ctl.ts';
-import { type Store, stores } from '../../stores.ts';
+import { type Store, tieredStores } from '../../stores.ts';
 import { createTempDirFactory } from '../../temp-dirs.ts';
 
 /** Tests rosterctl diff and config show against Roster and etcd. */
-describe.each(stores)('comparing configurations on %s', (_name, start) => {
+describe.each(tieredStores)('comparing configurations on %s', (_name, start) => {
   let store: Store;
   let client: Client;
   const makeTempDir = createTempDirFactory();

@@ -5,13 +5,13 @@ import { ClientStore } from '../../../../client/kv/model-store.ts';
 import { addSecretKey, readSecretKeys } from '../../../../client/secrets/key-file.ts';
 import { SecretKeys } from '../../../../client/secrets/secret-keys.ts';
 import { rosterctl } from '../../run-ctl.ts';
-import { type Store, stores } from '../../stores.ts';
+import { type Store, tieredStores } from '../../stores.ts';
 import { createTempDirFactory } from '../../temp-dirs.ts';
 
 const encryptWithForeignKey = (name: string) =>
   SecretKeys.parse(SecretKeys.generateKeyLine(name), 'other.key').encrypt('theirs');
 
-describe.each(stores)('config reencrypt on %s', (_, start) => {
+describe.each(tieredStores)('config reencrypt on %s', (_, start) => {
   const makeTempDir = createTempDirFactory();
   let store: Store;
   let client: RosterClient;

@@ -2,7 +2,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } 
 import { z } from 'zod';
 import { type Config, connect, type RosterClient } from '../../../../client/index.ts';
 import { rosterctl } from '../../run-ctl.ts';
-import { type Store, stores } from '../../stores.ts';
+import { type Store, tieredStores } from '../../stores.ts';
 import { createTempDirFactory } from '../../temp-dirs.ts';
 
 const PREFIX = '/config/web/';
@@ -10,7 +10,7 @@ const schema = z.object({ port: z.string(), pool: z.coerce.number<string>().max(
 type Values = z.infer<typeof schema>;
 
 /** Tests canary releases against Roster and etcd. */
-describe.each(stores)('a canary on %s', (kind, start) => {
+describe.each(tieredStores)('a canary on %s', (kind, start) => {
   let store: Store;
   let client: RosterClient;
   const makeTempDir = createTempDirFactory();

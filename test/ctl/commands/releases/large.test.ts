@@ -4,13 +4,13 @@ import { Client } from '../../../../client/index.ts';
 import { ClientStore } from '../../../../client/kv/model-store.ts';
 import { formatSubscriberKey } from '../../../../model/releases/report.ts';
 import { rosterctl } from '../../run-ctl.ts';
-import { type Store, stores } from '../../stores.ts';
+import { type Store, tieredStores } from '../../stores.ts';
 import { createTempDirFactory, writeFiles } from '../../temp-dirs.ts';
 
 const PREFIX = '/config/web/';
 const buildSettings = (value: string, length = 1_000) => Array.from({ length }, (_, i) => `k${i}=${value}`);
 
-describe.each(stores)('large releases on %s', (_name, start) => {
+describe.each(tieredStores)('large releases on %s', (_name, start) => {
   let store: Store;
   let client: Client;
   const makeTempDir = createTempDirFactory();

@@ -10,7 +10,7 @@ import { TestDeployment } from '../../../e2e/fleet/deployment.ts';
 import { buildProcessKeys } from '../../../model/fleet/keys.ts';
 import { eventually } from '../../../registrator/wait.ts';
 import { freePort } from '../../../support/ports.ts';
-import { type Store, stores } from '../../stores.ts';
+import { type Store, tieredStores } from '../../stores.ts';
 
 const ROOT = 'root:pw';
 
@@ -92,7 +92,7 @@ const putAsRoot = async (fixture: TestDeployment, keys: Record<string, string>):
   for (const [key, value] of Object.entries(keys)) await fixture.ctl(['put', key, value], {}, ROOT);
 };
 
-describe.concurrent.each(stores)('on %s', (kind, start) => {
+describe.concurrent.each(tieredStores)('on %s', (kind, start) => {
   it('lists, drains, reweights, explains and waits for instances', ({ expect }) =>
     withAuthFixture(start, async (fixture) => {
       const { ok, fails } = createAssertions(fixture, expect);

@@ -3,11 +3,11 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/etcd/client.ts';
 import { TestDeployment } from '../../../e2e/fleet/deployment.ts';
 import { buildInstanceKeys, type Keys } from '../../../model/fleet/keys.ts';
-import { type Store, stores } from '../../stores.ts';
+import { type Store, tieredStores } from '../../stores.ts';
 
 const WARNING = 'Warning: no healthy instance of "web" will remain in use; --min-remaining 1 prevents this\n';
 
-describe.each(stores)('on %s', (_kind, start) => {
+describe.each(tieredStores)('on %s', (_kind, start) => {
   let store: Store;
   let client: Client;
   let fixture: TestDeployment;

@@ -3,6 +3,7 @@ import { runScript, type Step } from '../../../e2e/etcdctl-script.ts';
 import { startEtcd } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { startRoster } from '../../../support/roster.ts';
+import { byTier } from '../../../support/tier.ts';
 import { etcdctlV2Runner, rosterctlV2Runner } from '../../run-ctl.ts';
 import { type Difference, stripToolSpecificLines } from '../v3/etcdctl-differences.ts';
 import { keySteps, userSteps } from './v2-script.ts';
@@ -65,7 +66,7 @@ describe.skipIf(etcd === undefined || etcdctl === undefined)('v2 command output 
     ['for keys, directories, watches and members', keySteps],
     ['for users and roles', userSteps],
   ];
-  describe.each(servers)('rosterctl on %s', (name, start) => {
+  describe.each(byTier({ ci: servers.slice(1), soak: servers }))('rosterctl on %s', (name, start) => {
     it.each(scripts)('%s', async (_title, steps) => {
       const server = await start();
       try {

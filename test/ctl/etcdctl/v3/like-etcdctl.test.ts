@@ -4,6 +4,7 @@ import { runScript, type Step, script } from '../../../e2e/etcdctl-script.ts';
 import { startEtcd } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { startRoster } from '../../../support/roster.ts';
+import { SOAK_ONLY } from '../../../support/tier.ts';
 import { expectSameCommands } from '../../../support/transcripts.ts';
 import { rosterctlRunner } from '../../run-ctl.ts';
 import { differences, stripToolSpecificLines } from './etcdctl-differences.ts';
@@ -45,7 +46,7 @@ describe.skipIf(peers === undefined)('rosterctl output matches etcdctl', () => {
   });
 });
 
-describe.skipIf(peers === undefined)('rosterctl output is the same on Roster and etcd', () => {
+describe.skipIf(peers === undefined)('rosterctl output is the same on Roster and etcd', SOAK_ONLY, () => {
   it.each([
     ['for keys, leases, watches and members in every format', script],
     ['for invalid commands', invalidCommandsScript],

@@ -18,6 +18,7 @@ import { requireNamespaces } from '../../../support/namespaces.ts';
 import { findPeer, requirePeers } from '../../../support/peers.ts';
 import { freePort } from '../../../support/ports.ts';
 import { rosterMain } from '../../../support/roster.ts';
+import { SOAK_ONLY } from '../../../support/tier.ts';
 import { addPodNetwork, EdgeProxy, readGuideBlock } from './edge.ts';
 import { startExpiringProxy } from './expiring-proxy.ts';
 import { AgentProcess, CORE_API_PATH, KubernetesFixture } from './fixture.ts';
@@ -174,7 +175,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     await expect.poll(() => west.process.stderr).toContain('now registered under other names');
   });
 
-  it('forgets a dead replica that has been replaced', async () => {
+  it('forgets a dead replica that has been replaced', SOAK_ONLY, async () => {
     const start = () => fixture.startAgent('--ttl=3');
     const [first] = [await start(), await start(), await start()];
     const readNodes = async () => JSON.parse((await fixture.ctl('node', 'list', '-w', 'json')).stdout);
@@ -281,6 +282,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
   });
 
   it('reports a hung connection as stale, and yields to an up-to-date replica', {
+    ...SOAK_ONLY,
     timeout: LONG_TIMEOUT_MS,
   }, async () => {
     await deploy('pay', 1);
@@ -341,7 +343,10 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     expect(await agent.get('/health')).toContain('kubernetes is stale');
   });
 
-  it('fails over and repairs a restored store during an API server outage', { timeout: LONG_TIMEOUT_MS }, async () => {
+  it('fails over and repairs a restored store during an API server outage', {
+    ...SOAK_ONLY,
+    timeout: LONG_TIMEOUT_MS,
+  }, async () => {
     await deploy('chat', 1, 2);
     const api = await startFaultProxy(`127.0.0.1:${fixture.controlPlane.port}`);
     onTestFinished(() => api.close());
@@ -415,6 +420,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
   });
 
   it('drops no requests through nginx during a rollout, failover, restart or watch expiry (consul-k8s#1214)', {
+    ...SOAK_ONLY,
     timeout: LONG_TIMEOUT_MS,
   }, async (context) => {
     const { nginx } = requirePeers(context, 'nginx');

@@ -10,6 +10,7 @@ import {
   startCluster,
   startRoster,
 } from '../../../support/roster.ts';
+import { TIER } from '../../../support/tier.ts';
 
 /** Bootstraps clusters of real members through discovery, without --initial-cluster. */
 
@@ -93,7 +94,7 @@ const etcd = findPeer('etcd');
 
 describe.each([
   ['Roster', () => startRoster()],
-  ...(etcd === undefined ? [] : [['etcd', () => startEtcd(etcd)] as const]),
+  ...(etcd === undefined || TIER !== 'soak' ? [] : [['etcd', () => startEtcd(etcd)] as const]),
 ] as const)(
   'three members using %s as the discovery service',
   (_, start: () => Promise<RunningRoster | RunningEtcd>) => {

@@ -9,6 +9,7 @@ import { rosterctl } from '../../../ctl/run-ctl.ts';
 import { startRosterCommand } from '../../../packaging/roster-command.ts';
 import { freePort } from '../../../support/ports.ts';
 import { startCluster } from '../../../support/roster.ts';
+import { SOAK_ONLY } from '../../../support/tier.ts';
 import { createDirectory, createPki } from '../setup/directory.ts';
 
 const POLL_OPTIONS = { timeout: 60_000 };
@@ -128,7 +129,7 @@ describe('roster join', () => {
     expect(step).toBeGreaterThanOrEqual(5);
   }, 300_000);
 
-  it('requires the data to be moved aside each time a member is replaced on the same host', async () => {
+  it('requires the data to be moved aside each time a member is replaced on the same host', SOAK_ONLY, async () => {
     const { endpoint, expectMembers } = await createCluster(2);
     const host = await createHost('c');
     const replace = () => host.join(endpoint, '--replace=c');
@@ -229,7 +230,7 @@ it('roster init accepts new addresses for existing data but rejects a different 
   await host.start().waitForLog('serving clients');
 });
 
-it('a founding member that was removed and re-added rejoins with unchanged settings', async () => {
+it('a founding member that was removed and re-added rejoins with unchanged settings', SOAK_ONLY, async () => {
   const { members, ctl, expectMembers } = await createCluster(3);
   const member = members[2]!;
   await member.terminate();

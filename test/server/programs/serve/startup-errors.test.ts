@@ -10,6 +10,7 @@ import {
   rosterMain,
   startCluster,
 } from '../../../support/roster.ts';
+import { SOAK_ONLY } from '../../../support/tier.ts';
 
 /**
  * Common operator errors with data directories. Each must produce a single actionable message, not an assertion
@@ -93,7 +94,7 @@ describe('data directory errors', () => {
     expect(await countKeys(member)).toBe(20);
   });
 
-  it('rejects a member restored individually from a snapshot until it is re-added', async () => {
+  it('rejects a member restored individually from a snapshot until it is re-added', SOAK_ONLY, async () => {
     cluster = await startCluster(3);
     const [first, member] = cluster.members as [RunningMember, RunningMember];
     await put(first, 0, 5);
@@ -112,7 +113,7 @@ describe('data directory errors', () => {
     expect(await countKeys(member)).toBe(10);
   });
 
-  it("rejects --force-new-cluster and another member's directory while the cluster is healthy", async () => {
+  it("rejects --force-new-cluster and another member's directory while the cluster is healthy", SOAK_ONLY, async () => {
     cluster = await startCluster(3);
     const [first, second] = cluster.members as [RunningMember, RunningMember];
     await put(first, 0, 5);
