@@ -44,7 +44,7 @@ describe.skipIf(!hasCommit(VERSION_0_3))('with 0.3.0', CONCURRENT_TEST_OPTIONS, 
     etcd: (context: TestContext) => Fleet.start(context, startEtcd(requirePeers(context, 'etcd').etcd)),
   };
 
-  it.for(byTier({ ci: ['Roster'], soak: ['Roster', 'etcd'] }))(
+  it.for(byTier<('Roster' | 'etcd')[]>({ ci: ['Roster'], soak: ['Roster', 'etcd'] }))(
     'its presets can roll out, halt and resume on %s',
     async (store, context) => {
       requirePeers(context, 'curl');

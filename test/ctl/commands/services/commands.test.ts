@@ -260,7 +260,7 @@ describe.concurrent.each(tieredStores)('on %s', (kind, start) => {
 });
 
 it("drains a command running under exec, and lists each of the node's agents", async ({ expect }) => {
-  const store = await stores[0]![1]();
+  const store = await tieredStores[0]![1]();
   const fixture = new TestDeployment(store.endpoint);
   try {
     const server = `require('node:net').createServer((socket) => socket.destroy()).listen(process.env.PORT, '127.0.0.1')`;
