@@ -29,7 +29,7 @@ export interface CoordinatedInstance {
   readonly policy: RolloutPolicy;
   readonly log: Logger;
   getState(): InstanceState<Values>;
-  dispatch(event: Exclude<InstanceEvent<Values>, { kind: 'offer' }>): void;
+  dispatch(event: Exclude<InstanceEvent<Values>, { kind: 'offer' | 'fallback' }>): void;
   /** Requests another pass. */
   wake(): void;
 }
@@ -258,7 +258,10 @@ export class Coordinator {
     const isValid = state.wanted.id === wanted.id && decideAction(state, group, performance.now()).kind === kind;
     if (!isValid || lease?.lost.aborted) return;
     if (lease !== undefined) this.#turn = turn;
-    this.#instance.dispatch(kind === 'cure' ? { kind } : { kind: 'turn', isAlone: group.members === 0 });
+    const isHalted = findHalt(group, state.wanted.change) !== undefined;
+    this.#instance.dispatch(
+      kind === 'cure' ? { kind, isHalted } : { kind: 'turn', isAlone: group.members === 0, isHalted },
+    );
   }
 
   #createTurn(change: Change): Turn {

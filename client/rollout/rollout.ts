@@ -7,7 +7,13 @@ import { isTransient } from '../../core/errors.ts';
 import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 import { Backoff, sleep, withChildSignal, withTimeout } from '../../lib/host/wait.ts';
 import { formatTrack, isSameChange } from '../../model/rollouts/change.ts';
-import { decideStart, findHalt, type StoredHalt, toMemberState } from '../../model/rollouts/decisions.ts';
+import {
+  decideStart,
+  findHalt,
+  needsFallback,
+  type StoredHalt,
+  toMemberState,
+} from '../../model/rollouts/decisions.ts';
 import {
   createInstance,
   type Exit,
@@ -61,7 +67,10 @@ export type Fallback<T> = Offer<T> & { readonly isBaseline?: boolean };
 export interface StartOptions<T> {
   /** The values that the application is already running with, if it outlives this process. */
   readonly running?: Offer<T> | undefined;
-  /** Interprets the group's baseline. If there is no baseline, finds other known-good values. */
+  /**
+   * Interprets the group's baseline. If there is no baseline, finds other known-good values. Also called later, to leave
+   * a canary during a halt.
+   */
   loadFallback(baseline: BaselineValues | undefined): Promise<Fallback<T> | undefined>;
 }
 
@@ -83,6 +92,9 @@ export class Rollout<T> {
   /** The latest offer, until its stamps are read. */
   #unstampedOffer: Offer<T> | undefined;
   #offeredMs = Number.NEGATIVE_INFINITY;
+  #loadFallback: StartOptions<T>['loadFallback'] | undefined;
+  /** The last canary for which a fallback was sought. A fallback that fails is not retried. */
+  #endedCanary: Pick<State<T>, 'target' | 'wanted'> | undefined;
   #timer: NodeJS.Timeout | undefined;
   #lastWarning: string | undefined;
   #runLoop: Promise<void> | undefined;
@@ -126,6 +138,7 @@ export class Rollout<T> {
 
   /** Chooses the first {@link target}. Never waits for a turn, and never rejects. */
   async start(newest: Offer<T>, options: StartOptions<T>): Promise<void> {
+    this.#loadFallback = options.loadFallback;
     const chosen = await withChildSignal(this.#stop.signal, (signal) =>
       withTimeout(
         this.#chooseInitialTarget(newest, options, { signal }).catch(() => {}),
@@ -256,8 +269,26 @@ export class Rollout<T> {
     const group = await this.#store.read(this.#membership.keyName, call);
     this.#recordHalts(group.halts);
     const wait = await this.#coordinator.reconcile(group, call);
-    if (wait !== undefined && !wake.signal.aborted)
-      await withChildSignal(wake.signal, (signal) => this.#waitUntilDue(group, wait, signal));
+    if (wait === undefined) return;
+    await this.#offerFallback(group, call);
+    if (!wake.signal.aborted) await withChildSignal(wake.signal, (signal) => this.#waitUntilDue(group, wait, signal));
+  }
+
+  async #offerFallback(group: GroupSnapshot, call: CallOptions): Promise<void> {
+    const { target, wanted } = this.state;
+    const isTried = target === this.#endedCanary?.target && wanted.id === this.#endedCanary.wanted.id;
+    if (isTried || !needsFallback(this.state, group)) return;
+    const change = group.baselines.get(formatTrack(this.#ranges, false))?.change;
+    const baseline = change && (await loadBaseline(this.#client, change, call));
+    const fallback = baseline && (await this.#loadFallback!(baseline));
+    if (this.state.target !== target || this.state.wanted.id !== wanted.id) return;
+    this.#endedCanary = { target, wanted };
+    const isUsable = fallback?.isBaseline && fallback.id !== wanted.id;
+    const outcome = isUsable
+      ? "returning to the group's previous values"
+      : "keeping the canary's values, because no others are available";
+    this.#options.log.warn(this.#name, `the canary has ended, but the rollout is halted; ${outcome}`);
+    if (isUsable) this.#dispatch({ kind: 'fallback', values: toValues(fallback, change) });
   }
 
   async #stampOffer(call: CallOptions): Promise<void> {

@@ -221,16 +221,17 @@ export class Pacing {
     await this.#rollout.start(newest, {
       running: isRunning ? existing : undefined,
       loadFallback: async (baseline) => {
-        const files = baseline && (await renderBaseline(this.#units, newest.payload.files, baseline, this.#settings));
+        const latest = this.#isStarted ? this.#latestOffer! : newest;
+        const files = baseline && (await renderBaseline(this.#units, latest.payload.files, baseline, this.#settings));
         const rendered = files && {
           id: identifyFiles(files),
           payload: { files, releases: baseline.change.releases },
           origin: undefined,
         };
         // Only the files on disk can predate a template edit.
-        const isBaseline = baseline?.change.local === newest.origin?.local;
+        const isBaseline = baseline?.change.local === latest.origin?.local;
         const candidates = isBaseline ? [rendered && { ...rendered, isBaseline }, existing] : [existing, rendered];
-        return candidates.find((candidate) => candidate !== undefined && candidate.id !== newest.id);
+        return candidates.find((candidate) => candidate !== undefined && candidate.id !== latest.id);
       },
     });
     this.#isStarted = true;

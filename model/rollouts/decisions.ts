@@ -2,6 +2,7 @@
  * Pure functions that decide how an instance acts within its group: when it restarts, what it starts with, and what it
  * records.
  */
+import { formatCanaryKey } from '../releases/key-layout.ts';
 import { type Change, isCanaryTrack, isSameChange, isStoppedBy } from './change.ts';
 import { holdsTurn, type InstanceState, isStable, type Values } from './instance.ts';
 import { countAllowedTurns, type RolloutPolicy, YIELD_MS } from './policy.ts';
@@ -63,9 +64,20 @@ export type RolloutAction =
 
 const STAY: RolloutAction = { kind: 'stay' };
 
+/** Whether the instance runs a canary that has ended, and a halt keeps it from moving to the wanted values. */
+export function needsFallback({ wanted, target, failure }: InstanceState<Values>, group: Group): boolean {
+  const [from, to] = [target.change, wanted.change];
+  if (from === undefined || to === undefined || wanted.id === target.id || failure !== undefined) return false;
+  const hasEndedCanary = Object.entries(from.releases).some(
+    ([prefix, release]) => Object.hasOwn(from.stamps, formatCanaryKey(prefix)) && to.releases[prefix] !== release,
+  );
+  return hasEndedCanary && findHalt(group, to) !== undefined;
+}
+
 export function decideAction(state: InstanceState<Values>, group: Group, nowMs: number): RolloutAction {
   const { phase, wanted, target, health, failure, wantedSinceMs } = state;
-  if (wanted.id === target.id || wanted.change === undefined || findHalt(group, wanted.change)) return STAY;
+  if (wanted.id === target.id || wanted.change === undefined) return STAY;
+  if (findHalt(group, wanted.change) && state.fallback === undefined) return STAY;
   if (failure !== undefined && failure.halt !== 'none') return STAY;
   if (nowMs < wantedSinceMs) return { kind: 'stay', untilMs: wantedSinceMs };
   if (holdsTurn(state)) {

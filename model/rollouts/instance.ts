@@ -18,6 +18,7 @@
  * 3. An instance does not retry values that failed until their halt is gone.
  * 4. `previous` always refers to values that the instance ran before the rollout, never those of an unfinished turn.
  * 5. An instance that was unhealthy before its restart never halts the rollout.
+ * 6. During a halt, the only values that an instance moves to are its previous values or its `fallback`.
  */
 import type { Change } from './change.ts';
 import { PROBATION_MS, RETRY_DELAY_MS, type RolloutPolicy } from './policy.ts';
@@ -67,6 +68,8 @@ export interface InstanceState<V> {
   readonly isFirstWanted: boolean;
   /** The values that the application is running with, or must be started with. */
   readonly target: V;
+  /** The group's previous values, if `target` belongs to an ended canary and a halt blocks `wanted`. Tried once. */
+  readonly fallback: V | undefined;
   /** When the application was started with `target`; undefined until then. */
   readonly startedMs: number | undefined;
   readonly health: Health;
@@ -89,11 +92,12 @@ export type InstanceEvent<V> =
   | { readonly kind: 'offer'; readonly values: V }
   /**
    * `turn`, `cure` and `bypass` move to `wanted`: with a turn, because the instance is unhealthy, or because it cannot
-   * coordinate, respectively.
+   * coordinate, respectively. With `isHalted`, they move to `fallback` instead.
    */
-  | { readonly kind: 'turn'; readonly isAlone: boolean }
-  | { readonly kind: 'cure' }
+  | { readonly kind: 'turn'; readonly isAlone: boolean; readonly isHalted: boolean }
+  | { readonly kind: 'cure'; readonly isHalted: boolean }
   | { readonly kind: 'bypass' }
+  | { readonly kind: 'fallback'; readonly values: V }
   | { readonly kind: 'started' }
   | { readonly kind: 'health'; readonly isHealthy: boolean }
   /** Follows a transition to unhealthy, once it is known whether the rollout is still in progress. */
@@ -114,6 +118,7 @@ export function createInstance<V extends Values>(wanted: V, target: V, nowMs: nu
     wantedSinceMs: nowMs,
     isFirstWanted: true,
     target,
+    fallback: undefined,
     startedMs: undefined,
     health: { kind: 'unknown' },
     failure: undefined,
@@ -133,15 +138,22 @@ export function transition<V extends Values>(
     case 'offer':
       return offerValues(state, event.values, nowMs);
     case 'turn':
-      return moveToTarget(state, state.wanted, {
+      return moveToTarget(state, selectNextValues(state, event), {
         kind: 'restarting',
         previous: findPreviousValues(state),
         isAlone: event.isAlone,
       });
     case 'cure':
-      return moveToTarget(state, state.wanted, { kind: 'curing', previous: findPreviousValues(state) });
+      return moveToTarget(state, selectNextValues(state, event), {
+        kind: 'curing',
+        previous: findPreviousValues(state),
+      });
     case 'bypass':
       return moveToTarget(state, state.wanted, { kind: 'running' });
+    case 'fallback':
+      return event.values.id === state.target.id
+        ? { ...state, target: event.values }
+        : { ...state, fallback: event.values };
     case 'started':
       return { ...state, startedMs: nowMs, health: { kind: 'unknown' } };
     case 'health':
@@ -193,7 +205,16 @@ function offerValues<V extends Values>(state: InstanceState<V>, values: V, nowMs
   const target = values.id === state.target.id ? values : state.target;
   if (values.id === state.wanted.id) return { ...state, wanted: values, target };
   const failure = keepPendingFailure(state);
-  return { ...state, wanted: values, wantedSinceMs: nowMs, isFirstWanted: false, target, failure, hasPassed: false };
+  return {
+    ...state,
+    wanted: values,
+    wantedSinceMs: nowMs,
+    isFirstWanted: false,
+    target,
+    fallback: undefined,
+    failure,
+    hasPassed: false,
+  };
 }
 
 /** Keeps only a pending failure. Any other failure applies only to the wanted values. */
@@ -201,9 +222,22 @@ function keepPendingFailure<V>({ failure }: InstanceState<V>): Failure<V> | unde
   return failure?.halt === 'pending' ? failure : undefined;
 }
 
+function selectNextValues<V>(state: InstanceState<V>, { isHalted }: { readonly isHalted: boolean }): V {
+  return isHalted ? (state.fallback ?? state.target) : state.wanted;
+}
+
 function moveToTarget<V extends Values>(state: InstanceState<V>, target: V, phase: Phase<V>): InstanceState<V> {
   const failure = keepPendingFailure(state);
-  return { ...state, phase, target, startedMs: undefined, health: { kind: 'unknown' }, failure, hasPassed: false };
+  return {
+    ...state,
+    phase,
+    target,
+    fallback: undefined,
+    startedMs: undefined,
+    health: { kind: 'unknown' },
+    failure,
+    hasPassed: false,
+  };
 }
 
 function giveUp<V>(state: InstanceState<V>): InstanceState<V> {

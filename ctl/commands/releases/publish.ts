@@ -1,5 +1,7 @@
 /** Translates a publish request into a model/releases transition, and retries if another client wins the race. */
 import { formatDefaultAuthor } from '../../../client/etcd/author-name.ts';
+import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
+import { RosterError } from '../../../core/errors.ts';
 import { type CanarySelection, parseSelector, selectCanaries } from '../../../model/releases/canary.ts';
 import {
   applyChanges,
@@ -33,6 +35,7 @@ import {
   getStableRelease,
   type ReleaseState,
 } from '../../../model/releases/state.ts';
+import { isCanaryTrack } from '../../../model/rollouts/change.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import { formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
 import { pluralize } from '../../changes/plan.ts';
@@ -125,10 +128,22 @@ async function publishWithRetries(context: Context, request: PublishRequest): Pr
     }
     if (outcome === undefined) continue;
     showOutcome(context, prefix, outcome, flags);
+    if (outcome.kind === 'aborted') await warnIfHalted(context, prefix);
     return outcome;
   }
   throw new CommandError(
     `${formatDisplayKey(prefix)} kept changing; gave up after ${ATTEMPTS_MAX} attempts: nothing was published`,
+  );
+}
+
+/** The abort has succeeded, so a failure to check is not an error. */
+async function warnIfHalted(context: Context, prefix: string): Promise<void> {
+  const groups = await new ProgressReader(context.client, context.call).read(prefix).catch((error: unknown) => {
+    if (!(error instanceof RosterError)) throw error;
+  });
+  if (!groups?.some(({ halts }) => halts.some(({ record }) => record && !isCanaryTrack(record.change.track)))) return;
+  context.warn(
+    "Warning: the rollout of the stable release is halted, so the canaries return to\n  their group's previous values. Confirm this with rosterctl config status.",
   );
 }
 

@@ -34,9 +34,22 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
   },
   {
     name: 'never-halts',
-    patches: [{ file: DECISIONS_MODULE, find: ' || findHalt(group, wanted.change))\n', replace: ')\n' }],
+    patches: [
+      {
+        file: DECISIONS_MODULE,
+        find: 'findHalt(group, wanted.change) && state.fallback === undefined',
+        replace: 'false',
+      },
+      { file: COORDINATOR_MODULE, find: 'findHalt(group, state.wanted.change) !== undefined', replace: 'false' },
+    ],
     faults: ['put'],
     checker: 'containment',
+  },
+  {
+    name: 'keeps-aborted-canary',
+    patches: [{ file: DECISIONS_MODULE, find: 'return hasEndedCanary &&', replace: 'return false &&' }],
+    faults: ['put', 'canary', 'abort'],
+    checker: 'abort',
   },
   {
     name: 'forgives-disappearance',

@@ -14,6 +14,8 @@ import type { Operator } from './operator.ts';
 const GROUP_PREFIX = formatGroupPrefix({ prefix: PREFIX, group: GROUP });
 /** Fault-free time after which an instance must have reconnected and repaired its records. */
 const RECOVERY_MS = 25_000;
+/** Covers the wait for unhealthy instances, and the expiry of a predecessor in the queue. */
+const ABORT_TIMEOUT_MS = 50_000;
 const UNHEALTHY_RESTART_TIMEOUT_MS = 5_000;
 
 /** Throws from a separate microtask, because the product would catch an error thrown inside its own callback. */
@@ -42,6 +44,7 @@ export class Checker implements Observer {
   readonly #awaitingFixSinceMs = new Map<Instance, number>();
   #lastStoreFaultMs = 0;
   #changedMs = 0;
+  #lastTurnMs = 0;
   #hasBaseline = false;
   #wasCompacted = false;
   #wasRewritten = false;
@@ -172,6 +175,19 @@ export class Checker implements Observer {
         'cure',
         () => `${name} is unhealthy, but still waits for ${due}`,
       );
+    }
+  }
+
+  /** An instance leaves an aborted canary even during a halt, unless a fault makes the previous values fail. */
+  checkAborts(): void {
+    if (this.#store.count(GROUP_PREFIX + SECTIONS.held) > 0) this.#lastTurnMs = nowMs();
+    if (nowMs() - Math.max(this.#lastTurnMs, this.#changedMs) < ABORT_TIMEOUT_MS) return;
+    for (const instance of this.instances) {
+      const { name, value = '' } = instance;
+      const abortedMs = this.#operator.abortedMs.get(value);
+      if (abortedMs === undefined || !this.#hasBaseline || this.#operator.values.includes(value)) continue;
+      const isExcused = !this.#isFaultFree(instance, nowMs() - abortedMs + RECOVERY_MS);
+      check(isExcused, 'abort', () => `${name} still runs the aborted canary ${value}`);
     }
   }
 

@@ -19,6 +19,7 @@ import { type Configuration, ReleaseReader } from '../../../../model/releases/re
 import { parseRelease } from '../../../../model/releases/release.ts';
 import { getNextRelease, parseState } from '../../../../model/releases/state.ts';
 import type { ReportedHalt } from '../../../../model/rollouts/progress.ts';
+import { nowMs } from '../platform/scheduler.ts';
 import { ENDPOINTS, type Store } from '../system/store.ts';
 import { PREFIX } from './instance.ts';
 
@@ -27,6 +28,8 @@ const AUTHOR = { message: 'simulated', by: 'operator' };
 
 export class Operator {
   readonly client = new Client({ endpoints: ENDPOINTS, author: '' });
+  /** When each value's canary was last aborted. */
+  readonly abortedMs = new Map<string, number>();
   readonly #server: Store;
   readonly #store = new ClientStore(this.client);
   readonly #reader = new ReleaseReader(this.#store);
@@ -75,14 +78,17 @@ export class Operator {
     });
   }
 
-  endCanary(isPromoted: boolean): Promise<boolean> {
-    return this.#change(async (current) => {
+  async endCanary(isPromoted: boolean): Promise<boolean> {
+    const value = this.#findCanary()?.value;
+    const hasEnded = await this.#change(async (current) => {
       if (current.kind !== 'canary') return undefined;
       const record = (await this.#reader.readRelease(PREFIX, current.canary.release))!;
       return isPromoted
         ? preparePromotion(current, record, planPromotion(current, record, { force: true }).changes)
         : prepareAbort(current, record);
     });
+    if (hasEnded && !isPromoted && value !== undefined) this.abortedMs.set(value, nowMs());
+    return hasEnded;
   }
 
   async readHalts(): Promise<ReportedHalt[]> {

@@ -56,6 +56,7 @@ export async function run(prng: Prng, task: Task, journal: Journal): Promise<voi
   setInterval(() => {
     checker.observe();
     checker.checkUnhealthyRestarts();
+    checker.checkAborts();
   }, 500);
   await sleep(WARM_UP_MS);
 
