@@ -64,13 +64,15 @@ export const RULES: readonly Rule[] = [
     read: ['viewer'],
     readwrite: ['agent'],
   },
+  // With the node records, these tell `--wait` which instances are held.
+  { prefixes: [FAILURES_PREFIX, MARKERS_PREFIX], scopedBy: 'service', read: ['publisher'] },
   { prefixes: [ADDRESSES_PREFIX, WRITERS_PREFIX], readwrite: ['agent'] },
   // Not scoped per service, because a reader of many services watches these prefixes in full.
   { prefixes: [HOLDS_PREFIX, OVERRIDES_PREFIX], read: ['agent', ...READER_PRESETS] },
   // Lets an agent lift the node drain from an instance that has moved.
   { prefixes: [OVERRIDES_PREFIX, DRAINS_PREFIX], scopedBy: 'service', readwrite: ['agent'] },
   // Templates show the nodes of all instances. This precedes the next rule, which replaces it if there is no scope.
-  { prefixes: [NODES_PREFIX], read: ['renderer'] },
+  { prefixes: [NODES_PREFIX], read: ['renderer', 'publisher'] },
   { prefixes: [NODES_PREFIX], scopedBy: 'node', readwrite: ['agent', 'renderer'] },
   { prefixes: [PUBLISHED_PREFIX], scopedBy: 'node', mayContainValues: true, read: ['viewer'], readwrite: ['renderer'] },
   { prefixes: [NODES_PREFIX, DRAINS_PREFIX, NAME_KEY], read: ['viewer'] },

@@ -22,6 +22,7 @@ import { formatNameList } from '../services/format.ts';
 import { ListingCache } from './listing-cache.ts';
 import { rejectMistypedPrefix } from './prefix-typos.ts';
 import { loadConfiguration, openReader, parseConfigRef } from './releases.ts';
+import { readUnreachable, warnHeld, warnLost } from './unreachable.ts';
 
 /** Exit code when an instance is out of sync. */
 const EXIT_OUT_OF_SYNC = 2;
@@ -46,6 +47,7 @@ async function showStatus(context: Context, args: readonly string[], all: boolea
   const prefixes = isOverview ? await reader.listConfigurations() : [parseConfigRef(name).prefix];
   if (store.partialPrefixes.has(CONFIGURATIONS_PREFIX)) warnPartialResult(context, 'configurations');
   const rows: object[] = [];
+  const allSubscribers: Subscriber[][] = [];
   let findSubscribers: Awaited<ReturnType<typeof reader.readReports>> | undefined;
   const progress = new ProgressReader(context.client, context.call, store);
   const allGroups = (await readIfPermitted(store, progress.read(isOverview ? '' : prefixes[0]!))) ?? [];
@@ -66,6 +68,7 @@ async function showStatus(context: Context, args: readonly string[], all: boolea
       throw noReleasesError(prefix, (await readIfPermitted(store, reader.listConfigurations())) ?? []);
     findSubscribers ??= await reader.readReports(isOverview ? '' : prefix);
     const subscribers = findSubscribers(configuration);
+    allSubscribers.push(subscribers);
     if (!subscribers.every(isInSync)) context.exitCode = EXIT_OUT_OF_SYNC;
     if (format === 'json') rows.push(formatJson(configuration, subscribers, groups));
     else {
@@ -91,6 +94,10 @@ async function showStatus(context: Context, args: readonly string[], all: boolea
   if (format === 'json') context.print(JSON.stringify(isOverview ? rows : rows[0]));
   else if (prefixes.length === 0)
     context.print('No releases yet. To create one: rosterctl config publish PREFIX -m MESSAGE');
+  const { held, expired } = await readUnreachable(context, allSubscribers.flat(), allGroups);
+  warnHeld(context, held);
+  warnLost(context, expired);
+  if (held.length > 0) context.exitCode = EXIT_OUT_OF_SYNC;
 }
 
 /** One unreadable configuration must not hide the others. */

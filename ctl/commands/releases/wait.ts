@@ -7,6 +7,7 @@ import { sleep } from '../../../lib/host/wait.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import { findDrift } from '../../../model/releases/plan.ts';
 import { getCanaryRelease, getStableRelease, type ReleaseState } from '../../../model/releases/state.ts';
+import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import { REPORT_DELAY_MS, type RolloutTally, tallyRollout } from '../../../model/rollouts/completion.ts';
 import { InstanceTracker } from '../../../model/rollouts/instance-tracker.ts';
 import type { GroupProgress } from '../../../model/rollouts/progress.ts';
@@ -21,6 +22,7 @@ import { suggestUndo } from '../rollouts/undo.ts';
 import { formatNameList } from '../services/format.ts';
 import { createTimeoutOption } from '../services/wait-until.ts';
 import { openReader } from './releases.ts';
+import { readUnreachable, warnHeld, warnLost } from './unreachable.ts';
 
 const POLL_MIN_MS = 500;
 const POLL_MAX_MS = 10_000;
@@ -58,10 +60,7 @@ export async function waitForRollout(context: Context, prefix: ByteString, flags
   const result = await poll(context, prefix, flags, bar).finally(() => bar.end());
   const elapsedMs = performance.now() - startMs;
   const failure = explainFailure(prefix, result);
-  if (result.lost.length > 0)
-    context.warn(
-      `Warning: these instances stopped reporting, and may run the previous values:\n  ${sanitizeForTerminal(formatNameList(result.lost))}`,
-    );
+  warnLost(context, result.lost);
   if (context.globals.format === 'json') context.print(JSON.stringify(toJson(prefix, result, elapsedMs)));
   else if (failure === undefined) for (const line of describeSuccess(result, elapsedMs)) context.print(line);
   if (failure !== undefined) throw new CommandError(failure);
@@ -107,7 +106,10 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
       completion = { kind: 'rejected', instance: exited, why: 'it has exited or become unreachable' };
     else if (completion.kind === 'complete' ? isEarly : completion.kind === 'rejected' && mayBeTransient)
       completion = { kind: 'pending' };
-    return { ...tally, completion, state, groups, lost: [...attendance.lost] };
+    const result = { ...tally, completion, state, groups, lost: [...attendance.lost] };
+    return completion.kind === 'complete' && canary === undefined
+      ? addUnreachable(context, result, subscribers)
+      : result;
   };
   let last: RolloutResult | undefined;
   for (;;) {
@@ -123,6 +125,19 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
     await sleep(Math.min(Math.max(POLL_MIN_MS, 4 * (nowMs - pollStartMs)), POLL_MAX_MS, endMs - nowMs), call.signal);
     call.signal.throwIfAborted();
   }
+}
+
+/** A rollout is incomplete while proxies send traffic to an instance that cannot have received it. */
+async function addUnreachable(
+  context: Context,
+  result: RolloutResult,
+  subscribers: readonly Subscriber[],
+): Promise<RolloutResult> {
+  const { held, expired } = await readUnreachable(context, subscribers, result.groups);
+  warnHeld(context, held);
+  const lost = [...new Set([...result.lost, ...expired])].filter((name) => !held.includes(name));
+  if (held.length === 0) return { ...result, lost };
+  return { ...result, lost, completion: { kind: 'pending' }, total: result.total + held.length, pending: held };
 }
 
 function showProgress(

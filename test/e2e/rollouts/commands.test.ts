@@ -185,6 +185,62 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
     expect(await fleet.fetchServedValues()).toEqual(['20', '20']);
   });
 
+  it.for(['roster exec', 'exec_cmd'] as const)(
+    'returns an aborted canary to the previous values during a halt (%s)',
+    async (kind, context) => {
+      const fleet = await Fleet.start(context);
+      await fleet.publish('10');
+      await fleet.add(kind, 2);
+      await fleet.waitUntilSettled();
+      await fleet.waitForReports();
+      fleet.setFault('20', 'crashing');
+      expect((await fleet.publish('20', '--wait')).stderr).toContain('the rollout halted');
+      await waitUntil(async () => expect(await fleet.status()).toContain('because it rejected release 2'));
+      // The second canary has the same values as the first.
+      for (let round = 0; round < 2; round++) {
+        await fleet.ctlOk(`config publish ${PREFIX} pool=30 -m Fix --canary instance=web-2 --wait`);
+        await fleet.waitUntilServing('10', '30');
+        expect((await fleet.ctl(`config abort ${PREFIX}`)).stderr).toContain('the stable release is halted');
+        await fleet.waitUntilServing('10');
+        await waitUntil(async () => expect(await fleet.status()).toContain('web-2 is running release 1'));
+      }
+      expect(fleet.listInstancesByEvent('20')).toHaveLength(1);
+    },
+  );
+
+  it('waits for held instances, and names the expired ones', async (context) => {
+    const fleet = await Fleet.start(context);
+    await fleet.publish('10');
+    await fleet.add('registrator exec', 3, { flags: ['--ttl', '2'] });
+    await fleet.waitUntilSettled();
+    fleet.write('web.ctmpl', '{{range service "web"}}{{.Port}}\n{{end}}');
+    const flags = `--node ${fleet.endpoint} --node-name proxy --publish state --template ${fleet.directory}/web.ctmpl:${fleet.directory}/web`;
+    const renderer = fleet.spawn(process.execPath, [rosterMain, 'confd', '--watch', ...flags.split(' ')]);
+    await waitUntil(() => expect(fleet.read('web').trim().split('\n')).toHaveLength(3));
+
+    // The applications keep serving while their supervisors are frozen.
+    const frozen = fleet.instances.slice(1).map((instance) => instance.process.child);
+    const thaw = () => frozen.map((child) => child.kill('SIGCONT'));
+    context.onTestFinished(() => void thaw());
+    for (const child of frozen) child.kill('SIGSTOP');
+    await waitUntil(async () => {
+      const { code, stdout, stderr } = await fleet.ctl(`config status ${PREFIX}`);
+      expect(stdout).toContain('1 of 1 instances');
+      expect([code, stderr]).toEqual([2, expect.stringMatching(/held instances.*\n.*web-2.*web-3/)]);
+    });
+    await fleet.waitUntilSettled(1);
+    await fleet.ctlOk(`config publish ${PREFIX} pool=20 -m Test`);
+    await fleet.waitUntilServing('20', '10', '10');
+    await waitUntil(async () => {
+      const { code, stdout } = await fleet.publish('20', '--wait --timeout 1s -w json');
+      expect([code, parseLastLine(stdout)]).toMatchObject([1, { rollout: 'timeout', updated: 1, total: 3 }]);
+    });
+
+    await renderer.kill('SIGTERM');
+    const { code, stderr } = await fleet.publish('20', '--wait');
+    expect([code, stderr]).toEqual([0, expect.stringMatching(/stopped reporting.*\n.*web-2.*web-3/)]);
+  });
+
   it('restarts canaries in turn, and promotes once all of them are healthy', async (context) => {
     const fleet = await Fleet.start(context);
     await fleet.publish('10');

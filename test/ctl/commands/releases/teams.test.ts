@@ -135,8 +135,9 @@ describe.each(stores)('two teams on %s', (kind, start) => {
               ),
             ),
           );
-          // Templates show the nodes of all instances, and node records quote no values.
-          const read = role === 'renderer' && key.startsWith(NODES_PREFIX) ? 'allowed' : 'PermissionDenied';
+          // Templates and --wait need the nodes of all instances, and node records quote no values.
+          const read =
+            ['renderer', 'publisher'].includes(role) && key.startsWith(NODES_PREFIX) ? 'allowed' : 'PermissionDenied';
           expect([key, ...errors]).toEqual([key, read, 'PermissionDenied', 'PermissionDenied', read]);
           if (kind !== 'Roster' || read === 'allowed') continue;
           const paths = [request(`/kv/${key}`), request(`/kv/${key}?history`), request(`/kv/${key}`, 'PUT')];
