@@ -32,6 +32,9 @@ export interface HostSecret {
   readonly copyId: string;
 }
 
+/** Returns the part of a {@link HostSecret.copyId} that all programs on a machine share until it reboots. */
+export const toMachineId = (copyId: string): string => copyId.split('/', 1)[0]!;
+
 export const digestParts = (parts: readonly string[]): string =>
   createHash('sha256').update(JSON.stringify(parts)).digest('hex').slice(0, 16);
 
@@ -62,7 +65,7 @@ export function loadOrCreateSecret(stateDir: string, { id, settings }: SavedClus
     const secret = fs.readFileSync(path, 'utf8').trim();
     if (!isSecret(secret)) throw new Error('the file is damaged; delete it to enroll again');
     const { dev, ino } = fs.statSync(path, { bigint: true });
-    return { path, secret, isNew, copyId: digestParts([readBootId(), `${dev}`, `${ino}`]) };
+    return { path, secret, isNew, copyId: `${digestParts([readBootId()])}/${digestParts([`${dev}`, `${ino}`])}` };
   } catch (cause) {
     const text = `cannot use the host credential ${path}: ${toErrorMessage(cause)}`;
     throw otherError(GrpcStatus.FAILED_PRECONDITION, text, { cause });

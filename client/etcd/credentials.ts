@@ -118,6 +118,11 @@ export class CredentialCalls {
     return { revoked: credentials, joinTokens: related };
   }
 
+  /** Revokes one program's credential. The node's other programs keep theirs, and its name can still enroll. */
+  async revokeHostCredential(name: string, pool: string, options?: CallTarget): Promise<void> {
+    await this.#call(rpcs.tokenRevoke, { name, pool }, options);
+  }
+
   /** Lets a revoked name enroll again. Has no effect on other names. */
   async forgetHost(name: string, options?: CallTarget): Promise<void> {
     await this.#call(rpcs.hostForget, { name }, options);

@@ -25,6 +25,7 @@ import {
   type CredentialResponse,
   type RevokedCertificate,
   type TokenCreateRequest,
+  type TokenRevokeRequest,
   toNodeName,
 } from '../wire/credentials.ts';
 import type {
@@ -55,7 +56,7 @@ type Outcome = Omit<CredentialResponse, 'header'> | RosterError;
 export function applyCredentialChange(entry: CredentialEntry, change: CredentialChange): Outcome {
   if (change.token_create !== undefined) return createToken(entry, change.token_create);
   if (change.token_exchange !== undefined) return exchangePassword(entry, change.token_exchange);
-  if (change.token_revoke !== undefined) return revokeToken(entry, change.token_revoke.name);
+  if (change.token_revoke !== undefined) return revokeToken(entry, change.token_revoke);
   if (change.host_enroll !== undefined) return enrollHost(entry, change.host_enroll);
   if (change.host_check_in !== undefined) return recordCheckIn(entry, change.host_check_in);
   if (change.host_revoke !== undefined) return revokeHost(entry, change.host_revoke.name);
@@ -128,11 +129,14 @@ function formatLoginName(hash: ByteString): string {
   return `login/${bytes.join('')}`;
 }
 
-function revokeToken({ auth: { credentials }, timeMs }: CredentialEntry, name: string): Outcome {
+function revokeToken({ auth: { credentials }, timeMs }: CredentialEntry, { name, pool }: TokenRevokeRequest): Outcome {
+  const isInScope = ({ kind, user }: Credential): boolean =>
+    pool === '' ? kind !== HOST : kind === HOST && user === pool;
   // Revoking a token again succeeds, so that a caller whose response was lost still learns what the token created.
   const token =
-    credentials.findToken(name) ?? credentials.filter((each) => each.kind !== HOST && each.name === name).at(-1);
-  if (token === undefined || token.kind === HOST) return rosterError('TokenNotFound');
+    (pool === '' ? credentials.findToken(name) : credentials.findHost(pool, name)) ??
+    credentials.filter((each) => each.name === name && isInScope(each)).at(-1);
+  if (token === undefined || !isInScope(token)) return rosterError('TokenNotFound');
   const created = credentials.filter((each) => each.parent === token.hash && isActive(each, timeMs));
   return succeed([credentials.revoke(token, timeMs)], created);
 }

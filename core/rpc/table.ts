@@ -350,7 +350,7 @@ export const rpcs = {
     access: LOGIN_ACCESS,
     http: ['/v3/credentials/token/exchange'],
   }),
-  tokenRevoke: rpc('/roster.Credentials/TokenRevoke', c.NameRequest, c.CredentialResponse, {
+  tokenRevoke: rpc('/roster.Credentials/TokenRevoke', c.TokenRevokeRequest, c.CredentialResponse, {
     writes: true,
     repeatable: true,
     access: ROOT_ACCESS.confirmed,

@@ -132,7 +132,11 @@ export const TokenExchangeRequest = message('roster.TokenExchangeRequest', {
 });
 export type TokenExchangeRequest = Decoded<typeof TokenExchangeRequest>;
 
-/** Names a token or a host. */
+/** With `pool`, names the host credential of that user instead of a token. */
+export const TokenRevokeRequest = message('roster.TokenRevokeRequest', { name: string(1), pool: string(2) });
+export type TokenRevokeRequest = Decoded<typeof TokenRevokeRequest>;
+
+/** Names a node. */
 export const NameRequest = message('roster.NameRequest', { name: string(1) });
 export type NameRequest = Decoded<typeof NameRequest>;
 

@@ -2,7 +2,7 @@
  * Messages that Roster persists in its log and database. Field numbers must never be reused, because later versions and
  * members running other versions read this data.
  */
-import { NameRequest, RevokedCertificate, TokenCreateRequest } from './credentials.ts';
+import { NameRequest, RevokedCertificate, TokenCreateRequest, TokenRevokeRequest } from './credentials.ts';
 import { AuthorKind } from './history.ts';
 import {
   AlarmAction,
@@ -338,7 +338,7 @@ export const CredentialChange = message('roster.CredentialChange', {
   ),
   token_revoke: oneof(
     'change',
-    sub(3, () => NameRequest),
+    sub(3, () => TokenRevokeRequest),
   ),
   host_enroll: oneof(
     'change',

@@ -2,16 +2,15 @@
 import { type Authorities, hasAuthorities, parseAuthorities } from '../../../client/enrollment/ca-bundle.ts';
 import { CredentialCalls } from '../../../client/etcd/credentials.ts';
 import { hasCode, RosterError, rosterError } from '../../../core/errors.ts';
-import { type Credential, CredentialKind, type RejectedHost } from '../../../core/wire/credentials.ts';
+import type { Credential, RejectedHost } from '../../../core/wire/credentials.ts';
 import { groupBy } from '../../../model/grouping.ts';
 import type { Context } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
+import { describeHost, findNameConflicts, isEnrolledHost, isInUse } from '../../queries/hosts.ts';
 import type { Note } from './before-upgrade.ts';
 
 /** Running clones take turns at every check-in. */
 const CLONE_WINDOW_MS = 10 * 60_000;
-/** The last use is recorded about once an hour. */
-const IN_USE_MS = 2 * 3_600_000;
 /** More than elsewhere, because the operator has to act on each host. */
 const LISTED_HOSTS_MAX = 100;
 
@@ -29,9 +28,9 @@ const REJECTED_REMEDIES: ReadonlyMap<string, string> = new Map(
     ] as const
   ).map(([code, remedy]) => [rosterError(code).message, remedy]),
 );
-const SHARED_NAME_REMEDY =
-  'Unless a host has just changed pools, rename one: they share node records, and node revoke would revoke both.';
-const CA_REMEDY = 'Running hosts fetch it within a minute of every member having it. Wait before roster tls renew.';
+const RETIRED_REMEDY = 'If a program is retired or has changed pools, run rosterctl token revoke HOST --pool POOL.';
+const SHARED_NAME_REMEDY = `Rename one, because they share node records and drains. ${RETIRED_REMEDY}`;
+const CA_REMEDY = `Running hosts fetch it within a minute of every member having it. Wait before roster tls renew. ${RETIRED_REMEDY}`;
 const CLONE_REMEDY = 'Give each copy its own node name, and delete the credential files in its state directory.';
 
 export interface HostReport {
@@ -59,26 +58,28 @@ export async function checkHosts({ client, call }: Context, endpoints: readonly 
 }
 
 export function findHostProblems({ credentials, rejected, authorities }: HostReport, nowMs: number): Note[] {
-  const hosts = credentials.filter(({ kind, revoked_ms }) => kind === CredentialKind.values.HOST && revoked_ms === 0);
+  const hosts = credentials.filter(isEnrolledHost);
   const latest = new Map(rejected.toSorted((a, b) => a.time_ms - b.time_ms).map((each) => [each.name, each]));
   const lacking = hosts.filter(({ ca_digest }) => !hasAuthorities(ca_digest, authorities));
-  const isInUse = ({ used_ms }: Credential): boolean => nowMs - used_ms < IN_USE_MS;
-  const idle = lacking.filter((host) => !isInUse(host));
+  const active = lacking.filter((host) => isInUse(host, nowMs)).map(describeHost);
+  const idle = lacking.filter((host) => !isInUse(host, nowMs)).map(describeHost);
   const clones = hosts.filter(({ cloned_ms }) => cloned_ms !== 0 && nowMs - cloned_ms < CLONE_WINDOW_MS);
-  const sharedNames = [...groupBy(hosts.filter(isInUse), ({ name }) => name).values()].flatMap((same) => same.slice(1));
+  const conflicts = findNameConflicts(hosts, nowMs).map(describeHost);
   return [
     ...[...groupBy([...latest.values()], ({ reason }) => reason)].flatMap(([reason, group]) =>
-      report('warning', `hosts cannot enroll (${reason})`, group, REJECTED_REMEDIES.get(reason) ?? ''),
+      report('warning', `hosts cannot enroll (${reason})`, listNames(group), REJECTED_REMEDIES.get(reason) ?? ''),
     ),
-    ...report('warning', 'hosts have not confirmed the newest CA', lacking.filter(isInUse), CA_REMEDY),
+    ...report('warning', 'hosts have not confirmed the newest CA', active, CA_REMEDY),
     ...report('note', 'idle hosts lack the newest CA', idle, 'After roster tls renew, they need a new join token.'),
-    ...report('warning', 'several machines share the credential of a host', clones, CLONE_REMEDY),
-    ...report('warning', 'hosts of different pools have the same name', sharedNames, SHARED_NAME_REMEDY),
+    ...report('warning', 'several machines share the credential of a host', listNames(clones), CLONE_REMEDY),
+    ...report('warning', 'hosts of different pools have the same node name', conflicts, SHARED_NAME_REMEDY),
   ];
 }
 
-function report(severity: Note['severity'], text: string, hosts: readonly { name: string }[], remedy: string): Note[] {
-  const names = [...new Set(hosts.map(({ name }) => name))].sort();
+const listNames = (hosts: readonly { name: string }[]): string[] => hosts.map(({ name }) => name);
+
+function report(severity: Note['severity'], text: string, hosts: readonly string[], remedy: string): Note[] {
+  const names = [...new Set(hosts)].sort();
   if (names.length === 0) return [];
   const rest = names.length > LISTED_HOSTS_MAX ? ` and ${names.length - LISTED_HOSTS_MAX} more` : '';
   const list = names.slice(0, LISTED_HOSTS_MAX).join(', ');

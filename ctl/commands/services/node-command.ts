@@ -6,7 +6,7 @@ import { addSubcommand, addWaitFlags, minRemainingOption, RENDERED_HELP, UNCONFI
 import { forgetNode } from './forget-node.ts';
 import { drainInstances, listNodes, resumeInstances } from './nodes.ts';
 import type { PrefixFlags } from './read-fleet.ts';
-import { revokeNode } from './revoke-node.ts';
+import { type RevokeFlags, revokeNode } from './revoke-node.ts';
 
 export function addNodeCommand(program: Command, context: Context): void {
   const node = program.command('node').description('Lists, drains and resumes the hosts of agents and renderers');
@@ -37,7 +37,9 @@ export function addNodeCommand(program: Command, context: Context): void {
     'revoke <name>',
     "Revokes an enrolled node's credentials and removes its instances",
     'Covers all programs of the node, and ends the holds of its instances. The name\ncannot enroll again until "rosterctl node forget". Requires the root role.',
-  ).action((name: string, flags: PrefixFlags) => revokeNode(context, name, flags));
+  )
+    .option('--force', 'revoke even if hosts of different pools use the name')
+    .action((name: string, flags: RevokeFlags) => revokeNode(context, name, flags));
   node
     .command('forget <name>')
     .description('Removes the records and overrides of an unreachable or stopped node')

@@ -6,17 +6,19 @@ import { del, guarded, unchanged } from '../../../client/kv/txn.ts';
 import { hasCode, RosterError } from '../../../core/errors.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import { shell } from '../../../core/util/shell-words.ts';
-import type { Credential } from '../../../core/wire/credentials.ts';
+import { type Credential, toNodeName } from '../../../core/wire/credentials.ts';
 import type { KeyValue } from '../../../core/wire/messages.ts';
 import { looksLikeToken } from '../../../lib/host/token-secret.ts';
 import { type FleetRecord, isInstancePart } from '../../../model/fleet/records.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { MARKERS_PREFIX, parseMarker, parseWriterNode } from '../../../model/services/hold-marker.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { printText } from '../../output/columns.ts';
-import { formatQuantity, isJson, quote } from './format.ts';
+import { printText, sanitizeForTerminal } from '../../output/columns.ts';
+import { describeHost, findNameConflicts } from '../../queries/hosts.ts';
+import { formatNameList, formatQuantity, isJson, quote } from './format.ts';
 import { type FleetView, type PrefixFlags, readFleet } from './read-fleet.ts';
 
+const SINGLE_HOST_HINT = 'to revoke one program, run rosterctl token revoke HOST --pool POOL';
 /** Well below the default --max-txn-ops of 128. */
 const DELETES_PER_TXN = 50;
 /** A positive 64-bit integer in hexadecimal. */
@@ -24,16 +26,24 @@ const LEASE_ID = /^[0-7]?[0-9a-f]{1,15}$/;
 /** Their leases also carry the records that tell a deleted marker from a lost one, which readers still need. */
 const OUTLIVING_KINDS: ReadonlySet<string> = new Set(['marker', 'process']);
 
-export async function revokeNode(context: Context, name: string, { prefix }: PrefixFlags): Promise<void> {
+export interface RevokeFlags extends PrefixFlags {
+  readonly force?: boolean;
+}
+
+export async function revokeNode(context: Context, name: string, { prefix, force }: RevokeFlags): Promise<void> {
   const json = isJson(context);
   if (name.includes('/') || looksLikeToken(name)) {
-    throw new CommandError(
+    const error = new CommandError(
       "expected a node name; revoking a node covers all of the node's programs",
       Exit.BAD_ARGUMENTS,
     );
+    error.hint = SINGLE_HOST_HINT;
+    throw error;
   }
+  const calls = new CredentialCalls(context.client);
+  if (!force) rejectNameConflict(await calls.list(context.call), name);
   // This comes first, so that the host cannot register again.
-  const { revoked, joinTokens } = await new CredentialCalls(context.client).revokeHost(name, context.call);
+  const { revoked, joinTokens } = await calls.revokeHost(name, context.call);
   const instances = await removeNode(context, name, prefix, revoked).catch((cause: unknown) => {
     if (!(cause instanceof RosterError)) throw cause;
     const error = new CommandError(`node ${quote(name)} is revoked, but its instances may remain: ${cause.message}`);
@@ -45,16 +55,24 @@ export async function revokeNode(context: Context, name: string, { prefix }: Pre
   else {
     const counts = `${formatQuantity(revoked.length, 'credential')}, and removed ${formatQuantity(instances, 'instance')}`;
     printText(context, `Revoked node ${name} with ${counts}.`);
+    for (const host of revoked) printText(context, `  ${describeHost(host)}`);
     context.print('The name cannot enroll again until you run rosterctl node forget.');
   }
   if (revoked.length === 0) context.warn('Warning: no host has enrolled under this name; check rosterctl token hosts');
-  const agentPools = new Set(revoked.flatMap((host) => (host.name === name ? host.user : [])));
-  if (agentPools.size > 1)
-    context.warn(`Warning: agents of several pools had this name: ${[...agentPools].join(', ')}`);
   for (const token of tokens) {
     context.warn(`Warning: the host may know join token ${token}, which is still valid and can enroll other names`);
     context.warn(shell`hint: run rosterctl token revoke ${[token]}; enrolled hosts keep working`);
   }
+}
+
+/** Revoking the name would take down another team's host. */
+function rejectNameConflict(credentials: readonly Credential[], name: string): void {
+  const conflicts = findNameConflicts(credentials, Date.now()).filter((host) => toNodeName(host.name) === name);
+  if (conflicts.length === 0) return;
+  const hosts = sanitizeForTerminal(formatNameList(conflicts.map(describeHost)));
+  const error = new CommandError(`nothing was revoked, because hosts of different pools use this node name: ${hosts}`);
+  error.hint = `to revoke them all, add --force; ${SINGLE_HOST_HINT}`;
+  throw error;
 }
 
 /** Returns the number of instances removed, including held ones. */

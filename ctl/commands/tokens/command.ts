@@ -8,7 +8,7 @@ import { type CreateFlags, createToken } from './create.ts';
 import { listHosts } from './hosts.ts';
 import { listTokens } from './list.ts';
 import { type ReopenFlags, reopenToken } from './reopen.ts';
-import { revokeToken } from './revoke.ts';
+import { revokeHostCredential, revokeToken } from './revoke.ts';
 
 const CREATE_HELP = `
 Prints the secret to standard output. It cannot be shown again. The token has
@@ -36,10 +36,14 @@ Example:
 
 const HOSTS_HELP = `
 An agent enrolls as NODE, and other programs as NODE/PROGRAM-ID. Each counts
-toward the join token's host limit. Revoke them with "rosterctl node revoke".`;
+toward the join token's host limit. Revoke a whole node with "rosterctl node
+revoke", or one program with "rosterctl token revoke HOST --pool POOL".`;
 
 const REVOKE_HELP = `
-Tokens that it created keep working, and are listed so that you can review them.`;
+Tokens that it created keep working, and are listed so that you can review them.
+
+With --pool, revokes the credential of one program, such as one that is retired
+or has changed pools. "rosterctl token hosts" lists the names and pools.`;
 
 export function addTokenCommands(program: Command, context: Context): void {
   const token = program.command('token').description('Creates, lists and revokes tokens');
@@ -76,6 +80,9 @@ export function addTokenCommands(program: Command, context: Context): void {
   token
     .command('revoke <name>')
     .description('Revokes a token, and ends its streams and logins')
+    .option('--pool <user>', 'revoke the host credential with this name and pool instead')
     .addHelpText('after', REVOKE_HELP)
-    .action((name: string) => revokeToken(context, name));
+    .action((name: string, { pool }: { pool?: string }) =>
+      pool === undefined ? revokeToken(context, name) : revokeHostCredential(context, name, pool),
+    );
 }

@@ -3,6 +3,7 @@ import { CredentialCalls } from '../../../client/etcd/credentials.ts';
 import { type Credential, toNodeName } from '../../../core/wire/credentials.ts';
 import type { Context } from '../../context/context.ts';
 import { printColumns, printText } from '../../output/columns.ts';
+import { isEnrolledHost } from '../../queries/hosts.ts';
 import { formatAge, isJson } from '../services/format.ts';
 import { formatLastUse, isToken, toTime } from './format.ts';
 
@@ -12,7 +13,7 @@ export async function listHosts(context: Context): Promise<void> {
   const [credentials, revocations] = await Promise.all([calls.list(context.call), calls.listRevocations(context.call)]);
   const tokenNames = new Map(credentials.filter(isToken).map(({ hash, name }) => [hash, name]));
   const hosts = credentials
-    .filter((each) => !isToken(each) && each.revoked_ms === 0)
+    .filter(isEnrolledHost)
     .sort((a, b) => a.name.localeCompare(b.name, 'en') || a.user.localeCompare(b.user, 'en'));
   const revoked = revocations.hosts.map(({ name }) => name).sort();
   const toJson = ({ name, user, parent, created_ms, used_ms }: Credential) => ({
@@ -32,7 +33,7 @@ export async function listHosts(context: Context): Promise<void> {
       context,
       [
         { title: 'HOST', cell: ({ name }) => name },
-        { title: 'USER', cell: ({ user }) => user },
+        { title: 'POOL', cell: ({ user }) => user },
         { title: 'TOKEN', cell: ({ parent }) => tokenNames.get(parent) },
         { title: 'ENROLLED', cell: ({ created_ms }) => `${formatAge((nowMs - created_ms) / 1000)} ago` },
         { title: 'LAST USED', cell: (host) => formatLastUse(host, nowMs) },

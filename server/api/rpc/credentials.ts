@@ -46,7 +46,7 @@ export function createCredentialMethods(context: RpcContext): Method[] {
       change(call, checkTokenCreate(request) ?? rejectSecret(request.name), { token_create: request }, done),
     ),
     unary(rpcs.tokenRevoke, (call, request, done) =>
-      change(call, rejectSecret(request.name), { token_revoke: request }, done),
+      change(call, rejectSecret(request.name) ?? rejectSecret(request.pool), { token_revoke: request }, done),
     ),
     unary(rpcs.hostRevoke, (call, request, done) =>
       change(call, checkNodeName(request.name), { host_revoke: request }, done),
@@ -114,7 +114,7 @@ function createExchangeMethod(context: RpcContext): Method {
 function createLogoutMethod(context: RpcContext): Method {
   return unary(rpcs.tokenLogout, (call, _request, done) => {
     const own = findOwnCredential(context, call);
-    if (own?.kind === LOGIN) proposeAsMember(context, { token_revoke: { name: own.name } }, done);
+    if (own?.kind === LOGIN) proposeAsMember(context, { token_revoke: { name: own.name, pool: '' } }, done);
     else done({ ...buildHeader(context), credentials: [], related: [] });
   });
 }

@@ -152,8 +152,25 @@ it('is reported as unchecked by doctor if the caller lacks the root role', async
 it('is reported by doctor and node revoke if another pool has a host with its name', async () => {
   const other = { joinFile: await cluster.createJoinFile('billing'), stateDir: path('other-twin') };
   for (const host of [startHost('twin'), startHost('twin', other)]) expect(await host.identify()).toBe('twin');
-  expect(await runDoctor()).toContain('hosts of different pools have the same name: twin.');
-  expect((await cluster.ctl('node revoke twin')).stderr).toContain('several pools had this name: web, billing');
+  const names = 'twin (pool billing), twin (pool web)';
+  expect(await runDoctor()).toContain(`hosts of different pools have the same node name: ${names}.`);
+  expect(await cluster.ctl('node revoke twin')).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('nothing was revoked'),
+  });
+  expect(await startHost('twin', other).identify()).toBe('twin');
+  expect(await cluster.succeed('node revoke twin --force')).toContain('Revoked node twin with 2 credentials');
+});
+
+it("keeps working when the node's credential in its former pool is revoked", async () => {
+  const moved = { joinFile: await cluster.createJoinFile('search') };
+  for (const options of [{}, moved]) expect(await startHost('moved', options).identify()).toBe('moved');
+  expect((await cluster.ctl('token revoke moved --pool other')).stderr).toContain('pool "other" has no host "moved"');
+  expect((await cluster.ctl('token revoke moved')).stderr).toContain('no token has this name');
+  for (let attempt = 0; attempt < 2; attempt++) await cluster.succeed('token revoke moved --pool web');
+  expect(await startHost('moved').identify()).toContain('revoked');
+  expect(await startHost('moved', moved).identify()).toBe('moved');
+  expect(await runDoctor()).not.toContain('moved');
 });
 
 it('falls back to a learned member whose cluster ID a restore has changed', async () => {
@@ -208,7 +225,7 @@ it('follows a CA rotation, but not a bundle that would lock it out', async () =>
   expect(await cluster.tls('rotate start')).toContain('invalidates the join tokens');
   await waitForBundle();
   const lacking = /newest CA: (.*?)\. /.exec((await cluster.ctl('doctor')).stdout)![1]!.split(', ');
-  expect([lacking.includes('offline'), lacking.includes('rotating')]).toEqual([true, false]);
+  expect([lacking.includes('offline (pool web)'), lacking.includes('rotating (pool web)')]).toEqual([true, false]);
   const newFile = await cluster.createJoinFile('renewed', '--user web');
   await cluster.tls('renew');
   await cluster.tls('rotate finish');

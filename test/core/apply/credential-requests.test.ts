@@ -146,7 +146,18 @@ const STEPS = [
   defineStep('revoke token', tokenName, 1, (name) => (h, model) => {
     const matches = (each: ModelRecord) => each.kind !== 'HOST' && each.name === name;
     model.revoke(matches);
-    return [h.change({ token_revoke: { name } }), [...model.records.values()].some(matches) ? 'ok' : 'TokenNotFound'];
+    return [
+      h.change({ token_revoke: { name, pool: '' } }),
+      [...model.records.values()].some(matches) ? 'ok' : 'TokenNotFound',
+    ];
+  }),
+  defineStep('revoke host credential', fc.tuple(hostName, user), 1, ([name, pool]) => (h, model) => {
+    const matches = (each: ModelRecord) => each.kind === 'HOST' && each.name === name && each.user === pool;
+    model.revoke(matches);
+    return [
+      h.change({ token_revoke: { name, pool } }),
+      [...model.records.values()].some(matches) ? 'ok' : 'TokenNotFound',
+    ];
   }),
   defineStep('revoke host', hostName, 1, (name) => (h, model) => {
     model.revokedNames.add(name);
@@ -262,7 +273,7 @@ it('rejects a write whose token was revoked or expired while the entry was in fl
       put: putRequest('k'),
       requester: { user: 'root', auth_revision, internal: false, credential: toHash(label) },
     });
-  h.change({ token_revoke: { name: 'revoked' } });
+  h.change({ token_revoke: { name: 'revoked', pool: '' } });
   expect([put('revoked'), put('expiring')]).toEqual(['TokenRevoked', 'ok']);
   h.timeMs += 10_000;
   expect(put('expiring')).toBe('TokenExpired');
@@ -297,7 +308,7 @@ describe('limits', () => {
     for (let i = 0; i < REVOKED_CERTIFICATES_MAX; i++) revokeCertificate(`${i}`);
     const outcomes = [h.createToken('more'), h.change({ host_revoke: { name: 'more' } }), revokeCertificate('more')];
     expect(outcomes).toEqual(['Other', 'Other', 'Other']);
-    expect(h.change({ token_revoke: { name: '0' } })).toBe('ok');
+    expect(h.change({ token_revoke: { name: '0', pool: '' } })).toBe('ok');
   });
 });
 

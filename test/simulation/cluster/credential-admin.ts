@@ -65,7 +65,7 @@ export class CredentialAdmin {
       const limits = { ttl_seconds: this.#prng.int(2) * 500, hosts_max: 2, reopen: false };
       return { token_create: { hash, kind: CredentialKind.values.JOIN, name: token, user: POOL, ...limits } };
     }
-    if (roll === 1) return { token_revoke: { name: token } };
+    if (roll === 1) return { token_revoke: { name: token, pool: '' } };
     if (roll === 2) return { host_revoke: { name } };
     if (roll < 6) return { host_forget: { name } };
     if (roll < 15) return { host_enroll: { join_hash: join.hash, name, hash } };
