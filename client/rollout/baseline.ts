@@ -18,14 +18,18 @@ export interface BaselineValues {
 
 type Pairs = (readonly [ByteString, ByteString])[];
 
-/** Resolves with undefined if neither the history nor a release has the values. */
+/**
+ * Loads only the ranges that `own` has too, because the baseline may come from an instance with wider permissions.
+ * Resolves with undefined if neither the history nor a release has the values.
+ */
 export async function loadBaseline(
   client: EtcdClient,
   change: Change,
+  own: Change,
   options: CallOptions,
 ): Promise<BaselineValues | undefined> {
   const values = new Map<ByteString, ByteString>();
-  for (const range of Object.keys(change.stamps)) {
+  for (const range of Object.keys(change.stamps).filter((each) => Object.hasOwn(own.stamps, each))) {
     const exact =
       (await readValuesFromHistory(client, range, change, 0, options)) ??
       (await readValuesFromHistory(client, range, change, change.revision, options)) ??

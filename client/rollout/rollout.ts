@@ -27,7 +27,7 @@ import {
 import type { RolloutPolicy } from '../../model/rollouts/policy.ts';
 import { formatGroupPrefix, type GroupName, type MemberState } from '../../model/rollouts/records.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
-import { isDenial } from '../kv/denial.ts';
+import { ignoreDenial, isDenial } from '../kv/denial.ts';
 import { FreshnessTracker } from '../mirror/freshness.ts';
 import { RETRY_MAX_MS, RETRY_MIN_MS, waitForChange } from '../mirror/mirror.ts';
 import { type BaselineValues, loadBaseline } from './baseline.ts';
@@ -229,7 +229,7 @@ export class Rollout<T> {
       if (start.isFirst) await this.#store.putBaseline(track, undefined, group, call);
       return { wanted, target: wanted };
     }
-    const baseline = start.change && (await loadBaseline(this.#client, start.change, call));
+    const baseline = start.change && (await loadBaseline(this.#client, start.change, change, call));
     const fallback = await loadFallback(baseline);
     const isHalted = findHalt(group, change) !== undefined;
     if (fallback === undefined || fallback.id === newest.id) {
@@ -279,7 +279,8 @@ export class Rollout<T> {
     const isTried = target === this.#endedCanary?.target && wanted.id === this.#endedCanary.wanted.id;
     if (isTried || !needsFallback(this.state, group)) return;
     const change = group.baselines.get(formatTrack(this.#ranges, false))?.change;
-    const baseline = change && (await loadBaseline(this.#client, change, call));
+    // Elsewhere, a denial means that the instance cannot coordinate, and restarts it with the halted values.
+    const baseline = change && (await loadBaseline(this.#client, change, wanted.change!, call).catch(ignoreDenial));
     const fallback = baseline && (await this.#loadFallback!(baseline));
     if (this.state.target !== target || this.state.wanted.id !== wanted.id) return;
     this.#endedCanary = { target, wanted };
@@ -329,6 +330,7 @@ export class Rollout<T> {
     const { policy, log, onRestart } = this.#options;
     const state = transition(previous, event, policy, performance.now());
     this.#state = state;
+    if (state.target.id === state.wanted.id) this.#endedCanary = undefined;
     if (this.#stop.signal.aborted) return;
     this.#scheduleTick();
     if (state === previous) return;

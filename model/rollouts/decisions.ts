@@ -65,9 +65,9 @@ export type RolloutAction =
 const STAY: RolloutAction = { kind: 'stay' };
 
 /** Whether the instance runs a canary that has ended, and a halt keeps it from moving to the wanted values. */
-export function needsFallback({ wanted, target, failure }: InstanceState<Values>, group: Group): boolean {
+export function needsFallback({ wanted, target }: InstanceState<Values>, group: Group): boolean {
   const [from, to] = [target.change, wanted.change];
-  if (from === undefined || to === undefined || wanted.id === target.id || failure !== undefined) return false;
+  if (from === undefined || to === undefined || wanted.id === target.id) return false;
   const hasEndedCanary = Object.entries(from.releases).some(
     ([prefix, release]) => Object.hasOwn(from.stamps, formatCanaryKey(prefix)) && to.releases[prefix] !== release,
   );
@@ -75,9 +75,11 @@ export function needsFallback({ wanted, target, failure }: InstanceState<Values>
 }
 
 export function decideAction(state: InstanceState<Values>, group: Group, nowMs: number): RolloutAction {
-  const { phase, wanted, target, health, failure, wantedSinceMs } = state;
+  const { phase, wanted, target, health, wantedSinceMs } = state;
   if (wanted.id === target.id || wanted.change === undefined) return STAY;
   if (findHalt(group, wanted.change) && state.fallback === undefined) return STAY;
+  // A failure of the wanted values says nothing about the fallback.
+  const failure = findHalt(group, wanted.change) && state.failure?.halt !== 'pending' ? undefined : state.failure;
   if (failure !== undefined && failure.halt !== 'none') return STAY;
   if (nowMs < wantedSinceMs) return { kind: 'stay', untilMs: wantedSinceMs };
   if (holdsTurn(state)) {

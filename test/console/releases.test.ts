@@ -125,7 +125,7 @@ describe.skipIf(chromiumPath === undefined)('the Releases screen', () => {
     await button('Discard').click();
     await open('releases');
     await button('Abort canary…').click();
-    await dialog().getByText('All instances will run release 3.').waitFor();
+    await dialog().getByText('The canaries will return to release 3,').waitFor();
     await dialog().getByRole('button', { name: 'Abort canary', exact: true }).click();
     await waitForTitle('Release 3 is stable, running on 3/3 instances.');
     expect(readPools()).toEqual([30, 30, 30]);

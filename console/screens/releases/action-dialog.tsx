@@ -186,7 +186,13 @@ function Preview({ action }: { action: Action }): JSX.Element {
   const { configuration } = action;
   const { prefix } = configuration;
   if (action.kind === 'abort') {
-    return <p>{t('All instances will run release {n}.', { n: getStableRelease(configuration) })}</p>;
+    return (
+      <p>
+        {t('The canaries will return to release {n}, or to their previous values if its rollout is halted.', {
+          n: getStableRelease(configuration),
+        })}
+      </p>
+    );
   }
   const current = getCurrentValues(configuration);
   if (action.kind === 'record') {

@@ -82,7 +82,8 @@ export const releases: Readonly<Record<string, string>> = {
   'Abort canary': '中止灰度',
   'Promote release {n} to all instances?': '将版本 {n} 全量发布到所有实例？',
   'Abort the canary of release {n}?': '停止版本 {n} 的灰度？',
-  'All instances will run release {n}.': '所有实例将运行版本 {n}。',
+  'The canaries will return to release {n}, or to their previous values if its rollout is halted.':
+    '灰度实例将回到版本 {n}；如果该版本的滚动重启已中止，则回到之前的值。',
   'Publish current values…': '发布当前值…',
   'Roll back to release {n}?': '回滚至版本 {n}？',
   'Publish the current values as a new release?': '将当前值发布为新版本？',
