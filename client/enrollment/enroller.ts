@@ -87,7 +87,7 @@ export class HostEnroller implements Enroller {
     if (hasCode(error, 'TokenRevoked')) {
       this.#warnOnce(
         { path: this.#host.credential.path },
-        'the host credential has been revoked; to enroll again, run rosterctl node forget, delete this file and restart',
+        'the host credential has been revoked; to enroll again, delete this file and restart (after node revoke, first run rosterctl node forget)',
       );
     }
     if (!hasCode(error, 'TokenUnknown')) return false;

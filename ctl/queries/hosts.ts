@@ -24,8 +24,12 @@ export function findNameConflicts(credentials: readonly Credential[], nowMs: num
   );
 }
 
-function areOnDifferentMachines({ boot_ids: a }: Credential, { boot_ids: b }: Credential): boolean {
-  // Earlier boots count too, because programs do not all check in at once after a reboot.
-  const known = new Set(a.map(toMachineId));
-  return a.length > 0 && b.length > 0 && !b.some((id) => known.has(toMachineId(id)));
+function areOnDifferentMachines(a: Credential, b: Credential): boolean {
+  const [first, second] = [findMachine(a), findMachine(b)];
+  return first !== undefined && second !== undefined && first !== second;
+}
+
+/** A backup job checks in only when it runs, so its ID is outdated after every reboot. */
+function findMachine({ name, boot_ids: [latest] }: Credential): string | undefined {
+  return latest === undefined || name.includes('/backup-') ? undefined : toMachineId(latest);
 }

@@ -37,6 +37,7 @@ export async function revokeHostCredential(context: Context, name: string, pool:
   if (asJson) return context.print(JSON.stringify({ name, user: pool }));
   printText(context, `Host credential ${name} of pool ${pool} revoked`);
   context.print('Any instances that it registered will expire, and may be held.');
+  context.print('With a valid join token, it can enroll again.');
 }
 
 /** A name would be written to the audit log. */

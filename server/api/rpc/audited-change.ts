@@ -108,7 +108,7 @@ function formatKey(key: ByteString): string {
 
 /** Fields of lease, member, user and role requests that are safe to log. */
 const LOGGED_FIELDS: ReadonlySet<string> = new Set(
-  'name user role ID TTL peerURLs isLearner targetID memberID alarm version revision physical perm force kind ttl_seconds hosts_max reopen issued_before'.split(
+  'name user pool role ID TTL peerURLs isLearner targetID memberID alarm version revision physical perm force kind ttl_seconds hosts_max reopen issued_before'.split(
     ' ',
   ),
 );
