@@ -14,7 +14,7 @@ import { withRefCount } from '../store/ref-count.ts';
 /** Key-value pairs per request. */
 export const PAGE_SIZE = 2000;
 const FAILURES_ROOT = fromText(FAILURES_PREFIX);
-export const READS_ROOT = fromText(READS_PREFIX);
+const READS_ROOT = fromText(READS_PREFIX);
 
 export const failures = new Mirror(PAGE_SIZE);
 export const markers = new Mirror(PAGE_SIZE);

@@ -61,11 +61,10 @@ export const RULES: readonly Rule[] = [
   {
     prefixes: [FAILURES_PREFIX, READS_PREFIX, MARKERS_PREFIX],
     scopedBy: 'service',
-    read: ['viewer'],
+    // With the node records, these tell `--wait` which instances are held.
+    read: ['viewer', 'publisher'],
     readwrite: ['agent'],
   },
-  // With the node records, these tell `--wait` which instances are held.
-  { prefixes: [FAILURES_PREFIX, MARKERS_PREFIX], scopedBy: 'service', read: ['publisher'] },
   { prefixes: [ADDRESSES_PREFIX, WRITERS_PREFIX], readwrite: ['agent'] },
   // Not scoped per service, because a reader of many services watches these prefixes in full.
   { prefixes: [HOLDS_PREFIX, OVERRIDES_PREFIX], read: ['agent', ...READER_PRESETS] },

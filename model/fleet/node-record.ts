@@ -60,6 +60,8 @@ export interface NodeRecord {
   readonly services: Readonly<Record<string, number>>;
   /** Renderers: the services used in their files. Needed after their reports have expired. */
   readonly uses: readonly string[];
+  /** `exec` only: its configuration prefixes. Needed after its reports have expired. */
+  readonly configs?: readonly string[] | undefined;
   readonly stale: readonly ReportedStaleness[];
   readonly holds: readonly ReportedHold[];
   /** Absent if there are none, and in records written before version 0.4.0. */
@@ -110,6 +112,7 @@ export function serializeNodeRecord({
   instances,
   services,
   uses,
+  configs,
   stale,
   holds,
   problems = [],
@@ -123,6 +126,7 @@ export function serializeNodeRecord({
     instances,
     services: Object.fromEntries(names.map((name) => [name, services[name]])),
     uses: uses.length > NODE_RECORD_ENTRIES_MAX ? [EVERY_SERVICE] : [...uses].sort(),
+    configs: configs?.length ? limit(configs) : undefined,
     stale,
     holds: limit(holds).map((hold) => ({ ...hold, instances: limit(hold.instances) })),
     problems: problems.length === 0 ? undefined : limitProblems(problems),
@@ -163,6 +167,7 @@ export function parseNodeRecord(text: string): NodeRecord | InvalidRecord {
     instances,
     services: services as NodeRecord['services'],
     uses: uses as string[],
+    ...(isStringList(fields.configs) && { configs: fields.configs as string[] }),
     stale,
     holds,
     ...(Array.isArray(fields.problems) && { problems: fields.problems.filter(isProblem) }),

@@ -1,7 +1,5 @@
-/**
- * Records of the keys that a service's instances declare they read. The console uses these records, so this file has no
- * imports.
- */
+/** Records of the keys that a service's instances declare they read. */
+import { isString, parseObjectOrEmpty } from '../json.ts';
 
 /**
  * Keys under this prefix end in `<service>/<writer>` and hold a {@link ReadsRecord} as JSON. An agent writes one record
@@ -25,4 +23,11 @@ export interface ReadsRecord {
 export function findReadKeyError(key: unknown): string | undefined {
   if (typeof key !== 'string' || key === '') return 'expected a key, or a prefix that ends with "/"';
   return key.length > READ_KEY_MAX ? `keys are limited to ${READ_KEY_MAX} characters` : undefined;
+}
+
+/** Parses an entry under {@link READS_PREFIX}. Returns undefined for an invalid one. */
+export function parseReads(key: string, value: string): { service: string; keys: string[] } | undefined {
+  const service = key.slice(READS_PREFIX.length, key.lastIndexOf('/'));
+  const { keys } = parseObjectOrEmpty(value);
+  return service === '' || !Array.isArray(keys) ? undefined : { service, keys: keys.filter(isString) };
 }

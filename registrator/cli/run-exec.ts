@@ -7,6 +7,7 @@ import {
   resolveStoreSettings,
   type StoreFlags,
 } from '../../client/flags/store-flags.ts';
+import { toDirectoryPrefix } from '../../client/config/config.ts';
 import { NodeReporter } from '../../client/presence/node-reporter.ts';
 import { addCheckFlags, type CheckFlags, parseCheckFlags } from '../../exec/cli/check-flags.ts';
 import {
@@ -106,6 +107,7 @@ export async function runWrappedCommand(
   // With --port 0, the assigned port is excluded from the identity, because it changes on every start.
   const identity = `exec:${flags.name ?? command[0]}:${flags.id ?? requestedPort}`;
   const { hostname: node, ttlSeconds } = options;
+  const configs = flags.config?.map(toDirectoryPrefix);
   try {
     const { id: defaultInstance, name: service } = identifyService(options);
     const fixed = { PORT: String(options.port) };
@@ -115,7 +117,7 @@ export async function runWrappedCommand(
       records: client !== undefined,
       markers: client,
       overrides: flags.overrides ? client : undefined,
-      reporter: client && new NodeReporter(client, { node, role: 'agent', identity, ttlSeconds, log }),
+      reporter: client && new NodeReporter(client, { node, role: 'agent', identity, configs, ttlSeconds, log }),
       log,
       signals: context.signals ?? process,
       descriptors: context.descriptors,

@@ -91,10 +91,12 @@ async function showStatus(context: Context, args: readonly string[], all: boolea
       rows.push({ prefix: formatKey(prefix), release: 0, programs: [], changed: [], rollouts: [toGroupJson(group)] });
     else for (const line of [formatDisplayKey(prefix), ...lines.map((text) => `  ${text}`)]) context.print(line);
   }
-  if (format === 'json') context.print(JSON.stringify(isOverview ? rows : rows[0]));
+  const scope = { prefixes: isOverview ? [''] : prefixes, subscribers: allSubscribers.flat(), groups: allGroups };
+  const { held, expired } = await readUnreachable(context, scope);
+  if (format === 'json')
+    context.print(JSON.stringify(isOverview ? rows : { ...rows[0], ...(held.length > 0 && { held }) }));
   else if (prefixes.length === 0)
     context.print('No releases yet. To create one: rosterctl config publish PREFIX -m MESSAGE');
-  const { held, expired } = await readUnreachable(context, allSubscribers.flat(), allGroups);
   warnHeld(context, held);
   warnLost(context, expired);
   if (held.length > 0) context.exitCode = EXIT_OUT_OF_SYNC;

@@ -1,41 +1,88 @@
 /** Finds the instances that a configuration's reports omit, because they have lost the store and stopped reporting. */
-import type { InstanceState } from '../../../model/fleet/instance-status.ts';
+import { type ByteString, byteStringToUtf8, utf8ToByteString } from '../../../core/util/bytes.ts';
+import { EVERY_SERVICE } from '../../../model/fleet/node-record.ts';
+import { InvalidRecord } from '../../../model/invalid-record.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import type { GroupProgress } from '../../../model/rollouts/progress.ts';
+import { parseReads, READS_PREFIX } from '../../../model/services/reads.ts';
+import { listEntries, readIfPermitted } from '../../../model/store.ts';
 import type { Context } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
+import { ReadableStore } from '../../queries/readable-store.ts';
 import { formatNameList } from '../services/format.ts';
-import { readFleet } from '../services/read-fleet.ts';
+import { readFleet, readSources } from '../services/read-fleet.ts';
 
-/** Instance IDs. Held instances still receive traffic, and expired ones do not. */
-export type UnreachableInstances = Readonly<Record<'held' | 'expired', readonly string[]>>;
+/** Instance IDs. */
+export interface UnreachableInstances {
+  /** A reader reports that it holds them, or a renderer that may hold them is unreachable too. */
+  readonly held: readonly string[];
+  readonly expired: readonly string[];
+}
 
-export async function readUnreachable(
-  context: Context,
-  subscribers: readonly Subscriber[],
-  groups: readonly GroupProgress[],
-): Promise<UnreachableInstances> {
-  const names = new Set([
-    ...subscribers.flatMap(({ reporters }) => reporters.flatMap(({ service }) => service ?? [])),
-    // If no instance reports, only the group's name identifies the service.
-    ...groups.flatMap(({ group, members }) => (members.length > 0 || group.includes('/') ? [] : group)),
-  ]);
-  if (names.size === 0) return { held: [], expired: [] };
-  const { services } = await readFleet(context, {
+/** What is known about the instances that read keys under `prefixes`. */
+export interface Readership {
+  readonly prefixes: readonly ByteString[];
+  readonly subscribers: readonly Subscriber[];
+  readonly groups: readonly GroupProgress[];
+}
+
+export async function readUnreachable(context: Context, readership: Readership): Promise<UnreachableInstances> {
+  const { subscribers, groups } = readership;
+  const [held, expired]: [string[], string[]] = [[], []];
+  const names = await findServices(context, readership);
+  if (names.size === 0) return { held, expired };
+  const { services, nodes } = await readFleet(context, {
     services: [...names],
     required: [],
     optional: ['instances', 'failures', 'markers', 'nodes'],
   });
-  const reporting = new Set(subscribers.map(({ name }) => name));
-  const silent = services.flatMap(({ instances }) => instances).filter(({ id }) => !reporting.has(id));
-  const select = (state: InstanceState): string[] => silent.filter((each) => each.state === state).map(({ id }) => id);
-  return { held: select('held'), expired: select('expired') };
+  const members = groups.flatMap((group) => group.members.map(({ instance }) => instance));
+  const reporting = new Set([...subscribers.map(({ name }) => name), ...members]);
+  const unreachableUses = new Set(
+    nodes.flatMap(({ processes }) => processes.flatMap(({ state, uses }) => (state === 'alive' ? [] : uses))),
+  );
+  for (const { name, id, state } of services.flatMap(({ instances }) => instances)) {
+    if (reporting.has(id) || (state !== 'held' && state !== 'expired')) continue;
+    const mayBeHeld = state === 'held' || unreachableUses.has(name) || unreachableUses.has(EVERY_SERVICE);
+    (mayBeHeld ? held : expired).push(id);
+  }
+  return { held, expired };
 }
+
+/** Only the node record of an `exec` outlives a lost instance. The other sources need one instance that is reachable. */
+async function findServices(context: Context, { prefixes, subscribers, groups }: Readership): Promise<Set<string>> {
+  const overlaps = (keys: readonly string[] = []): boolean =>
+    keys
+      .map(utf8ToByteString)
+      .some((key) =>
+        prefixes.some((prefix) => key.startsWith(prefix) || (key.endsWith('/') && prefix.startsWith(key))),
+      );
+  const { records, deniedPrefixes } = await readSources(context, { required: [], optional: ['nodes'] });
+  const store = new ReadableStore(context);
+  const declared = (await readIfPermitted(store, listEntries(store, READS_PREFIX))) ?? [];
+  return new Set([
+    ...records.flatMap((part) => {
+      if (part.kind !== 'process' || part.record instanceof InvalidRecord) return [];
+      return overlaps(part.record.configs) ? Object.keys(part.record.services) : [];
+    }),
+    ...declared.flatMap(({ key, value }) => {
+      const record = parseReads(byteStringToUtf8(key), byteStringToUtf8(value));
+      return record !== undefined && overlaps(record.keys) ? record.service : [];
+    }),
+    ...subscribers.flatMap(({ reporters }) => reporters.flatMap(({ service }) => service ?? [])),
+    // These may be services, so the user must be told that they cannot be checked.
+    ...(deniedPrefixes.length === 0 ? [] : groups.map(({ group }) => group).filter((name) => !name.includes('/'))),
+  ]);
+}
+
+const FORGET_HINT = '  If they are gone for good, run rosterctl service forget NAME ID.';
 
 export function warnHeld(context: Context, held: readonly string[]): void {
   if (held.length === 0) return;
   const names = sanitizeForTerminal(formatNameList(held));
-  context.warnOnce(`Warning: these held instances receive traffic, but cannot receive changes:\n  ${names}`);
+  context.warnOnce(
+    `Warning: these instances are unreachable, but may be held and get traffic:\n  ${names}\n${FORGET_HINT}`,
+  );
 }
 
 export function warnLost(context: Context, lost: readonly string[]): void {

@@ -133,7 +133,11 @@ async function addUnreachable(
   result: RolloutResult,
   subscribers: readonly Subscriber[],
 ): Promise<RolloutResult> {
-  const { held, expired } = await readUnreachable(context, subscribers, result.groups);
+  const { held, expired } = await readUnreachable(context, {
+    prefixes: [result.state.prefix],
+    subscribers,
+    groups: result.groups,
+  });
   warnHeld(context, held);
   const lost = [...new Set([...result.lost, ...expired])].filter((name) => !held.includes(name));
   if (held.length === 0) return { ...result, lost };

@@ -226,7 +226,7 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
     await waitUntil(async () => {
       const { code, stdout, stderr } = await fleet.ctl(`config status ${PREFIX}`);
       expect(stdout).toContain('1 of 1 instances');
-      expect([code, stderr]).toEqual([2, expect.stringMatching(/held instances.*\n.*web-2.*web-3/)]);
+      expect([code, stderr]).toEqual([2, expect.stringMatching(/may be held.*\n.*web-2.*web-3/)]);
     });
     await fleet.waitUntilSettled(1);
     await fleet.ctlOk(`config publish ${PREFIX} pool=20 -m Test`);
@@ -235,6 +235,15 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
       const { code, stdout } = await fleet.publish('20', '--wait --timeout 1s -w json');
       expect([code, parseLastLine(stdout)]).toMatchObject([1, { rollout: 'timeout', updated: 1, total: 3 }]);
     });
+
+    // With no instance reporting, only the node records lead to the service.
+    await fleet.instances[0]!.process.kill('SIGTERM');
+    expect(await fleet.ctl(`config status ${PREFIX}`)).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining('may be held'),
+    });
+    await fleet.add('roster exec', 1);
+    await fleet.waitUntilSettled(1);
 
     await renderer.kill('SIGTERM');
     const { code, stderr } = await fleet.publish('20', '--wait');

@@ -31,8 +31,9 @@ const putReport = (name: string, fields: object, lease = 0n, instance = 'app') =
 
 describe.concurrent('--promote-after', () => {
   /** Runs a canary whose instance reports up front that it is running release 2. */
-  async function rollOut(name: string, flags: string[], fields = {}, lease = 0n) {
+  async function rollOut(name: string, flags: string[], fields = {}, ttlSeconds?: number) {
     await config('publish', name, 'pool=1', '-m', 'first');
+    const lease = ttlSeconds === undefined ? 0n : (await client.leaseGrant(ttlSeconds)).ID;
     await putReport(name, { runs: 2, ...fields }, lease);
     const { code, stderr } = await config(
       'publish',
@@ -57,8 +58,7 @@ describe.concurrent('--promote-after', () => {
   });
 
   it('does not trust the report of a process that has stopped renewing its lease', async () => {
-    const { ID } = await client.leaseGrant(4);
-    expect(await rollOut('killed', [], {}, ID)).toEqual(abortedOutcome('app exited or became unreachable'));
+    expect(await rollOut('killed', [], {}, 4)).toEqual(abortedOutcome('app exited or became unreachable'));
   });
 
   it('runs --check at the start and end of the canary period', async () => {

@@ -1,0 +1,89 @@
+import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { Client } from '../../../../client/etcd/client.ts';
+import { formatNodeKey, type NodeRecord, serializeNodeRecord } from '../../../../model/fleet/node-record.ts';
+import { MARKERS_PREFIX, serializeMarker } from '../../../../model/services/hold-marker.ts';
+import { READS_PREFIX } from '../../../../model/services/reads.ts';
+import { type RunningRoster, startRoster } from '../../../support/roster.ts';
+import { rosterctl } from '../../run-ctl.ts';
+
+const PREFIX = '/config/web/';
+const HOLDS = [{ service: 'web', instances: ['b'], since: '2026-01-01T00:00:00Z' }];
+
+let store: RunningRoster;
+let client: Client;
+const ctl = (line: string, user = 'root') =>
+  rosterctl(['--endpoints', store.endpoint, '--user', `${user}:pw`, ...line.split(' ')]);
+
+beforeAll(async () => {
+  store = await startRoster();
+  client = new Client({ endpoints: [store.endpoint], user: 'root', password: 'pw' });
+  for (const line of [
+    'user add root:pw',
+    `user add ci:pw --preset publisher --prefix ${PREFIX} --service web`,
+    'auth enable',
+    `config publish ${PREFIX} pool=1 -m First`,
+  ])
+    expect(await ctl(line), line).toMatchObject({ code: 0 });
+  await client.put(
+    `${MARKERS_PREFIX}web/b`,
+    serializeMarker({ writer: 'host-b', leases: { '/services/': '1' }, writtenMs: 1, fixedMs: undefined }),
+  );
+});
+afterAll(async () => {
+  client?.close();
+  await store?.stop();
+});
+beforeEach(async () => {
+  for (const prefix of [READS_PREFIX, '/_roster/nodes/']) await client.delete(prefix, { prefix: true });
+});
+
+async function putProcess(node: string, isAlive: boolean, fields: Partial<NodeRecord>): Promise<void> {
+  const record = {
+    role: 'renderer',
+    version: '0.4.0',
+    instances: 0,
+    services: {},
+    uses: [],
+    stale: [],
+    holds: [],
+  } as const;
+  await client.put(
+    formatNodeKey({ node, process: 'p', isLiveness: false }),
+    serializeNodeRecord({ ...record, ...fields }),
+  );
+  if (isAlive) await client.put(formatNodeKey({ node, process: 'p', isLiveness: true }), '1');
+}
+
+const declareReads = (key: string) => client.put(`${READS_PREFIX}web/a`, JSON.stringify({ host: 'a', keys: [key] }));
+
+async function readStatus() {
+  const { code, stdout, stderr } = await ctl(`config status ${PREFIX} -w json`, 'ci');
+  return { code, held: JSON.parse(stdout).held, stderr };
+}
+
+it.each([
+  ['/config/web/', true],
+  ['/config/web/pool', true],
+  ['/config/', true],
+  ['/config/web', false],
+  ['/config/web-admin/', false],
+])('links a service that reads %s to the configuration: %s', async (key, isLinked) => {
+  await putProcess('proxy', true, { holds: HOLDS });
+  await declareReads(key);
+  expect(await readStatus()).toMatchObject(isLinked ? { code: 2, held: ['b'] } : { code: 0, stderr: '' });
+});
+
+it('links a service through the node record of a lost exec', async () => {
+  await putProcess('proxy', true, { holds: HOLDS });
+  await putProcess('host-b', false, { role: 'agent', services: { web: 1 }, configs: ['/config/shared/', PREFIX] });
+  expect(await readStatus()).toMatchObject({ code: 2, held: ['b'] });
+});
+
+it('counts an expired instance as held only while a renderer of its service is unreachable', async () => {
+  await declareReads(PREFIX);
+  await putProcess('other', false, { uses: ['api'] });
+  await putProcess('reachable', true, { uses: ['web'] });
+  expect(await readStatus()).toMatchObject({ code: 0, stderr: expect.stringMatching(/stopped reporting.*\n {2}b\n/) });
+  await putProcess('proxy', false, { uses: ['web'] });
+  expect(await readStatus()).toMatchObject({ code: 2, held: ['b'] });
+});
