@@ -88,7 +88,7 @@ let state: StateRow[] | undefined;
 
 export const restoreTarget: Target = {
   name: 'restore',
-  executions: 4,
+  executions: 14,
   weight: 0.0005,
   async run(gen) {
     state ??= buildSampleRows();

@@ -8,13 +8,13 @@ import { type EmptyLog, recover } from '../../../core/log/recover.ts';
 import type { Wal } from '../../../core/log/wal.ts';
 import { isAuthorsRow } from '../../../core/mvcc/authors.ts';
 import { type Backend, BUCKETS, type Bucket } from '../../../core/mvcc/backend.ts';
-import { parseRevision, tryDecodeRevision } from '../../../core/mvcc/revision.ts';
 import { assert } from '../../../core/util/assert.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import type { Identity } from '../../config/identity.ts';
 import { fromCallback } from '../disk/from-callback.ts';
 import { LogFiles } from '../disk/log-files.ts';
 import type { SnapshotFile } from './file.ts';
+import { extractRevision } from './status.ts';
 
 /** Bytes of row data per commit. */
 export const COMMIT_BYTES = 8 * 1024 * 1024;
@@ -23,7 +23,7 @@ const DROPPED_BUCKETS: readonly Bucket[] = ['members', 'members_removed', 'clust
 /** The `meta` rows that track compaction progress. Apart from author rows, these are the only `meta` rows copied. */
 const COMPACTION_PROGRESS_KEYS: readonly ByteString[] = ['scheduledCompactRev', 'finishedCompactRev'];
 
-/** Returns the snapshot's revision. */
+/** Returns the snapshot's revision. Does not validate the rows. */
 export async function copyRows(file: SnapshotFile, backend: Backend): Promise<number> {
   let revision = 1;
   let bytes = 0;
@@ -34,9 +34,7 @@ export async function copyRows(file: SnapshotFile, backend: Backend): Promise<nu
       if (DROPPED_BUCKETS.includes(name) || (name === 'meta' && !isProgress && !isAuthorsRow(key))) continue;
       backend.put(name, key, value);
       bytes += key.length + value.length;
-      // A compaction may have removed the newest rows.
-      const newest = name === 'key' ? parseRevision(key) : isProgress ? tryDecodeRevision(value) : undefined;
-      revision = Math.max(revision, newest?.main ?? 0);
+      revision = Math.max(revision, extractRevision({ bucket, key, value }));
     }
     if (bytes < COMMIT_BYTES) continue;
     bytes = 0;

@@ -90,7 +90,7 @@ async function computeFormat1Counts(file: SnapshotFile): Promise<Counts> {
 }
 
 /** Returns the revision of a row, or of the compaction that it records, which may have removed the newest rows. */
-function extractRevision({ bucket, key, value }: StateRow): number {
+export function extractRevision({ bucket, key, value }: StateRow): number {
   const name = BUCKETS[bucket];
   if (name === 'key') return tryDecodeRevision(fromByteString(key))?.main ?? 0;
   if (name !== 'meta' || !/^(?:scheduled|finished)CompactRev$/.test(key)) return 0;
