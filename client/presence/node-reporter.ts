@@ -47,7 +47,8 @@ export interface NodeReporterOptions {
   readonly role: NodeRole;
   /** Distinguishes this process from others on the node, and is stable across restarts. Only its hash is stored. */
   readonly identity: string;
-  readonly configs?: NodeRecord['configs'];
+  /** Overrides the source of the same name, for the services that it lists. */
+  readonly reads?: NodeRecord['reads'];
   readonly ttlSeconds?: number | undefined;
   readonly log: Logger;
   /** How long a reader may remain stale after the store responds again. Readers retry at least this often. */
@@ -58,6 +59,7 @@ export interface NodeReporterOptions {
 export interface ReportSources {
   readonly services?: () => NodeRecord['services'];
   readonly uses?: () => NodeRecord['uses'];
+  readonly reads?: () => NodeRecord['reads'];
   readonly holds?: () => NodeRecord['holds'];
   readonly problems?: () => NodeRecord['problems'];
   readonly details?: () => NodeRecord['details'];
@@ -196,7 +198,7 @@ export class NodeReporter extends ManagedKeys {
     this.#wasStale = stale.length > 0;
     if (!this.#wasStale) this.#respondedWhileStaleMs = undefined;
     // Report only persistent staleness. Otherwise, every process would write twice after each store outage.
-    const { role, configs, recoveryMs = 2 * RETRY_MAX_MS } = this.#options;
+    const { role, recoveryMs = 2 * RETRY_MAX_MS } = this.#options;
     const isPersistent = performance.now() - (this.#respondedWhileStaleMs ?? Number.POSITIVE_INFINITY) >= recoveryMs;
     const counts: NodeRecord['services'] = services();
     const value = serializeNodeRecord({
@@ -205,7 +207,7 @@ export class NodeReporter extends ManagedKeys {
       instances: Object.values(counts).reduce((sum, count) => sum + count, 0),
       services: counts,
       uses: uses(),
-      configs,
+      reads: { ...this.#sources.reads?.(), ...this.#options.reads },
       stale: isPersistent ? stale : [],
       holds: holds(),
       problems: this.#sources.problems?.(),

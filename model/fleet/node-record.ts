@@ -16,7 +16,7 @@ const EXTERNAL_NODE_SUFFIX = 'consul/external';
 export const NODE_RECORD_TTL_SECONDS = 3 * 86_400;
 /** A running process renews its record's lease at least this often, so the remaining TTL shows when it disappeared. */
 export const NODE_RECORD_RENEWAL_SECONDS = 40;
-/** Limit on the entries of `services`, `uses` and `holds`, and on the instances of one hold. */
+/** Limit on the entries of `services`, `uses` and `holds`, on the instances of one hold, and on all keys in `reads`. */
 export const NODE_RECORD_ENTRIES_MAX = 200;
 /** Limit on the entries of `problems`. */
 export const NODE_PROBLEMS_MAX = 20;
@@ -60,8 +60,8 @@ export interface NodeRecord {
   readonly services: Readonly<Record<string, number>>;
   /** Renderers: the services used in their files. Needed after their reports have expired. */
   readonly uses: readonly string[];
-  /** `exec` only: its configuration prefixes. Needed after its reports have expired. */
-  readonly configs?: readonly string[] | undefined;
+  /** Agents: the keys and prefixes that each service reads. Needed after their other records have expired. */
+  readonly reads?: Readonly<Record<string, readonly string[]>> | undefined;
   readonly stale: readonly ReportedStaleness[];
   readonly holds: readonly ReportedHold[];
   /** Absent if there are none, and in records written before version 0.4.0. */
@@ -112,7 +112,7 @@ export function serializeNodeRecord({
   instances,
   services,
   uses,
-  configs,
+  reads = {},
   stale,
   holds,
   problems = [],
@@ -126,12 +126,24 @@ export function serializeNodeRecord({
     instances,
     services: Object.fromEntries(names.map((name) => [name, services[name]])),
     uses: uses.length > NODE_RECORD_ENTRIES_MAX ? [EVERY_SERVICE] : [...uses].sort(),
-    configs: configs?.length ? limit(configs) : undefined,
+    reads: limitReads(reads),
     stale,
     holds: limit(holds).map((hold) => ({ ...hold, instances: limit(hold.instances) })),
     problems: problems.length === 0 ? undefined : limitProblems(problems),
     details,
   });
+}
+
+function limitReads(reads: NonNullable<NodeRecord['reads']>): NodeRecord['reads'] {
+  let room = NODE_RECORD_ENTRIES_MAX;
+  const entries = Object.keys(reads)
+    .sort()
+    .flatMap((name) => {
+      const keys = (reads[name] ?? []).toSorted().slice(0, room);
+      room -= keys.length;
+      return keys.length === 0 ? [] : [[name, keys] as const];
+    });
+  return entries.length === 0 ? undefined : Object.fromEntries(entries);
 }
 
 function limitProblems(problems: readonly ReportedProblem[]): ReportedProblem[] {
@@ -167,7 +179,7 @@ export function parseNodeRecord(text: string): NodeRecord | InvalidRecord {
     instances,
     services: services as NodeRecord['services'],
     uses: uses as string[],
-    ...(isStringList(fields.configs) && { configs: fields.configs as string[] }),
+    ...(isRecordOf(fields.reads, isStringList) && { reads: fields.reads as NodeRecord['reads'] }),
     stale,
     holds,
     ...(Array.isArray(fields.problems) && { problems: fields.problems.filter(isProblem) }),

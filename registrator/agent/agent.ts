@@ -47,7 +47,7 @@ import { flush, type Writer, type WriteStatus, type WriteTarget } from '../write
 import { DesiredState } from './desired/desired.ts';
 import { createUsableFinder } from './find-usable.ts';
 import { NameWarnings } from './name-warnings.ts';
-import { ReportSource } from './reports.ts';
+import { collectReads, ReportSource } from './reports.ts';
 import { AgentStatePersister } from './state/agent-memory.ts';
 import { handOverLeases, inheritLeases } from './state/lease-handover.ts';
 import { persistAddress } from './state/saved-address.ts';
@@ -284,8 +284,13 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
   };
   const writer = deps.replicate?.(createReconciler) ?? createReconciler({ registry, markerClient, inheritedLeases });
   let counts: Record<string, number> | undefined;
+  let reads: Record<string, string[]> | undefined;
   // A replica's instances run on other nodes, so they do not go down with it.
-  if (!isReplica) deps.reporter?.addSources({ services: () => (counts ??= countByName(state.services().values())) });
+  if (!isReplica)
+    deps.reporter?.addSources({
+      services: () => (counts ??= countByName(state.services().values())),
+      reads: () => (reads ??= collectReads(state.services().values())),
+    });
   deps.reporter?.addSources({
     problems: () => [
       ...(isReplica ? [] : findSharedNodeId(writer.status)),
@@ -302,6 +307,7 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
   node.setChecks(state.hostChecks);
   onChange = () => {
     counts = undefined;
+    reads = undefined;
     node.setChecks(state.hostChecks);
     writer.trigger();
     deps.onDesiredChange?.();

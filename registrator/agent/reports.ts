@@ -145,8 +145,8 @@ function parseFailedChecks(text: string): FailedCheck[] {
   }
 }
 
-/** Builds one record per service, because its instances usually read the same keys. */
-function buildReadsRecords(agent: string, services: readonly Service[]): [string, string][] {
+/** Merges the declared keys by service, because its instances usually read the same ones. */
+export function collectReads(services: Iterable<Service>): Record<string, string[]> {
   const reads = new Map<string, Set<string>>();
   for (const { name, reads: keys = [] } of services) {
     if (keys.length === 0) continue;
@@ -154,12 +154,15 @@ function buildReadsRecords(agent: string, services: readonly Service[]): [string
     reads.set(name, all);
     for (const key of keys) all.add(key);
   }
-  return [...reads].map(([name, keys]) => {
-    const record: ReadsRecord = { host: agent, keys: [...keys].sort().slice(0, READS_MAX) };
+  return Object.fromEntries(Array.from(reads, ([name, keys]) => [name, [...keys].sort().slice(0, READS_MAX)]));
+}
+
+function buildReadsRecords(agent: string, services: readonly Service[]): [string, string][] {
+  return Object.entries(collectReads(services)).map(([name, keys]) => {
+    const record: ReadsRecord = { host: agent, keys };
     return [`${READS_PREFIX}${name}/${agent}`, JSON.stringify(record)];
   });
 }
-
 function toIsoTime(ms: number): string {
   return new Date(ms).toISOString();
 }

@@ -107,9 +107,9 @@ export async function runWrappedCommand(
   // With --port 0, the assigned port is excluded from the identity, because it changes on every start.
   const identity = `exec:${flags.name ?? command[0]}:${flags.id ?? requestedPort}`;
   const { hostname: node, ttlSeconds } = options;
-  const configs = flags.config?.map(toDirectoryPrefix);
   try {
     const { id: defaultInstance, name: service } = identifyService(options);
+    const reads = flags.config?.length ? { [service]: flags.config.map(toDirectoryPrefix) } : undefined;
     const fixed = { PORT: String(options.port) };
     return await runExec(options, {
       updater: await openUpdater(client, flags, { inherited: env, fixed, defaultInstance, service, log }),
@@ -117,7 +117,7 @@ export async function runWrappedCommand(
       records: client !== undefined,
       markers: client,
       overrides: flags.overrides ? client : undefined,
-      reporter: client && new NodeReporter(client, { node, role: 'agent', identity, configs, ttlSeconds, log }),
+      reporter: client && new NodeReporter(client, { node, role: 'agent', identity, reads, ttlSeconds, log }),
       log,
       signals: context.signals ?? process,
       descriptors: context.descriptors,

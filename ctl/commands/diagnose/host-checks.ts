@@ -29,7 +29,7 @@ const REJECTED_REMEDIES: ReadonlyMap<string, string> = new Map(
   ).map(([code, remedy]) => [rosterError(code).message, remedy]),
 );
 const RETIRED_REMEDY = 'If a program is retired or has changed pools, run rosterctl token revoke HOST --pool POOL.';
-const SHARED_NAME_REMEDY = `Rename one, because they share node records and drains. ${RETIRED_REMEDY}`;
+const SHARED_NAME_REMEDY = `Unless the machine has just rebooted, rename one: they share node records and drains. ${RETIRED_REMEDY}`;
 const CA_REMEDY = `Running hosts fetch it within a minute of every member having it. Wait before roster tls renew. ${RETIRED_REMEDY}`;
 const CLONE_REMEDY = 'Give each copy its own node name, and delete the credential files in its state directory.';
 

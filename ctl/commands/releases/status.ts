@@ -59,7 +59,9 @@ async function showStatus(context: Context, args: readonly string[], all: boolea
     const configuration = await (isOverview ? loadOrWarn : loadConfiguration)(context, prefix);
     if (configuration === undefined || configuration.isDamaged) context.exitCode = EXIT_OUT_OF_SYNC;
     if (configuration === undefined) continue;
-    if (configuration.kind === 'unreleased' && groups.flatMap(describeGroup).length > 0) {
+    const hasHeld = async (): Promise<boolean> =>
+      (await readUnreachable(context, { prefixes: [prefix], subscribers: [], groups })).held.length > 0;
+    if (configuration.kind === 'unreleased' && (groups.flatMap(describeGroup).length > 0 || (await hasHeld()))) {
       if (format === 'json') rows.push(formatJson(configuration, [], groups));
       else for (const line of groups.flatMap(describeGroup)) context.print(line);
       continue;

@@ -10,7 +10,7 @@ import type { Context } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { ReadableStore } from '../../queries/readable-store.ts';
 import { formatNameList } from '../services/format.ts';
-import { readFleet, readSources } from '../services/read-fleet.ts';
+import { readFleet, readSources, warnPermissionDenied } from '../services/read-fleet.ts';
 
 /** Instance IDs. */
 export interface UnreachableInstances {
@@ -49,33 +49,32 @@ export async function readUnreachable(context: Context, readership: Readership):
   return { held, expired };
 }
 
-/** Only the node record of an `exec` outlives a lost instance. The other sources need one instance that is reachable. */
+/** Only node records outlive a lost instance. The other sources cover applications and older agents. */
 async function findServices(context: Context, { prefixes, subscribers, groups }: Readership): Promise<Set<string>> {
-  const overlaps = (keys: readonly string[] = []): boolean =>
+  const overlaps = (keys: readonly string[]): boolean =>
     keys
       .map(utf8ToByteString)
       .some((key) =>
         prefixes.some((prefix) => key.startsWith(prefix) || (key.endsWith('/') && prefix.startsWith(key))),
       );
   const { records, deniedPrefixes } = await readSources(context, { required: [], optional: ['nodes'] });
+  if (deniedPrefixes.length > 0 && groups.length > 0) warnPermissionDenied(context, deniedPrefixes);
   const store = new ReadableStore(context);
   const declared = (await readIfPermitted(store, listEntries(store, READS_PREFIX))) ?? [];
   return new Set([
     ...records.flatMap((part) => {
       if (part.kind !== 'process' || part.record instanceof InvalidRecord) return [];
-      return overlaps(part.record.configs) ? Object.keys(part.record.services) : [];
+      return Object.entries(part.record.reads ?? {}).flatMap(([service, keys]) => (overlaps(keys) ? service : []));
     }),
     ...declared.flatMap(({ key, value }) => {
       const record = parseReads(byteStringToUtf8(key), byteStringToUtf8(value));
       return record !== undefined && overlaps(record.keys) ? record.service : [];
     }),
     ...subscribers.flatMap(({ reporters }) => reporters.flatMap(({ service }) => service ?? [])),
-    // These may be services, so the user must be told that they cannot be checked.
-    ...(deniedPrefixes.length === 0 ? [] : groups.map(({ group }) => group).filter((name) => !name.includes('/'))),
   ]);
 }
 
-const FORGET_HINT = '  If they are gone for good, run rosterctl service forget NAME ID.';
+const FORGET_HINT = '  If they are gone, an operator can run rosterctl service forget NAME ID.';
 
 export function warnHeld(context: Context, held: readonly string[]): void {
   if (held.length === 0) return;

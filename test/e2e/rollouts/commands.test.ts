@@ -250,6 +250,30 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
     expect([code, stderr]).toEqual([0, expect.stringMatching(/stopped reporting.*\n.*web-2.*web-3/)]);
   });
 
+  it('waits for a held service whose lost agent had declared that it reads the prefix', async (context) => {
+    const fleet = await startPair(context);
+    const { directory, endpoint, instances } = fleet;
+    fleet.write('services/api.json', JSON.stringify({ name: 'api', port: instances[0]!.port, reads: PREFIX }));
+    fleet.write('api.ctmpl', '{{range service "api"}}{{.Port}}{{end}}');
+    const [agent] = [
+      `registrator --no-docker --endpoints ${endpoint} --ip 127.0.0.1 --ttl 2 --files ${directory}/services`,
+      `confd --watch --node ${endpoint} --publish state --template ${directory}/api.ctmpl:${directory}/api`,
+    ].map((line) => fleet.spawn(process.execPath, [rosterMain, ...line.split(' ')]));
+    await waitUntil(async () => {
+      expect(fleet.read('api'), agent!.stderr).not.toBe('');
+      expect(await fleet.ctlOk('get --prefix /_roster/nodes/')).toContain('"reads"');
+    });
+
+    expect(await fleet.publish('20', '--wait')).toMatchObject({ code: 0 });
+
+    await agent!.kill('SIGKILL');
+    await waitUntil(async () => {
+      expect(await fleet.ctlOk('get --prefix /_roster/reads/')).toBe('');
+      const { code, stderr } = await fleet.publish('20', '--wait --timeout 1s');
+      expect([code, stderr]).toEqual([1, expect.stringContaining('may be held')]);
+    });
+  });
+
   it('restarts canaries in turn, and promotes once all of them are healthy', async (context) => {
     const fleet = await Fleet.start(context);
     await fleet.publish('10');

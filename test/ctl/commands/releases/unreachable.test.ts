@@ -73,10 +73,12 @@ it.each([
   expect(await readStatus()).toMatchObject(isLinked ? { code: 2, held: ['b'] } : { code: 0, stderr: '' });
 });
 
-it('links a service through the node record of a lost exec', async () => {
+it('links a service through the node record of a lost agent, even if the prefix has no releases', async () => {
   await putProcess('proxy', true, { holds: HOLDS });
-  await putProcess('host-b', false, { role: 'agent', services: { web: 1 }, configs: ['/config/shared/', PREFIX] });
+  await putProcess('host-b', false, { role: 'agent', reads: { web: ['/config/plain/', PREFIX] } });
   expect(await readStatus()).toMatchObject({ code: 2, held: ['b'] });
+  expect(await ctl('config status /config/plain/')).toMatchObject({ code: 2, stderr: expect.stringContaining('held') });
+  expect(await ctl('config status /config/unused/')).toMatchObject({ code: 3 });
 });
 
 it('counts an expired instance as held only while a renderer of its service is unreachable', async () => {
