@@ -61,10 +61,11 @@ export const RULES: readonly Rule[] = [
   {
     prefixes: [FAILURES_PREFIX, READS_PREFIX, MARKERS_PREFIX],
     scopedBy: 'service',
-    // With the node records, these tell `--wait` which instances are held.
-    read: ['viewer', 'publisher'],
+    read: ['viewer'],
     readwrite: ['agent'],
   },
+  // With the node records, these tell `--wait` which instances are held.
+  { prefixes: [READS_PREFIX, MARKERS_PREFIX], scopedBy: 'service', read: ['publisher'] },
   { prefixes: [ADDRESSES_PREFIX, WRITERS_PREFIX], readwrite: ['agent'] },
   // Not scoped per service, because a reader of many services watches these prefixes in full.
   { prefixes: [HOLDS_PREFIX, OVERRIDES_PREFIX], read: ['agent', ...READER_PRESETS] },

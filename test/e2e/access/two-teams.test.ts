@@ -22,7 +22,7 @@ const VIEWERS = ['viewer', 'any-viewer'];
 const usersExcept = (...users: readonly string[]): string[] => USERS.filter((user) => !users.includes(user));
 const RELEASE_READERS = usersExcept('agent');
 const FAILURE_READERS = ['agent', ...VIEWERS];
-const NODE_READERS = ['renderer', 'any-renderer', ...VIEWERS];
+const NODE_READERS = ['renderer', 'any-renderer', 'publisher', ...VIEWERS];
 const FILE_READERS = ['renderer', 'viewer'];
 const SCHEMA_READERS = ['application', 'publisher', ...VIEWERS];
 
