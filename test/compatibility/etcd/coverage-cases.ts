@@ -160,7 +160,8 @@ const credentialCases: Case[] = [
   ...toCases(`${CREDENTIALS}HostEnroll`, { join_secret: 'x', name: 'n', hash }),
   ...toCases(`${CREDENTIALS}HostCheckIn`, { boot_id: 'b', ca_digest: 'c' }),
   ...toCases(`${CREDENTIALS}CertificateRevoke`, { name: '', issued_before: 1, revoked_ms: 1 }),
-  ...['TokenRevoke', 'HostRevoke', 'HostForget'].flatMap((method) => toCases(CREDENTIALS + method, { name: 'n' })),
+  ...toCases(`${CREDENTIALS}TokenRevoke`, { name: 'n', pool: 'p' }),
+  ...['HostRevoke', 'HostForget'].flatMap((method) => toCases(CREDENTIALS + method, { name: 'n' })),
   ...['TokenLogout', 'Identity', 'CaBundle', 'RejectedHosts', 'RevocationList'].flatMap((method) =>
     toCases(CREDENTIALS + method, {}),
   ),
