@@ -163,6 +163,7 @@ function buildReadsRecords(agent: string, services: readonly Service[]): [string
     return [`${READS_PREFIX}${name}/${agent}`, JSON.stringify(record)];
   });
 }
+
 function toIsoTime(ms: number): string {
   return new Date(ms).toISOString();
 }

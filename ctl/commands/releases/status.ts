@@ -93,7 +93,10 @@ async function showStatus(context: Context, args: readonly string[], all: boolea
       rows.push({ prefix: formatKey(prefix), release: 0, programs: [], changed: [], rollouts: [toGroupJson(group)] });
     else for (const line of [formatDisplayKey(prefix), ...lines.map((text) => `  ${text}`)]) context.print(line);
   }
-  const scope = { prefixes: isOverview ? [''] : prefixes, subscribers: allSubscribers.flat(), groups: allGroups };
+  // These cover the prefixes that have rollouts but no releases.
+  const ranges = allGroups.flatMap(({ records }) => records.flatMap(({ stamps }) => Object.keys(stamps)));
+  const shown = [...new Set([...prefixes, ...ranges.filter((range) => range.endsWith('/')).map(utf8ToByteString)])];
+  const scope = { prefixes: shown, subscribers: allSubscribers.flat(), groups: allGroups };
   const { held, expired } = await readUnreachable(context, scope);
   if (format === 'json')
     context.print(JSON.stringify(isOverview ? rows : { ...rows[0], ...(held.length > 0 && { held }) }));

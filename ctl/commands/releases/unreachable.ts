@@ -17,6 +17,8 @@ export interface UnreachableInstances {
   /** A reader reports that it holds them, or a renderer that may hold them is unreachable too. */
   readonly held: readonly string[];
   readonly expired: readonly string[];
+  /** Registered, but not reporting under their ID. They may report under another name. */
+  readonly silent: readonly string[];
 }
 
 /** What is known about the instances that read keys under `prefixes`. */
@@ -28,13 +30,13 @@ export interface Readership {
 
 export async function readUnreachable(context: Context, readership: Readership): Promise<UnreachableInstances> {
   const { subscribers, groups } = readership;
-  const [held, expired]: [string[], string[]] = [[], []];
+  const [held, expired, silent]: [string[], string[], string[]] = [[], [], []];
   const names = await findServices(context, readership);
-  if (names.size === 0) return { held, expired };
+  if (names.size === 0) return { held, expired, silent };
   const { services, nodes } = await readFleet(context, {
     services: [...names],
     required: [],
-    optional: ['instances', 'failures', 'markers', 'nodes'],
+    optional: ['instances', 'markers', 'nodes'],
   });
   const members = groups.flatMap((group) => group.members.map(({ instance }) => instance));
   const reporting = new Set([...subscribers.map(({ name }) => name), ...members]);
@@ -42,11 +44,12 @@ export async function readUnreachable(context: Context, readership: Readership):
     nodes.flatMap(({ processes }) => processes.flatMap(({ state, uses }) => (state === 'alive' ? [] : uses))),
   );
   for (const { name, id, state } of services.flatMap(({ instances }) => instances)) {
-    if (reporting.has(id) || (state !== 'held' && state !== 'expired')) continue;
-    const mayBeHeld = state === 'held' || unreachableUses.has(name) || unreachableUses.has(EVERY_SERVICE);
-    (mayBeHeld ? held : expired).push(id);
+    if (reporting.has(id)) continue;
+    const isUnknown = unreachableUses.has(name) || unreachableUses.has(EVERY_SERVICE);
+    if (state === 'held' || (state === 'expired' && isUnknown)) held.push(id);
+    else (state === 'expired' ? expired : silent).push(id);
   }
-  return { held, expired };
+  return { held, expired, silent };
 }
 
 /** Only node records outlive a lost instance. The other sources cover applications and older agents. */

@@ -9,6 +9,7 @@ import { findDrift } from '../../../model/releases/plan.ts';
 import { getCanaryRelease, getStableRelease, type ReleaseState } from '../../../model/releases/state.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import { REPORT_DELAY_MS, type RolloutTally, tallyRollout } from '../../../model/rollouts/completion.ts';
+import { HeldTracker } from '../../../model/rollouts/held-tracker.ts';
 import { InstanceTracker } from '../../../model/rollouts/instance-tracker.ts';
 import type { GroupProgress } from '../../../model/rollouts/progress.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
@@ -77,6 +78,7 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
   const canary = flags.canary === undefined ? undefined : getCanaryRelease(initial);
   const hasDrift = initial.kind === 'unreleased' || findDrift(initial).length > 0;
   const attendance = new InstanceTracker();
+  const holds = new HeldTracker();
   const observe = async (): Promise<RolloutResult> => {
     const state = await reader.readState(prefix);
     if (getStableRelease(state) !== getStableRelease(initial) || getCanaryRelease(state) !== getCanaryRelease(initial))
@@ -96,6 +98,7 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
       revision: initial.revision,
       elapsedMs,
     });
+    holds.noteReporting(tally.names);
     const exited = attendance.observe(tally, subscribers, elapsedMs);
     // Instances that do not take turns only start reporting with the first release, so give them time to appear.
     const isEarly =
@@ -108,7 +111,7 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
       completion = { kind: 'pending' };
     const result = { ...tally, completion, state, groups, lost: [...attendance.lost] };
     return completion.kind === 'complete' && canary === undefined
-      ? addUnreachable(context, result, subscribers)
+      ? addUnreachable(context, result, subscribers, holds)
       : result;
   };
   let last: RolloutResult | undefined;
@@ -132,16 +135,15 @@ async function addUnreachable(
   context: Context,
   result: RolloutResult,
   subscribers: readonly Subscriber[],
+  tracker: HeldTracker,
 ): Promise<RolloutResult> {
-  const { held, expired } = await readUnreachable(context, {
-    prefixes: [result.state.prefix],
-    subscribers,
-    groups: result.groups,
-  });
+  const { state, groups, total } = result;
+  const { held, expired, silent } = await readUnreachable(context, { prefixes: [state.prefix], subscribers, groups });
   warnHeld(context, held);
-  const lost = [...new Set([...result.lost, ...expired])].filter((name) => !held.includes(name));
-  if (held.length === 0) return { ...result, lost };
-  return { ...result, lost, completion: { kind: 'pending' }, total: result.total + held.length, pending: held };
+  const { pending, lost: unconfirmed } = tracker.observe({ held, silent }, performance.now());
+  const lost = [...new Set([...result.lost, ...expired, ...unconfirmed])].filter((name) => !pending.includes(name));
+  if (pending.length === 0) return { ...result, lost };
+  return { ...result, lost, pending, completion: { kind: 'pending' }, total: total + pending.length };
 }
 
 function showProgress(

@@ -81,6 +81,14 @@ it('links a service through the node record of a lost agent, even if the prefix 
   expect(await ctl('config status /config/unused/')).toMatchObject({ code: 3 });
 });
 
+it('ignores the held instances of other teams in the overview', async () => {
+  await putProcess('proxy', true, { holds: HOLDS });
+  await putProcess('host-b', false, { role: 'agent', reads: { web: ['/config/other/'] } });
+  expect(await ctl('config status', 'ci')).toMatchObject({ code: 0 });
+  await declareReads(PREFIX);
+  expect(await ctl('config status', 'ci')).toMatchObject({ code: 2 });
+});
+
 it('counts an expired instance as held only while a renderer of its service is unreachable', async () => {
   await declareReads(PREFIX);
   await putProcess('other', false, { uses: ['api'] });
