@@ -74,8 +74,8 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
     patches: [
       {
         file: INSTANCE_MODULE,
-        find: 'return { ...state, wanted: values, wantedSinceMs',
-        replace: "return { ...state, phase: { kind: 'running' }, wanted: values, wantedSinceMs",
+        find: 'isFirstWanted: false,',
+        replace: "isFirstWanted: false, phase: { kind: 'running' },",
       },
     ],
     faults: ['publish'],
