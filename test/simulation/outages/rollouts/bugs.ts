@@ -40,6 +40,11 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
         find: 'findHalt(group, wanted.change) && state.fallback === undefined',
         replace: 'false',
       },
+      {
+        file: DECISIONS_MODULE,
+        find: "findHalt(group, wanted.change) && state.failure?.halt !== 'pending'",
+        replace: 'false',
+      },
       { file: COORDINATOR_MODULE, find: 'findHalt(group, state.wanted.change) !== undefined', replace: 'false' },
     ],
     faults: ['put'],
