@@ -18,7 +18,7 @@
  * 3. An instance does not retry values that failed until their halt is gone.
  * 4. `previous` always refers to values that the instance ran before the rollout, never those of an unfinished turn.
  * 5. An instance that was unhealthy before its restart never halts the rollout.
- * 6. During a halt, the only values that an instance moves to are its previous values or its `fallback`.
+ * 6. A turn or cure that begins during a halt moves to `fallback`, never to the halted values.
  */
 import type { Change } from './change.ts';
 import { PROBATION_MS, RETRY_DELAY_MS, type RolloutPolicy } from './policy.ts';
@@ -92,7 +92,7 @@ export type InstanceEvent<V> =
   | { readonly kind: 'offer'; readonly values: V }
   /**
    * `turn`, `cure` and `bypass` move to `wanted`: with a turn, because the instance is unhealthy, or because it cannot
-   * coordinate, respectively. With `isHalted`, they move to `fallback` instead.
+   * coordinate, respectively. With `isHalted`, the first two move to `fallback` instead.
    */
   | { readonly kind: 'turn'; readonly isAlone: boolean; readonly isHalted: boolean }
   | { readonly kind: 'cure'; readonly isHalted: boolean }
