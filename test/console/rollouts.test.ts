@@ -5,6 +5,7 @@
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../client/etcd/client.ts';
+import { MARKERS_PREFIX, serializeMarker } from '../../model/services/hold-marker.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { buildChange, buildHaltKeys, buildMemberKeys, buildTurnKeys } from '../e2e/fleet/rollout-records.ts';
 import { buildInstanceKeys, buildProcessKeys, type Keys } from '../model/fleet/keys.ts';
@@ -91,6 +92,30 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
     expect(await ctl('config', 'resume', DB.prefix)).toMatchObject({ code: 0 });
     await change(WEB, '30');
     await waitForTitle('Cluster healthy');
+  });
+
+  it('lists the unreachable instances that read a configuration, with or without releases', async () => {
+    const marker = serializeMarker({ writer: 'lost', leases: { '/services/': '1' }, writtenMs: 1, fixedMs: undefined });
+    const holds = [{ service: 'web', instances: ['web-4'], since: '2026-01-01T00:00:00Z' }];
+    const keys = {
+      [`${MARKERS_PREFIX}web/web-4`]: marker,
+      [`${MARKERS_PREFIX}web/web-5`]: marker,
+      [`${MARKERS_PREFIX}mail/mail-1`]: marker,
+      ...buildProcessKeys('proxy', { role: 'renderer', holds }),
+      ...buildProcessKeys('lost', { reads: { web: [WEB.prefix, `${DB.prefix}pool`], mail: ['/config/mail/'] } }, false),
+    };
+    await put(keys);
+    const region = page.getByRole('region', { name: 'Unreachable instances' });
+    for (const { prefix } of [DB, WEB]) {
+      await page.goto(url(`releases/${prefix}`));
+      await waitForTitle(prefix === DB.prefix ? /has no releases/ : /^Release 1/);
+      await expect
+        .poll(() => region.getByRole('paragraph').allTextContents())
+        .toEqual([expect.stringMatching(/held .*: web-4$/), expect.stringMatching(/previous values: web-5$/)]);
+    }
+    await Promise.all(Object.keys(keys).map((key) => client.delete(key)));
+    await region.waitFor({ state: 'detached' });
+    await page.goto(url('overview'));
   });
 
   it('lists agent problems on the overview and under their node', async () => {

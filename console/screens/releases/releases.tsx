@@ -27,6 +27,7 @@ import { ReleaseList } from './release-list.tsx';
 import { ReleasePane } from './release-pane.tsx';
 import { Rollouts } from './rollouts.tsx';
 import { groupSubscribers, isCanaryRejected, summarize } from './summary.ts';
+import { UnreachableInstances } from './unreachable-instances.tsx';
 import { type LoadedReleases, useEntries, useOrphanedPrefixes, useReleases } from './use-releases.ts';
 import './releases.css';
 
@@ -70,6 +71,7 @@ function PrefixReleases({ prefix }: { prefix: Bytes }): JSX.Element {
     <Frame>
       {isKnown ? <EmptyState /> : null}
       <Rollouts prefix={prefix} />
+      <UnreachableInstances prefix={prefix} subscribers={[]} />
     </Frame>
   );
 }
@@ -186,6 +188,7 @@ function Configuration({
         {error === undefined ? null : <ErrorMessage what={t('Failed to load releases.')} error={error} />}
       </section>
       <Rollouts prefix={prefix} />
+      <UnreachableInstances prefix={prefix} subscribers={subscribers} />
       <InstancesByRelease groups={groupSubscribers(state, subscribers)} />
       <div class="two rel">
         <section class="pad" aria-label={t('Releases')}>

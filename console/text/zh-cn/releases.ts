@@ -4,6 +4,11 @@ export const releases: Readonly<Record<string, string>> = {
   'Rolling out {name}: {n} of {all} instances updated': '正在滚动重启 {name}：{all} 个实例中已更新 {n} 个',
   '{name}: {n} of {all} instances healthy': '{name}：{all} 个实例中有 {n} 个健康',
   'Restarting: {names}': '正在重启：{names}',
+  'Unreachable instances': '不可达的实例',
+  'These instances may be held and get traffic, but cannot receive changes: {names}':
+    '这些实例可能被保留并仍在接收流量，但无法收到变更：{names}',
+  'These instances stopped reporting, and may run the previous values: {names}':
+    '这些实例已停止上报，可能仍在使用旧值：{names}',
   'Unhealthy: {names}': '不健康：{names}',
   'Fix the change or roll it back. To continue despite the failure, run:':
     '请修正或回滚此变更。如需忽略失败并继续，请运行：',

@@ -1,0 +1,52 @@
+/** Lists the instances that read a configuration but have lost the store, and are therefore missing from its counts. */
+import type { JSX } from 'preact';
+import { useEffect } from 'preact/hooks';
+import type { Subscriber } from '../../../model/releases/subscribers.ts';
+import { findReadingServices, findUnreachable } from '../../../model/rollouts/unreachable.ts';
+import { keysRead } from '../../fleet/keys-read.ts';
+import { rollouts } from '../../fleet/rollouts.ts';
+import { nodes, services, watchServices } from '../../fleet/services.ts';
+import { type Bytes, escapeInvisible, fromText } from '../../store/bytes.ts';
+import { t } from '../../text/text.ts';
+import { formatNames } from './summary.ts';
+
+interface Props {
+  readonly prefix: Bytes;
+  readonly subscribers: readonly Subscriber[];
+}
+
+const formatIds = (ids: readonly string[]): string => formatNames(ids.map((id) => ({ name: escapeInvisible(id) })));
+
+export function UnreachableInstances({ prefix, subscribers }: Props): JSX.Element | null {
+  useEffect(watchServices, []);
+  const groups = rollouts.value.filter((group) => fromText(group.prefix).startsWith(prefix));
+  const readership = { prefixes: [prefix], subscribers, groups };
+  const processes = nodes.value.flatMap((node) => node.processes);
+  const names = findReadingServices(readership, processes, keysRead.value);
+  const { held, expired } = findUnreachable(readership, {
+    services: services.value.filter(({ name }) => names.has(name)),
+    nodes: nodes.value,
+  });
+  if (held.length + expired.length === 0) return null;
+  return (
+    <section class="rollouts" aria-label={t('Unreachable instances')}>
+      <div>
+        <h2 class="bad">{t('Unreachable instances')}</h2>
+        {held.length === 0 ? null : (
+          <p>
+            {t('These instances may be held and get traffic, but cannot receive changes: {names}', {
+              names: formatIds(held),
+            })}
+          </p>
+        )}
+        {expired.length === 0 ? null : (
+          <p>
+            {t('These instances stopped reporting, and may run the previous values: {names}', {
+              names: formatIds(expired),
+            })}
+          </p>
+        )}
+      </div>
+    </section>
+  );
+}
