@@ -1,6 +1,7 @@
 /** Finds the instances that a configuration's reports omit, because they have lost the store and stopped reporting. */
 import { type ByteText, encodeUtf8 } from '../byte-text.ts';
 import type { Fleet } from '../fleet/fleet.ts';
+import type { InstanceStatus } from '../fleet/instance-status.ts';
 import { EVERY_SERVICE, type NodeRecord } from '../fleet/node-record.ts';
 import type { Subscriber } from '../releases/subscribers.ts';
 import type { GroupProgress } from './progress.ts';
@@ -12,6 +13,11 @@ export interface UnreachableInstances {
   readonly expired: readonly string[];
   /** Registered, but not reporting under their ID. They may report under another name. */
   readonly silent: readonly string[];
+  /**
+   * The silent instances that should report: they get traffic, their own agent says that they read the configuration,
+   * and other instances of their service report under their IDs.
+   */
+  readonly missing: readonly string[];
 }
 
 /** What is known about the instances that read keys under `prefixes`. */
@@ -21,34 +27,45 @@ export interface Readership {
   readonly groups: readonly GroupProgress[];
 }
 
+const overlaps = (keys: readonly string[], prefixes: readonly ByteText[]): boolean =>
+  keys
+    .map(encodeUtf8)
+    .some((key) => prefixes.some((prefix) => key.startsWith(prefix) || (key.endsWith('/') && prefix.startsWith(key))));
+
 /** Only node records outlive a lost instance. The other sources cover applications and older agents. */
 export function findReadingServices(
   { prefixes, subscribers }: Readership,
   processes: readonly NodeRecord[],
   declared: Iterable<readonly [service: string, keys: readonly string[]]>,
 ): Set<string> {
-  const overlaps = (key: ByteText): boolean =>
-    prefixes.some((prefix) => key.startsWith(prefix) || (key.endsWith('/') && prefix.startsWith(key)));
   const reads = [...processes.flatMap(({ reads = {} }) => Object.entries(reads)), ...declared];
   return new Set([
-    ...reads.flatMap(([service, keys]) => (keys.map(encodeUtf8).some(overlaps) ? service : [])),
+    ...reads.flatMap(([service, keys]) => (overlaps(keys, prefixes) ? service : [])),
     ...subscribers.flatMap(({ reporters }) => reporters.flatMap(({ service }) => service ?? [])),
   ]);
 }
 
 /** `services` must be limited to those that {@link findReadingServices} returns. */
-export function findUnreachable({ subscribers, groups }: Readership, { services, nodes }: Fleet): UnreachableInstances {
-  const [held, expired, silent]: [string[], string[], string[]] = [[], [], []];
+export function findUnreachable(readership: Readership, { services, nodes }: Fleet): UnreachableInstances {
+  const { subscribers, groups } = readership;
+  const found: Record<keyof UnreachableInstances, string[]> = { held: [], expired: [], silent: [], missing: [] };
   const members = groups.flatMap((group) => group.members.map(({ instance }) => instance));
   const reporting = new Set([...subscribers.map(({ name }) => name), ...members]);
   const unreachableUses = new Set(
     nodes.flatMap(({ processes }) => processes.flatMap(({ state, uses }) => (state === 'alive' ? [] : uses))),
   );
-  for (const { name, id, state } of services.flatMap(({ instances }) => instances)) {
-    if (reporting.has(id)) continue;
-    const isUnknown = unreachableUses.has(name) || unreachableUses.has(EVERY_SERVICE);
-    if (state === 'held' || (state === 'expired' && isUnknown)) held.push(id);
-    else (state === 'expired' ? expired : silent).push(id);
+  const processesByNode = new Map(nodes.map(({ name, processes }) => [name, processes]));
+  const declaresReads = ({ node = '', name }: InstanceStatus): boolean =>
+    findReadingServices({ ...readership, subscribers: [] }, processesByNode.get(node) ?? [], []).has(name);
+  for (const { name, instances } of services) {
+    const mayBeHeld = unreachableUses.has(name) || unreachableUses.has(EVERY_SERVICE);
+    const reportsById = instances.some(({ id }) => reporting.has(id));
+    for (const instance of instances.filter(({ id }) => !reporting.has(id))) {
+      const { id, state, isInUse } = instance;
+      if (state === 'held' || state === 'expired') found[state === 'held' || mayBeHeld ? 'held' : 'expired'].push(id);
+      else found.silent.push(id);
+      if (isInUse && reportsById && declaresReads(instance)) found.missing.push(id);
+    }
   }
-  return { held, expired, silent };
+  return found;
 }

@@ -23,11 +23,12 @@ export function UnreachableInstances({ prefix, subscribers }: Props): JSX.Elemen
   const readership = { prefixes: [prefix], subscribers, groups };
   const processes = nodes.value.flatMap((node) => node.processes);
   const names = findReadingServices(readership, processes, keysRead.value);
-  const { held, expired } = findUnreachable(readership, {
+  const { held, expired, missing } = findUnreachable(readership, {
     services: services.value.filter(({ name }) => names.has(name)),
     nodes: nodes.value,
   });
-  if (held.length + expired.length === 0) return null;
+  const lost = [...expired, ...missing];
+  if (held.length + lost.length === 0) return null;
   return (
     <section class="rollouts" aria-label={t('Unreachable instances')}>
       <div>
@@ -39,10 +40,10 @@ export function UnreachableInstances({ prefix, subscribers }: Props): JSX.Elemen
             })}
           </p>
         )}
-        {expired.length === 0 ? null : (
+        {lost.length === 0 ? null : (
           <p>
             {t('These instances stopped reporting, and may run the previous values: {names}', {
-              names: formatIds(expired),
+              names: formatIds(lost),
             })}
           </p>
         )}

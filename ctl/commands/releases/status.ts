@@ -97,13 +97,13 @@ async function showStatus(context: Context, args: readonly string[], all: boolea
   const ranges = allGroups.flatMap(({ records }) => records.flatMap(({ stamps }) => Object.keys(stamps)));
   const shown = [...new Set([...prefixes, ...ranges.filter((range) => range.endsWith('/')).map(utf8ToByteString)])];
   const scope = { prefixes: shown, subscribers: allSubscribers.flat(), groups: allGroups };
-  const { held, expired } = await readUnreachable(context, scope);
+  const { held, expired, missing } = await readUnreachable(context, scope);
   if (format === 'json')
     context.print(JSON.stringify(isOverview ? rows : { ...rows[0], ...(held.length > 0 && { held }) }));
   else if (prefixes.length === 0)
     context.print('No releases yet. To create one: rosterctl config publish PREFIX -m MESSAGE');
   warnHeld(context, held);
-  warnLost(context, expired);
+  warnLost(context, [...expired, ...missing]);
   if (held.length > 0) context.exitCode = EXIT_OUT_OF_SYNC;
 }
 

@@ -17,7 +17,7 @@ import { readFleet, readSources, warnPermissionDenied } from '../services/read-f
 
 export async function readUnreachable(context: Context, readership: Readership): Promise<UnreachableInstances> {
   const services = [...(await readServiceNames(context, readership))];
-  if (services.length === 0) return { held: [], expired: [], silent: [] };
+  if (services.length === 0) return { held: [], expired: [], silent: [], missing: [] };
   const fleet = await readFleet(context, { services, required: [], optional: ['instances', 'markers', 'nodes'] });
   return findUnreachable(readership, fleet);
 }

@@ -110,7 +110,7 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
     else if (completion.kind === 'complete' ? isEarly : completion.kind === 'rejected' && mayBeTransient)
       completion = { kind: 'pending' };
     const result = { ...tally, completion, state, groups, lost: [...attendance.lost] };
-    return completion.kind === 'complete' && canary === undefined
+    return (completion.kind === 'complete' || completion.kind === 'no-instances') && canary === undefined
       ? addUnreachable(context, result, subscribers, holds)
       : result;
   };
@@ -138,10 +138,12 @@ async function addUnreachable(
   tracker: HeldTracker,
 ): Promise<RolloutResult> {
   const { state, groups, total } = result;
-  const { held, expired, silent } = await readUnreachable(context, { prefixes: [state.prefix], subscribers, groups });
-  warnHeld(context, held);
-  const { pending, lost: unconfirmed } = tracker.observe({ held, silent }, performance.now());
-  const lost = [...new Set([...result.lost, ...expired, ...unconfirmed])].filter((name) => !pending.includes(name));
+  const unreachable = await readUnreachable(context, { prefixes: [state.prefix], subscribers, groups });
+  warnHeld(context, unreachable.held);
+  const { pending, lost: unconfirmed } = tracker.observe(unreachable, performance.now());
+  const lost = [...new Set([...result.lost, ...unreachable.expired, ...unconfirmed])].filter(
+    (name) => !pending.includes(name),
+  );
   if (pending.length === 0) return { ...result, lost };
   return { ...result, lost, pending, completion: { kind: 'pending' }, total: total + pending.length };
 }

@@ -1,8 +1,13 @@
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { Client } from '../../../../client/etcd/client.ts';
 import { formatNodeKey, type NodeRecord, serializeNodeRecord } from '../../../../model/fleet/node-record.ts';
+import { DEFAULT_ROOTS } from '../../../../model/fleet/records.ts';
+import { SUBSCRIBERS_PREFIX } from '../../../../model/releases/report.ts';
+import { REPORT_DELAY_MS } from '../../../../model/rollouts/completion.ts';
 import { MARKERS_PREFIX, serializeMarker } from '../../../../model/services/hold-marker.ts';
 import { READS_PREFIX } from '../../../../model/services/reads.ts';
+import { buildMemberKeys } from '../../../e2e/fleet/rollout-records.ts';
+import { buildInstanceKeys } from '../../../model/fleet/keys.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
 import { rosterctl } from '../../run-ctl.ts';
 
@@ -34,7 +39,8 @@ afterAll(async () => {
   await store?.stop();
 });
 beforeEach(async () => {
-  for (const prefix of [READS_PREFIX, '/_roster/nodes/']) await client.delete(prefix, { prefix: true });
+  for (const prefix of [READS_PREFIX, SUBSCRIBERS_PREFIX, '/_roster/nodes/', ...DEFAULT_ROOTS])
+    await client.delete(prefix, { prefix: true });
 });
 
 async function putProcess(node: string, isAlive: boolean, fields: Partial<NodeRecord>): Promise<void> {
@@ -96,4 +102,32 @@ it('counts an expired instance as held only while a renderer of its service is u
   expect(await readStatus()).toMatchObject({ code: 0, stderr: expect.stringMatching(/stopped reporting.*\n {2}b\n/) });
   await putProcess('proxy', false, { uses: ['web'] });
   expect(await readStatus()).toMatchObject({ code: 2, held: ['b'] });
+});
+
+it.each([
+  ['is in use, while another reports under its ID', { reporter: 'a', state: 'up', reads: PREFIX }, true],
+  ['may report under another name', { reporter: 'host-a', state: 'up', reads: PREFIX }, false],
+  ['gets no traffic', { reporter: 'a', state: 'maintenance', reads: PREFIX }, false],
+  ['reads another configuration', { reporter: 'a', state: 'up', reads: '/config/other/' }, false],
+] as const)('warns about a silent instance that %s: %j, %s', async (_, { reporter, state, reads }, isMissing) => {
+  await declareReads(PREFIX);
+  await putProcess('host-b', true, { role: 'agent', reads: { web: [reads] } });
+  const keys = {
+    ...buildInstanceKeys('web', 'host-a', { id: 'a' }),
+    ...buildInstanceKeys('web', 'host-b', { id: 'b', ip: '10.0.0.2', state }),
+    ...buildMemberKeys({ prefix: PREFIX, group: 'web' }, reporter, { state: 'current' }),
+  };
+  for (const [key, value] of Object.entries(keys)) await client.put(key, value);
+  expect(/stopped reporting.*\n {2}b\n/.test((await readStatus()).stderr)).toBe(isMissing);
+});
+
+it('keeps waiting if the only instance is held', async () => {
+  await putProcess('proxy', true, { holds: HOLDS });
+  await declareReads(PREFIX);
+  const timeout = `${REPORT_DELAY_MS + 500}ms`;
+  const { code, stdout, stderr } = await ctl(
+    `config publish ${PREFIX} pool=2 -m Next --wait --timeout ${timeout} -w json`,
+  );
+  expect(JSON.parse(stdout.trim().split('\n').at(-1)!)).toMatchObject({ rollout: 'timeout', pending: ['b'] });
+  expect([code, stderr]).toEqual([1, expect.stringContaining('may be held')]);
 });
