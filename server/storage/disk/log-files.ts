@@ -146,7 +146,7 @@ export class LogFiles implements LogDisk {
       return;
     }
     const startMs = performance.now();
-    fs.write(file.descriptor, bytes, 0, bytes.length, offset, (error, written) => {
+    file.write(offset, bytes, (error, written) => {
       this.#onWrite?.(performance.now() - startMs, bytes.length);
       finish(error ?? checkShortWrite(written, bytes.length) ?? this.#checkRemoved(file));
     });

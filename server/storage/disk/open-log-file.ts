@@ -9,6 +9,8 @@ export class OpenLogFile {
   readonly #link: string;
   /** The open file's path according to /proc; undefined where /proc is unavailable. */
   readonly #procPath: string | undefined;
+  #pendingWrites = 0;
+  #isClosed = false;
 
   constructor(path: string) {
     this.path = path;
@@ -31,9 +33,25 @@ export class OpenLogFile {
     return readInode(this.path) === this.#inode;
   }
 
-  /** Ignores errors, because every acknowledged write is already durable. */
+  /** Writes in the thread pool. The descriptor stays open until `done` has returned. */
+  write(offset: number, bytes: Uint8Array, done: (error: Error | null, written: number) => void): void {
+    this.#pendingWrites++;
+    fs.write(this.descriptor, bytes, 0, bytes.length, offset, (error, written) => {
+      done(error, written);
+      this.#pendingWrites--;
+      this.#releaseIfUnused();
+    });
+  }
+
+  /** Waits for pending writes, which would otherwise go to whichever file reuses the descriptor. */
   close(): void {
-    fs.close(this.descriptor, () => {});
+    this.#isClosed = true;
+    this.#releaseIfUnused();
+  }
+
+  /** Ignores errors, because every acknowledged write is already durable. */
+  #releaseIfUnused(): void {
+    if (this.#isClosed && this.#pendingWrites === 0) fs.close(this.descriptor, () => {});
   }
 }
 

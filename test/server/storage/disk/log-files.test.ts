@@ -53,6 +53,21 @@ describe('LogFiles', () => {
     expect(new LogFiles(directory).crc32(bytes, 7)).toBe(crc32(bytes, 7));
   });
 
+  it('completes a write whose file is evicted from the descriptor cache meanwhile', async () => {
+    const disk = new LogFiles(directory);
+    const contents = Object.entries({ 'a.wal': 2 ** 20, 'b.wal': 8, 'c.wal': 8, 'd.wal': 8 }).map(
+      ([name, size]) => [name, Buffer.alloc(size, name)] as const,
+    );
+    for (const [name] of contents) fs.writeFileSync(join(directory, name), '');
+    await Promise.all(
+      contents.map(([name, bytes]) =>
+        fromAsyncCallback((done) => disk.write(name, 0, bytes, { isSingleEntry: false }, done)),
+      ),
+    );
+    await fromAsyncCallback((done) => disk.close(done));
+    for (const [name, bytes] of contents) expect(fs.readFileSync(join(directory, name)).equals(bytes), name).toBe(true);
+  });
+
   it('fails writes after the file, its directory or its companion file is removed', async () => {
     const companion = `${directory}-companion`;
     const cases: Record<string, () => void> = {
