@@ -13,10 +13,9 @@ export interface UnreachableInstances {
   readonly expired: readonly string[];
   /** Registered, but not reporting under their ID. They may report under another name. */
   readonly silent: readonly string[];
-  /**
-   * The silent instances that should report: they get traffic, their own agent says that they read the configuration,
-   * and other instances of their service report under their IDs.
-   */
+  /** The silent instances that get traffic and read the configuration, and whose node has no matching report. */
+  readonly unconfirmed: readonly string[];
+  /** The unconfirmed instances that are expected to report, because their service does on other nodes. */
   readonly missing: readonly string[];
 }
 
@@ -48,23 +47,35 @@ export function findReadingServices(
 /** `services` must be limited to those that {@link findReadingServices} returns. */
 export function findUnreachable(readership: Readership, { services, nodes }: Fleet): UnreachableInstances {
   const { subscribers, groups } = readership;
-  const found: Record<keyof UnreachableInstances, string[]> = { held: [], expired: [], silent: [], missing: [] };
+  const found: Record<keyof UnreachableInstances, string[]> = {
+    held: [],
+    expired: [],
+    silent: [],
+    unconfirmed: [],
+    missing: [],
+  };
   const members = groups.flatMap((group) => group.members.map(({ instance }) => instance));
   const reporting = new Set([...subscribers.map(({ name }) => name), ...members]);
   const unreachableUses = new Set(
     nodes.flatMap(({ processes }) => processes.flatMap(({ state, uses }) => (state === 'alive' ? [] : uses))),
   );
-  const processesByNode = new Map(nodes.map(({ name, processes }) => [name, processes]));
+  // Only agents have `details`. `exec` registers and reports over one connection, so it cannot lose just its report.
+  const agentsByNode = new Map(
+    nodes.map(({ name, processes }) => [name, processes.filter(({ state, details }) => state === 'alive' && details)]),
+  );
   const declaresReads = ({ node = '', name }: InstanceStatus): boolean =>
-    findReadingServices({ ...readership, subscribers: [] }, processesByNode.get(node) ?? [], []).has(name);
+    findReadingServices({ ...readership, subscribers: [] }, agentsByNode.get(node) ?? [], []).has(name);
   for (const { name, instances } of services) {
     const mayBeHeld = unreachableUses.has(name) || unreachableUses.has(EVERY_SERVICE);
-    const reportsById = instances.some(({ id }) => reporting.has(id));
+    // One process can have several IDs, and agents declare reads per service, so a report covers its whole node.
+    const reportingNodes = new Set(instances.filter(({ id }) => reporting.has(id)).map(({ node }) => node));
     for (const instance of instances.filter(({ id }) => !reporting.has(id))) {
-      const { id, state, isInUse } = instance;
+      const { id, node = '', state, isInUse } = instance;
       if (state === 'held' || state === 'expired') found[state === 'held' || mayBeHeld ? 'held' : 'expired'].push(id);
       else found.silent.push(id);
-      if (isInUse && reportsById && declaresReads(instance)) found.missing.push(id);
+      if (!isInUse || reportingNodes.has(node) || reporting.has(node) || !declaresReads(instance)) continue;
+      found.unconfirmed.push(id);
+      if (reportingNodes.size > 0) found.missing.push(id);
     }
   }
   return found;

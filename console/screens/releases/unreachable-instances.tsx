@@ -42,7 +42,7 @@ export function UnreachableInstances({ prefix, subscribers }: Props): JSX.Elemen
         )}
         {lost.length === 0 ? null : (
           <p>
-            {t('These instances stopped reporting, and may run the previous values: {names}', {
+            {t('These instances are not reporting, and may run the previous values: {names}', {
               names: formatIds(lost),
             })}
           </p>

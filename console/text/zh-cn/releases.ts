@@ -7,8 +7,8 @@ export const releases: Readonly<Record<string, string>> = {
   'Unreachable instances': '不可达的实例',
   'These instances may be held and get traffic, but cannot receive changes: {names}':
     '这些实例可能被保留并仍在接收流量，但无法收到变更：{names}',
-  'These instances stopped reporting, and may run the previous values: {names}':
-    '这些实例已停止上报，可能仍在使用旧值：{names}',
+  'These instances are not reporting, and may run the previous values: {names}':
+    '这些实例未上报状态，可能仍在使用旧值：{names}',
   'Unhealthy: {names}': '不健康：{names}',
   'Fix the change or roll it back. To continue despite the failure, run:':
     '请修正或回滚此变更。如需忽略失败并继续，请运行：',

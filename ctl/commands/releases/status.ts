@@ -96,8 +96,8 @@ async function showStatus(context: Context, args: readonly string[], all: boolea
   // These cover the prefixes that have rollouts but no releases.
   const ranges = allGroups.flatMap(({ records }) => records.flatMap(({ stamps }) => Object.keys(stamps)));
   const shown = [...new Set([...prefixes, ...ranges.filter((range) => range.endsWith('/')).map(utf8ToByteString)])];
-  const scope = { prefixes: shown, subscribers: allSubscribers.flat(), groups: allGroups };
-  const { held, expired, missing } = await readUnreachable(context, scope);
+  const scope = { prefixes, subscribers: allSubscribers.flat(), groups: allGroups };
+  const { held, expired, missing } = await readUnreachable(context, scope, shown);
   if (format === 'json')
     context.print(JSON.stringify(isOverview ? rows : { ...rows[0], ...(held.length > 0 && { held }) }));
   else if (prefixes.length === 0)

@@ -15,9 +15,14 @@ import { ReadableStore } from '../../queries/readable-store.ts';
 import { formatNameList } from '../services/format.ts';
 import { readFleet, readSources, warnPermissionDenied } from '../services/read-fleet.ts';
 
-export async function readUnreachable(context: Context, readership: Readership): Promise<UnreachableInstances> {
-  const services = [...(await readServiceNames(context, readership))];
-  if (services.length === 0) return { held: [], expired: [], silent: [], missing: [] };
+/** The services that read `linked` are checked. It may include prefixes whose reports were not read. */
+export async function readUnreachable(
+  context: Context,
+  readership: Readership,
+  linked = readership.prefixes,
+): Promise<UnreachableInstances> {
+  const services = [...(await readServiceNames(context, { ...readership, prefixes: linked }))];
+  if (services.length === 0) return { held: [], expired: [], silent: [], unconfirmed: [], missing: [] };
   const fleet = await readFleet(context, { services, required: [], optional: ['instances', 'markers', 'nodes'] });
   return findUnreachable(readership, fleet);
 }
@@ -50,5 +55,5 @@ export function warnHeld(context: Context, held: readonly string[]): void {
 export function warnLost(context: Context, lost: readonly string[]): void {
   if (lost.length === 0) return;
   const names = sanitizeForTerminal(formatNameList(lost));
-  context.warn(`Warning: these instances stopped reporting, and may run the previous values:\n  ${names}`);
+  context.warn(`Warning: these instances are not reporting, and may run the previous values:\n  ${names}`);
 }

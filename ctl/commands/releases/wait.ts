@@ -110,7 +110,8 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
     else if (completion.kind === 'complete' ? isEarly : completion.kind === 'rejected' && mayBeTransient)
       completion = { kind: 'pending' };
     const result = { ...tally, completion, state, groups, lost: [...attendance.lost] };
-    return (completion.kind === 'complete' || completion.kind === 'no-instances') && canary === undefined
+    const isUnreported = tally.total === 0 && (completion.kind === 'pending' || completion.kind === 'no-instances');
+    return (completion.kind === 'complete' || isUnreported) && canary === undefined
       ? addUnreachable(context, result, subscribers, holds)
       : result;
   };
@@ -140,10 +141,9 @@ async function addUnreachable(
   const { state, groups, total } = result;
   const unreachable = await readUnreachable(context, { prefixes: [state.prefix], subscribers, groups });
   warnHeld(context, unreachable.held);
-  const { pending, lost: unconfirmed } = tracker.observe(unreachable, performance.now());
-  const lost = [...new Set([...result.lost, ...unreachable.expired, ...unconfirmed])].filter(
-    (name) => !pending.includes(name),
-  );
+  const { pending, lost: overdue } = tracker.observe(unreachable, performance.now());
+  const named = new Set([...result.lost, ...unreachable.expired, ...overdue, ...unreachable.unconfirmed]);
+  const lost = [...named].filter((name) => !pending.includes(name));
   if (pending.length === 0) return { ...result, lost };
   return { ...result, lost, pending, completion: { kind: 'pending' }, total: total + pending.length };
 }

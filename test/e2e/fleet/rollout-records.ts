@@ -14,7 +14,11 @@ export function buildChange({ prefix }: GroupName, revision: number): Change {
   return { track: 'track', revision, stamps: { [prefix]: [revision, 1] }, releases: {} };
 }
 
-export function buildMemberKeys(group: GroupName, instance: string, fields: Pick<Member, 'state' | 'reason'>): Keys {
+export function buildMemberKeys(
+  group: GroupName,
+  instance: string,
+  fields: Pick<Member, 'state' | 'reason'> & Partial<Pick<Member, 'stamps'>>,
+): Keys {
   const record = formatRecord({ ...group, instance, stamps: {}, ...fields });
   return { [formatGroupPrefix(group) + SECTIONS.members + instance]: record };
 }

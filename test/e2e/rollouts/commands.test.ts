@@ -155,7 +155,7 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
     await fleet.waitUntilSettled();
     await fleet.ctlOk(`del /_roster/subscribers/${PREFIX}frozen`);
     const { stdout, stderr } = await waiting;
-    expect(stderr).toMatch(/stopped reporting.*\n {2}frozen/);
+    expect(stderr).toMatch(/not reporting.*\n {2}frozen/);
     expect(JSON.parse(stdout.trim().split('\n').at(-1)!)).toMatchObject({ rollout: 'complete', lost: ['frozen'] });
   });
 
@@ -247,7 +247,7 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
 
     await renderer.kill('SIGTERM');
     const { code, stderr } = await fleet.publish('20', '--wait');
-    expect([code, stderr]).toEqual([0, expect.stringMatching(/stopped reporting.*\n.*web-2.*web-3/)]);
+    expect([code, stderr]).toEqual([0, expect.stringMatching(/not reporting.*\n.*web-2.*web-3/)]);
   });
 
   it('waits for a held service whose lost agent had declared that it reads the prefix', async (context) => {

@@ -1,4 +1,5 @@
-import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
+import { RosterClient } from '../../../../client/app/roster-client.ts';
 import { Client } from '../../../../client/etcd/client.ts';
 import { formatNodeKey, type NodeRecord, serializeNodeRecord } from '../../../../model/fleet/node-record.ts';
 import { DEFAULT_ROOTS } from '../../../../model/fleet/records.ts';
@@ -9,15 +10,15 @@ import { READS_PREFIX } from '../../../../model/services/reads.ts';
 import { buildMemberKeys } from '../../../e2e/fleet/rollout-records.ts';
 import { buildInstanceKeys } from '../../../model/fleet/keys.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
-import { rosterctl } from '../../run-ctl.ts';
+import { type RunOptions, rosterctl } from '../../run-ctl.ts';
 
 const PREFIX = '/config/web/';
 const HOLDS = [{ service: 'web', instances: ['b'], since: '2026-01-01T00:00:00Z' }];
 
 let store: RunningRoster;
 let client: Client;
-const ctl = (line: string, user = 'root') =>
-  rosterctl(['--endpoints', store.endpoint, '--user', `${user}:pw`, ...line.split(' ')]);
+const ctl = (line: string, user = 'root', options: RunOptions = {}) =>
+  rosterctl(['--endpoints', store.endpoint, '--user', `${user}:pw`, ...line.split(' ')], options);
 
 beforeAll(async () => {
   store = await startRoster();
@@ -99,35 +100,67 @@ it('counts an expired instance as held only while a renderer of its service is u
   await declareReads(PREFIX);
   await putProcess('other', false, { uses: ['api'] });
   await putProcess('reachable', true, { uses: ['web'] });
-  expect(await readStatus()).toMatchObject({ code: 0, stderr: expect.stringMatching(/stopped reporting.*\n {2}b\n/) });
+  expect(await readStatus()).toMatchObject({ code: 0, stderr: expect.stringMatching(/not reporting.*\n {2}b\n/) });
   await putProcess('proxy', false, { uses: ['web'] });
   expect(await readStatus()).toMatchObject({ code: 2, held: ['b'] });
 });
 
+const SILENT = { reporter: 'a', node: 'host-b', state: 'up', reads: PREFIX, isExec: false, isAlive: true } as const;
+
 it.each([
-  ['is in use, while another reports under its ID', { reporter: 'a', state: 'up', reads: PREFIX }, true],
-  ['may report under another name', { reporter: 'host-a', state: 'up', reads: PREFIX }, false],
-  ['gets no traffic', { reporter: 'a', state: 'maintenance', reads: PREFIX }, false],
-  ['reads another configuration', { reporter: 'a', state: 'up', reads: '/config/other/' }, false],
-] as const)('warns about a silent instance that %s: %j, %s', async (_, { reporter, state, reads }, isMissing) => {
+  ['is in use, while another reports under its ID', true, {}],
+  ['may report under another name', false, { reporter: 'host-a' }],
+  ['may be another port of a reporting process', false, { node: 'host-a' }],
+  ['gets no traffic', false, { state: 'maintenance' }],
+  ['reads only a layer that the configuration shares', false, { reads: '/config/common/' }],
+  ['runs under exec, which may ignore changes', false, { isExec: true }],
+  ['is linked only by a dead agent', false, { isAlive: false }],
+] as const)('a silent instance that %s gets a warning: %s', async (_, isMissing, fields) => {
+  const { reporter, node, state, reads, isExec, isAlive } = { ...SILENT, ...fields };
   await declareReads(PREFIX);
-  await putProcess('host-b', true, { role: 'agent', reads: { web: [reads] } });
+  const details = isExec ? undefined : { meta: {}, checks: [] };
+  await putProcess(node, isAlive, { role: 'agent', reads: { web: [reads] }, details });
   const keys = {
     ...buildInstanceKeys('web', 'host-a', { id: 'a' }),
-    ...buildInstanceKeys('web', 'host-b', { id: 'b', ip: '10.0.0.2', state }),
-    ...buildMemberKeys({ prefix: PREFIX, group: 'web' }, reporter, { state: 'current' }),
+    ...buildInstanceKeys('web', node, { id: 'b', ip: '10.0.0.2', state }),
+    ...buildMemberKeys({ prefix: PREFIX, group: 'web' }, reporter, {
+      state: 'current',
+      stamps: { [PREFIX]: [0, 0], '/config/common/': [0, 0] },
+    }),
   };
   for (const [key, value] of Object.entries(keys)) await client.put(key, value);
-  expect(/stopped reporting.*\n {2}b\n/.test((await readStatus()).stderr)).toBe(isMissing);
+  expect(/not reporting.*\n {2}b\n/.test((await readStatus()).stderr)).toBe(isMissing);
 });
 
-it('keeps waiting if the only instance is held', async () => {
+it('keeps waiting if the only instance is held, and after it is registered again', async () => {
   await putProcess('proxy', true, { holds: HOLDS });
   await declareReads(PREFIX);
   const timeout = `${REPORT_DELAY_MS + 500}ms`;
-  const { code, stdout, stderr } = await ctl(
-    `config publish ${PREFIX} pool=2 -m Next --wait --timeout ${timeout} -w json`,
-  );
+  let stderr = '';
+  const done = ctl(`config publish ${PREFIX} pool=2 -m Next --wait --timeout ${timeout} -w json`, 'ci', {
+    onStderr: (text) => {
+      stderr += text;
+    },
+  });
+  await expect.poll(() => stderr).toContain('may be held');
+  for (const [key, value] of Object.entries(buildInstanceKeys('web', 'host-b', { id: 'b' })))
+    await client.put(key, value);
+  const { code, stdout } = await done;
   expect(JSON.parse(stdout.trim().split('\n').at(-1)!)).toMatchObject({ rollout: 'timeout', pending: ['b'] });
-  expect([code, stderr]).toEqual([1, expect.stringContaining('may be held')]);
+  expect(code).toBe(1);
+});
+
+it.each([
+  ['other', ['b']],
+  ['host-b', []],
+  ['b', []],
+])('after a rollout to an instance that reports as %s, names %j as unconfirmed', async (reporter, lost) => {
+  await putProcess('host-b', true, { role: 'agent', reads: { web: [PREFIX] }, details: { meta: {}, checks: [] } });
+  for (const [key, value] of Object.entries(buildInstanceKeys('web', 'host-b', { id: 'b' })))
+    await client.put(key, value);
+  const config = await new RosterClient(client).config(PREFIX, { instance: reporter });
+  onTestFinished(() => config.close());
+  const { code, stdout } = await ctl(`config publish ${PREFIX} pool=${reporter} -m Next --wait -w json`, 'ci');
+  expect(JSON.parse(stdout.trim().split('\n').at(-1)!)).toMatchObject({ rollout: 'complete', lost });
+  expect(code).toBe(0);
 });
