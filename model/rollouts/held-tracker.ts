@@ -10,8 +10,6 @@ export interface HeldObservation {
   readonly held: readonly string[];
   /** Instances that are registered, but do not report under their ID. */
   readonly silent: readonly string[];
-  /** The silent instances that are expected to report. Their hold may have ended before the wait began. */
-  readonly missing: readonly string[];
 }
 
 export class HeldTracker {
@@ -24,10 +22,10 @@ export class HeldTracker {
   }
 
   /** `lost` instances have not reported under their ID since their hold, perhaps because they use another name. */
-  observe({ held, silent, missing }: HeldObservation, nowMs: number): Record<'pending' | 'lost', string[]> {
+  observe({ held, silent }: HeldObservation, nowMs: number): Record<'pending' | 'lost', string[]> {
     const [pending, lost]: [string[], string[]] = [[...held], []];
     for (const id of held) this.#returnedMs.set(id, undefined);
-    for (const id of new Set([...silent.filter((each) => this.#returnedMs.has(each)), ...missing])) {
+    for (const id of silent.filter((each) => this.#returnedMs.has(each))) {
       const sinceMs = this.#returnedMs.get(id) ?? nowMs;
       this.#returnedMs.set(id, sinceMs);
       (nowMs - sinceMs < RECONNECT_GRACE_MS ? pending : lost).push(id);

@@ -13,9 +13,9 @@ export interface UnreachableInstances {
   readonly expired: readonly string[];
   /** Registered, but not reporting under their ID. They may report under another name. */
   readonly silent: readonly string[];
-  /** The silent instances that get traffic and read the configuration, and whose node has no matching report. */
+  /** The silent instances that get traffic and read the configuration, unless a report has their node's name. */
   readonly unconfirmed: readonly string[];
-  /** The unconfirmed instances that are expected to report, because their service does on other nodes. */
+  /** The unconfirmed instances whose service reports under its IDs, but only on other nodes. */
   readonly missing: readonly string[];
 }
 
@@ -67,15 +67,15 @@ export function findUnreachable(readership: Readership, { services, nodes }: Fle
     findReadingServices({ ...readership, subscribers: [] }, agentsByNode.get(node) ?? [], []).has(name);
   for (const { name, instances } of services) {
     const mayBeHeld = unreachableUses.has(name) || unreachableUses.has(EVERY_SERVICE);
-    // One process can have several IDs, and agents declare reads per service, so a report covers its whole node.
     const reportingNodes = new Set(instances.filter(({ id }) => reporting.has(id)).map(({ node }) => node));
     for (const instance of instances.filter(({ id }) => !reporting.has(id))) {
       const { id, node = '', state, isInUse } = instance;
       if (state === 'held' || state === 'expired') found[state === 'held' || mayBeHeld ? 'held' : 'expired'].push(id);
       else found.silent.push(id);
-      if (!isInUse || reportingNodes.has(node) || reporting.has(node) || !declaresReads(instance)) continue;
+      if (!isInUse || reporting.has(node) || !declaresReads(instance)) continue;
       found.unconfirmed.push(id);
-      if (reportingNodes.size > 0) found.missing.push(id);
+      // One process can have several IDs, and agents declare reads per service, so a report may cover its whole node.
+      if (reportingNodes.size > 0 && !reportingNodes.has(node)) found.missing.push(id);
     }
   }
   return found;

@@ -14,11 +14,7 @@ it('waits for an instance while it is held, and for 30 s each time that it is re
   ] as const;
   for (const [seconds, state, expected] of polls) {
     // `a` has never been held.
-    const observation = {
-      held: state === 'held' ? ['b'] : [],
-      silent: state === 'silent' ? ['a', 'b'] : ['a'],
-      missing: [],
-    };
+    const observation = { held: state === 'held' ? ['b'] : [], silent: state === 'silent' ? ['a', 'b'] : ['a'] };
     expect(tracker.observe(observation, seconds * 1_000), `${seconds} s`).toEqual({
       pending: expected === 'pending' ? ['b'] : [],
       lost: expected === 'lost' ? ['b'] : [],
@@ -30,13 +26,6 @@ it('waits for an instance that has stopped reporting, even if its hold was not o
   const tracker = new HeldTracker();
   for (const nowMs of [0, 60_000]) {
     tracker.noteReporting(['a', 'stopped']);
-    expect(tracker.observe({ held: [], silent: ['a'], missing: [] }, nowMs)).toEqual({ pending: ['a'], lost: [] });
+    expect(tracker.observe({ held: [], silent: ['a'] }, nowMs)).toEqual({ pending: ['a'], lost: [] });
   }
-});
-
-it('waits 30 s for an instance that was already missing when the wait began', () => {
-  const tracker = new HeldTracker();
-  const observation = { held: [], silent: ['a', 'b'], missing: ['b'] };
-  expect(tracker.observe(observation, 0)).toEqual({ pending: ['b'], lost: [] });
-  expect(tracker.observe(observation, 30_000)).toEqual({ pending: [], lost: ['b'] });
 });

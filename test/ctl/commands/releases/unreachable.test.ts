@@ -151,13 +151,16 @@ it('keeps waiting if the only instance is held, and after it is registered again
 });
 
 it.each([
-  ['other', ['b']],
+  ['other', ['a', 'b']],
+  ['a', ['b']],
   ['host-b', []],
-  ['b', []],
 ])('after a rollout to an instance that reports as %s, names %j as unconfirmed', async (reporter, lost) => {
   await putProcess('host-b', true, { role: 'agent', reads: { web: [PREFIX] }, details: { meta: {}, checks: [] } });
-  for (const [key, value] of Object.entries(buildInstanceKeys('web', 'host-b', { id: 'b' })))
-    await client.put(key, value);
+  const keys = {
+    ...buildInstanceKeys('web', 'host-b', { id: 'a', port: 81 }),
+    ...buildInstanceKeys('web', 'host-b', { id: 'b' }),
+  };
+  for (const [key, value] of Object.entries(keys)) await client.put(key, value);
   const config = await new RosterClient(client).config(PREFIX, { instance: reporter });
   onTestFinished(() => config.close());
   const { code, stdout } = await ctl(`config publish ${PREFIX} pool=${reporter} -m Next --wait -w json`, 'ci');
