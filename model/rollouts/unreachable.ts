@@ -3,17 +3,18 @@ import { type ByteText, encodeUtf8 } from '../byte-text.ts';
 import type { Fleet } from '../fleet/fleet.ts';
 import type { InstanceStatus } from '../fleet/instance-status.ts';
 import { EVERY_SERVICE, type NodeRecord } from '../fleet/node-record.ts';
+import type { ProcessStatus } from '../fleet/node-status.ts';
 import type { Subscriber } from '../releases/subscribers.ts';
 import type { GroupProgress } from './progress.ts';
 
-/** Instance IDs. */
+/** Instance IDs. An agent's instance is omitted if a report has the name of its node. */
 export interface UnreachableInstances {
   /** A reader reports that it holds them, or a renderer that may hold them is unreachable too. */
   readonly held: readonly string[];
   readonly expired: readonly string[];
   /** Registered, but not reporting under their ID. They may report under another name. */
   readonly silent: readonly string[];
-  /** The silent instances that get traffic and read the configuration, unless a report has their node's name. */
+  /** The silent instances that get traffic and, according to their agent, read the configuration. */
   readonly unconfirmed: readonly string[];
   /** The unconfirmed instances whose service reports under its IDs, but only on other nodes. */
   readonly missing: readonly string[];
@@ -45,8 +46,10 @@ export function findReadingServices(
 }
 
 /** `services` must be limited to those that {@link findReadingServices} returns. */
-export function findUnreachable(readership: Readership, { services, nodes }: Fleet): UnreachableInstances {
-  const { subscribers, groups } = readership;
+export function findUnreachable(
+  { prefixes, subscribers, groups }: Readership,
+  { services, nodes }: Fleet,
+): UnreachableInstances {
   const found: Record<keyof UnreachableInstances, string[]> = {
     held: [],
     expired: [],
@@ -60,19 +63,21 @@ export function findUnreachable(readership: Readership, { services, nodes }: Fle
     nodes.flatMap(({ processes }) => processes.flatMap(({ state, uses }) => (state === 'alive' ? [] : uses))),
   );
   // Only agents have `details`. `exec` registers and reports over one connection, so it cannot lose just its report.
-  const agentsByNode = new Map(
-    nodes.map(({ name, processes }) => [name, processes.filter(({ state, details }) => state === 'alive' && details)]),
-  );
-  const declaresReads = ({ node = '', name }: InstanceStatus): boolean =>
-    findReadingServices({ ...readership, subscribers: [] }, agentsByNode.get(node) ?? [], []).has(name);
+  const agentsByNode = new Map(nodes.map(({ name, processes }) => [name, processes.filter(({ details }) => details)]));
+  const findDeclaringAgents = ({ node = '', name }: InstanceStatus): ProcessStatus[] =>
+    (agentsByNode.get(node) ?? []).filter(({ reads }) =>
+      Object.entries(reads ?? {}).some(([service, keys]) => service === name && overlaps(keys, prefixes)),
+    );
   for (const { name, instances } of services) {
     const mayBeHeld = unreachableUses.has(name) || unreachableUses.has(EVERY_SERVICE);
     const reportingNodes = new Set(instances.filter(({ id }) => reporting.has(id)).map(({ node }) => node));
     for (const instance of instances.filter(({ id }) => !reporting.has(id))) {
       const { id, node = '', state, isInUse } = instance;
+      const agents = findDeclaringAgents(instance);
+      if (agents.length > 0 && reporting.has(node)) continue;
       if (state === 'held' || state === 'expired') found[state === 'held' || mayBeHeld ? 'held' : 'expired'].push(id);
       else found.silent.push(id);
-      if (!isInUse || reporting.has(node) || !declaresReads(instance)) continue;
+      if (!isInUse || !agents.some((agent) => agent.state === 'alive')) continue;
       found.unconfirmed.push(id);
       // One process can have several IDs, and agents declare reads per service, so a report may cover its whole node.
       if (reportingNodes.size > 0 && !reportingNodes.has(node)) found.missing.push(id);
