@@ -27,7 +27,7 @@ const FLAGS = new Set([
   'no-tlsv11',
   'ssl',
 ]);
-/** Flags that `no-FLAG` turns off without side effects. */
+/** Flags that `no-FLAG` turns off. */
 const NEGATABLE_FLAGS = new Set(['agent-check', 'backup', 'check', 'ssl']);
 const VALUE_OPTIONS = new Set([
   'addr',
@@ -96,6 +96,8 @@ function parseOptions(words: readonly string[]): Map<string, string> | undefined
   const options = new Map<string, string>();
   for (let i = 0; i < words.length; i++) {
     const name = words[i]!;
+    // Whether `no-ssl` also discards the ciphers depends on the options before it.
+    if (name === 'no-ssl' && options.has('ciphers')) return undefined;
     if (FLAGS.has(name)) options.set(name, '');
     else if (name.startsWith('no-') && NEGATABLE_FLAGS.has(name.slice(3))) options.delete(name.slice(3));
     else if (i + 1 === words.length) return undefined;

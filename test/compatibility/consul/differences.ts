@@ -52,6 +52,14 @@ function findNode({ request, answers, path }: Mismatch): string {
 /** An instance's last tag ends with a serial number that increases with each registration. */
 const parseSerial = ({ ServiceTags }: Fields): number => Number(/\d+$/.exec(String(ServiceTags))?.[0] ?? -1);
 
+function isDeletedByRequest({ request, parents }: Mismatch): boolean {
+  const key = String(parents.consul.Key);
+  const operations: { KV: { Verb: string; Key: string } }[] = JSON.parse(request.body ?? '[]');
+  return operations.some(({ KV: { Verb, Key } }) =>
+    Verb === 'delete-tree' ? key.startsWith(Key) : Verb.startsWith('delete') && key === Key,
+  );
+}
+
 const WHOLE_RESPONSE = /^$/;
 const SERVICE_READS = /^GET (?:agent|catalog|health)/;
 
@@ -134,6 +142,11 @@ export const DIFFERENCES: readonly Difference[] = [
   },
   { topic: 'Transactions', reason: 'agents own the catalog; here, all operations are on keys' },
   { topic: 'CreateIndex', reason: 'the store changes a key once per revision; here, deletions come last' },
+  {
+    topic: 'CreateIndex',
+    reason: 'creating and deleting a key in one transaction writes nothing, so the revision does not advance',
+    explains: matchField(/^PUT txn/, /\.(?:Create|Modify)Index$/, isDeletedByRequest),
+  },
   { topic: 'Double slashes', reason: 'a redirect turns the PUT of many clients into a GET; see kv-scripts.ts' },
   { topic: 'DNS names', reason: '0.2.0 equates order_db and order-db; here, each is resolved only while registered' },
   {

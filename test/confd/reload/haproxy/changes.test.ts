@@ -82,6 +82,7 @@ describe('an HAProxy configuration change', () => {
     ['unknown named defaults', 'defaults\nbackend web from x'],
     ['TLS defaults after a defaults section', 'defaults\nglobal\nssl-default-server-ciphers AES\nbackend web'],
     ['a variable in default-server', `${WEB_BACKEND}default-server maxconn "$MAX"`],
+    ['ciphers that no-ssl may discard', `${WEB_BACKEND}default-server ciphers AES\ndefault-server no-ssl ssl`],
     ['a state file', 'defaults\nload-server-state-from-file global\nbackend web'],
     ['a server template', `${WEB_BACKEND}server-template t 3 web.example:80`],
     ['dynamic cookies', `${WEB_BACKEND}dynamic-cookie-key secret`],
