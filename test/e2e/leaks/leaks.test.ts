@@ -60,7 +60,7 @@ async function startSite(context: TestContext, probes: string): Promise<[Site, M
   const [registratorExec, exec, execRenderer] = fleet.instances.map((instance) => instance.process);
   const processes = Object.entries({ agent, renderer, application, registratorExec, exec, execRenderer });
   const pids = new Map([['member', store.pid], ...processes.map(([name, each]) => [name, each!.child.pid!] as const)]);
-  return [{ fleet, proxy, endpoint: store.endpoint, client, agentUrl: `http://${api}` }, pids];
+  return [{ fleet, proxy, endpoint: store.endpoint, client, agentUrl: `http://${api}`, port: await freePort() }, pids];
 }
 
 async function measureStore({ client, endpoint }: Site): Promise<Measurement[]> {

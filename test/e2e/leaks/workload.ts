@@ -35,10 +35,20 @@ export interface Site {
   readonly endpoint: string;
   readonly client: Client;
   readonly agentUrl: string;
+  /** Nothing listens on it. */
+  readonly port: number;
 }
 
 const repeat = <T>(count: number, work: (index: number) => Promise<T>): Promise<T[]> =>
   Promise.all(Array.from({ length: count }, (_, index) => work(index)));
+
+let addressCount = 0;
+
+/** An hour needs more distinct addresses than there are free ports, so vary the loopback address instead. */
+function nextAddress(): string {
+  const n = addressCount++;
+  return `127.${1 + (n >> 15)}.${(n >> 7) & 255}.${1 + (n & 127)}`;
+}
 
 /** Every name is new, so that no process finds a predecessor to clean up after. */
 export async function runCycle(site: Site, cycle: number): Promise<void> {
@@ -53,11 +63,11 @@ export async function runCycle(site: Site, cycle: number): Promise<void> {
   await waitUntil(async () => expect((await site.client.getPrefix('/catalog/job/')).kvs).toEqual([]));
 }
 
-async function closeRegistrations({ endpoint }: Site, cycle: number): Promise<void> {
+async function closeRegistrations({ endpoint, port }: Site, cycle: number): Promise<void> {
   const app = connect({ endpoints: [endpoint], timeoutMs: TIMEOUT_MS, dialTimeoutMs: TIMEOUT_MS });
   try {
     await repeat(CLOSED_PER_CYCLE, async (index) => {
-      const options = { address: '127.0.0.1', port: await freePort(), hold: true, reads: ['/config/job/'] };
+      const options = { address: nextAddress(), port, hold: true, reads: ['/config/job/'] };
       const registration = await app.register('job', { id: `closed-${cycle}-${index}`, ...options });
       await registration.close();
     });
@@ -66,8 +76,11 @@ async function closeRegistrations({ endpoint }: Site, cycle: number): Promise<vo
   }
 }
 
-async function killApplication({ endpoint }: Site, cycle: number): Promise<void> {
-  const instances = await repeat(KILLED_PER_CYCLE, async (index) => `killed-${cycle}-${index}:${await freePort()}`);
+async function killApplication({ endpoint, port }: Site, cycle: number): Promise<void> {
+  const instances = Array.from(
+    { length: KILLED_PER_CYCLE },
+    (_, index) => `killed-${cycle}-${index}:${nextAddress()}:${port}`,
+  );
   const application = new TestProcess(process.execPath, [APPLICATION, endpoint, ...instances]);
   await Promise.race([application.listening, application.exited]);
   await application.kill('SIGKILL');
@@ -130,7 +143,7 @@ async function runCommand({ fleet, endpoint, client }: Site, cycle: number): Pro
   }
 }
 
-async function callAgent({ agentUrl }: Site, cycle: number): Promise<void> {
+async function callAgent({ agentUrl, port }: Site, cycle: number): Promise<void> {
   const call = async (path: string, init?: RequestInit): Promise<void> => {
     const response = await fetch(`${agentUrl}/v1/${path}`, init);
     expect(response.status, `${path}: ${await response.text()}`).toBe(200);
@@ -142,7 +155,8 @@ async function callAgent({ agentUrl }: Site, cycle: number): Promise<void> {
     const body = JSON.stringify({
       Name: 'api',
       ID: id,
-      Port: await freePort(),
+      Address: nextAddress(),
+      Port: port,
       Check: { TTL: '1m', Status: 'passing' },
     });
     await call('agent/service/register', { method: 'PUT', body });
