@@ -103,6 +103,8 @@ export function listReads({ services, sessions, registered, renamedServices }: S
 
 export class RequestGenerator {
   readonly #random: Prng;
+  /** The name of the top-level check in each definition file. */
+  readonly #topLevelChecks = new Map<string, string | undefined>();
   #serial = 0;
 
   constructor(seed: number) {
@@ -244,11 +246,12 @@ export class RequestGenerator {
     const services = this.generateList(this.#random.int(3), (index) =>
       this.#makeService(node, `${format}/File${index}`),
     );
-    const check = this.#pickOptional({
-      ...this.#makeCheck(),
-      Name: `Top-level ${services[0]?.ID ?? format}`,
-      service_id: services[0]?.ID,
-    });
+    // Consul revives the old status of a check that returns to a file, so a name is reused only by consecutive writes.
+    const [file, stem] = [`${node} ${format}`, `Top-level ${services[0]?.ID ?? format} `];
+    const previous = this.#topLevelChecks.get(file);
+    const Name = previous?.startsWith(stem) ? previous : stem + this.#serial++;
+    const check = this.#pickOptional({ ...this.#makeCheck(), Name, service_id: services[0]?.ID });
+    this.#topLevelChecks.set(file, check?.Name);
     const config = toConfig({ ...(services.length === 1 ? { service: services[0] } : { services }), check }) as Fields;
     return {
       method: 'FILE',
