@@ -133,6 +133,7 @@ export const DIFFERENCES: readonly Difference[] = [
     topic: 'Restarts',
     reason: 'Consul can forget the status of a TTL check; see heartbeatBeforeRestart',
   },
+  { topic: 'Maintenance', reason: 'a redeploy must not end it; see buildResumesBeforeRemoval' },
   { topic: 'Sessions', reason: 'only its own agent watches the checks of a session; here, none names another node' },
   { topic: 'Lock delays', reason: 'they are leases; here, sessions have no lock delay' },
   {

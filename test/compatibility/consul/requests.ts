@@ -139,7 +139,8 @@ export class RequestGenerator {
     ];
     const change = this.pick(weighted.flatMap(([weight, make]) => this.generateList(weight, () => make)))();
     const heartbeats = change.method === 'RESTART' ? checks[node].map(buildPreRestartHeartbeat) : [];
-    return [...heartbeats, change].map((step) => ({ node, ...step }));
+    const resumes = change.method === 'FILE' ? buildResumesBeforeRemoval(change, services[node]) : [];
+    return [...heartbeats, ...resumes, change].map((step) => ({ node, ...step }));
   }
 
   pick<T>(items: readonly T[]): T {
@@ -320,6 +321,13 @@ function buildPreRestartHeartbeat({ CheckID, Notes, Status, Output }: Fields): C
   const isInFile = /^(?:service:)?(?:json|hcl)\/[^+]+$/.test(String(CheckID));
   const result = isInFile ? { Status: Notes || 'critical' } : { Status, Output };
   return put(`agent/check/update/${encodeId(String(CheckID))}`, result);
+}
+
+/** In Roster, maintenance mode outlasts the removal of a service from its file. */
+function buildResumesBeforeRemoval({ path, body = '' }: Change, ids: readonly string[]): Change[] {
+  return ids
+    .filter((id) => id.startsWith(`${path.split('.')[1]}/`) && !body.includes(`"${id}"`))
+    .map((id) => put(`agent/service/maintenance/${encodeId(id)}?enable=false`));
 }
 
 /** Converts API field names to their configuration file equivalents. */
