@@ -22,6 +22,8 @@ interface ProtectedInstance {
   seenMs: number;
   /** When the instance went missing from the list. Undefined while it is listed. */
   missingSinceMs: number | undefined;
+  /** The length of the list just before the instance went missing, counting those that were already missing. */
+  sizeBeforeLoss?: number;
 }
 
 export class AvailabilityCheck {
@@ -77,6 +79,8 @@ export class AvailabilityCheck {
       ports.some((port) => !this.#ports.includes(port)) &&
       view.instances.some(({ instance }) => instance.traits.weight === 0);
     const hasShrunk = ports.length < this.#ports.length && !replacesTwo;
+    const missing = [...this.#protectedInstances.values()].filter(({ missingSinceMs }) => missingSinceMs !== undefined);
+    const fullSize = this.#ports.length + missing.length;
     this.#ports = ports;
     let hasNewLoss = false;
     let isCatchingUp = false;
@@ -91,7 +95,14 @@ export class AvailabilityCheck {
           () => `${view}, although nothing has replaced ${truth.instance.id}`,
         );
         this.#protectedInstances.delete(truth);
+      } else if (
+        entry.missingSinceMs !== undefined &&
+        ports.length >= (entry.sizeBeforeLoss || Number.POSITIVE_INFINITY)
+      ) {
+        // Exception: new instances have since filled the list to its earlier size.
+        this.#protectedInstances.delete(truth);
       } else {
+        if (entry.missingSinceMs === undefined) entry.sizeBeforeLoss = fullSize;
         hasNewLoss ||= entry.missingSinceMs === undefined;
         // Exception: a reader that replays a re-registration and its expiry may receive the new marker last.
         isCatchingUp ||= truth.registeredMs > entry.seenMs && view.connectedMs < RECONNECT_MS;
