@@ -120,7 +120,12 @@ export class CatalogState {
     }
     // A compaction can hide a restore from the mirror.
     const isReset = isKnownReset || modified < (old?.modified ?? 0);
-    if (isReset && known !== undefined && isProtected(known) && !isUsable(instance)) {
+    if (
+      known !== undefined &&
+      isProtected(known) &&
+      !isUsable(instance) &&
+      (isReset || predatesExpiry(record, known))
+    ) {
       // The restore may have lost a later recovery, so this counts as an expiry. The record applies when the hold ends.
       this.delete({ prefix, name: instance.name, id: instance.id });
       known.deferSuspectRecord(record);
@@ -306,6 +311,10 @@ export class CatalogState {
 /** Whether the hold rules would apply to the instance if it expired. */
 const isProtected = ({ mark, instance }: TrackedInstance): boolean =>
   mark !== undefined && mark.state !== 'retracted' && isUsable(instance);
+
+/** A mirror whose keys have all expired cannot detect a restore, but the instance remembers its last revision. */
+const predatesExpiry = ({ modified }: Registration, { isMissing, lastRecords }: TrackedInstance): boolean =>
+  isMissing && lastRecords.some((last) => modified < last.modified);
 
 /**
  * Whether the instance was registered or held before a restore, meaning that its record is not just a leftover from the

@@ -469,6 +469,12 @@ describe('after a restore or rebuild', () => {
     expect(reader.put('/catalog/', 'a', { state: 'failing' }).list()).toBe('a*');
   });
 
+  it('an older key revision also reveals a restore after the instance has expired', () => {
+    const fail = (revision: number) =>
+      Object.assign(new Reader('a').expire('a'), { revision }).put('/catalog/', 'a', { state: 'failing' }).list();
+    expect([fail(0), fail(100)]).toEqual(['a*', 'a']);
+  });
+
   it('an unknown instance can be held once its marker is newer than all earlier markers', () => {
     const reader = new Reader('a').wait(RESET_WINDOW_MS).remove('a').wait(RESET_WINDOW_MS);
     reader.register('y', { isReset: true, writtenMs: 1 }).register('z', { isReset: true });
