@@ -49,9 +49,9 @@ const chunks = [
   { name: createChunkNamer('fleet', 'screens/overview/overview.tsx'), priority: 1 },
 ];
 
-/** The first load lists the file of every chunk, so the many small shared chunks go without a name. */
+/** The first load lists the file of every chunk, so hashes are short, and small shared chunks have no name. */
 function nameChunkFile({ name, isDynamicEntry }) {
-  return isDynamicEntry || name === 'main' || name === 'fleet' ? 'assets/[name]-[hash].js' : 'assets/[hash].js';
+  return isDynamicEntry || name === 'main' || name === 'fleet' ? 'assets/[name]-[hash:6].js' : 'assets/[hash:6].js';
 }
 
 /**
