@@ -23,6 +23,8 @@ const DURATION_MS = readEnvInteger('ROSTER_LEAK_MINUTES', 60) * 60_000;
 const WARM_UP_CYCLES = 18;
 /** A run lasts at least this long, whatever its duration. */
 const CYCLES_MIN = WARM_UP_CYCLES + 16;
+/** Many times the number of dead instances that pruning keeps. */
+const KILLED_PORTS = 1_000;
 
 /** Returns the site, and the PIDs of its long-running processes by name. */
 async function startSite(context: TestContext, probes: string): Promise<[Site, Map<string, number>]> {
@@ -60,7 +62,12 @@ async function startSite(context: TestContext, probes: string): Promise<[Site, M
   const [registratorExec, exec, execRenderer] = fleet.instances.map((instance) => instance.process);
   const processes = Object.entries({ agent, renderer, application, registratorExec, exec, execRenderer });
   const pids = new Map([['member', store.pid], ...processes.map(([name, each]) => [name, each!.child.pid!] as const)]);
-  return [{ fleet, proxy, endpoint: store.endpoint, client, agentUrl: `http://${api}`, port: await freePort() }, pids];
+  const killedPorts: number[] = [];
+  while (killedPorts.length < KILLED_PORTS) killedPorts.push(await freePort());
+  return [
+    { fleet, proxy, endpoint: store.endpoint, client, agentUrl: `http://${api}`, port: await freePort(), killedPorts },
+    pids,
+  ];
 }
 
 async function measureStore({ client, endpoint }: Site): Promise<Measurement[]> {

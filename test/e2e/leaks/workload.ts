@@ -37,6 +37,8 @@ export interface Site {
   readonly agentUrl: string;
   /** Nothing listens on it. */
   readonly port: number;
+  /** Used in rotation. Nothing listens on them either. */
+  readonly killedPorts: readonly number[];
 }
 
 const repeat = <T>(count: number, work: (index: number) => Promise<T>): Promise<T[]> =>
@@ -76,11 +78,12 @@ async function closeRegistrations({ endpoint, port }: Site, cycle: number): Prom
   }
 }
 
-async function killApplication({ endpoint, port }: Site, cycle: number): Promise<void> {
-  const instances = Array.from(
-    { length: KILLED_PER_CYCLE },
-    (_, index) => `killed-${cycle}-${index}:${nextAddress()}:${port}`,
-  );
+/** Only its own host can confirm that an instance is dead, so these share one IP address. */
+async function killApplication({ endpoint, killedPorts }: Site, cycle: number): Promise<void> {
+  const instances = Array.from({ length: KILLED_PER_CYCLE }, (_, index) => {
+    const port = killedPorts[(cycle * KILLED_PER_CYCLE + index) % killedPorts.length];
+    return `killed-${cycle}-${index}:${port}`;
+  });
   const application = new TestProcess(process.execPath, [APPLICATION, endpoint, ...instances]);
   await Promise.race([application.listening, application.exited]);
   await application.kill('SIGKILL');
