@@ -198,7 +198,7 @@ const OUTAGE_BUGS: readonly Bug[] = [
   },
   {
     name: 'no-doubted',
-    patches: [{ file: 'model/holds/catalog-state', find: '&& isProtected(known)', replace: '&& false' }],
+    patches: [{ file: 'model/holds/catalog-state', find: 'isProtected(known)', replace: 'false' }],
     faults: ['restoreRemoval'],
     checker: 'availability',
   },
