@@ -7,10 +7,11 @@ import type { ProcessStatus } from '../fleet/node-status.ts';
 import type { Subscriber } from '../releases/subscribers.ts';
 import type { GroupProgress } from './progress.ts';
 
-/** Instance IDs. An agent's instance is omitted if a report has the name of its node. */
+/** Instance IDs. An agent's registered instance is omitted if a report has the name of its node. */
 export interface UnreachableInstances {
   /** A reader reports that it holds them, or a renderer that may hold them is unreachable too. */
   readonly held: readonly string[];
+  /** Includes an agent's held instances if a report has the name of their node, because it may be theirs. */
   readonly expired: readonly string[];
   /** Registered, but not reporting under their ID. They may report under another name. */
   readonly silent: readonly string[];
@@ -74,8 +75,11 @@ export function findUnreachable(
     for (const instance of instances.filter(({ id }) => !reporting.has(id))) {
       const { id, node = '', state, isInUse } = instance;
       const agents = findDeclaringAgents(instance);
-      if (agents.length > 0 && reporting.has(node)) continue;
-      if (state === 'held' || state === 'expired') found[state === 'held' || mayBeHeld ? 'held' : 'expired'].push(id);
+      const mayReportAsNode = agents.length > 0 && reporting.has(node);
+      if (state === 'held' || state === 'expired') {
+        const isHeld = state === 'held' || mayBeHeld;
+        found[isHeld && !mayReportAsNode ? 'held' : 'expired'].push(id);
+      } else if (mayReportAsNode) continue;
       else found.silent.push(id);
       if (!isInUse || !agents.some((agent) => agent.state === 'alive')) continue;
       found.unconfirmed.push(id);

@@ -83,6 +83,17 @@ describe.skipIf(chromiumPath === undefined)('a user who can publish only one con
     await page.getByText('Permission denied: cannot read the key /_roster/config//config/pay/').waitFor();
   });
 
+  it('is told that unreachable instances are unknown if they cannot read a linked service', async () => {
+    const key = `/_roster/subscribers/${PREFIX}web-1`;
+    const report = { runs: 1, labels: {}, process: '1', node: 'a' };
+    const region = page.getByRole('region', { name: 'Unreachable instances' });
+    await open(`releases/${PREFIX}`);
+    await put(key, { ...report, service: 'web' });
+    await region.getByText('Some may not be listed').waitFor();
+    await put(key, report);
+    await region.waitFor({ state: 'detached' });
+  });
+
   it('saves a key as a canary only if the whole release is valid', async () => {
     await put(SCHEMA, { required: ['host'] });
     await open(`keys/${PREFIX}pool`);

@@ -5,7 +5,8 @@ import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import { findReadingServices, findUnreachable } from '../../../model/rollouts/unreachable.ts';
 import { keysRead } from '../../fleet/keys-read.ts';
 import { rollouts } from '../../fleet/rollouts.ts';
-import { nodes, services, watchServices } from '../../fleet/services.ts';
+import { nodeRecords } from '../../fleet/records.ts';
+import { isServiceDenied, nodes, services, watchServices } from '../../fleet/services.ts';
 import { type Bytes, escapeInvisible, fromText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
 import { formatNames } from './summary.ts';
@@ -28,11 +29,13 @@ export function UnreachableInstances({ prefix, subscribers }: Props): JSX.Elemen
     nodes: nodes.value,
   });
   const lost = [...expired, ...missing];
-  if (held.length + lost.length === 0) return null;
+  const isIncomplete = [...names].some(isServiceDenied) || (nodeRecords.isDenied && groups.length > 0);
+  const hasUnreachable = held.length + lost.length > 0;
+  if (!hasUnreachable && !isIncomplete) return null;
   return (
     <section class="rollouts" aria-label={t('Unreachable instances')}>
       <div>
-        <h2 class="bad">{t('Unreachable instances')}</h2>
+        <h2 class={hasUnreachable ? 'bad' : undefined}>{t('Unreachable instances')}</h2>
         {held.length === 0 ? null : (
           <p>
             {t('These instances may be held and get traffic, but cannot receive changes: {names}', {
@@ -47,6 +50,11 @@ export function UnreachableInstances({ prefix, subscribers }: Props): JSX.Elemen
             })}
           </p>
         )}
+        {isIncomplete ? (
+          <p>
+            {t('Some may not be listed: you cannot read the records of every service that uses this configuration.')}
+          </p>
+        ) : null}
       </div>
     </section>
   );

@@ -105,13 +105,16 @@ it('counts an expired instance as held only while a renderer of its service is u
   expect(await readStatus()).toMatchObject({ code: 2, held: ['b'] });
 });
 
-it("does not count a held instance that reports under its agent's node name, unless it runs under exec", async () => {
+it("only warns about a held instance that may report under its agent's node name, unless it runs under exec", async () => {
   await putProcess('proxy', true, { holds: HOLDS });
   const keys = buildMemberKeys({ prefix: PREFIX, group: 'web' }, 'host-b', { state: 'current' });
   for (const [key, value] of Object.entries(keys)) await client.put(key, value);
   const agent = { role: 'agent', reads: { web: [PREFIX] } } as const;
   await putProcess('host-b', false, { ...agent, details: { meta: {}, checks: [] } });
-  expect(await readStatus()).toMatchObject({ held: undefined, stderr: '' });
+  expect(await readStatus()).toMatchObject({
+    held: undefined,
+    stderr: expect.stringMatching(/not reporting.*\n {2}b\n/),
+  });
   await putProcess('host-b', false, agent);
   expect(await readStatus()).toMatchObject({ held: ['b'] });
 });
