@@ -60,7 +60,8 @@ export default defineConfig({
     isolate: false,
     // Tests that use real processes can flake on a busy machine. Retries are reported.
     retry: readEnvInteger('ROSTER_TEST_RETRIES', 0),
-    expect: { poll: { timeout: 45_000 } },
+    // Soak tests wait for ten times as much work.
+    expect: { poll: { timeout: byTier({ ci: 45_000, soak: 450_000 }) } },
     reporters: ['default', './test/support/runner/reporter.ts'],
   },
 });

@@ -119,7 +119,9 @@ async function contendForLock(clientIndex: number, signal: AbortSignal): Promise
   await client.put(`session/destroy/${session}`);
 }
 
-it('clients never see an empty list, a decreasing index, or a lock with two owners', async () => {
+it('clients never see an empty list, a decreasing index, or a lock with two owners', {
+  timeout: KILLS * 60_000,
+}, async () => {
   const controller = new AbortController();
   const running = [
     ...Array.from({ length: READERS }, (_, at) => readServices(at, controller.signal)),
@@ -146,4 +148,4 @@ it('clients never see an empty list, a decreasing index, or a lock with two owne
   expect(violations).toEqual([]);
   const { body } = await new FailoverClient(0).send('health/service/web?passing');
   expect(body).toHaveLength(2);
-}, 180_000);
+});
