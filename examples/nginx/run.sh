@@ -12,7 +12,8 @@ done
 
 # The renderer starts nginx once the file exists, and reloads it after each change.
 start renderer roster confd --watch --node "$ETCDCTL_ENDPOINTS" --confdir "$example/confd" --state-dir state --publish state
-rosterctl service wait web --healthy 2 --rendered --timeout 1m
+# Retried, because --rendered fails at once until the renderer has started.
+wait_for rosterctl service wait web --healthy 2 --rendered --timeout 10s
 
 cat <<END
 
