@@ -160,7 +160,9 @@ describe('a Unix socket', () => {
 });
 
 it.each([
-  ['auto', 'ffdhe2048', true],
+  ['auto', 'P-521', true],
+  // With later OpenSSL versions, the client keeps Node.js's default groups, which omit this one.
+  ['auto', 'ffdhe2048', /^3\.[0-4]\./.test(process.versions.openssl)],
   ['P-384', 'P-384', true],
   ['P-384', 'P-256', false],
 ])(
