@@ -125,7 +125,7 @@ describe('revision authors', () => {
       }),
       { numRuns: scaleRuns(300) },
     );
-  }, 60_000);
+  });
 
   it('take less than four bytes per put from the same client', () => {
     const run = new ModelTestRun();
