@@ -1,5 +1,5 @@
 import type { Reporter, TestCase, TestModule } from 'vitest/node';
-import { readEnvInteger } from '../tier.ts';
+import { readEnvInteger, TIER } from '../tier.ts';
 
 /**
  * Directories whose tests use no real clock, subprocess or peer. A failure there indicates a real bug, even if the test
@@ -14,6 +14,14 @@ const DETERMINISTIC_TESTS =
  * attempt.
  */
 export default class SummaryReporter implements Reporter {
+  /** Vitest prints errors only at the end of a run, which in a soak can be an hour away. */
+  onTestCaseResult(test: TestCase): void {
+    if (TIER === 'soak' && test.result().state === 'failed')
+      process.stdout.write(
+        `\nfailed: ${test.module.relativeModuleId} > ${test.fullName}: ${describeFirstError(test)}\n`,
+      );
+  }
+
   onTestRunEnd(modules: readonly TestModule[], unhandled: readonly unknown[]): void {
     printSlowest(modules, readEnvInteger('ROSTER_TEST_SLOWEST', 0));
     let passed = 0;
