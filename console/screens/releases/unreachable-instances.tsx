@@ -29,7 +29,7 @@ export function UnreachableInstances({ prefix, subscribers }: Props): JSX.Elemen
     nodes: nodes.value,
   });
   const lost = [...expired, ...missing];
-  const isIncomplete = [...names].some(isServiceDenied) || (nodeRecords.isDenied && groups.length > 0);
+  const isIncomplete = [...names].some(isServiceDenied) || nodeRecords.isDenied;
   const hasUnreachable = held.length + lost.length > 0;
   if (!hasUnreachable && !isIncomplete) return null;
   return (

@@ -98,12 +98,13 @@ async function showStatus(context: Context, args: readonly string[], all: boolea
   const shown = [...new Set([...prefixes, ...ranges.filter((range) => range.endsWith('/')).map(utf8ToByteString)])];
   const scope = { prefixes, subscribers: allSubscribers.flat(), groups: allGroups };
   const { held, expired, missing } = await readUnreachable(context, scope, shown);
-  if (format === 'json')
-    context.print(JSON.stringify(isOverview ? rows : { ...rows[0], ...(held.length > 0 && { held }) }));
+  const lost = [...expired, ...missing];
+  const unreachable = { ...(held.length > 0 && { held }), ...(lost.length > 0 && { lost }) };
+  if (format === 'json') context.print(JSON.stringify(isOverview ? rows : { ...rows[0], ...unreachable }));
   else if (prefixes.length === 0)
     context.print('No releases yet. To create one: rosterctl config publish PREFIX -m MESSAGE');
   warnHeld(context, held);
-  warnLost(context, [...expired, ...missing]);
+  warnLost(context, lost);
   if (held.length > 0) context.exitCode = EXIT_OUT_OF_SYNC;
 }
 

@@ -29,7 +29,7 @@ export async function readUnreachable(
 
 async function readServiceNames(context: Context, readership: Readership): Promise<Set<string>> {
   const { records, deniedPrefixes } = await readSources(context, { required: [], optional: ['nodes'] });
-  if (deniedPrefixes.length > 0 && readership.groups.length > 0) warnPermissionDenied(context, deniedPrefixes);
+  if (deniedPrefixes.length > 0) warnPermissionDenied(context, deniedPrefixes);
   const store = new ReadableStore(context);
   const declared = (await readIfPermitted(store, listEntries(store, READS_PREFIX))) ?? [];
   return findReadingServices(

@@ -111,9 +111,10 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
       completion = { kind: 'pending' };
     const result = { ...tally, completion, state, groups, lost: [...attendance.lost] };
     const isUnreported = tally.total === 0 && (completion.kind === 'pending' || completion.kind === 'no-instances');
-    return (completion.kind === 'complete' || isUnreported) && canary === undefined
+    if (completion.kind !== 'complete' && !isUnreported) return result;
+    return canary === undefined
       ? addUnreachable(context, result, subscribers, holds)
-      : result;
+      : nameUnreachable(context, result, subscribers);
   };
   let last: RolloutResult | undefined;
   for (;;) {
@@ -146,6 +147,17 @@ async function addUnreachable(
   const lost = [...named].filter((name) => !pending.includes(name));
   if (pending.length === 0) return { ...result, lost };
   return { ...result, lost, pending, completion: { kind: 'pending' }, total: total + pending.length };
+}
+
+/** An unreachable instance may be a canary, but its labels are unknown, so it is named instead of awaited. */
+async function nameUnreachable(
+  context: Context,
+  result: RolloutResult,
+  subscribers: readonly Subscriber[],
+): Promise<RolloutResult> {
+  const { state, groups, lost } = result;
+  const { held, expired } = await readUnreachable(context, { prefixes: [state.prefix], subscribers, groups });
+  return { ...result, lost: [...new Set([...lost, ...held, ...expired])] };
 }
 
 function showProgress(

@@ -3,7 +3,7 @@ import { RosterClient } from '../../../../client/app/roster-client.ts';
 import { Client } from '../../../../client/etcd/client.ts';
 import { formatNodeKey, type NodeRecord, serializeNodeRecord } from '../../../../model/fleet/node-record.ts';
 import { DEFAULT_ROOTS } from '../../../../model/fleet/records.ts';
-import { SUBSCRIBERS_PREFIX } from '../../../../model/releases/report.ts';
+import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX, SUBSCRIBERS_PREFIX } from '../../../../model/releases/prefixes.ts';
 import { REPORT_DELAY_MS } from '../../../../model/rollouts/completion.ts';
 import { MARKERS_PREFIX, serializeMarker } from '../../../../model/services/hold-marker.ts';
 import { READS_PREFIX } from '../../../../model/services/reads.ts';
@@ -26,6 +26,12 @@ beforeAll(async () => {
   for (const line of [
     'user add root:pw',
     `user add ci:pw --preset publisher --prefix ${PREFIX} --service web`,
+    'user add custom:pw',
+    'role add custom',
+    'user grant-role custom custom',
+    ...['', CONFIGURATIONS_PREFIX, RELEASES_PREFIX, SUBSCRIBERS_PREFIX].map(
+      (root) => `role grant-permission custom read ${root}${PREFIX} --prefix`,
+    ),
     'auth enable',
     `config publish ${PREFIX} pool=1 -m First`,
   ])
@@ -65,7 +71,7 @@ const declareReads = (key: string) => client.put(`${READS_PREFIX}web/a`, JSON.st
 
 async function readStatus() {
   const { code, stdout, stderr } = await ctl(`config status ${PREFIX} -w json`, 'ci');
-  return { code, held: JSON.parse(stdout).held, stderr };
+  return { code, held: JSON.parse(stdout).held, lost: JSON.parse(stdout).lost, stderr };
 }
 
 it.each([
@@ -113,6 +119,7 @@ it("only warns about a held instance that may report under its agent's node name
   await putProcess('host-b', false, { ...agent, details: { meta: {}, checks: [] } });
   expect(await readStatus()).toMatchObject({
     held: undefined,
+    lost: ['b'],
     stderr: expect.stringMatching(/not reporting.*\n {2}b\n/),
   });
   await putProcess('host-b', false, agent);
@@ -180,4 +187,23 @@ it.each([
   const { code, stdout } = await ctl(`config publish ${PREFIX} pool=${reporter} -m Next --wait -w json`, 'ci');
   expect(JSON.parse(stdout.trim().split('\n').at(-1)!)).toMatchObject({ rollout: 'complete', lost });
   expect(code).toBe(0);
+});
+
+it('warns a user who cannot read the node records, which may hold the only link to a service', async () => {
+  expect(await ctl(`config status ${PREFIX}`, 'custom')).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('incomplete without read permission on /_roster/nodes/'),
+  });
+});
+
+it('names a held instance after a canary, without waiting for it', async () => {
+  await putProcess('proxy', true, { holds: HOLDS });
+  await declareReads(PREFIX);
+  const config = await new RosterClient(client).config(PREFIX, { instance: 'a' });
+  onTestFinished(() => config.close());
+  const line = `config publish ${PREFIX} pool=canary -m Try --canary instance=a --wait -w json`;
+  const { code, stdout, stderr } = await ctl(line, 'ci');
+  expect(JSON.parse(stdout.trim().split('\n').at(-1)!)).toMatchObject({ rollout: 'complete', lost: ['b'] });
+  expect({ code, stderr }).toMatchObject({ code: 0, stderr: expect.stringMatching(/not reporting.*\n {2}b\n/) });
+  await ctl(`config abort ${PREFIX}`, 'ci');
 });
