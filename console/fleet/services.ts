@@ -10,7 +10,6 @@ import { buildInstances, buildServiceStatus, type ServiceStatus } from '../../mo
 import { compareNames } from '../../model/grouping.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { isUsable } from '../../model/services/catalog.ts';
-import { MARKERS_PREFIX } from '../../model/services/hold-marker.ts';
 import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import { createSetting } from '../preferences/settings.ts';
@@ -147,11 +146,6 @@ const countLayouts = (name: string): number =>
 
 const isFullyRead = (name: string): boolean =>
   mirror.state.value !== 'failed' && countLayouts(name) === roots.value.length;
-
-/** Whether a service's expired and held instances are unknown, because the user cannot read all its records. */
-export const isServiceDenied = (name: string): boolean =>
-  !isFleetLoading.value &&
-  (countLayouts(name) < roots.value.length || !markers.covers(fromText(`${MARKERS_PREFIX}${name}/`)));
 
 const sources = MIRRORS.map(({ pairs }) =>
   computed(() => [...pairs.value.values()].flatMap((pair) => parseRecord(pair) ?? [])),

@@ -1,6 +1,7 @@
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { listGrants } from '../../model/access/presets.ts';
+import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { TestMember } from '../server/api/security/member.ts';
 import { findPeer } from '../support/peers.ts';
@@ -89,10 +90,31 @@ describe.skipIf(chromiumPath === undefined)('a user who can publish only one con
     const region = page.getByRole('region', { name: 'Unreachable instances' });
     await open(`releases/${PREFIX}`);
     await put(key, { ...report, service: 'web' });
-    await region.getByText('Some may not be listed').waitFor();
+    await region.getByText(/^Some may not be listed. You do not have permission to read .*\/services\/web\//).waitFor();
     await put(key, report);
     await region.waitFor({ state: 'detached' });
   });
+
+  it.each([
+    { status: 403, reason: 'You do not have permission to read' },
+    { status: 500, reason: 'Failed to read' },
+  ])(
+    'is told that unreachable instances are unknown while the nodes load, and after a $status',
+    async ({ status, reason }) => {
+      const region = page.getByRole('region', { name: 'Unreachable instances' });
+      await page.route('**/kv/range', async (route) => {
+        if (route.request().postDataJSON().key !== btoa(NODES_PREFIX)) return route.continue();
+        await region.getByText('Loading…').waitFor();
+        await route.fulfill({ status, json: { error: 'injected' } });
+        await page.unroute('**/kv/range');
+      });
+      await page.reload();
+      await region.getByText(`Some may not be listed. ${reason} ${NODES_PREFIX}.`).waitFor();
+      await page.reload();
+      await waitForTitle(/^Release 1 is stable/);
+      await region.waitFor({ state: 'detached' });
+    },
+  );
 
   it('saves a key as a canary only if the whole release is valid', async () => {
     await put(SCHEMA, { required: ['host'] });

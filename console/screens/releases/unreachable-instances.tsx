@@ -5,11 +5,11 @@ import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import { findReadingServices, findUnreachable } from '../../../model/rollouts/unreachable.ts';
 import { keysRead } from '../../fleet/keys-read.ts';
 import { rollouts } from '../../fleet/rollouts.ts';
-import { nodeRecords } from '../../fleet/records.ts';
-import { isServiceDenied, nodes, services, watchServices } from '../../fleet/services.ts';
+import { nodes, services, watchServices } from '../../fleet/services.ts';
 import { type Bytes, escapeInvisible, fromText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
 import { formatNames } from './summary.ts';
+import { explainGaps } from './unreachable-gaps.ts';
 
 interface Props {
   readonly prefix: Bytes;
@@ -29,9 +29,9 @@ export function UnreachableInstances({ prefix, subscribers }: Props): JSX.Elemen
     nodes: nodes.value,
   });
   const lost = [...expired, ...missing];
-  const isIncomplete = [...names].some(isServiceDenied) || nodeRecords.isDenied;
+  const gaps = explainGaps([...names]);
   const hasUnreachable = held.length + lost.length > 0;
-  if (!hasUnreachable && !isIncomplete) return null;
+  if (!hasUnreachable && gaps.length === 0) return null;
   return (
     <section class="rollouts" aria-label={t('Unreachable instances')}>
       <div>
@@ -50,11 +50,9 @@ export function UnreachableInstances({ prefix, subscribers }: Props): JSX.Elemen
             })}
           </p>
         )}
-        {isIncomplete ? (
-          <p>
-            {t('Some may not be listed: you cannot read the records of every service that uses this configuration.')}
-          </p>
-        ) : null}
+        {gaps.map((gap) => (
+          <p key={gap}>{gap}</p>
+        ))}
       </div>
     </section>
   );

@@ -9,8 +9,7 @@ export const releases: Readonly<Record<string, string>> = {
     '这些实例可能被保留并仍在接收流量，但无法收到变更：{names}',
   'These instances are not reporting, and may run the previous values: {names}':
     '这些实例未上报状态，可能仍在使用旧值：{names}',
-  'Some may not be listed: you cannot read the records of every service that uses this configuration.':
-    '列表可能不完整：你无权读取使用此配置的所有服务的记录。',
+  'Some may not be listed. {reason}': '列表可能不完整。{reason}',
   'Unhealthy: {names}': '不健康：{names}',
   'Fix the change or roll it back. To continue despite the failure, run:':
     '请修正或回滚此变更。如需忽略失败并继续，请运行：',
