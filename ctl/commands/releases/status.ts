@@ -2,7 +2,6 @@
 import type { Command } from 'commander';
 import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
 import { type ByteString, utf8ToByteString } from '../../../core/util/bytes.ts';
-import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import { findDrift } from '../../../model/releases/plan.ts';
 import { CONFIGURATIONS_PREFIX } from '../../../model/releases/prefixes.ts';
 import type { Configuration } from '../../../model/releases/reader.ts';
@@ -15,13 +14,13 @@ import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
-import { encodeJsonKey } from '../../output/text.ts';
 import { warnPartialResult } from '../../queries/own-permissions.ts';
-import { describeGroup, toGroupJson } from '../rollouts/format.ts';
+import { describeGroup } from '../rollouts/format.ts';
 import { formatNameList } from '../services/format.ts';
 import { ListingCache } from './listing-cache.ts';
 import { rejectMistypedPrefix } from './prefix-typos.ts';
 import { loadConfiguration, openReader, parseConfigRef } from './releases.ts';
+import { createRolloutRow, createRow, formatJson, type JsonRow } from './status-json.ts';
 import { readUnreachable, warnHeld, warnLost } from './unreachable.ts';
 
 /** Exit code when an instance is out of sync. */
@@ -46,7 +45,7 @@ async function showStatus(context: Context, args: readonly string[], all: boolea
   const reader = openReader(context, store);
   const prefixes = isOverview ? await reader.listConfigurations() : [parseConfigRef(name).prefix];
   if (store.partialPrefixes.has(CONFIGURATIONS_PREFIX)) warnPartialResult(context, 'configurations');
-  const rows: object[] = [];
+  const rows: JsonRow[] = [];
   const allSubscribers: Subscriber[][] = [];
   let findSubscribers: Awaited<ReturnType<typeof reader.readReports>> | undefined;
   const progress = new ProgressReader(context.client, context.call, store);
@@ -62,7 +61,7 @@ async function showStatus(context: Context, args: readonly string[], all: boolea
     const hasHeld = async (): Promise<boolean> =>
       (await readUnreachable(context, { prefixes: [prefix], subscribers: [], groups })).held.length > 0;
     if (configuration.kind === 'unreleased' && (groups.flatMap(describeGroup).length > 0 || (await hasHeld()))) {
-      if (format === 'json') rows.push(formatJson(configuration, [], groups));
+      if (format === 'json') rows.push(createRow(configuration, [], groups));
       else for (const line of groups.flatMap(describeGroup)) context.print(line);
       continue;
     }
@@ -72,7 +71,7 @@ async function showStatus(context: Context, args: readonly string[], all: boolea
     const subscribers = findSubscribers(configuration);
     allSubscribers.push(subscribers);
     if (!subscribers.every(isInSync)) context.exitCode = EXIT_OUT_OF_SYNC;
-    if (format === 'json') rows.push(formatJson(configuration, subscribers, groups));
+    if (format === 'json') rows.push(createRow(configuration, subscribers, groups));
     else {
       if (isOverview) context.print(formatDisplayKey(prefix));
       const lines = [...formatLines(configuration, subscribers, all), ...groups.flatMap(describeGroup)];
@@ -89,18 +88,17 @@ async function showStatus(context: Context, args: readonly string[], all: boolea
     const lines = describeGroup(group);
     if (lines.length === 0 || prefixes.some((prefix) => isUnder(prefix, group))) continue;
     const prefix = utf8ToByteString(group.prefix);
-    if (format === 'json')
-      rows.push({ prefix: formatKey(prefix), release: 0, programs: [], changed: [], rollouts: [toGroupJson(group)] });
+    if (format === 'json') rows.push(createRolloutRow(prefix, group));
     else for (const line of [formatDisplayKey(prefix), ...lines.map((text) => `  ${text}`)]) context.print(line);
   }
   // These cover the prefixes that have rollouts but no releases.
   const ranges = allGroups.flatMap(({ records }) => records.flatMap(({ stamps }) => Object.keys(stamps)));
   const shown = [...new Set([...prefixes, ...ranges.filter((range) => range.endsWith('/')).map(utf8ToByteString)])];
   const scope = { prefixes, subscribers: allSubscribers.flat(), groups: allGroups };
-  const { held, expired, missing } = await readUnreachable(context, scope, shown);
+  const unreachable = await readUnreachable(context, scope, shown);
+  const { held, expired, missing } = unreachable;
   const lost = [...expired, ...missing];
-  const unreachable = { ...(held.length > 0 && { held }), ...(lost.length > 0 && { lost }) };
-  if (format === 'json') context.print(JSON.stringify(isOverview ? rows : { ...rows[0], ...unreachable }));
+  if (format === 'json') context.print(formatJson(rows, unreachable, isOverview));
   else if (prefixes.length === 0)
     context.print('No releases yet. To create one: rosterctl config publish PREFIX -m MESSAGE');
   warnHeld(context, held);
@@ -149,27 +147,4 @@ function formatOutOfSync({ name, runs, due, rejection }: Subscriber): string {
   if (rejection === undefined) return start;
   if (runs === due) return `${start} but rejected the current values: ${rejection.why}`;
   return `${start} because it rejected release ${rejection.release}: ${rejection.why}`;
-}
-
-const formatKey = (key: ByteString): ReturnType<typeof encodeJsonKey> => encodeJsonKey(byteStringToText(key));
-
-function formatJson(
-  configuration: Configuration,
-  subscribers: readonly Subscriber[],
-  groups: readonly GroupProgress[],
-): object {
-  return {
-    prefix: formatKey(configuration.prefix),
-    release: getStableRelease(configuration),
-    canary: getCanaryRelease(configuration),
-    programs: subscribers.map(({ name, labels, runs, due, rejection }) => ({
-      name,
-      labels,
-      runs,
-      due,
-      refuses: rejection,
-    })),
-    changed: findDrift(configuration).map(formatKey),
-    ...(groups.length > 0 && { rollouts: groups.map(toGroupJson) }),
-  };
 }

@@ -1,5 +1,6 @@
 /** Reads and reports the instances of a configuration that have lost the store. */
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
+import type { NodeRecord } from '../../../model/fleet/node-record.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import {
   findReadingServices,
@@ -13,33 +14,60 @@ import type { Context } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { ReadableStore } from '../../queries/readable-store.ts';
 import { formatNameList } from '../services/format.ts';
-import { readFleet, readSources, warnPermissionDenied } from '../services/read-fleet.ts';
+import { buildView, readSources, warnPermissionDenied } from '../services/read-fleet.ts';
+
+export interface UnreachableView extends UnreachableInstances {
+  /** The prefixes that the user cannot read. If there are any, the result may be incomplete. */
+  readonly denied: readonly string[];
+  /** Repeats the search for a part of the readership, without reading again. */
+  narrow(part: Readership): UnreachableInstances;
+}
 
 /** The services that read `linked` are checked. It may include prefixes whose reports were not read. */
 export async function readUnreachable(
   context: Context,
   readership: Readership,
   linked = readership.prefixes,
-): Promise<UnreachableInstances> {
-  const services = [...(await readServiceNames(context, { ...readership, prefixes: linked }))];
-  if (services.length === 0) return { held: [], expired: [], silent: [], unconfirmed: [], missing: [] };
-  const fleet = await readFleet(context, { services, required: [], optional: ['instances', 'markers', 'nodes'] });
-  return findUnreachable(readership, fleet);
+): Promise<UnreachableView> {
+  const { processes, declared, deniedPrefixes } = await readLinks(context);
+  const services = [...findReadingServices({ ...readership, prefixes: linked }, processes, declared)];
+  const optional = services.length === 0 ? [] : (['instances', 'markers', 'nodes'] as const);
+  const scope = { services, required: [], optional };
+  const sources = await readSources(context, scope);
+  const denied = [...new Set([...deniedPrefixes, ...sources.deniedPrefixes])];
+  if (denied.length > 0) warnPermissionDenied(context, denied);
+  const fleet = buildView(sources, scope);
+  const narrow = (part: Readership): UnreachableInstances => {
+    const names = findReadingServices(part, processes, declared);
+    return findUnreachable(part, {
+      nodes: fleet.nodes,
+      services: fleet.services.filter(({ name }) => names.has(name)),
+    });
+  };
+  return { ...findUnreachable(readership, fleet), denied, narrow };
 }
 
-async function readServiceNames(context: Context, readership: Readership): Promise<Set<string>> {
+interface Links {
+  readonly processes: readonly NodeRecord[];
+  readonly declared: readonly (readonly [service: string, keys: readonly string[]])[];
+  readonly deniedPrefixes: readonly string[];
+}
+
+/** Reads the records that link services to configurations. */
+async function readLinks(context: Context): Promise<Links> {
   const { records, deniedPrefixes } = await readSources(context, { required: [], optional: ['nodes'] });
-  if (deniedPrefixes.length > 0) warnPermissionDenied(context, deniedPrefixes);
   const store = new ReadableStore(context);
-  const declared = (await readIfPermitted(store, listEntries(store, READS_PREFIX))) ?? [];
-  return findReadingServices(
-    readership,
-    records.flatMap((part) => (part.kind !== 'process' || part.record instanceof InvalidRecord ? [] : part.record)),
-    declared.flatMap(({ key, value }) => {
+  const entries = (await readIfPermitted(store, listEntries(store, READS_PREFIX))) ?? [];
+  return {
+    processes: records.flatMap((part) =>
+      part.kind !== 'process' || part.record instanceof InvalidRecord ? [] : part.record,
+    ),
+    declared: entries.flatMap(({ key, value }) => {
       const record = parseReads(byteStringToUtf8(key), byteStringToUtf8(value));
       return record === undefined ? [] : [[record.service, record.keys] as const];
     }),
-  );
+    deniedPrefixes,
+  };
 }
 
 const FORGET_HINT = '  If they are gone, an operator can run rosterctl service forget NAME ID.';

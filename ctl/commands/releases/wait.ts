@@ -41,6 +41,8 @@ interface RolloutResult extends RolloutTally {
   readonly state: ReleaseState;
   readonly groups: readonly GroupProgress[];
   readonly lost: readonly string[];
+  /** The prefixes that could not be read in the search for unreachable instances. */
+  readonly denied?: readonly string[];
 }
 
 export function addWaitFlags(command: Command): Command {
@@ -145,8 +147,9 @@ async function addUnreachable(
   const { pending, lost: overdue } = tracker.observe(unreachable, performance.now());
   const named = new Set([...result.lost, ...unreachable.expired, ...overdue, ...unreachable.unconfirmed]);
   const lost = [...named].filter((name) => !pending.includes(name));
-  if (pending.length === 0) return { ...result, lost };
-  return { ...result, lost, pending, completion: { kind: 'pending' }, total: total + pending.length };
+  const { denied } = unreachable;
+  if (pending.length === 0) return { ...result, lost, denied };
+  return { ...result, lost, denied, pending, completion: { kind: 'pending' }, total: total + pending.length };
 }
 
 /** An unreachable instance may be a canary, but its labels are unknown, so it is named instead of awaited. */
@@ -156,8 +159,8 @@ async function nameUnreachable(
   subscribers: readonly Subscriber[],
 ): Promise<RolloutResult> {
   const { state, groups, lost } = result;
-  const { held, expired } = await readUnreachable(context, { prefixes: [state.prefix], subscribers, groups });
-  return { ...result, lost: [...new Set([...lost, ...held, ...expired])] };
+  const { held, expired, denied } = await readUnreachable(context, { prefixes: [state.prefix], subscribers, groups });
+  return { ...result, denied, lost: [...new Set([...lost, ...held, ...expired])] };
 }
 
 function showProgress(
@@ -212,7 +215,7 @@ function explainFailure(prefix: ByteString, result: RolloutResult): string | und
 }
 
 function toJson(prefix: ByteString, result: RolloutResult, elapsedMs: number): object {
-  const { completion, state, total, pending, unpaced } = result;
+  const { completion, state, total, pending, unpaced, denied = [] } = result;
   const { instance, reason } =
     completion.kind === 'halted'
       ? completion.halt
@@ -227,6 +230,7 @@ function toJson(prefix: ByteString, result: RolloutResult, elapsedMs: number): o
     total,
     pending,
     lost: result.lost,
+    ...(denied.length > 0 && { denied }),
     uncoordinated: unpaced,
     instance,
     reason,

@@ -102,6 +102,20 @@ it('ignores the held instances of other teams in the overview', async () => {
   expect(await ctl('config status', 'ci')).toMatchObject({ code: 2 });
 });
 
+it.each([
+  ['held', HOLDS],
+  ['lost', []],
+])('lists %s instances under their own configuration in the JSON overview', async (field, holds) => {
+  await ctl(`config publish /config/api/ pool=${field} -m Next`);
+  await putProcess('proxy', true, { holds });
+  await declareReads(PREFIX);
+  const readJson = async (line: string) => JSON.parse((await ctl(`${line} -w json`)).stdout);
+  const [api, web] = await readJson('config status');
+  expect(web).toMatchObject({ [field]: ['b'] });
+  expect(api).not.toHaveProperty(field);
+  expect(web).toEqual(await readJson(`config status ${PREFIX}`));
+});
+
 it('counts an expired instance as held only while a renderer of its service is unreachable', async () => {
   await declareReads(PREFIX);
   await putProcess('other', false, { uses: ['api'] });
@@ -193,6 +207,25 @@ it('warns a user who cannot read the node records, which may hold the only link 
   expect(await ctl(`config status ${PREFIX}`, 'custom')).toMatchObject({
     code: 0,
     stderr: expect.stringContaining('incomplete without read permission on /_roster/nodes/'),
+  });
+  const denied = ['/_roster/nodes/'];
+  expect(JSON.parse((await ctl(`config status ${PREFIX} -w json`, 'custom')).stdout)).toMatchObject({ denied });
+  expect(JSON.parse((await ctl('config status -w json', 'custom')).stdout)).toMatchObject([{ denied }]);
+  expect(JSON.parse((await ctl(`config status ${PREFIX} -w json`, 'ci')).stdout)).not.toHaveProperty('denied');
+});
+
+it.each(['', ' --canary instance=a'])('lists the records that a publisher cannot read after --wait%s', async (flag) => {
+  await putProcess('host-a', true, { role: 'agent', reads: { api: [PREFIX] } });
+  const config = await new RosterClient(client).config(PREFIX, { instance: 'a' });
+  onTestFinished(() => config.close());
+  const { stdout } = await ctl(
+    `config publish ${PREFIX} pool=denied${flag.length} -m Next --wait -w json${flag}`,
+    'ci',
+  );
+  if (flag) await ctl(`config abort ${PREFIX}`, 'ci');
+  expect(JSON.parse(stdout.trim().split('\n').at(-1)!)).toMatchObject({
+    rollout: 'complete',
+    denied: expect.arrayContaining([`${MARKERS_PREFIX}api/`]),
   });
 });
 
