@@ -77,9 +77,9 @@ async function expectNoLeaks(cluster: SecureCluster, secretCount: number): Promi
     .map((name) => cluster.path(name))
     .filter((file) => statSync(file, { throwIfNoEntry: false })?.isFile());
   const holdsSecret = (file: string) => /\.token$|\.join$|\/credential-[^/]+$/.test(file);
-  const secrets = new Set(
-    files.filter(holdsSecret).map((file) => /roster_([^\W_]{49})/.exec(readFileOrEmpty(file))![1]!),
-  );
+  // A kill can leave a temporary file, which is empty or holds a secret that was never registered.
+  const saved = files.filter((file) => holdsSecret(file) && !file.endsWith('.tmp'));
+  const secrets = new Set(saved.map((file) => /roster_([^\W_]{49})/.exec(readFileOrEmpty(file))![1]!));
   expect(secrets.size).toBe(secretCount);
   const token = (await cluster.succeed('token create scraper --user root')).trim();
   const ca = readFileSync(cluster.path('tls/ca.pem'));
