@@ -88,8 +88,6 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
     const firstSeed = readEnvInteger('FC_SEED', 1);
     for (let seed = firstSeed; seed < firstSeed + byTier({ quick: 1, ci: 1, soak: 20 }); seed++) {
       await balancer.client.delete('/catalog/hostile', { prefix: true });
-      // Removed routes are remembered, and Caddy's reloads slow down with each host that it cannot get a certificate for.
-      if (proxy === 'caddy' && seed > firstSeed) await balancer.start(flags);
       const records = new Map<string, string>();
       for (const [name, id, routes, fields] of fc.sample(hostileInstance, { seed, numRuns: 100 }))
         records.set(
