@@ -77,10 +77,12 @@ async function expectNoLeaks(cluster: SecureCluster, secretCount: number): Promi
     .map((name) => cluster.path(name))
     .filter((file) => statSync(file, { throwIfNoEntry: false })?.isFile());
   const holdsSecret = (file: string) => /\.token$|\.join$|\/credential-[^/]+$/.test(file);
+  const readSecret = (file: string) => /roster_([^\W_]{49})/.exec(readFileOrEmpty(file))?.[1];
   // A kill can leave a temporary file, which is empty or holds a secret that was never registered.
-  const saved = files.filter((file) => holdsSecret(file) && !file.endsWith('.tmp'));
-  const secrets = new Set(saved.map((file) => /roster_([^\W_]{49})/.exec(readFileOrEmpty(file))![1]!));
-  expect(secrets.size).toBe(secretCount);
+  const saved = files.filter((file) => holdsSecret(file) && !file.endsWith('.tmp')).map(readSecret);
+  expect(saved).not.toContain(undefined);
+  expect(new Set(saved).size).toBe(secretCount);
+  const secrets = new Set(files.filter(holdsSecret).flatMap((file) => readSecret(file) ?? []));
   const token = (await cluster.succeed('token create scraper --user root')).trim();
   const ca = readFileSync(cluster.path('tls/ca.pem'));
   const metrics = await Promise.all(cluster.members.map(({ url }) => fetchMetrics(url, ca, token)));
