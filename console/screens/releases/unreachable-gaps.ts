@@ -21,7 +21,7 @@ export function explainGaps(services: readonly string[]): string[] {
     { source: mirror, prefixes: roots.value.flatMap(listDirectories) },
   ];
   const denied = sources.flatMap(({ source, prefixes }) => prefixes.filter((prefix) => !source.covers(prefix)));
-  // A role may read these records only for its own services, so a denial is not a gap.
+  // For `reads`, only a failure is a gap, because roles are usually granted just their own services' records.
   const failed = [...sources, { source: reads, prefixes: [READS_PREFIX] }].flatMap(({ source, prefixes }) =>
     source.state.value === 'failed' && !source.isDenied ? prefixes : [],
   );
