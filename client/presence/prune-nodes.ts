@@ -12,7 +12,7 @@ import {
 } from '../../model/fleet/node-record.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { LEFTOVERS_MAX } from '../../model/pruning.ts';
-import { MARKERS_PREFIX, parseExecNode, parseMarker } from '../../model/services/hold-marker.ts';
+import { findMarkerNode, MARKERS_PREFIX, parseExecNode, parseMarker } from '../../model/services/hold-marker.ts';
 import { readInBatches } from '../kv/batches.ts';
 import { ignoreDenial, isDenial } from '../kv/denial.ts';
 import { decodeText, prefixRange } from '../kv/key.ts';
@@ -24,6 +24,13 @@ interface UnreachableProcess {
   readonly nodeKey: NodeKey;
   readonly stored: KeyValue;
   readonly record: NodeRecord;
+}
+
+interface MarkerSummary {
+  /** The nodes that have markers. Includes undefined if a marker's node is unknown. */
+  readonly nodes: Set<string | undefined>;
+  /** Keyed by `<node>/<name>`. */
+  readonly execCounts: Map<string, number>;
 }
 
 /** Covers all nodes, or only `node` if the user's permissions are limited to it. */
@@ -38,23 +45,31 @@ export async function pruneNodeRecords(client: PruneClient, node: string): Promi
 
 async function prunePrefix(client: PruneClient, prefix: string): Promise<void> {
   if (!(await claimRound(client, prefix, LEFTOVERS_MAX))) return;
-  const keys = await listUnreachableKeys(client, prefix);
+  const { unreachableKeys: keys, runningNodes } = await listProcesses(client, prefix);
   if (keys.length <= LEFTOVERS_MAX) return;
   const unreachable = (await readInBatches(client, keys, {})).flatMap((stored) => parseProcess(stored) ?? []);
   unreachable.sort((a, b) => b.stored.create_revision - a.stored.create_revision);
-  const markerCounts = await countExecMarkers(client).catch(ignoreDenial);
+  const markers = await summarizeMarkers(client).catch(ignoreDenial);
   // A record survives restarts, so the oldest ones belong to permanent processes.
-  const surplus = dropNeededRecords(unreachable, markerCounts).slice(0, -LEFTOVERS_MAX);
+  const surplus = dropNeededRecords(unreachable, markers, runningNodes).slice(0, -LEFTOVERS_MAX);
   await revokeLeftovers(client, surplus.map(toLeftover));
 }
 
-async function listUnreachableKeys(client: PruneClient, prefix: string): Promise<string[]> {
+async function listProcesses(
+  client: PruneClient,
+  prefix: string,
+): Promise<{ unreachableKeys: string[]; runningNodes: Set<string> }> {
   const { kvs } = await readAll(client, prefixRange(prefix), { keysOnly: true });
   const keys = new Set(kvs.map(({ key }) => byteStringToUtf8(key)));
-  return [...keys].filter((key) => {
+  const unreachableKeys: string[] = [];
+  const runningNodes = new Set<string>();
+  for (const key of keys) {
     const nodeKey = parseNodeKey(key);
-    return nodeKey !== undefined && !keys.has(formatLivenessKey(nodeKey));
-  });
+    if (nodeKey === undefined) continue;
+    if (keys.has(formatLivenessKey(nodeKey))) runningNodes.add(nodeKey.node);
+    else unreachableKeys.push(key);
+  }
+  return { unreachableKeys, runningNodes };
 }
 
 function parseProcess(stored: KeyValue | undefined): UnreachableProcess | undefined {
@@ -64,37 +79,41 @@ function parseProcess(stored: KeyValue | undefined): UnreachableProcess | undefi
   return { nodeKey: parseNodeKey(byteStringToUtf8(stored.key))!, stored, record };
 }
 
-/** Keyed by `<node>/<name>`. */
-async function countExecMarkers(client: PruneClient): Promise<Map<string, number>> {
-  const counts = new Map<string, number>();
+async function summarizeMarkers(client: PruneClient): Promise<MarkerSummary> {
+  const { nodes, execCounts }: MarkerSummary = { nodes: new Set(), execCounts: new Map() };
   for (const { key, value } of (await readAll(client, prefixRange(MARKERS_PREFIX))).kvs) {
     const marker = parseMarker(decodeText(value));
+    if (marker instanceof InvalidRecord) continue;
+    nodes.add(findMarkerNode(marker));
     const fullName = byteStringToUtf8(key).slice(MARKERS_PREFIX.length);
-    const node = marker instanceof InvalidRecord ? undefined : parseExecNode(marker.writer, fullName);
+    const node = parseExecNode(marker.writer, fullName);
     if (node === undefined) continue;
     const owner = `${node}/${fullName.slice(0, fullName.indexOf('/'))}`;
-    counts.set(owner, (counts.get(owner) ?? 0) + 1);
+    execCounts.set(owner, (execCounts.get(owner) ?? 0) + 1);
   }
-  return counts;
+  return { nodes, execCounts };
 }
 
-/** `processes` are ordered from newest to oldest. `markerCounts` is undefined if the user cannot read the markers. */
+/** `processes` are ordered from newest to oldest. `markers` is undefined if the user cannot read them. */
 function dropNeededRecords(
   processes: readonly UnreachableProcess[],
-  markerCounts: ReadonlyMap<string, number> | undefined,
+  markers: MarkerSummary | undefined,
+  runningNodes: ReadonlySet<string>,
 ): UnreachableProcess[] {
+  const mayHaveInstances = (node: string): boolean =>
+    markers === undefined || markers.nodes.has(undefined) || markers.nodes.has(node) || runningNodes.has(node);
   const describedNodes = new Set<string>();
-  const unmatched = new Map(markerCounts);
+  const unmatched = new Map(markers?.execCounts);
   return processes.filter(({ nodeKey: { node }, record }) => {
     // `drain --wait` must keep failing while a renderer that uses the service is unreachable.
     if (record.uses.length > 0) return false;
-    // Queries select held instances by the details of their node, whichever process registered them.
+    // Queries select instances by the details of their node, whichever process registered them.
     if (record.details !== undefined) {
-      const isDescribed = describedNodes.has(node);
+      const isNeeded = !describedNodes.has(node) && mayHaveInstances(node);
       describedNodes.add(node);
-      return isDescribed;
+      return !isNeeded;
     }
-    if (markerCounts === undefined) return record.instances === 0;
+    if (markers === undefined) return record.instances === 0;
     // `node drain` finds the expired instance of an `exec` only while an unreachable process lists its service.
     const owner = Object.keys(record.services)
       .map((name) => `${node}/${name}`)

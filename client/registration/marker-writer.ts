@@ -49,6 +49,7 @@ interface StoredRecord {
 export class MarkerWriter {
   readonly #client: MarkerClient;
   readonly #writerId: string;
+  readonly #writerNode: string | undefined;
   readonly #events: MarkerWriterEvents;
   readonly #desiredRecords = new MarkerContents();
   /** Indexed by key. The value is undefined if the key must be rewritten. */
@@ -77,10 +78,11 @@ export class MarkerWriter {
   #writtenMs = 0;
   #digest: string | undefined;
 
-  /** `writer` must be stable across restarts and unique among running writers. */
-  constructor(client: MarkerClient, writer: string, events: MarkerWriterEvents = {}) {
+  /** `writer` must be stable across restarts and unique among running writers. Set `node` if it is not in that name. */
+  constructor(client: MarkerClient, writer: string, events: MarkerWriterEvents = {}, node?: string) {
     this.#client = client;
     this.#writerId = writer;
+    this.#writerNode = node;
     this.#events = events;
   }
 
@@ -249,10 +251,11 @@ export class MarkerWriter {
     await this.#claimAddresses(found.slice(0, claimed.length), options);
     // Keeps `sinceMs` and `writtenMs` in order even if the clock is set back.
     const writtenMs = Math.max(Date.now(), this.#sinceMs, this.#writtenMs + 1);
+    const origin = { writer: this.#writerId, writerNode: this.#writerNode, writtenMs };
     const written = changed.map(([key, content]): [string, StoredRecord] => {
       if (typeof content === 'string') return [key, { content, text: content }];
       const leases = Object.fromEntries([...content.leases].map(([prefix, lease]) => [prefix, lease.toString(16)]));
-      return [key, { content, text: serializeMarker({ ...content, leases, writer: this.#writerId, writtenMs }) }];
+      return [key, { content, text: serializeMarker({ ...content, leases, ...origin }) }];
     });
     this.#writtenMs = writtenMs;
     this.#isRecordDue = true;

@@ -1,5 +1,6 @@
 /** The hold marker for a self-registering application. Registration is unaffected if the store rejects the marker. */
 
+import { hostname } from 'node:os';
 import { isPermanent } from '../../core/errors.ts';
 import { HOLDS_PREFIX } from '../../model/services/hold-marker.ts';
 import type { CallOptions } from '../kv/api.ts';
@@ -12,7 +13,7 @@ export class InstanceMarker {
   #hasWarned = false;
 
   constructor(client: MarkerClient, fullName: string) {
-    this.#writer = new MarkerWriter(client, `program/${fullName}`);
+    this.#writer = new MarkerWriter(client, `program/${fullName}`, {}, hostname());
     this.#fullName = fullName;
   }
 

@@ -52,7 +52,10 @@ export interface MarkerOrigin {
   readonly writtenMs: number;
 }
 
-export type HoldMarker = MarkerContent & MarkerOrigin;
+export interface HoldMarker extends MarkerContent, MarkerOrigin {
+  /** The node of an application, whose writer name does not include it. Added in 0.4.0. */
+  readonly writerNode?: string | undefined;
+}
 
 /** Written after every change to a writer's markers, and retained when the writer stops. */
 export interface WriterRecord {
@@ -82,25 +85,30 @@ export const isWriterRecordKey = (key: string, lease: bigint): boolean =>
 export const parseWriterNode = (writer: string): string | undefined =>
   writer.startsWith('program/') ? undefined : writer.split('/', 1)[0];
 
+/** Returns the node of the marker's instance, if it is known. */
+export const findMarkerNode = ({ node, writerNode, writer }: HoldMarker): string | undefined =>
+  node ?? writerNode ?? parseWriterNode(writer);
+
 /** Returns the node if `writer` is the `exec` that runs the instance `<name>/<id>`. */
 export function parseExecNode(writer: string, fullName: string): string | undefined {
   const node = parseWriterNode(writer);
   return node !== undefined && writer === `${node}/${fullName}` ? node : undefined;
 }
 
-export function serializeMarker({ leases, fixedMs, node, writer, writtenMs }: HoldMarker): string {
-  return JSON.stringify({ leases, fixedMs, node, writer, writtenMs });
+export function serializeMarker({ leases, fixedMs, node, writer, writerNode, writtenMs }: HoldMarker): string {
+  return JSON.stringify({ leases, fixedMs, node, writer, writerNode, writtenMs });
 }
 
 export function parseMarker(text: string): HoldMarker | InvalidRecord {
   const fields = parseObject(text);
   if (fields instanceof InvalidRecord) return fields;
-  const { leases, fixedMs, node, writer, writtenMs } = fields;
+  const { leases, fixedMs, node, writer, writerNode, writtenMs } = fields;
   if (!isRecordOf(leases, isString)) return invalidField('leases', 'an object with string values');
   if (fixedMs !== undefined && !isCount(fixedMs)) return invalidField('fixedMs', 'a non-negative integer');
   if (!isWriter(writer)) return invalidField('writer', 'a string');
   if (!isCount(writtenMs)) return invalidField('writtenMs', 'a non-negative integer');
-  return { leases: leases as HoldMarker['leases'], fixedMs, writer, writtenMs, ...(isString(node) && { node }) };
+  const nodes = { ...(isString(node) && { node }), ...(isString(writerNode) && { writerNode }) };
+  return { leases: leases as HoldMarker['leases'], fixedMs, writer, writtenMs, ...nodes };
 }
 
 /** A lone surrogate cannot be encoded in a key. */

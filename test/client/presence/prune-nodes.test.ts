@@ -1,5 +1,7 @@
+import { hostname } from 'node:os';
 import { expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
+import { connect } from '../../../client/index.ts';
 import { NodeReporter } from '../../../client/presence/node-reporter.ts';
 import { pruneNodeRecords } from '../../../client/presence/prune-nodes.ts';
 import type { TxnRequest } from '../../../core/wire/messages.ts';
@@ -10,6 +12,8 @@ import { MARKERS_PREFIX, serializeMarker } from '../../../model/services/hold-ma
 import { rosterctl } from '../../ctl/run-ctl.ts';
 import { startRoster } from '../../support/roster.ts';
 import { interceptTxn } from './intercept.ts';
+
+const DETAILS = { meta: { rack: 'a' }, checks: [] };
 
 async function setUp() {
   const store = await startRoster();
@@ -28,7 +32,9 @@ async function setUp() {
   const addRecords = (count: number, node: string) =>
     Promise.all(Array.from({ length: count }, (_, index) => addRecord(node, `agent-${index}`)));
   const listKeys = async (prefix: string) => (await client.getPrefix(prefix)).kvs.map(({ key }) => key);
-  return { endpoint: store.endpoint, client, addRecord, addRecords, listKeys };
+  const addMarker = (name: string, fields: { writer: string; node?: string }) =>
+    client.put(MARKERS_PREFIX + name, serializeMarker({ leases: {}, writtenMs: 1, ...fields }));
+  return { endpoint: store.endpoint, client, addRecord, addRecords, addMarker, listKeys };
 }
 
 function startReporter(client: Client, node: string): NodeReporter {
@@ -51,23 +57,48 @@ it('keeps the oldest records of unreachable processes, and those of live process
   expect(await listKeys(`${NODES_PREFIX}old/`)).toHaveLength(LEFTOVERS_MAX);
 });
 
-it('keeps the details of every node, and one record for each marker of an exec', async () => {
-  const { client, addRecord, addRecords, listKeys } = await setUp();
+it('keeps the latest details of a node only while it has markers or a running process', async () => {
+  const { endpoint, client, addRecord, addRecords, addMarker, listKeys } = await setUp();
   await addRecords(LEFTOVERS_MAX, 'old');
-  const details = { meta: { rack: 'a' }, checks: [] };
-  await addRecord('host', 'agent-1', { details });
-  const agent = await addRecord('host', 'agent-2', { details });
-  for (const id of [1, 2]) {
-    const marker = serializeMarker({ leases: {}, writer: `worker/job/${id}`, writtenMs: 1 });
-    await client.put(`${MARKERS_PREFIX}job/${id}`, marker);
-  }
+  const needed = ['agent', 'exec', 'remote', 'running', hostname()];
+  for (const node of [...needed, 'unused'])
+    for (const process of ['agent-1', 'agent-2']) await addRecord(node, process, { details: DETAILS });
+  await addMarker('web/1', { writer: 'agent' });
+  await addMarker('web/2', { writer: 'exec/web/2' });
+  await addMarker('web/3', { writer: 'cluster', node: 'remote' });
+  await client.put(`${await addRecord('running', 'renderer')}/alive`, '1');
+  const app = connect({ endpoints: [endpoint] });
+  onTestFinished(() => app.close());
+  await app.register('web', { id: '4', address: '10.0.0.1', port: 80, hold: true });
+
+  await pruneNodeRecords(client, 'starting');
+
+  const agents = (await listKeys(NODES_PREFIX)).filter((key) => /agent-/.test(key) && !key.includes('/old/'));
+  expect(agents).toEqual(needed.map((node) => formatNodeKey({ node, process: 'agent-2', isLiveness: false })).sort());
+});
+
+it('keeps the details of every node while the marker of an older application has no node', async () => {
+  const { client, addRecord, addRecords, addMarker, listKeys } = await setUp();
+  await addRecords(LEFTOVERS_MAX, 'old');
+  await addRecord('host', 'agent-1', { details: DETAILS });
+  const agent = await addRecord('host', 'agent-2', { details: DETAILS });
+  await addMarker('web/1', { writer: 'program/web/1' });
+
+  await pruneNodeRecords(client, 'starting');
+
+  expect(await listKeys(`${NODES_PREFIX}host/`)).toEqual([agent]);
+});
+
+it('keeps one record for each marker of an exec', async () => {
+  const { client, addRecord, addRecords, addMarker, listKeys } = await setUp();
+  await addRecords(LEFTOVERS_MAX, 'old');
+  for (const id of [1, 2]) await addMarker(`job/${id}`, { writer: `worker/job/${id}` });
   const execs: string[] = [];
   for (const [index, name] of ['job', 'job', 'job', 'web'].entries())
     execs.push(await addRecord('worker', `exec-${index}`, { instances: 1, services: { [name]: 1 } }));
 
   await pruneNodeRecords(client, 'starting');
 
-  expect(await listKeys(`${NODES_PREFIX}host/`)).toEqual([agent]);
   expect(await listKeys(`${NODES_PREFIX}worker/`)).toEqual([execs[1], execs[2]]);
 });
 

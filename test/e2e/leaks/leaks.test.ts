@@ -38,7 +38,8 @@ async function startSite(context: TestContext, probes: string): Promise<[Site, M
     rmSync(probes, { recursive: true, force: true });
   };
   const fleet = await Fleet.start(context, Promise.resolve({ endpoint: proxy.endpoint, stop }));
-  for (let release = 0; release <= RETAINED_RELEASES_MAX; release++) await publishReleases(fleet, 0);
+  // The values differ, because an unchanged one is not published.
+  for (let cycle = -RETAINED_RELEASES_MAX; cycle <= 0; cycle++) await publishReleases(fleet, cycle);
   // Otherwise, the processes would bypass the proxy after a cut.
   const flags = ['--no-learn-members'];
   for (const kind of ['registrator exec', 'roster exec', 'exec_cmd'] as const) await fleet.add(kind, 1, { flags });

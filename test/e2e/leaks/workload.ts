@@ -95,6 +95,7 @@ async function abandonNodeRecords({ client }: Site, cycle: number): Promise<void
   await repeat(VANISHED_PER_CYCLE, async (index) => {
     const node = `vanished-${cycle}-${index}`;
     const reporter = new NodeReporter(client, { node, role: 'agent', identity: '', ttlSeconds: 2, log: silentLogger });
+    reporter.addSources({ details: () => ({ meta: {}, checks: [] }) });
     const written = new Promise<void>((resolve) => reporter.once('written', resolve));
     reporter.begin();
     await written;
