@@ -15,6 +15,7 @@ import type { ProxyName } from '../../../confd/proxies/proxies.ts';
 import { PUBLISHED_PREFIX, type PublishedTemplate, parsePublishedTemplate } from '../../../model/renderer-report.ts';
 import { freePort } from '../../support/ports.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../../support/roster.ts';
+import { byTier } from '../../support/tier.ts';
 
 export interface Reply {
   readonly status: number;
@@ -26,7 +27,8 @@ export interface Reply {
 
 export type Fields = Readonly<Record<string, unknown>>;
 
-export const eventually = <T>(read: () => T) => expect.poll(read, { interval: 20, timeout: 60_000 });
+export const eventually = <T>(read: () => T) =>
+  expect.poll(read, { interval: 20, timeout: byTier({ ci: 60_000, soak: 600_000 }) });
 
 export class Balancer {
   readonly proxy: ProxyName;
