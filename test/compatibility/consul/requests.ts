@@ -105,6 +105,7 @@ export class RequestGenerator {
   readonly #random: Prng;
   /** The name of the top-level check in each definition file. */
   readonly #topLevelChecks = new Map<string, string | undefined>();
+  #fileWrites = 0;
   #serial = 0;
 
   constructor(seed: number) {
@@ -197,11 +198,13 @@ export class RequestGenerator {
   }
 
   #registerCheck(ServiceID: string): Change {
+    // Consul revives the status of a check that a reload removed with its service, so a name lasts until the next one.
+    const stem = /^(?:json|hcl)\/File/.test(ServiceID) ? `${ServiceID}+${this.#fileWrites}` : ServiceID;
     return put('agent/check/register', {
       ...this.#makeCheck(),
       ServiceID,
-      Name: `More ${ServiceID}`,
-      ID: this.#pickOptional(`${ServiceID}+1`),
+      Name: `More ${stem}`,
+      ID: this.#pickOptional(`${stem}+1`),
     });
   }
 
@@ -243,6 +246,7 @@ export class RequestGenerator {
   }
 
   #writeDefinitionFile(node: NodeName): Change {
+    this.#fileWrites++;
     const format = this.pick(['json', 'hcl']);
     const services = this.generateList(this.#random.int(3), (index) =>
       this.#makeService(node, `${format}/File${index}`),
