@@ -5,7 +5,8 @@ import { expect } from 'vitest';
 import { type Client, connect } from '../../../client/index.ts';
 import { NodeReporter } from '../../../client/presence/node-reporter.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
-import { formatNodePrefix } from '../../../model/fleet/node-record.ts';
+import { formatNodePrefix, parseNodeRecord } from '../../../model/fleet/node-record.ts';
+import { InvalidRecord } from '../../../model/invalid-record.ts';
 import type { FaultProxy } from '../../support/fault-proxy.ts';
 import { freePort } from '../../support/ports.ts';
 import { rosterMain } from '../../support/roster.ts';
@@ -140,11 +141,19 @@ async function runCommand({ fleet, endpoint, client }: Site, cycle: number): Pro
         expect((await client.getPrefix(prefix)).kvs, `${line}\n${command.stderr}`).not.toEqual([]);
     });
     if (isWrapper) await listening;
+    // Until its first render, a renderer may use any service. `drain --wait` needs such records, so they are not pruned.
+    if (kind === 'renderer') await waitUntil(async () => expect(await readUses(client, node)).toEqual([[]]));
   } finally {
     const child = isWrapper && signal === 'SIGKILL' ? findChildPid(command.child.pid!) : 0;
     await command.kill(signal);
     if (child > 0) process.kill(child, 'SIGKILL');
   }
+}
+
+async function readUses(client: Client, node: string): Promise<unknown[]> {
+  const { kvs } = await client.getPrefix(formatNodePrefix(node));
+  const records = kvs.map(({ value }) => parseNodeRecord(Buffer.from(value).toString()));
+  return records.flatMap((record) => (record instanceof InvalidRecord ? [] : [record.uses]));
 }
 
 async function callAgent({ agentUrl, port }: Site, cycle: number): Promise<void> {
