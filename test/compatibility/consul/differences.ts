@@ -135,6 +135,7 @@ export const DIFFERENCES: readonly Difference[] = [
   },
   { topic: 'Maintenance', reason: 'a redeploy must not end it; see buildResumesBeforeRemoval' },
   { topic: 'Sessions', reason: 'only its own agent watches the checks of a session; here, none names another node' },
+  { topic: 'Sessions', reason: 'registering a passing check again can invalidate them in Consul; see #putCheck' },
   { topic: 'Lock delays', reason: 'they are leases; here, sessions have no lock delay' },
   {
     topic: 'LockIndex',

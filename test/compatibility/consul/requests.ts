@@ -105,6 +105,8 @@ export class RequestGenerator {
   readonly #random: Prng;
   /** The name of the top-level check in each definition file. */
   readonly #topLevelChecks = new Map<string, string | undefined>();
+  /** The checks that sessions have been asked to depend on. */
+  readonly #sessionChecks = new Set<string>();
   #fileWrites = 0;
   #serial = 0;
 
@@ -125,7 +127,7 @@ export class RequestGenerator {
       [14, () => this.#registerService(node)],
       [5, () => put(`agent/service/deregister/${encodeId(service())}`)],
       [4, () => this.#registerCheck(service())],
-      [2, () => put('agent/check/register', { ...this.#makeCheck(), Name: this.pick(['disk', 'Free memory']) })],
+      [2, () => this.#putCheck({ ...this.#makeCheck(), Name: this.pick(['disk', 'Free memory']) })],
       [4, () => put(`agent/check/deregister/${encodeId(check())}`)],
       [14, () => this.#updateCheck(check())],
       [4, () => put(`agent/service/maintenance/${encodeId(service())}?${this.#pickMaintenanceQuery()}`)],
@@ -200,12 +202,18 @@ export class RequestGenerator {
   #registerCheck(ServiceID: string): Change {
     // Consul revives the status of a check that a reload removed with its service, so a name lasts until the next one.
     const stem = /^(?:json|hcl)\/File/.test(ServiceID) ? `${ServiceID}+${this.#fileWrites}` : ServiceID;
-    return put('agent/check/register', {
+    return this.#putCheck({
       ...this.#makeCheck(),
       ServiceID,
       Name: `More ${stem}`,
       ID: this.#pickOptional(`${stem}+1`),
     });
+  }
+
+  /** Consul briefly publishes the initial status of a replaced check, which would invalidate its sessions if critical. */
+  #putCheck(check: Fields & { ID?: string | undefined; Name: string }): Change {
+    const isUnsafe = this.#sessionChecks.has(check.ID ?? check.Name) && (check.Status ?? 'critical') === 'critical';
+    return put('agent/check/register', isUnsafe ? { ...check, Notes: 'warning', Status: 'warning' } : check);
   }
 
   #updateCheck(id: string): Change {
@@ -265,8 +273,13 @@ export class RequestGenerator {
     };
   }
 
-  #createSession(check: () => string): Change {
-    return put('session/create', {
+  #createSession(pickCheck: () => string): Change {
+    const picked: string[] = [];
+    const check = () => {
+      picked.push(pickCheck());
+      return picked.at(-1);
+    };
+    const change = put('session/create', {
       Name: this.#pickOptional('leader'),
       Behavior: this.#pickOptional('release', 'delete'),
       TTL: this.#pickOptional('10h', '0s'),
@@ -279,6 +292,8 @@ export class RequestGenerator {
         { ServiceChecks: [{ ID: check() }] },
       ]),
     });
+    for (const id of picked) if (change.body?.includes(JSON.stringify(id))) this.#sessionChecks.add(id);
+    return change;
   }
 
   #makeKvRequest(session: string): Change {
