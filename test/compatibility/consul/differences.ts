@@ -117,7 +117,10 @@ export const DIFFERENCES: readonly Difference[] = [
         /^Service '.+' check$/.test(String(consul)) && roster === `Service '${parents.roster.ServiceName}' check`,
     ),
   },
-  { topic: 'Check fields', reason: 'health/checks/NAME selects by the stale name; here, it is skipped for such names' },
+  {
+    topic: 'Check fields',
+    reason: 'health/checks/NAME and SRV weights select by the stale name; here, they are skipped for such names',
+  },
   {
     topic: 'Check fields',
     reason: 'Consul omits the type in agent/health, and for top-level checks in files',

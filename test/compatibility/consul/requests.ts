@@ -63,6 +63,7 @@ export function listReads({ services, sessions, registered, renamedServices }: S
   const names = [...NAMES, 'WEB', 'none'];
   const nodes = [...NODES, ...Object.keys(EXTERNAL_NODES), 'H1', 'none'];
   const queries = ['', '?tag=primary', '?tag=v1&tag=Primary', '?node-meta=Rack:h2'];
+  const unlessRenamed = (name: string) => (renamedServices.includes(name.toLowerCase()) ? 'none' : name);
   const http = [
     ...['datacenters', 'nodes', 'services', 'nodes?node-meta=Rack:h1', 'services?node-meta=Rack:h2'].map(
       (path) => `catalog/${path}`,
@@ -72,7 +73,7 @@ export function listReads({ services, sessions, registered, renamedServices }: S
       ...queries.flatMap((query) => [`catalog/service/${name}${query}`, `health/service/${name}${query}`]),
       `health/service/${name}?passing`,
       `health/service/${name}?filter=Service.Meta.apiVersion==V2`,
-      `health/checks/${renamedServices.includes(name.toLowerCase()) ? 'none' : name}`,
+      `health/checks/${unlessRenamed(name)}`,
       `agent/health/service/name/${name}`,
     ]),
     ...nodes.flatMap((node) => [`catalog/node/${node}`, `health/node/${node}`, `session/node/${node}`]),
@@ -83,11 +84,12 @@ export function listReads({ services, sessions, registered, renamedServices }: S
   const dnsNames = names.map((name) => (/[-_]/.test(name) && !registered.includes(name) ? 'none' : name));
   const dns = [
     ...dnsNames.flatMap((name) => [
-      ...['A', 'AAAA', 'SRV'].map((type) => `${type} ${name}.service.consul`),
+      ...['A', 'AAAA'].map((type) => `${type} ${name}.service.consul`),
+      `SRV ${unlessRenamed(name)}.service.consul`,
       `A ${name}.service.${DATACENTER}.consul`,
-      `SRV primary.${name}.service.consul`,
-      `SRV _${name}._v1.service.consul`,
-      `SRV _${name}._tcp.service.consul`,
+      `SRV primary.${unlessRenamed(name)}.service.consul`,
+      `SRV _${unlessRenamed(name)}._v1.service.consul`,
+      `SRV _${unlessRenamed(name)}._tcp.service.consul`,
     ]),
     ...nodes.flatMap((node) => [`A ${node}.node.consul`, `AAAA ${node}.node.${DATACENTER}.consul`]),
     'A consul.service.consul',
