@@ -36,8 +36,10 @@ it('creates a scoped token and its user, prints only the secret, and names the t
   expect(await cluster.succeed('history /config/web/a -w json')).toContain('"token":"deploy-web"');
   expect(await withToken(stdout, 'config publish /config/web/ a=2 -m first')).toMatchObject({ code: 0 });
   expect(await cluster.succeed('history /config/web/')).toContain('(token deploy-web)');
-  const list = await cluster.asRoot('token list', { isTerminal: true, columns: 80 });
-  expect(list.stdout).toMatch(/^deploy-web +api +deploy-web +root +in (?:89|90)d /m);
+  // The member records a use in the background.
+  await expect
+    .poll(async () => (await cluster.asRoot('token list', { isTerminal: true, columns: 80 })).stdout)
+    .toMatch(/^deploy-web +api +deploy-web +root +in (?:89|90)d +<1h ago$/m);
   expect(JSON.parse(await cluster.succeed('token list -w json'))).toContainEqual(
     expect.objectContaining({ name: 'deploy-web', kind: 'api', state: 'active', revoked: null }),
   );
