@@ -11,7 +11,7 @@ import {
   parseNodeRecord,
 } from '../../model/fleet/node-record.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
-import { LEFTOVERS_MAX } from '../../model/pruning.ts';
+import { LEFTOVERS_MAX, RECENT_PROCESSES_MAX } from '../../model/pruning.ts';
 import { findMarkerNode, MARKERS_PREFIX, parseExecNode, parseMarker } from '../../model/services/hold-marker.ts';
 import { readInBatches } from '../kv/batches.ts';
 import { ignoreDenial, isDenial } from '../kv/denial.ts';
@@ -50,9 +50,19 @@ async function prunePrefix(client: PruneClient, prefix: string): Promise<void> {
   const unreachable = (await readInBatches(client, keys, {})).flatMap((stored) => parseProcess(stored) ?? []);
   unreachable.sort((a, b) => b.stored.create_revision - a.stored.create_revision);
   const markers = await summarizeMarkers(client).catch(ignoreDenial);
-  // A record survives restarts, so the oldest ones belong to permanent processes.
-  const surplus = dropNeededRecords(unreachable, markers, runningNodes).slice(0, -LEFTOVERS_MAX);
+  const surplus = selectSurplus(dropNeededRecords(unreachable, markers, runningNodes));
   await revokeLeftovers(client, surplus.map(toLeftover));
+}
+
+/**
+ * `processes` are ordered from newest to oldest. A record survives restarts, so the oldest ones belong to permanent
+ * processes. The most recently written ones show the latest failures.
+ */
+function selectSurplus(processes: readonly UnreachableProcess[]): UnreachableProcess[] {
+  return processes
+    .slice(0, -(LEFTOVERS_MAX - RECENT_PROCESSES_MAX))
+    .sort((a, b) => b.stored.mod_revision - a.stored.mod_revision)
+    .slice(RECENT_PROCESSES_MAX);
 }
 
 async function listProcesses(

@@ -7,13 +7,14 @@ import { pruneNodeRecords } from '../../../client/presence/prune-nodes.ts';
 import type { TxnRequest } from '../../../core/wire/messages.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { formatNodeKey, NODES_PREFIX, type NodeRecord, serializeNodeRecord } from '../../../model/fleet/node-record.ts';
-import { LEFTOVERS_MAX } from '../../../model/pruning.ts';
+import { LEFTOVERS_MAX, RECENT_PROCESSES_MAX } from '../../../model/pruning.ts';
 import { MARKERS_PREFIX, serializeMarker } from '../../../model/services/hold-marker.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
 import { startRoster } from '../../support/roster.ts';
 import { interceptTxn } from './intercept.ts';
 
 const DETAILS = { meta: { rack: 'a' }, checks: [] };
+const OLDEST = LEFTOVERS_MAX - RECENT_PROCESSES_MAX;
 
 async function setUp() {
   const store = await startRoster();
@@ -43,23 +44,38 @@ function startReporter(client: Client, node: string): NodeReporter {
   return reporter;
 }
 
-it('keeps the oldest records of unreachable processes, and those of live processes and publishing renderers', async () => {
+it('keeps the oldest and newest records of unreachable processes, and those of live processes and publishing renderers', async () => {
   const { client, addRecord, addRecords, listKeys } = await setUp();
-  await addRecords(LEFTOVERS_MAX, 'old');
+  await addRecords(OLDEST, 'old');
   await addRecords(20, 'new');
   const renderer = await addRecord('new', 'renderer', { uses: ['web'] });
   const live = await addRecord('new', 'live');
   await client.put(`${live}/alive`, '1');
+  await addRecords(RECENT_PROCESSES_MAX, 'recent');
 
   await using _reporter = startReporter(client, 'starting');
 
   await expect.poll(() => listKeys(`${NODES_PREFIX}new/`)).toEqual([live, `${live}/alive`, renderer]);
-  expect(await listKeys(`${NODES_PREFIX}old/`)).toHaveLength(LEFTOVERS_MAX);
+  expect(await listKeys(`${NODES_PREFIX}old/`)).toHaveLength(OLDEST);
+  expect(await listKeys(`${NODES_PREFIX}recent/`)).toHaveLength(RECENT_PROCESSES_MAX);
+});
+
+it('keeps the records of processes that failed after the leftovers had accumulated', async () => {
+  const { client, addRecord, addRecords, listKeys } = await setUp();
+  await addRecords(OLDEST, 'old');
+  await addRecord('failed', 'restarted');
+  await addRecords(3 * RECENT_PROCESSES_MAX, 'leftover');
+  const failed = [await addRecord('failed', 'new', { details: DETAILS }), await addRecord('failed', 'restarted')];
+
+  await pruneNodeRecords(client, 'starting');
+
+  expect(await listKeys(`${NODES_PREFIX}failed/`)).toEqual(failed);
+  expect(await listKeys(`${NODES_PREFIX}leftover/`)).toHaveLength(RECENT_PROCESSES_MAX - failed.length);
 });
 
 it('keeps the latest details of a node only while it has markers or a running process', async () => {
   const { endpoint, client, addRecord, addRecords, addMarker, listKeys } = await setUp();
-  await addRecords(LEFTOVERS_MAX, 'old');
+  await addRecords(OLDEST, 'old');
   const needed = ['agent', 'exec', 'remote', 'running', hostname()];
   for (const node of [...needed, 'unused'])
     for (const process of ['agent-1', 'agent-2']) await addRecord(node, process, { details: DETAILS });
@@ -70,19 +86,21 @@ it('keeps the latest details of a node only while it has markers or a running pr
   const app = connect({ endpoints: [endpoint] });
   onTestFinished(() => app.close());
   await app.register('web', { id: '4', address: '10.0.0.1', port: 80, hold: true });
+  await addRecords(RECENT_PROCESSES_MAX, 'recent');
 
   await pruneNodeRecords(client, 'starting');
 
-  const agents = (await listKeys(NODES_PREFIX)).filter((key) => /agent-/.test(key) && !key.includes('/old/'));
+  const agents = (await listKeys(NODES_PREFIX)).filter((key) => /agent-/.test(key) && !/\/(old|recent)\//.test(key));
   expect(agents).toEqual(needed.map((node) => formatNodeKey({ node, process: 'agent-2', isLiveness: false })).sort());
 });
 
 it('keeps the details of every node while the marker of an older application has no node', async () => {
   const { client, addRecord, addRecords, addMarker, listKeys } = await setUp();
-  await addRecords(LEFTOVERS_MAX, 'old');
+  await addRecords(OLDEST, 'old');
   await addRecord('host', 'agent-1', { details: DETAILS });
   const agent = await addRecord('host', 'agent-2', { details: DETAILS });
   await addMarker('web/1', { writer: 'program/web/1' });
+  await addRecords(RECENT_PROCESSES_MAX, 'recent');
 
   await pruneNodeRecords(client, 'starting');
 
@@ -91,11 +109,12 @@ it('keeps the details of every node while the marker of an older application has
 
 it('keeps one record for each marker of an exec', async () => {
   const { client, addRecord, addRecords, addMarker, listKeys } = await setUp();
-  await addRecords(LEFTOVERS_MAX, 'old');
+  await addRecords(OLDEST, 'old');
   for (const id of [1, 2]) await addMarker(`job/${id}`, { writer: `worker/job/${id}` });
   const execs: string[] = [];
   for (const [index, name] of ['job', 'job', 'job', 'web'].entries())
     execs.push(await addRecord('worker', `exec-${index}`, { instances: 1, services: { [name]: 1 } }));
+  await addRecords(RECENT_PROCESSES_MAX, 'recent');
 
   await pruneNodeRecords(client, 'starting');
 
@@ -104,10 +123,11 @@ it('keeps one record for each marker of an exec', async () => {
 
 it('keeps the record of a process that reconnects during the round', async () => {
   const { client, addRecord, addRecords, listKeys } = await setUp();
-  await addRecords(LEFTOVERS_MAX, 'old');
+  await addRecords(OLDEST, 'old');
   await addRecord('new', 'dead');
   const key = await addRecord('new', 'returning');
   const readsRecord = ({ success = [] }: Partial<TxnRequest>) => success.some((op) => op.request_range?.key === key);
+  await addRecords(RECENT_PROCESSES_MAX, 'recent');
 
   await pruneNodeRecords(
     interceptTxn(client, readsRecord, () => client.put(`${key}/alive`, '1')),
@@ -119,8 +139,9 @@ it('keeps the record of a process that reconnects during the round', async () =>
 
 it('prunes only its own node if it has no permission for the others, and assumes that instances are held', async () => {
   const { endpoint, addRecord, addRecords } = await setUp();
-  await addRecords(LEFTOVERS_MAX + 20, 'own');
+  await addRecords(OLDEST + 20, 'own');
   const exec = await addRecord('own', 'exec', { instances: 1, services: { job: 1 } });
+  for (let index = 0; index < RECENT_PROCESSES_MAX; index++) await addRecord('own', `recent-${index}`);
   for (const line of [
     'user add root:pw',
     'user grant-role root root',
