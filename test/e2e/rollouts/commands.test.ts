@@ -7,7 +7,7 @@ const UPDATED_PATTERN = /^Rolled out to \/config\/web\/: 2 of 2 instances update
 
 async function startPair(context: TestContext, options: InstanceOptions = {}): Promise<Fleet> {
   const fleet = await Fleet.start(context);
-  await fleet.publish('10');
+  await fleet.publishOk('10');
   await fleet.add('roster exec', 2, options);
   await fleet.waitUntilSettled();
   await fleet.waitForReports();
@@ -135,7 +135,7 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
 
   it('does not confirm a release that crashes instances with --max-parallel 100%', async (context) => {
     const fleet = await Fleet.start(context);
-    await fleet.publish('10');
+    await fleet.publishOk('10');
     const command = ['sh', '-c', 'test $POOL = 10 && exec sleep 3600; sleep 4; exit 3'];
     const flags = `exec --endpoints ${fleet.endpoint} --config ${PREFIX} --max-parallel 100% --`.split(' ');
     fleet.spawn(process.execPath, [rosterMain, ...flags, ...command]);
@@ -145,7 +145,7 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
 
   it('names an instance that stops reporting before it is updated', async (context) => {
     const fleet = await Fleet.start(context);
-    await fleet.publish('10');
+    await fleet.publishOk('10');
     await fleet.add('roster exec', 1);
     await fleet.waitUntilSettled();
     const report = JSON.stringify({ runs: 1, labels: {}, process: 'p', node: 'n' });
@@ -189,7 +189,7 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
     'returns an aborted canary to the previous values during a halt (%s)',
     async (kind, context) => {
       const fleet = await Fleet.start(context);
-      await fleet.publish('10');
+      await fleet.publishOk('10');
       await fleet.add(kind, 2);
       await fleet.waitUntilSettled();
       await fleet.waitForReports();
@@ -210,7 +210,7 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
 
   it('waits for held instances, and names the expired ones', async (context) => {
     const fleet = await Fleet.start(context);
-    await fleet.publish('10');
+    await fleet.publishOk('10');
     await fleet.add('registrator exec', 3, { flags: ['--ttl', '2'] });
     await fleet.waitUntilSettled();
     fleet.write('web.ctmpl', '{{range service "web"}}{{.Port}}\n{{end}}');
@@ -276,7 +276,7 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
 
   it('restarts canaries in turn, and promotes once all of them are healthy', async (context) => {
     const fleet = await Fleet.start(context);
-    await fleet.publish('10');
+    await fleet.publishOk('10');
     await fleet.add('roster exec', 2, { startMs: 500, flags: ['--label', 'zone=a'] });
     await fleet.add('roster exec', 1);
     await fleet.waitUntilSettled();

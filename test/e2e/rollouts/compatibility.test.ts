@@ -54,7 +54,7 @@ describe.skipIf(!hasCommit(VERSION_0_3))('with 0.3.0', CONCURRENT_TEST_OPTIONS, 
         application: ['application', [PREFIX]],
         renderer: ['renderer', [PREFIX]],
       });
-      await fleet.publish('10');
+      await fleet.publishOk('10');
       await fleet.add('roster exec', 1, { user: 'application', flags: ['--rollout-group', 'web'] });
       await fleet.add('exec_cmd', 1, { user: 'renderer' });
       await fleet.waitUntilSettled();
@@ -107,18 +107,18 @@ describe.skipIf(!hasCommit(VERSION_0_3))('with 0.3.0', CONCURRENT_TEST_OPTIONS, 
       publisher: ['publisher', [PREFIX]],
       reader: ['application', [PREFIX], '/_roster/subscribers/'],
     });
-    await fleet.publish('10');
+    await fleet.publishOk('10');
     await fleet.add('roster exec', 2, { user: 'reader', minHealthy: '1h' });
     await fleet.add('exec_cmd', 1, { user: 'reader', fields: 'max_parallel = 1\nmin_healthy = "1h"' });
     for (const pool of ['20', '30', '40']) {
       await fleet.waitUntilServing(`${Number(pool) - 10}`);
-      await fleet.publish(pool);
+      await fleet.publishOk(pool);
     }
     await fleet.waitUntilServing('40');
     for (const { process: actor } of fleet.instances)
       expect(actor.stderr.match(/restarting without coordination/g)).toHaveLength(1);
     fleet.setFault('50', 'crashing');
-    await fleet.publish('50');
+    await fleet.publishOk('50');
     for (const { process: actor } of fleet.instances.slice(0, 2)) expect(await actor.exited).toBe(3);
   });
 
@@ -129,7 +129,7 @@ describe.skipIf(!hasCommit(VERSION_0_3))('with 0.3.0', CONCURRENT_TEST_OPTIONS, 
         const args = [join(old.folder, 'dist/ctl/main.js'), '--endpoints', fleet.endpoint, ...line.split(' ')];
         execFile(process.execPath, args, (_error, stdout, stderr) => resolve(stdout + stderr));
       });
-    await fleet.publish('10');
+    await fleet.publishOk('10');
     await fleet.add('roster exec', 2);
     await fleet.add('roster exec', 1, { main: old.main });
     await fleet.waitUntilSettled(2);

@@ -80,7 +80,7 @@ export class Fleet {
 
   ctl(line: string, user = this.user): Promise<Outcome> {
     const env = { ETCDCTL_ENDPOINTS: this.endpoint, ...(user !== undefined && { ETCDCTL_USER: `${user}:pw` }) };
-    return rosterctl(['--command-timeout=30s', ...line.split(' ')], { env });
+    return rosterctl(['--dial-timeout=30s', '--command-timeout=30s', ...line.split(' ')], { env });
   }
 
   async ctlOk(line: string, user = this.user): Promise<string> {
@@ -91,6 +91,10 @@ export class Fleet {
 
   publish(pool: string, flags = ''): Promise<Outcome> {
     return this.ctl(`config publish ${PREFIX} pool=${pool} -m Test ${flags}`.trim());
+  }
+
+  async publishOk(pool: string): Promise<void> {
+    await this.ctlOk(`config publish ${PREFIX} pool=${pool} -m Test`);
   }
 
   async status(): Promise<string> {

@@ -7,13 +7,13 @@ import { CONCURRENT_TEST_OPTIONS, Fleet, type Instance, PREFIX, waitUntil } from
 describe('an instance', CONCURRENT_TEST_OPTIONS, () => {
   it('is signaled during its turn with --max-parallel, and immediately without it', async (context) => {
     const fleet = await Fleet.start(context);
-    await fleet.publish('10');
+    await fleet.publishOk('10');
     await fleet.add('roster exec', 2, { minHealthy: '2s', flags: ['--on-change', 'HUP', '--max-parallel', '1'] });
     await fleet.add('roster exec', 1, { minHealthy: '1h', flags: ['--on-change', 'HUP'] });
     await fleet.waitUntilServing('10');
     await fleet.waitUntilSettled(2);
     const startMs = performance.now();
-    await fleet.publish('20');
+    await fleet.publishOk('20');
     await waitUntil(() => expect(fleet.listInstancesByEvent('SIGHUP').sort()).toEqual(['web-1', 'web-2', 'web-3']));
     expect(performance.now() - startMs).toBeGreaterThanOrEqual(2_000);
     await fleet.waitUntilSettled(2);
@@ -32,7 +32,7 @@ describe('an instance', CONCURRENT_TEST_OPTIONS, () => {
       // A crash must end the turn without waiting for the deadline.
       await fleet.add(kind, 2, { deadline: '1h' });
       await fleet.waitUntilSettled();
-      await fleet.publish('10');
+      await fleet.publishOk('10');
       await fleet.waitForReports();
       fleet.setFault('20', 'crashing');
       expect(await fleet.publish('20', '--wait')).toMatchObject({ code: 1 });
@@ -55,7 +55,7 @@ it(
   CONCURRENT_TEST_OPTIONS,
   async (context) => {
     const fleet = await Fleet.start(context);
-    await fleet.publish('10');
+    await fleet.publishOk('10');
     await fleet.add('roster exec', 1);
     await fleet.add('roster exec', 1, { deadline: '2s' });
     await fleet.waitUntilServing('10');
@@ -63,7 +63,7 @@ it(
     for (const pool of ['10', '20']) fleet.setFault(pool, 'hanging');
     await fleet.restart(unhealthy);
     await waitUntil(async () => expect(await fleet.status()).toContain('web-2 is unhealthy'));
-    await fleet.publish('20');
+    await fleet.publishOk('20');
     await waitUntil(() => expect(fleet.listInstancesByEvent('20')[0]).toBe('web-2'));
     await waitUntil(async () => expect(await fleet.status()).not.toContain('web-2 is running release'));
   },
@@ -73,12 +73,12 @@ describe('a renderer', CONCURRENT_TEST_OPTIONS, () => {
   it('still waits for its turn after a restart', async (context) => {
     requirePeers(context, 'curl');
     const fleet = await Fleet.start(context);
-    await fleet.publish('10');
+    await fleet.publishOk('10');
     await fleet.add('reload_cmd', 2, { deadline: '1m' });
     await fleet.waitUntilSettled();
     // The first host holds its turn until the test starts its application manually.
     fleet.setFault('20', 'hanging');
-    await fleet.publish('20');
+    await fleet.publishOk('20');
     await waitUntil(() => expect(fleet.listInstancesByEvent('20')).toHaveLength(1));
     const [first] = fleet.listInstancesByEvent('20');
     const waiting = fleet.instances.find(({ name }) => name !== first)!;
@@ -97,7 +97,7 @@ describe('a renderer', CONCURRENT_TEST_OPTIONS, () => {
   it('keeps its current files and command when an edit would take every host down', async (context) => {
     requirePeers(context, 'curl');
     const fleet = await Fleet.start(context);
-    await fleet.publish('10');
+    await fleet.publishOk('10');
     await fleet.add('exec_cmd', 2, { deadline: '1h' });
     await fleet.waitUntilSettled();
     const edit = (name: string, suffix: string) =>
@@ -130,7 +130,7 @@ describe('a renderer', CONCURRENT_TEST_OPTIONS, () => {
     'rejects max_parallel with {{range %s}}',
     async (call, context) => {
       const fleet = await Fleet.start(context);
-      await fleet.publish('10');
+      await fleet.publishOk('10');
       await fleet.add('exec_cmd', 1, { fields: 'max_parallel = 1' });
       await fleet.waitUntilServing('10');
       fleet.write('web-1/templates/pool.tmpl', `{{range ${call}}}{{end}}11`);
@@ -142,7 +142,7 @@ describe('a renderer', CONCURRENT_TEST_OPTIONS, () => {
 
   it('is selected as a canary by --label, and does not report a release that keeps crashing', async (context) => {
     const fleet = await Fleet.start(context);
-    await fleet.publish('10');
+    await fleet.publishOk('10');
     for (const zone of ['a', 'b']) await fleet.add('exec_cmd', 1, { fields: '', flags: ['--label', `zone=${zone}`] });
     await fleet.waitForReports();
     expect(await fleet.publish('20', '--canary zone=b --wait')).toMatchObject({ code: 0 });
@@ -150,7 +150,7 @@ describe('a renderer', CONCURRENT_TEST_OPTIONS, () => {
     await fleet.ctlOk(`config abort ${PREFIX} --wait`);
 
     fleet.setFault('30', 'crashing');
-    await fleet.publish('30');
+    await fleet.publishOk('30');
     await waitUntil(() => expect(fleet.listInstancesByEvent('30').length).toBeGreaterThanOrEqual(4));
     await waitUntil(async () =>
       expect((await fleet.status()).match(/exec_cmd exited: exit status 3/g)).toHaveLength(2),

@@ -120,7 +120,7 @@ describe.each(byTier({ ci: [2], soak: [2, 10] }))('%i instances', (size) => {
     const steps = byTier({ ci: CI_STEPS[kind], soak: ALL_STEPS });
     const fleet = await Fleet.start(context);
     // Give each step an earlier release to roll back to.
-    for (const pool of [...steps.map((step) => step.join('-')), 'first']) await fleet.publish(pool);
+    for (const pool of [...steps.map((step) => step.join('-')), 'first']) await fleet.publishOk(pool);
     await fleet.add(kind, size, OPTIONS);
     await fleet.waitUntilServing('first');
     if (kind !== 'registrator exec') await register(fleet, context);
