@@ -5,7 +5,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { afterAll, describe, expect, it, type TestContext } from 'vitest';
-import { sendRequest, startTraffic } from '../../../bench/outages/traffic.ts';
+import { type Outcome, sendRequest, startTraffic } from '../../../bench/outages/traffic.ts';
 import { formatTable } from '../../../bench/report/tables.ts';
 import { connect } from '../../../client/index.ts';
 import { requirePeers } from '../../support/peers.ts';
@@ -59,8 +59,12 @@ afterAll(() => {
 
 const compareFleets = (a: string[], b: string[]): number => a[0]!.localeCompare(b[0]!);
 
+/** The time locates a request in the logs, and the duration distinguishes a timeout from an error. */
+const describeRequest = ({ sentMs, endedMs }: Outcome): string =>
+  `sent at ${new Date(performance.timeOrigin + sentMs).toISOString()}, took ${Math.round(endedMs - sentMs)} ms`;
+
 /** Resolves with nginx's port once it lists every instance. */
-async function startProxy(fleet: Fleet, nginx: string): Promise<number> {
+async function startProxy(fleet: Fleet, nginx: string, context: TestContext): Promise<number> {
   const [port, home] = [await freePort(), `${fleet.directory}/proxy`];
   const page = readFileSync(new URL('../../../docs/load-balancing.md', import.meta.url), 'utf8');
   const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${home};`);
@@ -80,7 +84,9 @@ async function startProxy(fleet: Fleet, nginx: string): Promise<number> {
     exec_cmd = "${nginx} -e stderr -c ${home}/nginx.conf"
     reload_signal = "HUP"`,
   );
-  fleet.spawn(process.execPath, [rosterMain, 'confd', '--watch', '--node', fleet.endpoint, '--confdir', home]);
+  const args = ['confd', '--watch', '--node', fleet.endpoint, '--confdir', home];
+  const renderer = fleet.spawn(process.execPath, [rosterMain, ...args]);
+  context.onTestFailed(({ task }) => console.log(`${task.name}: proxy:\n${renderer.stderr}`));
   await waitUntil(async () => {
     for (const instance of fleet.instances) expect(fleet.read('proxy/nginx.conf')).toContain(`:${instance.port} `);
     expect((await sendRequest('127.0.0.1', port)).ok).toBe(true);
@@ -124,7 +130,11 @@ describe.each(byTier({ ci: [2], soak: [2, 10] }))('%i instances', (size) => {
     await fleet.add(kind, size, OPTIONS);
     await fleet.waitUntilServing('first');
     if (kind !== 'registrator exec') await register(fleet, context);
-    const [port] = await Promise.all([startProxy(fleet, nginx), fleet.waitUntilSettled(), fleet.waitForReports()]);
+    const [port] = await Promise.all([
+      startProxy(fleet, nginx, context),
+      fleet.waitUntilSettled(),
+      fleet.waitForReports(),
+    ]);
 
     let good = 'first';
     for (const [index, step] of steps.entries()) {
@@ -144,13 +154,13 @@ describe.each(byTier({ ci: [2], soak: [2, 10] }))('%i instances', (size) => {
       if (effect !== 'valid') await fleet.ctlOk(`config publish ${PREFIX} pool=${good} -m Undo --wait`);
 
       const outcomes = await stopTraffic();
-      const failed = outcomes.filter(({ ok }) => !ok).length;
-      rows.push([kind, size, method, effect, outcomes.length, failed, restarted.size, seconds].map(String));
+      const failed = outcomes.filter(({ ok }) => !ok).map(describeRequest);
+      rows.push([kind, size, method, effect, outcomes.length, failed.length, restarted.size, seconds].map(String));
       context.expect
         .soft({ step, failed, restarted: restarted.size, reached: new Set(fleet.listInstancesByEvent(pool)).size })
         .toEqual({
           step,
-          failed: 0,
+          failed: [],
           restarted: effect === 'valid' ? size - canaries.length : 1,
           reached: effect === 'valid' ? size : canaries.length + 1,
         });
