@@ -11,6 +11,9 @@ import {
   resolvePidFile,
 } from './setup.ts';
 
+/** Caddy can exceed the default timeouts with thousands of hosts, which would block every later route change. */
+const COMMAND_TIMEOUT = '5m';
+
 function formatGlobalOptions({ httpPort, httpsPort, standalone }: ProxyOptions): string {
   const admin = standalone === undefined ? '' : `\tadmin "unix/${join(standalone.runDir, 'admin.sock')}"\n`;
   return `{
@@ -96,7 +99,9 @@ export function setUpCaddy(options: ProxyOptions): ProxySetup {
   const resource = formatResource(dest, {
     // `caddy validate` would create a certificate authority in the renderer's home directory.
     check_cmd: `${shell`${program}`} adapt --adapter caddyfile --config {{src}} > /dev/null`,
+    check_cmd_timeout: COMMAND_TIMEOUT,
     reload_cmd: [program, 'reload', '--config', '{{dest}}'],
+    reload_cmd_timeout: COMMAND_TIMEOUT,
     confirm_reload: 'status',
     rollback: true,
   });

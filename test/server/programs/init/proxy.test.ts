@@ -1,10 +1,12 @@
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { parse } from 'smol-toml';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { checkConfiguration } from '../../../../confd/cli/check-configuration.ts';
 import { readSettings } from '../../../../confd/cli/settings.ts';
 import { PROXY_NAMES } from '../../../../confd/proxies/proxies.ts';
+import { Template } from '../../../../confd/resources/resource-fields.ts';
 import { runInit } from '../../../../server/programs/init/command.ts';
 import { SettingsFile } from '../../../../server/programs/setup/settings-file.ts';
 
@@ -29,6 +31,13 @@ describe('roster init renderer --proxy', () => {
     await checkConfiguration(await readSettings(), {}, (text) => output.push(text));
     expect(output).toEqual(['1 template: no errors found\n']);
     expect(readFileSync(template, 'utf8').split('\n').length).toBeLessThan(100);
+  });
+
+  it('gives Caddy five minutes to check and to load a file', async () => {
+    const { directory, init } = createFixture();
+    await init('renderer --proxy caddy --force');
+    const { template } = parse(readFileSync(join(directory, 'conf.d/routes.toml'), 'utf8'));
+    expect(Template.parse(template)).toMatchObject({ check_cmd_timeout: 300_000, reload_cmd_timeout: 300_000 });
   });
 
   it('is idempotent, and replaces an edited template only with --force, keeping a copy', async () => {
