@@ -20,7 +20,7 @@ export interface Reloadable {
   readonly dueFiles: readonly string[];
   /** Identifies the content of these files. */
   readonly dueContents: string;
-  /** Whether the files are currently being updated, in which case a reload does not confirm them. */
+  /** Whether the files are currently being updated, in which case their reload must wait. */
   readonly isChanging: boolean;
   /** Whether every file has the content of the last render. */
   readonly isWritten: boolean;
@@ -32,7 +32,7 @@ export interface Reloadable {
   resetConfirmation(): void;
   /** `isConfirmed` is true if a successful reload proves that the service is using the files. */
   beginReload(isConfirmed: boolean): void;
-  /** Marks the files as due again, because the reload failed or started before they were written. */
+  /** Marks the files as due again, because the reload failed. */
   markReloadDue(): void;
   /**
    * Called after a successful reload. If the files were restored first, `rejection` is why the service rejected the new
@@ -43,8 +43,8 @@ export interface Reloadable {
   countReload(): void;
   /** Reports a reload failure that the files did not cause. */
   reportReloadFailure(error: Error): void;
-  /** Restores the previous files. Resolves with false if none were kept. */
-  restore(): Promise<boolean>;
+  /** Restores the previous files after a reload failed with `cause`. Resolves with false if none were kept. */
+  restore(cause: Error): Promise<boolean>;
   /** Updates the running service without a reload. Resolves with false if a reload is needed. */
   changeLive(): Promise<boolean>;
 }
@@ -146,12 +146,11 @@ export class Reloader {
     const isFirst = this.#child !== undefined && !this.#child.started && this.#isComplete;
     if (this.#action === undefined || (this.#action.kind === 'child' && this.#child === undefined)) return;
     if (isFirst) for (const member of this.#members) member.resetConfirmation();
-    // Files that support runtime updates can wait until their update is complete.
-    const due = [...this.#members].filter(
-      (member) => member.dueFiles.length > 0 && (member.reload.haproxySocket === undefined || !member.isChanging),
-    );
+    const pending = [...this.#members].filter((member) => member.dueFiles.length > 0);
+    // Files that are being updated can be neither confirmed nor rolled back.
+    const due = pending.filter((member) => !member.isChanging);
     if (due.length === 0 && !isFirst) return;
-    const contents = due.map((member) => member.dueContents).join();
+    const contents = pending.map((member) => member.dueContents).join();
     const heldError = this.#hold.reason(contents, Date.now());
     if (heldError !== undefined) return this.#fail(due, heldError);
     if (this.#mustWait(due)) return;
@@ -239,8 +238,7 @@ export class Reloader {
     for (const member of members) {
       // The files of a removed resource stay marked on disk.
       if (!this.#members.has(member)) continue;
-      if (member.isChanging) member.markReloadDue();
-      else await member.finishReload(restored.includes(member) ? rejection : undefined);
+      await member.finishReload(restored.includes(member) ? rejection : undefined);
     }
   }
 
@@ -249,13 +247,12 @@ export class Reloader {
    * new files, not the service, caused the failure.
    */
   async #rollBack(members: readonly Reloadable[], error: Error): Promise<boolean> {
-    // Skip files that are being updated, because they are no longer the ones that the service rejected. Also skip the
-    // files of a removed resource, which may now belong to another resource.
-    const idle = members.filter((member) => !member.isChanging && this.#members.has(member));
+    // The files of a removed resource may now belong to another resource.
+    const remaining = members.filter((member) => this.#members.has(member));
     const restored: Reloadable[] = [];
-    for (const member of idle) if (await member.restore()) restored.push(member);
-    if (restored.length === 0 || (await this.#run(idle)) !== undefined) return false;
-    await this.#finish(idle, restored, error);
+    for (const member of remaining) if (await member.restore(error)) restored.push(member);
+    if (restored.length === 0 || (await this.#run(remaining)) !== undefined) return false;
+    await this.#finish(remaining, restored, error);
     return true;
   }
 }

@@ -22,7 +22,7 @@ export interface Timing {
   /** Retry backoff, doubling from the minimum to the maximum, with jitter. */
   retryMinMs: number;
   retryMaxMs: number;
-  /** How long a pass waits for a slow check before it reloads for the other members. */
+  /** How long a pass waits for a slow check of a staged file before it reloads for the other members. */
   slowCheckWaitMs: number;
 }
 
@@ -54,6 +54,8 @@ export class ReloadGroup {
   readonly #pendingApplies = new Map<ResourceSet, Promise<void>>();
   /** Changed members whose files were still being updated when a pass started. They need another pass. */
   readonly #postponedMembers = new Set<ResourceSet>();
+  /** Members that finished writing too late for their pass's reload. They are reloaded before they change again. */
+  readonly #lateMembers = new Set<ResourceSet>();
   /** Whether the current pass is still waiting for its members. A member that finishes later needs another pass. */
   #isAwaitingMembers = false;
   readonly #closed = new AbortController();
@@ -189,6 +191,8 @@ export class ReloadGroup {
         this.#dirtyMembers.add(member);
         this.#needsAnotherPass = true;
       }
+      // Steady changes can keep this loop running indefinitely.
+      if (this.#needsAnotherPass) this.#settings.onSettled();
     } while (this.#needsAnotherPass && !this.#closed.signal.aborted);
     // Cleared in the same tick as the last check of #needsAnotherPass, so that no pass request is lost.
     this.#running = undefined;
@@ -220,21 +224,34 @@ export class ReloadGroup {
     // Apply live changes for members that finished after the last pass, before their files change again.
     await this.#reloader.changeLive();
     this.#isAwaitingMembers = true;
-    const members: ResourceSet[] = [];
-    for (const member of this.#dirtyMembers) {
-      if (this.#pendingApplies.has(member)) this.#postponedMembers.add(member);
-      else members.push(member);
-    }
-    this.#dirtyMembers.clear();
+    const members = this.#takeDirtyMembers();
     const rendered = members.length === 0 ? [] : await this.#render(members);
     for (const member of rendered) this.#start(member);
     const all = Promise.all(this.#pendingApplies.values());
     if (patienceMs === Number.POSITIVE_INFINITY) await all;
     else if (this.#pendingApplies.size > 0) await withTimeout(all, patienceMs);
+    // A top-level check runs on the files in place, so a reload for another member would load them unchecked.
+    for (const [member, work] of this.#pendingApplies) if (member.resource.checkCommand !== undefined) await work;
     this.#isAwaitingMembers = false;
     await this.#reloader.reload();
     for (const member of this.#members)
       if (!this.#pendingApplies.has(member)) member.pacing?.handleSettled(member.crash !== undefined);
+  }
+
+  /** Returns the changed members that this pass can update, and leaves the others for a later pass. */
+  #takeDirtyMembers(): ResourceSet[] {
+    const members: ResourceSet[] = [];
+    for (const member of this.#dirtyMembers) {
+      if (this.#lateMembers.has(member) && member.dueFiles.length > 0) {
+        this.#needsAnotherPass = true;
+        continue;
+      }
+      this.#dirtyMembers.delete(member);
+      if (this.#pendingApplies.has(member)) this.#postponedMembers.add(member);
+      else members.push(member);
+    }
+    this.#lateMembers.clear();
+    return members;
   }
 
   /** Renders the members at a single revision. Returns the members that were rendered. */
@@ -283,7 +300,9 @@ export class ReloadGroup {
       if (postponed) this.#dirtyMembers.add(member);
       // The pass has already reloaded without this member, so it needs another one.
       const needsPass = member.dueFiles.length > 0 || member.pacing !== undefined;
-      if (postponed || (!this.#isAwaitingMembers && this.#members.has(member) && needsPass)) this.#requestPass();
+      const isLate = !this.#isAwaitingMembers && this.#members.has(member) && needsPass;
+      if (isLate) this.#lateMembers.add(member);
+      if (postponed || isLate) this.#requestPass();
       else if (this.#running === undefined) this.#scheduleRetry();
     });
     this.#pendingApplies.set(member, work);

@@ -13,7 +13,7 @@ import { type StagedFile, TargetFile } from '../targets/target-file.ts';
 import { TargetHistory } from '../targets/target-history.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
 import { type ServiceLists, withUnapplied } from './applied-services.ts';
-import { FailureState } from './failure-state.ts';
+import { type Failure, FailureState } from './failure-state.ts';
 import { TemplateRun } from './template-run.ts';
 import type { KeyReader, UnitRequirements, UnitSettings, UnitStatus } from './unit-types.ts';
 import { DesiredOutput, hashContent, NO_FILE, type Output } from './wanted-output.ts';
@@ -40,6 +40,8 @@ export class RenderUnit implements KeyReader {
   readonly #requirements: UnitRequirements;
   readonly #settings: UnitSettings;
   readonly #failures: FailureState;
+  /** Reported while the service reloads the restored file, which can take as long as the failed reload. */
+  #rollbackCause: Failure | undefined;
   /** The template that produced the file on disk. */
   #writtenTemplate: CompiledTemplate | undefined;
   #writtenVersion: string | undefined;
@@ -133,8 +135,9 @@ export class RenderUnit implements KeyReader {
 
   status(): UnitStatus {
     const { file, dest } = this.resource;
-    const error = this.#failures.failure ?? this.wanted.run.fallbackFailure;
     const { phase } = this.state;
+    const error =
+      phase === 'restored' ? this.#rollbackCause : (this.#failures.failure ?? this.wanted.run.fallbackFailure);
     let state: UnitStatus['state'] = phase === 'loaded' ? 'in sync' : 'waiting';
     if (phase === 'written') state = 'reload pending';
     if (error !== undefined) state = 'failed';
@@ -262,13 +265,14 @@ export class RenderUnit implements KeyReader {
   }
 
   /** Restores the previous file after a failed reload. Returns false if there is no previous file. Never rejects. */
-  async restore(): Promise<boolean> {
+  async restore(cause: Error): Promise<boolean> {
     this.force();
     try {
       if (!(await this.file.restore())) return false;
       this.#writtenTemplate = undefined;
       this.#writtenVersion = undefined;
       this.#writtenServices = this.#appliedServices;
+      this.#rollbackCause = { stage: 'reload', message: `${cause.message}; rolling back` };
       this.state.step('restore');
       return true;
     } catch (error) {

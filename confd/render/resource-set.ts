@@ -377,15 +377,19 @@ export class ResourceSet implements Reloadable {
   /**
    * Restores the previous files if the resource enables rollback or new template versions produced the current files.
    */
-  async restore(): Promise<boolean> {
+  async restore(cause: Error): Promise<boolean> {
     // The rollout restores the previous files itself.
     if (this.#pacing !== undefined) return false;
     const due = this.#dueUnits;
     this.#hasRevertedTemplates = due.some((unit) => unit.isByNewTemplate);
     const shouldRestore = this.#hasRevertedTemplates && !this.#rejections.isServiceAtFault(this.#contents);
     if (!this.resource.reload.rollback && !shouldRestore) return false;
-    const restored = await Promise.all(due.map((unit) => unit.restore()));
-    return restored.some(Boolean);
+    const restored = await Promise.all(due.map((unit) => unit.restore(cause)));
+    if (!restored.some(Boolean)) return false;
+    const { log, onSettled } = this.#settings;
+    log.warn({ resource: this.resource.file, error: cause.message }, 'rolling back after a failed reload');
+    onSettled();
+    return true;
   }
 
   async finishReload(rejection?: Error): Promise<void> {

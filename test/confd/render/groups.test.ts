@@ -115,7 +115,9 @@ describe('a rollback', () => {
     const renderer = fixture.start();
     await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
     await fixture.put({ '/app/a': 'bad' });
-    await expect.poll(() => renderer.status()[0]?.error?.message).toContain('the post-reload probe failed: grep');
+    await expect
+      .poll(() => renderer.status()[0]?.error?.message)
+      .toMatch(/post-reload probe failed: grep.*; rolled back/);
     expect([fixture.read('x'), fixture.read('service')]).toEqual(['good', 'good']);
     expect(fixture.reloads.map((event) => event.ok)).toEqual([true, false, true]);
   });
