@@ -78,6 +78,7 @@ export class Reloader {
   #exitError: Error | undefined;
   #failed = false;
   #lastReloadMs = Number.NEGATIVE_INFINITY;
+  #lastUnconfirmedMs = Number.NEGATIVE_INFINITY;
   #timer: NodeJS.Timeout | undefined;
 
   constructor(
@@ -107,6 +108,11 @@ export class Reloader {
   /** After a failed reload, the earliest time at which the same files are retried, in epoch milliseconds. */
   get heldUntilMs(): number | undefined {
     return this.#failed ? this.#hold.endMs : undefined;
+  }
+
+  /** Time since the last unconfirmed reload, after which the service may still be reading its files. */
+  get sinceUnconfirmedMs(): number {
+    return performance.now() - this.#lastUnconfirmedMs;
   }
 
   /** False until the child process has started. Any other service is assumed to be running. */
@@ -206,6 +212,7 @@ export class Reloader {
     };
     const error = await this.#settings.reloadSlots.run(() => reload(plan, this.#settings));
     if (error !== undefined) for (const member of members) member.markReloadDue();
+    else if (!plan.isConfirmed) this.#lastUnconfirmedMs = performance.now();
     return error;
   }
 

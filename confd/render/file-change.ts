@@ -13,6 +13,8 @@ export interface ChangeOptions {
   readonly signal: AbortSignal;
   /** Whether the resource currently blocks changes to its files. */
   readonly isBlocked: () => boolean;
+  /** Waits until the service is not reloading. Must be called within {@link run}. */
+  awaitReload(): Promise<void>;
   /** Checks all files in place. Resolves with the error on failure. */
   check(steps: readonly Step[]): Promise<CheckError | undefined>;
 }
@@ -55,6 +57,7 @@ async function tryChange(units: readonly RenderUnit[], options: ChangeOptions): 
     const step = staged[index];
     return step === undefined ? [] : [{ unit, step }];
   });
+  if (errors.size === 0 && steps.length > 0) await options.run(() => options.awaitReload());
   const isBlocked = options.isBlocked() || units.some((unit) => unit.isBlocked);
   if (errors.size === 0 && !isBlocked) await writeAndCheck(steps, options, errors);
   if (errors.size === 0 && !isBlocked) {

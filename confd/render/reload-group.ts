@@ -4,7 +4,7 @@
  * run independently.
  */
 
-import { Backoff, withTimeout } from '../../lib/host/wait.ts';
+import { Backoff, sleep, withTimeout } from '../../lib/host/wait.ts';
 import type { ReloadAction } from '../reload/reload-action.ts';
 import { Reloader, type ReloaderSettings } from '../reload/reloader.ts';
 import type { KeyDiscovery } from './key-discovery.ts';
@@ -24,6 +24,8 @@ export interface Timing {
   retryMaxMs: number;
   /** How long a pass waits for a slow check of a staged file before it reloads for the other members. */
   slowCheckWaitMs: number;
+  /** How long the service gets to read its files after an unconfirmed reload, before a check in place replaces them. */
+  unconfirmedReloadWaitMs: number;
 }
 
 export const DEFAULT_TIMING: Timing = {
@@ -33,6 +35,7 @@ export const DEFAULT_TIMING: Timing = {
   retryMinMs: 1_000,
   retryMaxMs: 30_000,
   slowCheckWaitMs: 1_000,
+  unconfirmedReloadWaitMs: 2_000,
 };
 
 export interface GroupSettings extends PacingSettings, ReloaderSettings {
@@ -66,6 +69,7 @@ export class ReloadGroup {
   #retryAtMs: number | undefined;
   readonly #backoff: Backoff;
   #running: Promise<void> | undefined;
+  #reloading: Promise<void> | undefined;
   #needsAnotherPass = false;
   #isOneTime = false;
 
@@ -223,6 +227,11 @@ export class ReloadGroup {
     this.#deadlineMs = undefined;
     // Apply live changes for members that finished after the last pass, before their files change again.
     await this.#reloader.changeLive();
+    const readingMs = this.#settings.timing.unconfirmedReloadWaitMs - this.#reloader.sinceUnconfirmedMs;
+    if (readingMs > 0 && [...this.#dirtyMembers].some((member) => member.checksInPlace)) {
+      await sleep(readingMs, this.#closed.signal);
+      if (this.#closed.signal.aborted) this.#dirtyMembers.clear();
+    }
     this.#isAwaitingMembers = true;
     const members = this.#takeDirtyMembers();
     const rendered = members.length === 0 ? [] : await this.#render(members);
@@ -231,9 +240,10 @@ export class ReloadGroup {
     if (patienceMs === Number.POSITIVE_INFINITY) await all;
     else if (this.#pendingApplies.size > 0) await withTimeout(all, patienceMs);
     // A top-level check runs on the files in place, so a reload for another member would load them unchecked.
-    for (const [member, work] of this.#pendingApplies) if (member.resource.checkCommand !== undefined) await work;
+    for (const [member, work] of this.#pendingApplies) if (member.checksInPlace) await work;
     this.#isAwaitingMembers = false;
-    await this.#reloader.reload();
+    this.#reloading = this.#reloader.reload().finally(() => (this.#reloading = undefined));
+    await this.#reloading;
     for (const member of this.#members)
       if (!this.#pendingApplies.has(member)) member.pacing?.handleSettled(member.crash !== undefined);
   }
@@ -294,7 +304,8 @@ export class ReloadGroup {
   }
 
   #start(member: ResourceSet): void {
-    const work = member.apply(this.#settings.applySlots).finally(() => {
+    const applied = member.apply(this.#settings.applySlots, () => this.#reloading);
+    const work = applied.finally(() => {
       this.#pendingApplies.delete(member);
       const postponed = this.#postponedMembers.delete(member);
       if (postponed) this.#dirtyMembers.add(member);

@@ -303,7 +303,9 @@ export class RenderUnit implements KeyReader {
     this.#isConfirmed = this.#isConfirming;
     this.#appliedServices = this.#writtenServices;
     this.#accept(this.#writtenTemplate);
-    if (this.#failures.failure?.stage === 'reload') this.#failures.clear();
+    const isReverted = this.#writtenVersion === undefined && this.state.phase === 'wanted';
+    // After a restore, the change is still outstanding, and only its failure gets it retried.
+    if (this.#failures.failure?.stage === 'reload' && !isReverted) this.#failures.clear();
   }
 
   #accept(template: CompiledTemplate | undefined): void {

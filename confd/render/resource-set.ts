@@ -28,6 +28,9 @@ import type { TemplateRun } from './template-run.ts';
 import { TemplateTargets } from './template-targets.ts';
 import type { KeyIndex, UnitStatus } from './unit-types.ts';
 
+/** Returns the reload that the service is running, if any. */
+type FindReload = () => Promise<void> | undefined;
+
 export class ResourceSet implements Reloadable {
   readonly resource: Resource;
   readonly #settings: PacingSettings;
@@ -141,6 +144,11 @@ export class ResourceSet implements Reloadable {
   /** Whether an earlier template version is in use because the latest is broken or was rejected. */
   get isUsingFallback(): boolean {
     return this.#targets.some((targets) => targets.isUsingFallback);
+  }
+
+  /** Whether a top-level check runs on the files after they have replaced the previous ones. */
+  get checksInPlace(): boolean {
+    return this.resource.checkCommand !== undefined;
   }
 
   get isChanging(): boolean {
@@ -269,19 +277,26 @@ export class ResourceSet implements Reloadable {
   }
 
   /** Writes the last render to the files without reloading. Never rejects. */
-  async apply(slots: ConcurrencyLimiter): Promise<void> {
+  async apply(slots: ConcurrencyLimiter, findReload: FindReload): Promise<void> {
     this.#isChanging = true;
     try {
-      await this.#apply(slots);
+      await this.#apply(slots, findReload);
     } finally {
       this.#isChanging = false;
     }
   }
 
-  async #apply(slots: ConcurrencyLimiter): Promise<void> {
+  async #apply(slots: ConcurrencyLimiter, findReload: FindReload): Promise<void> {
     if (this.#pacing === undefined ? this.#mustWait() : !(await this.#pacing.pinRolloutTarget())) return;
     for (const targets of this.#targets) if (!(await targets.saveNames())) return;
-    const rules = { signal: this.#retired.signal, check: (steps: readonly Step[]) => this.#check(steps) };
+    const rules = {
+      signal: this.#retired.signal,
+      check: (steps: readonly Step[]) => this.#check(steps),
+      // A reload for another resource would load these files too, and that resource would be blamed for a failure.
+      awaitReload: async () => {
+        for (let reload = findReload(); reload !== undefined; reload = findReload()) await slots.releaseUntil(reload);
+      },
+    };
     if (this.resource.together) {
       const isBlocked = () => this.#targets.some((targets) => targets.failed);
       await changeFiles(this.#units, { ...rules, isBlocked, run: (task) => slots.run(task) });

@@ -8,15 +8,29 @@ export class ConcurrencyLimiter {
   }
 
   async run<T>(task: () => Promise<T>): Promise<T> {
-    if (this.#freeSlots > 0) this.#freeSlots--;
-    else await new Promise<void>((resolve) => this.#waiters.push(resolve));
+    await this.#acquire();
     try {
       return await task();
     } finally {
-      const next = this.#waiters.shift();
-      if (next === undefined) this.#freeSlots++;
-      // Tasks might never yield for I/O, and a long queue must not block the event loop.
-      else setImmediate(next);
+      this.#release();
     }
+  }
+
+  /** Frees the slot of the calling task until `event` settles. */
+  async releaseUntil(event: Promise<void>): Promise<void> {
+    this.#release();
+    await event.finally(() => this.#acquire());
+  }
+
+  async #acquire(): Promise<void> {
+    if (this.#freeSlots > 0) this.#freeSlots--;
+    else await new Promise<void>((resolve) => this.#waiters.push(resolve));
+  }
+
+  #release(): void {
+    const next = this.#waiters.shift();
+    if (next === undefined) this.#freeSlots++;
+    // Tasks might never yield for I/O, and a long queue must not block the event loop.
+    else setImmediate(next);
   }
 }

@@ -97,7 +97,7 @@ export class RendererFixture {
         onFailure: (event) => void this.failures.push(event),
       },
       ...options,
-      timing: { retryMinMs: 30, retryMaxMs: 100, ...options.timing },
+      timing: { retryMinMs: 30, retryMaxMs: 100, unconfirmedReloadWaitMs: 0, ...options.timing },
     });
   }
 
