@@ -49,6 +49,11 @@ export class RejectionTracker {
     this.#keyRejection = createRejection(contents, nowMs, this.#keyRejection);
   }
 
+  /** Allows the next retry of rejected keys. If it fails too, the backoff keeps growing. */
+  allowRetry(): void {
+    this.#keyRejection &&= { ...this.#keyRejection, atMs: Number.NEGATIVE_INFINITY };
+  }
+
   /** Records that the service could load neither these files nor the previous ones. */
   recordServiceFailure(contents: string): void {
     this.#serviceFailure = contents;

@@ -45,6 +45,8 @@ export interface Reloadable {
   reportReloadFailure(error: Error): void;
   /** Restores the previous files after a reload failed with `cause`. Resolves with false if none were kept. */
   restore(cause: Error): Promise<boolean>;
+  /** Ends the backoff after a rollback that another resource may have caused. */
+  allowRetry(): void;
   /** Updates the running service without a reload. Resolves with false if a reload is needed. */
   changeLive(): Promise<boolean>;
 }
@@ -76,6 +78,8 @@ export class Reloader {
   #child: SupervisedChild | undefined;
   /** Set if the child process has exited since the last reload. */
   #exitError: Error | undefined;
+  /** The members of the last rollback, any of which may have caused it. */
+  #rolledBack: readonly Reloadable[] = [];
   #failed = false;
   #lastReloadMs = Number.NEGATIVE_INFINITY;
   #lastUnconfirmedMs = Number.NEGATIVE_INFINITY;
@@ -164,12 +168,19 @@ export class Reloader {
     if (error === undefined) {
       this.#hold.clear();
       for (const member of due) member.countReload();
+      this.#retryRolledBackWith(due);
       await this.#finish(due);
     } else if (await this.#rollBack(due, error)) this.#hold.clear();
     else {
       this.#hold.recordFailure(contents, error, Date.now());
       this.#fail(due, error);
     }
+  }
+
+  #retryRolledBackWith(reloaded: readonly Reloadable[]): void {
+    if (!this.#rolledBack.some((member) => reloaded.includes(member))) return;
+    for (const member of this.#rolledBack) member.allowRetry();
+    this.#rolledBack = [];
   }
 
   #fail(members: readonly Reloadable[], error: Error): void {
@@ -259,6 +270,7 @@ export class Reloader {
     const restored: Reloadable[] = [];
     for (const member of remaining) if (await member.restore(error)) restored.push(member);
     if (restored.length === 0 || (await this.#run(remaining)) !== undefined) return false;
+    this.#rolledBack = restored;
     await this.#finish(remaining, restored, error);
     return true;
   }

@@ -384,6 +384,10 @@ export class ResourceSet implements Reloadable {
     for (const unit of this.#dueUnits) unit.state.step('fail');
   }
 
+  allowRetry(): void {
+    this.#rejections.allowRetry();
+  }
+
   reportReloadFailure(error: Error): void {
     this.#rejections.recordServiceFailure(this.#contents);
     for (const unit of this.#dueUnits) unit.fail('reload', error);

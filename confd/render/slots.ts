@@ -19,7 +19,11 @@ export class ConcurrencyLimiter {
   /** Frees the slot of the calling task until `event` settles. */
   async releaseUntil(event: Promise<void>): Promise<void> {
     this.#release();
-    await event.finally(() => this.#acquire());
+    try {
+      await event;
+    } finally {
+      await this.#acquire();
+    }
   }
 
   async #acquire(): Promise<void> {

@@ -1,6 +1,7 @@
 import { rm, writeFile } from 'node:fs/promises';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { ReloadEvent } from '../../../confd/events.ts';
+import { REJECTION_BACKOFF_MS_MIN } from '../../../confd/reload/rejections.ts';
 import { APPLY_CONCURRENCY_MAX } from '../../../confd/render/renderer.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
@@ -153,6 +154,21 @@ describe('slow checks and reloads', () => {
     await expect.poll(() => [fixture.read('y'), renderer.status()[1]?.state]).toEqual(['2', 'in sync']);
     expect(fixture.read('x')).toBe('1');
     expect(renderer.status()[0]).toMatchObject({ state: 'failed', nextRetryMs: expect.any(Number) });
+  });
+
+  it('retries a change that was rolled back with a bad one as soon as that one is corrected', async () => {
+    await fixture.writeResource('y', `[template]\n${table('y')}${reload}`);
+    const renderer = await start(`[template]\n${table('x')}${reload}`, { timing: { slowCheckWaitMs: 60_000 } });
+    await block('reload-2');
+    await change('x', '2');
+    await untilStarted('reload-2');
+    await change('x', 'bad');
+    await change('y', '2');
+    await unblock('reload-2');
+    await expect.poll(() => renderer.status()[1]?.error?.message).toContain('rolled back');
+    await change('x', '3');
+    await expect.poll(() => renderer.status()[1]?.state, { timeout: REJECTION_BACKOFF_MS_MIN / 2 }).toBe('in sync');
+    expect(fixture.read('y')).toBe('2');
   });
 
   it('reports a failed reload while its rollback is still running', async () => {
