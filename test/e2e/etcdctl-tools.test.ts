@@ -132,7 +132,8 @@ describe.skipIf(etcd === '' || etcdctl === '')('etcdctl make-mirror', () => {
       .poll(() => runOk(target, 'get', '/copy/', '--prefix'), POLL_OPTIONS)
       .toBe(expected.replaceAll('/m/', '/copy/'));
     expect(await runOk(target, 'get', '/o', '--prefix')).toBe('/own\nstays\n');
-    expect({ mirrorSaid: mirror.said(), movedSaid: moved.said() }).toEqual({ mirrorSaid: '', movedSaid: '' });
+    // make-mirror prints its key count every 30 seconds.
+    for (const command of [mirror, moved]) expect(command.said()).toMatch(/^(\d+\n)*$/);
     await Promise.all([mirror.interrupt(), moved.interrupt()]);
   });
 });
