@@ -11,7 +11,7 @@ import { NPM_OFFLINE_ENV, requireDownload } from '../support/offline.ts';
 import { SOAK_ONLY } from '../support/tier.ts';
 
 const PACKAGE_ROOT = fileURLToPath(new URL('../..', import.meta.url));
-const BUILD_OPTIONS = { timeout: 900_000 };
+const BUILD_OPTIONS = { timeout: 180_000 };
 
 let directory: string;
 beforeAll(() => {

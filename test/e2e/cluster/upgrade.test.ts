@@ -23,7 +23,7 @@ const VERSIONS = byTier({
   soak: [PREVIOUS_VERSION, ...OLDER_VERSIONS, { ...PREVIOUS_VERSION, program: 'executable' }],
 });
 const PROGRESS_TIMEOUT_MS = 60_000;
-const TIMEOUT_MS = byTier({ ci: 300_000, soak: 900_000 });
+const TIMEOUT_MS = 300_000;
 const FLAGS = [
   '--snapshot-catchup-entries',
   '500',
