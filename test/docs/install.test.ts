@@ -8,7 +8,7 @@ import { requireNamespaces } from '../support/namespaces.ts';
 import { NPM_OFFLINE_ENV, requireDownload } from '../support/offline.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
-import { allocateMemberPorts, followPage, formatWaitLoop } from './pages.ts';
+import { allocateMemberPorts, followPage, formatWaitLoop, readExampleApplication } from './pages.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 /** Compilation takes several times longer next to other tests. */
@@ -85,8 +85,8 @@ it('every command in the README works in a fresh clone', {
         expectedOutput: /^commands: roster rosterctl$[\s\S]*^roster-serve\.1$[\s\S]*^roster \d/m,
       },
       'roster serve': {
-        before: `cat > server.js <<'END'
-require('http').createServer((_, response) => response.end('hello\\n')).listen(process.env.PORT);
+        before: `cat > server.mjs <<'END'
+${readExampleApplication()}
 // Ends with its parent, which the end of the page kills.
 const parent = process.ppid;
 setInterval(() => process.ppid === parent || process.exit(), 500);

@@ -6,14 +6,9 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { RendererFixture } from '../confd/renderer-fixture.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
-import { followPage, formatWaitLoop, readPage } from './pages.ts';
+import { findBlockAfter, followPage, formatWaitLoop, readPage } from './pages.ts';
 
 const page = readPage('docs/load-balancing.md');
-
-/** Returns the first code block in `language` after `heading`. */
-function findBlockAfter(heading: string, language: string): string {
-  return new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'ms').exec(page.slice(page.indexOf(`## ${heading}\n`)))![1]!;
-}
 
 const fixture = new RendererFixture();
 const backends: Server[] = [];
@@ -65,8 +60,8 @@ describe.each(['nginx', 'HAProxy'])('the %s configuration in the load balancing 
         .replace('"haproxy -c', `"${program} -c`)
         .replace(/(listen |bind :)80/, (_all, word: string) => `${word.replace(':', '')}127.0.0.1:${port}`)
         .replace('http {', 'http { access_log off;');
-    const template = localizeConfig(findBlockAfter(heading, 'go'));
-    const resource = localizeConfig(findBlockAfter(heading, 'toml'));
+    const template = localizeConfig(findBlockAfter(page, heading, 'go'));
+    const resource = localizeConfig(findBlockAfter(page, heading, 'toml'));
     const [a, b, remote, green] = await Promise.all([
       startBackend('a', 'a'),
       startBackend('b', 'a'),
@@ -100,7 +95,7 @@ describe.each(['nginx', 'HAProxy'])('the %s configuration in the load balancing 
     await expectResponses({ unavailable: 8 });
     await fixture.writeTemplate(
       `${name}.tmpl`,
-      template.replace(/^\{\{- range.*\n/m, findBlockAfter('Fail open', 'go')),
+      template.replace(/^\{\{- range.*\n/m, findBlockAfter(page, 'Fail open', 'go')),
     );
     await expectResponses({ remote: 8 });
     await b({ weight: 1_000 });

@@ -73,6 +73,14 @@ export function readPage(page: string): string {
   return readFileSync(join(PACKAGE_ROOT, page), 'utf8');
 }
 
+/** Returns the first code block in `language` after `heading`. */
+export function findBlockAfter(page: string, heading: string, language: string): string {
+  return new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'ms').exec(page.slice(page.indexOf(`## ${heading}\n`)))![1]!;
+}
+
+export const readExampleApplication = () =>
+  findBlockAfter(readPage('README.md'), 'Example: a routed, load-balanced service', 'js');
+
 /** Returns a page's command blocks, including those nested in lists. */
 export function parseCommandBlocks(text: string): CommandBlock[] {
   const blocks: { commands: string; printed: string | undefined }[] = [];

@@ -6,7 +6,7 @@ import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { ROSTER_VERSION } from '../../../server/config/version.ts';
-import { parseCommandBlocks, readPage } from '../../docs/pages.ts';
+import { parseCommandBlocks, readExampleApplication, readPage } from '../../docs/pages.ts';
 import { startDocker } from '../../support/docker.ts';
 import { findDownload, NPM_OFFLINE_ENV, requireDownload } from '../../support/offline.ts';
 import { requirePeers } from '../../support/peers.ts';
@@ -20,7 +20,6 @@ type Shell = (script: string) => Promise<string>;
 const POLL_OPTIONS = { timeout: 120_000, interval: 500 };
 const FILES = '/opt/program';
 const TARBALL = `roster-${ROSTER_VERSION}-linux-${process.arch}`;
-const APPLICATION = "require('http').createServer((_, response) => response.end('hello\\n')).listen(process.env.PORT);";
 
 const release = findRelease();
 const root =
@@ -38,7 +37,7 @@ async function runExample(shell: Shell, { isServing = false } = {}): Promise<voi
     .split('\n')
     .slice(isServing ? 1 : 0);
   const run = (script: string) => shell(`cd /root; export HOME=/root\n${script}`);
-  await run(`cp ${FILES}/server.js .`);
+  await run(`cp ${FILES}/server.mjs .`);
   for (const command of commands) await run(`${command} >> example.log 2>&1 < /dev/null &`);
   try {
     await expect.poll(() => run(check!.commands), POLL_OPTIONS).toBe(check!.printed);
@@ -57,7 +56,7 @@ describe.skipIf(root === undefined)("the README's main example", () => {
     cpSync(process.execPath, join(files, 'node'));
     const npm = join(realpathSync(readOutput('command -v npm')), '../..');
     cpSync(npm, join(files, 'npm'), { recursive: true, verbatimSymlinks: true });
-    writeFileSync(join(files, 'server.js'), APPLICATION);
+    writeFileSync(join(files, 'server.mjs'), readExampleApplication());
   });
   afterAll(() => rmSync(files, { recursive: true, force: true }));
 
