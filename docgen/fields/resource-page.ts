@@ -43,7 +43,7 @@ top level. If any template fails to render or fails its own \`check_cmd\`, no fi
 reload fields and these fields:`,
     formatOwnFields(SHARED_TABLE),
     '## Editor support',
-    `[\`schemas/resource.schema.json\`](../../schemas/resource.schema.json), which is also in the npm package, lets editors
+    `[\`schemas/resource.schema.json\`](../../schemas/resource.schema.json), which ships with this manual, lets editors
 complete fields, show their descriptions and flag misspellings. Only \`--check-config\` checks every value and combination
 of fields. Copy the schema into your project. With Taplo or Even Better TOML, start each file with its relative path:`,
     formatCodeBlock('toml', '#:schema ../resource.schema.json\n[template]\nsrc = "web.tmpl"\ndest = "/etc/web.conf"'),

@@ -56,7 +56,7 @@ metadata services fail unless you set \`--allow-link-local-checks\`.`,
     `Services and checks accept and ignore ${formatNames(IGNORED_FIELDS)}. These fields have no effect either, and cause a
 warning: ${formatNames(NO_OP_FIELDS)}.`,
     '## Editor support',
-    `[\`schemas/service.schema.json\`](../../schemas/service.schema.json), which is also in the npm package, lets editors
+    `[\`schemas/service.schema.json\`](../../schemas/service.schema.json), which ships with this manual, lets editors
 complete fields, show their descriptions and flag misspellings. Only \`validate\` checks every value. Copy the schema into
 your project, outside the \`--files\` directory, where the agent would read it as a service file.`,
     'For TOML, with Taplo or Even Better TOML, start the file with the relative path of the schema:',

@@ -3,6 +3,7 @@ import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { DOCUMENTATION } from './documentation.mjs';
 import { runTar } from './tar.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -12,9 +13,7 @@ const CONTENT = {
   'packaging/systemd': 'systemd',
   'packaging/monitoring': 'monitoring',
   LICENSE: 'LICENSE',
-  'README.md': 'README.md',
-  'CHANGELOG.md': 'CHANGELOG.md',
-  docs: 'docs',
+  ...Object.fromEntries(DOCUMENTATION.map((path) => [path, path])),
 };
 
 export const formatArchiveName = (version, arch) => `roster-${version}-linux-${arch}.tar.gz`;

@@ -17,6 +17,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { SBOM_FILE } from '../sbom.mjs';
+import { DOCUMENTATION } from './documentation.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const SCRIPTS = ['postinst', 'prerm', 'postrm'];
@@ -29,9 +30,7 @@ const FILES = {
   'dist/completion/bash': 'usr/share/bash-completion/completions',
   'dist/completion/zsh': 'usr/share/zsh/vendor-completions',
   'dist/completion/fish': 'usr/share/fish/vendor_completions.d',
-  docs: 'usr/share/doc/roster/docs',
-  'README.md': 'usr/share/doc/roster/README.md',
-  'CHANGELOG.md': 'usr/share/doc/roster/CHANGELOG.md',
+  ...Object.fromEntries(DOCUMENTATION.map((path) => [path, `usr/share/doc/roster/${path}`])),
 };
 /** Default configuration directories. */
 const CONFIG_DIRECTORIES = ['etc/roster/services.d', 'etc/confd/conf.d', 'etc/confd/templates'];

@@ -2,13 +2,14 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { findExecutable, releaseDir } from '../support/executable.ts';
 import { findDownload } from '../support/offline.ts';
 import { requirePeers } from '../support/peers.ts';
 import { TIER } from '../support/tier.ts';
 import { BootedSystemd } from './booted.ts';
 import { resolveDebianPackagePath } from './debian-package.ts';
+import { findMissingDocumentation } from './documentation.ts';
 
 const POLL_OPTIONS = { timeout: 60_000 };
 
@@ -24,6 +25,13 @@ function createNewerPackage(file: string, newer: string): void {
   execFileSync('dpkg-deb', ['-Znone', '--build', content, newer], { stdio: 'ignore' });
   rmSync(content, { recursive: true });
 }
+
+it.skipIf(root === undefined)('the package includes the manual, its schemas and the security policy', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'roster-debian-'));
+  onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+  execFileSync('dpkg-deb', ['--extract', resolveDebianPackagePath(), directory]);
+  expect(findMissingDocumentation(join(directory, 'usr/share/doc/roster'))).toEqual([]);
+});
 
 // lintian takes almost a minute to scan the executable.
 it.skipIf(TIER !== 'soak' || !findExecutable())('the package passes lintian', { timeout: 900_000 }, (context) => {

@@ -12,6 +12,7 @@ import { findExecutable, releaseDir } from '../support/executable.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { BareRoot } from './bare-root.ts';
+import { findMissingDocumentation } from './documentation.ts';
 import { fetchStatus } from './roster-command.ts';
 import { formatLicenseTitle, formatPackageName, readLicenseTitles, readSbom } from './sbom.ts';
 
@@ -207,6 +208,10 @@ describe.skipIf(executable === undefined)('executable archive', () => {
     execFileSync('tar', ['-xzf', join(releases, archive!), '-C', directory]);
     const program = join(directory, archive!.replace('.tar.gz', ''), 'rosterctl');
     expect(execFileSync(program, ['version'], { env: {}, encoding: 'utf8' })).toMatch(/^rosterctl version: \d/);
+  });
+
+  it('includes the manual, its schemas and the security policy', () => {
+    expect(findMissingDocumentation(join(directory, archive!.replace('.tar.gz', '')))).toEqual([]);
   });
 
   it('includes the licenses of all bundled components', () => {

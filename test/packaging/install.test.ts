@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { findDownload, NPM_OFFLINE_ENV } from '../support/offline.ts';
 import { installOffline, packArchive } from './archive.ts';
+import { findMissingDocumentation } from './documentation.ts';
 
 const MODULES = fileURLToPath(new URL('../../node_modules', import.meta.url));
 const MEGABYTE = 1e6;
@@ -49,6 +50,10 @@ describe.skipIf(findDownload('npm') === undefined)('npm tarball installed in an 
     process.stdout.write(`installed: ${JSON.stringify(size)}\n`);
     expect(size.packages).toBeLessThanOrEqual(LIMITS.packages);
     expect(size.megabytes).toBeLessThanOrEqual(LIMITS.megabytes);
+  });
+
+  it('includes the manual, its schemas and the security policy', () => {
+    expect(findMissingDocumentation(join(project, 'node_modules/rosterd'))).toEqual([]);
   });
 
   it('includes the SBOM', () => {
