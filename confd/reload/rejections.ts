@@ -20,8 +20,12 @@ export function createRejection(contents: string, atMs: number, earlier: ReloadR
   return { contents, atMs, backoffMs: pauseMs };
 }
 
+function findBackoffEndMs(rejection: ReloadRejection | undefined, contents: string): number {
+  return rejection?.contents === contents ? rejection.atMs + rejection.backoffMs : 0;
+}
+
 export function isBackingOff(rejection: ReloadRejection | undefined, contents: string, nowMs: number): boolean {
-  return rejection?.contents === contents && nowMs < rejection.atMs + rejection.backoffMs;
+  return nowMs < findBackoffEndMs(rejection, contents);
 }
 
 export class RejectionTracker {
@@ -73,18 +77,20 @@ export class RejectionTracker {
     if (isNewest) this.#templateRejection = undefined;
   }
 
-  /** Whether to use the accepted template versions instead of the newest ones. */
-  shouldUseAcceptedTemplates(templates: readonly unknown[], contents: string, nowMs: number): boolean {
+  /** Until when the accepted template versions replace the newest ones. Zero if those were not rejected. */
+  findTemplateRetryMs(templates: readonly unknown[], contents: string): number {
     const rejection = this.#templateRejection;
-    if (rejection === undefined) return false;
-    if (rejection.contents === contents) return isBackingOff(rejection, contents, nowMs);
+    if (rejection === undefined || rejection.contents === contents) return findBackoffEndMs(rejection, contents);
     // Different keys may fix the template, but each attempt can interrupt the service, so do not retry on every change.
     const isSame = templates.every((template, index) => template === rejection.templates[index]);
-    return isSame && nowMs < rejection.atMs + REJECTION_BACKOFF_MS_MIN;
+    return isSame ? rejection.atMs + REJECTION_BACKOFF_MS_MIN : 0;
   }
 
-  /** Whether it is too early to retry these files. */
-  mustWait(contents: string, nowMs: number): boolean {
-    return isBackingOff(this.#templateRejection, contents, nowMs) || isBackingOff(this.#keyRejection, contents, nowMs);
+  /** The earliest time to retry these files. Zero if they were not rejected. */
+  findRetryMs(contents: string): number {
+    return Math.max(
+      findBackoffEndMs(this.#templateRejection, contents),
+      findBackoffEndMs(this.#keyRejection, contents),
+    );
   }
 }

@@ -10,6 +10,7 @@ import type { RedactionPolicy } from './redact-output.ts';
 import { type ReloadSteps, reload } from './reload.ts';
 import { describeAction, type ReloadAction, runAction } from './reload-action.ts';
 import { ReloadHold } from './reload-hold.ts';
+import { SharedRollbacks } from './shared-rollbacks.ts';
 import type { SupervisedChild } from './supervised-child.ts';
 import type { SupervisedChildren } from './supervised-children.ts';
 
@@ -22,6 +23,8 @@ export interface Reloadable {
   readonly dueContents: string;
   /** Whether the files are currently being updated, in which case their reload must wait. */
   readonly isChanging: boolean;
+  /** Whether the last change failed and has not been corrected or reverted. */
+  readonly failed: boolean;
   /** Whether every file has the content of the last render. */
   readonly isWritten: boolean;
   /** Whether the service was confirmed to be using the files that it last loaded. */
@@ -45,8 +48,6 @@ export interface Reloadable {
   reportReloadFailure(error: Error): void;
   /** Restores the previous files after a reload failed with `cause`. Resolves with false if none were kept. */
   restore(cause: Error): Promise<boolean>;
-  /** Ends the backoff after a rollback that another resource may have caused. */
-  allowRetry(): void;
   /** Updates the running service without a reload. Resolves with false if a reload is needed. */
   changeLive(): Promise<boolean>;
 }
@@ -78,8 +79,7 @@ export class Reloader {
   #child: SupervisedChild | undefined;
   /** Set if the child process has exited since the last reload. */
   #exitError: Error | undefined;
-  /** The members of the last rollback, any of which may have caused it. */
-  #rolledBack: readonly Reloadable[] = [];
+  readonly #rollbacks = new SharedRollbacks<Reloadable>();
   #failed = false;
   #lastReloadMs = Number.NEGATIVE_INFINITY;
   #lastUnconfirmedMs = Number.NEGATIVE_INFINITY;
@@ -168,7 +168,6 @@ export class Reloader {
     if (error === undefined) {
       this.#hold.clear();
       for (const member of due) member.countReload();
-      this.#retryRolledBackWith(due);
       await this.#finish(due);
     } else if (await this.#rollBack(due, error)) this.#hold.clear();
     else {
@@ -177,10 +176,9 @@ export class Reloader {
     }
   }
 
-  #retryRolledBackWith(reloaded: readonly Reloadable[]): void {
-    if (!this.#rolledBack.some((member) => reloaded.includes(member))) return;
-    for (const member of this.#rolledBack) member.allowRetry();
-    this.#rolledBack = [];
+  /** Returns the members that were rolled back with another one that has since recovered or been removed. */
+  takeRetries(): ReadonlySet<Reloadable> {
+    return new Set(this.#rollbacks.takeRetries((member) => !this.#members.has(member) || !member.failed));
   }
 
   #fail(members: readonly Reloadable[], error: Error): void {
@@ -270,8 +268,9 @@ export class Reloader {
     const restored: Reloadable[] = [];
     for (const member of remaining) if (await member.restore(error)) restored.push(member);
     if (restored.length === 0 || (await this.#run(remaining)) !== undefined) return false;
-    this.#rolledBack = restored;
-    await this.#finish(remaining, restored, error);
+    const sharedMessage = `${error.message} (${restored.length} changed resources shared this reload)`;
+    await this.#finish(remaining, restored, restored.length === 1 ? error : new Error(sharedMessage));
+    this.#rollbacks.record(restored);
     return true;
   }
 }

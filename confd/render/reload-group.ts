@@ -59,6 +59,8 @@ export class ReloadGroup {
   readonly #postponedMembers = new Set<ResourceSet>();
   /** Members that finished writing too late for their pass's reload. They are reloaded before they change again. */
   readonly #lateMembers = new Set<ResourceSet>();
+  /** Members that get the next pass to themselves, so that a failed retry does not roll back new changes. */
+  readonly #retriedMembers = new Set<ResourceSet>();
   /** Whether the current pass is still waiting for its members. A member that finishes later needs another pass. */
   #isAwaitingMembers = false;
   readonly #closed = new AbortController();
@@ -90,9 +92,9 @@ export class ReloadGroup {
     return this.#running === undefined && !isDue;
   }
 
-  /** Time of the next retry, in Unix milliseconds. */
-  get retryAtMs(): number | undefined {
-    return this.#retryAtMs;
+  /** The earliest time of the member's next retry, in Unix milliseconds. */
+  findRetryMs(member: ResourceSet): number | undefined {
+    return this.#retryAtMs === undefined ? undefined : Math.max(this.#retryAtMs, member.backoffEndMs);
   }
 
   add(member: ResourceSet): void {
@@ -108,6 +110,7 @@ export class ReloadGroup {
     member.leave(this.#settings.index);
     member.retire();
     await Promise.all([member.pacing?.close(), this.#pendingApplies.get(member)]);
+    if (this.#running === undefined) this.#retryAfterRecoveries();
   }
 
   /** Called when one of a member's keys or services changes. Starts or schedules a pass. */
@@ -190,17 +193,28 @@ export class ReloadGroup {
       this.#needsAnotherPass = false;
       await this.#runPass(this.#settings.timing.slowCheckWaitMs);
       // Members whose output was rejected immediately re-render their last accepted templates with the current keys.
-      for (const member of this.#members) {
-        if (!member.takeRejection()) continue;
-        this.#dirtyMembers.add(member);
-        this.#needsAnotherPass = true;
-      }
+      const rejected = [...this.#members].filter((member) => member.takeRejection());
+      for (const member of rejected) this.#dirtyMembers.add(member);
+      // They go first, because a retry that fails would roll them back again.
+      if (rejected.length > 0) this.#needsAnotherPass = true;
+      else this.#retryAfterRecoveries();
       // Steady changes can keep this loop running indefinitely.
       if (this.#needsAnotherPass) this.#settings.onSettled();
     } while (this.#needsAnotherPass && !this.#closed.signal.aborted);
     // Cleared in the same tick as the last check of #needsAnotherPass, so that no pass request is lost.
     this.#running = undefined;
     this.#scheduleRetry();
+  }
+
+  #retryAfterRecoveries(): void {
+    const retries = this.#reloader.takeRetries();
+    for (const member of this.#members) {
+      if (!retries.has(member)) continue;
+      this.#retriedMembers.add(member);
+      this.#dirtyMembers.add(member);
+      member.allowRetry();
+    }
+    if (retries.size > 0) this.#requestPass();
   }
 
   #scheduleRetry(): void {
@@ -252,7 +266,8 @@ export class ReloadGroup {
   #takeDirtyMembers(): ResourceSet[] {
     const members: ResourceSet[] = [];
     for (const member of this.#dirtyMembers) {
-      if (this.#lateMembers.has(member) && member.dueFiles.length > 0) {
+      const awaitsRetries = this.#retriedMembers.size > 0 && !this.#retriedMembers.has(member);
+      if (awaitsRetries || (this.#lateMembers.has(member) && member.dueFiles.length > 0)) {
         this.#needsAnotherPass = true;
         continue;
       }
@@ -261,6 +276,7 @@ export class ReloadGroup {
       else members.push(member);
     }
     this.#lateMembers.clear();
+    this.#retriedMembers.clear();
     return members;
   }
 

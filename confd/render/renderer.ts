@@ -243,9 +243,10 @@ export class Renderer {
 
   /** Returns the status of every target. */
   status(): ResourceStatus[] {
-    return [...this.#resourceSets.values()].flatMap(({ set, group }) =>
-      set.status().map((unit) => ({ ...unit, nextRetryMs: unit.error === undefined ? undefined : group.retryAtMs })),
-    );
+    return [...this.#resourceSets.values()].flatMap(({ set, group }) => {
+      const retryMs = group.findRetryMs(set);
+      return set.status().map((unit) => ({ ...unit, nextRetryMs: unit.error === undefined ? undefined : retryMs }));
+    });
   }
 
   /** Describes every template for `--publish`. */
@@ -264,7 +265,8 @@ export class Renderer {
     const directory = resolveResourceDir(this.#options.confDir ?? '');
     return entries.flatMap(({ set, group }) => {
       const isSettled = group.isSettled(set);
-      return set.describe(directory, group.retryAtMs, this.#index).map((template): [PublishedTemplate, Progress] => {
+      const templates = set.describe(directory, group.findRetryMs(set), this.#index);
+      return templates.map((template): [PublishedTemplate, Progress] => {
         if (isSettled && (set.failed || set.rejection !== undefined)) return [template, 'failed'];
         const isWaiting = template.state === 'waiting' || set.pacing?.isHolding || set.pacing?.isVerifying;
         return [template, isSettled && !isWaiting ? 'done' : 'pending'];

@@ -41,6 +41,8 @@ export class ResourceSet implements Reloadable {
   #reloadCount = 0;
   #reloadedAtMs: number | undefined;
   readonly #rejections = new RejectionTracker();
+  /** When the latest template versions may be tried again, as of the last render. */
+  #templateRetryMs = 0;
   /** Whether the last restore reverted files produced by new template versions. */
   #hasRevertedTemplates = false;
   /** Whether the service has just rejected new template versions. */
@@ -139,6 +141,13 @@ export class ResourceSet implements Reloadable {
   /** Whether a step before the reload has failed. */
   get failedBeforeReload(): boolean {
     return this.status().some(({ error }) => error !== undefined && error.stage !== 'reload');
+  }
+
+  /** The time before which retries leave the files unchanged, because their output was rolled back. */
+  get backoffEndMs(): number {
+    if (!this.failed) return this.#templateRetryMs;
+    const retryMs = this.#rejections.findRetryMs(this.#contents);
+    return this.#templateRetryMs === 0 ? retryMs : Math.min(retryMs, this.#templateRetryMs);
   }
 
   /** Whether an earlier template version is in use because the latest is broken or was rejected. */
@@ -311,11 +320,14 @@ export class ResourceSet implements Reloadable {
   #mustWait(): boolean {
     const now = Date.now();
     const { error } = this.#rejections;
-    if (this.#rejections.shouldUseAcceptedTemplates(this.#templates, this.#contents, now)) {
+    // Once rejected keys have been reverted, repeating them is a new change.
+    if (!this.failed) this.allowRetry();
+    this.#templateRetryMs = this.#rejections.findTemplateRetryMs(this.#templates, this.#contents);
+    if (now < this.#templateRetryMs) {
       const units = this.#units.filter((unit) => this.resource.together || !unit.isBlocked);
       fallBackToAccepted(units, 'reload', error);
     }
-    return this.#rejections.mustWait(this.#contents, now);
+    return now < this.#rejections.findRetryMs(this.#contents);
   }
 
   /** Runs the shared check on the files in place. Returns the error on failure. */
@@ -384,6 +396,7 @@ export class ResourceSet implements Reloadable {
     for (const unit of this.#dueUnits) unit.state.step('fail');
   }
 
+  /** Ends the current backoff of rejected keys. */
   allowRetry(): void {
     this.#rejections.allowRetry();
   }

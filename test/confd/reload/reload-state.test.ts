@@ -94,21 +94,19 @@ describe('rejected files', () => {
   it('are retried with increasing backoff, up to a limit', () => {
     const rejections = new RejectionTracker();
     rejections.recordKeyRejection('a', 0);
-    expect(rejections.mustWait('a', REJECTION_BACKOFF_MS_MIN - 1)).toBe(true);
-    expect(rejections.mustWait('a', REJECTION_BACKOFF_MS_MIN)).toBe(false);
+    expect(rejections.findRetryMs('a')).toBe(REJECTION_BACKOFF_MS_MIN);
     rejections.recordKeyRejection('a', 0);
-    expect(rejections.mustWait('a', REJECTION_BACKOFF_MS_MIN * 2 - 1)).toBe(true);
+    expect(rejections.findRetryMs('a')).toBe(REJECTION_BACKOFF_MS_MIN * 2);
     for (let i = 0; i < 20; i++) rejections.recordKeyRejection('a', 0);
-    expect(rejections.mustWait('a', REJECTION_BACKOFF_MS_MAX - 1)).toBe(true);
-    expect(rejections.mustWait('a', REJECTION_BACKOFF_MS_MAX)).toBe(false);
+    expect(rejections.findRetryMs('a')).toBe(REJECTION_BACKOFF_MS_MAX);
   });
 
   it('are retried immediately if their content changes or the service has loaded other files', () => {
     const rejections = new RejectionTracker();
     rejections.recordKeyRejection('a', 0);
-    expect(rejections.mustWait('b', 0)).toBe(false);
+    expect(rejections.findRetryMs('b')).toBe(0);
     rejections.recordLoad(true);
-    expect(rejections.mustWait('a', 0)).toBe(false);
+    expect(rejections.findRetryMs('a')).toBe(0);
   });
 
   it('are not rolled back again if the service cannot load the previous files either', () => {
@@ -122,21 +120,19 @@ describe('rejected files', () => {
 
   it('from a new template leave the accepted template in use', () => {
     const rejections = new RejectionTracker();
-    expect(rejections.shouldUseAcceptedTemplates(['new'], 'a', 0)).toBe(false);
+    expect(rejections.findTemplateRetryMs(['new'], 'a')).toBe(0);
     rejections.recordTemplateRejection(['new'], 'a', error, 0);
     rejections.recordLoad(false);
-    expect(rejections.shouldUseAcceptedTemplates(['new'], 'a', REJECTION_BACKOFF_MS_MIN - 1)).toBe(true);
-    expect(rejections.shouldUseAcceptedTemplates(['new'], 'a', REJECTION_BACKOFF_MS_MIN)).toBe(false);
+    expect(rejections.findTemplateRetryMs(['new'], 'a')).toBe(REJECTION_BACKOFF_MS_MIN);
     rejections.recordLoad(true);
-    expect(rejections.shouldUseAcceptedTemplates(['new'], 'a', 0)).toBe(false);
+    expect(rejections.findTemplateRetryMs(['new'], 'a')).toBe(0);
   });
 
   it('are retried after a minute if the keys change, and immediately if the new template that produced them changes', () => {
     const rejections = new RejectionTracker();
     for (let i = 0; i < 5; i++) rejections.recordTemplateRejection(['new'], 'a', error, 0);
-    expect(rejections.shouldUseAcceptedTemplates(['new'], 'a', REJECTION_BACKOFF_MS_MIN)).toBe(true);
-    expect(rejections.shouldUseAcceptedTemplates(['new'], 'b', REJECTION_BACKOFF_MS_MIN - 1)).toBe(true);
-    expect(rejections.shouldUseAcceptedTemplates(['new'], 'b', REJECTION_BACKOFF_MS_MIN)).toBe(false);
-    expect(rejections.shouldUseAcceptedTemplates(['newer'], 'b', 0)).toBe(false);
+    expect(rejections.findTemplateRetryMs(['new'], 'a')).toBe(REJECTION_BACKOFF_MS_MIN * 16);
+    expect(rejections.findTemplateRetryMs(['new'], 'b')).toBe(REJECTION_BACKOFF_MS_MIN);
+    expect(rejections.findTemplateRetryMs(['newer'], 'b')).toBe(0);
   });
 });

@@ -1,7 +1,6 @@
 import { rm, writeFile } from 'node:fs/promises';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { ReloadEvent } from '../../../confd/events.ts';
-import { REJECTION_BACKOFF_MS_MIN } from '../../../confd/reload/rejections.ts';
 import { APPLY_CONCURRENCY_MAX } from '../../../confd/render/renderer.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
@@ -156,7 +155,7 @@ describe('slow checks and reloads', () => {
     expect(renderer.status()[0]).toMatchObject({ state: 'failed', nextRetryMs: expect.any(Number) });
   });
 
-  it('retries a change that was rolled back with a bad one as soon as that one is corrected', async () => {
+  it('keeps new changes out of the early retry of a resource that is still bad', async () => {
     await fixture.writeResource('y', `[template]\n${table('y')}${reload}`);
     const renderer = await start(`[template]\n${table('x')}${reload}`, { timing: { slowCheckWaitMs: 60_000 } });
     await block('reload-2');
@@ -166,9 +165,13 @@ describe('slow checks and reloads', () => {
     await change('y', '2');
     await unblock('reload-2');
     await expect.poll(() => renderer.status()[1]?.error?.message).toContain('rolled back');
-    await change('x', '3');
-    await expect.poll(() => renderer.status()[1]?.state, { timeout: REJECTION_BACKOFF_MS_MIN / 2 }).toBe('in sync');
-    expect(fixture.read('y')).toBe('2');
+    await Promise.all([rm(fixture.outPath('log')), block('reload-2')]);
+    await change('y', '3');
+    await untilStarted('reload-2');
+    await change('y', '4');
+    await unblock('reload-2');
+    await expect.poll(() => fixture.readLines('log')).toEqual(['reload-2', 'reload-bad', 'reload-2', 'reload-2']);
+    expect(fixture.read('y')).toBe('4');
   });
 
   it('reports a failed reload while its rollback is still running', async () => {
