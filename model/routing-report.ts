@@ -30,11 +30,15 @@ export interface RoutingReport {
   readonly unserved?: readonly UnservedHost[] | undefined;
   /** One sentence for each certificate that cannot be used. */
   readonly certificateProblems: readonly string[];
+  /** One sentence for each include file that is not in use as it is. Omitted if there is none. */
+  readonly includeProblems?: readonly string[] | undefined;
+  /** Set if the template is a copy of the built-in template of the older `version`. */
+  readonly outdatedTemplate?: { readonly path: string; readonly version: string } | undefined;
 }
 
 export function isRoutingReport(value: unknown): value is RoutingReport {
   if (!isObject(value)) return false;
-  const { policy, retained, held, unserved = [], certificateProblems } = value;
+  const { policy, retained, held, unserved = [], certificateProblems, includeProblems = [], outdatedTemplate } = value;
   const isDeclaration = (item: unknown): item is Record<string, unknown> =>
     isObject(item) && isString(item.route) && isString(item.service);
   return (
@@ -47,6 +51,9 @@ export function isRoutingReport(value: unknown): value is RoutingReport {
     held.every((item) => isDeclaration(item) && Number.isSafeInteger(item.count)) &&
     Array.isArray(unserved) &&
     unserved.every((item) => isObject(item) && [item.host, item.reason].every(isOptionalString)) &&
-    isStringList(certificateProblems)
+    isStringList(certificateProblems) &&
+    isStringList(includeProblems) &&
+    (outdatedTemplate === undefined ||
+      (isObject(outdatedTemplate) && [outdatedTemplate.path, outdatedTemplate.version].every(isString)))
   );
 }

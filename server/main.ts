@@ -52,7 +52,10 @@ const commands: Readonly<Record<string, Command>> = {
     const { runConfd } = await import('../confd/cli/cli.ts');
     (await import('./programs/v8-settings.ts')).tuneV8ForReader('renderer');
     const onReload = (reload: () => Promise<void>) => onHangup(manager, reload);
-    return runConfd(args, signal, { onReady, openLog: createLogger, onReload });
+    const onProxy = (names: readonly NodeJS.Signals[]): void => {
+      for (const name of names) process.on(name, () => process.emit('SIGTERM', 'SIGTERM'));
+    };
+    return runConfd(args, signal, { onReady, openLog: createLogger, onReload, onProxy });
   },
   async gateway(args) {
     const { signal, onReady } = await setUpService();

@@ -4,26 +4,35 @@
  */
 
 import { readSecretKeys } from '../../client/secrets/key-file.ts';
-import { toErrorMessage } from '../../lib/host/log.ts';
+import { silentLogger, toErrorMessage } from '../../lib/host/log.ts';
+import { ProxyTemplate } from '../proxies/proxy-template.ts';
 import { describeLiteralOutsideKeys } from '../render/outside-keys.ts';
 import { findRolloutConflict } from '../render/pacing.ts';
-import { loadResources, resolveTemplateDir } from '../resources/conf-directory.ts';
+import { loadResources, type ProxyFlag, resolveTemplateDir } from '../resources/conf-directory.ts';
 import { TemplateCache } from '../templates/template-cache.ts';
 import type { Settings } from './settings.ts';
+
+const CHECKING = { log: silentLogger, noop: false, syncOnly: false };
 
 /** Returns false if there are errors. */
 export async function checkConfiguration(
   settings: Settings,
   variables: NodeJS.ProcessEnv,
   print: (text: string) => void,
+  proxy?: ProxyFlag,
 ): Promise<boolean> {
   const problems: string[] = [];
   const notes: string[] = [...settings.warnings];
-  const templates = new TemplateCache(resolveTemplateDir(settings.confDir));
+  const confDir = settings.proxy?.confDir ?? settings.confDir;
+  const templates = new TemplateCache(resolveTemplateDir(confDir));
   const environment = settings.backends.includes('env') ? variables : undefined;
   let count = 0;
   try {
-    const { resources, errors, warnings: skipped } = await loadResources({ ...settings, environment, preview: true });
+    const {
+      resources,
+      errors,
+      warnings: skipped,
+    } = await loadResources({ ...settings, confDir, proxy, environment, preview: true });
     notes.push(...skipped.map(({ file, message }) => `${file}: ${message}`));
     problems.push(...errors.map(({ message }) => message));
     for (const resource of resources) {
@@ -33,7 +42,9 @@ export async function checkConfiguration(
         const { src, engine } = template;
         count++;
         try {
-          const { warning } = await templates.load(src, engine);
+          const proxyTemplate = template.proxy && new ProxyTemplate(template, templates, CHECKING);
+          const { warning } = await (proxyTemplate?.load() ?? templates.load(src, engine));
+          problems.push(...(proxyTemplate?.includeProblems ?? []));
           if (warning !== undefined) notes.push(`${src}: ${warning}`);
           const outside = describeLiteralOutsideKeys(template, templates.listSources(src));
           if (outside !== undefined) notes.push(`${file}: ${outside}`);

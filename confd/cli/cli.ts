@@ -11,7 +11,7 @@ import { type Logger, silentLogger, toErrorMessage } from '../../lib/host/log.ts
 import type { RendererHooks } from '../events.ts';
 import { BackendError } from '../keys/backends/backend.ts';
 import { SecretKeyFile } from '../keys/secret-key-file.ts';
-import { StandaloneProxy } from '../proxies/standalone.ts';
+import { PROXY_STOP_SIGNALS, StandaloneProxy } from '../proxies/standalone.ts';
 import { SupervisedChildren } from '../reload/supervised-children.ts';
 import { AcceptedTemplates } from '../render/accepted-templates.ts';
 import { Renderer } from '../render/renderer.ts';
@@ -44,6 +44,8 @@ export interface ConfdIo {
   hooks?: RendererHooks;
   /** Called when every file has been rendered once or has failed. */
   onReady?: () => void;
+  /** Called with `--proxy`, with additional signals that must stop the renderer. */
+  onProxy?: (stopSignals: readonly NodeJS.Signals[]) => void;
   /** Called with a function that reloads all settings. */
   onReload?: (reload: () => Promise<void>) => void;
 }
@@ -83,14 +85,13 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, giv
     }
     const isPreview = settings.checkConfig || settings.stdout || settings.noop || settings.syncOnly;
     proxy = settings.proxy && (await StandaloneProxy.create(settings.proxy));
-    if (settings.checkConfig) {
-      const confDir = proxy?.confDir ?? settings.confDir;
-      return (await checkConfiguration({ ...settings, confDir }, omitToken(environment), print)) ? 0 : EXIT_FAILED;
-    }
+    if (settings.checkConfig)
+      return (await checkConfiguration(settings, omitToken(environment), print, proxy?.flag)) ? 0 : EXIT_FAILED;
+    if (proxy !== undefined) io.onProxy?.(PROXY_STOP_SIGNALS);
     // In daemon mode, wait indefinitely for DNS.
     const limitMs = settings.onetime ? settings.timeoutMs : Number.POSITIVE_INFINITY;
     // Started first, because finding the store can take indefinitely.
-    if (!isPreview) await proxy?.start(settings.stateDir, openLog(settings, io), signal);
+    if (!isPreview) await proxy?.start(settings.stateDir, environment, openLog(settings, io), signal);
     return await runSessions(await openSession(settings, limitMs, signal, io), argv, signal, io, { children, proxy });
   } catch (error) {
     if (error instanceof UsageError) {
@@ -290,7 +291,9 @@ function createRenderer(
   show?: (dest: string, content: Uint8Array) => void,
 ): Renderer {
   const renderer = new Renderer(backends.open, {
-    confDir: proxy?.confDir ?? settings.confDir,
+    confDir: settings.proxy?.confDir ?? settings.confDir,
+    proxy: proxy?.flag,
+    stateDir: settings.stateDir,
     templates: settings.templates,
     prefix: settings.prefix,
     prefixMode: settings.prefixMode,

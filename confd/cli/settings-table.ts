@@ -135,7 +135,7 @@ function withFileKeys<Table extends FlagTable>(flags: Table): Table {
 
 const ROUTE_SETTINGS = withFileKeys({
   ...defineProxyFlags(
-    'run this proxy and make it serve the routes, instead of reading conf.d; implies --watch and --publish',
+    'run this proxy and make it serve the routes, instead of reading conf.d; implies --watch and --publish; include files are read only with --confdir',
   ),
   ...ROUTE_FLAGS,
 });

@@ -18,7 +18,7 @@ import { mergeLayers, type ParsedFlags, readArgumentLayer, readEnvironmentLayer 
 import { type ListenAddress, parseListenAddress } from '../../lib/http/address.ts';
 import type { RoutePolicy } from '../../model/routing-report.ts';
 import { normalizePath } from '../keys/scope.ts';
-import { checkProxyFlags, parseRoutePolicy } from '../proxies/flags.ts';
+import { checkProxyFlags, parseRoutePolicy, readProxySettings } from '../proxies/flags.ts';
 import type { ProxyChoice } from '../proxies/standalone.ts';
 import { parseTemplateFlags, type TemplateFlag } from '../resources/template-flag.ts';
 import { chooseBaseStateDir, chooseStateDir } from './renderer-identity.ts';
@@ -128,14 +128,18 @@ function findConfDir({ values, given }: Flags): string | undefined {
 
 function readProxy({ values, given }: Flags): ProxyChoice | undefined {
   checkProxyFlags(values, given);
-  const { proxy: name, 'proxy-http-port': httpPort, 'proxy-https-port': httpsPort } = values;
+  const { proxy: name } = values;
   if (name === '') return undefined;
   if (values.onetime && !values.stdout) {
     throw new UsageError(
       '--proxy keeps the proxy running; to print its configuration, use --stdout instead of --onetime',
     );
   }
-  return { name, httpPort, httpsPort, usesHttps: name === 'caddy' || values['certificate-dir'] !== '' };
+  return {
+    ...readProxySettings(name, { values, given }),
+    usesHttps: name === 'caddy' || values['certificate-dir'] !== '',
+    confDir: given.has('confdir') ? values.confdir : undefined,
+  };
 }
 
 async function readFlags(argv: readonly string[], environment: Environment): Promise<Flags> {
@@ -259,7 +263,6 @@ function listWarnings({ values, given }: Flags, backends: readonly BackendKind[]
   for (const [name, purpose] of Object.entries(IGNORED_SETTINGS)) {
     if (given.has(name)) warn(name, `: it only applies to ${purpose}`);
   }
-  if (values.proxy !== '' && given.has('confdir')) warn('confdir', ' with --proxy');
   if (values.file.length > 0 && !backends.includes('file')) warn('file', ' without --backend file');
   if (values.publish !== 'none') {
     if (!backends.includes('etcd')) warn('publish', ' without --backend etcdv3');

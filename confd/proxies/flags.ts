@@ -1,11 +1,17 @@
 /** The routing flags that `roster confd` and `roster init renderer` share. */
 import { UsageError } from '../../core/util/usage-error.ts';
 import type { FlagTable, FlagValues } from '../../lib/flags/table.ts';
-import { choice, flag, integer, list, literal } from '../../lib/flags/values.ts';
+import { choice, duration, flag, integer, list, literal } from '../../lib/flags/values.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { parseDomains } from '../../model/routes/policy.ts';
 import type { RoutePolicy } from '../../model/routing-report.ts';
-import { PROXY_NAMES, type ProxyName } from './proxies.ts';
+import {
+  DEFAULT_PROXY_SETTINGS,
+  OLD_WORKER_TIMEOUT_MS_MIN,
+  PROXY_NAMES,
+  type ProxyName,
+  type ProxySettings,
+} from './common/settings.ts';
 
 /** These become part of the generated template. */
 export function defineProxyFlags(help: string) {
@@ -19,7 +25,31 @@ export function defineProxyFlags(help: string) {
       ...integer(443, 1, 65_535, 'port on which --proxy accepts TLS, once a host has a certificate (default 443)'),
       takes: 'PORT',
     },
+    'proxy-old-worker-timeout': duration(
+      DEFAULT_PROXY_SETTINGS.oldWorkerTimeoutMs,
+      OLD_WORKER_TIMEOUT_MS_MIN,
+      'how long WebSockets and other open connections of --proxy may outlive a reload (default 24h)',
+    ),
+    'no-access-log': flag(false, 'do not log the requests that --proxy serves'),
   } as const satisfies FlagTable;
+}
+
+type ProxyFlagValues = FlagValues<ReturnType<typeof defineProxyFlags>>;
+
+/** Flags that are not given keep their value in `base`. Throws a UsageError. */
+export function readProxySettings(
+  name: ProxyName,
+  { values, given }: { values: ProxyFlagValues; given: ReadonlyMap<string, string> },
+  base = DEFAULT_PROXY_SETTINGS,
+): ProxySettings {
+  const read = <Name extends keyof ProxyFlagValues>(flag: Name): ProxyFlagValues[Name] | undefined =>
+    given.has(flag) ? values[flag] : undefined;
+  const httpPort = read('proxy-http-port') ?? base.httpPort;
+  const httpsPort = read('proxy-https-port') ?? base.httpsPort;
+  if (httpPort === httpsPort) throw new UsageError('--proxy-http-port and --proxy-https-port must differ');
+  const hasAccessLog = !(read('no-access-log') ?? !base.hasAccessLog);
+  const oldWorkerTimeoutMs = read('proxy-old-worker-timeout') ?? base.oldWorkerTimeoutMs;
+  return { name, httpPort, httpsPort, hasAccessLog, oldWorkerTimeoutMs };
 }
 
 /** These affect the `routes` and `certificates` functions in any template. */
@@ -56,13 +86,11 @@ export function parseRoutePolicy(values: FlagValues<typeof ROUTE_FLAGS>, source 
 
 /** Throws a UsageError if a flag would silently have no effect. */
 export function checkProxyFlags(
-  values: FlagValues<ReturnType<typeof defineProxyFlags> & typeof ROUTE_FLAGS>,
+  values: ProxyFlagValues & FlagValues<typeof ROUTE_FLAGS>,
   given: ReadonlyMap<string, string>,
 ): void {
-  const port = given.get('proxy-http-port') ?? given.get('proxy-https-port');
-  if (values.proxy === '' && port !== undefined) throw new UsageError(`${port} requires --proxy`);
-  if (values['proxy-http-port'] === values['proxy-https-port'])
-    throw new UsageError('--proxy-http-port and --proxy-https-port must differ');
+  const [dependent] = Object.keys(defineProxyFlags('')).flatMap((name) => (name !== 'proxy' && given.get(name)) || []);
+  if (values.proxy === '' && dependent !== undefined) throw new UsageError(`${dependent} requires --proxy`);
   if (values.proxy === 'caddy' && values['certificate-dir'] !== '') {
     throw new UsageError(`${given.get('certificate-dir')} does not apply to Caddy, which obtains its own certificates`);
   }

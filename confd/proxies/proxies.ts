@@ -1,29 +1,18 @@
 /** The supported proxies, for `roster init renderer --proxy` and `roster confd --proxy`. */
 import { networkInterfaces } from 'node:os';
-import { join } from 'node:path';
-import { setUpCaddy } from './caddy.ts';
-import { setUpHaproxy } from './haproxy.ts';
-import { setUpNginx } from './nginx.ts';
-import { type ProxyOptions, type ProxySetup, TEMPLATE_NAME } from './setup.ts';
+import { caddy } from './caddy/caddy.ts';
+import { detectBuild } from './common/build.ts';
+import type { ProxyName, ProxyOptions } from './common/settings.ts';
+import type { ProxyDefinition, TemplateOptions } from './common/setup.ts';
+import { haproxy } from './haproxy/haproxy.ts';
+import { nginx } from './nginx/nginx.ts';
 
-export const PROXY_NAMES = ['nginx', 'haproxy', 'caddy'] as const;
-export type ProxyName = (typeof PROXY_NAMES)[number];
+export { PROXY_NAMES, type ProxyName } from './common/settings.ts';
 
-const SETUPS = { nginx: setUpNginx, haproxy: setUpHaproxy, caddy: setUpCaddy };
+export const PROXIES: Readonly<Record<ProxyName, ProxyDefinition>> = { nginx, haproxy, caddy };
 
-export function setUpProxy(name: ProxyName, options: ProxyOptions): ProxySetup {
-  return SETUPS[name](options);
-}
-
-/** The template comes first, so that a running renderer never sees the resource without it. */
-export function listSetupFiles({ resource, template }: ProxySetup, confDir: string): [path: string, text: string][] {
-  return [
-    [join(confDir, 'templates', TEMPLATE_NAME), template],
-    [join(confDir, 'conf.d', 'routes.toml'), resource],
-  ];
-}
-
-/** A proxy that is told to listen on IPv6 does not start without it. */
-export function hasIpv6(): boolean {
-  return Object.values(networkInterfaces()).some((addresses) => addresses?.some(({ family }) => family === 'IPv6'));
+/** Adds what the template needs to know about this host. Rejects with a UsageError if the proxy is too old. */
+export async function inspectHost(options: ProxyOptions): Promise<TemplateOptions> {
+  const hasIpv6 = Object.values(networkInterfaces()).some((all) => all?.some(({ family }) => family === 'IPv6'));
+  return { ...options, hasIpv6, build: await detectBuild(options.name, PROXIES[options.name]) };
 }

@@ -7,9 +7,8 @@ import { sleep } from '../../lib/host/wait.ts';
 import { sendSignal } from '../../lib/process/process-group.ts';
 import { isRunning, listProcesses, type ProcessInfo, readArguments } from '../../lib/process/process-table.ts';
 import { isString, parseObjectOrEmpty } from '../../model/json.ts';
-import { resolvePidFile } from './setup.ts';
-
-export const RUN_DIR_PREFIX = 'roster-proxy-';
+import { resolvePidFile } from './common/setup.ts';
+import { RUN_DIR_PREFIX } from './run-directory.ts';
 
 const STOP_MS_MAX = 5_000;
 const POLL_MS = 20;

@@ -1,102 +1,170 @@
 /**
- * `roster confd --proxy`: runs the proxy, with a generated configuration directory. The rendered file is kept in the state
- * directory, so that the proxy starts with the last known routes even while the store is unreachable.
+ * `roster confd --proxy`: runs the proxy, with a generated resource. The rendered file is kept in the state directory, so
+ * that the proxy starts with the last known routes even while the store is unreachable.
  */
 import { existsSync } from 'node:fs';
-import { chmod, mkdir, mkdtemp, readdir, readFile, rm, utimes, writeFile } from 'node:fs/promises';
+import { link, readFile, rename, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
-import { delimiter, dirname, join, resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { UsageError } from '../../core/util/usage-error.ts';
+import type { Environment } from '../../lib/flags/environment.ts';
 import { startListening } from '../../lib/host/listen.ts';
 import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 import { replaceFile } from '../../lib/host/replace-file.ts';
+import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
 import { sleep } from '../../lib/host/wait.ts';
+import { sendSignal } from '../../lib/process/process-group.ts';
 import { SupervisedChild } from '../reload/supervised-child.ts';
-import { hasIpv6, listSetupFiles, type ProxyName, setUpProxy } from './proxies.ts';
-import { endPreviousRun, RUN_DIR_PREFIX, saveRunRecord } from './run-record.ts';
-import { type ProxyOptions, type ProxySetup, resolvePidFile } from './setup.ts';
+import { renderBuiltIn } from './built-in.ts';
+import { findProgram } from './common/build.ts';
+import type { ProxySettings, Standalone } from './common/settings.ts';
+import { resolvePidFile, resolveSocket, type StandaloneResource, type TemplateOptions } from './common/setup.ts';
+import { NO_INCLUDES } from './includes/include-files.ts';
+import { inspectHost, PROXIES } from './proxies.ts';
+import { formatResource } from './resource-text.ts';
+import { RunDirectory } from './run-directory.ts';
+import { endPreviousRun, saveRunRecord } from './run-record.ts';
+
+/** An image that is built on nginx's or HAProxy's official image inherits its stop signal. */
+export const PROXY_STOP_SIGNALS: readonly NodeJS.Signals[] = [PROXIES.nginx.stopSignal, PROXIES.haproxy.stopSignal];
 
 const START_MS_MAX = 30_000;
 const POLL_MS = 20;
-const TOUCH_INTERVAL_MS = 3_600_000;
-/** Debian installs nginx and HAProxy here, which is only in root's PATH. */
-const SYSTEM_DIRECTORIES = ['/usr/local/sbin', '/usr/sbin'];
+const RUN_DIR_CHECK_MS = 1_000;
 
-export interface ProxyChoice extends Pick<ProxyOptions, 'httpPort' | 'httpsPort'> {
-  readonly name: ProxyName;
+export interface ProxyChoice extends ProxySettings {
   readonly usesHttps: boolean;
+  /** Holds the include files and the user's own template, if any. */
+  readonly confDir: string | undefined;
 }
 
 export class StandaloneProxy {
-  /** Temporary, because nginx's workers cannot enter the state directory, and socket paths must be short. */
-  readonly confDir: string;
   readonly #choice: ProxyChoice;
+  readonly #options: TemplateOptions;
+  readonly #runDir: RunDirectory;
+  #standalone: Standalone;
   #child: SupervisedChild | undefined;
-  #toucher: NodeJS.Timeout | undefined;
+  #watchdog: ScheduledTask | undefined;
 
-  private constructor(confDir: string, choice: ProxyChoice) {
-    this.confDir = confDir;
+  private constructor(choice: ProxyChoice, options: TemplateOptions, runDir: RunDirectory) {
     this.#choice = choice;
+    this.#options = options;
+    this.#runDir = runDir;
+    this.#standalone = { runDir: runDir.path, destDir: runDir.path, hasConfDir: choice.confDir !== undefined };
   }
 
-  /** Writes the configuration directory, which is enough for a preview. */
+  /** Prepares enough for a preview. Rejects with a UsageError if the proxy is too old. */
   static async create(choice: ProxyChoice): Promise<StandaloneProxy> {
-    const proxy = new StandaloneProxy(await mkdtemp(join(tmpdir(), RUN_DIR_PREFIX)), choice);
-    // nginx's workers drop their privileges, and buffer large responses in subdirectories.
-    if (choice.name === 'nginx') await chmod(proxy.confDir, 0o711);
-    await proxy.#generate(proxy.confDir);
-    return proxy;
+    const options = await inspectHost(choice);
+    // nginx's workers drop their privileges, and may buffer bodies in subdirectories.
+    return new StandaloneProxy(choice, options, await RunDirectory.create(choice.name === 'nginx' ? 0o711 : 0o700));
+  }
+
+  /** The renderer's resource. */
+  get flag(): { text: string; standalone: Standalone } {
+    return { text: formatResource(this.#describe(), this.#choice), standalone: this.#standalone };
   }
 
   /** Rejects with a UsageError if the proxy is not installed, or its ports are in use. */
-  async start(stateDir: string, log: Logger, signal: AbortSignal): Promise<void> {
+  async start(stateDir: string, environment: Environment, log: Logger, signal: AbortSignal): Promise<void> {
     const { name } = this.#choice;
     if (findProgram(name) === undefined) throw new UsageError(`--proxy: ${name} is not installed`);
     const previousRunDir = await endPreviousRun(stateDir);
     await assertPortsFree(this.#choice);
-    const destDir = await saveRunRecord(stateDir, this.confDir).then(
-      () => resolve(stateDir),
-      (error: unknown) => {
-        const message =
-          "cannot save the proxy's configuration, so a restart during an outage will lose it; check --state-dir";
-        log.warn({ reason: toErrorMessage(error) }, message);
-        return this.confDir;
-      },
-    );
-    const { dest, standalone } = await this.#generate(destDir);
-    const { command, emptyConfig } = standalone!;
+    try {
+      await saveRunRecord(stateDir, this.#runDir.path);
+      const destDir = resolve(stateDir);
+      this.#standalone = { ...this.#standalone, destDir, dataDir: chooseCaddyDataDir(destDir, environment) };
+    } catch (error) {
+      const message =
+        "cannot save the proxy's configuration, so a restart during an outage will lose it; check --state-dir";
+      log.warn({ reason: toErrorMessage(error) }, message);
+    }
+    const { dest } = this.#describe();
     const saved = previousRunDir && (await readFile(dest, 'utf8').catch(() => undefined));
-    await replaceFile(dest, saved ? saved.replaceAll(previousRunDir, this.confDir) : emptyConfig);
-    if (saved)
+    if (saved) {
+      await replaceFile(dest, saved.replaceAll(previousRunDir, this.#runDir.path));
       log.info({ dest }, 'starting with the saved configuration; flags and certificates apply once the store responds');
-    this.#toucher = setInterval(() => void touchAll(this.confDir), TOUCH_INTERVAL_MS).unref();
-    const child = new SupervisedChild(command, undefined);
+    } else await replaceFile(dest, this.#formatIdleConfig());
+    await this.#startChild(log, signal);
+    this.#watchdog = new ScheduledTask(() => this.#watchRunDir(log, signal), { unref: true });
+    this.#watchdog.runIn(RUN_DIR_CHECK_MS);
+  }
+
+  /** Lets the proxy finish its open requests. */
+  async close(): Promise<void> {
+    await this.#watchdog?.close();
+    await this.#stopChild(this.#child);
+    await this.#runDir.remove();
+  }
+
+  #describe(): StandaloneResource {
+    return PROXIES[this.#choice.name].describeStandalone(this.#standalone, this.#options.build);
+  }
+
+  /** Has no listeners, so that no client gets a 404 before the routes are known. */
+  #formatIdleConfig(): string {
+    const text = renderBuiltIn(this.#options, [], NO_INCLUDES, this.#standalone);
+    return PROXIES[this.#choice.name].removeListeners(text);
+  }
+
+  async #startChild(log: Logger, signal: AbortSignal): Promise<void> {
+    const child = new SupervisedChild(this.#describe().command, undefined);
     this.#child = child;
     child.log = log;
     await child.reload();
     // If the proxy fails to start, it is restarted with the first rendered file, whose reload reports any failure.
-    const isStarting = (): boolean => child.pid !== undefined && !existsSync(resolvePidFile(this.confDir));
+    const isStarting = (): boolean => child.pid !== undefined && !existsSync(resolvePidFile(this.#runDir.path));
     const endMs = performance.now() + START_MS_MAX;
     while (isStarting() && performance.now() < endMs && !signal.aborted) await sleep(POLL_MS, signal);
   }
 
-  async close(): Promise<void> {
-    clearInterval(this.#toucher);
-    await this.#child?.stop();
-    await rm(this.confDir, { recursive: true, force: true });
+  async #stopChild(child: SupervisedChild | undefined): Promise<void> {
+    await child?.stop(PROXIES[this.#choice.name].stopSignal);
   }
 
-  async #generate(destDir: string): Promise<ProxySetup> {
-    const { name } = this.#choice;
-    const standalone = { program: findProgram(name) ?? name, runDir: this.confDir, destDir };
-    const setup = setUpProxy(name, { ...this.#choice, hasIpv6: hasIpv6(), standalone });
-    for (const [path, text] of listSetupFiles(setup, this.confDir)) {
-      await mkdir(dirname(path), { recursive: true });
-      await writeFile(path, text);
+  async #watchRunDir(log: Logger, signal: AbortSignal): Promise<void> {
+    const directory = this.#runDir.path;
+    try {
+      if (!this.#runDir.isIntact) {
+        await this.#runDir.restore();
+        log.warn({ directory }, "the proxy's temporary directory was deleted; creating it again");
+        await this.#restoreControl(log, signal);
+      }
+      this.#watchdog?.runIn(RUN_DIR_CHECK_MS);
+    } catch (error) {
+      const message = "cannot restore the proxy's temporary directory, so routes may not update; restart the renderer";
+      log.error({ directory, reason: toErrorMessage(error) }, message);
     }
-    return setup;
   }
+
+  /** Recreates the PID file and the socket, through which the renderer reloads the proxy. */
+  async #restoreControl(log: Logger, signal: AbortSignal): Promise<void> {
+    const previous = this.#child;
+    if (previous?.pid === undefined) return;
+    if (this.#choice.name !== 'caddy') {
+      await writeFile(resolvePidFile(this.#runDir.path), `${previous.pid}\n`);
+      sendSignal(previous.pid, this.#choice.name === 'nginx' ? 'SIGHUP' : 'SIGUSR2');
+      return;
+    }
+    // Caddy can only be reloaded through its socket, but two processes can share their ports.
+    await this.#startChild(log, signal);
+    // The previous process unlinks the path when it exits.
+    const socket = resolveSocket(this.#runDir.path);
+    await link(socket, `${socket}.kept`);
+    await this.#stopChild(previous);
+    await rename(`${socket}.kept`, socket);
+  }
+}
+
+/**
+ * Certificates belong in the state directory, because CAs limit how often they are issued. Those of an earlier version
+ * stay where they are.
+ */
+function chooseCaddyDataDir(stateDir: string, { XDG_DATA_HOME, HOME = '' }: Environment): string | undefined {
+  const own = join(stateDir, 'caddy');
+  const hasEarlier = !existsSync(own) && existsSync(join(HOME, '.local/share/caddy/certificates'));
+  return XDG_DATA_HOME || hasEarlier ? undefined : own;
 }
 
 /** Caddy would silently share a port with another Caddy. The others would fail only once they have a certificate. */
@@ -110,16 +178,4 @@ async function assertPortsFree({ httpPort, httpsPort, usesHttps }: ProxyChoice):
     const flag = port === httpPort ? '--proxy-http-port' : '--proxy-https-port';
     throw new UsageError(`--proxy: port ${port} is in use; stop the process that listens on it, or set ${flag}`);
   }
-}
-
-/** Cleaners such as systemd-tmpfiles delete temporary files by age. */
-async function touchAll(directory: string): Promise<void> {
-  const now = new Date();
-  const names = await readdir(directory, { recursive: true }).catch(() => []);
-  await Promise.allSettled(['.', ...names].map((name) => utimes(join(directory, name), now, now)));
-}
-
-function findProgram(name: string): string | undefined {
-  const directories = [...(process.env.PATH ?? '').split(delimiter).filter(Boolean), ...SYSTEM_DIRECTORIES];
-  return directories.map((directory) => join(directory, name)).find((path) => existsSync(path));
 }

@@ -76,10 +76,17 @@ export class SupervisedChild {
     };
   }
 
-  /** Resolves once the child's entire process group has exited. */
-  async stop(): Promise<void> {
+  /**
+   * Resolves once the child's entire process group has exited. `gracefulSignal` first goes to the child alone, which then
+   * has {@link STOP_TIMEOUT_MS} to finish its work.
+   */
+  async stop(gracefulSignal?: NodeJS.Signals): Promise<void> {
     this.#shouldRun = false;
     this.#restartController.abort();
+    if (gracefulSignal !== undefined && this.#program !== undefined && this.#isRunning) {
+      this.#program.signal(gracefulSignal, 'process');
+      await withTimeout(this.#program.ended, STOP_TIMEOUT_MS);
+    }
     this.#program?.stop('SIGTERM', STOP_TIMEOUT_MS);
     await this.#program?.allExited;
   }

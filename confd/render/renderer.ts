@@ -21,18 +21,20 @@ import type { Change } from '../keys/key-tree.ts';
 import { Mirror } from '../keys/mirror.ts';
 import type { PrefixMode } from '../keys/scope.ts';
 import type { SecretKeyFile } from '../keys/secret-key-file.ts';
+import { resolveIncludeDir } from '../proxies/proxy-template.ts';
 import { expandActionPlaceholders } from '../reload/reload-action.ts';
 import { SupervisedChildren } from '../reload/supervised-children.ts';
 import {
   type DirectoryWarning,
   loadResources,
+  type ProxyFlag,
   resolveResourceDir,
   resolveTemplateDir,
   watchDirectories,
 } from '../resources/conf-directory.ts';
 import { findRolloutBypassingEdit } from '../resources/paced-edits.ts';
 import type { TemplateFlag } from '../resources/template-flag.ts';
-import type { Resource } from '../resources/template-resource.ts';
+import type { Resource, TemplateResource } from '../resources/template-resource.ts';
 import { ServiceCatalog, type ServiceOrigin } from '../services/service-catalog.ts';
 import { toDependencyKey } from '../services/service-reader.ts';
 import { StagedFileCleaner } from '../targets/stale-stages.ts';
@@ -62,6 +64,10 @@ export interface RendererOptions {
   confDir: string | undefined;
   /** Templates without a resource file. */
   templates?: readonly TemplateFlag[];
+  /** The resource of `--proxy`, which takes the place of `conf.d/`. */
+  proxy?: ProxyFlag | undefined;
+  /** Keeps the last good versions of a proxy's include files. */
+  stateDir?: string;
   log: Logger;
   prefix?: string;
   prefixMode?: PrefixMode;
@@ -409,8 +415,10 @@ export class Renderer {
     const affected = this.#templates.invalidate(path);
     // A mounted ConfigMap replaces all of its files atomically by swapping a symlink.
     const mounted = isMountInternal(relative(resolveTemplateDir(this.#options.confDir), path));
+    const isAffected = ({ src, proxy }: TemplateResource): boolean =>
+      affected.has(src) || (proxy !== undefined && path.startsWith(resolveIncludeDir(src)));
     for (const { set, group } of this.#resourceSets.values()) {
-      if (mounted || set.resource.templates.some(({ src }) => affected.has(src))) group.schedule(set);
+      if (mounted || set.resource.templates.some(isAffected)) group.schedule(set);
     }
   }
 
@@ -440,10 +448,11 @@ export class Renderer {
    * Applies the current definitions in conf.d. If a file has become invalid, its last valid definition stays in use.
    */
   async #loadDefinitions(mirror: KeySource): Promise<void> {
-    const { confDir, templates, prefix = '', prefixMode = 'replace' } = this.#options;
+    const { confDir, templates, proxy, prefix = '', prefixMode = 'replace' } = this.#options;
     const loaded = await loadResources({
       confDir,
       templates,
+      proxy,
       prefix,
       prefixMode,
       isRunning: this.#areResourcesLoaded,
@@ -546,6 +555,7 @@ export class Renderer {
       syncOnly,
       keepStageFile,
       keyFile: this.#options.keyFile,
+      stateDir: this.#options.stateDir,
       catalog: this.#catalog,
       appliedServices: this.#appliedServices,
       hasSecrets: this.#options.keyFile !== undefined,

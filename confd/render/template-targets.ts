@@ -7,6 +7,7 @@ import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
 import { Reader, type Reads } from '../keys/reader.ts';
+import { isProxyTarget, ProxyTemplate } from '../proxies/proxy-template.ts';
 import { expandDest, listReadableScopes, type TemplateResource } from '../resources/template-resource.ts';
 import { FILES_MAX, readFileList, writeFileList } from '../targets/file-list.ts';
 import { enforceMinKeys, enforceRemovalLimit, GuardError } from '../targets/guards.ts';
@@ -29,6 +30,7 @@ export class TemplateTargets implements KeyReader {
   readonly #requirements: UnitRequirements;
   readonly #settings: UnitSettings;
   readonly #cache: TemplateCache;
+  readonly #proxyTemplate: ProxyTemplate | undefined;
   /** Keyed by name, or by '' without `for_each`. */
   readonly #units = new Map<string, RenderUnit>();
   /** A failure that affects the entire `for_each`. */
@@ -60,6 +62,7 @@ export class TemplateTargets implements KeyReader {
     this.#requirements = requirements;
     this.#settings = settings;
     this.#cache = cache;
+    this.#proxyTemplate = isProxyTarget(resource) ? new ProxyTemplate(resource, cache, settings) : undefined;
     this.#acceptedTemplates = accepted;
     this.#failures = new FailureState(resource.file, resource.dest, settings);
     this.#fallbackFailure = new FailureState(resource.file, resource.dest, settings);
@@ -121,7 +124,8 @@ export class TemplateTargets implements KeyReader {
 
   describeRouting(): PublishedTemplate['routing'] {
     const usesRoutes = [...this.#units.values()].some(({ wanted }) => wanted.run.usesRoutes);
-    return usesRoutes && !this.#settings.noop ? this.#settings.catalog?.routes.report : undefined;
+    const report = usesRoutes && !this.#settings.noop ? this.#settings.catalog?.routes.report : undefined;
+    return report && (this.#proxyTemplate?.extendReport(report) ?? report);
   }
 
   describeServices(): Partial<PublishedTemplate> {
@@ -169,7 +173,8 @@ export class TemplateTargets implements KeyReader {
       const lookups = [...this.#units.values()]
         .filter(({ wanted }) => wanted.isStale)
         .map(({ wanted }) => wanted.run.resolveNames('all'));
-      const [template] = await Promise.all([this.#cache.load(src, engine).catch(asError), ...lookups]);
+      const loading = this.#proxyTemplate?.load() ?? this.#cache.load(src, engine);
+      const [template] = await Promise.all([loading.catch(asError), ...lookups]);
       if (forEach !== undefined) this.#savedFileNames ??= new Set(await readFileList(dest));
       if (template instanceof Error) {
         if (!hasAccepted) throw template;

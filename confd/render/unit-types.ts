@@ -25,6 +25,7 @@ export interface UnitSettings extends FileSettings {
   /** Undefined unless the renderer publishes what it applies. */
   appliedServices: AppliedServices | undefined;
   hooks: RendererHooks;
+  stateDir?: string | undefined;
   /** If set, receives each target's content, and nothing is compared, written or run. */
   onOutput?: (dest: string, content: Buffer) => void;
 }

@@ -11,13 +11,23 @@ import { readWholeFile } from '../../lib/host/file-calls.ts';
 import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 import { isMountInternal, SETTLE_MS, waitUntilSettled } from '../../lib/host/settled.ts';
 import type { PrefixMode } from '../keys/scope.ts';
+import type { Standalone } from '../proxies/common/settings.ts';
+import { RESOURCE_NAME } from '../proxies/common/setup.ts';
 import { createFlagResource, type TemplateFlag } from './template-flag.ts';
 import { parseResources, type Resource, ResourceError } from './template-resource.ts';
+
+/** The resource of `roster confd --proxy`. */
+export interface ProxyFlag {
+  readonly text: string;
+  readonly standalone: Standalone;
+}
 
 export interface ConfDirSettings {
   /** Undefined if all resources come from `templates`. */
   confDir: string | undefined;
   templates?: readonly TemplateFlag[] | undefined;
+  /** Takes the place of `conf.d/`. */
+  proxy?: ProxyFlag | undefined;
   prefix: string;
   prefixMode: PrefixMode;
   /** Set if the files have been loaded before, in which case a file being modified may be half-written. */
@@ -91,11 +101,17 @@ async function* readAhead(
   }
 }
 
+function parseProxyFlag({ text, standalone }: ProxyFlag, settings: ConfDirSettings): Resource[] {
+  const file = join(resolveResourceDir(settings.confDir ?? ''), RESOURCE_NAME);
+  return parseResources(file, text, { ...settings, templateDir: resolveTemplateDir(settings.confDir), standalone });
+}
+
 /** Returns the `--template` resources, then the files in name order. Rejects only if `conf.d` itself cannot be read. */
 export async function loadResources(settings: ConfDirSettings): Promise<LoadedResources> {
   const { confDir, templates: flags = [] } = settings;
   const resources = flags.map((flag) => createFlagResource(flag, settings));
-  if (confDir === undefined) return { resources, errors: [], warnings: [] };
+  if (settings.proxy !== undefined) resources.push(...parseProxyFlag(settings.proxy, settings));
+  if (confDir === undefined || settings.proxy !== undefined) return { resources, errors: [], warnings: [] };
   const directory = resolveResourceDir(confDir);
   const all = await listDirectory(directory);
   const names = all.filter((name) => detectFormat(name) === 'toml' && !isMountInternal(name));
@@ -157,6 +173,8 @@ export async function watchDirectories(
   const templates = resolveTemplateDir(confDir);
   const directories = confDir === undefined ? [] : [resolveResourceDir(confDir), templates];
   const files = new Set(flags.map(({ src }) => src));
+  // Without a path, the watcher would never become ready.
+  if (directories.length + files.size === 0) return { close: async () => {} };
   let usePolling = false;
   const open = async (): Promise<FSWatcher> => {
     const watcher = watch([...directories, ...files], {

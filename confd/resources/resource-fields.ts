@@ -5,6 +5,7 @@ import { parseDuration } from '../../lib/flags/duration.ts';
 import type { Command } from '../../lib/process/command.ts';
 import { SIGNAL_SCOPES } from '../../lib/process/signal-routing.ts';
 import { PARALLELISM_SYNTAX, parseParallelism } from '../../model/rollouts/policy.ts';
+import { DEFAULT_PROXY_SETTINGS, PROXY_NAMES } from '../proxies/common/settings.ts';
 import { lookupGid, lookupUid } from './owner.ts';
 
 /** Maximum number of backups. */
@@ -37,6 +38,7 @@ const mode = z.union([
   z.int().min(0).max(0o7777),
 ]);
 const id = z.int().min(0);
+const port = z.int().min(1).max(65_535);
 /** Schema that resolves a user or group to its ID, with an error message in case it does not exist on this host. */
 const account = (find: (name: string) => number | undefined, kind: string) =>
   z.union([z.string(), id]).transform((name): { id: number | undefined; missing: string } => ({
@@ -114,6 +116,11 @@ export const Template = z.object({
   check_cmd: command.optional(),
   check_cmd_timeout: duration.default(30_000),
   output_format: z.string().optional(),
+  proxy: z.enum(PROXY_NAMES).optional(),
+  proxy_http_port: port.default(DEFAULT_PROXY_SETTINGS.httpPort),
+  proxy_https_port: port.default(DEFAULT_PROXY_SETTINGS.httpsPort),
+  proxy_access_log: z.boolean().default(DEFAULT_PROXY_SETTINGS.hasAccessLog),
+  proxy_old_worker_timeout: duration.default(DEFAULT_PROXY_SETTINGS.oldWorkerTimeoutMs),
   ...reloadFields,
 });
 

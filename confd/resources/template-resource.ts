@@ -7,6 +7,7 @@ import { parseToml } from '../../lib/formats/toml.ts';
 import type { Command } from '../../lib/process/command.ts';
 import { listSelectedVariables } from '../keys/backends/environment.ts';
 import { inScope, normalizePath, type PrefixMode, resolveEffectivePrefix } from '../keys/scope.ts';
+import type { ProxyOptions, Standalone } from '../proxies/common/settings.ts';
 import type { Confirmation, NginxLocation } from '../reload/confirmation.ts';
 import { expandCommandPlaceholders } from '../reload/placeholders.ts';
 import type { ReloadSteps } from '../reload/reload.ts';
@@ -67,6 +68,8 @@ export interface TemplateResource {
   readonly outputFormat: Format | undefined;
   readonly checkCommand: Command | undefined;
   readonly checkTimeoutMs: number;
+  /** Set if the built-in template of this proxy applies while `src` does not exist. */
+  readonly proxy?: ProxyOptions | undefined;
 }
 
 /** Templates that share reload steps: a single `[template]`, or all templates in a file with top-level fields. */
@@ -132,6 +135,8 @@ export interface ResourceSettings {
   preview?: boolean;
   /** Set if keys come from the environment. */
   environment?: NodeJS.ProcessEnv | undefined;
+  /** Set for the resource of `roster confd --proxy`. */
+  standalone?: Standalone;
 }
 
 /** Returns the reload method that the fields specify. Throws if they specify more than one. */
@@ -372,6 +377,15 @@ class ResourceFile {
       outputFormat: this.#parseOutputFormat(fields.output_format),
       checkCommand: fields.check_cmd,
       checkTimeoutMs: fields.check_cmd_timeout,
+      proxy: fields.proxy && {
+        name: fields.proxy,
+        httpPort: fields.proxy_http_port,
+        httpsPort: fields.proxy_https_port,
+        hasAccessLog: fields.proxy_access_log,
+        oldWorkerTimeoutMs: fields.proxy_old_worker_timeout,
+        socket: fields.haproxy_socket,
+        standalone: this.#settings.standalone,
+      },
     };
   }
 }

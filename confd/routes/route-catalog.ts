@@ -82,6 +82,10 @@ export class RouteCatalog {
     return this.#certificates?.summary;
   }
 
+  get certificateChoices(): ReadonlyMap<string, string> | undefined {
+    return this.#certificates?.choices;
+  }
+
   /** Returns false if {@link load} has to run first. */
   request(): boolean {
     if (this.#status === 'unused') this.#status = 'requested';

@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import type { RoutedSite, SiteRoute } from '../../lib/go-template/routes.ts';
 import type { Claim } from '../../model/routes/claims.ts';
+import { formatRouteKey } from '../../model/routes/route.ts';
 import type { Site } from '../../model/routes/sites.ts';
 import { formatUpstreamName, listServers, repeatByWeight } from '../../model/routes/upstream.ts';
 
@@ -11,7 +12,7 @@ const routeViews = new WeakMap<Claim, SiteRoute>();
 const siteViews = new WeakMap<Claim, { readonly site: Site; readonly view: RoutedSite }>();
 
 /** A character class needs no backslash, which each proxy would quote differently. */
-const escapeDots = (text: string): string => text.replaceAll('.', '[.]');
+export const escapeDots = (text: string): string => text.replaceAll('.', '[.]');
 
 const hash = (value: unknown): string => createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 16);
 
@@ -34,6 +35,7 @@ function toRouteView(claim: Claim): SiteRoute {
     inherited: false,
     servers,
     weightedEndpoints: repeatByWeight(servers).join(' '),
+    name: formatRouteKey(route),
   };
   routeViews.set(claim, view);
   return view;

@@ -141,6 +141,10 @@ export class ServiceReader implements ServiceSource, RouteSource {
     return this.#openRoutes()?.routes.certificates;
   }
 
+  certificateChoices(): ReadonlyMap<string, string> {
+    return this.#openRoutes()?.routes.certificateChoices ?? new Map();
+  }
+
   #openRoutes(): ServiceCatalog | undefined {
     this.#usesRoutes = true;
     const isLoaded = this.#catalog?.routes.request();

@@ -1,6 +1,7 @@
 import type { NameLookups } from '../../lib/go-template/function.ts';
 import type { RouteSource } from '../../lib/go-template/routes.ts';
 import type { ServiceSource } from '../../lib/go-template/services.ts';
+import type { TemplateData } from '../../lib/go-template/template-data.ts';
 import type { KeyPair } from '../keys/reader.ts';
 
 /** Render inputs other than the keys. */
@@ -11,4 +12,6 @@ export interface RenderInputs {
   readonly now: Date;
   /** With `for_each`, this file's key-value pair, which is the template's initial context. */
   readonly item?: KeyPair | undefined;
+  /** For a resource with `proxy`, the initial context of a Go template. */
+  readonly proxy?: TemplateData | undefined;
 }

@@ -52,6 +52,8 @@ class TemplateSources {
 
 interface CachedTemplate {
   path: string;
+  /** Set for a built-in template. */
+  text: string | undefined;
   /** The mtime, size and inode of every file that was read or probed. */
   stamps: ReadonlyMap<string, string>;
   contents: TemplateSources;
@@ -86,17 +88,19 @@ export class TemplateCache {
 
   /**
    * Rejects if the file cannot be read or is not a valid template. If `engine` is undefined, it is detected from the
-   * file's name or content.
+   * file's name or content. If `text` is set, it takes the place of the file.
    */
-  async load(path: string, engine?: EngineSetting): Promise<CompiledTemplate> {
+  async load(path: string, engine?: EngineSetting, text?: string): Promise<CompiledTemplate> {
     const id = `${engine ?? ''}:${path}`;
+    if (this.#entries.get(id)?.text !== text) this.#entries.delete(id);
     const cached = this.#entries.get(id);
+    if (cached !== undefined && text !== undefined) return cached.template;
     if (cached !== undefined && (await this.#isCurrent(cached))) return cached.template;
     // A running renderer may see a file that is still being written.
     if (cached !== undefined) await waitUntilSettled(path);
     const stamps = new Map([[path, await readStamp(path)]]);
     this.#failedLoadStamps.set(path, stamps);
-    const contents = new TemplateSources(await readTemplateFile(path));
+    const contents = new TemplateSources(text === undefined ? await readTemplateFile(path) : Buffer.from(text));
     await this.#readDependencies(path, contents, stamps, engine);
     const emptied = cached && contents.findEmptiedFile(cached.contents);
     if (emptied !== undefined) {
@@ -112,8 +116,8 @@ export class TemplateCache {
     const texts = Object.fromEntries([...partials].map(([name, content]) => [name, bytesToText(content)] as const));
     const template = cached?.contents.equals(contents)
       ? cached.template
-      : compileTemplate(path, main, engine, texts, includedFiles);
-    this.#entries.set(id, { path, stamps, contents, template });
+      : compileTemplate(path, main, text === undefined ? engine : 'go', texts, includedFiles);
+    this.#entries.set(id, { path, text, stamps, contents, template });
     this.#failedLoadStamps.delete(path);
     return template;
   }

@@ -1,4 +1,5 @@
 /** Descriptions of the fields in the renderer's resource files. */
+import { PROXY_NAMES } from '../../confd/proxies/proxies.ts';
 import { SharedSchema, Template } from '../../confd/resources/resource-fields.ts';
 import { formatDuration } from '../../lib/flags/duration.ts';
 import { SIGNAL_SCOPES } from '../../lib/process/signal-routing.ts';
@@ -145,6 +146,19 @@ const template: Fields<typeof shape> = {
   },
   uid: { type: 'integer', description: 'The owner by ID, as in confd. Cannot be combined with `owner`.' },
   gid: { type: 'integer', description: 'The group by ID, as in confd. Cannot be combined with `group`.' },
+  proxy: {
+    type: formatChoices(PROXY_NAMES),
+    description: `Uses this proxy's built-in template while \`src\` does not exist, and applies the include files in
+      \`routes.d/\` next to \`src\`. Written by \`roster init renderer --proxy\`.`,
+  },
+  proxy_http_port: { type: 'integer', default: 80, description: "The built-in template's port for plain HTTP." },
+  proxy_https_port: { type: 'integer', default: 443, description: "The built-in template's port for HTTPS." },
+  proxy_access_log: { type: 'boolean', default: true, description: 'Whether the built-in template logs requests.' },
+  proxy_old_worker_timeout: {
+    type: 'duration',
+    default: '24h',
+    description: 'How long the built-in template lets connections outlive a reload, up to 24 days.',
+  },
   create_dest_dirs: { type: 'boolean', default: true, description: 'Creates missing destination directories.' },
   backup: {
     type: 'boolean or integer',

@@ -1,6 +1,7 @@
 /** The fields of a `routes` result. */
-import { toGoFieldName } from '../../lib/go-template/route-functions.ts';
+
 import type { RoutedSite, RouteServer, SiteRoute } from '../../lib/go-template/routes.ts';
+import { toGoFieldName } from '../../lib/go-template/template-data.ts';
 import { formatCode, formatTable } from '../common/markdown.ts';
 
 const SITE_FIELDS: Readonly<Record<keyof RoutedSite, string>> = {
@@ -23,6 +24,7 @@ const ROUTE_FIELDS: Readonly<Record<keyof SiteRoute, string>> = {
   inherited: 'True if this is a wildcard or hostless route that another site defines. Define each upstream only once.',
   servers: 'The healthy and held instances with a positive weight. If there are none, answer 503.',
   weightedEndpoints: 'The endpoints, separated by spaces, and repeated in proportion to their weights to about 1%.',
+  name: 'The route as `rosterctl route list` shows it, without options.',
 };
 
 const SERVER_FIELDS: Readonly<Record<keyof RouteServer, string>> = {

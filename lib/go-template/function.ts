@@ -3,6 +3,7 @@ import type { ByteString } from '../../core/util/bytes.ts';
 import type { Budget } from './budget.ts';
 import type { RouteSource } from './routes.ts';
 import type { ServiceSource } from './services.ts';
+import type { TemplateData } from './template-data.ts';
 import type { GoValue } from './values.ts';
 
 /** Go parameter types. A missing value becomes nil for `any` and stays missing for `value`. */
@@ -42,6 +43,8 @@ export interface RenderContext {
   readonly now: Date;
   /** The initial value of dot. Unset by default. */
   readonly item?: { readonly key: string; readonly value: string } | undefined;
+  /** The initial value of dot in a proxy's template. */
+  readonly proxy?: TemplateData | undefined;
   /** Renders another file with `dot` and returns its output, or undefined if there is no such file. */
   readonly include?: (name: string, dot: GoValue) => ByteString | undefined;
   /** Returns the output of a template that the current file defines. Set by the executor. */

@@ -17,6 +17,7 @@ export type SiteRoute = {
   readonly inherited: boolean;
   readonly servers: readonly RouteServer[];
   readonly weightedEndpoints: string;
+  readonly name: string;
 };
 
 export type RoutedSite = {
@@ -39,6 +40,8 @@ export interface RouteSource {
   sites(): readonly RoutedSite[];
   /** Undefined if there is no usable certificate. */
   certificates(): CertificateSet | undefined;
+  /** The certificate file for each DNS name. A host that is better served by its wildcard is omitted. */
+  certificateChoices(): ReadonlyMap<string, string>;
 }
 
 /** The steps that converting the sites is charged. */

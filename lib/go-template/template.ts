@@ -13,6 +13,7 @@ import { type ExecutableTemplate, Executor } from './executor.ts';
 import type { RenderContext } from './function.ts';
 import { INCLUDE_DEPTH_MAX } from './include.ts';
 import { parseTemplates } from './parser.ts';
+import { toGoValue } from './template-data.ts';
 import { createKvPair, type GoValue } from './values.ts';
 
 function describeMissingFunction(name: string): string | undefined {
@@ -45,8 +46,9 @@ export class GoTemplate {
 
   /** Returns the output. Throws {@link GoTemplateError} with the position and the expression that failed. */
   render(context: Omit<RenderContext, 'budget' | 'include'>): ByteString {
-    const { item } = context;
-    const dot = item && createKvPair(textToByteString(item.key), textToByteString(item.value));
+    const { item, proxy } = context;
+    const pair = item && createKvPair(textToByteString(item.key), textToByteString(item.value));
+    const dot = pair ?? (proxy && toGoValue(proxy, 'Proxy'));
     return this.#run({ ...context, budget: new Budget() }, dot, 0);
   }
 

@@ -102,5 +102,8 @@ export function parseDeclaredRoutes(texts: readonly string[] = []): { routes: Ro
 
 export const isWildcard = (host: string): boolean => host.startsWith('*.');
 
+/** Returns the wildcard that matches a host. */
+export const toWildcard = (host: string): string => host.replace(/^[^.]+/, '*');
+
 /** Whether `path` is `prefix` or lies below it. */
 export const isWithinPath = (prefix: string, path: string): boolean => `${path}/`.startsWith(`${prefix}/`);

@@ -7,7 +7,7 @@ import type { RoutePolicy } from '../routing-report.ts';
 import type { Claim, RouteProblem } from './claims.ts';
 import { admitFairly } from './fair-share.ts';
 import { ANY_DOMAIN, findOwners } from './policy.ts';
-import { isWildcard, isWithinPath, parseHost } from './route.ts';
+import { isWildcard, isWithinPath, parseHost, toWildcard } from './route.ts';
 import { describeProblem, type RouteTable, toDemand } from './table.ts';
 
 /** Like the table's own limit, for the repeated routes. */
@@ -95,8 +95,6 @@ function listInheritable({ kind, host, own }: Site, byHost: RoutesByHost, policy
       (owners?.includes(service) ?? true) && !own.some((claim) => isWithinPath(claim.route.path, route.path)),
   );
 }
-
-const toWildcard = (host: string): string => host.replace(/^[^.]+/, '*');
 
 function compareSites(a: Site, b: Site): number {
   const bySpecificity = a.kind === 'subdomains' && b.kind === 'subdomains' ? b.host.length - a.host.length : 0;

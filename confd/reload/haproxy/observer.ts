@@ -31,9 +31,9 @@ export async function observeHaproxy(
         return errors.toFailure('HAProxy was already loading and may have read the previous files');
       }
       for (const line of (await log?.()) ?? []) {
-        if (!line.includes(` (${master}) : `)) continue;
+        // Since HAProxy 3.1, the new worker parses the files, and reports errors under its own PID.
         if (line.startsWith('[ALERT]')) errors.add(line.replace(/\s+\(\d+\) :/, ''));
-        if (/Loading failure!|Failed to load worker/.test(line)) {
+        if (line.includes(` (${master}) : `) && /Loading failure!|Failed to load worker/.test(line)) {
           return { ...errors.toFailure('HAProxy rejected the reload'), isReplaced };
         }
       }

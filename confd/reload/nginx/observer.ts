@@ -124,8 +124,9 @@ class WorkerTracker {
   }
 
   #recordLogLine(line: string): void {
-    // Strip the timestamp and PID, so that a repeated failure produces the same message.
-    const [, level, text = ''] = /\[(emerg|alert)\] \d+#\d+: (.*)/.exec(line) ?? [];
+    // Strip the timestamp and PID, so that a repeated failure produces the same message. The pattern is anchored,
+    // because other lines quote requests.
+    const [, level, text = ''] = /^[\d/ :]*\[(emerg|alert)\] \d+#\d+: (.*)/.exec(line) ?? [];
     if (level === undefined) return;
     this.#hasReacted = true;
     this.errors.add(`[${level}] ${text}`);

@@ -10,6 +10,7 @@ import type { CertificateSet } from '../../../lib/go-template/routes.ts';
 import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import { replaceFile } from '../../../lib/host/replace-file.ts';
 import { ScheduledTask } from '../../../lib/host/scheduled-task.ts';
+import { parseHost, toWildcard } from '../../../model/routes/route.ts';
 import { type Certificate, parseCertificate } from './certificate.ts';
 import {
   CERTIFICATES_MAX,
@@ -64,9 +65,14 @@ export class CertificateStore {
     return [...this.#copyByName.keys()];
   }
 
+  /** The certificate for each DNS name. A host that is better served by its wildcard is omitted. */
+  get choices(): ReadonlyMap<string, string> {
+    return this.#copyByName;
+  }
+
   /** Returns the path of the certificate for a host or wildcard. */
   find(host: string): string | undefined {
-    return this.#copyByName.get(host) ?? this.#copyByName.get(host.replace(/^[^.]+/, '*'));
+    return this.#copyByName.get(host) ?? this.#copyByName.get(toWildcard(host));
   }
 
   /** Never rejects. */
@@ -108,7 +114,10 @@ export class CertificateStore {
     this.#problems = problems;
     this.#copyByName = indexByName(this.#copies);
     const contents = [...this.#copies].map(([copy, { pem }]) => copy + pem).sort();
-    const summary = { directory: this.#copiesDir, digest: digest(contents.join()) };
+    const summary = {
+      directory: this.#copiesDir,
+      digest: digest([...contents, ...[...this.#copyByName].sort()].join()),
+    };
     this.#summary = contents.length === 0 ? undefined : summary;
     this.#scanner.runIn(SCAN_INTERVAL_MS);
   }
@@ -161,10 +170,22 @@ export class CertificateStore {
   }
 }
 
-/** Maps each DNS name to the certificate that is already valid and expires last. */
+/**
+ * Maps each DNS name to its certificate: a valid one before one that has expired or is not valid yet, then an exact name
+ * before a wildcard, then the latest expiry. A host whose wildcard wins is omitted.
+ */
 function indexByName(certificates: Certificates): Map<string, string> {
   const nowMs = Date.now();
-  const rank = ({ validFromMs, validToMs }: Certificate): number => (validFromMs > nowMs ? 0 : validToMs);
-  const ascending = [...certificates].sort(([a, first], [b, second]) => rank(first) - rank(second) || (a < b ? -1 : 1));
-  return new Map(ascending.flatMap(([copy, { names }]) => names.map((name) => [name, copy] as const)));
+  const isValid = (copy: string | undefined): boolean => {
+    const { validFromMs = 0, validToMs = 0 } = certificates.get(copy ?? '') ?? {};
+    return validFromMs <= nowMs && nowMs <= validToMs;
+  };
+  const ascending = [...certificates].sort(
+    ([a, first], [b, second]) =>
+      Number(isValid(a)) - Number(isValid(b)) || first.validToMs - second.validToMs || (a < b ? -1 : 1),
+  );
+  const best = new Map(ascending.flatMap(([copy, { names }]) => names.map((name) => [name, copy] as const)));
+  const isChosen = ([name, copy]: [string, string]): boolean =>
+    parseHost(name) === name && (isValid(copy) || !isValid(best.get(toWildcard(name))));
+  return new Map([...best].filter(isChosen));
 }

@@ -12,7 +12,7 @@ import { writePrivateFile } from '../setup/files.ts';
 import { grantFileOwnership, SERVICES, serviceFlags, startService, systemctl } from '../setup/services.ts';
 import { SettingsFile } from '../setup/settings-file.ts';
 import { setJoinFile } from './join-file.ts';
-import { rendererFlags, setRoutingVariables, writeProxyFiles } from './proxy.ts';
+import { planRouting, rendererFlags } from './proxy.ts';
 
 const SERVICES_DIR = '/etc/roster/services.d';
 const CONFIGURED_VARIABLE = /^(?:ETCDCTL_ENDPOINTS|ETCDCTL_JOIN_FILE|CONFD_NODE|CONFD_PUBLISH)$/;
@@ -61,10 +61,10 @@ export async function initClient(role: 'agent' | 'renderer' | 'backup', args: re
     : undefined;
   const credentialFiles = !isJoining && values.endpoints.length > 0 ? setConnection(file, values) : [];
   if (role === 'agent') setSources(file, values['no-docker']);
-  if (role === 'renderer') setRoutingVariables(file, flags);
+  const proxyPlan = role === 'renderer' ? await planRouting(file, flags) : undefined;
   if (joinCopy !== undefined) await writePrivateFile(joinCopy.path, joinCopy.text);
   if (isPackaged) grantFileOwnership(service, joinCopy === undefined ? credentialFiles : [joinCopy.path]);
-  const lines = [...(joinCopy === undefined ? [] : [`wrote ${joinCopy.path}`]), ...writeProxyFiles(file, flags)];
+  const lines = [...(joinCopy === undefined ? [] : [`wrote ${joinCopy.path}`]), ...(proxyPlan?.apply() ?? [])];
   await file.save();
   const written = [`wrote ${file.path}`, ...lines].map((line) => `${line}\n`).join('');
   // The join token may expire before the timer fires.

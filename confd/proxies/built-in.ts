@@ -1,0 +1,28 @@
+/** Renders a built-in template outside the renderer, for given sites. */
+import type { RoutedSite, RouteSource } from '../../lib/go-template/routes.ts';
+import { KeyTree } from '../keys/key-tree.ts';
+import { Reader } from '../keys/reader.ts';
+import { NameCache } from '../templates/name-lookups.ts';
+import { compileTemplate } from '../templates/template-engine.ts';
+import { TEMPLATE_NAME, type TemplateOptions } from './common/setup.ts';
+import type { Includes } from './includes/include-files.ts';
+import { PROXIES } from './proxies.ts';
+import { buildTemplateData, type DataSources } from './template-data.ts';
+
+/** The result is self-contained, and has no certificates. */
+export function renderBuiltIn(
+  options: TemplateOptions,
+  sites: readonly RoutedSite[],
+  includes: Includes,
+  standalone: DataSources['standalone'],
+): string {
+  const routes: RouteSource = {
+    sites: () => sites,
+    certificates: () => undefined,
+    certificateChoices: () => new Map(),
+  };
+  const template = compileTemplate(TEMPLATE_NAME, Buffer.from(PROXIES[options.name].formatTemplate(options)), 'go');
+  const proxy = buildTemplateData({ routes, includes, standalone, saveTable: undefined });
+  const inputs = { names: new NameCache(), now: new Date(), routes, proxy };
+  return template.render(new Reader(new KeyTree(), '', []), inputs).toString();
+}

@@ -1,0 +1,42 @@
+import { dirname, join } from 'node:path';
+import { shell } from '../../../core/util/shell-words.ts';
+import { type ProxyDefinition, type ResourceFields, resolvePidFile } from '../common/setup.ts';
+import { formatCaddyTemplate } from './template.ts';
+
+/** Caddy can exceed the default timeouts with thousands of hosts, which would block every later route change. */
+const COMMAND_TIMEOUT = '5m';
+
+function describeFields(program: string): ResourceFields {
+  return {
+    // `caddy validate` would create a certificate authority in the renderer's home directory.
+    check_cmd: `${shell`${program}`} adapt --adapter caddyfile --config {{src}} > /dev/null`,
+    check_cmd_timeout: COMMAND_TIMEOUT,
+    reload_cmd: [program, 'reload', '--config', '{{dest}}'],
+    reload_cmd_timeout: COMMAND_TIMEOUT,
+    confirm_reload: 'status',
+    rollback: true,
+  };
+}
+
+export const caddy: ProxyDefinition = {
+  label: 'Caddy',
+  versions: { flag: 'version', pattern: /^v?(\d+\.\d+\.\d+)/m, minimum: '2.6.2', assumed: '2.6.2' },
+  stopSignal: 'SIGTERM',
+  formatTemplate: formatCaddyTemplate,
+  removeListeners: (config) => config.slice(0, config.indexOf('\nhttp://')),
+
+  describePackaged: () => ({ dest: '/etc/caddy/Caddyfile', fields: describeFields('caddy') }),
+
+  describeStandalone({ runDir, destDir }, { program }) {
+    const dest = join(destDir, 'Caddyfile');
+    const command = [program, 'run', '--pidfile', resolvePidFile(runDir), '--config', dest];
+    return { dest, fields: describeFields(program), command };
+  },
+
+  describeCheck(sample, _dest, { build }) {
+    const directories = ['XDG_DATA_HOME', 'XDG_CONFIG_HOME'].map((name) => `${name}=${dirname(sample)}`);
+    return {
+      command: ['env', ...directories, build.program, 'validate', '--adapter', 'caddyfile', '--config', sample],
+    };
+  },
+};

@@ -1,0 +1,60 @@
+/** Applies the include files to the routed sites. */
+import type { RoutedSite, SiteRoute } from '../../../lib/go-template/routes.ts';
+import { isWildcard, isWithinPath, toWildcard } from '../../../model/routes/route.ts';
+import { escapeDots } from '../../routes/site-view.ts';
+import { ALL_HOSTS, GLOBAL, type Includes } from '../includes/include-files.ts';
+
+export type ProxySite = RoutedSite & {
+  /** Unique. The host, if the site has one. */
+  readonly key: string;
+  /** The text of the include files that apply to the site, from the general to the specific. */
+  readonly include: string;
+};
+
+/** The names of a host's own includes. That of a wildcard applies to every host that the wildcard matches. */
+export const listIncludeNames = (host: string): string[] => (host === '' ? [] : [...new Set([toWildcard(host), host])]);
+
+/** Returns the sites in matching order. Hosts with their own include file get their own site. */
+export function applyIncludes(sites: readonly RoutedSite[], { texts, blocked }: Includes): ProxySite[] {
+  const named = [...texts.keys(), ...blocked].filter((name) => name !== GLOBAL && name !== ALL_HOSTS);
+  return addSites(sites, named).map((site, index) => {
+    const own = listIncludeNames(site.host);
+    const isBlocked = [GLOBAL, ALL_HOSTS, ...own].some((name) => blocked.has(name));
+    const hasOwnInclude = own.some((name) => texts.has(name) || blocked.has(name));
+    const routes = dropShadowed(site.routes).map((route) => {
+      // HAProxy applies include files in backends, so this site cannot share another site's.
+      const isCopied = route.inherited && hasOwnInclude;
+      const copy = isCopied ? { ...route, inherited: false, upstream: formatCopyName(route, site) } : route;
+      return isBlocked ? { ...copy, servers: [], weightedEndpoints: '' } : copy;
+    });
+    const include = [ALL_HOSTS, ...own].flatMap((name) => texts.get(name) ?? []).join('\n');
+    return { ...site, routes, key: site.host || `:${index}`, include };
+  });
+}
+
+const formatCopyName = ({ upstream }: SiteRoute, { host }: RoutedSite): string =>
+  `${upstream}:${host.replace('*', '')}`;
+
+/** Without these, the first matching route is also the longest. */
+function dropShadowed(routes: readonly SiteRoute[]): readonly SiteRoute[] {
+  const covers = (earlier: SiteRoute, { path }: SiteRoute): boolean =>
+    earlier.path === '/' || isWithinPath(earlier.path, path);
+  return routes.filter((route, at) => !route.inherited || !routes.slice(0, at).some((each) => covers(each, route)));
+}
+
+/** Copies the broader site that serves each host today. A host that no route matches gets no site. */
+function addSites(sites: readonly RoutedSite[], hosts: readonly string[]): readonly RoutedSite[] {
+  if (hosts.length === 0) return sites;
+  const byHost = new Map(sites.map((site) => [site.host, site]));
+  const hostless = sites.filter(({ host }) => host === '');
+  const added = hosts.flatMap((host): RoutedSite | [] => {
+    if (byHost.has(host)) return [];
+    const broader =
+      byHost.get(toWildcard(host)) ?? hostless.find(({ pattern }) => new RegExp(`^${pattern}$`).test(host));
+    if (broader === undefined) return [];
+    const routes = broader.routes.map((route) => ({ ...route, inherited: true }));
+    return { ...broader, host, pattern: escapeDots(host).replace('*', '[^.]+'), exact: !isWildcard(host), routes };
+  });
+  const all = [...sites, ...added];
+  return [...all.filter(({ exact }) => exact), ...all.filter(({ host }) => isWildcard(host)), ...hostless];
+}

@@ -1,0 +1,39 @@
+import { existsSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { type ProxyDefinition, type ResourceFields, resolvePidFile, resolveSocket } from '../common/setup.ts';
+import { DEBIAN_SOCKET, formatHaproxyTemplate } from './template.ts';
+
+/** Other distributions do not create Debian's directory, and HAProxy does not start without its socket. */
+const FALLBACK_SOCKET = '/var/lib/haproxy/admin.sock';
+
+function describeFields(program: string, pidFile: string, socket: string): ResourceFields {
+  return {
+    check_cmd: [program, '-c', '-f', '{{src}}'],
+    reload_pid_file: pidFile,
+    reload_signal: 'SIGUSR2',
+    haproxy_socket: socket,
+    confirm_reload: 'haproxy',
+  };
+}
+
+export const haproxy: ProxyDefinition = {
+  label: 'HAProxy',
+  versions: { flag: '-v', pattern: /Proxy version (\d+\.\d+(?:\.\d+)?)/, minimum: '2.2', assumed: '2.6.12' },
+  stopSignal: 'SIGUSR1',
+  formatTemplate: formatHaproxyTemplate,
+  removeListeners: (config) => config.slice(0, config.indexOf('\ndefaults\n')),
+
+  describePackaged() {
+    const isDebian = existsSync(dirname(DEBIAN_SOCKET));
+    const fields = describeFields('haproxy', '/run/haproxy.pid', isDebian ? DEBIAN_SOCKET : FALLBACK_SOCKET);
+    return { dest: '/etc/haproxy/haproxy.cfg', fields };
+  },
+
+  describeStandalone({ runDir, destDir }, { program }) {
+    const [dest, pidFile] = [join(destDir, 'haproxy.cfg'), resolvePidFile(runDir)];
+    const command = [program, '-W', '-db', '-p', pidFile, '-f', dest];
+    return { dest, fields: describeFields(program, pidFile, resolveSocket(runDir)), command };
+  },
+
+  describeCheck: (sample, _dest, { build }) => ({ command: [build.program, '-c', '-f', sample] }),
+};

@@ -1,0 +1,58 @@
+/** The tables in which HAProxy looks up hosts and certificates. It reads them from files, along with its configuration. */
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
+import { replaceFileSync } from '../../../lib/host/replace-file.ts';
+import { groupBy } from '../../../model/grouping.ts';
+import type { ProxySite } from '../common/sites.ts';
+
+/** A rollback or a pending check may need an earlier file. */
+const RECENT_FILES_KEPT = 10;
+/** HAProxy limits the words and the length of a line. */
+const NAMES_PER_LINE = 50;
+
+/** Maps each site's key to its digest, and `/KEY/PATH/` to the backend. HAProxy selects the longest matching path. */
+export function formatRouteMap(sites: readonly ProxySite[]): string {
+  const lines = sites.flatMap(({ key, routesDigest, routes }) => [
+    `${key} ${routesDigest}\n`,
+    ...routes.map(({ path, upstream }) => `/${key}${path === '/' ? '' : path}/ ${upstream}\n`),
+  ]);
+  return lines.join('');
+}
+
+/** Limits each certificate to the names for which it was chosen. `choices` maps names to files in `crt-base`. */
+export function formatCertificateList(choices: ReadonlyMap<string, string>): string {
+  const lines: string[] = [];
+  for (const [file, names] of groupBy([...choices.keys()].sort(), (name) => basename(choices.get(name)!))) {
+    for (let at = 0; at < names.length; at += NAMES_PER_LINE)
+      lines.push(`${file} ${names.slice(at, at + NAMES_PER_LINE).join(' ')}\n`);
+  }
+  return lines.join('');
+}
+
+/**
+ * Returns the path for a table of the configuration `dest`. It is named after its content, so that a change reloads
+ * HAProxy, and a restored configuration finds its own tables.
+ */
+export function resolveLookupFile(dest: string, text: string, extension: string): string {
+  const digest = createHash('sha256').update(text).digest('hex').slice(0, 32);
+  return join(dirname(dest), 'roster-tables', `${digest}.${extension}`);
+}
+
+/** Also removes old tables of the same kind, except those that `dest` refers to. */
+export function writeLookupFile(dest: string, text: string, extension: string): string {
+  const path = resolveLookupFile(dest, text, extension);
+  if (existsSync(path)) return path;
+  const directory = dirname(path);
+  mkdirSync(directory, { recursive: true });
+  const old = readdirSync(directory)
+    .filter((name) => name.endsWith(`.${extension}`))
+    .map((name) => ({ name, modifiedMs: statSync(join(directory, name)).mtimeMs }))
+    .sort((a, b) => b.modifiedMs - a.modifiedMs)
+    .slice(RECENT_FILES_KEPT);
+  const current = old.length === 0 ? '' : readFileOrEmpty(dest, 'latin1');
+  for (const { name } of old) if (!current.includes(name)) rmSync(join(directory, name), { force: true });
+  replaceFileSync(path, text, 0o644);
+  return path;
+}

@@ -1,0 +1,142 @@
+/** The built-in template for HAProxy, which is its whole configuration. */
+import { PROBE_HEADER } from '../../routes/route-probe.ts';
+import { isAtLeast } from '../common/build.ts';
+import {
+  ATTEMPTS_MAX,
+  DOT_SEGMENT,
+  HEADER,
+  LOOP,
+  REMOVED_HEADERS,
+  type TemplateOptions,
+  toSeconds,
+} from '../common/setup.ts';
+
+export const DEBIAN_SOCKET = '/run/haproxy/admin.sock';
+
+export function formatHaproxyTemplate(options: TemplateOptions): string {
+  const { httpPort, httpsPort, hasIpv6, hasAccessLog, oldWorkerTimeoutMs, build, socket = DEBIAN_SOCKET } = options;
+  const bind = (port: number): string => (hasIpv6 ? `bind :::${port} v4v6` : `bind :${port}`);
+  const since = (version: string, line: string): string => (isAtLeast(build, version) ? `\n  ${line}` : '');
+  // Only Debian provides /dev/log inside the chroot.
+  const log = socket === DEBIAN_SOCKET ? '/dev/log' : 'stdout format short';
+  return `${HEADER}
+{{- $sites := or .Sites routes}}
+{{- define "host"}}{ var(txn.host) {{if .Exact}}-m str {{.Host}}{{else}}-m reg ^{{.Pattern}}\${{end}} }{{end}}
+global
+{{- with .RunDir}}
+  log stdout format raw local0
+  noreuseport
+{{- /* HAProxy sizes its tables by the descriptor limit, which container engines can set to a billion. */}}${since('2.6', 'fd-hard-limit 100000')}
+  stats socket "{{.}}/admin.sock" mode 600 level admin
+{{- else}}
+  log ${log} local0
+  chroot /var/lib/haproxy
+  user haproxy
+  group haproxy
+  daemon
+  stats socket "${socket}" mode 600 level admin
+{{- end}}
+  hard-stop-after ${toSeconds(oldWorkerTimeoutMs)}
+  ssl-default-bind-options ssl-min-ver TLSv1.2
+  tune.h2.initial-window-size 1048576
+{{- if .CertificateList}}
+  crt-base {{haproxyQuote certificates.Directory}}
+{{- end}}
+{{- with .GlobalInclude}}
+{{.}}
+{{- end}}
+
+defaults
+  mode http
+  log global
+  option httplog
+  option dontlognull${since('2.6', 'option idle-close-on-response')}
+{{- /* A reused connection that the instance has just closed cannot be told from a crash, so none is reused. */}}
+  option http-server-close
+  http-reuse never
+  retry-on conn-failure
+  retries ${ATTEMPTS_MAX - 1}
+  option redispatch 1
+  balance roundrobin
+  timeout connect 1s
+  timeout http-request 10s
+{{- /* Cloud load balancers in front reuse idle connections for 60 s. */}}
+  timeout http-keep-alive 75s
+  timeout client 60s
+  timeout server 60s
+  timeout tunnel 1h
+  default-server observe layer4 error-limit 10 on-error mark-down fastinter 500ms downinter 500ms
+
+frontend routes
+  ${bind(httpPort)}
+{{- with certificates}}
+  ${bind(httpsPort)} ssl strict-sni alpn h2,http/1.1 {{with $.CertificateList}}crt-list {{haproxyQuote .}}{{else}}crt {{haproxyQuote .Directory}}{{end}}
+  description certificates {{.Digest}}
+{{- end}}${hasAccessLog ? '' : '\n  no log'}
+  acl probe var(txn.probe) -m found
+  http-request set-var(txn.probe) int(1) if METH_OPTIONS { src 127.0.0.1 } { req.fhdr(${PROBE_HEADER}) -m found }
+  http-request set-log-level silent if probe
+  http-request set-var(txn.host) req.fhdr(host),field(1,:),rtrim(.),lower
+  http-request capture var(txn.host) len 253
+{{- with .RouteMap}}
+  acl known var(txn.site),map_str('"{{.}}"') -m found
+  http-request set-var(txn.site) var(txn.host)
+  http-request set-var(txn.site) var(txn.host),regsub(^[^.]+,*) unless known
+{{- range $sites}}{{if not .Host}}
+  http-request set-var(txn.site) str({{.Key}}) if !known {{template "host" .}}
+{{- end}}{{end}}
+{{- end}}
+{{- /* Lets the renderer confirm the routes. Add your own rules, such as redirects, after this one. */}}
+  http-request allow if probe
+  http-request set-var(txn.path) path,url_dec,regsub(/+,/,g),concat(/)
+  http-request deny deny_status 400 unless { var(txn.path) -m beg / }
+  http-request deny deny_status 400 if { path -m reg -i ${DOT_SEGMENT}(/|%2f|$) }
+  http-request return status 508 if { req.fhdr(cdn-loop) -m reg ${LOOP} }
+  http-request del-header _ -m sub
+{{- /* The connection would become a tunnel past the routes. */}}
+  http-request del-header Upgrade if { req.hdr(upgrade) -m beg -i h2 }
+  http-request set-header CDN-Loop "roster, %[req.fhdr(cdn-loop)]"
+  http-request set-header X-Real-IP %[src,regsub(^::ffff:,)]
+  http-request set-header X-Forwarded-For %[req.hdr(x-real-ip)]
+  http-request set-header X-Forwarded-Proto http
+  http-request set-header X-Forwarded-Proto https if { ssl_fc }
+  http-request set-header X-Forwarded-Host %[req.fhdr(host)]
+${['X-Forwarded-Prefix', ...REMOVED_HEADERS].map((name) => `  http-request del-header ${name}`).join('\n')}
+  use_backend probe if probe
+{{- with .RouteMap}}
+  use_backend '%[str(/),concat(,txn.site),concat(,txn.path),map_beg("{{.}}",not_found)]'
+{{- else}}{{range $site := $sites}}{{range .Routes}}
+  use_backend {{.Upstream}} if {{template "host" $site}}{{if .Pattern}} { var(txn.path) -m beg {{.Path}}/ }{{end}}
+{{- end}}
+  use_backend not_found if {{template "host" .}}
+{{- end}}{{end}}
+  default_backend not_found
+
+backend probe
+{{- with .RouteMap}}
+  http-request return status 200 content-type text/plain lf-string '%[var(txn.site),map_str("{{.}}")]'
+{{- else}}{{range $sites}}
+  http-request return status 200 content-type text/plain string {{.RoutesDigest}} if {{template "host" .}}
+{{- end}}{{end}}
+
+backend not_found
+  http-request return status 404 content-type text/plain string "Not Found"
+{{range $site := $sites}}{{range .Routes}}{{if not .Inherited}}
+backend {{.Upstream}}
+{{- if .Pattern}}
+{{- /* The frontend matched the decoded path with its slashes merged. The raw path must match too. */}}
+  http-request deny deny_status 400 unless { path,concat(/) -m beg {{.Path}}/ }
+{{- end}}
+{{- if $}}{{with $site.Include}}
+{{.}}
+{{- end}}{{end}}
+{{- if .Strip}}
+  http-request replace-path ^{{.Pattern}}/?(.*) /\\1
+  http-request set-header X-Forwarded-Prefix {{.Path}}
+{{- end}}
+{{- range .Servers}}
+  server {{.Name}} {{.Endpoint}} weight {{.Weight}} check
+{{- end}}
+{{end}}{{end}}{{end -}}
+`;
+}

@@ -1,0 +1,232 @@
+/** The built-in template for nginx. It fills the `http` block, which it may share with hand-written sites. */
+import { dirname, join } from 'node:path';
+import { PROBE_HEADER } from '../../routes/route-probe.ts';
+import { isAtLeast } from '../common/build.ts';
+import {
+  ATTEMPTS_MAX,
+  DOT_SEGMENT,
+  HEADER,
+  LOOP,
+  type ProxyBuild,
+  REMOVED_HEADERS,
+  type TemplateOptions,
+  toSeconds,
+} from '../common/setup.ts';
+
+const CONNECTIONS_PER_WORKER = 8_192;
+
+/** nginx rejects a second directive of the same name, so each of these is omitted if an include file sets it. */
+const DEFAULTS = [
+  'large_client_header_buffers 4 16k',
+  'client_max_body_size 0',
+  // Also HTTP/2's flow control window for uploads.
+  'client_body_buffer_size 512k',
+  'proxy_http_version 1.1',
+  'proxy_buffering off',
+  'proxy_request_buffering off',
+  'proxy_buffer_size 16k',
+  'proxy_buffers 8 16k',
+  'proxy_connect_timeout 1s',
+  'proxy_read_timeout 60s',
+  `proxy_next_upstream_tries ${ATTEMPTS_MAX}`,
+];
+/** Before 1.19.7, HTTP/2 has its own, smaller limits. */
+const OLD_HTTP2_DEFAULTS = ['http2_max_field_size 16k', 'http2_max_header_size 64k'];
+
+const hasHttp2 = ({ details }: ProxyBuild): boolean => details === '' || details.includes('--with-http_v2_module');
+
+/** The top of a main file for `roster confd --proxy`. The caller closes the `http` block. */
+function formatMainStart(oldWorkerTimeoutMs: number): string {
+  const tempPaths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
+  return `daemon off;
+error_log stderr;
+worker_processes auto;
+worker_shutdown_timeout ${toSeconds(oldWorkerTimeoutMs)};
+events { worker_connections ${CONNECTIONS_PER_WORKER}; }
+http {
+access_log off;
+ssl_protocols TLSv1.2 TLSv1.3;
+${tempPaths.join('\n')}
+`;
+}
+
+/** Next to the distribution's logs, where they are rotated. */
+function findAccessLog({ details }: ProxyBuild): string {
+  const path =
+    /--http-log-path=(\S+)/.exec(details)?.[1] ?? (details ? 'logs/access.log' : '/var/log/nginx/access.log');
+  return path.startsWith('/dev/') ? path : join(dirname(path), 'roster-access.log');
+}
+
+function formatListen({ hasIpv6 }: TemplateOptions, port: string): string {
+  return `listen ${port};${hasIpv6 ? ` listen [::]:${port};` : ''}`;
+}
+
+function formatTlsListen(options: TemplateOptions): string {
+  const { httpsPort, build } = options;
+  if (!hasHttp2(build)) return formatListen(options, `${httpsPort} ssl`);
+  if (isAtLeast(build, '1.25.1')) return `${formatListen(options, `${httpsPort} ssl`)} http2 on;`;
+  return formatListen(options, `${httpsPort} ssl http2`);
+}
+
+/** Before 1.19.4, the handshake can only be failed with a certificate that does not load. */
+function formatHandshakeRejection(build: ProxyBuild): string {
+  if (isAtLeast(build, '1.19.4')) return 'ssl_reject_handshake on;';
+  return 'ssl_certificate data:$roster_none; ssl_certificate_key data:$roster_none; set $roster_none "";';
+}
+
+export function formatNginxTemplate(options: TemplateOptions): string {
+  const { build, hasAccessLog, httpPort, oldWorkerTimeoutMs } = options;
+  const http2Defaults = hasHttp2(build) && !isAtLeast(build, '1.19.7') ? OLD_HTTP2_DEFAULTS : [];
+  const defaults = [...DEFAULTS, ...http2Defaults].map(
+    (line) => `{{- if not (in $overridden "${line.split(' ')[0]}")}}\n  ${line};{{end}}`,
+  );
+  // An empty path selects stderr. /dev/stdout cannot be opened if it is a socket, as it is under systemd.
+  const accessLog = `{{if .RunDir}}""{{else}}${findAccessLog(build)}{{end}} roster if=$roster_logged`;
+  return `${HEADER}
+{{- if .RunDir}}
+${formatMainStart(oldWorkerTimeoutMs)}
+{{- end}}
+{{- $groups := or .Groups routes}}
+
+{{- /* nginx compares upstream names in turn while it loads, which is faster if they start differently. */}}
+{{- define "name"}}{{printf "%.24s.%.48s" (sha256sum .Upstream) .Upstream}}{{end}}
+
+{{- define "guards"}}
+  access_log ${hasAccessLog ? accessLog : 'off'};
+  uninitialized_variable_warn off;
+{{- /* Subrequests and internal redirects share these variables, and must not select another route. */}}
+  if ($roster_location) { break; }
+  set $roster_location @404;
+  set $roster_logged 1;
+  set $roster_key "$request_method $remote_addr $http_${PROBE_HEADER.toLowerCase().replaceAll('-', '_')}";
+  if ($roster_key = "OPTIONS 127.0.0.1 1") { set $roster_logged 0; set $roster_probe @$roster_site; }
+  if ($request_uri ~* "^[^?]*${DOT_SEGMENT}(/|%2f|[?#]|$)") { return 400; }
+{{- end}}
+
+{{- /* nginx's own retries would repeat a request that an instance has received. @retry never does. */}}
+{{- define "buffered"}} proxy_next_upstream off; proxy_request_buffering on; client_max_body_size 1m; client_body_buffer_size 1m; recursive_error_pages on; error_page 502 504 = @retry;{{end}}
+
+{{- with certificates}}
+# Certificates: {{.Digest}}
+{{- end}}
+
+log_format roster '$remote_addr - $remote_user [$time_local] "$request" $status $body_bytes_sent "$http_referer" "$http_user_agent" '
+                  'host="$host" route="$roster_route" instance="$upstream_addr" duration=$request_time';
+{{with .GlobalInclude}}
+{{.}}
+{{end}}
+{{- /* Routes that strip their path come first, because nginx finds their upstreams by comparing names in turn. */}}
+{{- range $strip := list true false}}{{range or $.Sites routes}}{{range .Routes}}
+{{- if and (eq .Strip $strip) .Servers (not .Inherited)}}
+upstream {{template "name" .}} {
+{{- range .Servers}}
+  server {{.Endpoint}} weight={{.Weight}} max_fails=3 fail_timeout=2s;
+{{- end}}
+{{- /* Errors on one URL count against an instance too. If they rule out every instance, the backups keep serving. */}}
+{{- if gt (len .Servers) 1}}{{range .Servers}}
+  server {{.Endpoint}} weight={{.Weight}} max_fails=0 backup;
+{{- end}}{{end}}${isAtLeast(build, '1.29.7') ? '\n  keepalive 0;' : ''}
+}
+{{- end}}{{end}}{{end}}{{end}}
+
+{{/* Answers for unknown hosts, unless another file has a default server. */ -}}
+server {
+  ${formatListen(options, `${httpPort}`)}
+{{- if certificates}}
+  ${formatTlsListen(options)}
+  ${formatHandshakeRejection(build)}
+{{- end}}
+  server_name _roster;
+  ${[DEFAULTS[0], ...http2Defaults].join('; ')};
+  set $roster_site "";
+  set $roster_route "";
+{{- template "guards" $}}
+  return 404;
+}
+{{range $groups}}
+{{- $sites := list .}}{{$include := ""}}{{$overridden := list}}{{$errorPages := ""}}
+{{- if $}}{{$sites = .Sites}}{{$include = .Include}}{{$overridden = .IncludedDirectives}}{{$errorPages = .IncludedErrorPages}}{{end}}
+{{- $first := index $sites 0}}
+server {
+  ${formatListen(options, `${httpPort}`)}
+{{- with $first.Certificate}}
+  ${formatTlsListen(options)}
+  ssl_certificate {{nginxQuote .}};
+  ssl_certificate_key {{nginxQuote .}};
+{{- end}}
+{{- /* Unlike a plain name, a pattern cannot overflow nginx's hash table or take over a hand-written site. */}}
+  server_name ~^{{.Pattern}}$;
+{{- if $first.Exact}}
+  set $roster_site $host;
+{{- else if $first.Host}}
+  if ($host ~ "(?<roster_domain>[.].*)") { set $roster_site *$roster_domain; }
+{{- end}}
+{{- template "guards" $}}
+  if ($http_cdn_loop ~ "${LOOP}") { return 508; }
+{{- /* Lets the renderer confirm the routes. Add your own rules, such as redirects, after these. */}}
+{{- range $sites}}
+  if ($roster_probe = "@{{.Host}}") { return 200 {{.Digest}}; }
+{{- end}}
+{{- /* A reused connection that the instance has just closed cannot be told from a crash, so none is reused. */}}
+  set $roster_connection close;
+  if ($http_upgrade ~* ^websocket$) { set $roster_connection upgrade; set $roster_upgrade websocket; }
+  if ($http_host ~ "(?<roster_suffix>:[0-9]+)$") { set $roster_port $roster_suffix; }
+  set $roster_prefix "";
+  set $roster_path "";
+  set $roster_upstream "";
+${defaults.join('\n')}
+  proxy_set_header Host $host$roster_port;
+  proxy_set_header Upgrade $roster_upgrade;
+  proxy_set_header Connection $roster_connection;
+  proxy_set_header X-Real-IP $remote_addr;
+  proxy_set_header X-Forwarded-For $remote_addr;
+  proxy_set_header X-Forwarded-Proto $scheme;
+  proxy_set_header X-Forwarded-Host $host$roster_port;
+  proxy_set_header X-Forwarded-Prefix $roster_prefix;
+${REMOVED_HEADERS.map((name) => `  proxy_set_header ${name} "";`).join('\n')}
+  proxy_set_header CDN-Loop "roster, $http_cdn_loop";
+{{with $include}}
+{{.}}
+{{end}}
+  location / {
+{{- /* The route matched the decoded path with its slashes merged. The raw path must match too. */}}
+    set $roster_key "$roster_path $request_uri";
+    if ($roster_key !~ "^(\\S*) \\1(?:/|(?=[?])|$)(?<roster_rest>.*)") { set $roster_location @400; set $roster_upstream ""; }
+    set $roster_uri "";
+    if ($roster_prefix) { set $roster_uri /$roster_rest; }
+{{- /* Once it has connected, nginx repeats neither a POST or PATCH nor a body that exceeds its buffer, so these can stream. */}}
+    set $roster_key "$roster_upstream $request_method $content_length$http_transfer_encoding $server_protocol";
+    if ($roster_key ~ "^\\S+ (?:POST |PATCH |\\S+ 0*[1-9][0-9]{6})") { set $roster_location $roster_location:stream; set $roster_key ""; }
+    if ($roster_key ~* "^\\S+ (?:\\S+ chunked|PUT  HTTP/[23])") { set $roster_location @once; }
+{{- /* Jumps to a named location, which keeps the method and the raw path. */}}
+    recursive_error_pages on;
+    error_page 598 = $roster_location;
+    return 598;
+  }
+  location @once { proxy_next_upstream off; proxy_pass http://$roster_upstream$roster_uri; }
+  location @retry {
+    if ($upstream_status ~ "(?<roster_status>50[24])$") { set $roster_location @$roster_status; }
+    if ($upstream_bytes_sent !~ "^0(?: : 0){0,${ATTEMPTS_MAX - 2}}$") { error_page 598 = $roster_location; return 598; }
+   {{template "buffered"}}{{$errorPages}}
+    proxy_pass http://$roster_upstream$roster_uri;
+  }
+${[400, 404, 502, 503, 504].map((status) => `  location @${status} { return ${status}; }`).join('\n')}
+
+  set $roster_key $roster_site$uri;
+{{- range $site := $sites}}{{range .Routes}}
+{{- $name := executeTemplate "name" .}}
+  if ({{if .Pattern}}$roster_key ~ "^\\Q{{$site.Host}}{{.Path}}\\E(?:/|\\z)"{{else}}$roster_site = "{{$site.Host}}"{{end}}) {
+{{- " "}}set $roster_route {{if $}}{{.Name}}{{else}}{{$site.Host}}{{.Path}}{{end}};
+{{- if .Pattern}} set $roster_path {{.Path}};{{end}}
+{{- if .Strip}} set $roster_prefix {{.Path}};{{end}}
+{{- if not .Servers}} set $roster_location @503; break; }
+{{- else}} set $roster_upstream {{$name}}; set $roster_location @{{$name}}; break; }
+  location @{{$name}} { {{- template "buffered"}}{{$errorPages}} proxy_pass http://{{$name}}{{if .Strip}}$roster_uri{{end}}; }
+  location @{{$name}}:stream { proxy_pass http://{{$name}}{{if .Strip}}$roster_uri{{end}}; }
+{{- end}}
+{{- end}}{{end}}
+}
+{{end}}
+{{- if .RunDir}}}
+{{end}}`;
+}

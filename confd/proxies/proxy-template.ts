@@ -1,0 +1,181 @@
+/** Provides the template of a proxy's resource: the user's `routes.tmpl` if it exists, and otherwise the built-in one. */
+import { lstat, stat } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import type { Logger } from '../../lib/host/log.ts';
+import { readFileOrEmpty } from '../../lib/host/read-file.ts';
+import { sleep } from '../../lib/host/wait.ts';
+import { REPORTED_ITEMS_MAX, type RoutingReport, type UnservedHost } from '../../model/routing-report.ts';
+import { ProblemLog } from '../routes/problem-log.ts';
+import type { EngineSetting } from '../templates/engine-choice.ts';
+import type { TemplateCache } from '../templates/template-cache.ts';
+import type { CompiledTemplate } from '../templates/template-engine.ts';
+import { findProgram } from './common/build.ts';
+import type { ProxyOptions } from './common/settings.ts';
+import { INCLUDE_DIR_NAME, TEMPLATE_NAME, type TemplateOptions } from './common/setup.ts';
+import { listIncludeNames } from './common/sites.ts';
+import { resolveLookupFile, writeLookupFile } from './haproxy/lookup-files.ts';
+import { ALL_HOSTS, GLOBAL, type Includes, NO_INCLUDES, resolveInclude } from './includes/include-files.ts';
+import { IncludeStore, REMOVAL_WAIT_MS } from './includes/include-store.ts';
+import { inspectHost, PROXIES } from './proxies.ts';
+import { checkIncludes } from './sample-check.ts';
+import { isOutdated, recognizeCopy, UNMARKED_VERSION } from './template-copy.ts';
+import { buildTemplateData } from './template-data.ts';
+
+export interface ProxyTarget {
+  readonly src: string;
+  readonly dest: string;
+  readonly engine: EngineSetting | undefined;
+  /** Undefined in the resource of version 0.4.0, which has no built-in template and no include files. */
+  readonly proxy?: ProxyOptions | undefined;
+}
+
+export interface ProxyTemplateSettings {
+  readonly log: Logger;
+  readonly stateDir?: string | undefined;
+  /** Set if nothing may be written. */
+  readonly noop: boolean;
+  /** Set if no checks may run. */
+  readonly syncOnly: boolean;
+  /** Set if the output is printed, so that it cannot refer to other generated files. */
+  readonly onOutput?: unknown;
+}
+
+export const isProxyTarget = ({ src, proxy }: ProxyTarget): boolean =>
+  proxy !== undefined || basename(src) === TEMPLATE_NAME;
+
+export const resolveIncludeDir = (src: string): string => join(dirname(src), INCLUDE_DIR_NAME);
+
+export class ProxyTemplate {
+  readonly #target: ProxyTarget;
+  readonly #cache: TemplateCache;
+  readonly #settings: ProxyTemplateSettings;
+  readonly #store: IncludeStore;
+  readonly #problemLog: ProblemLog<{ problem: string }>;
+  /** Valid until the proxy's program changes. */
+  #host: { readonly stamp: string; readonly options: TemplateOptions } | undefined;
+  #loaded: { base: CompiledTemplate; includes: Includes; template: CompiledTemplate } | undefined;
+  #hasOwnTemplate = false;
+  #outdatedVersion: string | undefined;
+  /** The hosts of the last render. */
+  #hosts: readonly string[] = [];
+
+  constructor(target: ProxyTarget, cache: TemplateCache, settings: ProxyTemplateSettings) {
+    const { log, stateDir, noop, syncOnly } = settings;
+    const isChecked = !noop && !syncOnly;
+    this.#target = target;
+    this.#cache = cache;
+    this.#settings = settings;
+    this.#problemLog = new ProblemLog(log, 'include file problem');
+    this.#store = new IncludeStore(resolveIncludeDir(target.src), {
+      check: async (texts) => (isChecked ? checkIncludes(texts, this.#host!.options, target.dest) : undefined),
+      statePath: isChecked && stateDir !== undefined ? join(stateDir, 'includes.json') : undefined,
+      log,
+    });
+  }
+
+  /** One sentence for each include file that is not in use as it is. */
+  get includeProblems(): string[] {
+    const { src } = this.#target;
+    const { texts, blocked } = this.#loaded?.includes ?? NO_INCLUDES;
+    const isIgnored = this.#isUnmarkedCopy && texts.size + blocked.size > 0;
+    if (!isIgnored) return this.#store.problems;
+    return [`${resolveIncludeDir(src)} is ignored, because ${src} is a copy from Roster ${UNMARKED_VERSION}`];
+  }
+
+  get #isUnmarkedCopy(): boolean {
+    return this.#hasOwnTemplate && this.#outdatedVersion === UNMARKED_VERSION;
+  }
+
+  /** Returns the same object until the template or an include changes. Rejects if either is unusable or unknown. */
+  async load(): Promise<CompiledTemplate> {
+    const { src, engine, proxy } = this.#target;
+    const hasFiles = proxy?.standalone?.hasConfDir ?? true;
+    const hasCopy = hasFiles && (await this.#findOwnTemplate());
+    this.#noteVersion(hasCopy ? readFileOrEmpty(src) : '');
+    if (proxy === undefined) return this.#cache.load(src, engine);
+    // `roster confd --proxy` has always ignored such a copy, which does not configure the proxy's process.
+    this.#hasOwnTemplate = hasCopy && !(proxy.standalone && this.#outdatedVersion === UNMARKED_VERSION);
+    const options = await this.#inspectHost(proxy);
+    const includes = hasFiles ? await this.#store.refresh() : NO_INCLUDES;
+    const builtIn = this.#hasOwnTemplate ? undefined : PROXIES[proxy.name].formatTemplate(options);
+    const base = await this.#cache.load(src, engine, builtIn);
+    if (base !== this.#loaded?.base || includes !== this.#loaded.includes)
+      this.#loaded = { base, includes, template: this.#bind(base, includes) };
+    this.#problemLog.update(this.includeProblems.map((problem) => ({ problem })));
+    return this.#loaded.template;
+  }
+
+  /** Adds what is wrong with the template and the include files. */
+  extendReport(report: RoutingReport): RoutingReport {
+    const version = this.#outdatedVersion;
+    const includeProblems = this.includeProblems.slice(0, REPORTED_ITEMS_MAX);
+    const blocked = this.#listBlockedHosts();
+    return {
+      ...report,
+      ...(blocked.length > 0 && { unserved: [...blocked, ...(report.unserved ?? [])] }),
+      ...(includeProblems.length > 0 && { includeProblems }),
+      ...(version !== undefined && { outdatedTemplate: { path: this.#target.src, version } }),
+    };
+  }
+
+  #listBlockedHosts(): UnservedHost[] {
+    const { blocked } = this.#loaded?.includes ?? NO_INCLUDES;
+    if (blocked.size === 0 || this.#isUnmarkedCopy) return [];
+    const explain = (name: string): string =>
+      `it answers 503, because ${resolveInclude(resolveIncludeDir(this.#target.src), name)} is unusable`;
+    const general = [GLOBAL, ALL_HOSTS].find((name) => blocked.has(name));
+    if (general !== undefined) return [{ reason: explain(general) }];
+    const hosts = this.#hosts.flatMap((host) => {
+      const name = listIncludeNames(host).find((each) => blocked.has(each));
+      return name === undefined ? [] : { host, reason: explain(name) };
+    });
+    return hosts.length <= REPORTED_ITEMS_MAX
+      ? hosts
+      : [{ reason: 'many hosts answer 503, because of unusable include files' }];
+  }
+
+  /** A file that cannot be examined counts as present, because it may contain authentication. */
+  async #findOwnTemplate(): Promise<boolean> {
+    const exists = (): Promise<boolean> =>
+      lstat(this.#target.src).then(Boolean, ({ code }: NodeJS.ErrnoException) => code !== 'ENOENT');
+    if (await exists()) return true;
+    return this.#hasOwnTemplate && sleep(REMOVAL_WAIT_MS).then(exists);
+  }
+
+  #noteVersion(text: string): void {
+    const copy = recognizeCopy(text);
+    const version = copy !== undefined && isOutdated(copy) ? copy.version : undefined;
+    if (version !== undefined && version !== this.#outdatedVersion) {
+      const remedy = copy?.isEdited
+        ? `move your edits to ${resolveIncludeDir(this.#target.src)}, and run roster init renderer --proxy with --force`
+        : 'run roster init renderer --proxy to use the built-in template';
+      const message = `the template is an outdated copy, which lacks later fixes; ${remedy}`;
+      this.#settings.log.warn({ template: this.#target.src, copiedFrom: version }, message);
+    }
+    this.#outdatedVersion = version;
+  }
+
+  async #inspectHost(proxy: ProxyOptions): Promise<TemplateOptions> {
+    const stats = await stat(findProgram(proxy.name) ?? '').catch(() => undefined);
+    const stamp = `${stats?.ino}:${stats?.mtimeMs}`;
+    const isKnown = stamp === this.#host?.stamp && (stats === undefined || this.#host.options.build.details !== '');
+    if (!isKnown) this.#host = { stamp, options: await inspectHost(proxy) };
+    return this.#host!.options;
+  }
+
+  #bind(base: CompiledTemplate, includes: Includes): CompiledTemplate {
+    const { dest, proxy: { standalone } = {} } = this.#target;
+    const { noop, onOutput } = this.#settings;
+    const save = noop ? resolveLookupFile : writeLookupFile;
+    const saveTable = onOutput ? undefined : (text: string, extension: string) => save(dest, text, extension);
+    return {
+      ...base,
+      render: (keys, inputs) => {
+        const { routes } = inputs;
+        this.#hosts = routes?.sites().map(({ host }) => host) ?? [];
+        const proxy = routes && buildTemplateData({ routes, includes, standalone, saveTable });
+        return base.render(keys, { ...inputs, proxy });
+      },
+    };
+  }
+}

@@ -1,0 +1,48 @@
+/** Builds the dot of a proxy's template. Each field is computed only if the template reads it. */
+import type { RouteSource } from '../../lib/go-template/routes.ts';
+import type { TemplateData } from '../../lib/go-template/template-data.ts';
+import { groupSites } from './common/host-groups.ts';
+import type { Standalone } from './common/settings.ts';
+import { applyIncludes, type ProxySite } from './common/sites.ts';
+import { formatCertificateList, formatRouteMap } from './haproxy/lookup-files.ts';
+import { GLOBAL, type Includes } from './includes/include-files.ts';
+import { parseDirectives } from './nginx/syntax.ts';
+
+export interface DataSources {
+  readonly routes: RouteSource;
+  readonly includes: Includes;
+  readonly standalone: Pick<Standalone, 'runDir' | 'dataDir'> | undefined;
+  /** Returns the path of a file with the text. Undefined if the configuration has to be self-contained. */
+  readonly saveTable: ((text: string, extension: string) => string) | undefined;
+}
+
+export function buildTemplateData({ routes, includes, standalone, saveTable }: DataSources): TemplateData {
+  const sites = applyIncludes(routes.sites(), includes);
+  return {
+    runDir: standalone?.runDir ?? '',
+    dataDir: standalone?.dataDir ?? '',
+    globalInclude: includes.texts.get(GLOBAL) ?? '',
+    sites,
+    get groups() {
+      return groupSites(sites).map(({ pattern, sites }) => ({ pattern, sites, ...describeInclude(sites[0]!) }));
+    },
+    get routeMap() {
+      return saveTable?.(formatRouteMap(sites), 'map') ?? '';
+    },
+    get certificateList() {
+      const choices = routes.certificateChoices();
+      return (choices.size > 0 && saveTable?.(formatCertificateList(choices), 'list')) || '';
+    },
+  };
+}
+
+/** In nginx, a block's own error pages hide those of the server, so the template repeats them. */
+function describeInclude({ include }: ProxySite): TemplateData {
+  const directives = parseDirectives(include);
+  const errorPages = directives.filter(({ words }) => words[0] === 'error_page');
+  return {
+    include,
+    includedDirectives: directives.map(({ words }) => words[0] ?? ''),
+    includedErrorPages: errorPages.map(({ start, end }) => ` ${include.slice(start, end)}`).join(''),
+  };
+}
