@@ -5,6 +5,7 @@ export const RELEASED_COMMITS = {
   '0.1.0': '80910da',
   '0.2.0': '799d9692',
   '0.3.0': '0057cb10',
+  '0.4.0': '1f54f97d',
 } as const;
 
 /** `version` is the version that the build reports. */

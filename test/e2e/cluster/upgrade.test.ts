@@ -22,6 +22,7 @@ const VERSIONS = byTier({
   ci: [PREVIOUS_VERSION],
   soak: [PREVIOUS_VERSION, ...OLDER_VERSIONS, { ...PREVIOUS_VERSION, program: 'executable' }],
 });
+const VERSIONS_WITHOUT_TOKENS = ['0.1.0', '0.2.0', '0.3.0'];
 const PROGRESS_TIMEOUT_MS = 60_000;
 const TIMEOUT_MS = 300_000;
 const FLAGS = [
@@ -163,6 +164,7 @@ for (const { commit } of byTier({ ci: OLDER_VERSIONS.slice(0, 1), soak: OLDER_VE
 
 for (const { commit, version, program } of VERSIONS) {
   const current = program === 'npm' ? rosterMain : findExecutable();
+  const supportsTokens = !VERSIONS_WITHOUT_TOKENS.includes(version);
   it.skipIf(!hasCommit(commit) || current === undefined)(
     `members upgrade from ${commit} to the current version (${program}) and downgrade again`,
     { timeout: TIMEOUT_MS },
@@ -211,8 +213,16 @@ for (const { commit, version, program } of VERSIONS) {
             String,
           );
         };
+        const expectTokenAccepted = async (): Promise<void> => {
+          for (const member of cluster.members) {
+            await callGateway(member, 'kv/range', { key: base64(AUTHORED_KEY) }, secret);
+          }
+        };
+        if (supportsTokens) await expect.poll(createToken).toBe('created');
         for (const member of [...cluster.members]) {
-          if (member !== cluster.members[0]) expect(await createToken()).toContain('0.4.0 or later on every member');
+          if (supportsTokens) await expectTokenAccepted();
+          else if (member !== cluster.members[0])
+            expect(await createToken()).toContain('0.4.0 or later on every member');
           await restart(member, current!);
           await exerciseFeatures(cluster, `up-${member.name}`);
         }
@@ -220,13 +230,14 @@ for (const { commit, version, program } of VERSIONS) {
         const author = await writeUntilAuthorRecorded(cluster, token);
         expect(author).toMatchObject({ name: 'root', kind: 'USER', reason: 'upgrade' });
         const downgradeRequest = { action: 'ENABLE', version };
-        await expect.poll(createToken).toBe('created');
-        for (const member of cluster.members)
-          await callGateway(member, 'kv/range', { key: base64(AUTHORED_KEY) }, secret);
-        await expect(
-          callGateway(cluster.members[0]!, 'maintenance/downgrade', downgradeRequest, token),
-        ).rejects.toThrow('would reject all tokens');
-        await callGateway(cluster.members[0]!, 'credentials/token/revoke', { name: 'ci' }, token);
+        if (!supportsTokens) await expect.poll(createToken).toBe('created');
+        await expectTokenAccepted();
+        if (!supportsTokens) {
+          await expect(
+            callGateway(cluster.members[0]!, 'maintenance/downgrade', downgradeRequest, token),
+          ).rejects.toThrow('would reject all tokens');
+          await callGateway(cluster.members[0]!, 'credentials/token/revoke', { name: 'ci' }, token);
+        }
         expect(await callGateway(cluster.members[0]!, 'maintenance/downgrade', downgradeRequest, token)).toMatchObject({
           version,
         });
@@ -234,6 +245,7 @@ for (const { commit, version, program } of VERSIONS) {
         for (const member of [...cluster.members]) {
           await restart(member, old);
           await exerciseFeatures(cluster, `back-${member.name}`);
+          if (supportsTokens) await expectTokenAccepted();
         }
         await callGateway(cluster.members[0]!, 'maintenance/downgrade', { action: 'CANCEL' }, token);
         // Members running the earlier version must have preserved the author records.

@@ -191,12 +191,15 @@ async function killMixedAgents(commit: string, markers: number) {
   return outputs;
 }
 
-it.skipIf(!hasCommit(VERSION_0_3))('interoperates with 0.3.0 agents and readers', async () => {
-  await expect.poll(await killMixedAgents(VERSION_0_3, 2)).toEqual([
-    ['new old', true, true],
-    ['new old', true, true],
-  ]);
-});
+for (const version of ['0.3.0', '0.4.0'] as const) {
+  const commit = RELEASED_COMMITS[version];
+  it.skipIf(!hasCommit(commit))(`interoperates with ${version} agents and readers`, async () => {
+    await expect.poll(await killMixedAgents(commit, 2)).toEqual([
+      ['new old', true, true],
+      ['new old', true, true],
+    ]);
+  });
+}
 
 it.skipIf(TIER !== 'soak' || !hasCommit(VERSION_0_3))(
   'preserves a hold in the state directories across an upgrade from 0.3.0 and a downgrade',
