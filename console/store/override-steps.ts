@@ -1,17 +1,25 @@
 /** Plans and applies changes to per-instance operator overrides. */
 import { InvalidRecord } from '../../model/invalid-record.ts';
+import {
+  addServiceDrain,
+  DRAINS_PREFIX,
+  type DrainReasons,
+  parseDrainReasons,
+  serializeDrainReasons,
+} from '../../model/services/drain-record.ts';
 import { OVERRIDES_PREFIX, type Override, parseOverride, serializeOverride } from '../../model/services/override.ts';
-import { type Bytes, fromText } from './bytes.ts';
+import { type Bytes, fromText, toLossyText } from './bytes.ts';
 import { type Commands, formatDeleteCommands, formatSaveCommands } from './commands.ts';
-import { mirror, parseEffectiveOverride } from './overrides.ts';
+import { drainRecords, mirror, parseEffectiveOverride } from './overrides.ts';
+import { mayReadKey, mayWriteKey } from './permissions.ts';
 import { deleteKey, saveKey } from './save-key.ts';
 import { StoreError } from './session.ts';
 
-/** A change to an override. If `value` is undefined, the key is deleted. */
+/** A change to an override or its drain record. If `value` is undefined, the key is deleted. */
 export interface OverrideStep {
   readonly key: Bytes;
   readonly value: Bytes | undefined;
-  /** The revision that the write is conditional on, or 0 if no override exists. */
+  /** The revision that the write is conditional on, or 0 if the key does not exist. */
   readonly modRevision: number;
 }
 
@@ -23,6 +31,32 @@ export function planOverride(instance: string, change: Override): OverrideStep {
   return { key, value: text === undefined ? undefined : fromText(text), modRevision: pair?.modRevision ?? 0 };
 }
 
+/**
+ * Plans the write that must follow {@link planOverride}'s, to limit a new drain to `container` or to keep an existing
+ * limit. Without that write, the drain lasts until it is resumed.
+ */
+export function planDrainRecord(instance: string, change: Override, container: string | undefined): OverrideStep[] {
+  const key = fromText(DRAINS_PREFIX + instance);
+  if (!mayReadKey(key) || !mayWriteKey(key)) return [];
+  const override = mirror.pairs.value.get(fromText(OVERRIDES_PREFIX + instance));
+  const record = drainRecords.pairs.value.get(key);
+  const { createRevision = 0, modRevision = 0 } = override ?? {};
+  const before = parseDrainReasons(
+    { state: parseEffectiveOverride(override?.value).state, createRevision, modRevision },
+    record && { value: toLossyText(record.value), modRevision: record.modRevision },
+  );
+  const after = applyStateChange(before, change, container);
+  if (before.container === undefined && after.container === undefined) return [];
+  const text = serializeDrainReasons(after);
+  return [{ key, value: text === undefined ? undefined : fromText(text), modRevision: record?.modRevision ?? 0 }];
+}
+
+function applyStateChange(before: DrainReasons, change: Override, container: string | undefined): DrainReasons {
+  if (!('state' in change)) return before;
+  if (change.state === 'draining') return addServiceDrain({ ...before, isMaintenance: false }, container);
+  return change.state === 'maintenance' ? { isMaintenance: true, node: before.node } : {};
+}
+
 export function formatOverrideCommands({ key, value, modRevision }: OverrideStep, reason = ''): Commands {
   return value === undefined
     ? formatDeleteCommands(key, modRevision, reason)
@@ -30,9 +64,9 @@ export function formatOverrideCommands({ key, value, modRevision }: OverrideStep
 }
 
 export async function applyOverrideStep({ key, value, modRevision }: OverrideStep, reason = ''): Promise<void> {
-  // There is no override to delete.
+  // There is no key to delete.
   if (value === undefined && modRevision === 0) return;
-  const override = parseOverride(value ?? '{}');
+  const override = key.startsWith(OVERRIDES_PREFIX) ? parseOverride(value ?? '{}') : undefined;
   if (override instanceof InvalidRecord) throw new StoreError(400, { error: override.reason });
   const { ok } = await (value === undefined
     ? deleteKey(key, modRevision, reason)

@@ -69,7 +69,7 @@ export const RULES: readonly Rule[] = [
   { prefixes: [ADDRESSES_PREFIX, WRITERS_PREFIX], readwrite: ['agent'] },
   // Not scoped per service, because a reader of many services watches these prefixes in full.
   { prefixes: [HOLDS_PREFIX, OVERRIDES_PREFIX], read: ['agent', ...READER_PRESETS] },
-  // Lets an agent lift the node drain from an instance that has moved.
+  // Lets an agent end the drain of an instance that has moved, or whose container was replaced.
   { prefixes: [OVERRIDES_PREFIX, DRAINS_PREFIX], scopedBy: 'service', readwrite: ['agent'] },
   // Templates show the nodes of all instances. This precedes the next rule, which replaces it if there is no scope.
   { prefixes: [NODES_PREFIX], read: ['renderer', 'publisher'] },

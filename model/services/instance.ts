@@ -51,6 +51,8 @@ export interface Instance {
   readonly addresses: Readonly<Record<string, string>>;
   /** The HTTP routes that the instance declares, such as `shop.example.com/api`. They may be invalid. */
   readonly routes?: readonly string[] | undefined;
+  /** The Docker or Podman ID of its container. Absent in records written before version 0.5.0. */
+  readonly container?: string | undefined;
   /** Present if the node has node-level checks. */
   readonly host?: HostHealth | undefined;
   /** Present if the instance was registered in Consul's format. */
@@ -82,7 +84,8 @@ export function toDocument(definition: InstanceDefinition): object {
   const { name, id, ip, port, protocol, state, tags, attrs, addresses, origin, host, node, consul } = definition;
   const weight = state === 'up' ? parseWeightAttribute(attrs) : 0;
   const routes = definition.routes?.length ? definition.routes : undefined;
-  return { name, id, ip, port, protocol, state, weight, tags, attrs, addresses, origin, host, node, consul, routes };
+  const fields = { name, id, ip, port, protocol, state, weight, tags, attrs, addresses, origin, host, node, consul };
+  return { ...fields, routes, container: definition.container };
 }
 
 /** Ignores unknown fields, which newer agents and other writers may add. */
@@ -95,7 +98,7 @@ function parseInstanceFields(
   { name, id }: InstanceName,
   fields: Readonly<Record<string, unknown>>,
 ): Instance | InvalidRecord {
-  const { ip, port, protocol = 'tcp', state = 'up', weight = 1, tags = NO_TAGS, routes } = fields;
+  const { ip, port, protocol = 'tcp', state = 'up', weight = 1, tags = NO_TAGS, routes, container } = fields;
   const attrs = parseStringMap(fields.attrs);
   const addresses = parseStringMap(fields.addresses);
   if (!isString(ip) || !isInstanceAddress(ip)) return invalidField('ip', 'an IP address without a zone');
@@ -123,8 +126,9 @@ function parseInstanceFields(
     ...(host && { host }),
     ...(node && { node }),
     ...(consul && { consul }),
-    // Other writers may use this field for something else, which must not invalidate the instance.
+    // Other writers may use these fields for something else, which must not invalidate the instance.
     ...(isStringList(routes) && { routes }),
+    ...(isString(container) && { container }),
   };
 }
 

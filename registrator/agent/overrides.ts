@@ -32,8 +32,16 @@ export const OVERRIDE_RANGES_MAX = 100;
 
 /** Maps each path under the overrides prefix to whether it is matched as a prefix. */
 type Scope = ReadonlyMap<string, boolean>;
+/** Keyed by `<name>/<id>`. */
+type StoredOverrides = ReadonlyMap<string, { readonly text: string; readonly revision: number }>;
 type RangeResults = readonly (RangeList & KeyRange)[];
 type OverrideTarget = Pick<RunningAgent, 'permittedServices' | 'setOverrides' | 'setOverrideSource'>;
+
+export interface DrainedInstance {
+  readonly service: Service;
+  /** The revision at which its override last changed. */
+  readonly revision: number;
+}
 
 /** A nonexistent key, watched so that an agent with no instances still detects outages. */
 const IDLE_SCOPE: Scope = new Map([['', false]]);
@@ -61,24 +69,24 @@ async function readScope(client: KeyCalls, scope: Scope, options: CallOptions): 
   return toLists(ranges, await client.txn({ success: ranges.map((range) => get(range)) }, options));
 }
 
-function toValues(lists: RangeResults): Map<string, string> {
+function toValues(lists: RangeResults): StoredOverrides {
   const kvs = lists.flatMap((list) => list.kvs);
   return new Map(
-    kvs.map(({ key, value }) => [byteStringToUtf8(key).slice(OVERRIDES_PREFIX.length), decodeText(value)]),
+    kvs.map(({ key, value, mod_revision: revision }) => [
+      byteStringToUtf8(key).slice(OVERRIDES_PREFIX.length),
+      { text: decodeText(value), revision },
+    ]),
   );
 }
 
 /** Skips warnings for invalid values that are already in `known`. */
-function parseOverrides(
-  values: ReadonlyMap<string, string>,
-  log: Logger,
-  known?: typeof values,
-): Map<string, Override> {
+function parseOverrides(values: StoredOverrides, log: Logger, known?: StoredOverrides): Map<string, Override> {
   const overrides = new Map<string, Override>();
-  for (const [service, text] of values) {
+  for (const [service, { text }] of values) {
     const found = parseOverride(text);
     if (!(found instanceof InvalidRecord)) overrides.set(service, found);
-    else if (known?.get(service) !== text) log.warn({ service, reason: found.reason }, 'invalid override ignored');
+    else if (known?.get(service)?.text !== text)
+      log.warn({ service, reason: found.reason }, 'invalid override ignored');
   }
   return overrides;
 }
@@ -111,7 +119,7 @@ export class OverrideWatch implements RemoteInput {
   /** The scope of the latest read, even if that read was denied. */
   #scope = IDLE_SCOPE;
   #isScopeDenied = false;
-  #values: ReadonlyMap<string, string> = new Map();
+  #values: StoredOverrides = new Map();
   /** Serializes reads, so that an older result never overwrites a newer one. */
   #readQueue: Promise<unknown> = Promise.resolve();
   #isDenied = false;
@@ -132,13 +140,15 @@ export class OverrideWatch implements RemoteInput {
   }
 
   /** Lists the agent's instances that have a state override, keyed by `<name>/<id>`. */
-  listDrainedInstances(): Map<string, Service> {
+  listDrainedInstances(): Map<string, DrainedInstance> {
     if (this.#values.size === 0) return new Map();
     const services = this.#agent.permittedServices();
     return new Map(
-      [...this.#values].flatMap(([path, text]) => {
+      [...this.#values].flatMap(([path, { text, revision }]) => {
         const service = services.get(path);
-        return service === undefined || parseObjectOrEmpty(text).state === undefined ? [] : [[path, service] as const];
+        return service === undefined || parseObjectOrEmpty(text).state === undefined
+          ? []
+          : [[path, { service, revision }] as const];
       }),
     );
   }
@@ -215,7 +225,7 @@ export class OverrideWatch implements RemoteInput {
     return reading;
   }
 
-  #apply(values: ReadonlyMap<string, string>): void {
+  #apply(values: StoredOverrides): void {
     if (isDeepStrictEqual(values, this.#values)) return;
     this.#agent.setOverrides(parseOverrides(values, this.#log, this.#values));
     this.#values = values;

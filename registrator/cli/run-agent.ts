@@ -25,7 +25,7 @@ import { waitForAbort } from '../../lib/host/wait.ts';
 import { formatKubernetesWriter } from '../../model/fleet/kubernetes-record.ts';
 import { parseTaggedRules } from '../address/tagged.ts';
 import { type AgentOptions, gatherServices, type StopPolicy, startAgent } from '../agent/agent.ts';
-import { NodeDrainMonitor } from '../agent/node-drains.ts';
+import { DrainMonitor } from '../agent/drain-monitor.ts';
 import { OverrideWatch, readOverrides } from '../agent/overrides.ts';
 import { SUFFIX_POLICIES, type SuffixPolicy } from '../definitions/labels/naming.ts';
 import { buildEntries, createEncodeErrorLogger } from '../layouts/entries.ts';
@@ -314,7 +314,7 @@ async function runUntilStopped(
   const reporter = flags.once
     ? undefined
     : markers && new NodeReporter(markers, { node, role: 'agent', identity, ttlSeconds, log });
-  let drains: NodeDrainMonitor | undefined;
+  let drains: DrainMonitor | undefined;
   const agent = await startAgent(
     { ...options, api, stateDir, isTransient: flags.once === true },
     {
@@ -333,7 +333,7 @@ async function runUntilStopped(
   const overrides = client && new OverrideWatch(client, agent, log);
   const root = options.layouts?.find(({ kind }) => kind === 'json')?.root;
   if (client && overrides && root !== undefined && !flags.once) {
-    drains = new NodeDrainMonitor({ client, root, listDrainedInstances: () => overrides.listDrainedInstances(), log });
+    drains = new DrainMonitor({ client, root, listDrainedInstances: () => overrides.listDrainedInstances(), log });
   }
   const deps = { agent, api, store: store.client, connect: store.connect, overrides, reporter, kubernetes, log };
   const closeServers = await openServers(flags, options, deps).catch(async (error) => {

@@ -3,8 +3,9 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { TestProcess } from '../e2e/discovery/harness.ts';
+import { FakeEngine } from '../registrator/sources/docker/fake-engine.ts';
 import { findPeer } from '../support/peers.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
 import { openTab, startChromium, type Tab } from './chromium.ts';
@@ -242,6 +243,30 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
     const rows = region('Routes').getByRole('listitem');
     await rows.filter({ hasText: 'docs.example.com/v1' }).getByText('No renderer', { exact: true }).waitFor();
     await rows.filter({ hasText: '<img src=x>\\u{202e}' }).getByText('Invalid', { exact: true }).waitFor();
+  });
+
+  it("ends a container's drain when it is replaced, even after a weight change", async () => {
+    const engine = new FakeEngine();
+    await engine.open();
+    onTestFinished(() => engine.close());
+    engine.start('old', { Name: '/web-1' });
+    const args = ['--docker', `unix://${engine.socketPath}`, '--hostname', 'host-9', '--ip', '10.0.0.7'];
+    agents.push(new TestProcess(process.execPath, [rosterMain, 'registrator', '--endpoints', store.endpoint, ...args]));
+    await open('services/web');
+    const row = page.getByRole('row', { name: 'host-9' });
+    await row.getByRole('button', { name: 'Drain…' }).click();
+    await page.getByText('The drain also ends when a new container replaces this one.').waitFor();
+    await dialogButton('Drain').click();
+    await row.getByText('Drained').waitFor();
+    await expect.poll(() => get('/_roster/drains/web/host-9:web-1:80')).toContain('"container":"old"');
+    await button('Edit weight on host-9, currently 1').click();
+    await page.getByLabel('Weight (leave blank').fill('4');
+    await dialogButton('Save').click();
+    await button('Edit weight on host-9, currently 4').waitFor();
+    engine.destroy('old');
+    engine.start('new', { Name: '/web-1' });
+    await row.getByText('Healthy', { exact: true }).waitFor();
+    expect(await get('/_roster/overrides/web/host-9:web-1:80')).toBe('{"weight":4}');
   });
 });
 

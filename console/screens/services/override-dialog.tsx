@@ -5,7 +5,12 @@ import { removesLastHealthy } from '../../../model/fleet/capacity.ts';
 import { OVERRIDE_WEIGHT_MAX, type Override, type OverrideState } from '../../../model/services/override.ts';
 import { Confirm } from '../../components/confirm.tsx';
 import type { Instance } from '../../fleet/services.ts';
-import { applyOverrideStep, formatOverrideCommands, planOverride } from '../../store/override-steps.ts';
+import {
+  applyOverrideStep,
+  formatOverrideCommands,
+  planDrainRecord,
+  planOverride,
+} from '../../store/override-steps.ts';
 import { t } from '../../text/text.ts';
 
 export interface OverrideRequest {
@@ -39,7 +44,14 @@ export function OverrideDialog({ name, request, instances: all, onError, onClose
     return { state: kind === 'use' ? undefined : decision };
   };
   const stopsTraffic = kind === 'stop' || buildOverride().weight === 0;
-  const planSteps = () => instances.map(({ id }) => planOverride(`${name}/${id}`, buildOverride()));
+  // Like `service drain --all`, a drain of several instances outlasts their containers.
+  const container = instances.length === 1 ? instances[0]!.instance?.container : undefined;
+  const planSteps = () =>
+    instances.flatMap(({ id }) => [
+      planOverride(`${name}/${id}`, buildOverride()),
+      ...planDrainRecord(`${name}/${id}`, buildOverride(), container),
+    ]);
+  const endsWithContainer = buildOverride().state === 'draining' && planSteps().length > instances.length;
   const run = async () => {
     for (const step of planSteps()) await applyOverrideStep(step, reason.trim());
   };
@@ -56,6 +68,9 @@ export function OverrideDialog({ name, request, instances: all, onError, onClose
       onClose={onClose}
     >
       {kind === 'stop' ? <StopModePicker decision={decision} onChoose={setDecision} /> : null}
+      {endsWithContainer ? (
+        <p class="soft named">{t('The drain also ends when a new container replaces this one.')}</p>
+      ) : null}
       {kind === 'use' ? (
         <p class="soft named">{t('A resumed instance receives traffic as soon as it is healthy.')}</p>
       ) : null}

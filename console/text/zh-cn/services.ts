@@ -64,6 +64,7 @@ export const services: Readonly<Record<string, string>> = {
   'Failed to update the instance.': '更新实例失败。',
   'Stop traffic to {name} on {place}?': '停止向 {place} 上的 {name} 转发流量？',
   'Stop traffic to all {n} instances of {name}?': '停止向 {name} 的全部 {n} 个实例转发流量？',
+  'The drain also ends when a new container replaces this one.': '新容器替换此容器后，排空也会结束。',
   'Instances receive no new traffic until you resume them.': '恢复之前，实例不会接收新流量。',
   'Drain: let in-flight requests finish': '排空：等待进行中的请求完成',
   'Maintenance: mark as out of service for planned work': '维护：因计划内工作而下线',

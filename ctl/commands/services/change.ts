@@ -1,8 +1,8 @@
 /** Drains, resumes or reweights instances, and waits until the change has taken effect. */
 
-import type { InstanceStatus } from '../../../model/fleet/instance-status.ts';
 import { groupBy } from '../../../model/grouping.ts';
 import { isUsable } from '../../../model/services/catalog.ts';
+import { addServiceDrain } from '../../../model/services/drain-record.ts';
 import { formatAddressKey } from '../../../model/services/hold-marker.ts';
 import {
   formatEndpoint,
@@ -24,7 +24,7 @@ import {
   type RenderedFile,
 } from './rendered-files.ts';
 import { WAIT_TIMEOUT_MS, waitUntil } from './wait-until.ts';
-import { type Edit, type OverrideResult, writeOverrides } from './write-overrides.ts';
+import { type Edit, type OverrideResult, type Target, writeOverrides } from './write-overrides.ts';
 
 /** Above this many services, a single watch on all services is cheaper. */
 const WATCHED_SERVICES_MAX = 32;
@@ -54,13 +54,19 @@ export const AGENT_MAINTENANCE_HINT = 'end it on that node, for example with "co
 const isOutOfService = ({ state }: Instance): boolean => state === 'draining' || state === 'maintenance';
 
 export const DRAIN_CHANGE: OverrideChange = {
-  edit: { update: (before) => ({ ...before, isServiceDrain: true }) },
+  edit: { update: (before) => addServiceDrain(before, undefined) },
   stopsTraffic: true,
   // Being unhealthy is not enough, because a template that fails open still lists unhealthy instances.
   isApplied: isOutOfService,
   affects: ({ after }) => after.state === 'draining',
   remainsOutOfService: ({ after }) => after.state === 'maintenance',
   describe: (ids) => `Draining ${ids}.`,
+};
+
+/** Like {@link DRAIN_CHANGE}, but the drain of a container ends when another container takes its instance ID. */
+export const CONTAINER_DRAIN_CHANGE: OverrideChange = {
+  ...DRAIN_CHANGE,
+  edit: { update: (before, { instance }) => addServiceDrain(before, instance?.container ?? before.container) },
 };
 
 export const MAINTENANCE_CHANGE: OverrideChange = {
@@ -76,7 +82,7 @@ export const RESUME_CHANGE: OverrideChange = {
   edit: {
     isResume: true,
     update: (before) => {
-      if (before.isServiceDrain) return { ...before, isServiceDrain: false };
+      if (before.isServiceDrain) return { ...before, isServiceDrain: false, container: undefined };
       return before.isMaintenance ? { node: before.node } : {};
     },
   },
@@ -106,8 +112,6 @@ export const createWeightChange = (weight: number | undefined): OverrideChange =
   describe: (ids) =>
     weight === undefined ? `Removed the weight override of ${ids}.` : `Set the weight of ${ids} to ${weight}.`,
 });
-
-export type Target = Pick<InstanceStatus, 'name' | 'id' | 'node'>;
 
 /** Writes overrides for `targets` and waits for them to take effect. */
 export async function applyChange(

@@ -4,12 +4,14 @@ import type { Command } from 'commander';
 import type { InstanceStatus } from '../../../model/fleet/instance-status.ts';
 import { hasOnlyZeroWeights, type ServiceStatus } from '../../../model/fleet/service-status.ts';
 import { isFormerId } from '../../../model/services/former-id.ts';
+import { readNodeFromId } from '../../../model/services/instance.ts';
 import { OVERRIDE_WEIGHT_MAX } from '../../../model/services/override.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import {
   AGENT_MAINTENANCE_HINT,
   applyChange,
   type ChangeFlags,
+  CONTAINER_DRAIN_CHANGE,
   createWeightChange,
   DRAIN_CHANGE,
   MAINTENANCE_CHANGE,
@@ -29,7 +31,7 @@ import { forgetService } from './forget.ts';
 import { formatNameList, isJson, quote } from './format.ts';
 import type { PrefixFlags } from './read-fleet.ts';
 import { warnIfLastHealthy } from './remaining.ts';
-import { type SelectFlags, selectInstances } from './select.ts';
+import { type SelectFlags, selectForResume, selectInstances } from './select.ts';
 import { getService, listServices, type ShowFlags } from './show.ts';
 import { type WaitFlags, waitForService } from './wait.ts';
 import { createTimeoutOption } from './wait-until.ts';
@@ -38,6 +40,8 @@ import { watchService } from './watch.ts';
 type Flags = SelectFlags & ChangeFlags;
 
 const UNKNOWN_SERVICE_HELP = 'Exits with code 1 if the service is unknown, and 0 whatever its health.';
+const CONTAINER_DRAIN_HELP =
+  'A drain by ID also ends when a new container takes that ID, but not when the\nsame container restarts. Drains with --keep, --node or --all outlast containers.';
 const TAG_HELP = 'include only the instances with this tag';
 const formatExample = (line: string): string => `\n\nExample:\n  $ rosterctl service ${line}`;
 
@@ -101,19 +105,28 @@ function addChangeCommands(service: Command, context: Context): void {
     if (weight !== undefined && !flags.minRemaining && leavesOnlyZeroWeights(service, targets, weight))
       context.warn(`Warning: all weights of ${quote(service.name)} will be 0, so it will receive no traffic`);
     else if (change.stopsTraffic) warnIfLastHealthy(context, [service], targets, flags);
-    const all = change === RESUME_CHANGE ? withFormerIds(service, targets) : targets;
-    if (change === RESUME_CHANGE) rejectAgentMaintenance(all);
-    await applyChange(context, all, change, flags);
+    await applyChange(context, targets, change, flags);
+  };
+  const drain = (name: string, ids: string[], flags: Flags & { readonly keep?: boolean }) =>
+    run(ids.length > 0 && !flags.keep ? CONTAINER_DRAIN_CHANGE : DRAIN_CHANGE)(name, ids, flags);
+  const resume = async (name: string, ids: string[], flags: Flags) => {
+    isJson(context);
+    const { selection, endedIds } = await selectForResume(context, name, ids, flags);
+    const targets = selection === undefined ? [] : withFormerIds(selection.service, selection.targets);
+    rejectAgentMaintenance(targets);
+    const ended = endedIds.map((id) => ({ name, id, node: readNodeFromId(id) }));
+    await applyChange(context, [...targets, ...ended], RESUME_CHANGE, flags);
   };
   addWaitFlags(
     add(
       'drain <name> [id...]',
       'Stops new traffic to instances until they are resumed',
-      `\n${RENDERED_HELP}${formatExample('drain web --node app-2 -m "kernel upgrade" --wait')}`,
+      `\n${CONTAINER_DRAIN_HELP}\n${RENDERED_HELP}${formatExample('drain web --node app-2 -m "kernel upgrade" --wait')}`,
     ),
   )
     .addOption(minRemainingOption())
-    .action(run(DRAIN_CHANGE));
+    .option('--keep', 'also drain any new container that takes the same instance ID')
+    .action(drain);
   addWaitFlags(
     add('maintenance <name> [id...]', 'Puts instances in maintenance until they are resumed', `\n${RENDERED_HELP}`),
   )
@@ -123,7 +136,7 @@ function addChangeCommands(service: Command, context: Context): void {
     'resume <name> [id...]',
     'Ends a drain or maintenance, and keeps the weight',
     '\nUndoes only a "service drain" if the instance is also in maintenance or its node\nis drained; run it again to end those.',
-  ).action(run(RESUME_CHANGE));
+  ).action(resume);
   add(
     'weight <name> <weight...>',
     'Sets the weight of instances, and keeps their state',

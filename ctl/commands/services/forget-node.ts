@@ -9,7 +9,7 @@ import { hasCode } from '../../../core/errors.ts';
 import { formatNodeKey } from '../../../model/fleet/node-record.ts';
 import { isRegistered } from '../../../model/fleet/node-status.ts';
 import { parseObjectOrEmpty } from '../../../model/json.ts';
-import { DRAINS_PREFIX } from '../../../model/services/drain-record.ts';
+import { DRAINS_PREFIX, ENDED_DRAIN_RECORD } from '../../../model/services/drain-record.ts';
 import { readNodeFromId } from '../../../model/services/instance.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { CommandError, type Context } from '../../context/context.ts';
@@ -84,10 +84,13 @@ async function removeOverrides(
     processes.some(({ role, state }) => role === 'agent' && state === 'alive') ||
     [...instances.values()].some((each) => each.node === name && isRegistered(each));
   if (isRunning) return 0;
+  const drains = await readRecords(context, DRAINS_PREFIX, (key, text) => ({ key, text }));
   // Drain records are the only way to find the node of an instance with a custom ID.
-  const drained = new Set(
-    await readRecords(context, DRAINS_PREFIX, (key, text) => (parseObjectOrEmpty(text).node === name ? key : '')),
-  );
+  const drained = new Set(drains.flatMap(({ key, text }) => (parseObjectOrEmpty(text).node === name ? key : [])));
+  for (const { key, text } of drains) {
+    const isEnded = text === ENDED_DRAIN_RECORD && readNodeFromId(key.slice(key.lastIndexOf('/') + 1)) === name;
+    if (isEnded) await context.client.txn({ success: [del(key)] }, context.call);
+  }
   let removed = 0;
   for (const part of records) {
     if (part.kind !== 'override') continue;

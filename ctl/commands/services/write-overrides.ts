@@ -5,6 +5,7 @@
 import { decodeText } from '../../../client/kv/key.ts';
 import { del, get, getKeyValueAt, nested, put, unchanged } from '../../../client/kv/txn.ts';
 import type { Compare, KeyValue } from '../../../core/wire/messages.ts';
+import type { InstanceStatus } from '../../../model/fleet/instance-status.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { nestWrites } from '../../../model/nested-writes.ts';
 import {
@@ -25,9 +26,11 @@ const GUARDED_INSTANCES_MAX = 2_048;
 const GUARDED_CONDITIONS_MAX = 64;
 const ATTEMPTS_MAX = 10;
 
+export type Target = Pick<InstanceStatus, 'name' | 'id' | 'node'> & Partial<Pick<InstanceStatus, 'instance'>>;
+
 export type Edit =
   | { readonly weight: number | undefined }
-  | { readonly update: (before: DrainReasons) => DrainReasons; readonly isResume?: true };
+  | { readonly update: (before: DrainReasons, target: Target) => DrainReasons; readonly isResume?: true };
 
 export interface OverrideResult extends InstanceName {
   readonly before: Override;
@@ -42,7 +45,7 @@ export type Guard = () => Promise<readonly Compare[]>;
 /** If `guard` is given, all instances are updated in a single transaction. */
 export async function writeOverrides(
   context: Context,
-  instances: readonly InstanceName[],
+  instances: readonly Target[],
   edit: Edit,
   guard?: Guard,
 ): Promise<OverrideResult[]> {
@@ -63,7 +66,7 @@ export async function writeOverrides(
 
 async function writeBatch(
   { client, call }: Context,
-  instances: readonly InstanceName[],
+  instances: readonly Target[],
   edit: Edit,
   guardConditions: readonly Compare[] | undefined,
 ): Promise<OverrideResult[] | undefined> {
@@ -92,26 +95,34 @@ async function writeBatch(
   return isWritten ? plans.map(({ written }) => written) : undefined;
 }
 
-function planWrites(
-  { name, id }: InstanceName,
-  override: KeyValue | undefined,
-  drain: KeyValue | undefined,
-  edit: Edit,
-) {
+function planWrites(target: Target, override: KeyValue | undefined, drain: KeyValue | undefined, edit: Edit) {
+  const { name, id } = target;
   const stored = parseOverride(override === undefined ? '{}' : decodeText(override.value));
   const before = stored instanceof InvalidRecord ? {} : stored;
-  // A drain record older than the override belongs to a previous override that another client has since deleted.
-  const isCurrent = drain !== undefined && drain.mod_revision >= (override?.create_revision ?? 0);
-  const previous = parseDrainReasons(before.state, isCurrent ? decodeText(drain.value) : undefined);
+  const { create_revision: createRevision = 0, mod_revision: modRevision = 0 } = override ?? {};
+  const previous = parseDrainReasons(
+    { state: before.state, createRevision, modRevision },
+    drain && { value: decodeText(drain.value), modRevision: drain.mod_revision },
+  );
   const isStateEdit = 'update' in edit;
-  const withdrawal = isStateEdit ? edit.update(previous) : previous;
+  const withdrawal = isStateEdit ? edit.update(previous, target) : previous;
   const after = { state: toOverrideState(withdrawal), weight: isStateEdit ? before.weight : edit.weight };
   // A weight change or a partial resume must not make a temporary drain permanent, and a new drain must not expire.
   const lease = isStateEdit && !edit.isResume ? 0n : (override?.lease ?? 0n);
-  const writes = [
-    ...buildUpdateOps(`${OVERRIDES_PREFIX}${name}/${id}`, override, serializeOverride(after), lease),
-    ...buildUpdateOps(`${DRAINS_PREFIX}${name}/${id}`, drain, serializeDrainReasons(withdrawal), 0n, !isCurrent),
-  ];
+  const record = serializeDrainReasons(withdrawal);
+  const isRecordChanged = record !== serializeDrainReasons(previous);
+  // A container's drain needs both keys at one revision: the record must be no older, and agents watch the override.
+  const isPaired = withdrawal.container !== undefined;
+  const overrideKey = `${OVERRIDES_PREFIX}${name}/${id}`;
+  const overrideOps = buildUpdateOps(
+    overrideKey,
+    override,
+    serializeOverride(after),
+    lease,
+    isPaired && isRecordChanged,
+  );
+  const forcesRecord = isRecordChanged || (isPaired && overrideOps.length > 0);
+  const writes = [...overrideOps, ...buildUpdateOps(`${DRAINS_PREFIX}${name}/${id}`, drain, record, 0n, forcesRecord)];
   return { writes, written: { name, id, before, after, drainedNode: withdrawal.node } };
 }
 
@@ -120,7 +131,7 @@ function buildUpdateOps(
   stored: KeyValue | undefined,
   value: string | undefined,
   lease: bigint,
-  force = false,
+  force: boolean,
 ) {
   if (value === undefined) return stored === undefined ? [] : [del(key)];
   const isSame = stored !== undefined && decodeText(stored.value) === value && stored.lease === lease;

@@ -260,7 +260,7 @@ function buildPortServices(
   const defaultName = parseImageName(container.Config.Image ?? '', container.Image) || unit;
   const naming = { hostname, unit, defaultName, suffix, severalPorts, extraTags, data: container };
   const { names, id: firstId, tags, attrs } = resolveServiceNaming(settings, port, protocol, naming);
-  const extras = { ...readHealthFailures(container, state), ...parseReads(attrs) };
+  const extras = { ...readHealthFailures(container, state), ...parseReads(attrs), container: container.Id };
   const origin = `docker:${unit}`;
   return names.flatMap((name) =>
     places.map((place, at) => {

@@ -136,7 +136,7 @@ export class SwarmSource implements Source {
       seen.add(service.ID);
       sink.set(
         `swarm:${service.ID}`,
-        found.map((instance) => ({ ...instance, origin: `swarm:${service.Spec.Name}` })),
+        found.map((instance) => ({ ...instance, origin: `swarm:${service.Spec.Name}`, container: undefined })),
       );
     }
     for (const id of this.#knownServiceIds) {

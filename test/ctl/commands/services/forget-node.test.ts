@@ -19,11 +19,13 @@ it('clears only the overrides of the stopped node', async () => {
     ...buildDrainKeys('web/running:web:80', 'running'),
     ...buildDrainKeys('web/old:web:80', 'old'),
     ...buildDrainKeys('web/moved', 'gone'),
+    '/_roster/drains/web/running:replaced:80': '{}',
   };
   const keys = {
     ...others,
     ...buildDrainKeys('web/gone:web:80', 'gone'),
     ...buildDrainKeys('web/custom', 'gone'),
+    '/_roster/drains/web/gone:replaced:80': '{}',
     '/_roster/overrides/db/gone:db:80': '{"weight":3}',
     ...buildProcessKeys('running', { services: { web: 1 } }),
     ...buildInstanceKeys('web', 'old', { state: 'draining' }),

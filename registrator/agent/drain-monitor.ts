@@ -1,4 +1,7 @@
-/** Ends a node drain for an instance that has moved to another node under the same ID, such as a StatefulSet pod. */
+/**
+ * Ends the drains that an instance has inherited with its ID: from a replaced container, or from another node, as a
+ * StatefulSet pod does. The instance stays drained until the override is rewritten, so all readers agree on its state.
+ */
 import { once } from 'node:events';
 import { isDenial } from '../../client/kv/denial.ts';
 import { decodeText } from '../../client/kv/key.ts';
@@ -12,37 +15,39 @@ import { InvalidRecord } from '../../model/invalid-record.ts';
 import { parseObjectOrEmpty } from '../../model/json.ts';
 import {
   DRAINS_PREFIX,
-  hasLeftNode,
+  dropEndedDrains,
+  ENDED_DRAIN_RECORD,
   parseDrainReasons,
   serializeDrainReasons,
   toOverrideState,
 } from '../../model/services/drain-record.ts';
 import { OVERRIDES_PREFIX, parseOverride, serializeOverride } from '../../model/services/override.ts';
 import type { Service } from '../service/service.ts';
+import type { DrainedInstance } from './overrides.ts';
 
 const RETRY_MS = { first: 100, longest: 30_000 };
 /** Changes arrive in bursts, and the agent needs time to write them first. */
 const BATCH_MS = 100;
 
-export interface NodeDrainDeps {
+export interface DrainDeps {
   readonly client: KeyCalls;
-  /** The root of the `json` layout, whose records name the node. */
+  /** The root of the `json` layout, whose records name the node and the container. */
   readonly root: string;
   /** Lists the agent's instances that have a state override, keyed by `<name>/<id>`. */
-  readonly listDrainedInstances: () => ReadonlyMap<string, Service>;
+  readonly listDrainedInstances: () => ReadonlyMap<string, DrainedInstance>;
   readonly log: Logger;
 }
 
-export class NodeDrainMonitor {
-  readonly #deps: NodeDrainDeps;
+export class DrainMonitor {
+  readonly #deps: DrainDeps;
   readonly #stop = new AbortController();
-  /** The node on which each overridden instance was last checked, so that unchanged instances need no reads. */
-  readonly #checkedNodes = new Map<string, string | undefined>();
+  /** Each instance's node, container and override revision when last checked, so that unchanged ones need no reads. */
+  readonly #checked = new Map<string, string>();
   readonly #runLoop: Promise<void>;
   #changeController = new AbortController();
   #wasDenied = false;
 
-  constructor(deps: NodeDrainDeps) {
+  constructor(deps: DrainDeps) {
     this.#deps = deps;
     this.#runLoop = this.#run();
   }
@@ -77,18 +82,19 @@ export class NodeDrainMonitor {
 
   /** Returns false if an instance must be checked again. */
   async #checkAll(): Promise<boolean> {
-    const withdrawn = this.#deps.listDrainedInstances();
-    for (const path of this.#checkedNodes.keys()) if (!withdrawn.has(path)) this.#checkedNodes.delete(path);
+    const drained = this.#deps.listDrainedInstances();
+    for (const path of this.#checked.keys()) if (!drained.has(path)) this.#checked.delete(path);
     let isDone = true;
-    for (const [path, service] of withdrawn) {
-      if (this.#checkedNodes.has(path) && this.#checkedNodes.get(path) === service.node) continue;
+    for (const [path, { service, revision }] of drained) {
+      const version = JSON.stringify([service.node, service.container, revision]);
+      if (this.#checked.get(path) === version) continue;
       try {
-        if (await this.#check(path, service)) this.#checkedNodes.set(path, service.node);
+        if (await this.#check(path, service)) this.#checked.set(path, version);
         else isDone = false;
       } catch (error) {
         if (!(error instanceof RosterError)) throw error;
         if (!isDenial(error)) return false;
-        this.#checkedNodes.set(path, service.node);
+        this.#checked.set(path, version);
         this.#logDenialOnce();
       }
     }
@@ -102,30 +108,40 @@ export class NodeDrainMonitor {
     const read = await client.txn({ success: keys.map((key) => get(key)) }, options);
     const pairs = keys.map((_, at) => getKeyValueAt(read, at));
     const [override, drain, registered] = pairs;
-    // A drain record older than the override belongs to a previous override that has since been deleted.
-    if (override === undefined || drain === undefined || drain.mod_revision < override.create_revision) return true;
+    if (override === undefined || drain === undefined) return true;
     const current = parseOverride(decodeText(override.value));
     if (current instanceof InvalidRecord) return true;
-    const { node, ...others } = parseDrainReasons(current.state, decodeText(drain.value));
-    if (node === undefined || !hasLeftNode(service, node)) return true;
-    // A standby may be lagging, and another agent may still have this ID registered on the drained node.
-    if (registered === undefined || parseObjectOrEmpty(decodeText(registered.value)).node !== service.node)
-      return false;
+    const reasons = parseDrainReasons(
+      { state: current.state, createRevision: override.create_revision, modRevision: override.mod_revision },
+      { value: decodeText(drain.value), modRevision: drain.mod_revision },
+    );
+    const remaining = dropEndedDrains(reasons, service);
+    if (remaining === reasons) return true;
+    // A standby may be lagging, and the store may still list the drained instance, which must not receive traffic.
+    const { node, container } = parseObjectOrEmpty(registered === undefined ? '{}' : decodeText(registered.value));
+    if (node !== service.node || container !== service.container) return false;
+    const isReplaced = reasons.container !== remaining.container;
     const success = [
-      putOrDelete(keys[0], serializeOverride({ ...current, state: toOverrideState(others) }), override.lease),
-      putOrDelete(keys[1], serializeDrainReasons(others), 0n),
+      putOrDelete(keys[0], serializeOverride({ ...current, state: toOverrideState(remaining) }), override.lease),
+      putOrDelete(keys[1], isReplaced ? ENDED_DRAIN_RECORD : serializeDrainReasons(remaining), 0n),
     ];
     const compare = keys.map((key, at) => unchanged(key, pairs[at]!.mod_revision));
-    const { succeeded } = await client.txn({ compare, success }, options);
-    if (succeeded) log.info({ service: path, from: node, to: service.node }, 'the instance has left a drained node');
-    return succeeded;
+    const { succeeded } = await client.txn({ compare, success }, options).catch((error: unknown) => {
+      if (isDenial(error)) log.warn({ service: path }, 'cannot end the drain; run "rosterctl service resume"');
+      throw error;
+    });
+    if (!succeeded) return false;
+    if (isReplaced)
+      log.info({ service: path, from: reasons.container, to: container }, 'the drained container was replaced');
+    else log.info({ service: path, from: reasons.node, to: node }, 'the instance has left a drained node');
+    return true;
   }
 
   #logDenialOnce(): void {
     if (this.#wasDenied) return;
     this.#wasDenied = true;
     const reason = `the user needs readwrite permission on ${OVERRIDES_PREFIX} and ${DRAINS_PREFIX}`;
-    this.#deps.log.info({ reason }, 'instances that move off a drained node will stay drained');
+    this.#deps.log.info({ reason }, 'new containers and instances that move off a drained node will stay drained');
   }
 }
 
