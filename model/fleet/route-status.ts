@@ -6,6 +6,7 @@ import { formatRoute, parseRoute } from '../routes/route.ts';
 import { arrangeSites } from '../routes/sites.ts';
 import { buildRouteTable } from '../routes/table.ts';
 import type { RoutingReport } from '../routing-report.ts';
+import type { ServiceState } from '../services/instance.ts';
 import type { InstanceRecord } from '../services/layout.ts';
 import type { Fleet } from './fleet.ts';
 import type { InstanceState } from './instance-status.ts';
@@ -64,6 +65,8 @@ export interface RouteStatus {
   readonly held: number;
   /** Whether it has instances, and an operator has drained them all or put them in maintenance. */
   readonly isDrained: boolean;
+  /** Why the route answers 503 although it has registered instances, such as `2 drained, 1 unhealthy`. */
+  readonly outage: string | undefined;
   readonly outcomes: readonly RouteOutcome[];
 }
 
@@ -77,7 +80,7 @@ export interface RouteSources extends Fleet {
 }
 
 type Declaration = Pick<RouteStatus, 'route' | 'service'>;
-type Finding = Declaration & { readonly state: RouteState; readonly reason?: string };
+type Finding = Declaration & { readonly state: RouteState; readonly reason?: string; readonly outage?: string };
 type RendererFinding = Finding & { readonly renderer: string };
 
 const formatId = ({ route, service }: Declaration): string => JSON.stringify([service, route]);
@@ -109,6 +112,8 @@ export function buildRouteStatuses(sources: RouteSources, only?: string): RouteS
       held,
       isDrained:
         held === 0 && states.length > 0 && states.every((state) => state === 'draining' || state === 'maintenance'),
+      // A service that was not read may have taken over the route.
+      outage: sources.hasAllServices ? own.find(({ outage }) => outage !== undefined)?.outage : undefined,
       outcomes: toOutcomes(own, renderers.length),
     };
   });
@@ -194,7 +199,12 @@ function evaluateRouting(
   const problems = [...table.problems, ...arrangeSites(table, policy).problems];
   const served = table.routes.map(({ route, service, instances, usable }): Finding => {
     const state = usable.length > 0 ? 'active' : instances.length > 0 ? 'unavailable' : 'retained';
-    return { route: formatRoute(route), service, state };
+    return {
+      route: formatRoute(route),
+      service,
+      state,
+      ...(state === 'unavailable' && { outage: describeOutage(instances) }),
+    };
   });
   const servedIds = new Set(served.map(formatId));
   const toFinding = ({ kind, ...problem }: RouteProblem): Finding => ({
@@ -202,6 +212,23 @@ function evaluateRouting(
     state: kind === 'rejected' && servedIds.has(formatId(problem)) ? 'partial' : kind,
   });
   return [...served, ...problems.map(toFinding)];
+}
+
+/** Why an instance in each state receives none of a route's requests. */
+const OUTAGE_CAUSES: Readonly<Record<ServiceState, string>> = {
+  draining: 'drained',
+  maintenance: 'in maintenance',
+  failing: 'unhealthy',
+  starting: 'starting',
+  up: 'with weight 0',
+};
+
+function describeOutage(instances: readonly RoutedInstance[]): string {
+  const causes = Object.entries(OUTAGE_CAUSES).flatMap(([state, cause]) => {
+    const { length } = instances.filter((instance) => instance.state === state);
+    return length === 0 ? [] : `${length} ${cause}`;
+  });
+  return causes.join(', ');
 }
 
 /**

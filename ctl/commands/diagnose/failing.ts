@@ -66,7 +66,7 @@ export function addFailingCommand(program: Command, context: Context): void {
     .description('Lists unhealthy services and failed files, with the cause')
     .addHelpText(
       'after',
-      '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish. Also lists unreachable nodes, held instances, stale\nreaders, agent problems such as invalid definitions, services that have no\ninstances although a renderer uses them, halted rollouts, and the unhealthy\ninstances of rollout groups. A service name also selects the group of that name.\nRoutes that are invalid, rejected, over the limit or in conflict are listed too,\nas are unusable certificates. A conflict is not listed once the instances that\nlose it are drained, so drain the old service when you move a route.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
+      '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish. Also lists unreachable nodes, held instances, stale\nreaders, agent problems such as invalid definitions, services that have no\ninstances although a renderer uses them, halted rollouts, and the unhealthy\ninstances of rollout groups. A service name also selects the group of that name.\nRoutes that are invalid, rejected, over the limit or in conflict are listed too,\nas are routes that answer 503 although they have registered instances, and\nunusable certificates. A conflict is not listed once the instances that lose it\nare drained, so drain the old service when you move a route.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
     )
     .action((service: string | undefined) => listFailures(context, service));
 }
@@ -146,16 +146,21 @@ function findFailedFiles({ records }: FleetView, service: string | undefined): I
 }
 
 /** A planned move looks like a hijacked route until an operator drains the instances that lose. */
-function findRouteIssues({ route: name, service, isDrained, outcomes }: RouteStatus): Issue[] {
-  return outcomes
+function findRouteIssues({ route: name, service, isDrained, outage, outcomes }: RouteStatus): Issue[] {
+  const issues = outcomes
     .filter(({ state }) => (isRouteProblem(state) || state === 'unserved') && !(state === 'conflict' && isDrained))
-    .map(({ state, renderers, reasons }) => ({
-      kind: 'route',
-      name,
-      service,
-      host: renderers.join(', '),
-      reasons: reasons.map((reason) => `${ROUTE_STATE_LABELS[state]}: ${reason}`),
-    }));
+    .map(
+      ({ state, renderers, reasons }): Issue => ({
+        kind: 'route',
+        name,
+        service,
+        host: renderers.join(', '),
+        reasons: reasons.map((reason) => `${ROUTE_STATE_LABELS[state]}: ${reason}`),
+      }),
+    );
+  if (outage === undefined) return issues;
+  const host = outcomes.find(({ state }) => state === 'unavailable')?.renderers.join(', ') ?? '';
+  return [...issues, { kind: 'route', name, service, host, reasons: [`${ROUTE_STATE_LABELS.unavailable}: ${outage}`] }];
 }
 
 function findCertificateIssues({ records }: FleetView): Issue[] {

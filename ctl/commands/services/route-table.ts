@@ -53,6 +53,7 @@ export function printRoutes(context: Context, routes: readonly RouteStatus[]): v
   const notes = routes.flatMap((route) => {
     const subject = `${formatRouteText(route)} (${route.service})`;
     const problems = route.outcomes.flatMap(({ state, reasons }) => (isRouteProblem(state) ? reasons : []));
+    if (route.outage !== undefined) problems.push(`no instance is in use: ${route.outage}`);
     const isShortened = formatRouteText(route).length > routeWidth || route.service.length > serviceWidth;
     if (problems.length > 0) return problems.map((reason) => `${subject}: ${reason}`);
     return isShortened ? `${subject}: ${summarizeRoute(route)}` : [];
@@ -68,6 +69,6 @@ export function printRoutes(context: Context, routes: readonly RouteStatus[]): v
 }
 
 export function routeToJson(status: RouteStatus): object {
-  const { route, service, healthy, total, held, outcomes } = status;
-  return { route, service, healthy, total, held, status: summarizeRoute(status), outcomes };
+  const { route, service, healthy, total, held, outage, outcomes } = status;
+  return { route, service, healthy, total, held, status: summarizeRoute(status), outage, outcomes };
 }

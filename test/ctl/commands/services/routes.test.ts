@@ -79,6 +79,7 @@ describe('route list', () => {
       shop.example.com (new): the route is served by shop
       shop.example.com (shop): 127.0.0.1 is a loopback address; set --allow-loopback
         to route to it
+      shop.example.com/api (api): no instance is in use: 1 unhealthy
       "
     `);
   });
@@ -147,6 +148,29 @@ it('reports a conflict in failing and service get, until the losing service is d
   expect((await run('service', 'get', 'store')).stdout).toMatch(/^a\.example\.com +store +1\/1 +conflict$/m);
   await register('shop', ['a.example.com'], { state: 'draining' });
   expect(await listStatuses()).toEqual(['a.example.com shop: conflict', 'a.example.com store: active']);
+  expect(await run('failing')).toMatchObject({ code: 0 });
+});
+
+it('says why a route with registered instances answers 503', async () => {
+  await register('shop', ['a.example.com'], { state: 'draining' });
+  await register('shop', ['a.example.com'], { state: 'draining' }, 'app-2');
+  await register('shop', ['a.example.com'], { state: 'maintenance' }, 'app-3');
+  await register('shop', ['a.example.com'], { state: 'starting' }, 'app-4');
+  const outage = '2 drained, 1 in maintenance, 1 starting';
+  const stdout = `route "a.example.com" of shop\n  no healthy instances (503): ${outage}\n`;
+  // A renderer that does not publish its status answers 503 too.
+  expect(await run('failing')).toMatchObject({ code: 1, stdout });
+  await report('lb-1', { retained: [{ route: 'old.example.com', service: 'old' }] });
+  expect(await run('failing')).toMatchObject({ code: 1, stdout });
+  expect(await run('failing', 'shop')).toMatchObject({ code: 1, stdout });
+  expect(JSON.parse((await run('route', 'list', 'shop', '-w', 'json')).stdout)).toMatchObject([
+    { status: 'no healthy instances (503)', outage },
+  ]);
+  await register('shop', ['a.example.com'], { attrs: { weight: '0' } });
+  expect((await run('route', 'list')).stdout.replaceAll(/\s+/g, ' ')).toContain(
+    'a.example.com (shop): no instance is in use: 1 drained, 1 in maintenance, 1 starting, 1 with weight 0',
+  );
+  await register('shop', ['a.example.com']);
   expect(await run('failing')).toMatchObject({ code: 0 });
 });
 
