@@ -49,6 +49,8 @@ export interface ReportedProblem {
   readonly reason: string;
   /** The affected services, if known. */
   readonly services: readonly string[];
+  /** A container's route setting that the problem keeps out of the store. */
+  readonly route?: string | undefined;
 }
 
 export interface NodeRecord {
@@ -193,7 +195,11 @@ const isStaleness = (value: unknown): value is ReportedStaleness =>
   isObject(value) && isString(value.reader) && isString(value.cause) && isOptionalString(value.since);
 
 const isProblem = (value: unknown): value is ReportedProblem =>
-  isObject(value) && isString(value.subject) && isString(value.reason) && isStringList(value.services);
+  isObject(value) &&
+  isString(value.subject) &&
+  isString(value.reason) &&
+  isStringList(value.services) &&
+  isOptionalString(value.route);
 
 const isHold = (value: unknown): value is ReportedHold =>
   isObject(value) && isString(value.service) && isStringList(value.instances) && isString(value.since);

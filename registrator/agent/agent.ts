@@ -490,10 +490,11 @@ export function gatherServices(
         ...findRemovedAddressProblems(state),
         ...findLostState(),
         ...[monitor, ...sources].flatMap(({ problems = [] }) => problems),
-      ].map(({ subject, reason, services }) => ({
+      ].map(({ subject, reason, services, route }) => ({
         subject: sanitizeText(subject),
         reason: sanitizeText(reason),
         services,
+        ...(route !== undefined && { route: sanitizeText(route) }),
       })),
     saveState: async (staysRegistered) => memory?.close(staysRegistered),
     async close() {

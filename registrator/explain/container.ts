@@ -32,7 +32,7 @@ export function explainContainer(
       : `${name} (${state})`;
   const lines = [
     ...account.ports.flatMap((port) => formatPortLines(port, { name, node, live }, layouts)),
-    ...(account.routeProblems ?? []).map((problem) => `warning: ${problem}`),
+    ...(account.routeProblems ?? []).map(({ reason }) => `warning: ${reason}`),
   ];
   return `${title}\n${lines.map((line) => `  ${line}\n`).join('')}`;
 }

@@ -1,10 +1,11 @@
 /** The `route` command. */
 import type { Command } from 'commander';
+import { findTeamProblems } from '../../../model/fleet/node-problems.ts';
 import type { RouteStatus } from '../../../model/fleet/route-status.ts';
 import type { Context } from '../../context/context.ts';
-import { printText } from '../../output/columns.ts';
+import { printText, sanitizeForTerminal } from '../../output/columns.ts';
 import { checkNames, formatNameList, isJson, quote } from './format.ts';
-import { type FleetView, findService, readFleet, warnIfFilesUnreadable } from './read-fleet.ts';
+import { type FleetView, findService, readFleet, warnIfFilesUnreadable, wasRead } from './read-fleet.ts';
 import { listRoutes } from './read-routes.ts';
 import { printRoutes, routeToJson } from './route-table.ts';
 import { STATUS_SOURCES } from './show.ts';
@@ -28,11 +29,23 @@ async function showRoutes(context: Context, service: string | undefined): Promis
   const view = await readFleet(context, { required: ['instances'], optional: STATUS_SOURCES });
   warnIfFilesUnreadable(context, view);
   const routes = listRoutes(view, service);
+  warnIfUnregistered(context, view, service);
   if (service !== undefined && routes.length === 0) await findService(context, view, service, {});
   warnIfHeld(context, view, routes, service);
   if (json) context.print(JSON.stringify(routes.map(routeToJson)));
   else if (routes.length > 0) printRoutes(context, routes);
   else printText(context, `No routes found${service === undefined ? '' : ` for ${quote(service)}`}.`);
+}
+
+/** A route that applies to no port is in no instance record, so only its agent's node record mentions it. */
+function warnIfUnregistered(context: Context, view: FleetView, only: string | undefined): void {
+  for (const node of view.nodes) {
+    for (const { route, subject, reason, services } of findTeamProblems(node, (prefix) => wasRead(view, prefix))) {
+      if (route === undefined || (only !== undefined && !services.includes(only))) continue;
+      const text = `route ${quote(route)} of ${subject} on ${node.name} is not registered: ${reason}`;
+      context.warn(`Warning: ${sanitizeForTerminal(text)}`);
+    }
+  }
 }
 
 /** Only a renderer still knows the routes of an expired instance, and its report is limited. */

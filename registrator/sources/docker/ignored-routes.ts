@@ -13,13 +13,14 @@ export class IgnoredRoutes {
   }
 
   /** Logs only the problems that the previous report for `id` did not have. */
-  report(id: string, subject: string, { ports, routeProblems = [] }: ContainerReport): void {
+  report(id: string, subject: string, { ports, routeProblems = [], intendedNames = [] }: ContainerReport): void {
     const known = this.get(id);
-    for (const reason of routeProblems) {
+    for (const { reason } of routeProblems) {
       if (!known.some((problem) => problem.reason === reason)) this.#log.warn({ subject, reason }, 'route not applied');
     }
-    const services = ports.flatMap((port) => port.services.map(({ name }) => name));
-    const problems = routeProblems.map((reason) => ({ subject, reason, services }));
+    const registered = ports.flatMap((port) => port.services.map(({ name }) => name));
+    const services = registered.length > 0 ? registered : intendedNames;
+    const problems = routeProblems.map((problem) => ({ subject, ...problem, services }));
     if (problems.length === 0) this.forget(id);
     else this.#problems.set(id, problems);
   }

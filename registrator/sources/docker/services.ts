@@ -22,11 +22,12 @@ import { parseTaggedRules, selectTaggedAddresses, type TaggedRules } from '../..
 import { buildChecksFromSettings, type ScriptProbe } from '../../definitions/labels/checks.ts';
 import {
   findSkipReason,
+  type NamingContext,
   resolveServiceNaming,
   SettingError,
   type SuffixPolicy,
 } from '../../definitions/labels/naming.ts';
-import { assignRoutes, type PortRoutes } from '../../definitions/labels/routes.ts';
+import { assignRoutes, type IgnoredRoute, type PortRoutes } from '../../definitions/labels/routes.ts';
 import {
   listRouteSettings,
   readPortSettings,
@@ -92,8 +93,9 @@ export interface ContainerReport {
   /** Why the entire container is skipped. */
   readonly reason?: string;
   readonly ports: readonly PortReport[];
-  /** Explains each route setting that applies to no port. */
-  readonly routeProblems?: readonly string[];
+  readonly routeProblems?: readonly IgnoredRoute[];
+  /** With `routeProblems`: the service names that the container would have with a single registered port. */
+  readonly intendedNames?: readonly string[];
 }
 
 interface ReachablePort extends ContainerPort {
@@ -142,20 +144,50 @@ export function evaluateContainer(facts: ContainerInput, options: ContainerOptio
     ? "it is a pod's infra container; the pod's other containers are registered individually"
     : findExclusionReason(container, options);
   if (reason !== undefined) return { reason, ports: [] };
-  const ports = listContainerPorts(container, peer).map((port) => evaluatePort(port, facts, options));
+  const candidates = listContainerPorts(container, peer);
+  const ports = candidates.map((port) => evaluatePort(port, facts, options));
   // Skipped ports must not cause a port suffix to be added to the remaining service names.
   const reachable = ports.filter((port) => 'places' in port);
   const severalPorts = reachable.length > 1;
   const { Env: env, Labels: labels } = container.Config;
-  const { byPort, problems } = assignRoutes(listRouteSettings(env ?? [], labels ?? {}), reachable);
+  const skipped = ports.flatMap((port, at) => ('places' in port ? [] : { ...candidates[at]!, reason: port.reason! }));
+  const { byPort, problems } = assignRoutes(listRouteSettings(env ?? [], labels ?? {}), reachable, skipped);
   return {
     ports: ports.map((port) => {
       if (!('places' in port)) return port;
       const routed = { ...port, routing: byPort.get(port) };
       return buildPortReport(routed, () => buildPortServices(routed, severalPorts, facts, options));
     }),
-    ...(problems.length > 0 && { routeProblems: problems }),
+    ...(problems.length > 0 && {
+      routeProblems: problems,
+      intendedNames: listIntendedNames(container, skipped[0], options),
+    }),
   };
+}
+
+function listIntendedNames(
+  container: ContainerInspect,
+  skipped: ContainerPort | undefined,
+  options: ContainerOptions,
+): string[] {
+  const { port = 0, protocol = 'tcp' } = skipped ?? {};
+  const settings = readPortSettings(container.Config.Env ?? [], container.Config.Labels ?? {}, port, protocol);
+  try {
+    return resolveServiceNaming(settings, port, protocol, createNamingContext(container, false, options)).names;
+  } catch (error) {
+    if (!(error instanceof SettingError)) throw error;
+    return [];
+  }
+}
+
+function createNamingContext(
+  container: ContainerInspect,
+  severalPorts: boolean,
+  { hostname, suffix, tags: extraTags }: ContainerOptions,
+): NamingContext {
+  const unit = getContainerName(container);
+  const defaultName = parseImageName(container.Config.Image ?? '', container.Image) || unit;
+  return { hostname, unit, defaultName, suffix, severalPorts, extraTags, data: container };
 }
 
 /** Decides whether to register a port and selects its addresses. */
@@ -254,14 +286,12 @@ function buildPortServices(
   { port, protocol, settings, places, addresses, routing }: ReachablePort,
   severalPorts: boolean,
   { container, state, checks: context, script }: ContainerInput,
-  { hostname, suffix, tags: extraTags }: ContainerOptions,
+  options: ContainerOptions,
 ): Service[] {
-  const unit = getContainerName(container);
-  const defaultName = parseImageName(container.Config.Image ?? '', container.Image) || unit;
-  const naming = { hostname, unit, defaultName, suffix, severalPorts, extraTags, data: container };
+  const naming = createNamingContext(container, severalPorts, options);
   const { names, id: firstId, tags, attrs } = resolveServiceNaming(settings, port, protocol, naming);
   const extras = { ...readHealthFailures(container, state), ...parseReads(attrs), container: container.Id };
-  const origin = `docker:${unit}`;
+  const origin = `docker:${naming.unit}`;
   return names.flatMap((name) =>
     places.map((place, at) => {
       const id = at === 0 ? firstId : `${firstId}@${formatEndpoint(place)}`;

@@ -86,7 +86,7 @@ export function evaluateService(objects: ServiceObjects, options: InstanceOption
       return { ...outcome, omission: { reason: error.message, isError: true } };
     }
   });
-  return { ports, warnings: listWarnings(service, ports), routeProblems: problems };
+  return { ports, warnings: listWarnings(service, ports), routeProblems: problems.map(({ reason }) => reason) };
 }
 
 /** Whether a configuration error drops any of the Service's instances or resets their weight. */

@@ -165,7 +165,7 @@ describe('the routed port', () => {
     const report = evaluate(buildContainer(labels, env, ports));
     const services = report.ports.flatMap((port) => port.services);
     expect(services.flatMap(({ name, routes }) => (routes ? `${name} ${routes.join()}` : []))).toEqual(expected);
-    expect(report.routeProblems).toEqual(problem && [expect.stringContaining(problem)]);
+    expect(report.routeProblems ?? []).toMatchObject(problem ? [{ reason: expect.stringContaining(problem) }] : []);
   });
 
   it("is declared by its variable on the host's network", () => {
