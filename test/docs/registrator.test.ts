@@ -12,7 +12,7 @@ it('the agent manual shows the actual output of its examples', async (context) =
   const engine = await startIsolatedDocker(context);
   const store = await startRoster();
   try {
-    await engine.start('web-1', {
+    const id = await engine.start('web-1', {
       command: buildHttpServerCommand(80, 'hello'),
       publishedPorts: ['80/tcp', '443/tcp'],
       hostIp: '0.0.0.0',
@@ -38,7 +38,10 @@ it('the agent manual shows the actual output of its examples', async (context) =
           expectedOutput: `10.0.0.7:${port}\n`,
         },
         'roster registrator explain': {
-          expectedOutput: explainBlock.printed!.replaceAll('32768', String(port)).replaceAll('host1', hostname()),
+          expectedOutput: explainBlock
+            .printed!.replaceAll('32768', String(port))
+            .replaceAll('host1', hostname())
+            .replace('4c01db0b339c...', id),
         },
         'roster registrator exec': {
           before: `echo '{"scripts": {"start": "node server.cjs"}}' > package.json; echo "${SERVER_SCRIPT}" > server.cjs`,
