@@ -1,4 +1,5 @@
 /** Keeps a catalog in Roster or in Consul. */
+import { sendInBatches } from '../support/batches.ts';
 import { startConsul } from '../support/consul-targets.ts';
 import { startServers } from '../support/servers.ts';
 import type { Instance } from './catalog.ts';
@@ -12,8 +13,6 @@ export interface CatalogStore {
   stop(): Promise<void>;
 }
 
-/** Consul limits a transaction to 64 operations, and an instance takes two. */
-const INSTANCES_PER_TXN = 32;
 /** consul-template opens one connection per service. */
 const CONSUL_CONNECTIONS_MAX = 100_000;
 
@@ -54,18 +53,4 @@ export async function startConsulStore(program: string): Promise<CatalogStore> {
     remove: (instances) => write(instances, ({ node }) => [{ Node: { Verb: 'delete', Node: { Node: node } } }]),
     stop,
   };
-}
-
-async function sendInBatches(
-  method: string,
-  url: string,
-  instances: readonly Instance[],
-  toBody: (batch: readonly Instance[]) => object,
-): Promise<void> {
-  for (let at = 0; at < instances.length; at += INSTANCES_PER_TXN) {
-    const body = JSON.stringify(toBody(instances.slice(at, at + INSTANCES_PER_TXN)));
-    const response = await fetch(url, { method, body });
-    const text = await response.text();
-    if (!response.ok) throw new Error(`${method} ${url}: ${response.status} ${text}`);
-  }
 }

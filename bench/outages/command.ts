@@ -4,9 +4,11 @@
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { sleep } from '../../lib/host/wait.ts';
+import { parseCount, parseNames } from '../support/flags.ts';
+import { findUnmetRequirement } from '../support/sandbox.ts';
 import { SYSTEMS, type SystemName } from './discovery.ts';
+import { type Job, runJob, SITE_PROGRAMS } from './job.ts';
 import { formatReport, formatRun, type Run } from './report.ts';
-import { findUnmetRequirement, type Job, runInSandbox } from './sandbox.ts';
 import { SCENARIOS } from './scenarios.ts';
 import { DEADLINE_MS, REQUESTS_PER_SECOND, SLOW_MS } from './traffic.ts';
 
@@ -82,6 +84,7 @@ function planJobs(args: string[]): Plan | undefined {
     logDirectory: values.logs === undefined ? undefined : resolve(values.logs),
   };
   const unmetRequirement = findUnmetRequirement([
+    ...SITE_PROGRAMS,
     ...(scenarios.some((name) => SCENARIOS[name]!.dropsPackets) ? ['iptables'] : []),
     ...(systems.includes('consul') ? [settings.consulProgram] : []),
     ...(systems.includes('consul') && scenarios.some((name) => SCENARIOS[name]!.changesConfig)
@@ -95,18 +98,6 @@ function planJobs(args: string[]): Plan | undefined {
   };
 }
 
-function parseNames(flag: string, list: string | undefined, known: string[]): string[] {
-  const names = list === undefined ? known : [...new Set(list.split(','))];
-  const unknown = names.find((name) => !known.includes(name));
-  if (unknown !== undefined) throw new Error(`unknown name "${unknown}" in ${flag}; choose from ${known.join(', ')}`);
-  return names;
-}
-
-function parseCount(flag: string, text: string): number {
-  if (!/^[1-9]\d{0,4}$/.test(text)) throw new Error(`${flag} must be an integer from 1 to 99999, not "${text}"`);
-  return Number(text);
-}
-
 /** Returns the runs in job order. */
 async function runJobs({ jobs, parallel }: Plan): Promise<Run[]> {
   const startMs = performance.now();
@@ -116,7 +107,7 @@ async function runJobs({ jobs, parallel }: Plan): Promise<Run[]> {
   const work = async (delayMs: number): Promise<void> => {
     await sleep(delayMs);
     for (const [i, job] of queue) {
-      const run = { ...job, result: await runInSandbox(job).catch((error: Error) => error) };
+      const run = { ...job, result: await runJob(job).catch((error: Error) => error) };
       runs[i] = run;
       const seconds = Math.round((performance.now() - startMs) / 1000);
       console.log(`[${++finished}/${jobs.length}, ${seconds} s] ${formatRun(run)}`);

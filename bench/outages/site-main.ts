@@ -1,8 +1,8 @@
 /** The sandbox's init process: runs the job passed as its argument and prints the result as JSON. */
 import { cpSync, existsSync, writeSync } from 'node:fs';
 import { LOG_DIRECTORY } from './host.ts';
+import type { Job } from './job.ts';
 import { measure } from './measure.ts';
-import type { Job } from './sandbox.ts';
 import { SCENARIOS } from './scenarios.ts';
 import { startSite } from './site.ts';
 

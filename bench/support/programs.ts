@@ -29,16 +29,18 @@ export interface ProgramOptions {
   readonly env?: Readonly<Record<string, string>>;
   /** Discards stderr, for programs that have no error-only log level. */
   readonly quiet?: boolean;
+  /** A file descriptor that receives stderr. Overrides `quiet`. */
+  readonly stderrFd?: number | undefined;
 }
 
 /** Rejects if the executable is not found. */
 export async function startProgram(
   program: string,
   args: readonly string[],
-  { input = '', env, quiet = false }: ProgramOptions = {},
+  { input = '', env, quiet = false, stderrFd }: ProgramOptions = {},
 ): Promise<Program> {
   const child = spawn(program, args, {
-    stdio: ['pipe', 'ignore', quiet ? 'ignore' : 'inherit'],
+    stdio: ['pipe', 'ignore', stderrFd ?? (quiet ? 'ignore' : 'inherit')],
     env: { ...process.env, ...env },
   });
   await once(child, 'spawn');
