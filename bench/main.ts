@@ -14,6 +14,7 @@ import { benchHaproxy } from './renderer/haproxy.ts';
 import { benchReleases } from './renderer/releases.ts';
 import { benchRender } from './renderer/render.ts';
 import { benchReport } from './report/page.ts';
+import { benchRoutes } from './routes/command.ts';
 import { benchBigRead } from './store/big-read.ts';
 import { benchCatchup } from './store/catchup.ts';
 import { benchChildren } from './store/children.ts';
@@ -51,6 +52,7 @@ const benchmarks: Readonly<Record<string, (args: string[]) => Promise<void>>> = 
   kubernetes: benchKubernetes,
   outages: benchOutages,
   releases: benchReleases,
+  routes: benchRoutes,
   start: benchStart,
 };
 

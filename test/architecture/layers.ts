@@ -502,5 +502,6 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'server/programs/setup',
     'server/transport/listen',
     'lib/host',
+    'lib/process',
   ],
 };

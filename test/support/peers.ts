@@ -26,6 +26,7 @@ const DEBIAN_PACKAGES = {
   dig: 'bind9-dnsutils',
   ip: 'iproute2',
   curl: 'curl',
+  wrk: 'wrk',
   'systemd-analyze': 'systemd',
   'systemd-sysusers': 'systemd',
   'systemd-tmpfiles': 'systemd',

@@ -1,0 +1,117 @@
+/** `npm run bench -- routes`: measures what the number of hosts costs a request and a new route, compared with Traefik. */
+import { spawnSync } from 'node:child_process';
+import { mkdirSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { parseArgs } from 'node:util';
+import { parseCount, parseNames } from '../support/flags.ts';
+import { findUnmetRequirement, runInSandbox, SANDBOX_ENV } from '../support/sandbox.ts';
+import { formatProgress, formatReport, type Series } from './report.ts';
+import { PROXIES, type ProxyName, type Result, type Trial } from './trial.ts';
+
+const DEFAULT_HOSTS = '10,4000';
+/** Caddy's reloads are too slow for thousands of hosts. */
+const DEFAULT_CADDY_HOSTS = '10,500,1000';
+
+const help = `npm run bench -- routes [options]
+  --proxies LIST   any of ${PROXIES.join(', ')} (default: all)
+  --hosts LIST     numbers of hosts for every proxy (default: ${DEFAULT_HOSTS}; for Caddy, ${DEFAULT_CADDY_HOSTS})
+  --rounds 3       trials of each proxy and number of hosts, interleaved; the results are medians
+  --timeout 60     seconds to wait for a route before reporting a timeout
+  --logs DIR       save the stderr of each trial's proxy and renderer in this directory`;
+
+const TRIAL_MAIN = new URL('trial-main.js', import.meta.url);
+/** A trial has at most nine waits that --timeout limits. */
+const WAITS_MAX = 9;
+/** Covers the rest of a trial: starting the store, registering the hosts and the load. */
+const TRIAL_OVERHEAD_MS = 180_000;
+
+interface Plan {
+  readonly series: readonly Omit<Series, 'rounds'>[];
+  readonly rounds: number;
+  readonly timeoutMs: number;
+  readonly logDirectory: string | undefined;
+}
+
+export async function benchRoutes(args: string[]): Promise<void> {
+  let plan: Plan | undefined;
+  try {
+    plan = planTrials(args);
+  } catch (error) {
+    console.error((error as Error).message);
+    process.exitCode = 2;
+    return;
+  }
+  if (plan === undefined) return console.log(help);
+  const all = await runTrials(plan);
+  console.log(`\nMedians of ${plan.rounds} ${plan.rounds === 1 ? 'round' : 'rounds'}:\n\n${formatReport(all)}`);
+  const failures = all.flatMap(({ rounds }) => rounds).flatMap((result) => result.failures);
+  if (failures.some(({ kind }) => kind === 'error')) process.exitCode = 1;
+}
+
+/** Returns undefined for --help. */
+function planTrials(args: string[]): Plan | undefined {
+  const { values } = parseArgs({
+    args,
+    options: {
+      proxies: { type: 'string' },
+      hosts: { type: 'string' },
+      rounds: { type: 'string', default: '3' },
+      timeout: { type: 'string', default: '60' },
+      logs: { type: 'string' },
+      help: { type: 'boolean', default: false },
+    },
+  });
+  if (values.help) return undefined;
+  const proxies = parseNames('--proxies', values.proxies, PROXIES);
+  const subjects = proxies.map((proxy) => ({
+    proxy,
+    counts: parseHosts(values.hosts ?? (proxy === 'caddy' ? DEFAULT_CADDY_HOSTS : DEFAULT_HOSTS)),
+  }));
+  const rounds = parseCount('--rounds', values.rounds);
+  const timeoutMs = parseCount('--timeout', values.timeout) * 1000;
+  const unmetRequirement = findUnmetRequirement(['ip', 'wrk', 'nginx', ...proxies]);
+  if (unmetRequirement !== undefined) throw new Error(unmetRequirement);
+  if (values.logs !== undefined) mkdirSync(values.logs, { recursive: true });
+  const series = subjects.flatMap(({ proxy, counts }) => {
+    const version = readVersion(proxy);
+    return counts.map((hosts) => ({ proxy, version, hosts }));
+  });
+  return { series, rounds, timeoutMs, logDirectory: values.logs };
+}
+
+function parseHosts(list: string): number[] {
+  return [...new Set(list.split(','))].map((text) => parseCount('--hosts', text)).sort((a, b) => a - b);
+}
+
+function readVersion(proxy: ProxyName): string {
+  const flag = proxy === 'nginx' || proxy === 'haproxy' ? '-v' : 'version';
+  const { stdout, stderr } = spawnSync(proxy, [flag], { env: SANDBOX_ENV, encoding: 'utf8' });
+  return /\d+\.\d+\.\d+/.exec(stdout + stderr)?.[0] ?? '(unknown version)';
+}
+
+/** Each round runs every trial once, so that a slow period on the host affects all of them. */
+async function runTrials(plan: Plan): Promise<Series[]> {
+  const { timeoutMs, logDirectory } = plan;
+  const all = plan.series.map((series) => ({ ...series, rounds: [] as Result[] }));
+  const total = all.length * plan.rounds;
+  const startMs = performance.now();
+  let finished = 0;
+  console.log(`Trials to run, one at a time: ${total}\n`);
+  for (let round = 1; round <= plan.rounds; round++) {
+    for (const series of all) {
+      const { proxy, hosts } = series;
+      const logFile = logDirectory === undefined ? undefined : resolve(logDirectory, `${proxy}-${hosts}-${round}.log`);
+      const result = await runTrial({ proxy, hosts, timeoutMs, logFile });
+      series.rounds.push(result);
+      const seconds = Math.round((performance.now() - startMs) / 1000);
+      console.log(`[${++finished}/${total}, ${seconds} s] ${formatProgress(series, result)}`);
+    }
+  }
+  return all;
+}
+
+function runTrial(trial: Trial): Promise<Result> {
+  return runInSandbox<Result>(TRIAL_MAIN, trial, WAITS_MAX * trial.timeoutMs + TRIAL_OVERHEAD_MS).catch(
+    ({ message }: Error): Result => ({ metrics: {}, failures: [{ kind: 'error', message }] }),
+  );
+}

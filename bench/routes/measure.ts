@@ -1,0 +1,42 @@
+/** The phases of a trial. */
+import { formatHost, startApplication } from './application.ts';
+import { measureBaseline, savePreviousState } from './baseline.ts';
+import { startCpuMeter } from './processes.ts';
+import { type RunningProxy, startProxy } from './proxies.ts';
+import { type Failure, hasGoals, type Metrics, type Result, type Trial } from './trial.ts';
+import { Waiter, WaitTimeout } from './waits.ts';
+import { parseWrkReport, runWrk } from './wrk.ts';
+
+const WARM_UP_SECONDS = 1;
+const LOAD_SECONDS = 2;
+
+export async function measure(trial: Trial): Promise<Result> {
+  const metrics: Metrics = {};
+  const failures: Failure[] = [];
+  const recordFailure = (error: Error): void =>
+    void failures.push({ kind: error instanceof WaitTimeout ? 'timeout' : 'error', message: error.message });
+  const [lastHost, newHost] = [formatHost(trial.hosts - 1), formatHost(trial.hosts)];
+  try {
+    const proxy = await startProxy(trial, await startApplication());
+    const wait = new Waiter(proxy, trial.timeoutMs);
+    await wait.untilServed(lastHost);
+    await wait.untilSettled();
+    // The load comes first, because it outlasts the 2 s for which Traefik throttles changes after its start.
+    Object.assign(metrics, await measureLoad(proxy, lastHost).catch(recordFailure));
+
+    await wait.untilSettled();
+    if (hasGoals(trial.proxy)) savePreviousState();
+    Object.assign(metrics, { newRouteMs: await wait.timeUntilServed(newHost, () => proxy.addRoute(trial.hosts)) });
+    if (hasGoals(trial.proxy)) Object.assign(metrics, await measureBaseline(trial.proxy, proxy, wait, newHost));
+  } catch (error) {
+    recordFailure(error as Error);
+  }
+  return { metrics, failures };
+}
+
+async function measureLoad(proxy: RunningProxy, host: string): Promise<Metrics> {
+  await runWrk(proxy.port, host, WARM_UP_SECONDS);
+  const readCpuMs = await startCpuMeter(() => proxy.listPids());
+  const { requests, perSecond } = parseWrkReport(await runWrk(proxy.port, host, LOAD_SECONDS));
+  return { perSecond, cpuUs: ((await readCpuMs()) * 1000) / requests };
+}

@@ -1,0 +1,102 @@
+/** Starts a proxy with numbered routes: under `roster confd --proxy`, or Traefik with its file provider. */
+import { openSync } from 'node:fs';
+import { mkdir, rename, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { rpcs } from '../../core/rpc/table.ts';
+import type { InstanceDefinition } from '../../model/services/instance.ts';
+import {
+  DEFAULT_PREFIXES,
+  formatInstanceKey,
+  INSTANCE_LAYOUTS,
+  serializeInstance,
+} from '../../model/services/layout.ts';
+import { sendInBatches } from '../support/batches.ts';
+import { steadyPort } from '../support/ports.ts';
+import { type ProgramOptions, startProgram, startRoster } from '../support/programs.ts';
+import { startServers } from '../support/servers.ts';
+import { formatHost, formatService } from './application.ts';
+import { listDescendants } from './processes.ts';
+import { TRIAL_DIRECTORY, type Trial } from './trial.ts';
+
+export const STATE_DIRECTORY = join(TRIAL_DIRECTORY, 'state');
+
+export interface RunningProxy {
+  readonly port: number;
+  /** The process that applies route changes: the renderer, or Traefik itself. */
+  readonly controllerPid: number;
+  /** The proxy's own processes, starting with its main process. */
+  listPids(): number[];
+  /** Declares the route for host number `n`. Does not wait until it is served. */
+  addRoute(n: number): Promise<void>;
+}
+
+/** Does not wait until the routes are served. The processes end with the sandbox. */
+export function startProxy(trial: Trial, applicationPort: number): Promise<RunningProxy> {
+  const options = { quiet: true, stderrFd: trial.logFile === undefined ? undefined : openSync(trial.logFile, 'w') };
+  return (trial.proxy === 'traefik' ? startTraefik : startRenderer)(trial, applicationPort, options);
+}
+
+const listNumbers = (count: number): number[] => Array.from({ length: count }, (_, n) => n);
+
+async function startRenderer(
+  { proxy, hosts }: Trial,
+  applicationPort: number,
+  options: ProgramOptions,
+): Promise<RunningProxy> {
+  const { members } = await startServers('roster', 1);
+  const endpoint = `http://127.0.0.1:${members[0]!.port}`;
+  const register = (numbers: readonly number[]): Promise<void> =>
+    sendInBatches('POST', `${endpoint}${rpcs.txn.http[0]}`, numbers, (batch) => ({
+      success: batch.flatMap((n) => buildPuts(n, applicationPort)),
+    }));
+  await register(listNumbers(hosts));
+  const port = await steadyPort();
+  const args = ['confd', '--endpoints', endpoint, '--proxy', proxy, '--allow-loopback', '--state-dir', STATE_DIRECTORY];
+  args.push('--proxy-http-port', `${port}`, '--proxy-https-port', `${await steadyPort()}`);
+  const { pid } = await startRoster(args, options);
+  return { port, controllerPid: pid, listPids: () => listDescendants(pid), addRoute: (n) => register([n]) };
+}
+
+function buildPuts(n: number, port: number): object[] {
+  const instance: InstanceDefinition = {
+    name: formatService(n),
+    id: 'a',
+    ip: '127.0.0.1',
+    port,
+    protocol: 'tcp',
+    state: 'up',
+    tags: [],
+    attrs: {},
+    routes: [formatHost(n)],
+    origin: 'program:bench',
+  };
+  return INSTANCE_LAYOUTS.map((layout) => ({
+    request_put: {
+      key: btoa(formatInstanceKey(DEFAULT_PREFIXES[layout], instance)),
+      value: btoa(serializeInstance(layout, instance)!),
+    },
+  }));
+}
+
+async function startTraefik({ hosts }: Trial, applicationPort: number, options: ProgramOptions): Promise<RunningProxy> {
+  const directory = join(TRIAL_DIRECTORY, 'dynamic');
+  const routers: Record<string, object> = {};
+  const services: Record<string, object> = {};
+  const declare = async (numbers: readonly number[]): Promise<void> => {
+    for (const n of numbers) {
+      const service = formatService(n);
+      routers[service] = { rule: `Host(\`${formatHost(n)}\`)`, service };
+      services[service] = { loadBalancer: { servers: [{ url: `http://127.0.0.1:${applicationPort}` }] } };
+    }
+    // Written outside the watched directory, so that Traefik sees one complete change. JSON is valid YAML.
+    const staged = join(TRIAL_DIRECTORY, 'routes.yml');
+    await writeFile(staged, JSON.stringify({ http: { routers, services } }));
+    await rename(staged, join(directory, 'routes.yml'));
+  };
+  await mkdir(directory);
+  await declare(listNumbers(hosts));
+  const port = await steadyPort();
+  const args = [`--entrypoints.web.address=127.0.0.1:${port}`, `--providers.file.directory=${directory}`];
+  const { pid } = await startProgram('traefik', [...args, '--global.checknewversion=false'], options);
+  return { port, controllerPid: pid, listPids: () => [pid], addRoute: (n) => declare([n]) };
+}

@@ -1,0 +1,35 @@
+import { spawnSync } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { describe, expect, it } from 'vitest';
+import { requireNamespaces } from '../support/namespaces.ts';
+import { requirePeers } from '../support/peers.ts';
+
+const BENCH_MAIN = fileURLToPath(new URL('../../dist/bench/main.js', import.meta.url));
+
+const runRoutes = (...args: string[]) =>
+  spawnSync(process.execPath, [BENCH_MAIN, 'routes', ...args], { encoding: 'utf8', timeout: 110_000 });
+
+describe('npm run bench -- routes', () => {
+  // The values depend on machine speed, so only their presence is checked.
+  it.for([
+    ['nginx', 'nginx', 'N | N'],
+    ['haproxy', 'HAProxy', 'N | N'],
+    ['caddy', 'Caddy', '- | -'],
+    ['traefik', 'Traefik', '- | -'],
+  ] as const)('measures %s', ([proxy, title, baseline], context) => {
+    requirePeers(context, proxy, 'nginx', 'wrk', 'ip');
+    requireNamespaces(context, 'net', 'mount', 'pid');
+    const { status, stdout, stderr } = runRoutes('--proxies', proxy, '--hosts', '3', '--rounds', '1');
+    expect(status, stdout + stderr).toBe(0);
+    const shape = stdout.replace(/\d[\d.,]*/g, 'N').replace(/ +/g, ' ');
+    expect(shape).toContain(`| ${title} N | N | N | N | - | ${baseline} | N | - |`);
+  });
+
+  it.each([
+    ['--proxies', 'envoy', 'unknown name "envoy" in --proxies'],
+    ['--hosts', '10,many', '--hosts must be an integer from 1'],
+    ['--rounds', '0', '--rounds must be an integer from 1'],
+  ])('rejects %s %s', (flag, value, message) => {
+    expect(runRoutes(flag, value)).toMatchObject({ status: 2, stderr: expect.stringContaining(message) });
+  });
+});
