@@ -10,10 +10,18 @@ import {
 import { OVERRIDES_PREFIX, type Override, parseOverride, serializeOverride } from '../../model/services/override.ts';
 import { type Bytes, fromText, toLossyText } from './bytes.ts';
 import { type Commands, formatDeleteCommands, formatSaveCommands } from './commands.ts';
-import { drainRecords, mirror, parseEffectiveOverride } from './overrides.ts';
-import { mayReadKey, mayWriteKey } from './permissions.ts';
-import { deleteKey, saveKey } from './save-key.ts';
-import { StoreError } from './session.ts';
+import { Mirror } from './mirror.ts';
+import { mirror, parseEffectiveOverride } from './overrides.ts';
+import { listReadablePrefixes, mayReadKey, mayWriteKey } from './permissions.ts';
+import { rpc, StoreError } from './session.ts';
+
+/** Keys per request. */
+const PAGE_SIZE = 1000;
+
+const drainRecords = new Mirror(PAGE_SIZE);
+
+/** Keeps the records that {@link planDrainRecord} needs current until the returned function is called. */
+export const watchDrainRecords = (): (() => void) => drainRecords.watchPrefixes(listReadablePrefixes(DRAINS_PREFIX));
 
 /** A change to an override or its drain record. If `value` is undefined, the key is deleted. */
 export interface OverrideStep {
@@ -32,7 +40,7 @@ export function planOverride(instance: string, change: Override): OverrideStep {
 }
 
 /**
- * Plans the write that must follow {@link planOverride}'s, to limit a new drain to `container` or to keep an existing
+ * Plans the write that accompanies {@link planOverride}'s, to limit a new drain to `container` or to keep an existing
  * limit. Without that write, the drain lasts until it is resumed.
  */
 export function planDrainRecord(instance: string, change: Override, container: string | undefined): OverrideStep[] {
@@ -63,13 +71,24 @@ export function formatOverrideCommands({ key, value, modRevision }: OverrideStep
     : formatSaveCommands(key, value, modRevision, reason);
 }
 
-export async function applyOverrideStep({ key, value, modRevision }: OverrideStep, reason = ''): Promise<void> {
-  // There is no key to delete.
-  if (value === undefined && modRevision === 0) return;
-  const override = key.startsWith(OVERRIDES_PREFIX) ? parseOverride(value ?? '{}') : undefined;
+/** Applies an override's step and that of its drain record, if any, in one transaction. */
+export async function applyOverrideSteps(steps: readonly OverrideStep[], reason = ''): Promise<void> {
+  // A missing key needs no deletion.
+  const writes = steps.filter(({ value, modRevision }) => value !== undefined || modRevision > 0);
+  if (writes.length === 0) return;
+  const override = parseOverride(steps[0]!.value ?? '{}');
   if (override instanceof InvalidRecord) throw new StoreError(400, { error: override.reason });
-  const { ok } = await (value === undefined
-    ? deleteKey(key, modRevision, reason)
-    : saveKey(key, value, modRevision, reason));
-  if (!ok) throw new StoreError(412, { error: 'the override was modified concurrently; try again' });
+  const compare = writes.map(({ key, modRevision }) => ({
+    key: btoa(key),
+    target: 'MOD',
+    result: 'EQUAL',
+    mod_revision: String(modRevision),
+  }));
+  const success = writes.map(({ key, value, modRevision }) =>
+    value === undefined
+      ? { request_delete_range: { key: btoa(key) } }
+      : { request_put: { key: btoa(key), value: btoa(value), ignore_lease: modRevision > 0 } },
+  );
+  const { succeeded } = await rpc<{ succeeded?: boolean }>('kv/txn', { compare, success }, reason);
+  if (succeeded !== true) throw new StoreError(412, { error: 'the override was modified concurrently; try again' });
 }

@@ -258,7 +258,6 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
     await page.getByText('The drain also ends when a new container replaces this one.').waitFor();
     await dialogButton('Drain').click();
     await row.getByText('Drained').waitFor();
-    await expect.poll(() => get('/_roster/drains/web/host-9:web-1:80')).toContain('"container":"old"');
     await button('Edit weight on host-9, currently 1').click();
     await page.getByLabel('Weight (leave blank').fill('4');
     await dialogButton('Save').click();

@@ -6,7 +6,7 @@ import { OVERRIDE_WEIGHT_MAX, type Override, type OverrideState } from '../../..
 import { Confirm } from '../../components/confirm.tsx';
 import type { Instance } from '../../fleet/services.ts';
 import {
-  applyOverrideStep,
+  applyOverrideSteps,
   formatOverrideCommands,
   planDrainRecord,
   planOverride,
@@ -47,20 +47,22 @@ export function OverrideDialog({ name, request, instances: all, onError, onClose
   // Like `service drain --all`, a drain of several instances outlasts their containers.
   const container = instances.length === 1 ? instances[0]!.instance?.container : undefined;
   const planSteps = () =>
-    instances.flatMap(({ id }) => [
+    instances.map(({ id }) => [
       planOverride(`${name}/${id}`, buildOverride()),
       ...planDrainRecord(`${name}/${id}`, buildOverride(), container),
     ]);
-  const endsWithContainer = buildOverride().state === 'draining' && planSteps().length > instances.length;
+  const endsWithContainer = buildOverride().state === 'draining' && planSteps()[0]!.length > 1;
   const run = async () => {
-    for (const step of planSteps()) await applyOverrideStep(step, reason.trim());
+    for (const steps of planSteps()) await applyOverrideSteps(steps, reason.trim());
   };
   return (
     <Confirm
       {...getDialogLabels(request, name, decision)}
       harmless={kind !== 'stop'}
       commands={() => {
-        const commands = planSteps().map((step) => formatOverrideCommands(step, reason.trim()));
+        const commands = planSteps()
+          .flat()
+          .map((step) => formatOverrideCommands(step, reason.trim()));
         const join = (pick: 'rosterctl' | 'curl' | 'TypeScript') => commands.map((each) => each[pick]).join('\n');
         return { rosterctl: join('rosterctl'), curl: join('curl'), TypeScript: join('TypeScript') };
       }}

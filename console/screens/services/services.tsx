@@ -9,6 +9,7 @@ import { explainUnknownServices } from '../../fleet/unknown.ts';
 import { route } from '../../routing/route.ts';
 import { toText } from '../../store/bytes.ts';
 import { watchOverrideAuthors } from '../../store/override-authors.ts';
+import { watchDrainRecords } from '../../store/override-steps.ts';
 import { t } from '../../text/text.ts';
 import { classifiedServices } from './outliers.ts';
 import { ServiceList } from './service-list.tsx';
@@ -18,6 +19,7 @@ import './services.css';
 
 export function Screen(): JSX.Element {
   useEffect(watchOverrideAuthors, []);
+  useEffect(watchDrainRecords, []);
   useEffect(watchFleet, []);
   const { selected } = route.value;
   const main = usePanes(selected);
