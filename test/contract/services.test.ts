@@ -52,6 +52,12 @@ const INSTANCES: readonly InstanceCase[] = [
       state: 'up',
     }),
   ),
+  ...['4c01db0b339c', { image: 'web' }].map((container) => ({
+    title: `the container ${JSON.stringify(container)}`,
+    json: { ...DOCUMENT, container },
+    endpoints: [ADDRESS_A],
+    state: 'up',
+  })),
   { title: 'both layouts', address: ADDRESS_B, json: DOCUMENT, endpoints: [ADDRESS_A], state: 'up' },
   ...['starting', 'failing', 'draining', 'maintenance'].map((state) => ({
     title: `the state ${state}, and a leftover address`,

@@ -120,7 +120,7 @@ describe('a route that applies to no port', () => {
     engine.start('c1', container);
     const { collector, log } = await gather(engine);
     const reason = expect.stringContaining('several TCP ports');
-    const problems = [{ subject: 'container web-1', reason, services: ['web-80', 'web-81'] }];
+    const problems = [{ subject: 'container web-1', route: 'a.test', reason, services: ['web-80', 'web-81'] }];
     expect(collector.problems()).toEqual(problems);
     engine.die('c1');
     await expect.poll(() => collector.problems(), POLL_OPTIONS).toEqual([]);

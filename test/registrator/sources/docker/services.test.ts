@@ -144,6 +144,7 @@ describe('published ports', () => {
   it('are registered, unlike ports that are only exposed', () => {
     expect(listServices(container())).toEqual([
       {
+        container: 'c1',
         id: 'h1:web-1:8080',
         name: 'web',
         ip: '10.0.0.7',
