@@ -42,6 +42,8 @@ describe('npm run release', () => {
     writeFileSync(join(directory, 'bin/apt-get'), '#!/bin/sh\n', { mode: 0o755 });
     for (const path of ['packaging', 'package.json', ...Object.keys(VERSION_PATTERNS)])
       cpSync(path, resolvePath(path), { recursive: true });
+    // The section of a version that has just been started is empty, which would fail an earlier check.
+    writeFileSync(resolvePath('CHANGELOG.md'), `# Changelog\n\n## ${ROSTER_VERSION}\n\n- A change.\n`);
     git('init', '--quiet');
     git('add', '.');
     commit();
