@@ -18,6 +18,7 @@ import { checkNodes } from './node-checks.ts';
 import { isRoster, parseMemberReadiness, parseProblems, parseProductionSettings } from './problems.ts';
 import { checkProduction, formatChecklist } from './production.ts';
 import { checkRollouts } from './rollout-checks.ts';
+import { checkTemplates } from './template-checks.ts';
 import { checkTokens } from './token-checks.ts';
 
 interface DoctorFlags {
@@ -63,7 +64,7 @@ async function doctor(context: Context, { beforeUpgrade: upgrade, production }: 
   const readable = examined.flatMap(({ endpoint, status, readError }) => (status && !readError ? endpoint : []));
   if (readable.length > 0) {
     found.push(...(await checkNodes(context)), ...(await checkRollouts(context)), ...(await checkTokens(context)));
-    found.push(...(await checkHosts(context, readable)));
+    found.push(...(await checkTemplates(context)), ...(await checkHosts(context, readable)));
   }
   const hasErrors = found.some(({ severity }) => severity === 'wrong');
   const checklist = production ? checkProduction(examination, await readAuthStatus(context)) : [];

@@ -46,7 +46,8 @@ interface Issue {
     | 'problem'
     | 'rollout'
     | 'route'
-    | 'certificate';
+    | 'certificate'
+    | 'include';
   readonly name: string;
   readonly id?: string;
   /** The service that declares a route. */
@@ -66,7 +67,7 @@ export function addFailingCommand(program: Command, context: Context): void {
     .description('Lists unhealthy services and failed files, with the cause')
     .addHelpText(
       'after',
-      '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish. Also lists unreachable nodes, held instances, stale\nreaders, agent problems such as invalid definitions, services that have no\ninstances although a renderer uses them, halted rollouts, and the unhealthy\ninstances of rollout groups. A service name also selects the group of that name.\nRoutes that are invalid, rejected, over the limit or in conflict are listed too,\nas are routes that answer 503 although they have registered instances, and\nunusable certificates. A conflict is not listed once the instances that lose it\nare drained, so drain the old service when you move a route.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
+      '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish. Also lists unreachable nodes, held instances, stale\nreaders, agent problems such as invalid definitions, services that have no\ninstances although a renderer uses them, halted rollouts, and the unhealthy\ninstances of rollout groups. A service name also selects the group of that name.\nRoutes that are invalid, rejected, over the limit or in conflict are listed too,\nas are routes that answer 503 although they have registered instances, and\nunusable certificates and include files. A conflict is not listed once the\ninstances that lose it are drained, so drain the old service when you move a\nroute.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
     )
     .action((service: string | undefined) => listFailures(context, service));
 }
@@ -97,7 +98,7 @@ async function listFailures(context: Context, service: string | undefined): Prom
     ...view.services.filter(({ name }) => isComplete(name)).flatMap((each) => findOutages(each, nodes)),
     ...findFailedFiles(view, service),
     ...routes.flatMap(findRouteIssues),
-    ...(service === undefined ? findCertificateIssues(view) : []),
+    ...(service === undefined ? findProxyIssues(view) : []),
     ...nodes,
     ...groups.flatMap((group) => findRolloutIssues(group, instances)),
   ];
@@ -163,11 +164,16 @@ function findRouteIssues({ route: name, service, isDrained, outage, outcomes }: 
   return [...issues, { kind: 'route', name, service, host, reasons: [`${ROUTE_STATE_LABELS.unavailable}: ${outage}`] }];
 }
 
-function findCertificateIssues({ records }: FleetView): Issue[] {
-  return records.flatMap((part): Issue | [] => {
-    if (part.kind !== 'file' || !part.record?.routing?.certificateProblems.length) return [];
+function findProxyIssues({ records }: FleetView): Issue[] {
+  return records.flatMap((part): Issue[] => {
+    if (part.kind !== 'file' || part.record?.routing === undefined) return [];
     const { dest, resource, routing } = part.record;
-    return { kind: 'certificate', name: dest ?? resource, host: part.node, reasons: routing.certificateProblems };
+    const subject = { name: dest ?? resource, host: part.node };
+    const issues: Issue[] = [
+      { kind: 'certificate', ...subject, reasons: routing.certificateProblems },
+      { kind: 'include', ...subject, reasons: routing.includeProblems ?? [] },
+    ];
+    return issues.filter(({ reasons }) => reasons.length > 0);
   });
 }
 
@@ -215,6 +221,7 @@ function describeFailedFile(host: string, record: PublishedTemplate): Issue[] {
 function describeSubject({ kind, name, id, host, address, prefix, service }: Issue): string {
   if (kind === 'route') return `route ${quote(name)} of ${service}${host && ` on ${host}`}`;
   if (kind === 'certificate') return `certificates for ${name} on ${host}`;
+  if (kind === 'include') return `include files for ${name} on ${host}`;
   if (kind === 'node') return `node ${name}`;
   if (kind === 'rollout') return `rollout of ${name} (${prefix}) on ${host}`;
   return `${id === undefined ? name : `${name}/${id}`}${address === undefined ? '' : ` at ${address}`} on ${host}`;

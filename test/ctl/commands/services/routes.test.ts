@@ -179,3 +179,17 @@ it('reports certificate problems in failing', async () => {
   const stdout = 'certificates for /lb.conf on lb-1\n  a.pem has expired\n';
   expect(await run('failing')).toMatchObject({ code: 1, stdout });
 });
+
+it('reports unusable include files in failing', async () => {
+  await report('lb-1', { includeProblems: ['global.conf: unknown directive'] });
+  const stdout = 'include files for /lb.conf on lb-1\n  global.conf: unknown directive\n';
+  expect(await run('failing')).toMatchObject({ code: 1, stdout });
+});
+
+it('warns about an outdated template in doctor, but not in failing', async () => {
+  await report('lb-1', { outdatedTemplate: { path: '/routes.tmpl', version: '0.4.0' } });
+  await report('lb-2');
+  const { code, stdout } = await run('doctor');
+  expect(stdout.replaceAll(/\s+/g, ' ')).toContain('outdated copy of the proxy template: lb-1 (0.4.0) On each node');
+  expect([code, (await run('failing')).code]).toEqual([0, 0]);
+});
