@@ -32,8 +32,9 @@ export function applyIncludes(sites: readonly RoutedSite[], { texts, blocked }: 
   });
 }
 
+/** No route's own upstream name contains this separator. */
 const formatCopyName = ({ upstream }: SiteRoute, { host }: RoutedSite): string =>
-  `${upstream}:${host.replace('*', '')}`;
+  `${upstream}__on.${host.replace('*', '')}`;
 
 /** Without these, the first matching route is also the longest. */
 function dropShadowed(routes: readonly SiteRoute[]): readonly SiteRoute[] {

@@ -1,0 +1,27 @@
+import { existsSync, mkdtempSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { formatCertificateList, writeLookupFile } from '../../../../confd/proxies/haproxy/lookup-files.ts';
+
+it('keeps the recent tables and the one in use, and removes the others', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'roster-tables-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const dest = join(directory, 'haproxy.cfg');
+  const list = writeLookupFile(dest, 'list', 'list');
+  const paths = Array.from({ length: 30 }, (_, version) => {
+    const path = writeLookupFile(dest, `${version}`, 'map');
+    utimesSync(path, version, version);
+    if (version === 0) writeFileSync(dest, `use_backend ${path}`);
+    return path;
+  });
+  expect(paths.filter(existsSync)).toEqual([paths[0], ...paths.slice(-11)]);
+  expect(readdirSync(dirname(list))).toHaveLength(13);
+});
+
+it('lists each certificate for its chosen names, in lines that HAProxy can read', () => {
+  const many = Array.from({ length: 120 }, (_, at) => [`h${at}.test`, '/copies/many.pem'] as const);
+  const lines = formatCertificateList(new Map([['*.a.test', '/copies/one.pem'], ...many])).split('\n');
+  expect(lines[0]).toBe('one.pem *.a.test');
+  expect(lines.slice(1, -1).map((line) => line.split(' ').length - 1)).toEqual([50, 50, 20]);
+});

@@ -1,0 +1,126 @@
+/** Include files and a template of the user's own, with the real proxies. */
+import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { runConfd } from '../../../confd/cli/cli.ts';
+import { PROXY_NAMES, type ProxyName } from '../../../confd/proxies/proxies.ts';
+import { rosterctl } from '../../ctl/run-ctl.ts';
+import { requirePeers } from '../../support/peers.ts';
+import { Balancer, eventually } from './balancer.ts';
+
+/** `allHosts` adds a request header whose value comes from `global`. */
+const SYNTAX = {
+  nginx: {
+    global: 'geo $origin { default included; }',
+    allHosts: 'proxy_set_header X-Origin $origin;\nproxy_read_timeout 5m;',
+    deny: 'deny all;',
+  },
+  haproxy: {
+    global: 'set-var proc.origin str(included)',
+    allHosts: 'http-request set-header X-Origin %[var(proc.origin)]\ntimeout server 5m',
+    deny: 'http-request deny',
+  },
+  caddy: { global: 'email admin@example.com', allHosts: 'request_header X-Origin included', deny: 'respond 403' },
+};
+
+async function openBalancer(proxy: ProxyName) {
+  const balancer = new Balancer(proxy);
+  onTestFinished(() => balancer.close());
+  await balancer.open();
+  const confDir = join(balancer.directory, 'confd');
+  const directory = join(confDir, 'templates/routes.d');
+  await mkdir(directory, { recursive: true });
+  const write = (name: string, text: string) => writeFile(join(directory, `${name}.conf`), text);
+  return { balancer, directory, write, flags: ['--confdir', confDir] };
+}
+
+describe.each(PROXY_NAMES)('%s', (proxy) => {
+  it('applies include files, and keeps updating routes while one is broken', async (context) => {
+    requirePeers(context, proxy);
+    const { balancer, directory, write, flags } = await openBalancer(proxy);
+    const { global, allHosts, deny } = SYNTAX[proxy];
+    const askAll = (...hosts: string[]) => Promise.all(hosts.map((host) => balancer.ask(`${host}.localhost`)));
+    const ctl = async (...args: string[]) =>
+      (await rosterctl(['--endpoints', balancer.store.endpoint, ...args])).stdout;
+    await balancer.register('web/1', ['open.localhost', 'new.localhost', '*.t.localhost', '*.p.localhost']);
+    await balancer.register('api/1', ['a.p.localhost/api']);
+    await write('global', global);
+    await write('all-hosts', allHosts);
+    await write('admin.t.localhost', deny);
+    await write('*.p.localhost', deny);
+    await balancer.start(flags);
+    expect(await askAll('open', 'x.t', 'admin.t', 'x.p', 'a.p')).toEqual(['web', 'web', 403, 403, 403]);
+    const { headers } = await balancer.fetch('open.localhost');
+    expect(headers).toMatchObject({ 'x-origin': 'included', 'x-real-ip': '127.0.0.1' });
+    await eventually(async () => (await balancer.readReport())!.routing!.unserved).toEqual([]);
+
+    await write('admin.t.localhost', '# comment\nmisspelled directive;');
+    await write('new.localhost', 'misspelled directive;');
+    await eventually(async () => (await balancer.readReport())!.routing!.includeProblems).toEqual([
+      expect.stringMatching(/admin\.t\.localhost\.conf: .*misspelled.*still using its last good version$/),
+      expect.stringMatching(/new\.localhost\.conf: .*misspelled.*its hosts answer 503$/),
+    ]);
+    await balancer.register('later/1', ['later.localhost']);
+    await balancer.start(flags, true);
+    expect(await askAll('open', 'later', 'admin.t', 'new')).toEqual(['web', 'later', 403, 503]);
+    await eventually(() => ctl('failing')).toMatch(
+      /route "new.localhost".*\n.*it answers 503, because .*new.localhost.conf/,
+    );
+
+    const output: string[] = [];
+    const io = { environment: { PATH: process.env.PATH }, print: (text: string) => output.push(text) };
+    expect(await runConfd(['--proxy', proxy, '--check-config', ...flags], new AbortController().signal, io)).toBe(1);
+    if (proxy !== 'caddy') expect(output[0]).toContain('admin.t.localhost.conf:2');
+
+    await rm(directory, { recursive: true });
+    await eventually(() => askAll('admin.t', 'new', 'a.p')).toEqual(['web', 'web', 'web']);
+    await eventually(() => ctl('failing')).toBe('No failing services reported.\n');
+  });
+});
+
+it("keeps nginx's retries, error pages and authentication subrequests apart", async (context) => {
+  requirePeers(context, 'nginx');
+  const { balancer, write, flags } = await openBalancer('nginx');
+  const hosts = ['allowed.localhost', 'denied.localhost', 'unreachable.localhost'];
+  await balancer.register('root/1', hosts);
+  await balancer.register('api/1', [`${hosts[0]}/api:strip`]);
+  await balancer.register('dead/1', [`${hosts[0]}/dead`], { port: 1 });
+  const authenticate = (handler: string) => `auth_request /auth;\nlocation = /auth { internal; ${handler}; }\n`;
+  const page = (status: number) => `error_page ${status} = @page;\nlocation @page { return 200 '{"service":"page"}'; }`;
+  await write(hosts[0]!, authenticate('return 204') + page(502));
+  await write(hosts[1]!, authenticate('return 401') + page(401));
+  await write(hosts[2]!, authenticate('proxy_pass http://127.0.0.1:1'));
+  await balancer.start(flags);
+  expect(await balancer.fetch(hosts[0]!, '/api/x')).toMatchObject({ service: 'api', url: '/x' });
+  expect(await balancer.ask(hosts[0]!, '/dead')).toBe('page');
+  for (const method of ['GET', 'POST']) {
+    expect(await balancer.ask(hosts[1]!, '/', { method })).toBe('page');
+    expect(await balancer.ask(hosts[2]!, '/', { method })).toBe(500);
+  }
+});
+
+it("prefers nginx's hand-written sites, whatever the hash sizes and host names", async (context) => {
+  requirePeers(context, 'nginx');
+  const { balancer, write, flags } = await openBalancer('nginx');
+  const long = `${`${'a'.repeat(63)}.`.repeat(3)}localhost`;
+  const routed = [
+    'own.test',
+    'a.wild.test',
+    'pattern1.test',
+    long,
+    ...Array.from({ length: 59 }, (_, at) => `h${at}.test`),
+  ];
+  await balancer.register('web/1', [...routed, '*.one.test']);
+  const site = (listen: string, names: string) =>
+    `server { listen ${listen}; server_name ${names}; return 200 '{"service":"own"}'; }\n`;
+  const sizes = ['server_names', 'map']
+    .map((name) => `${name}_hash_bucket_size 32; ${name}_hash_max_size 8;\n`)
+    .join('');
+  await write('global', sizes + site(`${balancer.httpPort}`, 'own.test *.wild.test ~^pattern[0-9]'));
+  await balancer.start(flags);
+  const hosts = ['own.test', 'a.wild.test', 'pattern1.test', 'a.b.one.test', long, 'h58.test', 'a.one.test'];
+  expect(await Promise.all(hosts.map((host) => balancer.ask(host)))).toEqual([
+    ...Array(4).fill('own'),
+    ...Array(3).fill('web'),
+  ]);
+});
