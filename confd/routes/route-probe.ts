@@ -37,6 +37,7 @@ export class RouteProbe {
   readonly #problemLog: ProblemLog<UnservedHost>;
   readonly #task = new ScheduledTask(() => this.#run(), { unref: true });
   #digests: ReadonlyMap<string, readonly string[]> = new Map();
+  #nextTurnMs = 0;
   /** In the order of their next turns. */
   readonly #served = new Set<string>();
   /** `reason` is set once the grace period is over. */
@@ -79,12 +80,18 @@ export class RouteProbe {
 
   async #run(): Promise<void> {
     const before = JSON.stringify(this.unserved);
-    await this.#probeNextServed();
+    // While a reload is pending, runs are frequent, and probing the served hosts too would slow the proxy down.
+    if (performance.now() >= this.#nextTurnMs) {
+      this.#nextTurnMs = performance.now() + this.#timing.intervalMs;
+      await this.#probeNextServed();
+    }
     await this.#probeUnserved();
     this.#problemLog.update(this.unserved.filter(({ reason }) => reason !== undefined));
     if (JSON.stringify(this.unserved) !== before) this.#onChange();
     const isWaiting = [...this.#unserved.values()].some(({ reason }) => reason === undefined);
-    this.#task.runIn(isWaiting ? this.#timing.retryMs : this.#timing.intervalMs);
+    this.#task.runIn(
+      isWaiting ? this.#timing.retryMs : Math.max(this.#timing.retryMs, this.#nextTurnMs - performance.now()),
+    );
   }
 
   /** If one host has stopped being served, the others may have too. */

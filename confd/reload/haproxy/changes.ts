@@ -1,5 +1,5 @@
 /** Compares two HAProxy configurations and finds the runtime server changes that are equivalent to a reload. */
-import { type Backend, parseConfiguration } from './config.ts';
+import { type Backend, differsInSetting, parseConfiguration } from './config.ts';
 import { canBeAdded, haveSameAddress, haveSameOptions, type Server } from './server.ts';
 
 export interface ServerChange {
@@ -11,11 +11,14 @@ export interface ServerChange {
   readonly server: Server;
 }
 
+const SETTING_CHANGED = 'a setting changed, or a server with unsupported settings';
+
 /** Returns the changes, or the reason why HAProxy needs a reload. */
 export function planChanges(before: string, after: string): ServerChange[] | string {
+  if (differsInSetting(before, after)) return SETTING_CHANGED;
   const [old, desired] = [parseConfiguration(before), parseConfiguration(after)];
   if (old === undefined || desired === undefined) return 'the file uses syntax that runtime updates do not support';
-  if (old.structure !== desired.structure) return 'a setting changed, or a server with unsupported settings';
+  if (old.structure !== desired.structure) return SETTING_CHANGED;
   const changes: ServerChange[] = [];
   for (const [name, backend] of desired.backends) {
     const planned = planBackend(old.backends.get(name)!, backend);

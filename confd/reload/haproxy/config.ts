@@ -86,6 +86,19 @@ export function parseConfiguration(text: string): Configuration | undefined {
   return { structure, backends };
 }
 
+/**
+ * Whether the first difference is between two lines that declare no server. This is a shortcut, because parsing
+ * thousands of backends would delay the reload.
+ */
+export function differsInSetting(before: string, after: string): boolean {
+  let at = 0;
+  while (at < before.length && before[at] === after[at]) at++;
+  const start = before.slice(0, at).lastIndexOf('\n') + 1;
+  const [old, desired] = [before, after].map((text) => splitLines(text.slice(start).split('\n', 1)[0]!)[0]);
+  const isSetting = (line: Line | undefined): boolean => line !== undefined && line.words[0] !== 'server';
+  return isSetting(old) && isSetting(desired) && old?.text !== desired?.text;
+}
+
 function splitLines(text: string): Line[] {
   return text.split('\n').flatMap((raw) => {
     // After a quote or backslash, `#` may not start a comment.

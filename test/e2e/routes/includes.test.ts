@@ -88,7 +88,7 @@ it("keeps nginx's retries, error pages and authentication subrequests apart", as
   const authenticate = (handler: string) => `auth_request /auth;\nlocation = /auth { internal; ${handler}; }\n`;
   const page = (status: number) => `error_page ${status} = @page;\nlocation @page { return 200 '{"service":"page"}'; }`;
   await write(hosts[0]!, authenticate('return 204') + page(502));
-  await write(hosts[1]!, authenticate('return 401') + page(401));
+  await write(hosts[1]!, authenticate('return 401 denied') + page(401));
   await write(hosts[2]!, authenticate('proxy_pass http://127.0.0.1:1'));
   await balancer.start(flags);
   expect(await balancer.fetch(hosts[0]!, '/api/x')).toMatchObject({ service: 'api', url: '/x' });
