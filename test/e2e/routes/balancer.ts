@@ -1,12 +1,12 @@
 /** A store, a renderer that runs a real proxy, and services that describe the requests they receive. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm, symlink } from 'node:fs/promises';
 import { createServer, request as httpRequest, type IncomingHttpHeaders, type Server } from 'node:http';
 import { request as httpsRequest, type RequestOptions } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { delimiter, join } from 'node:path';
 import { expect } from 'vitest';
 import { WebSocketServer } from 'ws';
 import { Client } from '../../../client/etcd/client.ts';
@@ -38,14 +38,23 @@ export class Balancer {
   client!: Client;
   store!: RunningRoster;
   log = '';
+  /** Additional environment variables for the next renderer. */
+  environment: NodeJS.ProcessEnv = {};
+  readonly #program: string | undefined;
   #renderer: ChildProcess | undefined;
   readonly #servers: Server[] = [];
   readonly #portsByService = new Map<string, number>();
   #generation = 0;
   #ownsStore = false;
 
-  constructor(proxy: ProxyName) {
+  /** `program` is the path to an executable that replaces the proxy in PATH. */
+  constructor(proxy: ProxyName, program?: string) {
     this.proxy = proxy;
+    this.#program = program;
+  }
+
+  get renderer(): ChildProcess | undefined {
+    return this.#renderer;
   }
 
   get certificateDir(): string {
@@ -56,6 +65,8 @@ export class Balancer {
   async open(shared?: RunningRoster): Promise<void> {
     this.directory = await mkdtemp(join(tmpdir(), 'roster-routes-'));
     await mkdir(this.certificateDir);
+    await mkdir(join(this.directory, 'bin'));
+    if (this.#program !== undefined) await symlink(this.#program, join(this.directory, 'bin', this.proxy));
     [this.httpPort, this.httpsPort, this.store] = [await freePort(), await freePort(), shared ?? (await startRoster())];
     this.#ownsStore = shared === undefined;
     this.client = new Client({ endpoints: [this.store.endpoint] });
@@ -87,9 +98,17 @@ export class Balancer {
       ...(this.proxy !== 'caddy' && { 'certificate-dir': this.certificateDir }),
     };
     const args = ['confd', ...Object.entries(settings).map(([name, value]) => `--${name}=${value}`), ...flags];
+    const PATH = `${join(this.directory, 'bin')}${delimiter}${process.env.PATH}`;
     // Caddy keeps its CA under HOME. The dead proxy keeps it from contacting a public one.
-    const env = { PATH: process.env.PATH, HOME: this.directory, HTTPS_PROXY: 'http://127.0.0.1:1', TMPDIR: tmpdir() };
-    this.#renderer = spawn(process.execPath, [rosterMain, ...args], { env, stdio: ['ignore', 'ignore', 'pipe'] });
+    const env = {
+      PATH,
+      HOME: this.directory,
+      HTTPS_PROXY: 'http://127.0.0.1:1',
+      TMPDIR: tmpdir(),
+      ...this.environment,
+    };
+    this.#renderer = spawn(process.execPath, [rosterMain, ...args], { env, stdio: ['ignore', 'pipe', 'pipe'] });
+    this.#renderer.stdout!.resume();
     this.#renderer.stderr!.on('data', (chunk) => {
       this.log = `${this.log}${chunk}`.slice(-100_000);
     });

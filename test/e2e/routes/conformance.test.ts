@@ -7,20 +7,20 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { runConfd } from '../../../confd/cli/cli.ts';
-import { PROXY_NAMES } from '../../../confd/proxies/proxies.ts';
 import * as oracle from '../../model/routes/oracle.ts';
 import { TestCa } from '../../server/transport/tls/certificate-authority.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 import { byTier, readEnvInteger, SOAK_ONLY } from '../../support/tier.ts';
 import { Balancer, eventually } from './balancer.ts';
+import { DEBIAN_BUILDS, selectBuilds } from './builds.ts';
 
-describe.each(PROXY_NAMES)('%s', (proxy) => {
-  const balancer = new Balancer(proxy);
+describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
+  const balancer = new Balancer(proxy, program);
   beforeAll(() => balancer.open());
   afterAll(() => balancer.close());
   beforeEach(async (context) => {
-    requirePeers(context, proxy, 'openssl');
+    requirePeers(context, peer, 'openssl');
     await balancer.clear();
   });
 

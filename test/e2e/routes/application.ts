@@ -1,0 +1,137 @@
+/** An application that misbehaves on request. The last path segment selects the behavior. */
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { type AddressInfo, connect, type Socket } from 'node:net';
+import { Worker } from 'node:worker_threads';
+import { WebSocketServer } from 'ws';
+
+export const SLOW_RESPONSE_MS = 60;
+
+/** A request that reached an instance. */
+export interface Delivery {
+  readonly request: IncomingMessage;
+  /** The test continues streams and long polls through this. */
+  readonly response: ServerResponse;
+  receivedBytes: number;
+}
+
+/** The application's answer to a request with this body. */
+export const digest = (body: Buffer | string): string => createHash('sha1').update(body).digest('hex');
+
+export class Instance {
+  port!: number;
+  readonly deliveries: Delivery[] = [];
+  /** Open connections that have carried a request, unlike those of health checks. */
+  readonly usedConnections = new Set<Socket>();
+  reuseCount = 0;
+  readonly #closingConnections = new WeakSet<Socket>();
+  readonly #webSockets = new WebSocketServer({ noServer: true });
+  // Without timeouts, only the proxy closes idle connections.
+  readonly #server = createServer({ keepAliveTimeout: 0, requestTimeout: 0 }, (request, response) =>
+    this.#handle(request, response),
+  );
+
+  static async start(): Promise<Instance> {
+    const instance = new Instance();
+    const server = instance.#server.on('upgrade', (request, socket, head) => {
+      if (request.headers.upgrade !== 'websocket')
+        return void socket.end('HTTP/1.1 418 Unexpected Upgrade\r\nContent-Length: 0\r\n\r\n');
+      instance.#webSockets.handleUpgrade(request, socket, head, (peer) => {
+        peer.on('message', (message: Buffer) => peer.send(message.toString())).on('error', () => {});
+      });
+    });
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    instance.port = (server.address() as AddressInfo).port;
+    return instance;
+  }
+
+  get isAlive(): boolean {
+    return this.#server.listening;
+  }
+
+  /** To a proxy, this is indistinguishable from the death of a process. */
+  crash(): void {
+    this.#server.close().closeAllConnections();
+    for (const peer of this.#webSockets.clients) peer.terminate();
+  }
+
+  #handle(request: IncomingMessage, response: ServerResponse): void {
+    const { socket } = request;
+    if (this.usedConnections.has(socket)) this.reuseCount++;
+    else this.usedConnections.add(socket.once('close', () => this.usedConnections.delete(socket)));
+    if (this.#closingConnections.has(socket)) return void socket.destroy();
+
+    const delivery = { request, response, receivedBytes: 0 };
+    this.deliveries.push(delivery);
+    const hash = createHash('sha1');
+    request.on('data', (chunk: Buffer) => {
+      delivery.receivedBytes += chunk.length;
+      hash.update(chunk);
+    });
+    const afterBody = (action: () => void): void => void request.on('end', action);
+    const answer = (): void => void response.end(hash.digest('hex'));
+
+    const behaviors: Record<string, () => void> = {
+      crash: () => this.crash(),
+      drop: () => afterBody(() => socket.destroy()),
+      reset: () => afterBody(() => socket.resetAndDestroy()),
+      hang: () => {},
+      events: () => response.writeHead(200, { 'content-type': 'text/event-stream' }).write('data: first\n\n'),
+      lines: () => response.writeHead(200, { 'content-type': 'application/x-ndjson' }).write('"first"\n'),
+      slow: () => setTimeout(() => response.writeHead(418).end(), SLOW_RESPONSE_MS),
+      early: () => {
+        response.flushHeaders();
+        afterBody(answer);
+      },
+      // The worst case of an idle timeout: the connection closes just as the next request arrives.
+      'close-idle': () => {
+        this.#closingConnections.add(socket);
+        afterBody(answer);
+      },
+    };
+    (behaviors[/([^/?]*)(\?|$)/.exec(request.url!)![1]!] ?? (() => afterBody(answer)))();
+  }
+}
+
+const LOSABLE_LISTENER = `
+const { parentPort, workerData } = require('node:worker_threads');
+const server = require('node:net').createServer((socket) => socket.destroy());
+server.listen({ port: 0, host: '127.0.0.1', backlog: 1 }, () => parentPort.postMessage(server.address().port));
+parentPort.on('message', () => {
+  parentPort.postMessage('blocked');
+  Atomics.wait(workerData, 0, 0);
+});`;
+/** Linux queues one connection more than the backlog. */
+const QUEUED_CONNECTIONS_MAX = 2;
+
+/** Passes connection checks until it is lost. Its backlog then stays full, so that connection attempts time out. */
+export class LosableHost {
+  port!: number;
+  readonly #worker = new Worker(LOSABLE_LISTENER, {
+    eval: true,
+    execArgv: [],
+    workerData: new Int32Array(new SharedArrayBuffer(4)),
+  });
+  readonly #fillers: Socket[] = [];
+
+  static async start(): Promise<LosableHost> {
+    const host = new LosableHost();
+    [host.port] = await once(host.#worker, 'message');
+    return host;
+  }
+
+  async lose(): Promise<void> {
+    this.#worker.postMessage('block');
+    await once(this.#worker, 'message');
+    // A health check may take a place in the queue first, so these may never connect.
+    for (let count = 0; count < QUEUED_CONNECTIONS_MAX; count++)
+      this.#fillers.push(connect(this.port, '127.0.0.1').on('error', () => {}));
+    await new Promise(setImmediate);
+  }
+
+  async close(): Promise<void> {
+    for (const socket of this.#fillers) socket.destroy();
+    await this.#worker.terminate();
+  }
+}

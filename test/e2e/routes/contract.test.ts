@@ -1,0 +1,617 @@
+/** The load balancer contract, as one table of rows that runs against every proxy build. */
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { readdir, rm } from 'node:fs/promises';
+import { Agent } from 'node:http';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import type { ProxyName } from '../../../confd/proxies/proxies.ts';
+import { sendSignal } from '../../../lib/process/process-group.ts';
+import { isRunning } from '../../../lib/process/process-table.ts';
+import { hasOpenssl, TestCa } from '../../server/transport/tls/certificate-authority.ts';
+import { requirePeers } from '../../support/peers.ts';
+import { SOAK_ONLY } from '../../support/tier.ts';
+import { type Delivery, digest, SLOW_RESPONSE_MS } from './application.ts';
+import { eventually } from './balancer.ts';
+import { type Build, DEBIAN_BUILDS, isCaddyBefore, selectBuilds } from './builds.ts';
+import { DOMAIN, type Needs, Rig, type Site } from './contract-rig.ts';
+import { type Call, echo, type Outcome, PROTOCOLS, type Protocol, Visitor } from './visitor.ts';
+
+interface Row extends Needs {
+  readonly name: string;
+  /** Defaults to all. */
+  readonly proxies?: readonly ProxyName[];
+  readonly isSoakOnly?: boolean;
+  /** Where a build cannot keep the row, `run` asserts the limited behavior instead, so that an improvement is noticed. */
+  readonly limit?: Needs & { readonly text: string; readonly appliesTo: (build: Build) => boolean };
+  readonly run: (site: Site, rig: Rig, isLimited: boolean) => Promise<void>;
+}
+
+const CONNECT_TIMEOUT_MS = 1_000;
+const SMALL = Buffer.from('a small body');
+const LARGE = randomBytes(2 * 2 ** 20);
+const OK = { status: 200, text: digest('') };
+
+const CALLS: Readonly<Record<string, Call>> = {
+  GET: {},
+  HEAD: { method: 'HEAD' },
+  DELETE: { method: 'DELETE' },
+  ...Object.fromEntries(
+    ['POST', 'PUT'].flatMap((method) => [
+      [`${method} without a body`, { method }],
+      [`${method} with a small body`, { method, body: SMALL }],
+      [`${method} with a chunked body`, { method, body: SMALL, isChunked: true }],
+      [`${method} with 2 MB`, { method, body: LARGE }],
+    ]),
+  ),
+};
+
+const isNginx = ({ proxy }: Build): boolean => proxy === 'nginx';
+const range = (count: number): number[] => [...Array(count).keys()];
+const inParallel = <T>(count: number, action: (index: number) => Promise<T>) => Promise.all(range(count).map(action));
+const succeed = ({ method, body }: Call): Outcome => ({
+  status: 200,
+  text: method === 'HEAD' ? '' : digest(body ?? ''),
+});
+
+/** Keeps its requests on one connection, and therefore on one of the proxy's workers. */
+function createAgent(): Agent {
+  const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+  onTestFinished(() => agent.destroy());
+  return agent;
+}
+
+/** Gives a proxy that pools connections one to every instance. */
+async function warmUp(site: Site): Promise<Agent> {
+  const agent = createAgent();
+  const counts = site.instances.map(({ deliveries }) => deliveries.length);
+  const isWarm = () => site.instances.every(({ deliveries }, index) => deliveries.length > counts[index]!);
+  for (let count = 0; count < 100 && !isWarm(); count++) expect(await site.send('/', { agent })).toEqual(OK);
+  expect(isWarm(), 'every instance receives requests').toBe(true);
+  return agent;
+}
+
+async function awaitDelivery(site: Site, url: string): Promise<Delivery> {
+  await eventually(() => site.listDeliveries(url).length).toBeGreaterThan(0);
+  return site.listDeliveries(url)[0]!;
+}
+
+/** Caddy issues its certificates in the background. */
+async function awaitProtocol(site: Site, protocol: Protocol): Promise<void> {
+  if (protocol === 'HTTP/1.1') return;
+  await eventually(() => site.send('/', { protocol: 'HTTPS' })).toEqual(OK);
+  if (protocol === 'HTTP/2') expect((await site.shakeHands()).alpnProtocol).toBe('h2');
+}
+
+async function addRoute({ service, instances }: Site, { balancer }: Rig): Promise<void> {
+  const host = `new-${service}.${DOMAIN}`;
+  await balancer.register(`new-${service}/1`, [host], { port: instances[0]!.port });
+  await balancer.applied();
+  await eventually(() => new Visitor(balancer, host).send('/')).toEqual(OK);
+}
+
+async function checkHangingRequests(site: Site): Promise<void> {
+  const calls = Object.entries(CALLS);
+  const results = calls.map(async ([name, call], index) => {
+    const status = await site.readStatus(`/hang?${index}`, call);
+    await awaitDelivery(site, `/hang?${index}`);
+    return [name, status, site.listDeliveries(`/hang?${index}`).length];
+  });
+  expect(await Promise.all(results)).toEqual(calls.map(([name]) => [name, 504, 1]));
+}
+
+const RETRIES: Row[] = [
+  {
+    name: 'reuses no upstream connection',
+    instances: 2,
+    async run(site) {
+      const agent = await warmUp(site);
+      for (const call of Object.values(CALLS)) expect(await site.send('/', { ...call, agent })).toEqual(succeed(call));
+      expect(site.instances.map(({ reuseCount }) => reuseCount)).toEqual([0, 0]);
+    },
+  },
+  {
+    name: 'loses one instance to a crashing GET',
+    instances: 2,
+    async run(site) {
+      const status = await site.readStatus('/crash', { agent: await warmUp(site) });
+      expect({ status, alive: site.instances.filter(({ isAlive }) => isAlive).length }).toEqual({
+        status: 502,
+        alive: 1,
+      });
+      expect(await site.send('/')).toEqual(OK);
+    },
+  },
+  ...Object.entries(CALLS).map(
+    ([name, call]): Row => ({
+      name: `delivers a dropped ${name} once`,
+      instances: 2,
+      async run(site) {
+        for (const url of ['/drop', '/reset']) {
+          const status = await site.readStatus(url, { ...call, agent: await warmUp(site) });
+          expect({ url, status, deliveries: site.listDeliveries(url).length }).toEqual({
+            url,
+            status: 502,
+            deliveries: 1,
+          });
+        }
+      },
+    }),
+  ),
+  {
+    name: 'delivers a hanging request once, with a short timeout',
+    proxies: ['nginx', 'haproxy'],
+    instances: 2,
+    hasShortTimeout: true,
+    run: checkHangingRequests,
+  },
+  { name: 'delivers a hanging request once', isSoakOnly: true, instances: 2, run: checkHangingRequests },
+  // Each row has its own instances, because a proxy avoids the dead ones after a few failures.
+  ...Object.entries(CALLS).flatMap(([name, call]) =>
+    [1, 2].map(
+      (dead): Row => ({
+        name: `retries a refused ${name} with ${dead} of ${dead + 1} instances dead`,
+        instances: dead + 1,
+        ...(call.method === 'PUT' && call.isChunked && { limit: { text: 'answers 502', appliesTo: isNginx } }),
+        async run(site, _, isLimited) {
+          const agent = createAgent();
+          for (const instance of site.instances.slice(0, dead)) instance.crash();
+          const outcomes: Outcome[] = [];
+          for (const _ of range(4)) outcomes.push(await site.send('/', { ...call, agent }));
+          const failures = outcomes.filter(({ status }) => status !== 200);
+          expect(new Set(failures.map(({ status }) => status))).toEqual(new Set(isLimited ? [502] : []));
+          const successes = outcomes.filter(({ status }) => status === 200);
+          expect(successes).toEqual(site.listDeliveries('/').map(() => succeed(call)));
+        },
+      }),
+    ),
+  ),
+  {
+    name: 'fails no request when instances close idle connections',
+    instances: 2,
+    async run(site) {
+      const agent = createAgent();
+      for (const [name, call] of Object.entries(CALLS))
+        for (const _ of range(2))
+          expect(await site.send('/close-idle', { ...call, agent }), name).toEqual(succeed(call));
+    },
+  },
+];
+
+const ISOLATION: Row[] = [
+  {
+    name: 'serves other URLs while one drops its connections',
+    instances: 2,
+    async run(site) {
+      const statuses = new Set<string>();
+      await inParallel(8, async () => {
+        const agent = createAgent();
+        for (const _ of range(8))
+          for (const url of ['/drop', '/reset', '/drop', '/'])
+            statuses.add(`${url} ${await site.readStatus(url, { agent })}`);
+      });
+      expect([...statuses].sort()).toEqual(['/ 200', '/drop 502', '/reset 502']);
+    },
+  },
+  {
+    name: 'fails no request when a host is lost',
+    hasLosableHost: true,
+    async run(site, { balancer }) {
+      await site.losableHost!.lose();
+      const calls = range(12).map((index) => (index % 2 === 0 ? {} : { method: 'POST', body: SMALL }));
+      const failures: Outcome[] = [];
+      // A request that finishes within the connection timeout has not tried the lost host. A slow machine only needs more rounds.
+      const countDelayed = async (): Promise<number> => {
+        const startMs = performance.now();
+        let delayed = 0;
+        const send = async (call: Call): Promise<void> => {
+          const outcome = await site.send('/', call);
+          if (outcome.text !== succeed(call).text) failures.push(outcome);
+          if (performance.now() - startMs > 0.9 * CONNECT_TIMEOUT_MS) delayed++;
+        };
+        await Promise.all(calls.map(send));
+        return delayed;
+      };
+      await countDelayed();
+      if (balancer.proxy !== 'caddy') await eventually(countDelayed).toBeLessThan(calls.length / 4);
+      expect(failures).toEqual([]);
+    },
+  },
+];
+
+const STREAMS = [
+  { name: 'an event stream', url: '/events', parts: ['data: first\n\n', 'data: second\n\n'] },
+  { name: 'chunked lines', url: '/lines', parts: ['"first"\n', '"second"\n'] },
+] as const;
+
+const STREAMING: Row[] = [
+  ...PROTOCOLS.flatMap((protocol): Row[] => [
+    {
+      name: `passes on event streams and chunked lines as they arrive over ${protocol}`,
+      async run(site) {
+        await awaitProtocol(site, protocol);
+        for (const { name, url, parts } of STREAMS) {
+          const { read, outcome } = site.begin(url, { protocol, headers: { 'accept-encoding': 'gzip' } });
+          await eventually(() => [name, read()]).toEqual([name, parts[0]]);
+          const { response } = await awaitDelivery(site, url);
+          response.write(parts[1]);
+          await eventually(() => [name, read()]).toEqual([name, parts.join('')]);
+          response.end();
+          expect((await outcome).status).toBe(200);
+        }
+      },
+    },
+    {
+      name: `answers a long poll over ${protocol}`,
+      async run(site) {
+        await awaitProtocol(site, protocol);
+        const outcome = site.send('/hang', { protocol });
+        const { response } = await awaitDelivery(site, '/hang');
+        expect(await site.send('/', { protocol })).toEqual(OK);
+        response.end('news');
+        expect(await outcome).toEqual({ status: 200, text: 'news' });
+      },
+    },
+    {
+      name: `passes on a slow upload as it arrives over ${protocol}`,
+      async run(site) {
+        await awaitProtocol(site, protocol);
+        const body = LARGE.subarray(0, 32_768);
+        for (const [index, headers] of [{}, { 'content-length': body.length }].entries()) {
+          const { upload, outcome } = site.open(`/?${index}`, { method: 'POST', protocol, headers });
+          upload.write(body.subarray(0, body.length / 2));
+          await eventually(() => site.listDeliveries(`/?${index}`)[0]?.receivedBytes ?? 0).toBeGreaterThan(0);
+          upload.end(body.subarray(body.length / 2));
+          expect(await outcome).toEqual(succeed({ body }));
+        }
+      },
+    },
+    {
+      name: `forwards no Upgrade: h2c, X-Forwarded-Ssl or X-Forwarded-Scheme over ${protocol}`,
+      async run(site) {
+        await awaitProtocol(site, protocol);
+        const forwarded = { 'x-forwarded-ssl': 'spoofed', 'x-forwarded-scheme': 'spoofed' };
+        expect(await site.send('/?forwarded', { protocol, headers: forwarded })).toEqual(OK);
+        expect(site.listDeliveries('/?forwarded')[0]!.request.rawHeaders).not.toContain('spoofed');
+        if (protocol === 'HTTP/2') return;
+        // The application answers 418 to these. The proxy may either remove the header or reject the request.
+        for (const upgrade of ['h2c', 'H2C', 'websocket, h2c']) {
+          const headers = { upgrade, connection: 'Upgrade, HTTP2-Settings', 'http2-settings': 'AAMAAABk' };
+          const status = await site.readStatus('/?upgrade', { protocol, headers });
+          expect(status, upgrade).toBeOneOf(upgrade === 'h2c' ? [200] : [200, 400]);
+        }
+        expect(site.listDeliveries('/?upgrade').flatMap(({ request }) => request.headers.upgrade ?? [])).toEqual([]);
+      },
+    },
+  ]),
+  ...(['HTTP/1.1', 'HTTPS'] as const).map(
+    (protocol): Row => ({
+      name: `carries a WebSocket over ${protocol}`,
+      async run(site) {
+        await awaitProtocol(site, protocol);
+        const socket = await site.openWebSocket(protocol);
+        for (const message of ['first', 'second']) expect(await echo(socket, message)).toBe(message);
+      },
+    }),
+  ),
+  {
+    name: 'offers HTTP/2 with an upload window of at least 256 KiB',
+    async run(site) {
+      await awaitProtocol(site, 'HTTP/2');
+      const [settings] = await once(site.connectHttp2(), 'remoteSettings');
+      expect(settings.initialWindowSize).toBeGreaterThanOrEqual(256 * 1_024);
+      const call = { method: 'POST', body: LARGE, protocol: 'HTTP/2' } as const;
+      expect(await site.send('/', call)).toEqual(succeed(call));
+    },
+  },
+  ...[false, true].map(
+    (isChunked): Row => ({
+      name: `completes a 50 MB upload ${isChunked ? 'in chunks' : 'of known length'} after the response headers`,
+      // nginx stops sending the body to an HTTP/1.1 upstream once it has the response headers. No directive changes that.
+      limit: { text: 'stalls until the timeout', appliesTo: isNginx, hasShortTimeout: true },
+      async run(site, _, isLimited) {
+        const call = { method: 'POST', body: Buffer.alloc(50_000_000, LARGE), isChunked };
+        const outcome = await site.send('/early', call);
+        if (!isLimited) return expect(outcome).toEqual(succeed(call));
+        expect(outcome.status).not.toBe(200);
+        expect((await awaitDelivery(site, '/early')).receivedBytes).toBeLessThan(call.body.length);
+      },
+    }),
+  ),
+  {
+    name: 'explains 404, 502 and 503 in the body',
+    routes: (host) => [`${host}/up`],
+    async run(site, { balancer }) {
+      await balancer.register('unhealthy/1', [`${site.host}/down`], { state: 'failing' });
+      await balancer.applied();
+      await eventually(() => site.readStatus('/down')).toBe(503);
+      const unknown = new Visitor(balancer, 'unknown.localhost');
+      const outcomes = await Promise.all([
+        unknown.send('/'),
+        ...['/', '/up/drop', '/down'].map((url) => site.send(url)),
+      ]);
+      expect(outcomes).toEqual([404, 404, 502, 503].map((status) => ({ status, text: expect.stringMatching(/\S/) })));
+    },
+  },
+];
+
+const RESOURCES: Row[] = [
+  {
+    name: 'serves 32 clients on 128 routes, and keeps no idle upstream connection',
+    routes: (host) => range(128).map((index) => `${host}/r${index}`),
+    async run(site) {
+      const agents = range(32).map(createAgent);
+      const failures: string[] = [];
+      for (const index of range(128)) {
+        const statuses = await Promise.all(agents.map((agent) => site.readStatus(`/r${index}`, { agent })));
+        failures.push(...statuses.filter((status) => status !== 200).map((status) => `/r${index}: ${status}`));
+      }
+      expect(failures).toEqual([]);
+      // The wait below would also pass once a pool's idle timeout has expired.
+      expect(site.instances[0]!.reuseCount).toBe(0);
+      await eventually(() => site.instances[0]!.usedConnections.size).toBe(0);
+    },
+  },
+  {
+    name: 'keeps a WebSocket and an event stream across a reload',
+    limit: { text: 'closes the WebSocket', appliesTo: (build) => isCaddyBefore(build, '2.7') },
+    async run(site, rig, isLimited) {
+      const socket = await site.openWebSocket();
+      const { outcome } = site.begin('/events');
+      const { response } = await awaitDelivery(site, '/events');
+      await addRoute(site, rig);
+      if (isLimited) await eventually(() => echo(socket, 'after')).toBe('closed');
+      else expect(await echo(socket, 'after')).toBe('after');
+      response.end('data: after\n\n');
+      expect(await outcome).toEqual({ status: 200, text: 'data: first\n\ndata: after\n\n' });
+    },
+  },
+  {
+    name: 'ends old workers after --proxy-old-worker-timeout',
+    proxies: ['nginx', 'haproxy'],
+    profile: 'customized',
+    async run(site, rig) {
+      const socket = await site.openWebSocket();
+      const workers = rig.listProxyProcesses().filter(({ parent }) => parent !== rig.balancer.renderer!.pid);
+      expect(workers).not.toEqual([]);
+      await addRoute(site, rig);
+      await eventually(() => {
+        // Keeps an idle timeout from ending the worker instead.
+        socket.send('busy', () => {});
+        return workers.filter(isRunning);
+      }).toEqual([]);
+      expect(await site.send('/')).toEqual(OK);
+    },
+  },
+];
+
+async function isListening(port: number): Promise<boolean> {
+  const socket = connect(port, '127.0.0.1');
+  return once(socket, 'connect')
+    .then(
+      () => true,
+      () => false,
+    )
+    .finally(() => socket.destroy());
+}
+
+async function checkGracefulStop(site: Site, rig: Rig, signal: NodeJS.Signals): Promise<void> {
+  const { renderer, httpPort } = rig.balancer;
+  const outcome = site.send('/hang');
+  const { response } = await awaitDelivery(site, '/hang');
+  const processes = rig.listProxyProcesses();
+  expect(processes).not.toEqual([]);
+  onTestFinished(() => {
+    for (const { pid } of processes.filter(isRunning)) sendSignal(pid, 'SIGKILL');
+  });
+  const exit = once(renderer!, 'exit');
+  renderer!.kill(signal);
+  await eventually(() => isListening(httpPort)).toBe(false);
+  response.end('finished');
+  expect(await outcome).toEqual({ status: 200, text: 'finished' });
+  expect(await exit).toEqual([0, null]);
+  expect(processes.filter(isRunning)).toEqual([]);
+}
+
+const listAccessLines = ({ output }: Rig, method: string, host = ''): string[] =>
+  output.filter((line) => line.includes(method) && line.includes(host));
+
+const LOGGING: Row[] = [
+  {
+    name: 'logs the host, route, instance, status and duration of each request, and no probe',
+    routes: (host) => [`${host}/api`],
+    limit: { text: 'logs neither route nor instance', appliesTo: (build) => isCaddyBefore(build, '2.8') },
+    async run(site, rig, isLimited) {
+      const agent = createAgent();
+      const probe = { method: 'OPTIONS', headers: { 'x-roster-probe': '1' }, agent };
+      expect(await site.readStatus('/', probe)).toBe(200);
+      const startMs = performance.now();
+      expect(await site.readStatus('/api/slow', { agent })).toBe(418);
+      // One connection's lines are written in order, so this one comes last.
+      await site.send('/api', { method: 'DELETE', agent });
+      await eventually(() => listAccessLines(rig, 'DELETE', site.host)).toHaveLength(1);
+      const elapsedMs = performance.now() - startMs;
+
+      expect(listAccessLines(rig, 'OPTIONS')).toEqual([]);
+      const lines = listAccessLines(rig, 'GET', site.host);
+      expect(lines).toHaveLength(1);
+      const line = lines[0]!;
+      const route = `${site.host}${rig.balancer.proxy === 'haproxy' ? '_' : '/'}api`;
+      // The unit is seconds or milliseconds, and the proxies' clocks are coarse.
+      const isDuration = (ms: number) => ms > SLOW_RESPONSE_MS - 10 && ms < elapsedMs + 1_000;
+      const numbers = line.match(/(?<![\w.])\d+(\.\d+)?(?![\d.])/g)!.map(Number);
+      const fields = {
+        host: line.replace(route, '').includes(site.host),
+        route: line.includes(route),
+        instance: line.includes(`127.0.0.1:${site.instances[0]!.port}`) || line.includes('instance0'),
+        status: numbers.includes(418),
+        duration: numbers.some((value) =>
+          Number.isInteger(value) ? rig.balancer.proxy === 'haproxy' && isDuration(value) : isDuration(value * 1_000),
+        ),
+      };
+      expect(fields, line).toEqual({
+        host: true,
+        route: !isLimited,
+        instance: !isLimited,
+        status: true,
+        duration: true,
+      });
+    },
+  },
+];
+
+const formatDate = (days: number): string =>
+  new Date(Date.now() + days * 86_400_000).toISOString().replace(/[-:T]|\.\d+/g, '');
+
+/** HAProxy loads files in the order of their hashed names, so one pair could pass by chance. */
+const REISSUED = range(6);
+const CERTIFICATES: readonly (readonly [name: string, hosts: string[], daysLeft: number])[] = [
+  ['rows', [`*.${DOMAIN}`], 20],
+  ['wildcard', ['*.w.test'], 20],
+  ['older-wildcard', ['*.w.test', 'spare.test'], 15],
+  ['expired', ['expired.w.test', 'only-expired.test'], -1],
+  ['exact', ['exact.w.test'], 10],
+  ...REISSUED.flatMap((index): [string, string[], number][] => [
+    [`old${index}`, [`kept${index}.test`, `dropped${index}.test`], 10],
+    [`new${index}`, [`kept${index}.test`], 20],
+  ]),
+];
+const CERTIFICATES_BY_HOST: Readonly<Record<string, string>> = {
+  'expired.w.test': 'wildcard',
+  'exact.w.test': 'exact',
+  'other.w.test': 'wildcard',
+  'spare.test': 'older-wildcard',
+  ...Object.fromEntries(REISSUED.map((index) => [`kept${index}.test`, `new${index}`])),
+  ...Object.fromEntries(REISSUED.map((index) => [`dropped${index}.test`, `old${index}`])),
+};
+
+/** Returns the paths of Caddy's root certificates, relative to the directory that holds HOME and the state. */
+async function listCaddyRoots(site: Site, { balancer }: Rig): Promise<string[]> {
+  await awaitProtocol(site, 'HTTPS');
+  // The listing fails if Caddy removes a directory meanwhile.
+  const paths: string[] = [];
+  await eventually(async () => paths.push(...(await readdir(balancer.directory, { recursive: true })))).toBeGreaterThan(
+    0,
+  );
+  return paths.filter((path) => path.endsWith('/pki/authorities/local/root.crt'));
+}
+
+const HTTPS: Row[] = [
+  {
+    name: 'prefers a valid certificate, then an exact name, then the latest expiry',
+    proxies: ['nginx', 'haproxy'],
+    routes: () => [...Object.keys(CERTIFICATES_BY_HOST), 'only-expired.test'],
+    async run(_, { balancer }) {
+      const actual: Record<string, unknown> = {};
+      for (const host of Object.keys(CERTIFICATES_BY_HOST)) {
+        actual[host] = await new Visitor(balancer, host).shakeHands().then(
+          (socket) => socket.getPeerCertificate().subject.CN,
+          (error: Error) => error.message,
+        );
+      }
+      expect(actual).toEqual(CERTIFICATES_BY_HOST);
+    },
+  },
+  {
+    name: "keeps certificates in the renderer's state directory",
+    proxies: ['caddy'],
+    async run(site, rig) {
+      expect(await listCaddyRoots(site, rig)).toEqual([expect.stringMatching(/^state\/[^/]+\/caddy\/pki\//)]);
+    },
+  },
+  {
+    name: 'keeps certificates in XDG_DATA_HOME if it is set',
+    proxies: ['caddy'],
+    profile: 'customized',
+    async run(site, rig) {
+      expect(await listCaddyRoots(site, rig)).toEqual([expect.stringMatching(/^data-home\/caddy\/pki\//)]);
+    },
+  },
+  {
+    name: "requests the certificate of a wildcard route's sibling",
+    proxies: ['caddy'],
+    profile: 'customized',
+    routes: () => ['shop.example.com', '*.example.com/api:strip'],
+    async run(_, { output }) {
+      // The request itself fails, because Balancer gives Caddy no way to reach a CA.
+      await eventually(() => output.filter((line) => line.includes('obtaining certificate')).join('\n')).toContain(
+        'shop.example.com',
+      );
+    },
+  },
+];
+
+/** These rows end their renderer or damage it, so each comes last in its profile. */
+const LIFECYCLE: Row[] = [
+  { name: 'finishes an open request on SIGTERM', run: (site, rig) => checkGracefulStop(site, rig, 'SIGTERM') },
+  ...(
+    [
+      ['nginx', 'SIGQUIT'],
+      ['haproxy', 'SIGUSR1'],
+    ] as const
+  ).map(
+    ([proxy, signal]): Row => ({
+      name: `finishes an open request on ${signal}`,
+      proxies: [proxy],
+      profile: 'spare',
+      run: (site, rig) => checkGracefulStop(site, rig, signal),
+    }),
+  ),
+  {
+    name: 'applies changes after its temporary directory is deleted',
+    profile: 'customized',
+    async run(site, rig) {
+      const { balancer, tempDir } = rig;
+      const names = (await readdir(tempDir)).filter((name) => name.startsWith('roster-proxy-'));
+      expect(names).not.toEqual([]);
+      for (const name of names) await rm(join(tempDir, name), { recursive: true, maxRetries: 5 });
+      await addRoute(site, rig);
+      await balancer.register(`${site.service}/instance0`, [site.host]);
+      await eventually(() => balancer.ask(site.host)).toBe(site.service);
+    },
+  },
+  {
+    name: 'logs no request with --no-access-log',
+    profile: 'customized',
+    async run(site, rig) {
+      expect(await site.send('/')).toEqual(OK);
+      // The output is complete only once the proxy has exited.
+      await Promise.all([once(rig.balancer.renderer!, 'close'), rig.balancer.stopRenderer()]);
+      expect(listAccessLines(rig, 'GET', site.host)).toEqual([]);
+    },
+  },
+];
+
+const ROWS = [...RETRIES, ...ISOLATION, ...STREAMING, ...RESOURCES, ...LOGGING, ...HTTPS, ...LIFECYCLE];
+
+const certificates = new Map<string, string>();
+beforeAll(() => {
+  if (!hasOpenssl) return;
+  const authority = new TestCa('contract');
+  for (const [name, hosts, daysLeft] of CERTIFICATES) {
+    const altNames = hosts.map((host) => `DNS:${host}`).join();
+    const { cert, key } = authority.issue(name, { altNames, start: formatDate(-30), end: formatDate(daysLeft) });
+    certificates.set(name, cert + key);
+  }
+  authority.remove();
+});
+
+describe.each(selectBuilds([...DEBIAN_BUILDS, 'nginx-resolve', 'caddy-newest']))('%s', (peer, build) => {
+  const rows = (['default', 'spare', 'customized'] as const)
+    .flatMap((profile) => ROWS.filter((row) => (row.profile ?? 'default') === profile))
+    .filter(({ proxies }) => proxies?.includes(build.proxy) ?? true)
+    .map((row) => {
+      if (!row.limit?.appliesTo(build)) return { ...row, isLimited: false };
+      return { ...row, ...row.limit, name: `${row.name} (known limit: ${row.limit.text})`, isLimited: true };
+    });
+  const rig = new Rig(build, rows);
+  beforeAll(() => rig.open(certificates));
+  afterAll(() => rig.close());
+
+  for (const row of rows)
+    it(row.name, row.isSoakOnly ? SOAK_ONLY : {}, async (context) => {
+      requirePeers(context, peer, 'openssl');
+      await row.run(await rig.prepare(row), rig, row.isLimited);
+    });
+});
