@@ -7,6 +7,8 @@ import { Worker } from 'node:worker_threads';
 import { WebSocketServer } from 'ws';
 
 export const SLOW_RESPONSE_MS = 60;
+/** Usually long enough for an upload to fill the socket buffers. */
+const BACKPRESSURE_MS = 200;
 
 /** A request that reached an instance. */
 export interface Delivery {
@@ -82,6 +84,8 @@ export class Instance {
       slow: () => setTimeout(() => response.writeHead(418).end(), SLOW_RESPONSE_MS),
       early: () => {
         response.flushHeaders();
+        request.pause();
+        setTimeout(() => request.resume(), BACKPRESSURE_MS);
         afterBody(answer);
       },
       // The worst case of an idle timeout: the connection closes just as the next request arrives.

@@ -18,7 +18,7 @@ const SHORT_TIMEOUTS: Partial<Record<ProxyName, string>> = {
   haproxy: 'timeout server 1s\n',
 };
 
-/** Consecutive rows with the same profile share a renderer. */
+/** Rows with the same profile share a renderer. `spare` has default settings too, but few routes, so it reloads quickly. */
 export type Profile = 'default' | 'spare' | 'customized';
 
 export interface Needs {

@@ -192,6 +192,7 @@ const ISOLATION: Row[] = [
             statuses.add(`${url} ${await site.readStatus(url, { agent })}`);
       });
       expect([...statuses].sort()).toEqual(['/ 200', '/drop 502', '/reset 502']);
+      expect(site.listDeliveries('/reset')).toHaveLength(8 * 8);
     },
   },
   {
@@ -308,19 +309,20 @@ const STREAMING: Row[] = [
   ...[false, true].map(
     (isChunked): Row => ({
       name: `completes a 50 MB upload ${isChunked ? 'in chunks' : 'of known length'} after the response headers`,
-      // nginx stops sending the body to an HTTP/1.1 upstream once it has the response headers. No directive changes that.
+      // Once nginx has the response headers, it never resumes a blocked write to an HTTP/1.1 upstream. No directive changes that.
       limit: { text: 'stalls until the timeout', appliesTo: isNginx, hasShortTimeout: true },
       async run(site, _, isLimited) {
         const call = { method: 'POST', body: Buffer.alloc(50_000_000, LARGE), isChunked };
-        const outcome = await site.send('/early', call);
-        if (!isLimited) return expect(outcome).toEqual(succeed(call));
-        expect(outcome.status).not.toBe(200);
-        expect((await awaitDelivery(site, '/early')).receivedBytes).toBeLessThan(call.body.length);
+        if (!isLimited) return expect(await site.send('/early', call)).toEqual(succeed(call));
+        // On a slow machine, an attempt may never fill the buffers.
+        await eventually(() => site.readStatus('/early', call)).not.toBe(200);
+        await eventually(() => site.listDeliveries('/early').map(({ request }) => request.complete)).toContain(false);
       },
     }),
   ),
   {
     name: 'explains 404, 502 and 503 in the body',
+    profile: 'spare',
     routes: (host) => [`${host}/up`],
     async run(site, { balancer }) {
       await balancer.register('unhealthy/1', [`${site.host}/down`], { state: 'failing' });
@@ -355,6 +357,7 @@ const RESOURCES: Row[] = [
   },
   {
     name: 'keeps a WebSocket and an event stream across a reload',
+    profile: 'spare',
     limit: { text: 'closes the WebSocket', appliesTo: (build) => isCaddyBefore(build, '2.7') },
     async run(site, rig, isLimited) {
       const socket = await site.openWebSocket();
