@@ -18,13 +18,18 @@ import { type Build, DEBIAN_BUILDS, isCaddyBefore, selectBuilds } from './builds
 import { DOMAIN, type Needs, Rig, type Site } from './contract-rig.ts';
 import { type Call, echo, type Outcome, PROTOCOLS, type Protocol, Visitor } from './visitor.ts';
 
+interface Limit extends Needs {
+  readonly text: string;
+  readonly appliesTo: (build: Build) => boolean;
+}
+
 interface Row extends Needs {
   readonly name: string;
   /** Defaults to all. */
   readonly proxies?: readonly ProxyName[];
   readonly isSoakOnly?: boolean;
   /** Where a build cannot keep the row, `run` asserts the limited behavior instead, so that an improvement is noticed. */
-  readonly limit?: Needs & { readonly text: string; readonly appliesTo: (build: Build) => boolean };
+  readonly limits?: readonly Limit[];
   readonly run: (site: Site, rig: Rig, isLimited: boolean) => Promise<void>;
 }
 
@@ -95,11 +100,19 @@ async function checkHangingRequests(site: Site): Promise<void> {
   const calls = Object.entries(CALLS);
   const results = calls.map(async ([name, call], index) => {
     const status = await site.readStatus(`/hang?${index}`, call);
+    expect(status, name).toBe(504);
     await awaitDelivery(site, `/hang?${index}`);
-    return [name, status, site.listDeliveries(`/hang?${index}`).length];
+    return [name, site.listDeliveries(`/hang?${index}`).length];
   });
-  expect(await Promise.all(results)).toEqual(calls.map(([name]) => [name, 504, 1]));
+  expect(await Promise.all(results)).toEqual(calls.map(([name]) => [name, 1]));
 }
+
+/** HAProxy leaves it to the client to retry, unless the request is the first on its connection. */
+const SILENT_CLOSE: Limit = {
+  text: 'closes a reused client connection instead of answering 502',
+  appliesTo: ({ proxy }) => proxy === 'haproxy',
+};
+const predictDrop = (isSilent: boolean): Outcome['status'] => (isSilent ? 'socket hang up' : 502);
 
 const RETRIES: Row[] = [
   {
@@ -114,10 +127,11 @@ const RETRIES: Row[] = [
   {
     name: 'loses one instance to a crashing GET',
     instances: 2,
-    async run(site) {
+    limits: [SILENT_CLOSE],
+    async run(site, _, isLimited) {
       const status = await site.readStatus('/crash', { agent: await warmUp(site) });
       expect({ status, alive: site.instances.filter(({ isAlive }) => isAlive).length }).toEqual({
-        status: 502,
+        status: predictDrop(isLimited),
         alive: 1,
       });
       expect(await site.send('/')).toEqual(OK);
@@ -127,14 +141,13 @@ const RETRIES: Row[] = [
     ([name, call]): Row => ({
       name: `delivers a dropped ${name} once`,
       instances: 2,
-      async run(site) {
-        for (const url of ['/drop', '/reset']) {
-          const status = await site.readStatus(url, { ...call, agent: await warmUp(site) });
-          expect({ url, status, deliveries: site.listDeliveries(url).length }).toEqual({
-            url,
-            status: 502,
-            deliveries: 1,
-          });
+      limits: [SILENT_CLOSE],
+      async run(site, _, isLimited) {
+        for (const url of ['/drop?new', '/reset?new', '/drop?reused', '/reset?reused']) {
+          const agent = await warmUp(site);
+          const isReused = url.endsWith('reused');
+          const status = await site.readStatus(url, { ...call, ...(isReused && { agent }) });
+          expect([url, status, site.listDeliveries(url).length]).toEqual([url, predictDrop(isLimited && isReused), 1]);
         }
       },
     }),
@@ -153,7 +166,7 @@ const RETRIES: Row[] = [
       (dead): Row => ({
         name: `retries a refused ${name} with ${dead} of ${dead + 1} instances dead`,
         instances: dead + 1,
-        ...(call.method === 'PUT' && call.isChunked && { limit: { text: 'answers 502', appliesTo: isNginx } }),
+        ...(call.method === 'PUT' && call.isChunked && { limits: [{ text: 'answers 502', appliesTo: isNginx }] }),
         async run(site, _, isLimited) {
           const agent = createAgent();
           for (const instance of site.instances.slice(0, dead)) instance.crash();
@@ -186,10 +199,8 @@ const ISOLATION: Row[] = [
     async run(site) {
       const statuses = new Set<string>();
       await inParallel(8, async () => {
-        const agent = createAgent();
         for (const _ of range(8))
-          for (const url of ['/drop', '/reset', '/drop', '/'])
-            statuses.add(`${url} ${await site.readStatus(url, { agent })}`);
+          for (const url of ['/drop', '/reset', '/drop', '/']) statuses.add(`${url} ${await site.readStatus(url)}`);
       });
       expect([...statuses].sort()).toEqual(['/ 200', '/drop 502', '/reset 502']);
       expect(site.listDeliveries('/reset')).toHaveLength(8 * 8);
@@ -310,10 +321,15 @@ const STREAMING: Row[] = [
     (isChunked): Row => ({
       name: `completes a 50 MB upload ${isChunked ? 'in chunks' : 'of known length'} after the response headers`,
       // Once nginx has the response headers, it never resumes a blocked write to an HTTP/1.1 upstream. No directive changes that.
-      limit: { text: 'stalls until the timeout', appliesTo: isNginx, hasShortTimeout: true },
-      async run(site, _, isLimited) {
+      limits: [
+        { text: 'stalls until the timeout', appliesTo: isNginx, hasShortTimeout: true },
+        { text: 'damages the body', appliesTo: (build) => isChunked && isCaddyBefore(build, '2.7') },
+      ],
+      async run(site, { balancer }, isLimited) {
         const call = { method: 'POST', body: Buffer.alloc(50_000_000, LARGE), isChunked };
         if (!isLimited) return expect(await site.send('/early', call)).toEqual(succeed(call));
+        if (balancer.proxy === 'caddy')
+          return await eventually(() => site.send('/early', call)).not.toEqual(succeed(call));
         // On a slow machine, an attempt may never fill the buffers.
         await eventually(() => site.readStatus('/early', call)).not.toBe(200);
         await eventually(() => site.listDeliveries('/early').map(({ request }) => request.complete)).toContain(false);
@@ -358,7 +374,7 @@ const RESOURCES: Row[] = [
   {
     name: 'keeps a WebSocket and an event stream across a reload',
     profile: 'spare',
-    limit: { text: 'closes the WebSocket', appliesTo: (build) => isCaddyBefore(build, '2.7') },
+    limits: [{ text: 'closes the WebSocket', appliesTo: (build) => isCaddyBefore(build, '2.7') }],
     async run(site, rig, isLimited) {
       const socket = await site.openWebSocket();
       const { outcome } = site.begin('/events');
@@ -424,7 +440,7 @@ const LOGGING: Row[] = [
   {
     name: 'logs the host, route, instance, status and duration of each request, and no probe',
     routes: (host) => [`${host}/api`],
-    limit: { text: 'logs neither route nor instance', appliesTo: (build) => isCaddyBefore(build, '2.8') },
+    limits: [{ text: 'logs neither route nor instance', appliesTo: (build) => isCaddyBefore(build, '2.8') }],
     async run(site, rig, isLimited) {
       const agent = createAgent();
       const probe = { method: 'OPTIONS', headers: { 'x-roster-probe': '1' }, agent };
@@ -605,8 +621,9 @@ describe.each(selectBuilds([...DEBIAN_BUILDS, 'nginx-resolve', 'caddy-newest']))
     .flatMap((profile) => ROWS.filter((row) => (row.profile ?? 'default') === profile))
     .filter(({ proxies }) => proxies?.includes(build.proxy) ?? true)
     .map((row) => {
-      if (!row.limit?.appliesTo(build)) return { ...row, isLimited: false };
-      return { ...row, ...row.limit, name: `${row.name} (known limit: ${row.limit.text})`, isLimited: true };
+      const limit = row.limits?.find(({ appliesTo }) => appliesTo(build));
+      if (limit === undefined) return { ...row, isLimited: false };
+      return { ...row, ...limit, name: `${row.name} (known limit: ${limit.text})`, isLimited: true };
     });
   const rig = new Rig(build, rows);
   beforeAll(() => rig.open(certificates));
