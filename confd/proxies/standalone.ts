@@ -19,6 +19,7 @@ import { renderBuiltIn } from './built-in.ts';
 import { findProgram } from './common/build.ts';
 import type { ProxySettings, Standalone } from './common/settings.ts';
 import { resolvePidFile, resolveSocket, type StandaloneResource, type TemplateOptions } from './common/setup.ts';
+import { requestNewSocket, writeControlFile } from './haproxy/haproxy.ts';
 import { NO_INCLUDES } from './includes/include-files.ts';
 import { inspectHost, PROXIES } from './proxies.ts';
 import { formatResource } from './resource-text.ts';
@@ -86,6 +87,7 @@ export class StandaloneProxy {
       await replaceFile(dest, saved.replaceAll(previousRunDir, this.#runDir.path));
       log.info({ dest }, 'starting with the saved configuration; flags and certificates apply once the store responds');
     } else await replaceFile(dest, this.#formatIdleConfig());
+    if (name === 'haproxy') await writeControlFile(this.#runDir.path);
     await this.#startChild(log, signal);
     this.#watchdog = new ScheduledTask(() => this.#watchRunDir(log, signal), { unref: true });
     this.#watchdog.runIn(RUN_DIR_CHECK_MS);
@@ -140,17 +142,18 @@ export class StandaloneProxy {
 
   /** Recreates the PID file and the socket, through which the renderer reloads the proxy. */
   async #restoreControl(log: Logger, signal: AbortSignal): Promise<void> {
-    const previous = this.#child;
+    const [{ name }, { path }, previous] = [this.#choice, this.#runDir, this.#child];
+    if (name === 'haproxy') await requestNewSocket(path);
     if (previous?.pid === undefined) return;
-    if (this.#choice.name !== 'caddy') {
-      await writeFile(resolvePidFile(this.#runDir.path), `${previous.pid}\n`);
-      sendSignal(previous.pid, this.#choice.name === 'nginx' ? 'SIGHUP' : 'SIGUSR2');
+    if (name !== 'caddy') {
+      await writeFile(resolvePidFile(path), `${previous.pid}\n`);
+      sendSignal(previous.pid, name === 'nginx' ? 'SIGHUP' : 'SIGUSR2');
       return;
     }
     // Caddy can only be reloaded through its socket, but two processes can share their ports.
     await this.#startChild(log, signal);
     // The previous process unlinks the path when it exits.
-    const socket = resolveSocket(this.#runDir.path);
+    const socket = resolveSocket(path);
     await link(socket, `${socket}.kept`);
     await this.#stopChild(previous);
     await rename(`${socket}.kept`, socket);

@@ -1,5 +1,6 @@
 /** The built-in template for nginx. It fills the `http` block, which it may share with hand-written sites. */
 import { dirname, join } from 'node:path';
+import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
 import { PROBE_HEADER } from '../../routes/route-probe.ts';
 import { isAtLeast } from '../common/build.ts';
 import {
@@ -30,16 +31,28 @@ const DEFAULTS = [
   'proxy_read_timeout 60s',
   `proxy_next_upstream_tries ${ATTEMPTS_MAX}`,
 ];
+const HTTP2_DEFAULTS = ['http2_body_preread_size 256k'];
 /** Before 1.19.7, HTTP/2 has its own, smaller limits. */
 const OLD_HTTP2_DEFAULTS = ['http2_max_field_size 16k', 'http2_max_header_size 64k'];
 
 const hasHttp2 = ({ details }: ProxyBuild): boolean => details === '' || details.includes('--with-http_v2_module');
 
+function listHttp2Defaults(build: ProxyBuild): string[] {
+  if (!hasHttp2(build)) return [];
+  return isAtLeast(build, '1.19.7') ? HTTP2_DEFAULTS : [...HTTP2_DEFAULTS, ...OLD_HTTP2_DEFAULTS];
+}
+
+/** A build from another distribution may default to the group `nobody`, which Debian calls `nogroup`. */
+function formatUser({ details }: ProxyBuild): string {
+  const isNeeded = process.geteuid?.() === 0 && !details.includes('--user=');
+  return isNeeded && /^nogroup:/m.test(readFileOrEmpty('/etc/group')) ? 'user nobody nogroup;\n' : '';
+}
+
 /** The top of a main file for `roster confd --proxy`. The caller closes the `http` block. */
-function formatMainStart(oldWorkerTimeoutMs: number): string {
+function formatMainStart({ build, oldWorkerTimeoutMs }: TemplateOptions): string {
   const tempPaths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
   return `daemon off;
-error_log stderr;
+${formatUser(build)}error_log stderr;
 worker_processes auto;
 worker_shutdown_timeout ${toSeconds(oldWorkerTimeoutMs)};
 events { worker_connections ${CONNECTIONS_PER_WORKER}; }
@@ -75,8 +88,8 @@ function formatHandshakeRejection(build: ProxyBuild): string {
 }
 
 export function formatNginxTemplate(options: TemplateOptions): string {
-  const { build, hasAccessLog, httpPort, oldWorkerTimeoutMs } = options;
-  const http2Defaults = hasHttp2(build) && !isAtLeast(build, '1.19.7') ? OLD_HTTP2_DEFAULTS : [];
+  const { build, hasAccessLog, httpPort } = options;
+  const http2Defaults = listHttp2Defaults(build);
   const defaults = [...DEFAULTS, ...http2Defaults].map(
     (line) => `{{- if not (in $overridden "${line.split(' ')[0]}")}}\n  ${line};{{end}}`,
   );
@@ -84,7 +97,7 @@ export function formatNginxTemplate(options: TemplateOptions): string {
   const accessLog = `{{if .RunDir}}""{{else}}${findAccessLog(build)}{{end}} roster if=$roster_logged`;
   return `${HEADER}
 {{- if .RunDir}}
-${formatMainStart(oldWorkerTimeoutMs)}
+${formatMainStart(options)}
 {{- end}}
 {{- $groups := or .Groups routes}}
 
