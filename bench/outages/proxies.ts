@@ -1,4 +1,7 @@
-/** nginx and HAProxy, configured with the timeouts, retries and health checks from docs/load-balancing.md. */
+/**
+ * nginx and HAProxy, configured with the timeouts and health checks from docs/load-balancing.md, but not with its retry
+ * rules. The results in docs/performance.md were measured with these settings.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { SITE_DIRECTORY } from './host.ts';
 

@@ -12,9 +12,11 @@ data:
     reload_pid_file = "/tmp/nginx.pid"
     confirm_reload = "nginx"
   upstreams.conf.hbs: |
+    # See "Retry rules" in docs/load-balancing.md for the backups and @retry.
     upstream web {
     {{#service "web"}}
-      server {{endpoint}};
+      server {{endpoint}} max_fails=3 fail_timeout=2s;
+      server {{endpoint}} max_fails=0 backup;
     {{else}}
       server 127.0.0.1:1 down;
     {{/service}}
@@ -22,7 +24,16 @@ data:
     server {
       listen 8080;
       proxy_connect_timeout 1s;
-      location / { proxy_pass http://web; }
+      proxy_set_header Connection close;
+      proxy_next_upstream off;
+      recursive_error_pages on;
+      location / { proxy_pass http://web; error_page 502 504 = @retry; }
+      location @retry {
+        # Retry only if nothing has been sent to an instance.
+        if ($upstream_bytes_sent ~ "^0( : 0){0,4}$") { proxy_pass http://web; error_page 502 504 = @retry; break; }
+        if ($upstream_status ~ "504$") { return 504; }
+        return 502;
+      }
     }
 ---
 apiVersion: apps/v1

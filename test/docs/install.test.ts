@@ -78,7 +78,7 @@ it('every command in the README works in a fresh clone', {
         before: `${buildCloneScript('clone')}; cd clone; cp -r ${ROOT}dist .`,
         background: { 'npm start': "grep '# web-1' $out" },
         after: `finish; ${formatWaitLoop('! kill -0 -- -$!')}; ls -d roster-dev-* 2> /dev/null || echo nothing left`,
-        expectedOutput: /server 127\.0\.0\.1:\d+; # web-1[\s\S]*\nnothing left\n$/,
+        expectedOutput: /server 127\.0\.0\.1:\d+ .*; # web-1[\s\S]*\nnothing left\n$/,
       },
       'npm pack': {
         after: `cd ..; echo commands: $(ls ${prefix}/bin); ls ${prefix}/share/man/man1; ${prefix}/bin/roster version`,

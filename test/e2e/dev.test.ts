@@ -39,7 +39,7 @@ it('roster dev suggests commands that work in the order given, and cleans up on 
   try {
     const [, url] = await says(READY_PATTERN);
     const [, file] = await says(/file rendered +(\S+)/);
-    await says(/\| {3}server 127\.0\.0\.1:\d+; # web-1\n\s+\| {3}server 127\.0\.0\.1:\d+; # web-2/);
+    await says(/\| {3}server 127\.0\.0\.1:\d+ .*; # web-1\n.* backup;\n\s+\| {3}server 127\.0\.0\.1:\d+ .*; # web-2/);
     await says(/instance healthy +web\/web-2 at 127\.0\.0\.1:\d+, tags: green/);
     const client = new Client({ endpoints: [new URL(url!).host] });
     const readPublished = async () => {
@@ -78,9 +78,9 @@ it('roster dev suggests commands that work in the order given, and cleans up on 
     // Stop web-1.
     runNext();
     await says(
-      /instance unhealthy +web\/web-1 at 127\.0\.0\.1:\d+, tags: blue[\s\S]*upstream web \{\n\s+\| {3}server 127\.0\.0\.1:\d+; # web-2\n\s+\| \}/,
+      /instance unhealthy +web\/web-1 at 127\.0\.0\.1:\d+, tags: blue[\s\S]*upstream web \{\n\s+\| {3}server 127\.0\.0\.1:\d+ .*; # web-2\n.* backup;\n\s+\| \}/,
     );
-    expect(runNext()).toMatch(/upstream web \{\n {2}server 127\.0\.0\.1:\d+; # web-2\n\}/);
+    expect(runNext()).toMatch(/upstream web \{\n {2}server 127\.0\.0\.1:\d+ .*; # web-2\n.* backup;\n\}/);
     expect(JSON.parse(runNext())).toMatchObject([{ Service: { ID: 'web-2' } }]);
     expect(runNext()).toMatch(/^(?:hello world, this is greeter-[12]\n){6}$/);
     expect(commands).toEqual([]);

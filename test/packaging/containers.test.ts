@@ -172,7 +172,7 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('container imag
     });
     const address = (await inspect(engine, 'shop')).NetworkSettings.Networks[NETWORK]!.IPAddress;
     const rendered = join(await findVolumePath(engine, 'rendered'), 'upstreams.conf');
-    await expect.poll(() => readFile(rendered, 'utf8'), POLL_OPTIONS).toContain(`server ${address}:8080;`);
+    await expect.poll(() => readFile(rendered, 'utf8'), POLL_OPTIONS).toContain(`server ${address}:8080 `);
 
     // PID 1 has no default signal actions, so a process that does not handle SIGTERM would be killed after the timeout.
     for (const name of names.reverse()) {

@@ -63,7 +63,7 @@ describe.skipIf(executable === undefined)('standalone executable', () => {
       output += text;
     });
     try {
-      await expect.poll(() => output, POLL_OPTIONS).toMatch(/server 127\.0\.0\.1:\d+; # web-2/);
+      await expect.poll(() => output, POLL_OPTIONS).toMatch(/server 127\.0\.0\.1:\d+ .*; # web-2/);
     } finally {
       await actor.kill('SIGINT');
     }

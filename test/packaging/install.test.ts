@@ -75,7 +75,7 @@ describe.skipIf(findDownload('npm') === undefined)('npm tarball installed in an 
       output += text;
     });
     try {
-      await expect.poll(() => output, { timeout: 60_000 }).toMatch(/server 127\.0\.0\.1:\d+; # web-2/);
+      await expect.poll(() => output, { timeout: 60_000 }).toMatch(/server 127\.0\.0\.1:\d+ .*; # web-2/);
     } finally {
       process.kill(-child.pid!, 'SIGINT');
       await exited;

@@ -137,7 +137,7 @@ describe('the Kubernetes manifests', () => {
       await expectProbes(renderer, 'web-proxy');
       const client = new Client({ endpoints: [toPodEndpoint('roster-1', 2379)] });
       await client.put('/services/web/a', '10.0.0.7:80');
-      await expect.poll(readRendered, POLL_OPTIONS).toContain('server 10.0.0.7:80;');
+      await expect.poll(readRendered, POLL_OPTIONS).toContain('server 10.0.0.7:80 ');
       client.close();
     });
 

@@ -47,7 +47,8 @@ const CI_STEPS: Record<SupervisorKind, readonly Step[]> = {
   ],
 };
 const OPTIONS = byTier<InstanceOptions>({
-  ci: { startMs: 300, minHealthy: '300ms', deadline: '5s' },
+  // nginx must stop skipping one instance before the next restarts. It rounds the template's fail_timeout up to 3 s.
+  ci: { startMs: 300, minHealthy: '3s', deadline: '8s' },
   soak: { startMs: 3_000, minHealthy: null, deadline: '20s' },
 });
 
@@ -71,9 +72,7 @@ async function startProxy(fleet: Fleet, nginx: string, context: TestContext): Pr
   const template = /```go\n(events[^`]+)```/
     .exec(page)![1]!
     .replace('listen 80', `listen 127.0.0.1:${port}`)
-    .replace('http {', `http { access_log off; ${paths.join(' ')}`)
-    // nginx skips a server for 10 s after a refused connection, and only the default --min-healthy is longer than that.
-    .replace('{{.Endpoint}}', TIER === 'soak' ? '$&' : '$& max_fails=0');
+    .replace('http {', `http { access_log off; ${paths.join(' ')}`);
   fleet.write('proxy/templates/nginx.tmpl', `daemon off; pid ${home}/pid;\n${template}`);
   fleet.write(
     'proxy/conf.d/nginx.toml',

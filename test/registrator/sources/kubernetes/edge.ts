@@ -46,7 +46,8 @@ export class EdgeProxy {
     this.port = await freePort();
     // Disable retries, which would hide dead pods. /upstreams lists the upstreams that the running workers use.
     const template = readGuideBlock('go')
-      .replace('http {', 'http { access_log off; proxy_next_upstream off;')
+      .replace('http {', 'http { access_log off;')
+      .replaceAll('error_page 502 504 = @retry;', '')
       .replace(
         'listen 80;',
         `listen 127.0.0.1:${this.port}; location /upstreams { return 200 '{{range service "web"}}{{.Endpoint}} {{end}}'; }`,
