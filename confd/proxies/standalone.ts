@@ -3,7 +3,7 @@
  * that the proxy starts with the last known routes even while the store is unreachable.
  */
 import { existsSync } from 'node:fs';
-import { link, readFile, rename, writeFile } from 'node:fs/promises';
+import { link, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join, resolve } from 'node:path';
 import { UsageError } from '../../core/util/usage-error.ts';
@@ -16,6 +16,7 @@ import { sleep } from '../../lib/host/wait.ts';
 import { sendSignal } from '../../lib/process/process-group.ts';
 import { SupervisedChild } from '../reload/supervised-child.ts';
 import { renderBuiltIn } from './built-in.ts';
+import { waitUntilServing } from './caddy/caddy.ts';
 import { findProgram } from './common/build.ts';
 import type { ProxySettings, Standalone } from './common/settings.ts';
 import { resolvePidFile, resolveSocket, type StandaloneResource, type TemplateOptions } from './common/setup.ts';
@@ -136,7 +137,7 @@ export class StandaloneProxy {
       this.#watchdog?.runIn(RUN_DIR_CHECK_MS);
     } catch (error) {
       const message = "cannot restore the proxy's temporary directory, so routes may not update; restart the renderer";
-      log.error({ directory, reason: toErrorMessage(error) }, message);
+      if (!signal.aborted) log.error({ directory, reason: toErrorMessage(error) }, message);
     }
   }
 
@@ -150,13 +151,25 @@ export class StandaloneProxy {
       sendSignal(previous.pid, name === 'nginx' ? 'SIGHUP' : 'SIGUSR2');
       return;
     }
-    // Caddy can only be reloaded through its socket, but two processes can share their ports.
-    await this.#startChild(log, signal);
-    // The previous process unlinks the path when it exits.
-    const socket = resolveSocket(path);
-    await link(socket, `${socket}.kept`);
+    await this.#replaceCaddy(previous, log, signal);
+  }
+
+  /** Caddy can only be reloaded through its socket, but two processes can share their ports. */
+  async #replaceCaddy(previous: SupervisedChild, log: Logger, signal: AbortSignal): Promise<void> {
+    const socket = resolveSocket(this.#runDir.path);
+    try {
+      await this.#startChild(log, signal);
+      await waitUntilServing(this.#options.build, this.#describe().dest, signal);
+      // The previous process unlinks the path when it exits.
+      await link(socket, `${socket}.kept`);
+    } catch (error) {
+      await this.#stopChild(this.#child);
+      this.#child = previous;
+      throw error;
+    }
     await this.#stopChild(previous);
     await rename(`${socket}.kept`, socket);
+    await rm(`${socket}.kept`, { force: true });
   }
 }
 

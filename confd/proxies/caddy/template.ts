@@ -3,6 +3,9 @@ import { PROBE_HEADER } from '../../routes/route-probe.ts';
 import { isAtLeast } from '../common/build.ts';
 import { DOT_SEGMENT, HEADER, LOOP, REMOVED_HEADERS, type TemplateOptions, toSeconds } from '../common/setup.ts';
 
+/** Before 2.11.2, a failed connection attempt closes the request's body, unless this has read it into memory. */
+const READ_SMALL_BODY = '\t\t\t\tvars @small_body body {http.request.body}\n';
+
 export function formatCaddyTemplate(options: TemplateOptions): string {
   const { httpPort, httpsPort, hasAccessLog, oldWorkerTimeoutMs, build } = options;
   const since = (version: string, text: string): string => (isAtLeast(build, version) ? text : '');
@@ -36,6 +39,7 @@ https://{{$host}}{{break}}{{end}}{{end}}{{end}}{{end}} {${hasAccessLog ? '\n\tlo
 	@dot_segment vars_regexp {http.request.uri} (?i)^[^?]*${DOT_SEGMENT}(/|%2f|[?]|$)
 	@loop header_regexp Cdn-Loop ${LOOP}
 	@h2c header_regexp Upgrade (?i)(^|,)[[:space:]]*h2
+	@small_body header_regexp Content-Length ^[1-9][0-9]{0,5}$
 	@probe {
 		method OPTIONS
 		remote_ip 127.0.0.1
@@ -80,7 +84,7 @@ ${['X-Forwarded-Prefix', ...REMOVED_HEADERS].map((name) => `\t\trequest_header -
 				uri path_regexp ^{{.Pattern}}/? /
 {{- end}}
 {{- if .Servers}}
-				reverse_proxy {{.WeightedEndpoints}} {
+${isAtLeast(build, '2.11.2') ? '' : READ_SMALL_BODY}				reverse_proxy {{.WeightedEndpoints}} {
 					header_up CDN-Loop "roster, {header.CDN-Loop}"
 					header_up X-Real-IP {remote_host}
 {{- if .Strip}}

@@ -35,8 +35,12 @@ export function selectBuilds(ci: readonly BuildName[]): [BuildName, Build][] {
   });
 }
 
+const versionOutputs = new Map<string, string>();
+
 export function isCaddyBefore({ proxy, program }: Build, version: string): boolean {
   if (proxy !== 'caddy' || program === undefined) return false;
-  const [actual] = /\d+\.\d+/.exec(spawnSync(program, ['version'], { encoding: 'utf8' }).stdout)!;
+  const output = versionOutputs.get(program) ?? spawnSync(program, ['version'], { encoding: 'utf8' }).stdout;
+  versionOutputs.set(program, output);
+  const [actual] = /\d+\.\d+\.\d+/.exec(output)!;
   return actual.localeCompare(version, 'en', { numeric: true }) < 0;
 }

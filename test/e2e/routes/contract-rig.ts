@@ -48,6 +48,7 @@ export class Site extends Visitor {
 }
 
 export class Rig {
+  readonly build: Build;
   readonly balancer: Balancer;
   /** The lines that the current renderer has written to stdout and stderr. */
   output: string[] = [];
@@ -58,8 +59,9 @@ export class Rig {
   readonly #usedSites: Site[] = [];
   #profile: Profile | undefined;
 
-  constructor({ proxy, program }: Build, rows: readonly Needs[]) {
-    this.balancer = new Balancer(proxy, program);
+  constructor(build: Build, rows: readonly Needs[]) {
+    this.build = build;
+    this.balancer = new Balancer(build.proxy, build.program);
     this.#rows = rows;
   }
 

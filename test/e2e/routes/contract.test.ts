@@ -114,6 +114,11 @@ const SILENT_CLOSE: Limit = {
 };
 const predictDrop = (isSilent: boolean): Outcome['status'] => (isSilent ? 'socket hang up' : 502);
 
+function retriesBody(build: Build, { method, body, isChunked }: Call): boolean {
+  if (isNginx(build)) return method !== 'PUT' || !isChunked;
+  return (!isChunked && body !== LARGE) || !isCaddyBefore(build, '2.11.2');
+}
+
 const RETRIES: Row[] = [
   {
     name: 'reuses no upstream connection',
@@ -166,13 +171,16 @@ const RETRIES: Row[] = [
       (dead): Row => ({
         name: `retries a refused ${name} with ${dead} of ${dead + 1} instances dead`,
         instances: dead + 1,
-        ...(call.method === 'PUT' && call.isChunked && { limits: [{ text: 'answers 502', appliesTo: isNginx }] }),
+        limits: [{ text: 'answers 502', appliesTo: (build) => !retriesBody(build, call) }],
         async run(site, _, isLimited) {
           const agent = createAgent();
           for (const instance of site.instances.slice(0, dead)) instance.crash();
           const outcomes: Outcome[] = [];
-          for (const _ of range(4)) outcomes.push(await site.send('/', { ...call, agent }));
-          const failures = outcomes.filter(({ status }) => status !== 200);
+          const listFailures = () => outcomes.filter(({ status }) => status !== 200);
+          // Caddy chooses at random, so a limit may take more requests to show.
+          while (outcomes.length < (isLimited && listFailures().length === 0 ? 40 : 4))
+            outcomes.push(await site.send('/', { ...call, agent }));
+          const failures = listFailures();
           expect(new Set(failures.map(({ status }) => status))).toEqual(new Set(isLimited ? [502] : []));
           const successes = outcomes.filter(({ status }) => status === 200);
           expect(successes).toEqual(site.listDeliveries('/').map(() => succeed(call)));
@@ -267,9 +275,10 @@ const STREAMING: Row[] = [
     },
     {
       name: `passes on a slow upload as it arrives over ${protocol}`,
-      async run(site) {
+      async run(site, { build }) {
         await awaitProtocol(site, protocol);
-        const body = LARGE.subarray(0, 32_768);
+        // Older versions of Caddy buffer a body of less than 1 MB, so that they can retry its request.
+        const body = isCaddyBefore(build, '2.11.2') ? LARGE : LARGE.subarray(0, 32_768);
         for (const [index, headers] of [{}, { 'content-length': body.length }].entries()) {
           const { upload, outcome } = site.open(`/?${index}`, { method: 'POST', protocol, headers });
           upload.write(body.subarray(0, body.length / 2));
