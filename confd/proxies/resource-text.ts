@@ -3,8 +3,9 @@ import { formatDuration } from '../../lib/flags/duration.ts';
 import type { ProxySettings } from './common/settings.ts';
 import { type ProxyResource, type ResourceFields, TEMPLATE_NAME } from './common/setup.ts';
 
-const SRC_LINE = new RegExp(`^\\s*src\\s*=\\s*["']${TEMPLATE_NAME}["'].*\\n`, 'm');
-const SETTING_LINE = /^[ \t]*proxy(?:_\w+)?[ \t]*=.*\n?/gm;
+/** Field names are case-insensitive, and may be quoted. */
+const SRC_LINE = new RegExp(`^[ \\t]*["']?src["']?[ \\t]*=[ \\t]*["']${TEMPLATE_NAME}["'].*`, 'im');
+const TABLE_START = /^(?=[ \t]*\[\[?[\w."' ]+\]\]?[ \t]*(?:#.*)?$)/m;
 
 function formatFields(table: ResourceFields): string {
   const lines = Object.entries(table).map(([name, value]) => {
@@ -22,14 +23,28 @@ export function formatResource({ dest, fields, shared = {} }: ProxyResource, set
   );
 }
 
-/** Keeps all other lines of a resource file, which the user may have edited. */
+/**
+ * Keeps comments and all other lines of a resource file, which the user may have edited. Returns the text unchanged if
+ * the template's `src` has no line of its own.
+ */
 export function replaceSettings(text: string, settings: ProxySettings): string {
-  const lines = formatFields({
+  const fields = Object.entries({
     proxy: settings.name,
     proxy_http_port: settings.httpPort,
     proxy_https_port: settings.httpsPort,
     proxy_access_log: settings.hasAccessLog,
     proxy_old_worker_timeout: formatDuration(settings.oldWorkerTimeoutMs),
   });
-  return text.replace(SETTING_LINE, '').replace(SRC_LINE, (line) => line + lines);
+  const tables = text.split(TABLE_START);
+  const index = tables.findIndex((table) => SRC_LINE.test(table));
+  if (index === -1) return text;
+  const newline = text.includes('\r\n') ? '\r\n' : '\n';
+  let [table, added] = [tables[index]!, ''];
+  for (const [name, value] of fields) {
+    const assignment = new RegExp(`^([ \\t]*["']?${name}["']?[ \\t]*=[ \\t]*)(?:"[^"]*"|'[^']*'|[^\\s#]+)`, 'im');
+    if (assignment.test(table)) table = table.replace(assignment, (_, start) => start + JSON.stringify(value));
+    else added += `${newline}${name} = ${JSON.stringify(value)}`;
+  }
+  tables[index] = table.replace(SRC_LINE, (line) => line + added);
+  return tables.join('');
 }
