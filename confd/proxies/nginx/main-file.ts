@@ -21,6 +21,12 @@ const findHttp = (main: string): Directive | undefined =>
 const readPattern = ({ words: [name, path = ''] }: Directive): string =>
   name === 'include' ? resolve(dirname(MAIN_FILE), path) : '';
 
+/** An unknown directory is assumed to hold sites, unlike a single file such as `mime.types`. */
+function mayDefineServers(directive: Directive): boolean {
+  const pattern = readPattern(directive);
+  return directive.words[0] === 'server' || (pattern.includes('*') && DESTS[pattern] === undefined);
+}
+
 /**
  * The first server of a port is its default, so the generated file must follow all hand-written servers. RHEL and its
  * derivatives define one after their last include.
@@ -28,9 +34,7 @@ const readPattern = ({ words: [name, path = ''] }: Directive): string =>
 export function chooseDest(main: string): string {
   const directives = findHttp(main)?.children;
   if (directives === undefined) return DEFAULT_DEST;
-  const patterns = directives
-    .slice(directives.findLastIndex(({ words }) => words[0] === 'server') + 1)
-    .map(readPattern);
+  const patterns = directives.slice(directives.findLastIndex(mayDefineServers) + 1).map(readPattern);
   const dests = patterns.flatMap((pattern) => DESTS[pattern] ?? []);
   return dests.at(-1) ?? OWN_DEST;
 }
