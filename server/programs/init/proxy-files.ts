@@ -1,15 +1,20 @@
 /** Plans and makes the changes to a proxy's resource, template and main file. No edit is lost without a backup. */
-import { copyFileSync, existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { DEFAULT_PROXY_SETTINGS, type ProxyName, type ProxySettings } from '../../../confd/proxies/common/settings.ts';
+import {
+  DEFAULT_PROXY_SETTINGS,
+  PROXY_NAMES,
+  type ProxyName,
+  type ProxySettings,
+} from '../../../confd/proxies/common/settings.ts';
 import { GENERATED_MARK, RESOURCE_NAME, TEMPLATE_NAME } from '../../../confd/proxies/common/setup.ts';
 import { readProxySettings } from '../../../confd/proxies/flags.ts';
 import { addInclude, MAIN_FILE } from '../../../confd/proxies/nginx/main-file.ts';
 import { inspectHost, PROXIES } from '../../../confd/proxies/proxies.ts';
 import { resolveIncludeDir } from '../../../confd/proxies/proxy-template.ts';
 import { formatResource, replaceSettings } from '../../../confd/proxies/resource-text.ts';
-import { formatCopy, readPorts, recognizeCopy } from '../../../confd/proxies/template-copy.ts';
+import { formatCopy, readPorts, recognizeCopy, UNMARKED_VERSION } from '../../../confd/proxies/template-copy.ts';
 import { parseResources, type Resource } from '../../../confd/resources/template-resource.ts';
 import { fileError, readAndParseFile, setupError } from '../setup/files.ts';
 
@@ -21,6 +26,8 @@ type Flags = Parameters<typeof readProxySettings>[1] & {
 
 export interface ProxyPlan {
   readonly settings: ProxySettings;
+  /** The earlier settings on which `settings` are based. */
+  readonly kept: ProxySettings | undefined;
   /** Returns the lines to print. */
   apply(): string[];
 }
@@ -30,36 +37,51 @@ interface Setup {
   readonly settings: ProxySettings;
   readonly dest: string;
   readonly socket: string | undefined;
+  /** False for the resource of version 0.4.0, which needs a template file. */
+  readonly hasSettings: boolean;
 }
 
-/** Throws if a file is in the way and --force is not set. Without --force, earlier settings and edits are kept. */
-export async function planProxyFiles(name: ProxyName, confDir: string, flags: Flags): Promise<ProxyPlan> {
+/**
+ * Throws if a file is in the way and --force is not set. Without --force, earlier settings and edits are kept.
+ * `probePort` is the renderer's earlier --route-probe-port.
+ */
+export async function planProxyFiles(
+  name: ProxyName,
+  confDir: string,
+  flags: Flags,
+  probePort?: number,
+): Promise<ProxyPlan> {
   const { force, output, 'write-template': writesTemplate } = flags.values;
   const [resourcePath, templatePath] = [
     join(confDir, 'conf.d', RESOURCE_NAME),
     join(confDir, 'templates', TEMPLATE_NAME),
   ];
   const [oldResource, oldTemplate] = [read(resourcePath), read(templatePath)];
-  const previous = parseSetup(oldResource, oldTemplate);
+  const previous = parseSetup(oldResource, oldTemplate, probePort);
   const kept = previous?.settings.name === name && !force ? previous : undefined;
   const settings = readProxySettings(name, flags, kept?.settings);
   const resource = kept
     ? replaceSettings(oldResource!, settings)
     : formatResource(PROXIES[name].describePackaged(), settings);
-  const { dest, socket } = parseSetup(resource, undefined)!;
+  const planned = parseSetup(resource);
+  if (!planned?.hasSettings || !isDeepStrictEqual(planned.settings, settings))
+    throw setupError(
+      `cannot update ${resourcePath}; put each field on its own line, or use --force to replace the file`,
+    );
+  const { dest, socket } = planned;
   if (output === '' && !existsSync(`/etc/${name}`))
     throw setupError(`/etc/${name} does not exist; install ${name} first`);
   const options = await inspectHost({ ...settings, socket });
-  const template = writesTemplate
-    ? formatCopy(PROXIES[name].formatTemplate(options), resolveIncludeDir(templatePath))
-    : undefined;
+  const includeDir = resolveIncludeDir(templatePath);
+  const template = writesTemplate ? formatCopy(PROXIES[name].formatTemplate(options), includeDir) : undefined;
 
   const isEdited = oldTemplate !== undefined && (recognizeCopy(oldTemplate)?.isEdited ?? true);
   // Settings are part of a template's text, so new ones would not reach an edited template.
   const fitsEdited = previous === undefined || isDeepStrictEqual(settings, previous.settings);
   const keepsTemplate = isEdited && fitsEdited && !force && !writesTemplate;
   const replaced = [
-    ...(isEdited && !keepsTemplate ? [templatePath] : []),
+    // --force resets the ports, which version 0.4.0 recorded only in the template.
+    ...((isEdited || force) && !keepsTemplate && ![undefined, template].includes(oldTemplate) ? [templatePath] : []),
     ...(kept === undefined && oldResource !== undefined && oldResource !== resource ? [resourcePath] : []),
     ...(previous?.dest !== dest && read(dest)?.startsWith(GENERATED_MARK) === false ? [dest] : []),
   ];
@@ -80,26 +102,27 @@ export async function planProxyFiles(name: ProxyName, confDir: string, flags: Fl
       attempt(templatePath, rmSync);
       lines.push(`removed ${templatePath}; the renderer now uses its built-in template`);
     }
-    // nginx would otherwise load both files.
-    if (name === 'nginx' && previous?.settings.name === name && previous.dest !== dest && existsSync(previous.dest))
-      attempt(dest, (path) => renameSync(previous.dest, path));
+    if (template !== undefined && existsSync(includeDir))
+      lines.push(`note: Roster ${UNMARKED_VERSION} cannot render the copy while ${includeDir} exists`);
+    if (name === 'nginx' && previous?.settings.name === name) lines.push(...moveOutput(previous.dest, dest));
     if (name === 'nginx' && existsSync(NGINX_DEFAULT_SITE))
       lines.push(`note: ${NGINX_DEFAULT_SITE} answers for hosts without a route`);
     return lines;
   };
-  return { settings, apply };
+  return { settings, kept: kept?.settings, apply };
 }
 
+/** Does not suggest --force, which would also reset the ports and the edits of the resource. */
 function describeKeptTemplate(path: string): string {
   return `note: ${path} has your edits, so the renderer uses it instead of the built-in template
-  To get Roster's fixes, move the edits to ${resolveIncludeDir(path)}/, and repeat this command with --force.`;
+  To get Roster's fixes, move the edits to ${resolveIncludeDir(path)}/, and then delete the template.`;
 }
 
 /** Returns undefined unless the resource is a valid one for a proxy. */
-function parseSetup(resourceText: string | undefined, templateText: string | undefined): Setup | undefined {
+function parseSetup(resourceText = '', templateText = '', probePort?: number): Setup | undefined {
   let resources: Resource[];
   try {
-    resources = parseResources('', resourceText ?? '', {
+    resources = parseResources('', resourceText, {
       templateDir: '',
       prefix: '',
       prefixMode: 'replace',
@@ -113,29 +136,43 @@ function parseSetup(resourceText: string | undefined, templateText: string | und
     if (dest === undefined) continue;
     // The resource of version 0.4.0 has no settings.
     const kind = reload.confirmation?.kind;
-    const name = proxy?.name ?? (kind === 'status' ? 'caddy' : kind);
+    const owner = PROXY_NAMES.find((each) => dest.startsWith(`/etc/${each}/`));
+    const name = proxy?.name ?? owner ?? (kind === 'status' ? 'caddy' : kind);
     const { httpPort, httpsPort, hasAccessLog, oldWorkerTimeoutMs } = proxy ?? {
       ...DEFAULT_PROXY_SETTINGS,
-      ...readPorts(templateText ?? ''),
+      // An edited template may not reveal its HTTP port, which is also the default probe port.
+      httpPort: probePort ?? DEFAULT_PROXY_SETTINGS.httpPort,
+      ...readPorts(templateText),
     };
     return (
       name && {
         settings: { name, httpPort, httpsPort, hasAccessLog, oldWorkerTimeoutMs },
         dest,
         socket: reload.haproxySocket,
+        hasSettings: proxy !== undefined,
       }
     );
   }
   return undefined;
 }
 
+/** nginx would otherwise load both files. A file that the user's own template produced stays where it is. */
+function moveOutput(from: string, to: string): string[] {
+  const text = from === to ? undefined : read(from);
+  if (text === undefined) return [];
+  if (from === MAIN_FILE || !text.startsWith(GENERATED_MARK)) return [`note: the renderer no longer updates ${from}`];
+  attempt(to, () => renameSync(from, to));
+  return [`moved ${from} to ${to}`];
+}
+
 function includeInMainFile(dest: string, confDir: string): string[] {
-  const main = existsSync(MAIN_FILE) ? readAndParseFile(MAIN_FILE, String) : '';
+  // Latin-1 preserves every byte, whatever the file's encoding.
+  const main = existsSync(MAIN_FILE) ? readFileSync(MAIN_FILE, 'latin1') : '';
   const changed = addInclude(main, dest);
   if (changed === main) return [];
   const saved = backUp(MAIN_FILE, confDir);
   attempt(dirname(dest), (path) => mkdirSync(path, { recursive: true }));
-  write(MAIN_FILE, changed);
+  write(MAIN_FILE, Buffer.from(changed, 'latin1'));
   return [saved, `added an include for ${dirname(dest)} to ${MAIN_FILE}, after your own servers`];
 }
 
@@ -153,7 +190,7 @@ function backUp(path: string, confDir: string): string {
   return `saved ${path} as ${copy}`;
 }
 
-function write(path: string, text: string): string {
+function write(path: string, text: string | Buffer): string {
   attempt(path, () => {
     mkdirSync(dirname(path), { recursive: true });
     writeFileSync(path, text);

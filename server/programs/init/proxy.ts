@@ -1,7 +1,6 @@
 /** `roster init renderer --proxy`: writes the settings with which the renderer serves the routes. */
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import type { ProxySettings } from '../../../confd/proxies/common/settings.ts';
 import { checkProxyFlags, defineProxyFlags, parseRoutePolicy, ROUTE_FLAGS } from '../../../confd/proxies/flags.ts';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { toEnvVarName } from '../../../lib/flags/environment.ts';
@@ -39,16 +38,22 @@ export async function planRouting(file: SettingsFile, flags: Flags): Promise<Pro
   const names = (['confdir', ...Object.keys(ROUTE_FLAGS)] as (keyof typeof resolved)[]).filter((name) =>
     given.has(name),
   );
+  const probePort = Number(file.variables.CONFD_ROUTE_PROBE_PORT) || undefined;
   file.set(Object.fromEntries(names.map((name) => [toEnvVarName(name, 'CONFD'), String(resolved[name])])), values);
   if (values.proxy === '') return undefined;
-  const plan = await planProxyFiles(values.proxy, file.variables.CONFD_CONFDIR ?? DEFAULT_CONF_DIR, flags);
-  setConfirmation(file, plan.settings, flags);
-  return plan;
+  const plan = await planProxyFiles(values.proxy, file.variables.CONFD_CONFDIR ?? DEFAULT_CONF_DIR, flags, probePort);
+  const notes = setConfirmation(file, plan, flags);
+  return { ...plan, apply: () => [...plan.apply(), ...notes] };
 }
 
-/** These let rosterctl confirm that the routes are served. */
-function setConfirmation(file: SettingsFile, { httpPort }: ProxySettings, { values, given }: Flags): void {
+/** These let rosterctl confirm that the routes are served. Returns notes to print. */
+function setConfirmation(file: SettingsFile, { settings, kept }: ProxyPlan, { values, given }: Flags): string[] {
   file.setDefault('CONFD_PUBLISH', 'state');
-  const isOff = file.variables.CONFD_ROUTE_PROBE_PORT === '0';
-  if (!isOff && !given.has('route-probe-port')) file.set({ CONFD_ROUTE_PROBE_PORT: `${httpPort}` }, values);
+  const [probePort, httpPort] = [file.variables.CONFD_ROUTE_PROBE_PORT, `${settings.httpPort}`];
+  if (probePort === '0' || probePort === httpPort || given.has('route-probe-port')) return [];
+  if (kept !== undefined && probePort !== undefined && probePort !== `${kept.httpPort}`)
+    return [`note: routes are still confirmed on port ${probePort}, not ${httpPort}; see --route-probe-port`];
+  // The probe port follows the HTTP port. Requiring --force for that would reset the other settings.
+  file.set({ CONFD_ROUTE_PROBE_PORT: httpPort }, { ...values, force: values.force || kept !== undefined });
+  return [];
 }
