@@ -11,6 +11,7 @@ import { copyInstallation } from './checkout.ts';
 import { SYSTEMD_DIRECTORY, UNITS } from './units.ts';
 
 const POLL_OPTIONS = { timeout: 60_000 };
+const CTL = `${process.execPath} /opt/program/project/node_modules/rosterd/dist/ctl/main.js`;
 const SETUP_SCRIPT = `ln -s /opt/program/roster /usr/local/bin/roster
 cp /opt/program/units/*.service /etc/systemd/system/
 cp /opt/program/units/default/* /etc/default/
@@ -92,6 +93,32 @@ routes = ["store.localhost/v:strip"]
 END
 systemctl start roster`;
 
+/** The check of an include file writes next to nginx.conf, which the sandbox must allow. */
+const INCLUDES_SCRIPT = `for name in good broken; do
+  curl --silent --fail -X PUT http://127.0.0.1:2379/kv//catalog/$name/1 \\
+    -d '{"ip": "127.0.0.1", "port": 2379, "routes": ["'$name'.localhost/v:strip"]}'
+done
+mkdir /etc/confd/templates/routes.d
+cd /etc/confd/templates/routes.d
+echo 'map $host $from_global { default global; }' > global.conf
+echo 'add_header X-All $from_global;' > all-hosts.conf
+echo 'add_header X-Host good;' > good.localhost.conf
+echo 'auth_basci secret;' > broken.localhost.conf`;
+
+async function expectIncludesToApply(systemd: BootedSystemd): Promise<void> {
+  const request = (name: string) => systemd.run(`curl --silent --include http://${name}.localhost/v/version || true`);
+  await systemd.run(INCLUDES_SCRIPT);
+  await expect.poll(() => request('good'), POLL_OPTIONS).toMatch(/^HTTP\S+ 200.*X-All: global.*X-Host: good/s);
+  await expect.poll(() => request('broken'), POLL_OPTIONS).toMatch(/^HTTP\S+ 503/);
+  await expect.poll(() => request('store'), POLL_OPTIONS).toMatch(/^HTTP\S+ 200(?!.*X-Host).*X-All: global/s);
+  const listFailing = () => systemd.run(`${CTL} failing 2>&1 || true`);
+  await expect.poll(listFailing, POLL_OPTIONS).toContain('broken.localhost.conf');
+  const journal = () => systemd.run('journalctl --unit roster-confd --output cat');
+  await expect.poll(journal, POLL_OPTIONS).toMatch(/unknown directive \S+auth_basci\S+ in broken\.localhost\.conf:1/);
+  await systemd.run(`rm -r /etc/confd/templates/routes.d
+    for name in good broken; do curl --silent --fail -X DELETE http://127.0.0.1:2379/kv//catalog/$name/1; done`);
+}
+
 const canRun = BootedSystemd.findSkipReason() === undefined && (TIER !== 'soak' || findDownload('npm') !== undefined);
 
 describe.skipIf(!canRun)('systemd units', () => {
@@ -170,8 +197,9 @@ describe.skipIf(!canRun)('systemd units', () => {
       expect(await systemd.run(proxy === 'nginx' ? init : `${init} --force`)).toContain('started roster-confd');
       const request = () => systemd.run('curl --silent http://store.localhost/v/version || true');
       await expect.poll(request, POLL_OPTIONS).toContain('etcdserver');
-      const list = `${process.execPath} /opt/program/project/node_modules/rosterd/dist/ctl/main.js route list`;
-      await expect.poll(() => systemd.run(list), POLL_OPTIONS).toMatch(/1\/1 +active/);
+      await expect.poll(() => systemd.run(`${CTL} route list`), POLL_OPTIONS).toMatch(/1\/1 +active/);
+      expect(await systemd.run('find /etc/confd/templates -name "routes*"')).toBe('');
+      if (proxy === 'nginx') await expectIncludesToApply(systemd);
       await systemd.run(`systemctl stop roster-confd ${proxy}`);
     }
     await systemd.run(`systemctl stop ${UNITS.join(' ')}; rm /etc/confd/conf.d/routes.toml`);
