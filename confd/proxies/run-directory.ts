@@ -3,20 +3,36 @@
  * it, and socket paths must be short.
  */
 import { existsSync } from 'node:fs';
-import { chmod, lstat, mkdir, mkdtemp, readdir, rm, utimes, writeFile } from 'node:fs/promises';
+import {
+  chmod,
+  type FileHandle,
+  lstat,
+  mkdir,
+  mkdtemp,
+  open,
+  readdir,
+  rm,
+  symlink,
+  utimes,
+  writeFile,
+} from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { resolvePidFile, resolveSocket } from './common/setup.ts';
 
 export const RUN_DIR_PREFIX = 'roster-proxy-';
 
 /** Unlike the proxy's own files, this one exists at all times, unless the directory has been emptied. */
 const MARKER_NAME = 'in-use';
+/** Linux's flag for a descriptor that only refers to a file. Node.js does not export it. */
+const O_PATH = 0o10_000_000;
 const TOUCH_INTERVAL_MS = 3_600_000;
 
 export class RunDirectory {
   readonly path: string;
   readonly #mode: number;
   readonly #toucher = setInterval(() => void this.#touch(), TOUCH_INTERVAL_MS).unref();
+  #socket: FileHandle | undefined;
 
   private constructor(path: string, mode: number) {
     this.path = path;
@@ -33,17 +49,33 @@ export class RunDirectory {
     return existsSync(join(this.path, MARKER_NAME));
   }
 
-  /** Rejects if another user has taken the name. */
-  async restore(): Promise<void> {
+  /** Keeps the proxy's socket reachable if its name is deleted. HAProxy and Caddy cannot be told to create it again. */
+  async pinSocket(): Promise<void> {
+    const path = resolveSocket(this.path);
+    const isSocket = (await lstat(path).catch(() => undefined))?.isSocket();
+    const socket = isSocket ? await open(path, O_PATH).catch(() => undefined) : undefined;
+    if (socket === undefined) return;
+    await this.#socket?.close();
+    this.#socket = socket;
+  }
+
+  /** Also restores the files through which the proxy `pid` is reloaded. Rejects if another user has taken the name. */
+  async restore(pid?: number): Promise<void> {
     await mkdir(this.path, { recursive: true, mode: 0o700 });
     const stats = await lstat(this.path);
     if (!stats.isDirectory() || stats.uid !== process.geteuid?.()) throw new Error('another user has created it');
     await chmod(this.path, this.#mode);
     await writeFile(join(this.path, MARKER_NAME), '');
+    if (pid === undefined) return;
+    await writeFile(resolvePidFile(this.path), `${pid}\n`);
+    const socket = resolveSocket(this.path);
+    if (this.#socket !== undefined && !existsSync(socket))
+      await symlink(`/proc/${process.pid}/fd/${this.#socket.fd}`, socket);
   }
 
   async remove(): Promise<void> {
     clearInterval(this.#toucher);
+    await this.#socket?.close();
     await rm(this.path, { recursive: true, force: true });
   }
 

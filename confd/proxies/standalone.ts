@@ -3,7 +3,7 @@
  * that the proxy starts with the last known routes even while the store is unreachable.
  */
 import { existsSync } from 'node:fs';
-import { link, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join, resolve } from 'node:path';
 import { UsageError } from '../../core/util/usage-error.ts';
@@ -16,11 +16,9 @@ import { sleep } from '../../lib/host/wait.ts';
 import { sendSignal } from '../../lib/process/process-group.ts';
 import { SupervisedChild } from '../reload/supervised-child.ts';
 import { renderBuiltIn } from './built-in.ts';
-import { waitUntilServing } from './caddy/caddy.ts';
 import { findProgram } from './common/build.ts';
 import type { ProxySettings, Standalone } from './common/settings.ts';
-import { resolvePidFile, resolveSocket, type StandaloneResource, type TemplateOptions } from './common/setup.ts';
-import { requestNewSocket, writeControlFile } from './haproxy/haproxy.ts';
+import { resolvePidFile, type StandaloneResource, type TemplateOptions } from './common/setup.ts';
 import { NO_INCLUDES } from './includes/include-files.ts';
 import { inspectHost, PROXIES } from './proxies.ts';
 import { formatResource } from './resource-text.ts';
@@ -32,7 +30,7 @@ export const PROXY_STOP_SIGNALS: readonly NodeJS.Signals[] = [PROXIES.nginx.stop
 
 const START_MS_MAX = 30_000;
 const POLL_MS = 20;
-const RUN_DIR_CHECK_MS = 1_000;
+const RUN_DIR_CHECK_MS = 500;
 
 export interface ProxyChoice extends ProxySettings {
   readonly usesHttps: boolean;
@@ -88,16 +86,15 @@ export class StandaloneProxy {
       await replaceFile(dest, saved.replaceAll(previousRunDir, this.#runDir.path));
       log.info({ dest }, 'starting with the saved configuration; flags and certificates apply once the store responds');
     } else await replaceFile(dest, this.#formatIdleConfig());
-    if (name === 'haproxy') await writeControlFile(this.#runDir.path);
     await this.#startChild(log, signal);
-    this.#watchdog = new ScheduledTask(() => this.#watchRunDir(log, signal), { unref: true });
-    this.#watchdog.runIn(RUN_DIR_CHECK_MS);
+    this.#watchdog = new ScheduledTask(() => this.#watchRunDir(log), { unref: true });
+    this.#watchdog.runNow();
   }
 
   /** Lets the proxy finish its open requests. */
   async close(): Promise<void> {
     await this.#watchdog?.close();
-    await this.#stopChild(this.#child);
+    await this.#child?.stop(PROXIES[this.#choice.name].stopSignal);
     await this.#runDir.remove();
   }
 
@@ -122,54 +119,22 @@ export class StandaloneProxy {
     while (isStarting() && performance.now() < endMs && !signal.aborted) await sleep(POLL_MS, signal);
   }
 
-  async #stopChild(child: SupervisedChild | undefined): Promise<void> {
-    await child?.stop(PROXIES[this.#choice.name].stopSignal);
-  }
-
-  async #watchRunDir(log: Logger, signal: AbortSignal): Promise<void> {
+  async #watchRunDir(log: Logger): Promise<void> {
     const directory = this.#runDir.path;
     try {
       if (!this.#runDir.isIntact) {
-        await this.#runDir.restore();
-        log.warn({ directory }, "the proxy's temporary directory was deleted; creating it again");
-        await this.#restoreControl(log, signal);
+        const pid = this.#child?.pid;
+        await this.#runDir.restore(pid);
+        // nginx creates its directories for temporary files when it reloads.
+        if (this.#choice.name === 'nginx' && pid !== undefined) sendSignal(pid, 'SIGHUP');
+        log.warn({ directory }, "the proxy's temporary directory was deleted, and has been restored");
       }
+      await this.#runDir.pinSocket();
       this.#watchdog?.runIn(RUN_DIR_CHECK_MS);
     } catch (error) {
       const message = "cannot restore the proxy's temporary directory, so routes may not update; restart the renderer";
-      if (!signal.aborted) log.error({ directory, reason: toErrorMessage(error) }, message);
+      log.error({ directory, reason: toErrorMessage(error) }, message);
     }
-  }
-
-  /** Recreates the PID file and the socket, through which the renderer reloads the proxy. */
-  async #restoreControl(log: Logger, signal: AbortSignal): Promise<void> {
-    const [{ name }, { path }, previous] = [this.#choice, this.#runDir, this.#child];
-    if (name === 'haproxy') await requestNewSocket(path);
-    if (previous?.pid === undefined) return;
-    if (name !== 'caddy') {
-      await writeFile(resolvePidFile(path), `${previous.pid}\n`);
-      sendSignal(previous.pid, name === 'nginx' ? 'SIGHUP' : 'SIGUSR2');
-      return;
-    }
-    await this.#replaceCaddy(previous, log, signal);
-  }
-
-  /** Caddy can only be reloaded through its socket, but two processes can share their ports. */
-  async #replaceCaddy(previous: SupervisedChild, log: Logger, signal: AbortSignal): Promise<void> {
-    const socket = resolveSocket(this.#runDir.path);
-    try {
-      await this.#startChild(log, signal);
-      await waitUntilServing(this.#options.build, this.#describe().dest, signal);
-      // The previous process unlinks the path when it exits.
-      await link(socket, `${socket}.kept`);
-    } catch (error) {
-      await this.#stopChild(this.#child);
-      this.#child = previous;
-      throw error;
-    }
-    await this.#stopChild(previous);
-    await rename(`${socket}.kept`, socket);
-    await rm(`${socket}.kept`, { force: true });
   }
 }
 

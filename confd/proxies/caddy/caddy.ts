@@ -1,24 +1,10 @@
 import { dirname, join } from 'node:path';
 import { shell } from '../../../core/util/shell-words.ts';
-import { formatDuration } from '../../../lib/flags/duration.ts';
-import { sleep } from '../../../lib/host/wait.ts';
-import { describeCommandFailure, runCommand } from '../../../lib/process/command.ts';
-import { type ProxyBuild, type ProxyDefinition, type ResourceFields, resolvePidFile } from '../common/setup.ts';
+import { type ProxyDefinition, type ResourceFields, resolvePidFile } from '../common/setup.ts';
 import { formatCaddyTemplate } from './template.ts';
 
 /** Caddy can exceed the default timeouts with thousands of hosts, which would block every later route change. */
-const COMMAND_TIMEOUT_MS = 300_000;
-const COMMAND_TIMEOUT = formatDuration(COMMAND_TIMEOUT_MS);
-const RETRY_MS = 100;
-
-/** Caddy writes its PID file and opens its socket before it listens, so only a reload shows that it serves `dest`. */
-export async function waitUntilServing({ program }: ProxyBuild, dest: string, signal: AbortSignal): Promise<void> {
-  for (const endMs = performance.now() + COMMAND_TIMEOUT_MS; ; await sleep(RETRY_MS, signal)) {
-    const result = await runCommand([program, 'reload', '--config', dest], COMMAND_TIMEOUT_MS, signal);
-    if (result.ok) return;
-    if (signal.aborted || performance.now() >= endMs) throw new Error(describeCommandFailure('caddy reload', result));
-  }
-}
+const COMMAND_TIMEOUT = '5m';
 
 function describeFields(program: string): ResourceFields {
   return {

@@ -1,25 +1,10 @@
 import { existsSync } from 'node:fs';
-import { symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { type ProxyDefinition, type ResourceFields, resolvePidFile, resolveSocket } from '../common/setup.ts';
 import { DEBIAN_SOCKET, formatHaproxyTemplate } from './template.ts';
 
 /** Other distributions do not create Debian's directory, and HAProxy does not start without its socket. */
 const FALLBACK_SOCKET = '/var/lib/haproxy/admin.sock';
-
-const resolveControlFile = (runDir: string): string => join(runDir, 'control.conf');
-
-/** Writes the file that a standalone HAProxy reads before its configuration. */
-export function writeControlFile(runDir: string, directives = ''): Promise<void> {
-  return writeFile(resolveControlFile(runDir), `global\n${directives}`);
-}
-
-/** Makes the next reload replace a deleted socket. HAProxy would keep the one that it has for the same path. */
-export async function requestNewSocket(runDir: string): Promise<void> {
-  const socket = join(runDir, Date.now().toString(36));
-  await writeControlFile(runDir, `  stats socket "${socket}" mode 600 level admin\n`);
-  await symlink(socket, resolveSocket(runDir));
-}
 
 function describeFields(program: string, pidFile: string, socket: string): ResourceFields {
   return {
@@ -46,7 +31,7 @@ export const haproxy: ProxyDefinition = {
 
   describeStandalone({ runDir, destDir }, { program }) {
     const [dest, pidFile] = [join(destDir, 'haproxy.cfg'), resolvePidFile(runDir)];
-    const command = [program, '-W', '-db', '-p', pidFile, '-f', resolveControlFile(runDir), '-f', dest];
+    const command = [program, '-W', '-db', '-p', pidFile, '-f', dest];
     return { dest, fields: describeFields(program, pidFile, resolveSocket(runDir)), command };
   },
 

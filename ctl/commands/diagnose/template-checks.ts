@@ -6,8 +6,8 @@ import { readSources } from '../services/read-fleet.ts';
 import type { Note } from './before-upgrade.ts';
 
 const REMEDY =
-  'On each node, run roster init renderer --proxy NAME to use the built-in template. If you have edited the copy, first ' +
-  'move your edits to templates/routes.d, and add --force.';
+  'On each node, run roster init renderer --proxy NAME to use the built-in template. If it reports edits, move them ' +
+  'to templates/routes.d, and delete the copy.';
 
 /** Covers the reports that the user may read. An outdated copy still works, so it is only a warning. */
 export async function checkTemplates(context: Context): Promise<Note[]> {

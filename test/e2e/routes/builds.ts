@@ -37,9 +37,10 @@ export function selectBuilds(ci: readonly BuildName[]): [BuildName, Build][] {
 
 const versionOutputs = new Map<string, string>();
 
-export function isCaddyBefore({ proxy, program }: Build, version: string): boolean {
-  if (proxy !== 'caddy' || program === undefined) return false;
-  const output = versionOutputs.get(program) ?? spawnSync(program, ['version'], { encoding: 'utf8' }).stdout;
+export function isBefore({ proxy, program }: Build, name: ProxyName, version: string): boolean {
+  if (proxy !== name || program === undefined) return false;
+  const flag = name === 'caddy' ? 'version' : '-v';
+  const output = versionOutputs.get(program) ?? spawnSync(program, [flag], { encoding: 'utf8' }).stdout;
   versionOutputs.set(program, output);
   const [actual] = /\d+\.\d+\.\d+/.exec(output)!;
   return actual.localeCompare(version, 'en', { numeric: true }) < 0;

@@ -14,7 +14,7 @@ import { requirePeers } from '../../support/peers.ts';
 import { SOAK_ONLY } from '../../support/tier.ts';
 import { type Delivery, digest, SLOW_RESPONSE_MS } from './application.ts';
 import { eventually } from './balancer.ts';
-import { type Build, DEBIAN_BUILDS, isCaddyBefore, selectBuilds } from './builds.ts';
+import { type Build, DEBIAN_BUILDS, isBefore, selectBuilds } from './builds.ts';
 import { DOMAIN, type Needs, Rig, type Site } from './contract-rig.ts';
 import { type Call, echo, type Outcome, PROTOCOLS, type Protocol, Visitor } from './visitor.ts';
 
@@ -110,13 +110,15 @@ async function checkHangingRequests(site: Site): Promise<void> {
 /** HAProxy leaves it to the client to retry, unless the request is the first on its connection. */
 const SILENT_CLOSE: Limit = {
   text: 'closes a reused client connection instead of answering 502',
-  appliesTo: ({ proxy }) => proxy === 'haproxy',
+  appliesTo: (build) => isBefore(build, 'haproxy', '3.0'),
 };
+/** HAProxy 2.2 also closes a new client connection if the instance resets its own. */
+const hidesResets = (build: Build): boolean => isBefore(build, 'haproxy', '2.3');
 const predictDrop = (isSilent: boolean): Outcome['status'] => (isSilent ? 'socket hang up' : 502);
 
 function retriesBody(build: Build, { method, body, isChunked }: Call): boolean {
   if (isNginx(build)) return method !== 'PUT' || !isChunked;
-  return (!isChunked && body !== LARGE) || !isCaddyBefore(build, '2.11.2');
+  return (!isChunked && body !== LARGE) || !isBefore(build, 'caddy', '2.11.2');
 }
 
 const RETRIES: Row[] = [
@@ -147,12 +149,16 @@ const RETRIES: Row[] = [
       name: `delivers a dropped ${name} once`,
       instances: 2,
       limits: [SILENT_CLOSE],
-      async run(site, _, isLimited) {
+      async run(site, { build }, isLimited) {
         for (const url of ['/drop?new', '/reset?new', '/drop?reused', '/reset?reused']) {
           const agent = await warmUp(site);
           const isReused = url.endsWith('reused');
           const status = await site.readStatus(url, { ...call, ...(isReused && { agent }) });
-          expect([url, status, site.listDeliveries(url).length]).toEqual([url, predictDrop(isLimited && isReused), 1]);
+          expect([url, status, site.listDeliveries(url).length]).toEqual([
+            url,
+            predictDrop((isLimited && isReused) || (url.startsWith('/reset') && hidesResets(build))),
+            1,
+          ]);
         }
       },
     }),
@@ -183,7 +189,9 @@ const RETRIES: Row[] = [
           const failures = listFailures();
           expect(new Set(failures.map(({ status }) => status))).toEqual(new Set(isLimited ? [502] : []));
           const successes = outcomes.filter(({ status }) => status === 200);
-          expect(successes).toEqual(site.listDeliveries('/').map(() => succeed(call)));
+          // Caddy sends the headers of a request whose body it has lost, and then aborts it.
+          const deliveries = site.listDeliveries('/').filter(({ request }) => !isLimited || request.complete);
+          expect(successes).toEqual(deliveries.map(() => succeed(call)));
         },
       }),
     ),
@@ -204,13 +212,13 @@ const ISOLATION: Row[] = [
   {
     name: 'serves other URLs while one drops its connections',
     instances: 2,
-    async run(site) {
+    async run(site, { build }) {
       const statuses = new Set<string>();
       await inParallel(8, async () => {
         for (const _ of range(8))
           for (const url of ['/drop', '/reset', '/drop', '/']) statuses.add(`${url} ${await site.readStatus(url)}`);
       });
-      expect([...statuses].sort()).toEqual(['/ 200', '/drop 502', '/reset 502']);
+      expect([...statuses].sort()).toEqual(['/ 200', '/drop 502', `/reset ${predictDrop(hidesResets(build))}`]);
       expect(site.listDeliveries('/reset')).toHaveLength(8 * 8);
     },
   },
@@ -278,7 +286,7 @@ const STREAMING: Row[] = [
       async run(site, { build }) {
         await awaitProtocol(site, protocol);
         // Older versions of Caddy buffer a body of less than 1 MB, so that they can retry its request.
-        const body = isCaddyBefore(build, '2.11.2') ? LARGE : LARGE.subarray(0, 32_768);
+        const body = isBefore(build, 'caddy', '2.11.2') ? LARGE : LARGE.subarray(0, 32_768);
         for (const [index, headers] of [{}, { 'content-length': body.length }].entries()) {
           const { upload, outcome } = site.open(`/?${index}`, { method: 'POST', protocol, headers });
           upload.write(body.subarray(0, body.length / 2));
@@ -332,7 +340,7 @@ const STREAMING: Row[] = [
       // Once nginx has the response headers, it never resumes a blocked write to an HTTP/1.1 upstream. No directive changes that.
       limits: [
         { text: 'stalls until the timeout', appliesTo: isNginx, hasShortTimeout: true },
-        { text: 'damages the body', appliesTo: (build) => isChunked && isCaddyBefore(build, '2.7') },
+        { text: 'damages the body', appliesTo: (build) => isChunked && isBefore(build, 'caddy', '2.7') },
       ],
       async run(site, { balancer }, isLimited) {
         const call = { method: 'POST', body: Buffer.alloc(50_000_000, LARGE), isChunked };
@@ -383,7 +391,7 @@ const RESOURCES: Row[] = [
   {
     name: 'keeps a WebSocket and an event stream across a reload',
     profile: 'spare',
-    limits: [{ text: 'closes the WebSocket', appliesTo: (build) => isCaddyBefore(build, '2.7') }],
+    limits: [{ text: 'closes the WebSocket', appliesTo: (build) => isBefore(build, 'caddy', '2.7') }],
     async run(site, rig, isLimited) {
       const socket = await site.openWebSocket();
       const { outcome } = site.begin('/events');
@@ -449,7 +457,7 @@ const LOGGING: Row[] = [
   {
     name: 'logs the host, route, instance, status and duration of each request, and no probe',
     routes: (host) => [`${host}/api`],
-    limits: [{ text: 'logs neither route nor instance', appliesTo: (build) => isCaddyBefore(build, '2.8') }],
+    limits: [{ text: 'logs neither route nor instance', appliesTo: (build) => isBefore(build, 'caddy', '2.8') }],
     async run(site, rig, isLimited) {
       const agent = createAgent();
       const probe = { method: 'OPTIONS', headers: { 'x-roster-probe': '1' }, agent };
