@@ -22,7 +22,7 @@ export function renderBuiltIn(
     certificateChoices: () => new Map(),
   };
   const template = compileTemplate(TEMPLATE_NAME, Buffer.from(PROXIES[options.name].formatTemplate(options)), 'go');
-  const proxy = buildTemplateData({ routes, includes, standalone, saveTable: undefined });
+  const proxy = buildTemplateData({ name: options.name, routes, includes, standalone, saveTable: undefined });
   const inputs = { names: new NameCache(), now: new Date(), routes, proxy };
   return template.render(new Reader(new KeyTree(), '', []), inputs).toString();
 }

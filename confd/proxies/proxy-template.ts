@@ -100,7 +100,7 @@ export class ProxyTemplate {
     const builtIn = this.#hasOwnTemplate ? undefined : PROXIES[proxy.name].formatTemplate(options);
     const base = await this.#cache.load(src, engine, builtIn);
     if (base !== this.#loaded?.base || includes !== this.#loaded.includes)
-      this.#loaded = { base, includes, template: this.#bind(base, includes) };
+      this.#loaded = { base, includes, template: this.#bind(base, includes, proxy) };
     this.#problemLog.update(this.includeProblems.map((problem) => ({ problem })));
     return this.#loaded.template;
   }
@@ -163,8 +163,8 @@ export class ProxyTemplate {
     return this.#host!.options;
   }
 
-  #bind(base: CompiledTemplate, includes: Includes): CompiledTemplate {
-    const { dest, proxy: { standalone } = {} } = this.#target;
+  #bind(base: CompiledTemplate, includes: Includes, { name, standalone }: ProxyOptions): CompiledTemplate {
+    const { dest } = this.#target;
     const { noop, onOutput } = this.#settings;
     const save = noop ? resolveLookupFile : writeLookupFile;
     const saveTable = onOutput ? undefined : (text: string, extension: string) => save(dest, text, extension);
@@ -173,7 +173,7 @@ export class ProxyTemplate {
       render: (keys, inputs) => {
         const { routes } = inputs;
         this.#hosts = routes?.sites().map(({ host }) => host) ?? [];
-        const proxy = routes && buildTemplateData({ routes, includes, standalone, saveTable });
+        const proxy = routes && buildTemplateData({ name, routes, includes, standalone, saveTable });
         return base.render(keys, { ...inputs, proxy });
       },
     };

@@ -2,13 +2,15 @@
 import type { RouteSource } from '../../lib/go-template/routes.ts';
 import type { TemplateData } from '../../lib/go-template/template-data.ts';
 import { groupSites } from './common/host-groups.ts';
-import type { Standalone } from './common/settings.ts';
+import type { ProxyName, Standalone } from './common/settings.ts';
 import { applyIncludes, type ProxySite } from './common/sites.ts';
 import { formatCertificateList, formatRouteMap } from './haproxy/lookup-files.ts';
 import { GLOBAL, type Includes } from './includes/include-files.ts';
 import { parseDirectives } from './nginx/syntax.ts';
+import { listUpstreams, renameUpstreams } from './nginx/upstreams.ts';
 
 export interface DataSources {
+  readonly name: ProxyName;
   readonly routes: RouteSource;
   readonly includes: Includes;
   readonly standalone: Pick<Standalone, 'runDir' | 'dataDir'> | undefined;
@@ -16,8 +18,9 @@ export interface DataSources {
   readonly saveTable: ((text: string, extension: string) => string) | undefined;
 }
 
-export function buildTemplateData({ routes, includes, standalone, saveTable }: DataSources): TemplateData {
-  const sites = applyIncludes(routes.sites(), includes);
+export function buildTemplateData({ name, routes, includes, standalone, saveTable }: DataSources): TemplateData {
+  const applied = applyIncludes(routes.sites(), includes);
+  const sites = name === 'nginx' ? renameUpstreams(applied) : applied;
   return {
     runDir: standalone?.runDir ?? '',
     dataDir: standalone?.dataDir ?? '',
@@ -25,6 +28,9 @@ export function buildTemplateData({ routes, includes, standalone, saveTable }: D
     sites,
     get groups() {
       return groupSites(sites).map(({ pattern, sites }) => ({ pattern, sites, ...describeInclude(sites[0]!) }));
+    },
+    get upstreams() {
+      return listUpstreams(sites);
     },
     get routeMap() {
       return saveTable?.(formatRouteMap(sites), 'map') ?? '';

@@ -388,6 +388,7 @@ export class Renderer {
         this.#handleKeyChanges(names.map((name) => ({ key: toDependencyKey(name), names: [] })));
         this.#publish();
       },
+      onProbe: () => this.#publish(),
       onNodeChange: (keys) => this.#handleKeyChanges(keys.map((key) => ({ key, names: [] }))),
     });
   }

@@ -41,6 +41,13 @@ export interface InstanceSource {
   listHeld(name: string): CatalogInstance[];
 }
 
+export interface RouteListener {
+  /** Called when the routes change although no instance has. */
+  readonly onChange: () => void;
+  /** Called when the probe changes the report, which needs no render. */
+  readonly onProbe: () => void;
+}
+
 export interface ServedRoutes {
   readonly sites: readonly RoutedSite[];
   /** The services that declare routes, each with the IDs of the held instances that receive traffic. */
@@ -60,14 +67,13 @@ export class RouteCatalog {
   #status: 'unused' | 'requested' | 'loaded' = 'unused';
   #loading: Promise<void> | undefined;
 
-  /** `onChange` is called when the routes change although no instance has. */
-  constructor(source: InstanceSource, options: RouteOptions, log: Logger, onChange: () => void) {
+  constructor(source: InstanceSource, options: RouteOptions, log: Logger, { onChange, onProbe }: RouteListener) {
     const { policy = DEFAULT_POLICY, stateDir, certificateDir, probePort, isPreview = false } = options;
     this.#source = source;
     this.#policy = policy;
     this.#memory = new RouteMemory(stateDir && !isPreview ? join(stateDir, 'routes.json') : undefined, log, onChange);
     this.#problemLog = new ProblemLog(log, 'a declared route is not served');
-    this.#probe = probePort === undefined ? undefined : new RouteProbe(probePort, log, onChange);
+    this.#probe = probePort === undefined ? undefined : new RouteProbe(probePort, log, onProbe);
     if (stateDir === undefined || certificateDir === undefined) return;
     const paths = { source: certificateDir, copies: join(stateDir, 'certificates') };
     this.#certificates = new CertificateStore(paths, { isPreview, log, onChange });

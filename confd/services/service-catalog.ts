@@ -46,6 +46,8 @@ export interface CatalogListener {
   onImmediateChange(name: string): void;
   /** Called when templates must be re-rendered. {@link ALL_SERVICES} represents the names and tags of all services. */
   onChange(names: readonly string[]): void;
+  /** Called when the route probe has a new result. */
+  onProbe?(): void;
   /** Called with the dependency keys of the node data that has changed. */
   onNodeChange?(keys: readonly string[]): void;
 }
@@ -98,7 +100,10 @@ export class ServiceCatalog {
     this.#reader = new CatalogReader(hold, { client, tracker, log, mergesLayouts: true, onChange });
     void this.#reader.markRequested();
     this.#throttler = new ChangeThrottler((names) => listener.onChange(names));
-    this.routes = new RouteCatalog(this, routing, log, () => this.#throttler.add([ALL_SERVICES], true));
+    this.routes = new RouteCatalog(this, routing, log, {
+      onChange: () => this.#throttler.add([ALL_SERVICES], true),
+      onProbe: () => listener.onProbe?.(),
+    });
     this.#untaggedWarning = new UntaggedWarning((name) => this.listRecords(name), log);
     const onError = (error: RosterError): void => {
       if (this.#failFast && !this.#isLoaded) this.#failure = error;

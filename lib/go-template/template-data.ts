@@ -10,6 +10,7 @@ export type TemplateData = { readonly [field: string]: Data };
 const ITEM_TYPES: Readonly<Record<string, string>> = {
   groups: 'HostGroup',
   sites: 'ProxySite',
+  upstreams: 'Upstream',
   routes: 'Route',
   servers: 'Server',
 };

@@ -18,7 +18,7 @@ export const listIncludeNames = (host: string): string[] => (host === '' ? [] : 
 export function applyIncludes(sites: readonly RoutedSite[], { texts, blocked }: Includes): ProxySite[] {
   const named = [...texts.keys(), ...blocked].filter((name) => name !== GLOBAL && name !== ALL_HOSTS);
   return addSites(sites, named).map((site, index) => {
-    const own = listIncludeNames(site.host);
+    const own = named.length === 0 ? [] : listIncludeNames(site.host);
     const isBlocked = [GLOBAL, ALL_HOSTS, ...own].some((name) => blocked.has(name));
     const hasOwnInclude = own.some((name) => texts.has(name) || blocked.has(name));
     const routes = dropShadowed(site.routes).map((route) => {
@@ -28,7 +28,9 @@ export function applyIncludes(sites: readonly RoutedSite[], { texts, blocked }: 
       return isBlocked ? { ...copy, servers: [], weightedEndpoints: '' } : copy;
     });
     const include = [ALL_HOSTS, ...own].flatMap((name) => texts.get(name) ?? []).join('\n');
-    return { ...site, routes, key: site.host || `:${index}`, include };
+    // Spreading the site would take several times as long.
+    const { host, pattern, exact, certificate, digest, routesDigest } = site;
+    return { host, pattern, exact, certificate, digest, routesDigest, routes, key: host || `:${index}`, include };
   });
 }
 
@@ -38,6 +40,7 @@ const formatCopyName = ({ upstream }: SiteRoute, { host }: RoutedSite): string =
 
 /** Without these, the first matching route is also the longest. */
 function dropShadowed(routes: readonly SiteRoute[]): readonly SiteRoute[] {
+  if (routes.length === 1) return routes;
   const covers = (earlier: SiteRoute, { path }: SiteRoute): boolean =>
     earlier.path === '/' || isWithinPath(earlier.path, path);
   return routes.filter((route, at) => !route.inherited || !routes.slice(0, at).some((each) => covers(each, route)));

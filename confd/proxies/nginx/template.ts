@@ -101,9 +101,6 @@ ${formatMainStart(options)}
 {{- end}}
 {{- $groups := or .Groups routes}}
 
-{{- /* nginx compares upstream names in turn while it loads, which is faster if they start differently. */}}
-{{- define "name"}}{{printf "%.24s.%.48s" (sha256sum .Upstream) .Upstream}}{{end}}
-
 {{- define "guards"}}
   access_log ${hasAccessLog ? accessLog : 'off'};
   uninitialized_variable_warn off;
@@ -117,7 +114,17 @@ ${formatMainStart(options)}
 {{- end}}
 
 {{- /* nginx's own retries would repeat a request that an instance has received. @retry never does. */}}
-{{- define "buffered"}} proxy_next_upstream off; proxy_request_buffering on; client_max_body_size 1m; client_body_buffer_size 1m; recursive_error_pages on; error_page 502 504 = @retry;{{end}}
+{{- $buffered := "proxy_next_upstream off; proxy_request_buffering on; client_max_body_size 1m; client_body_buffer_size 1m; recursive_error_pages on; error_page 502 504 = @retry;"}}
+
+{{- define "upstream"}}
+{{- range .Servers}}
+  server {{.Endpoint}} weight={{.Weight}} max_fails=3 fail_timeout=2s;
+{{- end}}
+{{- /* Errors on one URL count against an instance too. If they rule out every instance, the backups keep serving. */}}
+{{- if gt (len .Servers) 1}}{{range .Servers}}
+  server {{.Endpoint}} weight={{.Weight}} max_fails=0 backup;
+{{- end}}{{end}}${isAtLeast(build, '1.29.7') ? '\n  keepalive 0;' : ''}
+{{- end}}
 
 {{- with certificates}}
 # Certificates: {{.Digest}}
@@ -128,17 +135,11 @@ log_format roster '$remote_addr - $remote_user [$time_local] "$request" $status 
 {{with .GlobalInclude}}
 {{.}}
 {{end}}
-{{- /* Routes that strip their path come first, because nginx finds their upstreams by comparing names in turn. */}}
-{{- range $strip := list true false}}{{range or $.Sites routes}}{{range .Routes}}
-{{- if and (eq .Strip $strip) .Servers (not .Inherited)}}
-upstream {{template "name" .}} {
-{{- range .Servers}}
-  server {{.Endpoint}} weight={{.Weight}} max_fails=3 fail_timeout=2s;
-{{- end}}
-{{- /* Errors on one URL count against an instance too. If they rule out every instance, the backups keep serving. */}}
-{{- if gt (len .Servers) 1}}{{range .Servers}}
-  server {{.Endpoint}} weight={{.Weight}} max_fails=0 backup;
-{{- end}}{{end}}${isAtLeast(build, '1.29.7') ? '\n  keepalive 0;' : ''}
+{{- if $}}{{range .Upstreams}}
+upstream {{.Name}} { {{- template "upstream" .}}
+}
+{{- end}}{{else}}{{range routes}}{{range .Routes}}{{if and .Servers (not .Inherited)}}
+upstream {{sha256sum .Upstream}} { {{- template "upstream" .}}
 }
 {{- end}}{{end}}{{end}}{{end}}
 
@@ -157,8 +158,8 @@ server {
   return 404;
 }
 {{range $groups}}
-{{- $sites := list .}}{{$include := ""}}{{$overridden := list}}{{$errorPages := ""}}
-{{- if $}}{{$sites = .Sites}}{{$include = .Include}}{{$overridden = .IncludedDirectives}}{{$errorPages = .IncludedErrorPages}}{{end}}
+{{- $sites := list .}}{{$include := ""}}{{$overridden := list}}{{$settings := $buffered}}
+{{- if $}}{{$sites = .Sites}}{{$include = .Include}}{{$overridden = .IncludedDirectives}}{{$settings = print $buffered .IncludedErrorPages}}{{end}}
 {{- $first := index $sites 0}}
 server {
   ${formatListen(options, `${httpPort}`)}
@@ -220,21 +221,21 @@ ${REMOVED_HEADERS.map((name) => `  proxy_set_header ${name} "";`).join('\n')}
   location @retry {
     if ($upstream_status ~ "(?<roster_status>50[24])$") { set $roster_location @$roster_status; }
     if ($upstream_bytes_sent !~ "^0(?: : 0){0,${ATTEMPTS_MAX - 2}}$") { error_page 598 = $roster_location; return 598; }
-   {{template "buffered"}}{{$errorPages}}
+    {{$settings}}
     proxy_pass http://$roster_upstream$roster_uri;
   }
 ${[400, 404, 502, 503, 504].map((status) => `  location @${status} { return ${status}; }`).join('\n')}
 
   set $roster_key $roster_site$uri;
 {{- range $site := $sites}}{{range .Routes}}
-{{- $name := executeTemplate "name" .}}
+{{- $name := .Upstream}}{{if not $}}{{$name = sha256sum $name}}{{end}}
   if ({{if .Pattern}}$roster_key ~ "^\\Q{{$site.Host}}{{.Path}}\\E(?:/|\\z)"{{else}}$roster_site = "{{$site.Host}}"{{end}}) {
 {{- " "}}set $roster_route {{if $}}{{.Name}}{{else}}{{$site.Host}}{{.Path}}{{end}};
 {{- if .Pattern}} set $roster_path {{.Path}};{{end}}
 {{- if .Strip}} set $roster_prefix {{.Path}};{{end}}
 {{- if not .Servers}} set $roster_location @503; break; }
 {{- else}} set $roster_upstream {{$name}}; set $roster_location @{{$name}}; break; }
-  location @{{$name}} { {{- template "buffered"}}{{$errorPages}} proxy_pass http://{{$name}}{{if .Strip}}$roster_uri{{end}}; }
+  location @{{$name}} { {{$settings}} proxy_pass http://{{$name}}{{if .Strip}}$roster_uri{{end}}; }
   location @{{$name}}:stream { proxy_pass http://{{$name}}{{if .Strip}}$roster_uri{{end}}; }
 {{- end}}
 {{- end}}{{end}}
