@@ -5,7 +5,7 @@
 
 import { readSecretKeys } from '../../client/secrets/key-file.ts';
 import { silentLogger, toErrorMessage } from '../../lib/host/log.ts';
-import { ProxyTemplate } from '../proxies/proxy-template.ts';
+import { isProxyTarget, ProxyTemplate } from '../proxies/proxy-template.ts';
 import { describeLiteralOutsideKeys } from '../render/outside-keys.ts';
 import { findRolloutConflict } from '../render/pacing.ts';
 import { loadResources, type ProxyFlag, resolveTemplateDir } from '../resources/conf-directory.ts';
@@ -42,9 +42,10 @@ export async function checkConfiguration(
         const { src, engine } = template;
         count++;
         try {
-          const proxyTemplate = template.proxy && new ProxyTemplate(template, templates, CHECKING);
+          const proxyTemplate = isProxyTarget(template) ? new ProxyTemplate(template, templates, CHECKING) : undefined;
           const { warning } = await (proxyTemplate?.load() ?? templates.load(src, engine));
           problems.push(...(proxyTemplate?.includeProblems ?? []));
+          if (proxyTemplate?.ignoredIncludes !== undefined) notes.push(proxyTemplate.ignoredIncludes);
           if (warning !== undefined) notes.push(`${src}: ${warning}`);
           const outside = describeLiteralOutsideKeys(template, templates.listSources(src));
           if (outside !== undefined) notes.push(`${file}: ${outside}`);

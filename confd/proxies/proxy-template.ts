@@ -1,5 +1,5 @@
 /** Provides the template of a proxy's resource: the user's `routes.tmpl` if it exists, and otherwise the built-in one. */
-import { lstat, stat } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { Logger } from '../../lib/host/log.ts';
 import { readFileOrEmpty } from '../../lib/host/read-file.ts';
@@ -14,7 +14,15 @@ import type { ProxyOptions } from './common/settings.ts';
 import { INCLUDE_DIR_NAME, TEMPLATE_NAME, type TemplateOptions } from './common/setup.ts';
 import { listIncludeNames } from './common/sites.ts';
 import { resolveLookupFile, writeLookupFile } from './haproxy/lookup-files.ts';
-import { ALL_HOSTS, GLOBAL, type Includes, NO_INCLUDES, resolveInclude } from './includes/include-files.ts';
+import {
+  ALL_HOSTS,
+  GLOBAL,
+  hasIncludeFiles,
+  type Includes,
+  isAbsent,
+  NO_INCLUDES,
+  resolveInclude,
+} from './includes/include-files.ts';
 import { IncludeStore, REMOVAL_WAIT_MS } from './includes/include-store.ts';
 import { inspectHost, PROXIES } from './proxies.ts';
 import { checkIncludes } from './sample-check.ts';
@@ -73,42 +81,56 @@ export class ProxyTemplate {
     });
   }
 
-  /** One sentence for each include file that is not in use as it is. */
+  /** One sentence for each include file that cannot be used. */
   get includeProblems(): string[] {
-    const { src } = this.#target;
-    const { texts, blocked } = this.#loaded?.includes ?? NO_INCLUDES;
-    const isIgnored = this.#isUnmarkedCopy && texts.size + blocked.size > 0;
-    if (!isIgnored) return this.#store.problems;
-    return [`${resolveIncludeDir(src)} is ignored, because ${src} is a copy from Roster ${UNMARKED_VERSION}`];
+    return this.#store.problems;
+  }
+
+  /** Explains why the include files have no effect, if there are any. */
+  get ignoredIncludes(): string | undefined {
+    const { src, proxy } = this.#target;
+    const directory = resolveIncludeDir(src);
+    if (!(proxy === undefined || this.#isUnmarkedCopy) || !hasIncludeFiles(directory)) return undefined;
+    const cause =
+      proxy === undefined
+        ? 'the resource has no proxy settings; run roster init renderer --proxy'
+        : `${src} is a copy from Roster ${UNMARKED_VERSION}`;
+    return `the files in ${directory} are ignored, because ${cause}`;
   }
 
   get #isUnmarkedCopy(): boolean {
     return this.#hasOwnTemplate && this.#outdatedVersion === UNMARKED_VERSION;
   }
 
-  /** Returns the same object until the template or an include changes. Rejects if either is unusable or unknown. */
-  async load(): Promise<CompiledTemplate> {
+  /**
+   * Returns the same object until the template or an include changes. Rejects if either is unusable or unknown.
+   * `isFailing` is set if the last update of the file failed.
+   */
+  async load(isFailing = false): Promise<CompiledTemplate> {
     const { src, engine, proxy } = this.#target;
     const hasFiles = proxy?.standalone?.hasConfDir ?? true;
     const hasCopy = hasFiles && (await this.#findOwnTemplate());
     this.#noteVersion(hasCopy ? readFileOrEmpty(src) : '');
-    if (proxy === undefined) return this.#cache.load(src, engine);
+    if (proxy === undefined) {
+      this.#logProblems();
+      return this.#cache.load(src, engine);
+    }
     // `roster confd --proxy` has always ignored such a copy, which does not configure the proxy's process.
     this.#hasOwnTemplate = hasCopy && !(proxy.standalone && this.#outdatedVersion === UNMARKED_VERSION);
     const options = await this.#inspectHost(proxy);
-    const includes = hasFiles ? await this.#store.refresh() : NO_INCLUDES;
+    const includes = hasFiles ? await this.#store.refresh(isFailing) : NO_INCLUDES;
     const builtIn = this.#hasOwnTemplate ? undefined : PROXIES[proxy.name].formatTemplate(options);
     const base = await this.#cache.load(src, engine, builtIn);
     if (base !== this.#loaded?.base || includes !== this.#loaded.includes)
       this.#loaded = { base, includes, template: this.#bind(base, includes, proxy) };
-    this.#problemLog.update(this.includeProblems.map((problem) => ({ problem })));
+    this.#logProblems();
     return this.#loaded.template;
   }
 
   /** Adds what is wrong with the template and the include files. */
   extendReport(report: RoutingReport): RoutingReport {
     const version = this.#outdatedVersion;
-    const includeProblems = this.includeProblems.slice(0, REPORTED_ITEMS_MAX);
+    const includeProblems = this.#listProblems().slice(0, REPORTED_ITEMS_MAX);
     const blocked = this.#listBlockedHosts();
     return {
       ...report,
@@ -116,6 +138,14 @@ export class ProxyTemplate {
       ...(includeProblems.length > 0 && { includeProblems }),
       ...(version !== undefined && { outdatedTemplate: { path: this.#target.src, version } }),
     };
+  }
+
+  #listProblems(): string[] {
+    return [this.ignoredIncludes ?? [], this.includeProblems].flat();
+  }
+
+  #logProblems(): void {
+    this.#problemLog.update(this.#listProblems().map((problem) => ({ problem })));
   }
 
   #listBlockedHosts(): UnservedHost[] {
@@ -136,8 +166,7 @@ export class ProxyTemplate {
 
   /** A file that cannot be examined counts as present, because it may contain authentication. */
   async #findOwnTemplate(): Promise<boolean> {
-    const exists = (): Promise<boolean> =>
-      lstat(this.#target.src).then(Boolean, ({ code }: NodeJS.ErrnoException) => code !== 'ENOENT');
+    const exists = async (): Promise<boolean> => !(await isAbsent(this.#target.src, this.#hasOwnTemplate));
     if (await exists()) return true;
     return this.#hasOwnTemplate && sleep(REMOVAL_WAIT_MS).then(exists);
   }

@@ -35,12 +35,23 @@ export async function checkIncludes(
   options: TemplateOptions,
   dest: string,
 ): Promise<string | undefined> {
+  const render = (runDir: string): string =>
+    renderBuiltIn(options, SAMPLE_SITES, { texts, blocked: new Set() }, options.standalone && { runDir });
+  return PROXIES[options.name].findIncludeFault?.(texts) ?? checkSample(render, options, dest, texts);
+}
+
+/** Like {@link checkIncludes}, for the configuration that `render` returns for a private directory. */
+export async function checkSample(
+  render: (directory: string) => string,
+  options: TemplateOptions,
+  dest: string,
+  texts: IncludeTexts = new Map(),
+): Promise<string | undefined> {
   const directory = await mkdtemp(join(tmpdir(), 'roster-check-'));
   const sample = join(directory, 'sample.conf');
   const created = [directory];
   try {
-    const standalone = options.standalone && { runDir: directory };
-    const text = renderBuiltIn(options, SAMPLE_SITES, { texts, blocked: new Set() }, standalone);
+    const text = render(directory);
     const { command, files } = PROXIES[options.name].describeCheck(sample, dest, options);
     created.push(...Object.keys(files ?? {}));
     for (const [path, content] of Object.entries({ ...files, [sample]: text }))

@@ -24,6 +24,7 @@ import { inspectHost, PROXIES } from './proxies.ts';
 import { formatResource } from './resource-text.ts';
 import { RunDirectory } from './run-directory.ts';
 import { endPreviousRun, saveRunRecord } from './run-record.ts';
+import { checkSample } from './sample-check.ts';
 
 /** An image that is built on nginx's or HAProxy's official image inherits its stop signal. */
 export const PROXY_STOP_SIGNALS: readonly NodeJS.Signals[] = [PROXIES.nginx.stopSignal, PROXIES.haproxy.stopSignal];
@@ -112,11 +113,25 @@ export class StandaloneProxy {
     const child = new SupervisedChild(this.#describe().command, undefined);
     this.#child = child;
     child.log = log;
+    child.onCrash = () => void this.#discardUnusableConfig(log).catch(() => {});
     await child.reload();
     // If the proxy fails to start, it is restarted with the first rendered file, whose reload reports any failure.
     const isStarting = (): boolean => child.pid !== undefined && !existsSync(resolvePidFile(this.#runDir.path));
     const endMs = performance.now() + START_MS_MAX;
     while (isStarting() && performance.now() < endMs && !signal.aborted) await sleep(POLL_MS, signal);
+  }
+
+  /**
+   * A file that the configuration refers to may have disappeared. The proxy then has to start without routes, so that it can
+   * load the next configuration.
+   */
+  async #discardUnusableConfig(log: Logger): Promise<void> {
+    const { dest } = this.#describe();
+    const text = await readFile(dest, 'utf8');
+    const reason = await checkSample(() => text, { ...this.#options, standalone: this.#standalone }, dest);
+    if (reason === undefined || text !== (await readFile(dest, 'utf8'))) return;
+    log.error({ dest, reason }, 'the proxy cannot start with its last configuration; starting it without routes');
+    await replaceFile(dest, this.#formatIdleConfig());
   }
 
   async #watchRunDir(log: Logger): Promise<void> {

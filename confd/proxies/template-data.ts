@@ -43,11 +43,12 @@ export function buildTemplateData({ name, routes, includes, standalone, saveTabl
 }
 
 /** In nginx, a block's own error pages hide those of the server, so the template repeats them. */
-function describeInclude({ include }: ProxySite): TemplateData {
+function describeInclude({ includes }: ProxySite): TemplateData {
+  const include = includes.join('\n');
   const directives = parseDirectives(include);
   const errorPages = directives.filter(({ words }) => words[0] === 'error_page');
   return {
-    include,
+    includes,
     includedDirectives: directives.map(({ words }) => words[0] ?? ''),
     includedErrorPages: errorPages.map(({ start, end }) => ` ${include.slice(start, end)}`).join(''),
   };

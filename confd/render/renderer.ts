@@ -21,7 +21,7 @@ import type { Change } from '../keys/key-tree.ts';
 import { Mirror } from '../keys/mirror.ts';
 import type { PrefixMode } from '../keys/scope.ts';
 import type { SecretKeyFile } from '../keys/secret-key-file.ts';
-import { resolveIncludeDir } from '../proxies/proxy-template.ts';
+import { isProxyTarget, resolveIncludeDir } from '../proxies/proxy-template.ts';
 import { expandActionPlaceholders } from '../reload/reload-action.ts';
 import { SupervisedChildren } from '../reload/supervised-children.ts';
 import {
@@ -416,8 +416,8 @@ export class Renderer {
     const affected = this.#templates.invalidate(path);
     // A mounted ConfigMap replaces all of its files atomically by swapping a symlink.
     const mounted = isMountInternal(relative(resolveTemplateDir(this.#options.confDir), path));
-    const isAffected = ({ src, proxy }: TemplateResource): boolean =>
-      affected.has(src) || (proxy !== undefined && path.startsWith(resolveIncludeDir(src)));
+    const isAffected = (template: TemplateResource): boolean =>
+      affected.has(template.src) || (isProxyTarget(template) && path.startsWith(resolveIncludeDir(template.src)));
     for (const { set, group } of this.#resourceSets.values()) {
       if (mounted || set.resource.templates.some(isAffected)) group.schedule(set);
     }

@@ -173,7 +173,9 @@ export class TemplateTargets implements KeyReader {
       const lookups = [...this.#units.values()]
         .filter(({ wanted }) => wanted.isStale)
         .map(({ wanted }) => wanted.run.resolveNames('all'));
-      const loading = this.#proxyTemplate?.load() ?? this.#cache.load(src, engine);
+      const loading =
+        this.#proxyTemplate?.load(this.status().some(({ error }) => error !== undefined)) ??
+        this.#cache.load(src, engine);
       const [template] = await Promise.all([loading.catch(asError), ...lookups]);
       if (forEach !== undefined) this.#savedFileNames ??= new Set(await readFileList(dest));
       if (template instanceof Error) {

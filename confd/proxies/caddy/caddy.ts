@@ -1,6 +1,7 @@
 import { dirname, join } from 'node:path';
 import { shell } from '../../../core/util/shell-words.ts';
 import { type ProxyDefinition, type ResourceFields, resolvePidFile } from '../common/setup.ts';
+import { GLOBAL } from '../includes/include-files.ts';
 import { formatCaddyTemplate } from './template.ts';
 
 /** Caddy can exceed the default timeouts with thousands of hosts, which would block every later route change. */
@@ -23,6 +24,10 @@ export const caddy: ProxyDefinition = {
   versions: { flag: 'version', pattern: /^v?(\d+\.\d+\.\d+)/m, minimum: '2.6.2', assumed: '2.6.2' },
   stopSignal: 'SIGTERM',
   formatTemplate: formatCaddyTemplate,
+  findIncludeFault: (texts) =>
+    /^\s*admin\s/m.test(texts.get(GLOBAL) ?? '')
+      ? '"admin" cannot be changed, because reloads depend on it'
+      : undefined,
   removeListeners: (config) => config.slice(0, config.indexOf('\nhttp://')),
 
   describePackaged: () => ({ dest: '/etc/caddy/Caddyfile', fields: describeFields('caddy') }),

@@ -1,7 +1,15 @@
 /** The built-in template for Caddy, which is its whole Caddyfile. */
 import { PROBE_HEADER } from '../../routes/route-probe.ts';
 import { isAtLeast } from '../common/build.ts';
-import { DOT_SEGMENT, HEADER, LOOP, REMOVED_HEADERS, type TemplateOptions, toSeconds } from '../common/setup.ts';
+import {
+  DOT_SEGMENT,
+  HEADER,
+  LOOP,
+  REMOVED_HEADERS,
+  type TemplateOptions,
+  toSeconds,
+  VALID_HOST,
+} from '../common/setup.ts';
 
 /** Before 2.11.2, a failed connection attempt closes the request's body, unless this has read it into memory. */
 const READ_SMALL_BODY = '\t\t\t\tvars @small_body body {http.request.body}\n';
@@ -37,6 +45,7 @@ http://
 {{- range .Routes}}{{if not .Inherited}},
 https://{{$host}}{{break}}{{end}}{{end}}{{end}}{{end}} {${hasAccessLog ? '\n\tlog' : ''}
 	@dot_segment vars_regexp {http.request.uri} (?i)^[^?]*${DOT_SEGMENT}(/|%2f|[?]|$)
+	@bad_host not header_regexp Host (?i)${VALID_HOST}
 	@loop header_regexp Cdn-Loop ${LOOP}
 	@h2c header_regexp Upgrade (?i)(^|,)[[:space:]]*h2
 	@small_body header_regexp Content-Length ^[1-9][0-9]{0,5}$
@@ -52,6 +61,7 @@ https://{{$host}}{{break}}{{end}}{{end}}{{end}}{{end}} {${hasAccessLog ? '\n\tlo
 	}
 	route {${hasAccessLog ? `\n\t\t${skipProbes}` : ''}${logsFields ? '\n\t\tlog_append route {http.vars.route}\n\t\tlog_append instance {http.reverse_proxy.upstream.hostport}' : ''}
 		respond @dot_segment "Bad Request" 400
+		respond @bad_host "Bad Request" 400
 		respond @loop "Loop Detected" 508
 {{- /* The connection would become a tunnel past the routes. */}}
 		request_header @h2c -Upgrade
@@ -62,7 +72,7 @@ ${['X-Forwarded-Prefix', ...REMOVED_HEADERS].map((name) => `\t\trequest_header -
 
 		@group{{$group}} header_regexp Host (?i)^{{.Pattern}}[.]?(:[0-9]*)?$
 		route @group{{$group}} {
-{{- if $}}{{with .Include}}
+{{- if $}}{{range .Includes}}
 			route @visitor {
 {{.}}
 			}

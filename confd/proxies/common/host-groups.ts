@@ -23,8 +23,8 @@ export interface HostGroup {
 
 /** `sites` and the result are in matching order. */
 export function groupSites(sites: readonly ProxySite[]): HostGroup[] {
-  const alike = groupBy(sites, ({ host, key, exact, certificate, include }) =>
-    host === '' ? key : `${exact}\0${certificate}\0${include}`,
+  const alike = groupBy(sites, ({ host, key, exact, certificate, includes }) =>
+    host === '' ? key : `${exact}\0${certificate}\0${includes.join('\0')}`,
   );
   return [...alike.values()].flatMap(split).map((members) => ({ pattern: formatPattern(members), sites: members }));
 }

@@ -8,7 +8,7 @@ export type ProxySite = RoutedSite & {
   /** Unique. The host, if the site has one. */
   readonly key: string;
   /** The text of the include files that apply to the site, from the general to the specific. */
-  readonly include: string;
+  readonly includes: readonly string[];
 };
 
 /** The names of a host's own includes. That of a wildcard applies to every host that the wildcard matches. */
@@ -27,10 +27,10 @@ export function applyIncludes(sites: readonly RoutedSite[], { texts, blocked }: 
       const copy = isCopied ? { ...route, inherited: false, upstream: formatCopyName(route, site) } : route;
       return isBlocked ? { ...copy, servers: [], weightedEndpoints: '' } : copy;
     });
-    const include = [ALL_HOSTS, ...own].flatMap((name) => texts.get(name) ?? []).join('\n');
+    const includes = [ALL_HOSTS, ...own].flatMap((name) => texts.get(name) ?? []);
     // Spreading the site would take several times as long.
     const { host, pattern, exact, certificate, digest, routesDigest } = site;
-    return { host, pattern, exact, certificate, digest, routesDigest, routes, key: host || `:${index}`, include };
+    return { host, pattern, exact, certificate, digest, routesDigest, routes, key: host || `:${index}`, includes };
   });
 }
 

@@ -9,6 +9,7 @@ import {
   REMOVED_HEADERS,
   type TemplateOptions,
   toSeconds,
+  VALID_HOST,
 } from '../common/setup.ts';
 
 export const DEBIAN_SOCKET = '/run/haproxy/admin.sock';
@@ -88,6 +89,7 @@ frontend routes
 {{- end}}
 {{- /* Lets the renderer confirm the routes. Add your own rules, such as redirects, after this one. */}}
   http-request allow if probe
+  http-request deny deny_status 400 if { req.fhdr(host) -m found } !{ req.fhdr(host) -m reg -i '${VALID_HOST}' }
   http-request set-var(txn.path) path,url_dec,regsub(/+,/,g),concat(/)
   http-request deny deny_status 400 unless { var(txn.path) -m beg / }
   http-request deny deny_status 400 if { path -m reg -i ${DOT_SEGMENT}(/|%2f|$) }
@@ -127,7 +129,7 @@ backend {{.Upstream}}
 {{- /* The frontend matched the decoded path with its slashes merged. The raw path must match too. */}}
   http-request deny deny_status 400 unless { path,concat(/) -m beg {{.Path}}/ }
 {{- end}}
-{{- if $}}{{with $site.Include}}
+{{- if $}}{{range $site.Includes}}
 {{.}}
 {{- end}}{{end}}
 {{- if .Strip}}

@@ -1,6 +1,7 @@
 /** Reads the files in which users add their own directives to the generated configuration. */
-import { readdir, readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { existsSync, readdirSync } from 'node:fs';
+import { lstat, readdir, readFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { decodeText } from '../../../core/util/decode-text.ts';
 import { toErrorMessage } from '../../../lib/host/log.ts';
 import { waitUntilSettled } from '../../../lib/host/settled.ts';
@@ -38,10 +39,30 @@ export interface IncludeFiles {
 
 export const resolveInclude = (directory: string, name: string): string => join(directory, `${name}.conf`);
 
-/** Rejects if the directory exists but cannot be listed in full. */
-export async function readIncludeFiles(directory: string): Promise<IncludeFiles> {
-  const all = await readdir(directory).catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return [];
+export function hasIncludeFiles(directory: string): boolean {
+  try {
+    return readdirSync(directory).some((file) => !IGNORED_FILE.test(file));
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * Whether nothing is at `path`. Once the path `wasUsed`, a missing parent, such as an unmounted volume, does not show that
+ * the user has removed it. Nor does a dangling link.
+ */
+export async function isAbsent(path: string, wasUsed: boolean): Promise<boolean> {
+  const isMissing = await lstat(path).then(
+    () => false,
+    ({ code }: NodeJS.ErrnoException) => code === 'ENOENT',
+  );
+  return isMissing && (!wasUsed || existsSync(dirname(path)));
+}
+
+/** Rejects unless the directory can be listed in full, or {@link isAbsent}. */
+export async function readIncludeFiles(directory: string, wasUsed: boolean): Promise<IncludeFiles> {
+  const all = await readdir(directory).catch(async (error: unknown) => {
+    if (await isAbsent(directory, wasUsed)) return [];
     throw error;
   });
   const files = all.filter((file) => !IGNORED_FILE.test(file)).sort();

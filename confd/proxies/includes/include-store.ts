@@ -56,25 +56,41 @@ export class IncludeStore {
     return [...rejected, ...(this.#files?.skipped ?? [])];
   }
 
-  /** Returns the same object until the result changes. Calls must not overlap. Rejects if the result is unknown. */
-  async refresh(): Promise<Includes> {
+  /**
+   * Returns the same object until the result changes. With `isSuspect`, the versions in use are checked again too, because
+   * they may refer to files that have changed. Calls must not overlap. Rejects if the result is unknown.
+   */
+  async refresh(isSuspect = false): Promise<Includes> {
     this.#accepted ??= await this.#loadState();
-    let files = await readIncludeFiles(this.#directory);
-    if ([...(this.#files?.texts.keys() ?? []), ...this.#includes.blocked].some((name) => !isPresent(files, name))) {
-      await sleep(REMOVAL_WAIT_MS);
-      files = await readIncludeFiles(this.#directory);
-    }
+    const files = await this.#readFiles(this.#accepted.size + this.#includes.blocked.size > 0);
+    const isVerified = this.#files !== undefined && !isSuspect;
+    const usable = isVerified ? this.#accepted : await this.#dropUnusable(this.#accepted);
     const isDue = this.#rejections.size > 0 && performance.now() - this.#checkedMs >= RECHECK_MS;
-    if (!isDue && isDeepStrictEqual(files, this.#files)) return this.#includes;
-    const { accepted, rejections } = await this.#admit(this.#accepted, files);
+    if (!isDue && usable.size === this.#accepted.size && isDeepStrictEqual(files, this.#files)) return this.#includes;
+    const { accepted, rejections } = await this.#admit(usable, files);
     if (!isDeepStrictEqual(accepted, this.#accepted)) await this.#saveState(accepted);
     const includes = {
       texts: accepted,
       blocked: new Set([...rejections.keys()].filter((name) => !accepted.has(name))),
     };
-    if (!isDeepStrictEqual(includes, this.#includes)) this.#includes = includes;
+    if (!isDeepStrictEqual(includes, this.#includes)) {
+      this.#includes = includes;
+      this.#deps.log.info({ directory: this.#directory, files: accepted.size }, 'include files changed');
+    }
     [this.#accepted, this.#files, this.#rejections, this.#checkedMs] = [accepted, files, rejections, performance.now()];
     return this.#includes;
+  }
+
+  async #readFiles(wasUsed: boolean): Promise<IncludeFiles> {
+    const files = await readIncludeFiles(this.#directory, wasUsed);
+    const known = [...(this.#files?.texts.keys() ?? []), ...this.#includes.blocked];
+    if (known.every((name) => files.texts.has(name) || files.errors.has(name))) return files;
+    await sleep(REMOVAL_WAIT_MS);
+    return readIncludeFiles(this.#directory, wasUsed);
+  }
+
+  async #dropUnusable(texts: IncludeTexts): Promise<IncludeTexts> {
+    return (await this.#admit(new Map(), { texts, errors: new Map(), skipped: [] })).accepted;
   }
 
   /** Tries all changes at once, because they may depend on each other, and then ever smaller parts. */
@@ -122,5 +138,3 @@ export class IncludeStore {
     });
   }
 }
-
-const isPresent = ({ texts, errors }: IncludeFiles, name: string): boolean => texts.has(name) || errors.has(name);

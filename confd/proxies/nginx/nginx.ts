@@ -2,6 +2,7 @@ import { dirname, join } from 'node:path';
 import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
 import { isAtLeast } from '../common/build.ts';
 import { type ProxyBuild, type ProxyDefinition, resolvePidFile } from '../common/setup.ts';
+import { findIncludeFault } from './include-faults.ts';
 import { chooseDest, MAIN_FILE, substituteSample } from './main-file.ts';
 import { formatNginxTemplate } from './template.ts';
 
@@ -15,6 +16,7 @@ export const nginx: ProxyDefinition = {
   versions: { flag: '-V', pattern: /(?:nginx|openresty)\/(\d+\.\d+\.\d+)/, minimum: '1.18', assumed: '1.22.1' },
   stopSignal: 'SIGQUIT',
   formatTemplate: formatNginxTemplate,
+  findIncludeFault,
   removeListeners: (config) => `${config.slice(0, config.indexOf('\nlog_format '))}}\n`,
 
   describePackaged: () => ({

@@ -10,7 +10,7 @@ export interface Directive {
 }
 
 /** A comment, a quoted word, punctuation, or a bare word, which may contain `${name}`. */
-const TOKEN = /#.*|"(?:\\[^]|[^"\\])*"|'(?:\\[^]|[^'\\])*'|[;{}]|(?:\\[^]|\$\{|[^\s;{\\])+/g;
+const TOKEN = /#[^\n]*|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[;{}]|(?:\\.|\$\{|[^\s;{\\])+/gs;
 
 /** Drops an unfinished directive. Reporting errors is left to nginx. */
 export function parseDirectives(text: string): Directive[] {
@@ -26,7 +26,7 @@ export function parseDirectives(text: string): Directive[] {
         words = [];
       } else if (!token.startsWith('#')) {
         if (words.length === 0) start = index;
-        words.push(token.replace(/^(["'])([^]*)\1$/, '$2'));
+        words.push(token.replace(/^(["'])(.*)\1$/s, '$2'));
       }
     }
     return { children, end: text.length };

@@ -12,6 +12,7 @@ import {
   REMOVED_HEADERS,
   type TemplateOptions,
   toSeconds,
+  VALID_HOST,
 } from '../common/setup.ts';
 
 const CONNECTIONS_PER_WORKER = 8_192;
@@ -104,12 +105,13 @@ ${formatMainStart(options)}
 {{- define "guards"}}
   access_log ${hasAccessLog ? accessLog : 'off'};
   uninitialized_variable_warn off;
-{{- /* Subrequests and internal redirects share these variables, and must not select another route. */}}
-  if ($roster_location) { break; }
+{{- /* Subrequests and internal redirects share the request's variables, so they cannot be routed. */}}
+  if ($roster_location) { set $roster_internal 1; break; }
   set $roster_location @404;
   set $roster_logged 1;
   set $roster_key "$request_method $remote_addr $http_${PROBE_HEADER.toLowerCase().replaceAll('-', '_')}";
   if ($roster_key = "OPTIONS 127.0.0.1 1") { set $roster_logged 0; set $roster_probe @$roster_site; }
+  if ($host !~ "${VALID_HOST}") { return 400; }
   if ($request_uri ~* "^[^?]*${DOT_SEGMENT}(/|%2f|[?#]|$)") { return 400; }
 {{- end}}
 
@@ -158,8 +160,8 @@ server {
   return 404;
 }
 {{range $groups}}
-{{- $sites := list .}}{{$include := ""}}{{$overridden := list}}{{$settings := $buffered}}
-{{- if $}}{{$sites = .Sites}}{{$include = .Include}}{{$overridden = .IncludedDirectives}}{{$settings = print $buffered .IncludedErrorPages}}{{end}}
+{{- $sites := list .}}{{$includes := list}}{{$overridden := list}}{{$settings := $buffered}}
+{{- if $}}{{$sites = .Sites}}{{$includes = .Includes}}{{$overridden = .IncludedDirectives}}{{$settings = print $buffered .IncludedErrorPages}}{{end}}
 {{- $first := index $sites 0}}
 server {
   ${formatListen(options, `${httpPort}`)}
@@ -199,10 +201,27 @@ ${defaults.join('\n')}
   proxy_set_header X-Forwarded-Prefix $roster_prefix;
 ${REMOVED_HEADERS.map((name) => `  proxy_set_header ${name} "";`).join('\n')}
   proxy_set_header CDN-Loop "roster, $http_cdn_loop";
-{{with $include}}
+
+  set $roster_key $roster_site$uri;
+{{- range $site := $sites}}{{range .Routes}}
+{{- $name := .Upstream}}{{if not $}}{{$name = sha256sum $name}}{{end}}
+  if ({{if .Pattern}}$roster_key ~ "^\\Q{{$site.Host}}{{.Path}}\\E(?:/|\\z)"{{else}}$roster_site = "{{$site.Host}}"{{end}}) {
+{{- " "}}set $roster_route {{if $}}{{.Name}}{{else}}{{$site.Host}}{{.Path}}{{end}};
+{{- if .Pattern}} set $roster_path {{.Path}};{{end}}
+{{- /* The first route that matches wins. */}}
+{{- if or .Pattern (not $)}} set $roster_key ""; set $roster_site -;{{end}}
+{{- if .Strip}} set $roster_prefix {{.Path}};{{end}}
+{{- if not .Servers}} set $roster_location @503; }
+{{- else}} set $roster_upstream {{$name}}; set $roster_location @{{$name}}; }
+  location @{{$name}} { {{$settings}} proxy_pass http://{{$name}}{{if .Strip}}$roster_uri{{end}}; }
+  location @{{$name}}:stream { proxy_pass http://{{$name}}{{if .Strip}}$roster_uri{{end}}; }
+{{- end}}
+{{- end}}{{end}}
+{{range $includes}}
 {{.}}
 {{end}}
   location / {
+    if ($roster_internal) { return 404; }
 {{- /* The route matched the decoded path with its slashes merged. The raw path must match too. */}}
     set $roster_key "$roster_path $request_uri";
     if ($roster_key !~ "^(\\S*) \\1(?:/|(?=[?])|$)(?<roster_rest>.*)") { set $roster_location @400; set $roster_upstream ""; }
@@ -225,20 +244,6 @@ ${REMOVED_HEADERS.map((name) => `  proxy_set_header ${name} "";`).join('\n')}
     proxy_pass http://$roster_upstream$roster_uri;
   }
 ${[400, 404, 502, 503, 504].map((status) => `  location @${status} { return ${status}; }`).join('\n')}
-
-  set $roster_key $roster_site$uri;
-{{- range $site := $sites}}{{range .Routes}}
-{{- $name := .Upstream}}{{if not $}}{{$name = sha256sum $name}}{{end}}
-  if ({{if .Pattern}}$roster_key ~ "^\\Q{{$site.Host}}{{.Path}}\\E(?:/|\\z)"{{else}}$roster_site = "{{$site.Host}}"{{end}}) {
-{{- " "}}set $roster_route {{if $}}{{.Name}}{{else}}{{$site.Host}}{{.Path}}{{end}};
-{{- if .Pattern}} set $roster_path {{.Path}};{{end}}
-{{- if .Strip}} set $roster_prefix {{.Path}};{{end}}
-{{- if not .Servers}} set $roster_location @503; break; }
-{{- else}} set $roster_upstream {{$name}}; set $roster_location @{{$name}}; break; }
-  location @{{$name}} { {{$settings}} proxy_pass http://{{$name}}{{if .Strip}}$roster_uri{{end}}; }
-  location @{{$name}}:stream { proxy_pass http://{{$name}}{{if .Strip}}$roster_uri{{end}}; }
-{{- end}}
-{{- end}}{{end}}
 }
 {{end}}
 {{- if .RunDir}}}

@@ -60,7 +60,7 @@ const catalog = {
     instances.filter((instance) => instance.name === name && filter(instance)),
   selectSorted: ServiceCatalog.prototype.selectSorted,
 } as unknown as ServiceCatalog;
-const routes = new RouteCatalog(catalog, {}, silentLogger, () => {});
+const routes = new RouteCatalog(catalog, {}, silentLogger, { onChange: () => {}, onProbe: () => {} });
 Object.assign(catalog, { routes });
 routes.request();
 await routes.load();

@@ -14,13 +14,20 @@ const SYNTAX = {
     global: 'geo $origin { default included; }',
     allHosts: 'proxy_set_header X-Origin $origin;\nproxy_read_timeout 5m;',
     deny: 'deny all;',
+    refer: 'include FILE;',
   },
   haproxy: {
     global: 'set-var proc.origin str(included)',
     allHosts: 'http-request set-header X-Origin %[var(proc.origin)]\ntimeout server 5m',
     deny: 'http-request deny',
+    refer: 'http-request deny if { src -f FILE }',
   },
-  caddy: { global: 'email admin@example.com', allHosts: 'request_header X-Origin included', deny: 'respond 403' },
+  caddy: {
+    global: 'email admin@example.com',
+    allHosts: '@all path *\nrequest_header @all X-Origin included',
+    deny: '@all path *\nrespond @all 403',
+    refer: 'import FILE',
+  },
 };
 
 async function openBalancer(proxy: ProxyName) {
@@ -50,6 +57,10 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
     await write('*.p.localhost', deny);
     await balancer.start(flags);
     expect(await askAll('open', 'x.t', 'admin.t', 'x.p', 'a.p')).toEqual(['web', 'web', 403, 403, 403]);
+    for (const host of ['u@admin.t.localhost', 'open.localhost:@admin.t.localhost', 'a,admin.t.localhost'])
+      expect(await balancer.ask(host), host).toBeOneOf(
+        host.startsWith('open') && proxy === 'nginx' ? ['web', 400] : [400],
+      );
     const { headers } = await balancer.fetch('open.localhost');
     expect(headers).toMatchObject({ 'x-origin': 'included', 'x-real-ip': '127.0.0.1' });
     await eventually(async () => (await balancer.readReport())!.routing!.unserved).toEqual([]);
@@ -76,12 +87,38 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
     await eventually(() => askAll('admin.t', 'new', 'a.p')).toEqual(['web', 'web', 'web']);
     await eventually(() => ctl('failing')).toBe('No failing services reported.\n');
   });
+
+  it('blocks only the host whose include file refers to a file that has disappeared', async (context) => {
+    requirePeers(context, proxy);
+    const { balancer, write, flags } = await openBalancer(proxy);
+    const askAll = (...hosts: string[]) => Promise.all(hosts.map((host) => balancer.ask(`${host}.localhost`)));
+    const [first, second] = ['a', 'b'].map((name) => join(balancer.directory, name)) as [string, string];
+    for (const [name, file] of Object.entries({ a: first, b: second })) {
+      await writeFile(file, '# nothing\n');
+      await write(`${name}.localhost`, SYNTAX[proxy].refer.replace('FILE', file));
+    }
+    await balancer.register('web/1', ['a.localhost', 'b.localhost']);
+    await balancer.start(flags);
+    await rm(first);
+    await balancer.register('new/1', ['new.localhost']);
+    await eventually(() => askAll('a', 'b', 'new')).toEqual([503, 'web', 'new']);
+    await balancer.stopRenderer();
+    await rm(second);
+    await balancer.start(flags, true);
+    await eventually(() => askAll('a', 'b', 'new')).toEqual([503, 503, 'new']);
+  });
 });
 
 it("keeps nginx's retries, error pages and authentication subrequests apart", async (context) => {
   requirePeers(context, 'nginx');
   const { balancer, write, flags } = await openBalancer('nginx');
-  const hosts = ['allowed.localhost', 'denied.localhost', 'unreachable.localhost'];
+  const hosts = [
+    'allowed.localhost',
+    'denied.localhost',
+    'unreachable.localhost',
+    'routed.localhost',
+    'pages.localhost',
+  ];
   await balancer.register('root/1', hosts);
   await balancer.register('api/1', [`${hosts[0]}/api:strip`]);
   await balancer.register('dead/1', [`${hosts[0]}/dead`], { port: 1 });
@@ -90,12 +127,20 @@ it("keeps nginx's retries, error pages and authentication subrequests apart", as
   await write(hosts[0]!, authenticate('return 204') + page(502));
   await write(hosts[1]!, authenticate('return 401 denied') + page(401));
   await write(hosts[2]!, authenticate('proxy_pass http://127.0.0.1:1'));
+  await write(hosts[3]!, 'auth_request /auth;');
+  const pages = 'error_page 403 /missing; error_page 410 /gone; location = /gone { return 200 gone; }';
+  await write(
+    hosts[4]!,
+    `if ($uri ~ ^/403) { return 403; } if ($uri ~ ^/410) { return 410; } ${pages} rewrite ^/old /new last;`,
+  );
   await balancer.start(flags);
+  expect(await Promise.all(['/403', '/410'].map((url) => balancer.ask(hosts[4]!, url)))).toEqual([404, 410]);
+  expect(await balancer.fetch(hosts[4]!, '/old')).toMatchObject({ service: 'root', url: '/new' });
   expect(await balancer.fetch(hosts[0]!, '/api/x')).toMatchObject({ service: 'api', url: '/x' });
   expect(await balancer.ask(hosts[0]!, '/dead')).toBe('page');
   for (const method of ['GET', 'POST']) {
     expect(await balancer.ask(hosts[1]!, '/', { method })).toBe('page');
-    expect(await balancer.ask(hosts[2]!, '/', { method })).toBe(500);
+    for (const host of [hosts[2]!, hosts[3]!]) expect(await balancer.ask(host, '/', { method })).toBe(500);
   }
 });
 

@@ -69,7 +69,7 @@ it('never changes the route of a request, and applies exactly the include files 
         const names = ['all-hosts', name.replace(/^[^.]+/, '*'), name];
         const backend = backends.find(({ upstream }) => upstream === actual.upstream)!;
         for (const { servers, site: owner } of [{ ...actual, site: site! }, backend]) {
-          expect(owner.include).toBe(names.filter((each) => texts.has(each)).join('\n'));
+          expect(owner.includes).toEqual(names.filter((each) => texts.has(each)));
           expect(servers.length === 0).toBe(names.some((each) => blocked.has(each)));
         }
       }

@@ -1,6 +1,6 @@
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { INCLUDE_BYTES_MAX, INCLUDE_FILES_MAX } from '../../../../confd/proxies/includes/include-files.ts';
 import { IncludeStore, RECHECK_MS } from '../../../../confd/proxies/includes/include-store.ts';
@@ -9,7 +9,7 @@ import { silentLogger } from '../../../../lib/host/log.ts';
 /** The model proxy rejects `bad`, and `use` without `define`. */
 function createFixture() {
   const root = mkdtempSync(join(tmpdir(), 'roster-includes-'));
-  onTestFinished(() => rmSync(root, { recursive: true }));
+  onTestFinished(() => rmSync(root, { recursive: true, force: true }));
   const directory = join(root, 'routes.d');
   mkdirSync(directory);
   const proxy = { checks: 0, rejected: 'bad', isBroken: false };
@@ -119,4 +119,29 @@ it('rejects more files than the limit, instead of skipping some', async () => {
   const { open, write } = createFixture();
   write(Object.fromEntries(Array.from({ length: INCLUDE_FILES_MAX + 1 }, (_, at) => [`h${at}.conf`, ''])));
   await expect(open().refresh()).rejects.toThrow('limited to 1000 files');
+});
+
+it('blocks a version in use that no longer passes, after a failed update or a restart', async () => {
+  const { open, write, proxy } = createFixture();
+  const store = open();
+  write({ 'a.test.conf': 'refers to a file', 'b.test.conf': 'good' });
+  const includes = await store.refresh();
+  expect(await store.refresh(true)).toBe(includes);
+  proxy.rejected = 'refers to a file';
+  expect(await store.refresh()).toBe(includes);
+  expect(await refresh(open())).toEqual({ 'a.test': 503, 'b.test': 'good' });
+  expect([...(await store.refresh(true)).blocked]).toEqual(['a.test']);
+});
+
+it('does not take a dangling link or a missing parent for the removal of all files', async () => {
+  const { directory, open, write } = createFixture();
+  const store = open();
+  write({ 'a.test.conf': 'good' });
+  await store.refresh();
+  rmSync(directory, { recursive: true });
+  symlinkSync('missing', directory);
+  for (const each of [store, open()]) await expect(each.refresh()).rejects.toThrow('ENOENT');
+  rmSync(dirname(directory), { recursive: true });
+  await expect(store.refresh()).rejects.toThrow('ENOENT');
+  expect(await refresh(open())).toEqual({});
 });
