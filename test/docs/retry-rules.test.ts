@@ -90,11 +90,15 @@ const fixture = new RendererFixture();
 /** Starts an instance that responds with its ID and the request body, except on /drop and /hang. */
 async function startInstance(id: string, received: string[]) {
   const sockets: Socket[] = [];
-  const server = createServer(async (request, response) => {
+  const server = createServer((request, response) => {
     sockets.push(request.socket);
     received.push(`${request.method} ${request.url}`);
     if (request.url === '/drop') request.socket.destroy();
-    else if (request.url !== '/hang') response.end(id + (await text(request)));
+    else if (request.url !== '/hang')
+      void text(request).then(
+        (body) => response.end(id + body),
+        () => {},
+      );
   });
   const stop = () => server.close().closeAllConnections();
   onTestFinished(stop);
