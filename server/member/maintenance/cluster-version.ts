@@ -65,7 +65,7 @@ export async function monitorClusterVersion(deps: ClusterVersionDeps, signal: Ab
 }
 
 async function updateClusterVersion(deps: ClusterVersionDeps, signal: AbortSignal): Promise<void> {
-  const { members, clusterVersion, downgradeTarget } = deps.membership();
+  const { members, clusterVersion } = deps.membership();
   const deadlineMs = performance.now() + (clusterVersion === '' ? BOOTSTRAP_GRACE_MS : 0);
   const fetchAll = () => Promise.all(members.map((member) => fetchMemberVersion(member, deps)));
   let versions = await fetchAll();
@@ -79,7 +79,8 @@ async function updateClusterVersion(deps: ClusterVersionDeps, signal: AbortSigna
     clusterVersion,
     versions.map((known) => known?.etcdserver),
   );
-  const target = parseRosterVersion(downgradeTarget);
+  // Read after the fetch, so that a downgrade that began meanwhile is not undone.
+  const target = parseRosterVersion(deps.membership().downgradeTarget);
   // Errors are ignored, because this leader or the next will retry.
   const propose = (request: ProposedRequest) =>
     new Promise<object | RosterError>((resolve) => deps.node.propose(request, resolve));

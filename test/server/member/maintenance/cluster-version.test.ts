@@ -101,6 +101,34 @@ describe('monitorClusterVersion()', () => {
     expect(proposed).toEqual(expected);
   });
 
+  it('does not undo a downgrade that begins while it fetches the versions', async () => {
+    const stop = new AbortController();
+    const proposed: object[] = [];
+    const status = { isLeader: true, id: 1n, leader: 1n, isLearner: false, term: 1, commitIndex: 0, appliedIndex: 0 };
+    const members = [member(1n, 'http://a:1'), member(2n, 'http://b:1')];
+    let downgradeTarget = '';
+    const deps = {
+      node: {
+        propose<R extends ProposedRequest>(request: R, done: (result: ResultOf<R>) => void) {
+          proposed.push(request);
+          done({} as never);
+          stop.abort();
+        },
+        status: () => status,
+      },
+      selfId: 1n,
+      own: { etcdserver: '3.7.1', release: '0.5.0' },
+      membership: () => ({ members, clusterVersion: '3.7.0', downgradeTarget }),
+      agreedRelease: () => downgradeTarget || '0.5.0',
+      async askVersion() {
+        downgradeTarget = '0.3.0';
+        return { etcdserver: '3.7.1', release: '0.5.0', clusterRelease: '0.5.0' };
+      },
+    };
+    await monitorClusterVersion(deps, stop.signal);
+    expect(proposed).toEqual([{ cluster_version: { version: '3.7.0', release: '0.3.0' } }]);
+  });
+
   it('proposes the highest common version once, and only on the leader', async () => {
     const membership = {
       members: [member(1n, 'http://a:1'), member(2n, 'http://b:1')],
