@@ -3,7 +3,7 @@
  * that the proxy starts with the last known routes even while the store is unreachable.
  */
 import { existsSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
+import { readFile, stat } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join, resolve } from 'node:path';
 import { UsageError } from '../../core/util/usage-error.ts';
@@ -45,6 +45,8 @@ export class StandaloneProxy {
   readonly #runDir: RunDirectory;
   #standalone: Standalone;
   #child: SupervisedChild | undefined;
+  /** When the configuration had last changed at the time of the last crash. */
+  #crashedConfigMs: number | undefined;
   #watchdog: ScheduledTask | undefined;
 
   private constructor(choice: ProxyChoice, options: TemplateOptions, runDir: RunDirectory) {
@@ -122,11 +124,14 @@ export class StandaloneProxy {
   }
 
   /**
-   * A file that the configuration refers to may have disappeared. The proxy then has to start without routes, so that it can
-   * load the next configuration.
+   * A file that the configuration refers to may have disappeared. Caddy then fails every reload, and each rollback restores
+   * that configuration, so it has to start without routes. While the renderer has nothing newer, the saved routes are kept.
    */
   async #discardUnusableConfig(log: Logger): Promise<void> {
     const { dest } = this.#describe();
+    const [previousMs, { ctimeMs }] = [this.#crashedConfigMs, await stat(dest)];
+    this.#crashedConfigMs = ctimeMs;
+    if (previousMs === undefined || previousMs === ctimeMs) return;
     const text = await readFile(dest, 'utf8');
     const reason = await checkSample(() => text, { ...this.#options, standalone: this.#standalone }, dest);
     if (reason === undefined || text !== (await readFile(dest, 'utf8'))) return;

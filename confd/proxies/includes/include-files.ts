@@ -63,7 +63,7 @@ export async function isAbsent(path: string, wasUsed: boolean): Promise<boolean>
 export async function readIncludeFiles(directory: string, wasUsed: boolean): Promise<IncludeFiles> {
   const all = await readdir(directory).catch(async (error: unknown) => {
     if (await isAbsent(directory, wasUsed)) return [];
-    throw error;
+    throw new Error(`cannot read the include files: ${toErrorMessage(error)}`, { cause: error });
   });
   const files = all.filter((file) => !IGNORED_FILE.test(file)).sort();
   if (files.length > INCLUDE_FILES_MAX) throw new Error(`${directory} is limited to ${INCLUDE_FILES_MAX} files`);

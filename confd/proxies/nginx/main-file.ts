@@ -66,7 +66,8 @@ function isMatch(pattern: string, path: string): boolean {
   return isVisible && path.startsWith(prefix) && path.endsWith(suffix);
 }
 
-function listMatches(pattern: string): string[] {
+/** Supports one `*` in the file's name. Throws if the directory cannot be read. */
+export function listMatches(pattern: string): string[] {
   const paths = readdirSync(dirname(pattern)).map((name) => join(dirname(pattern), name));
   return paths.filter((path) => isMatch(pattern, path)).sort();
 }

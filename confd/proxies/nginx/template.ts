@@ -112,6 +112,7 @@ ${formatMainStart(options)}
   set $roster_key "$request_method $remote_addr $http_${PROBE_HEADER.toLowerCase().replaceAll('-', '_')}";
   if ($roster_key = "OPTIONS 127.0.0.1 1") { set $roster_logged 0; set $roster_probe @$roster_site; }
   if ($host !~ "${VALID_HOST}") { return 400; }
+  if ($http_host !~* "${VALID_HOST}") { return 400; }
   if ($request_uri ~* "^[^?]*${DOT_SEGMENT}(/|%2f|[?#]|$)") { return 400; }
 {{- end}}
 
@@ -221,6 +222,9 @@ ${REMOVED_HEADERS.map((name) => `  proxy_set_header ${name} "";`).join('\n')}
 {{.}}
 {{end}}
   location / {
+{{- /* A missing error page must not hide a server error. */}}
+    set $roster_key $roster_internal:$status;
+    if ($roster_key ~ ^1:5) { return 502; }
     if ($roster_internal) { return 404; }
 {{- /* The route matched the decoded path with its slashes merged. The raw path must match too. */}}
     set $roster_key "$roster_path $request_uri";

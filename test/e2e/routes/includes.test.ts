@@ -58,9 +58,7 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
     await balancer.start(flags);
     expect(await askAll('open', 'x.t', 'admin.t', 'x.p', 'a.p')).toEqual(['web', 'web', 403, 403, 403]);
     for (const host of ['u@admin.t.localhost', 'open.localhost:@admin.t.localhost', 'a,admin.t.localhost'])
-      expect(await balancer.ask(host), host).toBeOneOf(
-        host.startsWith('open') && proxy === 'nginx' ? ['web', 400] : [400],
-      );
+      expect(await balancer.ask(host), host).toBe(400);
     const { headers } = await balancer.fetch('open.localhost');
     expect(headers).toMatchObject({ 'x-origin': 'included', 'x-real-ip': '127.0.0.1' });
     await eventually(async () => (await balancer.readReport())!.routing!.unserved).toEqual([]);
@@ -104,6 +102,17 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
     await eventually(() => askAll('a', 'b', 'new')).toEqual([503, 'web', 'new']);
     await balancer.stopRenderer();
     await rm(second);
+    if (proxy === 'nginx') {
+      // Without the store, the saved routes are all that there is.
+      await balancer.store.kill();
+      balancer.log = '';
+      balancer.launch(flags);
+      await eventually(() => balancer.log).toMatch(/the child process exited.*the child process exited/s);
+      await writeFile(second, '# nothing\n');
+      await eventually(() => askAll('b', 'new')).toEqual(['web', 'new']);
+      await balancer.stopRenderer();
+      await Promise.all([rm(second), balancer.store.start()]);
+    }
     await balancer.start(flags, true);
     await eventually(() => askAll('a', 'b', 'new')).toEqual([503, 503, 'new']);
   });
@@ -128,13 +137,15 @@ it("keeps nginx's retries, error pages and authentication subrequests apart", as
   await write(hosts[1]!, authenticate('return 401 denied') + page(401));
   await write(hosts[2]!, authenticate('proxy_pass http://127.0.0.1:1'));
   await write(hosts[3]!, 'auth_request /auth;');
-  const pages = 'error_page 403 /missing; error_page 410 /gone; location = /gone { return 200 gone; }';
+  const pages = 'error_page 403 503 /missing; error_page 410 /gone; location = /gone { return 200 gone; }';
   await write(
     hosts[4]!,
-    `if ($uri ~ ^/403) { return 403; } if ($uri ~ ^/410) { return 410; } ${pages} rewrite ^/old /new last;`,
+    `if ($uri ~ ^/503) { return 503; } if ($uri ~ ^/403) { return 403; } if ($uri ~ ^/410) { return 410; } ${pages} rewrite ^/old /new last;`,
   );
   await balancer.start(flags);
-  expect(await Promise.all(['/403', '/410'].map((url) => balancer.ask(hosts[4]!, url)))).toEqual([404, 410]);
+  expect(await Promise.all(['/403', '/410', '/503'].map((url) => balancer.ask(hosts[4]!, url)))).toEqual([
+    404, 410, 502,
+  ]);
   expect(await balancer.fetch(hosts[4]!, '/old')).toMatchObject({ service: 'root', url: '/new' });
   expect(await balancer.fetch(hosts[0]!, '/api/x')).toMatchObject({ service: 'api', url: '/x' });
   expect(await balancer.ask(hosts[0]!, '/dead')).toBe('page');

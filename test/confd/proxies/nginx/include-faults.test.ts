@@ -1,4 +1,7 @@
-import { expect, it } from 'vitest';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
 import { findIncludeFault } from '../../../../confd/proxies/nginx/include-faults.ts';
 
 const OFFICE = 'allow 192.0.2.0/24; deny all;';
@@ -21,4 +24,16 @@ it.each([
   { 'a.test': '# listen 81;' },
 ])('accepts %j', (files) => {
   expect(findIncludeFault(new Map(Object.entries(files)))).toBeUndefined();
+});
+
+it('finds rules in the files that an include file includes, also in a cycle', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'roster-faults-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  writeFileSync(join(directory, 'office.inc'), `${OFFICE} include ${directory}/*.inc;`);
+  const shared = `include /missing/*; include "${directory}/office.inc";`;
+  for (const files of [
+    { 'all-hosts': shared, 'a.test': OFFICE },
+    { '*.test': OFFICE, 'a.test': `include ${directory}/*.inc;` },
+  ] as Record<string, string>[])
+    expect(findIncludeFault(new Map(Object.entries(files)))).toContain('would override "deny" in a.test.conf');
 });
