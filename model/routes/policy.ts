@@ -38,6 +38,7 @@ function parseDomain(text: string): string | InvalidRecord {
 
 /** Returns the most specific assigned domain that contains `host`. */
 export function findAssignedDomain({ domains }: RoutePolicy, host: string): string | undefined {
+  if (Object.keys(domains).length === 0) return undefined;
   const labels = host.replace(/^\*\./, '').split('.');
   const candidates = [...labels.map((_, index) => labels.slice(index).join('.')), ANY_DOMAIN];
   return candidates.find((domain) => Object.hasOwn(domains, domain));

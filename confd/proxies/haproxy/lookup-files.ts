@@ -14,11 +14,12 @@ const NAMES_PER_LINE = 50;
 
 /** Maps each site's key to its digest, and `/KEY/PATH/` to the backend. HAProxy selects the longest matching path. */
 export function formatRouteMap(sites: readonly ProxySite[]): string {
-  const lines = sites.flatMap(({ key, routesDigest, routes }) => [
-    `${key} ${routesDigest}\n`,
-    ...routes.map(({ path, upstream }) => `/${key}${path === '/' ? '' : path}/ ${upstream}\n`),
-  ]);
-  return lines.join('');
+  let text = '';
+  for (const { key, routesDigest, routes } of sites) {
+    text += `${key} ${routesDigest}\n`;
+    for (const { path, upstream } of routes) text += `/${key}${path === '/' ? '' : path}/ ${upstream}\n`;
+  }
+  return text;
 }
 
 /** Limits each certificate to the names for which it was chosen. `choices` maps names to files in `crt-base`. */

@@ -45,6 +45,8 @@ global
 {{- end}}
 {{- with .GlobalInclude}}
 {{.}}
+{{- else}}
+{{- /* Only global directives can use HAProxy's HTTP client. Loading its CAs would add 0.1 s to each check and reload. */}}${since('2.6', 'httpclient.ssl.verify none')}
 {{- end}}
 
 defaults
