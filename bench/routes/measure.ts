@@ -1,4 +1,6 @@
 /** The phases of a trial. */
+import { sleep } from '../../lib/host/wait.ts';
+import { median } from '../support/histogram.ts';
 import { formatHost, startApplication } from './application.ts';
 import { measureBaseline, savePreviousState } from './baseline.ts';
 import { startCpuMeter } from './processes.ts';
@@ -9,13 +11,16 @@ import { parseWrkReport, runWrk } from './wrk.ts';
 
 const WARM_UP_SECONDS = 1;
 const LOAD_SECONDS = 2;
+const NEW_ROUTES = 3;
+/** Traefik delays a change that follows another within 2 s. */
+const TRAEFIK_THROTTLE_MS = 2_500;
 
 export async function measure(trial: Trial): Promise<Result> {
   const metrics: Metrics = {};
   const failures: Failure[] = [];
   const recordFailure = (error: Error): void =>
     void failures.push({ kind: error instanceof WaitTimeout ? 'timeout' : 'error', message: error.message });
-  const [lastHost, newHost] = [formatHost(trial.hosts - 1), formatHost(trial.hosts)];
+  const [lastHost, newHost] = [formatHost(trial.hosts - 1), formatHost(trial.hosts + NEW_ROUTES - 1)];
   try {
     const proxy = await startProxy(trial, await startApplication());
     const wait = new Waiter(proxy, trial.timeoutMs);
@@ -24,9 +29,13 @@ export async function measure(trial: Trial): Promise<Result> {
     // The load comes first, because it outlasts the 2 s for which Traefik throttles changes after its start.
     Object.assign(metrics, await measureLoad(proxy, lastHost).catch(recordFailure));
 
-    await wait.untilSettled();
-    if (hasGoals(trial.proxy)) savePreviousState();
-    Object.assign(metrics, { newRouteMs: await wait.timeUntilServed(newHost, () => proxy.addRoute(trial.hosts)) });
+    const times: number[] = [];
+    for (let n = trial.hosts; n < trial.hosts + NEW_ROUTES; n++) {
+      await Promise.all([wait.untilSettled(), times.length > 0 && sleep(TRAEFIK_THROTTLE_MS)]);
+      if (hasGoals(trial.proxy)) savePreviousState();
+      times.push(await wait.timeUntilServed(formatHost(n), () => proxy.addRoute(n)));
+    }
+    Object.assign(metrics, { newRouteMs: median(times) });
     if (hasGoals(trial.proxy)) Object.assign(metrics, await measureBaseline(trial.proxy, proxy, wait, newHost));
   } catch (error) {
     recordFailure(error as Error);
