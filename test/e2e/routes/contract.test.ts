@@ -6,6 +6,7 @@ import { Agent } from 'node:http';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { withTimeout } from '../../../lib/host/wait.ts';
 import type { ProxyName } from '../../../confd/proxies/proxies.ts';
 import { sendSignal } from '../../../lib/process/process-group.ts';
 import { isRunning } from '../../../lib/process/process-table.ts';
@@ -34,6 +35,7 @@ interface Row extends Needs {
 }
 
 const CONNECT_TIMEOUT_MS = 1_000;
+const STALL_MS = 3_000;
 const SMALL = Buffer.from('a small body');
 const LARGE = randomBytes(2 * 2 ** 20);
 const OK = { status: 200, text: digest('') };
@@ -339,7 +341,7 @@ const STREAMING: Row[] = [
       name: `completes a 50 MB upload ${isChunked ? 'in chunks' : 'of known length'} after the response headers`,
       // Once nginx has the response headers, it never resumes a blocked write to an HTTP/1.1 upstream. No directive changes that.
       limits: [
-        { text: 'stalls until the timeout', appliesTo: isNginx, hasShortTimeout: true },
+        { text: 'stalls', appliesTo: isNginx, hasShortTimeout: true },
         { text: 'damages the body', appliesTo: (build) => isChunked && isBefore(build, 'caddy', '2.7') },
       ],
       async run(site, { balancer }, isLimited) {
@@ -348,7 +350,8 @@ const STREAMING: Row[] = [
         if (balancer.proxy === 'caddy')
           return await eventually(() => site.send('/early', call)).not.toEqual(succeed(call));
         // On a slow machine, an attempt may never fill the buffers.
-        await eventually(() => site.readStatus('/early', call)).not.toBe(200);
+        // A stalled one may outlast the test, because nginx does not always have a timer for it.
+        await eventually(() => withTimeout(site.readStatus('/early', call), STALL_MS)).not.toBe(200);
         await eventually(() => site.listDeliveries('/early').map(({ request }) => request.complete)).toContain(false);
       },
     }),
