@@ -98,7 +98,7 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
       AGENT,
       `echo '${buildServiceDefinition(++weight)}' > /web.toml; mv /web.toml /etc/roster/services.d/`,
     );
-    await expect.poll(() => hosts.run(PROXY, 'cat /etc/nginx/nginx.conf'), POLL_OPTIONS).toContain(`weight=${weight};`);
+    await expect.poll(() => hosts.run(PROXY, 'cat /etc/nginx/nginx.conf'), POLL_OPTIONS).toContain(`weight=${weight} `);
     await expect.poll(countWrites, POLL_OPTIONS).toBeGreaterThan(count);
     const expected = writes ?? (await listWrites());
     for (const address of ADDRESSES) {
