@@ -3,7 +3,7 @@
  * that the proxy starts with the last known routes even while the store is unreachable.
  */
 import { existsSync } from 'node:fs';
-import { readFile, stat } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join, resolve } from 'node:path';
 import { UsageError } from '../../core/util/usage-error.ts';
@@ -45,8 +45,6 @@ export class StandaloneProxy {
   readonly #runDir: RunDirectory;
   #standalone: Standalone;
   #child: SupervisedChild | undefined;
-  /** When the configuration had last changed at the time of the last crash. */
-  #crashedConfigMs: number | undefined;
   #watchdog: ScheduledTask | undefined;
 
   private constructor(choice: ProxyChoice, options: TemplateOptions, runDir: RunDirectory) {
@@ -115,7 +113,7 @@ export class StandaloneProxy {
     const child = new SupervisedChild(this.#describe().command, undefined);
     this.#child = child;
     child.log = log;
-    child.onCrash = () => void this.#discardUnusableConfig(log).catch(() => {});
+    if (this.#choice.name === 'caddy') child.onCrash = () => void this.#discardUnusableConfig(log).catch(() => {});
     await child.reload();
     // If the proxy fails to start, it is restarted with the first rendered file, whose reload reports any failure.
     const isStarting = (): boolean => child.pid !== undefined && !existsSync(resolvePidFile(this.#runDir.path));
@@ -125,13 +123,10 @@ export class StandaloneProxy {
 
   /**
    * A file that the configuration refers to may have disappeared. Caddy then fails every reload, and each rollback restores
-   * that configuration, so it has to start without routes. While the renderer has nothing newer, the saved routes are kept.
+   * that configuration, so it has to start without routes. The other proxies restart with the next configuration.
    */
   async #discardUnusableConfig(log: Logger): Promise<void> {
     const { dest } = this.#describe();
-    const [previousMs, { ctimeMs }] = [this.#crashedConfigMs, await stat(dest)];
-    this.#crashedConfigMs = ctimeMs;
-    if (previousMs === undefined || previousMs === ctimeMs) return;
     const text = await readFile(dest, 'utf8');
     const reason = await checkSample(() => text, { ...this.#options, standalone: this.#standalone }, dest);
     if (reason === undefined || text !== (await readFile(dest, 'utf8'))) return;
