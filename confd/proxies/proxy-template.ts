@@ -27,7 +27,7 @@ import { IncludeStore, REMOVAL_WAIT_MS } from './includes/include-store.ts';
 import { inspectHost, PROXIES } from './proxies.ts';
 import { checkIncludes } from './sample-check.ts';
 import { isOutdated, recognizeCopy, UNMARKED_VERSION } from './template-copy.ts';
-import { buildTemplateData } from './template-data.ts';
+import { buildTemplateData, readsIncludes } from './template-data.ts';
 
 export interface ProxyTarget {
   readonly src: string;
@@ -63,6 +63,7 @@ export class ProxyTemplate {
   #host: { readonly stamp: string; readonly options: TemplateOptions } | undefined;
   #loaded: { base: CompiledTemplate; includes: Includes; template: CompiledTemplate } | undefined;
   #hasOwnTemplate = false;
+  #appliesIncludes = true;
   #outdatedVersion: string | undefined;
   /** The hosts of the last render. */
   #hosts: readonly string[] = [];
@@ -90,16 +91,12 @@ export class ProxyTemplate {
   get ignoredIncludes(): string | undefined {
     const { src, proxy } = this.#target;
     const directory = resolveIncludeDir(src);
-    if (!(proxy === undefined || this.#isUnmarkedCopy) || !hasIncludeFiles(directory)) return undefined;
+    if ((proxy !== undefined && this.#appliesIncludes) || !hasIncludeFiles(directory)) return undefined;
     const cause =
       proxy === undefined
         ? 'the resource has no proxy settings; run roster init renderer --proxy'
-        : `${src} is a copy from Roster ${UNMARKED_VERSION}`;
+        : `${src} does not apply them; delete it to use the built-in template`;
     return `the files in ${directory} are ignored, because ${cause}`;
-  }
-
-  get #isUnmarkedCopy(): boolean {
-    return this.#hasOwnTemplate && this.#outdatedVersion === UNMARKED_VERSION;
   }
 
   /**
@@ -110,13 +107,15 @@ export class ProxyTemplate {
     const { src, engine, proxy } = this.#target;
     const hasFiles = proxy?.standalone?.hasConfDir ?? true;
     const hasCopy = hasFiles && (await this.#findOwnTemplate());
-    this.#noteVersion(hasCopy ? readFileOrEmpty(src) : '');
+    const text = hasCopy ? readFileOrEmpty(src) : '';
+    this.#noteVersion(text);
     if (proxy === undefined) {
       this.#logProblems();
       return this.#cache.load(src, engine);
     }
     // `roster confd --proxy` has always ignored such a copy, which does not configure the proxy's process.
     this.#hasOwnTemplate = hasCopy && !(proxy.standalone && this.#outdatedVersion === UNMARKED_VERSION);
+    this.#appliesIncludes = !this.#hasOwnTemplate || readsIncludes(text);
     const options = await this.#inspectHost(proxy);
     const includes = hasFiles ? await this.#store.refresh(isFailing) : NO_INCLUDES;
     const builtIn = this.#hasOwnTemplate ? undefined : PROXIES[proxy.name].formatTemplate(options);
@@ -150,7 +149,7 @@ export class ProxyTemplate {
 
   #listBlockedHosts(): UnservedHost[] {
     const { blocked } = this.#loaded?.includes ?? NO_INCLUDES;
-    if (blocked.size === 0 || this.#isUnmarkedCopy) return [];
+    if (blocked.size === 0 || !this.#appliesIncludes) return [];
     const explain = (name: string): string =>
       `it answers 503, because ${resolveInclude(resolveIncludeDir(this.#target.src), name)} is unusable`;
     const general = [GLOBAL, ALL_HOSTS].find((name) => blocked.has(name));

@@ -52,10 +52,10 @@ function createFixture() {
       write(TEMPLATE, template);
       write('settings', 'CONFD_PUBLISH=state\nCONFD_ROUTE_PROBE_PORT=8080\n');
     },
-    async check() {
+    async check(...warnings: RegExp[]) {
       const output: string[] = [];
       await checkConfiguration(await loadSettings(), {}, (text) => output.push(text));
-      expect(output).toEqual(['1 template: no errors found\n']);
+      expect(output).toEqual([...warnings.map((each) => expect.stringMatching(each)), '1 template: no errors found\n']);
     },
   };
 }
