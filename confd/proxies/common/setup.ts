@@ -30,6 +30,8 @@ export interface TemplateOptions extends ProxyOptions {
   readonly build: ProxyBuild;
   /** A proxy that is told to listen on IPv6 does not start without it. */
   readonly hasIpv6: boolean;
+  /** Set if the user may edit the text. */
+  readonly isCopy?: boolean;
 }
 
 export interface SampleCheck {

@@ -20,6 +20,8 @@ export function formatHaproxyTemplate(options: TemplateOptions): string {
   const since = (version: string, line: string): string => (isAtLeast(build, version) ? `\n  ${line}` : '');
   // Only Debian provides /dev/log inside the chroot.
   const log = socket === DEBIAN_SOCKET ? '/dev/log' : 'stdout format short';
+  // Loading the HTTP client's CAs adds 0.1 s to each check and reload. Only a user's global directives can use it.
+  const skipClientCas = options.isCopy ? '' : since('2.6', 'httpclient.ssl.verify none');
   return `${HEADER}
 {{- $sites := or .Sites routes}}
 {{- define "host"}}{ var(txn.host) {{if .Exact}}-m str {{.Host}}{{else}}-m reg ^{{.Pattern}}\${{end}} }{{end}}
@@ -45,8 +47,7 @@ global
 {{- end}}
 {{- with .GlobalInclude}}
 {{.}}
-{{- else}}
-{{- /* Only global directives can use HAProxy's HTTP client. Loading its CAs would add 0.1 s to each check and reload. */}}${since('2.6', 'httpclient.ssl.verify none')}
+{{- else}}${skipClientCas}
 {{- end}}
 
 defaults

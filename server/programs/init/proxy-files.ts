@@ -71,7 +71,7 @@ export async function planProxyFiles(
   const { dest, socket } = planned;
   if (output === '' && !existsSync(`/etc/${name}`))
     throw setupError(`/etc/${name} does not exist; install ${name} first`);
-  const options = await inspectHost({ ...settings, socket });
+  const options = { ...(await inspectHost({ ...settings, socket })), isCopy: true };
   const includeDir = resolveIncludeDir(templatePath);
   const template = writesTemplate ? formatCopy(PROXIES[name].formatTemplate(options), includeDir) : undefined;
 

@@ -101,10 +101,22 @@ describe.skipIf(changesHost).each(PROXY_NAMES)('roster init renderer --proxy %s'
     await init(`${command} --write-template`);
     expect(recognizeCopy(read(TEMPLATE))).toEqual({ version: TEMPLATE_VERSION, isEdited: false });
     expect(read(TEMPLATE)).toMatch(/\b8080\b.*\b8443\b/s);
+    expect(read(TEMPLATE)).not.toContain('verify none');
     await check();
     expect(await init(`${command} --write-template`)).not.toContain(TEMPLATE);
     expect(await init(command)).toMatch(/removed \S+routes\.tmpl/);
     expect([readFiles(), listTemplates()]).toEqual([before, []]);
+  });
+
+  it('warns about include files that the template does not apply', async () => {
+    const { init, check, write } = createFixture();
+    await init(`${command} --force --write-template`);
+    write('templates/routes.d/all-hosts.conf', '# Ours\n');
+    await check();
+    for (const template of ['{{range routes}}{{.Host}}{{end}}', readReleasedTemplate(proxy)]) {
+      write(TEMPLATE, template);
+      await check(/routes\.d are ignored, because \S+routes\.tmpl does not apply them/);
+    }
   });
 
   it('removes an unedited copy from 0.4.0, and keeps its ports', async () => {
