@@ -85,11 +85,13 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
     expect(await balancer.ask('other.a.localhost')).toBe('intruder');
 
     await deploy();
+    // Every host repeats the routes without a host, and Caddy needs many seconds to load the result of 100 records.
+    const recordCount = proxy === 'caddy' && TIER !== 'soak' ? 40 : 100;
     const firstSeed = readEnvInteger('FC_SEED', 1);
     for (let seed = firstSeed; seed < firstSeed + byTier({ quick: 1, ci: 1, soak: 20 }); seed++) {
       await balancer.client.delete('/catalog/hostile', { prefix: true });
       const records = new Map<string, string>();
-      for (const [name, id, routes, fields] of fc.sample(hostileInstance, { seed, numRuns: 100 }))
+      for (const [name, id, routes, fields] of fc.sample(hostileInstance, { seed, numRuns: recordCount }))
         records.set(
           Buffer.from(`hostile${name}/${id}`).toString(),
           await balancer.describe('intruder', routes, fields),
