@@ -7,6 +7,7 @@ import { hasCode, RosterError, rosterError } from '../../core/errors.ts';
 import type { CallContext, Method, Responder, StreamHandler } from '../../lib/grpc/call/service.ts';
 import type { RpcContext } from '../api/rpc/context.ts';
 import { StreamInterceptor } from '../api/rpc/stream-interceptor.ts';
+import { parseBearer } from '../api/security/bearer.ts';
 
 /** Interval at which the logins of open streams are checked for token expiry and for logouts on other members. */
 const CHECK_INTERVAL_MS = 1000;
@@ -15,15 +16,10 @@ const CHECK_INTERVAL_MS = 1000;
  */
 const LOGOUT_TIMEOUT_MS = 1000;
 
-const BEARER = 'Bearer ';
-
 /** Formats the Authorization header that passes a session's login token to the store. */
-export const formatBearer = (token: string): string => BEARER + token;
+export const formatBearer = (token: string): string => `Bearer ${token}`;
 
-function readBearerToken(call: CallContext): string | undefined {
-  const header = call.metadata('authorization');
-  return header?.startsWith(BEARER) ? header.slice(BEARER.length) : undefined;
-}
+const readBearerToken = (call: CallContext): string | undefined => parseBearer(call.metadata('authorization'));
 
 export class Logins {
   readonly #context: RpcContext;

@@ -5,6 +5,7 @@
 import type { Context } from 'hono';
 import { type HttpEnvironment, readClientCommonName } from '../http/access-control.ts';
 import { HttpCall } from '../http/http-call.ts';
+import { parseBearer } from '../security/bearer.ts';
 
 /** Credentials sent with a request. */
 export type Credentials =
@@ -42,7 +43,7 @@ export function readCredentials(c: Context): Credentials {
   const header = c.req.header('authorization')?.trim();
   if (header === undefined || header === '') return { kind: 'none' };
   const basic = /^basic +([A-Za-z0-9+/=_-]*)$/i.exec(header);
-  if (basic === null) return { kind: 'token', token: header.replace(/^bearer +/i, '') };
+  if (basic === null) return { kind: 'token', token: parseBearer(header) ?? header };
   if (isCrossOriginWebSocket(c)) return { kind: 'none' };
   const text = Buffer.from(basic[1]!, 'base64').toString('utf8');
   const colon = text.indexOf(':');

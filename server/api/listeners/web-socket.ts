@@ -71,7 +71,7 @@ export class WebSockets {
       // In `Bearer, TOKEN`, the second value is a secret rather than a protocol, so it must not be echoed.
       handleProtocols: (protocols) => {
         const [first] = protocols;
-        return first?.toLowerCase() === 'bearer' ? 'Bearer' : false;
+        return first?.toLowerCase() === 'bearer' ? first : false;
       },
     });
   }
@@ -287,6 +287,6 @@ function toGatewayRequest(from: IncomingMessage, exchange: Exchange): Request {
  * Extracts the token from the subprotocol list (`Bearer, TOKEN`), the only header that pages can set on a WebSocket.
  */
 function parseBearerProtocol(protocols: string | undefined): string | undefined {
-  const token = protocols?.split('Bearer,', 2)[1]?.trim();
+  const token = protocols?.split(/bearer,/i, 2)[1]?.trim();
   return token === undefined ? undefined : `Bearer ${token}`;
 }

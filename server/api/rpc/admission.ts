@@ -12,13 +12,12 @@ import type { Access } from '../../../core/rpc/access.ts';
 import { bytesEqual } from '../../../core/util/bytes.ts';
 import { AUTHOR_TOKEN_HEADER } from '../../../core/wire/history.ts';
 import type { Admission, CallContext, CheckCallback } from '../../../lib/grpc/call/service.ts';
+import { parseBearer } from '../security/bearer.ts';
 import { type CallerCredential, type KnownUser, toCallerError } from '../security/tokens.ts';
 import type { RpcContext } from './context.ts';
 
 /** Maximum number of times a request is re-proposed because the auth state changed after its caller was identified. */
 export const AUTH_CHANGED_RETRIES_MAX = 8;
-
-const BEARER_PREFIX = 'Bearer ';
 
 /** An authenticated user and the password hash in effect at authentication time. */
 interface Session {
@@ -251,5 +250,5 @@ export class CallAdmission implements Admission {
 
 export function readToken(call: CallContext): string | undefined {
   const token = call.metadata('token') ?? call.metadata('authorization');
-  return token?.startsWith(BEARER_PREFIX) ? token.slice(BEARER_PREFIX.length) : token;
+  return parseBearer(token) ?? token;
 }

@@ -139,6 +139,7 @@ describe('a WebSocket connection to a member', () => {
       };
       const granted = ['Bearer', { header: expect.anything() }];
       expect(await sendRange(['Bearer', token])).toEqual(granted);
+      expect(await sendRange(['bearer', token])).toEqual(['bearer', granted[1]]);
       const noUser = { code: 3, message: 'etcdserver: user name is empty' };
       expect(await sendRange([])).toEqual(['', noUser]);
       expect(await sendRange([], { Cookie: `token=${token}` })).toEqual(['', noUser]);

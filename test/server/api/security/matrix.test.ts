@@ -346,7 +346,9 @@ describe.each(transports)('over %s', (transport, call, supportsPath) => {
       if (isAllowed && destructive) continue;
       // Each case gets login tokens over one transport, and API tokens over the other.
       const token = ((CASES.indexOf(testCase) % 2 === 0) === (transport === 'gRPC') ? tokens : secrets).get(user)!;
-      const headers = { authorization: user === 'writer' ? `Bearer ${token}` : token };
+      const headers = {
+        authorization: user === 'writer' ? `Bearer ${token}` : user === 'root' ? `bEARER  ${token}` : token,
+      };
       expect(classifyOutcome(await call(path, request, headers)), user).toBe(isAllowed ? 'may' : 'PermissionDenied');
       checkedCellCount++;
     }
