@@ -99,6 +99,7 @@ export class ClientListeners {
   readonly #rejectionLog: RejectionLog;
   readonly #requestQueue = new RequestQueue();
   #urls: string[] = [];
+  #isOpen = false;
 
   constructor({ flags, tls, methods, log }: ClientListenersOptions) {
     this.#flags = flags;
@@ -147,6 +148,11 @@ export class ClientListeners {
     return this.#urls;
   }
 
+  /** Whether every client URL accepts connections. */
+  get isOpen(): boolean {
+    return this.#isOpen;
+  }
+
   /** Bytes transferred on client connections, across all protocols. */
   get bytes(): Readonly<Traffic> {
     let [received, sent] = [0, 0];
@@ -178,6 +184,7 @@ export class ClientListeners {
     const endpoints = this.#listEndpoints();
     const urls = await this.#open(endpoints);
     this.#urls = urls.filter((_url, i) => endpoints[i]!.grpc);
+    this.#isOpen = true;
   }
 
   /** Returns the URLs with the ports that were actually bound. */

@@ -8,7 +8,10 @@ import { AlarmType } from '../../../core/wire/messages.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import type { HealthCounts } from './health-counts.ts';
 
-export type HealthContext = Pick<RpcContext, 'identity' | 'node' | 'machine' | 'isLearner' | 'quota'>;
+export type HealthContext = Pick<RpcContext, 'identity' | 'node' | 'machine' | 'isLearner' | 'quota'> & {
+  /** The metrics URLs open before the client URLs. */
+  readonly isServingClients: () => boolean;
+};
 
 /** Returns the failure reason, or '' if the check passes. */
 type Check = (context: HealthContext) => string | Promise<string>;
@@ -17,6 +20,7 @@ const LIVEZ_CHECKS: Readonly<Record<string, Check>> = {
   serializable_read: (context) => checkRange(context, true),
 };
 const READYZ_CHECKS: Readonly<Record<string, Check>> = {
+  client_listener: ({ isServingClients }) => (isServingClients() ? '' : 'the client URLs are not open yet'),
   data_corruption: ({ machine }) =>
     machine.alarms.list(AlarmType.values.CORRUPT).length > 0 ? 'alarm activated: CORRUPT' : '',
   linearizable_read: (context) => checkRange(context, false),
@@ -26,8 +30,8 @@ const READYZ_CHECKS: Readonly<Record<string, Check>> = {
   serializable_read: (context) => checkRange(context, true),
 };
 
-/** etcd has no such check, so it is listed only when it fails or is the only check requested. */
-const DISK_SPACE_CHECK = 'disk_space';
+/** etcd has no such checks, so each is listed only when it fails or is the only check requested. */
+const OWN_CHECKS = ['client_listener', 'disk_space'];
 
 const ALARM_REASONS: ReadonlyMap<number, string> = new Map([
   [AlarmType.values.NOSPACE, 'NOSPACE'],
@@ -38,7 +42,11 @@ const ALARM_REASONS: ReadonlyMap<number, string> = new Map([
 export function mountProbes(app: Hono, context: HealthContext, counts: HealthCounts): void {
   app.get('/health', async (c) => {
     const excluded = new Set(c.req.queries('exclude'));
-    const reason = await findUnhealthyReason(context, c.req.query('serializable') === 'true', excluded);
+    // Liveness probes use the serializable check, and must not restart a member that waits for a quorum.
+    const isSerializable = c.req.query('serializable') === 'true';
+    const reason =
+      (await findUnhealthyReason(context, isSerializable, excluded)) ||
+      (isSerializable || context.isServingClients() ? '' : 'STARTING');
     counts.recordHealth(reason === '');
     if (reason === '') return c.json({ health: 'true', reason });
     return c.text(`${JSON.stringify({ health: 'false', reason })}\n`, 503);
@@ -81,7 +89,7 @@ function mountChecks(
 ): void {
   const respond = async (c: Context, names: readonly string[]) => {
     const all = await Promise.all(names.map(async (name) => ({ name, error: await checks[name]!(context) })));
-    const results = all.filter(({ name, error }) => name !== DISK_SPACE_CHECK || error !== '' || names.length === 1);
+    const results = all.filter(({ name, error }) => !OWN_CHECKS.includes(name) || error !== '' || names.length === 1);
     for (const { name, error } of results) counts.recordCheck(type, name, error === '');
     const lines = results.map(({ name, error }) =>
       error === '' ? `[+]${name} ok\n` : `[-]${name} failed: ${error}\n`,

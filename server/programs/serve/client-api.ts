@@ -66,11 +66,9 @@ export function createClientApi(deps: ClientApiDeps): ClientListeners {
   });
   const onBug = (error: Error) => log.error({ error }, 'request failed with an unexpected error');
   const isLocal = listensLocally(flags);
+  const monitoring = { context, methods, metrics, health, isServingClients: () => listeners.isOpen, onBug };
   const client = createClientApp({
-    context,
-    methods,
-    metrics,
-    health,
+    ...monitoring,
     access: {
       cors: flags.cors,
       hostWhitelist: flags['host-whitelist'],
@@ -94,9 +92,8 @@ export function createClientApi(deps: ClientApiDeps): ClientListeners {
       cluster,
       urls: [...flags['advertise-client-urls'], ...flags['listen-client-urls'], ...flags['listen-client-http-urls']],
     },
-    onBug,
   });
-  listeners.serve({ client, monitoring: createMonitoringApp({ context, methods, metrics, health, onBug }) });
+  listeners.serve({ client, monitoring: createMonitoringApp(monitoring) });
   return listeners;
 }
 

@@ -28,6 +28,7 @@ export interface MonitoringOptions {
   methods: readonly Method[];
   metrics: Metrics;
   health: HealthCounts;
+  isServingClients: () => boolean;
   /** Called when a request fails unexpectedly, which is a bug. */
   onBug: (error: Error) => void;
 }
@@ -106,9 +107,9 @@ function createGateFeature({ context, methods }: MonitoringOptions): Feature {
   return (app) => app.use(createCredentialGate(context, methods));
 }
 
-function createMonitoringFeature({ context, metrics, health }: MonitoringOptions): Feature {
+function createMonitoringFeature({ context, metrics, health, isServingClients }: MonitoringOptions): Feature {
   return (app) => {
-    mountProbes(app, context, health);
+    mountProbes(app, { ...context, isServingClients }, health);
     app.get('/metrics', async (c) => c.text(await metrics.text(), 200, { 'Content-Type': metrics.type }));
   };
 }

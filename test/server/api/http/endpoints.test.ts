@@ -1,8 +1,12 @@
+import { mkdtempSync, rmSync } from 'node:fs';
 import { request } from 'node:http';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../../../client/etcd/client.ts';
+import { TestProcess } from '../../../e2e/discovery/harness.ts';
 import { freePort } from '../../../support/ports.ts';
-import { type RunningRoster, startRoster } from '../../../support/roster.ts';
+import { type RunningRoster, rosterMain, startRoster } from '../../../support/roster.ts';
 
 /** The HTTP endpoints of a running server, and the flags that affect them. */
 let server: RunningRoster;
@@ -29,6 +33,7 @@ beforeAll(async () => {
 });
 afterAll(() => server.stop());
 
+const toUrl = (port: number) => `http://127.0.0.1:${port}`;
 const post = (path: string, body: unknown) => fetch(`${url}${path}`, { method: 'POST', body: JSON.stringify(body) });
 const postAlarm = (action: string, type: string) =>
   post('/v3/maintenance/alarm', { action, memberID: '1', alarm: type });
@@ -114,6 +119,25 @@ describe('--listen-metrics-urls', () => {
     for (const path of ['/version', '/debug/vars', '/v3/kv/range']) {
       expect((await fetch(metricsUrl + path, { method: 'POST' })).status, path).toBe(404);
     }
+  });
+
+  it('reports a member as live, but not as ready, until its client URLs are open', async () => {
+    const [metrics, peer, absent] = (await Promise.all([freePort(), freePort(), freePort()])).map(toUrl);
+    const dataDir = mkdtempSync(join(tmpdir(), 'roster-starting-'));
+    const flags = `--name a --data-dir ${dataDir} --listen-client-urls ${toUrl(0)} --listen-metrics-urls ${metrics}
+      --advertise-client-urls ${absent} --listen-peer-urls ${peer} --initial-advertise-peer-urls ${peer}
+      --initial-cluster a=${peer},b=${absent}`;
+    const member = new TestProcess(process.execPath, [rosterMain, 'serve', ...flags.split(/\s+/)]);
+    onTestFinished(async () => {
+      await member.kill('SIGKILL');
+      rmSync(dataDir, { recursive: true });
+    });
+    const fetchStatus = async (path: string) => (await fetch(metrics + path)).status;
+    await expect.poll(() => fetchStatus('/livez')).toBe(200);
+    expect(await fetchStatus('/health?serializable=true')).toBe(200);
+    expect(await fetchStatus('/readyz?exclude=linearizable_read')).toBe(503);
+    expect(await fetchStatus('/readyz?exclude=linearizable_read&exclude=client_listener')).toBe(200);
+    expect((await fetch(`${metricsUrl}/readyz/client_listener`)).status).toBe(200);
   });
 });
 
