@@ -1,3 +1,4 @@
+import { randomInt } from 'node:crypto';
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { fastPool, slowPool } from './test/support/runner/pool.ts';
@@ -10,6 +11,12 @@ import { byTier, readEnvInteger, readTier } from './test/support/tier.ts';
 
 // Tests never contact public servers, and Node.js 20 would parse these certificates on every startup.
 delete process.env.NODE_EXTRA_CA_CERTS;
+
+// Each soak run gives the property tests new inputs. The test processes inherit the seed.
+if (readTier('ci') === 'soak') {
+  process.env.FC_SEED ??= `${randomInt(2 ** 31)}`;
+  process.stdout.write(`FC_SEED=${process.env.FC_SEED}\n`);
+}
 
 const slowTests = listSlowTests();
 const soakPart = process.env.ROSTER_SOAK_PART;
