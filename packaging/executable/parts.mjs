@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { NODE_CHECKSUMS } from './node-runtime.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const CACHE = join(root, 'release/parts');
@@ -13,7 +14,8 @@ const { packages: locked } = JSON.parse(readFileSync(join(root, 'package-lock.js
  * nodejs.org archives. If it is omitted, npm packages containing the same binary are used.
  */
 export function resolveNodeDirectory(version, arch, archivesDirectory) {
-  if (archivesDirectory === undefined) return fetchNpmPackage(`node-linux-${arch}`, version);
+  const name = `node-linux-${arch}`;
+  if (archivesDirectory === undefined) return fetchNpmPackage(name, version, NODE_CHECKSUMS[`${name}@${version}`]);
   const found = join(archivesDirectory, `node-v${version}-linux-${arch}`);
   if (existsSync(join(found, 'bin/node'))) return found;
   throw new Error(`${found}/bin/node is missing: unpack the nodejs.org archive for ${arch} in ${archivesDirectory}`);
@@ -49,7 +51,7 @@ function fetchNpmPackage(name, version, integrity) {
   const pack = ['pack', '--json', '--pack-destination', staging, `${name}@${version}`];
   const [packed] = JSON.parse(execFileSync('npm', pack, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] }));
   if (integrity !== undefined && packed.integrity !== integrity)
-    throw new Error(`${name} ${version} differs from the one in package-lock.json`);
+    throw new Error(`${name} ${version} does not have its recorded checksum`);
   const archive = readdirSync(staging).find((file) => file.endsWith('.tgz'));
   execFileSync('tar', ['-xzf', archive, '--strip-components=1'], { cwd: staging });
   rmSync(join(staging, archive));

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { buildExecutable } from '../executable/build.mjs';
+import { NODE_VERSION } from '../executable/node-runtime.mjs';
 import { buildArchive, formatArchiveName } from '../linux/archive.mjs';
 import { writeChecksums } from '../linux/checksums.mjs';
 import { buildDebianPackage, formatDebianPackageName, hasDpkg } from '../linux/debian.mjs';
@@ -11,8 +12,6 @@ import { buildDebianPackage, formatDebianPackageName, hasDpkg } from '../linux/d
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const release = join(root, 'release');
 const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-/** The current LTS version. Versions before 26.14 can load only one native addon. */
-const NODE_VERSION = '26.15.1';
 
 const HELP = `usage: npm run package -- [flags]
 
