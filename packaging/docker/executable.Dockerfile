@@ -26,6 +26,13 @@ RUN mkdir -p /image/usr/bin /image/var/lib && cp -a /var/lib/roster /image/var/l
     for file in /usr/bin/roster $(LD_TRACE_LOADED_OBJECTS=1 roster | grep -o '/[^ ]*'); do \
       mkdir -p "/image$(dirname "$file")" && cp -L "$file" "/image$file"; \
     done && ln -s roster /image/usr/bin/rosterctl
+# Vulnerability scanners identify the libraries by these files.
+RUN if command -v dpkg-query; then \
+      mkdir -p /image/etc /image/var/lib/dpkg/status.d && cp -L /etc/os-release /etc/debian_version /image/etc && \
+      for package in libc6 libstdc++6 libgcc-s1 libatomic1; do \
+        dpkg-query --status $package > /image/var/lib/dpkg/status.d/$package || rm /image/var/lib/dpkg/status.d/$package; \
+      done; \
+    fi
 
 FROM scratch
 COPY --from=files /image /

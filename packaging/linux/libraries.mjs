@@ -14,7 +14,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { DEBIAN_ARCHITECTURES } from './debian.mjs';
 
-const PACKAGES = ['libc6', 'libstdc++6', 'libgcc-s1', 'libatomic1'];
+const PACKAGES = ['base-files', 'libc6', 'libstdc++6', 'libgcc-s1', 'libatomic1'];
 /** Holds the license of the GCC libraries. */
 const GCC_BASE_PACKAGE = /\bgcc-\d+-base\b/;
 const LIBRARIES = [
@@ -67,6 +67,14 @@ export function installLibraries(arch, packagesDirectory, root) {
   try {
     const files = readdirSync(packagesDirectory).map((file) => join(packagesDirectory, file));
     for (const file of files) run('dpkg-deb', ['--extract', file, extracted]);
+    const locate = (name, ...parents) => {
+      const found = parents.map((parent) => join(extracted, parent, name)).find(existsSync);
+      if (found === undefined) throw new Error(`cannot find ${name} in ${packagesDirectory}; delete that directory`);
+      return found;
+    };
+    // Scanners need the distribution's name and version to look the packages up.
+    for (const name of ['os-release', 'debian_version'])
+      copyFileSync(locate(name, 'usr/lib', 'etc'), preparePath(`etc/${name}`));
     for (const file of files) {
       const control = run('dpkg-deb', ['--field', file]);
       const [, name] = /^Package: (.*)$/m.exec(control);
@@ -76,13 +84,9 @@ export function installLibraries(arch, packagesDirectory, root) {
       copyFileSync(join(extracted, copyright), preparePath(copyright));
     }
     const { triplet, loader } = PLATFORMS[arch];
-    const locate = (name) => {
-      const found = ['lib', 'usr/lib'].map((parent) => join(extracted, parent, triplet, name)).find(existsSync);
-      if (found === undefined) throw new Error(`cannot find ${name} in ${packagesDirectory}; delete that directory`);
-      return found;
-    };
-    for (const name of LIBRARIES) copyFileSync(locate(name), preparePath(`lib/${triplet}/${name}`));
-    copyFileSync(locate(loader.split('/')[1]), preparePath(loader));
+    const locateLibrary = (name) => locate(name, `lib/${triplet}`, `usr/lib/${triplet}`);
+    for (const name of LIBRARIES) copyFileSync(locateLibrary(name), preparePath(`lib/${triplet}/${name}`));
+    copyFileSync(locateLibrary(loader.split('/')[1]), preparePath(loader));
   } finally {
     rmSync(extracted, { recursive: true, force: true });
   }

@@ -62,6 +62,7 @@ describe.skipIf(release === undefined)('release artifacts', () => {
     execFileSync('tar', ['-xf', join(directory, 'layer.tar'), '-C', root]);
     const programs = join(directory, `roster-${ROSTER_VERSION}-linux-arm64`);
     execFileSync('cmp', [join(programs, 'roster'), join(root, 'usr/bin/roster')]);
+    expect(readFileSync(join(root, 'etc/os-release'), 'utf8')).toMatch(/^ID=debian$/m);
 
     const { endpoint, env } = await allocateMemberPorts();
     const store = new TestProcess(
