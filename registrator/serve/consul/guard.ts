@@ -2,7 +2,7 @@
  * Defines the permissions required by each agent route, in both the Consul and native APIs. The first matching rule
  * wins. A route with no rule requires only a valid token.
  */
-import { type Context, Hono, type Next } from 'hono';
+import { type Context, Hono } from 'hono';
 import type { RunningAgent } from '../../agent/agent.ts';
 import { parseConsulCheck } from '../../definitions/consul/schema.ts';
 import type { Layout } from '../../layouts/layout.ts';
@@ -41,7 +41,9 @@ type Rule = readonly [methods: string[], paths: string[], needs: AccessResolver,
 /** Returns middleware to mount before the routes. */
 export function createRouteGuard(deps: GuardDeps): Hono {
   const app = new Hono();
-  app.get('/v1/*', (context, next) => (isBlocking(context) ? runBlocking(deps, context, next) : next()));
+  app.get('/v1/*', (context, next) =>
+    isBlocking(context) ? respondIfRejected(context, deps.callers.runBlocking(context, next)) : next(),
+  );
   for (const path of LOCAL_ROUTES) {
     // Wait for services to load: clients treat a 404 as final, and a service that is not loaded yet would bypass
     // authorization.
@@ -67,23 +69,26 @@ export function createRouteGuard(deps: GuardDeps): Hono {
     app.on(methods, paths, async (context, next) => {
       if (handled.has(context)) return next();
       handled.add(context);
+      const listAccesses = (): ReturnType<AccessResolver> => needs(context);
       try {
-        await deps.callers.checkLocal(context, () => needs(context), maxAgeMs);
+        await deps.callers.checkLocal(context, listAccesses, maxAgeMs);
       } catch (error) {
         return toErrorResponse(error as Error, context);
       }
-      return next();
+      if (!isBlocking(context)) return next();
+      return respondIfRejected(context, deps.callers.recheckAfter(context, listAccesses, next));
     });
   }
   return app;
 }
 
-const isBlocking = ({ req }: Context): boolean => Boolean(req.query('index') || req.query('hash'));
+const isBlocking = ({ req }: Context): boolean =>
+  req.method === 'GET' && Boolean(req.query('index') || req.query('hash'));
 
 /** Sending the error also cancels the query, as if the client had disconnected. */
-async function runBlocking({ callers }: GuardDeps, context: Context, next: Next): Promise<void> {
+async function respondIfRejected(context: Context, query: Promise<void>): Promise<void> {
   try {
-    await callers.runBlocking(context, next);
+    await query;
   } catch (error) {
     // Hono would otherwise copy the headers of a discarded response.
     context.res = undefined;

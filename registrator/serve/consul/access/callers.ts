@@ -29,6 +29,8 @@ export interface CallerCacheOptions {
   readonly requireToken: boolean;
 }
 
+type AccessLister = () => Promise<readonly Access[]> | readonly Access[];
+
 interface CachedCaller {
   readonly caller: Caller;
   readonly grants: Grants;
@@ -90,11 +92,7 @@ export class CallerCache {
    * unreachable or overloaded, its last decision is reused, as with Consul's `extend-cache` down policy. A grant newer
    * than `maxAgeMs` is reused, unless it was for an API token that is no longer valid.
    */
-  async checkLocal(
-    context: Context,
-    listAccesses: () => Promise<readonly Access[]> | readonly Access[],
-    maxAgeMs = 0,
-  ): Promise<void> {
+  async checkLocal(context: Context, listAccesses: AccessLister, maxAgeMs = 0): Promise<void> {
     const token = extractToken(context);
     if (token !== undefined) await this.#refreshAuthStatus();
     // A leftover Consul token cannot identify a store user, so it does not need to wait for verification.
@@ -137,6 +135,19 @@ export class CallerCache {
     });
     // The caller may have left the cache during the wait, and its stream with it.
     await this.#recheckApiToken(token);
+  }
+
+  /** Runs a query that has passed {@link checkLocal}. Rejects if the caller has lost that access by the end. */
+  async recheckAfter(context: Context, listAccesses: AccessLister, query: () => Promise<void>): Promise<void> {
+    const revision = this.#authRevision;
+    await query();
+    if (extractToken(context) === undefined || !this.#hasAuth) return;
+    // Queries that wake together share this call, and need no other unless a user or role has changed.
+    await this.#refreshAuthStatus();
+    if (revision !== undefined && revision === this.#authRevision) return;
+    await this.checkLocal(context, listAccesses).catch((error: unknown) => {
+      if (!isTransient(error)) throw error;
+    });
   }
 
   async #recheckApiToken(token: string): Promise<void> {

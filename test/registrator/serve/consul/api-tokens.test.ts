@@ -88,6 +88,26 @@ it('ends the blocking queries of a token when it is revoked, and no others', asy
   await expect.poll(() => register('root:pw', `late-${count++}`).then(() => answer)).toMatchObject({ status: 200 });
 });
 
+it('denies a blocking query whose role was removed while it waited', async () => {
+  await cluster.succeed('role add watcher');
+  await cluster.succeed('role grant-permission watcher read --prefix /catalog/');
+  await cluster.succeed('user add watcher:pw');
+  await cluster.succeed('user grant-role watcher watcher');
+  const path = '/v1/health/service/web';
+  expect((await ask('watcher:pw', 'GET', path)).status).toBe(200);
+  const answers: { status: number; text: string }[] = [];
+  const isDenied = () => answers.at(-1)?.status === 403;
+  const following = (async () => {
+    while (!isDenied()) answers.push(await block('watcher:pw', path));
+  })();
+  await ask('watcher:pw', 'GET', path);
+  await cluster.succeed('user revoke-role watcher watcher');
+  let count = 0;
+  await expect.poll(() => register('root:pw', `secret-${count++}`).then(isDenied)).toBe(true);
+  await following;
+  expect(answers.filter(({ text }) => text.includes('secret'))).toEqual([]);
+});
+
 it('reports a typo in a token', async () => {
   const token = await cluster.succeed('token create typo --user root');
   expect(await ask(token.slice(0, -1), 'GET', '/v1/kv/a')).toMatchObject({
