@@ -82,7 +82,12 @@ export class OnDemandCatalog implements ServiceLookup {
   }
 
   get warning(): string | undefined {
-    return this.#isFull ? WATCH_LIMIT_MESSAGE : undefined;
+    const { length: denied } = [...this.#watchedServices.values()].filter(({ catalog }) => catalog.isDenied);
+    const warnings = [
+      this.#isFull && WATCH_LIMIT_MESSAGE,
+      denied > 0 && `requested services that the agent has no permission to read: ${denied}; see the agent's log`,
+    ];
+    return warnings.filter(Boolean).join('. ') || undefined;
   }
 
   get holds(): HoldStatus[] {

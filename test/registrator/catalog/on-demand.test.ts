@@ -133,6 +133,7 @@ it('fails only for names that its user cannot read', async () => {
   const denials = () => log.reasons.filter((reason) => reason.includes('permission'));
   expect(await queryDns(catalog, 'db')).toBe('SERVFAIL');
   await expect.poll(denials).toEqual(['permission denied: the user needs read permission on /services/db/']);
+  expect(catalog.warning).toContain('no permission to read: 1;');
   await Promise.all(Array.from({ length: 2 * DENIAL_WARNINGS_MAX }, (_, index) => queryDns(catalog, `db${index}`)));
   await expect.poll(() => catalog.freshness).toBeUndefined();
   expect(denials()).toHaveLength(DENIAL_WARNINGS_MAX);
