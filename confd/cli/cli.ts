@@ -315,7 +315,7 @@ function createRenderer(
     ...(publisher === undefined ? {} : { publisher }),
     ...(io.onReady === undefined ? {} : { onReady: io.onReady }),
   });
-  monitor?.watch(renderer);
+  monitor?.watch(renderer, proxy);
   publisher?.reporter?.addSources({
     readers: () => ({ renderer: renderer.freshness }),
     holds: () => renderer.holds ?? [],

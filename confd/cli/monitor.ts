@@ -41,6 +41,10 @@ export interface MonitoredRenderer {
   readonly definitionErrors: readonly { file: string; message: string }[];
 }
 
+export interface MonitoredProxy {
+  readonly problem: string | undefined;
+}
+
 /** In seconds. The range covers HAProxy socket commands as well as delayed reloads. */
 const LATENCY_BUCKETS = [0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300];
 
@@ -58,6 +62,7 @@ export class Monitor {
   /** For each target, the time of the first change that has been written but not yet loaded. */
   readonly #pendingReloads = new Map<string, number>();
   #renderer: MonitoredRenderer | undefined;
+  #proxy: MonitoredProxy | undefined;
   #wereResourcesLoaded = false;
   #hasProcessMetrics = false;
 
@@ -142,9 +147,14 @@ export class Monitor {
     });
   }
 
-  /** Sets the renderer whose status is reported. */
-  watch(renderer: MonitoredRenderer): void {
+  /** Sets the renderer whose status is reported, and the proxy that it runs. */
+  watch(renderer: MonitoredRenderer, proxy?: MonitoredProxy): void {
     this.#renderer = renderer;
+    this.#proxy = proxy;
+  }
+
+  get #trouble(): string | undefined {
+    return [this.#proxy?.problem, this.#renderer?.trouble].filter(Boolean).join('. ') || undefined;
   }
 
   /** Returns hooks that count events and forward them to `delegate`. */
@@ -191,7 +201,7 @@ export class Monitor {
   /** Rejects with a {@link UsageError} if the address cannot be used. */
   async listen(address: string, allowedHosts: readonly string[] = []): Promise<Listener> {
     const handler = createRouter({
-      '/health': (url) => json(reportHealth(url, this.#getReaders(), this.#renderer?.trouble)),
+      '/health': (url) => json(reportHealth(url, this.#getReaders(), this.#trouble)),
       '/ready': () => this.#serveReadiness(),
       '/metrics': () => this.#serveMetrics(),
       '/status': () => json(this.#buildReport()),
@@ -208,7 +218,7 @@ export class Monitor {
     const resources = this.#renderer?.status() ?? [];
     const files = (this.#renderer?.definitionErrors ?? []).map(({ file, message }) => ({ file, error: message }));
     const revision = Math.max(0, ...resources.map((resource) => resource.revision));
-    const { trouble, holds = [] } = this.#renderer ?? {};
+    const [trouble, holds] = [this.#trouble, this.#renderer?.holds ?? []];
     return { revision, resources, files, trouble, readers: this.#getReaders(), ...(holds.length > 0 && { holds }) };
   }
 

@@ -146,7 +146,10 @@ export class Mirror implements KeySource {
   }
 
   get freshness(): Freshness | undefined {
-    return this.#ranges.length + this.#pendingProbes === 0 ? undefined : this.tracker.freshness;
+    const { freshness, isActive } = this.tracker;
+    // Even a template without keys waits for the release records, which share the tracker.
+    const isBlocked = isActive && freshness.state === 'stale';
+    return isBlocked || this.#ranges.length + this.#pendingProbes > 0 ? freshness : undefined;
   }
 
   get retainedKeys(): number {

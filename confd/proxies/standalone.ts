@@ -29,6 +29,7 @@ import { checkSample } from './sample-check.ts';
 /** An image that is built on nginx's or HAProxy's official image inherits its stop signal. */
 export const PROXY_STOP_SIGNALS: readonly NodeJS.Signals[] = [PROXIES.nginx.stopSignal, PROXIES.haproxy.stopSignal];
 
+const SET_ASIDE_SUFFIX = '.unusable';
 const START_MS_MAX = 30_000;
 const POLL_MS = 20;
 const RUN_DIR_CHECK_MS = 500;
@@ -46,6 +47,8 @@ export class StandaloneProxy {
   #standalone: Standalone;
   #child: SupervisedChild | undefined;
   #watchdog: ScheduledTask | undefined;
+  /** How the proxy last exited, if it has crashed. */
+  #crash: string | undefined;
 
   private constructor(choice: ProxyChoice, options: TemplateOptions, runDir: RunDirectory) {
     this.#choice = choice;
@@ -66,6 +69,13 @@ export class StandaloneProxy {
     return { text: formatResource(this.#describe(), this.#choice), standalone: this.#standalone };
   }
 
+  /** Set from a crash until the proxy is up again. */
+  get problem(): string | undefined {
+    const isUp = this.#child?.pid !== undefined && existsSync(resolvePidFile(this.#runDir.path));
+    if (this.#crash === undefined || isUp) return undefined;
+    return `${PROXIES[this.#choice.name].label} is not running (${this.#crash}); see the renderer's log`;
+  }
+
   /** Rejects with a UsageError if the proxy is not installed, or its ports are in use. */
   async start(stateDir: string, environment: Environment, log: Logger, signal: AbortSignal): Promise<void> {
     const { name } = this.#choice;
@@ -82,9 +92,9 @@ export class StandaloneProxy {
       log.warn({ reason: toErrorMessage(error) }, message);
     }
     const { dest } = this.#describe();
-    const saved = previousRunDir && (await readFile(dest, 'utf8').catch(() => undefined));
+    const saved = previousRunDir && (await this.#readSavedConfig(dest, previousRunDir));
     if (saved) {
-      await replaceFile(dest, saved.replaceAll(previousRunDir, this.#runDir.path));
+      await replaceFile(dest, saved);
       log.info({ dest }, 'starting with the saved configuration; flags and certificates apply once the store responds');
     } else await replaceFile(dest, this.#formatIdleConfig());
     await this.#startChild(log, signal);
@@ -109,11 +119,22 @@ export class StandaloneProxy {
     return PROXIES[this.#choice.name].removeListeners(text);
   }
 
+  /** Prefers a configuration that was set aside to the idle one that replaced it, because it may be usable again. */
+  async #readSavedConfig(dest: string, previousRunDir: string): Promise<string | undefined> {
+    const read = async (path: string): Promise<string | undefined> =>
+      (await readFile(path, 'utf8').catch(() => undefined))?.replaceAll(previousRunDir, this.#runDir.path);
+    const text = await read(dest);
+    return text === this.#formatIdleConfig() ? ((await read(dest + SET_ASIDE_SUFFIX)) ?? text) : text;
+  }
+
   async #startChild(log: Logger, signal: AbortSignal): Promise<void> {
     const child = new SupervisedChild(this.#describe().command, undefined);
     this.#child = child;
     child.log = log;
-    if (this.#choice.name === 'caddy') child.onCrash = () => void this.#discardUnusableConfig(log).catch(() => {});
+    child.onCrash = (outcome) => {
+      this.#crash = outcome;
+      if (this.#choice.name === 'caddy') void this.#setAsideUnusableConfig(log).catch(() => {});
+    };
     await child.reload();
     // If the proxy fails to start, it is restarted with the first rendered file, whose reload reports any failure.
     const isStarting = (): boolean => child.pid !== undefined && !existsSync(resolvePidFile(this.#runDir.path));
@@ -125,12 +146,13 @@ export class StandaloneProxy {
    * A file that the configuration refers to may have disappeared. Caddy then fails every reload, and each rollback restores
    * that configuration, so it has to start without routes. The other proxies restart with the next configuration.
    */
-  async #discardUnusableConfig(log: Logger): Promise<void> {
+  async #setAsideUnusableConfig(log: Logger): Promise<void> {
     const { dest } = this.#describe();
     const text = await readFile(dest, 'utf8');
     const reason = await checkSample(() => text, { ...this.#options, standalone: this.#standalone }, dest);
     if (reason === undefined || text !== (await readFile(dest, 'utf8'))) return;
     log.error({ dest, reason }, 'the proxy cannot start with its last configuration; starting it without routes');
+    await replaceFile(dest + SET_ASIDE_SUFFIX, text);
     await replaceFile(dest, this.#formatIdleConfig());
   }
 

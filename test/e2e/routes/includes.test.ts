@@ -6,6 +6,7 @@ import { runConfd } from '../../../confd/cli/cli.ts';
 import { PROXY_NAMES, type ProxyName } from '../../../confd/proxies/proxies.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
 import { requirePeers } from '../../support/peers.ts';
+import { freePort } from '../../support/ports.ts';
 import { Balancer, eventually } from './balancer.ts';
 
 /** `allHosts` adds a request header whose value comes from `global`. */
@@ -102,17 +103,37 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
     await eventually(() => askAll('a', 'b', 'new')).toEqual([503, 'web', 'new']);
     await balancer.stopRenderer();
     await rm(second);
-    if (proxy === 'nginx') {
-      // Without the store, the saved routes are all that there is.
-      await balancer.store.kill();
-      balancer.log = '';
-      balancer.launch(flags);
-      await eventually(() => balancer.log).toMatch(/the child process exited.*the child process exited/s);
-      await writeFile(second, '# nothing\n');
-      await eventually(() => askAll('b', 'new')).toEqual(['web', 'new']);
+
+    // Without the store, the saved routes are all that there is.
+    await balancer.store.kill();
+    const listen = ['--listen', `127.0.0.1:${await freePort()}`];
+    const readStatus = async (): Promise<string> => {
+      let output = '';
+      const print = (text: string) => {
+        output += text;
+      };
+      const code = await runConfd(['status', ...listen], AbortSignal.any([]), {
+        print,
+        complain: print,
+        environment: {},
+      });
+      return `${output}exit ${code}`;
+    };
+    balancer.log = '';
+    balancer.launch([...flags, ...listen]);
+    await eventually(readStatus).toMatch(/the store is unreachable.*exit 1/s);
+    if (proxy === 'caddy') await eventually(() => balancer.log).toMatch(/without routes.*"msg":"started"/s);
+    else await eventually(readStatus).toContain('is not running (exit status 1)');
+    await writeFile(second, '# nothing\n');
+    if (proxy === 'caddy') {
       await balancer.stopRenderer();
-      await Promise.all([rm(second), balancer.store.start()]);
+      balancer.launch([...flags, ...listen]);
     }
+    await eventually(() => askAll('b', 'new')).toEqual(['web', 'new']);
+    await eventually(readStatus).toMatch(/^(?!.*is not running).*the store is unreachable/s);
+
+    await balancer.stopRenderer();
+    await Promise.all([rm(second), balancer.store.start()]);
     await balancer.start(flags, true);
     await eventually(() => askAll('a', 'b', 'new')).toEqual([503, 503, 'new']);
   });
