@@ -132,6 +132,7 @@ describe('member HTTP routes', () => {
     methods: r.methods,
     metrics: { type: 'text/plain', text: async () => '' },
     health: new HealthCounts(),
+    isServingClients: () => true,
     access: { cors: ['*'], hostWhitelist: ['*'] },
     pprof: true,
     gateway: true,

@@ -68,7 +68,8 @@ const RPC_EXPOSURES: ReadonlyMap<string, Exposure> = new Map([
 /** The JSON gateway's routes have the exposure of their RPC. */
 const ROUTE_EXPOSURES: ReadonlyMap<string, Exposure> = new Map([
   ...classify('probe', '/', 'health livez livez/serializable_read readyz'),
-  ...classify('probe', '/readyz/', 'data_corruption linearizable_read disk_space non_learner serializable_read'),
+  ...classify('probe', '/readyz/', 'data_corruption linearizable_read non_learner serializable_read'),
+  ...classify('probe', '/readyz/', 'client_listener disk_space'),
   ...classify('login', '/console/', '* api/session api/answering api/login api/logout'),
   ...classify('private', '/', 'metrics version debug/vars debug/pprof/* config/* kv/* openapi.json'),
   ...classify('private', '/v2/', '* keys/* members/* machines stats/* auth/*'),
