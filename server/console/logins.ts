@@ -5,9 +5,9 @@
  */
 import { hasCode, RosterError, rosterError } from '../../core/errors.ts';
 import type { CallContext, Method, Responder, StreamHandler } from '../../lib/grpc/call/service.ts';
+import { parseBearer } from '../api/rpc/bearer.ts';
 import type { RpcContext } from '../api/rpc/context.ts';
 import { StreamInterceptor } from '../api/rpc/stream-interceptor.ts';
-import { parseBearer } from '../api/security/bearer.ts';
 
 /** Interval at which the logins of open streams are checked for token expiry and for logouts on other members. */
 const CHECK_INTERVAL_MS = 1000;

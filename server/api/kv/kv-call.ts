@@ -5,7 +5,7 @@
 import type { Context } from 'hono';
 import { type HttpEnvironment, readClientCommonName } from '../http/access-control.ts';
 import { HttpCall } from '../http/http-call.ts';
-import { parseBearer } from '../security/bearer.ts';
+import { parseBearer } from '../rpc/bearer.ts';
 
 /** Credentials sent with a request. */
 export type Credentials =

@@ -12,8 +12,8 @@ import type { Access } from '../../../core/rpc/access.ts';
 import { bytesEqual } from '../../../core/util/bytes.ts';
 import { AUTHOR_TOKEN_HEADER } from '../../../core/wire/history.ts';
 import type { Admission, CallContext, CheckCallback } from '../../../lib/grpc/call/service.ts';
-import { parseBearer } from '../security/bearer.ts';
 import { type CallerCredential, type KnownUser, toCallerError } from '../security/tokens.ts';
+import { parseBearer } from './bearer.ts';
 import type { RpcContext } from './context.ts';
 
 /** Maximum number of times a request is re-proposed because the auth state changed after its caller was identified. */
