@@ -20,6 +20,7 @@ import { benchCatchup } from './store/catchup.ts';
 import { benchChildren } from './store/children.ts';
 import { benchCores } from './store/cores.ts';
 import { benchGoClient } from './store/go-client.ts';
+import { benchHandshakes } from './store/handshakes.ts';
 import { benchOverwrite } from './store/overwrite.ts';
 import { benchPut } from './store/put.ts';
 import { benchSnapshots } from './store/snapshots.ts';
@@ -48,6 +49,7 @@ const benchmarks: Readonly<Record<string, (args: string[]) => Promise<void>>> = 
   renderers: benchRenderers,
   registrators: benchRegistrators,
   fleet: benchFleet,
+  handshakes: benchHandshakes,
   haproxy: benchHaproxy,
   kubernetes: benchKubernetes,
   outages: benchOutages,

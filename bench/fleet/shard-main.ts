@@ -1,6 +1,7 @@
 /** Worker process that runs a subset of the fleet's hosts and takes commands from `shards.ts`. */
 
 import { readFileSync } from 'node:fs';
+import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { prepareJoin } from '../../client/enrollment/join.ts';
 import type { ClientOptions } from '../../client/etcd/client.ts';
@@ -18,6 +19,8 @@ const identity = plan.auth === 'certificate' && { cert: readFileSync(files.cert)
 const tls = { ca: readFileSync(files.ca), ...identity };
 const hosts = new Map<number, Host>();
 const warnings = new Map<string, number>();
+const loopDelay = monitorEventLoopDelay({ resolution: 100 });
+loopDelay.enable();
 let pendingChange: { readonly weight: number; readonly hosts: Set<number>; resolve(atMs: number): void } | undefined;
 let changeArrivalTime: Promise<number> = Promise.resolve(0);
 
@@ -78,6 +81,12 @@ const commands = {
   setWeight(weight: number): Promise<number> {
     hosts.get(0)?.setWeight(weight);
     return changeArrivalTime;
+  },
+  /** The longest since the last call. All of this process's hosts stall together, which real hosts do not. */
+  takeStallMs(): number {
+    const stallMs = loopDelay.max / 1e6;
+    loopDelay.reset();
+    return stallMs;
   },
   takeWarnings(): [string, number][] {
     const taken = [...warnings];

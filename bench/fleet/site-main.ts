@@ -18,6 +18,8 @@ for (const [index, phase] of phases.entries()) {
   console.error(`${plan.agents} agents: ${phase}`);
   outcomes.push(await PHASES[phase]!(testbed, windowsMs[index]!));
   const [warnings = []] = await testbed.shards.broadcast('takeWarnings');
+  const stallMs = Math.max(...(await testbed.shards.broadcast('takeStallMs')));
+  console.error(`  the agents' processes stalled for up to ${(stallMs / 1_000).toFixed(1)} s`);
   if (!isVerbose) continue;
   console.error(`  ${JSON.stringify(outcomes.at(-1))}`);
   for (const [text, count] of warnings) console.error(`  ${count}x ${text}`);
