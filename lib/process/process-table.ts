@@ -1,6 +1,7 @@
 /** Reads Linux's process table from /proc. On other systems, the table is empty. */
 import { readdirSync, readlinkSync } from 'node:fs';
 import { constants } from 'node:os';
+import { basename } from 'node:path';
 import { readFileOrEmpty } from '../host/read-file.ts';
 
 export interface ProcessInfo {
@@ -65,6 +66,12 @@ export function isRunning({ pid, startTime }: ProcessInfo): boolean {
 /** The arguments of a process, or the title that it has set. */
 export function readArguments(pid: number): string[] {
   return readProcFile(pid, 'cmdline').replace(/\0+$/, '').split('\0');
+}
+
+/** Formats a process for the log, such as `nginx[42]`. Omits the arguments, which may contain secrets. */
+export function describeProcess(pid: number): string {
+  const [name = ''] = readArguments(pid)[0]!.split(/:? /, 1);
+  return `${basename(name)}[${pid}]`;
 }
 
 /**

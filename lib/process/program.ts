@@ -1,7 +1,7 @@
 /**
  * One run of a supervised program. Reload signals go to the program, and stop signals go to its whole process group.
  * However the run ends, any remaining processes are stopped, and the caller starts a replacement only after {@link
- * Program.gone}.
+ * Program.allExited}.
  */
 import type { Logger } from '../host/log.ts';
 import { sleep, withTimeout } from '../host/wait.ts';
@@ -15,7 +15,7 @@ import {
   ProcessGroup,
   sendSignal,
 } from './process-group.ts';
-import { listProcesses, type ProcessInfo } from './process-table.ts';
+import { describeProcess, listProcesses, type ProcessInfo } from './process-table.ts';
 import { type RoutingOptions, routeSignal, type SignalScope } from './signal-routing.ts';
 
 /** Graceful shutdown timeout when no service manager enforces one. */
@@ -23,6 +23,8 @@ export const STOP_TIMEOUT_MS = 30_000;
 /** Delay between SIGTERM and SIGKILL for processes that the program leaves behind. */
 const LEFTOVER_GRACE_MS = 5_000;
 const POLL_MS = 20;
+/** Logged at debug level, because a message would disturb the terminal on every resize or Ctrl-Z. */
+const TERMINAL_SIGNALS: readonly string[] = ['SIGWINCH', 'SIGTSTP', 'SIGTTIN', 'SIGTTOU', 'SIGSTOP', 'SIGCONT'];
 
 export interface ProgramOptions extends GroupOptions, RoutingOptions {
   readonly log: Logger;
@@ -65,9 +67,12 @@ export class Program {
     const table = listProcesses();
     const route = this.#hasExited ? undefined : routeSignal(pid, table, name, this.#options);
     const effective = scope === 'program' && table.length === 0 ? this.#options.fallbackScope : scope;
-    if (effective === 'group') this.#group.signal(name);
+    const level = process.stderr.isTTY && TERMINAL_SIGNALS.includes(name) ? 'debug' : 'info';
+    if (effective === 'group') this.#signalGroup(name, level);
     else if (route !== undefined) {
-      for (const recipient of effective === 'process' ? [pid] : route.recipients) sendSignal(recipient, name);
+      const pids = effective === 'process' ? [pid] : route.recipients;
+      this.#logSignal(level, name, effective, pids);
+      for (const recipient of pids) sendSignal(recipient, name);
     }
     return route?.isHandled ?? false;
   }
@@ -76,11 +81,9 @@ export class Program {
   stop(name: NodeJS.Signals, killAfterMs: number | undefined): void {
     if (this.#hasEnded) return;
     this.#isStopRequested = true;
-    this.#trackStoppingMembers(
-      this.#group.members().filter((member) => !this.#group.isNested(member)),
-      name,
-    );
-    this.#group.signal(name);
+    const members = this.#listOwnMembers();
+    this.#trackStoppingMembers(members, name);
+    this.#signalGroup(name, 'debug', members);
     if (killAfterMs === undefined) return;
     this.#killTimer ??= setTimeout(() => {
       const fields = { command: this.#command, signal: name, killAfterMs };
@@ -91,6 +94,21 @@ export class Program {
 
   kill(): void {
     this.#group.signalAll('SIGKILL');
+  }
+
+  #listOwnMembers(): ProcessInfo[] {
+    return this.#group.members().filter((member) => !this.#group.isNested(member));
+  }
+
+  #signalGroup(name: NodeJS.Signals, level: keyof Logger, members = this.#listOwnMembers()): void {
+    const pids = members.map(({ pid }) => pid);
+    this.#logSignal(level, name, 'group', pids);
+    this.#group.signal(name);
+  }
+
+  /** Call it before sending the signal, while the recipients still have names. */
+  #logSignal(level: keyof Logger, signal: NodeJS.Signals, scope: SignalScope, pids: readonly number[]): void {
+    this.#options.log[level]({ signal, scope, recipients: pids.map(describeProcess) }, 'sending a signal');
   }
 
   #trackStoppingMembers(members: readonly ProcessInfo[], name: NodeJS.Signals): void {

@@ -1,21 +1,25 @@
-/** Reads a running shell's script to infer trap behavior that /proc does not expose. Uses heuristics, not a parser. */
+/**
+ * Reads a running shell's script to infer trap behavior that /proc does not expose: bash sleeps in the same system call
+ * for `wait` as for a foreground command. These heuristics are frozen, and a script that defeats them needs a scope.
+ */
 import { closeSync, openSync, readSync, statSync } from 'node:fs';
 import { constants } from 'node:os';
-import { resolve } from 'node:path';
+import { basename, resolve } from 'node:path';
 import { readArguments } from './process-table.ts';
+import { extractCode } from './shell-code.ts';
 
 const SCRIPT_BYTES_MAX = 256 * 1024;
-const TRAP_PATTERN = /\btrap\s+(?:--\s+)?('[^']*'|"[^"]*"|[^\s;]+)((?:[ \t]+\w+)+)/g;
+const TRAP_PATTERN = /\btrap\s+(?:--\s+)?('[^']*'|[^\s;]+)((?:[ \t]+\w+)+)/g;
 /** An action that does nothing, or only logs. */
-const INERT_ACTION = /^(["']?)(?::|true|(?:echo|printf|logger)\b(?:[^;&|>`(\n]|>&)*);?\1$/;
+const INERT_ACTION = /^('?)(?::|true|(?:echo|printf|logger)\b(?:[^;&|>`(\n]|>&)*);?\1$/;
 /** A loop around `wait` can forward the signal itself, after an inert trap has interrupted the wait. */
 const RELOAD_COMMAND = /\bkill\s+-(?:s\s+)?(?:SIG)?(?:HUP|USR[12]|WINCH|1|10|12)\b|\s-s\s+reload\b/i;
 /** A single `&` that is not part of a redirection. */
 const BACKGROUND_JOB = /(?<![&<>|])&(?![&>])/;
 
-/** The command string or script file, without comments. Empty if it cannot be read. */
+/** The code of the command string or script file. Empty if it cannot be read. */
 export function readScript(pid: number): string {
-  return readSource(pid).replace(/(?:^|\s)#.*$/gm, '');
+  return extractCode(readSource(pid));
 }
 
 /** Accepts the signal's name anywhere, because traps are often set in a loop or a function. */
@@ -46,11 +50,14 @@ function listTrapActions(script: string, name: NodeJS.Signals): string[] {
 }
 
 function readSource(pid: number): string {
-  const args = readArguments(pid).slice(1);
-  if (args.some((arg) => /^-[a-z]*c[a-z]*$/.test(arg))) return args.join('\n');
+  const [command = '', ...rest] = readArguments(pid);
+  const args = basename(command) === 'busybox' ? rest.slice(1) : rest;
+  // The arguments after the first operand belong to the script. The value of -o is not an operand.
+  const operand = args.findIndex((arg, i) => !/^[-+]/.test(arg) && !/^[-+][a-z]*o$/i.test(args[i - 1] ?? ''));
+  if (args.slice(0, operand).some((arg) => /^-[a-z]*c[a-z]*$/.test(arg))) return args[operand] ?? '';
   // Shells keep their script open: bash as descriptor 255, and the others as 10 or 11.
   const open = [255, 10, 11].map((descriptor) => `/proc/${pid}/fd/${descriptor}`);
-  const named = args.filter((arg) => !/^[-+]/.test(arg)).map((arg) => resolve(`/proc/${pid}/cwd`, arg));
+  const named = operand === -1 ? [] : [resolve(`/proc/${pid}/cwd`, args[operand]!)];
   for (const path of [...open, ...named]) {
     const text = readRegularFile(path);
     if (text !== '') return text;

@@ -1,7 +1,7 @@
 /** Tests which process receives a reload signal when the command is a typical wrapper script. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { signalToExitCode } from '../../../lib/host/stop-requests.ts';
 import { listProcesses, readArguments } from '../../../lib/process/process-table.ts';
@@ -19,14 +19,19 @@ afterEach(async () => {
 });
 
 /** Starts `script` in a shell. In the script, SERVER runs a pre-forking server and `note WORD` records a word. */
-async function start(shell: readonly string[], script: string, options: Partial<ProgramOptions> = {}) {
+async function start(
+  shell: readonly string[],
+  script: string,
+  options: Partial<ProgramOptions> = {},
+  args: readonly string[] = [],
+) {
   const directory = await createTempDir();
   const log = new EventLog(directory);
   const notes = join(directory, 'notes');
   const text = `note() { echo "$1" >> ${notes}; }\n${script.replace('SERVER', log.buildServerCommand('prefork').join(' '))}\n`;
   await writeFiles(directory, { script: text });
   const defaults = { stdio: 'ignore', traps: 'interrupt', fallbackScope: 'group', log: silentLogger } as const;
-  const command = [...shell, shell.at(-1) === '-c' ? text : join(directory, 'script')];
+  const command = [...shell, shell.at(-1) === '-c' ? text : join(directory, 'script'), ...args];
   program = new Program(command, { ...defaults, ...options });
   const readNotes = () => (existsSync(notes) ? readFileSync(notes, 'utf8').trim().split('\n') : []);
   return { program, log, readNotes };
@@ -45,6 +50,11 @@ describe.each([['sh'], ['sh', '-c'], ['bash'], ['bash', '-c'], ['busybox', 'sh']
         'with an exit trap and a trap by number',
         "trap 'note cleanup' 0; trap 'note trapped' 1; SERVER",
         ['trapped', 'cleanup'],
+      ],
+      [
+        'with only an exit trap and a message about HUP',
+        "trap 'note cleanup' EXIT; : 'HUP reloads'; SERVER",
+        ['cleanup'],
       ],
       ['in a pipeline', 'SERVER | { cat; note "cat $?"; }', ['cat 0']],
       ['in nested shells', "sh -c 'SERVER; true'", []],
@@ -106,12 +116,48 @@ it.for([
   ["trap 'echo reloading >&2' HUP; SERVER & while :; do wait; done", 'SIGHUP'],
   ["trap 'note trapped' HUP; SERVER 2>&1 && true", 'SIGHUP'],
   ['true & trap : HUP; SERVER; true', 'SIGHUP'],
+  [`trap 'note trapped' HUP; export OPTIONS="a=1&b=2"; SERVER; true`, 'SIGHUP'],
+  [`trap 'echo "reloading (HUP)"' HUP; : "use kill -HUP"; SERVER & while :; do wait; done`, 'SIGHUP'],
+  [`trap 'kill -USR2 $!' HUP; : "worker #1"; SERVER & while :; do wait; done`, 'SIGUSR2'],
+  [`trap 'kill -USR2 $!' HUP; eval "SERVER &"; while :; do wait; done`, 'SIGUSR2'],
 ] as const)('when delegating to traps, %s delivers only %s', async ([script, event]) => {
   const { program, log } = await start(['sh'], script, { traps: 'delegate' });
   await log.waitFor('start');
   program.signal('SIGHUP', 'program');
   await log.waitFor(event);
   expect(log.events).toEqual(['start', event]);
+});
+
+it.for([
+  [['sh'], ['-c', 'app.conf']],
+  [
+    ['bash', '-o', 'pipefail', '-c'],
+    ['name', 'a=1&b=2'],
+  ],
+] as const)('does not take the arguments of %j for its script', async ([shell, args]) => {
+  const { program, log } = await start(shell, "trap 'note trapped' HUP; SERVER; true", { traps: 'delegate' }, args);
+  await log.waitFor('start');
+  program.signal('SIGHUP', 'program');
+  await log.waitFor('SIGHUP');
+});
+
+it.for([
+  ['program', ['sh', 'node']],
+  ['process', ['sh']],
+  ['group', ['sh', 'node', 'sleep', 'sleep']],
+] as const)('logs the recipients with scope "%s"', async ([scope, names]) => {
+  const info = vi.fn();
+  const { program, log } = await start(['sh'], 'trap : HUP; SERVER; true', { log: { ...silentLogger, info } });
+  await log.waitFor('start');
+  const isSleep = (pid: number): boolean => readArguments(pid)[0] === 'sleep';
+  await expect.poll(() => log.running.filter(isSleep).length).toBe(2);
+  const pids = [program.pid!, ...log.running.filter((pid) => !isSleep(pid)), ...log.running.filter(isSleep)];
+  program.signal('SIGHUP', scope);
+  const recipients = names.map((name, i) => `${name}[${pids[i]}]`);
+  expect(info.mock.calls).toEqual([
+    [{ signal: 'SIGHUP', scope, recipients: expect.arrayContaining(recipients) }, 'sending a signal'],
+  ]);
+  expect(info.mock.calls[0]![0].recipients).toHaveLength(names.length);
 });
 
 it('lets the trap handle a job in a nested process group', async () => {
