@@ -2,6 +2,7 @@
 /** Entry point for rosterctl. Calls run.ts and exits when the command finishes. */
 import type { Writable } from 'node:stream';
 import { takeEnvironment } from '../lib/flags/token-variable.ts';
+import { handleOutputErrors } from '../lib/host/standard-streams.ts';
 import { listStopSignals, onStopRequest, signalToExitCode } from '../lib/host/stop-requests.ts';
 import { run } from './cli/run.ts';
 import { CommandError, Exit } from './context/context.ts';
@@ -19,8 +20,7 @@ const interrupt = (count: number, name: NodeJS.Signals) => {
 };
 // rosterctl has nothing to reload, so SIGHUP always stops the command, even without a terminal.
 onStopRequest(interrupt, { names: listStopSignals(true) });
-// The pipe was closed (`rosterctl get ... | head`), so there is nothing left to do.
-process.stdout.on('error', () => process.exit(0));
+handleOutputErrors('Error');
 
 // This exit code applies if the event loop drains before the command finishes, which would be a bug.
 process.exitCode = 1;

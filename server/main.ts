@@ -6,6 +6,7 @@ import { UsageError } from '../core/util/usage-error.ts';
 import { takeEnvironment } from '../lib/flags/token-variable.ts';
 import { requireSupportedPlatform } from '../lib/host/platform.ts';
 import { REPLACEMENT_CHARACTER, readArgumentBytes } from '../lib/host/raw-process.ts';
+import { handleOutputErrors } from '../lib/host/standard-streams.ts';
 /**
  * Entry point of `roster`. Dispatches commands and handles process-level concerns: signals, exit codes and fatal
  * errors.
@@ -55,7 +56,13 @@ const commands: Readonly<Record<string, Command>> = {
     const onProxy = (names: readonly NodeJS.Signals[]): void => {
       for (const name of names) process.on(name, () => process.emit('SIGTERM', 'SIGTERM'));
     };
-    return runConfd(args, signal, { onReady, openLog: createLogger, onReload, onProxy });
+    return runConfd(args, signal, {
+      onReady,
+      openLog: createLogger,
+      onReload,
+      onProxy,
+      onDaemon: stopWhenOutputCloses,
+    });
   },
   async gateway(args) {
     const { signal, onReady } = await setUpService();
@@ -89,8 +96,6 @@ const commands: Readonly<Record<string, Command>> = {
   },
   async join(args) {
     exitOnSignals();
-    // Exiting with 0 would report an unfinished join as a success.
-    onStdoutClosed = () => {};
     const { runJoin } = await import('./programs/join/command.ts');
     await runJoin(args, takeEnvironment(), (line) => void printOutput(`${line}\n`));
     return 0;
@@ -163,19 +168,21 @@ function exitOnSignals(): () => void {
   };
 }
 
-/** Called when the process reading stdout has exited (`roster dev | head`), leaving no reason to continue. */
-let onStdoutClosed = (): void => process.exit(0);
+const stopController = new AbortController();
+
+/** For a command that would otherwise run forever after its reader has exited, as in `roster dev | head`. */
+function stopWhenOutputCloses(): void {
+  process.stdout.once('error', () => stopController.abort());
+}
 
 /** Returns a signal that is aborted by the first stop request. A second request exits the process immediately. */
 function createStopSignal(names = listStopSignals()): AbortSignal {
-  const controller = new AbortController();
   const stop = (count: number, name: NodeJS.Signals) => {
     if (count > 1) process.exit(signalToExitCode(name));
-    controller.abort();
+    stopController.abort();
   };
   onStopRequest(stop, { names });
-  onStdoutClosed = () => controller.abort();
-  return controller.signal;
+  return stopController.signal;
 }
 
 async function serve(args: string[]): Promise<number> {
@@ -224,6 +231,7 @@ async function dev(args: string[]): Promise<number> {
   if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return printOutput(DEV_HELP);
   if (args.length > 0) throw new UsageError(`roster dev takes no arguments, got ${JSON.stringify(args[0])}`);
   const { runDev } = await import('./programs/dev/dev.ts');
+  stopWhenOutputCloses();
   await runDev(createStopSignal([...STOP_SIGNALS, 'SIGHUP']));
   return 0;
 }
@@ -276,9 +284,7 @@ function handleFatalError(error: unknown): void {
   } else throw error;
 }
 
-process.stdout.on('error', () => onStdoutClosed());
-// A service keeps running even if its stderr is closed.
-process.stderr.on('error', () => {});
+handleOutputErrors('roster');
 
 const argv = process.argv.slice(2);
 warnAboutInvalidUtf8(argv);

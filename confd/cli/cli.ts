@@ -44,6 +44,8 @@ export interface ConfdIo {
   hooks?: RendererHooks;
   /** Called when every file has been rendered once or has failed. */
   onReady?: () => void;
+  /** Called if the renderer will run until it is stopped. */
+  onDaemon?: () => void;
   /** Called with `--proxy`, with additional signals that must stop the renderer. */
   onProxy?: (stopSignals: readonly NodeJS.Signals[]) => void;
   /** Called with a function that reloads all settings. */
@@ -87,6 +89,7 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, giv
     proxy = settings.proxy && (await StandaloneProxy.create(settings.proxy));
     if (settings.checkConfig)
       return (await checkConfiguration(settings, omitToken(environment), print, proxy?.flag)) ? 0 : EXIT_FAILED;
+    if (!settings.onetime) io.onDaemon?.();
     if (proxy !== undefined) io.onProxy?.(PROXY_STOP_SIGNALS);
     // In daemon mode, wait indefinitely for DNS.
     const limitMs = settings.onetime ? settings.timeoutMs : Number.POSITIVE_INFINITY;

@@ -41,7 +41,8 @@ function handleUsageError(error: CommanderError, context: Context, { program, no
 }
 
 function handleCommandError(error: unknown, context: Context, apiVersion: ApiVersion): number {
-  if (context.io.signal.aborted) return apiVersion === 2 ? Exit.OK : Exit.INTERRUPTED;
+  if (context.io.signal.aborted)
+    return apiVersion === 2 || context.wasStoppedByClosedOutput ? Exit.OK : Exit.INTERRUPTED;
   if (error instanceof CommandError) {
     if (error.message !== '') context.warn(error instanceof PlainError ? error.message : `Error: ${error.message}`);
     if (error.hint !== undefined) context.warn(`hint: ${error.hint}`);

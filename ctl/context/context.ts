@@ -121,9 +121,10 @@ export class Context {
   #client: Client | undefined;
   #reason = '';
   readonly #printedWarnings = new Set<string>();
+  readonly #outputClosed = new AbortController();
 
   constructor(io: Io, afterDashes?: readonly string[]) {
-    this.io = io;
+    this.io = { ...io, signal: AbortSignal.any([io.signal, this.#outputClosed.signal]) };
     this.argsAfterDashes = afterDashes;
   }
 
@@ -186,6 +187,18 @@ export class Context {
   setDefaultReason(reason: string): void {
     const line = reason.replace(/[\p{Cc}\p{Surrogate}\u2028\u2029]/gu, '?');
     this.#reason = line.length > REASON_LENGTH_MAX ? `${line.slice(0, REASON_LENGTH_MAX - 3)}...` : line;
+  }
+
+  /**
+   * Interrupts the command once its reader has exited, as in `rosterctl watch KEY | head`. For commands that would never
+   * end, or produce only output. All others finish, because their exit code matters.
+   */
+  stopWhenOutputCloses(): void {
+    this.io.stdout.once('error', () => this.#outputClosed.abort());
+  }
+
+  get wasStoppedByClosedOutput(): boolean {
+    return this.#outputClosed.signal.aborted;
   }
 
   /** Prints a line to stdout. Strings may encode non-UTF-8 bytes (see input.ts). */

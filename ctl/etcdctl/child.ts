@@ -1,5 +1,6 @@
 /** Runs the user-supplied commands for watch, exec-watch and lock, with additional environment variables. */
 import { type ChildProcess, spawn } from 'node:child_process';
+import type { Readable, Writable } from 'node:stream';
 import { omitToken } from '../../lib/flags/token-variable.ts';
 import { textToBytes } from '../../lib/text/byte-text.ts';
 import type { Context } from '../context/context.ts';
@@ -67,9 +68,14 @@ function spawnChild(
   });
   // Ignore write errors, because the command may not read its input.
   child.stdin?.on('error', () => {}).end(input);
-  child.stdout?.on('data', (chunk: Buffer) => io.stdout.write(chunk));
-  child.stderr?.on('data', (chunk: Buffer) => io.stderr.write(chunk));
+  relayOutput(child.stdout, io.stdout);
+  relayOutput(child.stderr, io.stderr);
   return child;
+}
+
+/** If our reader has exited, the command's pipe closes too, as if the command had inherited the stream. */
+function relayOutput(from: Readable | null, to: Writable): void {
+  from?.on('data', (chunk: Buffer) => to.write(chunk, (error) => error && from.destroy()));
 }
 
 const isText = (text: string): boolean => !/\p{Surrogate}/u.test(text);

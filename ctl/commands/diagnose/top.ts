@@ -53,6 +53,7 @@ async function top(context: Context, flags: TopFlags): Promise<void> {
   const { format } = context.globals;
   if (!['simple', 'table', 'json'].includes(format)) throw unsupportedFormatError(format);
   const endpoints = await resolveEndpoints(context, flags.cluster === true);
+  context.stopWhenOutputCloses();
   const { signal, stdout } = context.io;
   let previous = await sampleMembers(context, endpoints);
   for (let shown = 1; !signal.aborted; shown++) {

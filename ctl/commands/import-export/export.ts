@@ -47,6 +47,7 @@ Examples:
 async function exportKeys(context: Context, args: readonly string[], flags: ExportFlags): Promise<void> {
   expectArguments(args, 0, 'export takes no arguments; use --prefix to select keys and > FILE to save them');
   const { prefix = '' } = flags;
+  context.stopWhenOutputCloses();
   const write = async (text: string): Promise<void> => {
     if (!context.io.stdout.write(text)) await once(context.io.stdout, 'drain', context.call);
   };

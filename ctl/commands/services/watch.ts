@@ -39,6 +39,7 @@ export async function watchService(context: Context, name: string, flags: Prefix
     for (const part of view.records) if (part.kind === 'marker') marked.add(part.id);
     known = current;
   };
+  context.stopWhenOutputCloses();
   const first = await readFleet(context, scope);
   if (!first.services[0]?.total) context.warn(`Warning: service ${quote(name)} has no instances yet`);
   printChanges(first);

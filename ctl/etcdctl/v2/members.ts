@@ -42,6 +42,7 @@ async function checkClusterHealth(context: Context, forever: boolean): Promise<v
       failed.hint = error.hint;
       throw failed;
     });
+  if (forever) context.stopWhenOutputCloses();
   for (;;) {
     let healthy = 0;
     for (const member of members) if (await isHealthy(context, member)) healthy++;

@@ -51,6 +51,7 @@ Example:
 async function* watchChanges(context: Context, key: string, flags: WatchFlags): AsyncGenerator<V2Event> {
   const index = parseInteger(flags.afterIndex);
   if (typeof index !== 'bigint') throw badArgumentsError(`invalid value "${flags.afterIndex}" for --after-index`);
+  context.stopWhenOutputCloses();
   const { signal } = context.io;
   let next = index > 0n ? Number(index) + 1 : 0;
   while (!signal.aborted) {

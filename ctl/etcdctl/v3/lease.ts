@@ -163,6 +163,7 @@ async function list(context: Context): Promise<void> {
 
 async function keepAlive(context: Context, args: readonly string[], once: boolean): Promise<void> {
   const id = parseLeaseArgument(args, 'keep-alive');
+  context.stopWhenOutputCloses();
   const { signal } = context.io;
   while (!signal.aborted) {
     const message = await context.client.leaseKeepAliveOnce(id, { signal });

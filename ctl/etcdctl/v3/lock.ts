@@ -74,6 +74,7 @@ async function lock(context: Context, args: readonly string[], ttlSeconds: numbe
     }
     const response = await context.client.range({ key }, context.call);
     if (response.kvs.length === 0) throw new CommandError('lock lost on init');
+    context.stopWhenOutputCloses();
     printRange(context, response);
     await waitForInterrupt(context, lease);
   });
@@ -106,6 +107,7 @@ async function elect(context: Context, args: readonly string[], listen: boolean)
   }
   if (args.length === 1 && !listen) throw new CommandError('no proposal argument but -l not set', Exit.BAD_ARGUMENTS);
   if (args.length === 2 && listen) throw new CommandError('proposal argument given but -l is set', Exit.BAD_ARGUMENTS);
+  context.stopWhenOutputCloses();
   if (listen) await observe(context, args[0]!);
   else await campaign(context, args[0]!, args[1]!);
 }

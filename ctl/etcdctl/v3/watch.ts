@@ -46,6 +46,7 @@ export function addWatchCommand(program: Command, context: Context): void {
       if (key === '' && end !== '') {
         throw badArgumentsError(`ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END=${goQuote(end)}`);
       }
+      context.stopWhenOutputCloses();
       return flags.interactive
         ? runInteractive(context)
         : runWatch(context, buildWatchSpec(context, keys, flags, argsAfterDashes));

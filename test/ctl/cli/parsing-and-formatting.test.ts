@@ -70,7 +70,7 @@ describe('command names', () => {
 
   it('are recognized after any global flag that takes a value', () => {
     const v2Command = new Command();
-    addV2GlobalFlags(v2Command, new Context({ env: {} } as unknown as Io));
+    addV2GlobalFlags(v2Command, new Context({ env: {}, signal: new AbortController().signal } as unknown as Io));
     for (const { required, long, short } of [...createGlobalOptions(), ...v2Command.options]) {
       if (!required) continue;
       for (const flag of [long, short]) {
