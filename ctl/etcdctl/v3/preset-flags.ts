@@ -5,7 +5,7 @@ import { findReservedPrefix } from '../../../model/prefixes.ts';
 import { CommandError, Exit } from '../../context/context.ts';
 
 export interface PresetFlags extends Scope {
-  readonly preset?: string;
+  readonly preset?: readonly string[];
 }
 
 export interface ScopedPreset {
@@ -20,7 +20,7 @@ const usageError = (message: string) => new CommandError(message, Exit.BAD_ARGUM
 export function addPresetFlags(command: Command): Command {
   const collect = (value: string, previous: string[] = []) => [...previous, value];
   return command
-    .option('--preset <name>', `also grant a least-privilege role: ${PRESETS.join(', ')}`)
+    .option('--preset <name>', `also grant a least-privilege role: ${PRESETS.join(', ')}`, collect)
     .option('--prefix <prefix>', 'key prefix that the preset covers; repeatable (default: none)', collect)
     .option('--service <name>', 'service that the preset covers; repeatable (default: all)', collect)
     .option('--node <name>', 'node of the agent or renderer, or whose files a viewer sees; repeatable', collect);
@@ -33,7 +33,13 @@ export function parsePresetFlags(flags: PresetFlags): ScopedPreset | undefined {
     if (given.length > 0) throw usageError(`--${given[0]} requires --preset`);
     return undefined;
   }
-  const preset = PRESETS.find((name) => name === flags.preset);
+  // The scope flags would apply to both, so an application would get the agent preset's write access to its --prefix.
+  if (new Set(flags.preset).size > 1) {
+    const error = usageError('--preset can be given only once, because each preset needs its own scope flags');
+    error.hint = 'run rosterctl user add NAME --no-password once for each preset; a token then takes --user NAME';
+    throw error;
+  }
+  const preset = PRESETS.find((name) => name === flags.preset?.[0]);
   if (preset === undefined) throw usageError(`--preset must be one of: ${PRESETS.join(', ')}`);
   for (const flag of given) {
     if (!isScopedBy(preset, flag)) throw usageError(`--${flag} does not apply to the ${preset} preset`);

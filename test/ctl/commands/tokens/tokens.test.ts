@@ -86,6 +86,9 @@ it('lists the tokens that a revoked token created', async () => {
 
 it.each([
   ['token create a', 'requires --user or --preset'],
+  ['token create a --preset agent --preset application --service a', '--preset can be given only once'],
+  ['token reopen a.join --preset agent --preset application', '--preset can be given only once'],
+  ['user add a --no-password --preset agent --preset viewer', '--preset can be given only once'],
   ['token create a --user nobody', 'user name not found'],
   ['token create a --preset viewer --ttl 90', '--ttl must be a duration'],
   ['token create a --preset viewer --ttl 9999d', 'at most 3650 days'],
