@@ -149,6 +149,7 @@ export class HostEnroller implements Enroller {
     });
     const reported = report();
     const pem = await this.#bindCalls(endpoint).checkIn(reported);
+    await this.#host.keepName();
     const { authorities } = this.#host;
     const isSame = pem === formatAuthorities(authorities);
     await this.#host.trust(isSame ? authorities : await this.#chooseAuthorities(endpoint, parseAuthorities(pem)));

@@ -16,6 +16,7 @@ import {
   type SavedCluster,
   saveCluster,
 } from './host-state.ts';
+import { readDefaultNodeName, saveDefaultNodeName } from './node-name.ts';
 
 /** Matches no server. Omitting the CAs would select the system's. */
 const NO_AUTHORITY = '-----BEGIN CERTIFICATE-----\n-----END CERTIFICATE-----\n';
@@ -24,7 +25,8 @@ const DIRECTORY_DIGITS = 6;
 export interface HostOptions {
   readonly joinFile: string;
   readonly stateDir: string;
-  readonly node: string;
+  /** Defaults to the name under which the program has enrolled, or else the hostname. */
+  readonly node?: string | undefined;
   readonly program: 'agent' | 'renderer' | 'exec' | 'backup';
   readonly log: Logger;
 }
@@ -34,17 +36,20 @@ export class HostIdentity {
   readonly credential: HostSecret;
   readonly tls: TlsOptions = { reload: () => ({ ca: formatAuthorities(this.authorities) || NO_AUTHORITY }) };
   readonly #options: HostOptions;
+  readonly #node: string;
   readonly #clusterPath: string;
   #rereadToken: (() => JoinToken) | undefined;
   #cluster: SavedCluster;
   #saved: SavedCluster | undefined;
   #hasSaveFailed = false;
+  #nameSaved: Promise<void> | undefined;
   #lacksPinnedCa: boolean;
 
   /** Throws a RosterError if the state directory is unusable, or if the join file is and the host has not joined yet. */
   constructor(options: HostOptions) {
     this.#options = options;
-    this.name = chooseName(options);
+    this.#node = options.node ?? readDefaultNodeName(options);
+    this.name = chooseName(this.#node, options);
     this.#clusterPath = join(options.stateDir, `cluster-${options.program}`);
     const saved = loadCluster(this.#clusterPath);
     const settings = this.#readSettings(saved);
@@ -101,6 +106,15 @@ export class HostIdentity {
     }
   }
 
+  /** Call it once the cluster has accepted the name; until then, renaming the host must take effect. Never rejects. */
+  async keepName(): Promise<void> {
+    if (this.#options.program === 'agent') return;
+    this.#nameSaved ??= saveDefaultNodeName(this.#options, this.#node).catch((error: unknown) => {
+      this.#options.log.warn({ reason: toErrorMessage(error) }, 'cannot save the node name; check --state-dir');
+    });
+    await this.#nameSaved;
+  }
+
   /** The CAs that the host would still trust after a restart. */
   get savedAuthorities(): Authorities {
     return this.#saved?.authorities ?? new Map();
@@ -125,7 +139,7 @@ export class HostIdentity {
 }
 
 /** The programs of a host cannot read each other's state directories, so each directory has its own credential. */
-function chooseName({ node, program, stateDir }: HostOptions): string {
+function chooseName(node: string, { program, stateDir }: HostOptions): string {
   if (node.includes('/')) throw otherError(GrpcStatus.INVALID_ARGUMENT, 'a node name with a slash cannot enroll');
   if (program === 'agent') return node;
   return formatHostName(node, `${program}-${digestParts([resolve(stateDir)]).slice(0, DIRECTORY_DIGITS)}`);

@@ -47,7 +47,10 @@ export function loadCluster(path: string): SavedCluster | undefined {
 }
 
 export function saveCluster(path: string, { id, settings, authorities }: SavedCluster): Promise<void> {
-  const text = `${JSON.stringify({ id, ...settings, ca: formatAuthorities(authorities) })}\n`;
+  return saveStateFile(path, `${JSON.stringify({ id, ...settings, ca: formatAuthorities(authorities) })}\n`);
+}
+
+export function saveStateFile(path: string, text: string): Promise<void> {
   return replaceFile(path, text, { prepare: async ({ fd }: FileHandle) => inheritOwner(fd, path) });
 }
 

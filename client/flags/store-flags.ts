@@ -2,7 +2,6 @@
  * Store connection flags. Their names and semantics match etcdctl's, and each can also be set through an ETCDCTL_<NAME>
  * environment variable.
  */
-import { hostname } from 'node:os';
 import type { Command } from 'commander';
 import { RosterError } from '../../core/errors.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
@@ -91,7 +90,7 @@ export function resolveStoreSettings(
   flags: StoreFlags & { readonly stateDir?: string | undefined },
   env: Environment,
   log: Logger,
-  host: Pick<HostOptions, 'program' | 'node'> = { program: 'exec', node: hostname() },
+  host: Pick<HostOptions, 'program' | 'node'> = { program: 'exec' },
 ): StoreSettings {
   const settings = withEtcdctlVariables(flags, env);
   const { endpoints = [DEFAULT_ENDPOINT], insecureSkipTlsVerify } = settings;

@@ -4,6 +4,7 @@
  */
 import { hostname } from 'node:os';
 import { join } from 'node:path';
+import { readDefaultNodeName } from '../../client/enrollment/node-name.ts';
 import type { LogFormat, LogLevel } from '../../core/util/log-options.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import {
@@ -309,6 +310,14 @@ export async function readSettings(argv: readonly string[], environment: Environ
   const confDir = findConfDir(flags);
   const proxy = readProxy(flags);
   const watch = given.has('watch') ? values.watch : templates.length > 0 || proxy !== undefined;
+  const join =
+    joinFile === undefined
+      ? undefined
+      : {
+          joinFile,
+          stateDir: chooseBaseStateDir(values['state-dir'], confDir, environment),
+          endpoints: endpoints.length > 0 ? endpoints : undefined,
+        };
   return {
     onetime: values.onetime || values.stdout,
     watch,
@@ -335,13 +344,7 @@ export async function readSettings(argv: readonly string[], environment: Environ
     separator: values.separator || '/',
     ...readLogin(flags, inherited),
     ...readTls(flags, inherited),
-    ...(joinFile !== undefined && {
-      join: {
-        joinFile,
-        stateDir: chooseBaseStateDir(values['state-dir'], confDir, environment),
-        endpoints: endpoints.length > 0 ? endpoints : undefined,
-      },
-    }),
+    ...(join && { join }),
     secretKeyFile: values['secret-key-file'] || undefined,
     checkConfig: values['check-config'],
     stdout: values.stdout,
@@ -350,7 +353,7 @@ export async function readSettings(argv: readonly string[], environment: Environ
     listen: values.listen || undefined,
     allowedHosts: values['allow-host'],
     publish: proxy === undefined || given.has('publish') ? values.publish : 'state',
-    nodeName: values['node-name'] || hostname(),
+    nodeName: values['node-name'] || (join ? readDefaultNodeName({ ...join, program: 'renderer' }) : hostname()),
     labels: readLabels(flags),
     stateDir: chooseStateDir(values['state-dir'], { confDir, templates, proxy }, environment),
     maxHoldMs: given.has('max-hold') ? values['max-hold'] : undefined,

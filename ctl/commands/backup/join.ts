@@ -1,5 +1,4 @@
 /** Lets `backup` connect as an enrolled host. */
-import { hostname } from 'node:os';
 import { prepareJoin } from '../../../client/enrollment/join.ts';
 import { createMemberFallback, type FallbackFlags } from '../../../client/flags/store-flags.ts';
 import type { AuthSettings, TlsSettings } from '../../../lib/flags/connection.ts';
@@ -25,7 +24,6 @@ export function applyJoinFile(context: Context, flags: BackupJoinFlags): void {
     const { endpoints, tls, ...credentials } = prepareJoin({
       joinFile,
       stateDir,
-      node: hostname(),
       program: 'backup',
       endpoints: globals.contextRequest.hasEndpoints ? globals.endpoints : undefined,
       log,

@@ -8,10 +8,10 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { type Logger, silentLogger, toErrorMessage } from '../../../lib/host/log.ts';
-import { readMachineId } from '../../../lib/host/machine-id.ts';
+import { type Machine, readMachineId } from '../../../lib/host/machine-id.ts';
 import { replaceFileSync } from '../../../lib/host/replace-file.ts';
 import { HANDOVER_FILE } from '../../agent/state/lease-handover.ts';
-import { compareOrigin, type Machine, saveOrigin } from '../../agent/state/origin.ts';
+import { compareOrigin, saveOrigin } from '../../agent/state/origin.ts';
 import { ADDRESS_FILE } from '../../agent/state/saved-address.ts';
 import { parseNodeId } from './values.ts';
 

@@ -1,13 +1,17 @@
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { syncBuiltinESMExports } from 'node:module';
+import os from 'node:os';
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { formatCaDigest, parseAuthorities } from '../../../client/enrollment/ca-bundle.ts';
 import { type JoinOptions, prepareJoin } from '../../../client/enrollment/join.ts';
 import { Client } from '../../../client/etcd/client.ts';
 import { CredentialCalls } from '../../../client/etcd/credentials.ts';
 import type { MemberFallback } from '../../../client/transport/endpoint-set.ts';
 import { KnownMembers } from '../../../client/transport/known-members.ts';
+import { readSettings } from '../../../confd/cli/settings.ts';
 import { formatJoinToken, parseJoinToken } from '../../../lib/host/join-token.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
+import { generateSecret } from '../../../lib/host/token-secret.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import { issueCertificate } from '../../../server/transport/tls/issue.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
@@ -56,6 +60,35 @@ it('enrolls each program separately, privately, and without changing the auth re
   expect(() => startHost('two', { joinFile: path('deleted') })).toThrow('cannot read the join file');
   expect(await startHost('one', { stateDir: path('other') }).identify()).toContain('another host has this node name');
 });
+
+it.for(['renderer', 'exec', 'backup'] as const)(
+  'keeps the name of an enrolled %s on a renamed host',
+  async (program) => {
+    const rename = (name: string): void => {
+      vi.spyOn(os, 'hostname').mockReturnValue(name);
+      syncBuiltinESMExports();
+    };
+    onTestFinished(() => {
+      vi.restoreAllMocks();
+      syncBuiltinESMExports();
+    });
+    const options = { program, node: undefined, stateDir: path(`renamed-${program}`) };
+    rename('rejected');
+    const rejected = startHost('', { ...options, joinFile: editToken('unknown.token', { secret: generateSecret() }) });
+    expect(await rejected.identify()).toContain('does not know the join token');
+    rejected.client.close();
+
+    rename('before');
+    const host = startHost('', options);
+    expect(await host.identify()).toMatch(/^before\//);
+    await expect.poll(() => readdirSync(options.stateDir), PATIENCE).toContain(`node-${program}`);
+    rename('after');
+    expect(startHost('', options).connection.token).toBe(host.connection.token);
+    if (program !== 'renderer') return;
+    const settings = await readSettings(['--join-file', joinFile, '--state-dir', options.stateDir], {});
+    expect(settings?.nodeName).toBe('before');
+  },
+);
 
 it('sends no secret to a server that the token does not vouch for', async () => {
   const host = startHost('wrong-ca', { joinFile: editToken('wrong-ca.token', { caFingerprints: ['other'] }) });
