@@ -5,6 +5,8 @@
 import { X509Certificate } from 'node:crypto';
 
 export const CERTIFICATE_PATTERN = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
+/** Roster backdates the certificates that it issues, to tolerate clock skew. */
+export const BACKDATE_MS = 3_600_000;
 const ANY_PURPOSE = '2.5.29.37.0';
 /** The extended key usages of TLS, with their DER encodings. */
 const PURPOSES = {

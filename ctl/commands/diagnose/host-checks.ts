@@ -7,6 +7,7 @@ import { groupBy } from '../../../model/grouping.ts';
 import type { Context } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { describeHost, findNameConflicts, isEnrolledHost, isInUse } from '../../queries/hosts.ts';
+import { findOutdatedTokens, OUTDATED_TOKENS, OUTDATED_TOKENS_REMEDY } from '../../queries/join-tokens.ts';
 import type { Note } from './before-upgrade.ts';
 
 /** Running clones take turns at every check-in. */
@@ -47,8 +48,12 @@ export async function checkHosts({ client, call }: Context, endpoints: readonly 
     const credentials = await calls.list(call);
     const rejected = await Promise.all(endpoints.map((endpoint) => calls.listRejectedHosts(endpoint, call)));
     const bundles = await Promise.all(endpoints.map((endpoint) => calls.fetchCaBundle({ ...call, endpoint })));
-    const report = { credentials, rejected: rejected.flat(), authorities: parseAuthorities(bundles.join('')) };
-    return findHostProblems(report, Date.now());
+    const authorities = parseAuthorities(bundles.join(''));
+    const outdated = await findOutdatedTokens(calls, credentials, call);
+    return [
+      ...findHostProblems({ credentials, rejected: rejected.flat(), authorities }, Date.now()),
+      ...report('warning', OUTDATED_TOKENS, listNames(outdated), OUTDATED_TOKENS_REMEDY),
+    ];
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;
     if (hasCode(error, 'TokensUnsupported', 'AuthNotEnabled')) return [];

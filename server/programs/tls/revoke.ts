@@ -16,7 +16,7 @@ import {
 } from '../../../lib/flags/connection.ts';
 import type { Environment } from '../../../lib/flags/environment.ts';
 import type { FlagValues } from '../../../lib/flags/table.ts';
-import { BACKDATE_MS } from '../../transport/tls/issue.ts';
+import { BACKDATE_MS } from '../../../lib/host/trust-anchors.ts';
 import { readCertificate, readCertificates, resolveBundleFiles } from '../setup/bundle.ts';
 import { setupError } from '../setup/files.ts';
 import type { revokeFlags } from './flags.ts';

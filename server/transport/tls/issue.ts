@@ -3,11 +3,10 @@ import 'reflect-metadata';
 import { createPrivateKey, generateKeyPairSync, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
 import * as x509 from '@peculiar/x509';
+import { BACKDATE_MS } from '../../../lib/host/trust-anchors.ts';
 import { toAddressBytes } from './ip-address.ts';
 
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
-/** Certificates are backdated to tolerate clock skew. */
-export const BACKDATE_MS = 3_600_000;
 const DAY_MS = 86_400_000;
 
 /** A certificate and its private key, in PEM format. */
