@@ -6,7 +6,7 @@ import { formatHostName } from '../../core/wire/credentials.ts';
 import { readJoinFile } from '../../lib/host/credential-files.ts';
 import type { JoinSettings, JoinToken } from '../../lib/host/join-token.ts';
 import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
-import type { TlsOptions } from '../transport/tls.ts';
+import type { ManagedTlsOptions } from '../transport/tls.ts';
 import { type Authorities, formatAuthorities } from './ca-bundle.ts';
 import {
   digestParts,
@@ -34,7 +34,10 @@ export interface HostOptions {
 export class HostIdentity {
   readonly name: string;
   readonly credential: HostSecret;
-  readonly tls: TlsOptions = { reload: () => ({ ca: formatAuthorities(this.authorities) || NO_AUTHORITY }) };
+  readonly tls: ManagedTlsOptions = {
+    reload: () => ({ ca: formatAuthorities(this.authorities) || NO_AUTHORITY }),
+    unknownCaRemedy: 'if the CA was rotated, restart with a new join token',
+  };
   readonly #options: HostOptions;
   readonly #node: string;
   readonly #clusterPath: string;

@@ -8,7 +8,7 @@ import tls from 'node:tls';
 import { buildTlsOptions } from '../../lib/host/pem.ts';
 import { allowsPurpose } from '../../lib/host/trust-anchors.ts';
 import { type Address, toSocketAddress } from './address.ts';
-import { buildTlsConnectOptions, type TlsOptions } from './tls.ts';
+import { buildTlsConnectOptions, type ManagedTlsOptions, type TlsOptions } from './tls.ts';
 
 /** The client connection preface with an empty SETTINGS frame (RFC 9113, 3.4). */
 const CLIENT_PREFACE = Buffer.concat([
@@ -70,7 +70,7 @@ async function probePlaintext(address: Address, remainingMs: () => number): Prom
     : 'the server does not support HTTP/2 on this port';
 }
 
-async function probeTls(address: Address, options: TlsOptions, remainingMs: () => number): Promise<string> {
+async function probeTls(address: Address, options: ManagedTlsOptions, remainingMs: () => number): Promise<string> {
   const socket = tls.connect({
     ...toSocketAddress(address),
     ...buildTlsConnectOptions(address.host, options),
@@ -92,6 +92,12 @@ async function probeTls(address: Address, options: TlsOptions, remainingMs: () =
     return describeCertificateRejection(buildTlsOptions(options), alert);
   if (/SSL routines.*(?:wrong version number|packet length|unexpected message)/.test(message)) return TLS_NOT_ENABLED;
   if (alert !== undefined) return `the server aborted the TLS handshake: ${alert}`;
+  if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID') {
+    return `${UNTRUSTED_SERVER}: ${message} (${await describeValidity(address, options, remainingMs())})`;
+  }
+  if (/^(?:DEPTH_|SELF_|UNABLE_)/.test(code) && options.unknownCaRemedy !== undefined) {
+    return `${UNTRUSTED_SERVER}: ${message}; ${options.unknownCaRemedy}`;
+  }
   if (/^(?:CERT_|DEPTH_|SELF_|UNABLE_|INVALID_CA|PATH_|CRL_|ERR_TLS_)/.test(code)) {
     return `${UNTRUSTED_SERVER}: ${message}`;
   }
@@ -99,6 +105,31 @@ async function probeTls(address: Address, options: TlsOptions, remainingMs: () =
   // Some plaintext servers close the connection cleanly when a client starts a TLS handshake.
   const plain = await sendPreface(net.connect(toSocketAddress(address)), 'connect', remainingMs());
   return isHttp2(plain.answer) ? TLS_NOT_ENABLED : 'the server closed the connection during the TLS handshake';
+}
+
+/** Reconnects, because a failed handshake reveals no certificate. The unverified server gets no client certificate. */
+async function describeValidity(address: Address, options: TlsOptions, timeoutMs: number): Promise<string> {
+  const { ca } = buildTlsOptions(options);
+  const { servername } = buildTlsConnectOptions(address.host, options);
+  const socket = tls.connect({
+    ...toSocketAddress(address),
+    ca,
+    servername,
+    rejectUnauthorized: false,
+    ALPNProtocols: ['h2'],
+  });
+  const chain = new Set<tls.DetailedPeerCertificate>();
+  socket.once('secureConnect', () => {
+    // A root is its own issuer.
+    for (let each = socket.getPeerCertificate(true); each && !chain.has(each); each = each.issuerCertificate)
+      chain.add(each);
+  });
+  await sendPreface(socket, 'secureConnect', timeoutMs);
+  const now = new Date();
+  const invalid = [...chain].find(({ valid_from, valid_to }) => now < new Date(valid_from) || now > new Date(valid_to));
+  const validity = invalid === undefined ? '' : `it is valid from ${invalid.valid_from} to ${invalid.valid_to}; `;
+  // Only the date, because callers log each distinct reason.
+  return `${validity}check this host's clock, which says ${now.toISOString().slice(0, 10)}`;
 }
 
 function describeCertificateRejection({ cert }: TlsOptions, alert: string | undefined): string {

@@ -19,6 +19,11 @@ export interface TlsOptions extends Pem {
   insecureSkipVerify?: boolean;
 }
 
+/** For settings whose CAs the user did not supply, so the remedy for an unknown CA is not obvious. */
+export interface ManagedTlsOptions extends TlsOptions {
+  readonly unknownCaRemedy?: string;
+}
+
 type Verification = Pick<ConnectionOptions, 'rejectUnauthorized' | 'checkServerIdentity'>;
 
 /**

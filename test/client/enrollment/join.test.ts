@@ -260,12 +260,22 @@ it('follows a CA rotation, but not a bundle that would lock it out', async () =>
   const lacking = /newest CA: (.*?)\. /.exec((await cluster.ctl('doctor')).stdout)![1]!.split(', ');
   expect([lacking.includes('offline (pool web)'), lacking.includes('rotating (pool web)')]).toEqual([true, false]);
   const newFile = await cluster.createJoinFile('renewed', '--user web');
+  expect((await cluster.ctl('token list')).stderr).not.toContain('predate');
   await cluster.tls('renew');
   await cluster.tls('rotate finish');
   await waitForBundle();
 
   expect(await startHost('rotating').identify()).toBe('rotating');
   expect(await startHost('new').identify()).toContain('CA does not match');
+  const outdated = /predate the cluster's CA and cannot enroll hosts: (.*?)\. Replace/s;
+  for (const output of [(await cluster.ctl('token list')).stderr, await runDoctor()]) {
+    const names = outdated.exec(output.replace(/\s+/g, ' '))![1]!.split(', ');
+    expect([names.includes('web'), names.includes('renewed')]).toEqual([true, false]);
+  }
+  const tokens = JSON.parse(await cluster.succeed('token list -w json')) as object[];
+  expect(tokens).toContainEqual(expect.objectContaining({ name: 'web', state: 'active', predatesCa: true }));
+  expect(tokens).toContainEqual(expect.objectContaining({ name: 'renewed', predatesCa: false }));
+  expect(await startHost('offline').identify()).toContain('if the CA was rotated, restart with a new join token');
   const returned = startHost('offline', { joinFile: newFile });
   expect(returned.connection.token).toBe(offline.connection.token);
   await expect.poll(returned.identify, PATIENCE).toBe('offline');

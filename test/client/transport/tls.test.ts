@@ -10,6 +10,7 @@ import * as grpc from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { Client, type ClientOptions } from '../../../client/etcd/client.ts';
 import { buildTlsConnectOptions } from '../../../client/transport/tls.ts';
+import { issueCertificate } from '../../../server/transport/tls/issue.ts';
 
 // Test-only key and certificate, valid for 127.0.0.1 from 2020 to 2120. They protect nothing.
 const key = `-----BEGIN PRIVATE KEY-----
@@ -110,6 +111,21 @@ describe('TLS', () => {
 
   it('rejects a server certificate from an untrusted CA and reports why', async () => {
     expect(await get(`https://127.0.0.1:${port}`)).toMatch(/self-signed certificate/);
+  });
+
+  it.for([
+    ['has expired', -3],
+    ['is not yet valid', 2],
+  ] as const)("gives the dates and this host's time if the certificate %s", async ([problem, days]) => {
+    const issuedMs = Date.now() + days * 86_400_000;
+    const issued = await issueCertificate({ subject: { CN: 'a' }, usage: 'ca', validityDays: 1 }, undefined, issuedMs);
+    const server = nodeTls.createServer(issued).listen(0, '127.0.0.1');
+    onTestFinished(() => void server.close());
+    await once(server, 'listening');
+    const { validFrom, validTo } = new X509Certificate(issued.cert);
+    expect(await get(`https://127.0.0.1:${(server.address() as AddressInfo).port}`, { ca: issued.cert })).toMatch(
+      `certificate ${problem} (it is valid from ${validFrom} to ${validTo}; check this host's clock, which says 2`,
+    );
   });
 
   it('sends the endpoint as :authority for both IP addresses and hostnames', async () => {
