@@ -34,6 +34,7 @@ export const serviceFlags = {
 } as const satisfies FlagTable;
 
 const START_MS_MAX = 30_000;
+const LOG_LINES_MAX = 10;
 
 /** Paths hidden by `ProtectHome=` and `PrivateTmp=`. */
 const HIDDEN_PATHS = /^\/(?:home|root|run\/user|tmp|var\/tmp)\//;
@@ -134,6 +135,7 @@ export function checkMemberUnit(): void {
 /** Returns the line to print. Throws a RosterError unless the service reports that it is ready. */
 export function startService({ unit }: Service): string {
   systemctl('enable', unit);
+  const startedMs = Date.now();
   // The units wait for the cluster indefinitely, and systemd keeps starting them after this timeout.
   const { status, stderr, error } = spawnSync('systemctl', ['restart', unit], {
     encoding: 'utf8',
@@ -142,7 +144,15 @@ export function startService({ unit }: Service): string {
   if (status === 0) return `started ${unit}\n`;
   const problem =
     error === undefined ? `failed to start: ${stderr.trim()}` : `is not ready after ${START_MS_MAX / 1_000} s`;
-  throw setupError(`the settings are saved, but ${unit} ${problem}\nSee: journalctl -u ${unit}`, error);
+  const log = readLog(unit, startedMs).map((line) => `  ${line}\n`);
+  throw setupError(`the settings are saved, but ${unit} ${problem}\n${log.join('')}See: journalctl -u ${unit}`, error);
+}
+
+/** Returns no lines if the journal is unavailable. */
+function readLog(unit: string, sinceMs: number): string[] {
+  const filter = [`--unit=${unit}`, `--since=@${Math.floor(sinceMs / 1_000)}`, `--lines=${LOG_LINES_MAX}`];
+  const { status, stdout } = spawnSync('journalctl', [...filter, '--output=cat', '--quiet'], { encoding: 'utf8' });
+  return status === 0 ? stdout.split('\n').filter(Boolean) : [];
 }
 
 export function systemctl(...args: string[]): string {
