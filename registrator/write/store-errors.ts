@@ -11,7 +11,8 @@ export function describeStoreError(error: unknown, prefixes: readonly string[] =
     case 'AuthFailed':
       return 'authentication failed; check --user and --password';
     case 'PermissionDenied':
-      return `permission denied: grant the user a role with readwrite permission on ${prefixes.join(' and ') || 'the key prefix'}`;
+      // Advice to grant the permission would widen every host of the pool, if the join token is another program's.
+      return `permission denied: the user needs readwrite permission on ${prefixes.join(' and ') || 'the key prefix'}; use a user or token with the agent preset`;
     default:
       return error.message;
   }

@@ -61,7 +61,7 @@ describe('a store with authentication', () => {
     [['--user', 'root:wrong'], 'authentication failed; check --user and --password'],
     [
       ['--user', 'guest:pw'],
-      'permission denied: grant the user a role with readwrite permission on /services/ and /catalog/',
+      'permission denied: the user needs readwrite permission on /services/ and /catalog/; use a user or token with the agent preset',
     ],
   ])('rejects an agent with flags %j, and the agent logs the reason', async (flags, reason) => {
     const agent = run(['--endpoints', store.endpoint, ...flags]);
