@@ -1,4 +1,5 @@
 import { execFileSync } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -21,7 +22,7 @@ describe.skipIf(!hasOpenssl)('the certificate store', () => {
 
   const issue = (host: string, options = {}) => ca.issue('site', { altNames: `DNS:${host}`, ...options });
 
-  async function scan(files: Record<string, string>): Promise<CertificateStore> {
+  async function scan(files: Record<string, string | Buffer>): Promise<CertificateStore> {
     const paths = { source: join(directory, 'source'), copies: join(directory, 'copies') };
     for (const [name, text] of Object.entries(files)) {
       mkdirSync(dirname(join(paths.source, name)), { recursive: true });
@@ -50,6 +51,39 @@ describe.skipIf(!hasOpenssl)('the certificate store', () => {
     expect(store.problems).toEqual([]);
     const hosts = ['a.test', 'b.test', 'x.c.test', '*.c.test', 'd.test', 'c.test', 'x.y.c.test', ''];
     expect(hosts.filter((host) => store.find(host))).toEqual(hosts.slice(0, 5));
+  });
+
+  it("reads .cer files, uppercase extensions and acme.sh's directories", async () => {
+    const [a, b, c] = [issue('a.test'), issue('b.test'), issue('c.test')];
+    const store = await scan({
+      'a.cer': a.cert,
+      'a.key': a.key,
+      'B.CRT': b.cert,
+      'B.KEY': b.key,
+      'CA.CRT': ca.cert,
+      'c.test_ecc/fullchain.cer': c.cert + ca.cert,
+      'c.test_ecc/c.test.cer': c.cert,
+      'c.test_ecc/ca.cer': ca.cert,
+      'c.test_ecc/c.test.key': c.key,
+      'c.test_ecc/c.test.csr': '',
+    });
+    expect([store.problems, store.names.sort()]).toEqual([[], ['a.test', 'b.test', 'c.test']]);
+    expect(readFileSync(store.find('c.test')!, 'utf8')).toContain(ca.cert.trim());
+  });
+
+  it('names binary formats, unless the certificate has been converted', async () => {
+    const { cert, key } = issue('a.test');
+    const { raw } = new X509Certificate(cert);
+    const unusable = { '1.crt': raw, '2.der': raw, '3.pfx': raw, '4.P12': raw, '5.crt': cert, '5.key': raw };
+    const store = await scan({ ...unusable, 'a.pem': cert + key, 'a.pfx': raw, 'a.cer': raw });
+    const causes = [
+      '1.crt: .*DER.*openssl x509',
+      '2.der: .*DER',
+      '3.pfx: .*openssl pkcs12',
+      '4.P12: .*PKCS',
+      'key is in DER',
+    ];
+    expect(store.problems).toEqual(causes.map((cause) => expect.stringMatching(cause)));
   });
 
   it('names the cause for each file that a proxy would reject', async () => {
