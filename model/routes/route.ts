@@ -32,7 +32,12 @@ export function parseRoute(text: string): Route | InvalidRecord {
   const strip = text.endsWith(STRIP_OPTION);
   const target = strip ? text.slice(0, -STRIP_OPTION.length) : text;
   if (target === '') return new InvalidRecord('expected HOST, HOST/PATH or /PATH');
+  if (/^["'`]|["'`]$/.test(target)) return new InvalidRecord('remove the quotes');
+  if (/[ \t;]/.test(target))
+    return new InvalidRecord('a route cannot contain spaces or semicolons; separate routes with commas');
   if (/^\w+:\/\//.test(target)) return new InvalidRecord('remove the scheme; a route matches both HTTP and HTTPS');
+  if (/^\[?[\da-f]*:[\da-f]*:/i.test(target))
+    return new InvalidRecord('a route cannot match an IPv6 address; use a hostname');
   if (/^[^/]*:\d+(?:\/|$)/.test(target)) return new InvalidRecord('remove the port; a route matches every port');
   if (target.includes(':')) return new InvalidRecord(`unknown option; the only option is ${STRIP_OPTION}`);
   const [, hostText = '', pathText = ''] = /^([^/]*)(.*)$/s.exec(target) ?? [];

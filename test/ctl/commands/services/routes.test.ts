@@ -73,8 +73,8 @@ describe('route list', () => {
       shop.example.com/api  api      0/1      no healthy instances (503)
 
       /all (new): a route without a host requires --allow-hostless-routes
-      "a b" (new): each label of the host must have 1 to 63 letters, digits or inner
-        hyphens
+      "a b" (new): a route cannot contain spaces or semicolons; separate routes with
+        commas
       db.example.com (late): the route is served by db
       shop.example.com (new): the route is served by shop
       shop.example.com (shop): 127.0.0.1 is a loopback address; set --allow-loopback
