@@ -56,8 +56,12 @@ export function parseDefinitions(fileName: string, text: string, fallback: Diale
   const [data = {}] = documents;
   const detected = detectFormat(fileName) === 'json' ? detectDialect(data) : isHcl(fileName) ? 'consul' : 'native';
   const isCleared = hasOnlyComments(text) || documents.some(hasEmptyList);
-  if ((detected ?? fallback) === 'native')
-    return { ...parseNativeDefinitions(documents), isAmbiguous: detected === undefined, isCleared };
+  if ((detected ?? fallback) === 'native') {
+    const native = parseNativeDefinitions(documents);
+    // Consul has no such field. Detection ignores it, so that a file that is read as Consul's keeps its instance IDs.
+    const hasRoutes = native.services.some(({ routes }) => routes !== undefined);
+    return { ...native, isAmbiguous: detected === undefined && !hasRoutes, isCleared };
+  }
   const { consul, errors } = parseConsulFile(data);
   checkCount(consul.services);
   const warnings = consul.services.flatMap(({ id, meta }) => checkAttributes(`service ${JSON.stringify(id)}`, meta));

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { decodeText } from '../../../../core/util/decode-text.ts';
-import { isDefinitionFile } from '../../../../registrator/sources/files/format.ts';
+import { isDefinitionFile, parseDefinitions } from '../../../../registrator/sources/files/format.ts';
 import { parseDefinitionsWithSchema } from '../../../docgen/fields/schemas.ts';
 
 /** Tests the many ways in which users write service files, each with the expected services or error. */
@@ -148,4 +148,10 @@ describe('service file formats', () => {
     const { services } = parseDefinitionsWithSchema('a.yaml', withField('tags: [no, 1.10, 0x10]'));
     expect(services[0]!.tags).toEqual(['no', '1.10', '0x10']);
   });
+});
+
+it('does not call a JSON file with routes ambiguous', () => {
+  const parse = (fields: object) =>
+    parseDefinitions('a.json', JSON.stringify({ service: { name: 'a', port: 1, ...fields } }));
+  expect([parse({}).isAmbiguous, parse({ routes: ['a.com'] }).isAmbiguous]).toEqual([true, false]);
 });
