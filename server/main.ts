@@ -3,6 +3,7 @@ import { GrpcStatus, RosterError } from '../core/errors.ts';
 import { utf8ToText } from '../core/util/bytes.ts';
 import { findSimilarNames } from '../core/util/similar-names.ts';
 import { UsageError } from '../core/util/usage-error.ts';
+import { checkForComment } from '../lib/flags/environment.ts';
 import { takeEnvironment } from '../lib/flags/token-variable.ts';
 import { requireSupportedPlatform } from '../lib/host/platform.ts';
 import { REPLACEMENT_CHARACTER, readArgumentBytes } from '../lib/host/raw-process.ts';
@@ -253,6 +254,14 @@ function warnAboutInvalidUtf8(argv: readonly string[]): void {
   });
 }
 
+/** A member checks its `ETCD_` variables itself, along with those from --env-file. */
+function warnAboutComments(): void {
+  const variables = Object.entries(process.env).filter(([name]) => /^(?:ETCDCTL|CONFD|REGISTRATOR)_/.test(name));
+  for (const warning of variables.flatMap(([name, value]) => checkForComment(name, value))) {
+    process.stderr.write(`roster: ${warning}\n`);
+  }
+}
+
 async function main(argv: string[]): Promise<number> {
   const [first = 'help', ...rest] = argv;
   // `roster help serve` is `roster serve --help`.
@@ -288,6 +297,7 @@ handleOutputErrors('roster');
 
 const argv = process.argv.slice(2);
 warnAboutInvalidUtf8(argv);
+warnAboutComments();
 // Applies if the event loop drains before the command finishes, which would be a bug.
 process.exitCode = EXIT_FAILURE;
 // The standalone binary bundles this file as CommonJS, which has no top-level `await`.

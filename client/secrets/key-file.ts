@@ -1,9 +1,10 @@
 /** Reads and writes key files, and rejects those that other users can access. */
 import type { Stats } from 'node:fs';
-import { type FileHandle, readFile, realpath, stat } from 'node:fs/promises';
+import { type FileHandle, realpath, stat } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { decodeText } from '../../core/util/decode-text.ts';
+import { readSmallFile } from '../../lib/host/read-file.ts';
 import { replaceFile } from '../../lib/host/replace-file.ts';
 import { SecretKeys } from './secret-keys.ts';
 
@@ -49,7 +50,7 @@ async function readKeyFile(file: string): Promise<string> {
     const stats = await stat(file);
     if (stats.isCharacterDevice()) reason = 'it is a device';
     else if (await isExposed(file, stats)) reason = describeExposure(stats);
-    else return decodeText(await readFile(file));
+    else return decodeText(await readSmallFile(file));
   } catch (error) {
     const { code = '', message } = error as NodeJS.ErrnoException;
     reason = ERRNO_MESSAGES[code] ?? message;

@@ -1,10 +1,10 @@
 /** Reads confd.toml. */
-import { readFile } from 'node:fs/promises';
 import { decodeText } from '../../core/util/decode-text.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { type FlagLayer, type LazyFlagValue, parseValue } from '../../lib/flags/table.ts';
 import { parseToml } from '../../lib/formats/toml.ts';
 import { toErrorMessage } from '../../lib/host/log.ts';
+import { readSmallFile } from '../../lib/host/read-file.ts';
 import { SETTINGS, type Setting } from './settings-table.ts';
 
 /** Rejects with a UsageError if the file is unreadable or invalid. */
@@ -12,7 +12,7 @@ export async function readSettingsFile(path: string, mustExist: boolean): Promis
   const layer = new Map<string, LazyFlagValue>();
   let fields: Record<string, unknown>;
   try {
-    fields = parseToml(decodeText(await readFile(path)));
+    fields = parseToml(decodeText(await readSmallFile(path)));
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT' && !mustExist) return layer;
     throw new UsageError(`${path}: ${toErrorMessage(error)}`);

@@ -2,13 +2,14 @@
  * Certificate, password and token files for long-running clients. The files are reread for each connection or login, so
  * rotating them requires no restart.
  */
-import { readFileSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { decodeText } from '../../core/util/decode-text.ts';
 import { type JoinToken, parseJoinToken } from './join-token.ts';
 import { toErrorMessage } from './log.ts';
 import { checkPem, type Pem } from './pem.ts';
+import { readSmallFileSync } from './read-file.ts';
 import { looksLikeToken, parseApiToken } from './token-secret.ts';
 
 const PEM_FIELDS = ['ca', 'cert', 'key'] as const;
@@ -101,8 +102,8 @@ function createFileReader(path: string, label: string): () => Buffer {
   let piped: Buffer | undefined;
   return () => {
     try {
-      if (piped === undefined && !statSync(path).isFile()) piped = readFileSync(path);
-      return piped ?? readFileSync(path);
+      if (piped === undefined && !statSync(path).isFile()) piped = readSmallFileSync(path);
+      return piped ?? readSmallFileSync(path);
     } catch (error) {
       throw unusableFileError(`cannot read ${label}`, error);
     }

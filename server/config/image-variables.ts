@@ -2,8 +2,8 @@
  * Environment variables that etcd container images (bitnami/etcd and similar) use to configure the first start. They
  * have no corresponding flags.
  */
-import { readFileSync } from 'node:fs';
 import { UsageError } from '../../core/util/usage-error.ts';
+import { readSmallFileSync } from '../../lib/host/read-file.ts';
 
 const PASSWORD_VARIABLE = 'ETCD_ROOT_PASSWORD';
 const PASSWORD_FILE_VARIABLE = 'ETCD_ROOT_PASSWORD_FILE';
@@ -30,7 +30,9 @@ function readPasswordFile(path: string | undefined): string | undefined {
   if (path === undefined) return undefined;
   let password: string;
   try {
-    password = readFileSync(path, 'utf8').replace(/\r?\n$/, '');
+    password = readSmallFileSync(path)
+      .toString()
+      .replace(/\r?\n$/, '');
   } catch (error) {
     throw new UsageError(`${PASSWORD_FILE_VARIABLE}: ${(error as Error).message}`);
   }

@@ -3,10 +3,9 @@
  * etcd's precedence. Handles legacy, ignored and unsupported names. Defines no flags itself except --config-file and
  * --env-file.
  */
-import { readFileSync } from 'node:fs';
 import { decodeText } from '../../core/util/decode-text.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { type Environment, toEnvVarName } from '../../lib/flags/environment.ts';
+import { checkForComment, type Environment, toEnvVarName } from '../../lib/flags/environment.ts';
 import {
   type ArgumentKind,
   type FlagTable,
@@ -16,6 +15,7 @@ import {
   parseValue,
   splitArguments,
 } from '../../lib/flags/table.ts';
+import { readSmallFileSync } from '../../lib/host/read-file.ts';
 import { type FileSetting, parseConfigFile } from './config-file.ts';
 import { parseEnvironmentFile } from './environment-file.ts';
 import type { LegacyFlag } from './legacy-flags.ts';
@@ -99,6 +99,7 @@ class FlagReader<Table extends FlagTable> {
     this.#collectVariables((name) => environment[name]);
     const fromFile = envFile === '' ? [] : this.#readEnvironmentFile(envFile, environment);
     const variables = [...fromFile, ...this.#readEnvironment(environment)];
+    this.#warnings.push(...variables.flatMap(({ written, text }) => checkForComment(written, text)));
     if (configFile === '') for (const setting of [...variables, ...settings]) this.#set(setting);
     else {
       for (const setting of this.#readConfigFile(configFile)) this.#set(setting);
@@ -225,7 +226,7 @@ function translateLegacyFlag(older: LegacyFlag, text: string, source: string): R
 function readText(path: string, flag: string): string {
   let bytes: Uint8Array;
   try {
-    bytes = readFileSync(path);
+    bytes = readSmallFileSync(path);
   } catch (error) {
     throw new UsageError(`--${flag}: ${(error as Error).message}`);
   }

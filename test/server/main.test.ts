@@ -89,6 +89,11 @@ describe('runRoster', () => {
     },
   );
 
+  it("warns about a comment in another program's variable", async () => {
+    const { stderr } = await runRoster(['version'], { CONFD_NODE_NAME: 'a # checked', OTHER: 'a # b' });
+    expect(stderr).toMatch(/^roster: CONFD_NODE_NAME contains " #".*\n$/);
+  });
+
   it('serve --help lists the flags', async () => {
     const { code, stdout } = await runRoster(['serve', '--help']);
     expect(code).toBe(0);

@@ -1,8 +1,9 @@
 /** File access for the host setup commands, with operator-friendly errors. */
-import { existsSync, mkdirSync, readFileSync, realpathSync } from 'node:fs';
+import { existsSync, mkdirSync, realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
 import { toErrorMessage } from '../../../lib/host/log.ts';
+import { readSmallFileSync } from '../../../lib/host/read-file.ts';
 import { replaceFile } from '../../../lib/host/replace-file.ts';
 
 export function setupError(message: string, cause?: unknown): RosterError {
@@ -20,7 +21,7 @@ export function fileError(action: string, path: string, error: unknown): RosterE
 
 export function readAndParseFile<T>(path: string, parse: (text: string) => T): T {
   try {
-    return parse(readFileSync(path, 'utf8'));
+    return parse(readSmallFileSync(path).toString());
   } catch (error) {
     throw fileError('read', path, error);
   }

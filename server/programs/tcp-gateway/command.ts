@@ -2,12 +2,12 @@
  * `roster gateway start`: a TCP gateway for applications that support only one address. Starts the gateway from its
  * flags; main.ts handles the process and its signals.
  */
-import { readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { describeFlags, VALUES_HELP } from '../../../lib/flags/help.ts';
 import { parseFlags } from '../../../lib/flags/table.ts';
+import { readSmallFileSync } from '../../../lib/host/read-file.ts';
 import { createLogger, type Logger } from '../../config/log.ts';
 import { Dns } from '../../member/discovery/dns.ts';
 import { lookUpSrvEndpoints } from '../../member/discovery/srv.ts';
@@ -96,7 +96,7 @@ function loadTlsVerification(flags: GatewayFlags): TlsVerification | undefined {
   if (file === '' && !discovered) return undefined;
   let ca: string | undefined;
   try {
-    if (file !== '') ca = readFileSync(file, 'utf8');
+    if (file !== '') ca = readSmallFileSync(file).toString();
   } catch (error) {
     const text = `cannot use the TLS file ${file}: ${(error as Error).message}`;
     throw otherError(GrpcStatus.FAILED_PRECONDITION, text, { cause: error });

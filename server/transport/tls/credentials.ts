@@ -3,8 +3,8 @@
  * every file is valid. Errors include the file name.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
+import { readSmallFile } from '../../../lib/host/read-file.ts';
 import { parsePemBlocks } from './pem.ts';
 import { parseRevocations, type Revocations } from './revocation.ts';
 
@@ -32,9 +32,6 @@ export interface Credentials {
   readonly ca?: readonly string[];
   readonly revoked?: Revocations;
 }
-
-/** Maximum size of a TLS file. */
-export const TLS_FILE_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Reads all TLS files. Throws a RosterError that includes the file name and the reason. */
 export async function readCredentials(paths: TlsPaths): Promise<Credentials> {
@@ -80,9 +77,7 @@ async function readCrlFile(file: string): Promise<Revocations | undefined> {
 
 async function readTlsFile(file: string, encoding: 'utf8' | 'latin1' = 'utf8'): Promise<string> {
   try {
-    const bytes = await readFile(file);
-    if (bytes.length > TLS_FILE_BYTES_MAX) throw new Error(`the file is larger than ${TLS_FILE_BYTES_MAX} bytes`);
-    return bytes.toString(encoding);
+    return (await readSmallFile(file)).toString(encoding);
   } catch (error) {
     throw tlsFileError(file, (error as Error).message);
   }

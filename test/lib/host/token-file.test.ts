@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
@@ -44,4 +44,10 @@ it('keeps the previous token while the file is unusable', () => {
   const read = readTokenFile(path, { onProblem: (message) => problems.push(message) });
   writeFileSync(path, '');
   expect([read(), read(), problems.length]).toEqual([secret, secret, 1]);
+});
+
+it('rejects a huge or endless file without reading all of it', () => {
+  writeFileSync(path, '');
+  truncateSync(path, 3 * 1024 ** 3);
+  for (const file of [path, '/dev/zero']) expect(() => readTokenFile(file)).toThrow('the file is larger than 16 MiB');
 });

@@ -128,6 +128,13 @@ describe('readServeFlags()', () => {
     ]);
   });
 
+  it('warns about a comment that has become part of a variable', () => {
+    const environment = { ETCD_NAME: 'a  # checked', ETCD_DATA_DIR: '/srv/a#1', ETCD_DISCOVERY_PASSWORD: 'x #y' };
+    expect(readServeConfiguration([], environment).warnings).toEqual([
+      'ETCD_NAME contains " #", which is part of its value; in an environment file, put comments on their own line',
+    ]);
+  });
+
   it('explains the likely source of quotes in an invalid value', () => {
     expect(() => read([], { ETCD_MAX_TXN_OPS: '"7"' })).toThrow("docker's --env-file does not remove them");
   });
