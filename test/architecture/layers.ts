@@ -123,7 +123,14 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   // Runs without an agent.
   exec: ['health-checks', 'client', 'model', 'lib/cli', 'lib/flags', 'lib/host', 'lib/process', 'core/util'],
 
-  'server/config': ['lib/host/token-secret.ts', 'lib/flags', 'lib/formats', 'core/util', 'core/errors.ts'],
+  'server/config': [
+    'lib/host/read-file.ts',
+    'lib/host/token-secret.ts',
+    'lib/flags',
+    'lib/formats',
+    'core/util',
+    'core/errors.ts',
+  ],
 
   'server/transport/listen': ['server/transport/tls', 'server/config', 'lib/grpc/http2', 'lib/host/listen.ts'],
   'server/transport/tls': ['server/config', 'lib/host', 'core/errors.ts'],
@@ -279,6 +286,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'server/transport/tls',
     'client',
     'lib/flags',
+    'lib/host/trust-anchors.ts',
     'lib/host/wait.ts',
     'core',
   ],
@@ -365,6 +373,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'registrator',
     'exec',
     'confd',
+    'lib/flags/environment.ts',
     'lib/flags/token-variable.ts',
     'lib/host',
     'lib/process',
