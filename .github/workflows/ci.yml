@@ -42,7 +42,7 @@ jobs:
           # The upgrade tests build released commits.
           fetch-depth: 0
           persist-credentials: false
-      # Without Go and micromamba, the tests with Consul, consul-template and Kubernetes are skipped.
+      # Go builds etcd and consul-template. Without micromamba, the tests with Consul and Kubernetes are skipped.
       - uses: actions/setup-go@v5
         with:
           go-version: stable
