@@ -6,7 +6,7 @@ import { followPage, formatWaitLoop, readPage } from './pages.ts';
 const CTL_FIRST_MEMBER = 'rosterctl --endpoints 10.0.0.1:2379';
 
 it('the commands in etcd-directory.md convert an etcd data directory', async (context) => {
-  requirePeers(context, 'etcd', 'etcdctl');
+  requirePeers(context, 'etcd-oldest', 'etcdctl');
   const [, settings] = /^```conf\n(.*?)^```$/ms.exec(readPage('docs/etcd-directory.md'))!;
   // Each machine is simulated by a directory, which the shell changes into before running that machine's commands.
   const startMachine = (n: number, members: string) => `mkdir -p machine${n} && cd machine${n}

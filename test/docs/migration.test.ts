@@ -7,7 +7,7 @@ const CTL_PRIMARY = 'rosterctl --endpoints 10.0.0.1:2379';
 const CTL_SECONDARY = 'rosterctl --endpoints 10.0.0.1:4379';
 
 it('the commands on the migration page move all data from etcd to Roster and back', async (context) => {
-  requirePeers(context, 'etcd', 'etcdctl');
+  requirePeers(context, 'etcd-oldest', 'etcdctl');
   const page = readPage('docs/migration.md');
   const [, settings] = /^```conf\n(.*?)^```$/ms.exec(page)!;
   const serveSecondary = parseCommandBlocks(page)

@@ -9,7 +9,7 @@ import { rosterMain, startRoster } from '../support/roster.ts';
 import { TIER } from '../support/tier.ts';
 
 /** Tests the long-running commands of Debian's `etcdctl`: mirrors, snapshots, alarms, locks and elections. */
-const etcd = findPeer('etcd') ?? '';
+const etcd = findPeer('etcd-oldest') ?? '';
 const etcdctl = findPeer('etcdctl') ?? '';
 /** Off by default, because the load test takes a minute and its result depends on the machine. */
 const SHOULD_CHECK_PERF = process.env.ROSTER_CHECK_PERF === '1';

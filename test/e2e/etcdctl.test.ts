@@ -8,7 +8,7 @@ import { runScript, script } from './etcdctl-script.ts';
 
 describe('etcdctl', () => {
   it('prints the same output against Roster and etcd for users, roles and maintenance', async (context) => {
-    const { etcd, etcdctl } = requirePeers(context, 'etcd', 'etcdctl');
+    const { 'etcd-oldest': etcd, etcdctl } = requirePeers(context, 'etcd-oldest', 'etcdctl');
     const reference = await startEtcd(etcd);
     const roster = await startRoster();
     try {
@@ -34,7 +34,7 @@ describe('etcdctl', () => {
   });
 
   it('prints the same output against Roster and etcd for keys, watches and leases', async (context) => {
-    const { etcd, etcdctl } = requirePeers(context, 'etcd', 'etcdctl');
+    const { 'etcd-oldest': etcd, etcdctl } = requirePeers(context, 'etcd-oldest', 'etcdctl');
     const reference = await startEtcd(etcd);
     const roster = await startRoster();
     try {

@@ -1,4 +1,4 @@
-/** Starts Debian's etcd with TLS and authentication. */
+/** Starts etcd with TLS and authentication. */
 import { spawn } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

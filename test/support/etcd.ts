@@ -23,7 +23,11 @@ const START_TIMEOUT_MS = 60_000;
  * Starts a real single-member etcd on free ports, with either a new data directory or a copy of `dataDir`. Resolves
  * once it responds.
  */
-export async function startEtcd(binary = 'etcd', args: readonly string[] = [], dataDir?: string): Promise<RunningEtcd> {
+export async function startEtcd(
+  binary = 'etcd-newest',
+  args: readonly string[] = [],
+  dataDir?: string,
+): Promise<RunningEtcd> {
   const directory = await mkdtemp(join(tmpdir(), 'roster-etcd-'));
   if (dataDir !== undefined) await cp(dataDir, directory, { recursive: true });
   const peer = `http://127.0.0.1:${await freePort()}`;
@@ -76,7 +80,7 @@ export interface RunningEtcdCluster {
 /** Starts a new cluster of real etcd members. Resolves once all of them respond. */
 export async function startEtcdCluster(
   size: number,
-  binary = 'etcd',
+  binary = 'etcd-newest',
   args: readonly string[] = [],
 ): Promise<RunningEtcdCluster> {
   const directory = await mkdtemp(join(tmpdir(), 'roster-etcd-'));

@@ -6,7 +6,7 @@ import type { TestContext } from 'vitest';
 /** External programs that some tests need, mapped to their Debian packages. */
 const DEBIAN_PACKAGES = {
   chromium: 'chromium-headless-shell',
-  etcd: 'etcd-server',
+  'etcd-oldest': 'etcd-server',
   etcdctl: 'etcd-client',
   nginx: 'nginx',
   haproxy: 'haproxy',
@@ -52,18 +52,27 @@ const OPTIONAL_PEERS = {
   'consul-template': 'go install github.com/hashicorp/consul-template@v0.41.1, and add $(go env GOPATH)/bin to PATH',
   'consul.js': 'npm install --prefix DIR consul@2, and set NODE_PATH=DIR/node_modules',
 } as const;
-export type Peer = keyof typeof DEBIAN_PACKAGES | keyof typeof OPTIONAL_PEERS;
+export type Peer = 'etcd' | keyof typeof DEBIAN_PACKAGES | keyof typeof OPTIONAL_PEERS;
 
 function isOptional(peer: Peer): peer is keyof typeof OPTIONAL_PEERS {
   return Object.hasOwn(OPTIONAL_PEERS, peer);
 }
 
 function formatMissingMessage(peer: Peer): string {
+  if (peer === 'etcd') return 'etcd-newest is not installed: .ci/etcd/build DIR, and add DIR to PATH';
   return `${peer} is not installed: ${isOptional(peer) ? OPTIONAL_PEERS[peer] : `apt-get install ${DEBIAN_PACKAGES[peer]}`}`;
 }
 
 /** Debian's Python modules are not on the PATH. */
 const PYTHON_MODULES = '/usr/lib/python3/dist-packages';
+
+/** The programs to look for, in order of preference, if they differ from the peer's name. */
+const PROGRAM_NAMES: Partial<Record<Peer, readonly string[]>> = {
+  // The headless shell uses the same engine and starts much faster.
+  chromium: ['chromium-headless-shell', 'chromium'],
+  etcd: ['etcd-newest'],
+  'etcd-oldest': ['etcd'],
+};
 
 function locatePeer(peer: Peer): string | undefined {
   if (peer === 'consul.js') {
@@ -71,8 +80,7 @@ function locatePeer(peer: Peer): string | undefined {
     return directories.map((folder) => join(folder, 'consul')).find((path) => existsSync(path));
   }
   if (peer === 'consul.py') return [`${PYTHON_MODULES}/consul`].find((path) => existsSync(path));
-  // The headless shell uses the same engine and starts much faster.
-  const names = peer === 'chromium' ? ['chromium-headless-shell', peer] : [peer];
+  const names = PROGRAM_NAMES[peer] ?? [peer];
   const script = `PATH="$PATH:/usr/sbin:/sbin"; ${names.map((name) => `command -v ${name}`).join(' || ')}`;
   try {
     return execFileSync('/bin/sh', ['-c', script], { encoding: 'utf8' }).trim();

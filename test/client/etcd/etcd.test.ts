@@ -6,12 +6,20 @@ import { clientSuite } from '../../conformance/client.ts';
 import { textClientSuite } from '../../conformance/text-client.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { findPeer, requirePeers } from '../../support/peers.ts';
+import { TIER } from '../../support/tier.ts';
 
 const etcd = findPeer('etcd');
 
-describe.skipIf(etcd === undefined)("client against Debian's etcd (apt-get install etcd-server)", () => {
+describe.skipIf(etcd === undefined)('client against etcd', () => {
   clientSuite(() => startEtcd(etcd));
   textClientSuite(() => startEtcd(etcd));
+});
+
+const oldestEtcd = findPeer('etcd-oldest');
+
+describe.skipIf(oldestEtcd === undefined || TIER !== 'soak')('client against the oldest etcd', () => {
+  clientSuite(() => startEtcd(oldestEtcd));
+  textClientSuite(() => startEtcd(oldestEtcd));
 });
 
 describe('client against an etcd process', () => {

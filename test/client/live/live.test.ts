@@ -10,9 +10,6 @@ describe('live configuration and services on Roster', () => {
   liveSuite(() => startRoster());
 });
 
-describe.skipIf(etcd === undefined)(
-  "live configuration and services on Debian's etcd (apt-get install etcd-server)",
-  () => {
-    liveSuite(() => startEtcd(etcd));
-  },
-);
+describe.skipIf(etcd === undefined)('live configuration and services on etcd', () => {
+  liveSuite(() => startEtcd(etcd));
+});

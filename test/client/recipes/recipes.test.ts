@@ -10,6 +10,6 @@ describe('recipes against Roster', () => {
   recipesSuite(() => startRoster());
 });
 
-describe.skipIf(etcd === undefined)("recipes against Debian's etcd (apt-get install etcd-server)", () => {
+describe.skipIf(etcd === undefined)('recipes against etcd', () => {
   recipesSuite(() => startEtcd(etcd));
 });

@@ -23,7 +23,7 @@ import {
   SENTINELS_PREFIX,
   WRITERS_PREFIX,
 } from '../../../model/services/hold-marker.ts';
-import { tieredStores } from '../../ctl/stores.ts';
+import { stores } from '../../ctl/stores.ts';
 import { freePort } from '../../support/ports.ts';
 import { interceptTxn } from '../presence/intercept.ts';
 import { skipPruneInterval } from '../presence/prune-interval.ts';
@@ -31,7 +31,7 @@ import { skipPruneInterval } from '../presence/prune-interval.ts';
 const repeat = <T>(count: number, work: (index: number) => Promise<T>): Promise<T[]> =>
   Promise.all(Array.from({ length: count }, (_, index) => work(index)));
 
-describe.each(tieredStores)('pruning on %s', (_kind, start) => {
+describe.each(stores)('pruning on %s', (_kind, start) => {
   async function setUp() {
     const store = await start();
     const client = new Client({ endpoints: [store.endpoint], timeoutMs: 60_000 });

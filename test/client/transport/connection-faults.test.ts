@@ -18,12 +18,9 @@ describe('client against Roster behind a faulty proxy', () => {
   textClientSuite(async () => withLatency(await startRoster()));
 });
 
-describe.skipIf(etcd === undefined)(
-  "client against Debian's etcd behind a faulty proxy (apt-get install etcd-server)",
-  () => {
-    connectionFaultsSuite(() => startEtcd(etcd));
-    if (TIER !== 'soak') return;
-    clientSuite(async () => withLatency(await startEtcd(etcd)));
-    textClientSuite(async () => withLatency(await startEtcd(etcd)));
-  },
-);
+describe.skipIf(etcd === undefined)('client against etcd behind a faulty proxy', () => {
+  connectionFaultsSuite(() => startEtcd(etcd));
+  if (TIER !== 'soak') return;
+  clientSuite(async () => withLatency(await startEtcd(etcd)));
+  textClientSuite(async () => withLatency(await startEtcd(etcd)));
+});

@@ -15,7 +15,7 @@ import { findPeer } from '../../support/peers.ts';
 import { startRoster } from '../../support/roster.ts';
 
 /** Tests every feature of the unmodified `etcd3` npm client against Roster and, if installed, Debian's etcd. */
-const etcd = findPeer('etcd');
+const etcd = findPeer('etcd-oldest');
 const FLAGS = ['--bcrypt-cost', '4'];
 const servers = [
   ...(etcd === undefined ? [] : [['etcd', () => startEtcd(etcd, FLAGS)] as const]),

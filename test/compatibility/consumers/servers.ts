@@ -5,7 +5,7 @@ import { findPeer } from '../../support/peers.ts';
 import { startRoster } from '../../support/roster.ts';
 import { HttpClient } from './http.ts';
 
-const etcd = findPeer('etcd');
+const etcd = findPeer('etcd-oldest');
 
 export interface TestedServer {
   readonly name: 'etcd' | 'roster';

@@ -15,7 +15,7 @@ import { type CallResult, hasJsonPath, type Json, type Protocol, RpcClient } fro
  * table is derived from the schema. Every cell must be covered, and responses must be equal or differ for a listed
  * reason. RPCs that etcd 3.4 lacks run only against Roster.
  */
-const etcd = findPeer('etcd');
+const etcd = findPeer('etcd-oldest');
 const PROTOCOLS: readonly Protocol[] = ['gRPC', 'JSON'];
 
 /** Request types that are nested in other requests. Their fields are covered under their own RPC. */

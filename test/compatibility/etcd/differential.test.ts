@@ -149,7 +149,7 @@ describe('Roster responds like etcd', () => {
   const timeout = TIME_LIMIT_MS + 60_000;
 
   it('over gRPC', { timeout }, async (context) => {
-    const { etcd } = requirePeers(context, 'etcd');
+    const { 'etcd-oldest': etcd } = requirePeers(context, 'etcd-oldest');
     await compare(etcd, 'grpc', buildSequence(operation), {
       ...SHORT_SEQUENCES,
       total: OPERATION_COUNT,
@@ -158,7 +158,7 @@ describe('Roster responds like etcd', () => {
   });
 
   it('as JSON over HTTP/1.1', { timeout }, async (context) => {
-    const { etcd } = requirePeers(context, 'etcd');
+    const { 'etcd-oldest': etcd } = requirePeers(context, 'etcd-oldest');
     await compare(etcd, 'json', buildSequence(unaryOperation), {
       ...SHORT_SEQUENCES,
       total: OPERATION_COUNT * JSON_SHARE,
@@ -166,12 +166,12 @@ describe('Roster responds like etcd', () => {
   });
 
   it('over gRPC with authentication', { timeout }, async (context) => {
-    const { etcd } = requirePeers(context, 'etcd');
+    const { 'etcd-oldest': etcd } = requirePeers(context, 'etcd-oldest');
     await compare(etcd, 'grpc', authSequence, { ...LONG_SEQUENCES, total: OPERATION_COUNT * AUTH_SHARE });
   });
 
   it('as JSON over HTTP/1.1 with authentication', { timeout }, async (context) => {
-    const { etcd } = requirePeers(context, 'etcd');
+    const { 'etcd-oldest': etcd } = requirePeers(context, 'etcd-oldest');
     await compare(etcd, 'json', unaryAuthSequence, {
       ...LONG_SEQUENCES,
       total: OPERATION_COUNT * AUTH_SHARE * JSON_SHARE,
@@ -179,7 +179,7 @@ describe('Roster responds like etcd', () => {
   });
 
   it('except for unknown enum names, which etcd has treated as the default since 3.6', async (context) => {
-    const { etcd } = requirePeers(context, 'etcd');
+    const { 'etcd-oldest': etcd } = requirePeers(context, 'etcd-oldest');
     const pair = await DifferentialRunner.start(etcd, 'json');
     try {
       const body = '{"key": "YQ==", "sort_order": "SIDEWAYS"}';
@@ -191,7 +191,7 @@ describe('Roster responds like etcd', () => {
   });
 
   it('to invalid JSON requests', async (context) => {
-    const { etcd } = requirePeers(context, 'etcd');
+    const { 'etcd-oldest': etcd } = requirePeers(context, 'etcd-oldest');
     const pair = await DifferentialRunner.start(etcd, 'json');
     try {
       for (const body of INVALID_JSON_BODIES) {
@@ -212,7 +212,7 @@ describe('Roster responds like etcd', () => {
 });
 
 describe('differences from etcd 3.4', () => {
-  const etcd = findPeer('etcd') ?? '';
+  const etcd = findPeer('etcd-oldest') ?? '';
   // All tests share the servers because every sequence cleans up after itself.
   const servers = { grpc: new SequenceRunner(etcd, 'grpc'), json: new SequenceRunner(etcd, 'json') };
   afterAll(async () => {

@@ -68,7 +68,7 @@ function recordReport(report: ChaosReport, size: number): void {
 }
 
 for (const size of clusterSizes) {
-  const installed = kind === 'roster' || findPeer('etcd') !== undefined;
+  const installed = kind === 'roster' || findPeer('etcd-oldest') !== undefined;
   it.skipIf(!installed)(
     `a cluster of ${size} members stays consistent under faults`,
     { timeout: (secondsMax + SETTLE_SECONDS) * 1000 },

@@ -4,7 +4,7 @@ import { expectSameCommands } from '../../support/transcripts.ts';
 import { runMemberSession } from './etcdctl-session.ts';
 
 it('etcdctl member commands print the same output for Roster as for etcd', async (context) => {
-  const { etcdctl } = requirePeers(context, 'etcd', 'etcdctl');
+  const { etcdctl } = requirePeers(context, 'etcd-oldest', 'etcdctl');
   // Run the sessions in parallel, because they spend most of their time waiting. Both must clean up even if one fails.
   const sessions = [runMemberSession('etcd', etcdctl), runMemberSession('roster', etcdctl)];
   await Promise.allSettled(sessions);

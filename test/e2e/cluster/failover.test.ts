@@ -14,7 +14,7 @@ import type { ClusterKind } from './processes.ts';
 const kills = readEnvInteger('FAILOVER_KILLS', byTier({ ci: 1, soak: 50 }));
 const terminations = readEnvInteger('FAILOVER_TERMS', byTier({ ci: 1, soak: 20 }));
 const kind = (process.env.FAILOVER_KIND ?? 'roster') as ClusterKind;
-const isInstalled = kind === 'roster' || findPeer('etcd') !== undefined;
+const isInstalled = kind === 'roster' || findPeer('etcd-oldest') !== undefined;
 
 const BOUND_MS = 30_000;
 

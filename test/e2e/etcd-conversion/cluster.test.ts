@@ -10,7 +10,7 @@ import { startEtcd, startEtcdCluster } from '../../support/etcd.ts';
 import { findPeer } from '../../support/peers.ts';
 import { callV3, waitForRecordedVersion } from './http-api.ts';
 
-const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
+const binary = process.env.ROSTER_ETCD ?? findPeer('etcd-oldest');
 
 const cleanups: (() => Promise<void> | void)[] = [];
 afterEach(async () => {

@@ -15,7 +15,7 @@ import { HIDDEN_DIR, PASSWORDS, RandomRequests, ROOT_PASSWORD, USERS } from './r
  * Sends random requests to etcd, stops it, converts its directory, and compares what clients see before and after.
  * `ROSTER_ETCD` selects a different etcd binary; see CONTRIBUTING.md for the other environment variables.
  */
-const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
+const binary = process.env.ROSTER_ETCD ?? findPeer('etcd-oldest');
 const FIRST_SEED = readEnvInteger('ROSTER_CONVERT_SEED', 1);
 const SEEDS = readEnvInteger('ROSTER_CONVERT_SEEDS', byTier({ ci: 2, soak: 200 }));
 const STEPS = readEnvInteger('ROSTER_CONVERT_STEPS', 150);

@@ -15,7 +15,7 @@ import { createRosterServer } from '../../support/roster.ts';
 import { createAuthCaller, readStoreState } from '../../support/store-state.ts';
 
 /** Covers etcd data directories in states that killed.test.ts does not, and directories that are rejected. */
-const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
+const binary = process.env.ROSTER_ETCD ?? findPeer('etcd-oldest');
 const etcdctl = findPeer('etcdctl');
 
 const cleanups: (() => Promise<void> | void)[] = [];

@@ -20,7 +20,7 @@ import { byTier, readEnvInteger } from '../../support/tier.ts';
  * `ROSTER_ETCD` selects a different etcd binary, `ROSTER_ETCD_KILLS` sets the number of rounds, and `ROSTER_ETCD_KEYS`
  * sets the number of keys.
  */
-const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
+const binary = process.env.ROSTER_ETCD ?? findPeer('etcd-oldest');
 const ROUNDS = readEnvInteger('ROSTER_ETCD_KILLS', byTier({ ci: 1, soak: 10 }));
 const KEYS = readEnvInteger('ROSTER_ETCD_KEYS', 1000);
 const WRITERS = 16;

@@ -5,7 +5,7 @@ import { runConvertCommand } from '../../../server/programs/convert.ts';
 import { type RunningEtcd, startEtcd } from '../../support/etcd.ts';
 import { findPeer } from '../../support/peers.ts';
 
-const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
+const binary = process.env.ROSTER_ETCD ?? findPeer('etcd-oldest');
 
 describe.skipIf(binary === undefined)('detecting a running etcd', () => {
   let etcd: RunningEtcd;

@@ -9,7 +9,7 @@ import { callV2, callV3, listV2Nodes, login, waitForRecordedVersion } from './ht
  * Specific requests that the conversion must either reproduce or abort on. See differential.test.ts for random
  * requests.
  */
-const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
+const binary = process.env.ROSTER_ETCD ?? findPeer('etcd-oldest');
 
 const cleanups: (() => Promise<void> | void)[] = [];
 afterEach(async () => {

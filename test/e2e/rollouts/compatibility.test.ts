@@ -2,12 +2,11 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { afterAll, beforeAll, describe, expect, it, type TestContext } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { listGrants, Preset } from '../../../model/access/presets.ts';
-import { startEtcd } from '../../support/etcd.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { RELEASED_COMMITS } from '../../support/released-versions.ts';
-import { byTier, SOAK_ONLY } from '../../support/tier.ts';
+import { SOAK_ONLY } from '../../support/tier.ts';
 import { buildVersion, hasCommit, type VersionBuild } from '../cluster/releases.ts';
 import { CONCURRENT_TEST_OPTIONS, Fleet, PREFIX, waitUntil } from './fleet.ts';
 
@@ -39,35 +38,27 @@ describe.skipIf(!hasCommit(VERSION_0_3))('with 0.3.0', CONCURRENT_TEST_OPTIONS, 
     fleet.user = 'publisher';
   }
 
-  const stores = {
-    Roster: (context: TestContext) => Fleet.start(context),
-    etcd: (context: TestContext) => Fleet.start(context, startEtcd(requirePeers(context, 'etcd').etcd)),
-  };
-
-  it.for(byTier<('Roster' | 'etcd')[]>({ ci: ['Roster'], soak: ['Roster', 'etcd'] }))(
-    'its presets can roll out, halt and resume on %s',
-    async (store, context) => {
-      requirePeers(context, 'curl');
-      const fleet = await stores[store](context);
-      await addUsers(fleet, {
-        publisher: ['publisher', [PREFIX]],
-        application: ['application', [PREFIX]],
-        renderer: ['renderer', [PREFIX]],
-      });
-      await fleet.publishOk('10');
-      await fleet.add('roster exec', 1, { user: 'application', flags: ['--rollout-group', 'web'] });
-      await fleet.add('exec_cmd', 1, { user: 'renderer' });
-      await fleet.waitUntilSettled();
-      fleet.setFault('20', 'crashing');
-      expect(await fleet.publish('20', '--wait')).toMatchObject({ code: 1, stderr: expect.stringContaining('halted') });
-      await fleet.waitUntilServing('10');
-      expect(new Set(fleet.listInstancesByEvent('20')).size).toBe(1);
-      fleet.setFault('20', 'none');
-      expect(await fleet.ctlOk(`config resume ${PREFIX} --wait`)).toContain('2 of 2 instances updated');
-      expect(await fleet.fetchServedValues()).toEqual(['20', '20']);
-      for (const { process } of fleet.instances) expect(process.stderr).not.toMatch(/permission|coordinat/);
-    },
-  );
+  it.for(['Roster', 'etcd'])('its presets can roll out, halt and resume on %s', async (store, context) => {
+    requirePeers(context, 'curl');
+    const fleet = await (store === 'etcd' ? Fleet.startOnEtcd(context) : Fleet.start(context));
+    await addUsers(fleet, {
+      publisher: ['publisher', [PREFIX]],
+      application: ['application', [PREFIX]],
+      renderer: ['renderer', [PREFIX]],
+    });
+    await fleet.publishOk('10');
+    await fleet.add('roster exec', 1, { user: 'application', flags: ['--rollout-group', 'web'] });
+    await fleet.add('exec_cmd', 1, { user: 'renderer' });
+    await fleet.waitUntilSettled();
+    fleet.setFault('20', 'crashing');
+    expect(await fleet.publish('20', '--wait')).toMatchObject({ code: 1, stderr: expect.stringContaining('halted') });
+    await fleet.waitUntilServing('10');
+    expect(new Set(fleet.listInstancesByEvent('20')).size).toBe(1);
+    fleet.setFault('20', 'none');
+    expect(await fleet.ctlOk(`config resume ${PREFIX} --wait`)).toContain('2 of 2 instances updated');
+    expect(await fleet.fetchServedValues()).toEqual(['20', '20']);
+    for (const { process } of fleet.instances) expect(process.stderr).not.toMatch(/permission|coordinat/);
+  });
 
   it('a team that shares the first prefix neither halts nor delays a rollout', SOAK_ONLY, async (context) => {
     const fleet = await Fleet.start(context);

@@ -8,6 +8,8 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, type TestContext, vi } from 'vitest';
 import { type Outcome, rosterctl } from '../../ctl/run-ctl.ts';
+import { startEtcd } from '../../support/etcd.ts';
+import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 import { rosterMain, startRoster } from '../../support/roster.ts';
 import { byTier } from '../../support/tier.ts';
@@ -76,6 +78,10 @@ export class Fleet {
       await store.stop();
     });
     return fleet;
+  }
+
+  static startOnEtcd(context: TestContext): Promise<Fleet> {
+    return Fleet.start(context, startEtcd(requirePeers(context, 'etcd').etcd));
   }
 
   ctl(line: string, user = this.user): Promise<Outcome> {

@@ -70,9 +70,9 @@ it(
 );
 
 describe('a renderer', CONCURRENT_TEST_OPTIONS, () => {
-  it('still waits for its turn after a restart', async (context) => {
+  it('still waits for its turn after a restart, on etcd', async (context) => {
     requirePeers(context, 'curl');
-    const fleet = await Fleet.start(context);
+    const fleet = await Fleet.startOnEtcd(context);
     await fleet.publishOk('10');
     await fleet.add('reload_cmd', 2, { deadline: '1m' });
     await fleet.waitUntilSettled();

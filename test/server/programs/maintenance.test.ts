@@ -247,7 +247,7 @@ describe('etcdctl', { timeout: TIMEOUT_MS }, () => {
   }
 
   it('prints the same output as against etcd for locks, alarms, defrag and snapshots', async (context) => {
-    const { etcd, etcdctl } = requirePeers(context, 'etcd', 'etcdctl');
+    const { 'etcd-oldest': etcd, etcdctl } = requirePeers(context, 'etcd-oldest', 'etcdctl');
     const reference = await startEtcd(etcd);
     try {
       const expected = await runSession(etcdctl, `http://${reference.endpoint}`);
@@ -261,7 +261,7 @@ describe('etcdctl', { timeout: TIMEOUT_MS }, () => {
   });
 
   it('gets the same lock and election responses as from etcd', async (context) => {
-    const { etcd } = requirePeers(context, 'etcd');
+    const { 'etcd-oldest': etcd } = requirePeers(context, 'etcd-oldest');
     /** Sends the requests and returns the response fields that must match. */
     const collectResponses = async (url: string) => {
       const responses: unknown[] = [];

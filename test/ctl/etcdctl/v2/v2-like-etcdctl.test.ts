@@ -10,7 +10,7 @@ import { keySteps, userSteps } from './v2-script.ts';
 
 /** Runs the same v2 commands with rosterctl and with `ETCDCTL_API=2 etcdctl`, and compares output and exit codes. */
 
-const etcd = findPeer('etcd');
+const etcd = findPeer('etcd-oldest');
 const etcdctl = findPeer('etcdctl');
 
 interface Server {

@@ -11,7 +11,7 @@ import { type RunOptions, rosterctl } from '../../run-ctl.ts';
 
 /** Tests v2 commands that run until interrupted or read files, and their flag parsing. */
 
-const etcd = findPeer('etcd');
+const etcd = findPeer('etcd-oldest');
 
 describe.skipIf(etcd === undefined)('v2 commands on etcd --enable-v2', () => {
   let store: RunningEtcd;

@@ -15,7 +15,7 @@ import { invalidCommandsScript } from './invalid-commands-script.ts';
  * codes.
  */
 
-const binaries = { etcd: findPeer('etcd'), etcdctl: findPeer('etcdctl') };
+const binaries = { etcd: findPeer('etcd-oldest'), etcdctl: findPeer('etcdctl') };
 const peers = binaries.etcd && binaries.etcdctl ? { etcd: binaries.etcd, etcdctl: binaries.etcdctl } : undefined;
 
 describe.skipIf(peers === undefined)('rosterctl output matches etcdctl', () => {

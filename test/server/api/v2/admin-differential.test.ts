@@ -9,7 +9,7 @@ import { V2TestClient, type V2TestResponse } from './v2-client.ts';
  * and to Roster.
  */
 
-const etcd = findPeer('etcd');
+const etcd = findPeer('etcd-oldest');
 
 interface AdminStep {
   readonly method: string;

@@ -9,7 +9,7 @@ import { maskEvent, maskResponse, type Step, type V2TestClient } from './v2-clie
  * values masked in v2-client.ts.
  */
 
-const etcd = findPeer('etcd');
+const etcd = findPeer('etcd-oldest');
 
 describe.skipIf(etcd === undefined)('v2, compared with etcd', () => {
   let pair: ServerPair;

@@ -10,7 +10,7 @@ import { type Json, maskEvent, maskResponse, type Step, type V2TestClient } from
  * match.
  */
 
-const etcd = findPeer('etcd');
+const etcd = findPeer('etcd-oldest');
 const seed = readEnvInteger('FC_SEED', 2026);
 /** Must stay below the 1,000 events that etcd retains. */
 const OPERATIONS = 400;

@@ -13,7 +13,7 @@ import { type RunningRoster, rosterMain, startRoster } from '../../../support/ro
 import { startTestProxy, type TestProxy } from './start.ts';
 
 const run = promisify(execFile);
-const etcd = findPeer('etcd');
+const etcd = findPeer('etcd-oldest');
 const etcdctl = findPeer('etcdctl');
 const TIMEOUT_MS = 120_000;
 /** On a busy machine, checking a password may take longer than the default of five seconds. */

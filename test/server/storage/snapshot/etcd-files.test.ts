@@ -14,7 +14,7 @@ import { RpcHarness } from '../../api/rpc/harness.ts';
 import { downloadSnapshot } from './save-helpers.ts';
 
 /** Exchanges snapshots between Debian's etcd and Roster, in both directions. */
-const etcd = findPeer('etcd') ?? '';
+const etcd = findPeer('etcd-oldest') ?? '';
 const etcdctl = findPeer('etcdctl') ?? '';
 const execute = promisify(execFile);
 
