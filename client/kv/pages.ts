@@ -19,7 +19,7 @@ export interface PageOptions extends CallOptions {
   pageSize?: number;
   /** Read the keys as of this revision. Defaults to the revision at which the first page is read. */
   revision?: number;
-  /** Omit the values. */
+  /** Omit the values. etcd 3.7 then omits the leases too. */
   keysOnly?: boolean;
 }
 

@@ -15,6 +15,11 @@ export type DesiredKeys = ReadonlyMap<string, Uint8Array | undefined>;
 type Batch = (readonly [key: string, value: Uint8Array | undefined])[];
 type StoredMetadata = Pick<KeyValue, 'lease' | 'mod_revision'>;
 
+interface MetadataRead {
+  readonly revision: number | undefined;
+  readonly stored: ReadonlyMap<string, StoredMetadata | undefined>;
+}
+
 export interface LeaseWriterOptions {
   readonly ttlSeconds: number;
   /** Write the keys even if the user lacks read permission. Changes by other writers then go unnoticed. */
@@ -82,17 +87,16 @@ export class LeaseWriter {
 
   /** Resolves with undefined if a key has changed between the read and the write. */
   async #reconcileBatch(batch: Batch, lease: bigint, signal: AbortSignal): Promise<ReconcileResult | undefined> {
-    const read = await this.#client
-      .txn({ success: batch.map(([key]) => get(key, { keys_only: true })) }, { signal })
-      .catch((error: unknown) => {
-        if (this.#options.allowWriteOnly && isDenial(error)) return undefined;
-        throw error;
-      });
+    const keys = batch.map(([key]) => key);
+    const read = await this.#readMetadata(keys, signal).catch((error: unknown) => {
+      if (this.#options.allowWriteOnly && isDenial(error)) return undefined;
+      throw error;
+    });
     const compare: Compare[] = [];
     const changes: Batch = [];
     let conflict: string | undefined;
-    for (const [index, [key, value]] of batch.entries()) {
-      const stored = read === undefined ? this.#writes.get(key) : getKeyValueAt(read, index);
+    for (const [key, value] of batch) {
+      const stored = (read?.stored ?? this.#writes).get(key);
       if (read !== undefined) compare.push(unchanged(key, stored?.mod_revision ?? 0));
       if (this.#claimedKeys.has(key) && this.#isOwnedByOtherWriter(stored)) conflict = key;
       else if (value !== undefined) {
@@ -100,7 +104,7 @@ export class LeaseWriter {
       } else if (stored !== undefined && this.#ownLeases.includes(stored.lease)) changes.push([key, undefined]);
       else this.#writes.delete(key);
     }
-    if (changes.length === 0) return { revision: read?.header?.revision, hasWritten: false, conflict };
+    if (changes.length === 0) return { revision: read?.revision, hasWritten: false, conflict };
 
     for (const [key, value] of changes) if (value !== undefined) this.#writes.set(key, undefined);
     const success = changes.map(([key, value]): RequestOp => (value === undefined ? del(key) : put(key, value, lease)));
@@ -113,6 +117,25 @@ export class LeaseWriter {
       else this.#writes.set(key, { value: Uint8Array.from(value), lease, mod_revision: revision });
     }
     return { revision: read && revision, hasWritten: true, conflict };
+  }
+
+  /** etcd 3.7 omits leases from keys-only reads, so a key that has changed since the last write is read in full. */
+  async #readMetadata(keys: readonly string[], signal: AbortSignal): Promise<MetadataRead> {
+    const listed = await this.#client.txn({ success: keys.map((key) => get(key, { keys_only: true })) }, { signal });
+    const stored = new Map<string, StoredMetadata | undefined>();
+    const changed: string[] = [];
+    for (const [index, key] of keys.entries()) {
+      const found = getKeyValueAt(listed, index);
+      const last = this.#writes.get(key);
+      if (found?.lease !== 0n) stored.set(key, found);
+      else if (found.mod_revision === last?.mod_revision) stored.set(key, last);
+      else changed.push(key);
+    }
+    if (changed.length > 0) {
+      const full = await this.#client.txn({ success: changed.map((key) => get(key)) }, { signal });
+      for (const [index, key] of changed.entries()) stored.set(key, getKeyValueAt(full, index));
+    }
+    return { revision: listed.header?.revision, stored };
   }
 
   #isLastWrite(key: string, value: Uint8Array, stored: StoredMetadata): boolean {

@@ -82,8 +82,7 @@ function selectProbes(idle: readonly IdleWriter[]): IdleWriter[] {
 }
 
 async function listIdleWriters(client: PruneClient): Promise<IdleWriter[]> {
-  const list = async (prefix: string): Promise<KeyValue[]> =>
-    (await readAll(client, prefixRange(prefix), { keysOnly: true })).kvs;
+  const list = async (prefix: string): Promise<KeyValue[]> => (await readAll(client, prefixRange(prefix))).kvs;
   const records = await list(WRITERS_PREFIX);
   const marking = new Set((await list(MARKERS_PREFIX)).map(({ lease }) => lease));
   const sentinels = new Map((await list(SENTINELS_PREFIX)).map(({ lease, mod_revision }) => [lease, mod_revision]));

@@ -88,7 +88,7 @@ export class GroupStore {
         get(this.#getSectionRange(section), COUNT_ONLY),
       ),
       ...(['members', 'unhealthy'] as const).map((section) => get(this.#key(section, member ?? this.#id), COUNT_ONLY)),
-      ...(['queue', 'held', 'alive'] as const).map((section) => get(this.#key(section), { keys_only: true })),
+      ...(['queue', 'held', 'alive'] as const).map((section) => get(this.#key(section))),
       get(this.#getSectionRange('halts')),
       get(this.#getSectionRange('baselines')),
       ...(this.#resumeKey === undefined ? [] : [get(this.#resumeKey)]),
@@ -149,7 +149,7 @@ export class GroupStore {
   async findPredecessor(ticket: KeyValue, options: CallOptions): Promise<KeyValue | undefined> {
     const order = { sort_target: SortTarget.values.CREATE, sort_order: SortOrder.values.DESCEND };
     const request = { ...this.#getSectionRange('queue'), ...order, max_create_revision: ticket.create_revision - 1 };
-    const [found] = (await this.#client.range({ ...request, limit: 1, keys_only: true }, options)).kvs;
+    const [found] = (await this.#client.range({ ...request, limit: 1 }, options)).kvs;
     if (found === undefined || found.lease !== 0n) return found;
     // A ticket without a lease, as found in a copied store, would block the queue forever.
     await this.#client.txn({ success: [del(found)] }, options);

@@ -43,6 +43,8 @@ const START_TIMEOUT_MS = 5_000;
 const CALL_TIMEOUT_MS = 2_000;
 /** A turn abandoned just before a change only becomes visible once its lease expires. */
 const RECHECK_MS = (TURN_TTL_SECONDS + 5) * 1_000;
+/** A pass makes one change, and a whole turn needs only a few. More in a row mean that the changes have no effect. */
+const BUSY_PASSES_MAX = 20;
 
 export interface RolloutOptions {
   readonly group: string;
@@ -96,6 +98,9 @@ export class Rollout<T> {
   /** The last canary for which a fallback was sought. A fallback that fails is not retried. */
   #endedCanary: Pick<State<T>, 'target' | 'wanted'> | undefined;
   #timer: NodeJS.Timeout | undefined;
+  /** The passes since this instance last waited, or the number of turns last changed. */
+  #busyPasses = 0;
+  #turnCount = 0;
   #lastWarning: string | undefined;
   #runLoop: Promise<void> | undefined;
   #closed: Promise<void> | undefined;
@@ -269,6 +274,10 @@ export class Rollout<T> {
     const group = await this.#store.read(this.#membership.keyName, call);
     this.#recordHalts(group.halts);
     const wait = await this.#coordinator.reconcile(group, call);
+    this.#busyPasses = wait === undefined && group.turnCount === this.#turnCount ? this.#busyPasses + 1 : 0;
+    this.#turnCount = group.turnCount;
+    if (this.#busyPasses > BUSY_PASSES_MAX)
+      throw new Error(`repeated writes under ${formatGroupPrefix(this.#name)} have made no progress`);
     if (wait === undefined) return;
     await this.#offerFallback(group, call);
     if (!wake.signal.aborted) await withChildSignal(wake.signal, (signal) => this.#waitUntilDue(group, wait, signal));
