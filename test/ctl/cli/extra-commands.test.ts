@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { listCommandNames, ROSTER_GROUPS, V2_GROUPS, V3_GROUPS } from '../../../ctl/cli/catalog.ts';
 import { runSnapshotCommand } from '../../../server/programs/snapshot/snapshot.ts';
 import { startEtcd } from '../../support/etcd.ts';
-import { findPeer } from '../../support/peers.ts';
+import { findPeer, requirePeers } from '../../support/peers.ts';
 import { startRoster } from '../../support/roster.ts';
 import { type Outcome, type RunOptions, rosterctl } from '../run-ctl.ts';
 
@@ -30,6 +30,13 @@ const createCtl =
 const etcd = findPeer('etcd');
 const stores: [string, () => Promise<TestServer>][] = [['Roster', () => startRoster()]];
 if (etcd !== undefined) stores.push(['etcd', () => startEtcd(etcd)]);
+
+it('says that etcd 3.4 is too old for auth status', async (context) => {
+  const store = await startEtcd(requirePeers(context, 'etcd-oldest')['etcd-oldest']);
+  context.onTestFinished(() => store.stop());
+  const { stderr } = await createCtl(() => store.endpoint)('auth status');
+  expect(stderr).toContain('hint: the server version is too old to support this command');
+});
 
 describe.each(stores)('rosterctl on %s', (_name, start) => {
   let store: TestServer;
@@ -272,9 +279,7 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
   });
 
   it("auth status and downgrade report the server's capabilities", async () => {
-    const { stdout, stderr } = await ctl('auth status');
-    if (_name === 'Roster') expect(stdout).toBe('Authentication Status: false\nAuthRevision: 1\n');
-    else expect(stderr).toContain('hint: the server version is too old to support this command');
+    expect(await runOk('auth status')).toBe('Authentication Status: false\nAuthRevision: 1\n');
     const rejected = await ctl('downgrade validate 3.1');
     expect(rejected.code).toBe(1);
     expect(await ctl('downgrade validate v3.1'), 'with the v of a release').toEqual(rejected);
