@@ -68,12 +68,16 @@ const PRINTED_CONSUL_FIELDS = [
   'Weights',
 ];
 
+/** Readers of the JSON from version 0.3.0 depend on these. */
+const PRINTED_ROSTER_FIELDS = ['IP', 'Protocol', 'Endpoint', 'Weight', 'Zone', 'Attrs', 'State', 'Held'];
+const PRINTED_DIALECT_FIELDS = [...PRINTED_CONSUL_FIELDS, ...PRINTED_ROSTER_FIELDS];
+
 export const toInstanceStruct = (instance: ServiceInstance): GoStruct =>
   new GoStruct(TYPE, new LazyFields(instance, FIELDS, PRINTED_FIELDS));
 
-/** Prints and encodes exactly as in consul-template. */
+/** Prints and encodes consul-template's fields in their order, followed by Roster's. */
 export const toConsulInstanceStruct = (instance: ServiceInstance): GoStruct =>
-  new GoStruct(TYPE, new LazyFields(instance, CONSUL_FIELDS, PRINTED_CONSUL_FIELDS));
+  new GoStruct(TYPE, new LazyFields(instance, CONSUL_FIELDS, PRINTED_DIALECT_FIELDS));
 
 const SUMMARY_FIELDS: FieldReaders<ServiceSummary> = {
   Name: ({ name }) => textToByteString(name),

@@ -47,7 +47,8 @@ export const JSON_FUNCTIONS: FunctionGroup = {
     toJSON: {
       parameters: 'VALUE',
       returns: 'string',
-      description: "consul-template's name for `toJson`.",
+      description:
+        "consul-template's name for `toJson`. In `.ctmpl` files, an instance has Roster's fields after Consul's.",
       example: inGo('{{tree "db" | explode | toJSON}}', '{"host":"db.internal","port":"5432"}'),
     },
     toJSONPretty: {

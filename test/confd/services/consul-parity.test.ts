@@ -167,6 +167,14 @@ it('shows the instances, nodes and datacenter of the Consul API', async () => {
       Weights: Service.Weights,
       Checks: Checks.map((check: object) => ({ ...check, ExposedPort: 0, Definition: expect.any(Object) })),
       Status: expect.any(String),
+      IP: expect.any(String),
+      Protocol: 'tcp',
+      Endpoint: expect.stringContaining(`:${Service.Port}`),
+      Weight: Service.Weights.Passing,
+      Zone: expect.any(String),
+      Attrs: expect.any(Object),
+      State: expect.any(String),
+      Held: false,
     });
   }
   expect(Object.fromEntries(instances.map(({ ID, Status }: Record<string, string>) => [ID, Status]))).toEqual({
@@ -213,5 +221,6 @@ it('prints every instance and node field as consul-template does', async (contex
   const address = new URL(agents[0]!.url).host;
   const args = ['-once', '-consul-addr', address, '-template', `${getTemplatePath()}:${dest}`];
   await promisify(execFile)(program, args, { timeout: 30_000 });
-  expect(rendered).toBe(await readFile(dest, 'utf8'));
+  // Roster's own fields follow Consul's.
+  expect(rendered.replace(/,"IP":.*,"Held":false\}$/gm, '}')).toBe(await readFile(dest, 'utf8'));
 });
