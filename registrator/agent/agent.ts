@@ -123,6 +123,8 @@ export interface AgentOptions {
   files?: string;
   /** The format of JSON files that are valid both as native and as Consul definitions. */
   filesFormat?: Dialect | undefined;
+  /** Deregister the services of a file that defines nothing or is a dangling link. */
+  allowEmptyFiles?: boolean | undefined;
   /** Sources for registrations made through the API. */
   api?: ApiSources | undefined;
   /** Directory in which check state, maintenance and leases are saved for the next agent process. */
@@ -557,11 +559,9 @@ function createSources(options: AgentOptions, checks: CheckContext, log: Logger)
   if ((options.api ?? files) !== undefined) sources.push(registrations, hostChecks);
   if (files !== undefined) {
     const ip = (): string | undefined => findOwnAddress(options);
+    const { filesFormat: dialect, allowEmptyFiles: allowEmpty, stateDir } = options;
     sources.push(
-      new FileSource(
-        { folder: files, dialect: options.filesFormat, stateDir: options.stateDir, hostname, ip, tags, checks, consul },
-        log,
-      ),
+      new FileSource({ folder: files, dialect, allowEmpty, stateDir, hostname, ip, tags, checks, consul }, log),
     );
   }
   if (docker !== undefined) {

@@ -51,6 +51,7 @@ export interface AgentFlags extends FallbackFlags, ServiceFlags, StoreFlags, Api
   docker: string | boolean;
   files?: string;
   filesFormat?: Dialect;
+  allowEmptyFiles?: boolean;
   internal?: boolean;
   explicit?: boolean;
   include?: ContainerFilter[];
@@ -90,6 +91,7 @@ export function addAgentFlags(command: Command): Command {
     .option('--swarm', 'also register the published ports of Swarm services; requires a manager node')
     .option('--files <dir>', 'directory of service definitions (*.toml, *.yaml, *.yml, *.json, *.hcl)')
     .addOption(createFilesFormatOption())
+    .option('--allow-empty-files', 'deregister the services of a file that defines nothing or is a dangling link')
     .option('--explicit', 'register only containers that set SERVICE_NAME')
     .option(
       '--include <filter>',
@@ -183,6 +185,7 @@ export function buildAgentOptions(
     taggedAddresses: Object.fromEntries(flags.taggedAddress ?? []),
     explicit: flags.explicit ?? false,
     filesFormat: flags.filesFormat,
+    allowEmptyFiles: flags.allowEmptyFiles,
     suffix: flags.portSuffix,
     include: flags.include ?? [],
     exclude: flags.exclude ?? [],

@@ -1,6 +1,6 @@
 /**
- * Discovers the services defined in a directory of definition files, and reloads files when they change. An empty or
- * invalid file never deregisters a service.
+ * Discovers the services defined in a directory of definition files, and reloads files when they change. An invalid
+ * file never deregisters a service, and by default neither does an empty one.
  */
 
 import type { Stats } from 'node:fs';
@@ -57,6 +57,8 @@ export interface FileSourceOptions {
   checks: CheckContext;
   /** The dialect to assume for ambiguous JSON files. */
   dialect?: Dialect | undefined;
+  /** Whether a file that defines nothing, or a dangling link, deregisters its services. */
+  allowEmpty?: boolean | undefined;
   stateDir?: string | undefined;
   /** Registers the definitions from Consul-format files. */
   consul: Pick<FileDefinitions, 'apply' | 'waitForResults' | 'invalidate'>;
@@ -305,7 +307,7 @@ export class FileSource implements Source {
       stats = await stat(path);
     } catch (error) {
       const isAbsent = (error as NodeJS.ErrnoException).code === 'ENOENT';
-      const target = isAbsent ? await findBrokenLink(path) : undefined;
+      const target = isAbsent && !this.#options.allowEmpty ? await findBrokenLink(path) : undefined;
       if (isAbsent && target === undefined)
         return known === undefined || this.#handleMissingFile(name, known, isForced);
       const reason = `the link's target ${target} does not exist; restore it, or delete the link to deregister its services`;
@@ -334,12 +336,13 @@ export class FileSource implements Source {
       if (mayGrow && (found.errors.length > 0 || (countDefinitions(found) === 0 && countDefinitions(file) > 0)))
         return false;
       if (found.errors.length > 0) await this.#restore(path, file);
-      const isBlank = countDefinitions(found) + found.errors.length === 0 && !found.isCleared;
+      const isCleared = found.isCleared || this.#options.allowEmpty;
+      const isBlank = countDefinitions(found) + found.errors.length === 0 && !isCleared;
       const reason = isEmpty(text) ? EMPTY_FILE_MESSAGE : NO_DEFINITIONS_MESSAGE;
       if (isBlank && (await this.#hadDefinitions(path, file))) throw new DefinitionError(reason);
       if (!this.#scanTask.isClosed) this.#adopt(name, file, found);
       // A Consul file may legitimately contain only settings.
-      const looksTruncated = isEmpty(text) || (isBlank && found.consul === undefined);
+      const looksTruncated = isBlank && (isEmpty(text) || found.consul === undefined);
       if (looksTruncated) this.#log.warn({ file: path }, 'service file is empty');
       const hasUnknownPast =
         this.#options.stateDir === undefined && (!this.#ready || file.truncationWarning !== undefined);

@@ -40,12 +40,13 @@ async function setUpNode({ onTestFinished }: TestContext, name: string, hasState
     stateDir,
     run,
     listed: async () => Object.values((await readContents(client, `/services/${name}/`)).pairs),
-    async start(waitsUntilReady = true) {
+    async start(waitsUntilReady = true, allowEmptyFiles = false) {
       const log = createRecordingLog();
       const reporter = new NodeReporter(client, { node: name, role: 'agent', identity: '', log });
       const api = createApiSources(stateDir, false);
       const address = [{ kind: 'ip', ip: '10.0.0.1' }] as const;
-      const agent = await startAgent({ hostname: name, files, stateDir, api, address }, { client, reporter, log });
+      const options = { hostname: name, files, stateDir, api, address, allowEmptyFiles };
+      const agent = await startAgent(options, { client, reporter, log });
       let closed: Promise<void> | undefined;
       const stop = (): Promise<void> => (closed ??= agent.close());
       onTestFinished(stop);
@@ -103,6 +104,24 @@ describe.concurrent('a broken definition', () => {
     await running.stop();
     await writeFile(file, broken);
     expect((await node.start()).agent.services().size).toBe(0);
+  });
+
+  it.for([
+    ['truncated', 'a.toml', tomlDefinition, ''],
+    ['truncated-consul', 'a.hcl', consulDefinition, ''],
+    ['blank', 'a.json', jsonDefinition, '{}'],
+    ['dangling', 'a.toml', tomlDefinition, undefined],
+  ] as const)('is deregistered with --allow-empty-files: %s', async ([name, fileName, define, text], context) => {
+    const node = await setUpNode(context, name);
+    const target = join(node.files, '.target');
+    await writeFile(target, define(name));
+    await symlink(target, join(node.files, fileName));
+    const { agent } = await node.start(true, true);
+    await context.expect.poll(node.listed, POLL_OPTIONS).toEqual(['10.0.0.1:80']);
+    await (text === undefined ? rm(target) : writeFile(target, text));
+    await agent.reload();
+    context.expect(agent.definitionErrors()).toEqual([]);
+    await context.expect.poll(node.listed, POLL_OPTIONS).toEqual([]);
   });
 
   it('is reported if it is empty and nothing was saved', async (context) => {
