@@ -15,13 +15,20 @@ import {
 } from '../../lib/flags/connection.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import { selectJoinFile } from '../../lib/flags/join-file.ts';
-import { mergeLayers, type ParsedFlags, readArgumentLayer, readEnvironmentLayer } from '../../lib/flags/table.ts';
+import {
+  type FlagLayer,
+  mergeLayers,
+  type ParsedFlags,
+  readArgumentLayer,
+  readEnvironmentLayer,
+} from '../../lib/flags/table.ts';
 import { type ListenAddress, parseListenAddress } from '../../lib/http/address.ts';
 import type { RoutePolicy } from '../../model/routing-report.ts';
 import { normalizePath } from '../keys/scope.ts';
 import { checkProxyFlags, parseRoutePolicy, readProxySettings } from '../proxies/flags.ts';
 import type { ProxyChoice } from '../proxies/standalone.ts';
 import { parseTemplateFlags, type TemplateFlag } from '../resources/template-flag.ts';
+import { omitForeignVariables } from './foreign-variables.ts';
 import { chooseBaseStateDir, chooseStateDir } from './renderer-identity.ts';
 import { readSettingsFile } from './settings-file.ts';
 import { IGNORED_SETTINGS, SETTINGS } from './settings-table.ts';
@@ -143,20 +150,27 @@ function readProxy({ values, given }: Flags): ProxyChoice | undefined {
   };
 }
 
-async function readFlags(argv: readonly string[], environment: Environment): Promise<Flags> {
+async function readFlags(argv: readonly string[], environment: Environment): Promise<Flags & { warnings: string[] }> {
   // confd's own name for this variable has no underscore between CA and KEYS.
-  const variables = { CONFD_CLIENT_CA_KEYS: environment.CONFD_CLIENT_CAKEYS, ...environment };
-  const layers = [
-    readArgumentLayer(SETTINGS, argv, matchBackendOperand),
-    readEnvironmentLayer(SETTINGS, variables, 'CONFD'),
-  ];
-  const flags = mergeLayers(SETTINGS, layers);
+  const named = { CONFD_CLIENT_CA_KEYS: environment.CONFD_CLIENT_CAKEYS, ...environment };
+  const argumentLayer = readArgumentLayer(SETTINGS, argv, matchBackendOperand);
+  const merge = (hasProxy: boolean, fileLayers: readonly FlagLayer[] = []): Flags & { warnings: string[] } => {
+    const { variables, warnings } = omitForeignVariables(named, hasProxy);
+    const layers = [argumentLayer, readEnvironmentLayer(SETTINGS, variables, 'CONFD'), ...fileLayers];
+    return { ...mergeLayers(SETTINGS, layers), warnings };
+  };
+  const fileLayers = await readFileLayers(merge(false));
+  // Any layer can select the proxy, on which other variables depend.
+  return merge(merge(false, fileLayers).values.proxy !== '', fileLayers);
+}
+
+async function readFileLayers(flags: Flags): Promise<FlagLayer[]> {
   const { values, given } = flags;
   const isExplicit = given.has('config-file');
   // The default confd.toml belongs to another renderer, and may be unreadable.
-  if (!isExplicit && findConfDir(flags) === undefined) return flags;
+  if (!isExplicit && findConfDir(flags) === undefined) return [];
   const path = isExplicit ? values['config-file'] : join(values.confdir, 'confd.toml');
-  return mergeLayers(SETTINGS, [...layers, await readSettingsFile(path, isExplicit)]);
+  return [await readSettingsFile(path, isExplicit)];
 }
 
 type TlsSettings = Pick<Settings, 'clientCa' | 'clientCert' | 'clientKey' | 'clientInsecure' | 'forceTls'>;
@@ -361,6 +375,6 @@ export async function readSettings(argv: readonly string[], environment: Environ
     learnMembers: !values['no-learn-members'],
     logLevel: values['log-level'],
     logFormat: values['log-format'],
-    warnings: listWarnings(flags, backends),
+    warnings: [...flags.warnings, ...listWarnings(flags, backends)],
   };
 }

@@ -37,6 +37,29 @@ describe("confd's command line", () => {
     expect(await read(known)).toMatchObject({ scheme: 'https', intervalMs: 5_000, logLevel: 'debug', warnings: [] });
   });
 
+  it.for([
+    ['CONFD_PROXY', 'http://proxy.internal:3128'],
+    ['CONFD_PROXY_HTTP_PORT', '3128'],
+    ['CONFD_PROXY_HTTPS_PORT', 'tcp://10.0.0.1:443'],
+    ['CONFD_TEMPLATE', 'nginx.tmpl'],
+    ['CONFD_TEMPLATE', 'https://example.com/nginx.tmpl'],
+    ['CONFD_LABEL', 'blue'],
+  ] as const)('ignores %s=%s, which cannot be meant for the flag', async ([name, value]) => {
+    const { warnings, ...settings } = await read([], { [name]: value });
+    expect({ ...settings, warnings: [] }).toEqual(await read([]));
+    expect(warnings).toEqual([expect.stringMatching(`^${name} is ignored`)]);
+    expect(warnings[0]).not.toContain(value);
+  });
+
+  it('still applies valid variables, and rejects invalid flags and route restrictions', async () => {
+    const proxy = await read([], { CONFD_PROXY: 'nginx', CONFD_PROXY_HTTP_PORT: '81', CONFD_LABEL: 'a=b' });
+    expect(proxy).toMatchObject({ proxy: { name: 'nginx', httpPort: 81 }, labels: { a: 'b' }, warnings: [] });
+    expect((await read([], { CONFD_TEMPLATE: '/a:/b' })).templates).toEqual([{ src: '/a', dest: '/b', command: '' }]);
+    await expect(read(['--proxy', 'squid'])).rejects.toThrow(UsageError);
+    await expect(read(['--proxy', 'nginx'], { CONFD_PROXY_HTTP_PORT: 'x' })).rejects.toThrow(UsageError);
+    await expect(read([], { CONFD_ASSIGN_DOMAIN: 'example.com' })).rejects.toThrow(UsageError);
+  });
+
   it("accepts the backend as a positional argument, as confd's maintained fork does", async () => {
     expect(await read(['--watch', 'redis', '--node', 'r:1'])).toMatchObject({
       backends: ['redis'],
