@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { hostname } from 'node:os';
+import type { Budget } from '../../lib/go-template/budget.ts';
 import { GoCallError } from '../../lib/go-template/errors.ts';
 import { findInterfaceAddress } from '../../lib/go-template/interface-address.ts';
 import { findFirstMatch, PatternError, replacePattern } from '../../lib/go-template/pattern.ts';
@@ -19,10 +20,10 @@ const INDENT_MAX = 1_000;
 const VARIADIC = Number.POSITIVE_INFINITY;
 
 /** Creates a helper that calls `run` with string arguments and prefixes pattern errors with the function name. */
-function createRegexHelper<T>(name: string, run: (...texts: string[]) => T): (...args: unknown[]) => T {
+function createRegexHelper<T>(name: string, run: (budget: Budget, ...texts: string[]) => T): (...args: unknown[]) => T {
   return (...args) => {
     try {
-      return getRenderBudget().chargeCpuTime(() => run(...args.map((arg) => expectString(name, arg))));
+      return run(getRenderBudget(), ...args.map((arg) => expectString(name, arg)));
     } catch (error) {
       throw error instanceof PatternError ? new HelperError(`${name}: ${error.message}`) : error;
     }
@@ -100,10 +101,18 @@ export const utilityHelpers: Readonly<Record<string, readonly [HelperFunction, n
   nindent: [(columns, text) => `\n${indent('nindent', columns, text)}`, 2, 2],
   hasPrefix: [(text, part) => expectString('hasPrefix', text).startsWith(expectString('hasPrefix', part)), 2, 2],
   hasSuffix: [(text, part) => expectString('hasSuffix', text).endsWith(expectString('hasSuffix', part)), 2, 2],
-  regexMatch: [createRegexHelper('regexMatch', (pattern, text) => findFirstMatch(pattern!, text!) !== undefined), 2, 2],
-  regexFind: [createRegexHelper('regexFind', (pattern, text) => findFirstMatch(pattern!, text!) ?? ''), 2, 2],
+  regexMatch: [
+    createRegexHelper('regexMatch', (budget, pattern, text) => findFirstMatch(pattern!, text!, budget) !== undefined),
+    2,
+    2,
+  ],
+  regexFind: [
+    createRegexHelper('regexFind', (budget, pattern, text) => findFirstMatch(pattern!, text!, budget) ?? ''),
+    2,
+    2,
+  ],
   regexReplaceAll: [
-    createRegexHelper('regexReplaceAll', (pattern, text, by) => replacePattern(pattern!, text!, by!)),
+    createRegexHelper('regexReplaceAll', (budget, pattern, text, by) => replacePattern(pattern!, text!, by!, budget)),
     3,
     3,
   ],

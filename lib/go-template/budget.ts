@@ -42,12 +42,9 @@ export class Budget {
     if (bytes >= BYTES_PER_STEP) this.spend(Math.floor(bytes / BYTES_PER_STEP));
   }
 
-  /** Runs work that cannot be metered in steps, and charges for its CPU time. */
-  chargeCpuTime<T>(work: () => T): T {
-    const before = process.cpuUsage();
-    const result = work();
-    this.spend(Math.floor((process.cpuUsage(before).user / 1_000) * STEPS_PER_MS));
-    return result;
+  /** Charges for work that cannot be metered in steps. */
+  chargeCpuTime(cpuMs: number): void {
+    this.spend(Math.floor(cpuMs * STEPS_PER_MS));
   }
 
   /** Charges for text that a function processes character by character. */

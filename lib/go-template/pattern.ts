@@ -1,11 +1,15 @@
 /**
- * Runs Go-syntax regular expressions on the JavaScript engine. Each match has a timeout, because some patterns take
- * exponential time and the input comes from stored keys.
+ * Runs Go-syntax regular expressions on the JavaScript engine. Each match has a CPU time limit, because some patterns
+ * take exponential time and the input comes from stored keys. A linear-time engine would reject the lookarounds and
+ * backreferences that existing templates may use.
  */
-import { createContext, Script } from 'node:vm';
+import { runWithCpuLimit } from '../host/cpu-time.ts';
+import type { Budget } from './budget.ts';
 
-/** Timeout for a single match. */
+/** CPU time limit for a single match. */
 export const PATTERN_TIMEOUT_MS = 100;
+/** Steps charged for setting up the limit, whose real cost varies with the host's load. */
+const CALL_STEPS = 100;
 
 /** Thrown if a pattern is invalid or times out. The message includes neither the pattern nor the input. */
 export class PatternError extends Error {}
@@ -53,38 +57,36 @@ function compilePattern(text: string, flags = ''): RegExp {
   }
 }
 
-const sandbox = createContext({});
-const replaceScript = new Script('text.replace(pattern, by)');
-const matchScript = new Script('text.match(pattern)');
-const testScript = new Script('texts.map((text) => pattern.test(text))');
-
-function runWithTimeout<T>(script: Script, values: object, timeout = PATTERN_TIMEOUT_MS): T {
-  Object.assign(sandbox, values);
+function runWithLimit<T>(match: () => T, budget?: Budget, limitMs = PATTERN_TIMEOUT_MS): T {
+  let run: { result: T; cpuMs: number } | undefined;
   try {
-    return script.runInContext(sandbox, { timeout }) as T;
-  } catch {
-    throw new PatternError(`pattern matching timed out after ${timeout} ms`);
-  } finally {
-    Object.assign(sandbox, { text: '', texts: [], by: '' });
+    run = runWithCpuLimit(match, limitMs);
+  } catch (error) {
+    // V8 limits its stack, the size of a compiled pattern and the length of a string.
+    throw error instanceof PatternError ? error : new PatternError('the pattern or the text is too large');
   }
+  if (run === undefined) throw new PatternError(`pattern matching timed out after ${limitMs} ms of CPU time`);
+  budget?.spend(CALL_STEPS);
+  budget?.chargeCpuTime(run.cpuMs);
+  return run.result;
 }
 
 /** Returns the first match. */
-export function findFirstMatch(pattern: string, text: string): string | undefined {
-  return runWithTimeout<string[] | null>(matchScript, { text, pattern: compilePattern(pattern) })?.[0];
+export function findFirstMatch(pattern: string, text: string, budget: Budget): string | undefined {
+  return runWithLimit(() => text.match(compilePattern(pattern)), budget)?.[0];
 }
 
-/** Tests the pattern, unanchored, against each string. The timeout covers the whole batch. */
-export function testPattern(pattern: string, texts: readonly string[], timeoutMs: number): readonly boolean[] {
+/** Tests the pattern, unanchored, against each string. The limit covers the whole batch. */
+export function testPattern(pattern: string, texts: readonly string[], limitMs: number): readonly boolean[] {
   const compiled = compilePattern(pattern);
-  return texts.length === 0 ? [] : runWithTimeout<boolean[]>(testScript, { texts, pattern: compiled }, timeoutMs);
+  return texts.length === 0 ? [] : runWithLimit(() => texts.map((text) => compiled.test(text)), undefined, limitMs);
 }
 
 /**
  * Replaces all matches. `replacement` refers to groups as in Go: `$1`, `${1}` or `${name}`. `$$` is a literal dollar
  * sign.
  */
-export function replacePattern(pattern: string, text: string, replacement: string): string {
+export function replacePattern(pattern: string, text: string, replacement: string, budget: Budget): string {
   const expand = (...found: (string | undefined | object)[]): string => {
     const named = typeof found.at(-1) === 'object' ? (found.pop() as Readonly<Record<string, string | undefined>>) : {};
     // The last two arguments are the match offset and the input string.
@@ -95,5 +97,5 @@ export function replacePattern(pattern: string, text: string, replacement: strin
       return (/^\d+$/.test(group) ? groups[Number(group)] : named[group]) ?? '';
     });
   };
-  return runWithTimeout(replaceScript, { text, pattern: compilePattern(pattern, 'g'), by: expand });
+  return runWithLimit(() => text.replace(compilePattern(pattern, 'g'), expand), budget);
 }

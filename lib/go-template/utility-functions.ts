@@ -92,13 +92,12 @@ function definePerByteFunction(run: (text: ByteString) => ByteString): GoFunctio
   };
 }
 
-/** Defines a regular expression function. Its CPU time is charged to the budget. */
-function defineRegexFunction(count: number, run: (...texts: string[]) => string | boolean): GoFunction {
+function defineRegexFunction(count: number, run: (budget: Budget, ...texts: string[]) => string | boolean): GoFunction {
   return {
     parameters: Array.from({ length: count }, () => 'string' as const),
     run: (args, { budget }) => {
       try {
-        const result = budget.chargeCpuTime(() => run(...args.map((text) => byteStringToText(text as ByteString))));
+        const result = run(budget, ...args.map((text) => byteStringToText(text as ByteString)));
         if (typeof result === 'boolean') return result;
         budget.chargeString(result.length);
         return textToByteString(result);
@@ -148,10 +147,10 @@ export const utilityFunctions: Readonly<Record<string, GoFunction>> = {
   quote: definePerByteFunction(quoteString),
   squote: defineStringFunction(1, (text) => `'${text.replaceAll("'", "''")}'`),
 
-  regexMatch: defineRegexFunction(2, (pattern, text) => findFirstMatch(pattern!, text!) !== undefined),
-  regexFind: defineRegexFunction(2, (pattern, text) => findFirstMatch(pattern!, text!) ?? ''),
-  regexReplaceAll: defineRegexFunction(3, (pattern, text, replacement) =>
-    replacePattern(pattern!, text!, replacement!),
+  regexMatch: defineRegexFunction(2, (budget, pattern, text) => findFirstMatch(pattern!, text!, budget) !== undefined),
+  regexFind: defineRegexFunction(2, (budget, pattern, text) => findFirstMatch(pattern!, text!, budget) ?? ''),
+  regexReplaceAll: defineRegexFunction(3, (budget, pattern, text, replacement) =>
+    replacePattern(pattern!, text!, replacement!, budget),
   ),
 
   trimPrefix: defineStringFunction(2, (text, start) => (text.startsWith(start) ? text.slice(start.length) : text)),

@@ -77,7 +77,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   'lib/http': ['lib/host'],
   // Strings that may contain arbitrary bytes, with Go's string semantics.
   'lib/text': ['core/util'],
-  'lib/go-template': ['lib/text', 'core/util'],
+  'lib/go-template': ['lib/host/cpu-time.ts', 'lib/text', 'core/util'],
   // User-authored formats shared by all commands: YAML, TOML and JSON.
   'lib/formats': ['lib/text', 'lib/host', 'core/util'],
   'lib/formats/schema': ['lib/formats', 'core/util'],

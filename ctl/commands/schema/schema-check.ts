@@ -1,7 +1,6 @@
 /**
  * Validates values against the store's schemas before writing them, even if the store cannot enforce schemas itself.
  */
-import { createContext, Script } from 'node:vm';
 import type { KeyValue } from '../../../client/index.ts';
 import { isDenial } from '../../../client/kv/denial.ts';
 import { ClientStore } from '../../../client/kv/model-store.ts';
@@ -13,6 +12,7 @@ import {
   VALIDATION_TIMEOUT_MESSAGE,
 } from '../../../lib/formats/schema/rejection.ts';
 import { Schema, SchemaError } from '../../../lib/formats/schema/schema.ts';
+import { runWithCpuLimit } from '../../../lib/host/cpu-time.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import type { Values } from '../../../model/releases/values.ts';
 import { findSchemaViolation, LAYERS_KEYWORD, listSchemaPrefixes } from '../../../model/schemas/release-check.ts';
@@ -38,16 +38,12 @@ export async function readStoredSchema({ client, call }: Context, prefix: ByteSt
 export class SchemaViolations {
   count = 0;
   readonly #lines: string[] = [];
-  readonly #runner = new TimeoutRunner();
 
   async check(prefix: ByteString, schema: Schema, pairs: readonly Pair[]): Promise<void> {
     // Imported lazily because most commands never encounter a schema.
     const { findViolation: brokenRule } = await import('../../../lib/formats/schema/check.ts');
     for (const { key, value } of pairs) {
-      const rule = this.#runner.run(
-        () => brokenRule(schema, sliceSchemaName(key, prefix), toByteString(value)),
-        value.length,
-      );
+      const rule = runCheck(() => brokenRule(schema, sliceSchemaName(key, prefix), toByteString(value)), value.length);
       if (rule === undefined) continue;
       // Fail immediately, because every remaining value could take just as long.
       if (rule === VALIDATION_TIMEOUT_MESSAGE) throw new CommandError(formatSchemaRejection(key, rule, prefix));
@@ -66,25 +62,9 @@ export class SchemaViolations {
   }
 }
 
-/**
- * Runs a check with a timeout. Only a vm script can be given a timeout, which also interrupts any functions that the
- * script calls.
- */
-class TimeoutRunner {
-  readonly #script = new Script('check()');
-  readonly #globals = createContext({});
-
-  run(check: () => string | undefined, bytes: number): string | undefined {
-    this.#globals.check = check;
-    try {
-      return this.#script.runInContext(this.#globals, { timeout: CHECK_MS_MAX + computeParseBudgetMs(bytes) }) as
-        | string
-        | undefined;
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ERR_SCRIPT_EXECUTION_TIMEOUT') return VALIDATION_TIMEOUT_MESSAGE;
-      throw error;
-    }
-  }
+function runCheck(check: () => string | undefined, bytes: number): string | undefined {
+  const run = runWithCpuLimit(check, CHECK_MS_MAX + computeParseBudgetMs(bytes));
+  return run === undefined ? VALIDATION_TIMEOUT_MESSAGE : run.result;
 }
 
 /**
@@ -136,7 +116,7 @@ export async function checkRelease(
     async (subject) => {
       const { findDirectoryViolation: brokenFolderRule } = await import('../../../lib/formats/schema/check.ts');
       const schema = parseStoredSchema(subject.prefix, fromByteString(subject.text));
-      return new TimeoutRunner().run(() => brokenFolderRule(schema, subject.names, subject.folder), bytes);
+      return runCheck(() => brokenFolderRule(schema, subject.names, subject.folder), bytes);
     },
   ).catch((error: unknown) => {
     if (!isRollback || !(isDenial(error) || error instanceof CommandError)) throw error;

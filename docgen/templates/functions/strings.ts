@@ -160,7 +160,7 @@ export const STRINGS: FunctionGroup = {
 
 export const PATTERNS: FunctionGroup = {
   title: 'Regular expressions',
-  introduction: `Patterns use Go's regular expression syntax, and each match is limited to 100 ms. In a string
+  introduction: `Patterns use Go's regular expression syntax, and each match is limited to 100 ms of CPU time. In a string
     literal, a backslash starts an escape sequence in Go, but is literal in Handlebars.`,
   functions: {
     regexMatch: {

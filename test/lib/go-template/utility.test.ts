@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { render } from './render.ts';
 
 /** Templates that use functions from the maintained confd fork, with the output that the fork produces. */
@@ -90,5 +90,30 @@ describe('functions from the confd fork', () => {
 
   it.each(errorCases)('reject %j', (template, message) => {
     expect(() => render(template)).toThrow(message);
+  });
+});
+
+describe('regular expressions', () => {
+  it('do not time out while the process is stalled', () => {
+    const stall = vi.spyOn(RegExp.prototype, Symbol.match).mockImplementationOnce(() => {
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60_000);
+      return null;
+    });
+    onTestFinished(() => stall.mockRestore());
+    expect(render('{{regexFind "b+" "abbc"}}')).toBe('bb');
+  });
+
+  it("are not charged for the CPU time of the process's other threads", () => {
+    let user = 0;
+    const usage = vi.spyOn(process, 'cpuUsage').mockImplementation(() => {
+      user += 1_000_000;
+      return { user, system: 0 };
+    });
+    onTestFinished(() => usage.mockRestore());
+    expect(render('{{regexFind "b+" "abbc"}}')).toBe('bb');
+  });
+
+  it('keep accepting lookarounds and backreferences, which Go lacks', () => {
+    expect(render('{{regexFind `(?<=:)([[:digit:]])\\1(?!0)` "a:110 b:22"}}')).toBe('22');
   });
 });

@@ -3,6 +3,7 @@
  * ones that Consul supports. Entries may omit empty fields.
  */
 import { PATTERN_TIMEOUT_MS, PatternError, testPattern } from '../../../../lib/go-template/pattern.ts';
+import { startCpuTimer } from '../../../../lib/host/cpu-time.ts';
 import { parseGoBoolean } from '../../../../lib/text/go-boolean.ts';
 import { type Comparison, type Expression, FilterError, parseFilter } from './syntax.ts';
 
@@ -19,7 +20,7 @@ export type EntrySelector = <T extends object>(entries: readonly T[]) => T[];
 type Predicate = (value: unknown) => boolean;
 
 /**
- * Total time budget across all calls to one compiled filter. Within each call, the patterns share a shorter timeout.
+ * Total CPU time budget across all calls to one compiled filter. Within each call, the patterns share a shorter timeout.
  */
 export const FILTER_BUDGET_MS = 2_000;
 /** Sentinel for a key that is absent from a map. */
@@ -44,10 +45,10 @@ export function compileFilter(text: string, fields: Fields): EntrySelector {
   let spentMs = 0;
   return (entries) => {
     if (spentMs > FILTER_BUDGET_MS) throw new FilterError(`the filter timed out after ${FILTER_BUDGET_MS} ms`);
-    const startMs = performance.now();
-    for (const pattern of patterns) runPattern(pattern, entries, startMs + PATTERN_TIMEOUT_MS);
+    const readCpuMs = startCpuTimer();
+    for (const pattern of patterns) runPattern(pattern, entries, PATTERN_TIMEOUT_MS - readCpuMs());
     const selected = entries.filter(test);
-    spentMs += performance.now() - startMs;
+    spentMs += readCpuMs();
     return selected;
   };
 }
@@ -151,7 +152,7 @@ function compileOperator(comparison: Comparison, steps: readonly Step[], pattern
   }
 }
 
-function runPattern({ source, steps, results }: Pattern, entries: readonly object[], deadlineMs: number): void {
+function runPattern({ source, steps, results }: Pattern, entries: readonly object[], limitMs: number): void {
   const unseen = new Set<string>();
   const collect: Predicate = (value) => {
     if (typeof value === 'string' && !results.has(value)) unseen.add(value);
@@ -159,7 +160,7 @@ function runPattern({ source, steps, results }: Pattern, entries: readonly objec
   };
   for (const entry of entries) anyValueMatches(entry, steps, 0, collect);
   const texts = [...unseen];
-  const matches = matchAll(source, texts, Math.max(1, Math.ceil(deadlineMs - performance.now())));
+  const matches = matchAll(source, texts, Math.max(1, Math.ceil(limitMs)));
   for (const [at, text] of texts.entries()) results.set(text, matches[at]!);
 }
 

@@ -150,9 +150,19 @@ it('limits queued requests', async () => {
   }
 });
 
-it('shares one time budget across all batches of a filter', () => {
+it('shares one CPU time budget across all batches of a filter', () => {
   let readings = 0;
   mockClock(() => readings++ * FILTER_BUDGET_MS);
+  let user = 0;
+  let cpuStepMs = 0;
+  const usage = vi.spyOn(process, 'cpuUsage').mockImplementation(() => {
+    user += cpuStepMs * 1_000;
+    return { user, system: 0 };
+  });
+  onTestFinished(() => usage.mockRestore());
   const select = compileFilter('Node == a', { Node: 'text' });
+  // Time in which the process does not run is free.
+  expect([[], [], []].map(select)).toEqual([[], [], []]);
+  cpuStepMs = FILTER_BUDGET_MS;
   expect(() => [[], [], []].map(select)).toThrow('timed out');
 });
