@@ -350,7 +350,10 @@ export class Client extends KeyCalls {
           continue;
         }
         // Connecting consumed most of the timeout. Failing over would cost an already busy cluster another handshake.
-        if (isLate && error.status === GrpcStatus.DEADLINE_EXCEEDED) throw error;
+        if (isLate && error.status === GrpcStatus.DEADLINE_EXCEEDED) {
+          error.message += ` (connecting took the rest of the ${(deadline - started) / 1_000} s timeout)`;
+          throw error;
+        }
         this.#endpoints.report(endpoint, error);
         if (error.status !== GrpcStatus.UNAVAILABLE) throw this.#endpoints.login.toOutage(error) ?? error;
         const delayMs = backoff.next();

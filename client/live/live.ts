@@ -32,6 +32,9 @@ interface LiveState<T> {
   readonly source: 'store' | 'snapshot';
 }
 
+const createClosedError = (): Error =>
+  otherError(GrpcStatus.CANCELLED, 'the subscription was closed before its first value loaded');
+
 /** `for await` yields the current value, then the latest value after each change. */
 export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements AsyncIterable<T>, Disposable {
   readonly #stop = new AbortController();
@@ -63,6 +66,16 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
   /** Whether this value should replace the saved snapshot that the application starts from. */
   protected isWorthSaving(_value: T): boolean {
     return true;
+  }
+
+  /** Whether `start` keeps waiting for the store after this error. */
+  protected retriesStart(_error: Error): boolean {
+    return false;
+  }
+
+  /** Makes a pending `start` fall back to the snapshot file, or else reject with `error`. */
+  protected abandonStart(error: Error): void {
+    this.#firstValue?.reject(error);
   }
 
   /** The latest valid value. It remains readable during outages and after `close`. */
@@ -99,6 +112,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     const first = new Promise<void>((resolve, reject) => {
       this.#firstValue = { resolve, reject };
     });
+    if (this.#stop.signal.aborted) this.abandonStart(createClosedError());
     for (const signal of this.#closeSignals) this.#removeListeners.push(onAbort(signal, () => this.close()));
     void this.#run();
     try {
@@ -126,9 +140,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     this.#stop.abort();
     this.tracker.close();
     for (const removeListener of this.#removeListeners) removeListener();
-    this.#firstValue?.reject(
-      otherError(GrpcStatus.CANCELLED, 'the subscription was closed before its first value loaded'),
-    );
+    this.abandonStart(createClosedError());
     this.#changes.notify();
   }
 
@@ -211,7 +223,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     const isNew = this.problem?.message !== error.message;
     if (kind === 'invalid') this.#validationError = error;
     else this.#readError = error;
-    this.#firstValue?.reject(error);
+    if (this.#state === undefined && (kind === 'invalid' || !this.retriesStart(error))) this.abandonStart(error);
     if (isNew && this.#state !== undefined) this.#report(error);
   }
 

@@ -24,11 +24,13 @@ import { Updater } from '../config/updater.ts';
 
 const CONFIG_HELP_GROUP = 'Configuration:';
 const ROLLOUT_HELP_GROUP = 'Rolling restarts:';
+const CONFIG_TIMEOUT_MS = 30_000;
 
 export interface ConfigFlags extends EnvironmentRules {
   config?: string[];
   secretKeyFile?: string;
   snapshot?: string;
+  configTimeout?: number;
   onChange: ChangeAction;
   instance?: string;
   label?: Record<string, string>;
@@ -52,6 +54,11 @@ export function addConfigFlags(command: Command, defaults: { instance: string; g
     .option(
       '--snapshot <file>',
       'save the configuration here, and start from it if the cluster is unavailable; secrets stay encrypted',
+    )
+    .option(
+      '--config-timeout <time>',
+      `how long to wait for the cluster at startup if there is no snapshot; 0 makes one attempt (default: ${formatDuration(CONFIG_TIMEOUT_MS)})`,
+      parseDurationFlag,
     )
     .option(
       '--on-change <action>',
@@ -140,7 +147,8 @@ export async function openUpdater(
     ...(secretKeyFile !== undefined && { secretKeyFile }),
   };
   const policy = parseRolloutPolicy(flags);
-  const settings = { ...flags, ...variables, prefixes, isPaced: policy !== undefined };
+  const startTimeoutMs = flags.configTimeout ?? CONFIG_TIMEOUT_MS;
+  const settings = { ...flags, ...variables, prefixes, startTimeoutMs, isPaced: policy !== undefined };
   const config = asUsageError(() => new CommandConfig(client, settings, options));
   if (policy === undefined) return new Updater(config, log);
   const { PacedUpdater } = await import('../config/paced-updater.ts');

@@ -2,6 +2,8 @@
 import { Config, type ConfigOptions, type Evaluation } from '../../client/config/config.ts';
 import type { KeyCalls } from '../../client/kv/key-calls.ts';
 import type { Snapshot } from '../../client/live/snapshot-file.ts';
+import { isPermanent, isTransient } from '../../core/errors.ts';
+import { formatDuration } from '../../lib/flags/duration.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import { EnvironmentError } from '../../model/config/environment.ts';
 import type { Outcome } from '../../model/releases/assignment.ts';
@@ -15,6 +17,8 @@ export interface CommandConfigSettings extends EnvironmentRules {
   /** Whether restarts are coordinated by a rollout. If so, the snapshot is saved only for known-good values. */
   readonly isPaced?: boolean;
   readonly allowEmpty?: boolean;
+  /** How long to wait for the cluster at startup if there is no snapshot. 0 makes a single attempt. */
+  readonly startTimeoutMs?: number;
   readonly inherited: Environment;
   /** Variables that the configuration cannot override. */
   readonly fixed: Environment;
@@ -27,7 +31,11 @@ export class CommandConfig extends Config<Environment> {
   /** Undefined until the store has been read. */
   evaluation: Evaluation | undefined;
   onEvaluation: () => void = () => {};
+  /** Called after the first failure that `start` retries. */
+  onWaiting: (reason: Error) => void = () => {};
   #isRejectingDrift = false;
+  #isPatient = false;
+  #lastStartError: Error | undefined;
 
   constructor(client: KeyCalls, settings: CommandConfigSettings, options: ConfigOptions<Environment>) {
     super(client, settings.prefixes, options);
@@ -35,7 +43,18 @@ export class CommandConfig extends Config<Environment> {
   }
 
   override async start(): Promise<this> {
-    await super.start();
+    const { startTimeoutMs = 0 } = this.settings;
+    this.#isPatient = startTimeoutMs > 0 && (await this.readSnapshot()) === undefined;
+    const giveUp = (): void => {
+      const reason = this.#lastStartError?.message ?? 'no response';
+      this.abandonStart(
+        new Error(
+          `the cluster was not available within ${formatDuration(startTimeoutMs)} (--config-timeout): ${reason}`,
+        ),
+      );
+    };
+    const timer = this.#isPatient ? setTimeout(giveUp, startTimeoutMs) : undefined;
+    await super.start().finally(() => clearTimeout(timer));
     if (this.source === 'store') await this.evaluated;
     return this;
   }
@@ -74,6 +93,14 @@ export class CommandConfig extends Config<Environment> {
       ...buildEnvironment(await super.interpret(snapshot), inherited, this.settings, snapshot.layers),
       ...fixed,
     };
+  }
+
+  protected override retriesStart(error: Error): boolean {
+    // A rejected credential has the status of an outage, with the rejection as its cause.
+    if (!this.#isPatient || !isTransient(error) || isPermanent(error.cause)) return false;
+    if (this.#lastStartError === undefined) this.onWaiting(error);
+    this.#lastStartError = error;
+    return true;
   }
 
   protected override get restartsAtOnce(): boolean {

@@ -90,6 +90,7 @@ export class Updater {
   protected async load(): Promise<void> {
     const { config, log } = this;
     config.on('problem', ({ message: reason }) => log.warn({ reason }, 'using the last valid configuration'));
+    config.onWaiting = ({ message: reason }) => log.warn({ reason }, 'waiting for the cluster');
     await config.start();
     const { source, revision, emptyPrefixes: prefixes, settings } = config;
     if (source === 'snapshot') log.warn({ revision }, 'starting from the snapshot');

@@ -1,7 +1,8 @@
 import { once } from 'node:events';
 import { createServer as createHttp2Server } from 'node:http2';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { Client } from '../../../client/etcd/client.ts';
 import { EndpointSet } from '../../../client/transport/endpoint-set.ts';
 
 /** Starts a server that accepts connections but never responds. */
@@ -31,4 +32,16 @@ it('uses a slow connection that completes while the next endpoint is being diale
   calls.push(endpoints.connect(Date.now()));
   expect((await Promise.all(calls)).map(({ name }) => name)).toEqual(Array(3).fill(slow.name));
   expect(last.sockets).toEqual([]);
+});
+
+it("names the call's timeout if connecting has consumed most of it", async () => {
+  const { name, server } = await startUnresponsiveServer();
+  const client = new Client({ endpoints: [name], timeoutMs: 600_000, dialTimeoutMs: 600_000 });
+  onTestFinished(() => client.close());
+  const failure = client.get('a').catch((error: Error) => error.message);
+  const [socket] = await once(server, 'connection');
+  const clock = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 599_900);
+  onTestFinished(() => clock.mockRestore());
+  createHttp2Server().emit('connection', socket);
+  expect(await failure).toContain('connecting took the rest of the 600 s timeout');
 });
