@@ -124,12 +124,21 @@ async function verifyCredentials(context: Context, target: SavedContext, credent
     const { secret, credential } = await new CredentialCalls(client).exchangePassword({ user, password }, context.call);
     return { user, token: secret, expires: formatExpiry(credential), ownsToken: true };
   } catch (error) {
+    if (hasCode(error, 'TokensUnsupported')) throw createNoExchangeError();
     if (!hasCode(error, 'AuthNotEnabled')) throw error;
     context.warn('Warning: authentication is disabled, so no credential was saved');
     return {};
   } finally {
     client.close();
   }
+}
+
+function createNoExchangeError(): CommandError {
+  const error = new CommandError(
+    'login never saves a password, and exchanging it for a token requires Roster 0.4.0 or later on every member',
+  );
+  error.hint = 'set ETCDCTL_USER and ETCDCTL_PASSWORD instead of logging in, or log in with --cert and --key';
+  return error;
 }
 
 async function identify(context: Context, client: Client): Promise<Identity> {
