@@ -121,7 +121,17 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   ],
   'health-checks': ['client/transport/grpc', 'model', 'lib/host', 'lib/process'],
   // Runs without an agent.
-  exec: ['health-checks', 'client', 'model', 'lib/cli', 'lib/flags', 'lib/host', 'lib/process', 'core/util'],
+  exec: [
+    'health-checks',
+    'client',
+    'model',
+    'lib/cli',
+    'lib/flags',
+    'lib/host',
+    'lib/process',
+    'core/util',
+    'core/errors.ts',
+  ],
 
   'server/config': [
     'lib/host/read-file.ts',
