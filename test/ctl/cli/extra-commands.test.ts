@@ -31,11 +31,12 @@ const etcd = findPeer('etcd');
 const stores: [string, () => Promise<TestServer>][] = [['Roster', () => startRoster()]];
 if (etcd !== undefined) stores.push(['etcd', () => startEtcd(etcd)]);
 
-it('says that etcd 3.4 is too old for auth status', async (context) => {
+it('says that etcd 3.4 is too old for auth status and downgrade', async (context) => {
   const store = await startEtcd(requirePeers(context, 'etcd-oldest')['etcd-oldest']);
   context.onTestFinished(() => store.stop());
-  const { stderr } = await createCtl(() => store.endpoint)('auth status');
-  expect(stderr).toContain('hint: the server version is too old to support this command');
+  const ctl = createCtl(() => store.endpoint);
+  expect((await ctl('auth status')).stderr).toContain('hint: the server version is too old to support this command');
+  expect((await ctl('downgrade cancel')).code).toBe(1);
 });
 
 describe.each(stores)('rosterctl on %s', (_name, start) => {
@@ -284,7 +285,7 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     expect(rejected.code).toBe(1);
     expect(await ctl('downgrade validate v3.1'), 'with the v of a release').toEqual(rejected);
     expect((await ctl('downgrade enable')).stderr).toBe('Error: TARGET_VERSION not provided\n');
-    expect((await ctl('downgrade cancel')).code).toBe(_name === 'Roster' ? 0 : 1);
+    expect((await ctl('downgrade cancel')).code).toBe(0);
   });
 
   it('endpoint status shows the Roster version last', async () => {
