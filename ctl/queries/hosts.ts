@@ -1,13 +1,11 @@
 /** Interprets the list of credentials: which hosts are in use, and which of them share a node name. */
 import { toMachineId } from '../../client/enrollment/host-state.ts';
-import { type Credential, CredentialKind, toNodeName } from '../../core/wire/credentials.ts';
+import { isEnrolledHost } from '../../core/auth/credential-listing.ts';
+import { type Credential, toNodeName } from '../../core/wire/credentials.ts';
 import { groupBy } from '../../model/grouping.ts';
 
 /** The last use is recorded about once an hour. */
 const IN_USE_MS = 2 * 3_600_000;
-
-export const isEnrolledHost = ({ kind, revoked_ms }: Credential): boolean =>
-  kind === CredentialKind.values.HOST && revoked_ms === 0;
 
 export const isInUse = ({ used_ms }: Credential, nowMs: number): boolean => nowMs - used_ms < IN_USE_MS;
 

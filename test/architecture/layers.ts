@@ -393,6 +393,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   // Offline access to snapshot files and data directories: `rosterctl snapshot` runs the same code as `roster
   // snapshot`.
   ctl: [
+    'core/auth/credential-listing.ts',
     'core/auth/credential-rules.ts',
     'core/auth/permit.ts',
     'server/programs/snapshot',

@@ -1,12 +1,12 @@
 /** Reports hosts that cannot enroll, that lack a CA, or that share a credential or a name. */
 import { type Authorities, hasAuthorities, parseAuthorities } from '../../../client/enrollment/ca-bundle.ts';
 import { CredentialCalls } from '../../../client/etcd/credentials.ts';
-import { hasCode, RosterError, rosterError } from '../../../core/errors.ts';
+import { groupRejectedHosts, isEnrolledHost } from '../../../core/auth/credential-listing.ts';
+import { hasCode, RosterError } from '../../../core/errors.ts';
 import type { Credential, RejectedHost } from '../../../core/wire/credentials.ts';
-import { groupBy } from '../../../model/grouping.ts';
 import type { Context } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
-import { describeHost, findNameConflicts, isEnrolledHost, isInUse } from '../../queries/hosts.ts';
+import { describeHost, findNameConflicts, isInUse } from '../../queries/hosts.ts';
 import { findOutdatedTokens, OUTDATED_TOKENS, OUTDATED_TOKENS_REMEDY } from '../../queries/join-tokens.ts';
 import type { Note } from './before-upgrade.ts';
 
@@ -15,20 +15,6 @@ const CLONE_WINDOW_MS = 10 * 60_000;
 /** More than elsewhere, because the operator has to act on each host. */
 const LISTED_HOSTS_MAX = 100;
 
-const REOPEN_REMEDY = "Run rosterctl token reopen with the hosts' join file. They retry by themselves.";
-/** Keyed by the reason that members report. */
-const REJECTED_REMEDIES: ReadonlyMap<string, string> = new Map(
-  (
-    [
-      ['TokenExpired', REOPEN_REMEDY],
-      ['TokenUnknown', REOPEN_REMEDY],
-      ['HostLimitReached', "Run rosterctl token reopen --max-hosts N with the hosts' join file."],
-      ['TokenRevoked', 'Give them a new join file.'],
-      ['HostRevoked', 'To readmit one, run rosterctl node forget NAME.'],
-      ['HostNameInUse', 'If the other host is still running, rename one of them.'],
-    ] as const
-  ).map(([code, remedy]) => [rosterError(code).message, remedy]),
-);
 const RETIRED_REMEDY = 'If a program is retired or has changed pools, run rosterctl token revoke HOST --pool POOL.';
 const SHARED_NAME_REMEDY = `Unless the machine has just rebooted, rename one: they share node records and drains. ${RETIRED_REMEDY}`;
 const CA_REMEDY = `Running hosts fetch it within a minute of every member having it. Wait before roster tls renew. ${RETIRED_REMEDY}`;
@@ -64,15 +50,14 @@ export async function checkHosts({ client, call }: Context, endpoints: readonly 
 
 export function findHostProblems({ credentials, rejected, authorities }: HostReport, nowMs: number): Note[] {
   const hosts = credentials.filter(isEnrolledHost);
-  const latest = new Map(rejected.toSorted((a, b) => a.time_ms - b.time_ms).map((each) => [each.name, each]));
   const lacking = hosts.filter(({ ca_digest }) => !hasAuthorities(ca_digest, authorities));
   const active = lacking.filter((host) => isInUse(host, nowMs)).map(describeHost);
   const idle = lacking.filter((host) => !isInUse(host, nowMs)).map(describeHost);
   const clones = hosts.filter(({ cloned_ms }) => cloned_ms !== 0 && nowMs - cloned_ms < CLONE_WINDOW_MS);
   const conflicts = findNameConflicts(hosts, nowMs).map(describeHost);
   return [
-    ...[...groupBy([...latest.values()], ({ reason }) => reason)].flatMap(([reason, group]) =>
-      report('warning', `hosts cannot enroll (${reason})`, listNames(group), REJECTED_REMEDIES.get(reason) ?? ''),
+    ...groupRejectedHosts(rejected).flatMap(({ reason, remedy, hosts: names }) =>
+      report('warning', `hosts cannot enroll (${reason})`, names, remedy),
     ),
     ...report('warning', 'hosts have not confirmed the newest CA', active, CA_REMEDY),
     ...report('note', 'idle hosts lack the newest CA', idle, 'After roster tls renew, they need a new join token.'),

@@ -1,5 +1,6 @@
 /** `token create`: validates the request, sets up the user, and prints the secret. */
 import { CredentialCalls, type NewToken } from '../../../client/etcd/credentials.ts';
+import { isToken } from '../../../core/auth/credential-listing.ts';
 import { checkTokenCreate, isActive } from '../../../core/auth/credential-rules.ts';
 import { hasCode, rosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
@@ -11,7 +12,7 @@ import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { type PresetFlags, parsePresetFlags, type ScopedPreset } from '../../etcdctl/v3/preset-flags.ts';
 import { formatPresetRole, preparePresetUser } from '../../etcdctl/v3/preset-user.ts';
 import { formatNameList, formatQuantity, isJson, quote } from '../services/format.ts';
-import { describeExpiry, isToken, toTokenJson } from './format.ts';
+import { describeExpiry, toTokenJson } from './format.ts';
 import { describeCluster, JOIN_TTL_DEFAULT } from './join.ts';
 
 export interface CreateFlags extends PresetFlags {

@@ -1,18 +1,14 @@
 /** The JSON and table forms of tokens. */
-import { isExpired } from '../../../core/auth/credential-rules.ts';
+import { computeTokenState, KIND_NAMES } from '../../../core/auth/credential-listing.ts';
 import { type Credential, CredentialKind } from '../../../core/wire/credentials.ts';
 import type { Context } from '../../context/context.ts';
 import { printColumns } from '../../output/columns.ts';
 import { formatLongTime } from '../../output/time.ts';
 import { formatAge } from '../services/format.ts';
 
-const { API, LOGIN, JOIN, HOST } = CredentialKind.values;
-const KIND_NAMES: Readonly<Record<number, string>> = { [API]: 'api', [LOGIN]: 'login', [JOIN]: 'join', [HOST]: 'host' };
+const { JOIN } = CredentialKind.values;
 /** The store records a use about this often. */
 const USE_RESOLUTION_SECONDS = 3600;
-
-/** Host credentials are listed by `token hosts`, and revoked as nodes. */
-export const isToken = ({ kind }: Credential): boolean => kind !== HOST;
 
 export const toTime = (ms: number): string | null => (ms === 0 ? null : new Date(ms).toISOString());
 
@@ -22,7 +18,7 @@ export function toTokenJson(token: Credential): object {
     kind: KIND_NAMES[token.kind],
     user: token.user,
     creator: token.creator || null,
-    state: token.revoked_ms !== 0 ? 'revoked' : isExpired(token, Date.now()) ? 'expired' : 'active',
+    state: computeTokenState(token, Date.now()),
     created: toTime(token.created_ms),
     expires: toTime(token.expires_ms),
     lastUsed: toTime(token.used_ms),
@@ -51,8 +47,8 @@ export const describeExpiry = ({ expires_ms }: Credential): string =>
   expires_ms === 0 ? 'It does not expire.' : `It expires at ${formatLongTime(new Date(expires_ms))}.`;
 
 export function formatExpiry(token: Credential, nowMs: number): string {
-  if (token.revoked_ms !== 0) return 'revoked';
-  if (isExpired(token, nowMs)) return 'expired';
+  const state = computeTokenState(token, nowMs);
+  if (state !== 'active') return state;
   return token.expires_ms === 0 ? 'never' : `in ${formatAge((token.expires_ms - nowMs) / 1000)}`;
 }
 

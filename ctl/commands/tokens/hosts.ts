@@ -1,11 +1,11 @@
 /** `token hosts`: lists the credentials of enrolled hosts, and the revoked nodes. */
 import { CredentialCalls } from '../../../client/etcd/credentials.ts';
+import { isEnrolledHost, isToken } from '../../../core/auth/credential-listing.ts';
 import { type Credential, toNodeName } from '../../../core/wire/credentials.ts';
 import type { Context } from '../../context/context.ts';
 import { printColumns, printText } from '../../output/columns.ts';
-import { isEnrolledHost } from '../../queries/hosts.ts';
 import { formatAge, isJson } from '../services/format.ts';
-import { formatLastUse, isToken, toTime } from './format.ts';
+import { formatLastUse, toTime } from './format.ts';
 
 export async function listHosts(context: Context): Promise<void> {
   const asJson = isJson(context);

@@ -1,11 +1,12 @@
 /** `token list`. */
 import { CredentialCalls } from '../../../client/etcd/credentials.ts';
+import { isToken } from '../../../core/auth/credential-listing.ts';
 import { isActive } from '../../../core/auth/credential-rules.ts';
 import { type Credential, CredentialKind } from '../../../core/wire/credentials.ts';
 import type { Context } from '../../context/context.ts';
 import { findOutdatedTokens, OUTDATED_TOKENS, OUTDATED_TOKENS_REMEDY } from '../../queries/join-tokens.ts';
 import { formatQuantity, isJson } from '../services/format.ts';
-import { isToken, printTokenTable, toTokenJson } from './format.ts';
+import { printTokenTable, toTokenJson } from './format.ts';
 
 export async function listTokens(context: Context, includesInactive: boolean): Promise<void> {
   const asJson = isJson(context);

@@ -1,11 +1,12 @@
 /** `token revoke`. */
 import { CredentialCalls } from '../../../client/etcd/credentials.ts';
+import { isToken } from '../../../core/auth/credential-listing.ts';
 import { hasCode } from '../../../core/errors.ts';
 import { looksLikeToken } from '../../../lib/host/token-secret.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { printText } from '../../output/columns.ts';
 import { formatNameList, isJson, quote } from '../services/format.ts';
-import { isToken, printTokenTable, toTokenJson } from './format.ts';
+import { printTokenTable, toTokenJson } from './format.ts';
 
 export async function revokeToken(context: Context, name: string): Promise<void> {
   const asJson = isJson(context);
