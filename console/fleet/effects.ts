@@ -6,7 +6,8 @@ import { toLossyText } from '../store/bytes.ts';
 import { parseEffectiveOverride } from '../store/overrides.ts';
 import { readChangeValues } from './change-details.ts';
 import type { Change } from './changes.ts';
-import { files, type RenderedFile, readsPrefix, readsService } from './files.ts';
+import { readsPrefix, readsService } from './file-details.ts';
+import { files, type RenderedFile } from './files.ts';
 import { findRenderAfter, RENDER_DELAY_MS_MAX, type Render } from './renders.ts';
 import { roots } from './services.ts';
 

@@ -1,12 +1,8 @@
 /** The files of all renderers that run with `--publish`. */
 import { computed } from '@preact/signals';
 import { parseTime } from '../../model/fleet/instance-status.ts';
-import { DEFAULT_ROOTS } from '../../model/fleet/records.ts';
-import { isReloadConfirmed, type PublishedTemplate } from '../../model/renderer-report.ts';
+import { isReloadConfirmed } from '../../model/renderer-report.ts';
 import { getTemplatePath, type Template, templates } from '../store/templates.ts';
-import { t } from '../text/text.ts';
-import { formatPastTime } from './phrase.ts';
-import { prefixes } from './services.ts';
 
 export { mirror as filesMirror, watchTemplates as followFiles } from '../store/templates.ts';
 
@@ -34,8 +30,6 @@ export interface RenderedFile extends Template {
   readonly refused: { readonly step: string; readonly message: string } | undefined;
   /** The application that reads the file, if its reload mentions a known application. */
   readonly program: string | undefined;
-  /** The keys that the file reads. A trailing slash means all keys under that prefix. */
-  readonly keys: readonly string[];
 }
 
 const KNOWN_APPLICATIONS = {
@@ -69,44 +63,10 @@ function toRenderedFile(template: Template): RenderedFile {
       isUnconfirmed: report !== undefined && isReloadConfirmed(report) === false,
       refused: error === undefined ? undefined : { step: error.slice(0, colon), message: error.slice(colon + 2) },
       program: Object.entries(KNOWN_APPLICATIONS).find(([name]) => action.includes(name))?.[1],
-      keys: report === undefined ? [] : listKeys(report, report.reads),
     };
     fileCache.set(template, file);
   }
   return file;
-}
-
-/**
- * Returns `keys` (by default, the report's prefixes) plus the keys that back the `service` and `services` template
- * functions.
- */
-export function listKeys(report: PublishedTemplate, keys = report.prefixes): string[] {
-  const { services = {}, otherServices, servicesTruncated } = report;
-  const names = otherServices || servicesTruncated ? [''] : Object.keys(services).map((name) => `${name}/`);
-  return [...new Set([...keys, ...DEFAULT_ROOTS.flatMap((root) => names.map((name) => root + name))])];
-}
-
-/** Whether the file reads `prefix` or any key under it. */
-export function readsPrefix({ keys }: RenderedFile, prefix: string): boolean {
-  return keys.some((key) => isWithin(prefix, key) || isWithin(key, prefix));
-}
-
-const isWithin = (key: string, directory: string) =>
-  key === directory || key.startsWith(directory.endsWith('/') ? directory : `${directory}/`);
-
-/** Whether the content of the file depends on the instances of a service. */
-export function readsService(file: RenderedFile, name: string): boolean {
-  return prefixes.value.some((prefix) => readsPrefix(file, `${prefix.replace(/\/+$/, '')}/${name}/`));
-}
-
-/** Returns undefined if none of the files has been reloaded. */
-export function describeLastReload(all: readonly RenderedFile[]): string | undefined {
-  const times = all.flatMap(({ reloadedAt }) => reloadedAt ?? []);
-  if (times.length === 0) return undefined;
-  const time = formatPastTime(Math.max(...times));
-  return all.some(({ isUnconfirmed }) => isUnconfirmed)
-    ? t('reload sent {time}, not confirmed', { time })
-    : t('reloaded {time}', { time });
 }
 
 /** Returns the last path segment. */

@@ -9,7 +9,8 @@ import { fromText, toLossyText } from '../store/bytes.ts';
 import { readKey } from '../store/keys.ts';
 import { readChangesBetween } from './change-details.ts';
 import { type Change, readChanges } from './changes.ts';
-import { listKeys, type RenderedFile, readsPrefix } from './files.ts';
+import { listKeys, overlapsPrefix } from './file-details.ts';
+import type { RenderedFile } from './files.ts';
 
 export interface Render {
   readonly report: PublishedTemplate;
@@ -62,7 +63,7 @@ async function readRenderAfter(file: RenderedFile, revision: number): Promise<Se
     const { state, revision: rendered = 0 } = after.report;
     if (state === 'waiting') continue;
     const beginsFailure = state === 'failed' && before.report.state !== 'failed';
-    if (beginsFailure || rendered >= revision) return describeRender(file, before.report, after.report, update);
+    if (beginsFailure || rendered >= revision) return describeRender(before.report, after.report, update);
     before = after;
   }
   return changes.length < READS_MAX ? Math.max(file.modRevision, changes[0]?.revision ?? 0) : undefined;
@@ -95,7 +96,6 @@ async function readReport({ key }: RenderedFile, revision: number) {
 }
 
 async function describeRender(
-  file: RenderedFile,
   before: PublishedTemplate,
   report: PublishedTemplate,
   update: Change,
@@ -104,7 +104,7 @@ async function describeRender(
   const hasOutput = (report.revision ?? 0) > before.revision;
   // Only these steps can fail because of keys without producing output.
   if (!hasOutput && !/^(?:render|guard):/.test(report.error ?? '')) return undefined;
-  const keys = [...new Set([...listKeys(before, before.reads), ...listKeys(report, report.reads)])];
+  const keys = [...new Set([...listKeys(before), ...listKeys(report)])];
   const [first, last] = [before.revision + 1, hasOutput ? report.revision! : update.revision];
   const pages = await Promise.all(
     (keys.length > KEYS_MAX ? [...new Set([...report.prefixes, ...DEFAULT_ROOTS])] : keys).map((key) =>
@@ -114,7 +114,7 @@ async function describeRender(
   if (pages.includes(undefined)) return undefined;
   const inputs = pages
     .flatMap((page) => page!)
-    .filter(({ key }) => readsPrefix({ ...file, keys }, toLossyText(key)))
+    .filter(({ key }) => overlapsPrefix(keys, toLossyText(key)))
     .sort((a, b) => b.revision - a.revision);
   const isPrompt = (update.time ?? 0) - (inputs[0]?.time ?? Number.NEGATIVE_INFINITY) <= RENDER_DELAY_MS_MAX;
   return isPrompt ? { report, followsSuccess: before.state === 'ok', inputs } : undefined;

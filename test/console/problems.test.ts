@@ -213,3 +213,19 @@ it('reports invalid instance records and ignores invalid reports', () => {
     { level: 'warn', title: 'other has an invalid record' },
   ]);
 });
+
+it.each([
+  ['one service that had no instances', { reads: ['/services/'], services: { web: {} } }, ['web']],
+  ['one service, within wider prefixes', { prefixes: ['/services', '/catalog'], services: { web: {} } }, ['web']],
+  ['all services', { reads: ['/services/'], services: { web: {} }, otherServices: {} }, ['pay', 'web']],
+  ['more services than it reports', { reads: ['/services/'], services: {}, servicesTruncated: true }, ['pay', 'web']],
+  ['one instance key', { reads: ['/services/pay/a'], services: {} }, ['pay']],
+  ['unreported services', { reads: ['/services/'] }, ['pay', 'web']],
+])('attributes a file that reads %s only to the services that it uses', async (_, fields, used) => {
+  const { readsPrefix, readsService } = await importModule('file-details');
+  const report = { resource: 'x', dest: '/etc/x.cfg', prefixes: [], reloads: 0, state: 'ok', ...fields };
+  populate(templates, { '/_roster/renderers/lb/x': report });
+  const [file] = files.files.value;
+  expect(['pay', 'web'].filter((name) => readsService(file, name))).toEqual(used);
+  expect(['pay', 'web'].filter((name) => readsPrefix(file, `/services/${name}/a`))).toEqual(used);
+});

@@ -6,7 +6,8 @@ import { DiffView, formatDiffStats, useDiff } from '../../components/diff-view.t
 import { Editor } from '../../components/editor.tsx';
 import { detectFormat } from '../../components/format.ts';
 import { Icon } from '../../components/icon.tsx';
-import { getFileName, type RenderedFile, readsService } from '../../fleet/files.ts';
+import { listKeys, readsService } from '../../fleet/file-details.ts';
+import { getFileName, type RenderedFile } from '../../fleet/files.ts';
 import { formatPastTime } from '../../fleet/phrase.ts';
 import { ProblemBanner } from '../../fleet/problem-banner.tsx';
 import { problems } from '../../fleet/problems.ts';
@@ -157,7 +158,8 @@ function PendingChanges({ current, output }: { current: string; output: string }
 const LISTED_ITEMS_MAX = 12;
 
 function FileDetails({ file }: { file: RenderedFile }): JSX.Element {
-  const { host, path, resource, report, keys, key } = file;
+  const { host, path, resource, report, key } = file;
+  const keys = listKeys(report);
   const used = services.value.filter(({ name }) => readsService(file, name));
   const facts: [string, string | undefined][] = [
     [t('Host'), host],

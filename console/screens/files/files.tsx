@@ -5,7 +5,8 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import { ErrorMessage } from '../../components/error-message.tsx';
 import { IncrementalList } from '../../components/incremental-list.tsx';
 import { usePanes } from '../../components/panes.ts';
-import { describeLastReload, files, filesMirror, getFileName, type RenderedFile } from '../../fleet/files.ts';
+import { describeLastReload, listKeys } from '../../fleet/file-details.ts';
+import { files, filesMirror, getFileName, type RenderedFile } from '../../fleet/files.ts';
 import { watchFleet } from '../../fleet/problems.ts';
 import { describeFileFailure } from '../../fleet/summaries.ts';
 import { explainUnknownFiles } from '../../fleet/unknown.ts';
@@ -116,8 +117,8 @@ function List({ all, open }: ListProps): JSX.Element {
 function filterFiles(all: readonly RenderedFile[], text: string): readonly RenderedFile[] {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
   if (words.length === 0) return all;
-  return all.filter(({ host, path, resource, keys }) => {
-    const haystack = [host, path, resource, ...keys].join('\n').toLowerCase();
+  return all.filter(({ host, path, resource, report }) => {
+    const haystack = [host, path, resource, ...listKeys(report)].join('\n').toLowerCase();
     return words.every((word) => haystack.includes(word));
   });
 }

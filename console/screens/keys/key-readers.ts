@@ -1,6 +1,7 @@
 /** Finds a key's readers: rendered files, and services that report reading it. */
 import { useEffect, useMemo } from 'preact/hooks';
-import { files, followFiles, type RenderedFile, readsPrefix } from '../../fleet/files.ts';
+import { readsPrefix } from '../../fleet/file-details.ts';
+import { files, followFiles, type RenderedFile } from '../../fleet/files.ts';
 import { keysRead } from '../../fleet/keys-read.ts';
 import { watchRecords } from '../../fleet/records.ts';
 import { type Service, services, watchServices } from '../../fleet/services.ts';

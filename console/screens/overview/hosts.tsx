@@ -1,7 +1,8 @@
 /** Right side of the topology diagram: each host's files and the application that reads them. */
 import type { JSX } from 'preact';
 import { Icon } from '../../components/icon.tsx';
-import { describeLastReload, getFileName, type RenderedFile, readsService } from '../../fleet/files.ts';
+import { describeLastReload, readsService } from '../../fleet/file-details.ts';
+import { getFileName, type RenderedFile } from '../../fleet/files.ts';
 import { formatPastTime } from '../../fleet/phrase.ts';
 import { explainUnknownFiles } from '../../fleet/unknown.ts';
 import { buildHref } from '../../routing/route.ts';

@@ -4,7 +4,7 @@
  */
 import type { JSX } from 'preact';
 import { findFailedService } from '../../fleet/causes.ts';
-import { readsService } from '../../fleet/files.ts';
+import { readsService } from '../../fleet/file-details.ts';
 import { cluster, type Member } from '../../fleet/members.ts';
 import { formatClockTime } from '../../fleet/phrase.ts';
 import { t } from '../../text/text.ts';

@@ -4,7 +4,8 @@
  */
 import type { ComponentChildren, JSX } from 'preact';
 import { DifferenceSummary } from '../../fleet/difference-summary.tsx';
-import { files, getFileName, readsService } from '../../fleet/files.ts';
+import { readsService } from '../../fleet/file-details.ts';
+import { files, getFileName } from '../../fleet/files.ts';
 import { formatPastTime, formatTimeSpan } from '../../fleet/phrase.ts';
 import { formatAuthorName } from '../../fleet/problems.ts';
 import { describeFileFailure } from '../../fleet/summaries.ts';

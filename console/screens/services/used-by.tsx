@@ -1,6 +1,7 @@
 /** Lists the rendered files that depend on a service. Files that failed to update come first. */
 import type { JSX } from 'preact';
-import { files, getFileName, type RenderedFile, readsService } from '../../fleet/files.ts';
+import { readsService } from '../../fleet/file-details.ts';
+import { files, getFileName, type RenderedFile } from '../../fleet/files.ts';
 import { describeFileFailure } from '../../fleet/summaries.ts';
 import { buildHref } from '../../routing/route.ts';
 import { pluralize, t } from '../../text/text.ts';
