@@ -30,8 +30,9 @@ export function Menu({ title, label, buttonClass, kind, current = false, childre
   useLayoutEffect(() => {
     const element = menu.current!;
     const reposition = () => positionMenu(element, button.current!);
-    const dismiss = (event: Event) => {
-      if (event.target !== element) element.hidePopover();
+    // A refresh can scroll a list elsewhere on the page, which does not move the button.
+    const dismiss = ({ target }: Event) => {
+      if (!(target instanceof Node) || target.contains(button.current)) element.hidePopover();
     };
     const onToggle = (event: Event) => {
       const isOpen = (event as ToggleEvent).newState === 'open';

@@ -104,14 +104,7 @@ describe.skipIf(chromiumPath === undefined)('the Keys screen', () => {
     }
     await open('keys');
     await editor().waitFor({ state: 'detached' });
-    // A click can miss while the tree is being refreshed.
-    const directory = page.getByRole('treeitem', { name: /^\/flat\// });
-    await expect
-      .poll(async () => {
-        if ((await directory.getAttribute('aria-expanded')) === 'false') await directory.click();
-        return directory.getAttribute('aria-expanded');
-      })
-      .toBe('true');
+    await page.getByRole('treeitem', { name: /^\/flat\// }).click();
     await page.getByText('k0000').waitFor();
     const tree = page.getByRole('tree');
     await expect
@@ -125,17 +118,62 @@ describe.skipIf(chromiumPath === undefined)('the Keys screen', () => {
     await tree.evaluate((element) => {
       element.scrollTop = 0;
     });
-    const field = page.getByPlaceholder('Search in /flat/');
-    await expect
-      .poll(async () => {
-        if ((await field.count()) === 0) await page.getByRole('treeitem', { name: 'Search in /flat/…' }).click();
-        return field.count();
-      })
-      .toBe(1);
+    await page.getByRole('treeitem', { name: 'Search in /flat/…' }).click();
     await page.keyboard.type('k051');
     await page.getByText('10 matches in 1,000 keys').waitFor();
     await page.keyboard.press('Escape');
     await tree.waitFor();
+  });
+
+  describe('during a refresh', () => {
+    const row = (name: string) => page.getByRole('treeitem', { name, exact: true });
+    /** Opens a group with the keys `m` and `z`, in a tree in which nothing else is expanded. */
+    async function openGroup(prefix: string): Promise<void> {
+      for (const name of ['m', 'z']) await put(prefix + name, 'v');
+      await open(`keys/${prefix}z`);
+      await page.reload();
+      await row('m').waitFor();
+    }
+    /** Adds a row above the others, and waits until the page could have shown it. */
+    async function insertRow(prefix: string): Promise<void> {
+      const isRefreshed = page.waitForResponse(async (response) => {
+        return response.url().includes('?children') && (await response.text().catch(() => '')).includes('added-row');
+      });
+      await put(`${prefix}added-row`, 'v');
+      await isRefreshed;
+      await page.evaluate('new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))');
+    }
+
+    it('delivers a click to the row that was pressed, and then shows the changes', async () => {
+      await openGroup('/pressed/');
+      await row('m').hover();
+      await page.mouse.down();
+      await insertRow('/pressed/');
+      await page.mouse.up();
+      await row('added-row').waitFor();
+      expect(page.url()).toBe(url('keys//pressed/m'));
+    });
+
+    it('keeps each row’s element, and the row that the keyboard has selected', async () => {
+      await openGroup('/typed/');
+      const element = await row('m').elementHandle();
+      await page.locator('.row.active[aria-selected=true]').waitFor();
+      await page.getByRole('tree').press('ArrowUp');
+      await insertRow('/typed/');
+      await row('added-row').waitFor();
+      expect(await element!.textContent()).toBe('m');
+      await page.keyboard.press('Enter');
+      await expect.poll(() => page.url()).toBe(url('keys//typed/m'));
+    });
+
+    it('keeps a menu open if another part of the page scrolls', async () => {
+      await button('View').click();
+      const menu = page.locator('.menu:popover-open[style]');
+      await menu.waitFor();
+      await page.getByRole('tree').dispatchEvent('scroll');
+      expect(await menu.count()).toBe(1);
+      await page.keyboard.press('Escape');
+    });
   });
 
   it('shows who changed what and why, and undoes the last change', async () => {

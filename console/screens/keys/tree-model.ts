@@ -5,6 +5,7 @@ import { buildHref, route } from '../../routing/route.ts';
 import { type Bytes, fromText } from '../../store/bytes.ts';
 import { type Child, readChildren } from '../../store/children.ts';
 import { readPrefix } from '../../store/keys.ts';
+import { revision as liveRevision } from '../../store/live.ts';
 import { type KeyRange, mayRead, readableRanges } from '../../store/permissions.ts';
 import { readRevisionAt } from '../../store/point-in-time.ts';
 
@@ -176,21 +177,30 @@ function setLevel(prefix: Bytes, level: Level): void {
 
 let refreshing = false;
 
+const listRefreshedLevels = (): Bytes[] => ['', ...[...expandedPrefixes.value].slice(-REFRESH_LEVELS_MAX)];
+
 /** Schedules a throttled refresh of the expanded levels. */
 export function scheduleRefresh(): void {
   if (refreshing || viewedRevision.value !== undefined) return;
   refreshing = true;
-  const shown = ['', ...[...expandedPrefixes.value].slice(-REFRESH_LEVELS_MAX)];
-  const entries = shown.reduce((sum, prefix) => sum + (levels.value.get(prefix)?.children.length ?? 0), 0);
+  const entries = listRefreshedLevels().reduce((sum, at) => sum + (levels.value.get(at)?.children.length ?? 0), 0);
   setTimeout(
     async () => {
+      const before = liveRevision.value;
       if (!document.hidden) {
-        for (const prefix of shown) if (levels.value.get(prefix)?.busy === false) await readLevel(prefix);
+        for (const prefix of listRefreshedLevels())
+          if (levels.value.get(prefix)?.busy === false) await readLevel(prefix);
       }
       refreshing = false;
+      if (liveRevision.value !== before) scheduleRefresh();
     },
     REFRESH_MS + entries * REFRESH_ENTRY_MS,
   );
+}
+
+/** Unlike its index, a row's ID survives a refresh. */
+export function getRowId(row: Row): string {
+  return `${row.kind} ${'child' in row ? row.child.at : row.level}`;
 }
 
 export function buildRows(all: Levels, opened: ReadonlySet<Bytes>, delimiter: Bytes): Row[] {

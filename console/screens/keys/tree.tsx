@@ -17,6 +17,7 @@ import {
   buildRows,
   expandedPrefixes,
   expandToKey,
+  getRowId,
   levels,
   type Row,
   readLevel,
@@ -29,13 +30,19 @@ const ROW_HEIGHT = 26;
 
 export function Tree({ chosen: selected }: { chosen: Bytes | undefined }): JSX.Element {
   const scroller = useRef<HTMLDivElement>(null);
-  const active = useSignal(0);
+  const activeId = useSignal('');
   const height = useRowHeight(ROW_HEIGHT);
   const delimiter = fromText(separator.value);
   const rows = useMemo(
     () => buildRows(levels.value, expandedPrefixes.value, delimiter),
     [levels.value, expandedPrefixes.value, delimiter],
   );
+  const ids = useMemo(() => rows.map(getRowId), [rows]);
+  // If the active row disappears, the row that takes its place becomes active.
+  const lastActive = useRef(0);
+  const found = ids.indexOf(activeId.value);
+  const active = found >= 0 ? found : Math.max(0, Math.min(ids.length - 1, lastActive.current));
+  lastActive.current = active;
 
   useEffect(() => {
     if (!levels.value.has('')) void readLevel('');
@@ -48,7 +55,7 @@ export function Tree({ chosen: selected }: { chosen: Bytes | undefined }): JSX.E
     selected === undefined ? -1 : rows.findIndex((row) => row.kind === 'key' && row.child.at === selected);
   useEffect(() => {
     if (chosenRow < 0) return;
-    active.value = chosenRow;
+    activeId.value = ids[chosenRow]!;
     scrollRowIntoView(scroller.current!, chosenRow, height);
   }, [selected, chosenRow >= 0]);
 
@@ -65,11 +72,12 @@ export function Tree({ chosen: selected }: { chosen: Bytes | undefined }): JSX.E
     else if (row.kind === 'error') void readLevel(row.level);
   };
   const move = (to: number) => {
-    active.value = Math.max(0, Math.min(rows.length - 1, to));
-    scrollRowIntoView(scroller.current!, active.value, height);
+    const index = Math.max(0, Math.min(rows.length - 1, to));
+    activeId.value = ids[index]!;
+    scrollRowIntoView(scroller.current!, index, height);
   };
   const onKeyDown = (event: KeyboardEvent) => {
-    const row = rows[active.value];
+    const row = rows[active];
     if (row === undefined || event.ctrlKey || event.metaKey || event.altKey) return;
     const page = Math.floor(scroller.current!.clientHeight / height) - 1;
     const steps: Record<string, number> = {
@@ -81,15 +89,15 @@ export function Tree({ chosen: selected }: { chosen: Bytes | undefined }): JSX.E
       End: rows.length,
     };
     const step = steps[event.key];
-    if (step !== undefined) move(active.value + step);
+    if (step !== undefined) move(active + step);
     else if (event.key === ' ' && selection.value !== undefined) mark(row);
     else if (event.key === 'Enter' || event.key === ' ') activate(row);
     else if (event.key === 'ArrowRight' && row.kind === 'group') {
-      if (row.open) move(active.value + 1);
+      if (row.open) move(active + 1);
       else toggleExpanded(row.child.at, true);
     } else if (event.key === 'ArrowLeft') {
       if (row.kind === 'group' && row.open) toggleExpanded(row.child.at, false);
-      else move(rows.findLastIndex((other, i) => i < active.value && other.depth < row.depth));
+      else move(rows.findLastIndex((other, i) => i < active && other.depth < row.depth));
     } else return;
     event.preventDefault();
   };
@@ -101,7 +109,7 @@ export function Tree({ chosen: selected }: { chosen: Bytes | undefined }): JSX.E
       role="tree"
       tabIndex={0}
       aria-label={t('Keys')}
-      aria-activedescendant={rows[active.value] === undefined ? undefined : `row-${active.value}`}
+      aria-activedescendant={rows[active] === undefined ? undefined : `row-${active}`}
       onKeyDown={onKeyDown}
     >
       <VirtualRows
@@ -110,13 +118,13 @@ export function Tree({ chosen: selected }: { chosen: Bytes | undefined }): JSX.E
         height={height}
         row={(i) => (
           <TreeRow
-            key={i}
+            key={ids[i]}
             row={rows[i]!}
             index={i}
-            active={i === active.value}
+            active={i === active}
             isSelected={i === chosenRow}
             onClick={(event) => {
-              active.value = i;
+              activeId.value = ids[i]!;
               // Clicking a group's name expands it; clicking its checkbox selects it.
               if ((event.target as Element).closest('.box') !== null) mark(rows[i]!);
               else activate(rows[i]!);
