@@ -20,8 +20,9 @@ const sources = computed((): readonly (readonly [Mirror, readonly string[]])[] =
   [subscribers, [SUBSCRIBERS_PREFIX]],
 ]);
 
-/** Set by deferred-problems.ts. */
+/** Both are set by deferred-problems.ts. */
 export const areDeferredProblemsLoaded = signal(false);
+export const deferredWarning = signal('');
 
 export const isLoading = computed(
   () => !areDeferredProblemsLoaded.value || isFleetLoading.value || filesMirror.state.value === 'reading',
@@ -36,7 +37,7 @@ export const isHealthUnknown = computed(() =>
 export const coverageWarning = computed(() => {
   const failed = sources.value.filter(([{ state }]) => state.value === 'failed');
   const isPartial = sources.value.some(([source]) => source.isPartial);
-  const scope = isPartial ? t('Showing only what you have permission to read.') : '';
+  const scope = isPartial ? t('Showing only what you have permission to read.') : deferredWarning.value;
   if (failed.length === 0) return scope;
   const values = { prefixes: formatList(failed.flatMap(([, prefixes]) => prefixes)) };
   const warning = failed.every(([source]) => source.isDenied)

@@ -1,4 +1,4 @@
-/** Detects the problems whose code is excluded from the initial bundle: halted rollouts and agent problems. */
+/** Detects the problems whose code is excluded from the initial bundle: rollouts, agents and enrollments. */
 import { effect } from '@preact/signals';
 import { findTeamProblems } from '../../model/fleet/node-problems.ts';
 import type { NodeStatus } from '../../model/fleet/node-status.ts';
@@ -6,7 +6,8 @@ import type { GroupProgress } from '../../model/rollouts/progress.ts';
 import { escapeInvisible, fromText } from '../store/bytes.ts';
 import { mayRead } from '../store/permissions.ts';
 import { t } from '../text/text.ts';
-import { areDeferredProblemsLoaded } from './coverage.ts';
+import { areDeferredProblemsLoaded, deferredWarning } from './coverage.ts';
+import { explainUnknownEnrollments, findEnrollmentProblems } from './enrollment.ts';
 import { buildPhrase, toPlainText } from './phrase.ts';
 import { deferredProblems, type Problem, withPeriod } from './problems.ts';
 import { describeHalt, describeHaltedRollout } from './rollout-text.ts';
@@ -16,8 +17,13 @@ import { nodes } from './services.ts';
 export function watchDeferredProblems(): () => void {
   const stopRollouts = watchRollouts();
   const stopEffect = effect(() => {
-    const found = [...rollouts.value.flatMap(findHalt), ...nodes.value.flatMap(findAgentProblems)];
+    const found = [
+      ...rollouts.value.flatMap(findHalt),
+      ...nodes.value.flatMap(findAgentProblems),
+      ...findEnrollmentProblems(),
+    ];
     if (found.length + deferredProblems.peek().length > 0) deferredProblems.value = found;
+    deferredWarning.value = explainUnknownEnrollments();
     areDeferredProblemsLoaded.value = areRolloutsKnown.value;
   });
   return () => {

@@ -179,7 +179,7 @@ function findNodeProblem({ name, state, hadInstances, stale, processes }: NodeSt
 /** Maximum number of nodes named in a sentence. */
 const NODES_MAX = 3;
 
-function formatNodeNames(names: readonly string[]): string {
+export function formatNodeNames(names: readonly string[]): string {
   const all = [...new Set(names)];
   return all.length <= NODES_MAX
     ? formatList(all)

@@ -37,6 +37,13 @@ export interface Quorum {
   readonly since: number | null;
 }
 
+export interface EnrollmentFailure {
+  readonly reason: string;
+  /** Empty if none is known. */
+  readonly remedy: string;
+  readonly hosts: readonly string[];
+}
+
 export interface Cluster {
   readonly members: readonly Member[];
   readonly quorum: Quorum;
@@ -50,6 +57,12 @@ export interface Cluster {
   };
   /** Samples from the responding member, one every five seconds, oldest first. */
   readonly samples: readonly Sample[];
+  /** Null without the root role. Absent if the responding member is older than 0.5.0. */
+  readonly enrollment?: {
+    readonly failures: readonly EnrollmentFailure[];
+    /** The reachable members that did not report their rejections. */
+    readonly unchecked: readonly string[];
+  } | null;
 }
 
 export async function readCluster(): Promise<Cluster> {

@@ -1,4 +1,5 @@
 /** Simplified Chinese translations, keyed by English text. test/console/text.test.ts checks for missing entries. */
+import { credentials } from './zh-cn/credentials.ts';
 import { files } from './zh-cn/files.ts';
 import { fleet } from './zh-cn/fleet.ts';
 import { frame } from './zh-cn/frame.ts';
@@ -16,6 +17,7 @@ export const words: Readonly<Record<string, string>> = {
   ...overview,
   ...services,
   ...nodes,
+  ...credentials,
   ...files,
   ...keys,
   ...releases,

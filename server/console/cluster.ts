@@ -1,7 +1,9 @@
 /** Cluster state for the console: each member's self-reported status, and this member's load. */
+import { type EnrollmentFailure, groupRejectedHosts } from '../../core/auth/credential-listing.ts';
 import type { Member } from '../../core/wire/messages.ts';
 import { formatAlarm } from '../api/rpc/alarm.ts';
 import type { RpcContext } from '../api/rpc/context.ts';
+import { listRejectedHosts } from '../api/rpc/credentials.ts';
 import { computeStoreSize } from '../api/rpc/store-size.ts';
 import { ROSTER_COMMIT, ROSTER_VERSION } from '../config/version.ts';
 import type { MemberStatus } from '../member/peer/peer-app.ts';
@@ -17,6 +19,12 @@ const DISK_SAMPLES = 12;
 
 /** Statuses of the members that responded, by member ID. */
 type MemberStatuses = ReadonlyMap<bigint, MemberStatus>;
+
+export interface EnrollmentStatus {
+  readonly failures: readonly EnrollmentFailure[];
+  /** The reachable members that did not report their rejections. */
+  readonly unchecked: readonly string[];
+}
 
 export interface ClusterOptions {
   readonly context: RpcContext;
@@ -37,6 +45,7 @@ export function buildLocalStatus(context: RpcContext, traffic: Traffic): MemberS
     upSeconds: Math.floor(process.uptime()),
     release: ROSTER_VERSION,
     commit: ROSTER_COMMIT,
+    rejectedHosts: listRejectedHosts(context).map(({ name, reason, time_ms }) => ({ name, reason, time_ms })),
   };
 }
 
@@ -92,6 +101,18 @@ export class ClusterState {
         firstRevision: Math.max(1, machine.store.compactRevision),
       },
       samples: traffic.samples,
+    };
+  }
+
+  /** Only for root. Each member knows only the enrollments that it rejected itself. */
+  async readEnrollment(): Promise<EnrollmentStatus> {
+    const members = this.#options.context.members();
+    const states = await this.#fetchStatuses(members);
+    return {
+      failures: groupRejectedHosts([...states.values()].flatMap(({ rejectedHosts }) => rejectedHosts ?? [])),
+      unchecked: members
+        .filter(({ ID }) => this.presence.isReachable(ID) && states.get(ID)?.rejectedHosts === undefined)
+        .map(({ ID, name }) => name || ID.toString(16)),
     };
   }
 

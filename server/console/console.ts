@@ -12,7 +12,6 @@ import { describeTokenFault, isSecret } from '../../lib/host/token-secret.ts';
 import { parseObjectOrEmpty } from '../../model/json.ts';
 import { lacksClientCertificate } from '../api/http/access-control.ts';
 import { BodyTooLarge, readBody } from '../api/http/request-body.ts';
-import { buildErrorResponseParts } from '../api/kv/errors.ts';
 import { ROSTER_VERSION } from '../config/version.ts';
 import { Assets } from './assets.ts';
 import {
@@ -24,10 +23,12 @@ import {
   readConnection,
 } from './guards.ts';
 import { Logins } from './logins.ts';
+import { renderError } from './render-error.ts';
 import {
   buildCookieName,
   deriveRequestToken,
   describePermissions,
+  hasFullAccess,
   isRequestToken,
   REQUEST_TOKEN_HEADER,
   readClusterName,
@@ -182,10 +183,7 @@ class Console {
     if (lacksClientCertificate(connection) && (await this.#logins.resolveUser(token, true)) === undefined) {
       return renderError(c, rosterError(token === undefined ? 'UserEmpty' : 'InvalidAuthToken'));
     }
-    if (path === '/cluster') {
-      const status = await this.#api.call(rpcs.status.http[0]!, {}, token, connection);
-      return status instanceof RosterError ? renderError(c, status) : c.json(await this.#options.cluster.read());
-    }
+    if (path === '/cluster') return this.#serveCluster(c, token);
     const environment = { ...connection, requestToken: deriveRequestToken(session) };
     const response = await this.#api.forward(c.req.raw, target, token, environment);
     // Copy the response, because the guard adds headers and a fetch response's headers are immutable.
@@ -193,6 +191,16 @@ class Console {
     // Otherwise the browser would show its own password prompt.
     copy.headers.delete('WWW-Authenticate');
     return copy;
+  }
+
+  async #serveCluster(c: Context, token: string | undefined): Promise<Response> {
+    const { context, cluster } = this.#options;
+    const status = await this.#api.call(rpcs.status.http[0]!, {}, token, readConnection(c));
+    if (status instanceof RosterError) return renderError(c, status);
+    const { auth } = context.machine;
+    const user = await this.#logins.resolveUser(token, true);
+    const isRoot = hasFullAccess(auth.enabled, auth.permit(user ?? ''));
+    return c.json({ ...(await cluster.read()), enrollment: isRoot ? await cluster.readEnrollment() : null });
   }
 
   #hasRequestToken(c: Context, session: Session | undefined): session is Session {
@@ -233,12 +241,6 @@ const READ_ONLY_MESSAGES = {
   flag: 'the console is read-only: the server was started with --console=read-only',
   remote: 'the console is read-only: while authentication is disabled, changes are only allowed from localhost',
 };
-
-/** Also sets `message`, which earlier versions sent instead of `error`. */
-function renderError(c: Context, error: RosterError): Response {
-  const { status, body } = buildErrorResponseParts(error, 0);
-  return c.json({ error: body.error, code: body.code, message: body.error }, status as 500);
-}
 
 /** On this error, the page reloads its session and retries the request. */
 function rejectBadToken(c: Context): Response {

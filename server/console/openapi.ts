@@ -10,6 +10,7 @@ const json = (properties: Json): Json => content('application/json', { type: 'ob
 const text = (description: string): Json => ({ type: 'string', description });
 const number = (description: string): Json => ({ type: 'number', description });
 const nullableSchema = (type: string, description: string): Json => ({ type: [type, 'null'], description });
+const objectList = (properties: Json): Json => ({ type: 'array', items: { type: 'object', properties } });
 
 const TOKEN = {
   name: 'X-Roster-Token',
@@ -25,6 +26,7 @@ const queryParameter = (name: string, description: string, schema: Json = { type
   schema,
 });
 
+const LAST_USED_SCHEMA = nullableSchema('integer', 'The last use, to within about an hour. Null if none is recorded.');
 const MEMBER_SCHEMA = {
   type: 'object',
   properties: {
@@ -141,7 +143,43 @@ export const CONSOLE_PATHS: Json = {
           },
         },
         samples: { type: 'array', items: SAMPLE_SCHEMA },
+        enrollment: {
+          ...nullableSchema('object', 'Hosts that cannot enroll. Null without the root role.'),
+          properties: {
+            failures: objectList({
+              reason: text('Why the hosts were last rejected.'),
+              remedy: text('What to do. Empty if unknown.'),
+              hosts: { type: 'array', items: text('Unverified host name.') },
+            }),
+            unchecked: { type: 'array', items: text('A reachable member that did not report its rejections.') },
+          },
+        },
       }),
+    ),
+  },
+  '/console/api/credentials': {
+    get: operation(
+      'Returns one page of tokens and enrolled hosts. Requires the root role. Times are in Unix milliseconds.',
+      json({
+        tokens: objectList({
+          name: text('Token name.'),
+          kind: { enum: ['api', 'login', 'join'] },
+          user: text('The user, or the pool of a join token.'),
+          state: { enum: ['active', 'expired', 'revoked'] },
+          created: number('When the token was created.'),
+          expires: nullableSchema('integer', 'Null if the token never expires.'),
+          lastUsed: LAST_USED_SCHEMA,
+        }),
+        hosts: objectList({
+          name: text('Host name, which starts with the node name.'),
+          pool: text('The user whose permissions the host has.'),
+          token: nullableSchema('string', 'The join token that enrolled the host, if its record still exists.'),
+          enrolled: number('When the host enrolled.'),
+          lastUsed: LAST_USED_SCHEMA,
+        }),
+        next: text('Cursor for the next page. Empty on the last page.'),
+      }),
+      { parameters: [TOKEN, queryParameter('cursor', 'The `next` value of the previous page.')] },
     ),
   },
   '/console/api/search': {

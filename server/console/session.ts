@@ -72,6 +72,10 @@ export function readClusterName({ machine }: Pick<RpcContext, 'machine'>): strin
   return [...text].slice(0, NAME_MAX).join('');
 }
 
+export function hasFullAccess(authEnabled: boolean, permit: Permit | undefined): boolean {
+  return !authEnabled || permit?.isRoot === true;
+}
+
 /**
  * Describes the user's permissions, so that the page offers only actions that the store will allow. Each key range is a
  * base64 pair: the start key and the exclusive end key, which is null if the range is unbounded.
@@ -80,7 +84,7 @@ export function describePermissions(authEnabled: boolean, permit: Permit | undef
   const encodeRanges = (ranges: readonly KeyRange[]) =>
     ranges.map(({ from, to }) => [from, to].map((key) => (key === undefined ? null : toBase64(fromByteString(key)))));
   return {
-    root: !authEnabled || permit?.isRoot === true,
+    root: hasFullAccess(authEnabled, permit),
     reads: encodeRanges(authEnabled ? (permit?.readableRanges ?? []) : ALL_KEYS),
     writes: encodeRanges(authEnabled ? (permit?.writableRanges ?? []) : ALL_KEYS),
   };

@@ -15,6 +15,7 @@ import { createKvApp } from '../api/kv/app.ts';
 import { readKeyPath } from '../api/kv/target.ts';
 import type { RpcContext } from '../api/rpc/context.ts';
 import type { ClusterState } from './cluster.ts';
+import { mountCredentials } from './credentials.ts';
 import type { Connection } from './guards.ts';
 import { mountLive } from './live.ts';
 import { formatBearer, type Logins } from './logins.ts';
@@ -50,6 +51,7 @@ const READ_ONLY_PATHS: ReadonlySet<string> = new Set(
     rpcs.userList,
     rpcs.roleGet,
     rpcs.roleList,
+    rpcs.revocationList,
   ].flatMap(({ http }) => http),
 );
 
@@ -76,6 +78,7 @@ export class StoreApi {
       features: [
         (app) => mountLive(app, context, own, logins, cluster.presence),
         (app) => mountSearch(app, own),
+        (app) => mountCredentials(app, context, own),
         (app) => app.route('/', createKvApp({ context, methods, maxRequestBytes, gateway: true })),
         (app) => mountGateway(app, methods, maxRequestBytes, context.stopping),
       ],

@@ -67,6 +67,13 @@ describe.skipIf(chromium === undefined || nginx === undefined || haproxy === und
     expect(tab.errors).toEqual([]);
   });
 
+  it('reports a host that another member has rejected', async () => {
+    const body = JSON.stringify({ name: 'stray', hash: Buffer.alloc(32, 1).toString('base64') });
+    const response = await fetch(`http://${cluster.endpoints[1]}/v3/credentials/host/enroll`, { method: 'POST', body });
+    expect(response.ok).toBe(false);
+    await heading().getByText('stray cannot enroll').waitFor();
+  });
+
   it('reports loss of quorum when two of three members are down', async () => {
     await Promise.all(cluster.members.slice(1).map((member) => member.kill()));
     await heading()

@@ -229,3 +229,13 @@ it.each([
   expect(['pay', 'web'].filter((name) => readsService(file, name))).toEqual(used);
   expect(['pay', 'web'].filter((name) => readsPrefix(file, `/services/${name}/a`))).toEqual(used);
 });
+
+it('names the members whose failed enrollments are unknown', async () => {
+  const { explainUnknownEnrollments } = await importModule('enrollment');
+  const explain = (unchecked: readonly string[]) => {
+    cluster.value = { ...cluster.value, enrollment: { failures: [], unchecked } };
+    return explainUnknownEnrollments();
+  };
+  expect(explain([])).toBe('');
+  expect(explain(['b', 'c'])).toBe('Failed to check b and c for hosts that cannot enroll.');
+});

@@ -1,4 +1,4 @@
-/** The access control screen: authentication status, users, roles and a permission checker. */
+/** The access control screen: authentication status, users, roles, a permission checker and tokens. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { ErrorMessage } from '../../components/error-message.tsx';
@@ -25,6 +25,7 @@ import {
   type User,
 } from './access-model.ts';
 import { RoleForm } from './role-form.tsx';
+import { Tokens } from './tokens.tsx';
 import { UserForm } from './user-form.tsx';
 import './access.css';
 
@@ -49,6 +50,7 @@ export function Screen(): JSX.Element {
             <Roles access={value} />
           </div>
           <PermissionChecker access={value} />
+          <Tokens />
         </>
       )}
     </main>

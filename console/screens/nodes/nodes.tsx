@@ -12,7 +12,9 @@ import { nodeRecords } from '../../fleet/records.ts';
 import { nodes } from '../../fleet/services.ts';
 import { buildHref, route } from '../../routing/route.ts';
 import { toLossyText } from '../../store/bytes.ts';
+import { isRoot } from '../../store/permissions.ts';
 import { formatNumber, pluralize, t } from '../../text/text.ts';
+import { FailedEnrollments, HostCredentials } from './enrollment.tsx';
 import { NodeState } from './node-state.tsx';
 import './nodes.css';
 
@@ -28,6 +30,7 @@ export function Screen(): JSX.Element {
   const [query, setQuery] = useState(chosen);
   useEffect(() => setQuery(chosen), [chosen]);
   const all = isLoading.value ? undefined : nodes.value;
+  const matches = useMemo(() => createMatcher(query), [query]);
   return (
     <main id="main" class="pad" aria-busy={all === undefined}>
       <div class="top">
@@ -42,9 +45,22 @@ export function Screen(): JSX.Element {
         />
       </div>
       <ReadError />
-      {all === undefined ? <p class="part soft">{t('Loading…')}</p> : <NodeTable all={all} query={query} />}
+      {isRoot() ? <FailedEnrollments matches={matches} /> : null}
+      {all === undefined ? <p class="part soft">{t('Loading…')}</p> : <NodeTable all={all} matches={matches} />}
+      {isRoot() ? (
+        <HostCredentials matches={matches} />
+      ) : (
+        <p class="part soft">
+          {t('You need the root role to view enrolled hosts, revoked nodes and failed enrollments.')}
+        </p>
+      )}
     </main>
   );
+}
+
+function createMatcher(query: string): (text: string) => boolean {
+  const words = query.toLowerCase().split(/\s+/);
+  return (text) => words.every((word) => text.toLowerCase().includes(word));
 }
 
 function ReadError(): JSX.Element | null {
@@ -57,15 +73,19 @@ function ReadError(): JSX.Element | null {
   );
 }
 
-function NodeTable({ all: nodes, query }: { all: readonly NodeStatus[]; query: string }): JSX.Element | null {
-  const found = useMemo(() => {
-    const words = query.toLowerCase().split(/\s+/);
-    const matches = nodes.filter(({ name, versions }) => {
-      const text = `${name} ${versions.join(' ')}`.toLowerCase();
-      return words.every((word) => text.includes(word));
-    });
-    return matches.sort((a, b) => getSortRank(a) - getSortRank(b));
-  }, [nodes, query]);
+interface NodeTableProps {
+  readonly all: readonly NodeStatus[];
+  readonly matches: (text: string) => boolean;
+}
+
+function NodeTable({ all: nodes, matches }: NodeTableProps): JSX.Element | null {
+  const found = useMemo(
+    () =>
+      nodes
+        .filter(({ name, versions }) => matches(`${name} ${versions.join(' ')}`))
+        .sort((a, b) => getSortRank(a) - getSortRank(b)),
+    [nodes, matches],
+  );
   if (nodes.length === 0) {
     if (nodeRecords.state.value === 'failed') return null;
     return <p class="part soft">{t('No nodes yet. Agents, and renderers that run with --publish, appear here.')}</p>;

@@ -164,8 +164,9 @@ function createCheckInMethod(context: RpcContext): Method {
 }
 
 /** Omits hosts that have enrolled through another member since. */
-function listRejectedHosts({ machine, security }: RpcContext): RejectedHost[] {
+export function listRejectedHosts({ machine, security }: RpcContext): RejectedHost[] {
   const rejected = security.rejectedHosts.list(Date.now());
+  if (rejected.length === 0) return [];
   const names = new Set(rejected.map(({ name }) => name));
   const enrolled = machine.auth.credentials.filter(({ kind, name }) => kind === HOST && names.has(name));
   const enrolledMs = new Map(enrolled.map(({ name, created_ms }) => [name, created_ms]));

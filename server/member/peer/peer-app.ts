@@ -1,6 +1,7 @@
 /** The HTTP endpoints served on a member's peer URLs, matching etcd's: members, version, health and hash. */
 import { Hono } from 'hono';
 import { RosterError } from '../../../core/errors.ts';
+import type { RejectedHost } from '../../../core/wire/credentials.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { Identity } from '../../config/identity.ts';
 import type { Versions } from '../../config/version.ts';
@@ -28,6 +29,8 @@ export interface MemberStatus {
   /** Empty for members older than 0.2.0. */
   readonly release: string;
   readonly commit: string;
+  /** Undefined for members older than 0.5.0. */
+  readonly rejectedHosts?: readonly Omit<RejectedHost, 'remote'>[] | undefined;
 }
 
 export interface KeysHash {

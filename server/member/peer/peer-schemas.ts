@@ -44,6 +44,7 @@ export const statusSchema = z.object({
   // Members older than 0.2.0 omit the remaining fields.
   release: z.string().default(''),
   commit: z.string().default(''),
+  rejectedHosts: z.array(z.object({ name: z.string(), reason: z.string(), time_ms: z.number() })).optional(),
 });
 /** The versions that a member reports. */
 export type MemberVersion = z.infer<typeof versionSchema>;
