@@ -37,7 +37,11 @@ beforeAll(async () => {
   await enroll('lost-host');
   await member.ok(`${CREDENTIALS}HostRevoke`, { name: 'lost-host' }, root);
   await enroll('lost-host');
-  await Promise.all(Array.from({ length: CREDENTIALS_PAGE_MAX }, (_, i) => enroll(`web-${i}`)));
+  // With the tokens, these hosts fill more than one page. Batches keep each call within its deadline.
+  for (let at = 0; at < CREDENTIALS_PAGE_MAX; at += 100) {
+    const outcomes = await Promise.all(Array.from({ length: 100 }, (_, i) => enroll(`web-${at + i}`)));
+    expect(outcomes.filter((outcome) => !('message' in outcome))).toEqual([]);
+  }
 });
 afterAll(() => member.stop());
 
