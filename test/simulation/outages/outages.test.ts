@@ -45,7 +45,7 @@ describe('the outage simulator', { timeout: byTier({ ci: 600_000, soak: 3_600_00
   });
 
   it('finds no violations in the first rollout seeds', async () => {
-    const seeds = byTier({ ci: 3, soak: 200 });
+    const seeds = byTier({ ci: 3, soak: 1_000 });
     const result = await simulate('--scenario', 'rollouts', '--seeds', String(seeds));
     expect(result).toEqual({ code: 0, output: `${seeds} passed, 0 failed\n` });
   });

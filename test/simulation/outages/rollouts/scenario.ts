@@ -139,4 +139,5 @@ async function measureRolloutRequests(size: number, journal: Journal): Promise<v
     'run',
     `${size} instances: ${store.requestCount - requestCount} requests in ${Math.round((nowMs() - startMs) / 1_000)} s`,
   );
+  await checkIdle(store);
 }
