@@ -5,6 +5,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { rpcs } from '../../core/rpc/table.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { formatNumber, formatTable } from '../report/tables.ts';
 import { readEtcdVersion } from '../support/etcd-binary.ts';
@@ -103,7 +104,7 @@ async function measure(name: ServerName, dataDir: string, tls: Certificate, clie
 async function openWatches(url: string, ca: string, count: number, signal: AbortSignal): Promise<number[]> {
   const curl = `curl -sSN --noproxy '*' -m ${CLIENT_TIMEOUT_SECONDS} --cacert "$1" -d "$2" "$3"`;
   const script = `for i in $(seq ${count}); do ${curl} & done; wait`;
-  const args = ['-c', script, 'sh', ca, '{"create_request":{"key":"dw=="}}', `${url}/v3/watch`];
+  const args = ['-c', script, 'sh', ca, '{"create_request":{"key":"dw=="}}', `${url}${rpcs.watch.http[0]}`];
   const shell = spawn('sh', args, { stdio: ['ignore', 'pipe', 'inherit'], detached: true });
   const closed = once(shell, 'close');
   signal.addEventListener('abort', () => shell.exitCode === null && process.kill(-shell.pid!, 'SIGKILL'));
@@ -119,7 +120,10 @@ async function openWatches(url: string, ca: string, count: number, signal: Abort
 
 async function timePut(port: number): Promise<number> {
   const startMs = performance.now();
-  const response = await fetch(`http://127.0.0.1:${port}/v3/kv/put`, { method: 'POST', body: '{"key":"cA=="}' });
+  const response = await fetch(`http://127.0.0.1:${port}${rpcs.put.http[0]}`, {
+    method: 'POST',
+    body: '{"key":"cA=="}',
+  });
   const body = await response.text();
   if (!response.ok) throw new Error(`a put failed: ${body}`);
   return performance.now() - startMs;
