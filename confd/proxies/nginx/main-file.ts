@@ -62,8 +62,9 @@ export function substituteSample(main: string, dest: string, sample: string): st
 function isMatch(pattern: string, path: string): boolean {
   const [prefix = '', suffix] = pattern.split('*');
   if (suffix === undefined) return pattern === path;
-  const isVisible = dirname(pattern) === dirname(path) && !basename(path).startsWith('.');
-  return isVisible && path.startsWith(prefix) && path.endsWith(suffix);
+  // As in a shell, a leading dot must be matched explicitly.
+  const isHidden = basename(path).startsWith('.') && !basename(pattern).startsWith('.');
+  return !isHidden && dirname(pattern) === dirname(path) && path.startsWith(prefix) && path.endsWith(suffix);
 }
 
 /** Supports one `*` in the file's name. Throws if the directory cannot be read. */

@@ -41,10 +41,12 @@ it('finds rules in the files that an include file includes, and rejects a cycle'
   writeFileSync(join(directory, 'office.inc'), OFFICE);
   writeFileSync(join(directory, 'loop'), `include ${directory}/loo*;`);
   expect(findIncludeFault(new Map([['global', `server { include ${directory}/loop; }`]]))).toContain('form a cycle');
+  writeFileSync(join(directory, '.hidden.acl'), OFFICE);
   const shared = `include /missing/*; include "${directory}/office.inc";`;
   for (const files of [
     { 'all-hosts': shared, 'a.test': OFFICE },
     { '*.test': OFFICE, 'a.test': `include ${directory}/*.inc;` },
+    { '*.test': OFFICE, 'a.test': `include ${directory}/.*.acl;` },
   ] as Record<string, string>[])
     expect(findIncludeFault(new Map(Object.entries(files)))).toContain('would override "deny" in a.test.conf');
 });
