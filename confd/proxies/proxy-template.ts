@@ -139,6 +139,12 @@ export class ProxyTemplate {
     };
   }
 
+  /** Summarizes the problems of the include files. */
+  get trouble(): string | undefined {
+    const [first, ...others] = this.#listProblems();
+    return others.length === 0 ? first : `${first} (and ${others.length} more; see the log)`;
+  }
+
   #listProblems(): string[] {
     return [this.ignoredIncludes ?? [], this.includeProblems].flat();
   }

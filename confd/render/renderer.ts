@@ -352,7 +352,8 @@ export class Renderer {
       this.#mirror?.freshness?.state === 'stale'
         ? undefined
         : describeStaleReaders({ renderer: this.#catalog?.freshness });
-    const problems = [stale, this.#mirror?.trouble, describeHolds(this.#catalogHolds)];
+    const ofResources = [...this.#resourceSets.values()].flatMap(({ set }) => set.troubles);
+    const problems = [stale, this.#mirror?.trouble, describeHolds(this.#catalogHolds), ...ofResources];
     return problems.filter(Boolean).join('. ') || this.#options.keyFile?.problem;
   }
 

@@ -195,6 +195,11 @@ export class ResourceSet implements Reloadable {
     return this.#units.flatMap((unit) => [...unit.wanted.run.usedServices]);
   }
 
+  /** Problems that do not fail a target, such as a proxy's rejected include file. */
+  get troubles(): string[] {
+    return this.#targets.flatMap(({ trouble }) => trouble ?? []);
+  }
+
   /**
    * Whether related changes should be batched. Rendering after the first change would cost an extra check or reload,
    * and services arrive on watches that share no revision, so the file could reflect half of a transaction.

@@ -128,6 +128,10 @@ export class TemplateTargets implements KeyReader {
     return report && (this.#proxyTemplate?.extendReport(report) ?? report);
   }
 
+  get trouble(): string | undefined {
+    return this.#proxyTemplate?.trouble;
+  }
+
   describeServices(): Partial<PublishedTemplate> {
     const applied = this.#settings.appliedServices;
     // A dry run applies nothing, so clients must not wait for it.

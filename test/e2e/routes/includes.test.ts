@@ -39,13 +39,26 @@ async function openBalancer(proxy: ProxyName) {
   const directory = join(confDir, 'templates/routes.d');
   await mkdir(directory, { recursive: true });
   const write = (name: string, text: string) => writeFile(join(directory, `${name}.conf`), text);
-  return { balancer, directory, write, flags: ['--confdir', confDir] };
+  const listen = ['--listen', `127.0.0.1:${await freePort()}`];
+  const readStatus = async (): Promise<string> => {
+    let output = '';
+    const print = (text: string) => {
+      output += text;
+    };
+    const code = await runConfd(['status', ...listen], AbortSignal.any([]), {
+      print,
+      complain: print,
+      environment: {},
+    });
+    return `${output}exit ${code}`;
+  };
+  return { balancer, directory, write, readStatus, flags: ['--confdir', confDir, ...listen] };
 }
 
 describe.each(PROXY_NAMES)('%s', (proxy) => {
   it('applies include files, and keeps updating routes while one is broken', async (context) => {
     requirePeers(context, proxy);
-    const { balancer, directory, write, flags } = await openBalancer(proxy);
+    const { balancer, directory, write, readStatus, flags } = await openBalancer(proxy);
     const { global, allHosts, deny } = SYNTAX[proxy];
     const askAll = (...hosts: string[]) => Promise.all(hosts.map((host) => balancer.ask(`${host}.localhost`)));
     const ctl = async (...args: string[]) =>
@@ -70,6 +83,7 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
       expect.stringMatching(/admin\.t\.localhost\.conf: .*misspelled.*still using its last good version$/),
       expect.stringMatching(/new\.localhost\.conf: .*misspelled.*its hosts answer 503$/),
     ]);
+    await eventually(readStatus).toMatch(/admin\.t\.localhost\.conf: .*misspelled.*\(and 1 more.*exit 1/s);
     await balancer.register('later/1', ['later.localhost']);
     await balancer.start(flags, true);
     expect(await askAll('open', 'later', 'admin.t', 'new')).toEqual(['web', 'later', 403, 503]);
@@ -85,11 +99,12 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
     await rm(directory, { recursive: true });
     await eventually(() => askAll('admin.t', 'new', 'a.p')).toEqual(['web', 'web', 'web']);
     await eventually(() => ctl('failing')).toBe('No failing services reported.\n');
+    await eventually(readStatus).toContain('exit 0');
   });
 
   it('blocks only the host whose include file refers to a file that has disappeared', async (context) => {
     requirePeers(context, proxy);
-    const { balancer, write, flags } = await openBalancer(proxy);
+    const { balancer, write, readStatus, flags } = await openBalancer(proxy);
     const askAll = (...hosts: string[]) => Promise.all(hosts.map((host) => balancer.ask(`${host}.localhost`)));
     const [first, second] = ['a', 'b'].map((name) => join(balancer.directory, name)) as [string, string];
     for (const [name, file] of Object.entries({ a: first, b: second })) {
@@ -106,28 +121,15 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
 
     // Without the store, the saved routes are all that there is.
     await balancer.store.kill();
-    const listen = ['--listen', `127.0.0.1:${await freePort()}`];
-    const readStatus = async (): Promise<string> => {
-      let output = '';
-      const print = (text: string) => {
-        output += text;
-      };
-      const code = await runConfd(['status', ...listen], AbortSignal.any([]), {
-        print,
-        complain: print,
-        environment: {},
-      });
-      return `${output}exit ${code}`;
-    };
     balancer.log = '';
-    balancer.launch([...flags, ...listen]);
+    balancer.launch(flags);
     await eventually(readStatus).toMatch(/the store is unreachable.*exit 1/s);
     if (proxy === 'caddy') await eventually(() => balancer.log).toMatch(/without routes.*"msg":"started"/s);
     else await eventually(readStatus).toContain('is not running (exit status 1)');
     await writeFile(second, '# nothing\n');
     if (proxy === 'caddy') {
       await balancer.stopRenderer();
-      balancer.launch([...flags, ...listen]);
+      balancer.launch(flags);
     }
     await eventually(() => askAll('b', 'new')).toEqual(['web', 'new']);
     await eventually(readStatus).toMatch(/^(?!.*is not running).*the store is unreachable/s);
