@@ -78,14 +78,14 @@ export class Call {
     this.#deadlineTimer = this.#startDeadlineTimer(options.deadline);
   }
 
-  /** Sends a message. If `last` is set, also ends the request. */
-  send(message: Uint8Array, last = false): void {
+  /** Sends a message. If `last` is set, also ends the request, and calls `onSent` once all of it has been sent. */
+  send(message: Uint8Array, last = false, onSent?: () => void): void {
     const { sendBytesMax } = this.#options;
     if (message.length > sendBytesMax) {
       const text = `grpc: trying to send message larger than max (${message.length} vs. ${sendBytesMax})`;
       this.#abort(new GrpcError(GrpcStatus.RESOURCE_EXHAUSTED, text, { unhandled: true }));
     } else if (this.#stream.writable) {
-      if (last) this.#stream.end(addPrefix(message));
+      if (last) this.#stream.end(addPrefix(message), onSent);
       else this.#stream.write(addPrefix(message));
     }
   }

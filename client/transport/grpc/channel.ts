@@ -10,6 +10,7 @@ import { Call, type CallEvents } from './call.ts';
 import { type Connection, type Keepalive, openConnection } from './connection.ts';
 import { GrpcError } from './grpc-error.ts';
 import type { ResponseBudget } from './response-budget.ts';
+import { SendQueue } from './send-queue.ts';
 import type { DialTarget } from './socket.ts';
 
 export interface ChannelOptions extends DialTarget {
@@ -65,6 +66,7 @@ export class Channel {
   readonly #options: ChannelOptions;
   readonly #closing = new AbortController();
   readonly #calls = new Set<Call>();
+  readonly #sendQueue = new SendQueue();
   #connection: Connection | undefined;
   #attempt: Promise<boolean> | undefined;
   #nextBackoffMs = BACKOFF_MS_MIN;
@@ -151,8 +153,18 @@ export class Channel {
   }
 
   /** Sends one message and resolves with the response. Rejects with a GrpcError. */
-  unary(request: Request, message: Uint8Array, signal?: AbortSignal): Promise<Buffer> {
-    return this.#unary(this.#connection, request, message, signal);
+  async unary(request: Request, message: Uint8Array, signal?: AbortSignal): Promise<Buffer> {
+    if (!this.#sendQueue.tryAcquire()) await this.#sendQueue.acquire(request.deadline, signal);
+    let holdsSlot = true;
+    const release = (): void => {
+      if (holdsSlot) this.#sendQueue.release();
+      holdsSlot = false;
+    };
+    try {
+      return await this.#unary(this.#connection, request, message, signal, release);
+    } finally {
+      release();
+    }
   }
 
   #unary(
@@ -160,6 +172,7 @@ export class Channel {
     request: Request,
     message: Uint8Array,
     signal?: AbortSignal,
+    onSent?: () => void,
   ): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       let response: Buffer | undefined;
@@ -183,7 +196,7 @@ export class Channel {
         },
       });
       removeListener = onAbort(signal, () => call.cancel());
-      call.send(message, true);
+      call.send(message, true, onSent);
     });
   }
 

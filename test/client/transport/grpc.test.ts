@@ -12,6 +12,7 @@ import { Channel, type ChannelOptions } from '../../../client/transport/grpc/cha
 import { GrpcError } from '../../../client/transport/grpc/grpc-error.ts';
 import { MessageStream } from '../../../client/transport/grpc/message-stream.ts';
 import { findProxy } from '../../../client/transport/grpc/proxy.ts';
+import { UNSENT_REQUESTS_MAX } from '../../../client/transport/grpc/send-queue.ts';
 import { MessageReader } from '../../../lib/grpc/framing/message-reader.ts';
 import { addPrefix } from '../../../lib/grpc/framing/prefix.ts';
 import { startFaultProxy } from '../../support/fault-proxy.ts';
@@ -42,7 +43,7 @@ async function listen(server: Server): Promise<number> {
 
 /** Creates a server that passes every call to `handler`. */
 function createGrpcServer(handler: CallHandler) {
-  const server = createHttp2Server();
+  const server = createHttp2Server({ maxSessionMemory: 1_000 });
   server.on('stream', (stream, headers) => {
     stream.on('error', () => {});
     handler(stream, headers);
@@ -179,6 +180,36 @@ describe('a unary call', () => {
     const late = await toOutcome(channel.unary({ ...request, deadline }, Buffer.alloc(0)));
     expect(late).toMatchObject({ status: 4, message: expect.stringMatching(/^no response within \d+\.\d{3} s$/) });
     expect(seen[0]!['grpc-timeout']).toMatch(/^\d{1,3}m$/);
+  });
+
+  it('is sent in order in a burst of thousands, although the earlier calls block', async () => {
+    const count = 8 * UNSENT_REQUESTS_MAX;
+    const [order, blocked]: [number[], ServerHttp2Stream[]] = [[], []];
+    const server = createGrpcServer((stream, headers) => {
+      order.push(Number(headers.index));
+      if (headers.index === `${count - 1}`) for (const each of [...blocked, stream]) respond(each, ['answer']);
+      else if (blocked.length < 2 * UNSENT_REQUESTS_MAX) blocked.push(stream);
+      else respond(stream, ['answer']);
+    });
+    const channel = await openChannel(await listen(server));
+    const indexes = [...Array(count).keys()];
+    await Promise.all(
+      indexes.map((index) => channel.unary({ ...request, metadata: { index: `${index}` } }, Buffer.alloc(0))),
+    );
+    expect(order).toEqual(indexes);
+  });
+
+  it('keeps its deadline and signal while it waits for earlier calls to be sent', async () => {
+    const server = createGrpcServer(() => {});
+    server.updateSettings({ initialWindowSize: 0 });
+    const channel = await openChannel(await listen(server));
+    const send = (deadline?: number, signal?: AbortSignal) =>
+      toOutcome(channel.unary({ ...request, deadline }, Buffer.from('question'), signal));
+    const stuck = Array.from({ length: UNSENT_REQUESTS_MAX + 1 }, () => send());
+    expect(await send(Date.now() + 20)).toMatchObject({ status: 4, message: expect.stringContaining('earlier calls') });
+    expect(await send(undefined, AbortSignal.timeout(20))).toMatchObject({ status: 1 });
+    channel.retire('gone');
+    expect((await Promise.all(stuck)).at(-1)).toEqual({ status: 14, message: 'gone', unhandled: true });
   });
 });
 
