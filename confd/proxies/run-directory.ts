@@ -65,12 +65,14 @@ export class RunDirectory {
     const stats = await lstat(this.path);
     if (!stats.isDirectory() || stats.uid !== process.geteuid?.()) throw new Error('another user has created it');
     await chmod(this.path, this.#mode);
+    if (pid !== undefined) {
+      await writeFile(resolvePidFile(this.path), `${pid}\n`);
+      const socket = resolveSocket(this.path);
+      if (this.#socket !== undefined && !existsSync(socket))
+        await symlink(`/proc/${process.pid}/fd/${this.#socket.fd}`, socket);
+    }
+    // Last, so that a failed attempt is repeated.
     await writeFile(join(this.path, MARKER_NAME), '');
-    if (pid === undefined) return;
-    await writeFile(resolvePidFile(this.path), `${pid}\n`);
-    const socket = resolveSocket(this.path);
-    if (this.#socket !== undefined && !existsSync(socket))
-      await symlink(`/proc/${process.pid}/fd/${this.#socket.fd}`, socket);
   }
 
   async remove(): Promise<void> {

@@ -33,6 +33,7 @@ const SET_ASIDE_SUFFIX = '.unusable';
 const START_MS_MAX = 30_000;
 const POLL_MS = 20;
 const RUN_DIR_CHECK_MS = 500;
+const RUN_DIR_RETRY_MS = 10_000;
 
 export interface ProxyChoice extends ProxySettings {
   readonly usesHttps: boolean;
@@ -160,6 +161,8 @@ export class StandaloneProxy {
     const directory = this.#runDir.path;
     try {
       if (!this.#runDir.isIntact) {
+        // A deletion that is still in progress would remove restored files.
+        await sleep(RUN_DIR_CHECK_MS);
         const pid = this.#child?.pid;
         await this.#runDir.restore(pid);
         // nginx creates its directories for temporary files when it reloads.
@@ -169,8 +172,9 @@ export class StandaloneProxy {
       await this.#runDir.pinSocket();
       this.#watchdog?.runIn(RUN_DIR_CHECK_MS);
     } catch (error) {
-      const message = "cannot restore the proxy's temporary directory, so routes may not update; restart the renderer";
+      const message = "cannot restore the proxy's temporary directory, so routes may not update; retrying";
       log.error({ directory, reason: toErrorMessage(error) }, message);
+      this.#watchdog?.runIn(RUN_DIR_RETRY_MS);
     }
   }
 }
