@@ -21,7 +21,8 @@ export class AdsClient {
   readonly #call: ClientDuplexStream<Partial<DiscoveryRequest>, DiscoveryResponse>;
 
   constructor(port: number, security: ChannelCredentials = credentials.createInsecure()) {
-    this.#client = new Client(`127.0.0.1:${port}`, security);
+    // grpc-js would send the address as the TLS server name, which Node.js 26 rejects.
+    this.#client = new Client(`127.0.0.1:${port}`, security, { 'grpc.ssl_target_name_override': 'localhost' });
     this.#call = this.#client.makeBidiStreamRequest(
       '/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources',
       (request: Partial<DiscoveryRequest>) => Buffer.from(encode(DiscoveryRequest, request)),
