@@ -25,7 +25,8 @@ const arbitraryString = (units: readonly string[]) => fc.string({ unit: fc.const
 /** Runs `command` in the shell `program` with stubbed commands, and returns the arguments that the stubs receive. */
 function runInShell(program: string, command: string): string[] {
   const stubs = ['rosterctl', 'mkdir', 'mv'].map((name) => `${name}() { printf '%s\\0' "$@"; };`).join(' ');
-  const output = execFileSync(program, ['-c', `${stubs} ${command}`], { cwd: directory });
+  // With a socket as its input, bash may run the user's startup files.
+  const output = execFileSync(program, ['-c', `${stubs} ${command}`], { cwd: directory, stdio: ['ignore', 'pipe'] });
   return bytesToText(output).split('\0').slice(0, -1);
 }
 

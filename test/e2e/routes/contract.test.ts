@@ -605,6 +605,8 @@ const LIFECYCLE: Row[] = [
       const names = (await readdir(tempDir)).filter((name) => name.startsWith('roster-proxy-'));
       expect(names).not.toEqual([]);
       for (const name of names) await rm(join(tempDir, name), { recursive: true, maxRetries: 5 });
+      // A reload before that fails, and is retried only after a backoff.
+      await eventually(() => balancer.log).toContain('has been restored');
       await addRoute(site, rig);
       await balancer.register(`${site.service}/instance0`, [site.host]);
       await eventually(() => balancer.ask(site.host)).toBe(site.service);
