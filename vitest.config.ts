@@ -7,7 +7,7 @@ import { listSlowTests } from './test/support/runner/slow-tests.ts';
 import { selectPart } from './test/support/runner/soak-parts.ts';
 import { listTests } from './test/support/runner/test-files.ts';
 import { trackAwaits } from './test/support/runner/track-awaits.ts';
-import { byTier, readEnvInteger, readTier } from './test/support/tier.ts';
+import { byTier, readTier } from './test/support/tier.ts';
 
 // Tests never contact public servers, and Node.js 20 would parse these certificates on every startup.
 delete process.env.NODE_EXTRA_CA_CERTS;
@@ -65,8 +65,6 @@ export default defineConfig({
     setupFiles: ['./test/support/runner/setup.ts'],
     // Test files share a process because reloading the modules takes longer than most tests.
     isolate: false,
-    // Tests that use real processes can flake on a busy machine. Retries are reported.
-    retry: readEnvInteger('ROSTER_TEST_RETRIES', 0),
     // Soak tests wait for ten times as much work.
     expect: { poll: { timeout: byTier({ ci: 45_000, soak: 450_000 }) } },
     reporters: ['default', './test/support/runner/reporter.ts'],

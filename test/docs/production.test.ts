@@ -47,8 +47,8 @@ const isIsolated = process.env.ROSTER_TEST_NETWORK !== 'host';
 const canRun = isIsolated && findExecutable() !== undefined && BootedSystemd.findSkipReason() === undefined;
 const root = canRun ? findDownload('debianRoot') : undefined;
 
-// Each test builds on the state left by the previous one, so retries are disabled.
-describe.skipIf(root === undefined)('the production guide on five Debian hosts', { timeout: 240_000, retry: 0 }, () => {
+// Each test builds on the state left by the previous one.
+describe.skipIf(root === undefined)('the production guide on five Debian hosts', { timeout: 240_000 }, () => {
   let directory = '';
   let hosts: DebianHosts;
   let weight = 1;

@@ -2,13 +2,6 @@ import type { Reporter, TestCase, TestModule } from 'vitest/node';
 import { readEnvInteger, TIER } from '../tier.ts';
 
 /**
- * Directories whose tests use no real clock, subprocess or peer. A failure there indicates a real bug, even if the test
- * passes on retry.
- */
-const DETERMINISTIC_TESTS =
-  /\/test\/(?:core\/(?:apply|lease|log|membership|mvcc|node|raft|util|watch|wire)|conformance|simulation\/cluster)\//;
-
-/**
  * Prints `N passed, N failed, N skipped` at the end of the run. Before that, lists the slowest files
  * (ROSTER_TEST_SLOWEST) and each test that passed only on retry (ROSTER_TEST_RETRIES), with the error from its first
  * attempt.
@@ -34,7 +27,7 @@ export default class SummaryReporter implements Reporter {
         const isFlaky = state === 'passed' && test.diagnostic()?.flaky === true;
         if (isFlaky)
           process.stdout.write(`\nflaky: ${module.moduleId} > ${test.fullName}: ${describeFirstError(test)}\n`);
-        if (state === 'failed' || (isFlaky && DETERMINISTIC_TESTS.test(module.moduleId))) failed++;
+        if (state === 'failed') failed++;
         else if (state === 'passed') passed++;
         else skipped++;
       }

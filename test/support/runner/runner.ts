@@ -1,6 +1,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { type RunnerTestCase, type RunnerTestFile, type RunnerTestSuite, TestRunner } from 'vitest';
+import { readEnvInteger } from '../tier.ts';
 import { clearPendingAwaits, describePendingAwaits } from './pending.ts';
+import { RETRIED_FILES } from './retried-files.ts';
 import './socket-guard.ts';
 import { setWatchdogActivity } from './watchdog.ts';
 
@@ -25,7 +27,7 @@ function readCpuTimeMs(): number {
   return (user + system) / 1_000 + (childUser + childSystem) * MS_PER_CLOCK_TICK;
 }
 
-/** Runs in each test process. Adds context to timeout errors and measures each file's CPU time. */
+/** Runs in each test process. Decides on retries, adds context to timeout errors and measures each file's CPU time. */
 export default class Runner extends TestRunner {
   #cpuAtStartMs = 0;
 
@@ -37,6 +39,7 @@ export default class Runner extends TestRunner {
   }
 
   override async onBeforeRunTask(test: RunnerTestCase): Promise<void> {
+    test.retry = Object.hasOwn(RETRIED_FILES, test.file.name) ? readEnvInteger('ROSTER_TEST_RETRIES', 0) : 0;
     const { signal } = test.context;
     signal.addEventListener('abort', () => signal.reason instanceof Error && explainTimeout(signal.reason));
     await super.onBeforeRunTask(test);

@@ -1,5 +1,7 @@
 import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { expect, it } from 'vitest';
+import { RETRIED_FILES } from '../runner/retried-files.ts';
 
 function runFixture(name: string): string {
   const args = [
@@ -10,7 +12,7 @@ function runFixture(name: string): string {
     '-t',
     name,
   ];
-  const env = { ...process.env, NO_COLOR: '1' };
+  const env = { ...process.env, NO_COLOR: '1', ROSTER_TEST_RETRIES: '1' };
   const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', env });
   expect(status).toBe(1);
   return stdout + stderr;
@@ -26,4 +28,12 @@ it('reports what a timed-out test or hook was waiting for', () => {
 
 it('kills a test that blocks its process and reports the running function', () => {
   expect(runFixture('spins')).toMatch(/spins has blocked its process for 0\.5 s\n {2}in spin\n/);
+});
+
+it('does not retry a file that is not on the list', () => {
+  expect(runFixture('second attempt')).toContain('expected 1 to be 2');
+});
+
+it('lists only existing files for retries', () => {
+  expect(Object.keys(RETRIED_FILES).filter((file) => !existsSync(file))).toEqual([]);
 });
