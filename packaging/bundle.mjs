@@ -6,7 +6,14 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { formatLicenses, Inventory } from './inventory.mjs';
-import { CHUNK_GROUPS, createBundle, createPlainRequirePlugin, OPTIONAL, rolldown } from './programs.mjs';
+import {
+  CHUNK_GROUPS,
+  createBundle,
+  createLazyHttpPlugin,
+  createPlainRequirePlugin,
+  OPTIONAL,
+  rolldown,
+} from './programs.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const dist = join(root, 'dist');
@@ -19,7 +26,7 @@ const toInputMap = (paths) => Object.fromEntries(paths.map((path) => [path.repla
 
 const [programs, threads] = [new Inventory(), new Inventory()];
 
-const bundle = await createBundle(toInputMap(ENTRIES), EXTERNAL, [programs.plugin()]);
+const bundle = await createBundle(toInputMap(ENTRIES), EXTERNAL, [createLazyHttpPlugin(), programs.plugin()]);
 const { output } = await bundle.generate({
   chunkFileNames: 'chunks/[name].js',
   codeSplitting: { groups: CHUNK_GROUPS },

@@ -76,6 +76,19 @@ export function createBundle(input, external, plugins = []) {
 }
 
 /**
+ * Loads `node:http` as CommonJS. Importing it evaluates all of its exports, and on current versions of Node.js the
+ * `WebSocket` export loads undici, which costs every command 40 ms.
+ */
+export function createLazyHttpPlugin() {
+  const id = '\0node-http.cjs';
+  return {
+    name: 'lazy-http',
+    resolveId: { order: 'pre', filter: { id: /^node:http$/ }, handler: () => id },
+    load: (other) => (other === id ? "module.exports = process.getBuiltinModule('node:http');" : null),
+  };
+}
+
+/**
  * Rewrites `createRequire(...)` calls to plain `require`, the only form that the bundler can trace. The two are
  * equivalent in CommonJS.
  */
