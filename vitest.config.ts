@@ -1,6 +1,8 @@
 import { randomInt } from 'node:crypto';
 import { availableParallelism } from 'node:os';
+import { resolve } from 'node:path';
 import { defineConfig } from 'vitest/config';
+import { NATIVE_SOURCES } from './test/support/runner/native-sources.ts';
 import { fastPool, slowPool } from './test/support/runner/pool.ts';
 import { LongFirstSequencer } from './test/support/runner/sequencer.ts';
 import { listSlowTests } from './test/support/runner/slow-tests.ts';
@@ -11,6 +13,9 @@ import { byTier, readTier } from './test/support/tier.ts';
 
 // Tests never contact public servers, and Node.js 20 would parse these certificates on every startup.
 delete process.env.NODE_EXTRA_CA_CERTS;
+
+// The tests start thousands of Node.js processes, which would all compile the same code.
+process.env.NODE_COMPILE_CACHE ??= resolve('node_modules/.cache/node');
 
 // Each soak run gives the property tests new inputs. The test processes inherit the seed.
 if (readTier('ci') === 'soak') {
@@ -65,6 +70,7 @@ export default defineConfig({
     setupFiles: ['./test/support/runner/setup.ts'],
     // Test files share a process because reloading the modules takes longer than most tests.
     isolate: false,
+    server: { deps: { external: NATIVE_SOURCES } },
     // Soak tests wait for ten times as much work.
     expect: { poll: { timeout: byTier({ ci: 45_000, soak: 450_000 }) } },
     reporters: ['default', './test/support/runner/reporter.ts'],

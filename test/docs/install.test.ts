@@ -29,7 +29,6 @@ const buildNpmEnv = () => ({
   ...NPM_OFFLINE_ENV,
 });
 
-// The page clones and compiles the package twice.
 it('every command on the install page works', { timeout: 3 * TIMEOUT_MS + TIMEOUT_MARGIN_MS }, async (context) => {
   requireDownload(context, 'npm');
   await followPage('docs/install.md', {
@@ -42,6 +41,8 @@ it('every command on the install page works', { timeout: 3 * TIMEOUT_MS + TIMEOU
     },
     skipInstall: true,
     timeoutMs: 3 * TIMEOUT_MS,
+    // Copy an up-to-date `dist` into the clone. The installation from Git still compiles the package.
+    replace: { 'cd roster\nnpm ci': `cd roster\ncp -r ${ROOT}dist .\nnpm ci` },
     steps: {
       'git clone': { expectedOutput: /^rosterd-\d+\.\d+\.\d+\.tgz$/m },
       'npm install --global': { expectedOutput: /^roster \d[\s\S]*^rosterctl /m },

@@ -1,4 +1,5 @@
 import { existsSync, readFileSync } from 'node:fs';
+import module from 'node:module';
 import { type RunnerTestCase, type RunnerTestFile, type RunnerTestSuite, TestRunner } from 'vitest';
 import { readEnvInteger } from '../tier.ts';
 import { clearPendingAwaits, describePendingAwaits } from './pending.ts';
@@ -53,7 +54,11 @@ export default class Runner extends TestRunner {
 
   override async onAfterRunSuite(suite: RunnerTestSuite): Promise<void> {
     for (const error of suite.result?.errors ?? []) explainTimeout(error);
-    if (suite === suite.file) suite.meta.cpuMs = readCpuTimeMs() - this.#cpuAtStartMs;
+    if (suite === suite.file) {
+      suite.meta.cpuMs = readCpuTimeMs() - this.#cpuAtStartMs;
+      // Vitest kills its workers, so they would never save the cache. Node.js 20 has none.
+      module.flushCompileCache?.();
+    }
     await super.onAfterRunSuite(suite);
   }
 }
