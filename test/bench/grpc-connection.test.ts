@@ -5,13 +5,13 @@ import { MessageSplitter } from '../../bench/support/grpc-sinks.ts';
 import { scanWatchResponse } from '../../bench/workloads/watch-scan.ts';
 import { createDefaultMessage, decode, encode } from '../../core/wire/binary.ts';
 import * as m from '../../core/wire/messages.ts';
-import { type RunningRoster, startRoster } from '../support/roster.ts';
+import { type EmbeddedStore, startEmbedded } from '../support/embedded.ts';
 
-let roster: RunningRoster;
+let roster: EmbeddedStore;
 let port: number;
 
 beforeAll(async () => {
-  roster = await startRoster();
+  roster = await startEmbedded();
   port = Number(roster.endpoint.split(':')[1]);
 });
 afterAll(() => roster?.stop());

@@ -7,7 +7,7 @@ import { Client } from '../../client/etcd/client.ts';
 import type { FailureEvent, ReloadEvent, RenderEvent } from '../../confd/events.ts';
 import { Renderer, type RendererOptions } from '../../confd/render/renderer.ts';
 import { silentLogger } from '../../lib/host/log.ts';
-import { type RunningRoster, startRoster } from '../support/roster.ts';
+import { type EmbeddedStore, startEmbedded } from '../support/embedded.ts';
 
 /**
  * Starts a store for the suite. Before each test, creates a confd directory with an `out` subdirectory for targets.
@@ -19,12 +19,12 @@ export class RendererFixture {
   readonly renders: RenderEvent[] = [];
   readonly reloads: ReloadEvent[] = [];
   readonly failures: FailureEvent[] = [];
-  #store: RunningRoster | undefined;
+  #store: EmbeddedStore | undefined;
   #runningRenderers: { stop: AbortController; done: Promise<unknown> }[] = [];
 
   constructor() {
     beforeAll(async () => {
-      this.#store = await startRoster();
+      this.#store = await startEmbedded();
       this.client = new Client({ endpoints: [this.#store.endpoint] });
     });
     afterAll(async () => {

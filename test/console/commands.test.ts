@@ -2,8 +2,9 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { Client, keyBytes } from '../../client/index.ts';
+import { type EmbeddedStore, startEmbedded } from '../support/embedded.ts';
 import { requirePeers } from '../support/peers.ts';
-import { type RunningRoster, rosterctlMain, startRoster } from '../support/roster.ts';
+import { rosterctlMain } from '../support/roster.ts';
 
 /** Commands from "Copy as" must have the same effect as the console action. */
 
@@ -12,10 +13,10 @@ const importModule = (name: string) => import(`../../console/store/${name}.ts`);
 const KEYS = ['/app/port', "it's a key", '-flag', 'ключ\n', '\xff\0'];
 const VALUES = ['8080', '-1 "$HOME" \\', '', '@a\nb\n', 'x'];
 
-let server: RunningRoster;
+let server: EmbeddedStore;
 let client: Client;
 beforeAll(async () => {
-  server = await startRoster();
+  server = await startEmbedded();
   client = new Client({ endpoints: [server.endpoint] });
   vi.stubGlobal('location', new URL(`http://${server.endpoint}/console/`));
 });

@@ -2,8 +2,8 @@ import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { type EmbeddedStore, startEmbedded } from '../support/embedded.ts';
 import { findPeer } from '../support/peers.ts';
-import { type RunningRoster, startRoster } from '../support/roster.ts';
 import { openTab, startChromium, type Tab } from './chromium.ts';
 
 /** End-to-end tests of the Keys screen, with a real store and a real browser. */
@@ -13,7 +13,7 @@ const axeSource = readFileSync(createRequire(import.meta.url).resolve('axe-core/
 const toBase64 = (text: string) => Buffer.from(text).toString('base64');
 
 describe.skipIf(chromiumPath === undefined)('the Keys screen', () => {
-  let store: RunningRoster;
+  let store: EmbeddedStore;
   let browser: Browser;
   let tab: Tab;
   let page: Page;
@@ -40,7 +40,7 @@ describe.skipIf(chromiumPath === undefined)('the Keys screen', () => {
   };
 
   beforeAll(async () => {
-    [store, browser] = await Promise.all([startRoster(), startChromium(chromiumPath!)]);
+    [store, browser] = await Promise.all([startEmbedded(), startChromium(chromiumPath!)]);
     tab = await openTab(browser, url('keys'), { viewport: { width: 1440, height: 900 } });
     page = tab.page;
     await button('Skip').click();

@@ -7,8 +7,8 @@ import { connect, type RosterClient } from '../../client/app/roster-client.ts';
 import { runConfd } from '../../confd/cli/cli.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { createTempDirFactory } from '../ctl/temp-dirs.ts';
+import { type EmbeddedStore, startEmbedded } from '../support/embedded.ts';
 import { findPeer } from '../support/peers.ts';
-import { type RunningRoster, startRoster } from '../support/roster.ts';
 import { openTab, startChromium, type Tab } from './chromium.ts';
 
 /**
@@ -21,7 +21,7 @@ const axeSource = readFileSync(createRequire(import.meta.url).resolve('axe-core/
 const PREFIX = '/config/web/';
 
 describe.skipIf(chromiumPath === undefined)('the Releases screen', () => {
-  let store: RunningRoster;
+  let store: EmbeddedStore;
   let browser: Browser;
   let client: RosterClient;
   let tab: Tab;
@@ -45,7 +45,7 @@ describe.skipIf(chromiumPath === undefined)('the Releases screen', () => {
   };
 
   beforeAll(async () => {
-    [store, browser] = await Promise.all([startRoster(), startChromium(chromiumPath!)]);
+    [store, browser] = await Promise.all([startEmbedded(), startChromium(chromiumPath!)]);
     client = connect(store.endpoint);
     await client.put(`${PREFIX}pool`, '10');
     await client.put(`${PREFIX}port`, '8080');

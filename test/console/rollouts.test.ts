@@ -9,8 +9,8 @@ import { MARKERS_PREFIX, serializeMarker } from '../../model/services/hold-marke
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { buildChange, buildHaltKeys, buildMemberKeys, buildTurnKeys } from '../e2e/fleet/rollout-records.ts';
 import { buildInstanceKeys, buildProcessKeys, type Keys } from '../model/fleet/keys.ts';
+import { type EmbeddedStore, startEmbedded } from '../support/embedded.ts';
 import { findPeer } from '../support/peers.ts';
-import { type RunningRoster, startRoster } from '../support/roster.ts';
 import { openTab, startChromium, type Tab } from './chromium.ts';
 
 const chromiumPath = findPeer('chromium');
@@ -18,7 +18,7 @@ const WEB = { prefix: '/config/web/', group: 'web' };
 const DB = { prefix: '/config/db/', group: 'db' };
 
 describe.skipIf(chromiumPath === undefined)('the console', () => {
-  let store: RunningRoster;
+  let store: EmbeddedStore;
   let browser: Browser;
   let client: Client;
   let tab: Tab;
@@ -33,7 +33,7 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
     page.getByRole('region', { name: 'Rollouts' }).getByText(text).waitFor();
 
   beforeAll(async () => {
-    [store, browser] = await Promise.all([startRoster(), startChromium(chromiumPath!)]);
+    [store, browser] = await Promise.all([startEmbedded(), startChromium(chromiumPath!)]);
     client = new Client({ endpoints: [store.endpoint] });
     tab = await openTab(browser, url('releases'));
     page = tab.page;

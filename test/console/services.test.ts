@@ -6,8 +6,9 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { TestProcess } from '../e2e/discovery/harness.ts';
 import { FakeEngine } from '../registrator/sources/docker/fake-engine.ts';
+import { type EmbeddedStore, startEmbedded } from '../support/embedded.ts';
 import { findPeer } from '../support/peers.ts';
-import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
+import { rosterMain } from '../support/roster.ts';
 import { openTab, startChromium, type Tab } from './chromium.ts';
 
 /** End-to-end tests of operator tasks on the Services and Files screens, with real agents and a real browser. */
@@ -15,7 +16,7 @@ import { openTab, startChromium, type Tab } from './chromium.ts';
 const chromiumPath = findPeer('chromium');
 
 describe.skipIf(chromiumPath === undefined)('services and files in Chromium', () => {
-  let store: RunningRoster;
+  let store: EmbeddedStore;
   let browser: Browser;
   let tab: Tab;
   let page: Page;
@@ -46,7 +47,7 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
 
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), 'roster-things-'));
-    [store, browser] = await Promise.all([startRoster(), startChromium(chromiumPath!)]);
+    [store, browser] = await Promise.all([startEmbedded(), startChromium(chromiumPath!)]);
     const command = ['/bin/sh', '-c', 'echo no route to the database; exit 7'];
     const shop = { name: 'shop', port: 80, tags: ['blue'], attrs: { weight: '5', zone: 'a' } };
     await register('host-7', [shop, { name: 'geo', port: 81, check: { command, grace: '100ms', fall: 1 } }]);

@@ -8,7 +8,8 @@ import { z } from 'zod';
 import { connect } from '../../client/index.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { TestProcess } from '../e2e/discovery/harness.ts';
-import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
+import { type EmbeddedStore, startEmbedded } from '../support/embedded.ts';
+import { rosterMain } from '../support/roster.ts';
 
 type Keys = Readonly<Record<string, string>>;
 
@@ -141,7 +142,7 @@ const INVALID_CASES: readonly (readonly [title: string, schema: z.ZodType, key: 
   ['an unknown field', z.strictObject({ port: text.optional() }), 'prot', '80'],
 ];
 
-let store: RunningRoster;
+let store: EmbeddedStore;
 let client: ReturnType<typeof connect>;
 let directory: string;
 
@@ -170,7 +171,7 @@ const parseLines = (lines: string): Keys =>
   Object.fromEntries([...lines.matchAll(/^(.+): (.*)$/gm)].map(([, name, value]) => [name, value]));
 
 beforeAll(async () => {
-  store = await startRoster();
+  store = await startEmbedded();
   client = connect(store.endpoint);
   directory = await mkdtemp(join(tmpdir(), 'roster-contract-'));
   for (const name of ['conf.d', 'templates']) await mkdir(join(directory, name));

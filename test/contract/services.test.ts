@@ -5,8 +5,9 @@ import { Client, connect } from '../../client/index.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import { TestProcess } from '../e2e/discovery/harness.ts';
 import { AdsClient, ENDPOINTS_TYPE_URL, formatEndpointsByService } from '../registrator/serve/xds/ads.ts';
+import { type EmbeddedStore, startEmbedded } from '../support/embedded.ts';
 import { freePort } from '../support/ports.ts';
-import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
+import { rosterMain } from '../support/roster.ts';
 
 const ADDRESS_A = '127.0.0.1:80';
 const ADDRESS_B = '127.0.0.2:80';
@@ -146,7 +147,7 @@ interface Agent {
   readonly xdsPort: number;
 }
 
-let store: RunningRoster;
+let store: EmbeddedStore;
 let client: Client;
 let agents: Record<'address' | 'json', Agent>;
 
@@ -233,7 +234,7 @@ const errorsMatching = (error: string | undefined) =>
 
 beforeAll(async () => {
   vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  store = await startRoster();
+  store = await startEmbedded();
   client = new Client({ endpoints: [store.endpoint] });
   for (const [i, { id = 'i', address, json }] of INSTANCES.entries()) {
     if (address !== undefined) await client.put(`/services/s${i}/${id}`, address);

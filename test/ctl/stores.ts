@@ -1,6 +1,6 @@
+import { startEmbedded } from '../support/embedded.ts';
 import { startEtcd } from '../support/etcd.ts';
 import { findPeer } from '../support/peers.ts';
-import { startRoster } from '../support/roster.ts';
 import { TIER } from '../support/tier.ts';
 
 export interface Store {
@@ -12,7 +12,7 @@ export interface Store {
 const etcd = findPeer('etcd');
 
 /** The stores to run `describe.each` against: Roster, plus etcd if it is installed. */
-export const stores: [string, () => Promise<Store>][] = [['Roster', () => startRoster()]];
+export const stores: [string, () => Promise<Store>][] = [['Roster', () => startEmbedded()]];
 if (etcd !== undefined) stores.push(['etcd', () => startEtcd(etcd)]);
 
 /** For long suites whose requests other suites already send to etcd: only soak runs include it. */

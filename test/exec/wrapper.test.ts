@@ -13,15 +13,16 @@ import { EventLog } from '../lib/process/event-log.ts';
 import { startWrapper } from '../lib/process/supervisors.ts';
 import { readContents } from '../registrator/store.ts';
 import { eventually } from '../registrator/wait.ts';
+import { type EmbeddedStore, startEmbedded } from '../support/embedded.ts';
 import { requirePeers } from '../support/peers.ts';
-import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
+import { rosterMain } from '../support/roster.ts';
 
 const createTempDir = createTempDirFactory();
-let store: RunningRoster;
+let store: EmbeddedStore;
 let client: Client;
 
 beforeAll(async () => {
-  store = await startRoster();
+  store = await startEmbedded();
   client = new Client({ endpoints: [store.endpoint] });
   await client.put('/fixed/n', '0');
 });

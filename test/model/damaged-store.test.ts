@@ -15,9 +15,10 @@ import { Client, connect } from '../../client/index.ts';
 import { openTab, startChromium } from '../console/chromium.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { AdsClient, ENDPOINTS_TYPE_URL, formatEndpointsByService } from '../registrator/serve/xds/ads.ts';
+import { type EmbeddedStore, startEmbedded } from '../support/embedded.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
-import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
+import { rosterMain } from '../support/roster.ts';
 import { byTier, readEnvInteger } from '../support/tier.ts';
 import { arbitraryMutation, RELEASE, type RecordKind, VALID_RECORDS } from './mutations.ts';
 
@@ -39,7 +40,7 @@ const KEYS: Record<RecordKind, (i: number) => string> = {
 };
 const prefixes = RELEASE_KINDS.flatMap((kind) => Array.from({ length: MUTATIONS }, (_, i) => `/config/${kind}-${i}/`));
 
-let store: RunningRoster;
+let store: EmbeddedStore;
 let client: Client;
 let directory: string;
 const children: ChildProcess[] = [];
@@ -69,7 +70,7 @@ async function putCanary(prefix: string): Promise<void> {
 }
 
 beforeAll(async () => {
-  store = await startRoster();
+  store = await startEmbedded();
   client = new Client({ endpoints: [store.endpoint], timeoutMs: 60_000 });
   directory = await mkdtemp(join(tmpdir(), 'roster-damaged-'));
   for (const prefix of prefixes) await putCanary(prefix);

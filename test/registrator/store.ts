@@ -3,7 +3,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import type { Event } from '../../client/index.ts';
 import { byteStringToUtf8, type Client } from '../../client/index.ts';
 import type { Logger } from '../../lib/host/log.ts';
-import { startRoster } from '../support/roster.ts';
+import { startEmbedded } from '../support/embedded.ts';
 
 export interface RunningStore {
   endpoint: string;
@@ -11,7 +11,7 @@ export interface RunningStore {
 }
 
 export function startStore(): Promise<RunningStore> {
-  return startRoster();
+  return startEmbedded();
 }
 
 /**

@@ -5,8 +5,8 @@ import { fileURLToPath } from 'node:url';
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openTab, startChromium } from '../../console/chromium.ts';
+import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 import { findPeer } from '../../support/peers.ts';
-import { type RunningRoster, startRoster } from '../../support/roster.ts';
 
 const path = findPeer('chromium');
 const PAGE = `<title>shop</title><script type="module">
@@ -16,7 +16,7 @@ const PAGE = `<title>shop</title><script type="module">
 
 describe.skipIf(path === undefined)('browser client on a cross-origin page', () => {
   const modules = fileURLToPath(new URL('../../../dist/client/browser', import.meta.url));
-  let store: RunningRoster;
+  let store: EmbeddedStore;
   let browser: Browser;
   let pageServer: Server;
   beforeAll(async () => {
@@ -31,7 +31,7 @@ describe.skipIf(path === undefined)('browser client on a cross-origin page', () 
       }
     });
     await new Promise<void>((resolve) => pageServer.listen(0, '127.0.0.1', resolve));
-    [store, browser] = await Promise.all([startRoster(), startChromium(path!)]);
+    [store, browser] = await Promise.all([startEmbedded(), startChromium(path!)]);
   });
   afterAll(async () => {
     await browser?.close();

@@ -27,14 +27,14 @@ import { BlockingQueryLimiter } from '../../../registrator/serve/consul/protocol
 import { Zone } from '../../../registrator/serve/dns/zone.ts';
 import { createPrometheusRoutes } from '../../../registrator/serve/prometheus/targets.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
-import { startRoster } from '../../support/roster.ts';
+import { startEmbedded } from '../../support/embedded.ts';
 
 const [ADDRESS, JSON_LAYOUT] = ['/services/', '/catalog/'];
 const FILTERED_BY_ACLS = 'x-consul-results-filtered-by-acls';
 const REJECTED = { cause: 'rejected' };
 const poll = <T>(read: () => T) => expect.poll(read, { timeout: 30_000, interval: 10 });
 
-let store: Awaited<ReturnType<typeof startRoster>>;
+let store: Awaited<ReturnType<typeof startEmbedded>>;
 let rootClient: Client;
 let name = '';
 let lease = 0n;
@@ -46,7 +46,7 @@ async function ctl(command: string): Promise<void> {
 }
 
 beforeAll(async () => {
-  store = await startRoster();
+  store = await startEmbedded();
   for (const command of ['user add root:pw', 'user grant-role root root', 'auth enable'])
     await rosterctl(['--endpoints', store.endpoint, ...command.split(' ')]);
   rootClient = new Client({ endpoints: [store.endpoint], user: 'root', password: 'pw' });

@@ -18,9 +18,9 @@ import { Catalog } from '../../../registrator/catalog/catalog.ts';
 import { createDefaultLayouts } from '../../../registrator/layouts/layouts.ts';
 import type { Source } from '../../../registrator/sources/source.ts';
 import { startRelay } from '../../registrator/store.ts';
+import { startEmbedded } from '../../support/embedded.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { findPeer } from '../../support/peers.ts';
-import { startRoster } from '../../support/roster.ts';
 
 const etcd = findPeer('etcd');
 const poll = <T>(read: () => T | Promise<T>) => expect.poll(read, { timeout: 30_000, interval: 20 });
@@ -31,7 +31,7 @@ const formatIds = (list: readonly { id: string; held?: true }[]) =>
     .join(' ');
 
 describe.each([
-  ['Roster', startRoster],
+  ['Roster', startEmbedded],
   ...(etcd === undefined ? [] : [['etcd', () => startEtcd(etcd)] as const]),
 ] as const)('outage protection on %s', (_, startStore) => {
   let store: { endpoint: string; stop(): Promise<void> };

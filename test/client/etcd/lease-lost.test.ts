@@ -5,15 +5,15 @@ import { acquireLock, Client, campaign } from '../../../client/index.ts';
 import { combineWithLostSignal } from '../../../client/kv/checked-signal.ts';
 import { EndpointSet } from '../../../client/transport/endpoint-set.ts';
 import { SleepAwareClock } from '../../../lib/host/sleep-aware-clock.ts';
+import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 import { type FaultProxy, startFaultProxy } from '../../support/fault-proxy.ts';
-import { type RunningRoster, startRoster } from '../../support/roster.ts';
 
-let store: RunningRoster;
+let store: EmbeddedStore;
 const clients: Client[] = [];
 const proxies: FaultProxy[] = [];
 const children: ChildProcess[] = [];
 beforeAll(async () => {
-  store = await startRoster();
+  store = await startEmbedded();
 });
 afterEach(async () => {
   for (const client of clients.splice(0)) client.close();

@@ -10,14 +10,14 @@ import { formatNodeKey, NODES_PREFIX, type NodeRecord, serializeNodeRecord } fro
 import { LEFTOVERS_MAX, RECENT_PROCESSES_MAX } from '../../../model/pruning.ts';
 import { MARKERS_PREFIX, serializeMarker } from '../../../model/services/hold-marker.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
-import { startRoster } from '../../support/roster.ts';
+import { startEmbedded } from '../../support/embedded.ts';
 import { interceptTxn } from './intercept.ts';
 
 const DETAILS = { meta: { rack: 'a' }, checks: [] };
 const OLDEST = LEFTOVERS_MAX - RECENT_PROCESSES_MAX;
 
 async function setUp() {
-  const store = await startRoster();
+  const store = await startEmbedded();
   const client = new Client({ endpoints: [store.endpoint], timeoutMs: 60_000 });
   onTestFinished(async () => {
     client.close();

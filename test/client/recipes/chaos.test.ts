@@ -2,7 +2,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type RosterClient, WorkQueue } from '../../../client/index.ts';
-import { type RunningRoster, startRoster } from '../../support/roster.ts';
+import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 import { byTier, readEnvInteger, scaleRuns } from '../../support/tier.ts';
 
 /**
@@ -31,11 +31,11 @@ interface Message {
   done?: string;
 }
 
-let store: RunningRoster;
+let store: EmbeddedStore;
 let client: RosterClient;
 const processes = new Set<ChildProcess>();
 beforeAll(async () => {
-  store = await startRoster();
+  store = await startEmbedded();
   client = connect({ endpoints: [store.endpoint], timeoutMs: 60_000 });
 });
 afterEach(() => {

@@ -2,10 +2,10 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { Client } from '../../../client/index.ts';
 import { MarkerWriter } from '../../../client/registration/marker-writer.ts';
 import { MARKERS_PREFIX } from '../../../model/services/hold-marker.ts';
-import { startRoster } from '../../support/roster.ts';
+import { startEmbedded } from '../../support/embedded.ts';
 
 it('detects a restore that only undoes a retraction and leaves the writer record unchanged', async () => {
-  const store = await startRoster();
+  const store = await startEmbedded();
   const client = new Client({ endpoints: [store.endpoint] });
   onTestFinished(async () => {
     client.close();

@@ -3,10 +3,10 @@ import { Client } from '../../../client/etcd/client.ts';
 import { loadBaseline } from '../../../client/rollout/baseline.ts';
 import { readChange } from '../../../client/rollout/offer.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
-import { startRoster } from '../../support/roster.ts';
+import { startEmbedded } from '../../support/embedded.ts';
 
 it('loads a baseline that an instance with wider permissions has recorded', async () => {
-  const store = await startRoster();
+  const store = await startEmbedded();
   onTestFinished(() => store.stop());
   const setup = [
     'put /shop/pool 10',

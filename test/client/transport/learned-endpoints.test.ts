@@ -13,15 +13,15 @@ import { readTlsFiles } from '../../../lib/host/credential-files.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { startNode } from '../../../server/programs/embedded/embedded.ts';
 import { createPki } from '../../server/programs/setup/directory.ts';
+import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { startFaultProxy } from '../../support/fault-proxy.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
-import { type RunningRoster, startRoster } from '../../support/roster.ts';
 
 const ROOT = { user: 'root', password: 'secret' };
 
-let member: RunningRoster;
+let member: EmbeddedStore;
 let clusterId: bigint;
 /** Another URL that the member advertises. Nothing listens on it. */
 let secondUrl: string;
@@ -30,7 +30,7 @@ let deadEndpoint: string;
 beforeAll(async () => {
   deadEndpoint = `127.0.0.1:${await freePort()}`;
   secondUrl = `http://127.0.0.1:${await freePort()}`;
-  member = await startRoster();
+  member = await startEmbedded();
   clusterId = await enableAuth(member.endpoint);
 });
 afterAll(() => member.stop());

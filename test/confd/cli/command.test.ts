@@ -10,7 +10,7 @@ import { silentLogger } from '../../../lib/host/log.ts';
 import { hasOpenssl, TestCa } from '../../server/transport/tls/certificate-authority.ts';
 import { startTlsServer } from '../../server/transport/tls/server.ts';
 import { startDns } from '../../support/dns.ts';
-import { type RunningRoster, startRoster } from '../../support/roster.ts';
+import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 
 describe('roster confd', { timeout: 60_000 }, () => {
   const pollOptions = { timeout: 30_000 };
@@ -47,10 +47,10 @@ describe('roster confd', { timeout: 60_000 }, () => {
   }
 
   describe('with a store that requires authentication', () => {
-    let store: RunningRoster;
+    let store: EmbeddedStore;
     let dns: Awaited<ReturnType<typeof startDns>>;
     beforeAll(async () => {
-      store = await startRoster();
+      store = await startEmbedded();
       dns = await startDns();
       const client = new Client({ endpoints: [store.endpoint] });
       await client.put('/app/a', '1');

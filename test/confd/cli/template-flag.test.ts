@@ -10,8 +10,8 @@ import { silentLogger } from '../../../lib/host/log.ts';
 import { PUBLISHED_PREFIX } from '../../../model/renderer-report.ts';
 import { MARKERS_PREFIX, serializeMarker } from '../../../model/services/hold-marker.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
+import { startEmbedded } from '../../support/embedded.ts';
 import { freePort } from '../../support/ports.ts';
-import { startRoster } from '../../support/roster.ts';
 import { RendererFixture } from '../renderer-fixture.ts';
 
 const fixture = new RendererFixture();
@@ -75,7 +75,7 @@ describe('--template', () => {
   });
 
   it('needs permission only on what it reads, and recovers from a key that it may not read', async () => {
-    const store = await startRoster();
+    const store = await startEmbedded();
     closers.push(() => store.stop());
     for (const command of [
       'put /pick /ok/a',

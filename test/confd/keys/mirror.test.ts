@@ -5,11 +5,11 @@ import type { Change } from '../../../confd/keys/key-tree.ts';
 import { Mirror } from '../../../confd/keys/mirror.ts';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
-import { type RunningRoster, startRoster } from '../../support/roster.ts';
+import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 import { createStallingClient, type StallingClient } from '../stalling-client.ts';
 
 describe('Mirror with a real store', () => {
-  let store: RunningRoster;
+  let store: EmbeddedStore;
   let client: Client;
   let network: StallingClient;
   let mirror: Mirror;
@@ -17,7 +17,7 @@ describe('Mirror with a real store', () => {
   const neverAborted = new AbortController().signal;
 
   beforeAll(async () => {
-    store = await startRoster();
+    store = await startEmbedded();
     client = new Client({ endpoints: [store.endpoint] });
   });
   afterAll(async () => {

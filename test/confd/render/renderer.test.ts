@@ -8,12 +8,12 @@ import { runConfd } from '../../../confd/cli/cli.ts';
 import { CHANGED_KEYS_MAX, type FailureEvent, type ReloadEvent, type RenderEvent } from '../../../confd/events.ts';
 import { Renderer, type RendererOptions } from '../../../confd/render/renderer.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
-import { type RunningRoster, startRoster } from '../../support/roster.ts';
+import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 import { scaleRuns } from '../../support/tier.ts';
 import { createStallingClient, type StallingClient } from '../stalling-client.ts';
 
 describe('Renderer with a real store', () => {
-  let store: RunningRoster;
+  let store: EmbeddedStore;
   let client: Client;
   let network: StallingClient;
   let directory: string;
@@ -28,7 +28,7 @@ describe('Renderer with a real store', () => {
   };
 
   beforeAll(async () => {
-    store = await startRoster();
+    store = await startEmbedded();
     client = new Client({ endpoints: [store.endpoint] });
   });
   afterAll(async () => {

@@ -6,7 +6,7 @@ import type { MirrorClient } from '../../../client/mirror/mirror.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { NODES_PREFIX } from '../../../model/fleet/node-record.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
-import { startRoster } from '../../support/roster.ts';
+import { startEmbedded } from '../../support/embedded.ts';
 import { RendererFixture } from '../renderer-fixture.ts';
 
 const fixture = new RendererFixture();
@@ -101,7 +101,7 @@ it('learns the datacenter, and keeps it and the nodes when the records vanish, a
 });
 
 it('infers nodes and warns once without permission, and fails only for what cannot be inferred', async () => {
-  const store = await startRoster();
+  const store = await startEmbedded();
   onTestFinished(() => store.stop());
   for (const command of [
     `put /catalog/web/a ${INSTANCE}`,

@@ -3,11 +3,11 @@ import { Client } from '../../../client/etcd/client.ts';
 import { runConfd } from '../../../confd/cli/cli.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
+import { startEmbedded } from '../../support/embedded.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { startFaultProxy } from '../../support/fault-proxy.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
-import { startRoster } from '../../support/roster.ts';
 import { RendererFixture } from '../renderer-fixture.ts';
 
 const fixture = new RendererFixture();
@@ -92,7 +92,7 @@ describe('service', () => {
   });
 
   it('keeps instances that have no hold marker when the store is rebuilt', async () => {
-    const rebuilt = await startRoster();
+    const rebuilt = await startEmbedded();
     closers.push(() => rebuilt.stop());
     for (const id of ['a', 'b', 'a']) await fixture.put({ [`/services/web/${id}`]: '10.0.0.1:80' });
     const proxy = await startFaultProxy(fixture.endpoint);

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { formatGoDuration, parseInteger } from '../../../ctl/input/go-text.ts';
 import { formatHexId, humanizeBytes } from '../../../ctl/output/text.ts';
+import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 import { freePort } from '../../support/ports.ts';
-import { type RunningRoster, startRoster } from '../../support/roster.ts';
 import { rosterctl } from '../run-ctl.ts';
 
 describe('number formatting', () => {
@@ -132,9 +132,9 @@ it('rosterctl prints its version', async () => {
 });
 
 describe('rosterctl against a running server', () => {
-  let store: RunningRoster;
+  let store: EmbeddedStore;
   beforeAll(async () => {
-    store = await startRoster();
+    store = await startEmbedded();
   });
   afterAll(() => store?.stop());
   const ctl = (line: string, options: Parameters<typeof rosterctl>[1] = {}) =>

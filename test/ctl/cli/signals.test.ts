@@ -1,15 +1,16 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
+import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 import { freePort } from '../../support/ports.ts';
-import { type RunningRoster, rosterctlMain, startRoster } from '../../support/roster.ts';
+import { rosterctlMain } from '../../support/roster.ts';
 
 describe('rosterctl as a process', () => {
-  let store: RunningRoster;
-  let other: RunningRoster;
+  let store: EmbeddedStore;
+  let other: EmbeddedStore;
   const children: ChildProcess[] = [];
   beforeAll(async () => {
-    [store, other] = await Promise.all([startRoster(), startRoster()]);
+    [store, other] = await Promise.all([startEmbedded(), startEmbedded()]);
   });
   afterEach(() => {
     for (const child of children.splice(0)) child.kill('SIGKILL');

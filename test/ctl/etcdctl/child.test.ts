@@ -1,13 +1,13 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
-import { type RunningRoster, startRoster } from '../../support/roster.ts';
+import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 import { rosterctl } from '../run-ctl.ts';
 
 describe('a value that does not fit in an environment variable', () => {
-  let store: RunningRoster;
+  let store: EmbeddedStore;
   let client: Client;
   beforeAll(async () => {
-    store = await startRoster();
+    store = await startEmbedded();
     client = new Client({ endpoints: [store.endpoint], timeoutMs: 30_000 });
     await client.put('/a', 'x'.repeat(200_000));
     await client.put('/a', 'a\0b');

@@ -6,17 +6,18 @@ import { Client } from '../../../client/index.ts';
 import { run } from '../../../ctl/cli/run.ts';
 import { recoverRawInput } from '../../../ctl/input/raw-input.ts';
 import { bytesToText } from '../../../lib/text/byte-text.ts';
-import { type RunningRoster, rosterctlMain, startRoster } from '../../support/roster.ts';
+import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
+import { rosterctlMain } from '../../support/roster.ts';
 import { scaleRuns } from '../../support/tier.ts';
 
 /** Two keys that would collide if their last byte were replaced with U+FFFD. */
 const [FE, FF] = [Buffer.from('k\xfe', 'latin1'), Buffer.from('k\xff', 'latin1')];
 const [fe, ff] = [bytesToText(FE), bytesToText(FF)];
 
-let store: RunningRoster;
+let store: EmbeddedStore;
 let client: Client;
 beforeAll(async () => {
-  store = await startRoster();
+  store = await startEmbedded();
   client = new Client({ endpoints: [store.endpoint], timeoutMs: 30_000 });
 });
 afterAll(async () => {

@@ -7,7 +7,7 @@ import { readProcess } from '../../../lib/process/process-table.ts';
 import { createTempDirFactory } from '../../ctl/temp-dirs.ts';
 import type { TestProcess } from '../../e2e/discovery/harness.ts';
 import { eventually } from '../../registrator/wait.ts';
-import { type RunningRoster, startRoster } from '../../support/roster.ts';
+import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 import { TIER } from '../../support/tier.ts';
 import { EventLog } from './event-log.ts';
 import { type SupervisorFixture, startRenderer, startWrapper } from './supervisors.ts';
@@ -23,11 +23,11 @@ const PROGRAMS: Record<string, (log: EventLog) => Command> = {
 };
 
 const createTempDir = createTempDirFactory();
-let store: RunningRoster;
+let store: EmbeddedStore;
 let client: Client;
 
 beforeAll(async () => {
-  store = await startRoster();
+  store = await startEmbedded();
   client = new Client({ endpoints: [store.endpoint] });
 });
 afterAll(async () => {

@@ -5,9 +5,9 @@ import { listProcesses, readProcess } from '../../../lib/process/process-table.t
 import { createTempDirFactory, writeFiles } from '../../ctl/temp-dirs.ts';
 import { fetchRoot, LoadGenerator } from '../../e2e/discovery/requests.ts';
 import { eventually } from '../../registrator/wait.ts';
+import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
-import { type RunningRoster, startRoster } from '../../support/roster.ts';
 import { byTier } from '../../support/tier.ts';
 import { type SupervisorFixture, startRenderer, startWrapper } from './supervisors.ts';
 
@@ -50,11 +50,11 @@ const SUPERVISORS = {
 };
 
 const createTempDir = createTempDirFactory();
-let store: RunningRoster;
+let store: EmbeddedStore;
 let client: Client;
 
 beforeAll(async () => {
-  store = await startRoster();
+  store = await startEmbedded();
   client = new Client({ endpoints: [store.endpoint] });
 });
 afterAll(async () => {

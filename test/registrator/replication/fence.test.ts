@@ -5,14 +5,14 @@ import { isSerializable } from '../../../core/apply/txn.ts';
 import { fenceClient } from '../../../registrator/replication/fence.ts';
 import { EtcdRegistry } from '../../../registrator/write/registries/etcd-registry.ts';
 import { BATCH_KEYS_MAX, type Write } from '../../../registrator/write/registries/registry.ts';
+import { startEmbedded } from '../../support/embedded.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { requirePeers } from '../../support/peers.ts';
-import { startRoster } from '../../support/roster.ts';
 
 it.for(['Roster', 'etcd'])(
   '%s applies full batches from the leader and nothing from a deposed leader',
   async (kind, context) => {
-    const store = await (kind === 'etcd' ? startEtcd(requirePeers(context, 'etcd').etcd) : startRoster());
+    const store = await (kind === 'etcd' ? startEtcd(requirePeers(context, 'etcd').etcd) : startEmbedded());
     const client = new Client({ endpoints: [store.endpoint] });
     context.onTestFinished(() => {
       client.close();

@@ -5,7 +5,7 @@ import { EnvironmentBackend } from '../../../../confd/keys/backends/environment.
 import { BackendKeySource } from '../../../../confd/keys/backends/listed-keys.ts';
 import { MergedKeySource } from '../../../../confd/keys/backends/merged-keys.ts';
 import { keySourceConformance } from '../../../conformance/key-source.ts';
-import { type RunningRoster, startRoster } from '../../../support/roster.ts';
+import { type EmbeddedStore, startEmbedded } from '../../../support/embedded.ts';
 import { createFileFixture, createRedisFixture, createStoreFixture } from './source-fixtures.ts';
 
 const createEnvironmentFixture = async () => {
@@ -45,9 +45,9 @@ const createRedisMockFixture = async () => {
 };
 
 describe('a running store', () => {
-  let store: RunningRoster;
+  let store: EmbeddedStore;
   beforeAll(async () => {
-    store = await startRoster();
+    store = await startEmbedded();
   }, 60_000);
   afterAll(() => store?.stop());
   keySourceConformance('Roster', () => createStoreFixture(store.endpoint));

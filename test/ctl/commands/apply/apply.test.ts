@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/index.ts';
-import { startRoster } from '../../../support/roster.ts';
+import { startEmbedded } from '../../../support/embedded.ts';
 import { rosterctl } from '../../run-ctl.ts';
 import { type Store, stores } from '../../stores.ts';
 import { createTempDirFactory, writeFiles } from '../../temp-dirs.ts';
@@ -264,7 +264,7 @@ describe.each(stores)('apply on %s', (_name, start) => {
 });
 
 it('requires permissions only on the prefix and its records, and uses distinct exit codes for authentication failures and diffs', async () => {
-  const store = await startRoster();
+  const store = await startEmbedded();
   const dir = await mkdtemp(join(tmpdir(), 'rosterctl-apply-'));
   const ctl = (...args: string[]) => rosterctl(args, { env: { ETCDCTL_ENDPOINTS: store.endpoint } });
   try {

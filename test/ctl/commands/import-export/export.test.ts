@@ -13,9 +13,9 @@ import {
   formatExportHeader,
 } from '../../../../ctl/commands/import-export/export-text.ts';
 import { validateExportFile } from '../../../../ctl/commands/import-export/validated-file.ts';
+import { startEmbedded } from '../../../support/embedded.ts';
 import { startEtcd } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
-import { startRoster } from '../../../support/roster.ts';
 import { scaleRuns } from '../../../support/tier.ts';
 import { putMany } from '../../put-many.ts';
 import { type RunOptions, rosterctl } from '../../run-ctl.ts';
@@ -123,7 +123,7 @@ describe('the export format', () => {
 
 const etcd = findPeer('etcd');
 const stores: [string, () => Promise<{ endpoint: string; stop(): Promise<void> }>][] = [
-  ['Roster', () => startRoster()],
+  ['Roster', () => startEmbedded()],
 ];
 if (etcd !== undefined) stores.push(['etcd', () => startEtcd(etcd)]);
 

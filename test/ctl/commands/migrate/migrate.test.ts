@@ -9,16 +9,17 @@ import type { Migration } from '../../../../ctl/commands/migrate/migration.ts';
 import type { MigrationSide } from '../../../../ctl/commands/migrate/side.ts';
 import { verifyMigration } from '../../../../ctl/commands/migrate/verify.ts';
 import type { Context } from '../../../../ctl/context/context.ts';
+import { type EmbeddedStore, startEmbedded } from '../../../support/embedded.ts';
 import { type RunningEtcd, startEtcd } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
-import { type RunningRoster, startRoster } from '../../../support/roster.ts';
+import { startRoster } from '../../../support/roster.ts';
 import { putMany } from '../../put-many.ts';
 import { type RunOptions, rosterctl } from '../../run-ctl.ts';
 
 /** Tests rosterctl migrate between real servers. */
 
 interface Store {
-  server: RunningRoster | RunningEtcd;
+  server: EmbeddedStore;
   endpoint: string;
   client: Client;
 }
@@ -32,7 +33,7 @@ afterEach(async () => {
   }
 });
 
-async function connectStore(starting: Promise<RunningRoster | RunningEtcd>): Promise<Store> {
+async function connectStore(starting: Promise<EmbeddedStore>): Promise<Store> {
   const server = await starting;
   const { endpoint } = server;
   const client = new Client({ endpoints: [endpoint], timeoutMs: 30_000, dialTimeoutMs: 30_000 });
@@ -87,7 +88,7 @@ describe('rosterctl migrate', () => {
   it.skipIf(etcd === undefined).each(['etcd to Roster', 'Roster to etcd'])(
     'copies a store under concurrent writes: %s',
     async (direction) => {
-      const servers = [await connectStore(startEtcd(etcd)), await connectStore(startRoster())];
+      const servers = [await connectStore(startEtcd(etcd)), await connectStore(startEmbedded())];
       const [from, to] = direction === 'etcd to Roster' ? [servers[0]!, servers[1]!] : [servers[1]!, servers[0]!];
       await putMany(from.client, seedKeys);
       const writer = startWriter(from);
@@ -116,9 +117,9 @@ describe('rosterctl migrate', () => {
 
   it("records the original author in each copied key's reason, even across a second migration", async () => {
     const [from, to, last] = [
-      await connectStore(startRoster()),
-      await connectStore(startRoster()),
-      await connectStore(startRoster()),
+      await connectStore(startEmbedded()),
+      await connectStore(startEmbedded()),
+      await connectStore(startEmbedded()),
     ];
     const put = (key: string, author: string, reason?: string) =>
       rosterctl(
@@ -161,7 +162,7 @@ describe('rosterctl migrate', () => {
   });
 
   it('keeps replicating across a target restart, and resumes after an interruption and a compaction', async () => {
-    const [from, to] = [await connectStore(startRoster()), await connectStore(startRoster())];
+    const [from, to] = [await connectStore(startEmbedded()), await connectStore(startEmbedded())];
     await from.client.put('/a', '1');
     const interrupt = new AbortController();
     let resolveFollowing = () => {};
@@ -193,7 +194,10 @@ describe('rosterctl migrate', () => {
   });
 
   it('writes each revision as one transaction, and splits a large revision into several', async () => {
-    const [from, to] = [await connectStore(startRoster(['--max-txn-ops', '1000'])), await connectStore(startRoster())];
+    const [from, to] = [
+      await connectStore(startRoster(['--max-txn-ops', '1000'])),
+      await connectStore(startEmbedded()),
+    ];
     const interrupt = new AbortController();
     const text = { stdout: '' };
     const onStdout = (stdout: string) => {
@@ -218,7 +222,7 @@ describe('rosterctl migrate', () => {
   });
 
   it('copies one prefix to another, and rejects migrating a store onto itself', async () => {
-    const [from, to] = [await connectStore(startRoster()), await connectStore(startRoster())];
+    const [from, to] = [await connectStore(startEmbedded()), await connectStore(startEmbedded())];
     await putMany(
       from.client,
       ['/a/1', '/a/2', '/b'].map((key) => ({ key, value: key })),
@@ -233,7 +237,7 @@ describe('rosterctl migrate', () => {
   });
 
   it('requires --overwrite for a non-empty target', async () => {
-    const [from, to] = [await connectStore(startRoster()), await connectStore(startRoster())];
+    const [from, to] = [await connectStore(startEmbedded()), await connectStore(startEmbedded())];
     await from.client.put('/same', '1');
     await to.client.put('/same', '2');
     await to.client.put('/other', '1');
@@ -244,7 +248,7 @@ describe('rosterctl migrate', () => {
   });
 
   it('copies users, passwords, roles and the authentication status', async () => {
-    const [from, to] = [await connectStore(startRoster()), await connectStore(startRoster())];
+    const [from, to] = [await connectStore(startEmbedded()), await connectStore(startEmbedded())];
     const { client } = from;
     await client.put('/a', '1');
     for (const name of ['root', 'reader']) await client.call(rpcs.roleAdd, { name });
@@ -273,7 +277,7 @@ describe('rosterctl migrate', () => {
   });
 
   it('lists the differences between the stores', async () => {
-    const sides = [await connectStore(startRoster()), await connectStore(startRoster())].map(
+    const sides = [await connectStore(startEmbedded()), await connectStore(startEmbedded())].map(
       ({ endpoint, client }): MigrationSide => ({
         name: endpoint,
         client,

@@ -1,13 +1,13 @@
 /** Tests how `rosterctl apply` interacts with releases, and how plans are validated. */
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { formatSubscriberKey } from '../../../../model/releases/report.ts';
-import { type RunningRoster, startRoster } from '../../../support/roster.ts';
+import { type EmbeddedStore, startEmbedded } from '../../../support/embedded.ts';
 import { type Outcome, rosterctl } from '../../run-ctl.ts';
 import { createTempDirFactory } from '../../temp-dirs.ts';
 
 const PREFIX = '/config/web/';
 const makeTempDir = createTempDirFactory();
-let store: RunningRoster;
+let store: EmbeddedStore;
 
 const run = (...args: string[]) => rosterctl(args, { env: { ETCDCTL_ENDPOINTS: store.endpoint } });
 const config = (command: string, ...args: string[]) => run('config', command, PREFIX, '-m', 'why', ...args);
@@ -19,7 +19,7 @@ const subscribe = () =>
   run('put', formatSubscriberKey(PREFIX, 'app'), '{"runs": 1, "labels": {}, "process": "p", "node": "n1"}');
 
 beforeAll(async () => {
-  store = await startRoster();
+  store = await startEmbedded();
 });
 afterEach(() => run('del', '/', '--prefix'));
 afterAll(() => store?.stop());

@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, type RosterClient } from '../../../../client/index.ts';
 import { TestDeployment } from '../../../e2e/fleet/deployment.ts';
-import { type RunningRoster, startRoster } from '../../../support/roster.ts';
+import { type EmbeddedStore, startEmbedded } from '../../../support/embedded.ts';
 import { scaleRuns } from '../../../support/tier.ts';
 
 type Values = Record<string, string | undefined>;
@@ -104,12 +104,12 @@ const step = fc.oneof(
   },
 );
 
-let store: RunningRoster;
+let store: EmbeddedStore;
 let client: RosterClient;
 let runCount = 0;
 
 beforeAll(async () => {
-  store = await startRoster();
+  store = await startEmbedded();
   client = connect({ endpoints: [store.endpoint], timeoutMs: 30_000 });
 });
 afterAll(async () => {

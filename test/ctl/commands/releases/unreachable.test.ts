@@ -9,19 +9,19 @@ import { MARKERS_PREFIX, serializeMarker } from '../../../../model/services/hold
 import { READS_PREFIX } from '../../../../model/services/reads.ts';
 import { buildMemberKeys } from '../../../e2e/fleet/rollout-records.ts';
 import { buildInstanceKeys } from '../../../model/fleet/keys.ts';
-import { type RunningRoster, startRoster } from '../../../support/roster.ts';
+import { type EmbeddedStore, startEmbedded } from '../../../support/embedded.ts';
 import { type RunOptions, rosterctl } from '../../run-ctl.ts';
 
 const PREFIX = '/config/web/';
 const HOLDS = [{ service: 'web', instances: ['b'], since: '2026-01-01T00:00:00Z' }];
 
-let store: RunningRoster;
+let store: EmbeddedStore;
 let client: Client;
 const ctl = (line: string, user = 'root', options: RunOptions = {}) =>
   rosterctl(['--endpoints', store.endpoint, '--user', `${user}:pw`, ...line.split(' ')], options);
 
 beforeAll(async () => {
-  store = await startRoster();
+  store = await startEmbedded();
   client = new Client({ endpoints: [store.endpoint], user: 'root', password: 'pw' });
   for (const line of [
     'user add root:pw',

@@ -1,8 +1,8 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/index.ts';
+import { startEmbedded } from '../../../support/embedded.ts';
 import { startEtcd } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
-import { startRoster } from '../../../support/roster.ts';
 import { putMany } from '../../put-many.ts';
 import { type RunOptions, rosterctl } from '../../run-ctl.ts';
 
@@ -14,7 +14,7 @@ interface Store {
 }
 
 const etcd = findPeer('etcd');
-const stores: [string, () => Promise<Store>][] = [['Roster', () => startRoster()]];
+const stores: [string, () => Promise<Store>][] = [['Roster', () => startEmbedded()]];
 if (etcd !== undefined) stores.push(['etcd', () => startEtcd(etcd)]);
 
 describe.each(stores)('restore on %s', (_name, start) => {

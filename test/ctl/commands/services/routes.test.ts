@@ -5,13 +5,13 @@ import { DEFAULT_POLICY } from '../../../../model/routes/policy.ts';
 import type { RoutingReport } from '../../../../model/routing-report.ts';
 import type { InstanceDefinition } from '../../../../model/services/instance.ts';
 import { buildInstanceKeys, buildProcessKeys, type Keys } from '../../../model/fleet/keys.ts';
-import { type RunningRoster, startRoster } from '../../../support/roster.ts';
+import { type EmbeddedStore, startEmbedded } from '../../../support/embedded.ts';
 import { rosterctl } from '../../run-ctl.ts';
 
-let store: RunningRoster;
+let store: EmbeddedStore;
 let client: Client;
 beforeAll(async () => {
-  store = await startRoster();
+  store = await startEmbedded();
   client = new Client({ endpoints: [store.endpoint] });
 });
 afterAll(async () => {

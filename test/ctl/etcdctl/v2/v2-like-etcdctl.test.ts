@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { runScript, type Step } from '../../../e2e/etcdctl-script.ts';
+import { startEmbedded } from '../../../support/embedded.ts';
 import { startEtcd } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
-import { startRoster } from '../../../support/roster.ts';
 import { byTier } from '../../../support/tier.ts';
 import { etcdctlV2Runner, rosterctlV2Runner } from '../../run-ctl.ts';
 import { type Difference, stripToolSpecificLines } from '../v3/etcdctl-differences.ts';
@@ -21,7 +21,7 @@ interface Server {
 /** The servers that rosterctl runs against. etcdctl always runs against etcd. */
 const servers: readonly [string, () => Promise<Server>][] = [
   ['etcd', () => startEtcd(etcd, ['--enable-v2'])],
-  ['Roster', () => startRoster()],
+  ['Roster', () => startEmbedded()],
 ];
 
 const differences: readonly Difference[] = [

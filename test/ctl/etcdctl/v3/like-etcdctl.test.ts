@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { adminScript } from '../../../e2e/etcdctl-admin-script.ts';
 import { runScript, type Step, script } from '../../../e2e/etcdctl-script.ts';
+import { startEmbedded } from '../../../support/embedded.ts';
 import { startEtcd } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
-import { startRoster } from '../../../support/roster.ts';
 import { SOAK_ONLY } from '../../../support/tier.ts';
 import { expectSameCommands } from '../../../support/transcripts.ts';
 import { rosterctlRunner } from '../../run-ctl.ts';
@@ -52,7 +52,7 @@ describe.skipIf(peers === undefined)('rosterctl output is the same on Roster and
     ['for invalid commands', invalidCommandsScript],
   ] as const)('%s', async (_name, steps) => {
     const { etcd } = peers!;
-    const [etcdServer, rosterServer] = [await startEtcd(etcd), await startRoster()];
+    const [etcdServer, rosterServer] = [await startEtcd(etcd), await startEmbedded()];
     try {
       const expected = await runScript(rosterctlRunner, etcdServer.endpoint, steps);
       const actual = await runScript(rosterctlRunner, rosterServer.endpoint, steps);

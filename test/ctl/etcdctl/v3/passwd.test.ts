@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { startRoster } from '../../../support/roster.ts';
+import { startEmbedded } from '../../../support/embedded.ts';
 import { rosterctl } from '../../run-ctl.ts';
 import { stores } from '../../stores.ts';
 
@@ -20,7 +20,7 @@ describe.each(stores)('user passwd on %s', (_name, start) => {
 });
 
 it('the console rejects a password change for a passwordless user, while the RPC ignores it as etcd does', async () => {
-  const store = await startRoster();
+  const store = await startEmbedded();
   onTestFinished(() => store.stop());
   for (const user of [['ann', '--no-password'], ['bob:old']])
     await rosterctl(['--endpoints', store.endpoint, 'user', 'add', ...user]);

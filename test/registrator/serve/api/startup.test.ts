@@ -5,12 +5,12 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { Sink } from '../../../../registrator/service/sink.ts';
 import type { Source } from '../../../../registrator/sources/source.ts';
-import { type RunningRoster, startRoster } from '../../../support/roster.ts';
+import { type EmbeddedStore, startEmbedded } from '../../../support/embedded.ts';
 import { type ApiAgentOptions, startApiAgent } from './agent.ts';
 
-let store: RunningRoster;
+let store: EmbeddedStore;
 beforeAll(async () => {
-  store = await startRoster();
+  store = await startEmbedded();
 });
 afterAll(() => store?.stop());
 

@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { TestProcess } from '../../../e2e/discovery/harness.ts';
+import { type EmbeddedStore, startEmbedded } from '../../../support/embedded.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { freePort } from '../../../support/ports.ts';
-import { type RunningRoster, startRoster } from '../../../support/roster.ts';
 
 const nginx = findPeer('nginx');
 const base64 = (text: string) => Buffer.from(text).toString('base64');
@@ -13,7 +13,7 @@ const base64 = (text: string) => Buffer.from(text).toString('base64');
 /** nginx buffers responses by default, so streaming responses must disable buffering. */
 describe.skipIf(nginx === undefined)('behind nginx with proxy_pass and no other settings', () => {
   let directory: string;
-  let server: RunningRoster;
+  let server: EmbeddedStore;
   let proxy: TestProcess;
   let url: string;
   /** Aborts the streams at the end of each test. */
@@ -21,7 +21,7 @@ describe.skipIf(nginx === undefined)('behind nginx with proxy_pass and no other 
 
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), 'roster-nginx-'));
-    server = await startRoster();
+    server = await startEmbedded();
     const port = await freePort();
     url = `http://127.0.0.1:${port}`;
     const tempPaths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(

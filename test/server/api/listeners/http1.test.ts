@@ -2,15 +2,15 @@ import { Agent, get, request } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { fromBase64 } from '../../../../core/util/bytes.ts';
-import { type RunningRoster, startRoster } from '../../../support/roster.ts';
+import { type EmbeddedStore, startEmbedded } from '../../../support/embedded.ts';
 
 /** HTTP/1.1 requests to a running server: probes, the JSON gateway, and misbehaving clients. */
 const base64 = (text: string) => Buffer.from(text).toString('base64');
 
-let server: RunningRoster;
+let server: EmbeddedStore;
 let url: string;
 beforeAll(async () => {
-  server = await startRoster();
+  server = await startEmbedded();
   url = `http://${server.endpoint}`;
 });
 afterAll(() => server.stop());

@@ -1,6 +1,7 @@
 /** Starts Debian's `etcd --enable-v2` and Roster for differential tests. */
+
+import { startEmbedded } from '../../../support/embedded.ts';
 import { startEtcd } from '../../../support/etcd.ts';
-import { startRoster } from '../../../support/roster.ts';
 import { V2TestClient } from './v2-client.ts';
 
 export interface ServerPair {
@@ -10,7 +11,7 @@ export interface ServerPair {
 }
 
 export async function startServerPair(etcd: string | undefined): Promise<ServerPair> {
-  const servers = await Promise.all([startEtcd(etcd, ['--enable-v2']), startRoster()]);
+  const servers = await Promise.all([startEtcd(etcd, ['--enable-v2']), startEmbedded()]);
   const sides = servers.map((server, i) => new V2TestClient(i === 0 ? 'etcd' : 'roster', server.endpoint));
   // Advance the index so that other numbers in responses are not mistaken for indexes.
   for (const client of sides) {

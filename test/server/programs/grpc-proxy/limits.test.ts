@@ -16,8 +16,8 @@ import {
   UNREAD_RESPONSES_MAX,
 } from '../../../../server/programs/grpc-proxy/watch.ts';
 import { Upstream } from '../../../../server/transport/upstream/upstream.ts';
+import { type EmbeddedStore, startEmbedded } from '../../../support/embedded.ts';
 import { freePort } from '../../../support/ports.ts';
-import { type RunningRoster, startRoster } from '../../../support/roster.ts';
 
 /** Reaches each proxy limit exactly, then exceeds it by one. */
 
@@ -40,10 +40,10 @@ class RecordingResponder<Res extends object> implements Responder<Res> {
   }
 }
 
-let store: RunningRoster;
+let store: EmbeddedStore;
 const cleanups: (() => unknown)[] = [];
 beforeAll(async () => {
-  store = await startRoster();
+  store = await startEmbedded();
 });
 afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();

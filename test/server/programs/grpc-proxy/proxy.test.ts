@@ -14,18 +14,18 @@ import { Registration } from '../../../../server/programs/grpc-proxy/registratio
 import { Upstream } from '../../../../server/transport/upstream/upstream.ts';
 import { createRecordingLog } from '../../../registrator/store.ts';
 import { startDns } from '../../../support/dns.ts';
-import { type RunningRoster, startRoster } from '../../../support/roster.ts';
+import { type EmbeddedStore, startEmbedded } from '../../../support/embedded.ts';
 import { hasOpenssl, TestCa, TlsDirectory } from '../../transport/tls/certificate-authority.ts';
 import { startTestProxy, type TestProxy } from './start.ts';
 
 const TIMEOUT_MS = 120_000;
 const POLL_OPTIONS = { timeout: 60_000, interval: 50 };
 
-let store: RunningRoster;
+let store: EmbeddedStore;
 let directClient: Client;
 const cleanups: (() => unknown)[] = [];
 beforeAll(async () => {
-  store = await startRoster();
+  store = await startEmbedded();
   directClient = new Client({ endpoints: [store.endpoint] });
 }, TIMEOUT_MS);
 afterEach(async () => {

@@ -1,15 +1,16 @@
 import { execFile, spawn } from 'node:child_process';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { type EmbeddedStore, startEmbedded } from '../../../support/embedded.ts';
 import { requirePeers } from '../../../support/peers.ts';
 import { freePort } from '../../../support/ports.ts';
-import { type RunningRoster, rosterMain, startRoster } from '../../../support/roster.ts';
+import { rosterMain } from '../../../support/roster.ts';
 
 const run = promisify(execFile);
 
-let store: RunningRoster;
+let store: EmbeddedStore;
 beforeAll(async () => {
-  store = await startRoster();
+  store = await startEmbedded();
 });
 afterAll(() => store.stop());
 
