@@ -2,9 +2,10 @@
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { connect, isIP, isIPv6, type LookupFunction } from 'node:net';
-import { connect as tlsConnect } from 'node:tls';
+import { type ConnectionOptions, connect as tlsConnect } from 'node:tls';
 import { Channel } from '../client/transport/grpc/channel.ts';
 import { toErrorMessage } from '../lib/host/log.ts';
+import { buildServerNameOptions } from '../lib/host/server-name.ts';
 import { runCommand } from '../lib/process/command.ts';
 import { CheckWarning, type Probe } from './check.ts';
 import type { Resolver } from './resolver.ts';
@@ -47,6 +48,10 @@ function describeTlsOptions({ skipVerify, serverName }: ProbeTlsOptions): string
   return `${serverName === undefined ? '' : ` as ${serverName}`}${skipVerify ? ' (certificate not verified)' : ''}`;
 }
 
+function buildProbeTlsOptions(skipVerify: boolean, serverName: string | undefined): ConnectionOptions {
+  return { rejectUnauthorized: !skipVerify, ...buildServerNameOptions(serverName) };
+}
+
 /** Makes Node.js try these addresses in turn (RFC 8305) instead of resolving the name again. */
 function buildDialOptions(addresses: readonly string[]): { autoSelectFamily: true; lookup: LookupFunction } {
   const all = addresses.map((address) => ({ address, family: isIP(address) }));
@@ -68,9 +73,8 @@ export function tcpProbe(target: PortTarget, resolve: Resolver): Probe {
     async run(timeoutMs) {
       const dial = buildDialOptions(await resolve(host));
       await new Promise<void>((done, fail) => {
-        const servername = serverName === undefined ? {} : { servername: serverName };
         const socket = tls
-          ? tlsConnect({ host, port, ...dial, rejectUnauthorized: !skipVerify, ...servername })
+          ? tlsConnect({ host, port, ...dial, ...buildProbeTlsOptions(skipVerify, serverName) })
           : connect({ host, port, ...dial });
         socket.setTimeout(timeoutMs, () => socket.destroy(new Error(`connection timed out after ${timeoutMs} ms`)));
         socket.once(tls ? 'secureConnect' : 'connect', () => {
@@ -171,7 +175,7 @@ async function send(
   } as const;
   return new Promise((done, fail) => {
     const request = url.startsWith('https:')
-      ? httpsRequest(url, { ...options, rejectUnauthorized: !skipVerify, servername: serverName } as object)
+      ? httpsRequest(url, { ...options, ...buildProbeTlsOptions(skipVerify, serverName) } as object)
       : httpRequest(url, options as object);
     request.on('error', (error) => fail(flattenAggregateError(error)));
     request.once('response', (response: IncomingMessage) => {
@@ -191,7 +195,7 @@ export function grpcProbe(target: PortTarget & { readonly service: string }, res
     new Channel({
       address: { host: address, port },
       authority: serverName ?? `${isIPv6(address) ? `[${address}]` : address}:${port}`,
-      tls: tls ? () => ({ rejectUnauthorized: !skipVerify, ...(serverName && { servername: serverName }) }) : undefined,
+      tls: tls ? () => buildProbeTlsOptions(skipVerify, serverName) : undefined,
       direct: true,
     });
   return {

@@ -3,15 +3,10 @@
  * by one of the given CAs or, by default, a system CA.
  */
 
-import { isIP } from 'node:net';
-import nodeTls, {
-  type ConnectionOptions,
-  checkServerIdentity,
-  createSecureContext,
-  type SecureContext,
-} from 'node:tls';
+import nodeTls, { type ConnectionOptions, createSecureContext, type SecureContext } from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
 import { buildTlsOptions, checkPem, type Pem } from '../../lib/host/pem.ts';
+import { buildServerNameOptions } from '../../lib/host/server-name.ts';
 
 /** The certificates and verification settings for encrypted connections. */
 export interface TlsOptions extends Pem {
@@ -23,8 +18,6 @@ export interface TlsOptions extends Pem {
 export interface ManagedTlsOptions extends TlsOptions {
   readonly unknownCaRemedy?: string;
 }
-
-type Verification = Pick<ConnectionOptions, 'rejectUnauthorized' | 'checkServerIdentity'>;
 
 /**
  * With older OpenSSL versions, a handshake that starts with P-256 costs both sides less than half as much, which
@@ -58,25 +51,7 @@ export function buildTlsConnectOptions(host: string, tls: TlsOptions): Connectio
     // An HTTPS agent uses these fields to key its connection pool.
     ...pem,
     secureContext: loadSecureContext(tls, pem),
-    ...buildVerificationOptions(host, tls),
-    // RFC 6066 does not allow an IP address as the server name.
-    ...(parseIpAddress(host) === undefined && { servername: host }),
+    ...buildServerNameOptions(host),
+    ...(tls.insecureSkipVerify && { rejectUnauthorized: false, checkServerIdentity: () => undefined }),
   };
-}
-
-function buildVerificationOptions(host: string, tls: TlsOptions): Verification {
-  if (tls.insecureSkipVerify) return { rejectUnauthorized: false, checkServerIdentity: () => undefined };
-  const address = parseIpAddress(host);
-  if (address === undefined) return {};
-  // The certificate must be valid for the address, not for the name that was sent.
-  return { checkServerIdentity: (_name, cert) => checkServerIdentity(address, cert) };
-}
-
-/**
- * Returns `host` as an IP address, or undefined if it is not one. The zone is dropped because it is local to this host,
- * so no certificate includes it.
- */
-function parseIpAddress(host: string): string | undefined {
-  const address = host.replace(/^\[([^%]*)(?:%.*)?\]$/, '$1');
-  return isIP(address) === 0 ? undefined : address;
 }

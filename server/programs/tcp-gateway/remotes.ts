@@ -2,8 +2,9 @@
  * The gateway's upstream endpoints. Selects among the available remotes with the lowest priority value by weighted
  * round robin, and probes the unavailable ones.
  */
-import { connect as connectTcp, isIP } from 'node:net';
+import { connect as connectTcp } from 'node:net';
 import { connect as connectTls } from 'node:tls';
+import { buildServerNameOptions } from '../../../lib/host/server-name.ts';
 import { buildTrustOptions } from '../../../lib/host/trust-anchors.ts';
 
 export interface RemoteAddress {
@@ -102,7 +103,7 @@ export class Remotes {
               host,
               port,
               ...(verification.ca === undefined ? {} : buildTrustOptions(verification.ca)),
-              ...toSniOptions(verification.serverName ?? host),
+              ...buildServerNameOptions(verification.serverName ?? host),
             });
       const settle = (error?: Error) => {
         resolve(error);
@@ -113,11 +114,6 @@ export class Remotes {
       socket.on('error', settle);
     });
   }
-}
-
-/** An IP address must not be sent as the server name (RFC 6066); the certificate must then name the address. */
-function toSniOptions(name: string): { servername?: string } {
-  return isIP(name) === 0 ? { servername: name } : {};
 }
 
 /** Smooth weighted round robin among the remotes with the lowest priority: each gets its share, spread evenly. */

@@ -4,6 +4,7 @@ import { readFile } from 'node:fs/promises';
 import type { RequestOptions } from 'node:https';
 import { z } from 'zod';
 import { UsageError } from '../../../../core/util/usage-error.ts';
+import { buildServerNameOptions } from '../../../../lib/host/server-name.ts';
 import { buildTrustOptions } from '../../../../lib/host/trust-anchors.ts';
 import { parseObjectOrEmpty } from '../../../../model/json.ts';
 import {
@@ -68,7 +69,7 @@ export class Credentials {
       cert: issued?.clientCertificateData || cert,
       key: issued?.clientKeyData || key,
       token: (issued?.token ?? token)?.trim(),
-      servername: access.serverName,
+      ...buildServerNameOptions(access.serverName),
       rejectUnauthorized: !access.isInsecure,
     };
   }

@@ -27,7 +27,7 @@ describe.skipIf(!hasOpenssl)('the Kubernetes client', () => {
     ca = new TestCa('kubernetes');
     directory = new TlsDirectory();
     directory.write('ca.crt', ca.cert);
-    const tls = { ...ca.issue('api', { altNames: 'IP:127.0.0.1' }), ca: ca.cert };
+    const tls = { ...ca.issue('api', { altNames: 'IP:127.0.0.1,IP:10.96.0.1' }), ca: ca.cert };
     server = createServer({ ...tls, requestCert: true, rejectUnauthorized: false }, (...call) => respond(...call));
     await once(server.listen(0, '127.0.0.1'), 'listening');
     endpoint = `127.0.0.1:${(server.address() as AddressInfo).port}`;
@@ -114,6 +114,15 @@ describe.skipIf(!hasOpenssl)('the Kubernetes client', () => {
       'insecure-skip-tls-verify': true,
     };
     expect(await connect({}, cluster).get()).toBe('/k8s/c-1/api');
+  });
+
+  it('verifies an IP address in tls-server-name without sending SNI', async () => {
+    respond = ({ socket }, response) => void response.end(JSON.stringify((socket as TLSSocket).servername));
+    for (const server of [`https://${endpoint}`, `https://${endpoint.replace('127.0.0.1', 'localhost')}`]) {
+      const get = (name: string) => connect({}, { server, 'tls-server-name': name }).get();
+      expect(await get('10.96.0.1')).toBe(false);
+      await expect(get('10.96.0.2')).rejects.toThrow("10.96.0.2 is not in the cert's list");
+    }
   });
 
   it('merges the KUBECONFIG files, and rejects unsupported or invalid settings', () => {
