@@ -139,16 +139,18 @@ describe('Consul KV blocking queries', () => {
   });
 
   it('share a single store watch', async () => {
-    const agent = await start();
     const countWatchers = async (): Promise<number> => {
       const text = await (await fetch(`http://${store.endpoint}/metrics`)).text();
       return Number(/^etcd_debugging_mvcc_watcher_total (\d+)/m.exec(text)![1]);
     };
+    // The watches of stopped agents must not be mistaken for this agent's.
+    await expect.poll(countWatchers).toBe(0);
+    const agent = await start();
     await client.put('/config/a', '0');
-    // The agent has its own watch on the locks.
-    await expect.poll(countWatchers).toBeGreaterThan(0);
+    // The agent opens two watches in the background: on the locks, and on its sentinel key.
+    const count = 2;
+    await expect.poll(countWatchers).toBe(count);
     const { index } = await read(agent, 'kv/a');
-    const count = await countWatchers();
     const readers: ReturnType<typeof waitForChange>[] = [];
     while (readers.length < 1_000) {
       for (let i = 0; i < 100; i++) readers.push(waitForChange(agent, 'kv/a', { index }));
