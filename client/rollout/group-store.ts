@@ -1,4 +1,4 @@
-/** Transactions on one group's records; see model/rollouts/records.ts. Each read or write is a single request. */
+/** Transactions on one group's records; see model/rollouts/records.ts. Each read or write is atomic. */
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import {
   type Compare,
@@ -29,6 +29,7 @@ import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { isDenial, isPermitted } from '../kv/denial.ts';
 import { decodeText, type KeyRange, keyBytes, prefixRange } from '../kv/key.ts';
 import { del, get, present, put, unchanged, unchangedSince } from '../kv/txn.ts';
+import { isSuperseded } from './stamps.ts';
 
 export interface GroupSnapshot extends Group {
   readonly revision: number;
@@ -197,7 +198,7 @@ export class GroupStore {
    * Records a halt and resets the baseline to the values before the failed change. Fails if the state has changed since
    * `snapshot`.
    */
-  putHalt(
+  async putHalt(
     { id, instance, change, previous, reason }: Halt,
     snapshot: GroupSnapshot,
     options: CallOptions,
@@ -205,7 +206,11 @@ export class GroupStore {
     const halt = { id, instance, change, previous, reason };
     const writes = [put(this.#key('halts', change.track), encode(halt))];
     const stored = snapshot.baselines.get(change.track);
-    if (stored === undefined || isSameChange(stored.change, change)) {
+    // The halted values are the current ones. Compare by value, because a rewrite changes the stamps.
+    if (
+      stored === undefined ||
+      (stored.change.local === change.local && !(await isSuperseded(this.#client, stored.change, options)))
+    ) {
       const key = this.#key('baselines', change.track);
       const isUsable = previous?.track === change.track && !isSameChange(previous, change);
       writes.push(isUsable ? put(key, encode({ change: previous, isTested: false })) : del(key));

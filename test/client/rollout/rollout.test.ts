@@ -2,6 +2,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
 import { Rollout } from '../../../client/rollout/rollout.ts';
 import { type Logger, silentLogger } from '../../../lib/host/log.ts';
+import { formatGroupPrefix, parseBaseline, SECTIONS } from '../../../model/rollouts/records.ts';
 import { startNode } from '../../../server/programs/embedded/embedded.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { requirePeers } from '../../support/peers.ts';
@@ -86,3 +87,43 @@ it('logs and backs off while its writes have no effect, and continues once they 
   client.put = put;
   await expect.poll(() => rollout.target).toBe('20');
 });
+
+it.for(['succeeded', 'fails'] as const)(
+  'falls back to the values before a halt if only the instance that %s has seen them rewritten',
+  async (informed) => {
+    const client = connect(await startNode());
+    const group = await startGroup(client, 2);
+    const readBaselineRevision = async () => {
+      const { kvs } = await client.getPrefix(formatGroupPrefix({ prefix: PREFIX, group: 'shop' }) + SECTIONS.baselines);
+      return kvs[0] && parseBaseline(Buffer.from(kvs[0].value).toString())?.change.revision;
+    };
+    const [first, second] = group as [Rollout<string>, Rollout<string>];
+    const offer = await publish(client, '20');
+    for (const rollout of group) {
+      rollout.offer(offer);
+      await expect.poll(() => rollout.target).toBe('20');
+      if (rollout === first) reportHealthy(rollout);
+    }
+    await expect.poll(readBaselineRevision).toBe(offer.origin.revision);
+
+    const rewrite = await publish(client, '20');
+    (informed === 'succeeded' ? first : second).offer(rewrite);
+    await expect
+      .poll(async () => (informed === 'succeeded' ? readBaselineRevision() : second.state.target.change?.revision))
+      .toBe(rewrite.origin.revision);
+    second.noteStarted();
+    await second.noteExit({ reason: 'crashed', isClean: false });
+    await expect.poll(() => second.halt).toBeDefined();
+
+    const names = { group: 'shop', instance: 'shop-new', prefixes: [PREFIX] };
+    const added = new Rollout<string>(client, { ...names, policy: POLICY, log: silentLogger, onRestart: () => {} });
+    onTestFinished(() => added.close());
+    await added.start(rewrite, {
+      async loadFallback(baseline) {
+        const [pool] = baseline?.values.values() ?? [];
+        return pool === undefined ? undefined : { id: pool, payload: pool, origin: undefined, isBaseline: true };
+      },
+    });
+    expect(added.target).toBe('10');
+  },
+);
