@@ -1,4 +1,5 @@
 /** A program's name, secret and trusted CAs, combined from its join token and its state directory. */
+import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
@@ -11,6 +12,7 @@ import { type Authorities, formatAuthorities } from './ca-bundle.ts';
 import {
   digestParts,
   type HostSecret,
+  hasSecret,
   loadCluster,
   loadOrCreateSecret,
   type SavedCluster,
@@ -25,7 +27,7 @@ const DIRECTORY_DIGITS = 6;
 export interface HostOptions {
   readonly joinFile: string;
   readonly stateDir: string;
-  /** Defaults to the name under which the program has enrolled, or else the hostname. */
+  /** Defaults to the hostname, unless the program has enrolled only under another name. */
   readonly node?: string | undefined;
   readonly program: 'agent' | 'renderer' | 'exec' | 'backup';
   readonly log: Logger;
@@ -51,10 +53,10 @@ export class HostIdentity {
   /** Throws a RosterError if the state directory is unusable, or if the join file is and the host has not joined yet. */
   constructor(options: HostOptions) {
     this.#options = options;
-    this.#node = options.node ?? readDefaultNodeName(options);
-    this.name = chooseName(this.#node, options);
     this.#clusterPath = join(options.stateDir, `cluster-${options.program}`);
     const saved = loadCluster(this.#clusterPath);
+    this.#node = options.node ?? chooseDefaultNode(options, saved);
+    this.name = chooseName(this.#node, options);
     const settings = this.#readSettings(saved);
     const { caFingerprints } = settings;
     // After a rotation, the same token must not make the host trust the retired CA again.
@@ -139,6 +141,13 @@ export class HostIdentity {
     this.#rereadToken ??= readJoinFile(joinFile, { onProblem: (message) => log.warn({}, message) });
     return this.#rereadToken();
   }
+}
+
+/** Containers that share a state directory may each have a credential in it, and must remain separately revocable. */
+function chooseDefaultNode(options: HostOptions, cluster: SavedCluster | undefined): string {
+  const host = hostname();
+  const isEnrolled = cluster !== undefined && hasSecret(options.stateDir, cluster, chooseName(host, options));
+  return isEnrolled ? host : readDefaultNodeName(options);
 }
 
 /** The programs of a host cannot read each other's state directories, so each directory has its own credential. */

@@ -54,12 +54,18 @@ export function saveStateFile(path: string, text: string): Promise<void> {
   return replaceFile(path, text, { prepare: async ({ fd }: FileHandle) => inheritOwner(fd, path) });
 }
 
+const toSecretPath = (stateDir: string, { id, settings }: SavedCluster, name: string): string =>
+  join(stateDir, `credential-${digestParts([id, settings.user, name])}`);
+
+export const hasSecret = (stateDir: string, cluster: SavedCluster, name: string): boolean =>
+  fs.existsSync(toSecretPath(stateDir, cluster, name));
+
 /**
  * Returns the secret for this cluster, pool and name, creating it if necessary. It is on disk when this returns, so a
  * crash cannot lose a registered secret. Processes that share the directory get the same one.
  */
-export function loadOrCreateSecret(stateDir: string, { id, settings }: SavedCluster, name: string): HostSecret {
-  const path = join(stateDir, `credential-${digestParts([id, settings.user, name])}`);
+export function loadOrCreateSecret(stateDir: string, cluster: SavedCluster, name: string): HostSecret {
+  const path = toSecretPath(stateDir, cluster, name);
   try {
     fs.mkdirSync(stateDir, { recursive: true, mode: 0o700 });
     const isNew = !fs.existsSync(path) && createFileOnce(path, `${generateSecret()}\n`);

@@ -108,14 +108,14 @@ function withScheme(node: string, scheme: Settings['scheme']): string {
 }
 
 function joinCluster(
-  { join: settings, scheme, nodeName: node }: Settings,
+  { join: settings, scheme }: Settings,
   discovered: readonly string[] | undefined,
   log: Logger,
 ): JoinedConnection | undefined {
   if (settings === undefined) return undefined;
   const endpoints = (discovered ?? settings.endpoints)?.map((each) => withScheme(each, scheme));
   try {
-    return prepareJoin({ ...settings, endpoints, node, program: 'renderer', log });
+    return prepareJoin({ ...settings, endpoints, program: 'renderer', log });
   } catch (error) {
     throw error instanceof RosterError ? new UsageError(error.message) : error;
   }

@@ -4,7 +4,6 @@
  */
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { readDefaultNodeName } from '../../client/enrollment/node-name.ts';
 import type { LogFormat, LogLevel } from '../../core/util/log-options.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import {
@@ -42,6 +41,8 @@ const WATCH_INTERVAL_MS = 60_000;
 const DEFAULT_REDIS = '127.0.0.1:6379';
 
 interface JoinSettings {
+  /** Undefined lets the enrollment choose the name. */
+  readonly node: string | undefined;
   readonly joinFile: string;
   /** Not the renderer's subdirectory, so that it stays enrolled when its templates or its proxy change. */
   readonly stateDir: string;
@@ -329,6 +330,7 @@ export async function readSettings(argv: readonly string[], environment: Environ
       ? undefined
       : {
           joinFile,
+          node: values['node-name'] || undefined,
           stateDir: chooseBaseStateDir(values['state-dir'], confDir, environment),
           endpoints: endpoints.length > 0 ? endpoints : undefined,
         };
@@ -367,7 +369,8 @@ export async function readSettings(argv: readonly string[], environment: Environ
     listen: values.listen || undefined,
     allowedHosts: values['allow-host'],
     publish: proxy === undefined || given.has('publish') ? values.publish : 'state',
-    nodeName: values['node-name'] || (join ? readDefaultNodeName({ ...join, program: 'renderer' }) : hostname()),
+    // Not the enrolled name: containers that share a state directory would overwrite each other's reports.
+    nodeName: values['node-name'] || hostname(),
     labels: readLabels(flags),
     stateDir: chooseStateDir(values['state-dir'], { confDir, templates, proxy }, environment),
     maxHoldMs: given.has('max-hold') ? values['max-hold'] : undefined,

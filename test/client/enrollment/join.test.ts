@@ -49,6 +49,15 @@ function editToken(name: string, changes: object): string {
   return path(name);
 }
 
+function rename(name: string): void {
+  vi.spyOn(os, 'hostname').mockReturnValue(name);
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    vi.restoreAllMocks();
+    syncBuiltinESMExports();
+  });
+}
+
 it('enrolls each program separately, privately, and without changing the auth revision', async () => {
   const before = await cluster.succeed('auth status');
   expect(await startHost('one').identify()).toBe('one');
@@ -64,14 +73,6 @@ it('enrolls each program separately, privately, and without changing the auth re
 it.for(['renderer', 'exec', 'backup'] as const)(
   'keeps the name of an enrolled %s on a renamed host',
   async (program) => {
-    const rename = (name: string): void => {
-      vi.spyOn(os, 'hostname').mockReturnValue(name);
-      syncBuiltinESMExports();
-    };
-    onTestFinished(() => {
-      vi.restoreAllMocks();
-      syncBuiltinESMExports();
-    });
     const options = { program, node: undefined, stateDir: path(`renamed-${program}`) };
     rename('rejected');
     const rejected = startHost('', { ...options, joinFile: editToken('unknown.token', { secret: generateSecret() }) });
@@ -84,11 +85,38 @@ it.for(['renderer', 'exec', 'backup'] as const)(
     await expect.poll(() => readdirSync(options.stateDir), PATIENCE).toContain(`node-${program}`);
     rename('after');
     expect(startHost('', options).connection.token).toBe(host.connection.token);
-    if (program !== 'renderer') return;
-    const settings = await readSettings(['--join-file', joinFile, '--state-dir', options.stateDir], {});
-    expect(settings?.nodeName).toBe('before');
   },
 );
+
+it.for(['renderer', 'exec', 'backup'] as const)(
+  'keeps the %s credentials of containers that enrolled in one state directory under 0.4.0',
+  async (program) => {
+    const options = { program, stateDir: path(`shared-${program}`) };
+    const names = ['left', 'right'];
+    // Version 0.4.0 always passed the hostname, and saved no name.
+    for (const name of names) expect(await startHost(name, options).identify()).toContain(`${name}/`);
+    for (const name of names) {
+      rename(name);
+      const host = startHost('', { ...options, node: undefined, joinFile: path('deleted') });
+      expect(await host.identify()).toContain(`${name}/`);
+      await expect.poll(() => readdirSync(options.stateDir), PATIENCE).toContain(`node-${program}`);
+    }
+  },
+);
+
+it('has renderers that share a credential publish under their own hostnames', async () => {
+  const stateDir = path('shared-credential');
+  const startRenderer = async (hostname: string, ...flags: string[]) => {
+    rename(hostname);
+    const { join, nodeName } = (await readSettings(['--join-file', joinFile, '--state-dir', stateDir, ...flags], {}))!;
+    const host = startHost('', { program: 'renderer', node: undefined, ...join });
+    return { enrolled: (await host.identify()).split('/')[0], published: nodeName };
+  };
+  expect(await startRenderer('first')).toEqual({ enrolled: 'first', published: 'first' });
+  await expect.poll(() => readdirSync(stateDir), PATIENCE).toContain('node-renderer');
+  expect(await startRenderer('second')).toEqual({ enrolled: 'first', published: 'second' });
+  expect(await startRenderer('second', '--node-name', 'own')).toEqual({ enrolled: 'own', published: 'own' });
+});
 
 it('sends no secret to a server that the token does not vouch for', async () => {
   const host = startHost('wrong-ca', { joinFile: editToken('wrong-ca.token', { caFingerprints: ['other'] }) });
