@@ -162,7 +162,8 @@ describe('rosterctl migrate', () => {
   });
 
   it('keeps replicating across a target restart, and resumes after an interruption and a compaction', async () => {
-    const [from, to] = [await connectStore(startEmbedded()), await connectStore(startEmbedded())];
+    const target = await startRoster();
+    const [from, to] = [await connectStore(startEmbedded()), await connectStore(Promise.resolve(target))];
     await from.client.put('/a', '1');
     const interrupt = new AbortController();
     let resolveFollowing = () => {};
@@ -174,10 +175,10 @@ describe('rosterctl migrate', () => {
     };
     const running = migrate(from, to, '--follow', { signal: interrupt.signal, onStdout });
     await following;
-    await to.server.kill();
+    await target.kill();
     await from.client.put('/b', '2');
     await from.client.delete('/a');
-    await to.server.start();
+    await target.start();
     await expect.poll(() => readState(to, '/'), { timeout: 60_000 }).toEqual({ '/b': '2 0' });
     interrupt.abort();
     // If the restart is slow, the migration is briefly reported as stale.
