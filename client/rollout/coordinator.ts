@@ -16,7 +16,7 @@ import {
   trackBlockingHalt,
 } from '../../model/rollouts/decisions.ts';
 import { holdsTurn, type InstanceEvent, type InstanceState, type Values } from '../../model/rollouts/instance.ts';
-import type { RolloutPolicy } from '../../model/rollouts/policy.ts';
+import { RECONNECT_GRACE_MS, type RolloutPolicy } from '../../model/rollouts/policy.ts';
 import { ABANDONED_REASON, type Turn } from '../../model/rollouts/records.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import type { KeyRange } from '../kv/key.ts';
@@ -53,6 +53,8 @@ export class Coordinator {
   /** The last halt cleared by an edit on this host. Hosts that have not received the edit yet will record it again. */
   #locallyClearedHaltId: string | undefined;
   #blockingHalt: BlockingHalt | undefined;
+  /** The abandoned turn that the last pass found, identified by its revision, and when it was first seen. */
+  #abandoned: { readonly revision: number; readonly sinceMs: number } | undefined;
 
   constructor(client: EtcdClient, store: GroupStore, instance: CoordinatedInstance) {
     this.#client = client;
@@ -66,11 +68,14 @@ export class Coordinator {
     try {
       const hasChanged =
         (await this.#restoreHalt(group, options)) ||
-        (await this.sweep(group, this.#instance.getState().wanted.change, options)) ||
+        (await this.sweep(group, this.#instance.getState().wanted.change, RECONNECT_GRACE_MS, options)) ||
         (await this.#recordFailure(group, options)) ||
         (await this.#recordBaseline(this.#withoutLocallyClearedHalt(group), options)) ||
         (await this.#recordTurn(group, options));
-      return hasChanged ? undefined : await this.#runNextAction(this.#withoutLocallyClearedHalt(group), options);
+      const wake = hasChanged ? undefined : await this.#runNextAction(this.#withoutLocallyClearedHalt(group), options);
+      if (wake === undefined || this.#abandoned === undefined) return wake;
+      const haltMs = this.#abandoned.sinceMs + RECONNECT_GRACE_MS;
+      return { ...wake, untilMs: Math.min(wake.untilMs ?? haltMs, haltMs) };
     } catch (error) {
       if (hasCode(error, 'LeaseNotFound')) this.#lease.abandon();
       throw error;
@@ -78,9 +83,15 @@ export class Coordinator {
   }
 
   /**
-   * Removes an obsolete halt, or converts an abandoned turn into a halt. Resolves with false if there is nothing to do.
+   * Removes an obsolete halt, or converts a turn into a halt once it has been seen abandoned for `graceMs`. Resolves
+   * with false if there is nothing to do.
    */
-  async sweep(group: GroupSnapshot, wanted: Change | undefined, options: CallOptions): Promise<boolean> {
+  async sweep(
+    group: GroupSnapshot,
+    wanted: Change | undefined,
+    graceMs: number,
+    options: CallOptions,
+  ): Promise<boolean> {
     const known = this.#localInputs;
     this.#localInputs = new Map(group.halts.map(({ id }) => [id, known.get(id) ?? wanted?.local]));
     for (const halt of group.halts) {
@@ -89,13 +100,20 @@ export class Coordinator {
       return true;
     }
     const [abandoned] = group.hasAbandonedTurns ? await this.#store.listAbandonedTurns(options) : [];
-    if (abandoned === undefined) return false;
-    const { turn } = abandoned;
+    if (abandoned === undefined) {
+      this.#abandoned = undefined;
+      return false;
+    }
+    const { turn, stored } = abandoned;
+    if (this.#abandoned?.revision !== stored.mod_revision)
+      this.#abandoned = { revision: stored.mod_revision, sinceMs: performance.now() };
+    const isOverdue = performance.now() >= this.#abandoned.sinceMs + graceMs;
     if (
       turn !== undefined &&
       !group.resumedHaltIds?.includes(turn.id) &&
       (await this.#needsHalt(turn.change, group, options))
     ) {
+      if (!isOverdue) return false;
       await this.#store.putHalt({ ...turn, reason: ABANDONED_REASON }, group, options);
     } else await this.#store.dropTurn(abandoned, options);
     return true;

@@ -35,8 +35,6 @@ export interface GroupSnapshot extends Group {
   readonly revision: number;
   /** The IDs of the halts that an operator has lifted. Undefined if the user lacks permission to read them. */
   readonly resumedHaltIds: readonly string[] | undefined;
-  /** Whether a held turn has lost its marker. */
-  readonly hasAbandonedTurns: boolean;
   /** This instance's own records, as currently stored. */
   readonly ticket: KeyValue | undefined;
   readonly isTurnStored: boolean;

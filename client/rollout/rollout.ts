@@ -225,8 +225,9 @@ export class Rollout<T> {
     const wanted = toValues(newest, change);
     if (running !== undefined) return { wanted, target: wanted };
     let group = await this.#store.read(undefined, call);
-    // A full store rejects the halt for an abandoned turn, but the baseline is still readable.
-    while (await this.#coordinator.sweep(group, change, call).catch(() => false))
+    // An abandoned turn gets no grace period here: it may be this instance's own, from before a crash. A full store
+    // rejects the halt, but the baseline is still readable.
+    while (await this.#coordinator.sweep(group, change, 0, call).catch(() => false))
       group = await this.#store.read(undefined, call);
     const track = formatTrack(this.#ranges, false);
     const start = decideStart(change, track, group);

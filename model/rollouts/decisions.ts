@@ -18,6 +18,8 @@ export interface Group {
   readonly members: number;
   readonly unhealthy: number;
   readonly turnCount: number;
+  /** Whether a held turn has lost its marker. */
+  readonly hasAbandonedTurns: boolean;
   readonly halts: readonly StoredHalt[];
   /** By track. */
   readonly baselines: ReadonlyMap<string, Baseline>;
@@ -110,7 +112,7 @@ export function decideTurn(
   nowMs: number,
 ): TurnDecision {
   const allowed = isChangeTested(state, group) ? countAllowedTurns(policy.maxParallel, group.members + 1) : 1;
-  if (group.turnCount >= allowed) return { kind: 'wait' };
+  if (group.turnCount >= allowed || group.hasAbandonedTurns) return { kind: 'wait' };
   const untilMs = state.wantedSinceMs + YIELD_MS;
   return group.unhealthy > 0 && nowMs < untilMs ? { kind: 'wait', untilMs } : { kind: 'take' };
 }

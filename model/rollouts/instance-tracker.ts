@@ -1,7 +1,8 @@
 /** Tracks instances across `--wait` polls, because a report that disappears is not a confirmation. */
 import type { Subscriber } from '../releases/subscribers.ts';
-import type { RolloutTally } from './completion.ts';
-import { DEFAULT_POLICY } from './policy.ts';
+import type { Completion, RolloutTally } from './completion.ts';
+import { DEFAULT_POLICY, RECONNECT_GRACE_MS } from './policy.ts';
+import { ABANDONED_REASON } from './records.ts';
 
 /** Longer than the reporting delay. */
 const REJECTION_GRACE_MS = 3_000;
@@ -10,7 +11,7 @@ export class InstanceTracker {
   /** The instances that stopped reporting before they were updated. They may have been stopped on purpose. */
   readonly lost = new Set<string>();
   #pendingInstances: readonly string[] = [];
-  #rejection: { readonly instance: string | undefined; readonly sinceMs: number } = { instance: undefined, sinceMs: 0 };
+  #failure: { readonly id: string; readonly sinceMs: number } | undefined;
   /**
    * By instance name: the processes of instances that restart immediately, and since when they have run the new
    * release.
@@ -37,13 +38,11 @@ export class InstanceTracker {
     )?.[0];
   }
 
-  /**
-   * An instance that takes turns clears its rejection shortly after it succeeds, so only a persistent rejection counts.
-   */
-  isRejectionPersistent({ completion }: RolloutTally, nowMs: number): boolean {
-    const instance = completion.kind === 'rejected' ? completion.instance : undefined;
-    if (instance !== this.#rejection.instance) this.#rejection = { instance, sinceMs: nowMs };
-    return nowMs - this.#rejection.sinceMs >= REJECTION_GRACE_MS;
+  /** Whether `completion` is a failure that an instance that takes turns may still retract. */
+  isFailureProvisional({ completion }: RolloutTally, nowMs: number): boolean {
+    const failure = findRetractableFailure(completion);
+    if (failure?.id !== this.#failure?.id) this.#failure = failure && { id: failure.id, sinceMs: nowMs };
+    return failure !== undefined && nowMs - this.#failure!.sinceMs < failure.graceMs;
   }
 
   /** Whether the instances that restart immediately have survived for as long as a turn would have observed them. */
@@ -52,4 +51,11 @@ export class InstanceTracker {
       ({ sinceMs }) => nowMs - sinceMs >= DEFAULT_POLICY.minHealthyMs,
     );
   }
+}
+
+/** An instance clears its rejection shortly after it succeeds, and reclaims its turn when it reconnects. */
+function findRetractableFailure(completion: Completion): { id: string; graceMs: number } | undefined {
+  if (completion.kind === 'rejected') return { id: `rejected:${completion.instance}`, graceMs: REJECTION_GRACE_MS };
+  if (completion.kind !== 'halted' || completion.halt.reason !== ABANDONED_REASON) return undefined;
+  return { id: `abandoned:${completion.halt.instance}`, graceMs: RECONNECT_GRACE_MS };
 }

@@ -22,6 +22,11 @@ export const DEFAULT_POLICY: RolloutPolicy = {
 export const PROBATION_MS = 30_000;
 /** Maximum time that healthy instances yield to unhealthy instances. */
 export const YIELD_MS = 30_000;
+/**
+ * How long an instance may take to rewrite its expired records. etcd expires every lease when it resumes after a freeze,
+ * before the instances can reconnect.
+ */
+export const RECONNECT_GRACE_MS = 10_000;
 /** After a resume, the instance that failed lets the others join the queue first. */
 export const RETRY_DELAY_MS = 3_000;
 

@@ -11,6 +11,7 @@ import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import { REPORT_DELAY_MS, type RolloutTally, tallyRollout } from '../../../model/rollouts/completion.ts';
 import { HeldTracker } from '../../../model/rollouts/held-tracker.ts';
 import { InstanceTracker } from '../../../model/rollouts/instance-tracker.ts';
+import { RECONNECT_GRACE_MS } from '../../../model/rollouts/policy.ts';
 import type { GroupProgress } from '../../../model/rollouts/progress.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
 import { pluralize } from '../../changes/plan.ts';
@@ -81,6 +82,7 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
   const hasDrift = initial.kind === 'unreleased' || findDrift(initial).length > 0;
   const attendance = new InstanceTracker();
   const holds = new HeldTracker();
+  let outageMs = Number.NEGATIVE_INFINITY;
   const observe = async (): Promise<RolloutResult> => {
     const state = await reader.readState(prefix);
     if (getStableRelease(state) !== getStableRelease(initial) || getCanaryRelease(state) !== getCanaryRelease(initial))
@@ -100,17 +102,19 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
       revision: initial.revision,
       elapsedMs,
     });
+    // Reports may have expired during an outage, so their absence means nothing until the instances have reconnected.
+    if (performance.now() < outageMs + RECONNECT_GRACE_MS)
+      return { ...tally, completion: { kind: 'pending' }, state, groups, lost: [...attendance.lost] };
     holds.noteReporting(tally.names);
     const exited = attendance.observe(tally, subscribers, elapsedMs);
     // Instances that do not take turns only start reporting with the first release, so give them time to appear.
     const isEarly =
       (getStableRelease(state) === 1 && elapsedMs < REPORT_DELAY_MS) || !attendance.areRestartsStable(elapsedMs);
-    const mayBeTransient = !attendance.isRejectionPersistent(tally, elapsedMs) && groups.length > 0;
+    const mayBeTransient = attendance.isFailureProvisional(tally, elapsedMs) && groups.length > 0;
     let { completion } = tally;
     if (exited !== undefined)
       completion = { kind: 'rejected', instance: exited, why: 'it has exited or become unreachable' };
-    else if (completion.kind === 'complete' ? isEarly : completion.kind === 'rejected' && mayBeTransient)
-      completion = { kind: 'pending' };
+    else if (completion.kind === 'complete' ? isEarly : mayBeTransient) completion = { kind: 'pending' };
     const result = { ...tally, completion, state, groups, lost: [...attendance.lost] };
     const isUnreported = tally.total === 0 && (completion.kind === 'pending' || completion.kind === 'no-instances');
     if (completion.kind !== 'complete' && !isUnreported) return result;
@@ -123,6 +127,7 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
     const pollStartMs = performance.now();
     const result = await observe().catch((error: unknown) => {
       if (!isTransient(error) || performance.now() >= endMs) throw error;
+      outageMs = performance.now();
       context.warnOnce('Warning: the cluster is unreachable; still waiting');
     });
     const nowMs = performance.now();

@@ -2,7 +2,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
 import { Rollout } from '../../../client/rollout/rollout.ts';
 import { type Logger, silentLogger } from '../../../lib/host/log.ts';
-import { formatGroupPrefix, parseBaseline, SECTIONS } from '../../../model/rollouts/records.ts';
+import { formatGroupPrefix, parseBaseline, SECTIONS, type Section } from '../../../model/rollouts/records.ts';
 import { startNode } from '../../../server/programs/embedded/embedded.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { requirePeers } from '../../support/peers.ts';
@@ -127,3 +127,23 @@ it.for(['succeeded', 'fails'] as const)(
     expect(added.target).toBe('10');
   },
 );
+
+it('continues one instance at a time after the store has expired every lease, as etcd does after a freeze', async () => {
+  const client = connect(await startNode());
+  const group = await startGroup(client, 2);
+  const offer = await publish(client, '20');
+  for (const rollout of group) rollout.offer(offer);
+  const directory = formatGroupPrefix({ prefix: PREFIX, group: 'shop' });
+  const list = async (section: Section) => (await client.getPrefix(directory + SECTIONS[section])).kvs;
+  await expect.poll(async () => [(await list('alive')).length, (await list('queue')).length]).toEqual([1, 1]);
+  const findRestarted = () => group.filter(({ target }) => target === '20');
+  await expect.poll(findRestarted).toHaveLength(1);
+
+  const [marker] = await list('alive');
+  await client.leaseRevoke(marker!.lease);
+  await expect.poll(async () => [...(await list('alive')), ...(await list('halts'))]).toHaveLength(1);
+  expect(await list('halts')).toEqual([]);
+  expect(findRestarted()).toHaveLength(1);
+  reportHealthy(findRestarted()[0]!);
+  await expect.poll(findRestarted).toHaveLength(2);
+});

@@ -19,7 +19,14 @@ const [good, bad, canary] = [
   createValues('fix', 3, { isCanary: true }),
 ];
 const halt = { id: 'halt', instance: 'other', reason: 'crashed', change: bad.change, revision: 10 };
-const halted: Group = { members: 1, unhealthy: 0, turnCount: 0, halts: [halt], baselines: new Map() };
+const halted: Group = {
+  members: 1,
+  unhealthy: 0,
+  turnCount: 0,
+  hasAbandonedTurns: false,
+  halts: [halt],
+  baselines: new Map(),
+};
 const STARTS = [{ kind: 'started' }, { kind: 'health', isHealthy: true }] as const;
 const CRASH = { kind: 'exited', reason: 'crashed', isClean: false, isRollingOut: false, isHalted: true } as const;
 

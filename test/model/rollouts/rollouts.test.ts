@@ -8,6 +8,7 @@ import { InstanceTracker } from '../../../model/rollouts/instance-tracker.ts';
 import { countAllowedTurns, parseParallelism } from '../../../model/rollouts/policy.ts';
 import { summarizeRollouts } from '../../../model/rollouts/progress.ts';
 import {
+  ABANDONED_REASON,
   formatGroupPrefix,
   formatRecord,
   parseRecordKey,
@@ -105,11 +106,23 @@ it('--wait ignores a rejection that an instance retracts within seconds', () => 
     [rejected, 14_000],
     [rejected, 17_000],
   ] as const;
-  expect(polls.map(([tally, nowMs]) => attendance.isRejectionPersistent(tally, nowMs))).toEqual([
-    false,
-    false,
-    false,
+  expect(polls.map(([tally, nowMs]) => attendance.isFailureProvisional(tally, nowMs))).toEqual([
+    true,
+    true,
     false,
     true,
+    false,
   ]);
+});
+
+it.each([
+  [ABANDONED_REASON, [true, true, false]],
+  ['exited with status 1', [false, false, false]],
+])('--wait gives an instance that %s time to reconnect only if it can', (reason, expected) => {
+  const attendance = new InstanceTracker();
+  const halt = { instance: 'a', reason, revision: 1, record: undefined };
+  const group = { prefix: '/', group: 'web', members: [], records: [], turns: 0, halts: [halt] };
+  const base = { total: 1, updated: 0, names: new Set(['a']), pending: ['a'], unpaced: 0 };
+  const halted: RolloutTally = { ...base, completion: { kind: 'halted', group, halt } };
+  expect([1_000, 10_999, 11_000].map((nowMs) => attendance.isFailureProvisional(halted, nowMs))).toEqual(expected);
 });
