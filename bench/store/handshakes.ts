@@ -102,7 +102,8 @@ async function measure(name: ServerName, dataDir: string, tls: Certificate, clie
 
 /** Resolves with the time of each watch's first message. A shell starts the processes, so that this one stays responsive. */
 async function openWatches(url: string, ca: string, count: number, signal: AbortSignal): Promise<number[]> {
-  const curl = `curl -sSN --noproxy '*' -m ${CLIENT_TIMEOUT_SECONDS} --cacert "$1" -d "$2" "$3"`;
+  // OpenSSL's default group. A host's configuration may prefer a slower one.
+  const curl = `curl -sSN --curves X25519:P-256 --noproxy '*' -m ${CLIENT_TIMEOUT_SECONDS} --cacert "$1" -d "$2" "$3"`;
   const script = `for i in $(seq ${count}); do ${curl} & done; wait`;
   const args = ['-c', script, 'sh', ca, '{"create_request":{"key":"dw=="}}', `${url}${rpcs.watch.http[0]}`];
   const shell = spawn('sh', args, { stdio: ['ignore', 'pipe', 'inherit'], detached: true });
