@@ -2,7 +2,7 @@
 
 import { isReportKey } from '../../model/records/system-keys.ts';
 import type { Bytes } from '../store/bytes.ts';
-import { readKey } from '../store/keys.ts';
+import { type Pair, readKey } from '../store/keys.ts';
 import { type Change, PAGE_SIZE, readChanges } from './changes.ts';
 
 /**
@@ -23,16 +23,20 @@ export async function readChangesBetween(
   return next === '' ? found.filter(({ key }) => !isReportKey(key)) : undefined;
 }
 
-/** Returns the values before and after a change. A value is undefined if the key did not exist. */
-export async function readChangeValues({
+/** Returns the key-value pairs before and after a change. A pair is undefined if the key did not exist. */
+export async function readChangePairs({
   key,
   revision: at,
   created,
   type,
-}: Change): Promise<readonly (Bytes | undefined)[]> {
+}: Change): Promise<readonly (Pair | undefined)[]> {
   const [before, after] = await Promise.all([
     created ? undefined : readKey(key, at - 1),
     type === 'delete' ? undefined : readKey(key, at),
   ]);
-  return [before?.pair?.value, after?.pair?.value];
+  return [before?.pair, after?.pair];
+}
+
+export async function readChangeValues(change: Change): Promise<readonly (Bytes | undefined)[]> {
+  return (await readChangePairs(change)).map((pair) => pair?.value);
 }

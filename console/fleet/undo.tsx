@@ -6,46 +6,63 @@ import { DiffView, useDiff } from '../components/diff-view.tsx';
 import { ErrorMessage } from '../components/error-message.tsx';
 import { type Bytes, toDisplayText, toText } from '../store/bytes.ts';
 import { formatDeleteCommands, formatSaveCommands } from '../store/commands.ts';
-import { deleteKey, saveKey } from '../store/save-key.ts';
+import { deleteKey, type LeasePlan, planLease, saveKey } from '../store/save-key.ts';
 import { StoreError } from '../store/session.ts';
 import { formatDayAndTime } from '../text/relative-time.ts';
 import { t } from '../text/text.ts';
-import { readChangeValues } from './change-details.ts';
+import { readChangePairs } from './change-details.ts';
 import type { Change } from './changes.ts';
 import { formatAuthorName } from './problems.ts';
 import type { UndoProps } from './undo-props.ts';
 
-/** An undefined entry means that the key did not exist. */
-type Values = readonly (Bytes | undefined)[];
+/** An undefined value means that the key did not exist. */
+interface UndoPlan extends LeasePlan {
+  readonly before: Bytes | undefined;
+  readonly after: Bytes | undefined;
+}
+
+async function planUndo(change: Change): Promise<UndoPlan> {
+  const [before, after] = await readChangePairs(change);
+  return { before: before?.value, after: after?.value, ...(await planLease(before?.lease, after)) };
+}
 
 /** Returns the revision that the key must still have, or 0 if it was deleted and must not exist. */
 const getExpectedRevision = ({ type, revision }: Change) => (type === 'delete' ? 0 : revision);
 
 export function Undo({ change, onClose }: UndoProps): JSX.Element | null {
-  const [values, setValues] = useState<Values>();
+  const [plan, setPlan] = useState<UndoPlan>();
   const [error, setError] = useState<unknown>();
-  useEffect(() => void readChangeValues(change).then(setValues, setError), [change]);
+  useEffect(() => void planUndo(change).then(setPlan, setError), [change]);
   if (error !== undefined) return <ErrorMessage what={t('Failed to undo the change.')} error={error} />;
-  if (values === undefined) return null;
-  const [before, after] = values;
+  if (plan === undefined) return null;
+  const { before, after, lease, losesLease } = plan;
   const { key } = change;
   const at = getExpectedRevision(change);
   const why =
     change.time === undefined ? t('Undo') : t('Undo the change from {time}', { time: formatDayAndTime(change.time) });
   const run = async () => {
-    const { ok } = await (before === undefined ? deleteKey(key, at, why) : saveKey(key, before, at, why));
+    const { ok } = await (before === undefined ? deleteKey(key, at, why) : saveKey(key, before, at, why, lease));
     if (!ok) throw new StoreError(412, { error: t('The key has been modified since this change.') });
   };
   return (
     <Confirm
-      harmless={before !== undefined}
+      harmless={before !== undefined && !losesLease}
       title={t('Undo {name}’s change?', { name: formatAuthorName(change.author) })}
-      button={t('Undo')}
-      commands={() => (before === undefined ? formatDeleteCommands(key, at) : formatSaveCommands(key, before, at))}
+      button={losesLease ? t('Restore without lease') : t('Undo')}
+      commands={() =>
+        before === undefined ? formatDeleteCommands(key, at) : formatSaveCommands(key, before, at, '', lease)
+      }
       onConfirm={() => void run().then(onClose, setError)}
       onClose={onClose}
     >
       <p class="named mono">{toDisplayText(key)}</p>
+      {losesLease ? (
+        <p class="warn">
+          {t(
+            'The key’s lease cannot be restored. Without it, the key never expires, so a dead instance would stay listed.',
+          )}
+        </p>
+      ) : null}
       <UndoPreview from={after} to={before} />
     </Confirm>
   );

@@ -98,13 +98,20 @@ export function formatWatchCommands(prefix: Bytes, from: number): Commands {
 /**
  * The write is conditional on `modRevision`; 0 means that the key must not exist. `reason` is recorded in the history.
  */
-export function formatSaveCommands(key: Bytes, value: Bytes, modRevision: number, reason = ''): Commands {
-  const { flags, header, options } = formatReason(reason);
+export function formatSaveCommands(
+  key: Bytes,
+  value: Bytes,
+  modRevision: number,
+  reason = '',
+  lease?: string,
+): Commands {
+  const id = lease === undefined ? undefined : BigInt(lease).toString(16);
+  const { flags, header, options } = formatReason(reason, id === undefined ? [] : [`lease: 0x${id}n`]);
   return {
-    rosterctl: formatRosterctlCommand(...flags, 'put', formatArgs(key, value)),
+    rosterctl: formatRosterctlCommand(...flags, id === undefined ? 'put' : `put --lease ${id}`, formatArgs(key, value)),
     curl: formatCurlCommand(
       key,
-      '',
+      id === undefined ? '' : `?lease=${id}`,
       '-X PUT',
       `-H ${formatPrecondition(modRevision)}`,
       ...header,
@@ -124,12 +131,17 @@ export function formatDeleteCommands(key: Bytes, modRevision: number, reason = '
   };
 }
 
-function formatReason(reason: string): { flags: string[]; header: string[]; options: string } {
-  if (reason === '') return { flags: [], header: [], options: '' };
+function formatReason(
+  reason: string,
+  otherOptions: readonly string[] = [],
+): { flags: string[]; header: string[]; options: string } {
+  const fields = reason === '' ? otherOptions : [...otherOptions, `reason: ${JSON.stringify(reason)}`];
+  const options = fields.length === 0 ? '' : `, { ${fields.join(', ')} }`;
+  if (reason === '') return { flags: [], header: [], options };
   return {
     flags: ['-m', quoteForShell(fromText(reason))],
     header: [`-H 'x-roster-reason: ${encodeURIComponent(reason).replaceAll("'", '%27')}'`],
-    options: `, { reason: ${JSON.stringify(reason)} }`,
+    options,
   };
 }
 

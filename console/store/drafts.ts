@@ -15,6 +15,8 @@ export interface Draft {
   readonly base: Pair | undefined;
   /** The reason for the change. */
   readonly why: string;
+  /** The lease of the earlier version that the draft restores. */
+  readonly lease?: string | undefined;
 }
 
 const PREFIX = 'roster-draft:';

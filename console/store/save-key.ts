@@ -10,11 +10,34 @@ export type SaveResult =
 
 /**
  * Writes `value` only if the key is still at `modRevision` (0 means that the key must not exist). Preserves the key's
- * lease. `reason` is recorded in the history.
+ * lease, unless `lease` is given. `reason` is recorded in the history.
  */
-export async function saveKey(key: Bytes, value: Bytes, modRevision: number, reason = ''): Promise<SaveResult> {
-  const put = { key: btoa(key), value: btoa(value), ignore_lease: modRevision > 0 };
-  return changeKey(key, modRevision, { request_put: put }, reason);
+export async function saveKey(
+  key: Bytes,
+  value: Bytes,
+  modRevision: number,
+  reason = '',
+  lease?: string,
+): Promise<SaveResult> {
+  const leasing = lease === undefined ? { ignore_lease: modRevision > 0 } : { lease };
+  return changeKey(key, modRevision, { request_put: { key: btoa(key), value: btoa(value), ...leasing } }, reason);
+}
+
+export interface LeasePlan {
+  /** The lease to attach the key to. */
+  readonly lease?: string;
+  /** The key would become permanent, so the user must confirm the write. */
+  readonly losesLease: boolean;
+}
+
+/**
+ * Plans the restore of a value that had `lease`. As with `rosterctl restore`, the key gets that lease back if it is
+ * still alive. A key that has a lease now keeps it.
+ */
+export async function planLease(lease: string | undefined, current: Pair | undefined): Promise<LeasePlan> {
+  if (lease === undefined || lease === '0' || (current?.lease ?? '0') !== '0') return { losesLease: false };
+  const { TTL } = await rpc<{ TTL?: string }>('lease/timetolive', { ID: lease });
+  return Number(TTL ?? 0) < 0 ? { losesLease: true } : { lease, losesLease: false };
 }
 
 export async function deleteKey(key: Bytes, modRevision: number, reason = ''): Promise<SaveResult> {

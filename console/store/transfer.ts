@@ -9,10 +9,13 @@ import { rpc, StoreError, send } from './session.ts';
 const BATCH_SIZE = 100;
 const READ_PAGE_SIZE = 500;
 
-/** Exports all keys under the prefix at a single revision. */
-export async function exportPrefix(prefix: Bytes, onRead: (keys: number) => void): Promise<string> {
+/** Exports all keys under the prefix at a single revision. The file omits leases, so this counts the keys that have one. */
+export async function exportPrefix(
+  prefix: Bytes,
+  onRead: (keys: number) => void,
+): Promise<{ text: string; leased: number }> {
   const { pairs } = await readAll(prefix, READ_PAGE_SIZE, { onRead });
-  return formatExportFile(prefix, pairs);
+  return { text: formatExportFile(prefix, pairs), leased: pairs.filter(({ lease }) => lease !== '0').length };
 }
 
 /** The changes that an import would make. */

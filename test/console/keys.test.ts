@@ -231,6 +231,69 @@ describe.skipIf(chromiumPath === undefined)('the Keys screen', () => {
     await expect.poll(() => get('/old/gone')).toBe('x');
   });
 
+  describe('restoring a key that had a lease', () => {
+    const readLease = async (key: string) => {
+      const body = JSON.stringify({ key: toBase64(key) });
+      const response = await fetch(`http://${store.endpoint}/v3/kv/range`, { method: 'POST', body });
+      const [pair] = ((await response.json()) as { kvs?: { lease?: string }[] }).kvs ?? [];
+      return pair && (pair.lease ?? '0');
+    };
+    const putLeased = async (key: string, ID: string) => {
+      await call('lease/grant', { ID, TTL: 600 });
+      await call('kv/put', { key: toBase64(key), value: toBase64('leased'), lease: ID });
+    };
+    const confirmWithoutLease = async (key: string) => {
+      await page.getByRole('dialog').getByText('never expires').waitFor();
+      expect(await readLease(key)).toBeUndefined();
+      await button('Restore without lease').click();
+      await expect.poll(() => readLease(key)).toBe('0');
+    };
+
+    it.for([
+      ['undo', 'live', '101'],
+      ['undo', 'revoked', '102'],
+      ['history', 'live', '103'],
+      ['history', 'revoked', '104'],
+    ] as const)('through %s, with a %s lease', async ([path, state, ID]) => {
+      const key = `/leased/${ID}`;
+      await putLeased(key, ID);
+      await fetch(keyUrl(key), { method: 'DELETE', headers: { 'x-roster-author': 'cleo@pc' } });
+      if (state === 'revoked') await call('lease/revoke', { ID });
+      if (path === 'undo') {
+        await open('');
+        await page.getByRole('listitem').filter({ hasText: ID }).getByRole('button', { name: 'Undo…' }).click();
+        if (state === 'live') await button('Undo').click();
+      } else {
+        await open('keys');
+        await button('View').click();
+        await page.getByRole('link', { name: 'Deleted keys' }).click();
+        await page.getByRole('link', { name: `${key} cleo` }).click();
+        await button('Restore…').click();
+        await button('Create').click();
+      }
+      if (state === 'revoked') await confirmWithoutLease(key);
+      else await expect.poll(() => readLease(key)).toBe(ID);
+    });
+
+    it('through an export', async () => {
+      await putLeased('/leased/exported', '106');
+      await open('tools');
+      await button('Export').click();
+      await page.getByText('keys that had a lease never expire').waitFor();
+    });
+
+    it('through a draft that outlives the lease', async () => {
+      await putLeased('/leased/edited', '105');
+      await open('keys//leased/edited');
+      await page.getByRole('heading', { name: '/leased/edited' }).waitFor();
+      await typeAtEnd('!');
+      await call('lease/revoke', { ID: '105' });
+      await button('Keep mine').click();
+      await button('Create').click();
+      await confirmWithoutLease('/leased/edited');
+    });
+  });
+
   it('copies and renames a directory, and deletes keys selected by mouse and keyboard', async () => {
     for (const name of ['port', 'db/host', 'db/name']) await put(`/moved/old/${name}`, name);
     await put('/moved/new/port', 'there already');

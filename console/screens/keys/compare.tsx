@@ -154,6 +154,7 @@ export function restoreVersion(open: OpenKey, { title, pair }: PastValue, format
     format: common,
     base: open.pair.value,
     why: t('Restore the version from {time}', { time: title }),
+    lease: pair?.lease,
   });
   navigate(buildHref('keys', open.key));
 }

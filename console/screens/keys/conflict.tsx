@@ -26,7 +26,9 @@ export function Conflict({ open, draft, pair, format }: ConflictProps): JSX.Elem
   const mine = common === format ? draft.text : toEditorText(fromEditorText(draft.text, format) ?? '', common);
   const [theirDiff, myDiff] = [useDiff(base, theirs), useDiff(base, mine)];
   const merged = common === format ? mergeThreeWay(base, mine, theirs) : undefined;
-  const resolve = (text: string) => open.setDraft({ ...draft, text, format, base: pair });
+  // Saving over a deletion restores the version that the draft was based on.
+  const lease = pair === undefined && (draft.lease ?? '0') === '0' ? draft.base?.lease : draft.lease;
+  const resolve = (text: string) => open.setDraft({ ...draft, text, format, base: pair, lease });
   return (
     <section class="before conflict" aria-label={t('Conflict')}>
       <div class="wrong" role="alert">

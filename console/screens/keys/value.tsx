@@ -14,7 +14,7 @@ import {
 } from '../../components/format.ts';
 import { formatSaveCommands } from '../../store/commands.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
-import { saveKey } from '../../store/save-key.ts';
+import { planLease, saveKey } from '../../store/save-key.ts';
 import { t } from '../../text/text.ts';
 import { type Audience, saveAsRelease, useAudience } from './audience-picker.tsx';
 import { Compare } from './compare.tsx';
@@ -31,6 +31,7 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
   const [picked, pick] = useState<Format>();
   const [error, setError] = useState<unknown>();
   const [isConfirming, setIsConfirming] = useState(false);
+  const [isConfirmingLease, setIsConfirmingLease] = useState(false);
   const [chosen, chooseAudience] = useState<Audience>();
   const audience = useAudience(open.key, chosen);
   const reasonInput = useRef<HTMLInputElement>(null);
@@ -48,14 +49,17 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
   const changed = draft !== undefined && (pair === undefined || text !== stored);
   const conflict = draft !== undefined && draft.base?.modRevision !== pair?.modRevision;
 
-  const save = async () => {
+  const save = async ({ withoutLease = false } = {}) => {
     const value = fromEditorText(text, format);
     if (value === undefined) return;
     try {
       const [at, message] = [pair?.modRevision ?? 0, draft?.why.trim() ?? ''];
+      const { lease, losesLease } = await planLease(draft?.lease, pair);
+      // A release cannot attach a key to a lease.
+      if (!withoutLease && (losesLease || (lease !== undefined && audience !== ''))) return setIsConfirmingLease(true);
       const result =
         audience === ''
-          ? await saveKey(open.key, value, at, message)
+          ? await saveKey(open.key, value, at, message, lease)
           : await saveAsRelease(open.key, value, at, { audience, message });
       // The watch will deliver the new value; until then the draft matches it.
       if (result.ok) open.setDraft(undefined);
@@ -71,6 +75,7 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
     if (next === stored && pair !== undefined) open.setDraft(undefined);
     else open.setDraft({ why: '', ...draft, text: next, format, base: draft === undefined ? pair : draft.base });
   };
+  const formatCommands = () => formatSaveCommands(open.key, fromEditorText(text, format) ?? '', pair?.modRevision ?? 0);
   const discard = () => {
     open.setDraft(undefined);
     editor.current?.focus();
@@ -117,11 +122,26 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
       ) : pair === undefined ? null : (
         <Compare open={open} pair={pair} format={format} />
       )}
+      {isConfirmingLease ? (
+        <Confirm
+          title={t('Restore as a permanent key?')}
+          button={t('Restore without lease')}
+          commands={formatCommands}
+          onConfirm={() => void save({ withoutLease: true })}
+          onClose={() => setIsConfirmingLease(false)}
+        >
+          <p class="warn">
+            {t(
+              'The key’s lease cannot be restored. Without it, the key never expires, so a dead instance would stay listed.',
+            )}
+          </p>
+        </Confirm>
+      ) : null}
       {isConfirming ? (
         <Confirm
           title={t('Save invalid {format}?', { format: format.toUpperCase() })}
           button={t('Save anyway')}
-          commands={() => formatSaveCommands(open.key, fromEditorText(text, format) ?? '', pair?.modRevision ?? 0)}
+          commands={formatCommands}
           onConfirm={() => void save()}
           onClose={() => setIsConfirming(false)}
         >

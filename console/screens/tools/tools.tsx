@@ -51,10 +51,15 @@ function Export(): JSX.Element {
     event.preventDefault();
     const prefix = new FormData(event.currentTarget as HTMLFormElement).get('prefix') as string;
     work.run(async (report) => {
-      const text = await exportPrefix(fromText(prefix), (n) => report(pluralize(n, '{n} key read', '{n} keys read')));
+      const { text, leased } = await exportPrefix(fromText(prefix), (n) =>
+        report(pluralize(n, '{n} key read', '{n} keys read')),
+      );
       const file = new Blob([text], { type: 'application/json' });
       downloadFile(file, `keys${prefix.replace(/[^\w.-]+/g, '-').replace(/-$/, '')}.json`);
-      return t('Downloaded {size}', { size: formatSize(file.size) });
+      const size = formatSize(file.size);
+      return leased === 0
+        ? t('Downloaded {size}', { size })
+        : t('Downloaded {size}, without leases. If imported, keys that had a lease never expire.', { size });
     });
   };
   return (

@@ -64,6 +64,9 @@ export const fleet: Readonly<Record<string, string>> = {
   'Failed to undo the change.': '撤销变更失败。',
   'The key has been modified since this change.': '此键在该变更之后又被修改过。',
   'This change created the key, so undoing it deletes the key.': '此键由该变更创建，撤销后将被删除。',
+  'Restore without lease': '恢复（不带租约）',
+  'The key’s lease cannot be restored. Without it, the key never expires, so a dead instance would stay listed.':
+    '无法恢复此键的租约。没有租约，此键将永不过期，已停止的实例会一直留在列表中。',
   'The previous value will be restored.': '将恢复之前的值。',
   'Connection refused on port {port}.': '端口 {port} 拒绝连接。',
   'connection refused on port {port}': '端口 {port} 拒绝连接',

@@ -106,6 +106,7 @@ export const keys: Readonly<Record<string, string>> = {
   'Select a key': '选择键',
   'Other key': '其他键',
   'key not found': '键不存在',
+  'Restore as a permanent key?': '恢复为永久键？',
   'Restore this version…': '恢复此版本…',
   'Restore the version from {time}': '恢复 {time} 的版本',
   'Copy to this key…': '复制到此键…',

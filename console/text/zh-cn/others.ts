@@ -55,6 +55,8 @@ export const others: Readonly<Record<string, string>> = {
   Export: '导出',
   'Download all keys under a prefix at a single revision, in the rosterctl export format.':
     '以 rosterctl export 格式下载某个前缀下同一修订版本的所有键。',
+  'Downloaded {size}, without leases. If imported, keys that had a lease never expire.':
+    '已下载 {size}，不含租约。导入后，原本带租约的键将永不过期。',
   Import: '导入',
   'Import keys from a JSON file. You can review the changes before they are applied.':
     '从 JSON 文件导入键。应用前可以检查变更。',
