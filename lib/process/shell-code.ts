@@ -10,6 +10,7 @@ const TOKEN_PATTERN = new RegExp(
     /(?<comment>(?<=^|[\s;&|(])#.*|\\\n)/,
     /\\(?<escaped>\W)|'(?<quoted>[^']*)'?|\$'(?<dollarQuoted>(?:\\[\s\S]|[^'\\])*)'?/,
     /<<<|<<-?[ \t]*['"\\]?(?<delimiter>[\w-]+)['"]?/,
+    /(?<expansion>\$[{[]|(?<=\w)\[(?=[^[\]\n]*\]\+?=))|(?<fallThrough>;;?&)/,
     /\w+|[\s\S]/,
   ]
     .map(({ source }) => source)
@@ -18,10 +19,13 @@ const TOKEN_PATTERN = new RegExp(
 );
 /** What is special between double quotes. */
 const STRING_TOKEN_PATTERN = /\\["\\$`]|\$\(|[\s\S]/y;
+/** What is special in `${...}`, `$[...]` and a subscript. */
+const EXPANSION_TOKEN_PATTERN = /\\[\s\S]|'(?<quoted>[^']*)'|\$[({]|[\s\S]/y;
 
 /**
  * Removes comments, and replaces quoted text, escaped characters and here-documents with a placeholder. Quoted text that
  * the shell runs is code: command substitutions, and the arguments of `trap` and `eval`, which keep single quotes.
+ * An `&` in arithmetic, an expansion or a case terminator is replaced too, because it starts no job.
  */
 export function extractCode(script: string): string {
   return new Scanner(script).readCode(0);
@@ -47,21 +51,48 @@ class Scanner {
     };
     for (let match = this.#next(TOKEN_PATTERN); match !== null; match = this.#next(TOKEN_PATTERN)) {
       const [token] = match;
-      const { comment, escaped, quoted, dollarQuoted, delimiter } = match.groups!;
+      const { comment, escaped, quoted, dollarQuoted, delimiter, expansion, fallThrough } = match.groups!;
       const text = escaped ?? quoted ?? dollarQuoted;
       if (token === closer) return code + token;
       if (text !== undefined) code += reduce(text);
       else if (token === '"') code += reduce(...this.#readString(depth));
-      else if (token === '(') code += token + this.readCode(depth + 1, ')');
+      else if (token === '(') code += token + this.#readParentheses(depth + 1);
+      else if (expansion !== undefined) code += token + this.#readExpansion(depth + 1, token === '${' ? '}' : ']');
+      else if (fallThrough !== undefined) code += ';;';
       // A shift in an arithmetic expression looks the same, but has no closing line.
       else if (delimiter !== undefined && this.#findLineEnd(delimiter) !== undefined) {
         delimiters.push(delimiter);
         code += PLACEHOLDER;
       } else if (comment === undefined) code += token;
       if (token === 'trap' || token === 'eval') runsArguments = true;
-      else if (/^[\n;&|]$/.test(token)) runsArguments = false;
+      else if (/^[\n;&|]+$/.test(token)) runsArguments = false;
       if (token !== '\n') continue;
       for (const each of delimiters.splice(0)) this.#position = this.#findLineEnd(each) ?? this.#position;
+    }
+    return code;
+  }
+
+  /** Reads through the closing parenthesis. As in bash, `((` is arithmetic only if it is closed by `))`. */
+  #readParentheses(depth: number): string {
+    if (!this.#skip('(')) return this.readCode(depth, ')');
+    const inner = this.readCode(depth, ')');
+    return this.#skip(')') ? `(${inner.replaceAll('&', PLACEHOLDER)})` : `(${inner}${this.readCode(depth, ')')}`;
+  }
+
+  /** Reads through `closer`. Operators and `#` are ordinary characters here. */
+  #readExpansion(depth: number, closer: '}' | ']'): string {
+    if (depth > DEPTH_MAX) return PLACEHOLDER;
+    let code = '';
+    const reduce = (text: string, substitutions = ''): string =>
+      isSignalList(text) ? text : PLACEHOLDER + substitutions;
+    for (let match = this.#next(EXPANSION_TOKEN_PATTERN); match !== null; match = this.#next(EXPANSION_TOKEN_PATTERN)) {
+      const [token] = match;
+      if (token === closer) return code + token;
+      if (token === '"') code += reduce(...this.#readString(depth));
+      else if (token === '$(') code += token + this.#readParentheses(depth + 1);
+      else if (token === '${') code += token + this.#readExpansion(depth + 1, '}');
+      else if (token === '[' && closer === ']') code += token + this.#readExpansion(depth + 1, closer);
+      else code += token === '&' || token.length > 1 ? reduce(match.groups!.quoted ?? token) : token;
     }
     return code;
   }
@@ -74,7 +105,8 @@ class Scanner {
       const [token] = match;
       if (token === '"') break;
       if (token === '$(' || token === '`') {
-        const substitution = token + this.readCode(depth + 1, token === '`' ? token : ')');
+        const substitution =
+          token + (token === '`' ? this.readCode(depth + 1, token) : this.#readParentheses(depth + 1));
         substitutions += substitution;
         text += substitution;
       } else text += token.at(-1);
@@ -87,6 +119,12 @@ class Scanner {
     const pattern = new RegExp(`^\\t*${delimiter}$\\n?`, 'gm');
     pattern.lastIndex = this.#position;
     return pattern.test(this.#script) ? pattern.lastIndex : undefined;
+  }
+
+  #skip(character: string): boolean {
+    const isNext = this.#script[this.#position] === character;
+    if (isNext) this.#position++;
+    return isNext;
   }
 
   #next(pattern: RegExp): RegExpExecArray | null {

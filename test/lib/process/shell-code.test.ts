@@ -15,6 +15,18 @@ it.for([
   ['a here-document', "a <<END &\nit's &\nEND\nb &", 'a _ &\nb &'],
   ['indented and quoted here-documents', 'a <<-\'A\' << "B"\n\t&\n\tA\n&\nB\nb &', 'a _ _\nb &'],
   ['a here-string and a shift', 'a <<< x $((1 << n))\nb &', 'a <<< x $((1 << n))\nb &'],
+  [
+    'arithmetic',
+    'x=$((5 & (1 & y))); (( 5 & 1 )); a $[b[0] & 1] &',
+    'x=$((5 _ (1 _ y))); (( 5 _ 1 )); a $[b[0] _ 1] &',
+  ],
+  ['quoted arithmetic', 'a "$((5 & 1))" &', 'a _$((5 _ 1)) &'],
+  ['an arithmetic loop', 'for ((; i & 1; )); do a & done', 'for ((; i _ 1; )); do a & done'],
+  ['nested subshells', '((a &); b &); $((c &) )', '((a &); b &); $((c &) )'],
+  ['case terminators', 'case x in a) b ;& c) d &;;& esac', 'case x in a) b ;; c) d &;; esac'],
+  ['a job after an escaped semicolon', 'a \\;&', 'a _&'],
+  ['parameter expansions', `a \${b//&/\${c:-(&"}" #}} &`, `a \${b//_/\${c:-(__ #}} &`],
+  ['a subscript', 'a[i&1]=x; b[c & d]', 'a[i_1]=x; b[c & d]'],
   ['an unterminated string', 'a & "b &', 'a & _'],
   ['signal names', `names="HUP SIGINT"; kill -s 'USR1'; a "HUP it"`, 'names=HUP SIGINT; kill -s USR1; a _'],
   ["a trap's action", `trap 'a "x&y"; b' HUP; c 'd'`, "trap 'a _; b' HUP; c _"],
@@ -24,6 +36,6 @@ it.for([
   expect(extractCode(script)).toBe(code);
 });
 
-it('survives deep nesting', () => {
-  expect(() => extractCode('"$('.repeat(80_000))).not.toThrow();
+it.for(['"$(', '(', '${', '$['])('survives deep nesting of %s', (opener) => {
+  expect(() => extractCode(opener.repeat(80_000))).not.toThrow();
 });

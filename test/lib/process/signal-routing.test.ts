@@ -128,6 +128,14 @@ it.for([
   expect(log.events).toEqual(['start', event]);
 });
 
+it('does not take arithmetic or a case terminator for a background job', async () => {
+  const script = "trap 'note trapped' HUP; x=$((5 & 1)); (( 5 & 1 )); case a in a) ;& b) ;;& esac; SERVER; true";
+  const { program, log } = await start(['bash'], script, { traps: 'delegate' });
+  await log.waitFor('start');
+  program.signal('SIGHUP', 'program');
+  await log.waitFor('SIGHUP');
+});
+
 it.for([
   [['sh'], ['-c', 'app.conf']],
   [
