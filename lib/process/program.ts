@@ -23,8 +23,8 @@ export const STOP_TIMEOUT_MS = 30_000;
 /** Delay between SIGTERM and SIGKILL for processes that the program leaves behind. */
 const LEFTOVER_GRACE_MS = 5_000;
 const POLL_MS = 20;
-/** Logged at debug level, because a message would disturb the terminal on every resize or Ctrl-Z. */
-const TERMINAL_SIGNALS: readonly string[] = ['SIGWINCH', 'SIGTSTP', 'SIGTTIN', 'SIGTTOU', 'SIGSTOP', 'SIGCONT'];
+/** Logged at debug level, because Ctrl-Z sends them, and `timeout` and systemd send SIGCONT with every stop signal. */
+const QUIET_SIGNALS: readonly string[] = ['SIGTSTP', 'SIGTTIN', 'SIGTTOU', 'SIGSTOP', 'SIGCONT'];
 
 export interface ProgramOptions extends GroupOptions, RoutingOptions {
   readonly log: Logger;
@@ -67,7 +67,9 @@ export class Program {
     const table = listProcesses();
     const route = this.#hasExited ? undefined : routeSignal(pid, table, name, this.#options);
     const effective = scope === 'program' && table.length === 0 ? this.#options.fallbackScope : scope;
-    const level = process.stderr.isTTY && TERMINAL_SIGNALS.includes(name) ? 'debug' : 'info';
+    // Without a terminal, SIGWINCH is a command to a server such as nginx.
+    const isResize = name === 'SIGWINCH' && process.stderr.isTTY;
+    const level = isResize || QUIET_SIGNALS.includes(name) ? 'debug' : 'info';
     if (effective === 'group') this.#signalGroup(name, level);
     else if (route !== undefined) {
       const pids = effective === 'process' ? [pid] : route.recipients;

@@ -168,6 +168,14 @@ it.for([
   expect(info.mock.calls[0]![0].recipients).toHaveLength(names.length);
 });
 
+it('logs job control signals at debug level, even without a terminal', async () => {
+  const [info, debug] = [vi.fn(), vi.fn()];
+  const { program } = await start(['sh'], 'exec sleep 300', { log: { ...silentLogger, info, debug } });
+  program.signal('SIGCONT', 'group');
+  expect(info).not.toHaveBeenCalled();
+  expect(debug).toHaveBeenCalledWith(expect.objectContaining({ signal: 'SIGCONT' }), 'sending a signal');
+});
+
 it('lets the trap handle a job in a nested process group', async () => {
   const { program, log } = await start(['bash'], "set -m; SERVER & trap 'kill -USR2 $!' HUP; while :; do wait; done");
   await log.waitFor('start');
