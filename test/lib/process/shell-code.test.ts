@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { extractCode } from '../../../lib/process/shell-code.ts';
+import { managesSignal } from '../../../lib/process/traps.ts';
 
 it.for([
   ['double quotes', 'a="x&y" b &', 'a=_ b &'],
@@ -38,4 +39,16 @@ it.for([
 
 it.for(['"$(', '(', '${', '$['])('survives deep nesting of %s', (opener) => {
   expect(() => extractCode(opener.repeat(80_000))).not.toThrow();
+});
+
+it.for([
+  [`trap 'echo "$(date) reloading"' HUP; a & wait`, true],
+  ["trap 'log reloading' HUP; a & wait", true],
+  ["trap 'echo reloading >&2' HUP; a & wait", false],
+  ['trap : HUP; a & wait; kill -HUP $!', true],
+  ["trap 'log reloading' HUP; setup & wait; a", true],
+  ["trap 'log reloading' HUP; a", false],
+  ['. ./traps.sh; a', true],
+] as const)('as the manual says, %s is the only recipient: %s', ([script, expected]) => {
+  expect(managesSignal(extractCode(script), 'SIGHUP')).toBe(expected);
 });
