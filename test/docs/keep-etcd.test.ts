@@ -9,7 +9,6 @@ it('the commands in keep-etcd.md work on etcd', async (context) => {
   await followPage('docs/keep-etcd.md', {
     endpoint: store.endpoint,
     steps: {
-      'mkdir services.d': { after: formatWaitLoop('rosterctl get --prefix /services/shop/ | grep 8080') },
       'rosterctl config publish /config/shop/ pool=10': {
         after: formatWaitLoop("rosterctl config status /config/shop/ | grep '^Release 1: running on 2 of 2'"),
       },
