@@ -111,6 +111,13 @@ export class Catalog implements ServiceLookup {
     return this.#runLoop && this.tracker.freshness;
   }
 
+  /** Why the store refuses to serve the catalog, such as a missing permission. Undefined during an outage. */
+  get rejection(): string | undefined {
+    const { freshness } = this;
+    if (freshness?.state !== 'stale' || freshness.cause !== 'rejected') return undefined;
+    return `the agent cannot read ${this.root}: ${freshness.reason}`;
+  }
+
   get holds(): HoldStatus[] {
     return this.#reader.holds;
   }

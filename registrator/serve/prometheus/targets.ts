@@ -14,7 +14,7 @@ export function createPrometheusRoutes(catalog: Catalog): Hono {
     catalog.start();
     await catalog.waitPastRevision(0, LIST_WAIT_MS);
     // Prometheus keeps its current targets on a non-200 response.
-    if (catalog.revision === 0) return context.text('the cluster is unreachable\n', 503);
+    if (catalog.revision === 0) return context.text(`${catalog.rejection ?? 'the cluster is unreachable'}\n`, 503);
     const { service, tag } = context.req.query();
     await catalog.ensureLoaded(service);
     if (tag !== undefined && catalog.hidesDetails(service)) return context.text(`${DETAILS_DENIED_MESSAGE}\n`, 503);

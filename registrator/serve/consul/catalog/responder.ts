@@ -91,9 +91,9 @@ export class Responder {
 
   /** Starts mirroring the catalog on the first request. */
   async #start(): Promise<TopicIndexes> {
-    const { nodes } = this.#deps;
+    const { catalog, nodes } = this.#deps;
     await nodes.waitUntilReady(LIST_WAIT_MS);
-    if (!nodes.isReady) throw new RequestError(500, 'No cluster leader');
+    if (!nodes.isReady) throw new RequestError(500, catalog.rejection ?? 'No cluster leader');
     if (this.#indexes !== undefined) return this.#indexes;
     const indexes = new TopicIndexes(nodes.revision, (topic) => this.#exists(topic));
     nodes.onChange((change) => indexes.advance(findTopics(change, nodes), nodes.revision));

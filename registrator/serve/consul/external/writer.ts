@@ -66,7 +66,7 @@ export class ExternalWriter {
   async #catchUp(): Promise<void> {
     const { client, catalog, nodes } = this.#deps;
     await nodes.waitUntilReady(CATALOG_WAIT_MS);
-    if (!nodes.isReady) throw new RequestError(500, 'No cluster leader');
+    if (!nodes.isReady) throw new RequestError(500, catalog.rejection ?? 'No cluster leader');
     const { header } = await client.range({ key: keyBytes(catalog.root), count_only: true });
     await catalog.waitForRevision(header!.revision, CATCH_UP_MS);
   }

@@ -61,6 +61,22 @@ afterAll(async () => {
   await rm(directory, { recursive: true });
 });
 
+it("says that the agent's own user cannot read the catalog", async () => {
+  const options = { user: 'guest:pw', layouts: [parseLayout('json')], enableDiscovery: true };
+  const denied = await startApiAgent({ endpoint: store.endpoint, hostname: 'denied', ...options });
+  onTestFinished(() => denied.stop({ kind: 'keep' }));
+  const responses = await Promise.all([
+    denied.ask('GET', '/v1/catalog/services'),
+    denied.ask('GET', '/v1/health/service/web'),
+    sendRequest('root:pw', ['PUT', '/v1/catalog/register', { Node: 'db', Address: '10.0.0.9' }], denied),
+  ]);
+  for (const response of responses)
+    expect(response).toEqual({
+      status: 500,
+      text: expect.stringMatching(/cannot read \/catalog\/: .*permission denied/),
+    });
+});
+
 it("reports the prefixes that the agent's own user needs permission on for keys and sessions", async () => {
   const layouts = [parseLayout('json')];
   const limited = await startApiAgent({ endpoint: store.endpoint, user: 'ann:pw', layouts, kv: '/config/web' });
