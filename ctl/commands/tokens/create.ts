@@ -4,6 +4,7 @@ import { isToken } from '../../../core/auth/credential-listing.ts';
 import { checkTokenCreate, isActive } from '../../../core/auth/credential-rules.ts';
 import { hasCode, rosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
+import { quoteShellWord } from '../../../core/util/shell-words.ts';
 import { type Credential, CredentialKind } from '../../../core/wire/credentials.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
 import { formatJoinToken } from '../../../lib/host/join-token.ts';
@@ -44,8 +45,8 @@ export async function createToken(context: Context, name: string, flags: CreateF
   }
   const { secret, credential } = await new CredentialCalls(context.client).createToken(request, context.call);
   const token = cluster === undefined ? secret : formatJoinToken({ ...cluster, name, user, secret });
-  if (asJson) context.print(JSON.stringify({ ...toTokenJson(credential), token }));
-  else printToken(context, token, credential, cluster?.endpoints);
+  await printSecret(context, name, asJson ? JSON.stringify({ ...toTokenJson(credential), token }) : token);
+  if (!asJson) printSummary(context, credential, cluster?.endpoints);
   if (credential.creator === '') context.warn('Warning: the token has no effect until authentication is enabled');
 }
 
@@ -93,8 +94,20 @@ export async function addUser(context: Context, user: string, preset: ScopedPres
   context.warn(outcome);
 }
 
-function printToken(context: Context, token: string, credential: Credential, endpoints?: readonly string[]): void {
-  context.print(token);
+/** Other output may be lost to a closed pipe, but the secret cannot be shown again. */
+async function printSecret(context: Context, name: string, line: string): Promise<void> {
+  const failure = await new Promise<Error | null | undefined>((resolve) =>
+    context.io.stdout.write(`${line}\n`, resolve),
+  );
+  if (!failure) return;
+  const error = new CommandError(
+    `token ${quote(name)} was created, but its secret could not be written: ${failure.message}`,
+  );
+  error.hint = `run rosterctl token revoke ${quoteShellWord(name)}, then create the token again`;
+  throw error;
+}
+
+function printSummary(context: Context, credential: Credential, endpoints?: readonly string[]): void {
   context.warn(`Token ${credential.name} created for user ${quote(credential.user)}`);
   if (endpoints !== undefined)
     context.warn(`It enrolls up to ${formatQuantity(credential.hosts_max, 'host')} at ${formatNameList(endpoints)}.`);

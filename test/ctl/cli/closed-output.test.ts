@@ -47,6 +47,15 @@ describe('a closed pipe', () => {
     expect(await runProcess([rosterctlMain, ...args], ['stdout', 'stderr'])).toMatchObject({ code });
   });
 
+  it.for(['simple', 'json'])('fails token create -w %s, and says how to revoke the token', async (format) => {
+    const name = `lost-${format}`;
+    const args = [rosterctlMain, 'token', 'create', name, '--preset', 'viewer', '-w', format];
+    const { code, stderr } = await runProcess(args, ['stdout']);
+    expect(code).toBe(1);
+    expect(stderr).toContain(`rosterctl token revoke ${name}`);
+    expect(stderr).not.toContain('roster_');
+  });
+
   it('leaves roster its exit code', async () => {
     const directory = await createTempDir();
     await writeFiles(directory, { 'web.json': '{' });
