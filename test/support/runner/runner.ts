@@ -57,7 +57,7 @@ export default class Runner extends TestRunner {
     if (suite === suite.file) {
       suite.meta.cpuMs = readCpuTimeMs() - this.#cpuAtStartMs;
       // Vitest kills its workers, so they would never save the cache. Node.js 20 has none.
-      module.flushCompileCache?.();
+      (module as { flushCompileCache?(): void }).flushCompileCache?.();
     }
     await super.onAfterRunSuite(suite);
   }

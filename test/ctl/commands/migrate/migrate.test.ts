@@ -10,7 +10,7 @@ import type { MigrationSide } from '../../../../ctl/commands/migrate/side.ts';
 import { verifyMigration } from '../../../../ctl/commands/migrate/verify.ts';
 import type { Context } from '../../../../ctl/context/context.ts';
 import { type EmbeddedStore, startEmbedded } from '../../../support/embedded.ts';
-import { type RunningEtcd, startEtcd } from '../../../support/etcd.ts';
+import { startEtcd } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { startRoster } from '../../../support/roster.ts';
 import { putMany } from '../../put-many.ts';
