@@ -11,7 +11,7 @@ export class InstanceTracker {
   /** The instances that stopped reporting before they were updated. They may have been stopped on purpose. */
   readonly lost = new Set<string>();
   #pendingInstances: readonly string[] = [];
-  #failure: { readonly id: string; readonly sinceMs: number } | undefined;
+  #failure: { readonly id: string; readonly finalMs: number } | undefined;
   /**
    * By instance name: the processes of instances that restart immediately, and since when they have run the new
    * release.
@@ -41,8 +41,9 @@ export class InstanceTracker {
   /** Whether `completion` is a failure that an instance that takes turns may still retract. */
   isFailureProvisional({ completion }: RolloutTally, nowMs: number): boolean {
     const failure = findRetractableFailure(completion);
-    if (failure?.id !== this.#failure?.id) this.#failure = failure && { id: failure.id, sinceMs: nowMs };
-    return failure !== undefined && nowMs - this.#failure!.sinceMs < failure.graceMs;
+    if (failure?.id !== this.#failure?.id)
+      this.#failure = failure && { id: failure.id, finalMs: nowMs + failure.graceMs };
+    return this.#failure !== undefined && nowMs < this.#failure.finalMs;
   }
 
   /** Whether the instances that restart immediately have survived for as long as a turn would have observed them. */
