@@ -11,12 +11,27 @@ export class InstanceTracker {
   /** The instances that stopped reporting before they were updated. They may have been stopped on purpose. */
   readonly lost = new Set<string>();
   #pendingInstances: readonly string[] = [];
+  /** Undefined during an outage. */
+  #reconnectedMs: number | undefined = Number.NEGATIVE_INFINITY;
   #failure: { readonly id: string; readonly finalMs: number } | undefined;
   /**
    * By instance name: the processes of instances that restart immediately, and since when they have run the new
    * release.
    */
   readonly #restartedInstances = new Map<string, { readonly processes: readonly string[]; readonly sinceMs: number }>();
+
+  noteOutage(): void {
+    this.#reconnectedMs = undefined;
+  }
+
+  /**
+   * Must be called after every successful poll. Reports may have expired during an outage, so their absence means nothing
+   * while this returns true. The grace period starts with that poll, because the outage may have lasted until then.
+   */
+  areInstancesReconnecting(nowMs: number): boolean {
+    this.#reconnectedMs ??= nowMs;
+    return nowMs < this.#reconnectedMs + RECONNECT_GRACE_MS;
+  }
 
   /** Returns the name of an instance that restarted immediately and then exited, if any. */
   observe({ pending, names }: RolloutTally, subscribers: readonly Subscriber[], nowMs: number): string | undefined {

@@ -11,7 +11,6 @@ import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import { REPORT_DELAY_MS, type RolloutTally, tallyRollout } from '../../../model/rollouts/completion.ts';
 import { HeldTracker } from '../../../model/rollouts/held-tracker.ts';
 import { InstanceTracker } from '../../../model/rollouts/instance-tracker.ts';
-import { RECONNECT_GRACE_MS } from '../../../model/rollouts/policy.ts';
 import type { GroupProgress } from '../../../model/rollouts/progress.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
 import { pluralize } from '../../changes/plan.ts';
@@ -82,7 +81,6 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
   const hasDrift = initial.kind === 'unreleased' || findDrift(initial).length > 0;
   const attendance = new InstanceTracker();
   const holds = new HeldTracker();
-  let outageMs = Number.NEGATIVE_INFINITY;
   const observe = async (): Promise<RolloutResult> => {
     const state = await reader.readState(prefix);
     if (getStableRelease(state) !== getStableRelease(initial) || getCanaryRelease(state) !== getCanaryRelease(initial))
@@ -102,8 +100,7 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
       revision: initial.revision,
       elapsedMs,
     });
-    // Reports may have expired during an outage, so their absence means nothing until the instances have reconnected.
-    if (performance.now() < outageMs + RECONNECT_GRACE_MS)
+    if (attendance.areInstancesReconnecting(elapsedMs))
       return { ...tally, completion: { kind: 'pending' }, state, groups, lost: [...attendance.lost] };
     holds.noteReporting(tally.names);
     const exited = attendance.observe(tally, subscribers, elapsedMs);
@@ -127,7 +124,7 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
     const pollStartMs = performance.now();
     const result = await observe().catch((error: unknown) => {
       if (!isTransient(error) || performance.now() >= endMs) throw error;
-      outageMs = performance.now();
+      attendance.noteOutage();
       context.warnOnce('Warning: the cluster is unreachable; still waiting');
     });
     const nowMs = performance.now();

@@ -115,6 +115,16 @@ it('--wait ignores a rejection that an instance retracts within seconds', () => 
   ]);
 });
 
+it('--wait gives instances 10 s to report again, from its first successful poll after an outage', () => {
+  const attendance = new InstanceTracker();
+  const poll = (nowMs: number) => attendance.areInstancesReconnecting(nowMs);
+  expect(poll(0)).toBe(false);
+  attendance.noteOutage();
+  expect([60_000, 69_999].map(poll)).toEqual([true, true]);
+  attendance.noteOutage();
+  expect([90_000, 99_999, 100_000].map(poll)).toEqual([true, true, false]);
+});
+
 it.each([
   [ABANDONED_REASON, [true, true, false]],
   ['exited with status 1', [false, false, false]],
