@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -31,12 +32,15 @@ const buildNpmEnv = () => ({
 
 it('every command on the install page works', { timeout: 3 * TIMEOUT_MS + TIMEOUT_MARGIN_MS }, async (context) => {
   requireDownload(context, 'npm');
+  // The page fetches the repository four times, and its history would take half a minute to pack.
+  const origin = join(prefix, 'roster.git');
+  execFileSync('git', ['clone', '--quiet', '--bare', '--depth', '1', `file://${ROOT}`, origin]);
   await followPage('docs/install.md', {
     env: {
       ...buildNpmEnv(),
       // Redirect the page's Git URL to this repository.
       GIT_CONFIG_COUNT: '1',
-      GIT_CONFIG_KEY_0: `url.file://${ROOT}.insteadOf`,
+      GIT_CONFIG_KEY_0: `url.file://${origin}.insteadOf`,
       GIT_CONFIG_VALUE_0: 'https://git.example.org/roster.git',
     },
     skipInstall: true,

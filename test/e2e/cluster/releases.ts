@@ -1,6 +1,6 @@
 /** Builds earlier versions from the Git history, so that they can run alongside the current version. */
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { existsSync, mkdtempSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -27,13 +27,35 @@ export function hasCommit(commit: string): boolean {
   }
 }
 
-/** Compiles the commit using this checkout's node_modules. */
+/** Compiles the commit using this checkout's node_modules. Each caller gets its own copy. */
 export function buildVersion(commit: string): VersionBuild {
   const dir = mkdtempSync(join(tmpdir(), `roster-${commit}-`));
   const unregisterCleanup = atExit(() => rmSync(dir, { recursive: true, force: true }));
+  const cached = process.env.ROSTER_TEST_CACHE && join(process.env.ROSTER_TEST_CACHE, `${commit}.tar`);
+  if (cached && existsSync(cached)) execFileSync('tar', ['-xf', cached, '-C', dir]);
+  else {
+    compile(commit, dir);
+    if (cached) {
+      // Another test process may look for the archive at any moment.
+      execFileSync('tar', ['-cf', `${cached}.${process.pid}`, '-C', dir, '.']);
+      renameSync(`${cached}.${process.pid}`, cached);
+    }
+  }
+  return {
+    folder: dir,
+    main: join(dir, 'dist/server/main.js'),
+    remove() {
+      rmSync(dir, { recursive: true, force: true });
+      unregisterCleanup();
+    },
+  };
+}
+
+function compile(commit: string, dir: string): void {
   const archive = join(dir, 'sources.tar');
   execFileSync('git', ['archive', '--output', archive, commit], { cwd: ROOT });
   execFileSync('tar', ['-xf', archive, '-C', dir]);
+  rmSync(archive);
   symlinkSync(join(ROOT, 'node_modules'), join(dir, 'node_modules'));
   const tsc = join(ROOT, 'node_modules/typescript/bin/tsc');
   execFileSync(process.execPath, [tsc, '-p', 'tsconfig.build.json', ...EMIT_ONLY_FLAGS], {
@@ -43,12 +65,4 @@ export function buildVersion(commit: string): VersionBuild {
   // Since 0.2.0, worker threads exist only as bundles.
   const bundle = join(dir, 'packaging/bundle.mjs');
   if (existsSync(bundle)) execFileSync(process.execPath, [bundle], { cwd: dir, timeout: BUILD_TIMEOUT_MS });
-  return {
-    folder: dir,
-    main: join(dir, 'dist/server/main.js'),
-    remove() {
-      rmSync(dir, { recursive: true, force: true });
-      unregisterCleanup();
-    },
-  };
 }

@@ -3,5 +3,6 @@
  * lost data, permissions or failed requests: there, a rare failure is the bug that the test exists to find.
  */
 export const RETRIED_FILES: Readonly<Record<string, string>> = {
-  'test/docs/install.test.ts': 'npm compiles the package three times, which can time out next to the other tests',
+  'test/docs/install.test.ts':
+    'npm installs and compiles the package from Git, which can time out next to the other tests',
 };

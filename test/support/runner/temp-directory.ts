@@ -31,5 +31,7 @@ export default function setup(project: TestProject): (() => void) | undefined {
   // Some tests run programs as other users.
   chmodSync(directory, 0o1777);
   process.env.TMPDIR = directory;
+  // For builds that several test files need.
+  process.env.ROSTER_TEST_CACHE = mkdtempSync(join(directory, 'cache-'));
   return () => rmSync(directory, { recursive: true, force: true });
 }
