@@ -2,6 +2,7 @@
  * Bugs planted in the compiled product at load time to prove that the checks detect them. Every outage protection
  * mechanism has a bug that disables it.
  */
+import { RELOAD_BUGS } from './reloads/bugs.ts';
 import { ROLLOUT_BUGS } from './rollouts/bugs.ts';
 import type { Bug } from './task.ts';
 
@@ -316,7 +317,7 @@ const OUTAGE_BUGS: readonly Bug[] = [
   },
 ];
 
-export const BUGS: readonly Bug[] = [...OUTAGE_BUGS, ...ROLLOUT_BUGS];
+export const BUGS: readonly Bug[] = [...OUTAGE_BUGS, ...ROLLOUT_BUGS, ...RELOAD_BUGS];
 
 export function findBug(name: string): Bug {
   const bug = BUGS.find((candidate) => candidate.name === name);

@@ -7,12 +7,12 @@ import { SCENARIOS, type Task } from './task.ts';
 
 const USAGE = `Usage: npm run sim:outages -- [FLAGS]
 
-  --scenario S   outages (default) or rollouts
+  --scenario S   outages (default), rollouts or reloads
   --seeds N      Run N seeds (default: 20)
   --from S       Start at seed S (default: 1)
   --seed S       Run one seed and print its timeline
   --logs         Include the logs of agents and readers in the timeline
-  --faults A,B   Inject only these faults of the scenario
+  --faults A,B   Inject only these faults; with reloads, also list the features to use
   --bug NAME     Plant a bug from test/simulation/outages/bugs.ts, and stop at the first failure
   --instances N  With rollouts: count the requests for one change to N instances
   --digests      Print a digest of each timeline
@@ -49,7 +49,7 @@ async function main(): Promise<number> {
     : [readNumber('from'), readNumber('seeds')];
   const bug = values.bug === undefined ? undefined : findBug(values.bug);
   const scenario = bug?.scenario ?? SCENARIOS.find((name) => name === values.scenario);
-  if (scenario === undefined) throw new Error(`unknown scenario ${values.scenario}; use ${SCENARIOS.join(' or ')}`);
+  if (scenario === undefined) throw new Error(`unknown scenario ${values.scenario}; use ${SCENARIOS.join(', ')}`);
   const faults = values.faults?.split(',') ?? bug?.faults;
   const tasks = Array.from(
     { length: count },

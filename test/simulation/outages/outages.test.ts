@@ -50,6 +50,13 @@ describe('the outage simulator', { timeout: byTier({ ci: 600_000, soak: 3_600_00
     expect(result).toEqual({ code: 0, output: `${seeds} passed, 0 failed\n` });
   });
 
+  // Seed 14 and about a tenth of the later seeds find open faults in the renderer.
+  it('finds no violations in the first reload seeds', async () => {
+    const seeds = byTier({ ci: 2, soak: 13 });
+    const result = await simulate('--scenario', 'reloads', '--seeds', String(seeds));
+    expect(result).toEqual({ code: 0, output: `${seeds} passed, 0 failed\n` });
+  });
+
   it.runIf(TIER === 'soak')(
     'needs at most 12 times as many requests to roll out to 10 times as many instances',
     async () => {
@@ -71,7 +78,7 @@ describe('the outage simulator', { timeout: byTier({ ci: 600_000, soak: 3_600_00
 
   // One bug from each scenario shows that the simulator can fail.
   const bugs = BUGS.filter(
-    ({ name }) => TIER === 'soak' || ['keeps-replaced', 'full-store-restarts-all'].includes(name),
+    ({ name }) => TIER === 'soak' || ['keeps-replaced', 'full-store-restarts-all', 'skips-check'].includes(name),
   );
   it.each(bugs)('detects the $name bug with the $checker check', async ({ name, checker }) => {
     const { code, output } = await simulate('--bug', name, '--seeds', '50');

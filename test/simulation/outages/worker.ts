@@ -10,7 +10,8 @@ import { findBug } from './bugs.ts';
 import { formatTime, Journal } from './journal.ts';
 import { installPlatform, resetPlatform } from './platform/install.ts';
 import { nowMs, simulate } from './platform/scheduler.ts';
-import type { Outcome, Task } from './task.ts';
+import { SEAMS } from './reloads/seams.ts';
+import type { Outcome, Scenario, Task } from './task.ts';
 
 /** Replaces dynamic imports with static ones, because a dynamic import completes at an arbitrary virtual time. */
 const STATIC_IMPORTS: readonly Patch[] = [
@@ -23,11 +24,20 @@ const STATIC_IMPORTS: readonly Patch[] = [
 ];
 
 const [scenario, bug] = process.argv.slice(2);
-const patches = [...STATIC_IMPORTS, ...(bug === undefined ? [] : findBug(bug).patches)];
+const patches = [
+  ...STATIC_IMPORTS,
+  ...(scenario === 'reloads' ? SEAMS : []),
+  ...(bug === undefined ? [] : findBug(bug).patches),
+];
 register('../cluster/patch-loader.js', import.meta.url, { data: patches });
 installPlatform();
 
-const { run } = await (scenario === 'rollouts' ? import('./rollouts/scenario.ts') : import('./scenario.ts'));
+const loaders = {
+  outages: () => import('./scenario.ts'),
+  rollouts: () => import('./rollouts/scenario.ts'),
+  reloads: () => import('./reloads/scenario.ts'),
+};
+const { run } = await loaders[scenario as Scenario]();
 const { STORE_HOST } = await import('./system/store.ts');
 
 async function runSeed(task: Task): Promise<Outcome> {

@@ -1,0 +1,79 @@
+/** The changes and faults of a run. Each resolves once it has ended. */
+import type { Prng } from '../../../../core/util/prng.ts';
+import { sleep } from '../../../../lib/host/wait.ts';
+import type { Journal } from '../journal.ts';
+import type { Host } from './host.ts';
+import { listBadQualities, pick, type Quality, type ResourceSpec, SINGLE_ITEM } from './layout.ts';
+import type { KeyChange, Operator } from './operator.ts';
+import type { CommandFault } from './service.ts';
+
+export interface ReloadContext {
+  readonly resources: readonly ResourceSpec[];
+  readonly hosts: readonly Host[];
+  readonly operator: Operator;
+  readonly prng: Prng;
+  readonly journal: Journal;
+}
+
+type ReloadEvent = (context: ReloadContext) => void | Promise<void>;
+
+const ITEMS = [SINGLE_ITEM, 'b', 'c'];
+const FAULT_MS = { min: 1_000, max: 40_000 };
+/** A change to one file takes about ten steps. */
+const STEPS_UNTIL_KILL_MAX = 25;
+
+function pickBadQuality(prng: Prng, resource: ResourceSpec): Quality {
+  const qualities = listBadQualities(resource);
+  return qualities.length === 0 ? 'good' : pick(prng, qualities);
+}
+
+/** Changes one or more resources in one transaction. With `isBad`, one of them gets a bad value. */
+function changeKeys({ resources, operator, prng }: ReloadContext, isBad: boolean): Promise<void> {
+  const first = pick(prng, resources);
+  const changed = resources.filter((resource) => resource === first || prng.int(3) === 0);
+  return operator.changeKeys(
+    changed.map((resource): KeyChange => {
+      const item = resource.shape === 'for_each' ? pick(prng, ITEMS) : SINGLE_ITEM;
+      if (isBad && resource === first) return { resource, item, quality: pickBadQuality(prng, resource) };
+      return { resource, item, quality: item !== SINGLE_ITEM && prng.int(3) === 0 ? undefined : 'good' };
+    }),
+  );
+}
+
+async function during({ prng, journal }: ReloadContext, text: string, set: (isOn: boolean) => void): Promise<void> {
+  journal.note('fault', text);
+  set(true);
+  await sleep(FAULT_MS.min + prng.int(FAULT_MS.max));
+  set(false);
+  journal.note('fault', `ended: ${text}`);
+}
+
+function breakCommands(context: ReloadContext, fault: CommandFault): Promise<void> {
+  const host = pick(context.prng, context.hosts);
+  const service = pick(context.prng, host.services);
+  return during(context, `the commands of ${service.spec.name} on ${host.ip} are ${fault}`, (isOn) => {
+    service.fault = isOn ? fault : undefined;
+  });
+}
+
+export const EVENTS: Readonly<Record<string, ReloadEvent>> = {
+  goodKeys: (context) => changeKeys(context, false),
+  badKeys: (context) => changeKeys(context, true),
+  goodTemplate: ({ resources, operator, prng }) => operator.editTemplate(pick(prng, resources), 'good'),
+  badTemplate({ resources, operator, prng }) {
+    const resource = pick(prng, resources);
+    operator.editTemplate(resource, prng.int(3) === 0 ? 'unparsable' : pickBadQuality(prng, resource));
+  },
+  slowCommands: (context) => breakCommands(context, 'slow'),
+  failingCommands: (context) => breakCommands(context, 'failing'),
+  hangingCommands: (context) => breakCommands(context, 'hanging'),
+  fullDisk(context) {
+    const host = pick(context.prng, context.hosts);
+    return during(context, `the disk of ${host.ip} is full`, (isOn) => {
+      host.isDiskFull = isOn;
+    });
+  },
+  kill({ hosts, prng }) {
+    pick(prng, hosts).stepsUntilKill = prng.int(STEPS_UNTIL_KILL_MAX);
+  },
+};
