@@ -78,12 +78,10 @@ function decodeBase64(base64: string, name: string): Bytes {
 }
 
 function parseEntry(entry: unknown, i: number): Entry {
-  const { key, value, keyEncoding, valueEncoding, lease } = (entry ?? {}) as Readonly<Record<string, unknown>>;
+  const { key, value, keyEncoding, valueEncoding } = (entry ?? {}) as Readonly<Record<string, unknown>>;
   if (typeof key !== 'string' || typeof value !== 'string' || key === '') {
     throw new Error(`entry ${i + 1} must have the string fields "key" and "value"`);
   }
-  if (lease && lease !== '0')
-    throw new Error(`${key} has a lease; remove its "lease" field to import it as a permanent key`);
   const bytes = (text: string, encoding: unknown) => (encoding === 'base64' ? decodeBase64(text, key) : fromText(text));
   return { key: bytes(key, keyEncoding), value: bytes(value, valueEncoding) };
 }

@@ -52,6 +52,5 @@ it('reads /kv/ responses and plain objects, and explains why other files are inv
     '{"rosterExport":1,"keys":{"a":{"value":"1","lease":"5","ttl":9}}}': /^a has a lease/,
     '{"rosterExport":1,"keys":{"a":{"base64":"%"}}}': 'a: invalid base64',
   };
-  expect(() => parseExportFile('{"kvs":[{"key":"a","value":"1","lease":"4b56"}]}')).toThrow('a has a lease');
   for (const [text, error] of Object.entries(errors)) expect(() => parseExportFile(text), text).toThrow(error);
 });
