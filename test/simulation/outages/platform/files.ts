@@ -70,7 +70,13 @@ function create(path: string, inode: Inode): Inode {
 
 function toStats({ ino, type, content, mode, mtimeMs }: Inode) {
   return {
-    ...{ ino, mtimeMs, mtimeNs: mtimeMs * 1e6, size: content.length, mode: mode | TYPE_BITS[type], uid: 0, gid: 0 },
+    ino,
+    mtimeMs,
+    mtimeNs: mtimeMs * 1e6,
+    size: content.length,
+    mode: mode | TYPE_BITS[type],
+    uid: 0,
+    gid: 0,
     isFile: () => type === 'file',
     isDirectory: () => type === 'directory',
     isSymbolicLink: () => type === 'link',
