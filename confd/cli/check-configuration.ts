@@ -7,7 +7,7 @@ import { readSecretKeys } from '../../client/secrets/key-file.ts';
 import { silentLogger, toErrorMessage } from '../../lib/host/log.ts';
 import { isProxyTarget, ProxyTemplate } from '../proxies/proxy-template.ts';
 import { describeLiteralOutsideKeys } from '../render/outside-keys.ts';
-import { findRolloutConflict } from '../render/pacing.ts';
+import { findRolloutConflict } from '../render/rollout-conflict.ts';
 import { loadResources, type ProxyFlag, resolveTemplateDir } from '../resources/conf-directory.ts';
 import { TemplateCache } from '../templates/template-cache.ts';
 import type { Settings } from './settings.ts';
@@ -43,11 +43,11 @@ export async function checkConfiguration(
         count++;
         try {
           const proxyTemplate = isProxyTarget(template) ? new ProxyTemplate(template, templates, CHECKING) : undefined;
-          const { warning } = await (proxyTemplate?.load() ?? templates.load(src, engine));
+          const compiled = await (proxyTemplate?.load() ?? templates.load(src, engine));
           problems.push(...(proxyTemplate?.includeProblems ?? []));
           if (proxyTemplate?.ignoredIncludes !== undefined) notes.push(proxyTemplate.ignoredIncludes);
-          if (warning !== undefined) notes.push(`${src}: ${warning}`);
-          const outside = describeLiteralOutsideKeys(template, templates.listSources(src));
+          if (compiled.warning !== undefined) notes.push(`${src}: ${compiled.warning}`);
+          const outside = describeLiteralOutsideKeys(template, compiled);
           if (outside !== undefined) notes.push(`${file}: ${outside}`);
         } catch (error) {
           problems.push(`${file}: ${toErrorMessage(error)}`);

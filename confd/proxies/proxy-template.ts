@@ -27,7 +27,7 @@ import { IncludeStore, REMOVAL_WAIT_MS } from './includes/include-store.ts';
 import { inspectHost, PROXIES } from './proxies.ts';
 import { checkIncludes } from './sample-check.ts';
 import { isOutdated, recognizeCopy, UNMARKED_VERSION } from './template-copy.ts';
-import { buildTemplateData, readsIncludes } from './template-data.ts';
+import { buildTemplateData } from './template-data.ts';
 
 export interface ProxyTarget {
   readonly src: string;
@@ -115,11 +115,11 @@ export class ProxyTemplate {
     }
     // `roster confd --proxy` has always ignored such a copy, which does not configure the proxy's process.
     this.#hasOwnTemplate = hasCopy && !(proxy.standalone && this.#outdatedVersion === UNMARKED_VERSION);
-    this.#appliesIncludes = !this.#hasOwnTemplate || readsIncludes(text);
     const options = await this.#inspectHost(proxy);
     const includes = hasFiles ? await this.#store.refresh(isFailing) : NO_INCLUDES;
     const builtIn = this.#hasOwnTemplate ? undefined : PROXIES[proxy.name].formatTemplate(options);
     const base = await this.#cache.load(src, engine, builtIn);
+    this.#appliesIncludes = !this.#hasOwnTemplate || base.outline().fields.has('Includes');
     if (base !== this.#loaded?.base || includes !== this.#loaded.includes)
       this.#loaded = { base, includes, template: this.#bind(base, includes, proxy) };
     this.#logProblems();

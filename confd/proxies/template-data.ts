@@ -18,9 +18,6 @@ export interface DataSources {
   readonly saveTable: ((text: string, extension: string) => string) | undefined;
 }
 
-/** Whether a template's text uses the hosts' include files. */
-export const readsIncludes = (template: string): boolean => /\.Includes\b/.test(template);
-
 export function buildTemplateData({ name, routes, includes, standalone, saveTable }: DataSources): TemplateData {
   const applied = applyIncludes(routes.sites(), includes);
   const sites = name === 'nginx' ? renameUpstreams(applied) : applied;

@@ -7,13 +7,10 @@ import { KeyTree } from '../keys/key-tree.ts';
 import { Reader } from '../keys/reader.ts';
 import { inScope } from '../keys/scope.ts';
 import { listReadableScopes, type TemplateResource } from '../resources/template-resource.ts';
+import type { CompiledTemplate } from '../templates/template-engine.ts';
 
 /** Maximum number of paths listed in one message. */
 const LISTED_PATHS_MAX = 5;
-
-const COMMENT = /\{\{[-~]?\s*(?:\/\*[\s\S]*?\*\/|!--[\s\S]*?--|![\s\S]*?)\s*[-~]?\}\}/g;
-const ACTION = /\{\{[\s\S]*?\}\}/g;
-const CALL = /\b(gets?|getvs?|exists|ls|lsdir)\s+(?:"([^"\\\n]*)"|'([^'\\\n]*)'|`([^`]*)`)/g;
 
 /** Returns whether `keys` includes an environment variable, possibly unset, at or under this path. */
 function mayBeEnvironmentVariable({ variables, prefix, scopes }: TemplateResource, path: string): boolean {
@@ -42,18 +39,15 @@ export function describeOutOfScopeReads(resource: TemplateResource, reader: Read
   return `the template reads ${named}${more}, which "keys" does not cover, so the lookup returns nothing; ${remedy}`;
 }
 
-/** Like {@link describeOutOfScopeReads}, but checks the literal paths in the template source without rendering it. */
-export function describeLiteralOutsideKeys(resource: TemplateResource, texts: readonly string[]): string | undefined {
+/** Like {@link describeOutOfScopeReads}, but checks the literal paths in a template's calls without rendering it. */
+export function describeLiteralOutsideKeys(resource: TemplateResource, template: CompiledTemplate): string | undefined {
   const reader = new Reader(new KeyTree(), resource.prefix, listReadableScopes(resource));
-  for (const text of texts) {
-    for (const [action] of text.replace(COMMENT, '').matchAll(ACTION)) {
-      for (const [, name = '', ...quoted] of action.matchAll(CALL)) {
-        const path = quoted.find((part) => part !== undefined) ?? '';
-        if (name === 'gets' || name === 'getvs') reader.glob(path);
-        else if (name === 'ls' || name === 'lsdir') reader.listDirectories(path);
-        else reader.exists(path);
-      }
-    }
+  for (const { name, args } of template.outline().calls) {
+    const [path] = args;
+    if (path === undefined) continue;
+    if (name === 'gets' || name === 'getvs') reader.glob(path);
+    else if (name === 'ls' || name === 'lsdir') reader.listDirectories(path);
+    else if (name === 'get' || name === 'getv' || name === 'exists') reader.exists(path);
   }
   return describeOutOfScopeReads(resource, reader);
 }

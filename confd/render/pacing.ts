@@ -15,7 +15,6 @@ import type { MemberState } from '../../model/rollouts/records.ts';
 import type { KeySource } from '../keys/key-source.ts';
 import { inScope } from '../keys/scope.ts';
 import type { Resource } from '../resources/template-resource.ts';
-import type { TemplateCache } from '../templates/template-cache.ts';
 import type { Failure } from './failure-state.ts';
 import { type Files, identifyFiles, readFiles, renderBaseline } from './paced-files.ts';
 import type { RenderUnit } from './render-unit.ts';
@@ -55,23 +54,6 @@ const STAGE_REASONS: Partial<Record<Failure['stage'], string>> = {
   check: 'failed its check_cmd',
   reload: 'failed its reload or probe_cmd',
 };
-
-/** Returns the reason why the resource's loaded templates are incompatible with a rollout, if any. */
-export function findRolloutConflict({ rollout, templates }: Resource, cache: TemplateCache): string | undefined {
-  if (rollout === undefined || !templates.some(({ src }) => cache.listSources(src).some(listsServices)))
-    return undefined;
-  return 'max_parallel cannot be used with a template that lists services, because removing a dead instance must not wait for a turn';
-}
-
-/** Ignores comments, strings, variables and fields. */
-function listsServices(text: string): boolean {
-  const actions = text.match(/\{\{(?![-~\s]*(?:!|\/\*)).*?\}\}/gs) ?? [];
-  return actions.some((action) =>
-    /[{(|#~\s-](?:services|routes|service(?=\s+[^\s}|)~-]))(?![\w.])/.test(
-      action.replace(/"[^"]*"|`[^`]*`|'[^']*'/g, '""'),
-    ),
-  );
-}
 
 export class Pacing {
   readonly #resource: Resource;

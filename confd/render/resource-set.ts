@@ -20,9 +20,10 @@ import type { TemplateCache } from '../templates/template-cache.ts';
 import type { AcceptedTemplates } from './accepted-templates.ts';
 import type { Failure } from './failure-state.ts';
 import { type ChangeOptions, changeFiles, fallBackToAccepted } from './file-change.ts';
-import { findRolloutConflict, Pacing, type PacingHost, type PacingSettings } from './pacing.ts';
+import { Pacing, type PacingHost, type PacingSettings } from './pacing.ts';
 import { describeTemplate } from './publication.ts';
 import type { RenderUnit, Step } from './render-unit.ts';
+import { findRolloutConflict } from './rollout-conflict.ts';
 import type { ConcurrencyLimiter } from './slots.ts';
 import type { TemplateRun } from './template-run.ts';
 import { TemplateTargets } from './template-targets.ts';
@@ -268,7 +269,7 @@ export class ResourceSet implements Reloadable {
     for (const targets of this.#targets) targets.render(tree, revision, index);
     this.#renderAccepted(tree, revision, index);
     for (const targets of this.#targets) targets.guard(tree);
-    const conflict = findRolloutConflict(this.resource, this.#cache);
+    const conflict = findRolloutConflict(this.resource, this.#cache, this.usedServices);
     if (conflict !== undefined) for (const unit of this.#units) unit.fail('guard', new Error(conflict));
     this.#pacing?.offer(
       revision,

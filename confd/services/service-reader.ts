@@ -21,7 +21,7 @@ import { TemplateInstance, toConsulStatus } from './template-instance.ts';
 export const toDependencyKey = (name: string): string => formatDirectory(LAYOUT_ROOTS.address, name);
 
 export class ServiceReader implements ServiceSource, RouteSource {
-  /** The names that the render requested, plus {@link ALL_SERVICES} for `services`. */
+  /** The services that the render requested or found on a node, plus {@link ALL_SERVICES} for `services`. */
   readonly usedServices = new Set<string>();
   /** IDs of the unusable instances returned to the render, keyed by service. */
   readonly unusable = new Map<string, Set<string>>();
@@ -32,7 +32,10 @@ export class ServiceReader implements ServiceSource, RouteSource {
   readonly catalog = new NodeReader({
     openNodes: () => this.#openNodes(),
     listInstances: (name) => (name === undefined ? this.#listAllInstances() : this.#listInstances(name)),
-    onListed: (instances) => this.#noteListed(instances),
+    onListed: (instances) => {
+      for (const { name } of instances) this.usedServices.add(name);
+      this.#noteListed(instances);
+    },
     dependOn: (key) => this.#keys.dependOn(key),
   });
   readonly #listedServices = new Set<string>();

@@ -5,6 +5,7 @@
  */
 import Handlebars from 'handlebars';
 import { GoCallError } from '../../lib/go-template/errors.ts';
+import type { TemplateCall, TemplateOutline } from '../../lib/go-template/outline.ts';
 import { Output } from '../../lib/go-template/output.ts';
 import { toErrorMessage } from '../../lib/host/log.ts';
 import { BadPatternError } from '../../lib/text/glob.ts';
@@ -388,16 +389,28 @@ export type Partials = Readonly<Record<string, string>>;
 
 export class Template {
   readonly #name: string;
+  readonly #programs: hbs.AST.Program[] = [];
   readonly #run: Handlebars.TemplateDelegate<object>;
   readonly #partials: Readonly<Record<string, Handlebars.TemplateDelegate>>;
 
   /** `name` is used in error messages. Throws {@link TemplateError} if the text is not a valid template. */
   constructor(name: string, text: string, partials: Partials = {}) {
+    const compile = (label: string, source: string): Handlebars.TemplateDelegate => {
+      const program = parse(label, source);
+      this.#programs.push(program);
+      return environment.compile<object>(program, COMPILE_OPTIONS);
+    };
     this.#name = name;
     this.#run = compile(name, text);
     this.#partials = Object.fromEntries(
       Object.entries(partials).map(([partial, source]) => [partial, compile(`${name}: partial ${partial}`, source)]),
     );
+  }
+
+  outline(): TemplateOutline {
+    const collector = new CallCollector();
+    for (const program of this.#programs) collector.accept(program);
+    return { calls: collector.calls, fields: new Set() };
   }
 
   /** Returns the output. Throws {@link TemplateError} for a missing key or name, or an invalid function call. */
@@ -508,11 +521,37 @@ class Rewriter extends Handlebars.Visitor {
   }
 }
 
-function compile(name: string, text: string): Handlebars.TemplateDelegate {
+/** Maps the helper names in a rewritten AST to the names that templates use. */
+const PUBLIC_NAMES = new Map(listHelperNames().map((name) => [RENAMED_HELPERS[name] ?? name, name]));
+
+/** Reads the rewritten AST, in which calls are already distinct from fields of the same name. */
+class CallCollector extends Handlebars.Visitor {
+  readonly calls: TemplateCall[] = [];
+
+  override MustacheStatement(statement: hbs.AST.MustacheStatement): void {
+    this.#record(statement);
+    super.MustacheStatement(statement);
+  }
+  override BlockStatement(statement: hbs.AST.BlockStatement): void {
+    this.#record(statement);
+    super.BlockStatement(statement);
+  }
+  override SubExpression(expression: hbs.AST.SubExpression): void {
+    this.#record(expression);
+    super.SubExpression(expression);
+  }
+  #record({ path, params }: Call): void {
+    const name = PUBLIC_NAMES.get((path as Path).original);
+    const args = params.map((arg) => (arg.type === 'StringLiteral' ? (arg as hbs.AST.StringLiteral).value : undefined));
+    if (name !== undefined) this.calls.push({ name, args });
+  }
+}
+
+function parse(name: string, text: string): hbs.AST.Program {
   try {
     const program = environment.parse(checkNestingDepth(preserveBackslashes(text)));
     new Rewriter().accept(program);
-    return environment.compile<object>(program, COMPILE_OPTIONS);
+    return program;
   } catch (error) {
     throw new TemplateError(`${name}: ${toErrorMessage(error)}`);
   }

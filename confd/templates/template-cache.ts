@@ -9,13 +9,15 @@ import { waitUntilSettled } from '../../lib/host/settled.ts';
 import { bytesToText } from '../../lib/text/byte-text.ts';
 import type { EngineSetting } from './engine-choice.ts';
 import { findPartialNames, TemplateError } from './handlebars.ts';
+import { appearsToListInstances, listsInstances } from './service-calls.ts';
 import { type CompiledTemplate, compileTemplate } from './template-engine.ts';
 
 /** Maximum number of partials and included files per template, including nested files. */
 export const PARTIALS_MAX = 100;
 const BYTE_ORDER_MARK = Buffer.from('\ufeff');
 const MISSING_FILE_STAMP = 'missing';
-const SERVICE_CALL = /\{\{[^{}]{0,200}(?:\bservice\s|\broutes\b)/;
+
+const toEntryId = (path: string, engine: EngineSetting | undefined): string => `${engine ?? ''}:${path}`;
 
 /** The content of a template and all of its dependencies. */
 class TemplateSources {
@@ -27,6 +29,12 @@ class TemplateSources {
 
   constructor(main: Buffer) {
     this.main = main;
+  }
+
+  listTexts(): string[] {
+    return [this.main, ...this.partials.values(), ...this.includedFiles.values()].map((content) =>
+      bytesToText(content),
+    );
   }
 
   equals(other: TemplateSources): boolean {
@@ -78,8 +86,8 @@ export class TemplateCache {
   readonly #entries = new Map<string, CachedTemplate>();
   /** Files read or probed by the last failed load, keyed by template path. */
   readonly #failedLoadStamps = new Map<string, ReadonlyMap<string, string>>();
-  /** Paths of templates that appear to call `service`, including invalid templates. */
-  readonly #serviceCallerPaths = new Set<string>();
+  /** The latest version of each template by path, or its sources if it did not compile. */
+  readonly #latestVersions = new Map<string, CompiledTemplate | TemplateSources>();
 
   /** `directory` contains the partials. */
   constructor(directory: string) {
@@ -91,7 +99,7 @@ export class TemplateCache {
    * file's name or content. If `text` is set, it takes the place of the file.
    */
   async load(path: string, engine?: EngineSetting, text?: string): Promise<CompiledTemplate> {
-    const id = `${engine ?? ''}:${path}`;
+    const id = toEntryId(path, engine);
     if (this.#entries.get(id)?.text !== text) this.#entries.delete(id);
     const cached = this.#entries.get(id);
     if (cached !== undefined && text !== undefined) return cached.template;
@@ -107,38 +115,39 @@ export class TemplateCache {
       const file = emptied === '' ? path : join(this.#directory, emptied);
       throw new TemplateError(`${file}: the file is now empty; if this is intentional, add a blank line to it`);
     }
+    this.#latestVersions.set(path, contents);
     const { main, partials, includedFiles } = contents;
-    const callsService = [main, ...partials.values(), ...includedFiles.values()].some((content) =>
-      SERVICE_CALL.test(content.toString('latin1')),
-    );
-    if (callsService) this.#serviceCallerPaths.add(path);
-    else this.#serviceCallerPaths.delete(path);
     const texts = Object.fromEntries([...partials].map(([name, content]) => [name, bytesToText(content)] as const));
     const template = cached?.contents.equals(contents)
       ? cached.template
       : compileTemplate(path, main, text === undefined ? engine : 'go', texts, includedFiles);
     this.#entries.set(id, { path, text, stamps, contents, template });
+    this.#latestVersions.set(path, template);
     this.#failedLoadStamps.delete(path);
     return template;
   }
 
-  /** Returns the sources of a loaded template and all of its dependencies. */
-  listSources(path: string): string[] {
-    const cached = [...this.#entries.values()].find((entry) => entry.path === path);
-    if (cached === undefined) return [];
-    const { main, partials, includedFiles } = cached.contents;
-    return [main, ...partials.values(), ...includedFiles.values()].map((content) => bytesToText(content));
+  /** Returns the result of the last successful {@link load}. */
+  find(path: string, engine?: EngineSetting): CompiledTemplate | undefined {
+    return this.#entries.get(toEntryId(path, engine))?.template;
   }
 
+  /** Returns the sources of a loaded template and all of its dependencies. */
+  listSources(path: string): string[] {
+    return [...this.#entries.values()].find((entry) => entry.path === path)?.contents.listTexts() ?? [];
+  }
+
+  /** Whether the latest version lists instances. */
   mayCallService(path: string): boolean {
-    return this.#serviceCallerPaths.has(path);
+    const latest = this.#latestVersions.get(path);
+    return latest instanceof TemplateSources ? latest.listTexts().some(appearsToListInstances) : listsInstances(latest);
   }
 
   /** Evicts every template that is not in `paths`. */
   retain(paths: ReadonlySet<string>): void {
     for (const [id, { path }] of this.#entries) if (!paths.has(path)) this.#entries.delete(id);
     for (const path of this.#failedLoadStamps.keys()) if (!paths.has(path)) this.#failedLoadStamps.delete(path);
-    for (const path of this.#serviceCallerPaths) if (!paths.has(path)) this.#serviceCallerPaths.delete(path);
+    for (const path of this.#latestVersions.keys()) if (!paths.has(path)) this.#latestVersions.delete(path);
   }
 
   /** Invalidates a changed file, even if its mtime is unchanged. Returns the paths of all affected templates. */

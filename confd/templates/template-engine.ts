@@ -4,6 +4,7 @@
  */
 
 import { GoTemplateError } from '../../lib/go-template/errors.ts';
+import type { TemplateOutline } from '../../lib/go-template/outline.ts';
 import { GoTemplate } from '../../lib/go-template/template.ts';
 import { bytesToText, textToBytes } from '../../lib/text/byte-text.ts';
 import type { Reader } from '../keys/reader.ts';
@@ -21,6 +22,8 @@ export interface CompiledTemplate {
   readonly engine: Engine;
   /** Set if the file is valid in both languages but renders differently. */
   readonly warning: string | undefined;
+  /** Covers partials and included files too. Computed on the first call, because few templates need it. */
+  outline(): TemplateOutline;
   /** Returns the content of the target. Throws {@link TemplateError}. */
   render(keys: Reader, moment: RenderInputs): Buffer;
 }
@@ -86,6 +89,7 @@ export function compileTemplate(
   const named = engine ?? (hasHandlebarsExtension(path) ? 'handlebars' : undefined);
   const go = named === 'handlebars' ? undefined : parseGo(path, bytes, included, named === 'consul');
   const chosen = named ?? chooseEngine(text, go instanceof GoTemplate);
+  let outline: TemplateOutline | undefined;
   if (chosen === 'handlebars') {
     const template = withHint(chosen, () => new Template(path, text, partials));
     const differs = go instanceof GoTemplate ? describeEngineDifference(text) : undefined;
@@ -96,6 +100,7 @@ export function compileTemplate(
           ? undefined
           : `this file is valid in both template languages and is parsed as Handlebars: ${differs}; set engine = ` +
             '"go" or "handlebars" in the resource',
+      outline: () => (outline ??= template.outline()),
       render: (keys, moment) => textToBytes(withHint(chosen, () => template.render(keys, moment))),
     };
   }
@@ -106,6 +111,7 @@ export function compileTemplate(
   return {
     engine: 'go',
     warning: undefined,
+    outline: () => (outline ??= template.outline()),
     render: (keys, moment) =>
       Buffer.from(
         withHint(chosen, () => template.render({ keys, ...moment })),

@@ -80,7 +80,7 @@ const reload: Fields<Omit<typeof SharedSchema.shape, 'check_cmd' | 'check_cmd_ti
     fallback: 'No coordination',
     description: `Makes hosts update in turn, at most this many at a time, such as \`1\` or \`"25%"\`. \`"100%"\` turns
       coordination off. Requires a reload method and \`keys\` other than \`"/"\`. Rejected with \`for_each\` and with
-      templates that call \`service\` or \`services\`.`,
+      templates that call \`service\`, \`services\` or \`routes\`, or that list a node's instances.`,
   },
   min_healthy: {
     type: 'duration',

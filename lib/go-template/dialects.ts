@@ -87,6 +87,11 @@ export const DIALECTS = {
 
 export const isFunction = (name: string): boolean => DIALECTS.mixed.has(name);
 
+/** The Handlebars helpers have the same names. */
+export function findListingFunctions(kind: NonNullable<GoFunction['lists']>): string[] {
+  return Object.keys(mixedDialect).filter((name) => mixedDialect[name]!.lists === kind);
+}
+
 /** `called` holds the names of the functions that the template calls. With `prefersConsul`, the file's name is ignored. */
 export function chooseFunctions(
   file: string,

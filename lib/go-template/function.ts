@@ -57,6 +57,8 @@ export interface GoFunction {
   readonly variadic?: Parameter;
   /** The variant to call instead when the last argument is piped. */
   readonly piped?: GoFunction;
+  /** Set if the result lists instances, or only service names, from the catalog. */
+  readonly lists?: 'instances' | 'services';
   /** Called with arguments of the declared types. Throws GoCallError. */
   run(args: readonly GoValue[], context: RenderContext): GoValue;
 }

@@ -13,7 +13,7 @@ export const INCLUDE_DEPTH_MAX = 10;
 const ACTION_PATTERN = /\{\{[\s\S]*?\}\}/g;
 const INCLUDE_CALL_PATTERN = /\binclude\s+(?:"([^"\\\n]*)"|`([^`]*)`)/g;
 
-/** Returns the names of the files that a template includes. */
+/** Returns the names of the files that a template includes. Searches the text, whose language is not known yet. */
 export function findIncludedFiles(text: string): string[] {
   if (!text.includes('include')) return [];
   return [...text.matchAll(ACTION_PATTERN)].flatMap(([action]) =>

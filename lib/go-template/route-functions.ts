@@ -12,6 +12,7 @@ function requireRouteSource({ routes }: RenderContext): RouteSource {
 export const routeFunctions: Readonly<Record<string, GoFunction>> = {
   routes: {
     parameters: [],
+    lists: 'instances',
     run: (_, context) => {
       const sites = requireRouteSource(context).sites();
       context.budget.spend(countRouteSteps(sites));

@@ -55,6 +55,7 @@ function defineService(
   return {
     parameters: ['any'],
     variadic: 'string',
+    lists: 'instances',
     run: (args, context) => {
       const source = requireServiceSource(context);
       const instances = arrange(source.instances(parseQuery(source, args, defaultState)));
@@ -77,6 +78,7 @@ export const serviceFunctions: Readonly<Record<string, GoFunction>> = {
   services: {
     parameters: [],
     variadic: 'string',
+    lists: 'services',
     run: ([query = ''], context) => {
       const source = requireServiceSource(context);
       if (query !== '') source.catalog.assertDatacenter(byteStringToText(query as ByteString).replace(/^@/, ''));

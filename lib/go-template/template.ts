@@ -12,6 +12,7 @@ import { GoCallError } from './errors.ts';
 import { type ExecutableTemplate, Executor } from './executor.ts';
 import type { RenderContext } from './function.ts';
 import { INCLUDE_DEPTH_MAX } from './include.ts';
+import { outlineStatements, type TemplateOutline } from './outline.ts';
 import { parseTemplates } from './parser.ts';
 import { toGoValue } from './template-data.ts';
 import { createKvPair, type GoValue } from './values.ts';
@@ -50,6 +51,12 @@ export class GoTemplate {
     const pair = item && createKvPair(textToByteString(item.key), textToByteString(item.value));
     const dot = pair ?? (proxy && toGoValue(proxy, 'Proxy'));
     return this.#run({ ...context, budget: new Budget() }, dot, 0);
+  }
+
+  /** Covers every definition and included file, because a template can compute their names. */
+  outline(): TemplateOutline {
+    const files = new Set([this, ...this.#includes.values()]);
+    return outlineStatements([...files].flatMap((file) => [...file.#template.templates.values()].flat()));
   }
 
   #run(context: RenderContext, data: GoValue, depth: number): ByteString {

@@ -66,6 +66,7 @@ describe('a template that reads keys outside `keys`', () => {
     ['{{range lsdir "/services"}}{{end}}', '/services', 'add "/services" to "keys"'],
     ['{{if exists "/services/web/a"}}{{end}}', '/services/web/a', 'add "/services/web/a" to "keys"'],
     ['{{$x := getv "/port" "80"}}', '/port', 'add "/port" to "keys"'],
+    ['{{range "/services" | ls}}{{end}}', '/services', 'add "/services" to "keys"'],
     ['{{range gets "app/*"}}{{end}}', 'app/*', 'start the path with "/"'],
   ])('warns once, as --check-config does: %s', async (template, path, remedy) => {
     await defineResource(`listen 80;${template}`, 'keys = ["/app"]');
@@ -88,6 +89,7 @@ describe('a template that reads keys outside `keys`', () => {
   it.each([
     '{{range ls "/"}}{{.}}{{end}}{{getv "/app/x"}}{{range gets "/app/y/*"}}{{.Value}}{{end}}',
     '{{/* gets "/services/*" */}}{{range gets "/*/x"}}{{.Value}}{{end}}{{range gets "/*/*"}}{{end}}',
+    '{{print `getv "/services/web/a"`}}',
     '{{! gets "/services/*" }}{{!-- getv "/x" --}}{{#gets "/app/*"}}{{value}}{{/gets}}',
   ])('does not warn about %s', async (template) => {
     await defineResource(template, 'keys = ["/app"]');

@@ -131,3 +131,15 @@ it('infers nodes and warns once without permission, and fails only for what cann
   expect(warnings).toEqual([{ reason: `permission denied: the user needs read permission on ${NODES_PREFIX}` }]);
   expect(renderer.freshness?.state).toBe('current');
 });
+
+it.each([
+  ['{{range (node "h1").Services}}{{.Port}}{{end}}', undefined, ['guard']],
+  ['{{(node "h1").Node.Node}} {{len nodes}}', 'h1 1', []],
+])('with max_parallel, writes %s only if it lists no instances', async (text, output, stages) => {
+  await fixture.put({ '/catalog/web/a': INSTANCE });
+  await fixture.writeTemplate('a', text);
+  const fields = 'keys = ["/app"]\nreload_cmd = "true"\nmax_parallel = 1';
+  await fixture.writeResource('a', `[template]\nsrc = "a"\ndest = "OUT/a"\n${fields}`);
+  await fixture.createRenderer({ services: { client: fixture.client } }).once(new AbortController().signal);
+  expect([fixture.read('a'), fixture.failures.map(({ stage }) => stage)]).toEqual([output, stages]);
+});

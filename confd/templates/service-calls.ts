@@ -1,0 +1,20 @@
+/** Determines whether a template lists services, without rendering it. */
+import { findListingFunctions } from '../../lib/go-template/dialects.ts';
+import type { CompiledTemplate } from './template-engine.ts';
+
+const INSTANCE_FUNCTIONS = findListingFunctions('instances');
+const SERVICE_FUNCTIONS = [...INSTANCE_FUNCTIONS, ...findListingFunctions('services')];
+const APPARENT_INSTANCE_CALL = new RegExp(`\\{\\{[^{}]{0,200}\\b(?:${INSTANCE_FUNCTIONS.join('|')})[\\s|)}~]`);
+
+function callsAny(template: CompiledTemplate | undefined, names: readonly string[]): boolean {
+  return template?.outline().calls.some(({ name }) => names.includes(name)) ?? false;
+}
+
+export const listsInstances = (template: CompiledTemplate | undefined): boolean =>
+  callsAny(template, INSTANCE_FUNCTIONS);
+
+/** Service names count as well as instances. */
+export const listsServices = (template: CompiledTemplate | undefined): boolean => callsAny(template, SERVICE_FUNCTIONS);
+
+/** An approximation for invalid templates, which have no syntax tree. */
+export const appearsToListInstances = (text: string): boolean => APPARENT_INSTANCE_CALL.test(text);
