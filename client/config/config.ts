@@ -209,6 +209,11 @@ export class Config<T = ConfigTree> extends Live<T> {
     return false;
   }
 
+  /** Whether the last value is kept if a released prefix loses all its keys. */
+  protected get keepsDeletedPrefixes(): boolean {
+    return false;
+  }
+
   /** Resolves once the read that produced the current value has been evaluated. */
   protected get evaluated(): Promise<unknown> {
     return this.#evaluation;
@@ -231,6 +236,12 @@ export class Config<T = ConfigTree> extends Live<T> {
     const releases = this.#releases;
     this.#latestSnapshot = snapshot;
     if (!isDeepStrictEqual(this.#drift?.layers, snapshot.layers)) this.#drift = undefined;
+    // Checked first, because a canary that adds a key would hide the deletion.
+    const deletion = this.keepsDeletedPrefixes ? await releases?.findDeletion(snapshot, signal) : undefined;
+    if (deletion !== undefined) {
+      await this.rejected(deletion, () => this.#startFromFallback(snapshot, signal));
+      return this.#recordEvaluation({ keys: snapshot, isCurrent: false, canaries: [] }, undefined, deletion);
+    }
     const all = releases?.canaries ?? [];
     // Also try omitting each canary, so that one bad canary does not get those of other layers rejected.
     const attempts = [all, ...all.map((omitted) => all.filter((prefix) => prefix !== omitted))];

@@ -17,6 +17,7 @@ import {
   REDACTED_REASON,
 } from '../../model/releases/assignment.ts';
 import type { Instance } from '../../model/releases/canary.ts';
+import { describeDeletion, isDeleted } from '../../model/releases/deletion.ts';
 import { formatCanaryKey, formatConfigurationKey } from '../../model/releases/key-layout.ts';
 import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
 import { parseState } from '../../model/releases/state.ts';
@@ -106,6 +107,20 @@ export class ReleaseSubscription {
   /** The prefixes for which this instance is a canary. */
   get canaries(): string[] {
     return this.#assignments.filter(({ canary }) => canary !== undefined).map(({ prefix }) => prefix);
+  }
+
+  /** Returns an error for the first released prefix that has lost all its keys. */
+  async findDeletion({ layers }: Snapshot, signal: AbortSignal): Promise<Error | undefined> {
+    for (const { prefix, stable } of this.#assignments) {
+      // A layer omits the keys of the layers that are nested in it.
+      const nested = layers.filter((layer) => layer.prefix.startsWith(prefix));
+      const keyCount = nested.reduce((sum, { values }) => sum + Object.keys(values).length, 0);
+      if (stable === 0 || keyCount > 0) continue;
+      const record = await loadRelease(new ClientStore(this.#client, { signal }), utf8ToByteString(prefix), stable);
+      if (!('why' in record) && isDeleted(keyCount, record))
+        return new Error(describeDeletion({ prefix, release: stable }));
+    }
+    return undefined;
   }
 
   /** Returns the snapshot with the canaries for `prefixes` applied, or an error if they cannot be loaded. */

@@ -178,10 +178,15 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
       this.#publish({ value, revision: snapshot.revision, source: 'store' });
       if (this.isWorthSaving(value) || (await this.readSnapshot()) === undefined) await this.saveSnapshot(snapshot);
     } catch (error) {
-      if (this.#state === undefined) await fallback?.();
-      this.#fail(error as Error, 'invalid');
+      await this.rejected(error as Error, fallback);
     }
     return isValid;
+  }
+
+  /** Keeps the last value. If there is none yet, calls `fallback` to find another initial state. */
+  protected async rejected(reason: Error, fallback?: () => Promise<void>): Promise<void> {
+    if (this.#state === undefined) await fallback?.();
+    this.#fail(reason, 'invalid');
   }
 
   protected async saveSnapshot(snapshot: Snapshot): Promise<void> {

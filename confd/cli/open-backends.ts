@@ -273,10 +273,12 @@ export async function openBackends(
     const client = (deps.client ?? ownedClient)!;
     store = client;
     const { publish, onetime, noop, nodeName } = settings;
-    const hold = buildHoldOptions(settings, 'catalog.json');
+    // A one-time run has no last values to keep, and scripts rely on its exit code.
+    const keepsDeletedPrefixes = !onetime && !settings.allowDeletedPrefix;
+    const protection = { hold: buildHoldOptions(settings, 'catalog.json'), keepsDeletedPrefixes };
     // Only a renderer that publishes its status can act as a canary.
-    if (publish !== 'none' && !onetime && !noop) return openReleasedKeys(client, nodeName, hold, settings.labels);
-    return (log, options) => new Mirror(client, log, { ...options, hold });
+    if (publish !== 'none' && !onetime && !noop) return openReleasedKeys(client, nodeName, protection, settings.labels);
+    return (log, options) => new Mirror(client, log, { ...options, ...protection });
   };
   const opened: KeySourceFactory[] = [];
   for (const kind of backends) opened.push(await open(kind));

@@ -160,6 +160,10 @@ const OUTAGE_PROTECTION_SETTINGS = {
     ...toggle('hold expired instances without checking that they accept connections'),
     key: 'no_hold_probes',
   },
+  'allow-deleted-prefix': {
+    ...toggle('apply the deletion of all keys under a released prefix instead of keeping their last values'),
+    key: 'allow_deleted_prefix',
+  },
 };
 
 const KEY_SOURCE_SETTINGS = {

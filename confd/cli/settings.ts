@@ -114,6 +114,7 @@ export interface Settings {
   /** Undefined selects the default. */
   maxHoldMs: number | undefined;
   holdProbes: boolean;
+  allowDeletedPrefix: boolean;
   /** Whether to fall back to members that are not among the endpoints. */
   learnMembers: boolean;
   logLevel: LogLevel;
@@ -375,6 +376,7 @@ export async function readSettings(argv: readonly string[], environment: Environ
     stateDir: chooseStateDir(values['state-dir'], { confDir, templates, proxy }, environment),
     maxHoldMs: given.has('max-hold') ? values['max-hold'] : undefined,
     holdProbes: !values['no-hold-probes'],
+    allowDeletedPrefix: values['allow-deleted-prefix'],
     learnMembers: !values['no-learn-members'],
     logLevel: values['log-level'],
     logFormat: values['log-format'],

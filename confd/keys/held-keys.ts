@@ -85,6 +85,12 @@ export class HeldKeys {
     if (list !== undefined && tracked !== undefined) this.#reader.state.release(list, tracked);
   }
 
+  /** Whether the key is in a service's directory. */
+  isTracked(fullKey: string): boolean {
+    const key = splitInstanceKey(fullKey);
+    return key !== undefined && this.#reader.state.findList(key) !== undefined;
+  }
+
   /** Whether the hold rules determine what happens when the key goes missing. */
   isMarked(fullKey: string): boolean {
     const key = splitInstanceKey(fullKey);

@@ -7,6 +7,7 @@ import type { HoldStatus } from '../../client/catalog/report.ts';
 import type { EtcdClient } from '../../client/kv/api.ts';
 import type { Freshness } from '../../client/mirror/freshness.ts';
 import type { Logger } from '../../lib/host/log.ts';
+import type { DeletedPrefixes } from './deleted-prefixes.ts';
 import type { Change, KeyTree } from './key-tree.ts';
 import type { CanaryOverlay } from './releases.ts';
 
@@ -41,6 +42,8 @@ export interface KeySource {
   readonly trouble: string | undefined;
   /** Release state for the configurations among the keys, if this renderer takes part in canaries. */
   readonly releases?: CanaryOverlay | undefined;
+  /** Undefined unless the source ignores the deletion of a released prefix. */
+  readonly deletedPrefixes?: DeletedPrefixes | undefined;
   onChange(listener: ChangeListener): void;
   /** Sets the scopes to load, and the keys to load without their descendants. All other keys may be dropped. */
   setScopes(scopes: Iterable<string>, singleKeys?: readonly string[]): void;

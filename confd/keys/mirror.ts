@@ -24,7 +24,10 @@ import { type Event, EventType, type KeyValue } from '../../core/wire/messages.t
 import type { Logger } from '../../lib/host/log.ts';
 import { Notifier } from '../../lib/host/notifier.ts';
 import { decodeValue } from '../../lib/text/byte-text.ts';
+import { append } from '../../model/grouping.ts';
 import { isReportKey } from '../../model/records/system-keys.ts';
+import { describeDeletion } from '../../model/releases/deletion.ts';
+import { DeletedPrefixes } from './deleted-prefixes.ts';
 import { HeldKeys } from './held-keys.ts';
 import type { ChangeListener, KeyRequest, KeySource, KeySourceOptions } from './key-source.ts';
 import { type Change, isCleanKey, KeyTree } from './key-tree.ts';
@@ -89,6 +92,7 @@ export interface MirrorOptions extends KeySourceOptions {
   readonly keyWarningThreshold?: number;
   readonly retainMs?: number;
   readonly hold?: HoldOptions | undefined;
+  readonly keepsDeletedPrefixes?: boolean;
 }
 
 export class Mirror implements KeySource {
@@ -99,6 +103,7 @@ export class Mirror implements KeySource {
   readonly tracker: FreshnessTracker;
   readonly #retainedKeys: RetainedKeys;
   readonly #heldKeys: HeldKeys;
+  readonly deletedPrefixes: DeletedPrefixes | undefined;
   readonly watching: boolean;
   readonly #infersScopes: boolean;
   readonly #keyWarningThreshold: number;
@@ -139,6 +144,18 @@ export class Mirror implements KeySource {
     this.watching = options.watch;
     this.#infersScopes = options.infersScopes ?? false;
     this.#hasUnrequestedKeys = this.#infersScopes;
+    if (!options.keepsDeletedPrefixes) return;
+    this.deletedPrefixes = new DeletedPrefixes({
+      client,
+      tracker,
+      log,
+      stored: this.#storedKeys,
+      watching: this.watching,
+      findRanges: (scopes) => this.#findRanges(scopes),
+      reach: (revision, signal) => this.#catchUp(revision, signal),
+      release: (deleted) => onChange(deleted.flatMap((key) => this.#delete(key) ?? [])),
+    });
+    this.#spawn(this.deletedPrefixes.run(this.#stopped.signal));
   }
 
   get holds(): HoldStatus[] {
@@ -161,7 +178,8 @@ export class Mirror implements KeySource {
     const count = `${size} ${size === 1 ? 'key' : 'keys'}`;
     const retained = `the rendered files still use ${count} lost when the cluster was restored or rebuilt`;
     const problem = describeStaleReaders({ renderer: this.freshness }) ?? (size > 0 ? retained : undefined);
-    return [problem, describeHolds(this.holds)].filter(Boolean).join('. ') || undefined;
+    const deletions = this.deletedPrefixes?.deletions.map(describeDeletion) ?? [];
+    return [problem, ...deletions, describeHolds(this.holds)].filter(Boolean).join('. ') || undefined;
   }
 
   /** `listener` is called synchronously with all the changes from each revision that modifies the tree. */
@@ -188,6 +206,7 @@ export class Mirror implements KeySource {
       this.tracker.forget(range);
     }
     this.#dropUncovered(removed.flatMap((range) => this.#listStoredKeys(range)));
+    if (removed.length > 0) this.deletedPrefixes?.recheck();
     if (this.watching && added.length > 0) this.#spawn(this.#load(added));
   }
 
@@ -238,6 +257,7 @@ export class Mirror implements KeySource {
     const ranges = this.#findRanges(scopes);
     const newest = Math.max(0, ...ranges.map((range) => range.lastWrite));
     if (ranges.some((range) => !isLoaded(range) || range.frontier < newest)) return undefined;
+    if (this.deletedPrefixes?.isPending(ranges)) return undefined;
     return ranges.length === 0 ? 0 : Math.min(...ranges.map((range) => range.frontier));
   }
 
@@ -259,6 +279,10 @@ export class Mirror implements KeySource {
         await this.#awaitRanges(signal);
         continue;
       }
+      if (this.deletedPrefixes?.isPending(ranges)) {
+        await this.deletedPrefixes.settle(signal);
+        continue;
+      }
       const newest = Math.max(...ranges.map((range) => range.lastWrite));
       const behind = ranges.filter((range) => range.frontier < newest);
       if (fences++ < IDLE_PROBES_MAX) await this.#probeIdleRanges(behind, signal);
@@ -268,6 +292,11 @@ export class Mirror implements KeySource {
 
   /** Resolves when the tree includes all store changes up to `revision`. Rejects if the store is unreachable. */
   async reach(revision: number, signal: AbortSignal): Promise<void> {
+    await this.#catchUp(revision, signal);
+    await this.deletedPrefixes?.settle(signal);
+  }
+
+  async #catchUp(revision: number, signal: AbortSignal): Promise<void> {
     for (let fences = 0; ; ) {
       signal.throwIfAborted();
       const behind = this.#ranges.filter((range) => range.frontier < revision);
@@ -331,10 +360,10 @@ export class Mirror implements KeySource {
         { keys: keys.length },
         'dropping cached keys that were lost when the cluster was restored or rebuilt',
       );
-    this.#publish(
-      keys.flatMap((key) => this.#storedKeys.delete(key) ?? []),
-      this.#findNewestRevision(),
-    );
+    const byRange = new Map<MirrorRange, string[]>();
+    for (const key of keys) append(byRange, this.#findRange(key)!, key);
+    const changes = [...byRange].flatMap(([range, lost]) => this.#deleteOrDefer(range, lost));
+    this.#publish(changes, this.#findNewestRevision());
   }
 
   #spawn(work: Promise<void>): void {
@@ -388,6 +417,7 @@ export class Mirror implements KeySource {
     // A concurrent list already included this revision.
     if (revision <= range.frontier) return;
     const changes: Change[] = [];
+    const deletedKeys: string[] = [];
     for (const { type, kv } of events) {
       if (kv === undefined) continue;
       const deleted = type === EventType.values.DELETE;
@@ -397,20 +427,33 @@ export class Mirror implements KeySource {
       if (key === undefined) continue;
       if (deleted) this.#heldKeys.delete(key);
       else this.#heldKeys.put(key, kv);
-      const change = deleted ? this.#delete(key) : this.#set(key, kv);
+      if (deleted) deletedKeys.push(key);
+      const change = deleted ? undefined : this.#set(range, key, kv);
       if (change !== undefined) changes.push(change);
     }
+    const deletions = this.#deleteOrDefer(range, deletedKeys);
     range.lastWrite = revision;
     this.#advance(range, revision);
-    this.#publish([...changes, ...this.#heldKeys.settle()], revision);
+    this.#publish([...changes, ...deletions, ...this.#heldKeys.settle()], revision);
   }
 
-  #set(key: string, { value, lease }: KeyValue): Change | undefined {
+  #set(range: MirrorRange, key: string, { value, lease }: KeyValue): Change | undefined {
+    this.deletedPrefixes?.notePut(range, key);
     this.#retainedKeys.confirm(key, lease !== 0n);
     return this.#storedKeys.set(key, decodeValue(value));
   }
 
+  /** Instances and other leased keys are expected to disappear, so they are never deferred. */
+  #deleteOrDefer(range: MirrorRange, keys: readonly string[]): Change[] {
+    const isEphemeral = (key: string): boolean => this.#retainedKeys.isLeased(key) || this.#heldKeys.isTracked(key);
+    const permanent = keys.filter((key) => !isEphemeral(key));
+    const changes = keys.filter(isEphemeral).flatMap((key) => this.#delete(key) ?? []);
+    const due = this.deletedPrefixes?.defer(range, permanent) ?? permanent;
+    return changes.concat(due.flatMap((key) => this.#delete(key) ?? []));
+  }
+
   #delete(key: string): Change | undefined {
+    this.deletedPrefixes?.forget(key);
     this.#retainedKeys.forget(key);
     return this.#storedKeys.delete(key);
   }
@@ -505,7 +548,7 @@ export class Mirror implements KeySource {
       const key = this.#toTreeKey(range, kv.key);
       if (key === undefined) continue;
       seen.set(key, kv);
-      const change = this.#set(key, kv);
+      const change = this.#set(range, key, kv);
       if (change === undefined) continue;
       changes.push(change);
       // An old write that is missing from the tree must come from a different history, even if the revision was bumped.
@@ -518,11 +561,11 @@ export class Mirror implements KeySource {
     else if (cause === 'gap') this.#retainedKeys.retainAfterGap(unmarked);
     const isNewHistory = this.#heldKeys.beginList(revision, !isLoaded(range), isReset);
     for (const [key, kv] of seen) this.#heldKeys.put(key, kv, isNewHistory);
-    for (const key of missing) {
-      this.#heldKeys.delete(key);
-      const change = this.#retainedKeys.has(key) ? undefined : this.#delete(key);
-      if (change !== undefined) changes.push(change);
-    }
+    for (const key of missing) this.#heldKeys.delete(key);
+    for (const key of missing) if (this.#retainedKeys.has(key)) this.deletedPrefixes?.forget(key);
+    const deleted = missing.filter((key) => !this.#retainedKeys.has(key));
+    for (const change of this.#deleteOrDefer(range, deleted)) changes.push(change);
+    this.deletedPrefixes?.noteList(range, !isLoaded(range));
     if (seen.size > this.#keyWarningThreshold && !range.toldMany) {
       range.toldMany = true;
       const prefixes = range.scopes.map((scope) => scope || '/').join(', ');

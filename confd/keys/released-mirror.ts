@@ -10,9 +10,14 @@ import { CanaryOverlay } from './releases.ts';
 
 /** Canaries select this renderer by its node name or its labels. */
 export const openReleasedKeys =
-  (client: EtcdClient, name: string, hold?: MirrorOptions['hold'], labels: Instance['labels'] = {}): KeySourceFactory =>
+  (
+    client: EtcdClient,
+    name: string,
+    protection: Pick<MirrorOptions, 'hold' | 'keepsDeletedPrefixes'> = {},
+    labels: Instance['labels'] = {},
+  ): KeySourceFactory =>
   (log, options) =>
-    new ReleaseAwareMirror(client, log, { ...options, instance: { name, labels }, hold });
+    new ReleaseAwareMirror(client, log, { ...options, ...protection, instance: { name, labels } });
 
 class ReleaseAwareMirror extends Mirror implements KeySource {
   readonly releases: CanaryOverlay;

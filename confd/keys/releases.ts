@@ -4,37 +4,25 @@
  */
 
 import type { EtcdClient } from '../../client/kv/api.ts';
-import { DENIED_RETRY_MS, filterReadable, isDenial, rethrowWithDeniedRange } from '../../client/kv/denial.ts';
-import { type KeyRange, keyBytes, prefixRange } from '../../client/kv/key.ts';
+import { DENIED_RETRY_MS, rethrowWithDeniedRange } from '../../client/kv/denial.ts';
+import type { KeyRange } from '../../client/kv/key.ts';
 import { ClientStore } from '../../client/kv/model-store.ts';
 import { get } from '../../client/kv/txn.ts';
 import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
-import { RETRY_MIN_MS, readAndConfirm, toLists, waitForChange } from '../../client/mirror/mirror.ts';
+import { RETRY_MIN_MS, readAndConfirm, waitForChange } from '../../client/mirror/mirror.ts';
 import { SkippedKeys } from '../../client/mirror/skipped-keys.ts';
 import type { RosterError } from '../../core/errors.ts';
-import {
-  type ByteString,
-  byteStringToUtf8,
-  fromByteString,
-  toByteString,
-  utf8ToByteString,
-} from '../../core/util/bytes.ts';
-import type { KeyValue } from '../../core/wire/messages.ts';
+import { type ByteString, byteStringToUtf8, fromByteString, utf8ToByteString } from '../../core/util/bytes.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { Backoff } from '../../lib/host/wait.ts';
 import { decodeValue } from '../../lib/text/byte-text.ts';
 import { type Assignment, assignRelease, loadCanaryChanges } from '../../model/releases/assignment.ts';
 import type { Instance } from '../../model/releases/canary.ts';
 import { CANARY_NAME } from '../../model/releases/key-layout.ts';
-import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
 import { parseState } from '../../model/releases/state.ts';
+import { listRecordRanges, overlapsScope, type RecordListing, readRecords } from './release-records.ts';
 import { inScope } from './scope.ts';
 import type { Overlay } from './stored-keys.ts';
-
-/** Maximum number of watches. Beyond this, a single watch on all configurations' records is cheaper. */
-const RANGES_MAX = 20;
-/** etcd's limit on operations per transaction. */
-const READS_MAX = 128;
 
 export interface RendererAssignment extends Assignment {
   /** Includes a trailing slash. */
@@ -64,8 +52,7 @@ export class CanaryOverlay {
   readonly #stopped = new AbortController();
   readonly #listeners = new Set<() => void>();
   readonly #states = new Map<string, AssignmentState>();
-  /** Indexed by key, relative to {@link CONFIGURATIONS_PREFIX}. */
-  #records = new Map<string, ByteString>();
+  #records: RecordListing['records'] = new Map();
   readonly #skippedKeys = new SkippedKeys(({ key, count }) => {
     this.#log.warn({ key: byteStringToUtf8(key), count }, 'invalid release record skipped');
   });
@@ -161,10 +148,8 @@ export class CanaryOverlay {
       const options = { signal, tracker: this.#keys.tracker, source: this, onDenied };
       const ranges = listRecordRanges(this.#scopes);
       const lists = await readAndConfirm(options, async () => {
-        const { read, revision } = await this.#read(ranges, signal);
-        this.#records = new Map(
-          read.flatMap(({ kvs }) => kvs).map((pair) => [toRecordName(pair.key), toRecordValue(pair)]),
-        );
+        const { lists: read, records, revision } = await this.#read(ranges, signal);
+        this.#records = records;
         await this.#syncOverlays(revision, signal);
         return read;
       });
@@ -173,27 +158,11 @@ export class CanaryOverlay {
     }
   }
 
-  /** Skips ranges that the user cannot read, such as the records of parent prefixes. */
-  async #read(
-    separate: readonly KeyRange[],
-    signal: AbortSignal,
-  ): Promise<{ read: ReturnType<typeof toLists>; revision: number }> {
-    const list = async (ranges: readonly KeyRange[]) => {
-      const response = await this.#client.txn({ success: ranges.map((range) => get(range)) }, { signal });
-      return { read: toLists(ranges, response), revision: response.header?.revision ?? 0 };
-    };
-    try {
-      return await list(separate.length > RANGES_MAX ? [prefixRange(CONFIGURATIONS_PREFIX)] : separate);
-    } catch (error) {
-      const readable = isDenial(error) ? await filterReadable(this.#client, separate, { signal }) : [];
-      if (readable.length > 0 && readable.length <= READS_MAX) return list(readable);
-      return rethrowWithDeniedRange(
-        error,
-        this.#client,
-        separate.map((range) => get(range)),
-        { signal },
-      );
-    }
+  #read(ranges: readonly KeyRange[], signal: AbortSignal): Promise<RecordListing> {
+    const reads = ranges.map((range) => get(range));
+    return readRecords(this.#client, ranges, signal).catch((error: unknown) =>
+      rethrowWithDeniedRange(error, this.#client, reads, { signal }),
+    );
   }
 
   #handleDenial({ message }: RosterError): number {
@@ -258,7 +227,7 @@ export class CanaryOverlay {
     const states = new Map<string, AssignmentState>();
     const invalid = new Set<ByteString>();
     for (const [prefix, record] of this.#records) {
-      if (!prefix.endsWith('/') || !this.#overlapsScopes(prefix)) continue;
+      if (!prefix.endsWith('/') || !this.#scopes.some((scope) => overlapsScope(prefix, scope))) continue;
       const canary = this.#records.get(prefix + CANARY_NAME);
       const { state, invalidKeys } = parseState(utf8ToByteString(prefix), record, canary);
       for (const key of invalidKeys) invalid.add(key);
@@ -268,34 +237,7 @@ export class CanaryOverlay {
     this.#skippedKeys.replace(invalid, 'not a valid release record');
     return states;
   }
-
-  #overlapsScopes(prefix: string): boolean {
-    const path = prefix.slice(0, -1);
-    return this.#scopes.some((scope) => inScope(scope, path) || inScope(path, scope));
-  }
 }
 
 const isOverlaid = ({ canary, canaryError }: AssignmentState): boolean =>
   canary !== undefined && canaryError === undefined;
-
-/**
- * Returns the record ranges for every configuration that includes a key in `scopes`. Watching all other configurations
- * too would multiply the store's load on each release.
- */
-function listRecordRanges(scopes: readonly string[]): KeyRange[] {
-  const descendants = new Set(scopes.map((scope) => `${CONFIGURATIONS_PREFIX}${scope}/`));
-  const ancestors = new Set(
-    scopes.flatMap((scope) => {
-      const parts = scope.split('/').slice(0, -1);
-      const directories = parts.map((_, i) => `${CONFIGURATIONS_PREFIX}${parts.slice(0, i + 1).join('/')}/`);
-      return directories.slice(1).flatMap((directory) => [directory, directory + CANARY_NAME]);
-    }),
-  );
-  return [
-    ...[...descendants].map(prefixRange),
-    ...Array.from(ancestors, (key) => ({ key: keyBytes(key), range_end: '' })),
-  ];
-}
-
-const toRecordName = (key: ByteString): string => byteStringToUtf8(key).slice(CONFIGURATIONS_PREFIX.length);
-const toRecordValue = ({ value }: Pick<KeyValue, 'value'>): ByteString => toByteString(value);

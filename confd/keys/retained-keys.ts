@@ -45,6 +45,10 @@ export class RetainedKeys {
     return this.#keys.has(key);
   }
 
+  isLeased(key: string): boolean {
+    return this.#leasedKeys.has(key);
+  }
+
   /** Retains all keys that a reset removed. */
   retainAfterReset(missing: readonly string[]): void {
     for (const key of missing)

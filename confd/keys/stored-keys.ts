@@ -3,7 +3,7 @@
  * kept here.
  */
 import type { KeyValueText } from '../../lib/text/byte-text.ts';
-import { type Change, isCleanKey, type KeyTree } from './key-tree.ts';
+import { type Change, isCleanKey, type KeyNode, type KeyTree } from './key-tree.ts';
 import { inScope } from './scope.ts';
 
 /** Undefined represents a missing key. */
@@ -50,6 +50,16 @@ export class StoredKeys {
     for (const [key, { stored }] of this.#overlayEntries)
       if (stored !== undefined && inScope(path, key)) keys.push(key);
     return keys;
+  }
+
+  /** Whether a key under a directory passes `test`. Stops at the first match. */
+  hasKeyUnder(directory: string, test: (key: string) => boolean): boolean {
+    const search = (node: KeyNode | undefined): boolean => {
+      for (const child of node?.children?.values() ?? [])
+        if ((this.has(child.path) && test(child.path)) || search(child)) return true;
+      return false;
+    };
+    return search(this.#tree.node(directory));
   }
 
   /** Replaces or removes the overlay for the keys under `prefix`. */

@@ -2,7 +2,9 @@
 import { DEFAULT_ROOTS } from '../../model/fleet/records.ts';
 import type { Rejection, ReleaseReport } from '../../model/release-report.ts';
 import { buildOutcome, isSameApplication, REDACTED_REASON } from '../../model/releases/assignment.ts';
+import { describeDeletion } from '../../model/releases/deletion.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
+import type { DeletedPrefixes } from '../keys/deleted-prefixes.ts';
 import type { CanaryOverlay, RendererAssignment } from '../keys/releases.ts';
 
 /** `pending`: a change is in progress. `failed`: the files do not match the current keys. */
@@ -13,10 +15,12 @@ const REPORTED_CONFIGS_MAX = 100;
 
 export class ReleaseReports {
   readonly #overlay: CanaryOverlay;
+  readonly #deletedPrefixes: DeletedPrefixes | undefined;
   /** By resource name. */
   readonly #reports = new Map<string, ReleaseReport>();
 
-  constructor(overlay: CanaryOverlay) {
+  constructor(overlay: CanaryOverlay, deletedPrefixes?: DeletedPrefixes) {
+    this.#deletedPrefixes = deletedPrefixes;
     this.#overlay = overlay;
   }
 
@@ -51,7 +55,12 @@ export class ReleaseReports {
     for (const assignment of this.#findAssignments(template)) {
       const { prefix, canaryError } = assignment;
       const error = progress === 'failed' ? redactError(template, prefix) : undefined;
-      const { runs: active, rejection } = buildOutcome(assignment, { canaryError, error });
+      const deletion = this.#deletedPrefixes?.deletions.find((each) => each.prefix === prefix);
+      const { runs: active } = buildOutcome(assignment, { canaryError, error });
+      const { rejection } = buildOutcome(assignment, {
+        canaryError,
+        error: deletion ? describeDeletion(deletion) : error,
+      });
       const release = progress === 'done' ? active : previous.runs[prefix];
       if (release !== undefined) runs[prefix] = release;
       if (rejection === undefined) continue;

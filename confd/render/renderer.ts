@@ -371,8 +371,12 @@ export class Renderer {
     this.#openCatalog(this.#options.services ?? (typeof origin === 'function' ? undefined : { client: origin }));
     this.#discovery = new KeyDiscovery(mirror, this.#catalog, () => this.#updateScopes(mirror));
     if (this.#options.publisher !== undefined) this.#appliedServices = new AppliedServices(mirror.tree, this.#catalog);
+    mirror.deletedPrefixes?.onChange(() => {
+      for (const group of this.#groups.values()) group.runNow();
+      this.#publish();
+    });
     if (mirror.releases !== undefined) {
-      this.#reports = new ReleaseReports(mirror.releases);
+      this.#reports = new ReleaseReports(mirror.releases, mirror.deletedPrefixes);
       mirror.releases.onChange(() => {
         for (const { set, group } of this.#rolloutSets.values()) group.schedule(set);
         this.#handleSettled();
@@ -558,6 +562,7 @@ export class Renderer {
       keepStageFile,
       keyFile: this.#options.keyFile,
       stateDir: this.#options.stateDir,
+      deletedPrefixes: mirror.deletedPrefixes,
       catalog: this.#catalog,
       appliedServices: this.#appliedServices,
       hasSecrets: this.#options.keyFile !== undefined,

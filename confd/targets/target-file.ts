@@ -2,9 +2,11 @@
  * Writes one target to disk: stages and checks the content next to the target, swaps it in, and keeps the previous
  * version until the new version is accepted. render-unit.ts decides what to write and when.
  */
+
 import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
+import type { DeletedPrefixes } from '../keys/deleted-prefixes.ts';
 import type { RedactionPolicy } from '../reload/redact-output.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import { isRecordedAsConfirmed, recordConfirmed } from './confirmed.ts';
@@ -54,6 +56,7 @@ export interface FileContent {
 }
 
 export interface FileSettings extends RedactionPolicy {
+  deletedPrefixes?: DeletedPrefixes | undefined;
   noop: boolean;
   syncOnly: boolean;
   keepStageFile: boolean;

@@ -35,6 +35,7 @@ export interface ConfigFlags extends EnvironmentRules {
   instance?: string;
   label?: Record<string, string>;
   allowEmpty?: boolean;
+  allowDeletedPrefix?: boolean;
   maxParallel?: Parallelism;
   minHealthy?: number;
   healthyDeadline?: number;
@@ -80,7 +81,11 @@ export function addConfigFlags(command: Command, defaults: { instance: string; g
       toRepeatableParser(parseName),
     )
     .option('--keep-case', 'do not convert variable names to uppercase')
-    .option('--allow-empty', 'accept a configuration without keys')
+    .option('--allow-empty', 'accept a configuration without keys; implies --allow-deleted-prefix')
+    .option(
+      '--allow-deleted-prefix',
+      'apply the deletion of all keys under a released prefix instead of keeping their last values',
+    )
     .option('--allow-encrypted', 'pass encrypted values to a command that decrypts them itself')
     .option('--keep-credentials', 'let the command inherit the ETCDCTL_* credentials, but never ROSTER_TOKEN')
     .optionsGroup(ROLLOUT_HELP_GROUP)

@@ -17,6 +17,7 @@ export interface CommandConfigSettings extends EnvironmentRules {
   /** Whether restarts are coordinated by a rollout. If so, the snapshot is saved only for known-good values. */
   readonly isPaced?: boolean;
   readonly allowEmpty?: boolean;
+  readonly allowDeletedPrefix?: boolean;
   /** How long to wait for the cluster at startup if there is no snapshot. 0 makes a single attempt. */
   readonly startTimeoutMs?: number;
   readonly inherited: Environment;
@@ -105,6 +106,10 @@ export class CommandConfig extends Config<Environment> {
 
   protected override get restartsAtOnce(): boolean {
     return this.settings.onChange === 'restart' && !this.settings.isPaced;
+  }
+
+  protected override get keepsDeletedPrefixes(): boolean {
+    return !this.settings.allowDeletedPrefix && !this.settings.allowEmpty;
   }
 
   protected override isWorthSaving(): boolean {

@@ -40,10 +40,11 @@ export function findDrift(baseline: Baseline): ByteText[] {
   return stable === undefined ? [] : diffKeys(decodeValues(stable, prefix), getCurrentValues(baseline));
 }
 
-/** Plans a release of the current keys with `edits` applied. */
-export function planEdits(baseline: Baseline, edits: Edits): Plan {
-  const { prefix, entries } = baseline;
-  if (entries.size + edits.size === 0) throw new ReleaseError(prefix, { kind: 'no-keys' });
+/** Plans a release of the current keys with `edits` applied. `allowEmpty` never applies to a first release. */
+export function planEdits(baseline: Baseline, edits: Edits, { allowEmpty = false } = {}): Plan {
+  const { prefix, entries, stable } = baseline;
+  if (entries.size + edits.size === 0 && !(allowEmpty && stable !== undefined))
+    throw new ReleaseError(prefix, { kind: 'no-keys' });
   const changes = [...edits.keys()]
     .sort()
     .map((key) => ({ key, before: entries.get(key), value: edits.get(key) }))

@@ -41,6 +41,10 @@ export class MergedKeySource implements KeySource {
     return this.#sources.find((source) => source.releases !== undefined)?.releases;
   }
 
+  get deletedPrefixes(): KeySource['deletedPrefixes'] {
+    return this.#sources.find((source) => source.deletedPrefixes !== undefined)?.deletedPrefixes;
+  }
+
   onChange(listener: ChangeListener): void {
     this.#listeners.add(listener);
   }

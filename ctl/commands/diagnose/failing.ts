@@ -10,6 +10,7 @@ import { DEFAULT_ROOTS } from '../../../model/fleet/records.ts';
 import { computeRenderedState } from '../../../model/fleet/rendered.ts';
 import { isRouteProblem, ROUTE_STATE_LABELS, type RouteStatus } from '../../../model/fleet/route-status.ts';
 import { hasOnlyZeroWeights, type ServiceStatus } from '../../../model/fleet/service-status.ts';
+import { describeDeletion } from '../../../model/releases/deletion.ts';
 import { SUBSCRIBERS_PREFIX } from '../../../model/releases/report.ts';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
 import type { GroupProgress } from '../../../model/rollouts/progress.ts';
@@ -31,6 +32,7 @@ import {
 import { listRoutes, readServiceRoutes } from '../services/read-routes.ts';
 import { STATUS_SOURCES } from '../services/show.ts';
 import { describeUnreachable, measureUnreachableSeconds } from '../services/unreachable.ts';
+import { findIgnoredDeletions, type IgnoredDeletion } from './deletion-checks.ts';
 import { readNodes } from './node-checks.ts';
 import { readRollouts } from './rollout-checks.ts';
 
@@ -45,6 +47,7 @@ interface Issue {
     | 'reader'
     | 'problem'
     | 'rollout'
+    | 'configuration'
     | 'route'
     | 'certificate'
     | 'include';
@@ -52,7 +55,7 @@ interface Issue {
   readonly id?: string;
   /** The service that declares a route. */
   readonly service?: string;
-  /** For a rollout, the name of the instance. For a route, the renderers concerned, or '' for all. */
+  /** For a rollout, the name of the instance. For a configuration, its instances. For a route, the renderers concerned, or '' for all. */
   readonly host: string;
   /** The configuration prefix of a rollout. */
   readonly prefix?: string;
@@ -67,7 +70,7 @@ export function addFailingCommand(program: Command, context: Context): void {
     .description('Lists unhealthy services and failed files, with the cause')
     .addHelpText(
       'after',
-      '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish. Also lists unreachable nodes, held instances, stale\nreaders, agent problems such as invalid definitions, services that have no\ninstances although a renderer uses them, halted rollouts, and the unhealthy\ninstances of rollout groups. A service name also selects the group of that name.\nRoutes that are invalid, rejected, over the limit or in conflict are listed too,\nas are routes that answer 503 although they have registered instances, and\nunusable certificates and include files. A conflict is not listed once the\ninstances that lose it are drained, so drain the old service when you move a\nroute.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
+      '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish. Also lists unreachable nodes, held instances, stale\nreaders, agent problems such as invalid definitions, services that have no\ninstances although a renderer uses them, halted rollouts, and the unhealthy\ninstances of rollout groups. A service name also selects the group of that name.\nRoutes that are invalid, rejected, over the limit or in conflict are listed too,\nas are routes that answer 503 although they have registered instances, and\nunusable certificates and include files. A conflict is not listed once the\ninstances that lose it are drained, so drain the old service when you move a\nroute. A released prefix whose keys were all deleted is listed while instances\nkeep its last values.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
     )
     .action((service: string | undefined) => listFailures(context, service));
 }
@@ -101,6 +104,7 @@ async function listFailures(context: Context, service: string | undefined): Prom
     ...(service === undefined ? findProxyIssues(view) : []),
     ...nodes,
     ...groups.flatMap((group) => findRolloutIssues(group, instances)),
+    ...(await findIgnoredDeletions(context, service)).map(toDeletionIssue),
   ];
   // An unknown service is only a warning, because an older agent with a different prefix or layout leaves no trace of a
   // healthy service.
@@ -200,6 +204,11 @@ function findRolloutIssues(group: GroupProgress, failures: readonly Issue[]): Is
   ];
 }
 
+function toDeletionIssue(deletion: IgnoredDeletion): Issue {
+  const { prefix: name, instances } = deletion;
+  return { kind: 'configuration', name, host: instances.join(', '), reasons: [describeDeletion(deletion)] };
+}
+
 function parseInstanceFailure(key: string, text: string): Issue | undefined {
   const record = parseFailureRecord(text);
   if (record === undefined) return undefined;
@@ -222,6 +231,7 @@ function describeSubject({ kind, name, id, host, address, prefix, service }: Iss
   if (kind === 'route') return `route ${quote(name)} of ${service}${host && ` on ${host}`}`;
   if (kind === 'certificate') return `certificates for ${name} on ${host}`;
   if (kind === 'include') return `include files for ${name} on ${host}`;
+  if (kind === 'configuration') return `configuration ${name} on ${host}`;
   if (kind === 'node') return `node ${name}`;
   if (kind === 'rollout') return `rollout of ${name} (${prefix}) on ${host}`;
   return `${id === undefined ? name : `${name}/${id}`}${address === undefined ? '' : ` at ${address}`} on ${host}`;

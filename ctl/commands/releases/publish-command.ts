@@ -29,6 +29,7 @@ export function addPublishCommand(config: Command, context: Context): void {
   addWaitFlags(addAutoPromoteFlags(command))
     .option('--plan', 'preview the changes; exit with code 2 if there are any')
     .option('--force', 'overwrite drift (changes made outside a release) when publishing <prefix>@N')
+    .option('--allow-empty', 'publish an empty release of a prefix whose keys were all deleted')
     .option('--keys-only', 'hide values, which may contain secrets')
     .addHelpText(
       'after',

@@ -35,8 +35,8 @@ import {
   getStableRelease,
   type ReleaseState,
 } from '../../../model/releases/state.ts';
-import { isCanaryTrack } from '../../../model/rollouts/change.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
+import { isCanaryTrack } from '../../../model/rollouts/change.ts';
 import { formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
 import { pluralize } from '../../changes/plan.ts';
 import { warnIfDenied } from '../../changes/preview.ts';
@@ -52,6 +52,7 @@ import { type ConfigRef, loadConfiguration, openReader, openStore, requireReleas
 export interface PublishFlags extends PrintFlags {
   plan?: boolean;
   force?: boolean;
+  allowEmpty?: boolean;
   canary?: string;
 }
 
@@ -147,7 +148,12 @@ async function warnIfHalted(context: Context, prefix: string): Promise<void> {
   );
 }
 
-function planRequest(current: Configuration, source: Release | undefined, edits: Edits, { force }: PublishFlags): Plan {
+function planRequest(
+  current: Configuration,
+  source: Release | undefined,
+  edits: Edits,
+  { force, allowEmpty }: PublishFlags,
+): Plan {
   const planChanges = current.kind === 'canary' ? planPromotion : planRollback;
   if (source !== undefined) return planChanges(current, source.record, { force: force === true });
   for (const [key, value] of edits) {
@@ -155,7 +161,7 @@ function planRequest(current: Configuration, source: Release | undefined, edits:
       throw new CommandError(`${formatDisplayKey(key)} does not exist`, Exit.INVALID_INPUT);
     }
   }
-  return planEdits(current, edits);
+  return planEdits(current, edits, { allowEmpty: allowEmpty === true });
 }
 
 /**

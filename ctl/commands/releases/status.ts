@@ -2,6 +2,7 @@
 import type { Command } from 'commander';
 import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
 import { type ByteString, utf8ToByteString } from '../../../core/util/bytes.ts';
+import { describeDeletion, isDeleted } from '../../../model/releases/deletion.ts';
 import { findDrift } from '../../../model/releases/plan.ts';
 import { CONFIGURATIONS_PREFIX } from '../../../model/releases/prefixes.ts';
 import type { Configuration } from '../../../model/releases/reader.ts';
@@ -139,6 +140,10 @@ function formatLines(configuration: Configuration, subscribers: readonly Subscri
   });
   const drift = findDrift(configuration);
   if (drift.length > 0) lines.push(`Drift (changed outside a release): ${drift.map(formatDisplayKey).join(', ')}`);
+  if (isDeleted(configuration.entries.size, configuration.stable)) {
+    const deletion = { prefix: formatDisplayKey(configuration.prefix), release: getStableRelease(configuration) };
+    lines.push(`Warning: ${describeDeletion(deletion)}`);
+  }
   return lines.map(sanitizeForTerminal);
 }
 
