@@ -6,6 +6,11 @@ export const CHANGED_KEYS_MAX = 100;
 /** `guard`: stopped by min_keys or max_shrink. */
 export type FailureStage = 'render' | 'guard' | 'check' | 'write' | 'reload';
 
+export interface Failure {
+  readonly stage: FailureStage;
+  readonly message: string;
+}
+
 export interface RenderEvent {
   /** The resource's TOML file. */
   resource: string;

@@ -303,6 +303,7 @@ function createRenderer(
     noop: settings.noop || settings.stdout,
     syncOnly: settings.syncOnly,
     keepStageFile: settings.keepStageFile,
+    allowEmptyServices: settings.allowEmptyServices,
     keyFile,
     services: backends.services,
     rolloutStore: backends.store && !settings.onetime ? { client: backends.store, node: settings.nodeName } : undefined,

@@ -164,6 +164,10 @@ const OUTAGE_PROTECTION_SETTINGS = {
     ...toggle('apply the deletion of all keys under a released prefix instead of keeping their last values'),
     key: 'allow_deleted_prefix',
   },
+  'allow-empty-services': {
+    ...toggle('apply a template edit that replaces a service with one that has no instances'),
+    key: 'allow_empty_services',
+  },
 };
 
 const KEY_SOURCE_SETTINGS = {

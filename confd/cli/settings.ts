@@ -115,6 +115,7 @@ export interface Settings {
   maxHoldMs: number | undefined;
   holdProbes: boolean;
   allowDeletedPrefix: boolean;
+  allowEmptyServices: boolean;
   /** Whether to fall back to members that are not among the endpoints. */
   learnMembers: boolean;
   logLevel: LogLevel;
@@ -377,6 +378,7 @@ export async function readSettings(argv: readonly string[], environment: Environ
     maxHoldMs: given.has('max-hold') ? values['max-hold'] : undefined,
     holdProbes: !values['no-hold-probes'],
     allowDeletedPrefix: values['allow-deleted-prefix'],
+    allowEmptyServices: values['allow-empty-services'],
     learnMembers: !values['no-learn-members'],
     logLevel: values['log-level'],
     logFormat: values['log-format'],

@@ -16,6 +16,7 @@ export const RESTART_MAX_MS = 30_000;
 
 /** An exit this soon after the reload signal counts as a restart to load the new files, not as a crash. */
 const SIGNAL_EXIT_MS = 10_000;
+const RESTART_POLL_MS = 100;
 
 export interface ChildSpec {
   readonly command: Command;
@@ -24,15 +25,23 @@ export interface ChildSpec {
   readonly scope: SignalScope;
 }
 
+export interface ChildListener {
+  /** `isEarly` is true if the child crashed within {@link RESTART_MAX_MS} of starting. */
+  onCrash(outcome: string, isEarly: boolean): void;
+  /** Called once a restarted child has stayed up for {@link RESTART_MAX_MS}. */
+  onRecovery(): void;
+  /** False while the child's files are about to be replaced. */
+  mayRestart(): boolean;
+}
+
 export class SupervisedChild {
   readonly #command: Command;
   readonly #signal: NodeJS.Signals | undefined;
   scope: SignalScope = 'program';
   log: Logger = silentLogger;
-  /** `isEarly` is true if the child crashed within {@link RESTART_MAX_MS} of starting. */
-  onCrash: (outcome: string, isEarly: boolean) => void = () => {};
-  /** Called once a restarted child has stayed up for {@link RESTART_MAX_MS}. */
-  onRecovery: () => void = () => {};
+  listener: Partial<ChildListener> = {};
+  /** Whether the child has read its current files in a restart after an exit, which makes the next reload needless. */
+  hasRestarted = false;
   /** Resolves once any children that this child replaces have exited. */
   predecessors: Promise<unknown> = Promise.resolve();
   #signaledMs = Number.NEGATIVE_INFINITY;
@@ -61,6 +70,9 @@ export class SupervisedChild {
 
   /** Starts the child, or makes it load its new files. Never rejects. */
   async reload(): Promise<CommandResult> {
+    const isCurrent = this.#isRunning && this.hasRestarted;
+    this.hasRestarted = false;
+    if (isCurrent) return { ok: true, outcome: 'started', output: '' };
     if (this.#isRunning && this.#signal !== undefined) {
       this.#program?.signal(this.#signal, this.scope);
       this.#signaledMs = performance.now();
@@ -117,11 +129,13 @@ export class SupervisedChild {
     const { signal } = this.#restartController;
     const isReload = performance.now() - this.#signaledMs < SIGNAL_EXIT_MS;
     this.#signaledMs = Number.NEGATIVE_INFINITY;
-    if (!isReload) this.onCrash(outcome, ranMs <= RESTART_MAX_MS);
+    if (!isReload) this.listener.onCrash?.(outcome, ranMs <= RESTART_MAX_MS);
     await Promise.all([sleep(pauseMs, signal), previous.allExited]);
+    while (!signal.aborted && this.listener.mayRestart?.() === false) await sleep(RESTART_POLL_MS, signal);
     if (signal.aborted) return;
     const program = this.#start();
+    this.hasRestarted = true;
     const hasEnded = await withTimeout(program.ended, RESTART_MAX_MS, signal);
-    if (hasEnded === undefined && !signal.aborted) this.onRecovery();
+    if (hasEnded === undefined && !signal.aborted) this.listener.onRecovery?.();
   }
 }

@@ -35,6 +35,7 @@ export class SupervisedChildren {
 
   /** Called when a renderer shuts down. The child keeps running until another renderer acquires it or it is stopped. */
   release(child: SupervisedChild): void {
+    child.listener = {};
     this.#ownedChildren.delete(child);
   }
 

@@ -90,6 +90,7 @@ export class DecryptingRender {
   /** Throws if the template fails or reads a value that cannot be decrypted. */
   run(template: CompiledTemplate, names: NameCache, now: Date): FileContent {
     this.#decryptError = undefined;
+    this.services.queries = new Map();
     const content = this.#tryRender(template, this.#reader, {
       names,
       now,

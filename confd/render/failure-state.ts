@@ -1,12 +1,7 @@
 /** The current failure of a target. A repeated failure is logged at debug level only. */
 
 import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
-import type { FailureStage, RendererHooks } from '../events.ts';
-
-export interface Failure {
-  readonly stage: FailureStage;
-  readonly message: string;
-}
+import type { Failure, FailureStage, RendererHooks } from '../events.ts';
 
 export class FailureState {
   readonly #target: { readonly resource: string; readonly dest: string };

@@ -1,17 +1,13 @@
 /** Alternatives to the latest render for a resource with `max_parallel`: the files on disk and the group's baseline. */
-import { createHash } from 'node:crypto';
 import type { BaselineValues } from '../../client/rollout/baseline.ts';
 import { byteStringToUtf8, fromByteString } from '../../core/util/bytes.ts';
 import { decodeValue } from '../../lib/text/byte-text.ts';
 import { isCleanKey, KeyTree } from '../keys/key-tree.ts';
 import { inspectTarget, resolveTarget } from '../targets/target.ts';
+import { type Files, hashContent, identifyFiles, type Output } from './output.ts';
 import type { RenderUnit } from './render-unit.ts';
 import { TemplateRun } from './template-run.ts';
 import type { UnitSettings } from './unit-types.ts';
-import { hashContent, type Output } from './wanted-output.ts';
-
-/** One output for each target of the resource. */
-export type Files = readonly Output[];
 
 export interface FilesOnDisk {
   readonly id: string;
@@ -21,12 +17,6 @@ export interface FilesOnDisk {
 }
 
 const READABLE_BY_OTHERS = 0o004;
-
-export function identifyFiles(files: Files): string {
-  return createHash('sha256')
-    .update(files.map(({ version }) => version).join())
-    .digest('hex');
-}
 
 /** Resolves with undefined if a file is missing. */
 export async function readFiles(

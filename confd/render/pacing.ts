@@ -1,6 +1,6 @@
 /**
- * Connects a resource with `max_parallel` to its group's rollout. Each render only offers its files; they are written
- * once the rollout selects them as its target. Rollbacks restore the previous files the same way.
+ * Connects a resource with `max_parallel` to its group's rollout. Each render only offers its files to the rollout,
+ * whose target is the only candidate that the reload state machine gets.
  */
 import { createHash } from 'node:crypto';
 import type { EtcdClient } from '../../client/kv/api.ts';
@@ -12,12 +12,14 @@ import { runCommand } from '../../lib/process/command.ts';
 import { isStable } from '../../model/rollouts/instance.ts';
 import { PROBATION_MS } from '../../model/rollouts/policy.ts';
 import type { MemberState } from '../../model/rollouts/records.ts';
+import type { Failure } from '../events.ts';
 import type { KeySource } from '../keys/key-source.ts';
 import { inScope } from '../keys/scope.ts';
+import type { SetStatus } from '../reload/set-status.ts';
 import type { Resource } from '../resources/template-resource.ts';
-import type { Failure } from './failure-state.ts';
-import { type Files, identifyFiles, readFiles, renderBaseline } from './paced-files.ts';
-import type { RenderUnit } from './render-unit.ts';
+import { type Files, identifyFiles } from './output.ts';
+import { readFiles, renderBaseline } from './paced-files.ts';
+import { listAlternatives, type RenderUnit } from './render-unit.ts';
 import type { UnitSettings } from './unit-types.ts';
 
 const PROBE_INTERVAL_MS = 2_000;
@@ -39,8 +41,10 @@ export interface PacingSettings extends UnitSettings {
 
 /** Callbacks provided by the resource's reload group. */
 export interface PacingHost {
-  /** Starts a pass. */
-  rerun(): void;
+  /** Called when the rollout has a new target. */
+  onTarget(): void;
+  /** Whether a reload or rollback of the service has been in progress since this time. */
+  hasReloadedSince(sinceMs: number): boolean;
   /** False until the renderer has started the service. */
   isServiceStarted(): boolean;
 }
@@ -66,10 +70,11 @@ export class Pacing {
   readonly #closed = new AbortController();
   #latestOffer: Offer<Content> | undefined;
   #isStarted = false;
-  /** ID of the target written by the last pass. Cleared when its reload finishes. */
-  #writtenTargetId: string | undefined;
+  /** ID of the admitted target. Cleared once it has been loaded or has failed. */
+  #admittedId: string | undefined;
   /** Why the latest values failed. The message can quote them, so rollout records include only the stage. */
   #failureCause: Failure | undefined;
+  #unjudgedFailures = 0;
   #probeLoop: Promise<void> | undefined;
 
   constructor(resource: Resource, units: readonly RenderUnit[], settings: PacingSettings, host: PacingHost) {
@@ -87,7 +92,7 @@ export class Pacing {
       prefixes: this.#prefixes,
       ranges: this.#prefixes.flatMap((prefix) => [prefix.slice(0, -1), prefix]),
       log: settings.log,
-      onRestart: () => host.rerun(),
+      onRestart: () => queueMicrotask(() => host.onTarget()),
       onChange: () => {
         if (this.#isStarted) settings.onSettled();
       },
@@ -101,6 +106,21 @@ export class Pacing {
   /** Whether the files on disk are deliberately held back from the last render. */
   get isHolding(): boolean {
     return this.#isStarted && this.#rollout.state.target.id !== this.#latestOffer?.id;
+  }
+
+  /** Whether the service has yet to load the rollout's target. */
+  get isTargetDue(): boolean {
+    return this.#isStarted && this.#rollout.state.startedMs === undefined;
+  }
+
+  /** Whether the rollout has yet to decide if a failure calls for the previous files. */
+  get isJudging(): boolean {
+    return this.#unjudgedFailures > 0;
+  }
+
+  /** Whether the service is returning to its previous files. */
+  get isRecovering(): boolean {
+    return this.#isStarted && this.#rollout.state.phase.kind === 'recovering';
   }
 
   /** Whether the service is still being verified against the files on disk. */
@@ -133,8 +153,8 @@ export class Pacing {
 
   /** Called after each render. `templateTexts` lets an edited template count as a newer change. */
   offer(revision: number, templateTexts: readonly string[]): void {
-    const files = this.#units.flatMap(({ wanted }) => wanted.output ?? []);
-    if (files.length < this.#units.length) return;
+    const [files] = listAlternatives(this.#units);
+    if (files === undefined) return;
     const assignments = (this.#settings.mirror.releases?.assignments ?? []).filter(({ prefix }) =>
       this.#prefixes.some((own) => own.startsWith(prefix) || prefix.startsWith(own)),
     );
@@ -151,44 +171,42 @@ export class Pacing {
     if (this.#isStarted) this.#rollout.offer(this.#latestOffer);
   }
 
-  /** Pins each file's desired output to the rollout's target. Resolves with false if nothing should be written yet. */
-  async pinRolloutTarget(): Promise<boolean> {
-    if (this.#latestOffer === undefined || this.#closed.signal.aborted) return false;
-    if (!this.#isStarted) await this.#start(this.#latestOffer);
-    const { target, startedMs } = this.#rollout.state;
-    const isDue = startedMs === undefined;
-    if (isDue) this.#writtenTargetId = target.id;
-    // Outside a turn, only manually modified files are repaired.
-    const isAdmitted = isDue || (!this.isHolding && this.#units.every(({ wanted }) => wanted.output !== undefined));
-    for (const [index, unit] of this.#units.entries()) {
-      if (isAdmitted) unit.wanted.pin(target.payload.files[index]!);
-      else unit.hold();
-    }
-    return isAdmitted;
+  /** Joins the rollout after the first complete render. */
+  async join(): Promise<void> {
+    if (!this.#isStarted && this.#latestOffer !== undefined && !this.#closed.signal.aborted)
+      await this.#start(this.#latestOffer);
   }
 
-  /** Called after each pass. `isCrashing` is true if the child process is crash-looping. */
-  handleSettled(isCrashing: boolean): void {
+  /** Returns the files that may be written now, if any. */
+  admit(): Files | undefined {
+    if (!this.#isStarted) return undefined;
+    const { target } = this.#rollout.state;
+    if (this.isTargetDue) this.#admittedId = target.id;
+    // Outside a turn, only manually modified files are repaired.
+    const isRepair = !this.isHolding && this.#units.every(({ output }) => output !== undefined);
+    return this.isTargetDue || isRepair ? target.payload.files : undefined;
+  }
+
+  /** `status` is that of the admitted files. `isCrashing` is true if the child process is crash-looping. */
+  handleProgress(status: SetStatus | undefined, isCrashing: boolean): void {
     if (!this.#isStarted) return;
-    const { target, startedMs } = this.#rollout.state;
-    const isDue = this.#units.some(({ state }) => state.isReloadDue);
-    const error = this.#units
-      .map((unit) => unit.status().error)
-      .find((each) => each !== undefined && each.stage !== 'render');
-    if (startedMs === undefined) {
-      // An early reload is delayed by min_reload_interval.
-      if (this.#writtenTargetId !== target.id || (isDue && error === undefined)) return;
-      this.#writtenTargetId = undefined;
+    const { isTargetDue } = this;
+    const hasFailed = status?.kind === 'failed' || (status?.kind === 'rolling-back' && status.isSoleSuspect);
+    if (isTargetDue) {
+      if (this.#admittedId !== this.#rollout.state.target.id || (status !== undefined && !hasFailed)) return;
+      this.#admittedId = undefined;
       this.#rollout.noteStarted();
-      if (error !== undefined) this.recordFailure(STAGE_REASONS[error.stage] ?? 'could not write its files', error);
+      if (hasFailed)
+        this.recordFailure(STAGE_REASONS[status.failure.stage] ?? 'could not write its files', status.failure);
     }
-    if (!isDue && !isCrashing && error === undefined) this.#confirmHealth(startedMs === undefined);
+    if (status === undefined && !isCrashing) this.#confirmHealth(isTargetDue);
   }
 
   recordFailure(reason: string, cause: Failure): void {
     if (!this.#isStarted || this.#rollout.state.startedMs === undefined) return;
     if (!this.isHolding) this.#failureCause = cause;
-    void this.#rollout.noteExit({ reason, isClean: false });
+    this.#unjudgedFailures++;
+    void this.#rollout.noteExit({ reason, isClean: false }).finally(() => this.#unjudgedFailures--);
   }
 
   async close(): Promise<void> {
@@ -241,8 +259,11 @@ export class Pacing {
       const { startedMs } = state;
       if (startedMs === undefined) continue;
       if (isStable(state) && performance.now() - startedMs >= PROBATION_MS) return;
+      const probedMs = performance.now();
       const { ok } = await runCommand(probeCommand!, probeTimeoutMs, signal);
       if (signal.aborted || this.#rollout.state.startedMs !== startedMs) continue;
+      // Another resource's reload can explain the failure.
+      if (!ok && this.#host.hasReloadedSince(probedMs)) continue;
       failures = ok ? 0 : failures + 1;
       if (!ok && failures < PROBE_FAILURE_THRESHOLD) continue;
       if (!ok && !this.isHolding) this.#failureCause = { stage: 'reload', message: 'probe_cmd failed' };

@@ -1,11 +1,11 @@
 /** Builds the template status for `--publish`. publisher.ts writes it to the store. */
 import { relative } from 'node:path';
 import { OUTPUT_BYTES_MAX, PUBLISHED_READS_MAX, type PublishedTemplate } from '../../model/renderer-report.ts';
+import type { Failure } from '../events.ts';
 import { summarizeReads } from '../keys/reads-summary.ts';
 import { describeAction, expandActionPlaceholders, type ReloadAction } from '../reload/reload-action.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import { createExcerpt, type OnDisk, type OutputExcerpt, type TargetHistory } from '../targets/target-history.ts';
-import type { Failure } from './failure-state.ts';
 import type { KeyIndex, KeyReader, UnitStatus } from './unit-types.ts';
 
 /** Maximum length of a published error, which may quote command output. */

@@ -1,16 +1,16 @@
 /**
- * Schedules the resources that share a reload command; a resource without a reload command gets its own group. Each
- * pass renders all changed members at a single revision, then has reloader.ts reload once. Failures are retried. Groups
- * run independently.
+ * Schedules the renders of the resources that share a reload; a resource without one gets its own group. Each pass
+ * renders all changed members at a single revision, and offers the output to reload-driver.ts. Groups run independently.
  */
-
-import { Backoff, sleep, withTimeout } from '../../lib/host/wait.ts';
+import { Backoff } from '../../lib/host/wait.ts';
 import type { ReloadAction } from '../reload/reload-action.ts';
-import { Reloader, type ReloaderSettings } from '../reload/reloader.ts';
+import { Service, type ServiceSettings } from '../reload/service.ts';
+import type { Resource } from '../resources/template-resource.ts';
+import type { TemplateCache } from '../templates/template-cache.ts';
+import type { AcceptedTemplates } from './accepted-templates.ts';
 import type { KeyDiscovery } from './key-discovery.ts';
-import type { PacingSettings } from './pacing.ts';
-import type { ResourceSet } from './resource-set.ts';
-import type { ConcurrencyLimiter } from './slots.ts';
+import { ReloadDriver } from './reload-driver.ts';
+import { ResourceSet, type ResourceSettings } from './resource-set.ts';
 import type { KeyIndex } from './unit-types.ts';
 
 export interface Timing {
@@ -19,12 +19,11 @@ export interface Timing {
   waitMaxMs: number;
   /** Whether a key change after `waitMinMs` of quiet skips the wait, unless its resource needs batching. */
   leadingEdge: boolean;
-  /** Retry backoff, doubling from the minimum to the maximum, with jitter. */
+  /** The fast backoff, for failed renders, checks and reloads. */
   retryMinMs: number;
   retryMaxMs: number;
-  /** How long a pass waits for a slow check of a staged file before it reloads for the other members. */
+  /** This and the next are explained in reload/machine.ts. */
   slowCheckWaitMs: number;
-  /** How long the service gets to read its files after an unconfirmed reload, before a check in place replaces them. */
   unconfirmedReloadWaitMs: number;
 }
 
@@ -38,47 +37,62 @@ export const DEFAULT_TIMING: Timing = {
   unconfirmedReloadWaitMs: 2_000,
 };
 
-export interface GroupSettings extends PacingSettings, ReloaderSettings {
+export interface GroupSettings extends ResourceSettings, ServiceSettings {
   index: KeyIndex;
   discovery: KeyDiscovery;
   timing: Timing;
-  /** Limits concurrent file updates across all groups. */
-  applySlots: ConcurrencyLimiter;
+  /** Called when the child process for these resources exits unexpectedly. `isEarly` means that it failed to start. */
+  onCrash(members: ReadonlySet<ResourceSet>, outcome: string, isEarly: boolean): void;
 }
 
 /** Maximum number of re-renders triggered by newly discovered DNS names or services. */
 const LOOKUP_ROUNDS_MAX = 10;
+const NO_RETRIES = { minMs: Number.POSITIVE_INFINITY, maxMs: Number.POSITIVE_INFINITY };
+const CLOCK_OFFSET_MS_MAX = 1_000;
 
 export class ReloadGroup {
   readonly #settings: GroupSettings;
-  readonly #reloader: Reloader;
+  /** Undefined if nothing is reloaded. */
+  readonly #service: Service | undefined;
+  readonly #driver: ReloadDriver;
   readonly #members = new Set<ResourceSet>();
   readonly #dirtyMembers = new Set<ResourceSet>();
-  readonly #pendingApplies = new Map<ResourceSet, Promise<void>>();
-  /** Changed members whose files were still being updated when a pass started. They need another pass. */
-  readonly #postponedMembers = new Set<ResourceSet>();
-  /** Members that finished writing too late for their pass's reload. They are reloaded before they change again. */
-  readonly #lateMembers = new Set<ResourceSet>();
-  /** Members that get the next pass to themselves, so that a failed retry does not roll back new changes. */
-  readonly #retriedMembers = new Set<ResourceSet>();
-  /** Whether the current pass is still waiting for its members. A member that finishes later needs another pass. */
-  #isAwaitingMembers = false;
   readonly #closed = new AbortController();
+  readonly #backoff: Backoff;
   #timer: NodeJS.Timeout | undefined;
   #deadlineMs: number | undefined;
   #changedMs = Number.NEGATIVE_INFINITY;
-  #retryTimer: NodeJS.Timeout | undefined;
-  #retryAtMs: number | undefined;
-  readonly #backoff: Backoff;
+  /** The next render of the members that have failed. */
+  #retry: { readonly timer: NodeJS.Timeout; readonly atMs: number } | undefined;
   #running: Promise<void> | undefined;
-  #reloading: Promise<void> | undefined;
   #needsAnotherPass = false;
-  #isOneTime = false;
 
   constructor(action: ReloadAction | undefined, settings: GroupSettings) {
+    const { timing, noop, syncOnly, isOneTime } = settings;
     this.#settings = settings;
-    this.#backoff = new Backoff(settings.timing.retryMinMs, settings.timing.retryMaxMs);
-    this.#reloader = new Reloader(action, settings, this.#members, () => this.#requestPass());
+    this.#backoff = new Backoff(timing.retryMinMs, timing.retryMaxMs);
+    if (action !== undefined && !noop && !syncOnly && !(isOneTime && action.kind === 'child')) {
+      this.#service = new Service(action, settings, {
+        onCrash: (outcome, isEarly) => settings.onCrash(this.#driver.suspects, outcome, isEarly),
+        onRecovery: () => {
+          for (const member of this.#members) member.recordRecovery();
+          settings.onSettled();
+        },
+        mayRestart: () => this.#driver.areFilesStable && ![...this.#members].some(({ isSwitching }) => isSwitching),
+      });
+    }
+    const policy = {
+      fastBackoff: isOneTime ? NO_RETRIES : { minMs: timing.retryMinMs, maxMs: timing.retryMaxMs },
+      slowCheckWaitMs: isOneTime ? Number.POSITIVE_INFINITY : timing.slowCheckWaitMs,
+      unconfirmedReloadWaitMs: timing.unconfirmedReloadWaitMs,
+      canReload: this.#service !== undefined,
+    };
+    const group = {
+      members: this.#members,
+      render: (member: ResourceSet) => this.runNow([member]),
+      onProgress: () => this.#handleProgress(),
+    };
+    this.#driver = new ReloadDriver(this.#service, group, policy);
   }
 
   get size(): number {
@@ -87,36 +101,45 @@ export class ReloadGroup {
 
   /** Whether the member has no change in progress. A retry may still be pending after a failure. */
   isSettled(member: ResourceSet): boolean {
-    const isDue =
-      this.#dirtyMembers.has(member) || this.#postponedMembers.has(member) || this.#pendingApplies.has(member);
-    return this.#running === undefined && !isDue;
+    return this.#running === undefined && !this.#dirtyMembers.has(member) && member.isSettled;
   }
 
-  /** The earliest time of the member's next retry, in Unix milliseconds. */
-  findRetryMs(member: ResourceSet): number | undefined {
-    return this.#retryAtMs === undefined ? undefined : Math.max(this.#retryAtMs, member.backoffEndMs);
+  /** The time of the member's next retry, in Unix milliseconds. */
+  findRetryMs({ retryMs }: ResourceSet): number | undefined {
+    if (!Number.isFinite(retryMs)) return this.#retry?.atMs;
+    // The measured offset would change the published time with every call, so it is used only after a clock step.
+    const offsetMs = Date.now() - performance.now();
+    const isOnTime = Math.abs(offsetMs - performance.timeOrigin) < CLOCK_OFFSET_MS_MAX;
+    return Math.floor(retryMs + (isOnTime ? performance.timeOrigin : offsetMs));
   }
 
-  add(member: ResourceSet): void {
+  add(resource: Resource, templates: TemplateCache, accepted: AcceptedTemplates): ResourceSet {
+    const member: ResourceSet = new ResourceSet(resource, templates, accepted, this.#settings, {
+      onTarget: () => this.#offer([member]),
+      hasReloadedSince: (sinceMs) => this.#driver.hasReloadedSince(sinceMs),
+      isServiceStarted: () => this.#service?.isStarted ?? true,
+    });
     this.#members.add(member);
-    member.join({ rerun: () => this.runNow([member]), isServiceStarted: () => this.#reloader.isServiceStarted });
+    return member;
   }
 
-  /** Resolves once the member has stopped changing its files. A pending reload stays marked on disk. */
   async remove(member: ResourceSet): Promise<void> {
     this.#members.delete(member);
     this.#dirtyMembers.delete(member);
-    this.#postponedMembers.delete(member);
     member.leave(this.#settings.index);
     member.retire();
-    await Promise.all([member.pacing?.close(), this.#pendingApplies.get(member)]);
-    if (this.#running === undefined) this.#retryAfterRecoveries();
+    await member.pacing?.close();
+  }
+
+  /** Hands the files in `dests` over from removed members to new resources. The removed members finish all others. */
+  handOver(dests: ReadonlySet<string>): Promise<void> {
+    return this.#driver.handOver(dests);
   }
 
   /** Called when one of a member's keys or services changes. Starts or schedules a pass. */
   onKeysChanged(member: ResourceSet): void {
     // The single pass loads keys itself, which must not start a second one beside it.
-    if (this.#isOneTime) return;
+    if (this.#settings.isOneTime) return;
     const { leadingEdge, waitMinMs } = this.#settings.timing;
     const now = performance.now();
     const isIsolated = this.#deadlineMs === undefined && now - this.#changedMs >= waitMinMs;
@@ -147,16 +170,11 @@ export class ReloadGroup {
     this.#requestPass();
   }
 
-  /**
-   * Runs one complete pass over all members, without retries. Returns false if anything failed. Does not start a child
-   * process.
-   */
-  async once(): Promise<boolean> {
-    this.#isOneTime = true;
-    this.#reloader.disableChild();
-    for (const member of this.#members) this.#dirtyMembers.add(member);
-    await this.#runPass(Number.POSITIVE_INFINITY);
-    return !this.#reloader.failed && [...this.#members].every((member) => !member.failed);
+  /** Runs one complete pass over all members, without retries. Does not start a child process. */
+  async once(): Promise<void> {
+    this.runNow();
+    await this.#running;
+    await this.#driver.whenIdle();
   }
 
   /**
@@ -166,12 +184,11 @@ export class ReloadGroup {
   async close(leaveChild = false): Promise<void> {
     this.#closed.abort();
     clearTimeout(this.#timer);
-    clearTimeout(this.#retryTimer);
+    clearTimeout(this.#retry?.timer);
     for (const member of this.#members) member.retire();
-    await this.#running;
-    await Promise.all(this.#pendingApplies.values());
+    await Promise.all([this.#running, this.#driver.close()]);
     await Promise.all([
-      this.#reloader.close(leaveChild),
+      this.#service?.close(leaveChild),
       ...Array.from(this.#members, ({ pacing }) => pacing?.close()),
     ]);
     for (const member of this.#members) member.leave(this.#settings.index);
@@ -191,100 +208,60 @@ export class ReloadGroup {
   async #loop(): Promise<void> {
     do {
       this.#needsAnotherPass = false;
-      await this.#runPass(this.#settings.timing.slowCheckWaitMs);
-      // Members whose output was rejected immediately re-render their last accepted templates with the current keys.
-      const rejected = [...this.#members].filter((member) => member.takeRejection());
-      for (const member of rejected) this.#dirtyMembers.add(member);
-      // They go first, because a retry that fails would roll them back again.
-      if (rejected.length > 0) this.#needsAnotherPass = true;
-      else this.#retryAfterRecoveries();
+      const members = [...this.#dirtyMembers];
+      this.#dirtyMembers.clear();
+      await this.#render(members);
+      await Promise.all(members.map((member) => member.prepareOffers()));
+      this.#offer(members);
       // Steady changes can keep this loop running indefinitely.
       if (this.#needsAnotherPass) this.#settings.onSettled();
     } while (this.#needsAnotherPass && !this.#closed.signal.aborted);
     // Cleared in the same tick as the last check of #needsAnotherPass, so that no pass request is lost.
     this.#running = undefined;
-    this.#scheduleRetry();
+    if (this.#driver.isIdle || [...this.#members].some(({ failed }) => failed)) this.#handleProgress();
   }
 
-  #retryAfterRecoveries(): void {
-    const retries = this.#reloader.takeRetries();
-    for (const member of this.#members) {
-      if (!retries.has(member)) continue;
-      this.#retriedMembers.add(member);
-      this.#dirtyMembers.add(member);
-      member.allowRetry();
-    }
-    if (retries.size > 0) this.#requestPass();
-  }
-
-  #scheduleRetry(): void {
-    this.#settings.onSettled();
-    clearTimeout(this.#retryTimer);
-    this.#retryAtMs = undefined;
+  #offer(members: readonly ResourceSet[]): void {
     if (this.#closed.signal.aborted) return;
-    const failed = [...this.#members].filter((member) => member.failed || member.isUsingFallback);
-    if (failed.length === 0 && !this.#reloader.failed) {
+    this.#driver.offer(members.flatMap((member) => (this.#members.has(member) ? member.takeOffers() : [])));
+  }
+
+  #handleProgress(): void {
+    const members = [...this.#members];
+    if (!this.#closed.signal.aborted && !this.#settings.isOneTime) {
+      this.#scheduleRetry(members);
+      const isReady = this.#service?.isStarted === false && members.length > 0 && this.#running === undefined;
+      if (isReady && members.every(({ hasFiles }) => hasFiles)) this.#driver.startChild();
+    }
+    this.#settings.onSettled();
+  }
+
+  /** A render can also depend on DNS, the store's availability and a proxy's include files, which send no events. */
+  #scheduleRetry(members: readonly ResourceSet[]): void {
+    const hasFailed = ({ failed, isUsingFallback }: ResourceSet): boolean => failed || isUsingFallback;
+    if (!members.some(hasFailed)) {
+      clearTimeout(this.#retry?.timer);
+      this.#retry = undefined;
       this.#backoff.reset();
-      return;
+    } else if (this.#retry === undefined) {
+      const pauseMs = this.#backoff.next();
+      const timer = setTimeout(() => {
+        this.#retry = undefined;
+        for (const member of this.#members) if (hasFailed(member)) this.#dirtyMembers.add(member);
+        this.#requestPass();
+      }, pauseMs);
+      this.#retry = { timer, atMs: Date.now() + pauseMs };
     }
-    const heldUntilMs = failed.some((member) => member.failedBeforeReload) ? undefined : this.#reloader.heldUntilMs;
-    const pauseMs = Math.max(this.#backoff.next(), (heldUntilMs ?? 0) - Date.now());
-    this.#retryAtMs = Date.now() + pauseMs;
-    this.#retryTimer = setTimeout(() => {
-      for (const member of failed) this.#dirtyMembers.add(member);
-      this.#requestPass();
-    }, pauseMs);
   }
 
-  async #runPass(patienceMs: number): Promise<void> {
-    clearTimeout(this.#timer);
-    this.#deadlineMs = undefined;
-    // Apply live changes for members that finished after the last pass, before their files change again.
-    await this.#reloader.changeLive();
-    const readingMs = this.#settings.timing.unconfirmedReloadWaitMs - this.#reloader.sinceUnconfirmedMs;
-    if (readingMs > 0 && [...this.#dirtyMembers].some((member) => member.checksInPlace)) {
-      await sleep(readingMs, this.#closed.signal);
-      if (this.#closed.signal.aborted) this.#dirtyMembers.clear();
-    }
-    this.#isAwaitingMembers = true;
-    const members = this.#takeDirtyMembers();
-    const rendered = members.length === 0 ? [] : await this.#render(members);
-    for (const member of rendered) this.#start(member);
-    const all = Promise.all(this.#pendingApplies.values());
-    if (patienceMs === Number.POSITIVE_INFINITY) await all;
-    else if (this.#pendingApplies.size > 0) await withTimeout(all, patienceMs);
-    // A top-level check runs on the files in place, so a reload for another member would load them unchecked.
-    for (const [member, work] of this.#pendingApplies) if (member.checksInPlace) await work;
-    this.#isAwaitingMembers = false;
-    this.#reloading = this.#reloader.reload().finally(() => (this.#reloading = undefined));
-    await this.#reloading;
-    for (const member of this.#members)
-      if (!this.#pendingApplies.has(member)) member.pacing?.handleSettled(member.crash !== undefined);
-  }
-
-  /** Returns the changed members that this pass can update, and leaves the others for a later pass. */
-  #takeDirtyMembers(): ResourceSet[] {
-    const members: ResourceSet[] = [];
-    for (const member of this.#dirtyMembers) {
-      const awaitsRetries = this.#retriedMembers.size > 0 && !this.#retriedMembers.has(member);
-      if (awaitsRetries || (this.#lateMembers.has(member) && member.dueFiles.length > 0)) {
-        this.#needsAnotherPass = true;
-        continue;
-      }
-      this.#dirtyMembers.delete(member);
-      if (this.#pendingApplies.has(member)) this.#postponedMembers.add(member);
-      else members.push(member);
-    }
-    this.#lateMembers.clear();
-    this.#retriedMembers.clear();
-    return members;
-  }
-
-  /** Renders the members at a single revision. Returns the members that were rendered. */
-  async #render(members: readonly ResourceSet[]): Promise<ResourceSet[]> {
+  /** Renders the members at a single revision. */
+  async #render(members: readonly ResourceSet[]): Promise<void> {
+    if (members.length === 0) return;
     // A value may arrive right after its decryption key, and a release rejected for a missing key is not retried.
     if (this.#settings.keyFile !== undefined) await this.#settings.keyFile.refresh();
     const loaded = await Promise.all(members.map((member) => member.load()));
+    const unfinished = (await Promise.all(members.map((member) => member.recover()))).flat();
+    this.#driver.offer(unfinished.filter(({ owner }) => this.#members.has(owner)));
     const ready = members.filter((_member, index) => loaded[index]);
     const listScopes = () => ready.flatMap((member) => [...member.scopes, ...member.singleKeys]);
     const inferringRuns = ready.flatMap((member) => member.inferringRuns);
@@ -312,26 +289,9 @@ export class ReloadGroup {
         await renderAll();
       }
     } catch (error) {
-      if (this.#closed.signal.aborted) return [];
+      if (this.#closed.signal.aborted) return;
       for (const member of ready) member.fail(error);
     }
     discovery.settle(inferringRuns);
-    return rendered;
-  }
-
-  #start(member: ResourceSet): void {
-    const applied = member.apply(this.#settings.applySlots, () => this.#reloading);
-    const work = applied.finally(() => {
-      this.#pendingApplies.delete(member);
-      const postponed = this.#postponedMembers.delete(member);
-      if (postponed) this.#dirtyMembers.add(member);
-      // The pass has already reloaded without this member, so it needs another one.
-      const needsPass = member.dueFiles.length > 0 || member.pacing !== undefined;
-      const isLate = !this.#isAwaitingMembers && this.#members.has(member) && needsPass;
-      if (isLate) this.#lateMembers.add(member);
-      if (postponed || isLate) this.#requestPass();
-      else if (this.#running === undefined) this.#scheduleRetry();
-    });
-    this.#pendingApplies.set(member, work);
   }
 }

@@ -1,57 +1,64 @@
-/**
- * Manages one target: writes its desired output (wanted-output.ts) to disk (target-file.ts) and advances its reload
- * state (reload-state.ts). file-change.ts coordinates files that change together.
- */
-import type { FailureStage } from '../events.ts';
+/** One target: its latest output, what is on disk, and what the service has loaded. file-set.ts changes its file. */
+import type { Failure, FailureStage } from '../events.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
-import type { Reads } from '../keys/reader.ts';
-import { ReloadState } from '../reload/reload-state.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
-import { CheckError } from '../targets/file-check.ts';
-import { GuardError } from '../targets/guards.ts';
 import { type StagedFile, TargetFile } from '../targets/target-file.ts';
 import { TargetHistory } from '../targets/target-history.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
 import { type ServiceLists, withUnapplied } from './applied-services.ts';
-import { type Failure, FailureState } from './failure-state.ts';
-import { TemplateRun } from './template-run.ts';
+import { ChangedKeys } from './changed-keys.ts';
+import { FailureState } from './failure-state.ts';
+import { type Files, hashContent, NO_FILE, type Output } from './output.ts';
+import { type RenderResult, TemplateRun } from './template-run.ts';
 import type { KeyReader, UnitRequirements, UnitSettings, UnitStatus } from './unit-types.ts';
-import { DesiredOutput, hashContent, NO_FILE, type Output } from './wanted-output.ts';
 
-/** An output that is staged and checked, or already written. */
-export interface Step {
-  readonly output: Output;
-  readonly file: StagedFile;
-  isWritten: boolean;
-}
-
-function classifyFailure(error: unknown): FailureStage {
-  if (error instanceof CheckError) return 'check';
-  return error instanceof GuardError ? 'guard' : 'write';
+/**
+ * Returns the latest outputs of files that change together, followed by their fallbacks if those differ. The files also
+ * fall back together, because they may reference each other.
+ */
+export function listAlternatives(units: readonly RenderUnit[]): Files[] {
+  const outputs = units.flatMap(({ output }) => output ?? []);
+  const fallbacks = units.flatMap(({ fallback }) => fallback ?? []);
+  const isBroken = units.some(({ run }) => run.isBroken);
+  if (outputs.length < units.length) return [];
+  if (fallbacks.length < units.length) return isBroken ? [] : [outputs];
+  if (isBroken) return [fallbacks];
+  return fallbacks.every(({ version }, index) => version === outputs[index]!.version)
+    ? [outputs]
+    : [outputs, fallbacks];
 }
 
 export class RenderUnit implements KeyReader {
   readonly resourceId: string;
   readonly resource: TemplateResource;
-  readonly wanted: DesiredOutput;
-  readonly state = new ReloadState();
+  readonly run: TemplateRun;
   readonly file: TargetFile;
   readonly history: TargetHistory;
+  readonly failures: FailureState;
+  /** Whether the target must be rendered again. */
+  isStale = true;
+  /** Whether the result of the last render has yet to be offered to the state machine. */
+  hasNewOutput = true;
+  /** Whether another template version has been accepted since the last render. */
+  isFallbackOutdated = false;
+  /** Whether the service has yet to load the file on disk. */
+  isPending = false;
+  /** Whether the state machine has finished with the file. */
+  isSettled = false;
+  /** Reported while the service reloads the restored file, which can take as long as the failed reload. */
+  rollbackCause: Failure | undefined;
   readonly #requirements: UnitRequirements;
   readonly #settings: UnitSettings;
-  readonly #failures: FailureState;
-  /** Reported while the service reloads the restored file, which can take as long as the failed reload. */
-  #rollbackCause: Failure | undefined;
-  /** The template that produced the file on disk. */
-  #writtenTemplate: CompiledTemplate | undefined;
-  #writtenVersion: string | undefined;
-  /** The instances in the file on disk and in the file that the service has loaded, respectively. */
-  #writtenServices: ServiceLists | undefined;
+  readonly #changedKeys = new ChangedKeys();
+  #output: Output | undefined;
+  /** The last accepted template's output, if the latest output is from an edit. */
+  #fallback: Output | undefined;
+  /** The output on disk. Undefined after a restore, and until the disk has been read. */
+  #written: Output | undefined;
+  /** The instances in the file that the service has loaded. */
   #appliedServices: ServiceLists | undefined;
   /** Whether the service's last reload of the file was confirmed. Undefined until the disk has been read. */
   #isConfirmed: boolean | undefined;
-  /** Whether the in-flight reload will confirm the file if it succeeds. */
-  #isConfirming = false;
   /** Version of the last output recorded in the history. */
   #recordedVersion: string | undefined;
   /** Forces a comparison with the disk, even if the output is unchanged. */
@@ -74,43 +81,35 @@ export class RenderUnit implements KeyReader {
     this.resource = resource;
     this.#requirements = requirements;
     this.#settings = settings;
-    const run = new TemplateRun(resource, settings, accepted, item);
-    const isChecked = requirements.isJudged || (resource.checkCommand ?? resource.outputFormat) !== undefined;
-    this.wanted = new DesiredOutput(run, isChecked && !settings.noop, (version) => this.state.want(version));
+    this.run = new TemplateRun(resource, settings, accepted, item);
     this.history = new TargetHistory(settings.keepOutput);
     this.file = new TargetFile(resource, requirements, settings, this.history);
-    this.#failures = new FailureState(resource.file, resource.dest, settings);
+    this.failures = new FailureState(resource.file, resource.dest, settings);
+  }
+
+  /** Undefined before the first render, and if the last one failed. */
+  get output(): Output | undefined {
+    return this.#output;
+  }
+
+  /** What to write if the latest output is rejected. Undefined if no accepted template version can be rendered. */
+  get fallback(): Output | undefined {
+    const isAccepted = this.isRemoved || this.#output?.template === this.run.accepted;
+    return isAccepted ? this.#output : this.#fallback;
   }
 
   get failed(): boolean {
-    return this.#failures.failure !== undefined;
-  }
-
-  /** Whether the file cannot be changed now, because its render or an earlier step has failed. */
-  get isBlocked(): boolean {
-    const { failure } = this.#failures;
-    return this.wanted.output === undefined && failure !== undefined && failure.stage !== 'reload';
+    return this.failures.failure !== undefined;
   }
 
   /** Whether the file is to be removed, because its key no longer exists. */
   get isRemoved(): boolean {
-    return this.state.version === NO_FILE;
+    return this.#output?.version === NO_FILE;
   }
 
-  /** Whether the file was removed with its key, and the service no longer uses it. */
-  get isRemovalComplete(): boolean {
-    return this.isRemoved && this.state.phase === 'loaded';
-  }
-
-  /** Whether the service has yet to load a file produced by a new template version. */
-  get isByNewTemplate(): boolean {
-    const { accepted } = this.wanted.run;
-    return this.state.isReloadDue && accepted !== undefined && ![undefined, accepted].includes(this.#writtenTemplate);
-  }
-
-  /** Identifies the file on disk. Undefined after a restore. */
-  get writtenVersion(): string | undefined {
-    return this.#writtenVersion;
+  /** Whether the service has loaded the latest output. */
+  get isInSync(): boolean {
+    return !this.isPending && this.#written !== undefined && this.#written.version === this.#output?.version;
   }
 
   get isConfirmed(): boolean {
@@ -118,16 +117,15 @@ export class RenderUnit implements KeyReader {
   }
 
   get hasSecretReads(): boolean {
-    return this.wanted.run.hasSecretReads;
+    return this.run.hasSecretReads;
   }
 
   /** Undefined before the first render. */
   describeServices(): ServiceLists | undefined {
-    const { wanted, state } = this;
-    const current = wanted.run.captureServices();
+    const current = this.run.captureServices();
     if (current === undefined) return undefined;
-    const isUpToDate = !wanted.isStale && wanted.output === undefined && state.phase === 'loaded' && !this.isRemoved;
-    if (!isUpToDate) return withUnapplied(this.#appliedServices, current);
+    if (this.isStale || !this.isSettled || !this.isInSync || this.isRemoved)
+      return withUnapplied(this.#appliedServices, current);
     // A change that does not affect the template's reads triggers no render, so it counts as applied.
     this.#appliedServices = this.#settings.appliedServices?.refresh(this.#appliedServices, current);
     return this.#appliedServices;
@@ -135,194 +133,137 @@ export class RenderUnit implements KeyReader {
 
   status(): UnitStatus {
     const { file, dest } = this.resource;
-    const { phase } = this.state;
-    const error =
-      phase === 'restored' ? this.#rollbackCause : (this.#failures.failure ?? this.wanted.run.fallbackFailure);
-    let state: UnitStatus['state'] = phase === 'loaded' ? 'in sync' : 'waiting';
-    if (phase === 'written') state = 'reload pending';
-    if (error !== undefined) state = 'failed';
-    const status = { resource: file, dest, state, revision: this.#revision, error };
-    return state === 'in sync' && this.#requirements.needsReload
-      ? { ...status, reloadConfirmed: this.isConfirmed }
-      : status;
+    const error = this.rollbackCause ?? this.failures.failure ?? this.run.fallbackFailure;
+    const status = { resource: file, dest, revision: this.#revision, error };
+    if (error !== undefined) return { ...status, state: 'failed' };
+    if (!this.isInSync) return { ...status, state: this.isPending && this.#written ? 'reload pending' : 'waiting' };
+    const confirmation = this.#requirements.needsReload && { reloadConfirmed: this.isConfirmed };
+    return { ...status, state: 'in sync', ...confirmation };
   }
 
   /** Forces a new render and a comparison with the disk. */
   force(): void {
     this.#mustCompare = true;
-    this.wanted.isStale = true;
+    this.isStale = true;
   }
 
   noteChange(key: string): void {
-    this.wanted.noteChange(key);
+    this.run.noteChange();
+    this.isStale = true;
+    this.#changedKeys.add({ keys: [key], changedAtMs: Date.now() });
   }
 
-  /** Renders with the accepted version. If `possible` is false, fails the target with the latest version's error. */
-  renderAccepted(possible: boolean, tree: KeyTree, revision: number): Reads | undefined {
-    const { run } = this.wanted;
-    try {
-      if (!possible) throw run.error;
-      this.wanted.renderAccepted(tree, revision);
-    } catch (error) {
-      if (!run.lacksNames) this.fail('render', run.error ?? error);
-    }
-    return run.reads;
+  /** Renders with the latest template version and, if that is an edit that may fail, with the accepted one. */
+  render(template: CompiledTemplate | Error, tree: KeyTree, revision: number): void {
+    const { run } = this;
+    const latest = run.render(template, tree);
+    const { checkCommand, outputFormat } = this.resource;
+    const mayBeRejected = this.#requirements.isJudged || (checkCommand ?? outputFormat) !== undefined;
+    const accepted = run.isBroken || mayBeRejected ? run.renderAccepted(tree) : undefined;
+    if (run.lacksNames) return;
+    if ((latest ?? accepted) === undefined) this.failRender('render', run.error);
+    else this.#setOutput(latest ?? accepted, revision, accepted);
+    if (latest !== undefined || accepted === undefined) return;
+    // The next pass retries the latest version. An unusable template file is reported once for all of its targets.
+    this.isStale = true;
+    if (!(template instanceof Error)) run.recordFallback('render', run.error);
   }
 
   /** Called when this file's key no longer exists. */
   remove(revision: number): void {
-    if (!this.isRemoved || this.wanted.isStale) this.wanted.remove(revision);
+    if (this.isRemoved && !this.isStale) return;
+    this.run.end();
+    this.#setOutput(undefined, revision);
   }
 
-  /** Called when this file's key exists. Rewrites the file if it was removed. */
-  cancelRemoval(): void {
-    if (this.isRemoved) this.force();
+  /** Drops the latest output. The next pass renders the target again. */
+  withdraw(): void {
+    this.#setOutput(undefined, 0);
+    this.#changedKeys.add(this.#output!);
+    this.#output = undefined;
+    this.isStale = true;
   }
 
-  /**
-   * Stages the latest output. Resolves with undefined if there is nothing to do, and rejects if the output must not be
-   * used. If `isRisky` is set, the previous file is always kept.
-   */
-  async stage(isRisky: boolean, signal: AbortSignal): Promise<Step | undefined> {
-    const { output } = this.wanted;
-    if (output === undefined) return undefined;
-    this.#revision = output.revision;
+  failRender(stage: FailureStage, error: unknown): void {
+    this.withdraw();
+    this.failures.fail(stage, error);
+  }
+
+  /** Stages and checks an output. Resolves with undefined if the disk need not be read. Rejects if it is unusable. */
+  async stage(output: Output, isEdit: boolean, signal: AbortSignal): Promise<StagedFile | undefined> {
     const { onOutput } = this.#settings;
-    if (onOutput !== undefined) {
-      if (output.content !== undefined) onOutput(this.resource.dest, output.sealed ?? output.content);
-      this.#finish(output);
-      this.#failures.clear();
-      return undefined;
-    }
-    const compare = this.#mustCompare;
+    this.#revision = output.revision;
+    if (output.content !== undefined) onOutput?.(this.resource.dest, output.sealed ?? output.content);
+    const isKnown = this.#written?.version === output.version;
+    if (onOutput !== undefined || (isKnown && !this.#mustCompare)) return undefined;
     this.#mustCompare = false;
-    if (!compare && this.state.phase === 'loaded') {
-      this.#finish(output);
-      this.#accept(output.template);
-      this.#appliedServices = output.services;
-      this.#failures.clear();
-      return undefined;
-    }
-    const file = await this.file.stage(output, isRisky, signal);
-    this.#isConfirmed ??= this.#requirements.confirms && (await this.file.wasConfirmed());
-    if (!file.current.inSync) this.state.step('stage');
-    return { output, file, isWritten: false };
-  }
-
-  /** Called instead of {@link stage} while the output waits for its turn. */
-  hold(): void {
-    if (this.wanted.output !== undefined && !this.state.isReloadDue) this.#failures.clear();
-  }
-
-  /** Replaces the target. On failure, the caller must call {@link drop}. */
-  async write(step: Step): Promise<void> {
-    await this.file.write(step.file);
-    step.isWritten = true;
-  }
-
-  /** Completes a change that has passed all checks. */
-  async settle({ output, file }: Step): Promise<void> {
-    const isDue = (await this.file.settle(file)) || (this.#requirements.confirms && !this.isConfirmed);
-    this.#finish(output);
-    this.#writtenTemplate = output.template;
-    this.#writtenVersion = output.version;
-    this.#writtenServices = output.services;
-    if (!isDue) this.#appliedServices = output.services;
-    this.state.step(isDue ? 'write' : 'match');
-    if (!isDue) this.#accept(output.template);
-    if (this.#failures.failure?.stage !== 'reload' || !isDue) this.#failures.clear();
-    if (!file.current.inSync) this.#reportWrite(output);
-  }
-
-  /** Drops a change that cannot be completed, and restores the target if it is already written. Never rejects. */
-  async drop({ file, isWritten }: Step): Promise<void> {
-    this.state.step('drop');
-    this.#mustCompare = true;
+    let file: StagedFile | undefined;
     try {
-      await this.file.drop(file, isWritten);
-    } catch (error) {
-      this.fail('write', error);
+      file = await this.file.stage(output, isEdit, signal);
+    } finally {
+      if (isKnown && !file?.current.inSync) this.#written = undefined;
     }
+    const { confirms, isServiceStarted } = this.#requirements;
+    this.#isConfirmed ??= confirms && isServiceStarted() && (await this.file.wasConfirmed());
+    return { ...file, unproven: file.unproven && this.#written === undefined };
   }
 
-  /**
-   * Discards the latest output, which cannot be used now and will be re-rendered later. Pass `error` if this file
-   * caused the failure.
-   */
-  discardOutput(error?: unknown): void {
-    const { output } = this.wanted;
-    if (output !== undefined) {
-      this.#recordHistory(output.insteadOf?.output ?? output);
-      this.#mustCompare = true;
-      this.wanted.invalidate();
-    }
-    if (error !== undefined) this.fail(classifyFailure(error), error);
+  /** Called once the output is on disk and has passed all checks. */
+  async settle(output: Output, file: StagedFile | undefined): Promise<void> {
+    if (file !== undefined)
+      this.isPending = (await this.file.settle(file)) || (this.#requirements.confirms && !this.isConfirmed);
+    this.#written = output;
+    this.recordHistory(output);
+    if (!this.isPending) this.#accept();
+    const isResolved = this.#output !== undefined && !(this.isPending && this.failures.failure?.stage === 'reload');
+    if (isResolved) this.failures.clear();
+    if (file !== undefined && !file.current.inSync) this.#reportWrite(output);
   }
 
-  fail(stage: FailureStage, error: unknown): void {
-    if (stage !== 'reload') this.wanted.invalidate();
-    this.#failures.fail(stage, error);
+  /** Restores the previous file. Resolves with false if none was kept. */
+  async restore(): Promise<boolean> {
+    if (!(await this.file.restore())) return false;
+    this.#written = undefined;
+    return true;
   }
 
-  /** Restores the previous file after a failed reload. Returns false if there is no previous file. Never rejects. */
-  async restore(cause: Error): Promise<boolean> {
-    this.force();
-    try {
-      if (!(await this.file.restore())) return false;
-      this.#writtenTemplate = undefined;
-      this.#writtenVersion = undefined;
-      this.#writtenServices = this.#appliedServices;
-      this.#rollbackCause = { stage: 'reload', message: `${cause.message}; rolling back` };
-      this.state.step('restore');
-      return true;
-    } catch (error) {
-      this.fail('write', error);
-      return false;
-    }
-  }
-
-  /** Marks the written file as pending again if its reload must be confirmed. */
-  resetConfirmation(): void {
-    if (!this.#requirements.confirms) return;
-    this.#isConfirmed = false;
-    this.#appliedServices = undefined;
-    this.state.step('write');
-  }
-
-  beginReload(isConfirming: boolean): void {
-    this.#isConfirming = isConfirming;
-    this.state.step('begin');
-  }
-
-  /** Called when a reload has succeeded. Has no effect if the file was written again in the meantime. */
-  async finishReload(): Promise<void> {
-    if (this.state.reload !== 'running') return;
+  /** Called when the service has loaded the file on disk. */
+  async commit(isConfirmed: boolean): Promise<void> {
     if (this.#requirements.confirms) await this.file.confirm();
     await this.file.accept();
-    this.state.step('load');
-    this.#isConfirmed = this.#isConfirming;
-    this.#appliedServices = this.#writtenServices;
-    this.#accept(this.#writtenTemplate);
-    const isReverted = this.#writtenVersion === undefined && this.state.phase === 'wanted';
-    // After a restore, the change is still outstanding, and only its failure gets it retried.
-    if (this.#failures.failure?.stage === 'reload' && !isReverted) this.#failures.clear();
+    this.isPending = false;
+    this.#isConfirmed = isConfirmed;
+    this.#accept();
+    if (this.isInSync) this.failures.clear();
   }
 
-  #accept(template: CompiledTemplate | undefined): void {
-    if (template !== undefined) this.wanted.run.accept(template);
-  }
-
-  #finish(output: Output): void {
-    this.wanted.finish();
-    this.#recordHistory(output);
-  }
-
-  /** Called only once the output is final, because a render may be superseded by a fallback to an earlier template. */
-  #recordHistory({ version, content, sealed, revision }: Output): void {
+  /** Called only once the output is final, because a render may be superseded by its fallback. */
+  recordHistory({ version, content, sealed, revision }: Output): void {
     // Re-encrypting a value with a new key changes the displayed output but not the file.
     const displayVersion = sealed === undefined ? version : version + hashContent(sealed);
     if (displayVersion !== this.#recordedVersion) this.history.recordRender(sealed ?? content, revision);
     this.#recordedVersion = displayVersion;
+  }
+
+  #setOutput(rendered: RenderResult | undefined, keysRevision: number, accepted?: RenderResult): void {
+    const superseded = this.#output;
+    if (superseded !== undefined && superseded.keys !== this.#written?.keys) this.#changedKeys.add(superseded);
+    const common = { ...this.#changedKeys.take(), revision: Math.max(keysRevision, this.run.servicesRevision) };
+    this.#output = { ...rendered, ...common, version: hashContent(rendered?.content) };
+    this.#fallback = accepted && { ...accepted, ...common, version: hashContent(accepted.content) };
+    this.isStale = false;
+    this.hasNewOutput = true;
+    this.isFallbackOutdated = false;
+    this.isSettled = false;
+  }
+
+  #accept(): void {
+    if (this.#written === undefined) return;
+    this.#appliedServices = this.#written.services;
+    const { template } = this.#written;
+    if (template === undefined) return;
+    this.isFallbackOutdated ||= template !== this.run.accepted && ![undefined, this.#written].includes(this.#output);
+    this.run.accept(template);
   }
 
   #reportWrite({ content, revision, keys, changedAtMs }: Output): void {

@@ -46,7 +46,7 @@ import type { RolloutStore } from './pacing.ts';
 import { withFileErrors } from './publication.ts';
 import { type Progress, ReleaseReports } from './release-reports.ts';
 import { DEFAULT_TIMING, type GroupSettings, ReloadGroup, type Timing } from './reload-group.ts';
-import { ResourceSet } from './resource-set.ts';
+import type { ResourceSet } from './resource-set.ts';
 import { ConcurrencyLimiter } from './slots.ts';
 import type { KeyReader, UnitStatus } from './unit-types.ts';
 
@@ -76,6 +76,8 @@ export interface RendererOptions {
   noop?: boolean;
   syncOnly?: boolean;
   keepStageFile?: boolean;
+  /** Applies a template edit even if it replaces a service with one that has no instances. */
+  allowEmptyServices?: boolean;
   /** Decrypts encrypted values. If unset, templates receive the ciphertext. */
   keyFile?: SecretKeyFile | undefined;
   /** The store that backs `service` and `services`. Defaults to the key origin if that is a client. */
@@ -147,6 +149,7 @@ export class Renderer {
   #appliedServices: AppliedServices | undefined;
   #reports: ReleaseReports | undefined;
   #areResourcesLoaded = false;
+  #isOneTime = false;
 
   /** Nothing runs until {@link once} or {@link run} is called. A renderer can be started only once. */
   constructor(origin: KeyOrigin, options: RendererOptions) {
@@ -163,6 +166,7 @@ export class Renderer {
    * conf.d cannot be read.
    */
   async once(signal: AbortSignal): Promise<number> {
+    this.#isOneTime = true;
     const mirror = this.#openKeySource(false);
     this.#catalog?.stopRetrying();
     const stop = () => void this.#closeGroups();
@@ -303,11 +307,6 @@ export class Renderer {
         this.#reports?.rejectFailedCanaries({ ...template, error: `exec_cmd exited: ${outcome}` }, 'failed');
     }
     for (const { set } of this.#findSets(members)) set.recordCrash(outcome, isEarly);
-    this.#publish();
-  }
-
-  #handleRecovery(members: ReadonlySet<object>): void {
-    for (const { set } of this.#findSets(members)) set.recordRecovery();
     this.#publish();
   }
 
@@ -493,7 +492,8 @@ export class Renderer {
       removals.push(group.remove(set));
       this.#log.info({ resource: file }, resource === undefined ? 'resource removed' : 'resource updated');
     }
-    await Promise.all(removals);
+    const dests = new Set(resources.flatMap((resource) => resource.templates.map(({ dest }) => dest)));
+    await Promise.all([...removals, ...Array.from(this.#groups.values(), (group) => group.handOver(dests))]);
     const added = resources
       .filter(({ id }) => !this.#resourceSets.has(id))
       .map((resource) => this.#add(resource, mirror));
@@ -533,14 +533,12 @@ export class Renderer {
 
   #add(resource: Resource, mirror: KeySource): { set: ResourceSet; group: ReloadGroup } {
     for (const warning of resource.warnings) this.#log.warn({ file: resource.file }, warning);
-    const settings = this.#buildGroupSettings(mirror);
     const { action } = resource.reload;
     const filled = action && expandActionPlaceholders(action, resource.templates[0]!.dest);
     const groupKey = filled === undefined ? `alone ${resource.id}` : `reload ${JSON.stringify(filled)}`;
-    const group = this.#groups.get(groupKey) ?? new ReloadGroup(filled, settings);
+    const group = this.#groups.get(groupKey) ?? new ReloadGroup(filled, this.#buildGroupSettings(mirror));
     this.#groups.set(groupKey, group);
-    const set = new ResourceSet(resource, this.#templates, this.#accepted, settings);
-    group.add(set);
+    const set = group.add(resource, this.#templates, this.#accepted);
     const entry = { set, group };
     this.#resourceSets.set(resource.id, entry);
     if (set.pacing !== undefined) this.#rolloutSets.set(resource.id, entry);
@@ -563,6 +561,7 @@ export class Renderer {
       keyFile: this.#options.keyFile,
       stateDir: this.#options.stateDir,
       deletedPrefixes: mirror.deletedPrefixes,
+      allowEmptyServices: this.#options.allowEmptyServices ?? false,
       catalog: this.#catalog,
       appliedServices: this.#appliedServices,
       hasSecrets: this.#options.keyFile !== undefined,
@@ -582,7 +581,7 @@ export class Renderer {
       stopping: this.#options.stopping,
       onSettled: () => this.#handleSettled(),
       onCrash: (members, outcome, isEarly) => this.#handleCrash(members, outcome, isEarly),
-      onRecovery: (members) => this.#handleRecovery(members),
+      isOneTime: this.#isOneTime,
       rolloutStore: this.#options.rolloutStore,
     };
   }

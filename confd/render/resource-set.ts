@@ -1,120 +1,109 @@
 /**
- * Applies one resource, updating its targets together or individually. While the latest template version is rejected,
- * the last accepted version stays in use. reload-group.ts decides when to render, and reloader.ts decides when to
- * reload.
+ * One resource: renders its templates and offers the output to the reload state machine, as one set of files or as one
+ * set per file. While the latest template version is broken, the last accepted version stays in use.
  */
-
-import { toErrorMessage } from '../../lib/host/log.ts';
-import { describeCommandFailure, formatCommand, runCommand } from '../../lib/process/command.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
+import type { Failure } from '../events.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
-import { planChanges } from '../reload/haproxy/changes.ts';
-import { HaproxyRuntime } from '../reload/haproxy/runtime.ts';
-import { redactOutput, redactResult } from '../reload/redact-output.ts';
-import { RejectionTracker } from '../reload/rejections.ts';
+import { LiveUpdater } from '../reload/live-updater.ts';
+import type { Offer } from '../reload/machine.ts';
 import type { ReloadSteps } from '../reload/reload.ts';
-import type { Reloadable } from '../reload/reloader.ts';
+import type { Candidate } from '../reload/retries.ts';
 import { listReadableScopes, type Resource } from '../resources/template-resource.ts';
-import { CheckError } from '../targets/file-check.ts';
 import type { TemplateCache } from '../templates/template-cache.ts';
 import type { AcceptedTemplates } from './accepted-templates.ts';
-import type { Failure } from './failure-state.ts';
-import { type ChangeOptions, changeFiles, fallBackToAccepted } from './file-change.ts';
+import { FileSet, type FileSetSettings } from './file-set.ts';
 import { Pacing, type PacingHost, type PacingSettings } from './pacing.ts';
 import { describeTemplate } from './publication.ts';
-import type { RenderUnit, Step } from './render-unit.ts';
+import type { RenderUnit } from './render-unit.ts';
 import { findRolloutConflict } from './rollout-conflict.ts';
-import type { ConcurrencyLimiter } from './slots.ts';
 import type { TemplateRun } from './template-run.ts';
 import { TemplateTargets } from './template-targets.ts';
 import type { KeyIndex, UnitStatus } from './unit-types.ts';
 
-/** Returns the reload that the service is running, if any. */
-type FindReload = () => Promise<void> | undefined;
+export interface ResourceSettings extends PacingSettings, FileSetSettings {
+  isOneTime: boolean;
+}
 
-export class ResourceSet implements Reloadable {
+export interface SetOffer extends Offer {
+  readonly files: FileSet;
+  readonly owner: ResourceSet;
+}
+
+export class ResourceSet {
   readonly resource: Resource;
-  readonly #settings: PacingSettings;
+  /** Undefined unless the resource takes part in a rollout. */
+  readonly pacing: Pacing | undefined;
+  readonly #settings: ResourceSettings;
   readonly #cache: TemplateCache;
   readonly #targets: readonly TemplateTargets[];
+  /** Keyed by the set's only target, or by the resource if its files change together. */
+  readonly #fileSets = new WeakMap<RenderUnit | Resource, FileSet>();
+  readonly #liveUpdater: LiveUpdater | undefined;
   readonly #retired = new AbortController();
-  #isChanging = false;
+  /** Whether the markers of an earlier run have yet to be read. */
+  #needsRecovery: boolean;
+  #hasOffered = false;
   #reloadCount = 0;
   #reloadedAtMs: number | undefined;
-  readonly #rejections = new RejectionTracker();
-  /** When the latest template versions may be tried again, as of the last render. */
-  #templateRetryMs = 0;
-  /** Whether the last restore reverted files produced by new template versions. */
-  #hasRevertedTemplates = false;
-  /** Whether the service has just rejected new template versions. */
-  #isRejected = false;
-  /** Undefined while HAProxy awaits a reload, because its state is then unknown. */
-  #haproxy: HaproxyRuntime | undefined;
-  #pacing: Pacing | undefined;
   /** Set while the child process is crash-looping. */
   #crash: Failure | undefined;
 
-  constructor(resource: Resource, templates: TemplateCache, accepted: AcceptedTemplates, settings: PacingSettings) {
+  constructor(
+    resource: Resource,
+    templates: TemplateCache,
+    accepted: AcceptedTemplates,
+    settings: ResourceSettings,
+    host: PacingHost,
+  ) {
     this.resource = resource;
     this.#cache = templates;
     this.#settings = settings;
-    const runsCommands = !settings.syncOnly && !settings.noop;
-    const reloads = runsCommands && resource.reload.action !== undefined;
-    const duties = {
+    const { reload, together, rollout } = resource;
+    const runsCommands = !settings.syncOnly && !settings.noop && settings.onOutput === undefined;
+    const reloads = runsCommands && reload.action !== undefined;
+    const requirements = {
       needsReload: reloads,
       // For HAProxy, the previous configuration also shows which servers have changed.
-      needsBackup:
-        runsCommands &&
-        (resource.reload.rollback ||
-          resource.checkCommand !== undefined ||
-          resource.reload.haproxySocket !== undefined),
-      isJudged: reloads || resource.together,
-      confirms: reloads && resource.reload.confirmation !== undefined,
+      needsBackup: runsCommands && (reload.rollback || together || (rollout ?? reload.haproxySocket) !== undefined),
+      isJudged: reloads || together,
+      confirms: reloads && reload.confirmation !== undefined,
+      isServiceStarted: host.isServiceStarted,
     };
     this.#targets = resource.templates.map(
-      (template) => new TemplateTargets(resource.id, template, duties, settings, templates, accepted),
+      (template) => new TemplateTargets(resource.id, template, requirements, settings, templates, accepted),
     );
-    this.#trackHaproxy();
-  }
-
-  /** Undefined unless the resource takes part in a rollout. */
-  get pacing(): Pacing | undefined {
-    return this.#pacing;
-  }
-
-  get takesTurns(): boolean {
-    return this.#pacing !== undefined;
+    this.#needsRecovery = reloads || (runsCommands && together);
+    if (reload.haproxySocket !== undefined) this.#liveUpdater = new LiveUpdater(reload.haproxySocket, settings);
+    if (rollout === undefined || !runsCommands) return;
+    if (settings.rolloutStore !== undefined) this.pacing = new Pacing(resource, this.#units, settings, host);
+    else
+      settings.log.warn(
+        { file: resource.file },
+        'max_parallel has no effect with --onetime or without the etcd backend',
+      );
   }
 
   /** Why the service is not using the last render, even though nothing is left to retry. */
   get rejection(): Failure | undefined {
-    return this.#pacing?.failure ?? this.#crash;
+    return this.pacing?.failure ?? this.#crash;
   }
 
   get crash(): Failure | undefined {
     return this.#crash;
   }
 
-  /** Called when the resource joins its reload group. */
-  join(host: PacingHost): void {
-    const { rolloutStore, noop, syncOnly, log } = this.#settings;
-    if (this.resource.rollout === undefined || noop || syncOnly) return;
-    if (rolloutStore !== undefined) this.#pacing = new Pacing(this.resource, this.#units, this.#settings, host);
-    else
-      log.warn({ file: this.resource.file }, 'max_parallel has no effect with --onetime or without the etcd backend');
-  }
-
   /** Called when the child process exits. `isEarly` means that it failed to start. */
   recordCrash(outcome: string, isEarly: boolean): void {
     const cause = { stage: 'reload', message: `exec_cmd exited: ${outcome}` } as const;
     if (isEarly) this.#crash = cause;
-    this.#pacing?.recordFailure(`exited (${outcome})`, cause);
+    this.pacing?.recordFailure(`exited (${outcome})`, cause);
   }
 
-  /** Called once the child process has stayed up after a crash. */
+  /** Called when the child process has stayed up after a crash, or has been reloaded. */
   recordRecovery(): void {
     this.#crash = undefined;
-    this.#pacing?.handleSettled(false);
+    this.handleProgress();
   }
 
   get scopes(): string[] {
@@ -128,7 +117,7 @@ export class ResourceSet implements Reloadable {
 
   get inferringRuns(): TemplateRun[] {
     const targets = this.#targets.filter(({ resource }) => resource.infersKeys);
-    return targets.flatMap(({ units }) => Array.from(units, ({ wanted }) => wanted.run));
+    return targets.flatMap(({ units }) => Array.from(units, ({ run }) => run));
   }
 
   get reload(): ReloadSteps {
@@ -139,34 +128,31 @@ export class ResourceSet implements Reloadable {
     return this.#targets.some((targets) => targets.failed) || this.#units.some((unit) => unit.failed);
   }
 
-  /** Whether a step before the reload has failed. */
-  get failedBeforeReload(): boolean {
-    return this.status().some(({ error }) => error !== undefined && error.stage !== 'reload');
+  /** Whether no change is in progress. A retry may still be scheduled. */
+  get isSettled(): boolean {
+    return this.#sets.every(({ status }) => status === undefined || ('isRetrying' in status && !status.isRetrying));
   }
 
-  /** The time before which retries leave the files unchanged, because their output was rolled back. */
-  get backoffEndMs(): number {
-    if (!this.failed) return this.#templateRetryMs;
-    const retryMs = this.#rejections.findRetryMs(this.#contents);
-    return this.#templateRetryMs === 0 ? retryMs : Math.min(retryMs, this.#templateRetryMs);
+  /** The time of the state machine's next retry, on the clock of `performance.now()`. */
+  get retryMs(): number {
+    const times = this.#sets.flatMap(({ status }) => (status && 'retryMs' in status ? status.retryMs : []));
+    return Math.min(...times);
+  }
+
+  /** Whether a child process can start, even if some of its files are outdated. */
+  get hasFiles(): boolean {
+    return this.#hasOffered && this.isSettled && this.#targets.every(({ hasFiles }) => hasFiles);
+  }
+
+  /** Whether a rollout may be about to replace the files. */
+  get isSwitching(): boolean {
+    const { isJudging = false, isTargetDue = false } = this.pacing ?? {};
+    return isJudging || (isTargetDue && this.#sets.every(({ disk }) => disk === 'loaded'));
   }
 
   /** Whether an earlier template version is in use because the latest is broken or was rejected. */
   get isUsingFallback(): boolean {
     return this.#targets.some((targets) => targets.isUsingFallback);
-  }
-
-  /** Whether a top-level check runs on the files after they have replaced the previous ones. */
-  get checksInPlace(): boolean {
-    return this.resource.checkCommand !== undefined;
-  }
-
-  get isChanging(): boolean {
-    return this.#isChanging;
-  }
-
-  get isWritten(): boolean {
-    return !this.failed && this.#units.every((unit) => unit.state.isWritten);
   }
 
   get isConfirmed(): boolean {
@@ -176,24 +162,16 @@ export class ResourceSet implements Reloadable {
     return units.every((unit) => unit.isConfirmed);
   }
 
-  get dueFiles(): string[] {
-    return this.#dueUnits.map((unit) => unit.resource.dest);
-  }
-
-  get dueContents(): string {
-    return this.#dueUnits.map((unit) => unit.writtenVersion).join();
-  }
-
   get lacksNames(): boolean {
-    return this.#units.some((unit) => unit.wanted.run.lacksNames);
+    return this.#units.some((unit) => unit.run.lacksNames);
   }
 
   get lacksServices(): boolean {
-    return this.#units.some((unit) => unit.wanted.run.lacksServices);
+    return this.#units.some((unit) => unit.run.lacksServices);
   }
 
   get usedServices(): string[] {
-    return this.#units.flatMap((unit) => [...unit.wanted.run.usedServices]);
+    return this.#units.flatMap((unit) => [...unit.run.usedServices]);
   }
 
   /** Problems that do not fail a target, such as a proxy's rejected include file. */
@@ -215,25 +193,25 @@ export class ResourceSet implements Reloadable {
     return this.#targets.flatMap(({ units }) => [...units]);
   }
 
-  get #dueUnits(): RenderUnit[] {
-    return this.#units.filter((unit) => unit.state.isReloadDue);
-  }
-
-  /** The latest template versions. */
-  get #templates(): readonly unknown[] {
-    return this.#targets.map(({ template }) => template);
-  }
-
-  /** Identifies the desired content of all files. */
-  get #contents(): string {
-    return this.#units.map((unit) => unit.state.version).join();
+  get #sets(): FileSet[] {
+    const find = (key: RenderUnit | Resource, listUnits: () => RenderUnit[]): FileSet => {
+      const files =
+        this.#fileSets.get(key) ?? new FileSet(this.resource, listUnits, this.#settings, this.#retired.signal);
+      this.#fileSets.set(key, files);
+      return files;
+    };
+    if (this.resource.together) return [find(this.resource, () => this.#units)];
+    return this.#units.map((unit) => find(unit, () => [unit]));
   }
 
   status(): UnitStatus[] {
     const statuses = this.#targets.flatMap((targets) => targets.status());
-    if (this.#pacing === undefined) return statuses;
-    const { status: rollout, failure } = this.#pacing;
-    return statuses.map((status) => ({ ...status, rollout, ...(failure && { state: 'failed', error: failure }) }));
+    const { rejection, pacing } = this;
+    if (pacing === undefined && rejection === undefined) return statuses;
+    return statuses.map((status) => {
+      const error = pacing?.failure ?? status.error ?? rejection;
+      return { ...status, ...(pacing && { rollout: pacing.status }), ...(error && { state: 'failed', error }) };
+    });
   }
 
   /** Describes each template for `--publish`. `directory` contains the resource files. */
@@ -250,7 +228,7 @@ export class ResourceSet implements Reloadable {
   }
 
   fail(error: unknown): void {
-    for (const unit of this.#units) unit.fail('render', error);
+    for (const targets of this.#targets) targets.fail('render', error);
   }
 
   /** Loads the templates. Returns false if any is unusable. Never rejects. */
@@ -259,209 +237,96 @@ export class ResourceSet implements Reloadable {
     return (await Promise.all(this.#targets.map((targets) => targets.load(hasAccepted)))).every(Boolean);
   }
 
+  /** Returns what an earlier run has left unfinished. Must follow {@link load}, which finds the `for_each` files. */
+  async recover(): Promise<SetOffer[]> {
+    if (!this.#needsRecovery) return [];
+    this.#needsRecovery = false;
+    await Promise.all(this.#sets.map((files) => files.recover(this.pacing !== undefined)));
+    const unfinished = this.#sets.filter(({ disk }) => disk !== 'loaded');
+    return unfinished.map((files) => ({ ...this.#createOffer(files, undefined), disk: files.disk }));
+  }
+
   async resolveNames(): Promise<void> {
-    await Promise.all(this.#units.map((unit) => unit.wanted.run.resolveNames('unresolved')));
+    await Promise.all(this.#units.map((unit) => unit.run.resolveNames('unresolved')));
   }
 
   render(tree: KeyTree, revision: number, index: KeyIndex): void {
     // An offer needs the output of every file.
-    if (this.#pacing !== undefined) this.force();
+    if (this.pacing !== undefined) this.force();
     for (const targets of this.#targets) targets.render(tree, revision, index);
-    this.#renderAccepted(tree, revision, index);
     for (const targets of this.#targets) targets.guard(tree);
     const conflict = findRolloutConflict(this.resource, this.#cache, this.usedServices);
-    if (conflict !== undefined) for (const unit of this.#units) unit.fail('guard', new Error(conflict));
-    this.#pacing?.offer(
+    if (conflict !== undefined) for (const unit of this.#units) unit.failRender('guard', new Error(conflict));
+    this.pacing?.offer(
       revision,
       this.resource.templates.flatMap(({ src }) => this.#cache.listSources(src)),
     );
   }
 
-  /** Falls back to the accepted template versions wherever the latest versions are broken. */
-  #renderAccepted(tree: KeyTree, revision: number, index: KeyIndex): void {
-    const broken = this.#units.filter((unit) => unit.wanted.run.isBroken);
-    if (broken.length === 0) return;
-    // Files that change together also roll back together, because they may reference each other.
-    const { together } = this.resource;
-    const affected = together ? this.#units.filter((unit) => !unit.isRemoved) : broken;
-    const canAllFallBack = affected.every((unit) => unit.wanted.run.canRenderAccepted);
-    for (const unit of together && !canAllFallBack ? broken : affected) {
-      const reads = unit.renderAccepted(together ? canAllFallBack : unit.wanted.run.canRenderAccepted, tree, revision);
-      if (reads !== undefined) index.set(unit, reads);
-    }
+  /** Must follow each render, before its files are offered. */
+  async prepareOffers(): Promise<void> {
+    await this.pacing?.join();
+    for (const targets of this.#targets) await targets.saveNames();
   }
 
-  /** Writes the last render to the files without reloading. Never rejects. */
-  async apply(slots: ConcurrencyLimiter, findReload: FindReload): Promise<void> {
-    this.#isChanging = true;
-    try {
-      await this.#apply(slots, findReload);
-    } finally {
-      this.#isChanging = false;
-    }
+  /** Returns the candidates of every set that has been rendered since the last call. */
+  takeOffers(): SetOffer[] {
+    const isBlocked = this.#targets.some(({ failed }) => failed);
+    const isFirst = !this.#hasOffered;
+    this.#hasOffered = true;
+    return this.#sets.flatMap((files) => {
+      const { units } = files;
+      const isNew = units.some(({ hasNewOutput }) => hasNewOutput);
+      for (const unit of units) unit.hasNewOutput = isBlocked;
+      if (isBlocked) return this.#createOffer(files, []);
+      if (this.pacing === undefined) return isNew ? this.#createOffer(files, files.listCandidates()) : [];
+      const admitted = this.pacing.admit();
+      if (admitted !== undefined) return this.#createOffer(files, [files.createCandidate(admitted)]);
+      return isFirst || files.status === undefined ? this.#createOffer(files, []) : [];
+    });
   }
 
-  async #apply(slots: ConcurrencyLimiter, findReload: FindReload): Promise<void> {
-    if (this.#pacing === undefined ? this.#mustWait() : !(await this.#pacing.pinRolloutTarget())) return;
-    for (const targets of this.#targets) if (!(await targets.saveNames())) return;
-    const rules = {
-      signal: this.#retired.signal,
-      check: (steps: readonly Step[]) => this.#check(steps),
-      // A reload for another resource would load these files too, and that resource would be blamed for a failure.
-      awaitReload: async () => {
-        for (let reload = findReload(); reload !== undefined; reload = findReload()) await slots.releaseUntil(reload);
-      },
+  /** Withdraws the candidates that would fall back to an older template than the service has just accepted. */
+  withdrawOutdated(): SetOffer[] {
+    const outdated = this.#sets.filter(({ units }) => units.some(({ isFallbackOutdated }) => isFallbackOutdated));
+    if (this.pacing !== undefined) return [];
+    for (const unit of outdated.flatMap(({ units }) => units)) unit.withdraw();
+    return outdated.map((files) => this.#createOffer(files, []));
+  }
+
+  #createOffer(files: FileSet, candidates: readonly Candidate[] | undefined): SetOffer {
+    const { reload, checkCommand } = this.resource;
+    const options = {
+      // During a turn, a rollback also shows whether another resource's files have caused the failure.
+      rollback: !this.pacing?.isRecovering && (reload.rollback || this.pacing?.isVerifying === true),
+      checksInPlace: checkCommand !== undefined,
+      minReloadIntervalMs: this.#settings.isOneTime ? 0 : reload.minIntervalMs,
     };
-    if (this.resource.together) {
-      const isBlocked = () => this.#targets.some((targets) => targets.failed);
-      await changeFiles(this.#units, { ...rules, isBlocked, run: (task) => slots.run(task) });
-    } else {
-      const singleFileOptions: ChangeOptions = { ...rules, isBlocked: () => false, run: (task) => task() };
-      await Promise.all(this.#units.map((unit) => slots.run(() => changeFiles([unit], singleFileOptions))));
-    }
-    for (const targets of this.#targets) targets.finish();
+    return { set: files.id, options, candidates, files, owner: this };
   }
 
-  /** Falls back to the accepted template versions if the service rejected the latest. Returns whether to wait. */
-  #mustWait(): boolean {
-    const now = Date.now();
-    const { error } = this.#rejections;
-    // Once rejected keys have been reverted, repeating them is a new change.
-    if (!this.failed) this.allowRetry();
-    this.#templateRetryMs = this.#rejections.findTemplateRetryMs(this.#templates, this.#contents);
-    if (now < this.#templateRetryMs) {
-      const units = this.#units.filter((unit) => this.resource.together || !unit.isBlocked);
-      fallBackToAccepted(units, 'reload', error);
-    }
-    return now < this.#rejections.findRetryMs(this.#contents);
+  /** Applies the written files without a reload, if the running service allows it. */
+  async updateLive(): Promise<void> {
+    const { isConfirmed } = this;
+    // A runtime update applies only a diff, so it cannot confirm the files that it is based on.
+    if (this.#liveUpdater === undefined || (this.resource.reload.confirmation !== undefined && !isConfirmed)) return;
+    const pending = this.#sets.filter(({ disk }) => disk === 'pending');
+    const changed = pending.flatMap(({ pendingUnits }) => pendingUnits.map(({ file }) => file));
+    if (await this.#liveUpdater.update(changed)) await pending[0]!.commit(isConfirmed);
   }
 
-  /** Runs the shared check on the files in place. Returns the error on failure. */
-  async #check(steps: readonly Step[]): Promise<CheckError | undefined> {
-    const { checkCommand, checkTimeoutMs } = this.resource;
-    if (checkCommand === undefined || this.#settings.noop || this.#settings.syncOnly) return undefined;
-    if (steps.every(({ file }) => file.current.inSync && !file.unproven)) return undefined;
-    const result = redactResult(await runCommand(checkCommand, checkTimeoutMs, this.#retired.signal), this.#settings);
-    for (const unit of this.#units) unit.history.recordCheck();
-    const text = formatCommand(checkCommand);
-    this.#settings.log.debug({ command: text, ...result }, 'check');
-    return result.ok ? undefined : new CheckError(describeCommandFailure(text, result));
-  }
-
-  /** Changes the running service without a reload. Returns false if a reload is needed. */
-  async changeLive(): Promise<boolean> {
-    const haproxy = this.#haproxy;
-    const [unit, ...others] = this.#dueUnits;
-    if (haproxy === undefined || unit === undefined) return false;
-    const isUpdated = others.length === 0 && (await this.#updateHaproxy(haproxy, unit));
-    if (!isUpdated) this.#haproxy = undefined;
-    return isUpdated;
-  }
-
-  async #updateHaproxy(haproxy: HaproxyRuntime, { resource: { dest }, file }: RenderUnit): Promise<boolean> {
-    const { log, hooks } = this.#settings;
-    try {
-      const { before, after } = await file.readVersions();
-      if (before === undefined || after === undefined) return false;
-      const changes = planChanges(before, after);
-      if (typeof changes === 'string') {
-        log.info({ dest, reason: redactOutput(changes, this.#settings) }, 'HAProxy needs a reload');
-        return false;
-      }
-      await haproxy.apply(changes);
-      log.info({ dest, servers: changes.length }, 'updated HAProxy servers without a reload');
-      hooks.onLiveChange?.(dest);
-      return true;
-    } catch (error) {
-      const reason = redactOutput(toErrorMessage(error), this.#settings);
-      log.warn({ dest, error: reason }, 'cannot update HAProxy at runtime; falling back to a reload');
-      return false;
-    }
-  }
-
-  #trackHaproxy(): void {
-    const { haproxySocket } = this.resource.reload;
-    if (haproxySocket !== undefined) this.#haproxy ??= new HaproxyRuntime(haproxySocket);
-  }
-
-  resetConfirmation(): void {
-    for (const unit of this.#units) unit.resetConfirmation();
-  }
-
-  beginReload(isConfirmed: boolean): void {
-    for (const unit of this.#dueUnits) unit.beginReload(isConfirmed);
-  }
-
-  countReload(): void {
+  /** Called after a successful reload for this resource's files. */
+  noteReload(isRollback: boolean): void {
+    this.#liveUpdater?.noteReload();
+    if (isRollback) return;
     this.#reloadCount++;
-    this.#crash = undefined;
     this.#reloadedAtMs = Date.now();
   }
 
-  markReloadDue(): void {
-    for (const unit of this.#dueUnits) unit.state.step('fail');
-  }
-
-  /** Ends the current backoff of rejected keys. */
-  allowRetry(): void {
-    this.#rejections.allowRetry();
-  }
-
-  reportReloadFailure(error: Error): void {
-    this.#rejections.recordServiceFailure(this.#contents);
-    for (const unit of this.#dueUnits) unit.fail('reload', error);
-  }
-
-  /**
-   * Restores the previous files if the resource enables rollback or new template versions produced the current files.
-   */
-  async restore(cause: Error): Promise<boolean> {
-    // The rollout restores the previous files itself.
-    if (this.#pacing !== undefined) return false;
-    const due = this.#dueUnits;
-    this.#hasRevertedTemplates = due.some((unit) => unit.isByNewTemplate);
-    const shouldRestore = this.#hasRevertedTemplates && !this.#rejections.isServiceAtFault(this.#contents);
-    if (!this.resource.reload.rollback && !shouldRestore) return false;
-    const restored = await Promise.all(due.map((unit) => unit.restore(cause)));
-    if (!restored.some(Boolean)) return false;
-    const { log, onSettled } = this.#settings;
-    log.warn({ resource: this.resource.file, error: cause.message }, 'rolling back after a failed reload');
-    onSettled();
-    return true;
-  }
-
-  async finishReload(rejection?: Error): Promise<void> {
-    const due = this.#dueUnits;
-    for (const unit of due) await unit.finishReload();
-    this.#trackHaproxy();
+  /** Called when the status of a set may have changed. */
+  handleProgress(): void {
     for (const targets of this.#targets) targets.finish();
-    if (rejection !== undefined) return this.#reject(due, rejection);
-    this.#rejections.recordLoad(!this.isUsingFallback);
-  }
-
-  /** Called when the service works with the previous files, which means that the new files are at fault. */
-  #reject(units: readonly RenderUnit[], error: Error): void {
-    const rejected = units.filter((unit) => unit.state.phase === 'refused');
-    if (rejected.length === 0) return;
-    if (this.#hasRevertedTemplates) {
-      this.#rejections.recordTemplateRejection(this.#templates, this.#contents, error, Date.now());
-      this.#isRejected = true;
-      for (const unit of rejected) unit.wanted.run.recordFallback('reload', error);
-      return;
-    }
-    this.#rejections.recordKeyRejection(this.#contents, Date.now());
-    const message = `${error.message}; rolled back to the previous files`;
-    for (const unit of units) unit.fail('reload', new Error(message));
-  }
-
-  /**
-   * Returns whether the service has rejected new template versions since the last call. The next render uses the
-   * accepted versions.
-   */
-  takeRejection(): boolean {
-    const isRejected = this.#isRejected;
-    this.#isRejected = false;
-    return isRejected;
+    this.pacing?.handleProgress(this.#sets[0]!.status, this.#crash !== undefined);
   }
 
   /** Aborts current and future checks. Called when the resource is removed or redefined, or the renderer stops. */

@@ -16,16 +16,6 @@ export class ConcurrencyLimiter {
     }
   }
 
-  /** Frees the slot of the calling task until `event` settles. */
-  async releaseUntil(event: Promise<void>): Promise<void> {
-    this.#release();
-    try {
-      await event;
-    } finally {
-      await this.#acquire();
-    }
-  }
-
   async #acquire(): Promise<void> {
     if (this.#freeSlots > 0) this.#freeSlots--;
     else await new Promise<void>((resolve) => this.#waiters.push(resolve));

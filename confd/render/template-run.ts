@@ -15,6 +15,7 @@ import type { CompiledTemplate } from '../templates/template-engine.ts';
 import type { ServiceLists } from './applied-services.ts';
 import { DecryptingRender } from './decrypting-render.ts';
 import { FailureState } from './failure-state.ts';
+import { describeServiceTypo, findServiceTypo, type ServiceTypo } from './service-typo.ts';
 import type { UnitSettings } from './unit-types.ts';
 
 /** Wraps a broken template's error to note that the last accepted version is still in use. */
@@ -46,6 +47,8 @@ export class TemplateRun {
   /** Set if the last render failed with the newest version; `template` is undefined if its file is invalid. */
   #latestTemplateFailure: { readonly template: CompiledTemplate | undefined; readonly error: unknown } | undefined;
   #lastRender: DecryptingRender | undefined;
+  /** Remembered, so that an outage of the replaced service does not admit the typo. */
+  #typo: ServiceTypo | undefined;
 
   /** With `for_each`, `item` is this file's key as the template sees it. */
   constructor(
@@ -90,11 +93,6 @@ export class TemplateRun {
   /** Why the last render failed. */
   get error(): unknown {
     return this.#latestTemplateFailure?.error;
-  }
-
-  /** Whether there is an accepted version other than the version that just failed. */
-  get canRenderAccepted(): boolean {
-    return this.#acceptedTemplate !== undefined && this.#acceptedTemplate !== this.#latestTemplateFailure?.template;
   }
 
   /** Whether the last render used DNS names, services or keys that are not loaded yet. It must be repeated. */
@@ -180,14 +178,17 @@ export class TemplateRun {
     this.#lastRender = this.#createRender(tree);
     if (template instanceof Error) {
       this.#latestTemplateFailure = { template: undefined, error: template };
+      this.#fallbackFailure.clear();
       return undefined;
     }
     if (template !== this.#latestTemplate) {
       this.#latestTemplate = template;
+      this.#typo = undefined;
       this.#now = new Date();
     }
     try {
       const rendered = this.#run(template, this.#lastRender);
+      if (rendered !== undefined) this.#rejectServiceTypo(tree);
       // A check or reload failure is cleared only by the next check or reload.
       if (rendered !== undefined && this.fallbackFailure?.stage === 'render') this.#fallbackFailure.clear();
       return rendered;
@@ -197,27 +198,19 @@ export class TemplateRun {
     }
   }
 
-  /** Renders with the accepted version if it differs from the latest. Returns undefined on failure. */
-  tryRenderAccepted(tree: KeyTree): RenderResult | undefined {
-    if (this.#acceptedTemplate === undefined || this.#acceptedTemplate === this.#latestTemplate) return undefined;
+  /**
+   * Renders with the accepted version if it differs from the latest, and returns undefined on failure. The reads of both
+   * versions are tracked, because a new key may fix the latest version.
+   */
+  renderAccepted(tree: KeyTree): RenderResult | undefined {
+    const latest =
+      this.#latestTemplateFailure === undefined ? this.#latestTemplate : this.#latestTemplateFailure.template;
+    if (this.#acceptedTemplate === undefined || this.#acceptedTemplate === latest) return undefined;
     try {
       return this.#run(this.#acceptedTemplate, this.#lastRender ?? this.#createRender(tree));
     } catch {
       return undefined;
     }
-  }
-
-  /**
-   * Renders with the accepted version and reports the latest version's error. An invalid template file is not reported
-   * here, because it also affects other targets. Throws if the accepted version fails too.
-   */
-  renderAccepted(tree: KeyTree): RenderResult | undefined {
-    // Track the reads of both versions, because a new key may fix the latest version.
-    this.#lastRender ??= this.#createRender(tree);
-    const rendered = this.#run(this.#acceptedTemplate!, this.#lastRender);
-    if (this.#latestTemplateFailure?.template === undefined) this.#fallbackFailure.clear();
-    else this.recordFallback('render', this.#latestTemplateFailure.error);
-    return rendered;
   }
 
   /** Repeats the last render only to find out what it still lacks. */
@@ -234,7 +227,18 @@ export class TemplateRun {
 
   /** Called when the file is to be removed. */
   end(): void {
+    this.#latestTemplateFailure = undefined;
     this.#fallbackFailure.clear();
+  }
+
+  #rejectServiceTypo(tree: KeyTree): void {
+    const { services } = this.#lastRender!;
+    const edited = services.queries;
+    if (this.#typo === undefined || edited.get(this.#typo.added) !== false) {
+      const isSuspect = !this.#settings.allowEmptyServices && [...edited.values()].includes(false);
+      this.#typo = isSuspect && this.renderAccepted(tree) ? findServiceTypo(services.queries, edited) : undefined;
+    }
+    if (this.#typo !== undefined) throw new Error(describeServiceTypo(this.#typo, this.hasSecretReads));
   }
 
   #createRender(tree: KeyTree): DecryptingRender {

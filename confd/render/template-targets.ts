@@ -100,12 +100,18 @@ export class TemplateTargets implements KeyReader {
   get isUsingFallback(): boolean {
     return (
       this.#fallbackFailure.failure !== undefined ||
-      [...this.#units.values()].some(({ wanted }) => wanted.run.fallbackFailure !== undefined)
+      [...this.#units.values()].some(({ run }) => run.fallbackFailure !== undefined)
     );
   }
 
   get failed(): boolean {
     return this.#failures.failure !== undefined;
+  }
+
+  /** Whether every file exists in some version. */
+  get hasFiles(): boolean {
+    const units = [...this.#units.values()];
+    return (this.#isExpanded || units.length > 0) && units.every(({ file, isRemoved }) => isRemoved || file.isPresent);
   }
 
   status(): UnitStatus[] {
@@ -120,11 +126,14 @@ export class TemplateTargets implements KeyReader {
     const error = this.#failures.failure;
     if (this.#isExpanded && error === undefined) return units;
     const { file, dest } = this.resource;
-    return [{ resource: file, dest, state: error === undefined ? 'waiting' : 'failed', revision: 0, error }, ...units];
+    return [
+      { resource: file, dest, state: error === undefined ? 'waiting' : 'failed', revision: 0, error },
+      ...(this.#isExpanded ? units : []),
+    ];
   }
 
   describeRouting(): PublishedTemplate['routing'] {
-    const usesRoutes = [...this.#units.values()].some(({ wanted }) => wanted.run.usesRoutes);
+    const usesRoutes = [...this.#units.values()].some(({ run }) => run.usesRoutes);
     const report = usesRoutes && !this.#settings.noop ? this.#settings.catalog?.routes.report : undefined;
     return report && (this.#proxyTemplate?.extendReport(report) ?? report);
   }
@@ -176,13 +185,16 @@ export class TemplateTargets implements KeyReader {
     const { src, engine, dest, forEach } = this.resource;
     try {
       const lookups = [...this.#units.values()]
-        .filter(({ wanted }) => wanted.isStale)
-        .map(({ wanted }) => wanted.run.resolveNames('all'));
+        .filter(({ isStale }) => isStale)
+        .map(({ run }) => run.resolveNames('all'));
       const loading =
         this.#proxyTemplate?.load(this.status().some(({ error }) => error !== undefined)) ??
         this.#cache.load(src, engine);
       const [template] = await Promise.all([loading.catch(asError), ...lookups]);
-      if (forEach !== undefined) this.#savedFileNames ??= new Set(await readFileList(dest));
+      if (forEach !== undefined && this.#savedFileNames === undefined) {
+        this.#savedFileNames = new Set(await readFileList(dest));
+        for (const name of this.#savedFileNames) this.#addUnit(name);
+      }
       if (template instanceof Error) {
         if (!hasAccepted) throw template;
         this.#fallbackFailure.fail('render', createFallbackError(template));
@@ -196,7 +208,7 @@ export class TemplateTargets implements KeyReader {
       this.#template = template;
       return true;
     } catch (error) {
-      this.#fail('render', error);
+      this.fail('render', error);
       return false;
     }
   }
@@ -210,12 +222,12 @@ export class TemplateTargets implements KeyReader {
     this.#warnIfEmpty(tree);
     if (this.resource.forEach !== undefined && !this.#expand(tree, revision, index)) return;
     for (const unit of this.#units.values()) {
-      const { wanted } = unit;
-      if (!wanted.isStale) continue;
-      wanted.render(template, tree, revision);
-      if (wanted.run.reads !== undefined) index.set(unit, wanted.run.reads);
-      this.#warnOutOfScopeReads(wanted.run.outside);
-      this.#warnEncrypted(wanted.run.sealedKey);
+      if (!unit.isStale) continue;
+      const { run } = unit;
+      unit.render(template, tree, revision);
+      if (run.reads !== undefined) index.set(unit, run.reads);
+      this.#warnOutOfScopeReads(run.outside);
+      this.#warnEncrypted(run.sealedKey);
     }
   }
 
@@ -224,14 +236,14 @@ export class TemplateTargets implements KeyReader {
     try {
       enforceMinKeys(this.resource, tree);
     } catch (error) {
-      this.#fail('guard', error);
+      this.fail('guard', error);
     }
     const { deletedPrefixes } = this.#settings;
     if (!deletedPrefixes?.deletions.length) return;
     for (const [name, unit] of this.#units) {
-      const { output, run } = unit.wanted;
+      const { output, run } = unit;
       const error = output && findDeletedInput(deletedPrefixes, this.resource, unit.isRemoved ? name : run.reads);
-      if (error !== undefined) unit.fail('guard', error);
+      if (error !== undefined) unit.failRender('guard', error);
     }
   }
 
@@ -266,18 +278,16 @@ export class TemplateTargets implements KeyReader {
   }
 
   /** Saves all file names to the file list before the first file is written. */
-  async saveNames(): Promise<boolean> {
-    if (this.#savedFileNames === undefined || this.#settings.noop) return true;
+  async saveNames(): Promise<void> {
+    const saved = this.#savedFileNames;
+    if (saved === undefined || this.#settings.noop || this.failed) return;
     const names = [...this.#units.keys()];
-    if (names.length === this.#savedFileNames.size && names.every((name) => this.#savedFileNames!.has(name)))
-      return true;
+    if (names.length === saved.size && names.every((name) => saved.has(name))) return;
     try {
       await writeFileList(this.resource.dest, names);
       this.#savedFileNames = new Set(names);
-      return true;
     } catch (error) {
-      this.#fail('write', error);
-      return false;
+      this.fail('write', error);
     }
   }
 
@@ -288,21 +298,22 @@ export class TemplateTargets implements KeyReader {
   finish(): void {
     const template = this.#template;
     const isNew = template !== undefined && !(template instanceof Error) && template !== this.#acceptedVersion;
-    if (isNew && [...this.#units.values()].some(({ wanted }) => wanted.run.accepted === template)) {
+    if (isNew && [...this.#units.values()].some(({ run }) => run.accepted === template)) {
       this.#acceptedTemplates.keep(this.resource, template);
     }
-    for (const [name, unit] of this.#units) if (unit.isRemovalComplete) this.#units.delete(name);
+    for (const [name, unit] of this.#units)
+      if (unit.isRemoved && unit.isSettled && unit.isInSync) this.#units.delete(name);
   }
 
   /** Adds and removes targets to match the names under the path. Returns false if that would exceed a limit. */
   #expand(tree: KeyTree, revision: number, index: KeyIndex): boolean {
-    const { forEach = '', prefix, dest } = this.resource;
+    const { forEach = '', prefix } = this.resource;
     const reader = new Reader(tree, prefix, listReadableScopes(this.resource)).withHeld(this.resource.holds);
     const names = new Set(reader.list(forEach, false));
     index.set(this, reader.reads);
     this.#forEachReads = reader.reads;
     this.#isListingStale = false;
-    const present = [...new Set([...this.#units.keys(), ...this.#savedFileNames!])];
+    const present = [...this.#units.keys()];
     const removed = present.filter((name) => !names.has(name));
     try {
       enforceMinKeys(this.resource, tree);
@@ -310,36 +321,35 @@ export class TemplateTargets implements KeyReader {
         throw new GuardError(`for_each would generate ${names.size} files; the limit is ${FILES_MAX}`);
       enforceRemovalLimit(this.resource, present.length, removed.length);
     } catch (error) {
-      this.#fail('guard', error);
+      this.fail('guard', error);
       return false;
     }
     this.#failures.clear();
     this.#isExpanded = true;
-    for (const name of [...names, ...removed]) {
-      if (this.#units.has(name)) continue;
-      const resource = { ...this.resource, dest: expandDest(dest, name) };
-      const item = `${forEach}/${name}`;
-      const unit = new RenderUnit(
-        this.resourceId,
-        resource,
-        this.#requirements,
-        this.#settings,
-        this.#acceptedVersion,
-        item,
-      );
-      this.#units.set(name, unit);
-    }
+    for (const name of names) this.#addUnit(name);
     for (const name of removed) {
       const unit = this.#units.get(name)!;
       unit.remove(revision);
       index.delete(unit);
     }
-    for (const name of names) this.#units.get(name)!.cancelRemoval();
     return true;
   }
 
-  #fail(stage: 'render' | 'guard' | 'write', error: unknown): void {
-    if (this.resource.forEach === undefined) this.#units.get('')!.fail(stage, error);
+  #addUnit(name: string): void {
+    const existing = this.#units.get(name);
+    if (existing?.isRemoved) existing.force();
+    if (existing !== undefined) return;
+    const resource = { ...this.resource, dest: expandDest(this.resource.dest, name) };
+    const item = `${this.resource.forEach}/${name}`;
+    const accepted = this.#acceptedVersion;
+    this.#units.set(
+      name,
+      new RenderUnit(this.resourceId, resource, this.#requirements, this.#settings, accepted, item),
+    );
+  }
+
+  fail(stage: 'render' | 'guard' | 'write', error: unknown): void {
+    if (this.resource.forEach === undefined) this.#units.get('')!.failRender(stage, error);
     else this.#failures.fail(stage, error);
   }
 }

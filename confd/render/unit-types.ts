@@ -1,13 +1,13 @@
 /** Settings and status types for a render unit (render-unit.ts). */
 
 import type { MemberState } from '../../model/rollouts/records.ts';
-import type { RendererHooks } from '../events.ts';
+import type { Failure, RendererHooks } from '../events.ts';
+import type { DeletedPrefixes } from '../keys/deleted-prefixes.ts';
 import type { DependencyIndex } from '../keys/dependency-index.ts';
 import type { SecretKeyFile } from '../keys/secret-key-file.ts';
 import type { ServiceCatalog } from '../services/service-catalog.ts';
 import type { FileRequirements, FileSettings } from '../targets/target-file.ts';
 import type { AppliedServices } from './applied-services.ts';
-import type { Failure } from './failure-state.ts';
 
 /** A consumer whose content depends on keys. Notified when any of those keys changes. */
 export interface KeyReader {
@@ -24,6 +24,8 @@ export interface UnitSettings extends FileSettings {
   catalog: ServiceCatalog | undefined;
   /** Undefined unless the renderer publishes what it applies. */
   appliedServices: AppliedServices | undefined;
+  deletedPrefixes: DeletedPrefixes | undefined;
+  allowEmptyServices: boolean;
   hooks: RendererHooks;
   stateDir?: string | undefined;
   /** If set, receives each target's content, and nothing is compared, written or run. */
@@ -37,6 +39,8 @@ export interface UnitRequirements extends FileRequirements {
   readonly isJudged: boolean;
   /** Even an unchanged file needs a reload until one has been confirmed. */
   readonly confirms: boolean;
+  /** A confirmation by an earlier run does not apply to a service that has yet to start. */
+  isServiceStarted(): boolean;
 }
 
 export interface UnitStatus {

@@ -29,6 +29,8 @@ export class ServiceReader implements ServiceSource, RouteSource {
   readonly held = new Map<string, Set<string>>();
   /** The names in {@link usedServices} whose instances were found under a case variant. */
   readonly caseVariantNames = new Set<string>();
+  /** For each query of the current run, whether any instance matches its name, tags and attributes. */
+  queries = new Map<string, boolean>();
   readonly catalog = new NodeReader({
     openNodes: () => this.#openNodes(),
     listInstances: (name) => (name === undefined ? this.#listAllInstances() : this.#listInstances(name)),
@@ -70,22 +72,24 @@ export class ServiceReader implements ServiceSource, RouteSource {
     const catalog = name === '' ? undefined : this.#open(name);
     if (catalog === undefined) return [];
     const hasInstances = (each: string): boolean => catalog.selectSorted(each).length > 0;
-    if (hasInstances(name)) return this.#select(catalog, query);
+    const label = [[...query.tags, name].join('.'), ...query.attrs.map((pair) => pair.join('='))].join(' ');
+    this.queries.set(label, false);
+    if (hasInstances(name)) return this.#select(catalog, query, label);
     // If all services are being watched, a new case variant arrives on that watch.
     this.#keys.dependOn(toDependencyKey(ALL_SERVICES));
     const variants = catalog.listVariants(name).filter((other) => this.#open(other) !== undefined);
     const found = variants.filter(hasInstances);
     if (found.length === 0) {
       catalog.watchVariants();
-      return this.#select(catalog, query);
+      return this.#select(catalog, query, label);
     }
     for (const each of [name, ...variants]) if (!found.includes(each)) this.caseVariantNames.add(each);
     return found
-      .flatMap((other) => this.#select(catalog, { ...query, name: other }))
+      .flatMap((other) => this.#select(catalog, { ...query, name: other }, label))
       .sort((a, b) => compareText(a.id, b.id));
   }
 
-  #select(catalog: ServiceCatalog, { name, tags, attrs, states }: ServiceQuery): ServiceInstance[] {
+  #select(catalog: ServiceCatalog, { name, tags, attrs, states }: ServiceQuery, label: string): ServiceInstance[] {
     if (tags.length + attrs.length > 0) catalog.checkFilter(name);
     const tagTests = tags.map((tag) => {
       const hasTag = (instance: Instance): boolean => instance.tags.includes(tag);
@@ -100,7 +104,9 @@ export class ServiceReader implements ServiceSource, RouteSource {
     const isWanted = (instance: CatalogInstance): boolean =>
       (this.#includeHeld || !instance.held) &&
       (states.includes(instance.state) || states.includes('any') || states.includes(toConsulStatus(instance)));
-    const selected = catalog.selectSorted(name, matches).filter(isWanted);
+    const matching = catalog.selectSorted(name, matches);
+    if (matching.length > 0) this.queries.set(label, true);
+    const selected = matching.filter(isWanted);
     this.#noteListed(selected);
     const detailsError = catalog.findDetailsError(name);
     return selected.map((instance) => new TemplateInstance(instance, this.catalog.toEntry(instance), detailsError));

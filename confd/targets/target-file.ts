@@ -1,12 +1,11 @@
 /**
  * Writes one target to disk: stages and checks the content next to the target, swaps it in, and keeps the previous
- * version until the new version is accepted. render-unit.ts decides what to write and when.
+ * version until the new version is accepted. reload/machine.ts decides what to write and when.
  */
 
 import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
-import type { DeletedPrefixes } from '../keys/deleted-prefixes.ts';
 import type { RedactionPolicy } from '../reload/redact-output.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import { isRecordedAsConfirmed, recordConfirmed } from './confirmed.ts';
@@ -23,12 +22,14 @@ import {
 } from './previous.ts';
 import type { StagedFileCleaner } from './stale-stages.ts';
 import {
-  clearPending,
+  createMarker,
   createParentDirectory,
+  exists,
   type FileAttributes,
   hasAttributes,
+  hasMarker,
   inspectTarget,
-  markPending,
+  removeMarker,
   removeStagedFile,
   removeTarget,
   resolveTarget,
@@ -56,7 +57,6 @@ export interface FileContent {
 }
 
 export interface FileSettings extends RedactionPolicy {
-  deletedPrefixes?: DeletedPrefixes | undefined;
   noop: boolean;
   syncOnly: boolean;
   keepStageFile: boolean;
@@ -93,6 +93,12 @@ export interface StagedFile {
   readonly unproven: boolean;
 }
 
+export interface Markers {
+  readonly isPending: boolean;
+  readonly isUnchecked: boolean;
+  readonly hasPrevious: boolean;
+}
+
 export class TargetFile {
   readonly #resource: TemplateResource;
   readonly #requirements: FileRequirements;
@@ -101,6 +107,12 @@ export class TargetFile {
   /** The target path with symlinks resolved. */
   #dest: string;
   #hasRemovedStaleFiles = false;
+  /** Whether the target existed at startup. */
+  #wasPresent = false;
+  /** Whether the last write has begun to replace the target, and has not been undone. */
+  #isSwapped = false;
+  /** Whether a reload was already pending before the last write. */
+  #wasPending = false;
   /** The mode and owner that the target kept despite an attempt to change them. Rewriting it would not help. */
   #unchangeableAttributes: FileAttributes | undefined;
   /**
@@ -119,6 +131,16 @@ export class TargetFile {
     this.#settings = settings;
     this.#history = history;
     this.#dest = resource.dest;
+  }
+
+  get dest(): string {
+    return this.#resource.dest;
+  }
+
+  /** Whether any version of the target is on disk. */
+  get isPresent(): boolean {
+    const { onDisk } = this.#history;
+    return onDisk === undefined ? this.#wasPresent : onDisk !== 'missing';
   }
 
   /**
@@ -147,6 +169,7 @@ export class TargetFile {
       unproven = false;
     }
     this.#replacesUnverified = unproven;
+    this.#wasPending = current.reloadPending;
     const file = { content, shown, place, current, keepsPrevious, unproven, path: undefined };
     if (!current.inSync) {
       enforceSizeLimit(this.#resource, current.content, content);
@@ -173,21 +196,51 @@ export class TargetFile {
     return { ...file, path };
   }
 
-  /** Replaces the target. On failure, the caller must call {@link drop}. */
-  async write({ content, place, current, path, keepsPrevious }: StagedFile): Promise<void> {
-    const { dest } = place;
+  /** Reads what an earlier run has left next to the target. Never rejects, because {@link stage} reports the error. */
+  async readMarkers(): Promise<Markers> {
+    const dest = await resolveTarget(this.#resource.dest).catch(() => this.#dest);
+    const probes = [exists(dest), hasMarker(dest, 'pending'), hasMarker(dest, 'unchecked'), hasPreviousVersion(dest)];
+    const [isPresent, isPending, isUnchecked, hasPrevious] = await Promise.all(
+      probes.map((probe) => probe.catch(() => false)),
+    );
+    this.#dest = dest;
+    this.#wasPresent = isPresent!;
+    return {
+      isPending: isPending! && this.#requirements.needsReload,
+      isUnchecked: isUnchecked!,
+      hasPrevious: hasPrevious!,
+    };
+  }
+
+  /** Saves the previous version and marks the reload as pending. Must precede {@link swap}. */
+  async prepare({ place: { dest }, current, keepsPrevious }: StagedFile): Promise<void> {
+    this.#isSwapped = false;
     if (current.inSync || this.#settings.noop) return;
     const { needsReload } = this.#requirements;
     // A backup must not stay readable when the mode of its target is tightened.
     const backup = this.#settings.hasSecrets ? { ...current, mode: OWNER_ONLY } : current;
     await createBackup(dest, backup, this.#resource.backups);
     if (keepsPrevious) await savePreviousVersion(dest, current);
-    if (needsReload) await markPending(dest);
+    if (needsReload) await createMarker(dest, 'pending');
     if (keepsPrevious || needsReload) await syncDirectory(dirname(dest));
-    if (path === undefined || content === undefined) await removeTarget(dest);
+  }
+
+  async swap({ content, place, current, path }: StagedFile): Promise<void> {
+    if (current.inSync || this.#settings.noop) return;
+    this.#isSwapped = true;
+    if (path === undefined || content === undefined) await removeTarget(place.dest);
     else await swapTarget(path, place, content);
     this.#history.recordWrite();
     if (content !== undefined) await this.#verifyAttributes(place);
+  }
+
+  async markUnchecked(): Promise<void> {
+    await createMarker(this.#dest, 'unchecked');
+    await syncDirectory(dirname(this.#dest));
+  }
+
+  clearUnchecked(): Promise<void> {
+    return removeMarker(this.#dest, 'unchecked');
   }
 
   /** Called when the written version has passed all checks. Returns whether the service has to load it. */
@@ -203,26 +256,32 @@ export class TargetFile {
     return false;
   }
 
-  /** Discards a rejected version. If `isWritten` is set, it has already replaced the target, which is restored. */
-  async drop({ place: { dest }, current, path }: StagedFile, isWritten: boolean): Promise<void> {
-    if (!isWritten) {
-      if (path !== undefined) await this.#removeStagedFile(path);
-      return;
-    }
-    await this.restore();
-    await this.#clean(dest, current.reloadPending);
+  /** Removes a staged file that will not be written. Never rejects. */
+  async discard({ path }: StagedFile): Promise<void> {
+    if (path !== undefined && (await exists(path).catch(() => false))) await this.#removeStagedFile(path);
+  }
+
+  /** Removes the markers of a failed write, unless the target may have changed. */
+  async abandon(): Promise<void> {
+    if (!this.#isSwapped && !this.#wasPending) await this.accept();
   }
 
   /** Restores the last accepted version. Returns false if none is saved. */
   async restore(): Promise<boolean> {
     if (!(await restorePreviousVersion(this.#dest))) return false;
+    this.#isSwapped = false;
     this.#history.recordRestore();
     return true;
   }
 
-  /** Called when the file on disk is accepted: the service has loaded it, or no reload is needed. */
-  accept(): Promise<void> {
-    return this.#clean(this.#dest, false);
+  /** Called when the file on disk is accepted: the service has loaded it, or no reload is needed. Never rejects. */
+  async accept(): Promise<void> {
+    await removeMarker(this.#dest, 'pending').catch(this.#warnOfLeftover);
+    await this.removePrevious();
+  }
+
+  removePrevious(): Promise<void> {
+    return removePreviousVersion(this.#dest).catch(this.#warnOfLeftover);
   }
 
   /** Whether the reload of the file on disk was confirmed, possibly by an earlier run. Call {@link stage} first. */
@@ -292,16 +351,10 @@ export class TargetFile {
 
   async #removeStagedFile(path: string): Promise<void> {
     if (this.#settings.keepStageFile) this.#settings.log.info({ staged: path }, 'keeping the staged file');
-    else await removeStagedFile(path);
+    else await removeStagedFile(path).catch(this.#warnOfLeftover);
   }
 
-  /** Removes the previous version and, unless a reload is still due, its marker. */
-  async #clean(dest: string, isDue: boolean): Promise<void> {
-    try {
-      if (!isDue) await clearPending(dest);
-      await removePreviousVersion(dest);
-    } catch (error) {
-      this.#settings.log.warn({ dest, error: toErrorMessage(error) }, 'cannot remove the reload marker');
-    }
-  }
+  readonly #warnOfLeftover = (error: unknown): void => {
+    this.#settings.log.warn({ dest: this.#dest, error: toErrorMessage(error) }, 'cannot remove a temporary file');
+  };
 }

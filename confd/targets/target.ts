@@ -2,9 +2,10 @@
  * File operations on a target: compare it, stage new content next to it, and swap the two. Readers see either the
  * complete old file or the complete new file.
  *
- * Two files live next to `<dest>`: the staged file `.<dest>.<16 hex digits>`, and `.<dest>.roster-pending`, which is
- * created before the swap and removed once the reload succeeds. If a crash prevents the reload, it runs at the next
- * start. previous.ts and confirmed.ts each add one more file.
+ * The staged file is `.<dest>.<16 hex digits>`. The marker `.<dest>.roster-pending` is created before the swap and
+ * removed once the reload succeeds. If a crash prevents the reload, it runs at the next start. While files that change
+ * together are being replaced or checked, they also have `.<dest>.roster-unchecked`, which makes the next start restore
+ * them. previous.ts and confirmed.ts each add one more file.
  */
 import { randomBytes } from 'node:crypto';
 import { constants as fsConstants, type Stats } from 'node:fs';
@@ -46,8 +47,14 @@ export function getErrorCode(error: unknown): string | undefined {
   return (error as NodeJS.ErrnoException | undefined)?.code;
 }
 
-function getMarkerPath(dest: string): string {
-  return join(dirname(dest), `.${basename(dest)}.roster-pending`);
+const MARKER_TEXTS = {
+  pending: 'was replaced, and its reload command has not succeeded yet',
+  unchecked: 'is being replaced, and will be restored if the renderer stops first',
+};
+type Marker = keyof typeof MARKER_TEXTS;
+
+function getMarkerPath(dest: string, marker: Marker): string {
+  return join(dirname(dest), `.${basename(dest)}.roster-${marker}`);
 }
 
 async function lstat(path: string): Promise<Stats | undefined> {
@@ -90,7 +97,7 @@ export async function createParentDirectory(dest: string): Promise<void> {
 export async function inspectTarget(resource: TargetSpec, desired: Buffer | undefined): Promise<TargetState> {
   const [state, reloadPending] = await Promise.all([
     readTarget(resource, desired),
-    exists(getMarkerPath(resource.dest)),
+    hasMarker(resource.dest, 'pending'),
   ]);
   return { ...state, reloadPending };
 }
@@ -229,25 +236,26 @@ export async function removeTarget(dest: string): Promise<void> {
   await syncDirectory(dirname(dest));
 }
 
-/** Creates the pending-reload marker. Durable after {@link syncDirectory}. */
-export async function markPending(dest: string): Promise<void> {
+export const hasMarker = (dest: string, marker: Marker): Promise<boolean> => exists(getMarkerPath(dest, marker));
+
+/** Durable after {@link syncDirectory}. */
+export async function createMarker(dest: string, marker: Marker): Promise<void> {
   let file: FileHandle;
   try {
-    file = await open(getMarkerPath(dest), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW, 0o600);
+    file = await open(getMarkerPath(dest, marker), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW, 0o600);
   } catch (error) {
     if (getErrorCode(error) === 'EEXIST') return;
     throw error;
   }
   try {
-    await file.writeFile(`${basename(dest)} was replaced, and its reload command has not succeeded yet.\n`);
+    await file.writeFile(`${basename(dest)} ${MARKER_TEXTS[marker]}.\n`);
   } finally {
     await file.close();
   }
 }
 
-/** Removes the pending-reload marker. */
-export async function clearPending(dest: string): Promise<void> {
-  await rm(getMarkerPath(dest), { force: true });
+export async function removeMarker(dest: string, marker: Marker): Promise<void> {
+  await rm(getMarkerPath(dest, marker), { force: true });
 }
 
 export async function removeStagedFile(staged: string): Promise<void> {

@@ -451,7 +451,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'core/errors.ts',
   ],
   'confd/templates': ['confd/keys', 'lib/go-template', 'lib/text', 'lib/host', 'core/util'],
-  'confd/reload': ['confd/events.ts', 'lib/host', 'lib/process'],
+  'confd/reload': ['confd/events.ts', 'model/grouping.ts', 'lib/host', 'lib/process'],
   'confd/proxies': [
     'confd/reload',
     'confd/templates',

@@ -95,6 +95,14 @@ describe('a service is reloaded', () => {
     },
   );
 
+  it('as a child process whose crash loop fails its files', async () => {
+    await defineResource('exec_cmd = "exit 3"');
+    const renderer = fixture.start();
+    await expect
+      .poll(() => renderer.status()[0])
+      .toMatchObject({ state: 'failed', error: { message: 'exec_cmd exited: exit status 3' } });
+  });
+
   it('as a child process that starts once its files exist, is signaled on changes, and is restarted when it exits', async () => {
     const script =
       'trap "cat OUT/x >> OUT/log; echo >> OUT/log" HUP; echo start >> OUT/log; while ! rm OUT/end; do sleep 0.05; done 2> /dev/null';

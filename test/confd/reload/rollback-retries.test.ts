@@ -1,13 +1,14 @@
-import { rm } from 'node:fs/promises';
+import { rm, writeFile } from 'node:fs/promises';
 import { describe, expect, it } from 'vitest';
-import { REJECTION_BACKOFF_MS_MIN } from '../../../confd/reload/rejections.ts';
+import { SLOW_BACKOFF } from '../../../confd/reload/retries.ts';
 import type { Renderer } from '../../../confd/render/renderer.ts';
 import { RendererFixture } from '../renderer-fixture.ts';
 
 describe('retries after a rollback', () => {
   const fixture = new RendererFixture();
   const NAMES = ['a', 'b', 'c'];
-  const RELOAD = 'v=$(cat OUT/a),$(cat OUT/b),$(cat OUT/c); echo $v >> OUT/log; ! echo $v | grep -q bad';
+  const RELOAD =
+    'v=$(cat OUT/a),$(cat OUT/b),$(cat OUT/c); echo $v >> OUT/log; while test -e OUT/blocked; do sleep 0.02; done; ! echo $v | grep -q bad';
   let renderer: Renderer;
   const readStatus = (name: string) => renderer.status().find(({ dest }) => dest === fixture.outPath(name))!;
   const untilInSync = (name: string) => expect.poll(() => readStatus(name).state).toBe('in sync');
@@ -34,55 +35,23 @@ describe('retries after a rollback', () => {
     await rm(fixture.outPath('log'));
   }
 
-  describe.each([
-    ['', []],
-    [' after a failed correction', ['bad2,1,1', '1,1,1']],
-  ])('of a shared reload%s', (_name, failedCorrection) => {
-    it.each([
-      ['corrected', () => change('2,2,1'), ['2,1,1', '2,2,1']],
-      ['reverted', () => change('1,2,1'), ['1,2,1']],
-      ['removed', () => rm(readStatus('a').resource), ['1,2,1']],
-    ])('applies the good change once the bad resource is %s', async (_action, correct, reloads) => {
-      await start();
-      await change('bad,2,1');
-      await untilRolledBack('b');
-      if (failedCorrection.length > 0) await change('bad2,2,1');
-      await untilReloads('bad,2,1', '1,1,1', ...failedCorrection);
-      await correct();
-      await untilInSync('b');
-      await untilReloads('bad,2,1', '1,1,1', ...failedCorrection, ...reloads);
-    });
-  });
-
-  it('retries once for each resource that recovers, and not for its later changes', async () => {
-    await start();
-    const reloads: string[] = [];
-    for (const [values, ...expected] of [
-      ['bad,bad,2', 'bad,bad,2', '1,1,1'],
-      ['2,bad,2', '2,1,1', '2,bad,2', '2,1,1'],
-      ['3,bad,2', '3,1,1'],
-      ['3,1,2', '3,1,2'],
-    ]) {
-      await change(values!);
-      reloads.push(...expected);
-      await untilReloads(...reloads);
-    }
-    await untilInSync('c');
-  });
-
-  it('applies a key change that was rolled back with a bad template edit', async () => {
-    await start({ waitMinMs: 1_000, waitMaxMs: 1_000 });
-    await Promise.all([fixture.writeTemplate('a', 'bad'), change('2,2,1')]);
-    await expect.poll(() => readStatus('a').state).toBe('failed');
-    await expect.poll(() => fixture.readLines('log').at(-1)).toBe('2,2,1');
-    await untilInSync('b');
-  });
-
-  it('says that another resource may have caused the failure', async () => {
+  it('applies a valid change that shared its reload with a bad one, and reports only the bad one', async () => {
     await start();
     await change('bad,2,1');
-    await untilRolledBack('b');
-    expect(readStatus('b').error?.message).toContain('2 changed resources shared this reload');
+    await untilReloads('bad,2,1', '1,1,1', 'bad,1,1', '1,1,1', '1,2,1');
+    await untilInSync('b');
+    expect(fixture.failures.map(({ dest }) => dest)).toEqual([fixture.outPath('a')]);
+  });
+
+  it('rolls back the bad file of a resource that is removed during its reload', async () => {
+    await start();
+    await writeFile(fixture.outPath('blocked'), '');
+    await change('bad,1,1');
+    await untilReloads('bad,1,1');
+    await rm(readStatus('a').resource);
+    await expect.poll(() => renderer.status()).toHaveLength(2);
+    await rm(fixture.outPath('blocked'));
+    await untilReloads('bad,1,1', '1,1,1');
   });
 
   it('tries a change again if it is reverted and then repeated', async () => {
@@ -104,7 +73,7 @@ describe('retries after a rollback', () => {
     const startMs = Date.now();
     await breakResource();
     await expect.poll(() => readStatus('a').nextRetryMs).toBeDefined();
-    expect(readStatus('a').nextRetryMs).toBeGreaterThanOrEqual(startMs + REJECTION_BACKOFF_MS_MIN);
-    expect(readStatus('a').nextRetryMs).toBeLessThanOrEqual(Date.now() + REJECTION_BACKOFF_MS_MIN);
+    expect(readStatus('a').nextRetryMs).toBeGreaterThanOrEqual(startMs + SLOW_BACKOFF.minMs);
+    expect(readStatus('a').nextRetryMs).toBeLessThanOrEqual(Date.now() + SLOW_BACKOFF.minMs);
   });
 });

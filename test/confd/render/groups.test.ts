@@ -62,6 +62,16 @@ describe('a group of files', () => {
     await expect.poll(() => fixture.listFiles()).toEqual(['log', 'x', 'y']);
   });
 
+  it('is restored after a kill during its check, even if it cannot be rendered', async () => {
+    await fixture.writeTemplate('x', '{{end}}');
+    await fixture.writeResource('all', `check_cmd = "true"\nreload_cmd = "cat OUT/x >> OUT/log"\n${table('x')}`);
+    const left = { x: 'unchecked', '.x.roster-previous': 'old', '.x.roster-pending': '', '.x.roster-unchecked': '' };
+    for (const [name, text] of Object.entries(left)) await writeFile(fixture.outPath(name), text);
+    expect(await fixture.createRenderer().once(new AbortController().signal)).toBe(1);
+    expect([fixture.read('x'), fixture.read('log')]).toEqual(['old', 'old']);
+    expect(await fixture.listFiles()).toEqual(['log', 'x']);
+  });
+
   it('is restored if the common check fails, and new files are removed', async () => {
     await fixture.put({ '/app/a': '1' });
     for (const name of ['x', 'y']) await fixture.writeTemplate(name, '{{getv "/app/a"}}');
@@ -120,19 +130,6 @@ describe('a rollback', () => {
       .toMatch(/post-reload probe failed: grep.*; rolled back/);
     expect([fixture.read('x'), fixture.read('service')]).toEqual(['good', 'good']);
     expect(fixture.reloads.map((event) => event.ok)).toEqual([true, false, true]);
-  });
-
-  it('retries the new content if the reload fails with the previous file too', async () => {
-    await fixture.put({ '/app/a': '1' });
-    await fixture.writeTemplate('x', '{{getv "/app/a"}}');
-    await writeFile(fixture.outPath('x'), 'old');
-    // Both reloads of the first two attempts fail. A recovery between them would blame the new file.
-    await defineResource('reload_cmd = "echo >> OUT/calls; test $(wc -l < OUT/calls) -gt 4"');
-    const renderer = fixture.start();
-    await expect.poll(() => fixture.reloads.length).toBeGreaterThan(4);
-    await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
-    expect(fixture.read('x')).toBe('1');
-    expect(await fixture.listFiles()).toEqual(['calls', 'x']);
   });
 
   it('does not restore a file left behind by version 0.1.0', async () => {

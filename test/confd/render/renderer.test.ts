@@ -225,20 +225,6 @@ describe('Renderer with a real store', () => {
     expect(renders).toHaveLength(1);
   });
 
-  it('recovers when the value is reverted after a failed reload', async () => {
-    await client.put('/app/a', '1');
-    await writeResource('x', '{{getv "/app/a"}}', `reload_cmd = "grep -q 1 ${outPath('x')}"`);
-    const { renderer } = start();
-    await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
-    await client.put('/app/a', '2');
-    await expect.poll(() => reloads.filter((event) => !event.ok).length).toBeGreaterThan(0);
-    expect(read('x')).toBe('2');
-    await client.put('/app/a', '1');
-    await expect.poll(() => read('x')).toBe('1');
-    await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
-    expect(reloads.at(-1)?.ok).toBe(true);
-  });
-
   it('keeps the old file while the check fails, and replaces it once the check passes', async () => {
     await client.put('/app/a', 'good');
     await writeResource(
@@ -257,15 +243,6 @@ describe('Renderer with a real store', () => {
     await expect.poll(() => read('x')).toBe('good again');
     await expect.poll(() => renderer.status()[0]).toMatchObject({ state: 'in sync' });
     expect(await readdir(join(directory, 'out'))).toEqual(['x']);
-  });
-
-  it('retries a failed check, because the same file may pass later', async () => {
-    await client.put('/app/a', '1');
-    await writeResource('x', '{{getv "/app/a"}}', `check_cmd = "test -e ${outPath('permit')}"`);
-    start();
-    await expect.poll(() => failures.length).toBeGreaterThan(0);
-    await writeFile(outPath('permit'), '');
-    await expect.poll(() => read('x')).toBe('1');
   });
 
   it('kills a hung reload without blocking other resources', async () => {
@@ -316,21 +293,6 @@ describe('Renderer with a real store', () => {
     await expect.poll(() => read('x'), { timeout: 10_000 }).toBe(`${changes}`);
     await expect.poll(() => reloads.length).toBe(renders.length);
     expect(reloads.length).toBeLessThanOrEqual(Math.ceil(seconds) + 2);
-  });
-
-  it('waits min_reload_interval between reloads, and never drops the last one', async () => {
-    await client.put('/app/a', '0');
-    const command = `reload_cmd = "cat ${outPath('x')} >> ${outPath('log')}; echo >> ${outPath('log')}"`;
-    await writeResource('x', '{{getv "/app/a"}}', `${command}\nmin_reload_interval = "1s"`);
-    const startMs = performance.now();
-    start();
-    await expect.poll(() => countLines('log')).toBe(1);
-    for (const value of ['1', '2', '3']) {
-      await client.put('/app/a', value);
-      await expect.poll(() => read('x')).toBe(value);
-    }
-    await expect.poll(() => read('log')).toMatch(/^3$/m);
-    expect((countLines('log') - 1) * 1_000).toBeLessThanOrEqual(performance.now() - startMs);
   });
 
   it('retries a failed request without waiting for the next poll', async () => {

@@ -1,7 +1,5 @@
 import { rm, writeFile } from 'node:fs/promises';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import type { ReloadEvent } from '../../../confd/events.ts';
-import { APPLY_CONCURRENCY_MAX } from '../../../confd/render/renderer.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
 import { RendererFixture } from '../renderer-fixture.ts';
@@ -52,12 +50,12 @@ describe('slow checks and reloads', () => {
     for (const name of await fixture.listFiles()) if (name.startsWith('blocked-')) await rm(fixture.outPath(name));
   });
 
-  describe.each(Object.entries(resources))('with a slow %s check', (_kind, resource) => {
+  describe('with a slow check', () => {
     it.each([
       ['reloads a change once', '2', ['reload-2'], { reloads: 2 }],
       ['rolls back a failed change', 'bad', ['reload-bad', 'reload-1'], { state: 'failed' }],
     ])('%s before it checks the next one', async (_name, value, reloads, outcome) => {
-      const renderer = await start(resource);
+      const renderer = await start(resources.staged);
       await Promise.all([block(`check-${value}`), block('check-3')]);
       await change('x', value);
       await untilStarted(`check-${value}`);
@@ -74,36 +72,6 @@ describe('slow checks and reloads', () => {
     });
   });
 
-  it('does not reload for another resource while unchecked files are in place', async () => {
-    await fixture.writeResource('y', `[template]\n${table('y')}${reload}`);
-    await start(resources['in-place']);
-    await block('check-invalid');
-    await change('x', 'invalid');
-    await untilStarted('check-invalid');
-    await change('y', '2');
-    await change('y', '3');
-    await unblock('check-invalid');
-    await untilStarted('reload-1');
-    expect(fixture.readLines('log')).not.toContain('reload-invalid');
-  });
-
-  it('lets the service read its files after an unconfirmed reload, before unchecked files replace them', async () => {
-    let reloadedMs = 0;
-    let gapMs = 0;
-    const hooks = {
-      onReload: ({ command }: ReloadEvent) => {
-        if (command.includes('reload-')) reloadedMs = performance.now();
-      },
-      onFailure: () => {
-        gapMs ||= performance.now() - reloadedMs;
-      },
-    };
-    await start(resources['in-place'], { hooks, timing: { unconfirmedReloadWaitMs: 1_000 } });
-    await change('x', 'invalid');
-    await expect.poll(() => gapMs).not.toBe(0);
-    expect(gapMs).toBeGreaterThan(990);
-  });
-
   it.each([
     ['a confirmed reload', `confirm_reload = "status"\n${resources['in-place']}`],
     ['a staged check', resources.staged],
@@ -111,67 +79,6 @@ describe('slow checks and reloads', () => {
     await start(resource, { timing: { unconfirmedReloadWaitMs: 3_600_000 } });
     await change('x', '2');
     await expect.poll(() => fixture.readLines('log')).toEqual(['check-2', 'reload-2']);
-  });
-
-  it('does not write files during the reload of another resource, and blocks no other service meanwhile', async () => {
-    const names = Array.from({ length: APPLY_CONCURRENCY_MAX }, (_, index) => `item${index}`);
-    await fixture.put({ '/items/first': '1' });
-    await fixture.writeTemplate('item', '{{.Value}}');
-    const check = `check_cmd = "${step('check', '{{src}}')}; echo passed >> OUT/log"`;
-    await fixture.writeResource(
-      'y',
-      `[template]\nsrc = "item"\ndest = "OUT/{{name}}"\nfor_each = "/items"\n${reload}${check}`,
-    );
-    await start(`[template]\n${table('x')}${reload}`);
-    await Promise.all([block('check-new'), block('reload-2'), block('reload-3')]);
-    // The first reload holds back the next pass, which therefore starts all changes together.
-    await change('x', '2');
-    await untilStarted('reload-2');
-    await fixture.put({ '/app/x': '3' });
-    await fixture.put(Object.fromEntries(names.map((name) => [`/items/${name}`, 'new'])));
-    await change('y', '2');
-    await unblock('reload-2');
-    await untilStarted('reload-3');
-    await unblock('check-new');
-    await expect.poll(() => fixture.readLines('log').filter((line) => line === 'passed')).toHaveLength(names.length);
-    await change('y', '3');
-    expect(names.filter((name) => fixture.read(name))).toEqual([]);
-    await unblock('reload-3');
-    await expect.poll(() => names.filter((name) => fixture.read(name))).toEqual(names);
-  });
-
-  it('keeps a reverted change marked for retry when the reload of another resource succeeds', async () => {
-    const shared = 'reload_cmd = "echo >> OUT/log; test ! -e OUT/blocked-service"\nrollback = true\n';
-    await fixture.writeResource('y', `[template]\n${table('y')}${shared}`);
-    const timing = { retryMinMs: 3_600_000, retryMaxMs: 3_600_000 };
-    const renderer = await start(`[template]\n${table('x')}${shared}`, { timing });
-    await block('service');
-    await change('x', '2');
-    await expect.poll(() => renderer.status()[0]?.nextRetryMs).toBeDefined();
-    await unblock('service');
-    await change('y', '2');
-    await expect.poll(() => [fixture.read('y'), renderer.status()[1]?.state]).toEqual(['2', 'in sync']);
-    expect(fixture.read('x')).toBe('1');
-    expect(renderer.status()[0]).toMatchObject({ state: 'failed', nextRetryMs: expect.any(Number) });
-  });
-
-  it('keeps new changes out of the early retry of a resource that is still bad', async () => {
-    await fixture.writeResource('y', `[template]\n${table('y')}${reload}`);
-    const renderer = await start(`[template]\n${table('x')}${reload}`, { timing: { slowCheckWaitMs: 60_000 } });
-    await block('reload-2');
-    await change('x', '2');
-    await untilStarted('reload-2');
-    await change('x', 'bad');
-    await change('y', '2');
-    await unblock('reload-2');
-    await expect.poll(() => renderer.status()[1]?.error?.message).toContain('rolled back');
-    await Promise.all([rm(fixture.outPath('log')), block('reload-2')]);
-    await change('y', '3');
-    await untilStarted('reload-2');
-    await change('y', '4');
-    await unblock('reload-2');
-    await expect.poll(() => fixture.readLines('log')).toEqual(['reload-2', 'reload-bad', 'reload-2', 'reload-2']);
-    expect(fixture.read('y')).toBe('4');
   });
 
   it('reports a failed reload while its rollback is still running', async () => {

@@ -13,7 +13,7 @@ import { loadResources } from '../../../confd/resources/conf-directory.ts';
 import { ResourceError } from '../../../confd/resources/template-resource.ts';
 import { unifiedDiff } from '../../../confd/targets/diff.ts';
 import { STALE_STAGE_MS, StagedFileCleaner } from '../../../confd/targets/stale-stages.ts';
-import { clearPending, inspectTarget, markPending, stageFile, swapTarget } from '../../../confd/targets/target.ts';
+import { createMarker, inspectTarget, removeMarker, stageFile, swapTarget } from '../../../confd/targets/target.ts';
 import { TemplateCache } from '../../../confd/templates/template-cache.ts';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { OUTPUT_BYTES_MAX, runCommand } from '../../../lib/process/command.ts';
@@ -461,12 +461,12 @@ describe('a target file', () => {
 
   it('has a marker file while a reload is pending', async () => {
     const dest = join(directory, 'out');
-    await markPending(dest);
-    await markPending(dest);
+    await createMarker(dest, 'pending');
+    await createMarker(dest, 'pending');
     expect((await inspectTarget(createResource(dest), Buffer.from(''))).reloadPending).toBe(true);
     expect(await readdir(directory)).toEqual(['.out.roster-pending']);
-    await clearPending(dest);
-    await clearPending(dest);
+    await removeMarker(dest, 'pending');
+    await removeMarker(dest, 'pending');
     expect((await inspectTarget(createResource(dest), Buffer.from(''))).reloadPending).toBe(false);
   });
 

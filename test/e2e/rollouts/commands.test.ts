@@ -196,10 +196,6 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
       fleet.setFault('20', 'crashing');
       expect((await fleet.publish('20', '--wait')).stderr).toContain('the rollout halted');
       await waitUntil(async () => expect(await fleet.status()).toContain('because it rejected release 2'));
-      await fleet.waitUntilServing('10');
-      // A crashed exec_cmd is restarted until its previous files are written, so it may have started more than once.
-      const badStarts = fleet.listInstancesByEvent('20');
-      expect(new Set(badStarts).size).toBe(1);
       // The second canary has the same values as the first.
       for (let round = 0; round < 2; round++) {
         await fleet.ctlOk(`config publish ${PREFIX} pool=30 -m Fix --canary instance=web-2 --wait`);
@@ -208,7 +204,7 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
         await fleet.waitUntilServing('10');
         await waitUntil(async () => expect(await fleet.status()).toContain('web-2 is running release 1'));
       }
-      expect(fleet.listInstancesByEvent('20')).toEqual(badStarts);
+      expect(fleet.listInstancesByEvent('20')).toHaveLength(1);
     },
   );
 

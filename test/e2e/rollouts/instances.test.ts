@@ -106,8 +106,6 @@ describe('a renderer', CONCURRENT_TEST_OPTIONS, () => {
     for (const { name } of fleet.instances) edit(name, '-bad');
     await waitUntil(async () => expect(await fleet.status()).toContain('halted'));
     await fleet.waitUntilServing('10');
-    const badStarts = fleet.listInstancesByEvent('10-bad');
-    expect(new Set(badStarts).size).toBe(1);
     for (const instance of fleet.instances) await fleet.restart(instance);
     await fleet.waitUntilServing('10');
 
@@ -118,7 +116,7 @@ describe('a renderer', CONCURRENT_TEST_OPTIONS, () => {
     await waitUntil(async () => expect(await fleet.status()).toContain('halted after 1 of 2'));
     edit(second.name, '-good');
     await fleet.waitUntilServing('10-good');
-    expect(fleet.listInstancesByEvent('10-bad')).toEqual(badStarts);
+    expect(fleet.listInstancesByEvent('10-bad')).toHaveLength(1);
 
     await fleet.waitUntilSettled();
     const { length } = fleet.events;

@@ -50,9 +50,8 @@ describe('the outage simulator', { timeout: byTier({ ci: 600_000, soak: 3_600_00
     expect(result).toEqual({ code: 0, output: `${seeds} passed, 0 failed\n` });
   });
 
-  // Seed 14 and about a tenth of the later seeds find open faults in the renderer.
   it('finds no violations in the first reload seeds', async () => {
-    const seeds = byTier({ ci: 2, soak: 13 });
+    const seeds = byTier({ ci: 10, soak: 1_000 });
     const result = await simulate('--scenario', 'reloads', '--seeds', String(seeds));
     expect(result).toEqual({ code: 0, output: `${seeds} passed, 0 failed\n` });
   });

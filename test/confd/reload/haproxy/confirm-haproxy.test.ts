@@ -6,7 +6,7 @@ import { text } from 'node:stream/consumers';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { observeReload } from '../../../../confd/reload/confirmation.ts';
 import { waitForWorker } from '../../../../confd/reload/haproxy/worker.ts';
-import { REJECTION_BACKOFF_MS_MIN } from '../../../../confd/reload/rejections.ts';
+import { SLOW_BACKOFF } from '../../../../confd/reload/retries.ts';
 import type { Renderer } from '../../../../confd/render/renderer.ts';
 import { requirePeers } from '../../../support/peers.ts';
 import { freePort } from '../../../support/ports.ts';
@@ -106,11 +106,7 @@ describe('confirm_reload = "haproxy"', () => {
     const renderer = fixture.start();
     await expect
       .poll(() => renderer.status()[0]?.nextRetryMs, POLL_OPTIONS)
-      .toBeGreaterThan(Date.now() + REJECTION_BACKOFF_MS_MIN / 2);
-    // This write triggers a render with identical output.
-    const failures = fixture.failures.length;
-    await fixture.put({ '/app/weight': '1' });
-    await expect.poll(() => fixture.failures.length, POLL_OPTIONS).toBeGreaterThan(failures);
+      .toBeGreaterThan(Date.now() + SLOW_BACKOFF.minMs / 2);
     expect(fixture.reloads).toHaveLength(1);
     await changeResponse('four');
     await expectApplied(renderer, 'string four', true);
@@ -132,7 +128,7 @@ describe('confirm_reload = "haproxy"', () => {
     await defineResource('reload_cmd = "rm -f OUT/admin.sock; false"', SOCKET_SETTING, CONFIRM_SETTING);
     const renderer = fixture.start();
     await expect.poll(() => fixture.reloads, POLL_OPTIONS).toHaveLength(1);
-    const slowMs = Date.now() + REJECTION_BACKOFF_MS_MIN;
+    const slowMs = Date.now() + SLOW_BACKOFF.minMs;
     await changeResponse('two');
     await expect
       .poll(() => fixture.reloads.length > 1 && renderer.status()[0]?.nextRetryMs, POLL_OPTIONS)

@@ -1,53 +1,46 @@
-/** Bugs for the `reloads` scenario. Each check has at least one. */
+/** Bugs for the `reloads` scenario. Each check and each mechanism of the renderer has at least one. */
 import type { Bug } from '../task.ts';
 
-const TARGET_FILE_MODULE = 'confd/targets/target-file';
+const MACHINE = 'confd/reload/machine';
+const RETRIES = 'confd/reload/retries';
+const DRIVER = 'confd/render/reload-driver';
+const FILE_SET = 'confd/render/file-set';
+const TARGET_FILE = 'confd/targets/target-file';
 
-const BUGS: readonly Bug[] = [
-  {
-    name: 'skips-check',
-    patches: [
-      { file: TARGET_FILE_MODULE, find: '!syncOnly && this.#resource.checkCommand !== undefined', replace: 'false' },
-    ],
-    faults: ['goodKeys'],
-    checker: 'unchecked',
-  },
-  {
-    name: 'reloads-during-check',
-    patches: [{ file: 'confd/render/reload-group', find: 'if (member.checksInPlace)', replace: 'if (false)' }],
-    faults: ['goodKeys', 'slowCommands', 'shared', 'together'],
-    checker: 'unchecked',
-  },
-  {
-    name: 'no-template-fallback',
-    patches: [{ file: 'confd/render/file-change', find: "outputs.includes('none') ||", replace: 'true ||' }],
-    faults: ['goodKeys', 'badTemplate'],
-    checker: 'progress',
-  },
-  {
-    name: 'forgets-pending-reload',
-    patches: [{ file: TARGET_FILE_MODULE, find: 'await markPending(dest);', replace: ';' }],
-    faults: ['goodKeys', 'kill'],
-    checker: 'status',
-  },
-  {
-    name: 'trusts-signals',
-    patches: [{ file: 'confd/reload/reloader', find: 'confirming.length > 0 ||', replace: 'true ||' }],
-    faults: ['goodKeys'],
-    checker: 'status',
-  },
-  {
-    name: 'constant-backoff',
-    patches: [{ file: 'confd/reload/rejections', find: 'earlier.backoffMs * 2', replace: 'earlier.backoffMs' }],
-    faults: ['badKeys'],
-    checker: 'retries',
-  },
-  {
-    name: 'reloads-on-reconcile',
-    patches: [{ file: TARGET_FILE_MODULE, find: '(!current.inSync || current.reloadPending)', replace: 'true' }],
-    faults: ['goodKeys'],
-    checker: 'needless',
-  },
+type Row = readonly [name: string, checker: string, faults: string, file: string, find: string, replace: string];
+
+// biome-ignore format: A table.
+const ROWS: readonly Row[] = [
+  ['skips-check', 'unchecked', 'goodKeys', TARGET_FILE, '!syncOnly && this.#resource.checkCommand !== undefined', 'false'],
+  ['reloads-unchecked', 'needless', 'twoKeyChanges,fullDisk,shared,top-level', MACHINE, '|| blockers.size > 0', ''],
+  ['no-unchecked-marker', 'unchecked', 'killDuringChange,top-level', FILE_SET, 'await file.markUnchecked();', ';'],
+  ['checks-while-reading', 'unchecked', 'twoKeyChanges,top-level', MACHINE, '!(isReading &&', '!(false &&'],
+  ['restarts-during-check', 'unchecked', 'badTemplate,crash,slowCommands,top-level,exec_cmd', 'confd/reload/supervised-child', 'this.listener.mayRestart?.() === false', 'false'],
+  ['no-template-fallback', 'report', 'goodKeys,badTemplate', MACHINE, 'candidates?.find(isDue)', 'candidates?.slice(0, 1).find(isDue)'],
+  ['outdated-fallback', 'progress', 'twoTemplateEdits', DRIVER, 'owner.withdrawOutdated()', '[]'],
+  ['no-rollback', 'progress', 'goodKeys,badKeys,shared', MACHINE, '(options.rollback || written?.edit !== undefined)', 'false'],
+  ['no-bisection', 'progress', 'badKeys,shared', RETRIES, 'if (candidates.length === 1)', 'if (true)'],
+  ['churn-ends-bisection', 'progress', 'churn,shared', RETRIES, "isOpen ? '' : id", 'id'],
+  ['shared-check-failure', 'progress', 'goodKeys,badKeys,shared,top-level', DRIVER, 'rejected.length > 1', 'false'],
+  ['no-check-retry', 'progress', 'goodKeys,failingCommands', MACHINE, "entry.retry.cause === 'check' ? hasWaited(entry.retry)", "entry.retry.cause === 'check' ? false"],
+  ['no-outage-retry', 'progress', 'goodKeys,failingCommands', MACHINE, 'retryMs: nowMs +', 'retryMs: Infinity +'],
+  ['child-needs-valid-files', 'status', 'goodKeys,badKeys,kill,shared,exec_cmd', 'confd/render/resource-set', 'this.#hasOffered &&', '!this.failed && this.#hasOffered &&'],
+  ['neighbor-halts-rollout', 'progress', 'goodKeys,badKeys,shared,max_parallel', 'confd/render/pacing', '&& status.isSoleSuspect', ''],
+  ['keeps-abandoned-turn', 'retries', 'goodKeys,badTemplate,kill,killDuringChange,max_parallel', FILE_SET, "(takesTurns && this.disk === 'pending')", 'false'],
+  ['constant-backoff', 'retries', 'badKeys', RETRIES, 'minMs * 2 ** doublings', 'minMs'],
+  ['no-outage-backoff', 'retries', 'badKeys', MACHINE, 'return !isBackingOff &&', 'return'],
+  ['no-reload-interval', 'interval', 'goodKeys,min_reload_interval', MACHINE, '&& hasIntervalPassed(state, pending, nowMs)', ''],
+  ['reloads-on-reconcile', 'needless', 'goodKeys', TARGET_FILE, '(!current.inSync || current.reloadPending)', 'true'],
+  ['restarts-child-twice', 'needless', 'goodKeys,crash,exec_cmd,min_reload_interval', 'confd/reload/supervised-child', 'this.hasRestarted = true;', ''],
+  ['forgets-pending-reload', 'status', 'goodKeys,kill', TARGET_FILE, "await createMarker(dest, 'pending');", ';'],
+  ['trusts-signals', 'status', 'goodKeys', 'confd/reload/service', 'confirming.length > 0 ||', 'true ||'],
+  ['hides-failures', 'report', 'badKeys', FILE_SET, 'unit.failures.fail(stage, text);', ''],
 ];
 
-export const RELOAD_BUGS: readonly Bug[] = BUGS.map((bug) => ({ ...bug, scenario: 'reloads' }));
+export const RELOAD_BUGS: readonly Bug[] = ROWS.map(([name, checker, faults, file, find, replace]) => ({
+  name,
+  checker,
+  scenario: 'reloads',
+  faults: faults.split(','),
+  patches: [{ file, find, replace }],
+}));

@@ -12,11 +12,15 @@ import { formatFiles, type Service } from './service.ts';
 export const PROGRESS_MS = 300_000;
 /** A pass with a check at its timeout, after one with a reload and a rollback at theirs. */
 const REACTION_MS = 180_000;
+/** Covers a retry, during which a report can be briefly out of date. */
+const REPORT_DELAY_MS = 45_000;
 /** A turn that a kill has cut short halts its rollout this much later. */
 const ABANDONED_TURN_MS = 40_000;
-/** Rolled back content is retried after 1, 2, 4, 8 and 16 minutes, with two reloads each time. */
+/** Rolled back content is retried after 1, 2, 4, 8, 16 and 32 minutes, with two reloads each time. */
 const BACKOFF_REQUESTS_MAX = 12;
-/** A file that stays in place is retried every 15 to 30 s, and a child that it crashes is also restarted. */
+/** Bisection isolates this many bad changes without a pause. */
+const BAD_CHANGES_MAX = 4;
+/** A file that stays in place is retried every 30 s with up to two reloads, and a child that it crashes is restarted. */
 const BLOCKED_RETRY_MS_MIN = 7_500;
 
 const isGood = (text: string | undefined): boolean => text === undefined || text.startsWith('good');
@@ -28,10 +32,14 @@ export class Checker {
   readonly #operator: Operator;
   /** The resources that the running renderer has a good template version of. */
   readonly #accepted = new Set<ResourceSpec>();
+  readonly #truthfulMs = new Map<ResourceSpec, number>();
   #faultMs = 0;
   #fleetFaultMs = Number.NEGATIVE_INFINITY;
   #blockedMs = 0;
   #checkedMs = 0;
+  #crowdedMs = Number.NEGATIVE_INFINITY;
+  /** The number of the newest template version that the service has loaded for each file. */
+  readonly #loadedTemplates = new Map<string, number>();
 
   constructor(service: Service, host: Host, hosts: readonly Host[], operator: Operator) {
     this.#service = service;
@@ -40,12 +48,18 @@ export class Checker {
     this.#operator = operator;
   }
 
+  /** A child that has rejected its files is down until its rollback. */
+  get #isRestarting(): boolean {
+    return this.#service.loaded === undefined && nowMs() - this.#service.exitedMs < REACTION_MS;
+  }
+
   /** Must be called more often than a renderer can restart or a fault can pass. */
   observe(): void {
     const [service, host] = [this.#service, this.#host];
     const isFaulty = ({ startedMs, isDiskFull, services }: Host) =>
       startedMs === undefined || isDiskFull || services.some(({ fault }) => fault !== undefined);
     if (host.startedMs === undefined) this.#accepted.clear();
+    if (this.#countBadFiles() > BAD_CHANGES_MAX) this.#crowdedMs = nowMs();
     if (isFaulty(host)) this.#faultMs = nowMs();
     if (this.#hosts.some(isFaulty)) this.#fleetFaultMs = nowMs();
     if (this.#isBlocked()) this.#blockedMs = nowMs();
@@ -60,19 +74,28 @@ export class Checker {
     const statuses = new Map(inSync.map((status) => [status.dest.slice(prefix.length), status]));
     for (const resource of service.resources) this.#checkProgress(resource, statuses);
     for (const [file, status] of statuses) this.#checkInSync(file, status);
+    for (const resource of service.resources) this.#checkReport(resource);
+    this.#checkFallbacks();
   }
 
   /** Checks the requests since `sinceMs`, after which nothing has changed or failed. */
   checkRetries(sinceMs: number): void {
     const service = this.#service;
     const count = service.requestsMs.filter((atMs) => atMs >= sinceMs).length;
-    const badVersions = service.resources
-      .map((resource) => this.#operator.desired.get(resource)!)
-      .flatMap(({ template, items }) => [template, ...items.values()])
-      .filter(({ text }) => !isGood(text));
+    const badFiles = this.#countBadFiles();
     const blockedRequests = this.#blockedMs >= sinceMs ? (nowMs() - sinceMs) / BLOCKED_RETRY_MS_MIN : 0;
-    const limit = BACKOFF_REQUESTS_MAX * badVersions.length + blockedRequests;
+    const limit = BACKOFF_REQUESTS_MAX * Math.max(0, 2 * badFiles - 1) + blockedRequests;
     check(count <= limit, 'retries', () => `${service.spec.name} was reloaded ${count} times; the limit is ${limit}`);
+  }
+
+  /** A file with a bad template and a bad value fails with each, and counts twice. */
+  #countBadFiles(): number {
+    return this.#service.resources.flatMap((resource) => {
+      const { template, items } = this.#operator.desired.get(resource)!;
+      return [...items.values()]
+        .flatMap((versions) => [template, versions.at(-1)!])
+        .filter(({ text }) => !isGood(text));
+    }).length;
   }
 
   /** The cases in which the manual promises nothing to the service's other resources. */
@@ -89,38 +112,90 @@ export class Checker {
     // Exception: `exec_cmd` starts only once all of its files exist.
     const isIncomplete = (resource: ResourceSpec) =>
       [...this.#operator.desired.get(resource)!.items].some(
-        ([item, { text }]) =>
-          text !== undefined && listItemFiles(resource, item).some((file) => !service.disk.has(file)),
+        ([item, versions]) =>
+          versions.at(-1)!.text !== undefined && listItemFiles(resource, item).some((file) => !service.disk.has(file)),
       );
     return (
       hasBadFile || (isChild(service.spec) && service.loaded === undefined && service.resources.some(isIncomplete))
     );
   }
 
+  /** The service must run a value that was current within the stated time, unless one of those values was bad. */
   #checkProgress(resource: ResourceSpec, inSync: ReadonlyMap<string, ResourceStatus>): void {
     const service = this.#service;
     const { template, items } = this.#operator.desired.get(resource)!;
-    for (const [item, value] of items) {
-      const changedMs = Math.max(template.sinceMs, value.sinceMs);
+    const dueMs = nowMs() - PROGRESS_MS;
+    for (const [item, versions] of items) {
+      // Exception: a host keeps its turn while changes keep coming.
+      const recent = versions.slice(
+        resource.takesTurns ? -1 : versions.findLastIndex(({ sinceMs }) => sinceMs <= dueMs),
+      );
+      const changedMs = Math.max(template.sinceMs, recent[0]!.sinceMs);
       for (const file of listItemFiles(resource, item)) {
         const [loadedTemplate, loadedValue] = service.loaded?.get(file)?.split(' ') ?? [];
         if (loadedTemplate === template.text && inSync.has(file)) this.#accepted.add(resource);
-        if (!isGood(value.text)) continue;
-        // Exception: a rollout halts on a bad template or a fault until the next change. Without a rollout, a bad
+        if (this.#isRestarting || !recent.every(({ text }) => isGood(text))) continue;
+        // Exception: a rollout halts on a bad template or a failed turn until the next change. Without a rollout, a bad
         // template is replaced by its last good version, if the renderer has one.
-        const mayHalt = !isGood(template.text) || changedMs < this.#fleetFaultMs + ABANDONED_TURN_MS;
+        const haltMs = Math.max(
+          this.#fleetFaultMs,
+          ...this.#hosts.map(({ disturbedMs }) => disturbedMs),
+          this.#blockedMs,
+        );
+        const mayHalt = !isGood(template.text) || changedMs < haltMs + ABANDONED_TURN_MS;
         if (resource.takesTurns ? mayHalt : !isGood(template.text) && !this.#accepted.has(resource)) continue;
+        // Exception: with more than four bad files, bisection continues with backoff.
+        if (changedMs < this.#crowdedMs + REACTION_MS) continue;
         const isLoaded =
-          loadedValue === value.text &&
-          (value.text === undefined || !isGood(template.text) || loadedTemplate === template.text);
+          recent.some(({ text }) => text === loadedValue) &&
+          (loadedValue === undefined || !isGood(template.text) || loadedTemplate === template.text);
         check(
-          isLoaded || nowMs() - Math.max(changedMs, this.#faultMs, this.#blockedMs) < PROGRESS_MS,
+          isLoaded || Math.max(changedMs, this.#faultMs, this.#blockedMs) > dueMs,
           'progress',
           () =>
-            `${file} should have ${template.text} ${value.text}, but the service runs ${formatFiles(service.loaded)}`,
+            `${file} should have ${template.text} ${recent[0]!.text}, but the service runs ${formatFiles(service.loaded)}`,
         );
       }
     }
+  }
+
+  /** A fallback must use the last good template, not an earlier one. */
+  #checkFallbacks(): void {
+    const service = this.#service;
+    // A fault can roll back a good template.
+    const disturbedMs = Math.max(this.#faultMs, this.#host.disturbedMs);
+    if (nowMs() - disturbedMs < REACTION_MS) this.#loadedTemplates.clear();
+    for (const [file, content] of service.loaded ?? []) {
+      if (service.findResource(file).takesTurns) continue;
+      const number = Number(/template-(\d+)/.exec(content)![1]);
+      const newest = this.#loadedTemplates.get(file) ?? 0;
+      check(number >= newest, 'progress', () => `${file} has returned to template ${number} from ${newest}`);
+      this.#loadedTemplates.set(file, number);
+    }
+  }
+
+  /** Once things are quiet, the published report says whether the service runs the current keys and template. */
+  #checkReport(resource: ResourceSpec): void {
+    const [service, host] = [this.#service, this.#host];
+    const { template, items } = this.#operator.desired.get(resource)!;
+    const values = [...items].map(([item, versions]) => ({ item, ...versions.at(-1)! }));
+    const eventsMs = [template, ...values].map(({ sinceMs }) => sinceMs);
+    const isQuiet = nowMs() - Math.max(...eventsMs, this.#faultMs, this.#blockedMs, host.disturbedMs) >= REACTION_MS;
+    const reports = host.report.filter((report) => report.resource.startsWith(`${resource.name}.toml`));
+    const states = reports.map(({ state }) => state);
+    const isCurrent = values.every(({ item, text }) =>
+      listItemFiles(resource, item).every((file) => service.loaded?.get(file) === (text && `${template.text} ${text}`)),
+    );
+    // A host that waits for a halted rollout has not failed.
+    const isTruthful = isCurrent
+      ? states.every((state) => state === 'ok')
+      : states.includes('failed') || (resource.takesTurns && states.includes('waiting'));
+    if (isTruthful || !isQuiet) this.#truthfulMs.set(resource, nowMs());
+    check(
+      nowMs() - this.#truthfulMs.get(resource)! < REPORT_DELAY_MS,
+      'report',
+      () => `${resource.name} is reported as ${states.join(', ')}, but the service runs ${formatFiles(service.loaded)}`,
+    );
   }
 
   #checkInSync(file: string, { reloadConfirmed, rollout }: ResourceStatus): void {
@@ -134,11 +209,15 @@ export class Checker {
     );
     const resource = service.findResource(file);
     const { template, items } = this.#operator.desired.get(resource)!;
-    const [, value] = [...items].find(([item]) => listItemFiles(resource, item).includes(file))!;
+    const value = [...items].find(([item]) => listItemFiles(resource, item).includes(file))![1].at(-1)!;
     const quietMs = nowMs() - Math.max(template.sinceMs, value.sinceMs, this.#faultMs, this.#blockedMs);
     const expected = value.text && `${template.text} ${value.text}`;
     check(
-      quietMs < REACTION_MS || rollout === 'halted' || service.isLoading || loaded?.get(file) === expected,
+      quietMs < REACTION_MS ||
+        rollout === 'halted' ||
+        service.isLoading ||
+        this.#isRestarting ||
+        loaded?.get(file) === expected,
       'status',
       () => `${file} is in sync with ${expected}, but the service runs ${formatFiles(loaded)}`,
     );

@@ -2,6 +2,7 @@
 import type { Prng } from '../../../../core/util/prng.ts';
 import { sleep } from '../../../../lib/host/wait.ts';
 import type { Journal } from '../journal.ts';
+import { nowMs } from '../platform/scheduler.ts';
 import type { Host } from './host.ts';
 import { listBadQualities, pick, type Quality, type ResourceSpec, SINGLE_ITEM } from './layout.ts';
 import type { KeyChange, Operator } from './operator.ts';
@@ -19,6 +20,10 @@ type ReloadEvent = (context: ReloadContext) => void | Promise<void>;
 
 const ITEMS = [SINGLE_ITEM, 'b', 'c'];
 const FAULT_MS = { min: 1_000, max: 40_000 };
+/** Lasts longer than a valid change may take. */
+const CHURN = { changes: 70, intervalMs: 5_000 };
+const OVERLAP_MS_MAX = 800;
+const churning = new WeakSet<Operator>();
 /** A change to one file takes about ten steps. */
 const STEPS_UNTIL_KILL_MAX = 25;
 
@@ -38,6 +43,18 @@ function changeKeys({ resources, operator, prng }: ReloadContext, isBad: boolean
       return { resource, item, quality: item !== SINGLE_ITEM && prng.int(3) === 0 ? undefined : 'good' };
     }),
   );
+}
+
+/** Changes every resource faster than a failed reload can be bisected. One of them gets only bad values. */
+async function churn({ resources, operator, prng }: ReloadContext): Promise<void> {
+  const bad = pick(prng, resources);
+  const quality = pickBadQuality(prng, bad);
+  for (let count = 0; count < CHURN.changes; count++) {
+    await operator.changeKeys(
+      resources.map((resource) => ({ resource, item: SINGLE_ITEM, quality: resource === bad ? quality : 'good' })),
+    );
+    await sleep(CHURN.intervalMs);
+  }
 }
 
 async function during({ prng, journal }: ReloadContext, text: string, set: (isOn: boolean) => void): Promise<void> {
@@ -63,6 +80,41 @@ export const EVENTS: Readonly<Record<string, ReloadEvent>> = {
   badTemplate({ resources, operator, prng }) {
     const resource = pick(prng, resources);
     operator.editTemplate(resource, prng.int(3) === 0 ? 'unparsable' : pickBadQuality(prng, resource));
+  },
+  async churn(context) {
+    // Once per run is enough.
+    if (churning.has(context.operator)) return;
+    churning.add(context.operator);
+    await churn(context);
+  },
+  /** The second change arrives while the first is being loaded. */
+  async twoKeyChanges(context) {
+    await changeKeys(context, false);
+    await sleep(context.prng.int(OVERLAP_MS_MAX));
+    await changeKeys(context, true);
+  },
+  async twoTemplateEdits({ resources, operator, prng }) {
+    const resource = pick(prng, resources);
+    operator.editTemplate(resource, 'good');
+    await sleep(prng.int(OVERLAP_MS_MAX));
+    operator.editTemplate(resource, pickBadQuality(prng, resource));
+  },
+  /** The next renderer may be unable to render the files that the killed one was changing. */
+  async killDuringChange({ resources, hosts, operator, prng }) {
+    const resource = pick(prng, resources);
+    pick(prng, hosts).stepsUntilKill = prng.int(STEPS_UNTIL_KILL_MAX);
+    if (prng.int(2) === 0) operator.editTemplate(resource, pickBadQuality(prng, resource));
+    else await operator.changeKeys([{ resource, item: SINGLE_ITEM, quality: 'good' }]);
+    await sleep(OVERLAP_MS_MAX);
+    if (prng.int(2) === 0) operator.editTemplate(resource, 'unparsable');
+  },
+  crash({ hosts, prng }) {
+    const host = pick(prng, hosts);
+    host.disturbedMs = nowMs();
+    pick(prng, host.services).crash();
+  },
+  resourceEdit({ resources, hosts, prng }) {
+    pick(prng, hosts).editResource(pick(prng, resources));
   },
   slowCommands: (context) => breakCommands(context, 'slow'),
   failingCommands: (context) => breakCommands(context, 'failing'),

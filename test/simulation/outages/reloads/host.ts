@@ -5,6 +5,7 @@ import { Renderer, type ResourceStatus } from '../../../../confd/render/renderer
 import type { Prng } from '../../../../core/util/prng.ts';
 import { POOLED_OPERATIONS } from '../../../../lib/host/file-calls.ts';
 import { sleep } from '../../../../lib/host/wait.ts';
+import type { PublishedTemplate } from '../../../../model/renderer-report.ts';
 import type { Journal } from '../journal.ts';
 import {
   createFileError,
@@ -34,6 +35,10 @@ export class Host {
   stepsUntilKill = Number.POSITIVE_INFINITY;
   /** Undefined while the renderer is down. */
   startedMs: number | undefined;
+  /** When a resource file was last edited, or a child crashed. Either can halt a rollout. */
+  disturbedMs = Number.NEGATIVE_INFINITY;
+  /** The last report that the renderer has published. */
+  report: readonly PublishedTemplate[] = [];
   readonly #confDir: string;
   readonly #prng: Prng;
   readonly #journal: Journal;
@@ -68,6 +73,20 @@ export class Host {
     this.#process?.schedule(FILE_EVENT_DELAY_MS, () => this.#watcher.emit('all', 'change', path));
   }
 
+  /** Changes a field that has no effect on the files. */
+  editResource(resource: ResourceSpec): void {
+    const path = `${this.#confDir}/conf.d/${resource.name}.toml`;
+    const service = this.services.find(({ spec }) => spec === resource.service)!;
+    this.#journal.note(this.ip, `the resource file of ${resource.name} is edited`);
+    this.disturbedMs = nowMs();
+    service.noteResourceEdit();
+    writeText(
+      path,
+      `${formatResourceFile(resource, service.directory)}max_shrink = "${99 + this.#prng.int(100) / 100}%"\n`,
+    );
+    this.#process?.schedule(FILE_EVENT_DELAY_MS, () => this.#watcher.emit('all', 'change', path));
+  }
+
   start(delayMs: number): void {
     this.#process = new Process(this.ip);
     this.#process.schedule(delayMs, () => {
@@ -75,7 +94,12 @@ export class Host {
       const client = new Client({ endpoints: ENDPOINTS });
       const log = this.#journal.createLogger(this.ip);
       this.startedMs = nowMs();
-      this.#renderer = new Renderer(client, { confDir: this.#confDir, log, rolloutStore: { client, node: this.ip } });
+      const update = (read: () => readonly PublishedTemplate[]) => setImmediate(() => (this.report = read()));
+      const [rolloutStore, publisher] = [
+        { client, node: this.ip },
+        { withOutput: false, update },
+      ];
+      this.#renderer = new Renderer(client, { confDir: this.#confDir, log, rolloutStore, publisher });
       void this.#renderer.run({ mode: 'watch', intervalMs: RECONCILE_INTERVAL_MS }, new AbortController().signal);
     });
   }
@@ -86,6 +110,8 @@ export class Host {
     this.#process?.kill();
     this.#renderer = undefined;
     this.startedMs = undefined;
+    this.report = [];
+    this.#watcher.removeAllListeners();
     this.stepsUntilKill = Number.POSITIVE_INFINITY;
     for (const service of this.services) service.noteRendererExit();
     this.start(RESTART_MS_MIN + this.#prng.int(RESTART_MS_MAX - RESTART_MS_MIN));
@@ -107,6 +133,7 @@ export class Host {
   /** Never settles if the renderer is killed first. */
   async prepareChange(path: string, needsSpace: boolean): Promise<void> {
     await sleep(1 + this.#prng.int(WRITE_MS_MAX));
+    for (const service of this.services) service.observeDisk();
     if (this.#countStep()) await new Promise(() => {});
     if (needsSpace && this.isDiskFull) throw createFileError('ENOSPC', path);
   }

@@ -22,7 +22,15 @@ export interface ResourceSpec {
 }
 
 /** The options that a run may use, in addition to single files with their own checks. */
-export const FEATURES = ['shared', 'together', 'for_each', 'exec_cmd', 'min_reload_interval', 'max_parallel'] as const;
+export const FEATURES = [
+  'shared',
+  'together',
+  'for_each',
+  'exec_cmd',
+  'min_reload_interval',
+  'max_parallel',
+  'top-level',
+] as const;
 export type Feature = (typeof FEATURES)[number];
 
 /** `invalid` content fails a check and a load. `rejected` content passes a check, and fails a load. */
@@ -48,12 +56,13 @@ export function createLayout(prng: Prng, features: readonly Feature[]): Resource
     const confirmation = pick(prng, ['none', method === 'command' ? 'status' : 'probe', 'probe'] as const);
     const service = { name, method, confirmation };
     return Array.from({ length: has('shared') ? 1 + prng.int(3) : 1 }, (_, index): ResourceSpec => {
-      const shape = pick(prng, shapes);
+      const checksInPlace = has('top-level') && prng.int(2) === 0;
+      const shape = checksInPlace ? 'together' : pick(prng, shapes);
       return {
         name: `${name}${index + 1}`,
         service,
         shape,
-        check: pick(prng, ['none', 'own', shape === 'together' ? 'top-level' : 'own'] as const),
+        check: checksInPlace ? 'top-level' : pick(prng, ['none', 'own', 'own'] as const),
         rollback: prng.int(4) > 0,
         minReloadSeconds: has('min_reload_interval') ? pick(prng, [0, 2, 20]) : 0,
         takesTurns: has('max_parallel') && shape !== 'for_each' && prng.int(2) === 0,
@@ -93,7 +102,7 @@ export function formatResourceFile(resource: ResourceSpec, directory: string): s
     ...(service.confirmation === 'probe' && { probe_cmd: ['probe', service.name] }),
     ...(resource.minReloadSeconds > 0 && { min_reload_interval: resource.minReloadSeconds }),
     ...(resource.takesTurns && { max_parallel: 1, min_healthy: 5 }),
-    ...(check === 'top-level' && { check_cmd: ['check-in-place', service.name, name] }),
+    ...(check === 'top-level' && { check_cmd: ['check-in-place', service.name] }),
     rollback: resource.rollback,
   };
   const prefix = formatPrefix(resource).slice(0, -1);

@@ -15,7 +15,8 @@ export interface Version {
 
 export interface Desired {
   template: Version;
-  readonly items: Map<string, Version>;
+  /** Every version of each item, oldest first. */
+  readonly items: Map<string, Version[]>;
 }
 
 export interface KeyChange {
@@ -43,7 +44,8 @@ export class Operator {
   async changeKeys(changes: readonly KeyChange[]): Promise<void> {
     const success = changes.map(({ resource, item, quality }) => {
       const [key, text] = [formatPrefix(resource) + item, quality && `${quality}-${++this.#versionCount}`];
-      this.desired.get(resource)!.items.set(item, { text, sinceMs: nowMs() });
+      const { items } = this.desired.get(resource)!;
+      items.set(item, [...(items.get(item) ?? []), { text, sinceMs: nowMs() }]);
       this.#journal.note('operator', text === undefined ? `delete ${key}` : `put ${key} ${text}`);
       return text === undefined ? del(key) : put(key, Buffer.from(text));
     });

@@ -1,4 +1,5 @@
 import type { Exit } from '../../../../lib/process/process-group.ts';
+import { currentProcess } from '../platform/scheduler.ts';
 
 /** A simulated command. It stands in for both `ProcessGroup` and `Program`. */
 export class SimulatedProgram {
@@ -10,6 +11,7 @@ export class SimulatedProgram {
   isRunning = true;
   onSignal = (): void => {};
   onExit = (_isOk: boolean): void => {};
+  readonly #process = currentProcess();
   #resolve!: (exit: Exit) => void;
 
   constructor() {
@@ -20,7 +22,7 @@ export class SimulatedProgram {
 
   /** Runs `step` later, unless the program has exited by then. */
   after(delayMs: number, step: () => void): void {
-    setTimeout(() => this.isRunning && step(), delayMs);
+    this.#process.schedule(delayMs, () => this.isRunning && step());
   }
 
   exit(isOk: boolean): void {

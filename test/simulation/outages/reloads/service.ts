@@ -3,7 +3,15 @@ import type { Prng } from '../../../../core/util/prng.ts';
 import { check } from '../../cluster/violation.ts';
 import { listFiles, readText } from '../platform/files.ts';
 import { nowMs, scheduleKernelTask } from '../platform/scheduler.ts';
-import { isChild, isLoadable, passesCheck, type ResourceSpec, type ServiceSpec } from './layout.ts';
+import {
+  isChild,
+  isLoadable,
+  listItemFiles,
+  passesCheck,
+  type ResourceSpec,
+  type ServiceSpec,
+  SINGLE_ITEM,
+} from './layout.ts';
 import { SimulatedProgram } from './program.ts';
 
 /** File contents by name. */
@@ -12,6 +20,8 @@ export type CommandFault = 'slow' | 'failing' | 'hanging';
 
 /** The manual asks for a confirmation if a service takes longer than 2 s to read its files. */
 const READ_DELAY_MS_MAX = 1_000;
+/** An edited resource repeats the reload that was running, which can take this long with its rollback. */
+const REPEAT_MS_MAX = 150_000;
 const DURATION_MS_MAX = { normal: 300, slow: 8_000 };
 
 export const formatFiles = (files: Files | undefined): string =>
@@ -23,16 +33,24 @@ export class Service {
   readonly resources: readonly ResourceSpec[];
   /** Undefined while the service is down. */
   loaded: Files | undefined;
+  /** When a child that had loaded its files last exited. */
+  exitedMs = 0;
   fault: CommandFault | undefined;
   /** When the renderer asked for each load. */
   readonly requestsMs: number[] = [];
   readonly #prng: Prng;
   readonly #note: (text: string) => void;
   readonly #checkedContents = new Set<string>();
+  #child: SimulatedProgram | undefined;
   #pendingLoads = 0;
   #hasLoadFailed = false;
+  #hasCommandFailed = false;
   /** The files of the last request, while the renderer has no reason to doubt that it succeeded. */
   #requested: string | undefined;
+  /** When the renderer last asked to load new content of each resource. */
+  readonly #changedMs = new Map<ResourceSpec, number>();
+  readonly #requestedContents = new Set<string>();
+  #editedMs = Number.NEGATIVE_INFINITY;
 
   constructor(resources: readonly ResourceSpec[], root: string, prng: Prng, note: (text: string) => void) {
     this.spec = resources[0]!.service;
@@ -57,15 +75,42 @@ export class Service {
     return this.resources.find(({ name }) => file.startsWith(`${name}.`))!;
   }
 
+  /** Includes the files of a resource that has been replaced only in part. */
   listUnchecked(files: Files): string[] {
-    const isUnchecked = ([file, content]: [string, string]) =>
-      this.findResource(file).check !== 'none' && !this.#checkedContents.has(content);
+    const readValue = (file: string) => files.get(file)?.split(' ')[1];
+    const isUnchecked = ([file, content]: [string, string]) => {
+      const resource = this.findResource(file);
+      const isTorn =
+        resource.shape === 'together' && new Set(listItemFiles(resource, SINGLE_ITEM).map(readValue)).size > 1;
+      return isTorn || (resource.check !== 'none' && !this.#checkedContents.has(content));
+    };
     return [...files].filter(isUnchecked).map(([file]) => file);
+  }
+
+  /** A service can restart at any time, so a change that is reverted before its reload still needs one. */
+  observeDisk(): void {
+    if (this.#requested === undefined) return;
+    const { disk } = this;
+    if (formatFiles(disk) !== this.#requested && this.listUnchecked(disk).length === 0) this.#requested = undefined;
+  }
+
+  crash(): void {
+    this.#child?.after(0, () => {
+      this.#note('crashes');
+      this.#requested = undefined;
+      this.#child?.exit(false);
+    });
+  }
+
+  noteResourceEdit(): void {
+    this.#editedMs = nowMs();
   }
 
   /** A child exits with the renderer, as it does under systemd or in a container. */
   noteRendererExit(): void {
     this.#requested = undefined;
+    this.#changedMs.clear();
+    this.#child = undefined;
     if (isChild(this.spec)) this.loaded = undefined;
   }
 
@@ -74,28 +119,39 @@ export class Service {
     const program = new SimulatedProgram();
     if (verb === 'run') this.#runAsChild(program);
     else {
-      const { fault } = this;
+      const { fault, disk } = this;
       const durationMs = 1 + this.#prng.int(fault === 'slow' ? DURATION_MS_MAX.slow : DURATION_MS_MAX.normal);
       if (verb === 'command' || verb === 'signal') this.#noteRequest(verb);
       program.onExit = (isOk) => {
+        if (!verb.startsWith('check')) this.#hasCommandFailed = !isOk;
         if (!isOk && !verb.startsWith('check') && (fault !== undefined || !this.isLoading)) this.#requested = undefined;
       };
       if (fault !== 'hanging')
-        program.after(durationMs, () => program.exit(fault !== 'failing' && this.#execute(verb, argument)));
+        program.after(durationMs, () => program.exit(fault !== 'failing' && this.#execute(verb, argument, disk)));
     }
     return program;
   }
 
-  #execute(verb: string, argument: string): boolean {
+  /** `files` were on disk when the command started. */
+  #execute(verb: string, argument: string, files: Files): boolean {
     switch (verb) {
       case 'check':
         return this.#check([readText(argument)!]);
       case 'check-in-place':
-        return this.#check([...this.disk].filter(([file]) => file.startsWith(`${argument}.`)).map(([, text]) => text));
+        // Like `nginx -t`, it also reads the files of other resources.
+        return this.#check(
+          [...files].flatMap(([file, text]) => (this.findResource(file).check === 'top-level' ? text : [])),
+        );
       case 'probe':
         return this.loaded !== undefined && !this.isLoading && !this.#hasLoadFailed;
       case 'signal':
-        this.#loadLater(() => this.#load());
+        this.#loadLater(() => {
+          const invalid = [...this.disk].find(
+            ([file, text]) => this.findResource(file).check !== 'none' && !passesCheck(text),
+          );
+          check(invalid === undefined, 'unchecked', () => `${this.spec.name} reads ${invalid![0]} during its check`);
+          this.#load();
+        });
         return true;
       default:
         return this.#load();
@@ -104,7 +160,9 @@ export class Service {
 
   #runAsChild(program: SimulatedProgram): void {
     this.#noteRequest('start');
+    this.#child = program;
     program.onExit = () => {
+      if (this.loaded !== undefined) this.exitedMs = nowMs();
       this.loaded = undefined;
     };
     program.onSignal = () => {
@@ -138,9 +196,26 @@ export class Service {
     this.#note(`is asked to load ${files} (${how})`);
     const unchecked = this.listUnchecked(disk).join(', ');
     check(unchecked === '', 'unchecked', () => `${this.spec.name} is asked to load ${unchecked} unchecked`);
-    check(files !== this.#requested, 'needless', () => `${this.spec.name} is asked to load ${files} again`);
+    const isRepeat = files === this.#requested && nowMs() - this.#editedMs > REPEAT_MS_MAX;
+    check(!isRepeat, 'needless', () => `${this.spec.name} is asked to load ${files} again`);
     this.#requested = files;
     this.requestsMs.push(nowMs());
+    if (!isChild(this.spec)) this.#checkInterval(disk);
+  }
+
+  #checkInterval(disk: Files): void {
+    // A rollback is not delayed.
+    const changed = [...disk].filter(([, text]) => !this.#requestedContents.has(text) && !this.#hasCommandFailed);
+    for (const resource of new Set(changed.map(([file]) => this.findResource(file)))) {
+      const elapsedMs = nowMs() - (this.#changedMs.get(resource) ?? Number.NEGATIVE_INFINITY);
+      check(
+        elapsedMs >= resource.minReloadSeconds * 1_000 - 1,
+        'interval',
+        () => `${resource.name} is reloaded again after ${elapsedMs} ms`,
+      );
+      this.#changedMs.set(resource, nowMs());
+    }
+    for (const text of disk.values()) this.#requestedContents.add(text);
   }
 
   #load(): boolean {

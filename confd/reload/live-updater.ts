@@ -1,0 +1,61 @@
+/** Applies the server changes in a rewritten file to the running HAProxy. */
+import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
+import type { RendererHooks } from '../events.ts';
+import { planChanges } from './haproxy/changes.ts';
+import { HaproxyRuntime } from './haproxy/runtime.ts';
+import { type RedactionPolicy, redactOutput } from './redact-output.ts';
+
+export interface ChangedFile {
+  readonly dest: string;
+  /** `before` is the content that HAProxy is using, if known. */
+  readVersions(): Promise<{ before: string | undefined; after: string | undefined }>;
+}
+
+type Settings = RedactionPolicy & { readonly log: Logger; readonly hooks: RendererHooks };
+
+export class LiveUpdater {
+  readonly #socket: string;
+  readonly #settings: Settings;
+  /** Undefined while HAProxy awaits a reload, because its state is then unknown. */
+  #runtime: HaproxyRuntime | undefined;
+
+  constructor(socket: string, settings: Settings) {
+    this.#socket = socket;
+    this.#settings = settings;
+    this.noteReload();
+  }
+
+  noteReload(): void {
+    this.#runtime ??= new HaproxyRuntime(this.#socket);
+  }
+
+  /** Resolves with false if a reload is needed. */
+  async update([file, ...others]: readonly ChangedFile[]): Promise<boolean> {
+    if (this.#runtime === undefined || file === undefined) return false;
+    const isUpdated = others.length === 0 && (await this.#apply(this.#runtime, file));
+    if (!isUpdated) this.#runtime = undefined;
+    return isUpdated;
+  }
+
+  async #apply(runtime: HaproxyRuntime, file: ChangedFile): Promise<boolean> {
+    const { log, hooks } = this.#settings;
+    const { dest } = file;
+    try {
+      const { before, after } = await file.readVersions();
+      if (before === undefined || after === undefined) return false;
+      const changes = planChanges(before, after);
+      if (typeof changes === 'string') {
+        log.info({ dest, reason: redactOutput(changes, this.#settings) }, 'HAProxy needs a reload');
+        return false;
+      }
+      await runtime.apply(changes);
+      log.info({ dest, servers: changes.length }, 'updated HAProxy servers without a reload');
+      hooks.onLiveChange?.(dest);
+      return true;
+    } catch (error) {
+      const reason = redactOutput(toErrorMessage(error), this.#settings);
+      log.warn({ dest, error: reason }, 'cannot update HAProxy at runtime; falling back to a reload');
+      return false;
+    }
+  }
+}

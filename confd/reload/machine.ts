@@ -1,0 +1,464 @@
+/**
+ * The checks, reloads and rollbacks of one service, as a pure state machine. render/reload-driver.ts runs it.
+ *
+ * Its unit is a set of files that are replaced together, usually one file. Each render offers a set its candidates: the
+ * output of the newest template and, if that is an edit, the output of the last accepted template as a fallback. A set
+ * uses its first candidate that is not waiting for a retry. If there is none, it keeps its files.
+ *
+ * Candidates are staged and checked next to their files at any time. All other steps run one at a time:
+ *
+ *     stage --> write --> reload --ok--> commit
+ *                           | failed       ^
+ *                           v              | ok: the candidates are at fault
+ *                        restore ----> reload again
+ *                                          | failed: the service is at fault
+ *                                          v
+ *                                        outage
+ *
+ * Only sets with `rollback` or an edit are restored, to the files that the service last loaded. If there are none, the
+ * first failure is already an outage. A minimum interval delays reloads, but neither new writes nor a rollback.
+ *
+ * Retries (retries.ts):
+ *
+ * - A failed check or write is retried with the fast backoff, from 1 s to 30 s.
+ * - A candidate that was rolled back alone is retried with the slow backoff, from a minute to an hour.
+ * - Candidates that were rolled back together are bisected at once, breadth first and by resource first. Each half
+ *   gets a reload to itself, alternating with new changes. After two failures in a row, single candidates are tried
+ *   until one is loaded; if five of them fail, bisection continues with the slow backoff. Those that have failed alone
+ *   are later retried together, and bisected again.
+ * - New content is tried at once, but new output of a failed edit only brings its retry forward to the minimum
+ *   backoff after its last failure.
+ * - An outage is retried with the fast backoff, or the slow one if a failed reload harms the service, and at once for
+ *   new content. In between, sets with `rollback` keep their previous files and all others keep their new ones.
+ *
+ * Invariants:
+ *
+ * 1. The service is never reloaded while a set is being written or checked in place, is `unchecked`, or was left
+ *    `pending` by an earlier run and has not been rendered yet.
+ * 2. A set is in at most one step at a time.
+ * 3. A retry of rolled back candidates shares its reload with no other change.
+ * 4. A set stays `pending` until a reload succeeds.
+ */
+import type { Failure } from '../events.ts';
+import {
+  type BackoffRange,
+  type Candidate,
+  computeDelayMs,
+  findRetryMs,
+  indexRetries,
+  isNextInRetry,
+  joinRejectedEdits,
+  type Retry,
+  type RetryTable,
+  recordFailedChecks,
+  recordRollback,
+  recordSuccess,
+  removeCandidates,
+  reviseRetries,
+  SLOW_BACKOFF,
+} from './retries.ts';
+
+export interface Policy {
+  readonly fastBackoff: BackoffRange;
+  /** How long a staged set waits for the checks of other sets, in order to share their reload. */
+  readonly slowCheckWaitMs: number;
+  /** How long the service gets to read its files after an unconfirmed reload, before a check in place replaces them. */
+  readonly unconfirmedReloadWaitMs: number;
+  /** If false, written files stay `pending`. */
+  readonly canReload: boolean;
+}
+
+export interface SetOptions {
+  readonly rollback: boolean;
+  /** Whether the `write` step includes a check of the files in place. */
+  readonly checksInPlace: boolean;
+  readonly minReloadIntervalMs: number;
+}
+
+/** `pending` files await a reload. `unchecked` files were left by an unfinished step, and are restored. */
+export type Disk = 'loaded' | 'pending' | 'unchecked';
+
+export interface Staged {
+  readonly candidate: Candidate;
+  readonly sinceMs: number;
+  readonly isChecked: boolean;
+  /** Whether the candidate was rolled back before, so that it needs a reload to itself. */
+  readonly isRetry: boolean;
+}
+
+export interface SetState {
+  readonly options: SetOptions;
+  /** Undefined until the first render. */
+  readonly candidates: readonly Candidate[] | undefined;
+  readonly staged: Staged | undefined;
+  /** The candidate on disk. Undefined if the files were restored or have not been compared yet. */
+  readonly written: Candidate | undefined;
+  readonly disk: Disk;
+  /** The last failure of a candidate that was no longer offered by then. It only serves to be reported. */
+  readonly supersededFailure?: Failure;
+}
+
+export interface ReloadFailure extends Failure {
+  readonly isHarmful: boolean;
+}
+
+export interface Rollback {
+  readonly failure: ReloadFailure;
+  /** The candidates of the failed reload. */
+  readonly tried: readonly Candidate[];
+  /** During the `restore` step, the sets to restore; afterwards, those that had previous files. */
+  readonly restored: ReadonlySet<string>;
+}
+
+export interface Step {
+  readonly kind: 'write' | 'reload' | 'restore' | 'commit';
+  readonly sets: ReadonlySet<string>;
+  /** Set once the reload has failed. */
+  readonly rollback?: Rollback | undefined;
+}
+
+export interface Outage {
+  readonly failure: ReloadFailure;
+  /** The ID of the candidate that each set has failed with. */
+  readonly tried: ReadonlyMap<string, string>;
+  readonly doublings: number;
+  readonly retryMs: number;
+}
+
+export interface GroupState {
+  /** Only the sets that have not loaded their first candidate. */
+  readonly sets: ReadonlyMap<string, SetState>;
+  readonly step: Step | undefined;
+  readonly retries: RetryTable;
+  readonly outage: Outage | undefined;
+  /** Whether the service needs a reload even if no set is pending. */
+  readonly mustStart: boolean;
+  readonly isClosed: boolean;
+  readonly wasLastReloadRetry: boolean;
+  readonly lastReloadMs: number;
+  readonly lastUnconfirmedMs: number;
+  readonly lastRestoreMs: number;
+}
+
+export interface Offer {
+  readonly set: string;
+  readonly options: SetOptions;
+  readonly candidates: readonly Candidate[] | undefined;
+  /** What an earlier run left behind. */
+  readonly disk?: Disk;
+}
+
+export interface SetResult {
+  readonly set: string;
+  readonly disk: Disk;
+  readonly failure?: Failure | undefined;
+  /** False if the step had no files to replace. */
+  readonly isChange: boolean;
+}
+
+export type GroupEvent =
+  | { readonly kind: 'offer'; readonly offers: readonly Offer[] }
+  /** A removed set is never offered again. */
+  | { readonly kind: 'remove'; readonly sets: ReadonlySet<string> }
+  | { readonly kind: 'staged' | 'written' | 'restored'; readonly results: readonly SetResult[] }
+  | { readonly kind: 'reloaded'; readonly failure: ReloadFailure | undefined; readonly isConfirmed: boolean }
+  | { readonly kind: 'committed' }
+  /** The service is a child process whose files exist. */
+  | { readonly kind: 'start' }
+  /** Someone else has restarted the service during an outage. */
+  | { readonly kind: 'service-replaced' }
+  /** No more candidates are staged or written. */
+  | { readonly kind: 'close' }
+  /** Begins new work. Follows every other event, and {@link findNextTickMs}. */
+  | { readonly kind: 'tick' };
+
+export const INITIAL_STATE: GroupState = {
+  sets: new Map(),
+  step: undefined,
+  retries: [],
+  outage: undefined,
+  mustStart: false,
+  isClosed: false,
+  wasLastReloadRetry: false,
+  lastReloadMs: Number.NEGATIVE_INFINITY,
+  lastUnconfirmedMs: Number.NEGATIVE_INFINITY,
+  lastRestoreMs: Number.NEGATIVE_INFINITY,
+};
+
+/** The driver must run each new `step` and each new `staged` of the result, and report their outcomes. */
+export function transition(state: GroupState, event: GroupEvent, policy: Policy, nowMs: number): GroupState {
+  switch (event.kind) {
+    case 'offer':
+      return offerCandidates(state, event.offers);
+    case 'remove':
+      return { ...state, sets: new Map([...state.sets].filter(([set]) => !event.sets.has(set))) };
+    case 'staged':
+      return finishStaging(state, event.results, nowMs);
+    case 'written':
+      return beginReload(finishWrite(state, event.results, nowMs), policy, nowMs);
+    case 'reloaded':
+      if (event.failure !== undefined) return handleFailedReload(state, event.failure, policy, nowMs);
+      return {
+        ...state,
+        step: { ...state.step!, kind: 'commit' },
+        lastUnconfirmedMs: event.isConfirmed ? state.lastUnconfirmedMs : nowMs,
+      };
+    case 'restored':
+      return finishRestore({ ...state, lastRestoreMs: nowMs }, event.results, policy, nowMs);
+    case 'committed':
+      return commit(state, nowMs);
+    case 'start':
+      return { ...state, mustStart: true };
+    case 'service-replaced':
+      return { ...state, outage: undefined };
+    case 'close':
+      return { ...state, isClosed: true, mustStart: false };
+    case 'tick':
+      return beginStep(prune(beginStaging(prune(state), policy, nowMs)), policy, nowMs);
+  }
+}
+
+/** When the next `tick` is due, if no event comes first. */
+export function findNextTickMs(state: GroupState, policy: Policy, nowMs: number): number {
+  const times = [
+    ...state.retries.map((retry) => findRetryMs(retry, policy.fastBackoff)),
+    ...[...state.sets.values()].flatMap(({ options, staged, disk }) => [
+      state.lastReloadMs + options.minReloadIntervalMs,
+      staged?.isChecked ? staged.sinceMs + policy.slowCheckWaitMs : nowMs,
+      staged?.isChecked ? state.lastUnconfirmedMs + policy.unconfirmedReloadWaitMs : nowMs,
+      disk === 'unchecked' ? state.lastRestoreMs + policy.fastBackoff.minMs : nowMs,
+    ]),
+    state.outage?.retryMs ?? nowMs,
+  ];
+  return times.reduce((next, time) => (time > nowMs ? Math.min(next, time) : next), Number.POSITIVE_INFINITY);
+}
+
+function offerCandidates(state: GroupState, offers: readonly Offer[]): GroupState {
+  const sets = new Map(state.sets);
+  const newEdits: Candidate[] = [];
+  for (const { set, options, candidates, disk } of offers) {
+    const earlier = sets.get(set) ?? { candidates: undefined, staged: undefined, written: undefined, disk: 'loaded' };
+    sets.set(set, { ...earlier, options, candidates, disk: disk ?? earlier.disk });
+    const [newest] = candidates ?? [];
+    if (newest?.edit !== undefined && newest.edit !== earlier.candidates?.[0]?.edit) newEdits.push(newest);
+  }
+  return { ...state, sets, retries: joinRejectedEdits(state.retries, newEdits) };
+}
+
+/** Forgets finished sets, retries of superseded candidates, and an outage that has nothing left to load. */
+function prune(state: GroupState): GroupState {
+  const isFinished = (set: string, { candidates, staged, written, disk }: SetState): boolean =>
+    disk === 'loaded' &&
+    staged === undefined &&
+    !state.step?.sets.has(set) &&
+    (candidates?.[0] === undefined || candidates[0] === written);
+  const sets = new Map([...state.sets].filter(([set, each]) => !isFinished(set, each)));
+  const offered = state.retries.length === 0 ? [] : [...sets.values()].flatMap(({ candidates }) => candidates ?? []);
+  const retries = reviseRetries(state.retries, offered);
+  return { ...state, sets, retries, outage: hasPendingWork(state) ? state.outage : undefined };
+}
+
+/** A staged candidate is written even if a newer one is offered, so that steady changes cannot starve a slow check. */
+function beginStaging(state: GroupState, policy: Policy, nowMs: number): GroupState {
+  const { outage, retries, step, isClosed } = state;
+  const findRetry = indexRetries(retries);
+  const hasWaited = (retry: Retry): boolean => findRetryMs(retry, policy.fastBackoff) <= nowMs;
+  const dueRetry = outage === undefined && retries.find((retry) => retry.cause === 'rollback' && hasWaited(retry));
+  const isDue = (candidate: Candidate): boolean => {
+    const entry = findRetry(candidate);
+    if (entry === undefined) return true;
+    return entry.retry.cause === 'check' ? hasWaited(entry.retry) : entry.retry === dueRetry && isNextInRetry(entry);
+  };
+  const isRetry = (candidate: Candidate): boolean => findRetry(candidate)?.retry.cause === 'rollback';
+  const mustReloadFirst = isReloadDue(state, policy, nowMs);
+  const stage = (set: string, { options, candidates, staged, written, disk }: SetState): Staged | undefined => {
+    if (step?.sets.has(set) || staged?.isChecked === false) return staged;
+    if (isClosed || disk === 'unchecked') return undefined;
+    // A staged retry is dropped once it is no longer next.
+    if (staged !== undefined && (!staged.isRetry || (isRetry(staged.candidate) && isDue(staged.candidate))))
+      return staged;
+    const candidate = candidates?.find(isDue);
+    if (candidate === undefined || candidate === written) return undefined;
+    // A reload waits for the pending sets that are staged, so staging them again and again would starve it.
+    if (disk === 'pending' && (isRetry(candidate) || (written !== undefined && mustReloadFirst))) return undefined;
+    // During an outage, the previous files stay in place until the retry.
+    if (options.rollback && outage?.tried.get(set) === candidate.id && nowMs < outage.retryMs) return undefined;
+    return { candidate, sinceMs: nowMs, isChecked: false, isRetry: isRetry(candidate) };
+  };
+  return updateSets(state, state.sets.keys(), (each, set) => ({ staged: stage(set, each) }));
+}
+
+function beginStep(state: GroupState, policy: Policy, nowMs: number): GroupState {
+  if (state.step !== undefined) return state;
+  const unchecked = selectSets(state, ({ disk }) => disk === 'unchecked');
+  if (unchecked.size > 0 && nowMs >= state.lastRestoreMs + policy.fastBackoff.minMs)
+    return { ...state, step: { kind: 'restore', sets: unchecked } };
+  const sets = selectWrites(state, policy, nowMs);
+  const isReading = nowMs < state.lastUnconfirmedMs + policy.unconfirmedReloadWaitMs;
+  if (sets.size > 0 && !(isReading && listSets(state, sets).some(({ options }) => options.checksInPlace)))
+    return { ...state, step: { kind: 'write', sets } };
+  return beginReload(state, policy, nowMs);
+}
+
+/** Returns either a retry or new changes. A retry whose turn it is holds back new changes until it can be reloaded. */
+function selectWrites(state: GroupState, policy: Policy, nowMs: number): ReadonlySet<string> {
+  const isChecking = (isRetry: boolean): boolean =>
+    selectSets(state, ({ staged }) => staged?.isRetry === isRetry && !staged.isChecked).size > 0;
+  const retry = selectSets(state, ({ staged }) => staged?.isRetry === true);
+  const changes = selectSets(state, ({ staged }) => staged?.isRetry === false && staged.isChecked);
+  const isRetryNext = changes.size === 0 || !state.wasLastReloadRetry;
+  if (retry.size > 0 && !isChecking(true) && isRetryNext && !hasPendingWork(state))
+    return hasIntervalPassed(state, retry, nowMs) ? retry : new Set();
+  const hasWaited = listSets(state, changes).some(({ staged }) => nowMs >= staged!.sinceMs + policy.slowCheckWaitMs);
+  return hasWaited || !isChecking(false) ? changes : new Set();
+}
+
+function beginReload(state: GroupState, policy: Policy, nowMs: number): GroupState {
+  const sets = selectSets(state, ({ disk }) => disk === 'pending');
+  if (!isReloadDue(state, policy, nowMs) || listSets(state, sets).some(({ staged }) => staged !== undefined))
+    return state;
+  const findRetry = indexRetries(state.retries);
+  const wasLastReloadRetry = listWritten(state, sets).some((candidate) => findRetry(candidate) !== undefined);
+  return { ...state, step: { kind: 'reload', sets }, lastReloadMs: nowMs, wasLastReloadRetry };
+}
+
+function isReloadDue(state: GroupState, policy: Policy, nowMs: number): boolean {
+  const { outage } = state;
+  const pending = selectSets(state, ({ disk }) => disk === 'pending');
+  const blockers = selectSets(state, ({ disk, candidates }) => disk === 'unchecked' || candidates === undefined);
+  if (!policy.canReload || !hasPendingWork(state) || blockers.size > 0) return false;
+  const isBackingOff = outage !== undefined && nowMs < outage.retryMs && hasTried(outage, listWritten(state, pending));
+  return !isBackingOff && hasIntervalPassed(state, pending, nowMs);
+}
+
+function finishStaging(state: GroupState, results: readonly SetResult[], nowMs: number): GroupState {
+  return applyResults(state, results, nowMs, ({ staged }, { isChange }) =>
+    isChange ? { staged: { ...staged!, isChecked: true } } : { staged: undefined, written: staged!.candidate },
+  );
+}
+
+function finishWrite(state: GroupState, results: readonly SetResult[], nowMs: number): GroupState {
+  const failed = results.flatMap(({ set, failure }) => (failure === undefined ? [] : set));
+  const idle = updateSets({ ...state, step: undefined }, failed, () => ({ written: undefined }));
+  return applyResults(idle, results, nowMs, ({ staged }) => ({ staged: undefined, written: staged!.candidate }));
+}
+
+/** Records the failures of staged candidates, and applies `succeed` to the other sets. */
+function applyResults(
+  state: GroupState,
+  results: readonly SetResult[],
+  nowMs: number,
+  succeed: (each: SetState, result: SetResult) => Partial<SetState>,
+): GroupState {
+  const bySet = new Map(results.filter(({ set }) => state.sets.has(set)).map((result) => [result.set, result]));
+  const next = updateSets(state, bySet.keys(), (each, set) => {
+    const result = bySet.get(set)!;
+    return { ...(result.failure === undefined ? succeed(each, result) : { staged: undefined }), disk: result.disk };
+  });
+  const failures: [Candidate, Failure][] = [];
+  const passed: Candidate[] = [];
+  for (const { set, failure, disk } of bySet.values()) {
+    const { candidate, isRetry } = state.sets.get(set)!.staged!;
+    if (failure !== undefined) failures.push([candidate, failure]);
+    else if (next.sets.get(set)!.written === candidate && !(isRetry && disk === 'pending')) passed.push(candidate);
+  }
+  const retries = recordFailedChecks(recordSuccess(state.retries, passed, nowMs), failures, nowMs);
+  return noteSuperseded({ ...next, retries }, failures);
+}
+
+function handleFailedReload(state: GroupState, failure: ReloadFailure, policy: Policy, nowMs: number): GroupState {
+  const { sets: reloaded, rollback } = state.step!;
+  if (rollback !== undefined) return recordOutage(state, rollback, policy, nowMs);
+  const sets = selectSets(
+    state,
+    ({ options, written }, set) => reloaded.has(set) && (options.rollback || written?.edit !== undefined),
+  );
+  const begun = { failure, tried: listWritten(state, reloaded), restored: new Set<string>() };
+  if (sets.size === 0) return recordOutage(state, begun, policy, nowMs);
+  // The other sets stay in the step, so that nothing is staged for them.
+  return { ...state, step: { kind: 'restore', sets: reloaded, rollback: { ...begun, restored: sets } } };
+}
+
+function finishRestore(state: GroupState, results: readonly SetResult[], policy: Policy, nowMs: number): GroupState {
+  const { sets, rollback } = state.step!;
+  const disks = new Map(
+    results.flatMap(({ set, disk, isChange }) => (isChange || !rollback ? [[set, disk] as const] : [])),
+  );
+  const next = updateSets(state, disks.keys(), (_each, set) => ({ written: undefined, disk: disks.get(set)! }));
+  if (rollback === undefined) return { ...next, step: undefined };
+  if (disks.size === 0 || [...disks.values()].includes('unchecked')) return recordOutage(next, rollback, policy, nowMs);
+  const step: Step = { kind: 'reload', sets, rollback: { ...rollback, restored: new Set(disks.keys()) } };
+  return { ...next, step, lastReloadMs: nowMs };
+}
+
+function commit(state: GroupState, nowMs: number): GroupState {
+  const { sets, rollback } = state.step!;
+  const suspects = rollback?.tried.filter(({ set }) => rollback.restored.has(set)) ?? [];
+  const loaded = recordSuccess(state.retries, listWritten(state, sets), nowMs);
+  const retries = rollback === undefined ? loaded : recordRollback(loaded, suspects, rollback.failure, nowMs);
+  const next = updateSets(state, sets, () => ({ disk: 'loaded' }));
+  const failures = suspects.length === 1 ? [[suspects[0]!, rollback!.failure] as const] : [];
+  return noteSuperseded({ ...next, retries, step: undefined, outage: undefined, mustStart: false }, failures);
+}
+
+function recordOutage(state: GroupState, { failure, tried }: Rollback, policy: Policy, nowMs: number): GroupState {
+  const earlier = state.outage;
+  // A failed `haproxy -sf` removes the runtime socket, so later reloads cannot tell that HAProxy is running.
+  const isHarmful = failure.isHarmful || earlier?.failure.isHarmful === true;
+  const doublings = earlier !== undefined && hasTried(earlier, tried) ? earlier.doublings + 1 : 0;
+  const outage: Outage = {
+    failure: { ...failure, isHarmful },
+    tried: new Map([...(earlier?.tried ?? []), ...tried.map(({ set, id }) => [set, id] as const)]),
+    doublings,
+    retryMs: nowMs + computeDelayMs(isHarmful ? SLOW_BACKOFF : policy.fastBackoff, doublings),
+  };
+  const failures = tried.map((candidate) => [candidate, failure] as const);
+  return noteSuperseded(
+    { ...state, step: undefined, outage, retries: removeCandidates(state.retries, tried) },
+    failures,
+  );
+}
+
+function noteSuperseded(state: GroupState, failures: readonly (readonly [Candidate, Failure])[]): GroupState {
+  const isSuperseded = ({ set, id, edit }: Candidate): boolean =>
+    edit === undefined && !state.sets.get(set)?.candidates?.some((offered) => offered.id === id);
+  const bySet = new Map(
+    failures.flatMap(([each, failure]) => (isSuperseded(each) ? [[each.set, failure] as const] : [])),
+  );
+  return updateSets(state, bySet.keys(), (_each, set) => ({ supersededFailure: bySet.get(set)! }));
+}
+
+const hasTried = ({ tried }: Outage, candidates: readonly Candidate[]): boolean =>
+  candidates.every(({ set, id }) => tried.get(set) === id);
+
+export const hasPendingWork = (state: GroupState): boolean =>
+  state.mustStart || selectSets(state, ({ disk }) => disk !== 'loaded').size > 0;
+
+const hasIntervalPassed = (state: GroupState, sets: ReadonlySet<string>, nowMs: number): boolean =>
+  listSets(state, sets).every(({ options }) => nowMs >= state.lastReloadMs + options.minReloadIntervalMs);
+
+const listSets = (state: GroupState, sets: ReadonlySet<string>): SetState[] =>
+  [...sets].flatMap((set) => state.sets.get(set) ?? []);
+
+const listWritten = (state: GroupState, sets: ReadonlySet<string>): Candidate[] =>
+  listSets(state, sets).flatMap(({ written }) => written ?? []);
+
+function selectSets(state: GroupState, matches: (each: SetState, set: string) => boolean): ReadonlySet<string> {
+  const selected = new Set<string>();
+  for (const [set, each] of state.sets) if (matches(each, set)) selected.add(set);
+  return selected;
+}
+
+/** Skips sets that have been removed. */
+function updateSets(
+  state: GroupState,
+  names: Iterable<string>,
+  change: (each: SetState, set: string) => Partial<SetState>,
+): GroupState {
+  const sets = new Map(state.sets);
+  for (const set of names) {
+    const each = sets.get(set);
+    if (each !== undefined) sets.set(set, { ...each, ...change(each, set) });
+  }
+  return { ...state, sets };
+}

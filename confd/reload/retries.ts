@@ -1,0 +1,204 @@
+/** The table of candidates that have failed, and when each is retried. machine.ts states the rules. */
+import { groupBy } from '../../model/grouping.ts';
+import type { Failure } from '../events.ts';
+
+/** One possible content for a set of files that are replaced together. */
+export interface Candidate {
+  readonly set: string;
+  readonly resource: string;
+  /** Identifies the content. */
+  readonly id: string;
+  /** Identifies a template edit that has not been loaded yet. Such a candidate is followed by a fallback. */
+  readonly edit: string | undefined;
+}
+
+/** Doubles from the minimum to the maximum. */
+export interface BackoffRange {
+  readonly minMs: number;
+  readonly maxMs: number;
+}
+
+/** The backoff for a reload that can disturb a working service. */
+export const SLOW_BACKOFF: BackoffRange = { minMs: 60_000, maxMs: 3_600_000 };
+/** After this many failures in a row, bisection tries single candidates, in case all of them are bad. */
+const BATCH_FAILURES_MAX = 2;
+/** After this many of those have failed in a row, it continues with the slow backoff. */
+export const SINGLE_FAILURES_MAX = 5;
+
+interface Batch {
+  readonly candidates: readonly Candidate[];
+  readonly failure: Failure;
+  /** False for half of a failed batch. */
+  readonly hasFailed: boolean;
+}
+
+export interface Retry {
+  readonly cause: 'check' | 'rollback';
+  /** Tried one at a time, in this order. */
+  readonly batches: readonly Batch[];
+  readonly failureStreak: number;
+  readonly doublings: number;
+  readonly lastMs: number;
+}
+
+/** A candidate is in at most one batch. */
+export type RetryTable = readonly Retry[];
+export interface RetryEntry {
+  readonly retry: Retry;
+  readonly batch: Batch;
+  readonly candidate: Candidate;
+}
+
+export type RetryLookup = (candidate: Candidate) => RetryEntry | undefined;
+
+export const computeDelayMs = ({ minMs, maxMs }: BackoffRange, doublings: number): number =>
+  Math.min(minMs * 2 ** doublings, maxMs);
+
+export const isBisecting = ({ batches, failureStreak }: Retry): boolean =>
+  !batches[0]!.hasFailed && failureStreak < BATCH_FAILURES_MAX + SINGLE_FAILURES_MAX;
+
+export function findRetryMs(retry: Retry, fastBackoff: BackoffRange): number {
+  if (isBisecting(retry)) return retry.lastMs;
+  return retry.lastMs + computeDelayMs(retry.cause === 'check' ? fastBackoff : SLOW_BACKOFF, retry.doublings);
+}
+
+/** Candidates that fail alone may depend on each other, so they are retried together. */
+export const isNextInRetry = ({ retry: { batches }, batch }: RetryEntry): boolean =>
+  batch === batches[0] || batches[0]!.hasFailed;
+
+/**
+ * An edit remains the same suspect when the keys change its output. During a bisection, so does any other content of a
+ * set, because steady changes would otherwise put the same sets into every reload.
+ */
+export function indexRetries(table: RetryTable): RetryLookup {
+  if (table.length === 0) return () => undefined;
+  const index = new Map<string, RetryEntry>();
+  for (const retry of table) {
+    for (const batch of retry.batches) {
+      const isOpen = !batch.hasFailed && isBisecting(retry);
+      for (const candidate of batch.candidates) {
+        const { set, id, edit } = candidate;
+        index.set(`${set} ${edit ?? (isOpen ? '' : id)}`, { retry, batch, candidate });
+      }
+    }
+  }
+  return ({ set, id, edit }) => index.get(`${set} ${edit ?? id}`) ?? index.get(`${set} ${edit ?? ''}`);
+}
+
+export function recordFailedChecks(
+  table: RetryTable,
+  failures: readonly (readonly [Candidate, Failure])[],
+  nowMs: number,
+): RetryTable {
+  if (failures.length === 0) return table;
+  const find = indexRetries(table);
+  const added = failures.map(([candidate, failure]): Retry => {
+    const earlier = find(candidate)?.retry;
+    const doublings = earlier?.cause === 'check' ? earlier.doublings + 1 : 0;
+    const batches = [{ candidates: [candidate], failure, hasFailed: true }];
+    return { cause: 'check', batches, failureStreak: 0, doublings, lastMs: nowMs };
+  });
+  const failed = failures.map(([candidate]) => candidate);
+  return [...removeCandidates(table, failed), ...added];
+}
+
+/** The service has rejected `candidates` in one reload, and works without them. */
+export function recordRollback(
+  table: RetryTable,
+  candidates: readonly Candidate[],
+  failure: Failure,
+  nowMs: number,
+): RetryTable {
+  if (candidates.length === 0) return table;
+  const earlier = findBisection(table, candidates);
+  const remaining = removeCandidates(earlier === undefined ? [] : [earlier], candidates)[0]?.batches ?? [];
+  const halves = bisect(candidates).map((half) => ({ candidates: half, failure, hasFailed: candidates.length === 1 }));
+  const batches = [...remaining, ...halves];
+  const untried = batches.filter(({ hasFailed }) => !hasFailed);
+  const failureStreak = earlier === undefined || earlier.batches[0]!.hasFailed ? 1 : earlier.failureStreak + 1;
+  const retry: Retry = {
+    cause: 'rollback',
+    batches: [
+      ...(failureStreak < BATCH_FAILURES_MAX ? untried : startWithSingle(untried)),
+      ...batches.filter(({ hasFailed }) => hasFailed),
+    ],
+    failureStreak,
+    doublings: earlier === undefined ? 0 : earlier.doublings + Number(!isBisecting(earlier)),
+    lastMs: nowMs,
+  };
+  const others = table.filter((other) => other !== earlier);
+  return [...removeCandidates(others, candidates), retry];
+}
+
+/** `candidates` have passed their checks, or the service has loaded them. */
+export function recordSuccess(table: RetryTable, candidates: readonly Candidate[], nowMs: number): RetryTable {
+  const earlier = findBisection(table, candidates);
+  const restarted = { failureStreak: 0, doublings: 0, lastMs: nowMs };
+  const [rest] = removeCandidates(earlier === undefined ? [] : [earlier], candidates);
+  const others = table.filter((retry) => retry !== earlier);
+  return [...removeCandidates(others, candidates), ...(rest === undefined ? [] : [{ ...rest, ...restarted }])];
+}
+
+export function removeCandidates(table: RetryTable, candidates: readonly Candidate[]): RetryTable {
+  const find = indexRetries(table);
+  const removed = new Set(candidates.map((candidate) => find(candidate)?.candidate));
+  return mapBatches(table, (batch) => batch.filter((candidate) => !removed.has(candidate)));
+}
+
+/** Keeps only the `wanted` candidates, and resets the backoff of every retry whose content changes. */
+export function reviseRetries(table: RetryTable, wanted: readonly Candidate[]): RetryTable {
+  const find = indexRetries(table);
+  const current = new Map(wanted.map((candidate) => [find(candidate)?.candidate, candidate]));
+  const hasChanged = ({ candidates }: Batch): boolean => candidates.some((each) => current.get(each)?.id !== each.id);
+  return mapBatches(
+    table.map((retry) => (retry.batches.some(hasChanged) ? { ...retry, doublings: 0 } : retry)),
+    (batch) => batch.flatMap((candidate) => current.get(candidate) ?? []),
+  );
+}
+
+/** A new `for_each` file does not give a rejected edit another try. */
+export function joinRejectedEdits(table: RetryTable, added: readonly Candidate[]): RetryTable {
+  const joining = groupBy(added, ({ edit }) => edit);
+  return mapBatches(table, (batch, { cause }) => {
+    const edit = batch.find((candidate) => candidate.edit !== undefined && joining.has(candidate.edit))?.edit;
+    if (edit === undefined || cause === 'check') return batch;
+    const joined = [...batch, ...joining.get(edit)!];
+    joining.delete(edit);
+    return joined;
+  });
+}
+
+function findBisection(table: RetryTable, candidates: readonly Candidate[]): Retry | undefined {
+  const find = indexRetries(table.filter(({ cause }) => cause === 'rollback'));
+  return candidates.map(find).find((entry) => entry !== undefined)?.retry;
+}
+
+/** Separates resources first, so that many bad `for_each` files cannot delay another resource. */
+function bisect(candidates: readonly Candidate[]): (readonly Candidate[])[] {
+  if (candidates.length === 1) return [candidates];
+  const resources = [...groupBy(candidates, ({ resource }) => resource).values()];
+  const parts = resources.length > 1 ? resources : candidates.map((candidate) => [candidate]);
+  const middle = Math.floor(parts.length / 2);
+  return [parts.slice(0, middle).flat(), parts.slice(middle).flat()];
+}
+
+/** Takes the middle candidate of the first batch, because bad ones are often adjacent. */
+function startWithSingle([first, ...others]: readonly Batch[]): Batch[] {
+  if (first === undefined) return [];
+  const single = first.candidates[Math.floor(first.candidates.length / 2)]!;
+  const rest = first.candidates.filter((candidate) => candidate !== single);
+  return [{ ...first, candidates: [single] }, ...others, ...(rest.length > 0 ? [{ ...first, candidates: rest }] : [])];
+}
+
+/** Drops the batches and retries that become empty. */
+function mapBatches(
+  table: RetryTable,
+  change: (candidates: readonly Candidate[], retry: Retry) => readonly Candidate[],
+): RetryTable {
+  return table.flatMap((retry) => {
+    const batches = retry.batches
+      .map((batch) => ({ ...batch, candidates: change(batch.candidates, retry) }))
+      .filter(({ candidates }) => candidates.length > 0);
+    return batches.length === 0 ? [] : { ...retry, batches };
+  });
+}

@@ -1,0 +1,26 @@
+/** The result of rendering one target. */
+import { createHash } from 'node:crypto';
+import type { KeyChanges } from './changed-keys.ts';
+import type { RenderResult } from './template-run.ts';
+
+/** If it has no content, the file must be removed. */
+export interface Output extends Partial<RenderResult>, KeyChanges {
+  /** Hash of the content. */
+  readonly version: string;
+  readonly revision: number;
+}
+
+/** One output for each target of a set. */
+export type Files = readonly Output[];
+
+export const NO_FILE = 'no file';
+
+export function hashContent(content: Buffer | undefined): string {
+  return content === undefined ? NO_FILE : createHash('sha256').update(content).digest('base64');
+}
+
+export function identifyFiles(files: Files): string {
+  return createHash('sha256')
+    .update(files.map(({ version }) => version).join())
+    .digest('hex');
+}

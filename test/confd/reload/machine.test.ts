@@ -1,0 +1,185 @@
+/** Covers what the simulator's small layouts cannot: thousands of sets, files that depend on each other, and HAProxy. */
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import {
+  findNextTickMs,
+  type GroupEvent,
+  INITIAL_STATE,
+  type Policy,
+  transition,
+} from '../../../confd/reload/machine.ts';
+import { SINGLE_FAILURES_MAX, SLOW_BACKOFF } from '../../../confd/reload/retries.ts';
+import { listStatuses } from '../../../confd/reload/set-status.ts';
+
+const POLICY: Policy = {
+  fastBackoff: { minMs: 1_000, maxMs: 30_000 },
+  slowCheckWaitMs: 1_000,
+  unconfirmedReloadWaitMs: 0,
+  canReload: true,
+};
+const DAY_MS = 86_400_000;
+const hasNoBadFile = (files: ReadonlyMap<string, string>) => ![...files.values()].some((id) => id.startsWith('bad'));
+
+/** Runs the machine with steps that take no time. A set is named `resource/file`. */
+class Group {
+  state = INITIAL_STATE;
+  nowMs = 0;
+  loaded = new Map<string, string>();
+  readonly failuresMs: number[] = [];
+  readonly #disk = new Map<string, string>();
+  readonly #accepts;
+  readonly #options;
+
+  constructor(accepts = hasNoBadFile, options = { rollback: true, isHarmful: false }) {
+    this.#accepts = accepts;
+    this.#options = options;
+  }
+
+  /** With `edit`, each set also gets the fallback `old`. */
+  offer(contents: Record<string, string>, edit?: string): void {
+    const options = { rollback: this.#options.rollback, checksInPlace: false, minReloadIntervalMs: 0 };
+    const offers = Object.entries(contents).map(([set, id]) => {
+      const latest = { set, resource: set.split('/')[0]!, id, edit };
+      return { set, options, candidates: edit ? [latest, { ...latest, id: 'old', edit: undefined }] : [latest] };
+    });
+    this.run({ kind: 'offer', offers });
+  }
+
+  run(first: GroupEvent): void {
+    for (let event: GroupEvent | undefined = first; event !== undefined; event = this.#perform()) {
+      this.state = transition(transition(this.state, event, POLICY, this.nowMs), { kind: 'tick' }, POLICY, this.nowMs);
+    }
+  }
+
+  wait(durationMs: number): void {
+    const endMs = this.nowMs + durationMs;
+    while (this.nowMs < endMs) {
+      this.nowMs = Math.min(endMs, findNextTickMs(this.state, POLICY, this.nowMs));
+      this.run({ kind: 'tick' });
+    }
+  }
+
+  #perform(): GroupEvent | undefined {
+    const { step, sets } = this.state;
+    const readStaged = (set: string) => sets.get(set)!.staged!.candidate.id;
+    const replace = (set: string, id: string | undefined) => {
+      if (id === undefined) this.#disk.delete(set);
+      else this.#disk.set(set, id);
+      return { set, disk: 'pending', isChange: true } as const;
+    };
+    switch (step?.kind) {
+      case 'write':
+        return { kind: 'written', results: [...step.sets].map((set) => replace(set, readStaged(set))) };
+      case 'restore':
+        return {
+          kind: 'restored',
+          results: [...step.rollback!.restored].map((set) => replace(set, this.loaded.get(set))),
+        };
+      case 'commit':
+        return { kind: 'committed' };
+      case 'reload': {
+        const isOk = this.#accepts(this.#disk);
+        if (isOk) this.loaded = new Map(this.#disk);
+        else this.failuresMs.push(this.nowMs);
+        const failure = { stage: 'reload', message: 'rejected', isHarmful: this.#options.isHarmful } as const;
+        return { kind: 'reloaded', failure: isOk ? undefined : failure, isConfirmed: true };
+      }
+      default: {
+        const results = [...sets].flatMap(([set, { staged, disk }]) =>
+          staged?.isChecked === false ? { set, disk, isChange: readStaged(set) !== this.#disk.get(set) } : [],
+        );
+        return results.length === 0 ? undefined : { kind: 'staged', results };
+      }
+    }
+  }
+}
+
+const createFiles = (count: number, content: (index: number) => string) =>
+  Object.fromEntries(Array.from({ length: count }, (_, index) => [`sites/${index}`, content(index)]));
+
+describe('bisection', () => {
+  it('loads every valid file at once if at most four are bad, with few failed reloads', () => {
+    const badIndexes = fc.uniqueArray(fc.oneof(fc.nat(5), fc.nat(199)), { maxLength: SINGLE_FAILURES_MAX - 1 });
+    fc.assert(
+      fc.property(
+        fc.integer({ min: 1, max: 200 }),
+        fc.integer({ min: 1, max: 20 }),
+        badIndexes,
+        (count, resources, bad) => {
+          const files = Array.from(
+            { length: count },
+            (_, i) => [`${i % resources}/${i}`, bad.includes(i) ? 'bad' : 'good'] as const,
+          );
+          const group = new Group();
+          group.offer(Object.fromEntries(files));
+          expect(group.loaded).toEqual(new Map(files.filter(([, id]) => id === 'good')));
+          const depth = Math.ceil(Math.log2(resources)) + Math.ceil(Math.log2(count));
+          expect(group.failuresMs.length).toBeLessThanOrEqual(1 + bad.length * (depth + 1));
+          expect(listStatuses(group.state, POLICY).size).toBe(count - group.loaded.size);
+        },
+      ),
+      { numRuns: 40 },
+    );
+  });
+
+  it('loads every valid file at once if a tenth of 300 are bad', () => {
+    const group = new Group();
+    group.offer(createFiles(300, (index) => (index % 10 === 3 ? 'bad' : 'good')));
+    expect(group.loaded.size).toBe(270);
+  });
+
+  it('backs off if all files of a resource are bad, and does not delay another resource', () => {
+    const group = new Group();
+    group.offer({ ...createFiles(2_000, () => 'bad'), 'upstreams/web': 'good' });
+    expect(group.loaded).toEqual(new Map([['upstreams/web', 'good']]));
+    expect(group.failuresMs.length).toBeLessThanOrEqual(SINGLE_FAILURES_MAX + 4);
+    const immediate = group.failuresMs.length;
+    group.wait(DAY_MS);
+    expect(group.failuresMs.length - immediate).toBeLessThanOrEqual(6 + 24);
+    expect(new Set(Array.from(listStatuses(group.state, POLICY).values(), ({ kind }) => kind))).toEqual(
+      new Set(['failed']),
+    );
+  });
+
+  it('retries files that depend on each other together', () => {
+    let isBusy = true;
+    const group = new Group((files) => files.size === 0 || (files.size === 2 && !isBusy));
+    group.offer({ 'a/x': 'new', 'b/x': 'new' });
+    isBusy = false;
+    expect(group.loaded.size).toBe(0);
+    group.wait(SLOW_BACKOFF.minMs);
+    expect(group.loaded.size).toBe(2);
+  });
+});
+
+describe('a rejected edit', () => {
+  it('is tried at most once a minute, however often its keys change and files are added', () => {
+    const group = new Group();
+    group.offer({ 'sites/0': 'bad' }, 'edit');
+    for (let second = 1; second < 60; second++) {
+      group.wait(1_000);
+      group.offer({ 'sites/0': `bad${second}`, [`sites/${second}`]: 'bad' }, 'edit');
+    }
+    expect(group.failuresMs).toEqual([0]);
+    expect([...group.loaded.values()]).toEqual(Array(60).fill('old'));
+    group.offer(
+      createFiles(60, () => 'good'),
+      'edit',
+    );
+    group.wait(1_000);
+    expect([...group.loaded.values()]).toEqual(Array(60).fill('good'));
+  });
+});
+
+describe('an outage', () => {
+  it.each([
+    [false, [0, 1_000, 3_000, 7_000, 15_000, 31_000, 61_000]],
+    [true, [0, 60_000]],
+  ])('is retried with backoff (harmful: %s), and at once when the service is replaced', (isHarmful, expected) => {
+    const group = new Group(hasNoBadFile, { rollback: false, isHarmful });
+    group.offer({ 'a/x': 'bad' });
+    group.wait(70_000);
+    group.run({ kind: 'service-replaced' });
+    expect(group.failuresMs).toEqual([...expected, 70_000]);
+  });
+});
