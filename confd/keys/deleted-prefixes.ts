@@ -1,16 +1,17 @@
 /**
  * Keeps the last values of a deleted prefix (model/releases/deletion.ts) in the mirror. A deletion that empties a
  * directory is deferred, and its range is not rendered, until a lookup shows whether it emptied a released prefix.
- * Other changes cause no requests.
+ * Other changes cause no requests. A range that is loaded after the deletion gets the values of the stable release.
  */
 import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
 import { type MirrorClient, readAndConfirm, waitForChange } from '../../client/mirror/mirror.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { Notifier } from '../../lib/host/notifier.ts';
 import { type Deletion, describeDeletion } from '../../model/releases/deletion.ts';
+import type { Values } from '../../model/releases/values.ts';
 import { DeletionLookup, type Lookup, type LookupClient } from './deletion-lookup.ts';
 import { overlapsScope } from './release-records.ts';
-import { coversKey, inScope, type ScopeRange } from './scope.ts';
+import { coversKey, type ScopeRange } from './scope.ts';
 import type { StoredKeys } from './stored-keys.ts';
 
 /** Implemented by mirror.ts. */
@@ -22,6 +23,8 @@ export interface DeletionHost {
   readonly watching: boolean;
   findRanges(scopes: readonly string[]): ScopeRange[];
   reach(revision: number, signal: AbortSignal): Promise<void>;
+  /** Adds the values that the range covers and the tree lacks, and returns their keys. */
+  fill(range: ScopeRange, values: Values): string[];
   /** Applies deferred deletions. */
   release(keys: readonly string[]): void;
 }
@@ -37,6 +40,8 @@ export class DeletedPrefixes {
   /** Keys that the store has deleted, and ranges that await a check, each with the first check that covers it. */
   readonly #deferredKeys = new Map<string, number>();
   readonly #pendingRanges = new Map<ScopeRange, number>();
+  /** Ranges that have not been checked since their first list, and so may have no last values. */
+  readonly #newRanges = new Set<ScopeRange>();
   #nextCheck = 0;
   /** Aborted to request a check. */
   #idle = new AbortController();
@@ -53,16 +58,6 @@ export class DeletedPrefixes {
 
   onChange(listener: () => void): void {
     this.#listeners.add(listener);
-  }
-
-  /** Returns a deleted prefix that `paths` read and whose last values are unknown, as they are after a restart. */
-  findUnretained(paths: readonly string[], scopes: readonly string[]): Deletion | undefined {
-    const isVisible = (key: string): boolean => scopes.some((scope) => inScope(scope, key));
-    return this.#deletions.find(({ prefix }) => {
-      const isRead = paths.some((path) => overlapsScope(prefix, path));
-      const isRequested = scopes.some((scope) => overlapsScope(prefix, scope));
-      return isRead && isRequested && !this.#host.stored.hasKeyUnder(toPath(prefix), isVisible);
-    });
   }
 
   isPending(ranges: readonly ScopeRange[]): boolean {
@@ -93,8 +88,10 @@ export class DeletedPrefixes {
 
   /** A list cannot show that a prefix was deleted before the first one, or that an empty release has followed. */
   noteList(range: ScopeRange, isFirst: boolean): void {
-    if (isFirst) this.#request(range);
-    else this.recheck();
+    if (isFirst) {
+      this.#newRanges.add(range);
+      this.#request(range);
+    } else this.recheck();
   }
 
   /** Call when the key is removed from the tree. */
@@ -129,6 +126,7 @@ export class DeletedPrefixes {
 
   async #check(signal: AbortSignal): Promise<Lookup['lists']> {
     const current = this.#nextCheck++;
+    const newRanges = [...this.#newRanges];
     const affected = this.#host.findRanges(this.#deletions.map(({ prefix }) => toPath(prefix)));
     const ranges = [...new Set([...this.#pendingRanges.keys(), ...affected])];
     const isSuspect = (prefix: string): boolean =>
@@ -136,7 +134,7 @@ export class DeletedPrefixes {
         (range) =>
           listPaths(range).some((path) => overlapsScope(prefix, path)) && !this.#hasLiveKey(range, toPath(prefix)),
       );
-    const { deletions, intact, lists, revision } = await this.#lookup.find(
+    const { deletions, stableValues, intact, lists, revision } = await this.#lookup.find(
       ranges.flatMap(listPaths),
       isSuspect,
       signal,
@@ -148,11 +146,21 @@ export class DeletedPrefixes {
     // The keys may have been written again, and those events must arrive first.
     if (listReleased().some((key) => intact.some((prefix) => key.startsWith(prefix))))
       await this.#host.reach(revision, signal);
+    for (const range of newRanges) this.#fill(range, stableValues, current);
     for (const [range, check] of this.#pendingRanges) if (check <= current) this.#pendingRanges.delete(range);
     this.#host.release(listReleased());
     this.#setDeletions(deletions);
     this.#checked.notify();
     return lists;
+  }
+
+  /** The added keys count as deferred deletions, so they are dropped in the same way as last values. */
+  #fill(range: ScopeRange, stableValues: Lookup['stableValues'], check: number): void {
+    this.#newRanges.delete(range);
+    for (const [prefix, values] of stableValues) {
+      if (this.#hasLiveKey(range, toPath(prefix))) continue;
+      for (const key of this.#host.fill(range, values)) this.#deferredKeys.set(key, check);
+    }
   }
 
   #setDeletions(deletions: readonly Deletion[]): void {

@@ -11,12 +11,15 @@ import { type Deletion, isDeleted } from '../../model/releases/deletion.ts';
 import { formatConfigurationKey } from '../../model/releases/key-layout.ts';
 import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
 import { getStableRelease, parseState } from '../../model/releases/state.ts';
+import { decodeValues, type Values } from '../../model/releases/values.ts';
 import { listRecordRanges, READS_MAX, type RecordListing, readRecords } from './release-records.ts';
 
 export type LookupClient = Pick<EtcdClient, 'range' | 'txn'>;
 
 export interface Lookup {
   readonly deletions: readonly Deletion[];
+  /** The values of the stable release of each deleted prefix. */
+  readonly stableValues: ReadonlyMap<string, Values>;
   /** The released prefixes that were looked up and are not deleted. */
   readonly intact: readonly string[];
   /** The deletions last until one of these ranges changes. */
@@ -38,20 +41,28 @@ export class DeletionLookup {
   async find(scopes: readonly string[], isSuspect: (prefix: string) => boolean, signal: AbortSignal): Promise<Lookup> {
     const { records = [], revision = 0 } = (await this.#readRecords(scopes, signal)) ?? {};
     const deletions: Deletion[] = [];
+    const stableValues = new Map<string, Values>();
     const intact: string[] = [];
     const lists: RecordListing['lists'] = [];
     for (const [prefix, record] of records) {
       if (!prefix.endsWith('/') || !isSuspect(prefix)) continue;
       const release = getStableRelease(parseState(utf8ToByteString(prefix), record, undefined).state);
       const evidence = release === 0 ? undefined : await this.#confirm({ prefix, release }, revision, signal);
-      if (evidence === undefined) intact.push(prefix);
-      else deletions.push({ prefix, release });
-      lists.push(...(evidence ?? []));
+      if (evidence === undefined) {
+        intact.push(prefix);
+        continue;
+      }
+      deletions.push({ prefix, release });
+      stableValues.set(prefix, evidence.values);
+      lists.push(...evidence.lists);
     }
-    return { deletions, intact, lists, revision };
+    return { deletions, stableValues, intact, lists, revision };
   }
 
-  /** Resolves with the ranges to watch if the prefix is deleted. A template may read only a part of the prefix. */
+  /**
+   * If the prefix is deleted, resolves with its stable values and the ranges to watch. A template may read only a part
+   * of the prefix.
+   */
   async #confirm({ prefix, release }: Deletion, revision: number, signal: AbortSignal) {
     const bytes = utf8ToByteString(prefix);
     const ranges: KeyRange[] = [prefixRange(prefix), { key: formatConfigurationKey(bytes), range_end: '' }];
@@ -62,7 +73,8 @@ export class DeletionLookup {
     const keyCount = lists[0]!.kvs.length;
     if (keyCount > 0) return undefined;
     const stable = await loadRelease(new ClientStore(this.#client, { signal }), bytes, release);
-    return isDeleted(keyCount, 'why' in stable ? undefined : stable) ? lists : undefined;
+    if ('why' in stable || !isDeleted(keyCount, stable)) return undefined;
+    return { lists, values: decodeValues(stable, bytes) };
   }
 
   async #readRecords(scopes: readonly string[], signal: AbortSignal): Promise<RecordListing | undefined> {

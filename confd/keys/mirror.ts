@@ -19,7 +19,7 @@ import {
 import { describeStaleReaders, trackFreshness } from '../../client/mirror/report.ts';
 import { Checkpoint } from '../../client/watch/checkpoint.ts';
 import { isTransient, RosterError } from '../../core/errors.ts';
-import { type ByteString, byteStringToUtf8, utf8ToByteString } from '../../core/util/bytes.ts';
+import { type ByteString, byteStringToUtf8, fromByteString, utf8ToByteString } from '../../core/util/bytes.ts';
 import { type Event, EventType, type KeyValue } from '../../core/wire/messages.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { Notifier } from '../../lib/host/notifier.ts';
@@ -27,6 +27,7 @@ import { decodeValue } from '../../lib/text/byte-text.ts';
 import { append } from '../../model/grouping.ts';
 import { isReportKey } from '../../model/records/system-keys.ts';
 import { describeDeletion } from '../../model/releases/deletion.ts';
+import type { Values } from '../../model/releases/values.ts';
 import { DeletedPrefixes } from './deleted-prefixes.ts';
 import { HeldKeys } from './held-keys.ts';
 import type { ChangeListener, KeyRequest, KeySource, KeySourceOptions } from './key-source.ts';
@@ -153,6 +154,7 @@ export class Mirror implements KeySource {
       watching: this.watching,
       findRanges: (scopes) => this.#findRanges(scopes),
       reach: (revision, signal) => this.#catchUp(revision, signal),
+      fill: (range, values) => this.#fill(range, values),
       release: (deleted) => onChange(deleted.flatMap((key) => this.#delete(key) ?? [])),
     });
     this.#spawn(this.deletedPrefixes.run(this.#stopped.signal));
@@ -443,6 +445,21 @@ export class Mirror implements KeySource {
     return this.#storedKeys.set(key, decodeValue(value));
   }
 
+  #fill(range: ScopeRange, values: Values): string[] {
+    const added: string[] = [];
+    const changes: Change[] = [];
+    for (const [raw, value] of values) {
+      const key = this.#toTreeKey(range, raw);
+      // The range may have been dropped during the lookup.
+      if (key === undefined || this.#findRange(key) !== range || this.#storedKeys.has(key)) continue;
+      added.push(key);
+      const change = this.#storedKeys.set(key, decodeValue(fromByteString(value)));
+      if (change !== undefined) changes.push(change);
+    }
+    this.#publish(changes, this.#findNewestRevision());
+    return added;
+  }
+
   /** Instances and other leased keys are expected to disappear, so they are never deferred. */
   #deleteOrDefer(range: MirrorRange, keys: readonly string[]): Change[] {
     const isEphemeral = (key: string): boolean => this.#retainedKeys.isLeased(key) || this.#heldKeys.isTracked(key);
@@ -464,7 +481,7 @@ export class Mirror implements KeySource {
   }
 
   /** Decodes the key, or returns undefined if it does not belong in the tree. */
-  #toTreeKey(range: MirrorRange, raw: ByteString): string | undefined {
+  #toTreeKey(range: ScopeRange, raw: ByteString): string | undefined {
     const key = decodeKey(raw);
     // Otherwise, a template that reads every key would be re-rendered endlessly by its own status reports.
     if (key !== undefined && isReportKey(key)) return undefined;

@@ -370,10 +370,7 @@ export class Renderer {
     this.#openCatalog(this.#options.services ?? (typeof origin === 'function' ? undefined : { client: origin }));
     this.#discovery = new KeyDiscovery(mirror, this.#catalog, () => this.#updateScopes(mirror));
     if (this.#options.publisher !== undefined) this.#appliedServices = new AppliedServices(mirror.tree, this.#catalog);
-    mirror.deletedPrefixes?.onChange(() => {
-      for (const group of this.#groups.values()) group.runNow();
-      this.#publish();
-    });
+    mirror.deletedPrefixes?.onChange(() => this.#publish());
     if (mirror.releases !== undefined) {
       this.#reports = new ReleaseReports(mirror.releases, mirror.deletedPrefixes);
       mirror.releases.onChange(() => {
@@ -560,7 +557,6 @@ export class Renderer {
       keepStageFile,
       keyFile: this.#options.keyFile,
       stateDir: this.#options.stateDir,
-      deletedPrefixes: mirror.deletedPrefixes,
       allowEmptyServices: this.#options.allowEmptyServices ?? false,
       catalog: this.#catalog,
       appliedServices: this.#appliedServices,

@@ -9,7 +9,6 @@ import type { KeyTree } from '../keys/key-tree.ts';
 import { Reader, type Reads } from '../keys/reader.ts';
 import { isProxyTarget, ProxyTemplate } from '../proxies/proxy-template.ts';
 import { expandDest, listReadableScopes, type TemplateResource } from '../resources/template-resource.ts';
-import { findDeletedInput } from '../targets/deleted-input.ts';
 import { FILES_MAX, readFileList, writeFileList } from '../targets/file-list.ts';
 import { enforceMinKeys, enforceRemovalLimit, GuardError } from '../targets/guards.ts';
 import type { TemplateCache } from '../templates/template-cache.ts';
@@ -237,13 +236,6 @@ export class TemplateTargets implements KeyReader {
       enforceMinKeys(this.resource, tree);
     } catch (error) {
       this.fail('guard', error);
-    }
-    const { deletedPrefixes } = this.#settings;
-    if (!deletedPrefixes?.deletions.length) return;
-    for (const [name, unit] of this.#units) {
-      const { output, run } = unit;
-      const error = output && findDeletedInput(deletedPrefixes, this.resource, unit.isRemoved ? name : run.reads);
-      if (error !== undefined) unit.failRender('guard', error);
     }
   }
 

@@ -2,7 +2,6 @@
 
 import type { MemberState } from '../../model/rollouts/records.ts';
 import type { Failure, RendererHooks } from '../events.ts';
-import type { DeletedPrefixes } from '../keys/deleted-prefixes.ts';
 import type { DependencyIndex } from '../keys/dependency-index.ts';
 import type { SecretKeyFile } from '../keys/secret-key-file.ts';
 import type { ServiceCatalog } from '../services/service-catalog.ts';
@@ -24,7 +23,6 @@ export interface UnitSettings extends FileSettings {
   catalog: ServiceCatalog | undefined;
   /** Undefined unless the renderer publishes what it applies. */
   appliedServices: AppliedServices | undefined;
-  deletedPrefixes: DeletedPrefixes | undefined;
   allowEmptyServices: boolean;
   hooks: RendererHooks;
   stateDir?: string | undefined;

@@ -19,15 +19,16 @@ describe('a renderer whose released prefix is deleted', () => {
   const deleteKeys = (prefix = PREFIX) => fixture.client.delete(prefix, { prefix: true });
   const expectFile = (content: string) => expect.poll(() => fixture.read('x')).toBe(content);
 
-  async function define(keys = ['/config', '/other']): Promise<void> {
+  async function define(keys = ['/config', '/other'], extra = ''): Promise<void> {
     await fixture.writeTemplate('x', TEMPLATE);
-    await fixture.writeResource('x', `[template]\nsrc = "x"\ndest = "OUT/x"\nkeys = ${JSON.stringify(keys)}\n`);
+    await fixture.writeResource('x', `[template]\nsrc = "x"\ndest = "OUT/x"\nkeys = ${JSON.stringify(keys)}\n${extra}`);
     await publish('a/n=1', 'b/n=2');
   }
 
   function start(...flags: string[]) {
     const stopping = new AbortController();
     const [warnings, written, failures]: [string[], (string | undefined)[], string[]] = [[], [], []];
+    const reloads: unknown[] = [];
     const argv = ['--confdir', fixture.directory, '--node-name', 'h1', ...flags];
     const code = runConfd(argv, stopping.signal, {
       environment: {},
@@ -35,6 +36,7 @@ describe('a renderer whose released prefix is deleted', () => {
       log: { ...silentLogger, warn: (_fields, message) => void warnings.push(message) },
       hooks: {
         onRender: () => void written.push(fixture.read('x')),
+        onReload: (event) => void reloads.push(event),
         onFailure: ({ message }) => void failures.push(message),
       },
     });
@@ -43,7 +45,7 @@ describe('a renderer whose released prefix is deleted', () => {
       await code;
     };
     onTestFinished(stop);
-    return { code, stop, warnings, written, failures };
+    return { code, stop, warnings, written, reloads, failures };
   }
 
   it.each([
@@ -98,29 +100,55 @@ describe('a renderer whose released prefix is deleted', () => {
     expect((await ctl('failing')).code).toBe(0);
   });
 
-  it('leaves the affected files alone after a restart', async () => {
-    await define();
+  it.each([
+    ['watches a parent', ['--watch'], ['/config', '/other']],
+    ['watches single keys', ['--watch'], ['/config/web/a/n', '/config/web/b/n', '/other']],
+    ['polls', ['--interval', '50ms'], ['/config/web', '/other']],
+  ])('uses the stable release after a restart until the prefix has a key, if it %s', async (_name, flags, keys) => {
+    await define(keys, 'reload_cmd = "true"');
+    const first = start(...flags);
+    await expect.poll(() => first.reloads).toHaveLength(1);
+    await first.stop();
+    await deleteKeys();
+    const { stop, warnings, written, reloads, failures } = start(...flags, '--publish', 'state');
+    const reason = expect.stringContaining(`all keys under ${PREFIX} were deleted`);
+    await expect.poll(() => ctl('failing')).toMatchObject({ code: 1, stdout: reason });
+    await expect.poll(async () => (await ctl('config', 'status', PREFIX)).stdout).toContain('1 of 1');
+    expect({ warnings, written, reloads }).toEqual({ warnings: [reason], written: [], reloads: [] });
+    await fixture.put({ '/other': 'new' });
+    await expectFile('1 2 | new');
+    await fixture.put({ [`${PREFIX}b/n`]: '3' });
+    await expectFile('3 | new');
+    await expect.poll(() => written).toEqual(['1 2 | new', '3 | new']);
+    expect(failures).toEqual([]);
+    await stop();
+  });
+
+  it('uses only the requested keys of the stable release, until an empty release follows', async () => {
+    await define(['/config/web/b']);
     await fixture.writeTemplate('each', '{{.Key}}');
     await fixture.writeResource(
       'each',
-      '[template]\nsrc = "each"\ndest = "OUT/each-{{name}}"\nkeys = ["/config/web"]\nfor_each = "/config/web"\n',
+      '[template]\nsrc = "each"\ndest = "OUT/each-{{name}}"\nkeys = ["/config/web/b"]\nfor_each = "/config/web/b"\n',
     );
-    await fixture.writeTemplate('y', '{{getv "/other" ""}}');
-    await fixture.writeResource('y', '[template]\nsrc = "y"\ndest = "OUT/y"\nkeys = ["/"]\n');
-    const first = start('--watch');
+    await deleteKeys();
+    start('--watch');
+    await expectFile('2 | ');
+    await expect.poll(() => fixture.read('each-n')).toBeDefined();
+    await publish('--allow-empty');
+    await expectFile('| ');
+    await expect.poll(() => fixture.read('each-n')).toBeUndefined();
+  });
+
+  it('does not bring back a key that was deleted before the rest', async () => {
+    await define();
+    start('--watch');
     await expectFile('1 2 | ');
-    await expect.poll(() => fixture.read('each-b')).toBeDefined();
-    await first.stop();
+    await deleteKeys(`${PREFIX}a/`);
+    await expectFile('2 | ');
     await deleteKeys();
     await fixture.put({ '/other': 'new' });
-    const { failures } = start('--watch');
-    await expect.poll(() => fixture.read('y')).toBe('new');
-    await expect.poll(() => failures.length).toBeGreaterThanOrEqual(3);
-    expect(failures[0]).toContain(`all keys under ${PREFIX} were deleted`);
-    expect([fixture.read('x'), fixture.read('each-b')]).toEqual(['1 2 | ', expect.any(String)]);
-    await publish('--allow-empty');
-    await expectFile('| new');
-    await expect.poll(() => fixture.read('each-b')).toBeUndefined();
+    await expectFile('2 | new');
   });
 
   it('applies the deletion without a warning or more requests if the records are unreadable', async () => {
