@@ -126,7 +126,9 @@ export class CommandConfig extends Config<Environment> {
     const { allowEmpty } = this.settings;
     const empty = snapshot.layers.filter(({ values }) => Object.keys(values).length === 0).map(({ prefix }) => prefix);
     if (empty.length === snapshot.layers.length && !allowEmpty)
-      throw new EnvironmentError(`no keys found under ${empty.join(' or ')}; use --allow-empty if this is intended`);
+      throw new EnvironmentError(
+        `no keys found under ${empty.join(' or ')}; to run the command without keys, add --allow-empty to the exec command line`,
+      );
     this.emptyPrefixes = empty;
     return this.toEnvironment(snapshot);
   }
