@@ -53,6 +53,7 @@ import {
   recordFailedChecks,
   recordRollback,
   recordSuccess,
+  recordSuspects,
   removeCandidates,
   reviseRetries,
   SLOW_BACKOFF,
@@ -146,6 +147,8 @@ export interface Offer {
   readonly candidates: readonly Candidate[] | undefined;
   /** What an earlier run left behind. */
   readonly disk?: Disk;
+  /** Whether an earlier run has rolled back the first candidate, which therefore counts as a retry. */
+  readonly wasRejected?: boolean;
 }
 
 export interface SetResult {
@@ -189,7 +192,7 @@ export const INITIAL_STATE: GroupState = {
 export function transition(state: GroupState, event: GroupEvent, policy: Policy, nowMs: number): GroupState {
   switch (event.kind) {
     case 'offer':
-      return offerCandidates(state, event.offers);
+      return offerCandidates(state, event.offers, nowMs);
     case 'remove':
       return { ...state, sets: new Map([...state.sets].filter(([set]) => !event.sets.has(set))) };
     case 'staged':
@@ -233,7 +236,7 @@ export function findNextTickMs(state: GroupState, policy: Policy, nowMs: number)
   return times.reduce((next, time) => (time > nowMs ? Math.min(next, time) : next), Number.POSITIVE_INFINITY);
 }
 
-function offerCandidates(state: GroupState, offers: readonly Offer[]): GroupState {
+function offerCandidates(state: GroupState, offers: readonly Offer[], nowMs: number): GroupState {
   const sets = new Map(state.sets);
   const newEdits: Candidate[] = [];
   for (const { set, options, candidates, disk } of offers) {
@@ -242,7 +245,8 @@ function offerCandidates(state: GroupState, offers: readonly Offer[]): GroupStat
     const [newest] = candidates ?? [];
     if (newest?.edit !== undefined && newest.edit !== earlier.candidates?.[0]?.edit) newEdits.push(newest);
   }
-  return { ...state, sets, retries: joinRejectedEdits(state.retries, newEdits) };
+  const suspects = offers.flatMap(({ candidates, wasRejected }) => (wasRejected ? (candidates?.[0] ?? []) : []));
+  return { ...state, sets, retries: recordSuspects(joinRejectedEdits(state.retries, newEdits), suspects, nowMs) };
 }
 
 /** Forgets finished sets, retries of superseded candidates, and an outage that has nothing left to load. */

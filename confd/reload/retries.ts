@@ -130,6 +130,13 @@ export function recordRollback(
   return [...removeCandidates(others, candidates), retry];
 }
 
+/** An earlier run has rolled back these candidates. They are tried at once, but apart from other changes. */
+export function recordSuspects(table: RetryTable, candidates: readonly Candidate[], nowMs: number): RetryTable {
+  if (candidates.length === 0) return table;
+  const batches = [{ candidates, failure: { stage: 'reload', message: 'rolled back' } as const, hasFailed: false }];
+  return [...table, { cause: 'rollback', batches, failureStreak: 0, doublings: 0, lastMs: nowMs }];
+}
+
 /** `candidates` have passed their checks, or the service has loaded them. */
 export function recordSuccess(table: RetryTable, candidates: readonly Candidate[], nowMs: number): RetryTable {
   const earlier = findBisection(table, candidates);

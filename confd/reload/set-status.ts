@@ -47,7 +47,8 @@ function findStatus(
     const [kind, retryMs] = [isFallback ? 'fallback' : 'failed', findRetryMs(retry, policy.fastBackoff)] as const;
     return { kind, failure: batch.failure, outcome: suspicion + restored, retryMs, isRetrying };
   }
-  const hasFailed = usable === undefined ? disk !== 'loaded' : outage?.tried.get(set) === usable.id;
+  const hasFailed =
+    usable === undefined ? disk !== 'loaded' || retry !== undefined : outage?.tried.get(set) === usable.id;
   if (outage === undefined || !hasFailed) return { kind: 'in-progress', failure: supersededFailure };
   return { kind: 'failed', failure: outage.failure, outcome: '', retryMs: outage.retryMs, isRetrying };
 }

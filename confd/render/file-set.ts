@@ -176,12 +176,13 @@ export class FileSet {
     return this.#describe(this.#isRestored || wasUnchecked || this.#isUnchecked);
   }
 
-  /** Called when the service has loaded the files on disk. */
-  async commit(isConfirmed: boolean): Promise<void> {
+  /** Called when the service has loaded the files on disk. `rejected` has failed on its own and was rolled back. */
+  async commit(isConfirmed: boolean, rejected?: Candidate): Promise<void> {
     const { pendingUnits } = this;
     await this.#settings.applySlots.run(async () => {
       if (pendingUnits.length > 1) await this.#removePrevious();
       for (const unit of pendingUnits) await unit.commit(isConfirmed);
+      if (rejected !== undefined) await pendingUnits[0]?.file.setRejected(rejected.id);
     });
   }
 

@@ -215,9 +215,13 @@ export class ReloadDriver {
         const results = await Promise.all(restored.map(({ files }) => files.restore(rollback?.failure)));
         return { kind: 'restored', results };
       }
-      case 'commit':
-        await Promise.all(entries.map(({ files, owner }) => files.commit(this.#lastReload!.confirms(owner.reload))));
+      case 'commit': {
+        const { confirms } = this.#lastReload!;
+        const rejected = rollback?.restored.size === 1 ? rollback.tried : [];
+        const findRejected = ({ id }: FileSet) => rejected.find(({ set }) => set === id && rollback!.restored.has(id));
+        await Promise.all(entries.map(({ files, owner }) => files.commit(confirms(owner.reload), findRejected(files))));
         return { kind: 'committed' };
+      }
     }
   }
 

@@ -212,6 +212,7 @@ export class RenderUnit implements KeyReader {
   async settle(output: Output, file: StagedFile | undefined): Promise<void> {
     if (file !== undefined)
       this.isPending = (await this.file.settle(file)) || (this.#requirements.confirms && !this.isConfirmed);
+    if (!this.isPending) await this.file.setRejected(undefined);
     this.#written = output;
     this.recordHistory(output);
     if (!this.isPending) this.#accept();
@@ -230,6 +231,7 @@ export class RenderUnit implements KeyReader {
   /** Called when the service has loaded the file on disk. */
   async commit(isConfirmed: boolean): Promise<void> {
     if (this.#requirements.confirms) await this.file.confirm();
+    if (this.#written !== undefined) await this.file.setRejected(undefined);
     await this.file.accept();
     this.isPending = false;
     this.#isConfirmed = isConfirmed;

@@ -272,9 +272,7 @@ export class ResourceSet {
   /** Returns the candidates of every set that has been rendered since the last call. */
   takeOffers(): SetOffer[] {
     const isBlocked = this.#targets.some(({ failed }) => failed);
-    const isFirst = !this.#hasOffered;
-    this.#hasOffered = true;
-    return this.#sets.flatMap((files) => {
+    const offers = this.#sets.flatMap((files) => {
       const { units } = files;
       const isNew = units.some(({ hasNewOutput }) => hasNewOutput);
       for (const unit of units) unit.hasNewOutput = isBlocked;
@@ -282,8 +280,10 @@ export class ResourceSet {
       if (this.pacing === undefined) return isNew ? this.#createOffer(files, files.listCandidates()) : [];
       const admitted = this.pacing.admit();
       if (admitted !== undefined) return this.#createOffer(files, [files.createCandidate(admitted)]);
-      return isFirst || files.status === undefined ? this.#createOffer(files, []) : [];
+      return !this.#hasOffered || files.status === undefined ? this.#createOffer(files, []) : [];
     });
+    this.#hasOffered = true;
+    return offers;
   }
 
   /** Withdraws the candidates that would fall back to an older template than the service has just accepted. */
@@ -302,7 +302,9 @@ export class ResourceSet {
       checksInPlace: checkCommand !== undefined,
       minReloadIntervalMs: this.#settings.isOneTime ? 0 : reload.minIntervalMs,
     };
-    return { set: files.id, options, candidates, files, owner: this };
+    const id = !this.#hasOffered && files.disk === 'loaded' ? candidates?.[0]?.id : undefined;
+    const wasRejected = id !== undefined && files.units.some(({ file }) => file.wasRejected(id));
+    return { set: files.id, options, candidates, wasRejected, files, owner: this };
   }
 
   /** Applies the written files without a reload, if the running service allows it. */

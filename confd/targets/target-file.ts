@@ -20,6 +20,7 @@ import {
   restorePreviousVersion,
   savePreviousVersion,
 } from './previous.ts';
+import { formatRejection, readRejection, writeRejection } from './rejected.ts';
 import type { StagedFileCleaner } from './stale-stages.ts';
 import {
   createMarker,
@@ -113,6 +114,7 @@ export class TargetFile {
   #isSwapped = false;
   /** Whether a reload was already pending before the last write. */
   #wasPending = false;
+  #rejection: string | undefined;
   /** The mode and owner that the target kept despite an attempt to change them. Rewriting it would not help. */
   #unchangeableAttributes: FileAttributes | undefined;
   /**
@@ -204,6 +206,7 @@ export class TargetFile {
       probes.map((probe) => probe.catch(() => false)),
     );
     this.#dest = dest;
+    this.#rejection = await readRejection(dest);
     this.#wasPresent = isPresent!;
     return {
       isPending: isPending! && this.#requirements.needsReload,
@@ -232,6 +235,17 @@ export class TargetFile {
     else await swapTarget(path, place, content);
     this.#history.recordWrite();
     if (content !== undefined) await this.#verifyAttributes(place);
+  }
+
+  /** Whether the content with this digest has been rolled back, possibly by an earlier run. */
+  wasRejected(digest: string): boolean {
+    return this.#rejection === formatRejection(digest);
+  }
+
+  async setRejected(digest: string | undefined): Promise<void> {
+    const record = digest && formatRejection(digest);
+    if (record !== this.#rejection) await writeRejection(this.#dest, record);
+    this.#rejection = record;
   }
 
   async markUnchecked(): Promise<void> {

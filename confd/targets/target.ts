@@ -5,7 +5,7 @@
  * The staged file is `.<dest>.<16 hex digits>`. The marker `.<dest>.roster-pending` is created before the swap and
  * removed once the reload succeeds. If a crash prevents the reload, it runs at the next start. While files that change
  * together are being replaced or checked, they also have `.<dest>.roster-unchecked`, which makes the next start restore
- * them. previous.ts and confirmed.ts each add one more file.
+ * them. previous.ts, confirmed.ts and rejected.ts each add one more file.
  */
 import { randomBytes } from 'node:crypto';
 import { constants as fsConstants, type Stats } from 'node:fs';

@@ -110,9 +110,10 @@ describe('a rollback', () => {
     await fixture.put({ '/app/a': 'bad' });
     await expect.poll(() => renderer.status()[0]?.error?.message).toContain('; rolled back to the previous files');
     expect(fixture.read('x')).toBe('good 1');
-    expect(await fixture.listFiles()).toEqual(['log', 'x']);
+    expect(await fixture.listFiles()).toEqual(['.x.roster-rejected', 'log', 'x']);
     await fixture.put({ '/app/a': 'good 2' });
     await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
+    expect(await fixture.listFiles()).toEqual(['log', 'x']);
     expect(fixture.readLines('log')).toEqual(['good 1', 'bad', 'good 1', 'good 2']);
   });
 
@@ -154,7 +155,7 @@ describe('a rollback', () => {
     const renderer = fixture.start();
     await expect.poll(() => renderer.status()[0]?.error?.message).toContain('rolled back to the previous files');
     expect(fixture.read('x')).toBe('good');
-    expect(await fixture.listFiles()).toEqual(['x']);
+    expect(await fixture.listFiles()).toEqual(['.x.roster-rejected', 'x']);
   });
 });
 
@@ -287,6 +288,27 @@ describe('for_each', () => {
     );
     expect(await listSites()).toEqual(['a.conf']);
     expect(await fixture.listFiles()).not.toContain('MARK');
+  });
+
+  it('loads valid changes in later runs, however many other files keep failing', async () => {
+    const names = [...'abcdefgh'];
+    const once = () => fixture.createRenderer().once(new AbortController().signal);
+    await fixture.writeTemplate('vhost', '{{.Value}}');
+    const reload = 'reload_cmd = "! grep -qs bad OUT/sites/*"\nrollback = true';
+    await fixture.writeResource(
+      'vhosts',
+      `[template]\nsrc = "vhost"\ndest = "OUT/sites/{{name}}"\nfor_each = "/vhosts"\n${reload}`,
+    );
+    await fixture.put({ ...Object.fromEntries(names.map((name) => [`/vhosts/${name}`, 'bad'])), '/vhosts/y': 'good' });
+    // Each run identifies at least five more bad files.
+    for (let run = 0; run < 3; run++) await once();
+    expect(await listSites()).toEqual(['y']);
+    await fixture.put({ '/vhosts/a': 'corrected', '/vhosts/z': 'good' });
+    expect(await once()).toBe(names.length - 1);
+    expect(await listSites()).toEqual(['a', 'y', 'z']);
+    await fixture.client.delete('/vhosts/', { prefix: true });
+    expect(await once()).toBe(0);
+    expect(await fixture.listFiles('sites')).toEqual([expect.stringMatching(/^\.roster-files/)]);
   });
 
   it('removes files whose keys were deleted while the renderer was stopped', async () => {
