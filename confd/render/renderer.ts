@@ -148,6 +148,7 @@ export class Renderer {
   #discovery: KeyDiscovery | undefined;
   #appliedServices: AppliedServices | undefined;
   #reports: ReleaseReports | undefined;
+  #groupSettings: GroupSettings | undefined;
   #areResourcesLoaded = false;
   #isOneTime = false;
 
@@ -533,7 +534,8 @@ export class Renderer {
     const { action } = resource.reload;
     const filled = action && expandActionPlaceholders(action, resource.templates[0]!.dest);
     const groupKey = filled === undefined ? `alone ${resource.id}` : `reload ${JSON.stringify(filled)}`;
-    const group = this.#groups.get(groupKey) ?? new ReloadGroup(filled, this.#buildGroupSettings(mirror));
+    this.#groupSettings ??= this.#buildGroupSettings(mirror);
+    const group = this.#groups.get(groupKey) ?? new ReloadGroup(filled, this.#groupSettings);
     this.#groups.set(groupKey, group);
     const set = group.add(resource, this.#templates, this.#accepted);
     const entry = { set, group };

@@ -190,7 +190,9 @@ export class ResourceSet {
   }
 
   get #units(): RenderUnit[] {
-    return this.#targets.flatMap(({ units }) => [...units]);
+    const all: RenderUnit[] = [];
+    for (const { units } of this.#targets) for (const unit of units) all.push(unit);
+    return all;
   }
 
   get #sets(): FileSet[] {
