@@ -201,6 +201,8 @@ export class RenderUnit implements KeyReader {
     try {
       file = await this.file.stage(output, isEdit, signal);
     } finally {
+      // Even if this output is never written, the report says that the file differs until the next comparison.
+      this.#mustCompare ||= !file?.current.inSync;
       if (isKnown && !file?.current.inSync) this.#written = undefined;
     }
     const { confirms, isServiceStarted } = this.#requirements;
