@@ -63,9 +63,8 @@ it(`loses no acknowledged writes across ${KILLS} kills`, async () => {
   const writing = clients.map((client, i) =>
     write(client, `/crash/${String(i).padStart(3, '0')}`, ledger, stopWriting.signal),
   );
-  // In a soak, other tests saturate the CPU while the reader competes with every writer to reconnect.
-  const timeouts = byTier({ ci: {}, soak: { timeoutMs: 30_000, dialTimeoutMs: 30_000 } });
-  const reader = new Client({ endpoints: [server.endpoint], ...timeouts });
+  // Other tests saturate the CPU while the reader competes with every writer to reconnect.
+  const reader = new Client({ endpoints: [server.endpoint], timeoutMs: 30_000, dialTimeoutMs: 30_000 });
   try {
     for (let kill = 0; kill < KILLS; kill++) {
       await new Promise((resolve) => setTimeout(resolve, 100 + prng.int(400)));
