@@ -24,7 +24,7 @@ const ROWS: readonly Row[] = [
   ['shared-check-failure', 'progress', 'goodKeys,badKeys,shared,top-level', DRIVER, 'rejected.length > 1', 'false'],
   ['no-check-retry', 'progress', 'goodKeys,failingCommands', MACHINE, "entry.retry.cause === 'check' ? hasWaited(entry.retry)", "entry.retry.cause === 'check' ? false"],
   ['no-outage-retry', 'progress', 'goodKeys,failingCommands', MACHINE, 'retryMs: nowMs +', 'retryMs: Infinity +'],
-  ['child-needs-valid-files', 'status', 'goodKeys,badKeys,kill,shared,exec_cmd', 'confd/render/resource-set', 'this.#hasOffered &&', '!this.failed && this.#hasOffered &&'],
+  ['child-needs-valid-files', 'status', 'goodKeys,badKeys,kill,shared,exec_cmd', 'confd/render/resource-set', '&& this.isSettled &&', '&& this.isSettled && !this.failed &&'],
   ['neighbor-halts-rollout', 'progress', 'goodKeys,badKeys,shared,max_parallel', 'confd/render/pacing', '&& status.isSoleSuspect', ''],
   ['keeps-abandoned-turn', 'retries', 'goodKeys,badTemplate,kill,killDuringChange,max_parallel', FILE_SET, "(takesTurns && this.disk === 'pending')", 'false'],
   ['constant-backoff', 'retries', 'badKeys', RETRIES, 'minMs * 2 ** doublings', 'minMs'],
