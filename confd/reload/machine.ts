@@ -21,7 +21,7 @@
  * Retries (retries.ts):
  *
  * - A failed check or write is retried with the fast backoff, from 1 s to 30 s.
- * - A candidate that was rolled back alone is retried with the slow backoff, from a minute to an hour.
+ * - A candidate that was rolled back alone is retried with the slow backoff, from a minute to an hour, plus jitter.
  * - Candidates that were rolled back together are bisected at once, breadth first and by resource first. Each half
  *   gets a reload to itself, alternating with new changes. After two failures in a row, single candidates are tried
  *   until one is loaded; if five of them fail, bisection continues with the slow backoff. Those that have failed alone
@@ -41,7 +41,6 @@
  */
 import type { Failure } from '../events.ts';
 import {
-  type BackoffRange,
   type Candidate,
   computeDelayMs,
   findRetryMs,
@@ -50,6 +49,7 @@ import {
   joinRejectedEdits,
   type Retry,
   type RetryTable,
+  type RetryTiming,
   recordFailedChecks,
   recordRollback,
   recordSuccess,
@@ -59,8 +59,7 @@ import {
   SLOW_BACKOFF,
 } from './retries.ts';
 
-export interface Policy {
-  readonly fastBackoff: BackoffRange;
+export interface Policy extends RetryTiming {
   /** How long a staged set waits for the checks of other sets, in order to share their reload. */
   readonly slowCheckWaitMs: number;
   /** How long the service gets to read its files after an unconfirmed reload, before a check in place replaces them. */
@@ -224,7 +223,7 @@ export function transition(state: GroupState, event: GroupEvent, policy: Policy,
 /** When the next `tick` is due, if no event comes first. */
 export function findNextTickMs(state: GroupState, policy: Policy, nowMs: number): number {
   const times = [
-    ...state.retries.map((retry) => findRetryMs(retry, policy.fastBackoff)),
+    ...state.retries.map((retry) => findRetryMs(retry, policy)),
     ...[...state.sets.values()].flatMap(({ options, staged, disk }) => [
       state.lastReloadMs + options.minReloadIntervalMs,
       staged?.isChecked ? staged.sinceMs + policy.slowCheckWaitMs : nowMs,
@@ -266,7 +265,7 @@ function prune(state: GroupState): GroupState {
 function beginStaging(state: GroupState, policy: Policy, nowMs: number): GroupState {
   const { outage, retries, step, isClosed } = state;
   const findRetry = indexRetries(retries);
-  const hasWaited = (retry: Retry): boolean => findRetryMs(retry, policy.fastBackoff) <= nowMs;
+  const hasWaited = (retry: Retry): boolean => findRetryMs(retry, policy) <= nowMs;
   const dueRetry = outage === undefined && retries.find((retry) => retry.cause === 'rollback' && hasWaited(retry));
   const isDue = (candidate: Candidate): boolean => {
     const entry = findRetry(candidate);

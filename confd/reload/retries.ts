@@ -18,6 +18,12 @@ export interface BackoffRange {
   readonly maxMs: number;
 }
 
+export interface RetryTiming {
+  readonly fastBackoff: BackoffRange;
+  /** Delays each retry after a rollback, so that hosts that failed together do not retry together. */
+  readonly rollbackJitterMs: number;
+}
+
 /** The backoff for a reload that can disturb a working service. */
 export const SLOW_BACKOFF: BackoffRange = { minMs: 60_000, maxMs: 3_600_000 };
 /** After this many failures in a row, bisection tries single candidates, in case all of them are bad. */
@@ -57,9 +63,10 @@ export const computeDelayMs = ({ minMs, maxMs }: BackoffRange, doublings: number
 export const isBisecting = ({ batches, failureStreak }: Retry): boolean =>
   !batches[0]!.hasFailed && failureStreak < BATCH_FAILURES_MAX + SINGLE_FAILURES_MAX;
 
-export function findRetryMs(retry: Retry, fastBackoff: BackoffRange): number {
+export function findRetryMs(retry: Retry, { fastBackoff, rollbackJitterMs }: RetryTiming): number {
   if (isBisecting(retry)) return retry.lastMs;
-  return retry.lastMs + computeDelayMs(retry.cause === 'check' ? fastBackoff : SLOW_BACKOFF, retry.doublings);
+  if (retry.cause === 'check') return retry.lastMs + computeDelayMs(fastBackoff, retry.doublings);
+  return retry.lastMs + computeDelayMs(SLOW_BACKOFF, retry.doublings) + rollbackJitterMs;
 }
 
 /** Candidates that fail alone may depend on each other, so they are retried together. */

@@ -19,7 +19,7 @@ export type SetStatus =
       readonly isRetrying: boolean;
     };
 
-/** A set without a status has loaded its first candidate, if it has any. */
+/** Omits the sets that have nothing left to do: their first candidate is loaded, or their render has failed. */
 export function listStatuses(state: GroupState, policy: Policy): Map<string, SetStatus> {
   const findRetry = indexRetries(state.retries);
   return new Map([...state.sets].map(([set, each]) => [set, findStatus(state, set, each, findRetry, policy)]));
@@ -44,7 +44,7 @@ function findStatus(
   if (retry !== undefined && batch !== undefined && (batch.hasFailed || !isBisecting(retry))) {
     const suspicion = batch.hasFailed ? '' : ' (other changes shared this reload)';
     const restored = retry.cause === 'rollback' && !isFallback ? '; rolled back to the previous files' : '';
-    const [kind, retryMs] = [isFallback ? 'fallback' : 'failed', findRetryMs(retry, policy.fastBackoff)] as const;
+    const [kind, retryMs] = [isFallback ? 'fallback' : 'failed', findRetryMs(retry, policy)] as const;
     return { kind, failure: batch.failure, outcome: suspicion + restored, retryMs, isRetrying };
   }
   const hasFailed =

@@ -83,6 +83,7 @@ export class ReloadGroup {
     }
     const policy = {
       fastBackoff: isOneTime ? NO_RETRIES : { minMs: timing.retryMinMs, maxMs: timing.retryMaxMs },
+      rollbackJitterMs: 1_000 * Math.floor((Math.random() * timing.retryMaxMs) / 1_000),
       slowCheckWaitMs: isOneTime ? Number.POSITIVE_INFINITY : timing.slowCheckWaitMs,
       unconfirmedReloadWaitMs: timing.unconfirmedReloadWaitMs,
       canReload: this.#service !== undefined,

@@ -202,7 +202,9 @@ export class ResourceSet {
       this.#fileSets.set(key, files);
       return files;
     };
-    if (this.resource.together) return [find(this.resource, () => this.#units)];
+    // `--stdout` prints every file that renders, even if another one fails.
+    if (this.resource.together && this.#settings.onOutput === undefined)
+      return [find(this.resource, () => this.#units)];
     return this.#units.map((unit) => find(unit, () => [unit]));
   }
 
@@ -290,8 +292,8 @@ export class ResourceSet {
 
   /** Withdraws the candidates that would fall back to an older template than the service has just accepted. */
   withdrawOutdated(): SetOffer[] {
-    const outdated = this.#sets.filter(({ units }) => units.some(({ isFallbackOutdated }) => isFallbackOutdated));
     if (this.pacing !== undefined) return [];
+    const outdated = this.#sets.filter(({ units }) => units.some(({ isFallbackOutdated }) => isFallbackOutdated));
     for (const unit of outdated.flatMap(({ units }) => units)) unit.withdraw();
     return outdated.map((files) => this.#createOffer(files, []));
   }

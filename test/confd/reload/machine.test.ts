@@ -13,6 +13,7 @@ import { listStatuses } from '../../../confd/reload/set-status.ts';
 
 const POLICY: Policy = {
   fastBackoff: { minMs: 1_000, maxMs: 30_000 },
+  rollbackJitterMs: 0,
   slowCheckWaitMs: 1_000,
   unconfirmedReloadWaitMs: 0,
   canReload: true,
@@ -150,6 +151,12 @@ describe('bisection', () => {
     group.wait(SLOW_BACKOFF.minMs);
     expect(group.loaded.size).toBe(2);
   });
+});
+
+it("delays the retry after a rollback by the host's jitter", () => {
+  const group = new Group();
+  group.offer({ 'a/x': 'bad' });
+  expect(findNextTickMs(group.state, { ...POLICY, rollbackJitterMs: 7_000 }, 0)).toBe(SLOW_BACKOFF.minMs + 7_000);
 });
 
 describe('a rejected edit', () => {

@@ -62,6 +62,19 @@ describe('a group of files', () => {
     await expect.poll(() => fixture.listFiles()).toEqual(['log', 'x', 'y']);
   });
 
+  it('is printed as far as it renders', async () => {
+    await fixture.writeTemplate('x', 'text');
+    await fixture.writeTemplate('y', '{{getv "/app/missing"}}');
+    await fixture.writeResource('all', `reload_cmd = "true"\n${table('x')}${table('y')}`);
+    const printed: string[] = [];
+    const renderer = fixture.createRenderer({
+      noop: true,
+      onOutput: (_dest, content) => printed.push(String(content)),
+    });
+    expect(await renderer.once(new AbortController().signal)).toBe(1);
+    expect(printed).toEqual(['text']);
+  });
+
   it('is restored after a kill during its check, even if it cannot be rendered', async () => {
     await fixture.writeTemplate('x', '{{end}}');
     await fixture.writeResource('all', `check_cmd = "true"\nreload_cmd = "cat OUT/x >> OUT/log"\n${table('x')}`);
