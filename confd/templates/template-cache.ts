@@ -118,8 +118,10 @@ export class TemplateCache {
     this.#latestVersions.set(path, contents);
     const { main, partials, includedFiles } = contents;
     const texts = Object.fromEntries([...partials].map(([name, content]) => [name, bytesToText(content)] as const));
-    const template = cached?.contents.equals(contents)
-      ? cached.template
+    // A concurrent load may have compiled the same version, and a second object would count as another edit.
+    const latest = this.#entries.get(id);
+    const template = latest?.contents.equals(contents)
+      ? latest.template
       : compileTemplate(path, main, text === undefined ? engine : 'go', texts, includedFiles);
     this.#entries.set(id, { path, text, stamps, contents, template });
     this.#latestVersions.set(path, template);

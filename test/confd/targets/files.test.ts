@@ -270,7 +270,8 @@ describe('template resources', () => {
     const cache = new TemplateCache(directory);
     const path = join(directory, 't');
     await writeFile(path, 'one');
-    const first = await cache.load(path);
+    const [first, concurrent] = await Promise.all([cache.load(path), cache.load(path)]);
+    expect(concurrent).toBe(first);
     expect(await cache.load(path)).toBe(first);
     await writeFile(path, 'one');
     cache.invalidate(path);
