@@ -87,6 +87,11 @@ export function mergeScopes(
   return merged;
 }
 
+/** Takes time in proportion to the depth of the key, rather than to the number of scopes. */
+export function inAnyScope(scopes: ReadonlySet<string>, key: string): boolean {
+  return scopes.has('') || scopes.has(key) || isInsideAny(key, scopes);
+}
+
 function isInsideAny(scope: string, others: ReadonlySet<string>): boolean {
   for (let at = scope.indexOf('/'); at !== -1; at = scope.indexOf('/', at + 1)) {
     if (others.has(scope.slice(0, at))) return true;

@@ -10,7 +10,7 @@ import { Notifier } from '../../../lib/host/notifier.ts';
 import { Backoff, sleep } from '../../../lib/host/wait.ts';
 import type { ChangeListener, KeySource, KeySourceOptions } from '../key-source.ts';
 import { type Change, isCleanKey, KeyTree } from '../key-tree.ts';
-import { inScope } from '../scope.ts';
+import { inAnyScope } from '../scope.ts';
 import type { Backend, ReadResult } from './backend.ts';
 
 export class BackendKeySource implements KeySource {
@@ -23,9 +23,9 @@ export class BackendKeySource implements KeySource {
   readonly #listeners = new Set<ChangeListener>();
   readonly #activity = new Notifier();
   readonly #stopped = new AbortController();
-  #scopes: readonly string[] = [];
+  #scopes: ReadonlySet<string> = new Set();
   /** Scopes covered by the last read; undefined before the first one. */
-  #loadedScopes: readonly string[] | undefined;
+  #loadedScopes: ReadonlySet<string> | undefined;
   #revision = 0;
   /** The error message from the last read, if it failed. */
   #failure: string | undefined;
@@ -57,9 +57,9 @@ export class BackendKeySource implements KeySource {
 
   setScopes(scopes: Iterable<string>, singleKeys: readonly string[] = []): void {
     const sorted = [...new Set([...scopes, ...singleKeys])].sort();
-    if (sorted.join('\0') === this.#scopes.join('\0') && sorted.length === this.#scopes.length) return;
-    this.#scopes = sorted;
-    this.#loadedScopes = this.#loadedScopes?.filter((scope) => this.#isInScope(scope));
+    if (sorted.length === this.#scopes.size && sorted.every((scope) => this.#scopes.has(scope))) return;
+    this.#scopes = new Set(sorted);
+    this.#loadedScopes &&= new Set([...this.#loadedScopes].filter((scope) => this.#isInScope(scope)));
     const dropped: Change[] = [];
     for (const key of [...this.tree.keysUnder('')]) {
       const change = this.#isInScope(key) ? undefined : this.tree.delete(key);
@@ -70,7 +70,7 @@ export class BackendKeySource implements KeySource {
   }
 
   async refresh(signal: AbortSignal): Promise<void> {
-    const scopes = this.#scopes;
+    const scopes = [...this.#scopes];
     const reading = this.#pendingRead.then(() => this.#backend.read(scopes, signal));
     this.#pendingRead = reading.catch(() => {});
     try {
@@ -84,7 +84,7 @@ export class BackendKeySource implements KeySource {
   }
 
   revisionOf(scopes: readonly string[]): number | undefined {
-    const covered = scopes.every((scope) => this.#loadedScopes?.some((read) => inScope(read, scope)));
+    const covered = scopes.every((scope) => this.#loadedScopes && inAnyScope(this.#loadedScopes, scope));
     return covered ? this.#revision : undefined;
   }
 
@@ -116,7 +116,7 @@ export class BackendKeySource implements KeySource {
   }
 
   #isInScope(key: string): boolean {
-    return this.#scopes.some((scope) => inScope(scope, key));
+    return inAnyScope(this.#scopes, key);
   }
 
   #scheduleRead(): void {
@@ -162,7 +162,7 @@ export class BackendKeySource implements KeySource {
       for (const key of [...this.tree.keysUnder('')]) if (!pairs.has(key)) record(this.tree.delete(key));
     }
     // A scope may have been dropped during the read.
-    this.#loadedScopes = scopes.filter((scope) => this.#isInScope(scope));
+    this.#loadedScopes = new Set(scopes.filter((scope) => this.#isInScope(scope)));
     this.#publish(changes);
     this.#activity.notify();
   }
