@@ -22,14 +22,16 @@
  *
  * - A failed check or write is retried with the fast backoff, from 1 s to 30 s.
  * - A candidate that was rolled back alone is retried with the slow backoff, from a minute to an hour, plus jitter.
- * - Candidates that were rolled back together are bisected at once, breadth first and by resource first. Each half
- *   gets a reload to itself, alternating with new changes. After two failures in a row, single candidates are tried
- *   until one is loaded; if five of them fail, bisection continues with the slow backoff. Those that have failed alone
- *   are later retried together, and bisected again.
+ * - Candidates that were rolled back together are bisected, breadth first and by resource first. Each half gets a
+ *   reload to itself, alternating with new changes. A failure pauses bisection for a multiple of the time that it and
+ *   its rollback took. After two failures in a row, single candidates are tried until one is loaded; if five of them
+ *   fail, bisection continues with the slow backoff. Those that have failed alone are later retried together, and
+ *   bisected again.
  * - New content is tried at once, but new output of a failed edit only brings its retry forward to the minimum
  *   backoff after its last failure.
  * - An outage is retried with the fast backoff, or the slow one if a failed reload harms the service, and at once for
- *   new content. In between, sets with `rollback` keep their previous files and all others keep their new ones.
+ *   new content, which includes a fallback. In between, sets with `rollback` keep their previous files and all others
+ *   keep their first candidate.
  *
  * Invariants:
  *
@@ -104,6 +106,8 @@ export interface ReloadFailure extends Failure {
 
 export interface Rollback {
   readonly failure: ReloadFailure;
+  /** When the failed reload began. */
+  readonly sinceMs: number;
   /** The candidates of the failed reload. */
   readonly tried: readonly Candidate[];
   /** During the `restore` step, the sets to restore; afterwards, those that had previous files. */
@@ -119,7 +123,7 @@ export interface Step {
 
 export interface Outage {
   readonly failure: ReloadFailure;
-  /** The ID of the candidate that each set has failed with. */
+  /** The IDs that the sets have last failed with, keyed by {@link toTriedKey}. */
   readonly tried: ReadonlyMap<string, string>;
   readonly doublings: number;
   readonly retryMs: number;
@@ -280,12 +284,13 @@ function beginStaging(state: GroupState, policy: Policy, nowMs: number): GroupSt
     // A staged retry is dropped once it is no longer next.
     if (staged !== undefined && (!staged.isRetry || (isRetry(staged.candidate) && isDue(staged.candidate))))
       return staged;
-    const candidate = candidates?.find(isDue);
+    const due = candidates?.filter(isDue) ?? [];
+    const candidate = due.find((each) => !hasTried(outage, [each])) ?? due[0];
     if (candidate === undefined || candidate === written) return undefined;
     // A reload waits for the pending sets that are staged, so staging them again and again would starve it.
     if (disk === 'pending' && (isRetry(candidate) || (written !== undefined && mustReloadFirst))) return undefined;
     // During an outage, the previous files stay in place until the retry.
-    if (options.rollback && outage?.tried.get(set) === candidate.id && nowMs < outage.retryMs) return undefined;
+    if (options.rollback && isBackingOff(outage, [candidate], nowMs)) return undefined;
     return { candidate, sinceMs: nowMs, isChecked: false, isRetry: isRetry(candidate) };
   };
   return updateSets(state, state.sets.keys(), (each, set) => ({ staged: stage(set, each) }));
@@ -326,12 +331,10 @@ function beginReload(state: GroupState, policy: Policy, nowMs: number): GroupSta
 }
 
 function isReloadDue(state: GroupState, policy: Policy, nowMs: number): boolean {
-  const { outage } = state;
   const pending = selectSets(state, ({ disk }) => disk === 'pending');
   const blockers = selectSets(state, ({ disk, candidates }) => disk === 'unchecked' || candidates === undefined);
   if (!policy.canReload || !hasPendingWork(state) || blockers.size > 0) return false;
-  const isBackingOff = outage !== undefined && nowMs < outage.retryMs && hasTried(outage, listWritten(state, pending));
-  return !isBackingOff && hasIntervalPassed(state, pending, nowMs);
+  return !isBackingOff(state.outage, listWritten(state, pending), nowMs) && hasIntervalPassed(state, pending, nowMs);
 }
 
 function finishStaging(state: GroupState, results: readonly SetResult[], nowMs: number): GroupState {
@@ -376,7 +379,12 @@ function handleFailedReload(state: GroupState, failure: ReloadFailure, policy: P
     state,
     ({ options, written }, set) => reloaded.has(set) && (options.rollback || written?.edit !== undefined),
   );
-  const begun = { failure, tried: listWritten(state, reloaded), restored: new Set<string>() };
+  const begun = {
+    failure,
+    sinceMs: state.lastReloadMs,
+    tried: listWritten(state, reloaded),
+    restored: new Set<string>(),
+  };
   if (sets.size === 0) return recordOutage(state, begun, policy, nowMs);
   // The other sets stay in the step, so that nothing is staged for them.
   return { ...state, step: { kind: 'restore', sets: reloaded, rollback: { ...begun, restored: sets } } };
@@ -398,7 +406,7 @@ function commit(state: GroupState, nowMs: number): GroupState {
   const { sets, rollback } = state.step!;
   const suspects = rollback?.tried.filter(({ set }) => rollback.restored.has(set)) ?? [];
   const loaded = recordSuccess(state.retries, listWritten(state, sets), nowMs);
-  const retries = rollback === undefined ? loaded : recordRollback(loaded, suspects, rollback.failure, nowMs);
+  const retries = rollback === undefined ? loaded : recordRollback(loaded, suspects, rollback, nowMs);
   const next = updateSets(state, sets, () => ({ disk: 'loaded' }));
   const failures = suspects.length === 1 ? [[suspects[0]!, rollback!.failure] as const] : [];
   return noteSuperseded({ ...next, retries, step: undefined, outage: undefined, mustStart: false }, failures);
@@ -408,10 +416,10 @@ function recordOutage(state: GroupState, { failure, tried }: Rollback, policy: P
   const earlier = state.outage;
   // A failed `haproxy -sf` removes the runtime socket, so later reloads cannot tell that HAProxy is running.
   const isHarmful = failure.isHarmful || earlier?.failure.isHarmful === true;
-  const doublings = earlier !== undefined && hasTried(earlier, tried) ? earlier.doublings + 1 : 0;
+  const doublings = hasTried(earlier, tried) ? earlier!.doublings + 1 : 0;
   const outage: Outage = {
     failure: { ...failure, isHarmful },
-    tried: new Map([...(earlier?.tried ?? []), ...tried.map(({ set, id }) => [set, id] as const)]),
+    tried: new Map([...(earlier?.tried ?? []), ...tried.map((each) => [toTriedKey(each), each.id] as const)]),
     doublings,
     retryMs: nowMs + computeDelayMs(isHarmful ? SLOW_BACKOFF : policy.fastBackoff, doublings),
   };
@@ -431,8 +439,14 @@ function noteSuperseded(state: GroupState, failures: readonly (readonly [Candida
   return updateSets(state, bySet.keys(), (_each, set) => ({ supersededFailure: bySet.get(set)! }));
 }
 
-const hasTried = ({ tried }: Outage, candidates: readonly Candidate[]): boolean =>
-  candidates.every(({ set, id }) => tried.get(set) === id);
+/** An edit and its fallback are remembered separately. */
+const toTriedKey = ({ set, edit }: Candidate): string => (edit === undefined ? set : `${set} edit`);
+
+export const hasTried = (outage: Outage | undefined, candidates: readonly Candidate[]): boolean =>
+  outage !== undefined && candidates.every((each) => outage.tried.get(toTriedKey(each)) === each.id);
+
+const isBackingOff = (outage: Outage | undefined, candidates: readonly Candidate[], nowMs: number): boolean =>
+  hasTried(outage, candidates) && nowMs < outage!.retryMs;
 
 export const hasPendingWork = (state: GroupState): boolean =>
   state.mustStart || selectSets(state, ({ disk }) => disk !== 'loaded').size > 0;

@@ -22,6 +22,8 @@ export interface RetryTiming {
   readonly fastBackoff: BackoffRange;
   /** Delays each retry after a rollback, so that hosts that failed together do not retry together. */
   readonly rollbackJitterMs: number;
+  /** A reload can be a restart, so bisection waits this many times as long as the last failure took. */
+  readonly bisectionPauseFactor: number;
 }
 
 /** The backoff for a reload that can disturb a working service. */
@@ -30,6 +32,8 @@ export const SLOW_BACKOFF: BackoffRange = { minMs: 60_000, maxMs: 3_600_000 };
 const BATCH_FAILURES_MAX = 2;
 /** After this many of those have failed in a row, it continues with the slow backoff. */
 export const SINGLE_FAILURES_MAX = 5;
+/** A longer failure does not lengthen the pause. */
+const DISRUPTION_MS_MAX = 5_000;
 
 interface Batch {
   readonly candidates: readonly Candidate[];
@@ -45,6 +49,8 @@ export interface Retry {
   readonly failureStreak: number;
   readonly doublings: number;
   readonly lastMs: number;
+  /** How long the last attempt and its rollback took, if it failed. */
+  readonly disruptionMs?: number;
 }
 
 /** A candidate is in at most one batch. */
@@ -63,10 +69,11 @@ export const computeDelayMs = ({ minMs, maxMs }: BackoffRange, doublings: number
 export const isBisecting = ({ batches, failureStreak }: Retry): boolean =>
   !batches[0]!.hasFailed && failureStreak < BATCH_FAILURES_MAX + SINGLE_FAILURES_MAX;
 
-export function findRetryMs(retry: Retry, { fastBackoff, rollbackJitterMs }: RetryTiming): number {
-  if (isBisecting(retry)) return retry.lastMs;
-  if (retry.cause === 'check') return retry.lastMs + computeDelayMs(fastBackoff, retry.doublings);
-  return retry.lastMs + computeDelayMs(SLOW_BACKOFF, retry.doublings) + rollbackJitterMs;
+export function findRetryMs(retry: Retry, timing: RetryTiming): number {
+  const { cause, doublings, lastMs, disruptionMs = 0 } = retry;
+  if (isBisecting(retry)) return lastMs + timing.bisectionPauseFactor * Math.min(disruptionMs, DISRUPTION_MS_MAX);
+  if (cause === 'check') return lastMs + computeDelayMs(timing.fastBackoff, doublings);
+  return lastMs + computeDelayMs(SLOW_BACKOFF, doublings) + timing.rollbackJitterMs;
 }
 
 /** Candidates that fail alone may depend on each other, so they are retried together. */
@@ -113,7 +120,7 @@ export function recordFailedChecks(
 export function recordRollback(
   table: RetryTable,
   candidates: readonly Candidate[],
-  failure: Failure,
+  { failure, sinceMs }: { readonly failure: Failure; readonly sinceMs: number },
   nowMs: number,
 ): RetryTable {
   if (candidates.length === 0) return table;
@@ -132,6 +139,7 @@ export function recordRollback(
     failureStreak,
     doublings: earlier === undefined ? 0 : earlier.doublings + Number(!isBisecting(earlier)),
     lastMs: nowMs,
+    disruptionMs: nowMs - sinceMs,
   };
   const others = table.filter((other) => other !== earlier);
   return [...removeCandidates(others, candidates), retry];
@@ -147,7 +155,7 @@ export function recordSuspects(table: RetryTable, candidates: readonly Candidate
 /** `candidates` have passed their checks, or the service has loaded them. */
 export function recordSuccess(table: RetryTable, candidates: readonly Candidate[], nowMs: number): RetryTable {
   const earlier = findBisection(table, candidates);
-  const restarted = { failureStreak: 0, doublings: 0, lastMs: nowMs };
+  const restarted = { failureStreak: 0, doublings: 0, lastMs: nowMs, disruptionMs: 0 };
   const [rest] = removeCandidates(earlier === undefined ? [] : [earlier], candidates);
   const others = table.filter((retry) => retry !== earlier);
   return [...removeCandidates(others, candidates), ...(rest === undefined ? [] : [{ ...rest, ...restarted }])];

@@ -1,6 +1,6 @@
 /** Derives what to report about each set of files from the state of machine.ts. */
 import type { Failure } from '../events.ts';
-import type { GroupState, Policy, SetState } from './machine.ts';
+import { type GroupState, hasTried, type Policy, type SetState } from './machine.ts';
 import { findRetryMs, indexRetries, isBisecting, type RetryLookup } from './retries.ts';
 
 export type SetStatus =
@@ -47,8 +47,7 @@ function findStatus(
     const [kind, retryMs] = [isFallback ? 'fallback' : 'failed', findRetryMs(retry, policy)] as const;
     return { kind, failure: batch.failure, outcome: suspicion + restored, retryMs, isRetrying };
   }
-  const hasFailed =
-    usable === undefined ? disk !== 'loaded' || retry !== undefined : outage?.tried.get(set) === usable.id;
+  const hasFailed = usable === undefined ? disk !== 'loaded' || retry !== undefined : hasTried(outage, [usable]);
   if (outage === undefined || !hasFailed) return { kind: 'in-progress', failure: supersededFailure };
   return { kind: 'failed', failure: outage.failure, outcome: '', retryMs: outage.retryMs, isRetrying };
 }

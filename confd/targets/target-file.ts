@@ -224,6 +224,8 @@ export class TargetFile {
     const backup = this.#settings.hasSecrets ? { ...current, mode: OWNER_ONLY } : current;
     await createBackup(dest, backup, this.#resource.backups);
     if (keepsPrevious) await savePreviousVersion(dest, current);
+    // Otherwise, the next edit would be rolled back to a file from before this one.
+    else if (this.#replacesUnverified) await removePreviousVersion(dest);
     if (needsReload) await createMarker(dest, 'pending');
     if (keepsPrevious || needsReload) await syncDirectory(dirname(dest));
   }

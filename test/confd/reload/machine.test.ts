@@ -14,6 +14,7 @@ import { listStatuses } from '../../../confd/reload/set-status.ts';
 const POLICY: Policy = {
   fastBackoff: { minMs: 1_000, maxMs: 30_000 },
   rollbackJitterMs: 0,
+  bisectionPauseFactor: 3,
   slowCheckWaitMs: 1_000,
   unconfirmedReloadWaitMs: 0,
   canReload: true,
@@ -21,10 +22,11 @@ const POLICY: Policy = {
 const DAY_MS = 86_400_000;
 const hasNoBadFile = (files: ReadonlyMap<string, string>) => ![...files.values()].some((id) => id.startsWith('bad'));
 
-/** Runs the machine with steps that take no time. A set is named `resource/file`. */
+/** Runs the machine with steps that take no time, except for `reloadMs`. A set is named `resource/file`. */
 class Group {
   state = INITIAL_STATE;
   nowMs = 0;
+  reloadMs = 0;
   loaded = new Map<string, string>();
   readonly failuresMs: number[] = [];
   readonly #disk = new Map<string, string>();
@@ -36,12 +38,12 @@ class Group {
     this.#options = options;
   }
 
-  /** With `edit`, each set also gets the fallback `old`. */
-  offer(contents: Record<string, string>, edit?: string): void {
+  /** With `edit`, each set also gets the fallback. */
+  offer(contents: Record<string, string>, edit?: string, fallback = 'old'): void {
     const options = { rollback: this.#options.rollback, checksInPlace: false, minReloadIntervalMs: 0 };
     const offers = Object.entries(contents).map(([set, id]) => {
       const latest = { set, resource: set.split('/')[0]!, id, edit };
-      return { set, options, candidates: edit ? [latest, { ...latest, id: 'old', edit: undefined }] : [latest] };
+      return { set, options, candidates: edit ? [latest, { ...latest, id: fallback, edit: undefined }] : [latest] };
     });
     this.run({ kind: 'offer', offers });
   }
@@ -82,6 +84,7 @@ class Group {
         const isOk = this.#accepts(this.#disk);
         if (isOk) this.loaded = new Map(this.#disk);
         else this.failuresMs.push(this.nowMs);
+        this.nowMs += this.reloadMs;
         const failure = { stage: 'reload', message: 'rejected', isHarmful: this.#options.isHarmful } as const;
         return { kind: 'reloaded', failure: isOk ? undefined : failure, isConfirmed: true };
       }
@@ -142,6 +145,22 @@ describe('bisection', () => {
     );
   });
 
+  it.each([
+    [50, 300],
+    [2_000, 12_000],
+    [20_000, 15_000],
+  ])('pauses after a failure whose reloads take %i ms, but loads new changes', (reloadMs, pauseMs) => {
+    const group = new Group();
+    group.reloadMs = reloadMs;
+    group.offer({ 'a/x': 'bad', 'b/x': 'good' });
+    expect(group.failuresMs).toEqual([0]);
+    expect(findNextTickMs(group.state, POLICY, group.nowMs) - group.nowMs).toBe(pauseMs);
+    group.offer({ 'c/x': 'good' });
+    expect(group.loaded.has('c/x')).toBe(true);
+    group.wait(2 * pauseMs + 3 * reloadMs);
+    expect(group.loaded.has('b/x')).toBe(true);
+  });
+
   it('retries files that depend on each other together', () => {
     let isBusy = true;
     const group = new Group((files) => files.size === 0 || (files.size === 2 && !isBusy));
@@ -179,6 +198,19 @@ describe('a rejected edit', () => {
 });
 
 describe('an outage', () => {
+  it.each([true, false])('ends with the fallback if the edit and the previous file fail (rollback: %s)', (rollback) => {
+    const group = new Group(hasNoBadFile, { rollback, isHarmful: false });
+    group.loaded = new Map([['a/x', 'bad previous']]);
+    group.offer({ 'a/x': 'bad edit' }, 'edit', 'bad value');
+    group.wait(60_000);
+    expect(group.failuresMs.filter((atMs) => atMs > 0)).toEqual(
+      [1, 1, 3, 3, 7, 7, 15, 15, 31, 31].map((s) => s * 1_000),
+    );
+    group.offer({ 'a/x': 'bad edit 2' }, 'edit', 'good');
+    expect(group.loaded.get('a/x')).toBe('good');
+    expect(listStatuses(group.state, POLICY).get('a/x')?.kind).toBe('fallback');
+  });
+
   it.each([
     [false, [0, 1_000, 3_000, 7_000, 15_000, 31_000, 61_000]],
     [true, [0, 60_000]],

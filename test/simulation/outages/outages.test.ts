@@ -50,7 +50,6 @@ describe('the outage simulator', { timeout: byTier({ ci: 600_000, soak: 3_600_00
     expect(result).toEqual({ code: 0, output: `${seeds} passed, 0 failed\n` });
   });
 
-  // A rare seed can find an open fault: a bad edit never falls back while the previous file has a bad value.
   it('finds no violations in the first reload seeds', async () => {
     const seeds = byTier({ ci: 10, soak: 1_000 });
     const result = await simulate('--scenario', 'reloads', '--seeds', String(seeds));

@@ -99,6 +99,21 @@ export const EVENTS: Readonly<Record<string, ReloadEvent>> = {
     await sleep(prng.int(OVERLAP_MS_MAX));
     operator.editTemplate(resource, pickBadQuality(prng, resource));
   },
+  /** Bad values are followed by a bad edit, and are then corrected one at a time. */
+  async editDuringOutage({ resources, operator, prng }) {
+    const edited = pick(prng, resources);
+    const affected = [...new Set([edited, pick(prng, resources)])];
+    const item = SINGLE_ITEM;
+    await operator.changeKeys(
+      affected.map((resource) => ({ resource, item, quality: pickBadQuality(prng, resource) })),
+    );
+    await sleep(prng.int(FAULT_MS.max));
+    operator.editTemplate(edited, pickBadQuality(prng, edited));
+    for (const resource of affected) {
+      await sleep(prng.int(FAULT_MS.max));
+      await operator.changeKeys([{ resource, item, quality: 'good' }]);
+    }
+  },
   /** The next renderer may be unable to render the files that the killed one was changing. */
   async killDuringChange({ resources, hosts, operator, prng }) {
     const resource = pick(prng, resources);
@@ -107,6 +122,14 @@ export const EVENTS: Readonly<Record<string, ReloadEvent>> = {
     else await operator.changeKeys([{ resource, item: SINGLE_ITEM, quality: 'good' }]);
     await sleep(OVERLAP_MS_MAX);
     if (prng.int(2) === 0) operator.editTemplate(resource, 'unparsable');
+  },
+  /** The next renderer finds a bad value that has been rolled back, and a valid change. */
+  async changeDuringRestart({ resources, hosts, operator, prng }) {
+    const [bad, good] = [pick(prng, resources), pick(prng, resources)];
+    await operator.changeKeys([{ resource: bad, item: SINGLE_ITEM, quality: pickBadQuality(prng, bad) }]);
+    await sleep(prng.int(FAULT_MS.max));
+    pick(prng, hosts).kill();
+    await operator.changeKeys([{ resource: good, item: SINGLE_ITEM, quality: 'good' }]);
   },
   crash({ hosts, prng }) {
     const host = pick(prng, hosts);

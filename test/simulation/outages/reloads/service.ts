@@ -13,6 +13,7 @@ import {
   SINGLE_ITEM,
 } from './layout.ts';
 import { SimulatedProgram } from './program.ts';
+import { RetryChecker } from './retry-checker.ts';
 
 /** File contents by name. */
 export type Files = ReadonlyMap<string, string>;
@@ -41,6 +42,7 @@ export class Service {
   readonly #prng: Prng;
   readonly #note: (text: string) => void;
   readonly #checkedContents = new Set<string>();
+  readonly #retries = new RetryChecker();
   #child: SimulatedProgram | undefined;
   #pendingLoads = 0;
   #hasLoadFailed = false;
@@ -104,12 +106,14 @@ export class Service {
 
   noteResourceEdit(): void {
     this.#editedMs = nowMs();
+    this.#retries.reset();
   }
 
   /** A child exits with the renderer, as it does under systemd or in a container. */
   noteRendererExit(): void {
     this.#requested = undefined;
     this.#changedMs.clear();
+    this.#retries.noteRendererExit(!listFiles(this.directory).some((name) => name.endsWith('-pending')));
     this.#child = undefined;
     if (isChild(this.spec)) this.loaded = undefined;
   }
@@ -123,6 +127,7 @@ export class Service {
       const durationMs = 1 + this.#prng.int(fault === 'slow' ? DURATION_MS_MAX.slow : DURATION_MS_MAX.normal);
       if (verb === 'command' || verb === 'signal') this.#noteRequest(verb);
       program.onExit = (isOk) => {
+        if (fault !== undefined) this.#retries.reset();
         if (!verb.startsWith('check')) this.#hasCommandFailed = !isOk;
         if (!isOk && !verb.startsWith('check') && (fault !== undefined || !this.isLoading)) this.#requested = undefined;
       };
@@ -200,7 +205,19 @@ export class Service {
     check(!isRepeat, 'needless', () => `${this.spec.name} is asked to load ${files} again`);
     this.#requested = files;
     this.requestsMs.push(nowMs());
-    if (!isChild(this.spec)) this.#checkInterval(disk);
+    // A child also loads its files when it is restarted after a crash.
+    if (isChild(this.spec)) return;
+    this.#checkRetry(disk);
+    this.#checkInterval(disk);
+  }
+
+  #checkRetry(disk: Files): void {
+    const changes = new Map([...disk].filter(([file, text]) => this.loaded!.get(file) !== text));
+    const hasNewContent = [...changes.values()].some((text) => !this.#requestedContents.has(text));
+    // Exception: a rollout retries nothing, and a file without `rollback` stays in place.
+    const resources = [...changes.keys()].map((file) => this.findResource(file));
+    if (resources.some(({ takesTurns, rollback }) => takesTurns || !rollback)) this.#retries.reset();
+    else this.#retries.noteRequest(changes, hasNewContent);
   }
 
   #checkInterval(disk: Files): void {
