@@ -21,14 +21,15 @@
  * Retries (retries.ts):
  *
  * - A failed check or write is retried with the fast backoff, from 1 s to 30 s.
- * - A candidate that was rolled back alone is retried with the slow backoff, from a minute to an hour, plus jitter.
- * - Candidates that were rolled back together are bisected, breadth first and by resource first. Each half gets a
- *   reload to itself, alternating with new changes. A failure pauses bisection for a multiple of the time that it and
- *   its rollback took. After two failures in a row, single candidates are tried until one is loaded; if five of them
- *   fail, bisection continues with the slow backoff. Those that have failed alone are later retried together, and
- *   bisected again.
- * - New content is tried at once, but new output of a failed edit only brings its retry forward to the minimum
- *   backoff after its last failure.
+ * - A candidate that was rolled back is a suspect until it is loaded, even if its content changes. Suspects and other
+ *   changes never share a reload, and take turns.
+ * - A suspect that failed alone is retried with the slow backoff, from a minute to an hour, plus jitter.
+ * - Suspects that failed together are bisected, breadth first and by resource first. After two failures in a row,
+ *   single ones are tried until one is loaded; if five of them fail, bisection continues with the slow backoff. Those
+ *   that have failed alone are later retried together, and bisected again.
+ * - A reload can be a restart, so each rollback pauses these retries for a multiple of the time that the failure took.
+ * - New content resets a suspect's backoff to its minimum. Unless they are edits, all changed suspects are also tried
+ *   at once, together. If that fails, a due retry goes next.
  * - An outage is retried with the fast backoff, or the slow one if a failed reload harms the service, and at once for
  *   new content, which includes a fallback. In between, sets with `rollback` keep their previous files and all others
  *   keep their first candidate.
@@ -38,7 +39,7 @@
  * 1. The service is never reloaded while a set is being written or checked in place, is `unchecked`, or was left
  *    `pending` by an earlier run and has not been rendered yet.
  * 2. A set is in at most one step at a time.
- * 3. A retry of rolled back candidates shares its reload with no other change.
+ * 3. Outside an outage, a suspect shares its reload only with other suspects.
  * 4. A set stays `pending` until a reload succeeds.
  */
 import type { Failure } from '../events.ts';
@@ -48,6 +49,7 @@ import {
   findRetryMs,
   indexRetries,
   isNextInRetry,
+  isUnscheduled,
   joinRejectedEdits,
   type Retry,
   type RetryTable,
@@ -56,12 +58,18 @@ import {
   recordRollback,
   recordSuccess,
   recordSuspects,
+  recordUnscheduledRollback,
   removeCandidates,
   reviseRetries,
   SLOW_BACKOFF,
 } from './retries.ts';
 
+/** A longer failure does not lengthen the pause. */
+const DISRUPTION_MS_MAX = 5_000;
+
 export interface Policy extends RetryTiming {
+  /** The pause after a rollback, relative to the time from the failed reload to the end of the rollback. */
+  readonly pauseFactor: number;
   /** How long a staged set waits for the checks of other sets, in order to share their reload. */
   readonly slowCheckWaitMs: number;
   /** How long the service gets to read its files after an unconfirmed reload, before a check in place replaces them. */
@@ -84,7 +92,7 @@ export interface Staged {
   readonly candidate: Candidate;
   readonly sinceMs: number;
   readonly isChecked: boolean;
-  /** Whether the candidate was rolled back before, so that it needs a reload to itself. */
+  /** Whether the candidate is a suspect. */
   readonly isRetry: boolean;
 }
 
@@ -139,6 +147,9 @@ export interface GroupState {
   readonly mustStart: boolean;
   readonly isClosed: boolean;
   readonly wasLastReloadRetry: boolean;
+  /** Whether changed suspects have failed since the last scheduled retry. */
+  readonly hasUnscheduledFailed: boolean;
+  readonly pauseEndMs: number;
   readonly lastReloadMs: number;
   readonly lastUnconfirmedMs: number;
   readonly lastRestoreMs: number;
@@ -150,8 +161,8 @@ export interface Offer {
   readonly candidates: readonly Candidate[] | undefined;
   /** What an earlier run left behind. */
   readonly disk?: Disk;
-  /** Whether an earlier run has rolled back the first candidate, which therefore counts as a retry. */
-  readonly wasRejected?: boolean;
+  /** Set if the set has failed alone in an earlier run, with the content of its first candidate or with another. */
+  readonly rejection?: 'same' | 'changed' | undefined;
 }
 
 export interface SetResult {
@@ -186,6 +197,8 @@ export const INITIAL_STATE: GroupState = {
   mustStart: false,
   isClosed: false,
   wasLastReloadRetry: false,
+  hasUnscheduledFailed: false,
+  pauseEndMs: Number.NEGATIVE_INFINITY,
   lastReloadMs: Number.NEGATIVE_INFINITY,
   lastUnconfirmedMs: Number.NEGATIVE_INFINITY,
   lastRestoreMs: Number.NEGATIVE_INFINITY,
@@ -195,7 +208,7 @@ export const INITIAL_STATE: GroupState = {
 export function transition(state: GroupState, event: GroupEvent, policy: Policy, nowMs: number): GroupState {
   switch (event.kind) {
     case 'offer':
-      return offerCandidates(state, event.offers, nowMs);
+      return offerCandidates(state, event.offers, policy, nowMs);
     case 'remove':
       return { ...state, sets: new Map([...state.sets].filter(([set]) => !event.sets.has(set))) };
     case 'staged':
@@ -212,7 +225,7 @@ export function transition(state: GroupState, event: GroupEvent, policy: Policy,
     case 'restored':
       return finishRestore({ ...state, lastRestoreMs: nowMs }, event.results, policy, nowMs);
     case 'committed':
-      return commit(state, nowMs);
+      return commit(state, policy, nowMs);
     case 'start':
       return { ...state, mustStart: true };
     case 'service-replaced':
@@ -235,11 +248,12 @@ export function findNextTickMs(state: GroupState, policy: Policy, nowMs: number)
       disk === 'unchecked' ? state.lastRestoreMs + policy.fastBackoff.minMs : nowMs,
     ]),
     state.outage?.retryMs ?? nowMs,
+    state.pauseEndMs,
   ];
   return times.reduce((next, time) => (time > nowMs ? Math.min(next, time) : next), Number.POSITIVE_INFINITY);
 }
 
-function offerCandidates(state: GroupState, offers: readonly Offer[], nowMs: number): GroupState {
+function offerCandidates(state: GroupState, offers: readonly Offer[], policy: Policy, nowMs: number): GroupState {
   const sets = new Map(state.sets);
   const newEdits: Candidate[] = [];
   for (const { set, options, candidates, disk } of offers) {
@@ -248,8 +262,12 @@ function offerCandidates(state: GroupState, offers: readonly Offer[], nowMs: num
     const [newest] = candidates ?? [];
     if (newest?.edit !== undefined && newest.edit !== earlier.candidates?.[0]?.edit) newEdits.push(newest);
   }
-  const suspects = offers.flatMap(({ candidates, wasRejected }) => (wasRejected ? (candidates?.[0] ?? []) : []));
-  return { ...state, sets, retries: recordSuspects(joinRejectedEdits(state.retries, newEdits), suspects, nowMs) };
+  let retries = joinRejectedEdits(state.retries, newEdits);
+  for (const kind of policy.canReload ? ['changed', 'same'] : []) {
+    const suspects = offers.flatMap(({ candidates, rejection }) => (rejection === kind ? (candidates?.[0] ?? []) : []));
+    retries = recordSuspects(retries, suspects, nowMs);
+  }
+  return { ...state, sets, retries };
 }
 
 /** Forgets finished sets, retries of superseded candidates, and an outage that has nothing left to load. */
@@ -260,23 +278,14 @@ function prune(state: GroupState): GroupState {
     !state.step?.sets.has(set) &&
     (candidates?.[0] === undefined || candidates[0] === written);
   const sets = new Map([...state.sets].filter(([set, each]) => !isFinished(set, each)));
-  const offered = state.retries.length === 0 ? [] : [...sets.values()].flatMap(({ candidates }) => candidates ?? []);
-  const retries = reviseRetries(state.retries, offered);
+  const retries = reviseRetries(state.retries, listOffered({ ...state, sets }));
   return { ...state, sets, retries, outage: hasPendingWork(state) ? state.outage : undefined };
 }
 
 /** A staged candidate is written even if a newer one is offered, so that steady changes cannot starve a slow check. */
 function beginStaging(state: GroupState, policy: Policy, nowMs: number): GroupState {
-  const { outage, retries, step, isClosed } = state;
-  const findRetry = indexRetries(retries);
-  const hasWaited = (retry: Retry): boolean => findRetryMs(retry, policy) <= nowMs;
-  const dueRetry = outage === undefined && retries.find((retry) => retry.cause === 'rollback' && hasWaited(retry));
-  const isDue = (candidate: Candidate): boolean => {
-    const entry = findRetry(candidate);
-    if (entry === undefined) return true;
-    return entry.retry.cause === 'check' ? hasWaited(entry.retry) : entry.retry === dueRetry && isNextInRetry(entry);
-  };
-  const isRetry = (candidate: Candidate): boolean => findRetry(candidate)?.retry.cause === 'rollback';
+  const { outage, step, isClosed } = state;
+  const { isDue, isRetry } = classifyCandidates(state, policy, nowMs);
   const mustReloadFirst = isReloadDue(state, policy, nowMs);
   const stage = (set: string, { options, candidates, staged, written, disk }: SetState): Staged | undefined => {
     if (step?.sets.has(set) || staged?.isChecked === false) return staged;
@@ -294,6 +303,30 @@ function beginStaging(state: GroupState, policy: Policy, nowMs: number): GroupSt
     return { candidate, sinceMs: nowMs, isChecked: false, isRetry: isRetry(candidate) };
   };
   return updateSets(state, state.sets.keys(), (each, set) => ({ staged: stage(set, each) }));
+}
+
+function classifyCandidates(
+  state: GroupState,
+  policy: Policy,
+  nowMs: number,
+): Record<'isDue' | 'isRetry', (candidate: Candidate) => boolean> {
+  const { outage, retries } = state;
+  const findEntry = indexRetries(retries);
+  // New content may end an outage, so it is no suspect during one.
+  const findRetry: typeof findEntry = (each) => (outage && findEntry(each)?.isChanged ? undefined : findEntry(each));
+  const hasWaited = (retry: Retry): boolean => findRetryMs(retry, policy) <= nowMs;
+  const dueRetry = outage ? undefined : retries.find((retry) => retry.cause === 'rollback' && hasWaited(retry));
+  const areChangesNext =
+    !(dueRetry && state.hasUnscheduledFailed) && listOffered(state).some((each) => findRetry(each)?.isChanged);
+  return {
+    isDue(candidate) {
+      const entry = findRetry(candidate);
+      if (entry?.retry.cause !== 'rollback') return entry === undefined || hasWaited(entry.retry);
+      if (areChangesNext) return entry.isChanged;
+      return entry.retry === dueRetry && isNextInRetry(entry) && nowMs >= state.pauseEndMs;
+    },
+    isRetry: (candidate) => findRetry(candidate)?.retry.cause === 'rollback',
+  };
 }
 
 function beginStep(state: GroupState, policy: Policy, nowMs: number): GroupState {
@@ -375,10 +408,9 @@ function applyResults(
 function handleFailedReload(state: GroupState, failure: ReloadFailure, policy: Policy, nowMs: number): GroupState {
   const { sets: reloaded, rollback } = state.step!;
   if (rollback !== undefined) return recordOutage(state, rollback, policy, nowMs);
-  const sets = selectSets(
-    state,
-    ({ options, written }, set) => reloaded.has(set) && (options.rollback || written?.edit !== undefined),
-  );
+  // After a failed write, the files on disk may still be those of an edit.
+  const mayBeEdit = ({ written }: SetState): boolean => written === undefined || written.edit !== undefined;
+  const sets = selectSets(state, (each, set) => reloaded.has(set) && (each.options.rollback || mayBeEdit(each)));
   const begun = {
     failure,
     sinceMs: state.lastReloadMs,
@@ -402,14 +434,25 @@ function finishRestore(state: GroupState, results: readonly SetResult[], policy:
   return { ...next, step, lastReloadMs: nowMs };
 }
 
-function commit(state: GroupState, nowMs: number): GroupState {
+function commit(state: GroupState, policy: Policy, nowMs: number): GroupState {
   const { sets, rollback } = state.step!;
-  const suspects = rollback?.tried.filter(({ set }) => rollback.restored.has(set)) ?? [];
-  const loaded = recordSuccess(state.retries, listWritten(state, sets), nowMs);
-  const retries = rollback === undefined ? loaded : recordRollback(loaded, suspects, rollback, nowMs);
-  const next = updateSets(state, sets, () => ({ disk: 'loaded' }));
-  const failures = suspects.length === 1 ? [[suspects[0]!, rollback!.failure] as const] : [];
-  return noteSuperseded({ ...next, retries, step: undefined, outage: undefined, mustStart: false }, failures);
+  const next: GroupState = {
+    ...updateSets(state, sets, () => ({ disk: 'loaded' })),
+    retries: recordSuccess(state.retries, listWritten(state, sets), nowMs),
+    step: undefined,
+    outage: undefined,
+    mustStart: false,
+    hasUnscheduledFailed: state.hasUnscheduledFailed && !state.wasLastReloadRetry,
+  };
+  if (rollback === undefined) return next;
+  const { failure, sinceMs, tried, restored } = rollback;
+  const suspects = tried.filter(({ set }) => restored.has(set));
+  const hasUnscheduledFailed = isUnscheduled(next.retries, suspects, policy, sinceMs);
+  const record = hasUnscheduledFailed ? recordUnscheduledRollback : recordRollback;
+  const retries = record(next.retries, suspects, failure, policy, nowMs);
+  const pauseEndMs = nowMs + policy.pauseFactor * Math.min(nowMs - sinceMs, DISRUPTION_MS_MAX);
+  const failures = suspects.length === 1 ? [[suspects[0]!, failure] as const] : [];
+  return noteSuperseded({ ...next, retries, hasUnscheduledFailed, pauseEndMs }, failures);
 }
 
 function recordOutage(state: GroupState, { failure, tried }: Rollback, policy: Policy, nowMs: number): GroupState {
@@ -453,6 +496,10 @@ export const hasPendingWork = (state: GroupState): boolean =>
 
 const hasIntervalPassed = (state: GroupState, sets: ReadonlySet<string>, nowMs: number): boolean =>
   listSets(state, sets).every(({ options }) => nowMs >= state.lastReloadMs + options.minReloadIntervalMs);
+
+/** Only serves to look up retries, so it is empty if there are none. */
+const listOffered = ({ sets, retries }: GroupState): Candidate[] =>
+  retries.length === 0 ? [] : [...sets.values()].flatMap(({ candidates }) => candidates ?? []);
 
 const listSets = (state: GroupState, sets: ReadonlySet<string>): SetState[] =>
   [...sets].flatMap((set) => state.sets.get(set) ?? []);

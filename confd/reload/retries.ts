@@ -22,8 +22,8 @@ export interface RetryTiming {
   readonly fastBackoff: BackoffRange;
   /** Delays each retry after a rollback, so that hosts that failed together do not retry together. */
   readonly rollbackJitterMs: number;
-  /** A reload can be a restart, so bisection waits this many times as long as the last failure took. */
-  readonly bisectionPauseFactor: number;
+  /** From 0 to 1. Selects the single candidates of a bisection, so that each run tries different ones. */
+  readonly samplePosition: number;
 }
 
 /** The backoff for a reload that can disturb a working service. */
@@ -32,8 +32,6 @@ export const SLOW_BACKOFF: BackoffRange = { minMs: 60_000, maxMs: 3_600_000 };
 const BATCH_FAILURES_MAX = 2;
 /** After this many of those have failed in a row, it continues with the slow backoff. */
 export const SINGLE_FAILURES_MAX = 5;
-/** A longer failure does not lengthen the pause. */
-const DISRUPTION_MS_MAX = 5_000;
 
 interface Batch {
   readonly candidates: readonly Candidate[];
@@ -49,8 +47,6 @@ export interface Retry {
   readonly failureStreak: number;
   readonly doublings: number;
   readonly lastMs: number;
-  /** How long the last attempt and its rollback took, if it failed. */
-  readonly disruptionMs?: number;
 }
 
 /** A candidate is in at most one batch. */
@@ -58,7 +54,10 @@ export type RetryTable = readonly Retry[];
 export interface RetryEntry {
   readonly retry: Retry;
   readonly batch: Batch;
+  /** The version that has failed. */
   readonly candidate: Candidate;
+  /** Whether the content has changed since then. Never true for an edit. */
+  readonly isChanged: boolean;
 }
 
 export type RetryLookup = (candidate: Candidate) => RetryEntry | undefined;
@@ -69,34 +68,60 @@ export const computeDelayMs = ({ minMs, maxMs }: BackoffRange, doublings: number
 export const isBisecting = ({ batches, failureStreak }: Retry): boolean =>
   !batches[0]!.hasFailed && failureStreak < BATCH_FAILURES_MAX + SINGLE_FAILURES_MAX;
 
-export function findRetryMs(retry: Retry, timing: RetryTiming): number {
-  const { cause, doublings, lastMs, disruptionMs = 0 } = retry;
-  if (isBisecting(retry)) return lastMs + timing.bisectionPauseFactor * Math.min(disruptionMs, DISRUPTION_MS_MAX);
-  if (cause === 'check') return lastMs + computeDelayMs(timing.fastBackoff, doublings);
-  return lastMs + computeDelayMs(SLOW_BACKOFF, doublings) + timing.rollbackJitterMs;
+export function findRetryMs(retry: Retry, { fastBackoff, rollbackJitterMs }: RetryTiming): number {
+  if (isBisecting(retry)) return retry.lastMs;
+  if (retry.cause === 'check') return retry.lastMs + computeDelayMs(fastBackoff, retry.doublings);
+  return retry.lastMs + computeDelayMs(SLOW_BACKOFF, retry.doublings) + rollbackJitterMs;
 }
 
 /** Candidates that fail alone may depend on each other, so they are retried together. */
 export const isNextInRetry = ({ retry: { batches }, batch }: RetryEntry): boolean =>
   batch === batches[0] || batches[0]!.hasFailed;
 
-/**
- * An edit remains the same suspect when the keys change its output. During a bisection, so does any other content of a
- * set, because steady changes would otherwise put the same sets into every reload.
- */
+/** An edit keeps its entry when the keys change its output, and so does anything that has been rolled back. */
 export function indexRetries(table: RetryTable): RetryLookup {
   if (table.length === 0) return () => undefined;
   const index = new Map<string, RetryEntry>();
   for (const retry of table) {
     for (const batch of retry.batches) {
-      const isOpen = !batch.hasFailed && isBisecting(retry);
       for (const candidate of batch.candidates) {
         const { set, id, edit } = candidate;
-        index.set(`${set} ${edit ?? (isOpen ? '' : id)}`, { retry, batch, candidate });
+        const key = `${set} ${edit ?? (retry.cause === 'check' ? id : '')}`;
+        index.set(key, { retry, batch, candidate, isChanged: false });
       }
     }
   }
-  return ({ set, id, edit }) => index.get(`${set} ${edit ?? id}`) ?? index.get(`${set} ${edit ?? ''}`);
+  return ({ set, id, edit }) => {
+    const entry = index.get(`${set} ${edit ?? id}`) ?? index.get(`${set} ${edit ?? ''}`);
+    return entry && edit === undefined && entry.candidate.id !== id ? { ...entry, isChanged: true } : entry;
+  };
+}
+
+/** Whether `candidates` were tried at `atMs` only because their content had changed. */
+export function isUnscheduled(
+  table: RetryTable,
+  candidates: readonly Candidate[],
+  timing: RetryTiming,
+  atMs: number,
+): boolean {
+  const entries = candidates.map(indexRetries(table));
+  const isEarly = (entry: RetryEntry): boolean => !isNextInRetry(entry) || findRetryMs(entry.retry, timing) > atMs;
+  return entries.every((entry): entry is RetryEntry => entry?.isChanged === true) && entries.some(isEarly);
+}
+
+/** The failure of an unscheduled attempt leaves a bisection where it was, unless it identifies a single bad set. */
+export function recordUnscheduledRollback(
+  table: RetryTable,
+  candidates: readonly Candidate[],
+  failure: Failure,
+  timing: RetryTiming,
+  nowMs: number,
+): RetryTable {
+  if (candidates.length === 1)
+    return recordRollback(removeCandidates(table, candidates), candidates, failure, timing, nowMs);
+  const find = indexRetries(table);
+  const tried = new Map(candidates.map((candidate) => [find(candidate)?.candidate, candidate]));
+  return mapBatches(table, (batch) => batch.map((candidate) => tried.get(candidate) ?? candidate));
 }
 
 export function recordFailedChecks(
@@ -120,7 +145,8 @@ export function recordFailedChecks(
 export function recordRollback(
   table: RetryTable,
   candidates: readonly Candidate[],
-  { failure, sinceMs }: { readonly failure: Failure; readonly sinceMs: number },
+  failure: Failure,
+  { samplePosition }: RetryTiming,
   nowMs: number,
 ): RetryTable {
   if (candidates.length === 0) return table;
@@ -130,32 +156,39 @@ export function recordRollback(
   const batches = [...remaining, ...halves];
   const untried = batches.filter(({ hasFailed }) => !hasFailed);
   const failureStreak = earlier === undefined || earlier.batches[0]!.hasFailed ? 1 : earlier.failureStreak + 1;
+  const find = indexRetries(table);
+  const isRepeat = earlier !== undefined && !candidates.some((candidate) => find(candidate)?.isChanged);
   const retry: Retry = {
     cause: 'rollback',
     batches: [
-      ...(failureStreak < BATCH_FAILURES_MAX ? untried : startWithSingle(untried)),
+      ...(failureStreak < BATCH_FAILURES_MAX ? untried : startWithSingle(untried, samplePosition)),
       ...batches.filter(({ hasFailed }) => hasFailed),
     ],
     failureStreak,
-    doublings: earlier === undefined ? 0 : earlier.doublings + Number(!isBisecting(earlier)),
+    doublings: isRepeat ? earlier.doublings + Number(!isBisecting(earlier)) : 0,
     lastMs: nowMs,
-    disruptionMs: nowMs - sinceMs,
   };
   const others = table.filter((other) => other !== earlier);
   return [...removeCandidates(others, candidates), retry];
 }
 
-/** An earlier run has rolled back these candidates. They are tried at once, but apart from other changes. */
+/** An earlier run has rolled back these sets. They are tried at once, but apart from other changes. */
 export function recordSuspects(table: RetryTable, candidates: readonly Candidate[], nowMs: number): RetryTable {
   if (candidates.length === 0) return table;
-  const batches = [{ candidates, failure: { stage: 'reload', message: 'rolled back' } as const, hasFailed: false }];
+  const batches = [
+    {
+      candidates,
+      failure: { stage: 'reload', message: 'an earlier run has rolled back this file' } as const,
+      hasFailed: false,
+    },
+  ];
   return [...table, { cause: 'rollback', batches, failureStreak: 0, doublings: 0, lastMs: nowMs }];
 }
 
 /** `candidates` have passed their checks, or the service has loaded them. */
 export function recordSuccess(table: RetryTable, candidates: readonly Candidate[], nowMs: number): RetryTable {
   const earlier = findBisection(table, candidates);
-  const restarted = { failureStreak: 0, doublings: 0, lastMs: nowMs, disruptionMs: 0 };
+  const restarted = { failureStreak: 0, doublings: 0, lastMs: nowMs };
   const [rest] = removeCandidates(earlier === undefined ? [] : [earlier], candidates);
   const others = table.filter((retry) => retry !== earlier);
   return [...removeCandidates(others, candidates), ...(rest === undefined ? [] : [{ ...rest, ...restarted }])];
@@ -172,9 +205,10 @@ export function reviseRetries(table: RetryTable, wanted: readonly Candidate[]): 
   const find = indexRetries(table);
   const current = new Map(wanted.map((candidate) => [find(candidate)?.candidate, candidate]));
   const hasChanged = ({ candidates }: Batch): boolean => candidates.some((each) => current.get(each)?.id !== each.id);
+  if (!table.some(({ batches }) => batches.some(hasChanged))) return table;
   return mapBatches(
     table.map((retry) => (retry.batches.some(hasChanged) ? { ...retry, doublings: 0 } : retry)),
-    (batch) => batch.flatMap((candidate) => current.get(candidate) ?? []),
+    (batch) => batch.filter((each) => current.has(each)).map((each) => (each.edit ? current.get(each)! : each)),
   );
 }
 
@@ -204,10 +238,9 @@ function bisect(candidates: readonly Candidate[]): (readonly Candidate[])[] {
   return [parts.slice(0, middle).flat(), parts.slice(middle).flat()];
 }
 
-/** Takes the middle candidate of the first batch, because bad ones are often adjacent. */
-function startWithSingle([first, ...others]: readonly Batch[]): Batch[] {
+function startWithSingle([first, ...others]: readonly Batch[], position: number): Batch[] {
   if (first === undefined) return [];
-  const single = first.candidates[Math.floor(first.candidates.length / 2)]!;
+  const single = first.candidates[Math.floor(first.candidates.length * position)]!;
   const rest = first.candidates.filter((candidate) => candidate !== single);
   return [{ ...first, candidates: [single] }, ...others, ...(rest.length > 0 ? [{ ...first, candidates: rest }] : [])];
 }

@@ -8,6 +8,8 @@ export type SetStatus =
   | { readonly kind: 'in-progress'; readonly failure: Failure | undefined }
   /** `isSoleSuspect` means that the failed reload had no other change than the set's first candidate. */
   | { readonly kind: 'rolling-back'; readonly failure: Failure; readonly isSoleSuspect: boolean }
+  /** The set has failed together with others, and is about to be tried apart from them. */
+  | { readonly kind: 'bisecting'; readonly failure: Failure; readonly retryMs: number }
   | {
       /** With `fallback`, the service uses the second candidate. */
       readonly kind: 'failed' | 'fallback';
@@ -26,7 +28,7 @@ export function listStatuses(state: GroupState, policy: Policy): Map<string, Set
 }
 
 function findStatus(
-  { step, outage }: GroupState,
+  { step, outage, pauseEndMs }: GroupState,
   set: string,
   { candidates = [], staged, written, disk, supersededFailure }: SetState,
   findRetry: RetryLookup,
@@ -37,15 +39,19 @@ function findStatus(
     return { kind: 'rolling-back', failure, isSoleSuspect: step.sets.size === 1 && tried[0]?.id === candidates[0]?.id };
   }
   const isRetrying = staged !== undefined || step?.sets.has(set) === true;
-  const usable = candidates.find((candidate) => findRetry(candidate) === undefined);
+  const usable = candidates.find((candidate) => findRetry(candidate)?.isChanged ?? true);
   const isFallback = usable !== undefined && written !== undefined && written.edit === undefined && disk === 'loaded';
   const blocked = usable === undefined ? candidates.at(-1) : isFallback ? candidates[0] : undefined;
   const { retry, batch } = (blocked && findRetry(blocked)) ?? {};
-  if (retry !== undefined && batch !== undefined && (batch.hasFailed || !isBisecting(retry))) {
-    const suspicion = batch.hasFailed ? '' : ' (other changes shared this reload)';
-    const restored = retry.cause === 'rollback' && !isFallback ? '; rolled back to the previous files' : '';
-    const [kind, retryMs] = [isFallback ? 'fallback' : 'failed', findRetryMs(retry, policy)] as const;
-    return { kind, failure: batch.failure, outcome: suspicion + restored, retryMs, isRetrying };
+  if (retry !== undefined && batch !== undefined) {
+    const retryMs = Math.max(findRetryMs(retry, policy), retry.cause === 'rollback' ? pauseEndMs : 0);
+    if (batch.hasFailed || !isBisecting(retry)) {
+      const suspicion = batch.hasFailed ? '' : ' (other changes shared this reload)';
+      const restored = retry.cause === 'rollback' && !isFallback ? '; rolled back to the previous files' : '';
+      const kind = isFallback ? 'fallback' : 'failed';
+      return { kind, failure: batch.failure, outcome: suspicion + restored, retryMs, isRetrying };
+    }
+    if (outage === undefined) return { kind: 'bisecting', failure: batch.failure, retryMs };
   }
   const hasFailed = usable === undefined ? disk !== 'loaded' || retry !== undefined : hasTried(outage, [usable]);
   if (outage === undefined || !hasFailed) return { kind: 'in-progress', failure: supersededFailure };

@@ -37,6 +37,12 @@ interface FileCandidate extends Candidate {
 /** `unit` is set if a single file is at fault. */
 type FileFailure = Failure & { readonly unit?: RenderUnit | undefined };
 
+/** These states show an error in the status, but are no verdict on the files. */
+const ACTIVITIES: Partial<Record<SetStatus['kind'], string>> = {
+  'rolling-back': 'rolling back',
+  bisecting: 'bisecting the changes that shared this reload',
+};
+
 let lastId = 0;
 const templateIds = new WeakMap<CompiledTemplate, number>();
 
@@ -188,15 +194,16 @@ export class FileSet {
 
   /** Passes the state machine's verdict to the files. A failure stays visible until a later attempt succeeds. */
   report(status: SetStatus | undefined): void {
-    const verdict = status?.kind === 'rolling-back' ? undefined : status?.failure;
+    const activity = status && ACTIVITIES[status.kind];
+    const verdict = activity === undefined ? status?.failure : undefined;
     const isSameKind = status?.kind === 'in-progress' || status?.kind === this.status?.kind;
     const isNew = verdict !== undefined && !(isSameKind && this.#reportedFailures.has(verdict));
     if (verdict !== undefined) this.#reportedFailures.add(verdict);
     this.status = status;
     for (const unit of this.units) {
-      const isRollingBack = status?.kind === 'rolling-back' && unit.isPending;
-      unit.rollbackCause = isRollingBack
-        ? { stage: 'reload', message: `${status.failure.message}; rolling back` }
+      const isAffected = activity !== undefined && !unit.isInSync;
+      unit.rollbackCause = isAffected
+        ? { stage: 'reload', message: `${status!.failure!.message}; ${activity}` }
         : undefined;
       unit.isSettled = status === undefined && !unit.hasNewOutput;
       const { output } = unit;

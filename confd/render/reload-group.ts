@@ -48,7 +48,7 @@ export interface GroupSettings extends ResourceSettings, ServiceSettings {
 /** Maximum number of re-renders triggered by newly discovered DNS names or services. */
 const LOOKUP_ROUNDS_MAX = 10;
 const NO_RETRIES = { minMs: Number.POSITIVE_INFINITY, maxMs: Number.POSITIVE_INFINITY };
-const BISECTION_PAUSE_FACTOR = { min: 2, spread: 4 };
+const PAUSE_FACTOR = { min: 2, spread: 4 };
 const CLOCK_OFFSET_MS_MAX = 1_000;
 
 export class ReloadGroup {
@@ -86,7 +86,8 @@ export class ReloadGroup {
     const policy = {
       fastBackoff: isOneTime ? NO_RETRIES : { minMs: timing.retryMinMs, maxMs: timing.retryMaxMs },
       rollbackJitterMs: 1_000 * Math.floor((jitter * timing.retryMaxMs) / 1_000),
-      bisectionPauseFactor: isOneTime ? 0 : BISECTION_PAUSE_FACTOR.min + jitter * BISECTION_PAUSE_FACTOR.spread,
+      pauseFactor: isOneTime ? 0 : PAUSE_FACTOR.min + jitter * PAUSE_FACTOR.spread,
+      samplePosition: jitter,
       slowCheckWaitMs: isOneTime ? Number.POSITIVE_INFINITY : timing.slowCheckWaitMs,
       unconfirmedReloadWaitMs: timing.unconfirmedReloadWaitMs,
       canReload: this.#service !== undefined,

@@ -45,7 +45,7 @@ export class RenderUnit implements KeyReader {
   isPending = false;
   /** Whether the state machine has finished with the file. */
   isSettled = false;
-  /** Reported while the service reloads the restored file, which can take as long as the failed reload. */
+  /** Reported during a rollback or a bisection, which can take longer than the failed reload. */
   rollbackCause: Failure | undefined;
   readonly #requirements: UnitRequirements;
   readonly #settings: UnitSettings;

@@ -307,8 +307,9 @@ export class ResourceSet {
       minReloadIntervalMs: this.#settings.isOneTime ? 0 : reload.minIntervalMs,
     };
     const id = !this.#hasOffered && files.disk === 'loaded' ? candidates?.[0]?.id : undefined;
-    const wasRejected = id !== undefined && files.units.some(({ file }) => file.wasRejected(id));
-    return { set: files.id, options, candidates, wasRejected, files, owner: this };
+    const rejection =
+      id === undefined ? undefined : files.units.map(({ file }) => file.findRejection(id)).find(Boolean);
+    return { set: files.id, options, candidates, rejection, files, owner: this };
   }
 
   /** Applies the written files without a reload, if the running service allows it. */

@@ -224,8 +224,6 @@ export class TargetFile {
     const backup = this.#settings.hasSecrets ? { ...current, mode: OWNER_ONLY } : current;
     await createBackup(dest, backup, this.#resource.backups);
     if (keepsPrevious) await savePreviousVersion(dest, current);
-    // Otherwise, the next edit would be rolled back to a file from before this one.
-    else if (this.#replacesUnverified) await removePreviousVersion(dest);
     if (needsReload) await createMarker(dest, 'pending');
     if (keepsPrevious || needsReload) await syncDirectory(dirname(dest));
   }
@@ -239,9 +237,10 @@ export class TargetFile {
     if (content !== undefined) await this.#verifyAttributes(place);
   }
 
-  /** Whether the content with this digest has been rolled back, possibly by an earlier run. */
-  wasRejected(digest: string): boolean {
-    return this.#rejection === formatRejection(digest);
+  /** Whether the content with this digest or another one has failed alone, possibly in an earlier run. */
+  findRejection(digest: string): 'same' | 'changed' | undefined {
+    if (this.#rejection === undefined) return undefined;
+    return this.#rejection === formatRejection(digest) ? 'same' : 'changed';
   }
 
   async setRejected(digest: string | undefined): Promise<void> {
@@ -265,6 +264,9 @@ export class TargetFile {
       const { formatPreview: previewOf } = await import('./diff.ts');
       this.#settings.print(previewOf(dest, shown.before, shown.after));
     }
+    const isStalePrevious = this.#replacesUnverified && !keepsPrevious && !current.inSync && !this.#settings.noop;
+    // Otherwise, the next edit would be rolled back to a file from before this one.
+    if (isStalePrevious) await this.removePrevious();
     // The marker file indicates a pending reload, possibly from before a restart.
     if (this.#requirements.needsReload && (!current.inSync || current.reloadPending)) return true;
     const needsCleanup = current.reloadPending || unproven || (keepsPrevious && !current.inSync);

@@ -14,7 +14,8 @@ import { listStatuses } from '../../../confd/reload/set-status.ts';
 const POLICY: Policy = {
   fastBackoff: { minMs: 1_000, maxMs: 30_000 },
   rollbackJitterMs: 0,
-  bisectionPauseFactor: 3,
+  pauseFactor: 3,
+  samplePosition: 0.5,
   slowCheckWaitMs: 1_000,
   unconfirmedReloadWaitMs: 0,
   canReload: true,
@@ -134,7 +135,7 @@ describe('bisection', () => {
 
   it('backs off if all files of a resource are bad, and does not delay another resource', () => {
     const group = new Group();
-    group.offer({ ...createFiles(2_000, () => 'bad'), 'upstreams/web': 'good' });
+    group.offer({ ...createFiles(1_000, () => 'bad'), 'upstreams/web': 'good' });
     expect(group.loaded).toEqual(new Map([['upstreams/web', 'good']]));
     expect(group.failuresMs.length).toBeLessThanOrEqual(SINGLE_FAILURES_MAX + 4);
     const immediate = group.failuresMs.length;
@@ -159,6 +160,52 @@ describe('bisection', () => {
     expect(group.loaded.has('c/x')).toBe(true);
     group.wait(2 * pauseMs + 3 * reloadMs);
     expect(group.loaded.has('b/x')).toBe(true);
+  });
+
+  it.each([1, 6, 12, 30])('loads valid files at once and fails once if a shared key changes %i bad ones', (bad) => {
+    const group = new Group();
+    const change = (version: number, count: number) =>
+      group.offer(createFiles(count, (index) => `${index < bad ? 'bad' : 'good'} ${version}`));
+    change(0, bad);
+    for (let version = 1; version <= 10; version++) {
+      group.wait(5_000);
+      const failures = group.failuresMs.length;
+      change(version, bad + 3);
+      expect([...group.loaded.values()]).toEqual(Array(3).fill(`good ${version}`));
+      expect(group.failuresMs.length - failures).toBe(1);
+    }
+    group.offer({ 'sites/0': 'corrected' });
+    expect(group.loaded.get('sites/0')).toBe('corrected');
+  });
+
+  it('makes progress while a shared key changes faster than a reload fails', () => {
+    const group = new Group();
+    group.reloadMs = 500;
+    for (let version = 0; version < 60; version++) {
+      group.offer(createFiles(16, (index) => `${index % 4 === 0 ? 'bad' : 'good'} ${version}`));
+      group.wait(1_000);
+    }
+    expect([...group.loaded.values()]).toEqual(Array(12).fill('good 59'));
+  });
+
+  it('reports the failure during a pause, and loads a correction at once', () => {
+    const group = new Group();
+    group.reloadMs = 2_000;
+    group.offer({ 'a/x': 'bad', 'b/x': 'good' });
+    expect(listStatuses(group.state, POLICY).get('b/x')).toMatchObject({ kind: 'bisecting', retryMs: 16_000 });
+    group.offer({ 'a/x': 'corrected' });
+    expect(group.loaded.get('a/x')).toBe('corrected');
+  });
+
+  it('keeps files that failed in an earlier run apart, whether or not they have changed', () => {
+    const group = new Group();
+    const options = { rollback: true, checksInPlace: false, minReloadIntervalMs: 0 };
+    const offer = (set: string, id: string, rejection?: 'same' | 'changed') => {
+      return { set, options, rejection, candidates: [{ set, resource: 'sites', id, edit: undefined }] };
+    };
+    const listBad = (kind: 'same' | 'changed') => Array.from({ length: 30 }, (_, i) => offer(kind + i, 'bad', kind));
+    group.run({ kind: 'offer', offers: [...listBad('same'), ...listBad('changed'), offer('valid', 'good')] });
+    expect(group.loaded).toEqual(new Map([['valid', 'good']]));
   });
 
   it('retries files that depend on each other together', () => {
