@@ -29,7 +29,8 @@
  *   that have failed alone are later retried together, and bisected again.
  * - A reload can be a restart, so each rollback pauses these retries for a multiple of the time that the failure took.
  * - New content resets a suspect's backoff to its minimum. Unless they are edits, all changed suspects are also tried
- *   at once, together. If that fails, a due retry goes next.
+ *   at once, together. If that fails, the next step of their bisection follows. Suspects that change without the others
+ *   of their retry start a bisection of their own.
  * - An outage is retried with the fast backoff, or the slow one if a failed reload harms the service, and at once for
  *   new content, which includes a fallback. In between, sets with `rollback` keep their previous files and all others
  *   keep their first candidate.
@@ -62,10 +63,12 @@ import {
   removeCandidates,
   reviseRetries,
   SLOW_BACKOFF,
+  separateChanged,
 } from './retries.ts';
 
 /** A longer failure does not lengthen the pause. */
 const DISRUPTION_MS_MAX = 5_000;
+const EARLIER_ROLLBACK: Failure = { stage: 'reload', message: 'an earlier run has rolled back this file' };
 
 export interface Policy extends RetryTiming {
   /** The pause after a rollback, relative to the time from the failed reload to the end of the rollback. */
@@ -256,16 +259,18 @@ export function findNextTickMs(state: GroupState, policy: Policy, nowMs: number)
 function offerCandidates(state: GroupState, offers: readonly Offer[], policy: Policy, nowMs: number): GroupState {
   const sets = new Map(state.sets);
   const newEdits: Candidate[] = [];
+  const changed: Candidate[] = [];
   for (const { set, options, candidates, disk } of offers) {
     const earlier = sets.get(set) ?? { candidates: undefined, staged: undefined, written: undefined, disk: 'loaded' };
     sets.set(set, { ...earlier, options, candidates, disk: disk ?? earlier.disk });
+    for (const each of candidates ?? []) if (!earlier.candidates?.some(({ id }) => id === each.id)) changed.push(each);
     const [newest] = candidates ?? [];
     if (newest?.edit !== undefined && newest.edit !== earlier.candidates?.[0]?.edit) newEdits.push(newest);
   }
-  let retries = joinRejectedEdits(state.retries, newEdits);
+  let retries = separateChanged(joinRejectedEdits(state.retries, newEdits), changed, nowMs);
   for (const kind of policy.canReload ? ['changed', 'same'] : []) {
     const suspects = offers.flatMap(({ candidates, rejection }) => (rejection === kind ? (candidates?.[0] ?? []) : []));
-    retries = recordSuspects(retries, suspects, nowMs);
+    retries = recordSuspects(retries, suspects, EARLIER_ROLLBACK, nowMs);
   }
   return { ...state, sets, retries };
 }

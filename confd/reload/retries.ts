@@ -109,7 +109,7 @@ export function isUnscheduled(
   return entries.every((entry): entry is RetryEntry => entry?.isChanged === true) && entries.some(isEarly);
 }
 
-/** The failure of an unscheduled attempt leaves a bisection where it was, unless it identifies a single bad set. */
+/** A single set gets a retry of its own. Otherwise, each bisection continues where it was, and its next step is due. */
 export function recordUnscheduledRollback(
   table: RetryTable,
   candidates: readonly Candidate[],
@@ -121,7 +121,23 @@ export function recordUnscheduledRollback(
     return recordRollback(removeCandidates(table, candidates), candidates, failure, timing, nowMs);
   const find = indexRetries(table);
   const tried = new Map(candidates.map((candidate) => [find(candidate)?.candidate, candidate]));
-  return mapBatches(table, (batch) => batch.map((candidate) => tried.get(candidate) ?? candidate));
+  const isAffected = ({ batches: [next] }: Retry): boolean =>
+    !next!.hasFailed && next!.candidates.some((candidate) => tried.has(candidate));
+  return mapBatches(
+    table.map((retry) => (isAffected(retry) ? { ...retry, lastMs: Number.NEGATIVE_INFINITY } : retry)),
+    (batch) => batch.map((candidate) => tried.get(candidate) ?? candidate),
+  );
+}
+
+/** Suspects that change without the rest of their retry may have been corrected, so they get a retry of their own. */
+export function separateChanged(table: RetryTable, changed: readonly Candidate[], nowMs: number): RetryTable {
+  const entries = changed.map(indexRetries(table)).filter((entry): entry is RetryEntry => entry?.isChanged === true);
+  const separated = [...groupBy(entries, ({ retry }) => retry)].flatMap(([{ batches }, own]) =>
+    own.length < batches.flatMap(({ candidates }) => candidates).length ? own : [],
+  );
+  if (separated.length === 0) return table;
+  const candidates = separated.map(({ candidate }) => candidate);
+  return recordSuspects(removeCandidates(table, candidates), candidates, separated[0]!.batch.failure, nowMs);
 }
 
 export function recordFailedChecks(
@@ -172,13 +188,18 @@ export function recordRollback(
   return [...removeCandidates(others, candidates), retry];
 }
 
-/** An earlier run has rolled back these sets. They are tried at once, but apart from other changes. */
-export function recordSuspects(table: RetryTable, candidates: readonly Candidate[], nowMs: number): RetryTable {
+/** `candidates` are due at once, but are tried apart from other changes. */
+export function recordSuspects(
+  table: RetryTable,
+  candidates: readonly Candidate[],
+  failure: Failure,
+  nowMs: number,
+): RetryTable {
   if (candidates.length === 0) return table;
   const batches = [
     {
       candidates,
-      failure: { stage: 'reload', message: 'an earlier run has rolled back this file' } as const,
+      failure,
       hasFailed: false,
     },
   ];

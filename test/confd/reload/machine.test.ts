@@ -162,21 +162,24 @@ describe('bisection', () => {
     expect(group.loaded.has('b/x')).toBe(true);
   });
 
-  it.each([1, 6, 12, 30])('loads valid files at once and fails once if a shared key changes %i bad ones', (bad) => {
-    const group = new Group();
-    const change = (version: number, count: number) =>
-      group.offer(createFiles(count, (index) => `${index < bad ? 'bad' : 'good'} ${version}`));
-    change(0, bad);
-    for (let version = 1; version <= 10; version++) {
-      group.wait(5_000);
-      const failures = group.failuresMs.length;
-      change(version, bad + 3);
-      expect([...group.loaded.values()]).toEqual(Array(3).fill(`good ${version}`));
-      expect(group.failuresMs.length - failures).toBe(1);
-    }
-    group.offer({ 'sites/0': 'corrected' });
-    expect(group.loaded.get('sites/0')).toBe('corrected');
-  });
+  it.each([1, 6, 12, 30])(
+    'loads valid files at once, with few failures, if a shared key changes %i bad ones',
+    (bad) => {
+      const group = new Group();
+      const change = (version: number, count: number) =>
+        group.offer(createFiles(count, (index) => `${index < bad ? 'bad' : 'good'} ${version}`));
+      change(0, bad);
+      for (let version = 1; version <= 10; version++) {
+        group.wait(5_000);
+        const failures = group.failuresMs.length;
+        change(version, bad + 3);
+        expect([...group.loaded.values()]).toEqual(Array(3).fill(`good ${version}`));
+        expect(group.failuresMs.length - failures).toBeLessThanOrEqual(2);
+      }
+      group.offer({ 'sites/0': 'corrected' });
+      expect(group.loaded.get('sites/0')).toBe('corrected');
+    },
+  );
 
   it('makes progress while a shared key changes faster than a reload fails', () => {
     const group = new Group();
@@ -186,6 +189,48 @@ describe('bisection', () => {
       group.wait(1_000);
     }
     expect([...group.loaded.values()]).toEqual(Array(12).fill('good 59'));
+  });
+
+  /** Changes every file each 5 s, and returns how many changes it takes until `isDone`. */
+  function changeUntil(group: Group, isBad: (index: number) => boolean, isDone: () => boolean): number {
+    for (let count = 0; count < 100; count++) {
+      if (isDone()) return count;
+      group.offer(createFiles(16, (index) => `${isBad(index) ? 'bad' : 'good'} ${group.nowMs}`));
+      group.wait(5_000);
+    }
+    return Number.POSITIVE_INFINITY;
+  }
+
+  it.each([0, 5, 15])('finds valid file %i among 15 bad ones with a step per change', (valid) => {
+    const group = new Group();
+    group.reloadMs = 500;
+    const count = changeUntil(
+      group,
+      (index) => index !== valid,
+      () => group.loaded.size > 0,
+    );
+    expect(count).toBeLessThanOrEqual(18);
+  });
+
+  it.each([0, 5, 15])('tries corrected file %i on its own, although a shared key changes before its turn', (fixed) => {
+    const group = new Group();
+    group.reloadMs = 500;
+    changeUntil(
+      group,
+      () => true,
+      () => group.nowMs > 30_000,
+    );
+    // Keeps the machine from acting on the correction, as a slow reload would.
+    group.state = { ...group.state, isClosed: true };
+    group.offer({ [`sites/${fixed}`]: 'corrected' });
+    group.state = { ...group.state, isClosed: false };
+    expect(
+      changeUntil(
+        group,
+        (index) => index !== fixed,
+        () => group.loaded.size > 0,
+      ),
+    ).toBeLessThanOrEqual(3);
   });
 
   it('reports the failure during a pause, and loads a correction at once', () => {

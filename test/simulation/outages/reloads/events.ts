@@ -102,7 +102,7 @@ export const EVENTS: Readonly<Record<string, ReloadEvent>> = {
   /** Bad values are followed by a bad edit, and are then corrected one at a time. */
   async editDuringOutage({ resources, operator, prng }) {
     const edited = pick(prng, resources);
-    const affected = [...new Set([edited, pick(prng, resources)])];
+    const affected = [...new Set([edited, ...resources.filter(({ service }) => service === edited.service)])];
     const item = SINGLE_ITEM;
     await operator.changeKeys(
       affected.map((resource) => ({ resource, item, quality: pickBadQuality(prng, resource) })),

@@ -30,6 +30,7 @@ export const FEATURES = [
   'min_reload_interval',
   'max_parallel',
   'top-level',
+  'no_rollback',
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 
@@ -63,7 +64,7 @@ export function createLayout(prng: Prng, features: readonly Feature[]): Resource
         service,
         shape,
         check: checksInPlace ? 'top-level' : pick(prng, ['none', 'own', 'own'] as const),
-        rollback: prng.int(4) > 0,
+        rollback: prng.int(4) > 0 && !has('no_rollback'),
         minReloadSeconds: has('min_reload_interval') ? pick(prng, [0, 2, 20]) : 0,
         takesTurns: has('max_parallel') && shape !== 'for_each' && prng.int(2) === 0,
       };

@@ -21,7 +21,8 @@ const IDLE_MS = 130_000;
 
 export async function run(prng: Prng, task: Task, journal: Journal): Promise<void> {
   const known = [...Object.keys(EVENTS), ...FEATURES];
-  const names = task.faults ?? known.filter((name) => name === 'goodKeys' || prng.int(2) === 0);
+  const names =
+    task.faults ?? known.filter((name) => name === 'goodKeys' || prng.int(name === 'no_rollback' ? 10 : 2) === 0);
   const unknown = names.find((name) => !known.includes(name));
   if (unknown !== undefined) throw new Error(`unknown fault or feature ${unknown}; use ${known.join(', ')}`);
   const resources = createLayout(
