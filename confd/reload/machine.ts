@@ -24,13 +24,13 @@
  * - A candidate that was rolled back is a suspect until it is loaded, even if its content changes. Suspects and other
  *   changes never share a reload, and take turns.
  * - A suspect that failed alone is retried with the slow backoff, from a minute to an hour, plus jitter.
- * - Suspects that failed together are bisected, breadth first and by resource first. After two failures in a row,
- *   single ones are tried until one is loaded; if five of them fail, bisection continues with the slow backoff. Those
- *   that have failed alone are later retried together, and bisected again.
+ * - Suspects that failed together are bisected, breadth first: by resource, then by the keys that changed them. After
+ *   two failures in a row, single ones are tried until one is loaded; if five of them fail, bisection continues with
+ *   the slow backoff. Those that have failed alone are later retried together, and bisected again.
  * - A reload can be a restart, so each rollback pauses these retries for a multiple of the time that the failure took.
  * - New content resets a suspect's backoff to its minimum. Unless they are edits, all changed suspects are also tried
- *   at once, together. If that fails, the next step of their bisection follows. Suspects that change without the others
- *   of their retry start a bisection of their own.
+ *   at once, together. If that fails, the next step of their bisection follows. If a key changes only a few suspects of a
+ *   retry, they start a bisection of their own.
  * - An outage is retried with the fast backoff, or the slow one if a failed reload harms the service, and at once for
  *   new content, which includes a fallback. In between, sets with `rollback` keep their previous files and all others
  *   keep their first candidate.

@@ -10,6 +10,8 @@ export interface Candidate {
   readonly id: string;
   /** Identifies a template edit that has not been loaded yet. Such a candidate is followed by a fallback. */
   readonly edit: string | undefined;
+  /** Equal for candidates that the same keys have changed, which tend to be all valid or all bad. */
+  readonly trigger?: string | undefined;
 }
 
 /** Doubles from the minimum to the maximum. */
@@ -129,12 +131,15 @@ export function recordUnscheduledRollback(
   );
 }
 
-/** Suspects that change without the rest of their retry may have been corrected, so they get a retry of their own. */
+/** A few suspects that change for a reason of their own may have been corrected, so they get a retry of their own. */
 export function separateChanged(table: RetryTable, changed: readonly Candidate[], nowMs: number): RetryTable {
-  const entries = changed.map(indexRetries(table)).filter((entry): entry is RetryEntry => entry?.isChanged === true);
-  const separated = [...groupBy(entries, ({ retry }) => retry)].flatMap(([{ batches }, own]) =>
-    own.length < batches.flatMap(({ candidates }) => candidates).length ? own : [],
-  );
+  const find = indexRetries(table);
+  const suspects = changed.filter((candidate) => find(candidate)?.isChanged);
+  const separated = [...groupBy(suspects, (candidate) => find(candidate)!.retry)].flatMap(([{ batches }, own]) => {
+    const half = batches.flatMap(({ candidates }) => candidates).length / 2;
+    const few = own.length > half ? partition(own, 'trigger').slice(1).flat() : own;
+    return few.length > half ? [] : few.map((candidate) => find(candidate)!);
+  });
   if (separated.length === 0) return table;
   const candidates = separated.map(({ candidate }) => candidate);
   return recordSuspects(removeCandidates(table, candidates), candidates, separated[0]!.batch.failure, nowMs);
@@ -253,11 +258,18 @@ function findBisection(table: RetryTable, candidates: readonly Candidate[]): Ret
 /** Separates resources first, so that many bad `for_each` files cannot delay another resource. */
 function bisect(candidates: readonly Candidate[]): (readonly Candidate[])[] {
   if (candidates.length === 1) return [candidates];
-  const resources = [...groupBy(candidates, ({ resource }) => resource).values()];
-  const parts = resources.length > 1 ? resources : candidates.map((candidate) => [candidate]);
-  const middle = Math.floor(parts.length / 2);
+  const parts = [
+    partition(candidates, 'resource'),
+    partition(candidates, 'trigger'),
+    partition(candidates, 'set'),
+  ].find(({ length }) => length > 1)!;
+  const middle = parts[0]!.length > 2 * parts[1]!.length ? 1 : Math.floor(parts.length / 2);
   return [parts.slice(0, middle).flat(), parts.slice(middle).flat()];
 }
+
+/** The largest part comes first. */
+const partition = (candidates: readonly Candidate[], field: keyof Candidate): Candidate[][] =>
+  [...groupBy(candidates, (candidate) => candidate[field]).values()].sort((a, b) => b.length - a.length);
 
 function startWithSingle([first, ...others]: readonly Batch[], position: number): Batch[] {
   if (first === undefined) return [];

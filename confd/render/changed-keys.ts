@@ -11,6 +11,11 @@ export class ChangedKeys {
   readonly #keys = new Set<string>();
   #changedAtMs: number | undefined;
 
+  /** Identifies the collected keys. */
+  get trigger(): string {
+    return [...this.#keys].join();
+  }
+
   add({ keys, changedAtMs = Infinity }: KeyChanges): void {
     for (const key of keys) if (this.#keys.size < CHANGED_KEYS_MAX) this.#keys.add(key);
     const earliest = Math.min(changedAtMs, this.#changedAtMs ?? Infinity);

@@ -107,7 +107,7 @@ export class FileSet {
   createCandidate(files: Files, edit?: string): FileCandidate {
     const changes = this.units.map((unit, index) => ({ unit, output: files[index]! }));
     const id = files.length === 1 ? files[0]!.version : identifyFiles(files);
-    return { set: this.id, resource: this.#resource.id, id, edit, changes };
+    return { set: this.id, resource: this.#resource.id, id, edit, trigger: files[0]?.trigger, changes };
   }
 
   /**

@@ -8,6 +8,8 @@ export interface Output extends Partial<RenderResult>, KeyChanges {
   /** Hash of the content. */
   readonly version: string;
   readonly revision: number;
+  /** Identifies the keys that have changed since the previous render. */
+  readonly trigger?: string;
 }
 
 /** One output for each target of a set. */

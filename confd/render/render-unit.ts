@@ -250,9 +250,10 @@ export class RenderUnit implements KeyReader {
   }
 
   #setOutput(rendered: RenderResult | undefined, keysRevision: number, accepted?: RenderResult): void {
-    const superseded = this.#output;
+    const [superseded, { trigger }] = [this.#output, this.#changedKeys];
     if (superseded !== undefined && superseded.keys !== this.#written?.keys) this.#changedKeys.add(superseded);
-    const common = { ...this.#changedKeys.take(), revision: Math.max(keysRevision, this.run.servicesRevision) };
+    const revision = Math.max(keysRevision, this.run.servicesRevision);
+    const common = { ...this.#changedKeys.take(), trigger, revision };
     this.#output = { ...rendered, ...common, version: hashContent(rendered?.content) };
     this.#fallback = accepted && { ...accepted, ...common, version: hashContent(accepted.content) };
     this.isStale = false;

@@ -39,11 +39,11 @@ class Group {
     this.#options = options;
   }
 
-  /** With `edit`, each set also gets the fallback. */
+  /** With `edit`, each set also gets the fallback. The trigger follows a colon in the content. */
   offer(contents: Record<string, string>, edit?: string, fallback = 'old'): void {
     const options = { rollback: this.#options.rollback, checksInPlace: false, minReloadIntervalMs: 0 };
     const offers = Object.entries(contents).map(([set, id]) => {
-      const latest = { set, resource: set.split('/')[0]!, id, edit };
+      const latest = { set, resource: set.split('/')[0]!, id, edit, trigger: id.split(':')[1] };
       return { set, options, candidates: edit ? [latest, { ...latest, id: fallback, edit: undefined }] : [latest] };
     });
     this.run({ kind: 'offer', offers });
@@ -231,6 +231,22 @@ describe('bisection', () => {
         () => group.loaded.size > 0,
       ),
     ).toBeLessThanOrEqual(3);
+  });
+
+  it.each([
+    ['were added', () => ''],
+    ['have keys of their own', (index: number) => `/own/${index}`],
+  ])('loads the files that a shared key has changed, although 100 bad ones %s', (_name, findTrigger) => {
+    const group = new Group();
+    group.offer(createFiles(104, (index) => (index % 26 === 0 ? 'good:/shared' : `bad:${findTrigger(index)}`)));
+    expect(group.loaded.size).toBe(4);
+  });
+
+  it('loads a correction that arrives together with a change of a shared key', () => {
+    const group = new Group();
+    group.offer(createFiles(100, () => 'bad 1:/shared'));
+    group.offer(createFiles(100, (index) => (index === 17 ? 'good:/own,/shared' : 'bad 2:/shared')));
+    expect([...group.loaded.keys()]).toEqual(['sites/17']);
   });
 
   it('reports the failure during a pause, and loads a correction at once', () => {
