@@ -212,9 +212,10 @@ export class RenderUnit implements KeyReader {
 
   /** Called once the output is on disk and has passed all checks. */
   async settle(output: Output, file: StagedFile | undefined): Promise<void> {
-    if (file !== undefined)
-      this.isPending = (await this.file.settle(file)) || (this.#requirements.confirms && !this.isConfirmed);
-    if (!this.isPending) await this.file.setRejected(undefined);
+    const needsConfirmation = this.#requirements.confirms && !this.isConfirmed && output.content !== undefined;
+    if (file !== undefined) this.isPending = (await this.file.settle(file)) || needsConfirmation;
+    // A fallback does not clear the marker of its edit.
+    if (!this.isPending && output.version === this.#output?.version) await this.file.setRejected(undefined);
     this.#written = output;
     this.recordHistory(output);
     if (!this.isPending) this.#accept();
@@ -233,7 +234,8 @@ export class RenderUnit implements KeyReader {
   /** Called when the service has loaded the file on disk. */
   async commit(isConfirmed: boolean): Promise<void> {
     if (this.#requirements.confirms) await this.file.confirm();
-    if (this.#written !== undefined) await this.file.setRejected(undefined);
+    if (this.#written !== undefined && this.#written.version === this.#output?.version)
+      await this.file.setRejected(undefined);
     await this.file.accept();
     this.isPending = false;
     this.#isConfirmed = isConfirmed;
