@@ -90,6 +90,8 @@ export interface PublishedTemplate {
    * 0.4.0.
    */
   readonly reloadConfirmed?: boolean | undefined;
+  /** Set if the renderer notices a failed reload: through a confirmation, a probe, or the exit of a restarted child. */
+  readonly verifiesReloads?: boolean | undefined;
   /** When the service was last reloaded for this template. */
   readonly reloadedAt?: string | undefined;
   /** Number of reloads since the renderer read the resource. */
@@ -158,6 +160,13 @@ export function parsePublishedTemplate(text: string): PublishedTemplate | undefi
 /** Returns undefined if the file needs no reload. */
 export function isReloadConfirmed({ reload, reloadConfirmed }: PublishedTemplate): boolean | undefined {
   return reload === undefined ? undefined : reloadConfirmed === true;
+}
+
+/** Whether the service may have rejected its file without the renderer noticing. */
+export function hasUnverifiedReload(
+  template: Partial<Record<'reload' | 'reloadConfirmed' | 'verifiesReloads', unknown>>,
+): boolean {
+  return template.reload !== undefined && template.reloadConfirmed !== true && template.verifiesReloads !== true;
 }
 
 /** Returns the node of the renderer that published `key`. */

@@ -4,9 +4,8 @@
 import { createHash } from 'node:crypto';
 import { SubscriberKey } from '../../client/config/subscriber-key.ts';
 import type { EtcdClient } from '../../client/kv/api.ts';
-import type { Rejection } from '../../model/release-report.ts';
 import { formatSubscriberKey, type SubscriberReport } from '../../model/releases/report.ts';
-import type { PublishedTemplate } from '../../model/renderer-report.ts';
+import { hasUnverifiedReload, type PublishedTemplate } from '../../model/renderer-report.ts';
 
 export class SubscriberReports {
   readonly #client: EtcdClient;
@@ -25,14 +24,16 @@ export class SubscriberReports {
   }
 
   update(templates: readonly PublishedTemplate[]): void {
-    const merged = new Map<string, { runs: number; rejection: Rejection | undefined }>();
-    for (const { runs = {}, refuses = {} } of templates) {
+    const merged = new Map<string, Pick<SubscriberReport, 'runs' | 'rejection' | 'unconfirmed'>>();
+    for (const template of templates) {
+      const { runs = {}, refuses = {} } = template;
       for (const prefix of Object.keys({ ...runs, ...refuses })) {
         const [own, other] = [{ runs: runs[prefix] ?? 0, rejection: refuses[prefix] }, merged.get(prefix)];
         const isNewer = (own.rejection?.release ?? -1) > (other?.rejection?.release ?? -1);
         merged.set(prefix, {
           runs: Math.min(own.runs, other?.runs ?? own.runs),
           rejection: (isNewer ? own : other)?.rejection,
+          unconfirmed: hasUnverifiedReload(template) || other?.unconfirmed,
         });
       }
     }

@@ -31,6 +31,7 @@ export interface DescribedTemplate {
 export interface DescribedReloads {
   readonly action: ReloadAction | undefined;
   readonly isConfirmed: boolean;
+  readonly isVerified: boolean;
   readonly count: number;
   readonly lastMs: number | undefined;
   /** Time of the next retry after a failure. */
@@ -81,6 +82,7 @@ export function describeTemplate(
     checkedAt: toIsoTime(findLatest(histories.map(({ checkedAtMs }) => checkedAtMs))),
     reload: reloads.action && truncateText(describeAction(expandActionPlaceholders(reloads.action, dest))),
     reloadConfirmed: reloads.action && reloads.isConfirmed,
+    verifiesReloads: reloads.action && reloads.isVerified ? true : undefined,
     reloadedAt: toIsoTime(reloads.lastMs),
     reloads: reloads.count,
     onDisk,

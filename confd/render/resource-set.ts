@@ -220,9 +220,18 @@ export class ResourceSet {
 
   /** Describes each template for `--publish`. `directory` contains the resource files. */
   describe(directory: string, retryAtMs: number | undefined, index: KeyIndex): PublishedTemplate[] {
-    const { action } = this.resource.reload;
+    const { action, confirmation, probeCommand } = this.resource.reload;
+    const isRestart = action?.kind === 'child' && action.signal === undefined;
+    const isVerified = isRestart || (confirmation ?? probeCommand) !== undefined;
     const { isConfirmed } = this;
-    const reloads = { action, isConfirmed, count: this.#reloadCount, lastMs: this.#reloadedAtMs, retryAtMs };
+    const reloads = {
+      action,
+      isConfirmed,
+      isVerified,
+      count: this.#reloadCount,
+      lastMs: this.#reloadedAtMs,
+      retryAtMs,
+    };
     return this.#targets.map((targets) => describeTemplate(targets, directory, reloads, index, this.rejection));
   }
 

@@ -153,7 +153,8 @@ export async function openUpdater(
   };
   const policy = parseRolloutPolicy(flags);
   const startTimeoutMs = flags.configTimeout ?? CONFIG_TIMEOUT_MS;
-  const settings = { ...flags, ...variables, prefixes, startTimeoutMs, isPaced: policy !== undefined };
+  const registration = service !== undefined && { registeredId: defaultInstance };
+  const settings = { ...flags, ...variables, ...registration, prefixes, startTimeoutMs, isPaced: policy !== undefined };
   const config = asUsageError(() => new CommandConfig(client, settings, options));
   if (policy === undefined) return new Updater(config, log);
   const { PacedUpdater } = await import('../config/paced-updater.ts');

@@ -20,6 +20,8 @@ export interface CommandConfigSettings extends EnvironmentRules {
   readonly allowDeletedPrefix?: boolean;
   /** How long to wait for the cluster at startup if there is no snapshot. 0 makes a single attempt. */
   readonly startTimeoutMs?: number;
+  /** The ID under which the command is registered. */
+  readonly registeredId?: string;
   readonly inherited: Environment;
   /** Variables that the configuration cannot override. */
   readonly fixed: Environment;
@@ -106,6 +108,14 @@ export class CommandConfig extends Config<Environment> {
 
   protected override get restartsAtOnce(): boolean {
     return this.settings.onChange === 'restart' && !this.settings.isPaced;
+  }
+
+  protected override get reportFields(): { readonly unconfirmed?: boolean; readonly instances?: readonly string[] } {
+    const { onChange, registeredId } = this.settings;
+    return {
+      ...(onChange !== 'restart' && { unconfirmed: true }),
+      ...(registeredId !== undefined && { instances: [registeredId] }),
+    };
   }
 
   protected override get keepsDeletedPrefixes(): boolean {

@@ -3,7 +3,7 @@
  * so that permissions can be scoped to a team. For version 0.2.0 publishers, applications and templates also report all
  * configurations in a single key.
  */
-import { isOptionalString, isRecordOf, isString, parseObjectOrEmpty } from '../json.ts';
+import { isOptionalString, isRecordOf, isString, isStringList, parseObjectOrEmpty } from '../json.ts';
 import { isRejection, type Rejection, type ReleaseReport } from '../release-report.ts';
 import { SUBSCRIBERS_PREFIX } from './prefixes.ts';
 
@@ -28,6 +28,10 @@ export interface SubscriberReport {
   readonly service?: string | undefined;
   /** Set if the instance has disabled rolling restarts. */
   readonly restartsAtOnce?: boolean | undefined;
+  /** Set if the instance only sends a reload, and cannot tell whether its program has accepted it. */
+  readonly unconfirmed?: boolean | undefined;
+  /** The IDs of the registered instances that the report covers, if the reporter knows them. */
+  readonly instances?: readonly string[] | undefined;
 }
 
 export function formatSubscriberKey(prefix: string, name: string, identity?: string): string {
@@ -37,12 +41,13 @@ export function formatSubscriberKey(prefix: string, name: string, identity?: str
 /** Returns undefined for an invalid record. */
 export function parseSubscriberReport(text: string): SubscriberReport | undefined {
   const fields = parseObjectOrEmpty(text);
-  const { runs, rejection, labels, process, node, service } = fields;
+  const { runs, rejection, labels, process, node, service, instances = [] } = fields;
   const isValid =
     typeof runs === 'number' &&
     (rejection === undefined || isRejection(rejection)) &&
     isRecordOf(labels, isString) &&
     [process, node].every(isString) &&
-    isOptionalString(service);
+    isOptionalString(service) &&
+    isStringList(instances);
   return isValid ? (fields as unknown as SubscriberReport) : undefined;
 }

@@ -6,7 +6,7 @@ import { type ByteText, decodeUtf8 } from '../byte-text.ts';
 import { append } from '../grouping.ts';
 import { isRecordOf, isString, parseObjectOrEmpty } from '../json.ts';
 import { parseReleaseReport, type Rejection, type ReleaseReport } from '../release-report.ts';
-import { decodeName, PUBLISHED_PREFIX, parsePublisherNode } from '../renderer-report.ts';
+import { decodeName, hasUnverifiedReload, PUBLISHED_PREFIX, parsePublisherNode } from '../renderer-report.ts';
 import type { Entry } from '../store.ts';
 import { assignRelease } from './assignment.ts';
 import { type Instance, isCanary } from './canary.ts';
@@ -25,12 +25,15 @@ export interface Reporter {
   readonly node?: string | undefined;
   readonly service?: string | undefined;
   readonly restartsAtOnce?: boolean;
+  /** The IDs of the registered instances that the report covers. */
+  readonly instances?: readonly string[];
 }
 
 /** A report from an application, a renderer, or one of a renderer's templates. */
 export interface InstanceReport extends Instance, ReleaseReport {
   readonly entry: Pick<Entry, 'key' | 'modRevision'>;
   readonly reporter: Reporter;
+  readonly isUnconfirmed?: boolean;
 }
 
 export interface Subscriber extends Instance {
@@ -42,6 +45,8 @@ export interface Subscriber extends Instance {
   /** The report that contains the rejection, or otherwise the latest report. */
   readonly entry: InstanceReport['entry'];
   readonly reporters: readonly Reporter[];
+  /** Whether any of its programs only gets a reload that nothing confirms. */
+  readonly isUnconfirmed?: boolean;
 }
 
 /** Parses an entry under {@link SUBSCRIBERS_PREFIX} or a shared prefix. Returns undefined for an invalid record. */
@@ -50,19 +55,28 @@ export function parseReport({ key, value, modRevision, leaseId = 0n }: Entry): I
   const text = decodeUtf8(value) ?? '';
   const report = key.startsWith(SUBSCRIBERS_PREFIX) ? parseScopedReport(path, text) : parseSharedReport(path, text);
   if (report === undefined) return undefined;
-  const { process = leaseId.toString(16), node, service, restartsAtOnce, ...rest } = report;
-  const reporter = { key, process, leaseId, node, service, ...(restartsAtOnce && { restartsAtOnce }) };
+  const { process = leaseId.toString(16), node, service, restartsAtOnce, instances, ...rest } = report;
+  const reporter = {
+    key,
+    process,
+    leaseId,
+    node,
+    service,
+    ...(restartsAtOnce && { restartsAtOnce }),
+    ...(instances && { instances }),
+  };
   return { ...rest, entry: { key, modRevision }, reporter };
 }
 
 type ReportContent = Instance &
   ReleaseReport &
-  Partial<Pick<Reporter, 'process' | 'node' | 'service' | 'restartsAtOnce'>>;
+  Pick<InstanceReport, 'isUnconfirmed'> &
+  Partial<Pick<Reporter, 'process' | 'node' | 'service' | 'restartsAtOnce' | 'instances'>>;
 
 function parseScopedReport(path: string, text: string): ReportContent | undefined {
   const report = parseSubscriberReport(text);
   if (report === undefined) return undefined;
-  const { runs, rejection, labels, process, node, service } = report;
+  const { runs, rejection, labels, process, node, service, instances, unconfirmed } = report;
   const end = path.lastIndexOf('/') + 1;
   const prefix = path.slice(SUBSCRIBERS_PREFIX.length, end);
   const name = decodeName(path.slice(end).replace(/@.*/s, ''));
@@ -76,6 +90,8 @@ function parseScopedReport(path: string, text: string): ReportContent | undefine
     node,
     service,
     restartsAtOnce: report.restartsAtOnce === true,
+    ...(instances && { instances }),
+    ...(unconfirmed === true && { isUnconfirmed: true }),
   };
 }
 
@@ -87,7 +103,8 @@ function parseSharedReport(path: string, text: string): ReportContent | undefine
   const report = parseReleaseReport(runs, refuses);
   if (report === undefined || !isRecordOf(labels, isString)) return undefined;
   const name = isApplication ? path.slice(PROGRAMS_PREFIX.length) : parsePublisherNode(path);
-  return { ...report, name, labels: labels as Instance['labels'] };
+  const isUnconfirmed = !isApplication && hasUnverifiedReload(fields);
+  return { ...report, name, labels: labels as Instance['labels'], ...(isUnconfirmed && { isUnconfirmed }) };
 }
 
 /** Groups reports by each configuration prefix that they mention. */
@@ -107,9 +124,17 @@ export function listSubscribers(state: ReleaseState, reports: Iterable<InstanceR
   const prefix = decodeUtf8(state.prefix);
   if (prefix === undefined) return [];
   const byName = new Map<string, SubscriberPart>();
-  for (const { name, labels, runs, refuses, entry, reporter } of reports) {
+  for (const { name, labels, runs, refuses, entry, reporter, isUnconfirmed } of reports) {
     if (runs[prefix] === undefined && refuses[prefix] === undefined) continue;
-    const part = { name, labels, runs: runs[prefix] ?? 0, rejection: refuses[prefix], entry, reporters: [reporter] };
+    const part = {
+      name,
+      labels,
+      runs: runs[prefix] ?? 0,
+      rejection: refuses[prefix],
+      entry,
+      reporters: [reporter],
+      ...(isUnconfirmed && { isUnconfirmed }),
+    };
     const other = byName.get(name);
     byName.set(name, other === undefined ? part : mergeParts(part, other));
   }
@@ -130,7 +155,14 @@ function mergeParts(a: SubscriberPart, b: SubscriberPart): SubscriberPart {
     (a.rejection?.release ?? -1) - (b.rejection?.release ?? -1) || a.entry.modRevision - b.entry.modRevision;
   const labels = { ...a.labels, ...b.labels };
   const reporters = [...a.reporters, ...b.reporters];
-  return { ...(order >= 0 ? a : b), labels, reporters, runs: Math.min(a.runs, b.runs) };
+  const isUnconfirmed = a.isUnconfirmed || b.isUnconfirmed;
+  return {
+    ...(order >= 0 ? a : b),
+    ...(isUnconfirmed && { isUnconfirmed }),
+    labels,
+    reporters,
+    runs: Math.min(a.runs, b.runs),
+  };
 }
 
 /** A subscriber can run the right release and still reject drift in the keys. */

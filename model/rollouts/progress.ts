@@ -30,7 +30,7 @@ export interface MemberRecord extends Member {
 
 export interface GroupProgress extends GroupName {
   /** One per process, sorted by name. */
-  readonly members: readonly Member[];
+  readonly members: readonly MemberRecord[];
   /** Includes the copies that members keep under their other prefixes, which have different stamps. */
   readonly records: readonly MemberRecord[];
   /** The number of restarts in progress. */
@@ -39,7 +39,7 @@ export interface GroupProgress extends GroupName {
 }
 
 interface GroupAccumulator extends GroupName {
-  readonly members: Map<string, Member>;
+  readonly members: Map<string, MemberRecord>;
   readonly records: MemberRecord[];
   readonly halts: ReportedHalt[];
   readonly held: Map<string, ReportedHalt | undefined>;
@@ -78,9 +78,10 @@ export function summarizeRollouts(entries: Iterable<StoredEntry>): GroupProgress
       if (member === undefined) continue;
       // Any reader of a shared prefix can write a copy, so only a key's own location reliably identifies its group.
       const group = findOrCreateGroup(section === 'members' ? recordKey : member);
-      group.records.push({ ...member, keyName: name });
+      const record = { ...member, keyName: name };
+      group.records.push(record);
       group.hasOwnMembers ||= section === 'members';
-      if (section === 'members' || !group.members.has(name)) group.members.set(name, member);
+      if (section === 'members' || !group.members.has(name)) group.members.set(name, record);
     } else if (section === 'alive') findOrCreateGroup(recordKey).alive.add(name);
     else if (section === 'held') {
       const turn = parseTurn(toText(value));

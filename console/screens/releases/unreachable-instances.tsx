@@ -2,7 +2,8 @@
 import type { JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
-import { findReadingServices, findUnreachable } from '../../../model/rollouts/unreachable.ts';
+import type { Row } from '../../../model/rollout-status/rows.ts';
+import { findReadingServices, isHeld, isLost, listUnreported } from '../../../model/rollout-status/unreported.ts';
 import { keysRead } from '../../fleet/keys-read.ts';
 import { rollouts } from '../../fleet/rollouts.ts';
 import { nodes, services, watchServices } from '../../fleet/services.ts';
@@ -16,7 +17,8 @@ interface Props {
   readonly subscribers: readonly Subscriber[];
 }
 
-const formatIds = (ids: readonly string[]): string => formatNames(ids.map((id) => ({ name: escapeInvisible(id) })));
+const formatIds = (rows: readonly Row[]): string =>
+  formatNames(rows.map(({ name }) => ({ name: escapeInvisible(name) })));
 
 export function UnreachableInstances({ prefix, subscribers }: Props): JSX.Element | null {
   useEffect(watchServices, []);
@@ -24,11 +26,11 @@ export function UnreachableInstances({ prefix, subscribers }: Props): JSX.Elemen
   const readership = { prefixes: [prefix], subscribers, groups };
   const processes = nodes.value.flatMap((node) => node.processes);
   const names = findReadingServices(readership, processes, keysRead.value);
-  const { held, expired, missing } = findUnreachable(readership, {
+  const rows = listUnreported(readership, {
     services: services.value.filter(({ name }) => names.has(name)),
     nodes: nodes.value,
   });
-  const lost = [...expired, ...missing];
+  const [held, lost] = [rows.filter(isHeld), rows.filter(isLost)];
   const gaps = explainGaps([...names]);
   const hasUnreachable = held.length + lost.length > 0;
   if (!hasUnreachable && gaps.length === 0) return null;

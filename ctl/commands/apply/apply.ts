@@ -12,6 +12,7 @@ import { type ByteString, fromByteString, toByteString } from '../../../core/uti
 import { createConflictPredicate } from '../../../model/config/document.ts';
 import { APPLY_PREFIX } from '../../../model/prefixes.ts';
 import { applyChanges, EMPTY_PLAN, findDrift, needsRelease } from '../../../model/releases/plan.ts';
+import type { OwnChange } from '../../../model/rollout-status/awaited-change.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
 import { ChangeWriter } from '../../changes/change-writer.ts';
 import type { Change, DesiredEntry } from '../../changes/changes.ts';
@@ -93,12 +94,12 @@ Examples:
   $ rosterctl apply config-repo --spring --prefix /config/`,
     )
     .action(async (args: string[], flags: ApplyFlags) => {
-      await apply(context, args, flags);
-      await waitForRollout(context, ensureTrailingSeparator({ prefix: flags.prefix, separator: '/' }), flags);
+      const own = await apply(context, args, flags);
+      await waitForRollout(context, ensureTrailingSeparator({ prefix: flags.prefix, separator: '/' }), flags, own);
     });
 }
 
-async function apply(context: Context, args: readonly string[], flags: ApplyFlags): Promise<void> {
+async function apply(context: Context, args: readonly string[], flags: ApplyFlags): Promise<OwnChange> {
   const { format, message } = context.globals;
   if (format !== 'simple' && format !== 'json') throw unsupportedFormatError(format);
   if (args.length !== 1) throw new CommandError('apply requires exactly one directory', Exit.BAD_ARGUMENTS);
@@ -137,7 +138,7 @@ async function apply(context: Context, args: readonly string[], flags: ApplyFlag
     else if (conflicts.length === 0) await warnIfDenied(context, validateRelease());
     output.showResult('Plan only: nothing was changed.');
     if (changes.length + conflicts.length > 0) context.exitCode = EXIT_HAS_CHANGES;
-    return;
+    return {};
   }
   if (conflicts.length > 0) {
     output.showResult();
@@ -152,12 +153,14 @@ async function apply(context: Context, args: readonly string[], flags: ApplyFlag
     await recordWriter.finish();
     await pruned.add(decision.prunedKeys);
   };
+  const writes = changes.map(({ key, after }) => ({ key, value: after && toByteString(after.value) }));
   const publish = message === '' ? undefined : await prepareRelease(context, prefix, changes, flags);
   if (publish === undefined) {
     if (!isAtomic) await writer.validate(splitIntoSteps(changes));
     if (changes.length > 0) await writeChanges(context, splitIntoSteps(changes), writer, changes.length);
     output.showResult(changes.length === 0 ? 'Nothing to change.' : undefined);
-    return writeRecords();
+    await writeRecords();
+    return { writes };
   }
   const start = async (lease: bigint): Promise<Outcome> => {
     const outcome = await publish(lease);
@@ -166,8 +169,8 @@ async function apply(context: Context, args: readonly string[], flags: ApplyFlag
     return outcome;
   };
   const promoteAfter = parseAutoPromoteFlags(flags);
-  if (promoteAfter === undefined) await start(0n);
-  else await autoPromote(context, prefix, promoteAfter, start);
+  const outcome = await (promoteAfter === undefined ? start(0n) : autoPromote(context, prefix, promoteAfter, start));
+  return { release: outcome?.release, writes: outcome?.kind === 'stable' ? writes : undefined };
 }
 
 function checkCanaryFlags({ globals }: Context, flags: ApplyFlags): void {

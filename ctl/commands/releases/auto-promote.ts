@@ -20,6 +20,7 @@ export interface AutoPromoteFlags {
   /** The former name of --promote-after. */
   everyoneAfter?: string;
   check?: string;
+  allowUnconfirmed?: boolean;
   /** False with --no-service. */
   service?: string | false;
 }
@@ -39,6 +40,7 @@ export function addAutoPromoteFlags(command: Command): Command {
     .option('--check <command>', 'with --promote-after: run this shell command every 10s; abort if it fails')
     .option('--service <name>', "with --promote-after: abort if this service fails its health check on a canary's node")
     .option('--no-service', 'with --promote-after: ignore the health checks of services')
+    .option('--allow-unconfirmed', 'with --promote-after: accept canaries whose reload is sent but not confirmed')
     .addOption(new Option('--everyone-after <duration>', 'alias for --promote-after').hideHelp());
 }
 
@@ -55,6 +57,8 @@ export function parseAutoPromoteFlags(flags: AutoPromoteFlags): AutoPromoteSetti
     if (value !== false && value?.trim() === '')
       throw new CommandError(`--${name} must not be empty`, Exit.BAD_ARGUMENTS);
   }
+  if (flags.allowUnconfirmed && after === undefined)
+    throw new CommandError('--allow-unconfirmed requires --promote-after', Exit.BAD_ARGUMENTS);
   if (after === undefined) return undefined;
   const flag = promoteAfter === undefined ? '--everyone-after' : '--promote-after';
   if (canary === undefined) throw new CommandError(`${flag} requires --canary`, Exit.BAD_ARGUMENTS);
@@ -64,24 +68,25 @@ export function parseAutoPromoteFlags(flags: AutoPromoteFlags): AutoPromoteSetti
   return { periodMs, check, service };
 }
 
-/** `start` must attach the canary to the given lease. */
+/** `start` must attach the canary to the given lease. Resolves with its outcome. */
 export async function autoPromote(
   context: Context,
   prefix: ByteString,
   options: AutoPromoteSettings,
   start: (lease: bigint) => Promise<Outcome | undefined>,
-): Promise<void> {
+): Promise<Outcome | undefined> {
   const { periodMs } = options;
   const lease = await context.client.keepLease(LEASE_SECONDS, { signal: context.call.signal });
   try {
     const started = await start(lease.id);
-    if (started?.kind !== 'canary') return;
+    if (started?.kind !== 'canary') return started;
     const bar = new ProgressBar(context.io.stderr, 'canary healthy for');
     const onProgress = (ms: number) => bar.show(ms, periodMs, (valueMs) => `${Math.floor(valueMs / 1_000)}s`);
     const watch = new CanaryWatch(context, { ...options, ...started, prefix, leaseLostSignal: lease.lost, onProgress });
     const { state, problem } = await watch.waitForVerdict().finally(() => bar.end());
     await endCanary(context, state, problem === undefined ? started.release : state.record.release, { known: true });
     if (problem !== undefined) throw new CommandError(sanitizeForTerminal(problem));
+    return started;
   } finally {
     await lease.revoke().catch(() => {
       // The lease will expire on its own.

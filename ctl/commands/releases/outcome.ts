@@ -5,6 +5,7 @@ import type { CanarySelection } from '../../../model/releases/canary.ts';
 import type { Change, Plan } from '../../../model/releases/plan.ts';
 import type { Release } from '../../../model/releases/release.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
+import type { OwnChange } from '../../../model/rollout-status/awaited-change.ts';
 import { changeToJson, formatChangeLines, formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
 import type { Change as PairChange } from '../../changes/changes.ts';
 import { showConflicts } from '../../changes/conflicts.ts';
@@ -35,6 +36,11 @@ export type Outcome =
   | { kind: 'aborted'; release: number; canary: number };
 
 const NAMES_MAX = 10;
+
+export const toOwnChange = (outcome: Outcome | undefined): OwnChange => ({
+  release: outcome?.release,
+  writes: outcome?.kind === 'stable' ? outcome.plan.changes : undefined,
+});
 
 export function showPlan(context: Context, prefix: ByteString, plan: Plan, flags: PrintFlags): void {
   context.exitCode = EXIT_HAS_CHANGES;

@@ -11,6 +11,7 @@ import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
 import { type AutoPromoteFlags, addAutoPromoteFlags, autoPromote, parseAutoPromoteFlags } from './auto-promote.ts';
 import { type EditFlags, readEdits } from './edits.ts';
+import { toOwnChange } from './outcome.ts';
 import { rejectMistypedPrefix } from './prefix-typos.ts';
 import { type PublishFlags, publish } from './publish.ts';
 import { parseConfigRef } from './releases.ts';
@@ -63,9 +64,9 @@ async function runPublish(context: Context, args: readonly string[], flags: Comm
   if (!isRepublish) await rejectMistypedPrefix(context, name);
   const edits = isRepublish ? new Map() : await readEdits(context, place.prefix, options, flags);
   const start = (lease: bigint) => publish(context, { place, edits, flags, lease });
-  if (promoteAfter === undefined || flags.plan === true) await start(0n);
-  else await autoPromote(context, place.prefix, promoteAfter, start);
-  await waitForRollout(context, place.prefix, flags);
+  const isAutomatic = promoteAfter !== undefined && flags.plan !== true;
+  const outcome = await (isAutomatic ? autoPromote(context, place.prefix, promoteAfter, start) : start(0n));
+  await waitForRollout(context, place.prefix, flags, toOwnChange(outcome));
 }
 
 /** Throws a CommandError if the prefix overlaps keys that are reserved for Roster. */

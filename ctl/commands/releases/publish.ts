@@ -45,6 +45,7 @@ import { promptLine } from '../../input/prompt.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { assertMatchesSchemas, checkRelease } from '../schema/schema-check.ts';
+import { formatNameList } from '../services/format.ts';
 import { rethrowForUser } from './errors.ts';
 import { type Outcome, type PrintFlags, showDriftConflicts, showOutcome, showPlan, toPairChange } from './outcome.ts';
 import { type ConfigRef, loadConfiguration, openReader, openStore, requireRelease } from './releases.ts';
@@ -54,6 +55,10 @@ export interface PublishFlags extends PrintFlags {
   force?: boolean;
   allowEmpty?: boolean;
   canary?: string;
+  promoteAfter?: string;
+  everyoneAfter?: string;
+  check?: string;
+  allowUnconfirmed?: boolean;
 }
 
 interface PublishRequest {
@@ -82,7 +87,7 @@ export function endCanary(
   state: CanaryState,
   release: number,
   flags: PublishFlags,
-): Promise<unknown> {
+): Promise<Outcome | undefined> {
   const ref = { prefix: state.prefix, release };
   return publish(context, { place: ref, edits: new Map(), flags, lease: 0n, expectedCanary: state.canary.release });
 }
@@ -193,6 +198,7 @@ export async function publishDraft(
   }
   assertCanaryAllowed(configuration);
   const { selection, canaries } = await resolveSelector(context, configuration, release, canary);
+  assertPromotable(canaries, flags);
   if (!(await submitPublication(context, prepareCanary(configuration, draft, selection, lease), flags)))
     return undefined;
   return { kind: 'canary', release, plan, selection, canaries, stable: configuration.record.release };
@@ -222,6 +228,7 @@ async function advanceCanary(
     return { kind: 'stable', release, plan, keys: 0, source: undefined };
   }
   const { selection, canaries } = await resolveSelector(context, state, release, flags.canary);
+  assertPromotable(canaries, flags);
   if (!(await submitPublication(context, prepareRetarget(state, record, selection, lease), flags))) return undefined;
   return { kind: 'canary', release, plan, selection, canaries, stable };
 }
@@ -243,6 +250,18 @@ async function resolveSelector(
   const selection = selectCanaries(selector, state.prefix, release, subscribers);
   const names = new Set(selection.names);
   return { selection, canaries: subscribers.filter(({ name }) => names.has(name)) };
+}
+
+/** A program that rejects a reload stays healthy with its old configuration, which would promote a bad release. */
+function assertPromotable(canaries: readonly Subscriber[], flags: PublishFlags): void {
+  const names = canaries.filter(({ isUnconfirmed }) => isUnconfirmed).map(({ name }) => name);
+  const isAutomatic = (flags.promoteAfter ?? flags.everyoneAfter) !== undefined;
+  if (!isAutomatic || names.length === 0 || flags.check !== undefined || flags.allowUnconfirmed) return;
+  const failure = new CommandError(
+    `nothing was published, because these canaries cannot confirm a reload:\n  ${sanitizeForTerminal(formatNameList(names))}`,
+  );
+  failure.hint = 'add --check COMMAND, set confirm_reload or probe_cmd, or add --allow-unconfirmed';
+  throw failure;
 }
 
 async function promptForMessage({ globals, io }: Context, { release }: ConfigRef): Promise<string> {

@@ -5,23 +5,26 @@ import { findDrift } from '../../../model/releases/plan.ts';
 import type { Configuration } from '../../../model/releases/reader.ts';
 import { getCanaryRelease, getStableRelease } from '../../../model/releases/state.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
+import type { Row } from '../../../model/rollout-status/rows.ts';
+import { isHeld, isLost, type Readership } from '../../../model/rollout-status/unreported.ts';
 import type { GroupProgress } from '../../../model/rollouts/progress.ts';
-import type { Readership, UnreachableInstances } from '../../../model/rollouts/unreachable.ts';
 import { encodeJsonKey } from '../../output/text.ts';
-import { toGroupJson } from '../rollouts/format.ts';
-import type { UnreachableView } from './unreachable.ts';
+import { listNames, toGroupJson, toRowJson } from '../rollouts/format.ts';
+import type { UnreportedView } from './unreachable.ts';
 
-export interface JsonRow extends Readership {
+export interface JsonStatus extends Readership {
   readonly fields: object;
+  readonly rows: readonly Row[];
 }
 
 const formatKey = (key: ByteString): ReturnType<typeof encodeJsonKey> => encodeJsonKey(byteStringToText(key));
 
-export function createRow(
+export function createStatus(
   configuration: Configuration,
   subscribers: readonly Subscriber[],
   groups: readonly GroupProgress[],
-): JsonRow {
+  rows: readonly Row[],
+): JsonStatus {
   const fields = {
     prefix: formatKey(configuration.prefix),
     release: getStableRelease(configuration),
@@ -36,25 +39,29 @@ export function createRow(
     changed: findDrift(configuration).map(formatKey),
     ...(groups.length > 0 && { rollouts: groups.map(toGroupJson) }),
   };
-  return { fields, prefixes: [configuration.prefix], subscribers, groups };
+  return { fields, rows, prefixes: [configuration.prefix], subscribers, groups };
 }
 
 /** For a prefix that has a rollout but no releases. */
-export function createRolloutRow(prefix: ByteString, group: GroupProgress): JsonRow {
+export function createRolloutStatus(prefix: ByteString, group: GroupProgress, rows: readonly Row[]): JsonStatus {
   const fields = { prefix: formatKey(prefix), release: 0, programs: [], changed: [], rollouts: [toGroupJson(group)] };
-  return { fields, prefixes: [prefix], subscribers: [], groups: [group] };
+  return { fields, rows, prefixes: [prefix], subscribers: [], groups: [group] };
 }
 
-export function formatJson(rows: readonly JsonRow[], unreachable: UnreachableView, isOverview: boolean): string {
-  const listFields = ({ held, expired, missing }: UnreachableInstances): [string, readonly string[]][] =>
-    Object.entries({ held, lost: [...expired, ...missing], denied: unreachable.denied }).filter(
-      ([, names]) => names.length > 0,
-    );
-  // Searching per row is slow in a large fleet, so it is skipped if there is nothing to attribute.
-  const isPerRow = isOverview && listFields(unreachable).some(([name]) => name !== 'denied');
-  const objects = rows.map((row) => ({
-    ...row.fields,
-    ...Object.fromEntries(listFields(isPerRow ? unreachable.narrow(row) : unreachable)),
-  }));
+export function formatJson(statuses: readonly JsonStatus[], view: UnreportedView, isOverview: boolean): string {
+  const objects = statuses.map((status) => {
+    // Searching per configuration is slow in a large fleet, so it is skipped if there is nothing to attribute.
+    const unreported = isOverview && view.rows.length > 0 ? view.narrow(status) : view.rows;
+    const lists = {
+      held: listNames(unreported.filter(isHeld)),
+      lost: listNames(unreported.filter(isLost)),
+      denied: view.denied,
+    };
+    return {
+      ...status.fields,
+      instances: [...status.rows, ...unreported].map(toRowJson),
+      ...Object.fromEntries(Object.entries(lists).filter(([, names]) => names.length > 0)),
+    };
+  });
   return JSON.stringify(isOverview ? objects : objects[0]);
 }

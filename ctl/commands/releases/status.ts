@@ -8,6 +8,8 @@ import { CONFIGURATIONS_PREFIX } from '../../../model/releases/prefixes.ts';
 import type { Configuration } from '../../../model/releases/reader.ts';
 import { getCanaryRelease, getStableRelease } from '../../../model/releases/state.ts';
 import { isInSync, type Subscriber } from '../../../model/releases/subscribers.ts';
+import { hasUnreleasedValues, listRows, type Row } from '../../../model/rollout-status/rows.ts';
+import { isHeld, isLost } from '../../../model/rollout-status/unreported.ts';
 import { type GroupProgress, isRollingOut, listUncoordinatedSubscribers } from '../../../model/rollouts/progress.ts';
 import { readIfPermitted } from '../../../model/store.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
@@ -21,8 +23,8 @@ import { formatNameList } from '../services/format.ts';
 import { ListingCache } from './listing-cache.ts';
 import { rejectMistypedPrefix } from './prefix-typos.ts';
 import { loadConfiguration, openReader, parseConfigRef } from './releases.ts';
-import { createRolloutRow, createRow, formatJson, type JsonRow } from './status-json.ts';
-import { readUnreachable, warnHeld, warnLost } from './unreachable.ts';
+import { createRolloutStatus, createStatus, formatJson, type JsonStatus } from './status-json.ts';
+import { readUnreported, warnHeld, warnLost } from './unreachable.ts';
 
 /** Exit code when an instance is out of sync. */
 const EXIT_OUT_OF_SYNC = 2;
@@ -46,11 +48,12 @@ async function showStatus(context: Context, args: readonly string[], all: boolea
   const reader = openReader(context, store);
   const prefixes = isOverview ? await reader.listConfigurations() : [parseConfigRef(name).prefix];
   if (store.partialPrefixes.has(CONFIGURATIONS_PREFIX)) warnPartialResult(context, 'configurations');
-  const rows: JsonRow[] = [];
+  const statuses: JsonStatus[] = [];
   const allSubscribers: Subscriber[][] = [];
   let findSubscribers: Awaited<ReturnType<typeof reader.readReports>> | undefined;
   const progress = new ProgressReader(context.client, context.call, store);
   const allGroups = (await readIfPermitted(store, progress.read(isOverview ? '' : prefixes[0]!))) ?? [];
+  const stamps = await progress.readStamps(allGroups);
   const isUnder = (prefix: ByteString, group: GroupProgress): boolean =>
     utf8ToByteString(group.prefix).startsWith(prefix);
   if (allGroups.some((group) => group.halts.length > 0 || isRollingOut(group))) context.exitCode = EXIT_OUT_OF_SYNC;
@@ -59,23 +62,21 @@ async function showStatus(context: Context, args: readonly string[], all: boolea
     const configuration = await (isOverview ? loadOrWarn : loadConfiguration)(context, prefix);
     if (configuration === undefined || configuration.isDamaged) context.exitCode = EXIT_OUT_OF_SYNC;
     if (configuration === undefined) continue;
+    const isReleased = configuration.kind !== 'unreleased';
+    if (isReleased) findSubscribers ??= await reader.readReports(isOverview ? '' : prefix);
+    const subscribers = isReleased ? findSubscribers!(configuration) : [];
+    const rows = listRows({ stamps, hasDrift: hasUnreleasedValues(configuration) }, { subscribers, groups });
+    const groupLines = groups.flatMap((group) => describeGroup(group, rows));
     const hasHeld = async (): Promise<boolean> =>
-      (await readUnreachable(context, { prefixes: [prefix], subscribers: [], groups })).held.length > 0;
-    if (configuration.kind === 'unreleased' && (groups.flatMap(describeGroup).length > 0 || (await hasHeld()))) {
-      if (format === 'json') rows.push(createRow(configuration, [], groups));
-      else for (const line of groups.flatMap(describeGroup)) context.print(line);
-      continue;
-    }
-    if (configuration.kind === 'unreleased')
+      (await readUnreported(context, { prefixes: [prefix], subscribers, groups })).rows.some(isHeld);
+    if (!isReleased && groupLines.length === 0 && !(await hasHeld()))
       throw noReleasesError(prefix, (await readIfPermitted(store, reader.listConfigurations())) ?? []);
-    findSubscribers ??= await reader.readReports(isOverview ? '' : prefix);
-    const subscribers = findSubscribers(configuration);
     allSubscribers.push(subscribers);
     if (!subscribers.every(isInSync)) context.exitCode = EXIT_OUT_OF_SYNC;
-    if (format === 'json') rows.push(createRow(configuration, subscribers, groups));
+    if (format === 'json') statuses.push(createStatus(configuration, subscribers, groups, rows));
     else {
       if (isOverview) context.print(formatDisplayKey(prefix));
-      const lines = [...formatLines(configuration, subscribers, all), ...groups.flatMap(describeGroup)];
+      const lines = [...(isReleased ? formatLines(configuration, rows, all) : []), ...groupLines];
       for (const line of lines) context.print(isOverview ? `  ${line}` : line);
     }
     const uncoordinated = listUncoordinatedSubscribers(subscribers, allGroups).map(({ name }) => name);
@@ -86,25 +87,24 @@ async function showStatus(context: Context, args: readonly string[], all: boolea
   }
   // A prefix can have a rollout without having any releases.
   for (const group of isOverview ? allGroups : []) {
-    const lines = describeGroup(group);
+    const rows = listRows({ stamps, hasDrift: true }, { subscribers: [], groups: [group] });
+    const lines = describeGroup(group, rows);
     if (lines.length === 0 || prefixes.some((prefix) => isUnder(prefix, group))) continue;
     const prefix = utf8ToByteString(group.prefix);
-    if (format === 'json') rows.push(createRolloutRow(prefix, group));
+    if (format === 'json') statuses.push(createRolloutStatus(prefix, group, rows));
     else for (const line of [formatDisplayKey(prefix), ...lines.map((text) => `  ${text}`)]) context.print(line);
   }
   // These cover the prefixes that have rollouts but no releases.
   const ranges = allGroups.flatMap(({ records }) => records.flatMap(({ stamps }) => Object.keys(stamps)));
   const shown = [...new Set([...prefixes, ...ranges.filter((range) => range.endsWith('/')).map(utf8ToByteString)])];
   const scope = { prefixes, subscribers: allSubscribers.flat(), groups: allGroups };
-  const unreachable = await readUnreachable(context, scope, shown);
-  const { held, expired, missing } = unreachable;
-  const lost = [...expired, ...missing];
-  if (format === 'json') context.print(formatJson(rows, unreachable, isOverview));
+  const unreported = await readUnreported(context, scope, shown);
+  if (format === 'json') context.print(formatJson(statuses, unreported, isOverview));
   else if (prefixes.length === 0)
     context.print('No releases yet. To create one: rosterctl config publish PREFIX -m MESSAGE');
-  warnHeld(context, held);
-  warnLost(context, lost);
-  if (held.length > 0) context.exitCode = EXIT_OUT_OF_SYNC;
+  warnHeld(context, unreported.rows);
+  warnLost(context, unreported.rows.filter(isLost));
+  if (unreported.rows.some(isHeld)) context.exitCode = EXIT_OUT_OF_SYNC;
 }
 
 /** One unreadable configuration must not hide the others. */
@@ -125,17 +125,20 @@ function noReleasesError(prefix: ByteString, released: readonly ByteString[]): C
   return failure;
 }
 
-function formatLines(configuration: Configuration, subscribers: readonly Subscriber[], all: boolean): string[] {
-  const canary = getCanaryRelease(configuration);
-  const lines = [getStableRelease(configuration), ...(canary === undefined ? [] : [canary])].flatMap((release) => {
-    const due = subscribers.filter((subscriber) => subscriber.due === release);
-    const running = due.filter(({ runs }) => runs === release);
+/** With drift, an instance that reports only releases is known to run the release, but not the changed keys. */
+const runsRelease = ({ state, cause }: Row): boolean => state === 'updated' || cause === 'drift';
+
+function formatLines(configuration: Configuration, rows: readonly Row[], all: boolean): string[] {
+  const [stable, canary] = [getStableRelease(configuration), getCanaryRelease(configuration)];
+  const lines = [stable, ...(canary === undefined ? [] : [canary])].flatMap((release) => {
+    const due = rows.filter(({ subscriber }) => (subscriber?.due ?? stable) === release);
+    const running = due.filter(runsRelease);
     const count =
       due.length === 0 ? 'no instances report this release' : `running on ${running.length} of ${due.length} instances`;
     return [
       `Release ${release}${release === canary ? ' (canary)' : ''}: ${count}.`,
-      ...due.filter((subscriber) => !isInSync(subscriber)).map(formatOutOfSync),
-      ...(all ? due.filter(isInSync).map(({ name }) => `  ${name}`) : []),
+      ...new Set(due.flatMap((row) => (runsRelease(row) ? [] : (explainRow(row) ?? [])))),
+      ...(all ? running.map(({ name }) => `  ${name}`) : []),
     ];
   });
   const drift = findDrift(configuration);
@@ -145,6 +148,14 @@ function formatLines(configuration: Configuration, subscribers: readonly Subscri
     lines.push(`Warning: ${describeDeletion(deletion)}`);
   }
   return lines.map(sanitizeForTerminal);
+}
+
+/** Returns undefined if the section on the instance's rollout explains it. */
+function explainRow({ name, state, subscriber, member }: Row): string | undefined {
+  if (subscriber !== undefined && !isInSync(subscriber)) return formatOutOfSync(subscriber);
+  if (state === 'unconfirmed') return `  ${name}: reload sent, not confirmed`;
+  if (member?.state === 'starting') return `  ${name} is starting`;
+  return state === 'waiting' ? `  ${name} has not applied the current values` : undefined;
 }
 
 function formatOutOfSync({ name, runs, due, rejection }: Subscriber): string {

@@ -17,6 +17,7 @@ import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
 import { rethrowForUser } from './errors.ts';
+import { type Outcome, toOwnChange } from './outcome.ts';
 import { rejectMistypedPrefix } from './prefix-typos.ts';
 import { endCanary, type PublishFlags, publish } from './publish.ts';
 import { loadConfiguration, openReader, openStore, parseConfigRef, requireRelease } from './releases.ts';
@@ -28,15 +29,15 @@ export function addTransitionCommands(config: Command, context: Context): void {
   const add = <Flags>(
     name: string,
     description: string,
-    run: (state: Configuration & ReleasedState, flags: Flags) => Promise<unknown>,
+    run: (state: Configuration & ReleasedState, flags: Flags) => Promise<Outcome | undefined>,
   ): Command => {
     const command = allowBinaryArgs(config.command(`${name} [args...]`))
       .usage(name === 'rollback' ? '<prefix> [options]' : '<prefix>[@N] [options]')
       .description(description);
     return addWaitFlags(command).action(async (args: string[], flags: Flags & WaitFlags) => {
       const state = await load(context, name, args);
-      await run(state, flags);
-      await waitForRollout(context, state.prefix, flags);
+      const outcome = await run(state, flags);
+      await waitForRollout(context, state.prefix, flags, toOwnChange(outcome));
     });
   };
   const addWriteFlags = (command: Command): Command =>
@@ -100,12 +101,16 @@ function requireCanary(state: ReleasedState): CanaryState {
 }
 
 /** Warns about failures that the canaries report, but leaves the decision to the operator. */
-async function promote(context: Context, configuration: ReleasedState, flags: PublishFlags): Promise<void> {
+async function promote(
+  context: Context,
+  configuration: ReleasedState,
+  flags: PublishFlags,
+): Promise<Outcome | undefined> {
   const state = requireCanary(configuration);
   const subscribers = await readIfPermitted(openStore(context), openReader(context).readSubscribers(state));
   const failure = findCanaryFailure(state, subscribers ?? []);
   if (failure !== undefined) context.warn(`Warning: ${describeFailure(failure)}`);
-  await endCanary(context, state, state.canary.release, flags);
+  return endCanary(context, state, state.canary.release, flags);
 }
 
 function describeFailure(failure: CanaryFailure): string {
@@ -114,7 +119,7 @@ function describeFailure(failure: CanaryFailure): string {
   return `${pluralize(failure.names.length, 'canary instance')} did not apply this release`;
 }
 
-async function rollBack(context: Context, state: ReleasedState, flags: RollbackFlags): Promise<void> {
+async function rollBack(context: Context, state: ReleasedState, flags: RollbackFlags): Promise<Outcome | undefined> {
   assertNoCanary(state);
   const { prefix, record } = state;
   const name = formatDisplayKey(prefix);
@@ -130,5 +135,5 @@ async function rollBack(context: Context, state: ReleasedState, flags: RollbackF
     throw failure;
   }
   const ref = { prefix, release: target.number };
-  await publish(context, { place: ref, edits: new Map(), flags, lease: 0n, expectedCanary: null });
+  return publish(context, { place: ref, edits: new Map(), flags, lease: 0n, expectedCanary: null });
 }

@@ -2,33 +2,36 @@
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import type { NodeRecord } from '../../../model/fleet/node-record.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
+import type { Row } from '../../../model/rollout-status/rows.ts';
 import {
   findReadingServices,
-  findUnreachable,
+  isHeld,
+  listUnreported,
   type Readership,
-  type UnreachableInstances,
-} from '../../../model/rollouts/unreachable.ts';
+} from '../../../model/rollout-status/unreported.ts';
 import { parseReads, READS_PREFIX } from '../../../model/services/reads.ts';
 import { listEntries, readIfPermitted } from '../../../model/store.ts';
 import type { Context } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { ReadableStore } from '../../queries/readable-store.ts';
+import { listNames } from '../rollouts/format.ts';
 import { formatNameList } from '../services/format.ts';
 import { buildView, readSources, warnPermissionDenied } from '../services/read-fleet.ts';
 
-export interface UnreachableView extends UnreachableInstances {
+export interface UnreportedView {
+  readonly rows: readonly Row[];
   /** The prefixes that the user cannot read. If there are any, the result may be incomplete. */
   readonly denied: readonly string[];
   /** Repeats the search for a part of the readership, without reading again. */
-  narrow(part: Readership): UnreachableInstances;
+  narrow(part: Readership): Row[];
 }
 
 /** The services that read `linked` are checked. It may include prefixes whose reports were not read. */
-export async function readUnreachable(
+export async function readUnreported(
   context: Context,
   readership: Readership,
   linked = readership.prefixes,
-): Promise<UnreachableView> {
+): Promise<UnreportedView> {
   const { processes, declared, deniedPrefixes } = await readLinks(context);
   const services = [...findReadingServices({ ...readership, prefixes: linked }, processes, declared)];
   const optional = services.length === 0 ? [] : (['instances', 'markers', 'nodes'] as const);
@@ -37,14 +40,14 @@ export async function readUnreachable(
   const denied = [...new Set([...deniedPrefixes, ...sources.deniedPrefixes])];
   if (denied.length > 0) warnPermissionDenied(context, denied);
   const fleet = buildView(sources, scope);
-  const narrow = (part: Readership): UnreachableInstances => {
+  const narrow = (part: Readership): Row[] => {
     const names = findReadingServices(part, processes, declared);
-    return findUnreachable(part, {
+    return listUnreported(part, {
       nodes: fleet.nodes,
       services: fleet.services.filter(({ name }) => names.has(name)),
     });
   };
-  return { ...findUnreachable(readership, fleet), denied, narrow };
+  return { rows: listUnreported(readership, fleet), denied, narrow };
 }
 
 interface Links {
@@ -72,7 +75,8 @@ async function readLinks(context: Context): Promise<Links> {
 
 const FORGET_HINT = '  If they are gone, an operator can run rosterctl service forget NAME ID.';
 
-export function warnHeld(context: Context, held: readonly string[]): void {
+export function warnHeld(context: Context, rows: readonly Row[]): void {
+  const held = listNames(rows.filter(isHeld));
   if (held.length === 0) return;
   const names = sanitizeForTerminal(formatNameList(held));
   context.warnOnce(
@@ -80,8 +84,8 @@ export function warnHeld(context: Context, held: readonly string[]): void {
   );
 }
 
-export function warnLost(context: Context, lost: readonly string[]): void {
+export function warnLost(context: Context, lost: readonly Row[]): void {
   if (lost.length === 0) return;
-  const names = sanitizeForTerminal(formatNameList(lost));
+  const names = sanitizeForTerminal(formatNameList(listNames(lost)));
   context.warn(`Warning: these instances are not reporting, and may run the previous values:\n  ${names}`);
 }

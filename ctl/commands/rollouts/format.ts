@@ -1,5 +1,6 @@
 /** Formats rollout status for rosterctl. */
 import { utf8ToByteString } from '../../../core/util/bytes.ts';
+import type { Row } from '../../../model/rollout-status/rows.ts';
 import {
   countUpdatedMembers,
   type GroupProgress,
@@ -19,16 +20,21 @@ export const describeHalt = ({ instance, reason }: ReportedHalt): string =>
 export const describeMember = ({ instance, state, reason }: Member): string =>
   sanitizeForTerminal(`${instance} is ${state}${reason ? `: it ${reason}` : ''}`);
 
-export const formatCount = (updated: number, total: number): string => `${updated} of ${pluralize(total, 'instance')}`;
+export const formatCount = (rows: readonly Row[]): string =>
+  `${rows.filter(({ state }) => state === 'updated').length} of ${pluralize(rows.length, 'instance')}`;
+
+export const listNames = (rows: readonly Row[]): string[] => [...new Set(rows.map(({ name }) => name))];
+
+export const toRowJson = ({ name, state, cause, group }: Row): object => ({ name, state, cause, group: group?.group });
 
 export const suggestResume = ({ prefix }: GroupProgress): string =>
   `rosterctl config resume ${shellQuoteKey(utf8ToByteString(prefix))}`;
 
 /** Returns no lines for an idle, healthy group. */
-export function describeGroup(group: GroupProgress): string[] {
+export function describeGroup(group: GroupProgress, allRows: readonly Row[]): string[] {
   const { members, halts } = group;
   const name = sanitizeForTerminal(group.group);
-  const count = formatCount(countUpdatedMembers(group), members.length);
+  const count = formatCount(allRows.filter((row) => row.group === group));
   const formatMembers = (states: readonly MemberState[]): string[] => {
     const found = members.filter(({ state }) => states.includes(state));
     const lines = found.map((member) => `  ${describeMember(member)}`);
@@ -46,7 +52,12 @@ export function describeGroup(group: GroupProgress): string[] {
   if (isRollingOut(group))
     return [`Rollout of ${name}: ${count} updated.`, ...formatMembers(['restarting', 'unhealthy'])];
   const unhealthy = formatMembers(['unhealthy']);
-  return unhealthy.length === 0 ? [] : [`Group ${name}: ${count} healthy.`, ...unhealthy];
+  return unhealthy.length === 0
+    ? []
+    : [
+        `Group ${name}: ${countUpdatedMembers(group)} of ${pluralize(members.length, 'instance')} healthy.`,
+        ...unhealthy,
+      ];
 }
 
 export function toGroupJson(group: GroupProgress): object {

@@ -39,6 +39,7 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
       pending: [],
       lost: [],
       uncoordinated: 0,
+      instances: ['web-1', 'web-2'].map((name) => ({ name, state: 'updated', cause: 'confirmed', group: PREFIX })),
       seconds: expect.any(Number),
     });
     fleet.write('repository/pool', '40');

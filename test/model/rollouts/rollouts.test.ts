@@ -3,12 +3,9 @@ import { describe, expect, it } from 'vitest';
 import { encodeUtf8 } from '../../../model/byte-text.ts';
 import { parseReport } from '../../../model/releases/subscribers.ts';
 import { matchesStamps, type Stamps } from '../../../model/rollouts/change.ts';
-import type { RolloutTally } from '../../../model/rollouts/completion.ts';
-import { InstanceTracker } from '../../../model/rollouts/instance-tracker.ts';
 import { countAllowedTurns, parseParallelism } from '../../../model/rollouts/policy.ts';
 import { summarizeRollouts } from '../../../model/rollouts/progress.ts';
 import {
-  ABANDONED_REASON,
   formatGroupPrefix,
   formatRecord,
   parseRecordKey,
@@ -92,47 +89,4 @@ it.each([
 
 it.each(['0', '0%', '101%', '-1', '1.5', '', 'all'])('--max-parallel rejects "%s"', (text) => {
   expect(parseParallelism(text)).toBeUndefined();
-});
-
-it('--wait ignores a rejection that an instance retracts within seconds', () => {
-  const attendance = new InstanceTracker();
-  const base = { total: 1, updated: 0, names: new Set(['a']), pending: ['a'], unpaced: 0 };
-  const rejected: RolloutTally = { ...base, completion: { kind: 'rejected', instance: 'a', why: 'x' } };
-  const pending: RolloutTally = { ...base, completion: { kind: 'pending' } };
-  const polls = [
-    [rejected, 10_000],
-    [rejected, 11_000],
-    [pending, 12_000],
-    [rejected, 14_000],
-    [rejected, 17_000],
-  ] as const;
-  expect(polls.map(([tally, nowMs]) => attendance.isFailureProvisional(tally, nowMs))).toEqual([
-    true,
-    true,
-    false,
-    true,
-    false,
-  ]);
-});
-
-it('--wait gives instances 10 s to report again, from its first successful poll after an outage', () => {
-  const attendance = new InstanceTracker();
-  const poll = (nowMs: number) => attendance.areInstancesReconnecting(nowMs);
-  expect(poll(0)).toBe(false);
-  attendance.noteOutage();
-  expect([60_000, 69_999].map(poll)).toEqual([true, true]);
-  attendance.noteOutage();
-  expect([90_000, 99_999, 100_000].map(poll)).toEqual([true, true, false]);
-});
-
-it.each([
-  [ABANDONED_REASON, [true, true, false]],
-  ['exited with status 1', [false, false, false]],
-])('--wait gives an instance that %s time to reconnect only if it can', (reason, expected) => {
-  const attendance = new InstanceTracker();
-  const halt = { instance: 'a', reason, revision: 1, record: undefined };
-  const group = { prefix: '/', group: 'web', members: [], records: [], turns: 0, halts: [halt] };
-  const base = { total: 1, updated: 0, names: new Set(['a']), pending: ['a'], unpaced: 0 };
-  const halted: RolloutTally = { ...base, completion: { kind: 'halted', group, halt } };
-  expect([1_000, 10_999, 11_000].map((nowMs) => attendance.isFailureProvisional(halted, nowMs))).toEqual(expected);
 });

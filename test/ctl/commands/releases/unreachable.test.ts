@@ -4,7 +4,7 @@ import { Client } from '../../../../client/etcd/client.ts';
 import { formatNodeKey, type NodeRecord, serializeNodeRecord } from '../../../../model/fleet/node-record.ts';
 import { DEFAULT_ROOTS } from '../../../../model/fleet/records.ts';
 import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX, SUBSCRIBERS_PREFIX } from '../../../../model/releases/prefixes.ts';
-import { REPORT_DELAY_MS } from '../../../../model/rollouts/completion.ts';
+import { REPORT_DELAY_MS } from '../../../../model/rollout-status/wait.ts';
 import { MARKERS_PREFIX, serializeMarker } from '../../../../model/services/hold-marker.ts';
 import { READS_PREFIX } from '../../../../model/services/reads.ts';
 import { buildMemberKeys } from '../../../e2e/fleet/rollout-records.ts';

@@ -131,7 +131,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
     name: 'wait-trusts-old-reports',
     patches: [
       {
-        file: 'model/rollouts/completion',
+        file: 'model/rollout-status/rows',
         find: "record.state === 'current' && hasRead(record)",
         replace: "record.state === 'current'",
       },

@@ -1,31 +1,16 @@
-/** Finds the instances that a configuration's reports omit, because they have lost the store and stopped reporting. */
+/** Finds the rows of registered instances without a report. This is the only place that matches the two by name. */
 import { type ByteText, encodeUtf8 } from '../byte-text.ts';
 import type { Fleet } from '../fleet/fleet.ts';
 import type { InstanceStatus } from '../fleet/instance-status.ts';
 import { EVERY_SERVICE, type NodeRecord } from '../fleet/node-record.ts';
 import type { ProcessStatus } from '../fleet/node-status.ts';
-import type { Subscriber } from '../releases/subscribers.ts';
-import type { GroupProgress } from './progress.ts';
-
-/** Instance IDs. An agent's registered instance is omitted if a report has the name of its node. */
-export interface UnreachableInstances {
-  /** A reader reports that it holds them, or a renderer that may hold them is unreachable too. */
-  readonly held: readonly string[];
-  /** Includes an agent's held instances if a report has the name of their node, because it may be theirs. */
-  readonly expired: readonly string[];
-  /** Registered, but not reporting under their ID. They may report under another name. */
-  readonly silent: readonly string[];
-  /** The silent instances that get traffic and, according to their agent, read the configuration. */
-  readonly unconfirmed: readonly string[];
-  /** The unconfirmed instances whose service reports under its IDs, but only on other nodes. */
-  readonly missing: readonly string[];
-}
+import { createRow, type Reports, type Row, type RowCause } from './rows.ts';
 
 /** What is known about the instances that read keys under `prefixes`. */
-export interface Readership {
+export interface Readership extends Reports {
   readonly prefixes: readonly ByteText[];
-  readonly subscribers: readonly Subscriber[];
-  readonly groups: readonly GroupProgress[];
+  /** Instances that have reported or been held earlier. */
+  readonly expected?: ReadonlySet<string>;
 }
 
 const overlaps = (keys: readonly string[], prefixes: readonly ByteText[]): boolean =>
@@ -47,19 +32,14 @@ export function findReadingServices(
 }
 
 /** `services` must be limited to those that {@link findReadingServices} returns. */
-export function findUnreachable(
-  { prefixes, subscribers, groups }: Readership,
+export function listUnreported(
+  { prefixes, subscribers, groups, expected }: Readership,
   { services, nodes }: Fleet,
-): UnreachableInstances {
-  const found: Record<keyof UnreachableInstances, string[]> = {
-    held: [],
-    expired: [],
-    silent: [],
-    unconfirmed: [],
-    missing: [],
-  };
-  const members = groups.flatMap((group) => group.members.map(({ instance }) => instance));
-  const reporting = new Set([...subscribers.map(({ name }) => name), ...members]);
+): Row[] {
+  const reporting = new Set([
+    ...subscribers.flatMap(({ name, reporters }) => [name, ...reporters.flatMap(({ instances = [] }) => instances)]),
+    ...groups.flatMap(({ members, halts }) => [...members, ...halts].map(({ instance }) => instance)),
+  ]);
   const unreachableUses = new Set(
     nodes.flatMap(({ processes }) => processes.flatMap(({ state, uses }) => (state === 'alive' ? [] : uses))),
   );
@@ -69,23 +49,28 @@ export function findUnreachable(
     (agentsByNode.get(node) ?? []).filter(({ reads }) =>
       Object.entries(reads ?? {}).some(([service, keys]) => service === name && overlaps(keys, prefixes)),
     );
-  for (const { name, instances } of services) {
+  return services.flatMap(({ name, instances }) => {
     const mayBeHeld = unreachableUses.has(name) || unreachableUses.has(EVERY_SERVICE);
     const reportingNodes = new Set(instances.filter(({ id }) => reporting.has(id)).map(({ node }) => node));
-    for (const instance of instances.filter(({ id }) => !reporting.has(id))) {
+    const classify = (instance: InstanceStatus): RowCause | undefined => {
       const { id, node = '', state, isInUse } = instance;
       const agents = findDeclaringAgents(instance);
       const mayReportAsNode = agents.length > 0 && reporting.has(node);
-      if (state === 'held' || state === 'expired') {
-        const isHeld = state === 'held' || mayBeHeld;
-        found[isHeld && !mayReportAsNode ? 'held' : 'expired'].push(id);
-      } else if (mayReportAsNode) continue;
-      else found.silent.push(id);
-      if (!isInUse || !agents.some((agent) => agent.state === 'alive')) continue;
-      found.unconfirmed.push(id);
+      if (state === 'held' || state === 'expired')
+        return (state === 'held' || mayBeHeld) && !mayReportAsNode ? 'held' : 'expired';
+      if (mayReportAsNode) return undefined;
+      if (!isInUse || !agents.some((agent) => agent.state === 'alive')) return expected?.has(id) ? 'silent' : undefined;
       // One process can have several IDs, and agents declare reads per service, so a report may cover its whole node.
-      if (reportingNodes.size > 0 && !reportingNodes.has(node)) found.missing.push(id);
-    }
-  }
-  return found;
+      return reportingNodes.size > 0 && !reportingNodes.has(node) ? 'missing' : 'silent';
+    };
+    return instances.flatMap((instance) => {
+      const cause = reporting.has(instance.id) ? undefined : classify(instance);
+      return cause === undefined ? [] : createRow(instance.id, cause);
+    });
+  });
 }
+
+export const isHeld = ({ cause }: Row): boolean => cause === 'held';
+
+/** Whether the instance is unreachable, and not known to be held. */
+export const isLost = (row: Row): boolean => row.state === 'unreachable' && !isHeld(row);

@@ -1,0 +1,126 @@
+/**
+ * Answers "who runs what?" with one row per instance. Every command that reports on a rollout summarizes these rows.
+ * unreported.ts adds those of registered instances without a report.
+ */
+import { groupBy } from '../grouping.ts';
+import { findDrift } from '../releases/plan.ts';
+import type { Configuration } from '../releases/reader.ts';
+import { isInSync, type Subscriber } from '../releases/subscribers.ts';
+import { matchesStamps, type Stamps } from '../rollouts/change.ts';
+import { type GroupProgress, listUnpacedSubscribers, type ReportedHalt } from '../rollouts/progress.ts';
+import type { Member } from '../rollouts/records.ts';
+
+const STATES_BY_CAUSE = {
+  confirmed: 'updated',
+  /** The reload was sent, but nothing shows that the program has accepted it. */
+  unconfirmed: 'unconfirmed',
+  restarting: 'updating',
+  behind: 'waiting',
+  halted: 'failed',
+  rejected: 'failed',
+  unhealthy: 'failed',
+  /** The registration has expired, but a reader may still send traffic. */
+  held: 'unreachable',
+  expired: 'unreachable',
+  /** Registered without a report, although other instances of its service report. */
+  missing: 'unreachable',
+  /** Registered without a report. It may report under another name, or not at all. */
+  silent: 'unknown',
+  /** The keys differ from the release, and the instance reports only releases. */
+  drift: 'unknown',
+} as const;
+
+export type RowCause = keyof typeof STATES_BY_CAUSE;
+export type RowState = (typeof STATES_BY_CAUSE)[RowCause];
+
+export interface Row {
+  /** Processes can share a name. */
+  readonly name: string;
+  readonly state: RowState;
+  readonly cause: RowCause;
+  /** Shared by all rows with this name. */
+  readonly subscriber?: Subscriber | undefined;
+  readonly group?: GroupProgress;
+  readonly member?: Member;
+  /** The halts that the instance has caused. */
+  readonly halts?: readonly ReportedHalt[];
+}
+
+/** The values that the instances should run. Each subscriber also knows the release that it is due. */
+export interface Target {
+  /** The stamps of the ranges that the members read. If undefined, members are assumed to have read the newest values. */
+  readonly stamps: Stamps | undefined;
+  readonly hasDrift: boolean;
+}
+
+export interface Reports {
+  readonly subscribers: readonly Subscriber[];
+  readonly groups: readonly GroupProgress[];
+}
+
+export const hasUnreleasedValues = (configuration: Configuration): boolean =>
+  configuration.kind === 'unreleased' || findDrift(configuration).length > 0;
+
+export const createRow = (name: string, cause: RowCause): Row => ({ name, state: STATES_BY_CAUSE[cause], cause });
+
+/** Whether the instance has nothing left to do. */
+export const isFinished = ({ state }: Row): boolean => state === 'updated' || state === 'unconfirmed';
+
+export function listRows(target: Target, { subscribers, groups }: Reports): Row[] {
+  const byName = new Map(subscribers.map((subscriber) => [subscriber.name, subscriber]));
+  const busy = new Set(
+    groups.flatMap(({ members }) => members.flatMap(({ instance, state }) => (state === 'current' ? [] : instance))),
+  );
+  const paced = groups.flatMap((group) => {
+    const halts = groupBy(group.halts, ({ instance }) => instance);
+    const recordsByProcess = groupBy(group.records, ({ keyName }) => keyName);
+    const rows = group.members.map((member): Row => {
+      const { instance: name, keyName } = member;
+      const [subscriber, own] = [byName.get(name), halts.get(name)];
+      halts.delete(name);
+      const records = recordsByProcess.get(keyName) ?? [member];
+      const cause = own ? 'halted' : classifyMember(target, records, subscriber, busy.has(name));
+      return { ...createRow(name, cause), subscriber, group, member, ...(own && { halts: own }) };
+    });
+    // A halt outlives the process that caused it.
+    return [...rows, ...Array.from(halts, ([name, own]) => ({ ...createRow(name, 'halted'), group, halts: own }))];
+  });
+  const halted = new Set(paced.flatMap(({ name, halts }) => (halts ? name : [])));
+  const unpaced = listUnpacedSubscribers(subscribers, groups).filter(({ name }) => !halted.has(name));
+  return [
+    ...paced,
+    ...unpaced.map((subscriber) => ({
+      ...createRow(subscriber.name, classifyUnpaced(target, subscriber)),
+      subscriber,
+    })),
+  ];
+}
+
+/** `records` are those of one process. `isBusy` means that a process with its name is taking part in a rollout. */
+function classifyMember(
+  { stamps }: Target,
+  records: readonly Member[],
+  subscriber: Subscriber | undefined,
+  isBusy: boolean,
+): RowCause {
+  const hasRead = ({ stamps: own, release }: Member): boolean =>
+    (stamps === undefined ||
+      (Object.keys(own).some((range) => Object.hasOwn(stamps, range)) && matchesStamps(own, stamps))) &&
+    (release === undefined || (subscriber?.due ?? release) === release);
+  // A report still shows an earlier attempt's rejection while the instance tries again.
+  if (subscriber !== undefined && hasRejected(subscriber) && !isBusy) return 'rejected';
+  if (records.some(({ state }) => state === 'restarting' || state === 'starting')) return 'restarting';
+  if (records.some((record) => record.state === 'unhealthy' && hasRead(record))) return 'unhealthy';
+  if (!records.every((record) => record.state === 'current' && hasRead(record))) return 'behind';
+  if (subscriber !== undefined && !isInSync(subscriber)) return 'behind';
+  return subscriber?.isUnconfirmed ? 'unconfirmed' : 'confirmed';
+}
+
+function classifyUnpaced({ hasDrift }: Target, subscriber: Subscriber): RowCause {
+  if (hasRejected(subscriber)) return 'rejected';
+  if (!isInSync(subscriber)) return 'behind';
+  if (hasDrift) return 'drift';
+  return subscriber.isUnconfirmed ? 'unconfirmed' : 'confirmed';
+}
+
+const hasRejected = ({ rejection, due }: Subscriber): boolean => rejection?.release === due;
