@@ -209,9 +209,9 @@ export class Config<T = ConfigTree> extends Live<T> {
     return false;
   }
 
-  /** What a supervisor adds to the reports. */
-  protected get reportFields(): { readonly unconfirmed?: boolean; readonly instances?: readonly string[] } {
-    return {};
+  /** The IDs under which the application is registered, if they are known. */
+  protected get registeredIds(): readonly string[] | undefined {
+    return undefined;
   }
 
   /** Whether the last value is kept if a released prefix loses all its keys. */
@@ -295,7 +295,7 @@ export class Config<T = ConfigTree> extends Live<T> {
     if (this.#instance === undefined) return undefined;
     // Imported lazily, since most applications do not need it.
     const { ReleaseSubscription } = await import('./release-subscription.ts');
-    const instance = { ...this.#instance, ...this.reportFields, restartsAtOnce: this.restartsAtOnce };
+    const instance = { ...this.#instance, instances: this.registeredIds, restartsAtOnce: this.restartsAtOnce };
     return new ReleaseSubscription(this.#client, this.#prefixes, instance, this.#service);
   }
 

@@ -21,7 +21,7 @@ import { REPORT_TTL_SECONDS, SubscriberKey } from './subscriber-key.ts';
 /** Instances that receive a release at the same time spread their reports over this window. */
 const JITTER_MS = 2_000;
 
-export type ReportingInstance = Instance & Pick<SubscriberReport, 'restartsAtOnce' | 'unconfirmed' | 'instances'>;
+export type ReportingInstance = Instance & Pick<SubscriberReport, 'restartsAtOnce' | 'instances'>;
 
 /** One reporter per client and instance name. */
 const reporters = new WeakMap<KeyCalls, Map<string, ReleaseReporter>>();
@@ -109,8 +109,8 @@ export class ReleaseReporter {
 
   /** A prefix without releases needs no report. */
   #writeScopedReports(): void {
-    const { name, labels, restartsAtOnce, unconfirmed, instances } = this.#instance;
-    const fields = { labels, node: hostname(), restartsAtOnce: restartsAtOnce || undefined, unconfirmed, instances };
+    const { name, labels, restartsAtOnce, instances } = this.#instance;
+    const fields = { labels, node: hostname(), restartsAtOnce: restartsAtOnce || undefined, instances };
     for (const [prefix, service] of this.#services) {
       const [runs, rejection] = [this.#runningReleases.get(prefix) ?? 0, this.#rejections.get(prefix)];
       if (runs === 0 && !rejection?.release && !this.#subscriberKeys.has(prefix)) continue;

@@ -110,12 +110,9 @@ export class CommandConfig extends Config<Environment> {
     return this.settings.onChange === 'restart' && !this.settings.isPaced;
   }
 
-  protected override get reportFields(): { readonly unconfirmed?: boolean; readonly instances?: readonly string[] } {
-    const { onChange, registeredId } = this.settings;
-    return {
-      ...(onChange !== 'restart' && { unconfirmed: true }),
-      ...(registeredId !== undefined && { instances: [registeredId] }),
-    };
+  protected override get registeredIds(): readonly string[] | undefined {
+    const { registeredId } = this.settings;
+    return registeredId === undefined ? undefined : [registeredId];
   }
 
   protected override get keepsDeletedPrefixes(): boolean {

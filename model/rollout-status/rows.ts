@@ -79,7 +79,9 @@ export function listRows(target: Target, { subscribers, groups }: Reports): Row[
       const [subscriber, own] = [byName.get(name), halts.get(name)];
       halts.delete(name);
       const records = recordsByProcess.get(keyName) ?? [member];
-      const cause = own ? 'halted' : classifyMember(target, records, subscriber, busy.has(name));
+      // The instance that has caused a halt can still run a canary.
+      const cause =
+        own && member.state === 'halted' ? 'halted' : classifyMember(target, records, subscriber, busy.has(name));
       return { ...createRow(name, cause), subscriber, group, member, ...(own && { halts: own }) };
     });
     // A halt outlives the process that caused it.

@@ -196,14 +196,12 @@ function findRolloutIssues(group: GroupProgress, failures: readonly Issue[]): Is
   const createIssue = (host: string, ...reasons: string[]): Issue => ({ kind: 'rollout', name, prefix, host, reasons });
   const reported = new Set(failures.flatMap((each) => (each.name === name ? [each.host, each.id] : [])));
   const rows = listRows({ stamps: undefined, hasDrift: false }, { subscribers: [], groups: [group] });
-  return rows
-    .filter(({ state }) => state === 'failed')
-    .flatMap(({ name: host, halts = [], member }) => [
-      ...halts.map((halt) =>
-        createIssue(host, `halted: ${describeHalt(halt)}`, `to continue, run: ${suggestResume(group)}`),
-      ),
-      ...(member?.state === 'unhealthy' && !reported.has(host) ? [createIssue(host, describeMember(member))] : []),
-    ]);
+  return rows.flatMap(({ name: host, halts = [], member }) => [
+    ...halts.map((halt) =>
+      createIssue(host, `halted: ${describeHalt(halt)}`, `to continue, run: ${suggestResume(group)}`),
+    ),
+    ...(member?.state === 'unhealthy' && !reported.has(host) ? [createIssue(host, describeMember(member))] : []),
+  ]);
 }
 
 function toDeletionIssue(deletion: IgnoredDeletion): Issue {

@@ -43,9 +43,10 @@ export class ServiceHealth {
       const byLocation = services.get(service) ?? (await this.#readService(service));
       services.set(service, byLocation);
       const known = this.#canaries.get(name);
-      // Prefer an instance whose ID matches the canary's name. Otherwise, any instance on its node could be the canary.
+      // Prefer the instance that the canary names, or is named after. Otherwise, any instance on its node could be the canary.
+      const ids = [...reporters.flatMap(({ instances = [] }) => instances), name];
       const place =
-        known?.place ?? [name, ...reporters.flatMap(({ node }) => node ?? [])].find((each) => byLocation.has(each));
+        known?.place ?? [...ids, ...reporters.flatMap(({ node }) => node ?? [])].find((each) => byLocation.has(each));
       if (place === undefined) {
         if (byLocation.size > 0 || this.#service !== undefined)
           throw unknownHealthError(`canary ${name} has no registered instance of the service ${service}`);

@@ -125,19 +125,18 @@ function noReleasesError(prefix: ByteString, released: readonly ByteString[]): C
   return failure;
 }
 
-/** With drift, an instance that reports only releases is known to run the release, but not the changed keys. */
-const runsRelease = ({ state, cause }: Row): boolean => state === 'updated' || cause === 'drift';
-
 function formatLines(configuration: Configuration, rows: readonly Row[], all: boolean): string[] {
   const [stable, canary] = [getStableRelease(configuration), getCanaryRelease(configuration)];
   const lines = [stable, ...(canary === undefined ? [] : [canary])].flatMap((release) => {
     const due = rows.filter(({ subscriber }) => (subscriber?.due ?? stable) === release);
-    const running = due.filter(runsRelease);
+    const running = due.filter(({ state }) => state === 'updated');
+    const drifted = due.filter(({ cause }) => cause === 'drift').map(({ name }) => name);
     const count =
       due.length === 0 ? 'no instances report this release' : `running on ${running.length} of ${due.length} instances`;
     return [
       `Release ${release}${release === canary ? ' (canary)' : ''}: ${count}.`,
-      ...new Set(due.flatMap((row) => (runsRelease(row) ? [] : (explainRow(row) ?? [])))),
+      ...new Set(due.flatMap((row) => explainRow(row) ?? [])),
+      ...(drifted.length > 0 ? [`  Unknown because of the drift: ${formatNameList(drifted)}`] : []),
       ...(all ? running.map(({ name }) => `  ${name}`) : []),
     ];
   });
@@ -150,11 +149,11 @@ function formatLines(configuration: Configuration, rows: readonly Row[], all: bo
   return lines.map(sanitizeForTerminal);
 }
 
-/** Returns undefined if the section on the instance's rollout explains it. */
+/** Returns undefined if the instance is updated, or another line explains it. */
 function explainRow({ name, state, subscriber, member }: Row): string | undefined {
   if (subscriber !== undefined && !isInSync(subscriber)) return formatOutOfSync(subscriber);
   if (state === 'unconfirmed') return `  ${name}: reload sent, not confirmed`;
-  if (member?.state === 'starting') return `  ${name} is starting`;
+  if (state === 'updating' && member?.state === 'starting') return `  ${name} is starting`;
   return state === 'waiting' ? `  ${name} has not applied the current values` : undefined;
 }
 

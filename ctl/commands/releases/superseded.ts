@@ -3,6 +3,7 @@ import { fetchAuthors } from '../../../client/history/authors.ts';
 import { readStamps } from '../../../client/rollout/stamps.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
+import { formatCanaryKey, formatConfigurationKey } from '../../../model/releases/key-layout.ts';
 import type { Configuration } from '../../../model/releases/reader.ts';
 import { getCanaryRelease, getStableRelease, type ReleaseState } from '../../../model/releases/state.ts';
 import {
@@ -39,7 +40,7 @@ export class ChangeGuard {
     const stamp = JSON.stringify(await readStamps(client, [byteStringToUtf8(state.prefix)], 0, call));
     if (stamp === this.#verifiedStamp && this.#hasSameRelease(state)) return undefined;
     const current = await openReader(this.#context).readConfiguration(state.prefix);
-    if (!this.#hasSameRelease(current)) return describeRelease(this.change.release, current);
+    if (!this.#hasSameRelease(current)) return this.#describeRelease(current);
     const key = findOverwrittenKey(this.change, current);
     this.#verifiedStamp = key === undefined ? stamp : undefined;
     if (key === undefined) return undefined;
@@ -51,7 +52,21 @@ export class ChangeGuard {
     return getNewestRelease(state) === this.change.release && state.kind === this.#initial.kind;
   }
 
-  async #readAuthor(entry: Entry | undefined): Promise<string> {
+  async #describeRelease(current: Configuration): Promise<string> {
+    const { prefix, canaryRevision, stable } = current;
+    const [canary, release, name] = [getCanaryRelease(current), getStableRelease(current), formatDisplayKey(prefix)];
+    if (canary !== undefined) {
+      const author = await this.#readAuthor({ key: formatCanaryKey(prefix), modRevision: canaryRevision });
+      return `${author} started a canary for release ${canary} of ${name}`;
+    }
+    if (release > this.change.release)
+      return `${sanitizeForTerminal(stable?.by ?? UNKNOWN_AUTHOR)} published release ${release} of ${name}`;
+    if (release < this.change.release) return `${UNKNOWN_AUTHOR} aborted the canary of ${name}`;
+    const record = { key: formatConfigurationKey(prefix), modRevision: current.recordRevision };
+    return `${await this.#readAuthor(record)} promoted the canary of ${name}`;
+  }
+
+  async #readAuthor(entry: Pick<Entry, 'key' | 'modRevision'> | undefined): Promise<string> {
     const { client, call } = this.#context;
     const pairs = entry === undefined ? [] : [{ key: entry.key, mod_revision: entry.modRevision }];
     const authors = await fetchAuthors(client, pairs, call).catch((error: unknown) => {
@@ -59,11 +74,4 @@ export class ChangeGuard {
     });
     return sanitizeForTerminal(authors?.[0]?.name ?? UNKNOWN_AUTHOR);
   }
-}
-
-function describeRelease(awaited: number, current: Configuration): string {
-  const [stable, prefix] = [getStableRelease(current), formatDisplayKey(current.prefix)];
-  return stable > awaited && getCanaryRelease(current) === undefined
-    ? `${sanitizeForTerminal(current.stable?.by ?? UNKNOWN_AUTHOR)} published release ${stable} of ${prefix}`
-    : `${UNKNOWN_AUTHOR} changed the release of ${prefix}`;
 }

@@ -79,3 +79,12 @@ it('keeps one row for an instance that has halted its group and disappeared, whi
     { name: 'a', state: 'failed', halts: [halt] },
   ]);
 });
+
+it.each([
+  ['halted', 'failed'],
+  ['current', 'updated'],
+] as const)('the instance that has caused a halt and is now %s has %s', (memberState, state) => {
+  const halts = [{ instance: 'a', reason: 'exited', revision: 1, record: undefined }];
+  const groups = [createGroup([createMember({ state: memberState })], { halts })];
+  expect(listRows(TARGET, { subscribers: [], groups })).toMatchObject([{ state, halts }]);
+});
