@@ -15,8 +15,9 @@
  *                                          v
  *                                        outage
  *
- * Only sets with `rollback` or an edit are restored, to the files that the service last loaded. If there are none, the
- * first failure is already an outage. A minimum interval delays reloads, but neither new writes nor a rollback.
+ * Sets with `rollback` are restored to the files that the service last loaded, and other sets only from an edit to the
+ * files before it. If nothing is restored, the first failure is already an outage. A minimum interval delays reloads,
+ * but neither new writes nor a rollback.
  *
  * Retries (retries.ts):
  *
@@ -29,11 +30,11 @@
  *   the slow backoff. Those that have failed alone are later retried together, and bisected again.
  * - A reload can be a restart, so each rollback pauses these retries for a multiple of the time that the failure took.
  * - New content resets a suspect's backoff to its minimum. Unless they are edits, all changed suspects are also tried
- *   at once, together. If that fails, the next step of their bisection follows. If a key changes only a few suspects of a
- *   retry, they start a bisection of their own.
+ *   at once, together. If that fails, the next step of their bisection follows. If a key changes only a few suspects
+ *   of a retry, they start a bisection of their own.
  * - An outage is retried with the fast backoff, or the slow one if a failed reload harms the service, and at once for
  *   new content, which includes a fallback. In between, sets with `rollback` keep their previous files and all others
- *   keep their first candidate.
+ *   keep their first candidate that is no suspect.
  *
  * Invariants:
  *
