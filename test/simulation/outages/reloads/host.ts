@@ -135,7 +135,9 @@ export class Host {
     await sleep(1 + this.#prng.int(WRITE_MS_MAX));
     for (const service of this.services) service.observeDisk();
     if (this.#countStep()) await new Promise(() => {});
-    if (needsSpace && this.isDiskFull) throw createFileError('ENOSPC', path);
+    if (!needsSpace || !this.isDiskFull) return;
+    for (const service of this.services) service.noteFailedWrite();
+    throw createFileError('ENOSPC', path);
   }
 
   /** Returns whether the renderer was killed. */

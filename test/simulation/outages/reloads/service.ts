@@ -104,6 +104,11 @@ export class Service {
     });
   }
 
+  /** Exception: a file is no longer kept apart once its check or write has failed. */
+  noteFailedWrite(): void {
+    this.#retries.reset();
+  }
+
   noteResourceEdit(): void {
     this.#editedMs = nowMs();
     this.#retries.reset();
