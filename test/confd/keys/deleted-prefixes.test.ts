@@ -113,7 +113,9 @@ describe('a renderer whose released prefix is deleted', () => {
     const { stop, warnings, written, reloads, failures } = start(...flags, '--publish', 'state');
     const reason = expect.stringContaining(`all keys under ${PREFIX} were deleted`);
     await expect.poll(() => ctl('failing')).toMatchObject({ code: 1, stdout: reason });
-    await expect.poll(async () => (await ctl('config', 'status', PREFIX)).stdout).toContain('1 of 1');
+    await expect
+      .poll(async () => (await ctl('config', 'status', PREFIX)).stdout)
+      .toContain('h1 is running release 1 but rejected');
     expect({ warnings, written, reloads }).toEqual({ warnings: [reason], written: [], reloads: [] });
     await fixture.put({ '/other': 'new' });
     await expectFile('1 2 | new');
