@@ -16,7 +16,7 @@ const ROWS: readonly Row[] = [
   ['no-unchecked-marker', 'unchecked', 'killDuringChange,top-level', FILE_SET, 'await file.markUnchecked();', ';'],
   ['checks-while-reading', 'unchecked', 'twoKeyChanges,top-level', MACHINE, '!(isReading &&', '!(false &&'],
   ['restarts-during-check', 'unchecked', 'badTemplate,crash,slowCommands,top-level,exec_cmd', 'confd/reload/supervised-child', 'this.listener.mayRestart?.() === false', 'false'],
-  ['no-template-fallback', 'report', 'goodKeys,badTemplate', MACHINE, 'candidates?.filter(isDue)', 'candidates?.slice(0, 1).filter(isDue)'],
+  ['no-template-fallback', 'progress', 'goodKeys,badTemplate', MACHINE, 'candidates?.filter(isDue)', 'candidates?.slice(0, 1).filter(isDue)'],
   ['outdated-fallback', 'progress', 'twoTemplateEdits', DRIVER, 'owner.withdrawOutdated()', '[]'],
   ['outage-skips-fallback', 'progress', 'editDuringOutage', MACHINE, 'due.find((each) => !hasTried(outage, [each])) ??', ''],
   ['keeps-stale-previous', 'progress', 'editDuringOutage,shared,no_rollback', TARGET_FILE, 'if (isStalePrevious)', 'if (false)'],
