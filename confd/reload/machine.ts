@@ -22,8 +22,8 @@
  * Retries (retries.ts):
  *
  * - A failed check or write is retried with the fast backoff, from 1 s to 30 s.
- * - A candidate that was rolled back is a suspect until it is loaded, even if its content changes. Suspects and other
- *   changes never share a reload, and take turns.
+ * - A candidate that was rolled back is a suspect until it is loaded or fails a check or write, even if its content
+ *   changes. Reloads alternate between suspects and other changes.
  * - A suspect that failed alone is retried with the slow backoff, from a minute to an hour, plus jitter.
  * - Suspects that failed together are bisected, breadth first: by resource, then by the keys that changed them. After
  *   two failures in a row, single ones are tried until one is loaded; if five of them fail, bisection continues with

@@ -201,13 +201,7 @@ export function recordSuspects(
   nowMs: number,
 ): RetryTable {
   if (candidates.length === 0) return table;
-  const batches = [
-    {
-      candidates,
-      failure,
-      hasFailed: false,
-    },
-  ];
+  const batches = [{ candidates, failure, hasFailed: false }];
   return [...table, { cause: 'rollback', batches, failureStreak: 0, doublings: 0, lastMs: nowMs }];
 }
 

@@ -1,4 +1,4 @@
-/** Fixes the values that `--wait` waits for, and detects that another client has replaced them. */
+/** Pins the values that `--wait` waits for, and detects that another client has replaced them. */
 import type { ByteText } from '../byte-text.ts';
 import type { Configuration } from '../releases/reader.ts';
 import { getCanaryRelease, getStableRelease, type ReleaseState } from '../releases/state.ts';
@@ -20,7 +20,7 @@ export interface AwaitedChange {
 export const getNewestRelease = (state: ReleaseState): number => getCanaryRelease(state) ?? getStableRelease(state);
 
 /** `initial` was read after the change. A release covers all keys, except those that come and go with a lease. */
-export function fixChange(initial: Configuration, { release, writes = [] }: OwnChange): AwaitedChange {
+export function pinChange(initial: Configuration, { release, writes = [] }: OwnChange): AwaitedChange {
   const released = initial.kind === 'unreleased' ? [] : [...initial.entries.values()].filter(({ leaseId }) => !leaseId);
   return {
     release: release ?? getNewestRelease(initial),

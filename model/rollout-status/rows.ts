@@ -1,5 +1,5 @@
 /**
- * Answers "who runs what?" with one row per instance. Every command that reports on a rollout summarizes these rows.
+ * Answers "who runs what?" with one row per instance. `--wait` and `config status` summarize these rows.
  * unreported.ts adds those of registered instances without a report.
  */
 import { groupBy } from '../grouping.ts';

@@ -1,4 +1,4 @@
-/** Finds the rows of registered instances without a report. This is the only place that matches the two by name. */
+/** Finds the rows of registered instances without a report. */
 import { type ByteText, encodeUtf8 } from '../byte-text.ts';
 import type { Fleet } from '../fleet/fleet.ts';
 import type { InstanceStatus } from '../fleet/instance-status.ts';
@@ -38,7 +38,7 @@ export function listUnreported(
 ): Row[] {
   const reporting = new Set([
     ...subscribers.flatMap(({ name, reporters }) => [name, ...reporters.flatMap(({ instances = [] }) => instances)]),
-    ...groups.flatMap(({ members, halts }) => [...members, ...halts].map(({ instance }) => instance)),
+    ...groups.flatMap(({ members }) => members.map(({ instance }) => instance)),
   ]);
   const unreachableUses = new Set(
     nodes.flatMap(({ processes }) => processes.flatMap(({ state, uses }) => (state === 'alive' ? [] : uses))),

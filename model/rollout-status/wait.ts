@@ -48,6 +48,8 @@ export class RolloutWait {
   /** By instance name: the processes that restart their command without a turn, and so report no failure. */
   readonly #unpacedProcesses = new Map<string, readonly string[]>();
   #last: { readonly id: string; readonly sinceMs: number } | undefined;
+  /** The earliest time at which the rollout can be complete. Undefined before the first observation. */
+  #stableMs: number | undefined;
   /** The first observation after the last outage. Undefined during an outage. */
   #reconnectedMs: number | undefined = Number.NEGATIVE_INFINITY;
 
@@ -71,20 +73,25 @@ export class RolloutWait {
     const awaited = rows.filter((row) => this.#isAwaited(row));
     const returning = rows.filter((row) => this.#isReturning(row));
     for (const { name } of awaited) this.unfinished.delete(name);
+    this.#stableMs ??= nowMs + (this.#options.isFirstRelease ? REPORT_DELAY_MS : 0);
     for (const row of awaited) {
       if (!isFinished(row)) this.unfinished.add(row.name);
-      if (listProcesses(row).length > 0 && !this.#unpacedProcesses.has(row.name))
-        this.#unpacedProcesses.set(row.name, listProcesses(row));
+      const [processes, isKnown] = [listProcesses(row), this.#unpacedProcesses.has(row.name)];
+      if (processes.length === 0 || (isKnown && isFinished(row))) continue;
+      if (!isKnown) this.#unpacedProcesses.set(row.name, processes);
+      // Such an instance is observed for as long as a turn would have observed it.
+      this.#stableMs = nowMs + DEFAULT_POLICY.minHealthyMs;
     }
     const verdict = this.#judge(rows);
     const id = [identify(verdict), ...returning.map(({ name }) => name)].join('\n');
     if (id !== this.#last?.id) this.#last = { id, sinceMs: nowMs };
     this.#reconnectedMs ??= nowMs;
-    const delayMs = Math.max(
-      this.#findDelayMs(verdict),
-      returning.length > 0 && isEndOfRollout(verdict) ? RETURN_DELAY_MS : 0,
+    const finalMs = Math.max(
+      this.#last.sinceMs + (returning.length > 0 && isEndOfRollout(verdict) ? RETURN_DELAY_MS : findDelayMs(verdict)),
+      this.#reconnectedMs + RECONNECT_GRACE_MS,
+      isComplete(verdict) ? this.#stableMs : nowMs,
     );
-    const isFinal = nowMs >= Math.max(this.#last.sinceMs + delayMs, this.#reconnectedMs + RECONNECT_GRACE_MS);
+    const isFinal = nowMs >= finalMs;
     const lost = [...vanished, ...rows.filter((row) => this.#isLost(row) && (isFinal || !returning.includes(row)))];
     return isFinal
       ? { verdict, awaited, lost }
@@ -139,25 +146,17 @@ export class RolloutWait {
       ? undefined
       : { kind: 'rejected', instance, why: 'it has exited or become unreachable' };
   }
-
-  #findDelayMs(verdict: Verdict): number {
-    switch (verdict.kind) {
-      case 'halted':
-        if (verdict.halt.reason === ABANDONED_REASON) return RECONNECT_GRACE_MS;
-        // The halt of another prefix's group is known only from its members' reports.
-        return verdict.halt.record === undefined ? REPORT_DELAY_MS : 0;
-      case 'complete':
-      case 'unconfirmed':
-        // These instances are observed for as long as a turn would have observed them.
-        if (this.#unpacedProcesses.size > 0) return DEFAULT_POLICY.minHealthyMs;
-        return this.#options.isFirstRelease ? REPORT_DELAY_MS : 0;
-      default:
-        return REPORT_DELAY_MS;
-    }
-  }
 }
 
-const isEndOfRollout = ({ kind }: Verdict): boolean => ['complete', 'unconfirmed', 'no-instances'].includes(kind);
+const isComplete = ({ kind }: Verdict): boolean => kind === 'complete' || kind === 'unconfirmed';
+const isEndOfRollout = (verdict: Verdict): boolean => isComplete(verdict) || verdict.kind === 'no-instances';
+
+function findDelayMs(verdict: Verdict): number {
+  if (verdict.kind !== 'halted') return isComplete(verdict) ? 0 : REPORT_DELAY_MS;
+  if (verdict.halt.reason === ABANDONED_REASON) return RECONNECT_GRACE_MS;
+  // The halt of another prefix's group is known only from its members' reports.
+  return verdict.halt.record === undefined ? REPORT_DELAY_MS : 0;
+}
 
 function identify(verdict: Verdict): string {
   if (verdict.kind === 'halted') return `halted ${verdict.halt.instance}`;

@@ -13,7 +13,6 @@ import { hasOnlyZeroWeights, type ServiceStatus } from '../../../model/fleet/ser
 import { describeDeletion } from '../../../model/releases/deletion.ts';
 import { SUBSCRIBERS_PREFIX } from '../../../model/releases/report.ts';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
-import { listRows } from '../../../model/rollout-status/rows.ts';
 import type { GroupProgress } from '../../../model/rollouts/progress.ts';
 import { FAILURES_PREFIX, parseFailureRecord } from '../../../model/services/failure.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
@@ -192,16 +191,17 @@ async function findGroups(context: Context, service: string | undefined): Promis
 
 /** Omits unhealthy members whose check output is already in `failures`. */
 function findRolloutIssues(group: GroupProgress, failures: readonly Issue[]): Issue[] {
-  const { group: name, prefix } = group;
+  const { group: name, prefix, halts, members } = group;
   const createIssue = (host: string, ...reasons: string[]): Issue => ({ kind: 'rollout', name, prefix, host, reasons });
   const reported = new Set(failures.flatMap((each) => (each.name === name ? [each.host, each.id] : [])));
-  const rows = listRows({ stamps: undefined, hasDrift: false }, { subscribers: [], groups: [group] });
-  return rows.flatMap(({ name: host, halts = [], member }) => [
+  return [
     ...halts.map((halt) =>
-      createIssue(host, `halted: ${describeHalt(halt)}`, `to continue, run: ${suggestResume(group)}`),
+      createIssue(halt.instance, `halted: ${describeHalt(halt)}`, `to continue, run: ${suggestResume(group)}`),
     ),
-    ...(member?.state === 'unhealthy' && !reported.has(host) ? [createIssue(host, describeMember(member))] : []),
-  ]);
+    ...members
+      .filter(({ instance, state }) => state === 'unhealthy' && !reported.has(instance))
+      .map((member) => createIssue(member.instance, describeMember(member))),
+  ];
 }
 
 function toDeletionIssue(deletion: IgnoredDeletion): Issue {

@@ -8,7 +8,6 @@ import { loadCanaryChanges } from '../../../model/releases/assignment.ts';
 import { type CanaryFault, CanaryMonitor } from '../../../model/releases/canary-monitor.ts';
 import type { CanaryState } from '../../../model/releases/state.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
-import { listRows } from '../../../model/rollout-status/rows.ts';
 import type { MemberState } from '../../../model/rollouts/records.ts';
 import { readIfPermitted } from '../../../model/store.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
@@ -107,8 +106,7 @@ export class CanaryWatch {
     const { client, call } = this.#context;
     const groups =
       (await readIfPermitted(openStore(this.#context), new ProgressReader(client, call).read(prefix))) ?? [];
-    const rows = listRows({ stamps: undefined, hasDrift: false }, { subscribers, groups });
-    const members = rows.flatMap(({ name, member }) => (this.#subscribers.has(name) ? (member ?? []) : []));
+    const members = groups.flatMap((group) => group.members).filter(({ instance }) => this.#subscribers.has(instance));
     const inRollout = new Set(
       members.filter(({ state }) => ROLLOUT_IN_PROGRESS_STATES.includes(state)).map(({ instance }) => instance),
     );

@@ -57,9 +57,11 @@ export function formatJson(statuses: readonly JsonStatus[], view: UnreportedView
       lost: listNames(unreported.filter(isLost)),
       denied: view.denied,
     };
+    // An instance that has caused a halt and then lost the store already has a row.
+    const listed = new Set(listNames(status.rows));
     return {
       ...status.fields,
-      instances: [...status.rows, ...unreported].map(toRowJson),
+      instances: [...status.rows, ...unreported.filter(({ name }) => !listed.has(name))].map(toRowJson),
       ...Object.fromEntries(Object.entries(lists).filter(([, names]) => names.length > 0)),
     };
   });

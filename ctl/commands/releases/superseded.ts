@@ -9,9 +9,9 @@ import { getCanaryRelease, getStableRelease, type ReleaseState } from '../../../
 import {
   type AwaitedChange,
   findOverwrittenKey,
-  fixChange,
   getNewestRelease,
   type OwnChange,
+  pinChange,
 } from '../../../model/rollout-status/awaited-change.ts';
 import type { Entry } from '../../../model/store.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
@@ -31,7 +31,7 @@ export class ChangeGuard {
   constructor(context: Context, initial: Configuration, own: OwnChange) {
     this.#context = context;
     this.#initial = initial;
-    this.change = fixChange(initial, own);
+    this.change = pinChange(initial, own);
   }
 
   /** Says who has replaced the change, if anyone. Must follow the read of the reports, which refer to the live keys. */

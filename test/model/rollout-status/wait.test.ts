@@ -49,6 +49,12 @@ it.each([
   expect(settle(createWait(options), rows)).toEqual([kind, seconds]);
 });
 
+it('observes a first release and the instances without turns while the others are still updating', () => {
+  const wait = createWait({ isFirstRelease: true });
+  wait.observe([...runAs('first'), report('b', 'restarting')], 0);
+  expect(settle(wait, [...runAs('first'), report('b', 'confirmed')], 12)).toEqual(['complete', 3]);
+});
+
 it('starts over if a verdict is retracted', () => {
   const wait = createWait();
   wait.observe([report('a', 'rejected')], 0);

@@ -7,7 +7,7 @@ import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX, SUBSCRIBERS_PREFIX } from '../.
 import { REPORT_DELAY_MS } from '../../../../model/rollout-status/wait.ts';
 import { MARKERS_PREFIX, serializeMarker } from '../../../../model/services/hold-marker.ts';
 import { READS_PREFIX } from '../../../../model/services/reads.ts';
-import { buildMemberKeys } from '../../../e2e/fleet/rollout-records.ts';
+import { buildChange, buildMemberKeys, buildTurnKeys } from '../../../e2e/fleet/rollout-records.ts';
 import { buildInstanceKeys } from '../../../model/fleet/keys.ts';
 import { type EmbeddedStore, startEmbedded } from '../../../support/embedded.ts';
 import { type RunOptions, rosterctl } from '../../run-ctl.ts';
@@ -92,6 +92,18 @@ it('links a service through the node record of a lost agent, even if the prefix 
   expect(await readStatus()).toMatchObject({ code: 2, held: ['b'] });
   expect(await ctl('config status /config/plain/')).toMatchObject({ code: 2, stderr: expect.stringContaining('held') });
   expect(await ctl('config status /config/unused/')).toMatchObject({ code: 3 });
+});
+
+it('lists an instance as held, with one row, if it has also halted its group', async () => {
+  await putProcess('proxy', true, { holds: HOLDS });
+  await declareReads(PREFIX);
+  const group = { prefix: PREFIX, group: 'web' };
+  const change = buildChange(group, (await client.getPrefix(PREFIX)).kvs[0]!.mod_revision);
+  for (const [key, value] of Object.entries(buildTurnKeys(group, 'b', change, false))) await client.put(key, value);
+  expect(JSON.parse((await ctl(`config status ${PREFIX} -w json`)).stdout)).toMatchObject({
+    held: ['b'],
+    instances: [{ name: 'b', cause: 'halted' }],
+  });
 });
 
 it('ignores the held instances of other teams in the overview', async () => {
