@@ -162,13 +162,6 @@ export function isReloadConfirmed({ reload, reloadConfirmed }: PublishedTemplate
   return reload === undefined ? undefined : reloadConfirmed === true;
 }
 
-/** Whether the service may have rejected its file without the renderer noticing. */
-export function hasUnverifiedReload(
-  template: Partial<Record<'reload' | 'reloadConfirmed' | 'verifiesReloads', unknown>>,
-): boolean {
-  return template.reload !== undefined && template.reloadConfirmed !== true && template.verifiesReloads !== true;
-}
-
 /** Returns the node of the renderer that published `key`. */
 export function parsePublisherNode(key: string): string {
   const [node = ''] = key.slice(PUBLISHED_PREFIX.length).split('/');

@@ -4,8 +4,8 @@
 import { createHash } from 'node:crypto';
 import { SubscriberKey } from '../../client/config/subscriber-key.ts';
 import type { EtcdClient } from '../../client/kv/api.ts';
-import { formatSubscriberKey, type SubscriberReport } from '../../model/releases/report.ts';
-import { hasUnverifiedReload, type PublishedTemplate } from '../../model/renderer-report.ts';
+import { formatSubscriberKey, hasUnverifiedReload, type SubscriberReport } from '../../model/releases/report.ts';
+import type { PublishedTemplate } from '../../model/renderer-report.ts';
 
 export class SubscriberReports {
   readonly #client: EtcdClient;

@@ -2,8 +2,7 @@
 import { BACKUPS_PREFIX } from '../backup-report.ts';
 import { NODES_PREFIX } from '../fleet/node-record.ts';
 import { DEFAULT_APPLIED_PREFIX } from '../releases/applied.ts';
-import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from '../releases/prefixes.ts';
-import { SUBSCRIBERS_PREFIX } from '../releases/report.ts';
+import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX, SUBSCRIBERS_PREFIX } from '../releases/prefixes.ts';
 import { PUBLISHED_PREFIX } from '../renderer-report.ts';
 import { SCHEMAS_PREFIX } from '../schemas/schema.ts';
 import { DRAINS_PREFIX } from '../services/drain-record.ts';

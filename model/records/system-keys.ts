@@ -3,7 +3,7 @@
 import { BACKUPS_PREFIX } from '../backup-report.ts';
 import { NODES_PREFIX } from '../fleet/node-record.ts';
 import { MIGRATION_PREFIX, RESERVED_PREFIXES } from '../prefixes.ts';
-import { PROGRAMS_PREFIX, SUBSCRIBERS_PREFIX } from '../releases/report.ts';
+import { PROGRAMS_PREFIX, SUBSCRIBERS_PREFIX } from '../releases/prefixes.ts';
 import { PUBLISHED_PREFIX } from '../renderer-report.ts';
 import { FAILURES_PREFIX } from '../services/failure.ts';
 import { HOLDS_PREFIX } from '../services/hold-marker.ts';

@@ -5,12 +5,9 @@
  */
 import { isOptionalString, isRecordOf, isString, isStringList, parseObjectOrEmpty } from '../json.ts';
 import { isRejection, type Rejection, type ReleaseReport } from '../release-report.ts';
-import { SUBSCRIBERS_PREFIX } from './prefixes.ts';
+import { PROGRAMS_PREFIX, SUBSCRIBERS_PREFIX } from './prefixes.ts';
 
-export { SUBSCRIBERS_PREFIX };
-
-/** Followed by the instance name. The value is an {@link ApplicationReport} as JSON. */
-export const PROGRAMS_PREFIX = '/_roster/programs/';
+export { PROGRAMS_PREFIX, SUBSCRIBERS_PREFIX };
 
 export interface ApplicationReport extends ReleaseReport {
   /** Labels for selecting canaries, such as a zone. */
@@ -32,6 +29,13 @@ export interface SubscriberReport {
   readonly unconfirmed?: boolean | undefined;
   /** The IDs of the registered instances that the report covers, if the reporter knows them. */
   readonly instances?: readonly string[] | undefined;
+}
+
+/** Whether a template's service may have rejected its file without the renderer noticing. */
+export function hasUnverifiedReload(
+  template: Partial<Record<'reload' | 'reloadConfirmed' | 'verifiesReloads', unknown>>,
+): boolean {
+  return template.reload !== undefined && template.reloadConfirmed !== true && template.verifiesReloads !== true;
 }
 
 export function formatSubscriberKey(prefix: string, name: string, identity?: string): string {

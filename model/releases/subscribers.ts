@@ -6,11 +6,11 @@ import { type ByteText, decodeUtf8 } from '../byte-text.ts';
 import { append } from '../grouping.ts';
 import { isRecordOf, isString, parseObjectOrEmpty } from '../json.ts';
 import { parseReleaseReport, type Rejection, type ReleaseReport } from '../release-report.ts';
-import { decodeName, hasUnverifiedReload, PUBLISHED_PREFIX, parsePublisherNode } from '../renderer-report.ts';
+import { decodeName, PUBLISHED_PREFIX, parsePublisherNode } from '../renderer-report.ts';
 import type { Entry } from '../store.ts';
 import { assignRelease } from './assignment.ts';
 import { type Instance, isCanary } from './canary.ts';
-import { PROGRAMS_PREFIX, parseSubscriberReport, SUBSCRIBERS_PREFIX } from './report.ts';
+import { hasUnverifiedReload, PROGRAMS_PREFIX, parseSubscriberReport, SUBSCRIBERS_PREFIX } from './report.ts';
 import type { CanaryState, ReleaseState } from './state.ts';
 
 /** Reports under these prefixes cover all configurations. */
