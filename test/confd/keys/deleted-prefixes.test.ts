@@ -1,4 +1,4 @@
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { runConfd } from '../../../confd/cli/cli.ts';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
@@ -25,6 +25,10 @@ describe('a renderer whose released prefix is deleted', () => {
     await publish('a/n=1', 'b/n=2');
   }
 
+  // Runs before the fixture removes its directory, in which a running renderer would write again.
+  const stops: (() => Promise<void>)[] = [];
+  afterEach(() => Promise.all(stops.splice(0).map((stop) => stop())));
+
   function start(...flags: string[]) {
     const stopping = new AbortController();
     const [warnings, written, failures]: [string[], (string | undefined)[], string[]] = [[], [], []];
@@ -44,7 +48,7 @@ describe('a renderer whose released prefix is deleted', () => {
       stopping.abort();
       await code;
     };
-    onTestFinished(stop);
+    stops.push(stop);
     return { code, stop, warnings, written, reloads, failures };
   }
 
