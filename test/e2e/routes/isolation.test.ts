@@ -85,8 +85,8 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
     expect(await balancer.ask('other.a.localhost')).toBe('intruder');
 
     await deploy();
-    // Every host repeats the routes without a host, and Caddy needs many seconds to load the result of 100 records.
-    const recordCount = proxy === 'caddy' && TIER !== 'soak' ? 40 : 100;
+    // Every host repeats the routes without a host, and a busy Caddy can need a minute to load the result of 40 records.
+    const recordCount = proxy === 'caddy' && TIER !== 'soak' ? 15 : 100;
     const firstSeed = readEnvInteger('FC_SEED', 1);
     for (let seed = firstSeed; seed < firstSeed + byTier({ quick: 1, ci: 1, soak: 20 }); seed++) {
       await balancer.client.delete('/catalog/hostile', { prefix: true });
