@@ -14,6 +14,8 @@ export interface StopOptions {
    * Marks the service as draining and resolves to the time to wait, in milliseconds. Undefined if there is no service.
    */
   drain: (() => Promise<number>) | undefined;
+  /** Replaces SIGTERM. */
+  stopSignal?: NodeJS.Signals | undefined;
   /** Delay between the stop signal and SIGKILL. If undefined, SIGKILL is never sent. */
   killAfterMs: number | undefined;
   log: Logger;
@@ -79,6 +81,7 @@ export class StopSequence {
 
   #deliver(name: NodeJS.Signals, killAfterMs: number | undefined): void {
     this.#isSignalDelivered = true;
-    this.#options.program.stop(name, killAfterMs);
+    const { program, stopSignal = 'SIGTERM' } = this.#options;
+    program.stop(name === 'SIGTERM' ? stopSignal : name, killAfterMs);
   }
 }

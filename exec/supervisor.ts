@@ -35,6 +35,8 @@ export interface SupervisorOptions {
   /** If omitted, the command is considered healthy while it is running. */
   readonly watchHealth?: HealthWatch | undefined;
   readonly registration?: Registration;
+  /** Replaces SIGTERM. */
+  readonly stopSignal?: NodeJS.Signals | undefined;
   readonly killAfterMs?: number | undefined;
   readonly signalScope?: SignalScope | undefined;
   readonly log: Logger;
@@ -105,12 +107,12 @@ export class Supervisor {
   }
 
   async #runOnce(): Promise<{ status: number; isRestart: boolean }> {
-    const { updater, registration, killAfterMs, log } = this.#options;
+    const { updater, registration, stopSignal, killAfterMs, log } = this.#options;
     const program = this.#start();
     updater?.onStarted();
     const serving = new AbortController();
     const drain = registration && (() => registration.drain());
-    const stop = new StopSequence({ program, drain, killAfterMs, log, onBegin: () => serving.abort() });
+    const stop = new StopSequence({ program, drain, stopSignal, killAfterMs, log, onBegin: () => serving.abort() });
     this.#program = program;
     this.#stop = stop;
     this.#interruptedAtMs = undefined;

@@ -4,31 +4,48 @@
  */
 import { randomUUID } from 'node:crypto';
 import { hasCode } from '../../core/errors.ts';
-import type { Logger } from '../../lib/host/log.ts';
+import {
+  countRequired,
+  decideRollCall,
+  hasDrainedPeerBehind,
+  isIdle,
+  toAvailability,
+} from '../../model/rollouts/availability.ts';
 import { type Change, matchesStamps } from '../../model/rollouts/change.ts';
 import {
   type BlockingHalt,
+  canQuicken,
   decideAction,
   decideBaseline,
-  decideTurn,
   findHalt,
+  findPause,
+  findYieldDeadline,
+  hasFreeTurn,
   type StoredHalt,
   trackBlockingHalt,
 } from '../../model/rollouts/decisions.ts';
 import { holdsTurn, type InstanceEvent, type InstanceState, type Values } from '../../model/rollouts/instance.ts';
 import { RECONNECT_GRACE_MS, type RolloutPolicy } from '../../model/rollouts/policy.ts';
-import { ABANDONED_REASON, type Turn } from '../../model/rollouts/records.ts';
+import { ABANDONED_REASON, PAUSED_REASON, type Turn } from '../../model/rollouts/records.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import type { KeyRange } from '../kv/key.ts';
-import type { GroupSnapshot, GroupStore } from './group-store.ts';
+import type { GroupSnapshot } from './group-reader.ts';
+import type { GroupStore } from './group-store.ts';
+import type { Blockage } from './member-status.ts';
+import { RollCall } from './roll-call.ts';
 import { isSuperseded, readStamps } from './stamps.ts';
 import { TurnLease } from './turn-lease.ts';
 
 export interface CoordinatedInstance {
   readonly name: string;
   readonly policy: RolloutPolicy;
-  readonly log: Logger;
+  /** See {@link Halt.log}. */
+  readonly logName: string | undefined;
   getState(): InstanceState<Values>;
+  /** See {@link RolloutOptions.confirmHealth}. */
+  confirmHealth(): boolean;
+  /** Reads the group without the instance's own records. */
+  readGroup(options: CallOptions): Promise<GroupSnapshot>;
   dispatch(event: Exclude<InstanceEvent<Values>, { kind: 'offer' | 'fallback' }>): void;
   /** Requests another pass. */
   wake(): void;
@@ -38,6 +55,7 @@ export interface CoordinatedInstance {
 export interface WakeCondition {
   readonly ranges?: readonly KeyRange[];
   readonly untilMs?: number | undefined;
+  readonly blockage?: Blockage | undefined;
 }
 
 export class Coordinator {
@@ -45,6 +63,7 @@ export class Coordinator {
   readonly #store: GroupStore;
   readonly #instance: CoordinatedInstance;
   readonly #lease: TurnLease;
+  readonly #rollCall: RollCall;
   #turn: Turn | undefined;
   /** The desired values, if the store is known to have newer ones. */
   #outdatedValues: Values | undefined;
@@ -61,6 +80,7 @@ export class Coordinator {
     this.#store = store;
     this.#instance = instance;
     this.#lease = new TurnLease(client, () => instance.wake());
+    this.#rollCall = new RollCall(client, store.keys);
   }
 
   /** Resolves with undefined if the group must be read again. */
@@ -70,6 +90,8 @@ export class Coordinator {
         (await this.#restoreHalt(group, options)) ||
         (await this.sweep(group, this.#instance.getState().wanted.change, RECONNECT_GRACE_MS, options)) ||
         (await this.#recordFailure(group, options)) ||
+        (await this.#recordPause(group, options)) ||
+        (await this.#answerCall(group, options)) ||
         (await this.#recordBaseline(this.#withoutLocallyClearedHalt(group), options)) ||
         (await this.#recordTurn(group, options));
       const wake = hasChanged ? undefined : await this.#runNextAction(this.#withoutLocallyClearedHalt(group), options);
@@ -126,7 +148,7 @@ export class Coordinator {
   async leave(options: CallOptions): Promise<void> {
     try {
       while (this.#instance.getState().failure?.halt === 'pending') {
-        await this.#recordFailure(await this.#store.read(undefined, options), options);
+        await this.#recordFailure(await this.#instance.readGroup(options), options);
       }
       if (this.#lease.exists || this.#turn !== undefined) await this.#releaseTurn(options);
     } finally {
@@ -140,6 +162,7 @@ export class Coordinator {
     wanted: Change | undefined,
     options: CallOptions,
   ): Promise<boolean> {
+    if (halt.pause !== undefined && group.unpaused.includes(halt.pause.prefix)) return true;
     // Hosts may have different templates, so a template counts as a newer change only if it is known to have changed.
     const previous = halt.instance === this.#instance.name ? halt.change.local : this.#localInputs.get(halt.id);
     if (
@@ -176,8 +199,26 @@ export class Coordinator {
     return true;
   }
 
+  /** A pause takes effect as a halt, which keeps starting instances from the change and appears in every view. */
+  async #recordPause(group: GroupSnapshot, options: CallOptions): Promise<boolean> {
+    const state = this.#instance.getState();
+    const [pause, { change }] = [findPause(state, group), state.wanted];
+    if (pause === undefined || change === undefined || findHalt(group, change)) return false;
+    if (!(await this.#needsHalt(change, group, options))) return false;
+    await this.#store.putHalt({ ...this.#createTurn(change), reason: PAUSED_REASON, pause }, group, options);
+    return true;
+  }
+
+  async #answerCall({ unansweredCall }: GroupSnapshot, options: CallOptions): Promise<boolean> {
+    if (unansweredCall === undefined || toAvailability(this.#instance.getState()) !== 'serving') return false;
+    if (!this.#instance.confirmHealth()) return false;
+    await this.#rollCall.answer(unansweredCall, options);
+    return true;
+  }
+
+  /** A failure replaces the halt of a pause. */
   async #needsHalt(change: Change, group: GroupSnapshot, options: CallOptions): Promise<boolean> {
-    if (group.halts.some((halt) => halt.change.track === change.track)) return false;
+    if (group.halts.some((halt) => halt.change.track === change.track && halt.pause === undefined)) return false;
     return !(await isSuperseded(this.#client, change, options));
   }
 
@@ -196,7 +237,8 @@ export class Coordinator {
       (await this.#needsHalt(change, group, options))
     ) {
       const { previous, reason } = failure;
-      const halt = { id: randomUUID(), instance: this.#instance.name, change, previous: previous.change, reason };
+      const { name: instance, logName: log } = this.#instance;
+      const halt = { id: randomUUID(), instance, change, previous: previous.change, reason, log };
       if (!(await this.#store.putHalt(halt, group, options))) return true;
     }
     if (this.#instance.getState().failure === failure) this.#instance.dispatch({ kind: 'halt-recorded' });
@@ -205,7 +247,7 @@ export class Coordinator {
 
   async #recordBaseline(group: GroupSnapshot, options: CallOptions): Promise<boolean> {
     const state = this.#instance.getState();
-    const baseline = decideBaseline(state, group);
+    const baseline = decideBaseline(state, group, this.#instance.policy);
     const isWritten =
       baseline === undefined || (await this.#store.putBaseline(baseline.change.track, baseline, group, options));
     if (isWritten && state.hasPassed) this.#instance.dispatch({ kind: 'pass-recorded' });
@@ -234,6 +276,7 @@ export class Coordinator {
     const state = this.#instance.getState();
     const { change } = state.wanted;
     const move = decideAction(state, group, performance.now());
+    if (canQuicken(state, group)) this.#instance.dispatch({ kind: 'quicken' });
     if (change !== undefined && state.wanted !== this.#outdatedValues) {
       if (move.kind === 'queue') return this.#queueForTurn(change, group, options);
       if (move.kind !== 'stay') return this.#restart(move.kind, state, group, options);
@@ -243,25 +286,43 @@ export class Coordinator {
   }
 
   async #queueForTurn(change: Change, group: GroupSnapshot, options: CallOptions): Promise<WakeCondition | undefined> {
-    const state = this.#instance.getState();
+    const [state, { policy }, { keys }] = [this.#instance.getState(), this.#instance, this.#store];
+    const queue = isIdle(state, policy) ? 'drainedQueue' : 'queue';
     const lease = await this.#lease.acquire(options);
-    if (group.ticket?.lease !== lease.id) {
-      await this.#store.enqueue(this.#createTurn(change), lease.id, options);
+    if (group.ticket?.lease !== lease.id || !this.#store.isInQueue(group.ticket, queue)) {
+      await this.#store.enqueue(this.#createTurn(change), queue, lease.id, options);
       return undefined;
     }
     // Only the head of the queue watches the turns, so a finished turn wakes just one instance.
-    const predecessor = await this.#store.findPredecessor(group.ticket, options);
+    const predecessor = await this.#store.findPredecessor(group.ticket, queue, options);
     if (predecessor !== undefined) return { ranges: [{ key: predecessor.key, range_end: '' }] };
-    const decision = decideTurn(state, group, this.#instance.policy, performance.now());
-    if (decision.kind === 'wait') return { ranges: this.#store.headRanges, untilMs: decision.untilMs };
-    return this.#restart('queue', state, group, options);
+    const headRanges = [keys.turns, keys.section('unhealthy')];
+    if (!hasFreeTurn(state, group, policy)) return { ranges: headRanges };
+
+    const required = countRequired(state, group, policy);
+    const list = required > 0 ? await this.#rollCall.listPeers(group.keyName, required, lease.id, options) : undefined;
+    const [peers, ranges] = [list?.peers ?? [], [...headRanges, ...(list?.ranges ?? [])]];
+    const step = decideRollCall(peers, required, performance.now());
+    if (step.kind === 'blocked') {
+      // A shortage is ordinary while another instance has a turn.
+      const turn = { id: '', instance: this.#instance.name, change };
+      return { ranges, blockage: group.turnCount === 0 ? { shortage: step.shortage, turn } : undefined };
+    }
+    const untilMs = findYieldDeadline(state, group, hasDrainedPeerBehind(peers, change), performance.now());
+    if (untilMs !== undefined) return { ranges, untilMs };
+    if (step.kind === 'listen') return { ranges, untilMs: step.untilMs };
+    if (step.kind === 'confirmed') return this.#restart('queue', state, group, options, step.untilMs);
+    await this.#rollCall.call(step.peers, lease.id, options);
+    return undefined;
   }
 
+  /** `untilMs` is when the answers that permit the restart expire. */
   async #restart(
     kind: 'queue' | 'continue' | 'cure',
-    { wanted }: InstanceState<Values>,
+    { wanted, isDrained, health }: InstanceState<Values>,
     group: GroupSnapshot,
     options: CallOptions,
+    untilMs = Number.POSITIVE_INFINITY,
   ): Promise<undefined> {
     const change = wanted.change!;
     // A lagging instance must not run a bad change whose halt was cleared by a newer change.
@@ -273,7 +334,10 @@ export class Coordinator {
     const lease = kind === 'cure' ? undefined : await this.#lease.acquire(options);
     if (lease !== undefined && !(await this.#store.takeTurn(turn, lease.id, group, options))) return;
     const state = this.#instance.getState();
-    const isValid = state.wanted.id === wanted.id && decideAction(state, group, performance.now()).kind === kind;
+    const nowMs = performance.now();
+    const isUnchanged =
+      state.wanted.id === wanted.id && state.isDrained === isDrained && state.health.kind === health.kind;
+    const isValid = isUnchanged && nowMs < untilMs && decideAction(state, group, nowMs).kind === kind;
     if (!isValid || lease?.lost.aborted) return;
     if (lease !== undefined) this.#turn = turn;
     const isHalted = findHalt(group, state.wanted.change) !== undefined;

@@ -3,45 +3,37 @@
  * publishers can see it.
  */
 import type { Stamps } from '../../model/rollouts/change.ts';
-import {
-  formatGroupPrefix,
-  formatRecord,
-  type GroupName,
-  type Member,
-  SECTIONS,
-} from '../../model/rollouts/records.ts';
+import { formatGroupPrefix, formatRecord, type GroupName, SECTIONS } from '../../model/rollouts/records.ts';
 import { SubscriberKey } from '../config/subscriber-key.ts';
 import type { EtcdClient } from '../kv/api.ts';
 import type { DesiredKeys } from '../presence/lease-writer.ts';
+import type { MemberStatus } from './member-status.ts';
 
-export interface MemberStatus extends Pick<Member, 'state' | 'stamps' | 'reason' | 'halt'> {
-  readonly releases: Readonly<Record<string, number>>;
-  /** Whether healthy instances should yield to this one. */
-  readonly isUnhealthy: boolean;
-}
+/** Markers let others count a member's condition without reading its record. */
+type Markers = readonly (readonly [directory: string, value: string])[];
 
 class MemberKey extends SubscriberKey {
-  #isUnhealthy = false;
-  readonly #markerPrefix: string;
+  #markers: Markers = [];
+  readonly #root: string;
 
   constructor(client: EtcdClient, name: GroupName, instance: string) {
     super(client, formatGroupPrefix(name) + SECTIONS.members + encodeURIComponent(instance));
-    this.#markerPrefix = formatGroupPrefix(name) + SECTIONS.unhealthy;
+    this.#root = formatGroupPrefix(name);
   }
 
   get name(): string {
     return this.key.slice(this.key.lastIndexOf('/') + 1);
   }
 
-  setUnhealthy(isUnhealthy: boolean): void {
-    if (isUnhealthy === this.#isUnhealthy) return;
-    this.#isUnhealthy = isUnhealthy;
+  setMarkers(markers: Markers): void {
+    if (markers.join() === this.#markers.join()) return;
+    this.#markers = markers;
     this.reconcile();
   }
 
   protected override wanted(): DesiredKeys {
     const pairs = new Map(super.wanted());
-    if (this.#isUnhealthy) pairs.set(this.#markerPrefix + this.name, Buffer.from(formatRecord(undefined)));
+    for (const [directory, value] of this.#markers) pairs.set(this.#root + directory + this.name, Buffer.from(value));
     return pairs;
   }
 }
@@ -68,25 +60,31 @@ export class Membership {
     return this.#memberKey.name;
   }
 
-  update({ releases, isUnhealthy, stamps, ...status }: MemberStatus): void {
+  update({ releases, runningReleases, isUnhealthy, blockedTurn, stamps, ...status }: MemberStatus): void {
     for (const [prefix, key] of this.#keys) {
-      const release = Object.entries(releases).find(([released]) => prefix.startsWith(released))?.[1];
       const rollout = {
         ...this.#name,
         instance: this.#instance,
         ...status,
         stamps: selectStamps(stamps, prefix),
-        release,
+        release: selectRelease(releases, prefix),
+        runs: selectRelease(runningReleases, prefix),
       };
       key.update({ runs: 0, labels: {}, node: '', rollout });
     }
-    this.#memberKey.setUnhealthy(isUnhealthy);
+    this.#memberKey.setMarkers([
+      ...(isUnhealthy ? [[SECTIONS.unhealthy, formatRecord(undefined)] as const] : []),
+      ...(blockedTurn ? [[SECTIONS.blocked, formatRecord(blockedTurn)] as const] : []),
+    ]);
   }
 
   async close(): Promise<void> {
     await Promise.all(Array.from(this.#keys.values(), (key) => key.close()));
   }
 }
+
+const selectRelease = (releases: MemberStatus['releases'], prefix: string): number | undefined =>
+  Object.entries(releases).find(([released]) => prefix.startsWith(released))?.[1];
 
 function selectStamps(stamps: Stamps, prefix: string): Stamps {
   return Object.fromEntries(Object.entries(stamps).filter(([range]) => range === prefix || `${range}/` === prefix));

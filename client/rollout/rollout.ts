@@ -18,10 +18,8 @@ import {
   createInstance,
   type Exit,
   findNextTickMs,
-  holdsTurn,
   type InstanceEvent,
   type InstanceState,
-  isStable,
   transition,
 } from '../../model/rollouts/instance.ts';
 import type { RolloutPolicy } from '../../model/rollouts/policy.ts';
@@ -32,7 +30,11 @@ import { FreshnessTracker } from '../mirror/freshness.ts';
 import { RETRY_MAX_MS, RETRY_MIN_MS, waitForChange } from '../mirror/mirror.ts';
 import { type BaselineValues, loadBaseline } from './baseline.ts';
 import { Coordinator, type WakeCondition } from './coordinator.ts';
-import { type GroupSnapshot, GroupStore } from './group-store.ts';
+import { recordCrash } from './crash-record.ts';
+import { GroupKeys, toSingleKeyRange } from './group-keys.ts';
+import { GroupReader, type GroupSnapshot } from './group-reader.ts';
+import { GroupStore } from './group-store.ts';
+import { type Blockage, toMemberStatus } from './member-status.ts';
 import { Membership } from './membership.ts';
 import { type Offer, type RolloutValues, readChange, toValues } from './offer.ts';
 import { TURN_TTL_SECONDS } from './turn-lease.ts';
@@ -58,6 +60,15 @@ export interface RolloutOptions {
   readonly ranges?: readonly string[];
   readonly policy: RolloutPolicy;
   readonly log: Logger;
+  /** Tells operators which log has the application's output, such as `roster exec on host-1`. */
+  readonly logName?: string | undefined;
+  /** Set if the application calls {@link Rollout.noteDrained}. Otherwise, overrides are matched by name. */
+  readonly reportsDrains?: boolean | undefined;
+  /**
+   * For an application whose health is not always monitored: whether its last reported health is current. If not, it
+   * must check, and then call {@link Rollout.noteHealth}.
+   */
+  confirmHealth?(): boolean;
   /** Called when the application must be restarted with {@link Rollout.target}. */
   onRestart(): void;
   /** Called after every change of {@link Rollout.state} or {@link Rollout.halt}. */
@@ -83,6 +94,7 @@ export class Rollout<T> {
   readonly #options: RolloutOptions;
   readonly #name: GroupName;
   readonly #ranges: readonly string[];
+  readonly #reader: GroupReader;
   readonly #store: GroupStore;
   readonly #coordinator: Coordinator;
   readonly #membership: Membership;
@@ -101,23 +113,29 @@ export class Rollout<T> {
   /** The passes since this instance last waited, or the number of turns last changed. */
   #busyPasses = 0;
   #turnCount = 0;
+  #isCalled = false;
+  #blockage: Blockage | undefined;
   #lastWarning: string | undefined;
   #runLoop: Promise<void> | undefined;
   #closed: Promise<void> | undefined;
 
   constructor(client: EtcdClient, options: RolloutOptions) {
-    const { group, instance, prefixes, ranges = prefixes, policy, log } = options;
+    const { group, instance, prefixes, ranges = prefixes, policy, logName, reportsDrains } = options;
     this.#client = client;
     this.#options = options;
     this.#ranges = ranges;
     this.#name = { prefix: prefixes.at(-1)!, group };
-    this.#store = new GroupStore(client, this.#name, randomUUID());
+    const [keys, id] = [new GroupKeys(this.#name), randomUUID()];
+    this.#reader = new GroupReader(client, keys, { id, prefixes, overrideName: reportsDrains ? undefined : instance });
+    this.#store = new GroupStore(client, keys, id);
     this.#membership = new Membership(client, this.#name, prefixes, instance);
     this.#coordinator = new Coordinator(client, this.#store, {
       name: instance,
       policy,
-      log,
+      logName,
       getState: () => this.state,
+      confirmHealth: () => options.confirmHealth?.() ?? true,
+      readGroup: (call) => this.#reader.read(undefined, undefined, call),
       dispatch: (event) => this.#dispatch(event),
       wake: () => this.#wakeController.abort(),
     });
@@ -139,6 +157,11 @@ export class Rollout<T> {
   /** The halt that blocks the desired values, if any. */
   get halt(): StoredHalt | undefined {
     return findHalt({ halts: this.#halts }, this.#state?.wanted.change);
+  }
+
+  /** Whether the instance is next, but too few others are serving. */
+  get isBlocked(): boolean {
+    return this.#blockage !== undefined && this.status === 'waiting';
   }
 
   /** Chooses the first {@link target}. Never waits for a turn, and never rejects. */
@@ -179,9 +202,14 @@ export class Rollout<T> {
     this.#dispatch({ kind: 'started' });
   }
 
+  noteDrained(isDrained: boolean): void {
+    this.#dispatch({ kind: 'drain', isDrained });
+  }
+
   noteHealth(isHealthy: boolean): void {
     const previous = this.state;
     this.#dispatch({ kind: 'health', isHealthy });
+    if (this.#isCalled) this.#wakeController.abort();
     if (isHealthy || this.state === previous || previous.phase.kind !== 'probation') return;
     void this.#isRollingOut().then((isRollingOut) => this.#dispatch({ kind: 'degraded', isRollingOut }));
   }
@@ -189,6 +217,7 @@ export class Rollout<T> {
   /** Records that the application exited on its own. Resolves with true if it should be started with {@link target}. */
   async noteExit(exit: Pick<Exit, 'reason' | 'isClean'>): Promise<boolean> {
     const exitedId = this.state.target.id;
+    const ranMs = performance.now() - (this.state.startedMs ?? performance.now());
     const isRollingOut = await this.#isRollingOut();
     const isHalted = this.halt !== undefined;
     if (this.#unstampedOffer !== undefined && this.#unstampedOffer.id !== this.state.wanted.id)
@@ -205,7 +234,8 @@ export class Rollout<T> {
         { ...this.#name, reason: exit.reason },
         'the previous values have failed; starting again with the newest',
       );
-    return startedMs === undefined;
+    if (startedMs !== undefined && !exit.isClean) await this.#recordCrash(exit.reason, ranMs);
+    return this.state.startedMs === undefined;
   }
 
   /** Leaves the group gracefully, without halting the rollout. */
@@ -224,11 +254,11 @@ export class Rollout<T> {
     const change = await readChange(this.#client, this.#ranges, newest.origin, call);
     const wanted = toValues(newest, change);
     if (running !== undefined) return { wanted, target: wanted };
-    let group = await this.#store.read(undefined, call);
+    let group = await this.#reader.read(undefined, change, call);
     // An abandoned turn gets no grace period here: it may be this instance's own, from before a crash. A full store
     // rejects the halt, but the baseline is still readable.
     while (await this.#coordinator.sweep(group, change, 0, call).catch(() => false))
-      group = await this.#store.read(undefined, call);
+      group = await this.#reader.read(undefined, change, call);
     const track = formatTrack(this.#ranges, false);
     const start = decideStart(change, track, group);
     if (start.kind === 'newest') {
@@ -272,7 +302,9 @@ export class Rollout<T> {
     const wake = new AbortController();
     this.#wakeController = wake;
     await this.#stampOffer(call);
-    const group = await this.#store.read(this.#membership.keyName, call);
+    const group = await this.#reader.read(this.#membership.keyName, this.state.wanted.change, call);
+    if (!this.#options.reportsDrains) this.#dispatch({ kind: 'drain', isDrained: group.isDrainedByName }, false);
+    this.#isCalled = group.unansweredCall !== undefined;
     this.#recordHalts(group.halts);
     const wait = await this.#coordinator.reconcile(group, call);
     this.#busyPasses = wait === undefined && group.turnCount === this.#turnCount ? this.#busyPasses + 1 : 0;
@@ -280,6 +312,7 @@ export class Rollout<T> {
     if (this.#busyPasses > BUSY_PASSES_MAX)
       throw new Error(`repeated writes under ${formatGroupPrefix(this.#name)} have made no progress`);
     if (wait === undefined) return;
+    this.#recordBlockage(wait.blockage);
     await this.#offerFallback(group, call);
     if (!wake.signal.aborted) await withChildSignal(wake.signal, (signal) => this.#waitUntilDue(group, wait, signal));
   }
@@ -320,7 +353,7 @@ export class Rollout<T> {
   }
 
   async #waitUntilDue(
-    { revision, turnCount: turns }: GroupSnapshot,
+    { revision, turnCount: turns, controls, keyName }: GroupSnapshot,
     { ranges, untilMs }: WakeCondition,
     signal: AbortSignal,
   ): Promise<void> {
@@ -328,7 +361,10 @@ export class Rollout<T> {
     const recheckMs = this.#offeredMs + RECHECK_MS;
     const needsRecheck = turns > 0 && ranges === undefined && recheckMs > nowMs;
     const dueMs = untilMs ?? (needsRecheck ? recheckMs : Number.POSITIVE_INFINITY);
-    const lists = [...this.#store.sharedRanges, ...(ranges ?? [])].map((range) => ({ ...range, revision, kvs: [] }));
+    const { keys } = this.#store;
+    // These change only a few times per rollout, regardless of group size.
+    const sharedRanges = [keys.state, ...controls, toSingleKeyRange(keys.record('calls', keyName))];
+    const lists = [...sharedRanges, ...(ranges ?? [])].map((range) => ({ ...range, revision, kvs: [] }));
     await Promise.race([
       waitForChange(this.#client, lists, { signal, tracker: this.#tracker, endsOnReconnect: true }),
       sleep(Math.ceil(dueMs - nowMs), signal),
@@ -362,30 +398,41 @@ export class Rollout<T> {
 
   #recordHalts(halts: readonly StoredHalt[]): void {
     const { log } = this.#options;
-    for (const { id, instance, reason } of halts) {
-      if (!this.#halts.some((known) => known.id === id))
-        log.error({ ...this.#name, instance, reason }, 'the rollout is halted');
+    for (const { id, instance, reason, pause } of halts) {
+      if (this.#halts.some((known) => known.id === id)) continue;
+      if (pause === undefined) log.error({ ...this.#name, instance, reason }, 'the rollout is halted');
+      else log.warn({ ...this.#name, paused: pause.prefix, by: pause.by }, 'the rollout is paused');
     }
     if (halts.length === 0 && this.#halts.length > 0) log.info(this.#name, 'the rollout is no longer halted');
     this.#halts = halts;
     this.#publish();
   }
 
-  #publish(): void {
-    const { state, status, halt } = this;
-    const { stamps = {}, releases = {} } = state.wanted.change ?? {};
-    this.#membership.update({
-      state: status,
-      stamps,
-      releases,
-      reason: status === 'unhealthy' ? state.failure?.reason : undefined,
-      halt:
-        status === 'halted' && halt
-          ? { instance: halt.instance, reason: halt.reason, revision: halt.revision }
-          : undefined,
-      isUnhealthy: !isStable(state) && !holdsTurn(state),
+  #recordBlockage(blockage: Blockage | undefined): void {
+    const known = this.#blockage;
+    this.#blockage = blockage;
+    if (known === undefined && blockage !== undefined) {
+      const fields = { ...this.#name, ...blockage.shortage };
+      this.#options.log.warn(fields, 'the rollout is blocked, because too few other instances are serving');
+    }
+    if (known !== blockage) this.#publish();
+  }
+
+  /** The report is best effort, and must not delay the application's restart for long. */
+  async #recordCrash(reason: string, ranMs: number): Promise<void> {
+    const { change } = this.state.target;
+    if (change === undefined) return;
+    const crash = { instance: this.#options.instance, change, reason, log: this.#options.logName };
+    await withChildSignal(this.#stop.signal, (signal) => {
+      const written = recordCrash(this.#client, this.#store.keys, crash, ranMs, { signal }).catch(() => {});
+      return withTimeout(written, CALL_TIMEOUT_MS, signal);
     });
-    this.#options.onChange?.();
+  }
+
+  #publish(): void {
+    const { policy, onChange } = this.#options;
+    this.#membership.update(toMemberStatus(this.state, { halts: this.#halts }, policy, this.#blockage));
+    onChange?.();
   }
 
   /** Resolves with false if the store does not respond, because a failure long after a rollout must not undo it. */

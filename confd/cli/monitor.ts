@@ -129,13 +129,18 @@ export class Monitor {
         this.set(retainedKeys());
       },
     });
-    const countHalted = () =>
-      new Set(this.#buildReport().resources.flatMap(({ resource, rollout }) => (rollout === 'halted' ? resource : [])))
-        .size;
+    const countResources = (matches: (status: StatusReport['resources'][number]) => boolean) =>
+      new Set(this.#buildReport().resources.flatMap((status) => (matches(status) ? status.resource : []))).size;
     new Gauge({
       ...metricOptions('rollouts_halted', 'Number of resources whose update is blocked by a halted rollout.'),
       collect() {
-        this.set(countHalted());
+        this.set(countResources(({ rollout }) => rollout === 'halted'));
+      },
+    });
+    new Gauge({
+      ...metricOptions('rollouts_blocked', 'Number of resources whose update waits for more hosts to be serving.'),
+      collect() {
+        this.set(countResources(({ rolloutBlocked }) => rolloutBlocked === true));
       },
     });
     const revision = () => this.#buildReport().revision;

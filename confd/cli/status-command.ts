@@ -50,8 +50,12 @@ function formatCountdown(untilMs: number, nowMs: number): string {
   return `in ${Math.max(0, Math.ceil((untilMs - nowMs) / 1_000))} s`;
 }
 
-function describeState({ state, rollout }: StatusReport['resources'][number], isStale: boolean): string {
+function describeState(
+  { state, rollout, rolloutBlocked }: StatusReport['resources'][number],
+  isStale: boolean,
+): string {
   if (rollout === 'halted') return 'halted';
+  if (rolloutBlocked) return 'blocked';
   if (rollout === 'waiting' && state !== 'failed') return 'waiting for turn';
   return isStale && state === 'in sync' ? 'stale' : state;
 }
@@ -78,8 +82,11 @@ export function formatStatusTable({ resources, files, trouble, readers }: Status
     .filter(({ reloadConfirmed }) => reloadConfirmed === false)
     .map(({ dest }) => `${dest}: reload sent, not confirmed; set confirm_reload in its resource`);
   const halted = resources
-    .filter(({ rollout }) => rollout === 'halted')
-    .map(({ dest }) => `${dest}: the rollout is halted; "rosterctl failing" shows the cause and how to continue`);
+    .filter(({ rollout, rolloutBlocked }) => rollout === 'halted' || rolloutBlocked)
+    .map(
+      ({ dest, rolloutBlocked }) =>
+        `${dest}: the rollout is ${rolloutBlocked ? 'blocked' : 'halted'}; "rosterctl failing" shows the cause and how to continue`,
+    );
   const problems = trouble === undefined ? [] : [trouble];
   return `${[...lines, ...halted, ...unconfirmed, ...broken, ...problems].join('\n')}\n`;
 }
@@ -116,6 +123,8 @@ export async function runStatus(
   }
   print(json ? `${JSON.stringify(report)}\n` : formatStatusTable(report, Date.now()));
   const { resources, files, trouble } = report;
-  const hasFailed = resources.some(({ error, rollout }) => error !== undefined || rollout === 'halted');
+  const hasFailed = resources.some(
+    ({ error, rollout, rolloutBlocked }) => error !== undefined || rollout === 'halted' || rolloutBlocked,
+  );
   return files.length > 0 || trouble !== undefined || hasFailed ? 1 : 0;
 }

@@ -132,7 +132,7 @@ export class StandaloneProxy {
     const child = new SupervisedChild(this.#describe().command, undefined);
     this.#child = child;
     child.log = log;
-    child.listener.onCrash = (outcome) => {
+    child.listener.onCrash = ({ outcome }) => {
       this.#crash = outcome;
       if (this.#choice.name === 'caddy') void this.#setAsideUnusableConfig(log).catch(() => {});
     };

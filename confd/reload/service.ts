@@ -50,9 +50,9 @@ export class Service {
     this.#child = settings.children.acquire(action, settings.log);
     this.#child.listener = {
       ...listener,
-      onCrash: (outcome, isEarly) => {
-        this.#exitError = new Error(`exec_cmd exited: ${outcome}`);
-        listener.onCrash(outcome, isEarly);
+      onCrash: (exit) => {
+        this.#exitError = new Error(`exec_cmd exited: ${exit.outcome}`);
+        listener.onCrash(exit);
       },
       mayRestart: () => !(this.#failsOnExit && this.#exitError !== undefined) && listener.mayRestart(),
     };

@@ -6,7 +6,7 @@ import type { StdioOptions } from 'node:child_process';
 import { type Logger, silentLogger } from '../../lib/host/log.ts';
 import { Backoff, sleep, withTimeout } from '../../lib/host/wait.ts';
 import { type Command, type CommandResult, formatCommand } from '../../lib/process/command.ts';
-import { describeExit } from '../../lib/process/process-group.ts';
+import { describeExit, type Exit } from '../../lib/process/process-group.ts';
 import { Program, STOP_TIMEOUT_MS } from '../../lib/process/program.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
 
@@ -23,11 +23,19 @@ export interface ChildSpec {
   /** Signal for a reload; if undefined, a reload restarts the child. */
   readonly signal: NodeJS.Signals | undefined;
   readonly scope: SignalScope;
+  /** Replaces SIGTERM. */
+  readonly stopSignal?: NodeJS.Signals;
+}
+
+export interface ChildExit {
+  readonly outcome: string;
+  /** Whether the child exited within {@link RESTART_MAX_MS} of starting. */
+  readonly isEarly: boolean;
+  readonly isClean: boolean;
 }
 
 export interface ChildListener {
-  /** `isEarly` is true if the child crashed within {@link RESTART_MAX_MS} of starting. */
-  onCrash(outcome: string, isEarly: boolean): void;
+  onCrash(exit: ChildExit): void;
   /** Called once a restarted child has stayed up for {@link RESTART_MAX_MS}. */
   onRecovery(): void;
   /** False while the child's files are about to be replaced. */
@@ -38,6 +46,7 @@ export class SupervisedChild {
   readonly #command: Command;
   readonly #signal: NodeJS.Signals | undefined;
   scope: SignalScope = 'program';
+  stopSignal: NodeJS.Signals = 'SIGTERM';
   log: Logger = silentLogger;
   listener: Partial<ChildListener> = {};
   /** Whether the child has read its current files in a restart after an exit, which makes the next reload needless. */
@@ -99,7 +108,7 @@ export class SupervisedChild {
       this.#program.signal(gracefulSignal, 'process');
       await withTimeout(this.#program.ended, STOP_TIMEOUT_MS);
     }
-    this.#program?.stop('SIGTERM', STOP_TIMEOUT_MS);
+    this.#program?.stop(this.stopSignal, STOP_TIMEOUT_MS);
     await this.#program?.allExited;
   }
 
@@ -113,12 +122,13 @@ export class SupervisedChild {
     if (this.#isRunning) log.info({ command: formatCommand(this.#command), pid: program.pid }, 'started');
     void program.ended.then((exit) => {
       this.#isRunning = false;
-      if (this.#shouldRun) void this.#restartWithBackoff(program, describeExit(exit), performance.now() - startedMs);
+      if (this.#shouldRun) void this.#restartWithBackoff(program, exit, performance.now() - startedMs);
     });
     return program;
   }
 
-  async #restartWithBackoff(previous: Program, outcome: string, ranMs: number): Promise<void> {
+  async #restartWithBackoff(previous: Program, exit: Exit, ranMs: number): Promise<void> {
+    const outcome = describeExit(exit);
     if (ranMs > RESTART_MAX_MS) this.#backoff.reset();
     const pauseMs = this.#backoff.next();
     this.log.error(
@@ -129,7 +139,8 @@ export class SupervisedChild {
     const { signal } = this.#restartController;
     const isReload = performance.now() - this.#signaledMs < SIGNAL_EXIT_MS;
     this.#signaledMs = Number.NEGATIVE_INFINITY;
-    if (!isReload) this.listener.onCrash?.(outcome, ranMs <= RESTART_MAX_MS);
+    const isClean = exit.kind === 'exited' && exit.status === 0;
+    if (!isReload) this.listener.onCrash?.({ outcome, isEarly: ranMs <= RESTART_MAX_MS, isClean });
     await Promise.all([sleep(pauseMs, signal), previous.allExited]);
     while (!signal.aborted && this.listener.mayRestart?.() === false) await sleep(RESTART_POLL_MS, signal);
     if (signal.aborted) return;

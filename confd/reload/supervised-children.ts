@@ -13,12 +13,13 @@ export class SupervisedChildren {
   readonly #newChildren = new Set<SupervisedChild>();
 
   /** Returns the child for a command, which may already be running. */
-  acquire({ command, signal, scope }: ChildSpec, log: Logger): SupervisedChild {
+  acquire({ command, signal, scope, stopSignal = 'SIGTERM' }: ChildSpec, log: Logger): SupervisedChild {
     const id = JSON.stringify([command, signal]);
     const child = this.#children.get(id) ?? new SupervisedChild(command, signal);
     if (!this.#children.has(id)) this.#newChildren.add(child);
     child.log = log;
     child.scope = scope;
+    child.stopSignal = stopSignal;
     this.#children.set(id, child);
     this.#ownedChildren.add(child);
     return child;

@@ -76,6 +76,10 @@ export class Pacing {
   #failureCause: Failure | undefined;
   #unjudgedFailures = 0;
   #probeLoop: Promise<void> | undefined;
+  /** Whether the running probe loop has a result, and its last one was a success. */
+  #isProbePassing = false;
+  /** When another host last asked whether the service is healthy. */
+  #calledMs = Number.NEGATIVE_INFINITY;
 
   constructor(resource: Resource, units: readonly RenderUnit[], settings: PacingSettings, host: PacingHost) {
     const { client, node } = settings.rolloutStore!;
@@ -92,15 +96,28 @@ export class Pacing {
       prefixes: this.#prefixes,
       ranges: this.#prefixes.flatMap((prefix) => [prefix.slice(0, -1), prefix]),
       log: settings.log,
+      logName: `the renderer on ${node}`,
+      confirmHealth: () => this.#isHealthCurrent(),
       onRestart: () => queueMicrotask(() => host.onTarget()),
       onChange: () => {
-        if (this.#isStarted) settings.onSettled();
+        if (!this.#isStarted) return;
+        if (this.#needsProbe()) this.#startProbing(false);
+        settings.onSettled();
       },
     });
   }
 
   get status(): MemberState | undefined {
     return this.#isStarted ? this.#rollout.status : undefined;
+  }
+
+  get isBlocked(): boolean {
+    return this.#isStarted && this.#rollout.isBlocked;
+  }
+
+  /** Whether the service has been healthy with its files for `min_healthy`. */
+  get isStable(): boolean {
+    return this.#isStarted && isStable(this.#rollout.state);
   }
 
   /** Whether the files on disk are deliberately held back from the last render. */
@@ -246,10 +263,27 @@ export class Pacing {
   #confirmHealth(isProbed: boolean): void {
     const hasProbe = this.#resource.reload.probeCommand !== undefined;
     if (isProbed || !hasProbe) this.#rollout.noteHealth(true);
-    if (hasProbe) this.#probeLoop ??= this.#probe(isProbed).finally(() => (this.#probeLoop = undefined));
+    this.#startProbing(isProbed);
   }
 
-  /** Repeats `probe_cmd` until the service is stable and out of probation. */
+  #isHealthCurrent(): boolean {
+    this.#calledMs = performance.now();
+    this.#startProbing(false);
+    return this.#probeLoop === undefined || this.#isProbePassing;
+  }
+
+  /** Another host relies on the service, or this host's own turn depends on whether it is serving. */
+  #needsProbe(): boolean {
+    return this.#rollout.isBlocked || performance.now() - this.#calledMs < PROBATION_MS;
+  }
+
+  #startProbing(isProbed: boolean): void {
+    if (this.#resource.reload.probeCommand === undefined || this.#probeLoop !== undefined) return;
+    this.#isProbePassing = false;
+    this.#probeLoop = this.#probe(isProbed).finally(() => (this.#probeLoop = undefined));
+  }
+
+  /** Repeats `probe_cmd` until the service is stable and out of probation, and no rollout depends on it. */
   async #probe(isProbed: boolean): Promise<void> {
     const { probeCommand, probeTimeoutMs } = this.#resource.reload;
     const { signal } = this.#closed;
@@ -258,10 +292,11 @@ export class Pacing {
       const { state } = this.#rollout;
       const { startedMs } = state;
       if (startedMs === undefined) continue;
-      if (isStable(state) && performance.now() - startedMs >= PROBATION_MS) return;
+      if (isStable(state) && performance.now() - startedMs >= PROBATION_MS && !this.#needsProbe()) return;
       const probedMs = performance.now();
       const { ok } = await runCommand(probeCommand!, probeTimeoutMs, signal);
       if (signal.aborted || this.#rollout.state.startedMs !== startedMs) continue;
+      this.#isProbePassing = ok;
       // Another resource's reload can explain the failure.
       if (!ok && this.#host.hasReloadedSince(probedMs)) continue;
       failures = ok ? 0 : failures + 1;

@@ -5,6 +5,7 @@
 import { Backoff } from '../../lib/host/wait.ts';
 import type { ReloadAction } from '../reload/reload-action.ts';
 import { Service, type ServiceSettings } from '../reload/service.ts';
+import type { ChildExit } from '../reload/supervised-child.ts';
 import type { Resource } from '../resources/template-resource.ts';
 import type { TemplateCache } from '../templates/template-cache.ts';
 import type { AcceptedTemplates } from './accepted-templates.ts';
@@ -41,8 +42,8 @@ export interface GroupSettings extends ResourceSettings, ServiceSettings {
   index: KeyIndex;
   discovery: KeyDiscovery;
   timing: Timing;
-  /** Called when the child process for these resources exits unexpectedly. `isEarly` means that it failed to start. */
-  onCrash(members: ReadonlySet<ResourceSet>, outcome: string, isEarly: boolean): void;
+  /** Called when the child process for these resources exits unexpectedly. */
+  onCrash(members: ReadonlySet<ResourceSet>, exit: ChildExit): void;
 }
 
 /** Maximum number of re-renders triggered by newly discovered DNS names or services. */
@@ -74,7 +75,7 @@ export class ReloadGroup {
     this.#backoff = new Backoff(timing.retryMinMs, timing.retryMaxMs);
     if (action !== undefined && !noop && !syncOnly && !(isOneTime && action.kind === 'child')) {
       this.#service = new Service(action, settings, {
-        onCrash: (outcome, isEarly) => settings.onCrash(this.#driver.suspects, outcome, isEarly),
+        onCrash: (exit) => settings.onCrash(this.#driver.suspects, exit),
         onRecovery: () => {
           for (const member of this.#members) member.recordRecovery();
           settings.onSettled();

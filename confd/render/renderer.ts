@@ -23,6 +23,7 @@ import type { PrefixMode } from '../keys/scope.ts';
 import type { SecretKeyFile } from '../keys/secret-key-file.ts';
 import { isProxyTarget, resolveIncludeDir } from '../proxies/proxy-template.ts';
 import { expandActionPlaceholders } from '../reload/reload-action.ts';
+import type { ChildExit } from '../reload/supervised-child.ts';
 import { SupervisedChildren } from '../reload/supervised-children.ts';
 import {
   type DirectoryWarning,
@@ -301,13 +302,14 @@ export class Renderer {
     return [...this.#resourceSets.values()].filter(({ set }) => members.has(set));
   }
 
-  #handleCrash(members: ReadonlySet<object>, outcome: string, isEarly: boolean): void {
-    for (const [template, progress] of this.#listTemplates(this.#findSets(members))) {
+  #handleCrash(members: ReadonlySet<object>, exit: ChildExit): void {
+    const sets = this.#findSets(members);
+    for (const [template, progress] of this.#listTemplates(sets.filter(({ set }) => !set.isExitByDesign(exit)))) {
       // While a change is pending, the child still has the previous files.
       if (progress === 'done')
-        this.#reports?.rejectFailedCanaries({ ...template, error: `exec_cmd exited: ${outcome}` }, 'failed');
+        this.#reports?.rejectFailedCanaries({ ...template, error: `exec_cmd exited: ${exit.outcome}` }, 'failed');
     }
-    for (const { set } of this.#findSets(members)) set.recordCrash(outcome, isEarly);
+    for (const { set } of sets) set.recordCrash(exit);
     this.#publish();
   }
 
@@ -578,7 +580,7 @@ export class Renderer {
       children: this.#children,
       stopping: this.#options.stopping,
       onSettled: () => this.#handleSettled(),
-      onCrash: (members, outcome, isEarly) => this.#handleCrash(members, outcome, isEarly),
+      onCrash: (members, exit) => this.#handleCrash(members, exit),
       isOneTime: this.#isOneTime,
       rolloutStore: this.#options.rolloutStore,
     };

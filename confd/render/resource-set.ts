@@ -9,6 +9,7 @@ import { LiveUpdater } from '../reload/live-updater.ts';
 import type { Offer } from '../reload/machine.ts';
 import type { ReloadSteps } from '../reload/reload.ts';
 import type { Candidate } from '../reload/retries.ts';
+import type { ChildExit } from '../reload/supervised-child.ts';
 import { listReadableScopes, type Resource } from '../resources/template-resource.ts';
 import type { TemplateCache } from '../templates/template-cache.ts';
 import type { AcceptedTemplates } from './accepted-templates.ts';
@@ -93,11 +94,17 @@ export class ResourceSet {
     return this.#crash;
   }
 
-  /** Called when the child process exits. `isEarly` means that it failed to start. */
-  recordCrash(outcome: string, isEarly: boolean): void {
-    const cause = { stage: 'reload', message: `exec_cmd exited: ${outcome}` } as const;
-    if (isEarly) this.#crash = cause;
-    this.pacing?.recordFailure(`exited (${outcome})`, cause);
+  /** Workers exit with status 0 after a number of jobs, which is no failure once their turn is over. */
+  isExitByDesign({ isClean }: ChildExit): boolean {
+    return isClean && this.pacing?.isStable === true;
+  }
+
+  /** Called when the child process exits. */
+  recordCrash(exit: ChildExit): void {
+    if (this.isExitByDesign(exit)) return;
+    const cause = { stage: 'reload', message: `exec_cmd exited: ${exit.outcome}` } as const;
+    if (exit.isEarly) this.#crash = cause;
+    this.pacing?.recordFailure(`exited (${exit.outcome})`, cause);
   }
 
   /** Called when the child process has stayed up after a crash, or has been reloaded. */
@@ -214,7 +221,12 @@ export class ResourceSet {
     if (pacing === undefined && rejection === undefined) return statuses;
     return statuses.map((status) => {
       const error = pacing?.failure ?? status.error ?? rejection;
-      return { ...status, ...(pacing && { rollout: pacing.status }), ...(error && { state: 'failed', error }) };
+      return {
+        ...status,
+        ...(pacing && { rollout: pacing.status }),
+        ...(pacing?.isBlocked && { rolloutBlocked: true }),
+        ...(error && { state: 'failed', error }),
+      };
     });
   }
 

@@ -53,4 +53,6 @@ export interface UnitStatus {
   reloadConfirmed?: boolean;
   /** With `max_parallel`: this host's state in the rollout. */
   rollout?: MemberState | undefined;
+  /** Set if this host is next, but too few others are serving. */
+  rolloutBlocked?: true;
 }

@@ -4,7 +4,7 @@ import { z } from 'zod';
 import { parseDuration } from '../../lib/flags/duration.ts';
 import type { Command } from '../../lib/process/command.ts';
 import { SIGNAL_SCOPES } from '../../lib/process/signal-routing.ts';
-import { PARALLELISM_SYNTAX, parseParallelism } from '../../model/rollouts/policy.ts';
+import { MIN_AVAILABLE_MAX, PARALLELISM_SYNTAX, parseParallelism } from '../../model/rollouts/policy.ts';
 import { DEFAULT_PROXY_SETTINGS, PROXY_NAMES } from '../proxies/common/settings.ts';
 import { lookupGid, lookupUid } from './owner.ts';
 
@@ -82,6 +82,7 @@ const reloadFields = {
   exec_cmd: postWriteCommand.optional(),
   reload_signal: signal.optional(),
   reload_signal_scope: z.enum(SIGNAL_SCOPES).optional(),
+  stop_signal: signal.optional(),
   haproxy_socket: z.string().min(1).optional(),
   confirm_reload: z.enum(['nginx', 'haproxy', 'status']).optional(),
   nginx_pid_file: z.string().min(1).optional(),
@@ -90,6 +91,7 @@ const reloadFields = {
   probe_cmd_timeout: duration.optional(),
   rollback: z.boolean().optional(),
   max_parallel: parallelism.optional(),
+  min_available: z.int().min(0).max(MIN_AVAILABLE_MAX).optional(),
   min_healthy: duration.optional(),
   rollout_group: z.string().min(1).optional(),
 };

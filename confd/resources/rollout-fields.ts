@@ -25,11 +25,16 @@ export function parseRolloutSettings(
 ): RolloutSettings | undefined {
   const { max_parallel: maxParallel, min_healthy: minHealthyMs = DEFAULT_POLICY.minHealthyMs } = fields;
   if (maxParallel === undefined) {
-    const field = (['min_healthy', 'rollout_group'] as const).find((name) => fields[name] !== undefined);
+    const field = (['min_available', 'min_healthy', 'rollout_group'] as const).find(
+      (name) => fields[name] !== undefined,
+    );
     if (field !== undefined) throw new Error(`${field}: requires max_parallel`);
     return undefined;
   }
-  if (isUnlimited(maxParallel)) return undefined;
+  if (isUnlimited(maxParallel)) {
+    if (fields.min_available) throw new Error('min_available: cannot be combined with max_parallel = "100%"');
+    return undefined;
+  }
   if (RELOAD_ACTION_FIELDS.every((name) => fields[name] === undefined))
     throw new Error('max_parallel: requires a reload method, such as reload_cmd');
   if (templates.some(({ forEach }) => forEach !== undefined))
@@ -40,5 +45,7 @@ export function parseRolloutSettings(
   if ((fields.probe_cmd ?? fields.exec_cmd ?? fields.confirm_reload) === undefined)
     warnings.push('max_parallel: without probe_cmd, a service that fails after its reload does not halt the rollout');
   const group = fields.rollout_group ?? basename(templates[0]!.file, '.toml');
-  return { group, policy: { ...DEFAULT_POLICY, maxParallel, minHealthyMs } };
+  const healthCheck = fields.probe_cmd === undefined ? undefined : 'probe_cmd';
+  const policy = { ...DEFAULT_POLICY, maxParallel, minAvailable: fields.min_available, minHealthyMs, healthCheck };
+  return { group, policy };
 }

@@ -158,6 +158,7 @@ function parseReloadAction(fields: SharedFields): ReloadAction | undefined {
           command: fields.exec_cmd,
           signal: fields.reload_signal,
           scope: fields.reload_signal_scope ?? 'program',
+          ...(fields.stop_signal && { stopSignal: fields.stop_signal }),
         }
       : undefined,
   };
@@ -169,6 +170,7 @@ function parseReloadAction(fields: SharedFields): ReloadAction | undefined {
   if (fields.reload_signal_scope !== undefined && (first !== 'exec_cmd' || fields.reload_signal === undefined)) {
     throw new Error('reload_signal_scope: requires exec_cmd and reload_signal');
   }
+  if (fields.stop_signal !== undefined && first !== 'exec_cmd') throw new Error('stop_signal: requires exec_cmd');
   return first === undefined ? undefined : actions[first];
 }
 

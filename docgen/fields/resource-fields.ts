@@ -60,6 +60,13 @@ const reload: Fields<Omit<typeof SharedSchema.shape, 'check_cmd' | 'check_cmd_ti
     default: '/run/nginx.pid',
     description: 'Locates nginx for `confirm_reload = "nginx"`. Valid only with `reload_cmd` or `reload_url`.',
   },
+  stop_signal: {
+    type: 'string',
+    fallback: '`"TERM"`',
+    examples: ['QUIT', 'INT'],
+    description:
+      'The signal that stops or restarts `exec_cmd`. php-fpm and nginx finish their requests only on `"QUIT"`.',
+  },
   haproxy_socket: {
     type: 'string',
     description: `HAProxy's admin socket, through which the renderer applies server changes without a reload. Other
@@ -81,6 +88,12 @@ const reload: Fields<Omit<typeof SharedSchema.shape, 'check_cmd' | 'check_cmd_ti
     description: `Makes hosts update in turn, at most this many at a time, such as \`1\` or \`"25%"\`. \`"100%"\` turns
       coordination off. Requires a reload method and \`keys\` other than \`"/"\`. Rejected with \`for_each\` and with
       templates that call \`service\`, \`services\` or \`routes\`, or that list a node's instances.`,
+  },
+  min_available: {
+    type: 'integer',
+    fallback: '1, or 0 for a lone host',
+    description: `A serving host takes its turn only while this many others are serving. Set it to the quorum of a clustered
+      service. Requires \`max_parallel\`.`,
   },
   min_healthy: {
     type: 'duration',

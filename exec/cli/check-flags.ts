@@ -49,3 +49,15 @@ export function parseCheckFlags(flags: CheckFlags, command: Command): CheckDefin
   }
   return checks;
 }
+
+/** Names what decides the command's health. Omits the parts of a URL that can contain a secret. */
+export function describeHealthCheck(
+  { checkHttp, checkGrpc }: CheckFlags,
+  port: number | undefined,
+): string | undefined {
+  const path =
+    checkHttp && (checkHttp.startsWith('/') ? checkHttp.replace(/[?#].*/s, '') : new URL(checkHttp).pathname);
+  const checks = [...(path ? [`--check-http ${path}`] : []), ...(checkGrpc ? ['--check-grpc'] : [])];
+  if (checks.length > 0) return checks.join(', ');
+  return port === undefined ? undefined : `--port ${port}`;
+}

@@ -24,8 +24,15 @@ import { takeEnvironment } from '../../lib/flags/token-variable.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
 import { watchLocalHealth } from '../health.ts';
 import { Supervisor } from '../supervisor.ts';
-import { addCheckFlags, type CheckFlags, parseCheckFlags } from './check-flags.ts';
-import { addConfigFlags, type ConfigFlags, killAfterOption, openUpdater, signalScopeOption } from './config-flags.ts';
+import { addCheckFlags, type CheckFlags, describeHealthCheck, parseCheckFlags } from './check-flags.ts';
+import {
+  addConfigFlags,
+  type ConfigFlags,
+  killAfterOption,
+  openUpdater,
+  signalScopeOption,
+  stopSignalOption,
+} from './config-flags.ts';
 
 const HELP = `
 Forwards signals to the command and exits with its status, or with 125 if the
@@ -42,7 +49,13 @@ type Flags = ConfigFlags &
   CheckFlags &
   StoreFlags &
   FallbackFlags &
-  LogFlags & { stateDir?: string; port?: number; killAfter?: number; signalScope: SignalScope };
+  LogFlags & {
+    stateDir?: string;
+    port?: number;
+    stopSignal?: NodeJS.Signals;
+    killAfter?: number;
+    signalScope: SignalScope;
+  };
 
 /** Resolves with the exit status. */
 export async function runExecCli(argv: readonly string[], context: CliContext = {}): Promise<number> {
@@ -73,7 +86,7 @@ export function createExecCommand(context: CliContext): Command {
     '--state-dir <dir>',
     'directory in which to persist the host credential and cluster members',
   );
-  return addLogFlags(command).addOption(killAfterOption()).addOption(signalScopeOption());
+  return addLogFlags(command).addOption(stopSignalOption()).addOption(killAfterOption()).addOption(signalScopeOption());
 }
 
 async function run(self: Command, context: CliContext): Promise<number> {
@@ -89,12 +102,20 @@ async function run(self: Command, context: CliContext): Promise<number> {
   const settings = resolveStoreSettings(flags, env, log);
   const client = openStore(settings, 'exec', createMemberFallback(settings, flags, log));
   try {
-    const updater = await openUpdater(client, flags, { inherited: env, fixed: {}, defaultInstance: hostname(), log });
+    const updater = await openUpdater(client, flags, {
+      inherited: env,
+      fixed: {},
+      defaultInstance: hostname(),
+      healthCheck: describeHealthCheck(flags, flags.port),
+      logName: `roster exec on ${hostname()}`,
+      log,
+    });
     const command = [file, ...args] as const;
     return await new Supervisor({
       command,
       updater,
       watchHealth: watchLocalHealth(flags.port, checks, log),
+      stopSignal: flags.stopSignal,
       killAfterMs: flags.killAfter,
       signalScope: flags.signalScope,
       log,

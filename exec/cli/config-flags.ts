@@ -5,7 +5,12 @@ import { parseKeyPart } from '../../client/flags/key-part.ts';
 import { asUsageError } from '../../client/flags/store-flags.ts';
 import type { KeyCalls } from '../../client/kv/key-calls.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { collectAttribute, parseDurationFlag, toRepeatableParser } from '../../lib/cli/values.ts';
+import {
+  collectAttribute,
+  createIntegerRangeParser,
+  parseDurationFlag,
+  toRepeatableParser,
+} from '../../lib/cli/values.ts';
 import { formatDuration } from '../../lib/flags/duration.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { STOP_TIMEOUT_MS } from '../../lib/process/program.ts';
@@ -13,6 +18,7 @@ import { SIGNAL_SCOPES } from '../../lib/process/signal-routing.ts';
 import {
   DEFAULT_POLICY,
   isUnlimited,
+  MIN_AVAILABLE_MAX,
   PARALLELISM_SYNTAX,
   type Parallelism,
   parseParallelism,
@@ -37,6 +43,7 @@ export interface ConfigFlags extends EnvironmentRules {
   allowEmpty?: boolean;
   allowDeletedPrefix?: boolean;
   maxParallel?: Parallelism;
+  minAvailable?: number;
   minHealthy?: number;
   healthyDeadline?: number;
   rolloutGroup?: string;
@@ -96,6 +103,11 @@ export function addConfigFlags(command: Command, defaults: { instance: string; g
       parseParallelismFlag,
     )
     .option(
+      '--min-available <count>',
+      'restart a serving instance only while this many others are serving (default: 1, or 0 for a lone instance)',
+      createIntegerRangeParser(0, MIN_AVAILABLE_MAX),
+    )
+    .option(
       '--min-healthy <time>',
       `how long a restarted instance must be healthy before the next one restarts (default: ${formatDuration(DEFAULT_POLICY.minHealthyMs)})`,
       parseDurationFlag,
@@ -120,6 +132,13 @@ export function killAfterOption(): Option {
   ).argParser(parseDurationFlag);
 }
 
+export function stopSignalOption(): Option {
+  return new Option(
+    '--stop-signal <signal>',
+    'send this signal instead of SIGTERM to restart or stop the command, such as SIGQUIT for php-fpm and nginx',
+  ).argParser((text) => parseSignal(text, 'a signal such as SIGQUIT'));
+}
+
 export function signalScopeOption(): Option {
   return new Option(
     '--signal-scope <scope>',
@@ -132,6 +151,8 @@ export function signalScopeOption(): Option {
 interface UpdaterContext extends Pick<CommandConfigSettings, 'inherited' | 'fixed'> {
   readonly defaultInstance: string;
   readonly service?: string;
+  readonly healthCheck?: string | undefined;
+  readonly logName?: string;
   readonly log: Logger;
 }
 
@@ -139,7 +160,7 @@ interface UpdaterContext extends Pick<CommandConfigSettings, 'inherited' | 'fixe
 export async function openUpdater(
   client: KeyCalls | undefined,
   flags: ConfigFlags,
-  { defaultInstance, service, log, ...variables }: UpdaterContext,
+  { defaultInstance, service, healthCheck, logName, log, ...variables }: UpdaterContext,
 ): Promise<Updater | undefined> {
   const { config: prefixes, instance = defaultInstance, label: labels = {}, snapshot, secretKeyFile } = flags;
   if (prefixes === undefined) return undefined;
@@ -158,21 +179,33 @@ export async function openUpdater(
   const config = asUsageError(() => new CommandConfig(client, settings, options));
   if (policy === undefined) return new Updater(config, log);
   const { PacedUpdater } = await import('../config/paced-updater.ts');
-  return new PacedUpdater(client, config, { instance, group: flags.rolloutGroup ?? service, policy, log });
+  return new PacedUpdater(client, config, {
+    instance,
+    group: flags.rolloutGroup ?? service,
+    policy: { ...policy, healthCheck },
+    reportsDrains: service !== undefined,
+    logName,
+    log,
+  });
 }
 
 /** Returns undefined if changes apply immediately, without a rollout. */
 function parseRolloutPolicy({
   onChange,
   maxParallel,
+  minAvailable,
   minHealthy,
   healthyDeadline,
 }: ConfigFlags): RolloutPolicy | undefined {
-  if (onChange === 'ignore' || (maxParallel === undefined ? onChange !== 'restart' : isUnlimited(maxParallel)))
+  if (onChange === 'ignore' || (maxParallel === undefined ? onChange !== 'restart' : isUnlimited(maxParallel))) {
+    if (minAvailable)
+      throw new UsageError('--min-available requires rolling restarts; check --max-parallel and --on-change');
     return undefined;
+  }
   if (healthyDeadline === 0) throw new UsageError('--healthy-deadline must be greater than 0');
   return {
     maxParallel: maxParallel ?? DEFAULT_POLICY.maxParallel,
+    minAvailable,
     minHealthyMs: minHealthy ?? DEFAULT_POLICY.minHealthyMs,
     healthyDeadlineMs: healthyDeadline ?? DEFAULT_POLICY.healthyDeadlineMs,
   };
@@ -207,7 +240,11 @@ function parseName(text: string): string {
 
 function parseAction(text: string): ChangeAction {
   if (text === 'restart' || text === 'ignore') return text;
+  return parseSignal(text, 'restart, ignore, or a signal such as SIGHUP');
+}
+
+function parseSignal(text: string, expected: string): NodeJS.Signals {
   const signal = text.toUpperCase().replace(/^(?:SIG)?/, 'SIG');
   if (Object.hasOwn(constants.signals, signal)) return signal as NodeJS.Signals;
-  throw new InvalidArgumentError('Expected restart, ignore, or a signal such as SIGHUP.');
+  throw new InvalidArgumentError(`Expected ${expected}.`);
 }

@@ -17,7 +17,8 @@ import { isCanaryTrack, matchesStamps } from '../../model/rollouts/change.ts';
 import type { CommandConfig } from './command-config.ts';
 import { type UpdateAction, Updater } from './updater.ts';
 
-export interface PacingOptions extends Pick<RolloutOptions, 'instance' | 'policy' | 'log'> {
+export interface PacingOptions
+  extends Pick<RolloutOptions, 'instance' | 'policy' | 'log' | 'logName' | 'reportsDrains'> {
   /** Default: the last prefix. */
   readonly group: string | undefined;
 }
@@ -83,6 +84,11 @@ export class PacedUpdater extends Updater {
     this.#rollout.noteHealth(this.isHealthy);
   }
 
+  override onDrained(isDrained: boolean): void {
+    // A service is registered only after its command has started.
+    if (this.applied !== undefined) this.#rollout.noteDrained(isDrained);
+  }
+
   override onHealthResult(isHealthy: boolean): void {
     super.onHealthResult(isHealthy);
     this.#rollout.noteHealth(isHealthy);
@@ -91,7 +97,9 @@ export class PacedUpdater extends Updater {
   override async recover(status: number, isFirst: boolean): Promise<boolean> {
     // A server may exit cleanly in response to the change signal.
     if (!this.runs(this.environment)) return status !== 0 || this.config.settings.onChange !== 'restart';
+    const hasCompletedTurn = this.#rollout.state.phase.kind === 'probation';
     if (await this.#rollout.noteExit({ reason: `exited with status ${status}`, isClean: status === 0 })) return true;
+    if (status === 0 && hasCompletedTurn) return false;
     if (!this.runs(this.config.value) || !(await super.recover(status, isFirst))) return false;
     this.#rollout.force(this.#buildLatestOffer());
     return true;

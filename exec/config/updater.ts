@@ -56,6 +56,9 @@ export class Updater {
 
   onSignaled(): void {}
 
+  /** Called when a registered command stops or resumes getting requests, for a reason other than its restart. */
+  onDrained(_isDrained: boolean): void {}
+
   onHealthResult(isHealthy: boolean): void {
     this.isHealthy = isHealthy;
     this.#hasBeenHealthy ||= isHealthy;

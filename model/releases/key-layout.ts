@@ -8,6 +8,8 @@ export const formatConfigurationKey = (prefix: ByteText): ByteText => CONFIGURAT
 export const formatCanaryKey = (prefix: ByteText): ByteText => formatConfigurationKey(prefix) + CANARY_NAME;
 export const formatReleaseKey = (prefix: ByteText, release: number): ByteText =>
   `${RELEASES_PREFIX}${prefix}${release}`;
+/** Exists while an operator has paused the configuration's rollouts. */
+export const formatPauseKey = (prefix: ByteText): ByteText => `${RELEASES_PREFIX}${prefix}pause`;
 
 /** The configurations that have a record among `keys`, which are under {@link CONFIGURATIONS_PREFIX}. */
 export function listPrefixes(keys: Iterable<ByteText>): ByteText[] {

@@ -10,10 +10,10 @@ import type { Condition, Store, Transaction, Write } from '../store.ts';
 import { buildOwnershipWrite } from './applied.ts';
 import type { CanarySelection } from './canary.ts';
 import { ReleaseError } from './errors.ts';
-import { formatCanaryKey, formatConfigurationKey, formatReleaseKey } from './key-layout.ts';
+import { formatCanaryKey, formatConfigurationKey, formatPauseKey, formatReleaseKey } from './key-layout.ts';
 import { applyChanges, type Change } from './plan.ts';
 import type { Configuration, StoredState } from './reader.ts';
-import type { ConfigurationRecord, Release, ReleaseRecord } from './release.ts';
+import { type ConfigurationRecord, type Release, type ReleaseRecord, wasEverStable } from './release.ts';
 import { type CanaryState, getNextRelease, getStableRelease, type ReleaseState, type StableState } from './state.ts';
 import { decodeValues, encodeReplacedValues, encodeValues } from './values.ts';
 
@@ -98,13 +98,14 @@ export function prepareRelease(configuration: Configuration, draft: Draft): Publ
   const release = getNextRelease(configuration);
   const next = { release, previous: getStableRelease(configuration), last: release };
   const owner = findOwner(prefix, draft);
+  const { changes, source } = draft;
   const records = [
     ...buildConfigurationWrites(configuration, next),
     buildPut(formatReleaseKey(prefix, release), buildRecord(configuration, draft, {})),
     // Only a damaged canary record can exist here.
     ...(canaryRevision === 0 ? [] : [buildDelete(formatCanaryKey(prefix))]),
+    ...(source !== undefined && wasEverStable(source.record) ? [buildDelete(formatPauseKey(prefix))] : []),
   ];
-  const { changes, source } = draft;
   const writes = [...buildChangeWrites(prefix, changes, owner), ...records];
   if (source !== undefined && (changes.length > CHANGES_MAX || countBytes(writes) > ROLLBACK_BYTES_MAX)) {
     const batches = splitIntoBatches(configuration, changes, owner);

@@ -1,5 +1,5 @@
 /**
- * Answers "who runs what?" with one row per instance. `--wait` and `config status` summarize these rows.
+ * Answers "who runs what?" with one row per instance. The commands and the console only summarize these rows.
  * unreported.ts adds those of registered instances without a report.
  */
 import { groupBy } from '../grouping.ts';
@@ -7,8 +7,8 @@ import { findDrift } from '../releases/plan.ts';
 import type { Configuration } from '../releases/reader.ts';
 import { isInSync, type Subscriber } from '../releases/subscribers.ts';
 import { matchesStamps, type Stamps } from '../rollouts/change.ts';
-import { type GroupProgress, listUnpacedSubscribers, type ReportedHalt } from '../rollouts/progress.ts';
-import type { Member } from '../rollouts/records.ts';
+import type { GroupProgress, MemberRecord, ReportedHalt } from '../rollouts/progress.ts';
+import type { Crash, Member } from '../rollouts/records.ts';
 
 const STATES_BY_CAUSE = {
   confirmed: 'updated',
@@ -16,9 +16,12 @@ const STATES_BY_CAUSE = {
   unconfirmed: 'unconfirmed',
   restarting: 'updating',
   behind: 'waiting',
+  /** It is next, but too few other instances are serving. */
+  blocked: 'waiting',
   halted: 'failed',
   rejected: 'failed',
   unhealthy: 'failed',
+  crashing: 'failed',
   /** The registration has expired, but a reader may still send traffic. */
   held: 'unreachable',
   expired: 'unreachable',
@@ -44,6 +47,7 @@ export interface Row {
   readonly member?: Member;
   /** The halts that the instance has caused. */
   readonly halts?: readonly ReportedHalt[];
+  readonly crash?: Crash;
 }
 
 /** The values that the instances should run. Each subscriber also knows the release that it is due. */
@@ -72,23 +76,36 @@ export function listRows(target: Target, { subscribers, groups }: Reports): Row[
     groups.flatMap(({ members }) => members.flatMap(({ instance, state }) => (state === 'current' ? [] : instance))),
   );
   const paced = groups.flatMap((group) => {
-    const halts = groupBy(group.halts, ({ instance }) => instance);
+    const failures = group.halts.filter(({ pause }) => pause === undefined);
+    const halts = groupBy(failures, ({ instance }) => instance);
+    const crashes = new Map(group.crashes.map((crash) => [crash.instance, crash]));
     const recordsByProcess = groupBy(group.records, ({ keyName }) => keyName);
-    const rows = group.members.map((member): Row => {
-      const { instance: name, keyName } = member;
-      const [subscriber, own] = [byName.get(name), halts.get(name)];
+    const createGroupRow = (name: string, cause: RowCause): Row => {
+      const [own, crash] = [halts.get(name), crashes.get(name)];
       halts.delete(name);
-      const records = recordsByProcess.get(keyName) ?? [member];
+      crashes.delete(name);
+      return { ...createRow(name, cause), group, ...(own && { halts: own }), ...(crash && { crash }) };
+    };
+    const classify = (member: MemberRecord): RowCause => {
+      const { instance: name, keyName, state } = member;
       // The instance that has caused a halt can still run a canary.
-      const cause =
-        own && member.state === 'halted' ? 'halted' : classifyMember(target, records, subscriber, busy.has(name));
-      return { ...createRow(name, cause), subscriber, group, member, ...(own && { halts: own }) };
-    });
-    // A halt outlives the process that caused it.
-    return [...rows, ...Array.from(halts, ([name, own]) => ({ ...createRow(name, 'halted'), group, halts: own }))];
+      if (halts.has(name) && state === 'halted') return 'halted';
+      if (crashes.has(name)) return 'crashing';
+      return classifyMember(target, recordsByProcess.get(keyName) ?? [member], byName.get(name), busy.has(name));
+    };
+    return [
+      ...group.members.map((member) => ({
+        ...createGroupRow(member.instance, classify(member)),
+        subscriber: byName.get(member.instance),
+        member,
+      })),
+      // Halts and crashes outlive the process that caused them.
+      ...[...halts.keys()].map((name) => createGroupRow(name, 'halted')),
+      ...[...crashes.keys()].map((name) => createGroupRow(name, 'crashing')),
+    ];
   });
-  const halted = new Set(paced.flatMap(({ name, halts }) => (halts ? name : [])));
-  const unpaced = listUnpacedSubscribers(subscribers, groups).filter(({ name }) => !halted.has(name));
+  const listed = new Set(paced.map(({ name }) => name));
+  const unpaced = subscribers.filter(({ name }) => !listed.has(name));
   return [
     ...paced,
     ...unpaced.map((subscriber) => ({
@@ -113,6 +130,7 @@ function classifyMember(
   if (subscriber !== undefined && hasRejected(subscriber) && !isBusy) return 'rejected';
   if (records.some(({ state }) => state === 'restarting' || state === 'starting')) return 'restarting';
   if (records.some((record) => record.state === 'unhealthy' && hasRead(record))) return 'unhealthy';
+  if (records.some(({ shortage }) => shortage !== undefined)) return 'blocked';
   if (!records.every((record) => record.state === 'current' && hasRead(record))) return 'behind';
   if (subscriber !== undefined && !isInSync(subscriber)) return 'behind';
   return subscriber?.isUnconfirmed ? 'unconfirmed' : 'confirmed';

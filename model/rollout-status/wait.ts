@@ -7,7 +7,7 @@ import { isCanaryTrack } from '../rollouts/change.ts';
 import { DEFAULT_POLICY, RECONNECT_GRACE_MS } from '../rollouts/policy.ts';
 import type { GroupProgress, ReportedHalt } from '../rollouts/progress.ts';
 import { ABANDONED_REASON } from '../rollouts/records.ts';
-import { createRow, isFinished, type Row } from './rows.ts';
+import { createRow, isFinished, type Row, type RowCause } from './rows.ts';
 
 /** How long an instance may take to write or replace its report. */
 export const REPORT_DELAY_MS = 5_000;
@@ -35,6 +35,9 @@ export interface WaitProgress {
   /** The instances that do not report and are not awaited. They may have been stopped on purpose. */
   readonly lost: readonly Row[];
 }
+
+/** Waiting longer does not finish these instances. */
+const FINAL_CAUSES: readonly RowCause[] = ['unhealthy', 'crashing', 'drift'];
 
 const hasReport = ({ subscriber, group }: Row): boolean => (subscriber ?? group) !== undefined;
 
@@ -122,9 +125,8 @@ export class RolloutWait {
     if (failure !== undefined) return failure;
     if (awaited.length === 0) return { kind: 'no-instances' };
     const causes = new Set(awaited.map(({ cause }) => cause));
-    if (awaited.some((row) => !isFinished(row) && row.cause !== 'unhealthy' && row.cause !== 'drift'))
-      return { kind: 'pending' };
-    if (causes.has('unhealthy')) return { kind: 'unhealthy' };
+    if (awaited.some((row) => !isFinished(row) && !FINAL_CAUSES.includes(row.cause))) return { kind: 'pending' };
+    if (causes.has('unhealthy') || causes.has('crashing')) return { kind: 'unhealthy' };
     if (causes.has('drift')) return { kind: 'unconfirmable' };
     if (rows.some(({ group }) => group !== undefined && group.turns > 0)) return { kind: 'pending' };
     return { kind: causes.has('unconfirmed') && this.#options.requiresConfirmation ? 'unconfirmed' : 'complete' };
@@ -134,8 +136,8 @@ export class RolloutWait {
   #findHalt(rows: readonly Row[]): Verdict | undefined {
     const isRelevant = ({ record }: ReportedHalt): boolean =>
       this.#options.canary === undefined || record === undefined || isCanaryTrack(record.change.track);
-    const { group, halts } = rows.find(({ halts }) => halts?.some(isRelevant)) ?? {};
-    const halt = halts?.find(isRelevant);
+    const { group } = rows.find((row) => row.group?.halts.some(isRelevant)) ?? {};
+    const halt = group?.halts.find(isRelevant);
     return group && halt && { kind: 'halted', group, halt };
   }
 

@@ -3,7 +3,9 @@
  * records.
  */
 import { formatCanaryKey } from '../releases/key-layout.ts';
-import { type Change, isCanaryTrack, isSameChange, isStoppedBy } from './change.ts';
+import { isIdle } from './availability.ts';
+import { type Change, isCanaryTrack, isSameChange, isStoppedBy, matchesStamps } from './change.ts';
+import type { Pause } from './controls.ts';
 import { holdsTurn, type InstanceState, isStable, type Values } from './instance.ts';
 import { countAllowedTurns, type RolloutPolicy, YIELD_MS } from './policy.ts';
 import type { Baseline, Halt, MemberState } from './records.ts';
@@ -15,6 +17,8 @@ export interface StoredHalt extends Halt {
 
 /** The group at one revision. The counts exclude the instance that read them. */
 export interface Group {
+  /** The prefix that the group belongs to. */
+  readonly prefix: string;
   readonly members: number;
   readonly unhealthy: number;
   readonly turnCount: number;
@@ -23,10 +27,29 @@ export interface Group {
   readonly halts: readonly StoredHalt[];
   /** By track. */
   readonly baselines: ReadonlyMap<string, Baseline>;
+  /** The pauses of the prefixes that the instance reads. */
+  readonly pauses: readonly Pause[];
+  /** The changes that an operator has exempted from `minAvailable`. */
+  readonly waivers: readonly Change[];
 }
 
 export function findHalt({ halts }: Pick<Group, 'halts'>, change: Change | undefined): StoredHalt | undefined {
   return change && halts.find((halt) => isStoppedBy(change, halt.change));
+}
+
+/**
+ * Finds the pause that keeps the instance from the wanted values. The pause of a shared prefix holds back only that
+ * prefix's changes, and no pause keeps an instance on a canary that has ended.
+ */
+export function findPause({ wanted, target }: InstanceState<Values>, group: Group): Pause | undefined {
+  const [from, to] = [target.change, wanted.change];
+  if (to === undefined || wanted.id === target.id) return undefined;
+  if (from !== undefined && isCanaryTrack(from.track) && !isCanaryTrack(to.track)) return undefined;
+  return group.pauses.find(({ prefix }) => {
+    if (from === undefined || group.prefix.startsWith(prefix)) return true;
+    const stamps = Object.entries(to.stamps).filter(([range]) => `${range}/`.startsWith(prefix));
+    return from.releases[prefix] !== to.releases[prefix] || !matchesStamps(Object.fromEntries(stamps), from.stamps);
+  });
 }
 
 /** A halt, and the ID of the values that it blocks this instance from applying. */
@@ -49,7 +72,7 @@ export function trackBlockingHalt(
   // The keys may have been rewritten since this instance failed with them.
   const failedChange = failure?.values.id === wanted.id ? failure.values.change : undefined;
   const current = group.halts.find(
-    ({ change }) => isSameChange(change, wanted.change) || isSameChange(change, failedChange),
+    ({ change, pause }) => !pause && (isSameChange(change, wanted.change) || isSameChange(change, failedChange)),
   );
   const blocking = current === undefined ? known : { halt: current, valuesId: wanted.id };
   if (blocking?.valuesId !== wanted.id || blocking.halt.change.track !== wanted.change?.track) return undefined;
@@ -61,7 +84,7 @@ export type RolloutAction =
   | { readonly kind: 'cure' }
   /** Restart again within the turn that the instance holds. */
   | { readonly kind: 'continue' }
-  /** Join the queue, and call {@link decideTurn} on reaching its head. */
+  /** Join the queue, and call {@link hasFreeTurn} on reaching its head. */
   | { readonly kind: 'queue' };
 
 const STAY: RolloutAction = { kind: 'stay' };
@@ -80,6 +103,7 @@ export function decideAction(state: InstanceState<Values>, group: Group, nowMs: 
   const { phase, wanted, target, health, wantedSinceMs } = state;
   if (wanted.id === target.id || wanted.change === undefined) return STAY;
   if (findHalt(group, wanted.change) && state.fallback === undefined) return STAY;
+  if (findPause(state, group)) return STAY;
   // A failure of the wanted values says nothing about the fallback.
   const failure = findHalt(group, wanted.change) && state.failure?.halt !== 'pending' ? undefined : state.failure;
   if (failure !== undefined && failure.halt !== 'none') return STAY;
@@ -102,19 +126,27 @@ export function decideAction(state: InstanceState<Values>, group: Group, nowMs: 
   return nowMs < untilMs ? { kind: 'stay', untilMs } : { kind: 'cure' };
 }
 
-export type TurnDecision = { readonly kind: 'take' } | { readonly kind: 'wait'; readonly untilMs?: number };
+/** Whether the instance at the head of the queue is within `maxParallel`. */
+export function hasFreeTurn(state: InstanceState<Values>, group: Group, policy: RolloutPolicy): boolean {
+  const allowed = isChangeTested(state, group) ? countAllowedTurns(policy.maxParallel, group.members + 1) : 1;
+  return group.turnCount < allowed && !group.hasAbandonedTurns;
+}
 
-/** Decides whether the instance at the head of the queue may take a turn. */
-export function decideTurn(
+/** Instances that are not serving go first. Returns the time until which this one waits for them, if it must. */
+export function findYieldDeadline(
   state: InstanceState<Values>,
   group: Group,
-  policy: RolloutPolicy,
+  isDrainedPeerBehind: boolean,
   nowMs: number,
-): TurnDecision {
-  const allowed = isChangeTested(state, group) ? countAllowedTurns(policy.maxParallel, group.members + 1) : 1;
-  if (group.turnCount >= allowed || group.hasAbandonedTurns) return { kind: 'wait' };
+): number | undefined {
   const untilMs = state.wantedSinceMs + YIELD_MS;
-  return group.unhealthy > 0 && nowMs < untilMs ? { kind: 'wait', untilMs } : { kind: 'take' };
+  return (group.unhealthy > 0 || isDrainedPeerBehind) && nowMs < untilMs ? untilMs : undefined;
+}
+
+/** The previous values may no longer work, so an undo is quick only if another instance is healthy with them. */
+export function canQuicken({ phase, target }: InstanceState<Values>, { baselines }: Group): boolean {
+  if (phase.kind !== 'restarting' || !phase.isUndo || phase.isQuick || target.change === undefined) return false;
+  return isSameChange(baselines.get(target.change.track)?.change, target.change);
 }
 
 function isChangeTested({ wanted, target }: InstanceState<Values>, { baselines }: Group): boolean {
@@ -128,11 +160,16 @@ function isChangeTested({ wanted, target }: InstanceState<Values>, { baselines }
 }
 
 /** Returns the baseline that the instance should store, if any. */
-export function decideBaseline(state: InstanceState<Values>, group: Group): Baseline | undefined {
+export function decideBaseline(
+  state: InstanceState<Values>,
+  group: Group,
+  policy: RolloutPolicy,
+): Baseline | undefined {
   const { phase, target, wanted, health, hasPassed } = state;
   const { change } = target;
   if (change === undefined || health.kind !== 'healthy' || findHalt(group, change)) return undefined;
   const stored = group.baselines.get(change.track);
+  if (isIdle(state, policy) && (stored !== undefined || phase.kind !== 'starting')) return undefined;
   const isStored = isSameChange(stored?.change, change);
   if (hasPassed) return isStored && stored?.isTested ? undefined : { change, isTested: true };
   // A release number can arrive after its keys, and is the only way to find the values once their history is compacted.

@@ -1,9 +1,11 @@
 /** Determines which stored halts have ended. Instances delete ended halts, but there may be no instance running. */
 import { type ByteText, encodeUtf8 } from '../byte-text.ts';
-import type { Entry } from '../store.ts';
+import { groupBy } from '../grouping.ts';
+import { SUBSCRIBERS_PREFIX } from '../releases/prefixes.ts';
+import { type Entry, listEntries, type Store } from '../store.ts';
 import { type Change, matchesStamps, type Stamps } from './change.ts';
-import { type GroupProgress, withoutResumedHalts } from './progress.ts';
-import { formatResumeKey, parseResumedHalts } from './records.ts';
+import { formatResumeKey, parseResumption } from './controls.ts';
+import { type GroupProgress, summarizeRollouts, withoutResumedHalts } from './progress.ts';
 
 export interface RangeSource {
   /** The current stamps. Omits the ranges that cannot be read. */
@@ -17,15 +19,28 @@ export interface HaltSource extends RangeSource {
   readValue(key: ByteText): Promise<ByteText | undefined>;
 }
 
-/** Omits the halts that were resumed or replaced by a newer change. */
+/** Reads the groups that read keys under `prefix`, without their ended halts. */
+export async function readRollouts(store: Store, source: HaltSource, prefix: ByteText): Promise<GroupProgress[]> {
+  const groups: GroupProgress[] = [];
+  for (const group of summarizeRollouts(await listEntries(store, SUBSCRIBERS_PREFIX + prefix)))
+    groups.push(await withoutEndedHalts(source, group));
+  return groups;
+}
+
+/** Omits the halts that were resumed, and the halts and crashes of values that have been replaced. */
 export async function withoutEndedHalts(source: HaltSource, group: GroupProgress): Promise<GroupProgress> {
-  if (group.halts.length === 0) return group;
-  const resumed = parseResumedHalts((await source.readValue(encodeUtf8(formatResumeKey(group.prefix)))) ?? '');
+  if (group.halts.length + group.crashes.length === 0) return group;
+  const resumption = parseResumption((await source.readValue(encodeUtf8(formatResumeKey(group.prefix)))) ?? '');
   const halts = [];
-  for (const halt of withoutResumedHalts(group, resumed).halts) {
+  for (const halt of withoutResumedHalts(group, resumption.halts).halts) {
     if (halt.record === undefined || !(await hasNewerValues(source, halt.record.change))) halts.push(halt);
   }
-  return { ...group, halts };
+  const crashes = [];
+  // A whole group can crash with the same change.
+  for (const [, same] of groupBy(group.crashes, ({ change }) => JSON.stringify(change.stamps))) {
+    if (same[0] !== undefined && !(await hasNewerValues(source, same[0].change))) crashes.push(...same);
+  }
+  return { ...group, halts, crashes };
 }
 
 /** Rewriting the same values does not count, unless the history needed to compare them is gone. */

@@ -8,7 +8,8 @@
  *                             v                  v                      |
  *                           curing           recovering <---------------+
  *
- * `curing` and `recovering` lead back to `running`. An instance is stable once it has been healthy for `minHealthyMs`.
+ * `curing` and `recovering` lead back to `running`. An instance is stable once it has been healthy for `minHealthyMs`,
+ * or for {@link QUICK_HEALTHY_MS} in a quick turn.
  *
  * Invariants:
  *
@@ -21,7 +22,7 @@
  * 6. A turn or cure that begins during a halt moves to `fallback`, never to the halted values.
  */
 import type { Change } from './change.ts';
-import { PROBATION_MS, RETRY_DELAY_MS, type RolloutPolicy } from './policy.ts';
+import { PROBATION_MS, QUICK_HEALTHY_MS, RETRY_DELAY_MS, type RolloutPolicy } from './policy.ts';
 
 /** The values that an application runs with. */
 export interface Values {
@@ -31,14 +32,23 @@ export interface Values {
   readonly change: Change | undefined;
 }
 
+interface TurnDetails<V> {
+  readonly previous: V;
+  readonly isAlone: boolean;
+  /** Whether the turn undoes the instance's last turn, which did not itself undo one. */
+  readonly isUndo: boolean;
+  /** Set for an undo, once another instance is known to be healthy with its values. */
+  readonly isQuick?: boolean;
+}
+
 export type Phase<V> =
   /** The first run. With `isFallback`, it uses the group's baseline instead of the newest values. */
   | { readonly kind: 'starting'; readonly isFallback: boolean }
   | { readonly kind: 'running' }
   /** Holds a turn while moving to new values. */
-  | { readonly kind: 'restarting'; readonly previous: V; readonly isAlone: boolean }
+  | ({ readonly kind: 'restarting' } & TurnDetails<V>)
   /** Has completed its turn, but can still halt the rollout. */
-  | { readonly kind: 'probation'; readonly previous: V; readonly isAlone: boolean }
+  | ({ readonly kind: 'probation' } & TurnDetails<V>)
   /** Holds a turn while reverting to the previous values. */
   | { readonly kind: 'recovering' }
   /** Was unhealthy, and is moving to new values without a turn. */
@@ -73,6 +83,8 @@ export interface InstanceState<V> {
   /** When the application was started with `target`; undefined until then. */
   readonly startedMs: number | undefined;
   readonly health: Health;
+  /** Whether the application gets no requests even if it is healthy. */
+  readonly isDrained: boolean;
   readonly failure: Failure<V> | undefined;
   /** Whether a restart with `target` has succeeded but has not been reported to the group yet. */
   readonly hasPassed: boolean;
@@ -98,7 +110,9 @@ export type InstanceEvent<V> =
   | { readonly kind: 'cure'; readonly isHalted: boolean }
   | { readonly kind: 'bypass' }
   | { readonly kind: 'fallback'; readonly values: V }
+  | { readonly kind: 'quicken' }
   | { readonly kind: 'started' }
+  | { readonly kind: 'drain'; readonly isDrained: boolean }
   | { readonly kind: 'health'; readonly isHealthy: boolean }
   /** Follows a transition to unhealthy, once it is known whether the rollout is still in progress. */
   | ({ readonly kind: 'degraded' } & Pick<Exit, 'isRollingOut'>)
@@ -111,6 +125,8 @@ export type InstanceEvent<V> =
 
 const REVERTED_SUFFIX = 'and returned to its previous values';
 
+const nameCheck = ({ healthCheck }: RolloutPolicy): string => (healthCheck === undefined ? '' : ` (${healthCheck})`);
+
 export function createInstance<V extends Values>(wanted: V, target: V, nowMs: number): InstanceState<V> {
   return {
     phase: { kind: 'starting', isFallback: target.id !== wanted.id },
@@ -121,6 +137,7 @@ export function createInstance<V extends Values>(wanted: V, target: V, nowMs: nu
     fallback: undefined,
     startedMs: undefined,
     health: { kind: 'unknown' },
+    isDrained: false,
     failure: undefined,
     hasPassed: false,
   };
@@ -137,12 +154,14 @@ export function transition<V extends Values>(
   switch (event.kind) {
     case 'offer':
       return offerValues(state, event.values, nowMs);
-    case 'turn':
-      return moveToTarget(state, selectNextValues(state, event), {
-        kind: 'restarting',
-        previous: findPreviousValues(state),
-        isAlone: event.isAlone,
-      });
+    case 'turn': {
+      const values = selectNextValues(state, event);
+      const isUndo = 'isUndo' in phase && !phase.isUndo && phase.previous.id === values.id;
+      const previous = findPreviousValues(state);
+      return moveToTarget(state, values, { kind: 'restarting', previous, isAlone: event.isAlone, isUndo });
+    }
+    case 'quicken':
+      return phase.kind === 'restarting' ? { ...state, phase: { ...phase, isQuick: true } } : state;
     case 'cure':
       return moveToTarget(state, selectNextValues(state, event), {
         kind: 'curing',
@@ -156,16 +175,18 @@ export function transition<V extends Values>(
         : { ...state, fallback: event.values };
     case 'started':
       return { ...state, startedMs: nowMs, health: { kind: 'unknown' } };
+    case 'drain':
+      return event.isDrained === state.isDrained ? state : { ...state, isDrained: event.isDrained };
     case 'health':
       if (state.startedMs === undefined || event.isHealthy === (health.kind === 'healthy')) return state;
       if (event.isHealthy) return { ...state, health: { kind: 'healthy', sinceMs: nowMs, isStable: false } };
-      if (phase.kind === 'restarting') return fail(state, phase.previous, 'became unhealthy');
+      if (phase.kind === 'restarting') return fail(state, phase.previous, `became unhealthy${nameCheck(policy)}`);
       return { ...state, health: { kind: 'unhealthy' } };
     case 'degraded': {
       if (phase.kind !== 'probation' || failure !== undefined || !isCausedByChange(state, event, nowMs)) return state;
       if (phase.previous.id === state.target.id || state.wanted.id !== state.target.id) return state;
       // A shared dependency may be the cause, so the instance keeps the new values.
-      const reason = 'became unhealthy after its restart';
+      const reason = `became unhealthy after its restart${nameCheck(policy)}`;
       return { ...state, failure: { values: state.target, previous: phase.previous, reason, halt: 'pending' } };
     }
     case 'exited':
@@ -194,10 +215,12 @@ export function holdsTurn({ phase }: InstanceState<Values>): boolean {
 
 /** When the next `tick` is due. */
 export function findNextTickMs(state: InstanceState<Values>, policy: RolloutPolicy): number | undefined {
-  const { health, startedMs } = state;
-  if (health.kind === 'healthy') return health.isStable ? undefined : health.sinceMs + policy.minHealthyMs;
-  const hasDeadline = health.kind === 'unknown' || state.phase.kind !== 'running';
-  if (startedMs === undefined || !hasDeadline || state.phase.kind === 'probation') return undefined;
+  const { phase, health, startedMs } = state;
+  const isQuick = phase.kind === 'restarting' && phase.isQuick;
+  const healthyMs = isQuick ? Math.min(policy.minHealthyMs, QUICK_HEALTHY_MS) : policy.minHealthyMs;
+  if (health.kind === 'healthy') return health.isStable ? undefined : health.sinceMs + healthyMs;
+  const hasDeadline = health.kind === 'unknown' || phase.kind !== 'running';
+  if (startedMs === undefined || !hasDeadline || phase.kind === 'probation') return undefined;
   return startedMs + policy.healthyDeadlineMs;
 }
 
@@ -280,8 +303,8 @@ function attributeExit<V extends Values>(
       ? undefined
       : { ...reverted, failure: reverted.failure ?? (target.id === state.wanted.id ? failure : undefined) };
   }
-  // With no group to protect, a clean exit just means that the job has finished.
-  if (exit.isClean && phase.isAlone) return undefined;
+  // Workers exit by design. With no group to protect, a job may also finish within its turn.
+  if (exit.isClean && (phase.kind === 'probation' || phase.isAlone)) return undefined;
   return phase.kind === 'restarting' || isCausedByChange(state, exit, nowMs)
     ? fail(state, previous, exit.reason)
     : undefined;
@@ -309,7 +332,8 @@ function tick<V extends Values>(state: InstanceState<V>, policy: RolloutPolicy, 
       phase.kind === 'restarting' || phase.kind === 'probation' ? { ...phase, kind: 'probation' } : { kind: 'running' };
     return { ...state, phase: next, health: { ...health, isStable: true }, hasPassed };
   }
-  if (phase.kind === 'restarting') return fail(state, phase.previous, 'did not become healthy in time');
+  if (phase.kind === 'restarting')
+    return fail(state, phase.previous, `did not become healthy in time${nameCheck(policy)}`);
   if (phase.kind === 'starting' && phase.isFallback && wanted.id !== target.id)
     return moveToTarget(state, wanted, { kind: 'starting', isFallback: false });
   return giveUp(state);

@@ -9,6 +9,10 @@ export interface RolloutPolicy {
   readonly maxParallel: Parallelism;
   readonly minHealthyMs: number;
   readonly healthyDeadlineMs: number;
+  /** How many other instances must be serving. Undefined means 1, or 0 for a lone instance. */
+  readonly minAvailable?: number | undefined;
+  /** Names the health check in messages that other teams can read, so it must not contain secrets. */
+  readonly healthCheck?: string | undefined;
 }
 
 export const DEFAULT_POLICY: RolloutPolicy = {
@@ -20,7 +24,9 @@ export const DEFAULT_POLICY: RolloutPolicy = {
 
 /** A failure this soon after a start is blamed on the new values, even if the rollout has ended. */
 export const PROBATION_MS = 30_000;
-/** Maximum time that healthy instances yield to unhealthy instances. */
+/** Replaces `minHealthyMs` in a quick turn. The built-in proxy templates use an instance again within this time. */
+export const QUICK_HEALTHY_MS = 3_000;
+/** Maximum time that serving instances yield to the others. */
 export const YIELD_MS = 30_000;
 /**
  * How long an instance may take to rewrite its expired records. etcd expires every lease when it resumes after a freeze,
@@ -29,6 +35,9 @@ export const YIELD_MS = 30_000;
 export const RECONNECT_GRACE_MS = 10_000;
 /** After a resume, the instance that failed lets the others join the queue first. */
 export const RETRY_DELAY_MS = 3_000;
+
+/** A turn asks this many instances whether they are serving, in one transaction per 100. */
+export const MIN_AVAILABLE_MAX = 1_000;
 
 export const PARALLELISM_SYNTAX = 'a positive number of instances, or a percentage from 1% to 100%';
 

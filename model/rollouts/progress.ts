@@ -2,22 +2,24 @@
 import { type ByteText, decodeUtf8 } from '../byte-text.ts';
 import type { Subscriber } from '../releases/subscribers.ts';
 import type { Entry } from '../store.ts';
+import type { Change } from './change.ts';
 import {
   ABANDONED_REASON,
+  type Crash,
   formatGroupPrefix,
   type GroupName,
+  type Halt,
   type Member,
+  parseCrash,
   parseHalt,
   parseMember,
   parseRecordKey,
   parseTurn,
+  type Shortage,
   type Turn,
 } from './records.ts';
 
-export interface ReportedHalt {
-  readonly instance: string;
-  /** A phrase that follows the instance name in a message. */
-  readonly reason: string;
+export interface ReportedHalt extends Pick<Halt, 'instance' | 'reason' | 'log' | 'pause'> {
   readonly revision: number;
   /** Undefined if the group belongs to another prefix, whose publishers can resume it. */
   readonly record: Turn | undefined;
@@ -36,12 +38,18 @@ export interface GroupProgress extends GroupName {
   /** The number of restarts in progress. */
   readonly turns: number;
   readonly halts: readonly ReportedHalt[];
+  /** The changes that wait until more instances are serving. Empty if the group belongs to another prefix. */
+  readonly blocked: readonly Change[];
+  /** The instances that keep crashing outside a rollout. */
+  readonly crashes: readonly Crash[];
 }
 
 interface GroupAccumulator extends GroupName {
   readonly members: Map<string, MemberRecord>;
   readonly records: MemberRecord[];
   readonly halts: ReportedHalt[];
+  readonly blocked: Change[];
+  readonly crashes: Crash[];
   readonly held: Map<string, ReportedHalt | undefined>;
   readonly alive: Set<string>;
   hasOwnMembers: boolean;
@@ -62,6 +70,8 @@ export function summarizeRollouts(entries: Iterable<StoredEntry>): GroupProgress
       members: new Map(),
       records: [],
       halts: [],
+      blocked: [],
+      crashes: [],
       held: new Map(),
       alive: new Set(),
       hasOwnMembers: false,
@@ -91,13 +101,15 @@ export function summarizeRollouts(entries: Iterable<StoredEntry>): GroupProgress
       );
     } else if (section === 'halts') {
       const halt = parseHalt(toText(value));
-      if (halt?.change.track === name)
-        findOrCreateGroup(recordKey).halts.push({
-          instance: halt.instance,
-          reason: halt.reason,
-          revision,
-          record: halt,
-        });
+      if (halt?.change.track !== name) continue;
+      const { id: _id, change: _change, previous: _previous, ...summary } = halt;
+      findOrCreateGroup(recordKey).halts.push({ ...summary, revision, record: halt });
+    } else if (section === 'blocked') {
+      const turn = parseTurn(toText(value));
+      if (turn !== undefined) findOrCreateGroup(recordKey).blocked.push(turn.change);
+    } else if (section === 'crashes') {
+      const crash = parseCrash(toText(value));
+      if (crash?.isRepeat) findOrCreateGroup(recordKey).crashes.push(crash);
     }
   }
   return [...groups].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, group]) => toProgress(group));
@@ -109,6 +121,8 @@ function toProgress({
   members,
   records,
   halts,
+  blocked,
+  crashes,
   held,
   alive,
   hasOwnMembers,
@@ -122,6 +136,8 @@ function toProgress({
     records,
     turns: alive.size,
     halts: [...halts, ...abandoned, ...(copied === undefined ? [] : [{ ...copied, record: undefined }])],
+    blocked,
+    crashes,
   };
 }
 
@@ -134,6 +150,14 @@ export function withoutResumedHalts(group: GroupProgress, resumed: readonly stri
 export function isRollingOut({ members, turns }: GroupProgress): boolean {
   return turns > 0 || members.some(({ state }) => state === 'waiting' || state === 'restarting');
 }
+
+/** Finds the member that is next, but cannot restart because too few others are serving. */
+export const findBlockedMember = ({ members }: GroupProgress): (Member & { readonly shortage: Shortage }) | undefined =>
+  members.find((member): member is MemberRecord & { shortage: Shortage } => member.shortage !== undefined);
+
+/** Lists the members that are older than version 0.5.0, and so obey neither `minAvailable` nor a pause. */
+export const listOlderMembers = ({ members }: GroupProgress): Member[] =>
+  members.filter(({ availability }) => availability === undefined);
 
 export const countUpdatedMembers = ({ members }: GroupProgress): number =>
   members.filter(({ state }) => state === 'current').length;

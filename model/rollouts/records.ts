@@ -5,19 +5,11 @@
  * let an instance write. Each record is therefore also a valid report, which version 0.3.0 attributes to a prefix that
  * no configuration uses.
  */
-import {
-  isIntegerUpTo,
-  isObject,
-  isOneOf,
-  isOptionalString,
-  isString,
-  isStringList,
-  parseObjectOrEmpty,
-} from '../json.ts';
-import { RELEASES_PREFIX } from '../releases/prefixes.ts';
+import { isIntegerUpTo, isObject, isOneOf, isOptionalString, isString, parseObjectOrEmpty } from '../json.ts';
 import { SUBSCRIBERS_PREFIX } from '../releases/report.ts';
 import { decodeName } from '../renderer-report.ts';
 import { type Change, isChange, isStamps, type Stamps } from './change.ts';
+import { isPause, type Pause } from './controls.ts';
 
 export interface GroupName {
   /** The instances' last configuration prefix, with a trailing slash. */
@@ -35,6 +27,14 @@ export const SECTIONS = {
   unhealthy: 'unhealthy/',
   /** Leased: a {@link Turn} for each waiting instance, in creation order. */
   queue: 'queue/',
+  /** Leased: the same for drained instances, which must not wait behind one that lacks replacements. */
+  drainedQueue: 'drained-queue/',
+  /** Leased: a {@link Call} for each member that the head of the queue has asked whether it is serving. */
+  calls: 'calls/',
+  /** Leased: a {@link Turn} for each member that has a {@link Shortage}. */
+  blocked: 'blocked/',
+  /** A {@link Crash} for each instance that has crashed recently. Its lease is never renewed. */
+  crashes: 'crashes/',
   /** A {@link Turn} for each restart in progress. */
   held: 'turns/held/',
   /** Leased: a marker for each held turn. A turn without one is abandoned. */
@@ -49,7 +49,6 @@ export type Section = keyof typeof SECTIONS;
 
 /** The double slash ends the configuration's prefix. */
 const GROUPS_DIRECTORY = '/rollouts/';
-const RESUME_NAME = 'resume';
 
 export function formatGroupPrefix({ prefix, group }: GroupName): string {
   return `${SUBSCRIBERS_PREFIX}${prefix}${GROUPS_DIRECTORY}${encodeURIComponent(group)}/`;
@@ -71,16 +70,6 @@ export function parseRecordKey(key: string): RecordKey | undefined {
   return { prefix: key.slice(SUBSCRIBERS_PREFIX.length, end), group: decodeName(group), section, name };
 }
 
-/** Publishers cannot write under the reports prefix, so they list resumed halts next to the releases. */
-export const formatResumeKey = (prefix: string): string => RELEASES_PREFIX + prefix + RESUME_NAME;
-
-export const formatResumedHalts = (ids: readonly string[]): string => JSON.stringify({ halts: ids });
-
-export function parseResumedHalts(text: string): readonly string[] {
-  const { halts } = parseObjectOrEmpty(text);
-  return isStringList(halts) ? (halts as string[]) : [];
-}
-
 export interface Turn {
   /** Unique for each attempt. A halt that results from the turn inherits it. */
   readonly id: string;
@@ -93,6 +82,21 @@ export interface Turn {
 export interface Halt extends Turn {
   /** A phrase that follows the instance name in a message. */
   readonly reason: string;
+  /** Which log has the program's output, such as `roster exec on host-1`. Absent before version 0.5.0. */
+  readonly log?: string | undefined;
+  /** Set if `instance` has not failed, but was the first that a pause held back. */
+  readonly pause?: Pause | undefined;
+}
+
+export interface Crash extends Omit<Halt, 'previous' | 'pause'> {
+  /** Whether the instance had already crashed with this change. */
+  readonly isRepeat: boolean;
+  /** Unix time, by the instance's clock. */
+  readonly atMs: number;
+}
+
+export interface Call {
+  readonly isAnswered: boolean;
 }
 
 /** The latest values with which an instance on the track has been healthy. */
@@ -105,6 +109,19 @@ export interface Baseline {
 export const MEMBER_STATES = ['current', 'starting', 'waiting', 'restarting', 'halted', 'unhealthy'] as const;
 export type MemberState = (typeof MEMBER_STATES)[number];
 
+export type Availability = 'serving' | 'drained' | 'restarting' | 'starting' | 'unhealthy';
+
+/** Too few other instances are serving for an instance to take its turn. */
+export interface Shortage {
+  readonly required: number;
+  readonly serving: number;
+  /** Lists at most {@link UNAVAILABLE_LISTED_MAX}. `unresponsive` means that a member has not answered its call. */
+  readonly unavailable: readonly { readonly instance: string; readonly cause: Availability | 'unresponsive' }[];
+}
+
+export const UNAVAILABLE_LISTED_MAX = 10;
+
+/** The optional fields after `halt` are absent before version 0.5.0. */
 export interface Member extends GroupName {
   readonly instance: string;
   readonly state: MemberState;
@@ -115,12 +132,21 @@ export interface Member extends GroupName {
   /** Why the instance is `unhealthy`. */
   readonly reason?: string | undefined;
   /** The halt that blocks the instance if it is `halted`. `revision` is the revision of the halt record. */
-  readonly halt?: (Pick<Halt, 'instance' | 'reason'> & { readonly revision: number }) | undefined;
+  readonly halt?: (Pick<Halt, 'instance' | 'reason' | 'log' | 'pause'> & { readonly revision: number }) | undefined;
+  /** Only a member that reports this obeys `minAvailable` and pauses, and answers calls. */
+  readonly availability?: Availability | undefined;
+  /** The release of this prefix that the application is running, if known. */
+  readonly runs?: number | undefined;
+  /** The health check that the application is not passing. */
+  readonly check?: string | undefined;
+  readonly shortage?: Shortage | undefined;
 }
 
 export const ABANDONED_REASON = 'disappeared during its restart';
+/** Only version 0.4.0 shows this to operators. */
+export const PAUSED_REASON = 'is held back by a pause';
 
-export function formatRecord(rollout: Turn | Halt | Baseline | Member | undefined): string {
+export function formatRecord(rollout: Turn | Halt | Crash | Call | Baseline | Member | undefined): string {
   return JSON.stringify({ runs: 0, labels: {}, process: '', node: '', rollout });
 }
 
@@ -138,9 +164,17 @@ export function parseTurn(text: string): Turn | undefined {
 }
 
 export function parseHalt(text: string): Halt | undefined {
-  const [turn, { reason }] = [parseTurn(text), parseFields(text)];
-  return turn !== undefined && isString(reason) ? { ...turn, reason } : undefined;
+  const [turn, { reason, log, pause }] = [parseTurn(text), parseFields(text)];
+  if (turn === undefined || !isString(reason)) return undefined;
+  return { ...turn, reason, ...(isString(log) && { log }), ...(isPause(pause) && { pause }) };
 }
+
+export function parseCrash(text: string): Crash | undefined {
+  const [halt, { isRepeat, atMs }] = [parseHalt(text), parseFields(text)];
+  return halt !== undefined && isCount(atMs) ? { ...halt, isRepeat: isRepeat === true, atMs } : undefined;
+}
+
+export const parseCall = (text: string): Call => ({ isAnswered: parseFields(text).isAnswered === true });
 
 export function parseBaseline(text: string): Baseline | undefined {
   const { change, isTested } = parseFields(text);
@@ -149,14 +183,32 @@ export function parseBaseline(text: string): Baseline | undefined {
 
 export function parseMember(text: string): Member | undefined {
   const fields = parseFields(text);
-  const { prefix, group, instance, state, stamps, release = 0, reason, halt } = fields;
+  const { prefix, group, instance, state, stamps, release = 0, runs = 0, reason, check } = fields;
+  const { halt, availability, shortage } = fields;
   const isValid =
     [prefix, group, instance].every(isString) &&
     isOneOf(state, MEMBER_STATES) &&
     isStamps(stamps) &&
-    isIntegerUpTo(release, Number.MAX_SAFE_INTEGER) &&
-    isOptionalString(reason) &&
-    (halt === undefined ||
-      (isObject(halt) && [halt.instance, halt.reason].every(isString) && Number.isInteger(halt.revision)));
+    [release, runs].every(isCount) &&
+    [reason, check].every(isOptionalString) &&
+    (halt === undefined || isHaltSummary(halt)) &&
+    // A later version may add availabilities.
+    isOptionalString(availability) &&
+    (shortage === undefined || isShortage(shortage));
   return isValid ? (fields as unknown as Member) : undefined;
 }
+
+const isCount = (value: unknown): value is number => isIntegerUpTo(value, Number.MAX_SAFE_INTEGER);
+
+const isHaltSummary = (halt: unknown): boolean =>
+  isObject(halt) &&
+  [halt.instance, halt.reason].every(isString) &&
+  Number.isInteger(halt.revision) &&
+  isOptionalString(halt.log) &&
+  (halt.pause === undefined || isPause(halt.pause));
+
+const isShortage = (shortage: unknown): boolean =>
+  isObject(shortage) &&
+  [shortage.required, shortage.serving].every(isCount) &&
+  Array.isArray(shortage.unavailable) &&
+  shortage.unavailable.every((each) => isObject(each) && [each.instance, each.cause].every(isString));

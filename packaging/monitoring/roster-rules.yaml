@@ -96,5 +96,19 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "A failed restart has halted a rollout (count: {{ $value }})"
-          description: Instances are still running the previous values. Run `rosterctl failing` for the cause, and then fix the change, roll it back or run `rosterctl config resume`.
+          summary: "A failed restart or a pause has halted a rollout (count: {{ $value }})"
+          description: Instances are still running the previous values. Run `rosterctl failing` for the cause, and then roll the change back, fix it or run `rosterctl config resume`.
+      - alert: RosterRolloutBlocked
+        expr: max by (job) (roster_rollouts_blocked or roster_confd_rollouts_blocked) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "A rollout is waiting, because too few instances are serving (count: {{ $value }})"
+          description: Instances are still running the previous values. Run `rosterctl failing` to see which instances must return. The rollout then continues by itself.
+      - alert: RosterInstancesCrashing
+        expr: max by (job) (roster_rollouts_crashing) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Instances keep crashing after their rollout (groups: {{ $value }})"
+          description: Nothing is rolled back automatically, because the cause may be elsewhere. Run `rosterctl failing` for the release and the rollback command.

@@ -14,7 +14,7 @@ import type { Logger } from '../../lib/host/log.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
 import { declareRoutes } from '../../model/routes/declaration.ts';
-import { formatDefaultId } from '../../model/services/instance.ts';
+import { formatDefaultId, parseWeightAttribute } from '../../model/services/instance.ts';
 import type { SourceContext } from '../definitions/source-context.ts';
 import type { Service, ServiceChange } from '../service/service.ts';
 import type { Sink } from '../service/sink.ts';
@@ -40,6 +40,8 @@ export interface ExecOptions
   checks?: readonly CheckDefinition[];
   /** Delay between starting the drain and sending the stop signal to the command. */
   drainMs?: number;
+  /** Replaces SIGTERM. */
+  stopSignal?: NodeJS.Signals | undefined;
   /** Delay between the stop signal and SIGKILL. If undefined, SIGKILL is never sent. */
   killAfterMs?: number;
   signalScope?: SignalScope;
@@ -63,7 +65,7 @@ export type ExecDeps = AgentStore & {
 
 /** Runs the command to completion. Resolves to its exit code, or to 128 + n if it was killed by signal n. */
 export async function runExec(options: ExecOptions, deps: ExecDeps): Promise<number> {
-  const { command, port, killAfterMs, signalScope } = options;
+  const { command, port, stopSignal, killAfterMs, signalScope } = options;
   const { log, updater, signals, stdio, descriptors } = deps;
   const service = buildCommandService(options);
   if (service === undefined)
@@ -78,6 +80,9 @@ export async function runExec(options: ExecOptions, deps: ExecDeps): Promise<num
     options.onChange?.(change);
     if (change.kind !== 'down' && change.service.state === 'up') onUp();
   };
+  const reportDrain = (): void => {
+    if (source.isUp) updater?.onDrained(![...agent.services().values()].some(getsRequests));
+  };
   const agent = await startAgent(
     {
       ...options,
@@ -88,7 +93,8 @@ export async function runExec(options: ExecOptions, deps: ExecDeps): Promise<num
       coalesceMs: 0,
       callTimeoutMs: SHUTDOWN_FLUSH_TIMEOUT_MS,
     },
-    deps,
+    // The agent is in the middle of an update when it calls this.
+    { ...deps, onDesiredChange: () => source.isUp && setImmediate(reportDrain) },
   );
   const overrides = deps.overrides && new OverrideWatch(deps.overrides, agent, log);
   deps.reporter?.addSources({ readers: () => ({ overrides: overrides?.freshness }) });
@@ -118,6 +124,7 @@ export async function runExec(options: ExecOptions, deps: ExecDeps): Promise<num
     updater,
     watchHealth,
     registration,
+    stopSignal,
     killAfterMs,
     signalScope,
     log,
@@ -126,6 +133,8 @@ export async function runExec(options: ExecOptions, deps: ExecDeps): Promise<num
     descriptors,
   }).run();
 }
+
+const getsRequests = ({ state, attrs }: Service): boolean => state === 'up' && parseWeightAttribute(attrs) > 0;
 
 export function identifyService(options: ExecOptions): Pick<Service, 'id' | 'name'> {
   const name = options.name ?? basename(options.command[0]);
@@ -163,6 +172,10 @@ class CommandSource implements Source {
     this.#findAddress = findAddress;
     this.#service = service;
     this.#checks = checks;
+  }
+
+  get isUp(): boolean {
+    return this.#checkTarget !== undefined;
   }
 
   start(sink: Sink, context: SourceContext): void {

@@ -1,5 +1,6 @@
 /** `roster registrator exec -- COMMAND`: runs the command as a service with the given flags. */
 import type { Command } from 'commander';
+import { toDirectoryPrefix } from '../../client/config/config.ts';
 import { parseKeyPart } from '../../client/flags/key-part.ts';
 import {
   createMemberFallback,
@@ -7,15 +8,15 @@ import {
   resolveStoreSettings,
   type StoreFlags,
 } from '../../client/flags/store-flags.ts';
-import { toDirectoryPrefix } from '../../client/config/config.ts';
 import { NodeReporter } from '../../client/presence/node-reporter.ts';
-import { addCheckFlags, type CheckFlags, parseCheckFlags } from '../../exec/cli/check-flags.ts';
+import { addCheckFlags, type CheckFlags, describeHealthCheck, parseCheckFlags } from '../../exec/cli/check-flags.ts';
 import {
   addConfigFlags,
   type ConfigFlags,
   killAfterOption,
   openUpdater,
   signalScopeOption,
+  stopSignalOption,
 } from '../../exec/cli/config-flags.ts';
 import { createCliLogger } from '../../lib/cli/context.ts';
 import {
@@ -40,6 +41,7 @@ export interface ExecFlags extends ServiceFlags, StoreFlags, FallbackFlags, Conf
   route?: string[];
   drain: number;
   overrides: boolean;
+  stopSignal?: NodeJS.Signals;
   killAfter?: number;
   signalScope: SignalScope;
 }
@@ -66,6 +68,7 @@ export function addExecFlags(command: Command): Command {
       parseDurationFlag,
       0,
     )
+    .addOption(stopSignalOption())
     .addOption(killAfterOption())
     .addOption(signalScopeOption())
     .option('--no-overrides', 'ignore operator overrides in the store');
@@ -93,6 +96,7 @@ export async function runWrappedCommand(
     // ROSTER_ROUTE is not read: in a container, the host's agent already applies it, and the two would compete.
     routes: flags.route,
     drainMs: flags.drain,
+    stopSignal: flags.stopSignal,
     signalScope: flags.signalScope,
     checks: parseCheckFlags(flags, self),
   };
@@ -111,8 +115,9 @@ export async function runWrappedCommand(
     const { id: defaultInstance, name: service } = identifyService(options);
     const reads = flags.config?.length ? { [service]: flags.config.map(toDirectoryPrefix) } : undefined;
     const fixed = { PORT: String(options.port) };
+    const names = { healthCheck: describeHealthCheck(flags, options.port), logName: `registrator exec on ${node}` };
     return await runExec(options, {
-      updater: await openUpdater(client, flags, { inherited: env, fixed, defaultInstance, service, log }),
+      updater: await openUpdater(client, flags, { inherited: env, fixed, defaultInstance, service, ...names, log }),
       registry: store.registry,
       records: client !== undefined,
       markers: client,

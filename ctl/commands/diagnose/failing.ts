@@ -13,6 +13,7 @@ import { hasOnlyZeroWeights, type ServiceStatus } from '../../../model/fleet/ser
 import { describeDeletion } from '../../../model/releases/deletion.ts';
 import { SUBSCRIBERS_PREFIX } from '../../../model/releases/report.ts';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
+import { listRows } from '../../../model/rollout-status/rows.ts';
 import type { GroupProgress } from '../../../model/rollouts/progress.ts';
 import { FAILURES_PREFIX, parseFailureRecord } from '../../../model/services/failure.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
@@ -20,7 +21,8 @@ import { sanitizeForTerminal } from '../../output/columns.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
 import { warnPartialResult } from '../../queries/own-permissions.ts';
 import { readRecords } from '../../queries/read-records.ts';
-import { describeHalt, describeMember, suggestResume } from '../rollouts/format.ts';
+import { describeMember } from '../rollouts/format.ts';
+import { type Explanation, explainCrash, explainHalt, explainShortage } from '../rollouts/problems.ts';
 import { formatNameList, quote } from '../services/format.ts';
 import {
   type FleetView,
@@ -70,7 +72,7 @@ export function addFailingCommand(program: Command, context: Context): void {
     .description('Lists unhealthy services and failed files, with the cause')
     .addHelpText(
       'after',
-      '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish. Also lists unreachable nodes, held instances, stale\nreaders, agent problems such as invalid definitions, services that have no\ninstances although a renderer uses them, halted rollouts, and the unhealthy\ninstances of rollout groups. A service name also selects the group of that name.\nRoutes that are invalid, rejected, over the limit or in conflict are listed too,\nas are routes that answer 503 although they have registered instances, and\nunusable certificates and include files. A conflict is not listed once the\ninstances that lose it are drained, so drain the old service when you move a\nroute. A released prefix whose keys were all deleted is listed while instances\nkeep its last values.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
+      '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish. Also lists unreachable nodes, held instances, stale\nreaders, agent problems such as invalid definitions, services that have no\ninstances although a renderer uses them, halted, paused and blocked rollouts,\nand the unhealthy or crashing instances of rollout groups. A service name also\nselects the group of that name.\nRoutes that are invalid, rejected, over the limit or in conflict are listed too,\nas are routes that answer 503 although they have registered instances, and\nunusable certificates and include files. A conflict is not listed once the\ninstances that lose it are drained, so drain the old service when you move a\nroute. A released prefix whose keys were all deleted is listed while instances\nkeep its last values.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
     )
     .action((service: string | undefined) => listFailures(context, service));
 }
@@ -191,16 +193,22 @@ async function findGroups(context: Context, service: string | undefined): Promis
 
 /** Omits unhealthy members whose check output is already in `failures`. */
 function findRolloutIssues(group: GroupProgress, failures: readonly Issue[]): Issue[] {
-  const { group: name, prefix, halts, members } = group;
+  const { group: name, prefix, halts } = group;
   const createIssue = (host: string, ...reasons: string[]): Issue => ({ kind: 'rollout', name, prefix, host, reasons });
+  const toIssue = (label: string, { instance, summary, details }: Explanation): Issue =>
+    createIssue(instance, `${label}${summary}`, ...details);
   const reported = new Set(failures.flatMap((each) => (each.name === name ? [each.host, each.id] : [])));
+  const rows = listRows({ stamps: undefined, hasDrift: false }, { subscribers: [], groups: [group] });
+  const shortage = explainShortage(group);
   return [
-    ...halts.map((halt) =>
-      createIssue(halt.instance, `halted: ${describeHalt(halt)}`, `to continue, run: ${suggestResume(group)}`),
-    ),
-    ...members
-      .filter(({ instance, state }) => state === 'unhealthy' && !reported.has(instance))
-      .map((member) => createIssue(member.instance, describeMember(member))),
+    ...halts.map((halt) => toIssue('halted: ', explainHalt(group, halt))),
+    ...(shortage === undefined ? [] : [toIssue('blocked: ', shortage)]),
+    ...rows.flatMap(({ name: instance, cause, member, crash }) => {
+      if (crash !== undefined) return toIssue('', explainCrash(crash));
+      return member && cause === 'unhealthy' && !reported.has(instance)
+        ? createIssue(instance, describeMember(member))
+        : [];
+    }),
   ];
 }
 

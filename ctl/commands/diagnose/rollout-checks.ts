@@ -2,7 +2,7 @@
 import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { SUBSCRIBERS_PREFIX } from '../../../model/releases/report.ts';
-import type { GroupProgress } from '../../../model/rollouts/progress.ts';
+import { findBlockedMember, type GroupProgress } from '../../../model/rollouts/progress.ts';
 import { readIfPermitted } from '../../../model/store.ts';
 import type { Context } from '../../context/context.ts';
 import { ReadableStore } from '../../queries/readable-store.ts';
@@ -39,6 +39,8 @@ export async function checkRollouts(context: Context): Promise<Note[]> {
   const denied = `cannot check all rollouts without read permission on ${SUBSCRIBERS_PREFIX}`;
   return [
     ...warn('halted rollouts', ({ halts }) => halts.length > 0),
+    ...warn('blocked rollouts', (group) => findBlockedMember(group) !== undefined),
+    ...warn('rollout groups with crashing instances', ({ crashes }) => crashes.length > 0),
     ...warn('rollout groups with unhealthy instances', ({ members }) =>
       members.some(({ state }) => state === 'unhealthy'),
     ),

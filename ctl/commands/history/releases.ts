@@ -6,12 +6,15 @@
 import { fetchAuthors } from '../../../client/history/authors.ts';
 import type { Author } from '../../../client/index.ts';
 import { ignoreDenial } from '../../../client/kv/denial.ts';
+import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import { listEditors } from '../../../model/releases/editors.ts';
+import { readFailedReleases } from '../../../model/releases/failures.ts';
 import { findDrift } from '../../../model/releases/plan.ts';
-import type { ReleaseReader, StoredRelease } from '../../../model/releases/reader.ts';
+import type { Configuration, ReleaseReader, StoredRelease } from '../../../model/releases/reader.ts';
 import { getCanaryRelease, getStableRelease } from '../../../model/releases/state.ts';
+import { hasStableReleaseFailed } from '../../../model/rollout-status/failed-release.ts';
 import { formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
 import { getTerminalWidth } from '../../changes/plan.ts';
 import type { Context } from '../../context/context.ts';
@@ -20,7 +23,7 @@ import { sanitizeForTerminal } from '../../output/columns.ts';
 import { encodeJsonKey } from '../../output/text.ts';
 import { formatShortTime } from '../../output/time.ts';
 import { wrapText } from '../../output/wrap.ts';
-import { describeSource, hasReleases, loadConfiguration, openReader } from '../releases/releases.ts';
+import { describeSource, hasReleases, loadConfiguration, openReader, openStore } from '../releases/releases.ts';
 
 interface ReleaseRow {
   readonly release: number;
@@ -32,6 +35,7 @@ interface ReleaseRow {
   /** Description of the release that this one republishes, or empty if it is not a republication. */
   readonly source: string;
   readonly current: boolean;
+  readonly failed: boolean;
   /** The canary selector that the release targets or targeted. Empty means all instances. */
   readonly only: string;
 }
@@ -52,6 +56,7 @@ export async function printReleases(context: Context, prefix: ByteString): Promi
     context.call,
   );
   const editors = await Promise.all(found.map((release, i) => findEditors(context, reader, release, authors[i]!)));
+  const failures = await listFailedReleases(context, configuration);
   const records = new Map(found.map(({ number, record }) => [number, record]));
   const rows = found.map(({ number: release, record }, i): ReleaseRow => {
     const { message, by, at, again, canary = '', ended } = record;
@@ -62,12 +67,29 @@ export async function printReleases(context: Context, prefix: ByteString): Promi
     const isCanary = getCanaryRelease(configuration) === release;
     const only = canary === '' || ended === 'everyone' ? '' : `${canary}${isCanary ? '' : ', ended'}`;
     const source = again === undefined ? '' : describeSource(again, records.get(again));
-    return { release, author: author as Author, editors: editors[i]!, message, again, source, current, only };
+    return {
+      release,
+      author: author as Author,
+      editors: editors[i]!,
+      message,
+      again,
+      source,
+      current,
+      failed: failures.includes(release),
+      only,
+    };
   });
   const drifted = findDrift(configuration);
   if (context.globals.format === 'json') printJson(context, prefix, rows, drifted);
   else printTable(context, prefix, rows, drifted);
   return true;
+}
+
+async function listFailedReleases(context: Context, configuration: Configuration): Promise<number[]> {
+  const { prefix } = configuration;
+  const recorded = await readFailedReleases(openStore(context), prefix);
+  const groups = (await new ProgressReader(context.client, context.call).read(prefix).catch(ignoreDenial)) ?? [];
+  return hasStableReleaseFailed(configuration, groups) ? [...recorded, getStableRelease(configuration)] : recorded;
 }
 
 const UNKNOWN_WRITER: Author = { time: undefined, name: 'unknown users', kind: 'unknown', reason: undefined };
@@ -94,11 +116,11 @@ function printTable(
   drifted: readonly ByteString[],
 ): void {
   const now = new Date();
-  const cells = rows.map(({ release, author, current, only }) => [
+  const cells = rows.map(({ release, author, current, failed, only }) => [
     `${current ? '* ' : ''}${release}`,
     formatShortTime(author.time!, now),
     formatAuthor(author),
-    sanitizeForTerminal(only) || 'all',
+    `${sanitizeForTerminal(only) || 'all'}${failed ? ', failed' : ''}`,
   ]);
   const head = ['RELEASE', 'TIME', 'AUTHOR', 'TARGET'];
   const widths = head.map((title, i) => Math.max(title.length, ...cells.map((row) => row[i]!.length)));
@@ -133,9 +155,10 @@ function printJson(
 ): void {
   const name = (key: ByteString) => encodeJsonKey(byteStringToText(key));
   const releases = rows.map(
-    ({ release, author: { time, name: by, kind, token }, editors, message, again, current, only }) => {
+    ({ release, author: { time, name: by, kind, token }, editors, message, again, current, failed, only }) => {
       const more = {
         ...(again !== undefined && { again }),
+        ...(failed && { failed }),
         ...(only !== '' && { only }),
         ...(editors.length > 0 && { editors: editors.map((editor) => editor.name) }),
       };

@@ -8,18 +8,19 @@ import { loadCanaryChanges } from '../../../model/releases/assignment.ts';
 import { type CanaryFault, CanaryMonitor } from '../../../model/releases/canary-monitor.ts';
 import type { CanaryState } from '../../../model/releases/state.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
-import type { MemberState } from '../../../model/rollouts/records.ts';
+import { listRows } from '../../../model/rollout-status/rows.ts';
 import { readIfPermitted } from '../../../model/store.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
 import { CommandError, type Context } from '../../context/context.ts';
+import { describePause } from '../rollouts/problems.ts';
 import { CanaryLivenessTracker, ServiceHealth } from './canary-signals.ts';
 import { openReader, openStore } from './releases.ts';
+import { describeShortages } from './wait-output.ts';
 
 const POLL_INTERVAL_MS = 500;
 const CHECK_INTERVAL_MS = 10_000;
 const CHECK_TIMEOUT_MS = 30_000;
 const CHECK_OUTPUT_MAX = 200;
-const ROLLOUT_IN_PROGRESS_STATES: readonly MemberState[] = ['starting', 'waiting', 'restarting'];
 
 export interface WatchedCanary {
   readonly prefix: ByteString;
@@ -106,14 +107,19 @@ export class CanaryWatch {
     const { client, call } = this.#context;
     const groups =
       (await readIfPermitted(openStore(this.#context), new ProgressReader(client, call).read(prefix))) ?? [];
-    const members = groups.flatMap((group) => group.members).filter(({ instance }) => this.#subscribers.has(instance));
+    // The monitor detects failures itself, so it needs only the rows of the instances that take turns.
+    const rows = listRows({ stamps: undefined, hasDrift: false }, { subscribers, groups });
+    const paced = rows.filter(({ name, member }) => member !== undefined && this.#subscribers.has(name));
     const inRollout = new Set(
-      members.filter(({ state }) => ROLLOUT_IN_PROGRESS_STATES.includes(state)).map(({ instance }) => instance),
+      paced.flatMap(({ name, state }) => (state === 'waiting' || state === 'updating' ? name : [])),
     );
     const verdict = this.#monitor.observe(subscribers, unhealthy, performance.now(), inRollout);
-    const halt = members.find((member) => member.release === release && member.halt !== undefined)?.halt;
-    if (halt !== undefined && verdict.kind !== 'failed')
-      return { state, problem: `the rollout of release ${release} halted: ${halt.instance} ${halt.reason}` };
+    const halt = paced.find(({ member }) => member?.release === release && member.halt !== undefined)?.member?.halt;
+    if (halt !== undefined && verdict.kind !== 'failed') {
+      const cause = halt.pause ? describePause(halt.pause) : `${halt.instance} ${halt.reason}`;
+      return { state, problem: `the rollout of release ${release} halted: ${cause}` };
+    }
+    for (const message of describeShortages(paced)) this.#context.warnOnce(message);
     if (verdict.kind === 'failed') return { state, problem: describeFault(verdict.fault, release, unhealthy) };
     onProgress(verdict.kind === 'healthy' ? Math.min(performance.now() - verdict.sinceMs, periodMs) : 0);
     if (verdict.kind !== 'healthy') return undefined;

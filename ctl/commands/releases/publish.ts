@@ -36,7 +36,9 @@ import {
   type ReleaseState,
 } from '../../../model/releases/state.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
+import { withFailedRelease } from '../../../model/rollout-status/failed-release.ts';
 import { isCanaryTrack } from '../../../model/rollouts/change.ts';
+import { readPause } from '../../../model/rollouts/operations.ts';
 import { formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
 import { pluralize } from '../../changes/plan.ts';
 import { warnIfDenied } from '../../changes/preview.ts';
@@ -44,6 +46,8 @@ import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { promptLine } from '../../input/prompt.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
+import { describePause } from '../rollouts/problems.ts';
+import { formatConfigCommand } from '../rollouts/undo.ts';
 import { assertMatchesSchemas, checkRelease } from '../schema/schema-check.ts';
 import { formatNameList } from '../services/format.ts';
 import { rethrowForUser } from './errors.ts';
@@ -127,7 +131,7 @@ async function publishWithRetries(context: Context, request: PublishRequest): Pr
       if (plan.conflicts.length === 0) await warnIfDenied(context, submit(context.globals.message));
       showPlan(context, prefix, plan, flags);
       return undefined;
-    } else if (plan.conflicts.length > 0) throw reportConflicts(context, plan, request);
+    } else if (plan.conflicts.length > 0) throw reportConflicts(context, current, plan, request);
     else {
       message ??= await promptForMessage(context, place);
       outcome = await submit(message);
@@ -144,9 +148,7 @@ async function publishWithRetries(context: Context, request: PublishRequest): Pr
 
 /** The abort has succeeded, so a failure to check is not an error. */
 async function warnIfHalted(context: Context, prefix: string): Promise<void> {
-  const groups = await new ProgressReader(context.client, context.call).read(prefix).catch((error: unknown) => {
-    if (!(error instanceof RosterError)) throw error;
-  });
+  const groups = await new ProgressReader(context.client, context.call).read(prefix).catch(ignoreStoreError);
   if (!groups?.some(({ halts }) => halts.some(({ record }) => record && !isCanaryTrack(record.change.track)))) return;
   context.warn(
     "Warning: the rollout of the stable release is halted, so the canaries return to\n  their group's previous values. Confirm this with rosterctl config status.",
@@ -180,7 +182,30 @@ async function submitPublication(context: Context, publication: Publication, fla
   }
   const bar = new ProgressBar(context.io.stderr, 'rolling back');
   const onProgress = (written: number, total: number) => bar.show(written, total, (keys) => pluralize(keys, 'key'));
-  return commit(store, publication, onProgress).finally(() => bar.end());
+  const isCommitted = await commit(store, publication, onProgress).finally(() => bar.end());
+  // The change has succeeded, so a failure to check is not an error.
+  const pause = isCommitted ? await readPause(store, publication.prefix).catch(ignoreStoreError) : undefined;
+  if (pause !== undefined)
+    context.warn(
+      `Warning: ${describePause(pause)}, so instances wait with changes\n  To continue:  ${formatConfigCommand('resume', pause.prefix)}`,
+    );
+  return isCommitted;
+}
+
+function ignoreStoreError(error: unknown): undefined {
+  if (!(error instanceof RosterError)) throw error;
+}
+
+/** Submits a publication that replaces the stable release. */
+async function submitRelease(
+  context: Context,
+  configuration: Configuration,
+  publication: Publication,
+  flags: PublishFlags,
+): Promise<boolean> {
+  const { haltSource } = new ProgressReader(context.client, context.call);
+  const complete = await withFailedRelease(openStore(context), haltSource, configuration, publication);
+  return submitPublication(context, complete, flags);
 }
 
 /** Publishes a stable release or starts a canary. Returns undefined if the configuration changed concurrently. */
@@ -193,7 +218,7 @@ export async function publishDraft(
   const { canary } = flags;
   const release = getNextRelease(configuration);
   if (canary === undefined) {
-    if (!(await submitPublication(context, prepareRelease(configuration, draft), flags))) return undefined;
+    if (!(await submitRelease(context, configuration, prepareRelease(configuration, draft), flags))) return undefined;
     return { kind: 'stable', release, plan, keys: configuration.entries.size, source: draft.source };
   }
   assertCanaryAllowed(configuration);
@@ -224,7 +249,7 @@ async function advanceCanary(
       : undefined;
   }
   if (flags.canary === undefined) {
-    if (!(await submitPublication(context, preparePromotion(state, record, plan.changes), flags))) return undefined;
+    if (!(await submitRelease(context, state, preparePromotion(state, record, plan.changes), flags))) return undefined;
     return { kind: 'stable', release, plan, keys: 0, source: undefined };
   }
   const { selection, canaries } = await resolveSelector(context, state, release, flags.canary);
@@ -303,9 +328,17 @@ function assertNoConflictingRelease(
   );
 }
 
-function reportConflicts(context: Context, plan: Plan, { place, flags }: PublishRequest): CommandError {
+function reportConflicts(
+  context: Context,
+  state: ReleaseState,
+  plan: Plan,
+  { place, flags }: PublishRequest,
+): CommandError {
   showDriftConflicts(context, place.prefix, plan, flags);
   const failure = new CommandError(`found ${pluralize(plan.conflicts.length, 'conflict')}: nothing was changed`);
   failure.hint = `use --force to overwrite the drift, or publish the current values to keep it: rosterctl config publish ${shellQuoteKey(place.prefix)} -m MESSAGE`;
+  // The drift is often what the user wants to undo, and an earlier release would undo more.
+  if (state.kind === 'stable' && place.release !== state.record.release)
+    failure.hint += `\nhint: to undo only the drift: rosterctl config rollback ${shellQuoteKey(place.prefix)} --to ${state.record.release} --force`;
   return failure;
 }

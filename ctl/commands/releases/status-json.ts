@@ -4,9 +4,9 @@ import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import { findDrift } from '../../../model/releases/plan.ts';
 import type { Configuration } from '../../../model/releases/reader.ts';
 import { getCanaryRelease, getStableRelease } from '../../../model/releases/state.ts';
-import type { Subscriber } from '../../../model/releases/subscribers.ts';
-import type { Row } from '../../../model/rollout-status/rows.ts';
+import type { Reports, Row } from '../../../model/rollout-status/rows.ts';
 import { isHeld, isLost, type Readership } from '../../../model/rollout-status/unreported.ts';
+import type { Pause } from '../../../model/rollouts/controls.ts';
 import type { GroupProgress } from '../../../model/rollouts/progress.ts';
 import { encodeJsonKey } from '../../output/text.ts';
 import { listNames, toGroupJson, toRowJson } from '../rollouts/format.ts';
@@ -21,9 +21,9 @@ const formatKey = (key: ByteString): ReturnType<typeof encodeJsonKey> => encodeJ
 
 export function createStatus(
   configuration: Configuration,
-  subscribers: readonly Subscriber[],
-  groups: readonly GroupProgress[],
+  { subscribers, groups }: Reports,
   rows: readonly Row[],
+  pause: Pause | undefined,
 ): JsonStatus {
   const fields = {
     prefix: formatKey(configuration.prefix),
@@ -37,6 +37,7 @@ export function createStatus(
       refuses: rejection,
     })),
     changed: findDrift(configuration).map(formatKey),
+    pause,
     ...(groups.length > 0 && { rollouts: groups.map(toGroupJson) }),
   };
   return { fields, rows, prefixes: [configuration.prefix], subscribers, groups };

@@ -10,6 +10,8 @@ import { getCanaryRelease, getStableRelease } from '../../../model/releases/stat
 import { isInSync, type Subscriber } from '../../../model/releases/subscribers.ts';
 import { hasUnreleasedValues, listRows, type Row } from '../../../model/rollout-status/rows.ts';
 import { isHeld, isLost } from '../../../model/rollout-status/unreported.ts';
+import type { Pause } from '../../../model/rollouts/controls.ts';
+import { readPause } from '../../../model/rollouts/operations.ts';
 import { type GroupProgress, isRollingOut, listUncoordinatedSubscribers } from '../../../model/rollouts/progress.ts';
 import { readIfPermitted } from '../../../model/store.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
@@ -18,7 +20,9 @@ import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
 import { warnPartialResult } from '../../queries/own-permissions.ts';
-import { describeGroup } from '../rollouts/format.ts';
+import { describeGroup, describeMember, warnOlderMembers } from '../rollouts/format.ts';
+import { describePause } from '../rollouts/problems.ts';
+import { formatConfigCommand } from '../rollouts/undo.ts';
 import { formatNameList } from '../services/format.ts';
 import { ListingCache } from './listing-cache.ts';
 import { rejectMistypedPrefix } from './prefix-typos.ts';
@@ -66,14 +70,18 @@ async function showStatus(context: Context, args: readonly string[], all: boolea
     if (isReleased) findSubscribers ??= await reader.readReports(isOverview ? '' : prefix);
     const subscribers = isReleased ? findSubscribers!(configuration) : [];
     const rows = listRows({ stamps, hasDrift: hasUnreleasedValues(configuration) }, { subscribers, groups });
-    const groupLines = groups.flatMap((group) => describeGroup(group, rows));
+    const pause = await readPause(store, prefix);
+    const groupLines = [
+      ...groups.flatMap((group) => describeGroup(group, rows, configuration)),
+      ...describeIdlePause(pause, groups),
+    ];
     const hasHeld = async (): Promise<boolean> =>
       (await readUnreported(context, { prefixes: [prefix], subscribers, groups })).rows.some(isHeld);
     if (!isReleased && groupLines.length === 0 && !(await hasHeld()))
       throw noReleasesError(prefix, (await readIfPermitted(store, reader.listConfigurations())) ?? []);
     allSubscribers.push(subscribers);
     if (!subscribers.every(isInSync)) context.exitCode = EXIT_OUT_OF_SYNC;
-    if (format === 'json') statuses.push(createStatus(configuration, subscribers, groups, rows));
+    if (format === 'json') statuses.push(createStatus(configuration, { subscribers, groups }, rows, pause));
     else {
       if (isOverview) context.print(formatDisplayKey(prefix));
       const lines = [...(isReleased ? formatLines(configuration, rows, all) : []), ...groupLines];
@@ -102,9 +110,20 @@ async function showStatus(context: Context, args: readonly string[], all: boolea
   if (format === 'json') context.print(formatJson(statuses, unreported, isOverview));
   else if (prefixes.length === 0)
     context.print('No releases yet. To create one: rosterctl config publish PREFIX -m MESSAGE');
+  warnOlderMembers(context, allGroups);
   warnHeld(context, unreported.rows);
   warnLost(context, unreported.rows.filter(isLost));
   if (unreported.rows.some(isHeld)) context.exitCode = EXIT_OUT_OF_SYNC;
+}
+
+/** A pause that holds back a change is shown with the group. */
+function describeIdlePause(pause: Pause | undefined, groups: readonly GroupProgress[]): string[] {
+  if (pause === undefined || groups.some(({ halts }) => halts.some((halt) => halt.pause?.prefix === pause.prefix)))
+    return [];
+  return [
+    `Changes will wait, because ${describePause(pause)}.`,
+    `  To continue:  ${formatConfigCommand('resume', pause.prefix)}`,
+  ];
 }
 
 /** One unreadable configuration must not hide the others. */
@@ -150,10 +169,13 @@ function formatLines(configuration: Configuration, rows: readonly Row[], all: bo
 }
 
 /** Returns undefined if the instance is updated, or another line explains it. */
-function explainRow({ name, state, subscriber, member }: Row): string | undefined {
+function explainRow({ name, state, cause, subscriber, member }: Row): string | undefined {
+  // The group's lines explain these. Their reports lag, or describe a run that has ended.
+  if (cause === 'halted' || cause === 'crashing' || member?.state === 'restarting' || cause === 'unhealthy')
+    return undefined;
+  if (member?.state === 'starting') return `  ${describeMember(member)}`;
   if (subscriber !== undefined && !isInSync(subscriber)) return formatOutOfSync(subscriber);
   if (state === 'unconfirmed') return `  ${name}: reload sent, not confirmed`;
-  if (state === 'updating' && member?.state === 'starting') return `  ${name} is starting`;
   return state === 'waiting' ? `  ${name} has not applied the current values` : undefined;
 }
 

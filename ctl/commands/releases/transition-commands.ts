@@ -3,6 +3,7 @@
  * regardless of the current state.
  */
 import type { Command } from 'commander';
+import { isRollbackTarget, readFailedReleases } from '../../../model/releases/failures.ts';
 import { assertNoCanary } from '../../../model/releases/publication.ts';
 import type { Configuration } from '../../../model/releases/reader.ts';
 import { wasEverStable } from '../../../model/releases/release.ts';
@@ -16,6 +17,7 @@ import { createIntegerParser } from '../../input/numbers.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
+import { formatNameList } from '../services/format.ts';
 import { rethrowForUser } from './errors.ts';
 import { type Outcome, toOwnChange } from './outcome.ts';
 import { rejectMistypedPrefix } from './prefix-typos.ts';
@@ -63,7 +65,11 @@ export function addTransitionCommands(config: Command, context: Context): void {
     (state, flags: RollbackFlags) => rollBack(context, state, flags).catch(rethrowForUser),
   );
   addWriteFlags(
-    rollback.option('--to <n>', 'release number (default: the previous stable release)', createIntegerParser('to')),
+    rollback.option(
+      '--to <n>',
+      'release number (default: the newest earlier release that did not fail)',
+      createIntegerParser('to'),
+    ),
   );
 }
 
@@ -128,7 +134,7 @@ async function rollBack(context: Context, state: ReleasedState, flags: RollbackF
     failure.hint = `to undo changes made outside a release, add --to ${record.release} --force`;
     throw failure;
   }
-  const target = await requireRelease(context, prefix, flags.to ?? record.previous);
+  const target = await requireRelease(context, prefix, flags.to ?? (await findRollbackTarget(context, state)));
   if (!wasEverStable(target.record)) {
     const failure = new CommandError(`release ${target.number} of ${name} is an aborted canary`, Exit.INVALID_INPUT);
     failure.hint = `to publish it anyway, run rosterctl config publish ${shellQuoteKey(`${prefix}@${target.number}`)}`;
@@ -136,4 +142,23 @@ async function rollBack(context: Context, state: ReleasedState, flags: RollbackF
   }
   const ref = { prefix, release: target.number };
   return publish(context, { place: ref, edits: new Map(), flags, lease: 0n, expectedCanary: null });
+}
+
+async function findRollbackTarget(context: Context, { prefix, record }: ReleasedState): Promise<number> {
+  const failed = await readFailedReleases(openStore(context), prefix);
+  if (!failed.includes(record.previous)) return record.previous;
+  for await (const page of openReader(context).readHistoryPages(prefix)) {
+    const found = page.find((release) => isRollbackTarget(release, record.previous, failed));
+    if (found === undefined) continue;
+    const skipped = failed.filter((release) => release > found.number && release < record.release);
+    const subject = `${skipped.length === 1 ? 'release' : 'releases'} ${formatNameList(skipped.map(String))}`;
+    context.warn(`Skipping ${subject}, which failed.`);
+    return found.number;
+  }
+  const failure = new CommandError(
+    `every earlier release of ${formatDisplayKey(prefix)} has failed`,
+    Exit.INVALID_INPUT,
+  );
+  failure.hint = `choose one with --to N; see rosterctl history ${shellQuoteKey(prefix)}`;
+  throw failure;
 }

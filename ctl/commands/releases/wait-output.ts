@@ -3,11 +3,13 @@ import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import type { ReleaseState } from '../../../model/releases/state.ts';
 import { isFinished, type Row } from '../../../model/rollout-status/rows.ts';
 import type { Verdict, WaitProgress } from '../../../model/rollout-status/wait.ts';
+import type { GroupProgress } from '../../../model/rollouts/progress.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
 import { pluralize } from '../../changes/plan.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { encodeJsonKey } from '../../output/text.ts';
-import { describeHalt, formatCount, listNames, suggestResume, toRowJson } from '../rollouts/format.ts';
+import { formatCount, listNames, toBlockedJson, toRowJson } from '../rollouts/format.ts';
+import { explainHalt, explainShortage, formatDetail, formatExplanation } from '../rollouts/problems.ts';
 import { suggestUndo } from '../rollouts/undo.ts';
 import { formatNameList } from '../services/format.ts';
 
@@ -24,6 +26,20 @@ const formatNames = (rows: readonly Row[]): string => sanitizeForTerminal(format
 const selectPending = (rows: readonly Row[]): Row[] => rows.filter((row) => !isFinished(row));
 const selectUnconfirmed = (rows: readonly Row[]): Row[] => rows.filter(({ state }) => state === 'unconfirmed');
 const countUnpaced = (rows: readonly Row[]): number => rows.filter((row) => row.subscriber && !row.group).length;
+
+const indent = (lines: readonly string[]): string => lines.map((line) => `\n  ${line}`).join('');
+
+export const listGroups = (rows: readonly Row[]): GroupProgress[] => [
+  ...new Set(rows.flatMap(({ group }) => group ?? [])),
+];
+
+/** Returns one message for each group that waits for more instances to serve. */
+export const describeShortages = (rows: readonly Row[]): string[] =>
+  listGroups(rows).flatMap((group) => {
+    const shortage = explainShortage(group);
+    if (shortage === undefined) return [];
+    return `The rollout of ${sanitizeForTerminal(group.group)} is blocked.${indent(formatExplanation(shortage))}`;
+  });
 
 export function describeTally(rows: readonly Row[]): string {
   const { length } = selectUnconfirmed(rows);
@@ -45,15 +61,16 @@ export function describeSuccess({ awaited }: WaitResult, elapsedMs: number): str
 
 export function explainFailure({ verdict, state, awaited }: WaitResult): string | undefined {
   const [tally, pending] = [describeTally(awaited), selectPending(awaited)];
-  const steps = suggestUndo(state, verdict.kind === 'halted' ? verdict.halt.record : undefined);
-  const undo = steps.map((step, index) => `\n  ${(index === 0 ? 'To undo:' : '').padEnd(14)}${step}`).join('');
+  const undo = indent(formatDetail('To undo', suggestUndo(state, [])));
   switch (verdict.kind) {
     case 'complete':
       return undefined;
     case 'superseded':
       return `${verdict.why} before the rollout was complete`;
-    case 'halted':
-      return `the rollout halted after ${formatCount(awaited)}: ${describeHalt(verdict.halt)}.${undo}\n  To continue:  ${suggestResume(verdict.group)}`;
+    case 'halted': {
+      const { summary, details } = explainHalt(verdict.group, verdict.halt, state);
+      return `the rollout halted after ${formatCount(awaited)}: ${summary}.${indent(details)}`;
+    }
     case 'rejected':
       return `${sanitizeForTerminal(verdict.instance)} rejected the change:\n  ${sanitizeForTerminal(verdict.why)}${undo}`;
     case 'unhealthy':
@@ -66,12 +83,15 @@ export function explainFailure({ verdict, state, awaited }: WaitResult): string 
       return `no instance reports on ${formatDisplayKey(state.prefix)}\n  The change is stored, but not confirmed.`;
     case 'pending':
       if (awaited.length > 0 && pending.length === 0) return `timed out with ${tally}, but not yet stable`;
+      if (pending.some(({ cause }) => cause === 'blocked'))
+        return `timed out with ${tally}\n${describeShortages(awaited).join('\n')}`;
       return `timed out with ${tally}; the rollout continues${pending.length > 0 ? `\n  Waiting for ${formatNames(pending)}.` : ''}`;
   }
 }
 
 export function toJson({ verdict, state, release, awaited, lost, denied }: WaitResult, elapsedMs: number): object {
   const unconfirmed = listNames(selectUnconfirmed(awaited));
+  const blocked = listGroups(awaited).flatMap((group) => toBlockedJson(group) ?? []);
   return {
     prefix: encodeJsonKey(byteStringToText(state.prefix)),
     release,
@@ -84,7 +104,12 @@ export function toJson({ verdict, state, release, awaited, lost, denied }: WaitR
     lost: listNames(lost),
     ...(denied.length > 0 && { denied }),
     uncoordinated: countUnpaced(awaited),
-    ...(verdict.kind === 'halted' && { instance: verdict.halt.instance, reason: verdict.halt.reason }),
+    ...(verdict.kind === 'halted' && {
+      instance: verdict.halt.instance,
+      reason: verdict.halt.reason,
+      pause: verdict.halt.pause,
+    }),
+    ...(blocked.length > 0 && { blocked }),
     ...(verdict.kind === 'rejected' && { instance: verdict.instance }),
     ...('why' in verdict && { reason: verdict.why }),
     instances: [...awaited, ...lost].map(toRowJson),

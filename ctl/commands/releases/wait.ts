@@ -10,11 +10,20 @@ import { hasUnreleasedValues, isFinished, listRows } from '../../../model/rollou
 import { RolloutWait } from '../../../model/rollout-status/wait.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
+import { warnOlderMembers } from '../rollouts/format.ts';
 import { createTimeoutOption } from '../services/wait-until.ts';
 import { openReader } from './releases.ts';
 import { ChangeGuard } from './superseded.ts';
 import { readUnreported, warnHeld, warnLost } from './unreachable.ts';
-import { describeSuccess, describeTally, explainFailure, toJson, type WaitResult } from './wait-output.ts';
+import {
+  describeShortages,
+  describeSuccess,
+  describeTally,
+  explainFailure,
+  listGroups,
+  toJson,
+  type WaitResult,
+} from './wait-output.ts';
 
 const POLL_MIN_MS = 500;
 const POLL_MAX_MS = 10_000;
@@ -55,6 +64,7 @@ export async function waitForRollout(
   const elapsedMs = performance.now() - startMs;
   const failure = explainFailure(result);
   warnLost(context, result.lost);
+  warnOlderMembers(context, listGroups(result.awaited));
   if (context.globals.format === 'json') context.print(JSON.stringify(toJson(result, elapsedMs)));
   else if (failure === undefined) for (const line of describeSuccess(result, elapsedMs)) context.print(line);
   if (failure !== undefined) throw new CommandError(failure);
@@ -111,6 +121,9 @@ async function poll(
 
 function showProgress(context: Context, bar: ProgressBar, { awaited }: WaitResult, last: WaitResult): void {
   if (awaited.length === 0) return;
+  // Between two turns, a report can show a shortage for a moment.
+  const known = describeShortages(last.awaited);
+  for (const message of describeShortages(awaited)) if (known.includes(message)) context.warnOnce(message);
   bar.show(awaited.filter(isFinished).length, awaited.length, String);
   const tally = describeTally(awaited);
   // There is no progress bar without a terminal, as in CI, so log a line instead.

@@ -1,24 +1,26 @@
 /** Formats rollout status for rosterctl. */
-import { utf8ToByteString } from '../../../core/util/bytes.ts';
+import type { ReleaseState } from '../../../model/releases/state.ts';
 import type { Row } from '../../../model/rollout-status/rows.ts';
 import {
   countUpdatedMembers,
+  findBlockedMember,
   type GroupProgress,
   isRollingOut,
-  type ReportedHalt,
+  listOlderMembers,
 } from '../../../model/rollouts/progress.ts';
 import type { Member, MemberState } from '../../../model/rollouts/records.ts';
-import { shellQuoteKey } from '../../changes/change-format.ts';
 import { pluralize } from '../../changes/plan.ts';
+import type { Context } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
+import { formatNameList } from '../services/format.ts';
+import { explainCrash, explainHalt, explainShortage, formatExplanation } from './problems.ts';
 
 const LISTED_MEMBERS_MAX = 10;
 
-export const describeHalt = ({ instance, reason }: ReportedHalt): string =>
-  sanitizeForTerminal(`${instance} ${reason}`);
-
-export const describeMember = ({ instance, state, reason }: Member): string =>
-  sanitizeForTerminal(`${instance} is ${state}${reason ? `: it ${reason}` : ''}`);
+export function describeMember({ instance, state, reason, check }: Member): string {
+  const detail = reason ? `: it ${reason}` : check && `: ${check} is not passing`;
+  return sanitizeForTerminal(`${instance} is ${state}${detail ?? ''}`);
+}
 
 export const formatCount = (rows: readonly Row[]): string =>
   `${rows.filter(({ state }) => state === 'updated').length} of ${pluralize(rows.length, 'instance')}`;
@@ -27,47 +29,59 @@ export const listNames = (rows: readonly Row[]): string[] => [...new Set(rows.ma
 
 export const toRowJson = ({ name, state, cause, group }: Row): object => ({ name, state, cause, group: group?.group });
 
-export const suggestResume = ({ prefix }: GroupProgress): string =>
-  `rosterctl config resume ${shellQuoteKey(utf8ToByteString(prefix))}`;
+export function warnOlderMembers(context: Context, groups: readonly GroupProgress[]): void {
+  const names = [...new Set(groups.flatMap(listOlderMembers).map(({ instance }) => instance))];
+  if (names.length === 0) return;
+  const list = sanitizeForTerminal(formatNameList(names));
+  context.warnOnce(`Warning: these instances run 0.4.0, and ignore --min-available and pauses:\n  ${list}`);
+}
+
+const limitLines = (lines: readonly string[]): readonly string[] =>
+  lines.length > LISTED_MEMBERS_MAX
+    ? [...lines.slice(0, LISTED_MEMBERS_MAX), `and ${lines.length - LISTED_MEMBERS_MAX} more`]
+    : lines;
 
 /** Returns no lines for an idle, healthy group. */
-export function describeGroup(group: GroupProgress, allRows: readonly Row[]): string[] {
-  const { members, halts } = group;
+export function describeGroup(group: GroupProgress, allRows: readonly Row[], state?: ReleaseState): string[] {
+  const { halts, crashes } = group;
   const name = sanitizeForTerminal(group.group);
-  const count = formatCount(allRows.filter((row) => row.group === group));
-  const formatMembers = (states: readonly MemberState[]): string[] => {
-    const found = members.filter(({ state }) => states.includes(state));
-    const lines = found.map((member) => `  ${describeMember(member)}`);
-    return found.length > LISTED_MEMBERS_MAX
-      ? [...lines.slice(0, LISTED_MEMBERS_MAX), `  and ${found.length - LISTED_MEMBERS_MAX} more`]
-      : lines;
-  };
-  if (halts.length > 0)
-    return [
-      `Rollout of ${name}: halted after ${count}.`,
-      ...halts.map((halt) => `  ${describeHalt(halt)}.`),
-      ...formatMembers(['restarting', 'unhealthy']),
-      `  To continue:  ${suggestResume(group)}`,
-    ];
-  if (isRollingOut(group))
-    return [`Rollout of ${name}: ${count} updated.`, ...formatMembers(['restarting', 'unhealthy'])];
-  const unhealthy = formatMembers(['unhealthy']);
-  return unhealthy.length === 0
+  const rows = allRows.filter((row) => row.group === group);
+  const listMembers = (...states: MemberState[]): Member[] =>
+    rows.flatMap(({ member, crash }) => (member && !crash && states.includes(member.state) ? member : []));
+  const [shortage, crashing] = [explainShortage(group), crashes.map(explainCrash)];
+  const problems = [
+    ...limitLines(listMembers('restarting', 'unhealthy').map(describeMember)),
+    // Instances usually crash with the same change, so its details appear once.
+    ...limitLines(crashing.map(({ summary }) => `${summary}.`)),
+    ...(crashing[0]?.details ?? []),
+    ...halts.flatMap((halt) => formatExplanation(explainHalt(group, halt, state))),
+    ...(shortage === undefined ? [] : formatExplanation(shortage)),
+  ].map((line) => `  ${line}`);
+  const count = formatCount(rows);
+  const stop = halts.some(({ pause }) => !pause) ? 'halted' : halts.length > 0 ? 'paused' : shortage && 'blocked';
+  if (stop !== undefined) return [`Rollout of ${name}: ${stop} after ${count}.`, ...problems];
+  if (isRollingOut(group)) return [`Rollout of ${name}: ${count} updated.`, ...problems];
+  const healthy = rows.filter(({ member, crash }) => member?.state === 'current' && !crash).length;
+  return problems.length === 0
     ? []
-    : [
-        `Group ${name}: ${countUpdatedMembers(group)} of ${pluralize(members.length, 'instance')} healthy.`,
-        ...unhealthy,
-      ];
+    : [`Group ${name}: ${healthy} of ${pluralize(rows.length, 'instance')} healthy.`, ...problems];
+}
+
+export function toBlockedJson(group: GroupProgress): object | undefined {
+  const member = findBlockedMember(group);
+  return member && { group: group.group, instance: member.instance, ...member.shortage };
 }
 
 export function toGroupJson(group: GroupProgress): object {
-  const { prefix, members, halts } = group;
+  const { prefix, members, halts, crashes } = group;
   return {
     group: group.group,
     prefix,
     state: halts.length > 0 ? 'halted' : isRollingOut(group) ? 'in-progress' : 'idle',
     updated: countUpdatedMembers(group),
     instances: members.map(({ instance: name, state, reason }) => ({ name, state, reason })),
-    halts: halts.map(({ instance, reason }) => ({ instance, reason })),
+    halts: halts.map(({ instance, reason, pause }) => ({ instance, reason, pause })),
+    blocked: toBlockedJson(group),
+    ...(crashes.length > 0 && { crashing: crashes.map(({ instance, reason }) => ({ instance, reason })) }),
   };
 }

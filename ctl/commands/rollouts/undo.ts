@@ -1,32 +1,39 @@
-/** Suggests commands to undo a failed change. */
+/** Names the change behind a failure, and suggests commands to undo it. */
 import { byteStringToUtf8, utf8ToByteString } from '../../../core/util/bytes.ts';
 import type { ReleaseState } from '../../../model/releases/state.ts';
-import { matchesStamps } from '../../../model/rollouts/change.ts';
-import type { Turn } from '../../../model/rollouts/records.ts';
+import type { Cause } from '../../../model/rollout-status/causes.ts';
 import { formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
 
-/** `turn` is the failed turn. It records what has changed, under any prefix, since the last known good values. */
-export function suggestUndo(state: ReleaseState, turn?: Pick<Turn, 'change' | 'previous'>): string[] {
-  const quotedPrefix = shellQuoteKey(state.prefix);
-  if (state.kind === 'canary') return [`rosterctl config abort ${quotedPrefix}`];
-  const rollback =
-    state.kind === 'stable' && state.record.previous > 0 ? [`rosterctl config rollback ${quotedPrefix}`] : [];
-  const { change, previous } = turn ?? {};
-  if (change === undefined || previous === undefined) return rollback;
-  const changed = Object.entries(change.stamps).filter(
-    ([range, stamp]) => !matchesStamps({ [range]: stamp }, previous.stamps),
-  );
-  const steps = changed.map(([range]) => {
-    const [prefix, good = 0] =
-      Object.entries(previous.releases).find(([releasePrefix]) => `${range}/`.startsWith(releasePrefix)) ?? [];
-    if (prefix === undefined || good === 0)
-      return `restore the previous values of ${formatDisplayKey(utf8ToByteString(range))}`;
-    const isDrift = change.releases[prefix] === good;
-    const isPrevious =
-      state.kind === 'stable' && prefix === byteStringToUtf8(state.prefix) && state.record.previous === good;
-    const flags = isDrift ? ` --to ${good} --force` : isPrevious ? '' : ` --to ${good}`;
-    return `rosterctl config rollback ${shellQuoteKey(utf8ToByteString(prefix))}${flags}`;
-  });
-  if (change.local !== previous.local) steps.push('restore the previous templates');
-  return steps.length > 0 ? [...new Set(steps)] : rollback;
+export const displayPrefix = (prefix: string): string => formatDisplayKey(utf8ToByteString(prefix));
+
+export const formatConfigCommand = (name: string, prefix: string): string =>
+  `rosterctl config ${name} ${shellQuoteKey(utf8ToByteString(prefix))}`;
+
+export function describeCause(cause: Cause): string {
+  if (cause.kind === 'templates') return 'a template edit';
+  const prefix = displayPrefix(cause.prefix);
+  if (cause.kind === 'keys') return `a change under ${prefix}`;
+  if (cause.kind === 'drift') return `a change under ${prefix} outside release ${cause.release}`;
+  return `${cause.kind === 'canary' ? 'the canary for ' : ''}release ${cause.release} of ${prefix}`;
+}
+
+/** `state` is that of the configuration that the user has asked about. It is blamed if no cause is known. */
+export function suggestUndo(state: ReleaseState | undefined, causes: readonly Cause[]): string[] {
+  if (causes.length > 0) return [...new Set(causes.map((cause) => suggestStep(state, cause)))];
+  if (state === undefined || state.kind === 'unreleased' || (state.kind === 'stable' && state.record.previous === 0))
+    return [];
+  return [formatConfigCommand(state.kind === 'canary' ? 'abort' : 'rollback', byteStringToUtf8(state.prefix))];
+}
+
+function suggestStep(state: ReleaseState | undefined, cause: Cause): string {
+  if (cause.kind === 'templates') return 'restore the previous templates';
+  const { prefix } = cause;
+  if (cause.kind === 'keys') return `restore the previous values of ${displayPrefix(prefix)}`;
+  const own = state !== undefined && byteStringToUtf8(state.prefix) === prefix ? state : undefined;
+  // A canary rules out a rollback.
+  if (cause.kind === 'canary' || own?.kind === 'canary') return formatConfigCommand('abort', prefix);
+  const rollback = formatConfigCommand('rollback', prefix);
+  if (cause.kind !== 'release') return `${rollback} --to ${cause.release} --force`;
+  const isDefault = cause.good === undefined || (own?.kind === 'stable' && own.record.previous === cause.good);
+  return isDefault ? rollback : `${rollback} --to ${cause.good}`;
 }

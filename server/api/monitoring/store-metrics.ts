@@ -13,9 +13,9 @@ import type { Measurements } from '../../member/measurements/measurements.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import { computeStoreSize } from '../rpc/store-size.ts';
 import type { RpcCounts } from './call-counts.ts';
-import { countHaltedRollouts } from './halted-rollouts.ts';
 import { registerHistogram } from './histogram-metric.ts';
 import { createPlainMetrics } from './plain-metrics.ts';
+import { countRolloutProblems, type RolloutCounts } from './rollout-problems.ts';
 
 export interface StoreSources extends Pick<Measurements, 'leaseTtl'> {
   readonly compactedAtMs: () => number;
@@ -45,8 +45,26 @@ export function registerStoreMetrics(
     const value = typeof found === 'string' ? undefined : found.kvs[0]?.value;
     return ((value && parseBackupReport(toByteString(value)))?.savedMs ?? 0) / 1000;
   });
-  gauge('roster_rollouts_halted', 'Number of rollout groups that a failed restart has halted.', () =>
-    countHaltedRollouts(() => machine.store),
+  // A scrape collects all metrics concurrently, so these share one scan.
+  let scan: Promise<RolloutCounts> | undefined;
+  const countRollouts = (name: keyof RolloutCounts) => async () => {
+    scan ??= countRolloutProblems(() => machine.store).finally(() => (scan = undefined));
+    return (await scan)[name];
+  };
+  gauge(
+    'roster_rollouts_halted',
+    'Number of rollout groups that a failed restart or a pause has halted.',
+    countRollouts('halted'),
+  );
+  gauge(
+    'roster_rollouts_blocked',
+    'Number of rollout groups that wait for more instances to be serving.',
+    countRollouts('blocked'),
+  );
+  gauge(
+    'roster_rollouts_crashing',
+    'Number of rollout groups with an instance that keeps crashing.',
+    countRollouts('crashing'),
   );
   counter('etcd_mvcc_put_total', 'Total number of puts seen by this member.', () => machine.store.changes.puts);
   counter(

@@ -73,18 +73,19 @@ it('logs and backs off while its writes have no effect, and continues once they 
   const log: Logger = { ...silentLogger, warn: (fields) => void warnings.push(JSON.stringify(fields)) };
   const [rollout] = (await startGroup(client, 1, log)) as [Rollout<string>];
   const offer = await publish(client, '20');
-  const put = client.put.bind(client);
+  const txn = client.txn.bind(client);
   const attemptsMs: number[] = [];
-  client.put = (_key, value) => {
+  client.txn = (request, options) => {
+    if (!request.success?.some(({ request_put }) => request_put?.key.includes('/queue/'))) return txn(request, options);
     if (warnings.length > 0) attemptsMs.push(performance.now());
-    return put('elsewhere', value);
+    return txn({}, options);
   };
   rollout.offer(offer);
 
   await expect.poll(() => attemptsMs.length).toBeGreaterThanOrEqual(3);
   expect(attemptsMs[2]! - attemptsMs[0]!).toBeGreaterThan(150);
   expect(warnings).toEqual([expect.stringContaining('no progress')]);
-  client.put = put;
+  client.txn = txn;
   await expect.poll(() => rollout.target).toBe('20');
 });
 

@@ -8,7 +8,7 @@ import { runStatus } from '../../../confd/cli/status-command.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { nestWrites, splitIntoChunks } from '../../../model/nested-writes.ts';
 import { formatSubscriberKey } from '../../../model/releases/report.ts';
-import { RANGE_KEYS_MAX } from '../../../server/api/monitoring/halted-rollouts.ts';
+import { RANGE_KEYS_MAX } from '../../../server/api/monitoring/rollout-problems.ts';
 import type { Keys } from '../../model/fleet/keys.ts';
 import { freePort } from '../../support/ports.ts';
 import { startRoster } from '../../support/roster.ts';

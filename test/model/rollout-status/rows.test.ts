@@ -18,7 +18,7 @@ const createMember = (fields: Partial<MemberRecord>): MemberRecord => {
   return { ...GROUP, instance: 'a', keyName: 'a', state: 'current', stamps: NEW, ...fields };
 };
 const createGroup = (members: MemberRecord[], fields: Partial<GroupProgress> = {}): GroupProgress => {
-  return { ...GROUP, members, records: members, turns: 0, halts: [], ...fields };
+  return { ...GROUP, members, records: members, turns: 0, blocked: [], crashes: [], halts: [], ...fields };
 };
 
 it.each([

@@ -20,6 +20,9 @@ const [good, bad, canary] = [
 ];
 const halt = { id: 'halt', instance: 'other', reason: 'crashed', change: bad.change, revision: 10 };
 const halted: Group = {
+  prefix: WEB,
+  pauses: [],
+  waivers: [],
   members: 1,
   unhealthy: 0,
   turnCount: 0,

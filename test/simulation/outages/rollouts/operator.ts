@@ -18,6 +18,7 @@ import {
 import { type Configuration, ReleaseReader } from '../../../../model/releases/reader.ts';
 import { parseRelease } from '../../../../model/releases/release.ts';
 import { getNextRelease, parseState } from '../../../../model/releases/state.ts';
+import { resumeRollouts } from '../../../../model/rollouts/operations.ts';
 import type { ReportedHalt } from '../../../../model/rollouts/progress.ts';
 import { nowMs } from '../platform/scheduler.ts';
 import { ENDPOINTS, type Store } from '../system/store.ts';
@@ -106,7 +107,7 @@ export class Operator {
   }
 
   resume(): Promise<void> {
-    return new ProgressReader(this.client, {}).resume(PREFIX);
+    return resumeRollouts(this.#store, PREFIX);
   }
 
   /** Runs `--wait`. Resolves to the error message, or undefined on success. */

@@ -1,4 +1,4 @@
-/** Counts halted rollouts. Of the subscriber reports, reads only the halt and turn values. */
+/** Counts the rollout groups that need an operator. Reads no member records or other reports. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { MvccStore } from '../../../core/mvcc/store.ts';
 import {
@@ -23,32 +23,44 @@ const RANGE_BYTES_MAX = 8 * 1024 * 1024;
 
 type Store = Pick<MvccStore, 'keys' | 'range'>;
 
+export interface RolloutCounts {
+  halted: number;
+  blocked: number;
+  crashing: number;
+}
+
+/** A group can have a problem only if it has a key in one of these. */
+const PROBLEM_SECTIONS = [SECTIONS.halts, SECTIONS.held, SECTIONS.blocked, SECTIONS.crashes];
+
 /** `getStore` is called for each read, because a snapshot can replace the store. */
-export async function countHaltedRollouts(getStore: () => Store): Promise<number> {
+export async function countRolloutProblems(getStore: () => Store): Promise<RolloutCounts> {
   const source = createSource(getStore);
-  let count = 0;
+  const counts = { halted: 0, blocked: 0, crashing: 0 };
   for (const directory of await findCandidates(getStore)) {
     // Read these synchronously, so that a rollout turn that ends between reads does not look abandoned.
-    const records = [SECTIONS.halts, SECTIONS.held, SECTIONS.alive].map((name) =>
-      readRange(getStore(), directory + name),
-    );
+    const records = [...PROBLEM_SECTIONS, SECTIONS.alive].map((name) => readRange(getStore(), directory + name));
     if (records.includes(undefined)) continue;
     for (const group of summarizeRollouts(records.flatMap((entries) => entries ?? []))) {
-      if ((await withoutEndedHalts(source, group)).halts.length > 0) count++;
+      const { halts, blocked, crashes } = await withoutEndedHalts(source, group);
+      if (halts.length > 0) counts.halted++;
+      if (blocked.length > 0) counts.blocked++;
+      if (crashes.length > 0) counts.crashing++;
     }
     await nextTurn();
   }
-  return count;
+  return counts;
 }
 
-/** Returns the directories of the groups that have a halt or a turn. */
+/** Returns the groups' directories. */
 async function findCandidates(getStore: () => Store): Promise<Set<ByteString>> {
   const directories = new Set<ByteString>();
   for (let from: ByteString | undefined = SUBSCRIBERS_PREFIX; from !== undefined; await nextTurn()) {
     const { keys, next } = getStore().keys(from, prefixEnd(SUBSCRIBERS_PREFIX), KEYS_PER_SLICE);
     for (const key of keys) {
-      const at = Math.max(key.lastIndexOf(SECTIONS.halts), key.lastIndexOf(SECTIONS.held));
-      if (at > 0 && parseRecordKey(byteStringToUtf8(key)) !== undefined) directories.add(key.slice(0, at));
+      const parent = key.slice(0, key.lastIndexOf('/') + 1);
+      const section = PROBLEM_SECTIONS.find((name) => parent.endsWith(`/${name}`));
+      if (section !== undefined && parseRecordKey(byteStringToUtf8(key)) !== undefined)
+        directories.add(parent.slice(0, -section.length));
     }
     from = next;
   }

@@ -1,0 +1,123 @@
+/** The `config pause` and `config resume` commands. */
+import type { Command } from 'commander';
+import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
+import { type ByteString, byteStringToUtf8 } from '../../../core/util/bytes.ts';
+import { byteStringToText } from '../../../lib/text/byte-text.ts';
+import { pauseRollouts, readPause, resumeRollouts } from '../../../model/rollouts/operations.ts';
+import {
+  findBlockedMember,
+  type GroupProgress,
+  listUnpacedSubscribers,
+  type ReportedHalt,
+} from '../../../model/rollouts/progress.ts';
+import { readIfPermitted } from '../../../model/store.ts';
+import { formatDisplayKey } from '../../changes/change-format.ts';
+import { CommandError, type Context, Exit } from '../../context/context.ts';
+import { allowBinaryArgs } from '../../input/raw-input.ts';
+import { sanitizeForTerminal } from '../../output/columns.ts';
+import { unsupportedFormatError } from '../../output/print.ts';
+import { encodeJsonKey } from '../../output/text.ts';
+import { warnOlderMembers } from '../rollouts/format.ts';
+import { formatDetail, suggestResume } from '../rollouts/problems.ts';
+import { formatConfigCommand, suggestUndo } from '../rollouts/undo.ts';
+import { formatNameList } from '../services/format.ts';
+import { rejectMistypedPrefix } from './prefix-typos.ts';
+import { getAuthor } from './publish.ts';
+import { openReader, openStore, parseConfigRef } from './releases.ts';
+import { addWaitFlags, type WaitFlags, waitForRollout } from './wait.ts';
+
+type ResumeFlags = WaitFlags & { force?: boolean };
+
+export function addPauseCommands(config: Command, context: Context): void {
+  allowBinaryArgs(config.command('pause [args...]'))
+    .usage('<prefix> [options]')
+    .description('Halts the rollouts of a prefix until you resume them or roll back')
+    .action((args: string[]) => pause(context, args));
+  const command = allowBinaryArgs(config.command('resume [args...]'))
+    .usage('<prefix> [options]')
+    .description('Continues a paused or halted rollout; an instance that failed retries last')
+    .option('--force', 'also continue a blocked rollout, although too few instances are serving');
+  addWaitFlags(command).action((args: string[], flags: ResumeFlags) => resume(context, args, flags));
+}
+
+async function parsePrefix(context: Context, command: string, args: readonly string[]): Promise<ByteString> {
+  const { format } = context.globals;
+  if (format !== 'simple' && format !== 'json') throw unsupportedFormatError(format);
+  const [name = ''] = args;
+  const { prefix, release } = parseConfigRef(name);
+  if (args.length !== 1 || name === '' || release !== undefined)
+    throw new CommandError(`config ${command} requires one prefix, without @N`, Exit.BAD_ARGUMENTS);
+  await rejectMistypedPrefix(context, name);
+  return prefix;
+}
+
+const toJsonKey = (prefix: ByteString) => encodeJsonKey(byteStringToText(prefix));
+const formatNames = (names: readonly string[]): string => sanitizeForTerminal(formatNameList([...new Set(names)]));
+
+async function pause(context: Context, args: readonly string[]): Promise<void> {
+  const prefix = await parsePrefix(context, 'pause', args);
+  const [store, reader, name] = [openStore(context), openReader(context), formatDisplayKey(prefix)];
+  const state = await reader.readState(prefix);
+  const readGroups = () => readIfPermitted(store, new ProgressReader(context.client, context.call).read(prefix));
+  const readsPrefix = ({ records }: GroupProgress) =>
+    records.some(({ stamps }) => Object.hasOwn(stamps, byteStringToUtf8(prefix)));
+  if (state.kind === 'unreleased' && (await readGroups())?.some(readsPrefix) === false)
+    throw new CommandError(`${name} has no releases, and no instance takes turns on it`, Exit.INVALID_INPUT);
+  await pauseRollouts(store, prefix, getAuthor(context));
+
+  const groups = await readGroups();
+  const members = groups?.flatMap((group) => group.members) ?? [];
+  const restarting = members.flatMap(({ instance, state }) => (state === 'restarting' ? instance : []));
+  const paused = groups?.flatMap((group) => (group.members.length > 0 ? group.group : [])) ?? [];
+  if (context.globals.format === 'json')
+    context.print(JSON.stringify({ prefix: toJsonKey(prefix), paused, restarting }));
+  else {
+    context.print(`Paused ${name}: no further instance restarts for a change.`);
+    const details = [
+      ...formatDetail('Finishing', restarting.length > 0 ? [formatNames(restarting)] : []),
+      ...formatDetail('To undo', suggestUndo(state, [])),
+      ...formatDetail('To continue', [formatConfigCommand('resume', byteStringToUtf8(prefix))]),
+    ];
+    for (const line of details) context.print(`  ${line}`);
+  }
+  if (groups === undefined) return;
+  warnOlderMembers(context, groups);
+  const unpaced = listUnpacedSubscribers((await readIfPermitted(store, reader.readSubscribers(state))) ?? [], groups);
+  if (unpaced.length > 0)
+    context.warn(
+      `Warning: these instances take no turns, and still get every change at once:\n  ${formatNames(unpaced.map((each) => each.name))}`,
+    );
+  else if (members.length === 0) context.warn(`Warning: no instance reports that it takes turns on ${name}`);
+}
+
+async function resume(context: Context, args: readonly string[], flags: ResumeFlags): Promise<void> {
+  const prefix = await parsePrefix(context, 'resume', args);
+  const store = openStore(context);
+  const groups = await new ProgressReader(context.client, context.call).read(prefix);
+  const isPaused = (await readPause(store, prefix)) !== undefined;
+  const isLifted = ({ record, pause }: ReportedHalt): boolean =>
+    pause === undefined ? record !== undefined : pause.prefix === byteStringToUtf8(prefix);
+  const resumed = groups.filter(({ halts, blocked }) => halts.some(isLifted) || (flags.force && blocked.length > 0));
+  if (resumed.length === 0 && !isPaused) throw explainRefusal(prefix, groups);
+  await resumeRollouts(store, prefix, { force: flags.force === true });
+  const names = resumed.map(({ group }) => group);
+  if (context.globals.format === 'json') context.print(JSON.stringify({ prefix: toJsonKey(prefix), resumed: names }));
+  else if (names.length === 0) context.print(`${formatDisplayKey(prefix)} is no longer paused.`);
+  else for (const group of names) context.print(`Resumed the rollout of ${sanitizeForTerminal(group)}.`);
+  await waitForRollout(context, prefix, flags);
+}
+
+function explainRefusal(prefix: ByteString, groups: readonly GroupProgress[]): CommandError {
+  const halted = groups.find(({ halts }) => halts.length > 0);
+  const blocked = groups.find(findBlockedMember);
+  const halt = halted?.halts[0];
+  const other = halt?.pause ? 'another prefix is paused' : 'the halted rollout belongs to another prefix';
+  const failure = new CommandError(
+    halted === undefined ? `no rollout of ${formatDisplayKey(prefix)} is halted` : other,
+  );
+  if (halted !== undefined)
+    failure.hint = `${halt?.pause ? '' : 'a group belongs to its last prefix; '}run ${suggestResume(halted, halt)}`;
+  else if (blocked !== undefined)
+    failure.hint = `too few instances are serving; to restart anyway, run ${suggestResume(blocked)} --force`;
+  return failure;
+}

@@ -1,0 +1,127 @@
+/**
+ * Decides whether enough other instances are serving for one to restart.
+ *
+ * A member's record outlives its process by up to 30 s, and lags behind its health. The head of the queue therefore
+ * calls the members that it relies on, and starts its turn only while their answers are recent.
+ */
+import { InvalidRecord } from '../invalid-record.ts';
+import { parseOverride } from '../services/override.ts';
+import { type Change, isSameChange, matchesStamps } from './change.ts';
+import { holdsTurn, type InstanceState, isStable, type Values } from './instance.ts';
+import type { RolloutPolicy } from './policy.ts';
+import { type Availability, type Member, type Shortage, UNAVAILABLE_LISTED_MAX } from './records.ts';
+
+/** How long an answer is valid, and how long a member may take to give it before it is reported as unresponsive. */
+export const ANSWER_MS = 5_000;
+/** Additional members to call, so that a slow one delays nothing. */
+const SPARE_CALLS = 2;
+
+export function toAvailability(state: InstanceState<Values>): Availability {
+  if (holdsTurn(state) || state.phase.kind === 'curing') return 'restarting';
+  if (state.health.kind === 'unhealthy') return 'unhealthy';
+  if (!isStable(state)) return 'starting';
+  return state.isDrained ? 'drained' : 'serving';
+}
+
+/** Whether the instance can restart at no cost, and proves nothing by doing so. */
+export const isIdle = ({ isDrained }: InstanceState<Values>, { minAvailable }: RolloutPolicy): boolean =>
+  isDrained && minAvailable !== 0;
+
+/** How many other instances must be serving before this one takes a turn. */
+export function countRequired(
+  state: InstanceState<Values>,
+  group: { readonly members: number; readonly waivers: readonly Change[] },
+  { minAvailable = Math.min(group.members, 1) }: RolloutPolicy,
+): number {
+  const isWaived = group.waivers.some((change) => isSameChange(change, state.wanted.change));
+  return isWaived || state.isDrained || state.health.kind !== 'healthy' ? 0 : minAvailable;
+}
+
+/**
+ * Matches by name, for a member that does not register itself or is older than version 0.5.0. `overrides` are those of
+ * the service that its group is named after, by instance ID. A default ID starts with the hostname.
+ */
+export function isDrainedByName(instance: string, overrides: ReadonlyMap<string, string>): boolean {
+  return [...overrides].some(([id, text]) => {
+    const override = id === instance || id.startsWith(`${instance}:`) ? parseOverride(text) : undefined;
+    if (override === undefined || override instanceof InvalidRecord) return false;
+    return override.state !== undefined || override.weight === 0;
+  });
+}
+
+/** What is known about the members that are older than version 0.5.0, besides their records. */
+export interface Evidence {
+  /** The last segments of the keys of the members that are starting or unhealthy. */
+  readonly unhealthy: ReadonlySet<string>;
+  /** The instances that hold a turn. */
+  readonly restarting: ReadonlySet<string>;
+  readonly overrides: ReadonlyMap<string, string>;
+}
+
+export function inferAvailability(keyName: string, { instance, state }: Member, evidence: Evidence): Availability {
+  if (state === 'restarting' || evidence.restarting.has(instance)) return 'restarting';
+  if (state === 'starting') return 'starting';
+  if (state === 'unhealthy' || evidence.unhealthy.has(keyName)) return 'unhealthy';
+  return isDrainedByName(instance, evidence.overrides) ? 'drained' : 'serving';
+}
+
+/** Another member of the group. */
+export interface Peer {
+  readonly keyName: string;
+  readonly member: Member;
+  readonly availability: Availability;
+  /** This instance's latest call to it. */
+  readonly call: { readonly sentMs: number; readonly isAnswered: boolean } | undefined;
+}
+
+export type RollCallStep =
+  /** `untilMs` is when the first of the answers expires. */
+  | { readonly kind: 'confirmed'; readonly untilMs: number }
+  | { readonly kind: 'call'; readonly peers: readonly Peer[] }
+  | { readonly kind: 'listen'; readonly untilMs: number }
+  | { readonly kind: 'blocked'; readonly shortage: Shortage };
+
+/** Older members answer no calls, so their records must suffice. */
+const needsCall = ({ member }: Peer): boolean => member.availability !== undefined;
+
+const isUnresponsive = ({ call }: Peer, nowMs: number): boolean =>
+  call !== undefined && !call.isAnswered && nowMs >= call.sentMs + ANSWER_MS;
+
+const listCandidates = (peers: readonly Peer[], nowMs: number): Peer[] =>
+  peers.filter((peer) => peer.availability === 'serving' && !isUnresponsive(peer, nowMs));
+
+/** Whether reading more of the group's members cannot help. */
+export const hasEnoughPeers = (peers: readonly Peer[], required: number, nowMs: number): boolean =>
+  listCandidates(peers, nowMs).length >= required + SPARE_CALLS;
+
+export function decideRollCall(peers: readonly Peer[], required: number, nowMs: number): RollCallStep {
+  const candidates = listCandidates(peers, nowMs);
+  if (candidates.length < required) {
+    const unavailable = peers
+      .filter((peer) => !candidates.includes(peer))
+      .slice(0, UNAVAILABLE_LISTED_MAX)
+      .map(({ member, availability }) => ({
+        instance: member.instance,
+        cause: availability === 'serving' ? ('unresponsive' as const) : availability,
+      }));
+    return { kind: 'blocked', shortage: { required, serving: candidates.length, unavailable } };
+  }
+  const isRecent = ({ call }: Peer): boolean => call !== undefined && nowMs < call.sentMs + ANSWER_MS;
+  const isConfirmed = (peer: Peer): boolean => !needsCall(peer) || (isRecent(peer) && peer.call?.isAnswered === true);
+  const confirmed = candidates.filter(isConfirmed);
+  if (confirmed.length >= required) return { kind: 'confirmed', untilMs: findExpiry(confirmed) };
+  const chosen = candidates.filter(needsCall).slice(0, required + SPARE_CALLS);
+  const due = chosen.filter((peer) => !isRecent(peer));
+  if (due.length > 0) return { kind: 'call', peers: due };
+  return { kind: 'listen', untilMs: findExpiry(chosen) };
+}
+
+const findExpiry = (peers: readonly Peer[]): number =>
+  Math.min(...peers.flatMap(({ call }) => call?.sentMs ?? [])) + ANSWER_MS;
+
+/** Whether a drained peer has yet to try `change`. */
+export const hasDrainedPeerBehind = (peers: readonly Peer[], change: Change): boolean =>
+  peers.some(
+    ({ member: { availability, state, stamps } }) =>
+      availability === 'drained' && (state === 'waiting' || !matchesStamps(stamps, change.stamps)),
+  );

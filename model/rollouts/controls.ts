@@ -1,0 +1,51 @@
+/**
+ * The records with which operators control rollouts. Publishers cannot write under the reports prefix, so these are
+ * stored next to the releases.
+ */
+import { isObject, isString, isStringList, parseObjectOrEmpty } from '../json.ts';
+import { RELEASES_PREFIX } from '../releases/prefixes.ts';
+import { type Change, isChange } from './change.ts';
+
+export interface Pause {
+  readonly prefix: string;
+  /** The author, as claimed by the client. */
+  readonly by: string;
+}
+
+/** Limits the copy of the author's name in every member record. */
+const AUTHOR_LENGTH_MAX = 100;
+
+export const formatPause = (by: string): string => JSON.stringify({ by });
+
+/** A damaged record still pauses. */
+export function parsePause(prefix: string, text: string): Pause {
+  const { by } = parseObjectOrEmpty(text);
+  return { prefix, by: isString(by) ? by.slice(0, AUTHOR_LENGTH_MAX) : '' };
+}
+
+export const isPause = (value: unknown): value is Pause => isObject(value) && [value.prefix, value.by].every(isString);
+
+/** Lets one group roll out one change regardless of how many instances are serving. */
+export interface Waiver {
+  readonly group: string;
+  readonly change: Change;
+}
+
+export interface Resumption {
+  /** The IDs of the halts that an operator has lifted. */
+  readonly halts: readonly string[];
+  readonly waivers: readonly Waiver[];
+}
+
+export const formatResumeKey = (prefix: string): string => `${RELEASES_PREFIX}${prefix}resume`;
+
+export const formatResumption = ({ halts, waivers }: Resumption): string =>
+  JSON.stringify({ halts, ...(waivers.length > 0 && { waivers }) });
+
+export function parseResumption(text: string): Resumption {
+  const { halts, waivers } = parseObjectOrEmpty(text);
+  return { halts: isStringList(halts) ? halts : [], waivers: Array.isArray(waivers) ? waivers.filter(isWaiver) : [] };
+}
+
+const isWaiver = (value: unknown): value is Waiver =>
+  isObject(value) && isString(value.group) && isChange(value.change);
