@@ -287,6 +287,7 @@ export class Coordinator {
 
   async #queueForTurn(change: Change, group: GroupSnapshot, options: CallOptions): Promise<WakeCondition | undefined> {
     const [state, { policy }, { keys }] = [this.#instance.getState(), this.#instance, this.#store];
+    const isHealthCurrent = state.health.kind !== 'healthy' || this.#instance.confirmHealth();
     const queue = isIdle(state, policy) ? 'drainedQueue' : 'queue';
     const lease = await this.#lease.acquire(options);
     if (group.ticket?.lease !== lease.id || !this.#store.isInQueue(group.ticket, queue)) {
@@ -296,6 +297,8 @@ export class Coordinator {
     // Only the head of the queue watches the turns, so a finished turn wakes just one instance.
     const predecessor = await this.#store.findPredecessor(group.ticket, queue, options);
     if (predecessor !== undefined) return { ranges: [{ key: predecessor.key, range_end: '' }] };
+    // An application that has failed unnoticed needs no turn, and must not halt the rollout.
+    if (!isHealthCurrent) return {};
     const headRanges = [keys.turns, keys.section('unhealthy')];
     if (!hasFreeTurn(state, group, policy)) return { ranges: headRanges };
 

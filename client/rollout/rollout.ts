@@ -113,7 +113,8 @@ export class Rollout<T> {
   /** The passes since this instance last waited, or the number of turns last changed. */
   #busyPasses = 0;
   #turnCount = 0;
-  #isCalled = false;
+  /** Whether a pass is waiting for the result of a health check. */
+  #awaitsHealth = false;
   #blockage: Blockage | undefined;
   #lastWarning: string | undefined;
   #runLoop: Promise<void> | undefined;
@@ -134,7 +135,11 @@ export class Rollout<T> {
       policy,
       logName,
       getState: () => this.state,
-      confirmHealth: () => options.confirmHealth?.() ?? true,
+      confirmHealth: () => {
+        const isCurrent = options.confirmHealth?.() ?? true;
+        this.#awaitsHealth ||= !isCurrent;
+        return isCurrent;
+      },
       readGroup: (call) => this.#reader.read(undefined, undefined, call),
       dispatch: (event) => this.#dispatch(event),
       wake: () => this.#wakeController.abort(),
@@ -209,7 +214,7 @@ export class Rollout<T> {
   noteHealth(isHealthy: boolean): void {
     const previous = this.state;
     this.#dispatch({ kind: 'health', isHealthy });
-    if (this.#isCalled) this.#wakeController.abort();
+    if (this.#awaitsHealth) this.#wakeController.abort();
     if (isHealthy || this.state === previous || previous.phase.kind !== 'probation') return;
     void this.#isRollingOut().then((isRollingOut) => this.#dispatch({ kind: 'degraded', isRollingOut }));
   }
@@ -304,7 +309,7 @@ export class Rollout<T> {
     await this.#stampOffer(call);
     const group = await this.#reader.read(this.#membership.keyName, this.state.wanted.change, call);
     if (!this.#options.reportsDrains) this.#dispatch({ kind: 'drain', isDrained: group.isDrainedByName }, false);
-    this.#isCalled = group.unansweredCall !== undefined;
+    this.#awaitsHealth = false;
     this.#recordHalts(group.halts);
     const wait = await this.#coordinator.reconcile(group, call);
     this.#busyPasses = wait === undefined && group.turnCount === this.#turnCount ? this.#busyPasses + 1 : 0;
@@ -367,7 +372,7 @@ export class Rollout<T> {
     const lists = [...sharedRanges, ...(ranges ?? [])].map((range) => ({ ...range, revision, kvs: [] }));
     await Promise.race([
       waitForChange(this.#client, lists, { signal, tracker: this.#tracker, endsOnReconnect: true }),
-      sleep(Math.ceil(dueMs - nowMs), signal),
+      sleep(Math.max(0, Math.ceil(dueMs - nowMs)), signal),
     ]);
   }
 
@@ -393,7 +398,7 @@ export class Rollout<T> {
     clearTimeout(this.#timer);
     const dueMs = findNextTickMs(this.state, this.#options.policy);
     if (dueMs === undefined) return;
-    this.#timer = setTimeout(() => this.#dispatch({ kind: 'tick' }), Math.ceil(dueMs - performance.now()));
+    this.#timer = setTimeout(() => this.#dispatch({ kind: 'tick' }), Math.max(0, Math.ceil(dueMs - performance.now())));
   }
 
   #recordHalts(halts: readonly StoredHalt[]): void {

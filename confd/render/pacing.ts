@@ -78,7 +78,7 @@ export class Pacing {
   #probeLoop: Promise<void> | undefined;
   /** Whether the running probe loop has a result, and its last one was a success. */
   #isProbePassing = false;
-  /** When another host last asked whether the service is healthy. */
+  /** When the rollout last asked whether the service is healthy. */
   #calledMs = Number.NEGATIVE_INFINITY;
 
   constructor(resource: Resource, units: readonly RenderUnit[], settings: PacingSettings, host: PacingHost) {
@@ -100,9 +100,7 @@ export class Pacing {
       confirmHealth: () => this.#isHealthCurrent(),
       onRestart: () => queueMicrotask(() => host.onTarget()),
       onChange: () => {
-        if (!this.#isStarted) return;
-        if (this.#needsProbe()) this.#startProbing(false);
-        settings.onSettled();
+        if (this.#isStarted) settings.onSettled();
       },
     });
   }

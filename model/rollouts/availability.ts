@@ -109,15 +109,15 @@ export function decideRollCall(peers: readonly Peer[], required: number, nowMs: 
   const isRecent = ({ call }: Peer): boolean => call !== undefined && nowMs < call.sentMs + ANSWER_MS;
   const isConfirmed = (peer: Peer): boolean => !needsCall(peer) || (isRecent(peer) && peer.call?.isAnswered === true);
   const confirmed = candidates.filter(isConfirmed);
-  if (confirmed.length >= required) return { kind: 'confirmed', untilMs: findExpiry(confirmed) };
+  if (confirmed.length >= required) return { kind: 'confirmed', untilMs: findExpiry(confirmed, nowMs) };
   const chosen = candidates.filter(needsCall).slice(0, required + SPARE_CALLS);
   const due = chosen.filter((peer) => !isRecent(peer));
   if (due.length > 0) return { kind: 'call', peers: due };
-  return { kind: 'listen', untilMs: findExpiry(chosen) };
+  return { kind: 'listen', untilMs: findExpiry(chosen, nowMs) };
 }
 
-const findExpiry = (peers: readonly Peer[]): number =>
-  Math.min(...peers.flatMap(({ call }) => call?.sentMs ?? [])) + ANSWER_MS;
+const findExpiry = (peers: readonly Peer[], nowMs: number): number =>
+  Math.min(nowMs, ...peers.flatMap(({ call }) => call?.sentMs ?? [])) + ANSWER_MS;
 
 /** Whether a drained peer has yet to try `change`. */
 export const hasDrainedPeerBehind = (peers: readonly Peer[], change: Change): boolean =>

@@ -141,6 +141,15 @@ function toProgress({
   };
 }
 
+/** Selects the groups that read keys under `prefix`, without the records that describe their other prefixes. */
+export function selectReaders(groups: readonly GroupProgress[], prefix: string): GroupProgress[] {
+  const isRelevant = ({ stamps }: Member): boolean => Object.keys(stamps).some((range) => range.startsWith(prefix));
+  return groups.flatMap((group) => {
+    const records = group.records.filter(isRelevant);
+    return records.length > 0 || group.prefix.startsWith(prefix) ? { ...group, records } : [];
+  });
+}
+
 /** Omits resumed halts. Instances delete these, but there may be no instance running. */
 export function withoutResumedHalts(group: GroupProgress, resumed: readonly string[]): GroupProgress {
   return { ...group, halts: group.halts.filter(({ record }) => record === undefined || !resumed.includes(record.id)) };

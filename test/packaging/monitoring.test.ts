@@ -61,7 +61,7 @@ describe('alert rules and dashboard', () => {
     const { promtool } = requirePeers(context, 'promtool');
     expect(
       execFileSync(promtool, ['check', 'rules', `${MONITORING_DIRECTORY}roster-rules.yaml`], { encoding: 'utf8' }),
-    ).toContain('SUCCESS: 13 rules found');
+    ).toContain('SUCCESS: 15 rules found');
   });
 
   it('alert on an old backup, but not after a restart', (context) => {
@@ -96,23 +96,24 @@ describe('alert rules and dashboard', () => {
     execFileSync(promtool, ['test', 'rules', file]);
   });
 
-  it('alert once on a halted rollout, whether members or renderers report it', (context) => {
+  it.for([
+    ['RosterRolloutHalted', 'roster_rollouts_halted', 'roster_confd_rollouts_halted'],
+    ['RosterRolloutBlocked', 'roster_rollouts_blocked', 'roster_confd_rollouts_blocked'],
+    ['RosterInstancesCrashing', 'roster_rollouts_crashing'],
+  ])('raise %s once, however many processes report it', ([alert, ...metrics], context) => {
     const { promtool } = requirePeers(context, 'promtool');
     const scenario = (metric: string, values: string, alerts: number) => ({
       interval: '1m',
       input_series: ['a', 'b'].map((instance) => ({ series: `${metric}{job="x",instance="${instance}"}`, values })),
       promql_expr_test: [
         {
-          expr: 'count(ALERTS{alertname="RosterRolloutHalted",alertstate="firing"}) or vector(0)',
-          eval_time: '3m',
+          expr: `count(ALERTS{alertname="${alert}",alertstate="firing"}) or vector(0)`,
+          eval_time: '7m',
           exp_samples: [{ labels: '{}', value: alerts }],
         },
       ],
     });
-    const tests = ['roster_rollouts_halted', 'roster_confd_rollouts_halted'].flatMap((metric) => [
-      scenario(metric, '0 1 1 1', 1),
-      scenario(metric, '1 1 1 0', 0),
-    ]);
+    const tests = metrics.flatMap((metric) => [scenario(metric, '0 1x6', 1), scenario(metric, '1x6 0', 0)]);
     const file = join(directory, 'rollout-tests');
     writeFileSync(file, JSON.stringify({ rule_files: [`${MONITORING_DIRECTORY}roster-rules.yaml`], tests }));
     execFileSync(promtool, ['test', 'rules', file]);

@@ -77,7 +77,7 @@ export function addFailingCommand(program: Command, context: Context): void {
     .action((service: string | undefined) => listFailures(context, service));
 }
 
-async function listFailures(context: Context, service: string | undefined): Promise<void> {
+export async function listFailures(context: Context, service: string | undefined): Promise<void> {
   const { format } = context.globals;
   if (format !== 'simple' && format !== 'json') throw unsupportedFormatError(format);
   if (service?.includes('/') || service === '') {

@@ -1,7 +1,7 @@
 /** The `config status` command: shows which release each instance is running and why any are out of sync. */
 import type { Command } from 'commander';
 import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
-import { type ByteString, utf8ToByteString } from '../../../core/util/bytes.ts';
+import { type ByteString, byteStringToUtf8, utf8ToByteString } from '../../../core/util/bytes.ts';
 import { describeDeletion, isDeleted } from '../../../model/releases/deletion.ts';
 import { findDrift } from '../../../model/releases/plan.ts';
 import { CONFIGURATIONS_PREFIX } from '../../../model/releases/prefixes.ts';
@@ -12,7 +12,12 @@ import { hasUnreleasedValues, listRows, type Row } from '../../../model/rollout-
 import { isHeld, isLost } from '../../../model/rollout-status/unreported.ts';
 import type { Pause } from '../../../model/rollouts/controls.ts';
 import { readPause } from '../../../model/rollouts/operations.ts';
-import { type GroupProgress, isRollingOut, listUncoordinatedSubscribers } from '../../../model/rollouts/progress.ts';
+import {
+  type GroupProgress,
+  isRollingOut,
+  listUncoordinatedSubscribers,
+  selectReaders,
+} from '../../../model/rollouts/progress.ts';
 import { readIfPermitted } from '../../../model/store.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
@@ -41,7 +46,7 @@ export function addStatusCommand(config: Command, context: Context): void {
     .action((args: string[], { all = false }: { all?: boolean }) => showStatus(context, args, all));
 }
 
-async function showStatus(context: Context, args: readonly string[], all: boolean): Promise<void> {
+export async function showStatus(context: Context, args: readonly string[], all: boolean): Promise<void> {
   const { format } = context.globals;
   if (format !== 'simple' && format !== 'json') throw unsupportedFormatError(format);
   if (args.length > 1) throw new CommandError('config status accepts at most one prefix', Exit.BAD_ARGUMENTS);
@@ -62,14 +67,16 @@ async function showStatus(context: Context, args: readonly string[], all: boolea
     utf8ToByteString(group.prefix).startsWith(prefix);
   if (allGroups.some((group) => group.halts.length > 0 || isRollingOut(group))) context.exitCode = EXIT_OUT_OF_SYNC;
   for (const prefix of prefixes) {
-    const groups = isOverview ? allGroups.filter((group) => isUnder(prefix, group)) : allGroups;
+    const readers = isOverview ? selectReaders(allGroups, byteStringToUtf8(prefix)) : allGroups;
+    // The overview describes each group once, under its own prefix.
+    const groups = isOverview ? readers.filter((group) => isUnder(prefix, group)) : readers;
     const configuration = await (isOverview ? loadOrWarn : loadConfiguration)(context, prefix);
     if (configuration === undefined || configuration.isDamaged) context.exitCode = EXIT_OUT_OF_SYNC;
     if (configuration === undefined) continue;
     const isReleased = configuration.kind !== 'unreleased';
     if (isReleased) findSubscribers ??= await reader.readReports(isOverview ? '' : prefix);
     const subscribers = isReleased ? findSubscribers!(configuration) : [];
-    const rows = listRows({ stamps, hasDrift: hasUnreleasedValues(configuration) }, { subscribers, groups });
+    const rows = listRows({ stamps, hasDrift: hasUnreleasedValues(configuration) }, { subscribers, groups: readers });
     const pause = await readPause(store, prefix);
     const groupLines = [
       ...groups.flatMap((group) => describeGroup(group, rows, configuration)),
@@ -171,8 +178,8 @@ function formatLines(configuration: Configuration, rows: readonly Row[], all: bo
 /** Returns undefined if the instance is updated, or another line explains it. */
 function explainRow({ name, state, cause, subscriber, member }: Row): string | undefined {
   // The group's lines explain these. Their reports lag, or describe a run that has ended.
-  if (cause === 'halted' || cause === 'crashing' || member?.state === 'restarting' || cause === 'unhealthy')
-    return undefined;
+  if (cause === 'crashing' || cause === 'unhealthy' || member?.state === 'restarting') return undefined;
+  if (cause === 'halted' && subscriber?.runs === subscriber?.due) return undefined;
   if (member?.state === 'starting') return `  ${describeMember(member)}`;
   if (subscriber !== undefined && !isInSync(subscriber)) return formatOutOfSync(subscriber);
   if (state === 'unconfirmed') return `  ${name}: reload sent, not confirmed`;

@@ -114,7 +114,10 @@ async function poll(
     if (result && (result.verdict.kind !== 'pending' || nowMs >= endMs)) return result;
     if (result) showProgress(context, bar, result, last);
     last = result ?? last;
-    await sleep(Math.min(Math.max(POLL_MIN_MS, 4 * (nowMs - pollStartMs)), POLL_MAX_MS, endMs - nowMs), call.signal);
+    await sleep(
+      Math.min(Math.max(POLL_MIN_MS, 4 * (nowMs - pollStartMs)), POLL_MAX_MS, Math.max(0, endMs - nowMs)),
+      call.signal,
+    );
     call.signal.throwIfAborted();
   }
 }

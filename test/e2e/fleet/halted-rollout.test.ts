@@ -56,7 +56,9 @@ it('reports halts and abandoned turns until they are resumed or replaced', async
     code: 1,
     stdout: `rollout of db (/config/my db/) on db-2
   halted: db-2 disappeared during its restart
-  to continue, run: rosterctl config resume '/config/my db/'
+  Change:       a change under "/config/my db/"
+  To undo:      restore the previous values of "/config/my db/"
+  To continue:  rosterctl config resume '/config/my db/'
 `,
   });
   expect((await site.ctl('failing web')).stdout).not.toContain('\u001b');

@@ -1,4 +1,5 @@
 /** Tests how rosterctl reports on and controls rollouts of real processes. */
+import { hostname } from 'node:os';
 import { describe, expect, it, type TestContext } from 'vitest';
 import { rosterMain } from '../../support/roster.ts';
 import { CONCURRENT_TEST_OPTIONS, Fleet, type InstanceOptions, PREFIX, waitUntil } from './fleet.ts';
@@ -59,6 +60,8 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
     const cause = `${failed} exited with status 3 and returned to its previous values.`;
     expect(code).toBe(1);
     expect(stderr.slice(stderr.indexOf('Error'))).toBe(`Error: the rollout halted after 0 of 2 instances: ${cause}
+  Change:       release 2 of ${PREFIX}
+  Output:       in the log of roster exec on ${hostname()}
   To undo:      rosterctl config rollback ${PREFIX}
   To continue:  rosterctl config resume ${PREFIX}
 `);
@@ -90,7 +93,7 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
     );
     await waitUntil(async () => {
       const status = await fleet.ctl(`config status ${PREFIX}`);
-      const progress = `Rollout of ${PREFIX}: 0 of 2 instances updated.\n  ${fleet.listInstancesByEvent('20')[0]} is restarting\n`;
+      const progress = `Rollout of ${PREFIX}: 0 of 2 instances updated.\n  ${fleet.listInstancesByEvent('20')[0]} is restarting: --port `;
       expect(status).toMatchObject({ code: 2, stdout: expect.stringContaining(progress) });
     });
     expect(await fleet.ctlOk(`config rollback ${PREFIX} --wait`)).toMatch(UPDATED_PATTERN);
@@ -132,6 +135,9 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
     expect(second.stderr).toContain('To undo:      rosterctl config rollback /config/shared/ --to 1\n');
     await fleet.ctlOk('config rollback /config/shared/ --to 1 --wait');
     expect(fleet.listInstancesByEvent('20')).toHaveLength(1);
+    await waitUntil(async () =>
+      expect((await fleet.ctl('config status')).stdout.match(/running on 3 of 3 instances/g)).toHaveLength(2),
+    );
   });
 
   it('does not confirm a release that crashes instances with --max-parallel 100%', async (context) => {

@@ -15,6 +15,7 @@ const server = createServer((request, response) => {
   else setTimeout(() => response.end('ok'), 20);
 });
 process.on('SIGTERM', () => server.close(() => process.exit()));
+process.on('SIGQUIT', () => process.exit(record('SIGQUIT')));
 process.on('SIGHUP', () => record('SIGHUP'));
 record(pool);
 setTimeout(() => {

@@ -26,7 +26,7 @@ const STATIC_IMPORTS: readonly Patch[] = [
 const [scenario, bug] = process.argv.slice(2);
 const patches = [
   ...STATIC_IMPORTS,
-  ...(scenario === 'reloads' ? SEAMS : []),
+  ...(scenario === 'outages' ? [] : SEAMS),
   ...(bug === undefined ? [] : findBug(bug).patches),
 ];
 register('../cluster/patch-loader.js', import.meta.url, { data: patches });

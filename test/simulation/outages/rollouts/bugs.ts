@@ -3,6 +3,7 @@ import type { Bug } from '../task.ts';
 
 const DECISIONS_MODULE = 'model/rollouts/decisions';
 const INSTANCE_MODULE = 'model/rollouts/instance';
+const AVAILABILITY_MODULE = 'model/rollouts/availability';
 const COORDINATOR_MODULE = 'client/rollout/coordinator';
 
 const BUGS: readonly Omit<Bug, 'scenario'>[] = [
@@ -16,7 +17,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
       },
     ],
     faults: ['publish'],
-    checker: 'containment',
+    checker: 'first',
   },
   {
     name: 'exceeds-max-parallel',
@@ -26,9 +27,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
   },
   {
     name: 'skips-min-healthy',
-    patches: [
-      { file: INSTANCE_MODULE, find: 'health.sinceMs + policy.minHealthyMs', replace: 'health.sinceMs + 6_000' },
-    ],
+    patches: [{ file: INSTANCE_MODULE, find: 'health.sinceMs + healthyMs', replace: 'health.sinceMs + 6_000' }],
     faults: ['publish'],
     checker: 'parallelism',
   },
@@ -138,6 +137,98 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
     ],
     faults: ['publish', 'put', 'freeze'],
     checker: 'wait',
+  },
+  {
+    name: 'ignores-min-available',
+    patches: [{ file: AVAILABILITY_MODULE, find: '? 0 : minAvailable', replace: '? 0 : 0' }],
+    faults: ['publish', 'breakHost'],
+    checker: 'availability',
+  },
+  {
+    name: 'counts-drained',
+    patches: [{ file: AVAILABILITY_MODULE, find: "state.isDrained ? 'drained' :", replace: 'false ? 0 :' }],
+    faults: ['publish', 'drain'],
+    checker: 'availability',
+  },
+  {
+    name: 'trusts-records',
+    patches: [{ file: AVAILABILITY_MODULE, find: '!needsCall(peer) ||', replace: 'true ||' }],
+    faults: ['publish', 'loseHost'],
+    checker: 'availability',
+  },
+  {
+    name: 'counts-restarting',
+    patches: [
+      {
+        file: AVAILABILITY_MODULE,
+        find: "holdsTurn(state) || state.phase.kind === 'curing')\n        return 'restarting'",
+        replace: "holdsTurn(state)) return 'serving'",
+      },
+    ],
+    faults: ['publish'],
+    checker: 'availability',
+  },
+  {
+    name: 'renderer-answers-unprobed',
+    patches: [{ file: 'confd/render/pacing', find: '() => this.#isHealthCurrent()', replace: '() => true' }],
+    faults: ['renderer', 'publish', 'breakHost'],
+    checker: 'availability',
+  },
+  {
+    name: 'waiver-never-ends',
+    patches: [{ file: AVAILABILITY_MODULE, find: 'isSameChange(change, state.wanted.change)', replace: 'true' }],
+    faults: ['publish', 'drain', 'override'],
+    checker: 'availability',
+  },
+  {
+    name: 'stays-blocked',
+    patches: [{ file: COORDINATOR_MODULE, find: '{ ranges, blockage:', replace: '{ blockage:' }],
+    faults: ['publish', 'drain'],
+    checker: 'convergence',
+  },
+  {
+    name: 'hides-shortage',
+    patches: [{ file: COORDINATOR_MODULE, find: 'blockage: group.turnCount === 0', replace: 'blockage: false' }],
+    faults: ['publish'],
+    checker: 'convergence',
+  },
+  {
+    name: 'drained-proves-change',
+    patches: [{ file: DECISIONS_MODULE, find: 'isIdle(state, policy) &&', replace: 'false &&' }],
+    faults: ['publish', 'drain'],
+    checker: 'first',
+  },
+  {
+    name: 'ignores-pause',
+    patches: [{ file: DECISIONS_MODULE, find: 'group.pauses.find(', replace: '[].find(' }],
+    faults: ['publish', 'pause'],
+    checker: 'pause',
+  },
+  {
+    name: 'first-undo-is-quick',
+    patches: [
+      {
+        file: DECISIONS_MODULE,
+        find: 'return isSameChange(baselines.get(',
+        replace: 'return true || isSameChange(baselines.get(',
+      },
+    ],
+    faults: ['publish', 'rollback'],
+    checker: 'parallelism',
+  },
+  {
+    name: 'status-trusts-old-reports',
+    patches: [
+      { file: 'ctl/commands/releases/status', find: 'await progress.readStamps(allGroups)', replace: 'undefined' },
+    ],
+    faults: ['put', 'inspect', 'freeze'],
+    checker: 'rows',
+  },
+  {
+    name: 'calls-waiting-updated',
+    patches: [{ file: 'model/rollout-status/rows', find: "behind: 'waiting'", replace: "behind: 'updated'" }],
+    faults: ['put', 'inspect'],
+    checker: 'updated',
   },
 ];
 

@@ -2,12 +2,13 @@
  * Checks the guarantees in docs/rollouts.md against the applications' actual behavior. Rollout records are read only to
  * determine whether an instance is reporting and whether a halt is stored.
  */
-import { countAllowedTurns, type RolloutPolicy } from '../../../../model/rollouts/policy.ts';
+import { countAllowedTurns, QUICK_HEALTHY_MS, type RolloutPolicy } from '../../../../model/rollouts/policy.ts';
 import { formatGroupPrefix, SECTIONS } from '../../../../model/rollouts/records.ts';
-import { Violation } from '../../cluster/violation.ts';
 import { canReach } from '../platform/network.ts';
 import { nowMs } from '../platform/scheduler.ts';
 import { STORE_HOST, type Store } from '../system/store.ts';
+import { CapacityChecker } from './capacity-checker.ts';
+import { checkLater } from './check-later.ts';
 import { GROUP, type Instance, isGood, type Observer, PREFIX } from './instance.ts';
 import type { Operator } from './operator.ts';
 
@@ -18,23 +19,17 @@ const RECOVERY_MS = 25_000;
 const ABORT_TIMEOUT_MS = 50_000;
 const UNHEALTHY_RESTART_TIMEOUT_MS = 5_000;
 
-/** Throws from a separate microtask, because the product would catch an error thrown inside its own callback. */
-function check(condition: boolean, checker: string, text: () => string): void {
-  if (condition) return;
-  const violation = new Violation(checker, text());
-  queueMicrotask(() => {
-    throw violation;
-  });
-}
-
 export class Checker implements Observer {
   instances: readonly Instance[] = [];
   isFull = false;
   readonly #store: Store;
   readonly #operator: Operator;
   readonly #policy: RolloutPolicy;
+  readonly #capacity: CapacityChecker;
   /** Instances that were serving when their restart began. Entries are removed once the instance is stable again. */
-  readonly #turns = new Map<Instance, { readonly value: string; isProtected: boolean }>();
+  readonly #turns = new Map<Instance, { readonly value: string; readonly isUndo: boolean; isProtected: boolean }>();
+  /** The current values with which an instance has been healthy for a full turn. */
+  readonly #confirmedValues = new Set<string>();
   /** For each bad value, how many more serving instances may be restarted with it. */
   readonly #budgets = new Map<string, number>();
   readonly #lastFaultMs = new Map<Instance, number>();
@@ -54,13 +49,16 @@ export class Checker implements Observer {
     this.#store = store;
     this.#operator = operator;
     this.#policy = policy;
+    this.#capacity = new CapacityChecker(store, operator, policy);
   }
 
   onRestart(instance: Instance, value: string): void {
     this.observe();
-    if (instance.servingSinceMs === undefined) return;
+    const others = [...this.#turns].flatMap(([other, turn]) => (other !== instance && turn.isProtected ? other : []));
     const isProtected = nowMs() - (this.#cutOffMs.get(instance) ?? -RECOVERY_MS) >= RECOVERY_MS;
-    this.#turns.set(instance, { value, isProtected });
+    this.#capacity.onRestart(instance, value, isProtected ? others : []);
+    if (nowMs() - (instance.servingSinceMs ?? Number.POSITIVE_INFINITY) < instance.healthLagMs) return;
+    this.#turns.set(instance, { value, isUndo: this.#triedValues.get(instance)!.has(value), isProtected });
     const names = [...this.#turns].filter(([, turn]) => turn.isProtected).map(([{ name }]) => name);
     // A restore brings back records from earlier processes, which count until their leases expire.
     const size = Math.max(
@@ -68,14 +66,14 @@ export class Checker implements Observer {
       this.#wasRestored ? this.#store.count(GROUP_PREFIX + SECTIONS.members) : 0,
     );
     const allowed = countAllowedTurns(this.#policy.maxParallel, size);
-    check(
+    checkLater(
       names.length <= allowed,
       'parallelism',
       () => `${names.join(', ')} restart together, but only ${allowed} may`,
     );
     if (isGood(value)) return;
     const budget = this.#budgets.get(value) ?? 0;
-    check(budget > 0, 'containment', () => `${value} takes down ${instance.name}, too`);
+    checkLater(budget > 0, 'containment', () => `${value} takes down ${instance.name}, too`);
     this.#budgets.set(value, budget - 1);
   }
 
@@ -85,7 +83,11 @@ export class Checker implements Observer {
     if (isFirst) this.#triedValues.set(instance, new Set());
     this.#triedValues.get(instance)!.add(value);
     if (!isFirst || !this.#hasBaseline || !this.#isFaultFree(instance)) return;
-    check(isGood(value), 'start', () => `${instance.name} boots with ${value} although its group runs good values`);
+    checkLater(
+      isGood(value),
+      'start',
+      () => `${instance.name} boots with ${value} although its group runs good values`,
+    );
   }
 
   /** Each newer or resumed change may fail on one instance, even if its value has failed before. */
@@ -106,7 +108,7 @@ export class Checker implements Observer {
     if (this.#wasRewritten) this.noteChange();
     this.#wasCompacted = true;
     // Values that were never released exist only in the history.
-    if (!this.#operator.values.every(isGood)) this.#hasBaseline = false;
+    if (!this.#operator.values.every(isGood) || this.#isHalted) this.#hasBaseline = false;
   }
 
   /** A deliberate stop is not a failure, so the next instance may try the value. */
@@ -131,6 +133,11 @@ export class Checker implements Observer {
   observe(): void {
     const now = nowMs();
     if (!this.#store.isServing || this.isFull) this.#lastStoreFaultMs = now;
+    this.#capacity.observe(this.instances);
+    const { values } = this.#operator;
+    for (const value of this.#confirmedValues) if (!values.includes(value)) this.#confirmedValues.delete(value);
+    for (const { value, servingSinceMs = now } of this.instances)
+      if (value !== undefined && now - servingSinceMs >= this.#policy.minHealthyMs) this.#confirmedValues.add(value);
     for (const instance of this.instances) {
       const { servingSinceMs = now, isFrozen, isBroken, bootedMs } = instance;
       const isCutOff = isFrozen || !canReach(instance.ip, STORE_HOST);
@@ -139,20 +146,25 @@ export class Checker implements Observer {
       const turn = this.#turns.get(instance);
       // An unreachable instance's turn expires, and a broken instance's turn ends at its deadline.
       if (turn !== undefined && (isCutOff || isBroken)) turn.isProtected = false;
-      const isStable = now - servingSinceMs >= this.#policy.minHealthyMs && instance.value !== undefined;
+      // A restore brings back the record that its values were confirmed.
+      const isQuick =
+        turn?.isUndo && (this.#wasRestored || this.#confirmedValues.has(turn.value) || !values.includes(turn.value));
+      const isStable =
+        now - servingSinceMs >= (isQuick ? QUICK_HEALTHY_MS : this.#policy.minHealthyMs) &&
+        instance.value !== undefined;
       if (bootedMs === undefined || (isStable && this.#triedValues.get(instance)?.has(instance.value!)))
         this.#turns.delete(instance);
     }
     const anchors = this.instances.filter(
       (instance) => this.#isFaultFree(instance) && now - (instance.servingSinceMs ?? now) >= RECOVERY_MS,
     );
-    if (anchors.some(({ value }) => value === this.#operator.values[0])) this.#hasBaseline = true;
+    if (!this.#isHalted && anchors.some(({ value }) => value === this.#operator.values[0])) this.#hasBaseline = true;
     if (!this.instances.some((instance) => this.#isReporting(instance))) this.#hasBaseline = false;
   }
 
   /** An unhealthy instance restarts without waiting for a turn, because the change may fix it. */
   checkUnhealthyRestarts(): void {
-    const isHalted = this.#store.count(GROUP_PREFIX + SECTIONS.halts) > 0;
+    const isHalted = this.#isHalted;
     for (const instance of this.instances) {
       const { name, value, isBroken, bootedMs = nowMs() } = instance;
       const due = this.#operator.findExpectedValue(name);
@@ -170,8 +182,10 @@ export class Checker implements Observer {
       if (!isWaiting || isExcused) this.#awaitingFixSinceMs.delete(instance);
       else if (!this.#awaitingFixSinceMs.has(instance)) this.#awaitingFixSinceMs.set(instance, nowMs());
       const sinceMs = Math.max(this.#awaitingFixSinceMs.get(instance) ?? nowMs(), this.#changedMs);
-      check(
-        nowMs() - sinceMs <= UNHEALTHY_RESTART_TIMEOUT_MS,
+      // A renderer first completes its running reload, and the rollback that follows.
+      const reloadMs = instance.healthLagMs && instance.healthLagMs + 2 * this.#policy.healthyDeadlineMs;
+      checkLater(
+        nowMs() - sinceMs <= UNHEALTHY_RESTART_TIMEOUT_MS + reloadMs,
         'cure',
         () => `${name} is unhealthy, but still waits for ${due}`,
       );
@@ -180,14 +194,15 @@ export class Checker implements Observer {
 
   /** An instance leaves an aborted canary even during a halt, unless a fault makes the previous values fail. */
   checkAborts(): void {
-    if (this.#store.count(GROUP_PREFIX + SECTIONS.held) > 0) this.#lastTurnMs = nowMs();
+    if ([SECTIONS.held, SECTIONS.blocked].some((section) => this.#store.count(GROUP_PREFIX + section) > 0))
+      this.#lastTurnMs = nowMs();
     if (nowMs() - Math.max(this.#lastTurnMs, this.#changedMs) < ABORT_TIMEOUT_MS) return;
     for (const instance of this.instances) {
       const { name, value = '' } = instance;
       const abortedMs = this.#operator.abortedMs.get(value);
       if (abortedMs === undefined || !this.#hasBaseline || this.#operator.values.includes(value)) continue;
       const isExcused = !this.#isFaultFree(instance, nowMs() - abortedMs + RECOVERY_MS);
-      check(isExcused, 'abort', () => `${name} still runs the aborted canary ${value}`);
+      checkLater(isExcused, 'abort', () => `${name} still runs the aborted canary ${value}`);
     }
   }
 
@@ -201,11 +216,30 @@ export class Checker implements Observer {
       if (nowMs() - bootedMs < 1_000 || !this.#isReporting(instance) || !this.#isFaultFree(instance, 0)) continue;
       const due = this.#operator.findExpectedValue(name);
       const isAwaited = !isForCanary || this.#operator.isCanary(name);
-      check(
+      checkLater(
         !isAwaited || value === undefined || value === due,
         'wait',
         () => `--wait succeeded while ${name} runs ${value}, not ${due}`,
       );
+    }
+  }
+
+  /** Checks that the commands agree with each other, and with the applications. */
+  async checkRows(): Promise<void> {
+    const views = await this.#operator.inspect();
+    if (views === undefined) return;
+    const [status, wait] = [views.status, views.wait].map((rows) => JSON.stringify(rows));
+    checkLater(status === wait, 'rows', () => `config status has ${status}, but --wait has ${wait}`);
+    for (const { name, state, cause } of views.status) {
+      const isListed =
+        (state !== 'failed' && cause !== 'blocked') || cause === 'rejected' || views.failing.includes(name);
+      checkLater(isListed, 'rows', () => `${name} is ${cause}, but failing omits it`);
+      const instance = this.instances.find((each) => each.name === name)!;
+      const { value, bootedMs = nowMs() } = instance;
+      if (state !== 'updated' || value === undefined || nowMs() - bootedMs < 1_000 || !this.#isFaultFree(instance))
+        continue;
+      const due = this.#operator.findExpectedValue(name);
+      checkLater(value === due, 'updated', () => `${name} is reported as updated while it runs ${value}, not ${due}`);
     }
   }
 
@@ -218,6 +252,10 @@ export class Checker implements Observer {
         ? value !== due || servingSinceMs === undefined
         : servingSinceMs !== undefined && value !== due;
     });
+  }
+
+  get #isHalted(): boolean {
+    return this.#store.count(GROUP_PREFIX + SECTIONS.halts) > 0;
   }
 
   #addRestartBudget(value: string, count: number): void {

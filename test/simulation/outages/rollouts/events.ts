@@ -9,7 +9,7 @@ import { nowMs } from '../platform/scheduler.ts';
 import { type Backup, STORE_HOST, type Store } from '../system/store.ts';
 import type { Checker } from './checker.ts';
 import { BEHAVIORS, type Instance, PREFIX } from './instance.ts';
-import { KEY, type Operator } from './operator.ts';
+import { formatOverrideKey, KEY, type Operator } from './operator.ts';
 
 /** Shorter than a lease TTL, about one TTL, and longer than a TTL. */
 const DURATIONS_MS = [5_000, 20_000, 60_000];
@@ -54,6 +54,10 @@ export class RolloutContext {
     return sleep(1 + this.deps.prng.int(this.pick(DURATIONS_MS)), this.deps.stopSignal);
   }
 
+  waitForRepair(): Promise<void> {
+    return sleep(this.pick([10_000, 240_000]), this.deps.stopSignal);
+  }
+
   /** Runs `work` unless another event is using `target`. */
   async runIfUnlocked(target: object | undefined, work: () => Promise<void>): Promise<void> {
     if (target === undefined || this.#lockedTargets.has(target)) return;
@@ -79,6 +83,7 @@ export class RolloutContext {
       if (!isChanged) return;
       checker.noteChange();
       this.note(text);
+      await checker.checkRows();
     });
     await this.runIfUnlocked(isChanged ? operator : undefined, async () => {
       const startMs = nowMs();
@@ -114,6 +119,19 @@ export const CHANGES = {
       if (isHalted) await operator.resume();
       return isHalted;
     }),
+  pause: (context) =>
+    context.runIfUnlocked(context.deps.store, async () => {
+      await context.deps.operator.pause();
+      context.note('pause');
+    }),
+  override: (context) =>
+    context.change('override --min-available', async () => {
+      const { operator } = context.deps;
+      const isBlocked = await operator.isBlocked();
+      if (isBlocked) await operator.resume(true);
+      return isBlocked;
+    }),
+  inspect: (context) => context.runIfUnlocked(context.deps.store, () => context.deps.checker.checkRows()),
   rewrite: (context) =>
     context.runIfUnlocked(context.deps.store, async () => {
       const { operator, checker, store } = context.deps;
@@ -146,6 +164,51 @@ async function cutOff(context: RolloutContext, instances: readonly Instance[]): 
   heal();
 }
 
+/** Lasting faults, with which a run can also begin. */
+export const HOST_FAULTS = {
+  breakHost: (context) =>
+    context.withInstance(async (instance) => {
+      instance.setBroken(true);
+      context.note(`break ${instance.name}`);
+      await context.waitForRepair();
+      context.note(`repair ${instance.name}`);
+      instance.setBroken(false);
+    }),
+
+  loseHost: (context) =>
+    context.withInstance(async (instance) => {
+      context.note(`lose ${instance.name}`);
+      instance.kill();
+      await context.waitForRepair();
+      instance.boot();
+    }),
+
+  flap: (context) =>
+    context.withInstance(async (instance) => {
+      for (let round = 0; round < 12; round++) {
+        instance.setBroken(round % 2 === 0);
+        context.note(`${instance.name} flaps ${instance.isBroken ? 'down' : 'up'}`);
+        await sleep(1 + context.deps.prng.int(20_000), context.deps.stopSignal);
+      }
+    }),
+
+  /** A drain that begins or ends while the store is busy with another event is skipped. */
+  drain: async (context) => {
+    const { store, operator, instances } = context.deps;
+    const { name } = context.pick(instances.filter(({ isEnabled }) => isEnabled)) ?? instances[0]!;
+    await context.runIfUnlocked(store, async () => {
+      const override = context.pick(['{"state":"draining"}', '{"state":"maintenance"}', '{"weight":0}']);
+      await operator.client.put(formatOverrideKey(name), override);
+      context.note(`drain ${name}`);
+    });
+    await context.waitForRepair();
+    await context.runIfUnlocked(store, async () => {
+      await operator.client.delete(formatOverrideKey(name));
+      context.note(`undrain ${name}`);
+    });
+  },
+} satisfies Record<string, RolloutEvent>;
+
 export const FAULTS = {
   kill: (context) =>
     context.withInstance(async (instance) => {
@@ -164,14 +227,7 @@ export const FAULTS = {
       instance.setFrozen(false);
     }),
 
-  breakHost: (context) =>
-    context.withInstance(async (instance) => {
-      instance.setBroken(true);
-      context.note(`break ${instance.name}`);
-      await sleep(context.pick([10_000, 240_000]), context.deps.stopSignal);
-      context.note(`repair ${instance.name}`);
-      instance.setBroken(false);
-    }),
+  ...HOST_FAULTS,
 
   partitionOne: (context) => context.withInstance((instance) => cutOff(context, [instance])),
   partitionMany: (context) =>

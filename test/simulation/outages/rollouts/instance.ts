@@ -1,20 +1,11 @@
-/**
- * A host that runs the real `roster exec` updater and client around a simulated application, supervised by a service
- * manager.
- */
-import { Client } from '../../../../client/etcd/client.ts';
-import { CommandConfig } from '../../../../exec/config/command-config.ts';
-import { PacedUpdater } from '../../../../exec/config/paced-updater.ts';
+/** A host with a simulated application, and a service manager that restarts the wrapper or renderer around it. */
 import { sleep } from '../../../../lib/host/wait.ts';
 import type { RolloutPolicy } from '../../../../model/rollouts/policy.ts';
 import type { Journal } from '../journal.ts';
-import { SIMULATED_DIRECTORY } from '../platform/files.ts';
 import { nowMs, Process } from '../platform/scheduler.ts';
-import { ENDPOINTS } from '../system/store.ts';
 
 export const PREFIX = '/config/web/';
 export const GROUP = 'web';
-const DRAIN_MS = 1_000;
 /** A `late` application crashes this long after becoming healthy. */
 const LATE_CRASH_MS = 5_000;
 
@@ -23,12 +14,12 @@ export const BEHAVIORS = ['good', 'crash', 'hang', 'late'] as const;
 export const isGood = (value: string): boolean => value.startsWith('good');
 
 export interface Observer {
-  /** Called when the wrapper stops the application to restart it with `value`. */
+  /** Called when the application is stopped, to be restarted with `value`. */
   onRestart(instance: Instance, value: string): void;
   onStart(instance: Instance, isFirst: boolean): void;
 }
 
-export class Instance {
+export abstract class Instance {
   readonly name: string;
   readonly ip: string;
   /** The value that the application is running with, or undefined if it is not running. */
@@ -40,21 +31,23 @@ export class Instance {
   /** A broken host fails its health checks regardless of the value. */
   isBroken = false;
   isFrozen = false;
-  readonly #policy: RolloutPolicy;
+  /** How long the wrapper may take to notice that its application has become healthy or unhealthy. */
+  abstract readonly healthLagMs: number;
+  protected readonly policy: RolloutPolicy;
+  protected readonly observer: Observer;
+  protected readonly journal: Journal;
+  protected onStopSignal = (): void => {};
   readonly #startupMs: number;
-  readonly #observer: Observer;
-  readonly #journal: Journal;
   #process: Process | undefined;
-  #stop = (): void => {};
   #check = (): void => {};
 
   constructor(number: number, policy: RolloutPolicy, startupMs: number, observer: Observer, journal: Journal) {
     this.name = `web-${number}`;
     this.ip = `10.1.${number >> 8}.${number & 255}`;
-    this.#policy = policy;
+    this.policy = policy;
     this.#startupMs = startupMs;
-    this.#observer = observer;
-    this.#journal = journal;
+    this.observer = observer;
+    this.journal = journal;
   }
 
   /** Whether the service manager keeps the wrapper running. */
@@ -65,8 +58,15 @@ export class Instance {
   boot(delayMs = 0): void {
     const process = new Process(this.ip);
     this.#process = process;
-    this.#stop = () => this.kill();
-    process.schedule(delayMs, () => void this.#runWrapper(process));
+    this.onStopSignal = () => this.kill();
+    process.schedule(delayMs, async () => {
+      this.bootedMs = nowMs();
+      const wasStopped = await this.runWrapper();
+      if (this.#process !== process) return;
+      this.journal.note(this.name, 'wrapper exits');
+      this.kill();
+      if (!wasStopped) this.boot(2_000);
+    });
   }
 
   kill(): void {
@@ -74,11 +74,12 @@ export class Instance {
     this.#process = undefined;
     this.value = this.servingSinceMs = this.bootedMs = undefined;
     this.isFrozen = false;
+    this.#check = () => {};
   }
 
   /** Sends a stop signal. */
   stop(): void {
-    this.#process?.schedule(0, () => this.#stop());
+    this.#process?.schedule(0, () => this.onStopSignal());
   }
 
   setFrozen(isFrozen: boolean): void {
@@ -92,66 +93,32 @@ export class Instance {
     this.#process?.schedule(0, () => this.#check());
   }
 
-  /** Mirrors the main loop in exec/supervisor.ts. */
-  async #runWrapper(process: Process): Promise<void> {
-    this.bootedMs = nowMs();
-    const client = new Client({ endpoints: ENDPOINTS, author: '' });
-    const settings = { prefixes: [PREFIX], onChange: 'restart', isPaced: true, inherited: {}, fixed: {} } as const;
-    const snapshot = `${SIMULATED_DIRECTORY}/${this.name}.json`;
-    const config = new CommandConfig(client, settings, { instance: this.name, snapshot });
-    const log = this.#journal.createLogger(this.name);
-    const updater = new PacedUpdater(client, config, { instance: this.name, group: GROUP, policy: this.#policy, log });
-    let run = new AbortController();
-    let isStopping = false;
-    this.#stop = () => {
-      isStopping = true;
-      updater.stop();
-      run.abort();
-    };
-    const restart = () => {
-      if (this.value === undefined || run.signal.aborted || updater.pendingAction === undefined) return;
-      this.#observer.onRestart(this, updater.environment.VALUE!);
-      run.abort();
-    };
-    const isLoaded = await updater.start(restart).then(
-      () => true,
-      () => false,
-    );
-    for (let isFirst = true; isLoaded && !isStopping; isFirst = false) {
-      run = new AbortController();
-      await this.#runApplication(updater, isFirst, run.signal);
-      if (!run.signal.aborted && !(await updater.recover(1, isFirst))) break;
-    }
-    await updater.close();
-    client.close();
-    if (this.#process !== process) return;
-    this.#journal.note(this.name, 'wrapper exits');
-    this.kill();
-    if (!isStopping) this.boot(2_000);
-  }
+  /** Resolves to whether the wrapper has exited because of a stop signal. */
+  protected abstract runWrapper(): Promise<boolean>;
 
-  /** Resolves when the application crashes or is stopped by `signal`. */
-  async #runApplication(updater: PacedUpdater, isFirst: boolean, signal: AbortSignal): Promise<void> {
-    const value = updater.environment.VALUE!;
+  /** Resolves when the application crashes or is stopped by `signal`. The caller then resets {@link value}. */
+  protected async runApplication(
+    value: string,
+    isFirst: boolean,
+    signal: AbortSignal,
+    onHealth: (isHealthy: boolean) => void,
+  ): Promise<void> {
     this.value = value;
-    this.#journal.note(this.name, `starts with ${value}`);
-    this.#observer.onStart(this, isFirst);
-    updater.onStarted();
+    this.journal.note(this.name, `starts with ${value}`);
+    this.observer.onStart(this, isFirst);
     await sleep(this.#startupMs, signal);
     if (!value.startsWith('crash') && !signal.aborted) {
       this.#check = () => {
         const isHealthy = !this.isBroken && !value.startsWith('hang');
         if (signal.aborted || isHealthy === (this.servingSinceMs !== undefined)) return;
         this.servingSinceMs = isHealthy ? nowMs() : undefined;
-        updater.onHealthResult(isHealthy);
+        onHealth(isHealthy);
       };
       this.#check();
       await sleep(value.startsWith('late') ? LATE_CRASH_MS : Number.POSITIVE_INFINITY, signal);
       this.#check = () => {};
     }
     this.servingSinceMs = undefined;
-    if (signal.aborted) await sleep(DRAIN_MS);
-    else this.#journal.note(this.name, 'crashes');
-    this.value = undefined;
+    if (!signal.aborted) this.journal.note(this.name, 'crashes');
   }
 }

@@ -4,17 +4,23 @@
 import type { Prng } from '../../../../core/util/prng.ts';
 import { sleep } from '../../../../lib/host/wait.ts';
 import { DEFAULT_POLICY, parseParallelism, type RolloutPolicy } from '../../../../model/rollouts/policy.ts';
+import { formatGroupPrefix, SECTIONS } from '../../../../model/rollouts/records.ts';
 import { check } from '../../cluster/violation.ts';
 import { Journal } from '../journal.ts';
 import { nowMs } from '../platform/scheduler.ts';
 import { Store } from '../system/store.ts';
 import type { Task } from '../task.ts';
 import { Checker } from './checker.ts';
-import { CHANGES, FAULTS, RolloutContext, type RolloutEvent } from './events.ts';
-import { Instance } from './instance.ts';
-import { Operator } from './operator.ts';
+import { CHANGES, FAULTS, HOST_FAULTS, RolloutContext, type RolloutEvent } from './events.ts';
+import { ExecInstance } from './exec-instance.ts';
+import { GROUP, PREFIX } from './instance.ts';
+import { formatOverrideKey, Operator } from './operator.ts';
+import { connectRenderers, RenderedInstance } from './rendered-instance.ts';
 
 const EVENTS: Record<string, RolloutEvent> = { ...CHANGES, ...FAULTS };
+/** Selects the renderer instead of `roster exec`. It publishes no reports here, so it cannot be a canary. */
+const RENDERER = 'renderer';
+const CANARY_EVENTS = ['canary', 'promote', 'abort'];
 
 const WARM_UP_MS = 30_000;
 const EVENT_PHASE_MS = 420_000;
@@ -28,17 +34,21 @@ const QUIET_MS = 45_000;
 
 export async function run(prng: Prng, task: Task, journal: Journal): Promise<void> {
   if (task.instances !== undefined) return measureRolloutRequests(task.instances, journal);
-  const names =
-    task.faults ?? Object.keys(EVENTS).filter((name) => name === 'publish' || prng.int(5) < (name in CHANGES ? 3 : 2));
+  const selected = task.faults ?? [
+    ...Object.keys(EVENTS).filter(
+      (name) => name === 'publish' || prng.int(5) < (name in CHANGES && name !== 'pause' ? 3 : 2),
+    ),
+    ...(prng.int(4) === 0 ? [RENDERER] : []),
+  ];
+  const isRendered = selected.includes(RENDERER);
+  const names = selected.filter((name) => name !== RENDERER && !(isRendered && CANARY_EVENTS.includes(name)));
   const unknown = names.find((name) => !Object.hasOwn(EVENTS, name));
   if (unknown !== undefined) throw new Error(`unknown fault ${unknown}; use ${Object.keys(EVENTS).join(', ')}`);
   const maxParallel = parseParallelism(['25%', '2', '3'][prng.int(3)]!)!;
-  const policy = { ...DEFAULT_POLICY, maxParallel, healthyDeadlineMs: DEADLINE_MS };
   const size = 2 + prng.int(7);
-  journal.note(
-    'run',
-    `${size} instances, ${maxParallel.amount} ${maxParallel.unit} at a time; events: ${names.join(', ')}`,
-  );
+  const minAvailable = [undefined, undefined, 0, Math.min(2, size - 1), size - 1][prng.int(5)];
+  const policy = { ...DEFAULT_POLICY, maxParallel, minAvailable, healthyDeadlineMs: DEADLINE_MS };
+  journal.note('run', `${size} instances with ${JSON.stringify(policy)}; events: ${selected.join(', ')}`);
 
   const store = new Store();
   await store.start();
@@ -46,8 +56,10 @@ export async function run(prng: Prng, task: Task, journal: Journal): Promise<voi
   const checker = new Checker(store, operator, policy);
   const instances = Array.from(
     { length: size + 2 },
-    (_, index) => new Instance(index + 1, policy, 500 + prng.int(4_000), checker, journal),
+    (_, index) =>
+      new (isRendered ? RenderedInstance : ExecInstance)(index + 1, policy, 500 + prng.int(4_000), checker, journal),
   );
+  connectRenderers(instances.filter((instance) => instance instanceof RenderedInstance));
   const ending = new AbortController();
   const context = new RolloutContext({ store, operator, checker, instances, prng, journal, stopSignal: ending.signal });
   checker.instances = instances;
@@ -61,7 +73,9 @@ export async function run(prng: Prng, task: Task, journal: Journal): Promise<voi
   await sleep(WARM_UP_MS);
 
   const pauseMsMax = context.pick(PAUSES_MS_MAX);
-  const running: Promise<void>[] = [];
+  const initialFaults = names.filter((name) => name in HOST_FAULTS && prng.int(2) === 0);
+  const running = initialFaults.map((name) => EVENTS[name]!(context));
+  await sleep(context.pick([100, 10_000, 40_000]));
   setTimeout(() => ending.abort(), EVENT_PHASE_MS);
   while (!ending.signal.aborted) {
     running.push(EVENTS[context.pick(names)]!(context));
@@ -70,13 +84,16 @@ export async function run(prng: Prng, task: Task, journal: Journal): Promise<voi
   }
   await Promise.all(running);
   context.note('all faults have ended');
-  await checkFinalState(context);
+  await checkFinalState(context, minAvailable);
 }
 
-async function checkFinalState(context: RolloutContext): Promise<void> {
+async function checkFinalState(context: RolloutContext, minAvailable: number | undefined): Promise<void> {
   const { store, operator, checker, instances } = context.deps;
-  // Concurrent scale-downs can remove every instance.
-  if (!instances.some(({ isEnabled }) => isEnabled)) instances[0]!.boot();
+  const listEnabled = () => instances.filter(({ isEnabled }) => isEnabled);
+  // Scale-downs can leave too few instances for any rollout.
+  for (const instance of instances)
+    if (!instance.isEnabled && listEnabled().length <= (minAvailable ?? 0)) instance.boot();
+  await operator.client.delete(formatOverrideKey(''), { prefix: true });
   const converge = async (isDone: () => Promise<boolean>, state: string): Promise<void> => {
     await sleep(QUIET_MS);
     for (const endMs = nowMs() + SETTLE_MS; !(await isDone()); await sleep(5_000)) {
@@ -85,27 +102,45 @@ async function checkFinalState(context: RolloutContext): Promise<void> {
     }
   };
   const isHalted = async () => (await operator.readHalts()).length > 0;
+  const isUpdated = () => checker.listLaggingInstances().length === 0;
+  const isBlocked = async () => {
+    const serving = instances.filter(
+      ({ name, servingSinceMs }) => servingSinceMs !== undefined && !operator.isDrained(name),
+    );
+    return serving.length <= (minAvailable ?? 1) && (await operator.isBlocked());
+  };
   // An instance does not retry a canary that it failed on; it reports a rejection instead.
   await converge(
-    async () => checker.listLaggingInstances().length === 0 || (await isHalted()) || (await operator.isRejected()),
+    async () => isUpdated() || (await isHalted()) || (await operator.isRejected()) || (await isBlocked()),
     'no halt is reported',
   );
 
-  // One broken host must not block the others, and a newer change must clear any halt.
-  const broken = instances.filter(({ isEnabled }) => isEnabled).length > 1 && context.pick([true, false]);
+  // A newer change must clear any halt, and one broken or drained host must block no group that can spare it.
+  const fault = listEnabled().length > 1 ? context.pick(['broken', 'drained', 'none']) : 'none';
   await operator.endCanary(false);
+  await operator.resume();
   checker.noteChange();
   await sleep(2 * DEADLINE_MS + QUIET_MS);
-  if (broken) instances.find(({ isEnabled }) => isEnabled)!.setBroken(true);
+  const faulty = listEnabled()[0]!;
+  if (fault === 'broken') faulty.setBroken(true);
+  if (fault === 'drained') await operator.client.put(formatOverrideKey(faulty.name), '{"state":"draining"}');
   await sleep(1_000);
   await operator.publish(context.createValue('good'));
   checker.noteChange();
-  context.note('publish the final value');
-  await converge(async () => checker.listLaggingInstances().length === 0, 'a good change has not arrived');
-  for (const instance of instances) instance.setBroken(false);
+  context.note(`publish the final value; fault of ${faulty.name}: ${fault}`);
+  await converge(async () => isUpdated() || (await isBlocked()), 'a good change has not arrived');
+  await checker.checkRows();
+  faulty.setBroken(false);
+  await operator.client.delete(formatOverrideKey(faulty.name));
+  context.note(`repair ${faulty.name}`);
+  await converge(async () => isUpdated(), 'enough instances are serving');
   await sleep(QUIET_MS);
   const error = await operator.wait(SETTLE_MS);
   check(error === undefined, 'convergence', () => `--wait fails at the end: ${error}`);
+  // Their expiry would count as a write.
+  await operator.client.delete(formatGroupPrefix({ prefix: PREFIX, group: GROUP }) + SECTIONS.crashes, {
+    prefix: true,
+  });
   await checkIdle(store);
 }
 
@@ -126,7 +161,7 @@ async function measureRolloutRequests(size: number, journal: Journal): Promise<v
   const observer = { onRestart() {}, onStart() {} };
   const instances = Array.from(
     { length: size },
-    (_, index) => new Instance(index + 1, policy, 3_000, observer, new Journal()),
+    (_, index) => new ExecInstance(index + 1, policy, 3_000, observer, new Journal()),
   );
   for (const [index, instance] of instances.entries()) instance.boot((index * 10_000) / size);
   await sleep(WARM_UP_MS + 10_000);

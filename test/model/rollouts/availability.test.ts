@@ -1,0 +1,117 @@
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import {
+  ANSWER_MS,
+  countRequired,
+  decideRollCall,
+  inferAvailability,
+  isDrainedByName,
+  type Peer,
+} from '../../../model/rollouts/availability.ts';
+import { createInstance, type InstanceEvent, transition, type Values } from '../../../model/rollouts/instance.ts';
+import { DEFAULT_POLICY } from '../../../model/rollouts/policy.ts';
+import type { Member } from '../../../model/rollouts/records.ts';
+
+const MEMBER: Member = { prefix: '/config/web/', group: 'web', instance: 'a', state: 'current', stamps: {} };
+const NOW_MS = 100_000;
+
+const peers = fc.array(
+  fc.record({
+    availability: fc.constantFrom('serving', 'serving', 'drained', 'restarting', 'starting', 'unhealthy'),
+    isOlder: fc.boolean(),
+    call: fc.option(
+      fc.record({ sentMs: fc.integer({ min: NOW_MS - 2 * ANSWER_MS, max: NOW_MS }), isAnswered: fc.boolean() }),
+      { nil: undefined },
+    ),
+  }),
+);
+
+it('permits a turn only on recent answers, and reaches a decision if the called members answer', () => {
+  fc.assert(
+    fc.property(peers, fc.nat(5), (fields, required) => {
+      let all = fields.map(({ availability, isOlder, call }, index): Peer => {
+        const member = { ...MEMBER, instance: `${index}`, availability: isOlder ? undefined : availability };
+        return { keyName: `${index}`, member, availability, call: isOlder ? undefined : call };
+      });
+      const first = decideRollCall(all, required, NOW_MS);
+      const witnesses = all.filter(
+        ({ availability, member, call }) =>
+          availability === 'serving' &&
+          (!member.availability || (call?.isAnswered && call.sentMs > NOW_MS - ANSWER_MS)),
+      );
+      expect(first.kind === 'confirmed').toBe(witnesses.length >= required);
+      if (first.kind === 'blocked' || first.kind === 'confirmed') return;
+      const isAsked = (peer: Peer) =>
+        (first.kind === 'call' && first.peers.includes(peer)) || (peer.call?.sentMs ?? 0) > NOW_MS - ANSWER_MS;
+      all = all.map((peer) => (isAsked(peer) ? { ...peer, call: { sentMs: NOW_MS, isAnswered: true } } : peer));
+      expect(decideRollCall(all, required, NOW_MS).kind).toBe('confirmed');
+    }),
+  );
+});
+
+it('names the members that are missing from a shortage', () => {
+  const createPeer = (instance: string, availability: Peer['availability'], call?: Peer['call']): Peer => {
+    return { keyName: instance, member: { ...MEMBER, instance, availability }, availability, call };
+  };
+  const all = [
+    createPeer('a', 'serving'),
+    createPeer('b', 'drained'),
+    createPeer('c', 'serving', { sentMs: 0, isAnswered: false }),
+  ];
+  const unavailable = [
+    { instance: 'b', cause: 'drained' },
+    { instance: 'c', cause: 'unresponsive' },
+  ];
+  expect(decideRollCall(all, 2, NOW_MS)).toEqual({
+    kind: 'blocked',
+    shortage: { required: 2, serving: 1, unavailable },
+  });
+});
+
+it.each([
+  ['a lone instance', { members: 0 }, 0],
+  ['an instance with a peer', {}, 1],
+  ['a lone instance with an explicit minimum', { members: 0, minAvailable: 2 }, 2],
+  ['an instance with a minimum of 0', { minAvailable: 0 }, 0],
+  ['a drained instance', { minAvailable: 2, isDrained: true }, 0],
+  ['an instance whose change was waived', { minAvailable: 2, waived: 2 }, 0],
+  ['an instance whose previous change was waived', { minAvailable: 2, waived: 1 }, 2],
+])('%s needs other serving instances', (_name, options, expected) => {
+  const { members = 1, minAvailable, isDrained = false, waived } = options as Record<string, number | undefined>;
+  const createChange = (revision: number) => ({
+    track: 't',
+    revision,
+    stamps: { '/a/': [revision, 1] as const },
+    releases: {},
+  });
+  const events: InstanceEvent<Values>[] = [
+    { kind: 'started' },
+    { kind: 'health', isHealthy: true },
+    { kind: 'drain', isDrained: Boolean(isDrained) },
+  ];
+  const initial = createInstance<Values>({ id: 'new', change: createChange(2) }, { id: 'old', change: undefined }, 0);
+  const state = events.reduce((each, event) => transition(each, event, DEFAULT_POLICY, 0), initial);
+  const group = { members, waivers: waived ? [createChange(waived)] : [] };
+  expect(countRequired(state, group, { ...DEFAULT_POLICY, minAvailable })).toBe(expected);
+});
+
+it.each([
+  ['h1', '{"state":"draining"}', true],
+  ['h1:web:80', '{"state":"maintenance"}', true],
+  ['h1:web:80', '{"weight":0}', true],
+  ['h1:web:80', '{"weight":5}', false],
+  ['h10:web:80', '{"state":"draining"}', false],
+  ['h1', 'damaged', false],
+])('matches the member h1 with the override of %s, %s', (id, text, expected) => {
+  expect(isDrainedByName('h1', new Map([[id, text]]))).toBe(expected);
+});
+
+it.each([
+  [{}, 'serving'],
+  [{ unhealthy: new Set(['key']) }, 'unhealthy'],
+  [{ restarting: new Set(['a']) }, 'restarting'],
+  [{ overrides: new Map([['a', '{"weight":0}']]) }, 'drained'],
+])('infers the availability of an older member from %o', (evidence, expected) => {
+  const none = { unhealthy: new Set<string>(), restarting: new Set<string>(), overrides: new Map<string, string>() };
+  expect(inferAvailability('key', MEMBER, { ...none, ...evidence })).toBe(expected);
+});

@@ -1,0 +1,91 @@
+import { expect, it } from 'vitest';
+import { formatTrack } from '../../../model/rollouts/change.ts';
+import { canQuicken, decideBaseline, findPause, type Group } from '../../../model/rollouts/decisions.ts';
+import { createInstance, type InstanceEvent, transition, type Values } from '../../../model/rollouts/instance.ts';
+import { DEFAULT_POLICY } from '../../../model/rollouts/policy.ts';
+
+const [WEB, SHARED] = ['/config/web/', '/config/shared/'];
+const POLICY = { ...DEFAULT_POLICY, healthCheck: '--check-http /health' };
+const GROUP: Group = {
+  prefix: WEB,
+  members: 1,
+  unhealthy: 0,
+  turnCount: 0,
+  hasAbandonedTurns: false,
+  halts: [],
+  baselines: new Map(),
+  pauses: [],
+  waivers: [],
+};
+
+function createValues(id: string, web: number, { shared = 1, isCanary = false } = {}): Values {
+  const stamps = { [WEB]: [web, 1], [SHARED]: [shared, 1] } as const;
+  return { id, change: { track: formatTrack([SHARED, WEB], isCanary), revision: web, stamps, releases: {} } };
+}
+
+const withBaseline = ({ change }: Values): Group => ({
+  ...GROUP,
+  baselines: new Map([[change!.track, { change: change!, isTested: false }]]),
+});
+
+/** A number is a time to wait. */
+function run(first: Values, ...steps: (InstanceEvent<Values> | number)[]) {
+  let [state, nowMs] = [createInstance(first, first, 0), 0];
+  for (const step of [...START, POLICY.minHealthyMs, ...steps]) {
+    if (typeof step === 'number') nowMs += step;
+    state = transition(state, typeof step === 'number' ? { kind: 'tick' } : step, POLICY, nowMs);
+  }
+  return state;
+}
+
+const START = [{ kind: 'started' }, { kind: 'health', isHealthy: true }] as const;
+const takeTurn = (values: Values) =>
+  [{ kind: 'offer', values }, { kind: 'turn', isAlone: false, isHalted: false }, ...START] as const;
+const completeTurn = (values: Values) => [...takeTurn(values), POLICY.minHealthyMs];
+const [a1, b2, a3, b4] = [createValues('a', 1), createValues('b', 2), createValues('a', 3), createValues('b', 4)];
+
+it('shortens an undo only once another instance is healthy with its values', () => {
+  const undo = [...completeTurn(b2), ...takeTurn(a3)];
+  expect([b2, a3].map((values) => canQuicken(run(a1, ...undo), withBaseline(values)))).toEqual([false, true]);
+  expect(run(a1, ...undo, 3_000).phase.kind).toBe('restarting');
+  expect(run(a1, ...undo, { kind: 'quicken' }, 3_000).phase.kind).toBe('probation');
+});
+
+it('shortens neither an ordinary change nor the undo of an undo', () => {
+  expect(canQuicken(run(a1, ...takeTurn(b2)), withBaseline(b2))).toBe(false);
+  expect(canQuicken(run(a1, ...completeTurn(b2), ...completeTurn(a3), ...takeTurn(b4)), withBaseline(b4))).toBe(false);
+});
+
+it.each([
+  ['during its turn', 1_000, true, 'pending'],
+  ['after its turn', POLICY.minHealthyMs, true, undefined],
+  ['with an error after its turn', POLICY.minHealthyMs, false, 'pending'],
+])('judges an instance that exits %s', (_name, waitMs, isClean, halt) => {
+  const exit = { kind: 'exited', reason: 'exited', isClean, isRollingOut: true, isHalted: false } as const;
+  expect(run(a1, ...takeTurn(b2), waitMs, exit).failure?.halt).toBe(halt);
+});
+
+it('names the check that has failed', () => {
+  expect(run(a1, ...takeTurn(b2), { kind: 'health', isHealthy: false }).failure?.reason).toBe(
+    'became unhealthy (--check-http /health) and returned to its previous values',
+  );
+});
+
+it('lets a drained instance confirm a change only with a minimum of 0', () => {
+  const state = run(a1, { kind: 'drain', isDrained: true }, ...completeTurn(b2));
+  expect(decideBaseline(state, withBaseline(a1), POLICY)).toBeUndefined();
+  expect(decideBaseline(state, withBaseline(a1), { ...POLICY, minAvailable: 0 })).toMatchObject({ isTested: true });
+});
+
+it.each([
+  ['its own change', WEB, a1, b2, true],
+  ['a shared change', WEB, a1, createValues('b', 1, { shared: 2 }), true],
+  ['a shared change', SHARED, a1, createValues('b', 1, { shared: 2 }), true],
+  ['its own change', SHARED, a1, b2, false],
+  ['the same values', WEB, a1, a3, false],
+  ['a canary', WEB, a1, createValues('b', 1, { isCanary: true }), true],
+  ['the end of a canary', WEB, createValues('b', 1, { isCanary: true }), a1, false],
+])('knows whether to hold back %s during a pause of %s', (_name, prefix, from, values, expected) => {
+  const pause = findPause(run(from, { kind: 'offer', values }), { ...GROUP, pauses: [{ prefix, by: 'ann' }] });
+  expect(pause !== undefined).toBe(expected);
+});
