@@ -10,7 +10,7 @@ import { areDeferredProblemsLoaded, deferredWarning } from './coverage.ts';
 import { explainUnknownEnrollments, findEnrollmentProblems } from './enrollment.ts';
 import { buildPhrase, toPlainText } from './phrase.ts';
 import { deferredProblems, type Problem, withPeriod } from './problems.ts';
-import { describeHalt, describeHaltedRollout } from './rollout-text.ts';
+import { explainStops } from './rollout-text.ts';
 import { areRolloutsKnown, rollouts, watchRollouts } from './rollouts.ts';
 import { nodes } from './services.ts';
 
@@ -18,7 +18,7 @@ export function watchDeferredProblems(): () => void {
   const stopRollouts = watchRollouts();
   const stopEffect = effect(() => {
     const found = [
-      ...rollouts.value.flatMap(findHalt),
+      ...rollouts.value.flatMap(findRolloutProblems),
       ...nodes.value.flatMap(findAgentProblems),
       ...findEnrollmentProblems(),
     ];
@@ -32,21 +32,19 @@ export function watchDeferredProblems(): () => void {
   };
 }
 
-function findHalt(group: GroupProgress): Problem[] {
-  if (group.halts.length === 0) return [];
-  const sentence = describeHaltedRollout(group);
-  return [
-    {
-      kind: 'rollout',
-      level: 'bad',
-      subject: escapeInvisible(group.prefix),
-      since: undefined,
-      title: toPlainText(sentence.filter(({ marked }) => marked)),
-      sentence: withPeriod(sentence),
-      why: group.halts.map(describeHalt).join(' '),
-      link: ['releases', fromText(group.prefix)],
-    },
-  ];
+function findRolloutProblems(group: GroupProgress): Problem[] {
+  // The tracks of one group can stop for the same reason.
+  const stops = new Map(explainStops(group).map((stop) => [stop.kind, stop]));
+  return [...stops.values()].map(({ kind, headline, details }) => ({
+    kind: 'rollout',
+    level: kind === 'halted' || kind === 'crashing' ? 'bad' : 'warn',
+    subject: escapeInvisible(group.prefix),
+    since: undefined,
+    title: toPlainText(headline),
+    sentence: withPeriod(headline),
+    why: details.join(' '),
+    link: ['releases', fromText(group.prefix)],
+  }));
 }
 
 function findAgentProblems(node: NodeStatus): Problem[] {

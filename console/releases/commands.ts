@@ -13,7 +13,10 @@ export const buildPromoteCommands = (prefix: Bytes, force: boolean): Commands =>
 
 export const buildAbortCommands = (prefix: Bytes): Commands => buildConfigCommands('abort', prefix);
 
-export const buildResumeCommands = (prefix: Bytes): Commands => buildConfigCommands('resume', prefix);
+export const buildPauseCommands = (prefix: Bytes): Commands => buildConfigCommands('pause', prefix);
+
+export const buildResumeCommands = (prefix: Bytes, force: boolean): Commands =>
+  buildConfigCommands('resume', prefix, ...formatForceFlag(force));
 
 export const buildRollbackCommands = (prefix: Bytes, release: number, message: string, force: boolean): Commands =>
   buildConfigCommands(

@@ -21,8 +21,10 @@ import {
 import type { Configuration } from '../../model/releases/reader.ts';
 import { type Release, type ReleaseRecord, wasEverStable } from '../../model/releases/release.ts';
 import { type CanaryState, getNextRelease } from '../../model/releases/state.ts';
+import { withFailedRelease } from '../../model/rollout-status/failed-release.ts';
 import { LAYERS_KEYWORD } from '../../model/schemas/release-check.ts';
 import { formatSchemaKey } from '../../model/schemas/schema.ts';
+import { haltSource } from '../fleet/halt-source.ts';
 import { displayName } from '../store/display-name.ts';
 import { ConsoleStore } from '../store/model-store.ts';
 import { StoreError, session } from '../store/session.ts';
@@ -44,11 +46,13 @@ export function publishEdits(
   message: string,
   selector?: CanarySelector,
 ): Promise<void> {
-  return submitPublication(message, () => {
+  return submitPublication(message, async () => {
     const { changes } = planEdits(configuration, edits);
     const draft = { changes, message, by: getAuthor() };
-    if (selector === undefined)
-      return validatePublication(configuration, changes, prepareRelease(configuration, draft));
+    if (selector === undefined) {
+      const publication = await recordFailure(configuration, prepareRelease(configuration, draft));
+      return validatePublication(configuration, changes, publication);
+    }
     const release = getNextRelease(configuration);
     const selection = selectCanaries(selector, configuration.prefix, release, findSubscribers(configuration));
     return validatePublication(configuration, changes, prepareCanary(configuration, draft, selection));
@@ -63,9 +67,10 @@ export function rollBack(
   force: boolean,
   onProgress?: (progress: Progress) => void,
 ): Promise<void> {
-  const prepare = () => {
+  const prepare = async () => {
     const changes = requireNoConflicts(configuration, planRollback(configuration, source.record, { force }));
-    const publication = prepareRelease(configuration, { changes, message, by: getAuthor(), source });
+    const draft = { changes, message, by: getAuthor(), source };
+    const publication = await recordFailure(configuration, prepareRelease(configuration, draft));
     if (publication.batches !== undefined) onProgress?.({ written: 0, total: changes.length });
     // A rollback must not be blocked by a newer schema, but republishing an aborted canary is not a rollback.
     return wasEverStable(source.record) ? publication : validatePublication(configuration, changes, publication);
@@ -90,10 +95,11 @@ export function promoteCanary(
   { number, record }: Release,
   force: boolean,
 ): Promise<void> {
-  return submitPublication(record.message, () => {
+  return submitPublication(record.message, async () => {
     assertCanary(configuration, number);
     const changes = requireNoConflicts(configuration, planPromotion(configuration, record, { force }));
-    return validatePublication(configuration, changes, preparePromotion(configuration, record, changes));
+    const publication = await recordFailure(configuration, preparePromotion(configuration, record, changes));
+    return validatePublication(configuration, changes, publication);
   });
 }
 
@@ -108,6 +114,10 @@ export function abortCanary(
     return prepareAbort(configuration, record);
   });
 }
+
+/** For the publications that replace the stable release. */
+const recordFailure = (configuration: Configuration, publication: Publication): Promise<Publication> =>
+  withFailedRelease(new ConsoleStore(), haltSource, configuration, publication);
 
 async function submitPublication(
   reason: string,
@@ -159,4 +169,4 @@ function assertCanary(
 const createConflictError = (): Error =>
   preconditionFailed(t('The configuration has changed. Review it and try again.'));
 
-const getAuthor = (): string => session.value?.user ?? displayName.value ?? '';
+export const getAuthor = (): string => session.value?.user ?? displayName.value ?? '';

@@ -84,6 +84,17 @@ describe.skipIf(chromiumPath === undefined)('a user who can publish only one con
     await page.getByText('Permission denied: cannot read the key /_roster/config//config/pay/').waitFor();
   });
 
+  it('can resume their paused configuration', async () => {
+    await open(`releases/${PREFIX}`);
+    await ctl('config', 'pause', PREFIX);
+    const pause = page.getByText(`root paused ${PREFIX}.`);
+    await pause.waitFor();
+    await click('Resume…');
+    expect(await readCommand()).toMatch(/config resume \/config\/web\/$/);
+    await confirm('Resume');
+    await pause.waitFor({ state: 'detached' });
+  });
+
   it('is told that unreachable instances are unknown if they cannot read a linked service', async () => {
     const key = `/_roster/subscribers/${PREFIX}web-1`;
     const report = { runs: 1, labels: {}, process: '1', node: 'a' };

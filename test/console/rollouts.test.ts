@@ -5,6 +5,9 @@
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../client/etcd/client.ts';
+import { SUBSCRIBERS_PREFIX } from '../../model/releases/prefixes.ts';
+import type { Change } from '../../model/rollouts/change.ts';
+import { formatGroupPrefix, formatRecord, type Member, SECTIONS, type Section } from '../../model/rollouts/records.ts';
 import { MARKERS_PREFIX, serializeMarker } from '../../model/services/hold-marker.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { buildChange, buildHaltKeys, buildMemberKeys, buildTurnKeys } from '../e2e/fleet/rollout-records.ts';
@@ -16,6 +19,42 @@ import { openTab, startChromium, type Tab } from './chromium.ts';
 const chromiumPath = findPeer('chromium');
 const WEB = { prefix: '/config/web/', group: 'web' };
 const DB = { prefix: '/config/db/', group: 'db' };
+const API = { prefix: '/config/api/', group: 'api' };
+const SHARED = '/config/shared/';
+
+const buildApiKeys = (
+  section: Section,
+  name: string,
+  record: Parameters<typeof formatRecord>[0],
+  prefix = API.prefix,
+): Keys => ({
+  [formatGroupPrefix({ ...API, prefix }) + SECTIONS[section] + name]: formatRecord(record),
+});
+
+/** The member record and the report of an instance that has read `change`. */
+function buildApiInstance(
+  instance: string,
+  { stamps, releases }: Change,
+  fields: Partial<Member> = {},
+  unconfirmed = false,
+): Keys {
+  const release = releases[API.prefix]!;
+  const member = {
+    ...API,
+    instance,
+    state: 'current',
+    availability: 'serving',
+    stamps,
+    release,
+    runs: release,
+    ...fields,
+  } as const;
+  const report = { runs: member.runs, labels: {}, process: instance, node: instance, unconfirmed };
+  return {
+    ...buildApiKeys('members', instance, member),
+    [SUBSCRIBERS_PREFIX + API.prefix + instance]: JSON.stringify(report),
+  };
+}
 
 describe.skipIf(chromiumPath === undefined)('the console', () => {
   let store: EmbeddedStore;
@@ -31,6 +70,26 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
   const waitForTitle = (name: string | RegExp) => page.getByRole('heading', { level: 1, name }).waitFor();
   const waitForRolloutText = (text: string | RegExp) =>
     page.getByRole('region', { name: 'Rollouts' }).getByText(text).waitFor();
+  const button = (name: string) => page.getByRole('button', { name, exact: true });
+  const confirm = async (name: string) => {
+    await page.getByRole('dialog').getByRole('button', { name, exact: true }).click();
+    await page.getByRole('dialog').waitFor({ state: 'detached' });
+  };
+  const waitForRow = (name: string) =>
+    page.getByRole('region', { name: 'Instances', exact: true }).getByRole('row', { name }).waitFor();
+  const waitForActions = (...names: string[]) =>
+    expect.poll(() => page.getByRole('region', { name: 'Rollouts' }).locator('.btn').allTextContents()).toEqual(names);
+  const readChange = async (prefix: string, release: number): Promise<Change> => {
+    const { kvs } = await client.range({ key: `${prefix}pool` });
+    return { ...buildChange({ ...API, prefix }, kvs[0]!.mod_revision), releases: { [prefix]: release } };
+  };
+  const publish = async (prefix: string, release: number): Promise<Change> => {
+    await client.put(`${prefix}pool`, `pool ${release}`);
+    expect(await ctl('config', 'publish', prefix, '-m', `change ${release}`)).toMatchObject({ code: 0 });
+    return readChange(prefix, release);
+  };
+  const readControl = async (name: string) =>
+    (await ctl('get', `/_roster/releases/${API.prefix}${name}`, '--print-value-only')).stdout.trim();
 
   beforeAll(async () => {
     [store, browser] = await Promise.all([startEmbedded(), startChromium(chromiumPath!)]);
@@ -50,32 +109,32 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
     const values = await change(WEB, '20');
     await ctl('config', 'publish', WEB.prefix, '-m', 'first');
     await put({
-      ...buildMemberKeys(WEB, 'web-1', { state: 'current' }),
+      ...buildMemberKeys(WEB, 'web-1', { state: 'current', stamps: values.stamps }),
       ...buildMemberKeys(WEB, 'web-2', { state: 'restarting' }),
       ...buildMemberKeys(WEB, 'web-3', { state: 'waiting' }),
       ...buildTurnKeys(WEB, 'web-2', values, true),
     });
     await waitForRolloutText('Rolling out web: 1 of 3 instances updated');
-    await waitForRolloutText('Restarting: web-2');
-    await waitForTitle(/^Release 1 is stable/);
-    expect(await page.getByRole('region', { name: 'Instances by release' }).count()).toBe(0);
+    await waitForRow('web-2 Updating Restarting');
+    await waitForTitle('Release 1 is stable, running on 1/3 instances.');
+    await waitForRolloutText(/older than version 0.5.0.*: web-1, web-2,? and web-3/);
     await page.getByRole('button', { name: WEB.prefix }).click();
     expect(await page.locator('.prefixes a').allTextContents()).toEqual([WEB.prefix]);
     await page.keyboard.press('Escape');
   });
 
-  it('links from the overview to a halted rollout, with its cause and the resume command', async () => {
+  it('links from the overview to a halted rollout, with its cause', async () => {
     await page.goto(url('overview'));
     await waitForTitle('Cluster healthy');
     await put({
       ...buildMemberKeys(WEB, 'web-2', { state: 'halted' }),
       ...buildHaltKeys(WEB, 'web-2', await change(WEB, 'none'), 'exited with <b>status 1</b>'),
     });
-    await waitForTitle('The rollout of web is halted after 1 of 3 instances.');
+    await waitForTitle('The rollout of web is halted.');
     await page.getByText('web-2 exited with <b>status 1</b>.').waitFor();
     await page.getByRole('link', { name: `View ${WEB.prefix}` }).click();
     await waitForRolloutText('web-2 exited with <b>status 1</b>.');
-    await waitForRolloutText(`rosterctl --endpoints ${store.endpoint} config resume ${WEB.prefix}`);
+    await waitForActions('Resume…');
   });
 
   it('shows an abandoned rollout turn for a prefix that has no releases', async () => {
@@ -91,6 +150,162 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
     await waitForTitle(/is halted/);
     expect(await ctl('config', 'resume', DB.prefix)).toMatchObject({ code: 0 });
     await change(WEB, '30');
+    await waitForTitle('Cluster healthy');
+  });
+
+  it('counts the same instances as config status, and lists those that are not updated', async () => {
+    const first = await publish(API.prefix, 1);
+    await put({
+      ...buildApiInstance('api-1', first),
+      // A copy under another prefix refers to that prefix's release.
+      ...buildApiKeys(
+        'readers',
+        'api-1',
+        { ...API, instance: 'api-1', state: 'current', stamps: {}, release: 7 },
+        SHARED,
+      ),
+      ...buildApiInstance('api-2', first, {}, true),
+      ...buildApiInstance('api-3', first, { stamps: { [API.prefix]: [1, 1] } }),
+    });
+    await page.goto(url(`releases/${API.prefix}`));
+    await waitForRow('api-2 Unconfirmed Reload sent, not confirmed');
+    await waitForRow('api-3 Waiting Has not applied the current values');
+    await waitForTitle('Release 1 is stable, running on 1/3 instances.');
+    expect((await ctl('config', 'status', API.prefix)).stdout).toContain('running on 1 of 3 instances');
+    await page.getByRole('region', { name: 'Instances by release' }).getByText('1 of 3').waitFor();
+
+    const many = Array.from({ length: 12 }, (_, i) => buildApiInstance(`more-${i}`, first, { state: 'waiting' }));
+    await Promise.all(many.map(put));
+    const rows = page.getByRole('region', { name: 'Instances', exact: true }).locator('tbody tr');
+    await button('Show all instances (15)').waitFor();
+    expect(await rows.count()).toBe(10);
+    await button('Show all instances (15)').click();
+    await waitForRow('api-1 Updated');
+    await Promise.all(many.flatMap(Object.keys).map((key) => client.delete(key)));
+  });
+
+  it('pauses and resumes a rollout, and does not blame the instance that a pause holds back', async () => {
+    const [previous, change] = [await readChange(API.prefix, 1), await publish(API.prefix, 2)];
+    await put(buildApiInstance('api-1', change, { state: 'waiting', runs: 1 }));
+    await button('Pause…').click();
+    await confirm('Pause');
+    await waitForRolloutText('Rollouts are paused');
+    await waitForActions('Resume…');
+    const pause = { prefix: API.prefix, by: 'ann' };
+    await put(
+      buildApiKeys('halts', 'track', {
+        id: 'pause',
+        instance: 'api-1',
+        change,
+        previous,
+        reason: 'is held back',
+        pause,
+      }),
+    );
+    await waitForRolloutText('The rollout of api is paused');
+    await waitForRolloutText(`ann paused ${API.prefix}.`);
+    await waitForActions('Roll back to release 1…', 'Resume…');
+    expect(await page.getByText(/is held back|Failed/).count()).toBe(0);
+    await button('Resume…').click();
+    await confirm('Resume');
+    await waitForActions('Pause…');
+    expect(await readControl('pause')).toBe('');
+  });
+
+  it('names the instances that block a rollout, and overrides it after a warning', async () => {
+    const change = await readChange(API.prefix, 2);
+    const shortage = { required: 3, serving: 1, unavailable: [{ instance: 'api-2', cause: 'drained' }] } as const;
+    await put({
+      ...buildApiInstance('api-1', change, { state: 'waiting', runs: 1, shortage }),
+      ...buildApiKeys('blocked', 'api-1', { id: 'blocked', instance: 'api-1', change }),
+    });
+    await page.goto(url('overview'));
+    await waitForTitle('The rollout of api is blocked.');
+    await page.getByRole('link', { name: `View ${API.prefix}` }).click();
+    await waitForRolloutText('Waiting for api-2 (drained) and 1 more instance to join or return.');
+    await button('Override…').click();
+    await page.getByRole('dialog').getByText('This can cause an outage').waitFor();
+    await confirm('Restart anyway');
+    expect(JSON.parse(await readControl('resume'))).toMatchObject({ waivers: [{ group: 'api', change }] });
+  });
+
+  it('records a failed release when replacing it, and rolls back to the last good one', async () => {
+    const halt = async (previous: Change, change: Change) =>
+      put({
+        ...buildApiInstance('api-1', change, { state: 'halted', runs: 1 }),
+        ...buildApiKeys('halts', 'track', {
+          id: `halt-${change.revision}`,
+          instance: 'api-1',
+          change,
+          previous,
+          reason: 'exited',
+          log: 'roster exec on host-1',
+        }),
+      });
+    const second = await readChange(API.prefix, 2);
+    await halt({ ...buildChange(API, 1), releases: { [API.prefix]: 1 } }, second);
+    await waitForRolloutText(`To undo the change, roll back release 2 of ${API.prefix}.`);
+    await waitForRolloutText('The output is in the log of roster exec on host-1.');
+    await page.getByRole('row', { name: 'change 2 (stable) Failed' }).waitFor();
+
+    await page.goto(url(`keys/${API.prefix}pool`));
+    await page.locator('.cm-content').first().click();
+    await page.keyboard.type('0');
+    await page.getByLabel('Reason').fill('change 3');
+    await button('Publish').click();
+    await expect.poll(() => readControl('failed')).toBe('{"releases":[2]}');
+
+    await halt(second, await readChange(API.prefix, 3));
+    await page.goto(url(`releases/${API.prefix}`));
+    await waitForActions('Roll back to release 1…', 'Resume…');
+    await page.getByRole('region', { name: 'Rollouts' }).getByRole('button').first().click();
+    await confirm('Roll back');
+    await waitForTitle(/^Release 4 is stable/);
+    await page.getByRole('row', { name: 'change 3 Failed' }).waitFor();
+    expect(await readControl('failed')).toBe('{"releases":[2,3]}');
+  });
+
+  it('links to the shared prefix that has caused a halt or is paused', async () => {
+    const [previous, change] = [await publish(SHARED, 1), await publish(SHARED, 2)];
+    const halt = { id: 'shared', instance: 'api-1', change, previous, reason: 'exited' };
+    await put(buildApiKeys('halts', 'track', { ...halt, pause: { prefix: SHARED, by: 'bob' } }));
+    await waitForActions(`Roll back in ${SHARED}`, `Resume in ${SHARED}`);
+    const { header } = await client.put(...Object.entries(buildApiKeys('halts', 'track', halt))[0]!);
+    await waitForActions(`Roll back in ${SHARED}`, 'Resume…');
+    const copy = {
+      ...API,
+      ...halt,
+      state: 'halted',
+      stamps: change.stamps,
+      halt: { ...halt, revision: header!.revision },
+    } as const;
+    await put(buildApiKeys('readers', 'api-1', copy, SHARED));
+    await page.getByRole('link', { name: `Roll back in ${SHARED}` }).click();
+    await waitForRolloutText(`To undo the change, roll back release 2 of ${SHARED}.`);
+    await waitForActions('Roll back to release 1…', `Resume in ${API.prefix}`);
+    expect(await ctl('config', 'resume', API.prefix)).toMatchObject({ code: 0 });
+  });
+
+  it('reports a crash loop until its values are replaced', async () => {
+    const change = await readChange(API.prefix, 4);
+    await put(
+      buildApiKeys('crashes', 'api-2', {
+        id: 'crash',
+        instance: 'api-2',
+        change,
+        reason: 'exited',
+        isRepeat: true,
+        atMs: 1,
+      }),
+    );
+    await page.goto(url('overview'));
+    await waitForTitle('api-2 keeps crashing.');
+    await page.getByRole('link', { name: `View ${API.prefix}` }).click();
+    await waitForRow('api-2 Failed Keeps crashing: exited');
+    await waitForActions('Roll back to release 1…');
+    await publish(API.prefix, 5);
+    await waitForActions();
+    await page.goto(url('overview'));
     await waitForTitle('Cluster healthy');
   });
 

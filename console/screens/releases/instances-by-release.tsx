@@ -1,24 +1,24 @@
-/** Draws one mark per subscriber, grouped by the release that it runs. */
+/** Draws one mark per instance, grouped by the release that it runs. */
 import type { JSX } from 'preact';
-import type { Subscriber } from '../../../model/releases/subscribers.ts';
+import type { Row } from '../../../model/rollout-status/rows.ts';
 import { t } from '../../text/text.ts';
 import { formatNames, type Group } from './summary.ts';
 
 const MARK_SPACING = 15;
-/** Above this many subscribers, the marks are scaled proportionally. */
+/** Above this many instances, the marks are scaled proportionally. */
 const MARKS_MAX = 48;
 
 const MARK_CLASSES = { canary: 'go', stable: '', outdated: '', rejected: 'x' } as const;
 
-export function InstancesByRelease({ groups }: { groups: readonly Group[] }): JSX.Element | null {
-  const all = groups.reduce((sum, { subscribers }) => sum + subscribers.length, 0);
-  if (all === 0) return null;
+/** `all` includes the instances whose release is not known. */
+export function InstancesByRelease({ groups, all }: { groups: readonly Group[]; all: number }): JSX.Element | null {
+  if (groups.length === 0) return null;
   const scale = Math.min(1, MARKS_MAX / all);
   return (
     <section class="runs" aria-label={t('Instances by release')}>
       {groups.map((group) => (
         <div key={`${group.kind} ${group.release}`} class={group.kind}>
-          <Marks n={Math.max(1, Math.round(group.subscribers.length * scale))} look={MARK_CLASSES[group.kind]} />
+          <Marks n={Math.max(1, Math.round(group.rows.length * scale))} look={MARK_CLASSES[group.kind]} />
           <b class={group.kind === 'rejected' ? 'bad' : ''}>{formatTitle(group)}</b>
           <Details group={group} all={all} />
         </div>
@@ -27,25 +27,25 @@ export function InstancesByRelease({ groups }: { groups: readonly Group[] }): JS
   );
 }
 
-function formatTitle({ kind, release, subscribers }: Group): string {
+function formatTitle({ kind, release, rows }: Group): string {
   if (kind === 'canary') return t('Release {release} (canary)', { release });
   if (kind === 'stable') return t('Release {release} (stable)', { release });
-  if (kind === 'rejected') return t('Release {release} (rejected by {n})', { release, n: subscribers.length });
+  if (kind === 'rejected') return t('Release {release} (rejected by {n})', { release, n: rows.length });
   return release === 0 ? t('No release') : t('Release {release} (outdated)', { release });
 }
 
 /** Instances of one service usually reject a release for the same reason. */
 const REASONS_MAX = 3;
 
-function Details({ group: { kind, subscribers }, all: total }: { group: Group; all: number }): JSX.Element {
-  if (kind === 'stable') return <p>{t('{n} of {all}', { n: subscribers.length, all: total })}</p>;
-  if (kind !== 'rejected') return <p>{formatNames(subscribers)}</p>;
-  const byReason = new Map<string, Subscriber[]>();
-  for (const subscriber of subscribers) {
-    const { runs, rejection } = subscriber;
+function Details({ group: { kind, rows }, all: total }: { group: Group; all: number }): JSX.Element {
+  if (kind === 'stable') return <p>{t('{n} of {all}', { n: rows.length, all: total })}</p>;
+  if (kind !== 'rejected') return <p>{formatNames(rows)}</p>;
+  const byReason = new Map<string, Row[]>();
+  for (const row of rows) {
+    const { runs = 0, rejection } = row.subscriber ?? {};
     const stays = runs === 0 ? '' : ` ${t('Still on release {release}.', { release: runs })}`;
     const reason = `${rejection?.why.replace(/\.$/, '')}.${stays}`;
-    byReason.set(reason, [...(byReason.get(reason) ?? []), subscriber]);
+    byReason.set(reason, [...(byReason.get(reason) ?? []), row]);
   }
   return (
     <>

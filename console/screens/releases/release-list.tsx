@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { wasEverStable } from '../../../model/releases/release.ts';
 import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
-import type { Subscriber } from '../../../model/releases/subscribers.ts';
+import type { Row } from '../../../model/rollout-status/rows.ts';
 import { formatAuthor, formatEditors } from '../../releases/format.ts';
 import type { PastRelease } from '../../releases/reader.ts';
 import { buildHref } from '../../routing/route.ts';
@@ -10,19 +10,22 @@ import { mayWrite } from '../../store/permissions.ts';
 import { formatDayAndTime } from '../../text/relative-time.ts';
 import { formatNumber, t } from '../../text/text.ts';
 import type { ReleaseActionRequest } from './action-dialog.tsx';
+import { getRunningRelease } from './summary.ts';
 
 export interface ReleaseListProps {
   readonly state: ReleasedState;
   readonly releases: readonly PastRelease[];
-  readonly subscribers: readonly Subscriber[];
+  readonly failed: readonly number[];
+  readonly rows: readonly Row[];
   readonly selected: number;
   readonly ask: (question: ReleaseActionRequest) => void;
 }
 
-export function ReleaseList({ state, releases, subscribers, selected, ask }: ReleaseListProps): JSX.Element {
+export function ReleaseList({ state, releases, failed, rows, selected, ask }: ReleaseListProps): JSX.Element {
   const { prefix, record } = state;
   const running = new Map<number, number>();
-  for (const { runs } of subscribers) running.set(runs, (running.get(runs) ?? 0) + 1);
+  for (const runs of rows.flatMap((row) => getRunningRelease(state, row) ?? []))
+    running.set(runs, (running.get(runs) ?? 0) + 1);
   const mayRollBack = mayWrite(prefix) && state.kind === 'stable';
   return (
     <table class="rels" onKeyDown={onArrowKey}>
@@ -55,7 +58,8 @@ export function ReleaseList({ state, releases, subscribers, selected, ask }: Rel
               >
                 {formatReleaseTitle(release, releases)}
               </a>{' '}
-              <span class="soft">{describeRelease(release, releases, state)}</span>
+              <span class="soft">{describeRelease(release, releases, state)}</span>{' '}
+              {failed.includes(release.number) ? <span class="bad">{t('Failed')}</span> : null}
               <small class="editors">{formatEditors(release.editors)}</small>
             </td>
             <td class="by">{formatAuthor(release.author)}</td>

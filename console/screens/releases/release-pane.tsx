@@ -6,6 +6,7 @@ import type { Configuration } from '../../../model/releases/reader.ts';
 import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import { decodeValues, diffKeys } from '../../../model/releases/values.ts';
+import type { Row } from '../../../model/rollout-status/rows.ts';
 import { Menu } from '../../components/menu.tsx';
 import { formatAuthor, formatKeys } from '../../releases/format.ts';
 import type { PastRelease } from '../../releases/reader.ts';
@@ -19,13 +20,13 @@ import { formatNames } from './summary.ts';
 export interface ReleasePaneProps {
   readonly state: ReleasedState;
   readonly releases: readonly PastRelease[];
-  readonly subscribers: readonly Subscriber[];
+  readonly rows: readonly Row[];
   readonly selected: number;
   /** The live keys; undefined until they are loaded. */
   readonly entries: Configuration['entries'] | undefined;
 }
 
-export function ReleasePane({ state, releases, subscribers, selected, entries }: ReleasePaneProps): JSX.Element {
+export function ReleasePane({ state, releases, rows, selected, entries }: ReleasePaneProps): JSX.Element {
   const { prefix } = state;
   const release = releases.find(({ number }) => number === selected);
   if (release === undefined) return <section class="pad" />;
@@ -43,7 +44,7 @@ export function ReleasePane({ state, releases, subscribers, selected, entries }:
         prefix={prefix}
         entries={isLive ? entries : undefined}
       />
-      {isCanary ? <CanaryProgress release={release} subscribers={subscribers} /> : null}
+      {isCanary ? <CanaryProgress release={release} rows={rows} /> : null}
     </section>
   );
 }
@@ -120,16 +121,13 @@ interface CanaryEvent {
   readonly isBad: boolean;
 }
 
-function CanaryProgress({
-  release,
-  subscribers,
-}: {
-  release: PastRelease;
-  subscribers: readonly Subscriber[];
-}): JSX.Element {
+function CanaryProgress({ release, rows }: { release: PastRelease; rows: readonly Row[] }): JSX.Element {
   const { number, author, time: started } = release;
-  const running = subscribers.filter(({ runs, rejection }) => runs === number && rejection === undefined);
-  const rejecting = subscribers.filter(({ rejection }) => rejection?.release === number).slice(0, EVENTS_MAX);
+  const listSubscribers = (some: readonly Row[]) => [...new Set(some.flatMap(({ subscriber }) => subscriber ?? []))];
+  const running = listSubscribers(rows.filter(({ state }) => state === 'updated')).filter(({ due }) => due === number);
+  const rejecting = listSubscribers(rows)
+    .filter(({ rejection }) => rejection?.release === number)
+    .slice(0, EVENTS_MAX);
   const times = useReportTimes([...rejecting, ...running]);
   const events: CanaryEvent[] = rejecting.map(({ name, rejection }) => {
     return {

@@ -1,16 +1,17 @@
 /** The releases screen for a configuration: which instances run each release, diffs, and release actions. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
+import { isRollbackTarget } from '../../../model/releases/failures.ts';
 import { findDrift } from '../../../model/releases/plan.ts';
 import { CONFIGURATIONS_PREFIX } from '../../../model/releases/prefixes.ts';
 import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
+import { hasStableReleaseFailed } from '../../../model/rollout-status/failed-release.ts';
 import { ErrorMessage } from '../../components/error-message.tsx';
 import { Menu } from '../../components/menu.tsx';
 import { PhraseText } from '../../fleet/problem-banner.tsx';
 import {
   configurations,
   configurationsMirror,
-  findSubscribers,
   resolveState,
   watchConfigurations,
   watchReports,
@@ -22,13 +23,15 @@ import { listReadablePrefixes, mayWrite, writableRanges } from '../../store/perm
 import { t } from '../../text/text.ts';
 import { ActionDialog, type ReleaseActionRequest } from './action-dialog.tsx';
 import { FirstRelease } from './first-release.tsx';
+import { InstanceRows } from './instance-rows.tsx';
 import { InstancesByRelease } from './instances-by-release.tsx';
 import { ReleaseList } from './release-list.tsx';
 import { ReleasePane } from './release-pane.tsx';
 import { Rollouts } from './rollouts.tsx';
-import { groupSubscribers, isCanaryRejected, summarize } from './summary.ts';
+import { groupRows, isCanaryRejected, summarize } from './summary.ts';
 import { UnreachableInstances } from './unreachable-instances.tsx';
 import { type LoadedReleases, useEntries, useOrphanedPrefixes, useReleases } from './use-releases.ts';
+import { useRows } from './use-rows.ts';
 import './releases.css';
 
 export function Screen(): JSX.Element {
@@ -41,7 +44,7 @@ export function Screen(): JSX.Element {
   return (
     <Frame>
       {isListed ? <EmptyState /> : null}
-      <Rollouts prefix="" />
+      <UnreleasedRollouts prefix="" />
     </Frame>
   );
 }
@@ -70,9 +73,21 @@ function PrefixReleases({ prefix }: { prefix: Bytes }): JSX.Element {
   return (
     <Frame>
       {isKnown ? <EmptyState /> : null}
-      <Rollouts prefix={prefix} />
-      <UnreachableInstances prefix={prefix} subscribers={[]} />
+      <UnreleasedRollouts prefix={prefix} />
     </Frame>
+  );
+}
+
+/** A prefix can have a rollout without having any releases. '' shows the rollouts of all prefixes. */
+function UnreleasedRollouts({ prefix }: { prefix: Bytes }): JSX.Element {
+  const state = { kind: 'unreleased', prefix } as const;
+  const reports = useRows(state, true);
+  return (
+    <>
+      <Rollouts state={state} reports={reports} />
+      <InstanceRows rows={reports.rows} />
+      {prefix === '' ? null : <UnreachableInstances prefix={prefix} reports={reports} />}
+    </>
   );
 }
 
@@ -135,7 +150,7 @@ function PrefixMenu({ name, onNew }: { name: string; onNew: () => void }): JSX.E
 
 function Configuration({
   state,
-  loaded: { status, releases, error },
+  loaded: { status, releases, failed, error },
 }: {
   state: ReleasedState;
   loaded: LoadedReleases;
@@ -143,12 +158,15 @@ function Configuration({
   const { prefix, record } = state;
   const [request, setRequest] = useState<ReleaseActionRequest>();
   const [isNew, setNew] = useState(false);
-  const subscribers = findSubscribers(state);
   const canary = getCanaryRelease(state);
   const findRelease = (release: number | undefined) => releases.find(({ number }) => number === release);
   const stable = findRelease(record.release)?.record;
   const entries = useEntries(prefix);
   const drift = useMemo(() => (entries === undefined ? [] : findDrift({ prefix, stable, entries })), [stable, entries]);
+  const reports = useRows(state, drift.length > 0, entries);
+  const { subscribers, groups, rows } = reports;
+  const hasFailed = status && entries && hasStableReleaseFailed({ ...status, ...state, stable, entries }, groups);
+  const targets = releases.filter((each) => isRollbackTarget(each, record.release, failed)).map(({ number }) => number);
   const isDamaged = status?.isDamaged === true;
   const chosen = Number(route.value.query.get('release') ?? canary ?? record.release);
   return (
@@ -156,7 +174,7 @@ function Configuration({
       <section class="lede" aria-label={t('Status')}>
         <PrefixMenu name={toDisplayText(prefix)} onNew={() => setNew(true)} />
         <h1>
-          <PhraseText phrase={summarize(state, subscribers, findRelease(canary)?.time)} />
+          <PhraseText phrase={summarize(state, rows, findRelease(canary)?.time)} />
         </h1>
         {isDamaged ? (
           <p>
@@ -187,14 +205,22 @@ function Configuration({
         />
         {error === undefined ? null : <ErrorMessage what={t('Failed to load releases.')} error={error} />}
       </section>
-      <Rollouts prefix={prefix} />
-      <UnreachableInstances prefix={prefix} subscribers={subscribers} />
-      <InstancesByRelease groups={groupSubscribers(state, subscribers)} />
+      <Rollouts state={state} reports={reports} rollback={{ targets, ask: setRequest }} />
+      <UnreachableInstances prefix={prefix} reports={reports} />
+      <InstancesByRelease groups={groupRows(state, rows)} all={rows.length} />
+      <InstanceRows rows={rows} />
       <div class="two rel">
         <section class="pad" aria-label={t('Releases')}>
-          <ReleaseList state={state} releases={releases} subscribers={subscribers} selected={chosen} ask={setRequest} />
+          <ReleaseList
+            state={state}
+            releases={releases}
+            failed={hasFailed ? [...failed, record.release] : failed}
+            rows={rows}
+            selected={chosen}
+            ask={setRequest}
+          />
         </section>
-        <ReleasePane state={state} entries={entries} releases={releases} subscribers={subscribers} selected={chosen} />
+        <ReleasePane state={state} entries={entries} releases={releases} rows={rows} selected={chosen} />
       </div>
       {request === undefined ? null : (
         <ActionDialog prefix={prefix} request={request} onClose={() => setRequest(undefined)} />

@@ -1,61 +1,133 @@
-/** Shows the in-progress and halted rollouts under a prefix, and any groups with unhealthy instances. */
+/** Shows a prefix's pause, its unfinished rollouts, and any groups with unhealthy instances. */
 import type { JSX } from 'preact';
-import { countUpdatedMembers, type GroupProgress, isRollingOut } from '../../../model/rollouts/progress.ts';
-import type { MemberState } from '../../../model/rollouts/records.ts';
+import { useState } from 'preact/hooks';
+import type { ReleaseState } from '../../../model/releases/state.ts';
+import type { Row } from '../../../model/rollout-status/rows.ts';
+import { type GroupProgress, isRollingOut, listOlderMembers } from '../../../model/rollouts/progress.ts';
 import { PhraseText } from '../../fleet/problem-banner.tsx';
-import { describeHalt, describeHaltedRollout } from '../../fleet/rollout-text.ts';
+import { describePause, explainStops } from '../../fleet/rollout-text.ts';
 import { rollouts } from '../../fleet/rollouts.ts';
-import { buildResumeCommands } from '../../releases/commands.ts';
-import { type Bytes, escapeInvisible, fromText } from '../../store/bytes.ts';
+import { escapeInvisible, fromText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
-import { formatNames } from './summary.ts';
+import { type Control, ControlDialog, mayControl, OlderMembers } from './control-dialog.tsx';
+import { type Controls, type Rollback, StopActions } from './stop-actions.tsx';
+import { countUpdated } from './summary.ts';
+import { usePause } from './use-pause.ts';
+import type { ReportsWithRows } from './use-rows.ts';
 
-const listMembersInState = ({ members }: GroupProgress, wanted: MemberState) =>
-  members.filter(({ state }) => state === wanted).map(({ instance }) => ({ name: escapeInvisible(instance) }));
+interface Props {
+  readonly state: ReleaseState;
+  readonly reports: ReportsWithRows;
+  readonly rollback?: Rollback;
+}
 
-export function Rollouts({ prefix }: { prefix: Bytes }): JSX.Element | null {
-  // A group that only shares the prefix belongs to another prefix.
-  const shown = rollouts.value.filter(
-    (group) =>
-      (fromText(group.prefix).startsWith(prefix) || group.records.some(({ stamps }) => readsPrefix(stamps, prefix))) &&
-      (group.halts.length > 0 || isRollingOut(group) || listMembersInState(group, 'unhealthy').length > 0),
-  );
-  if (shown.length === 0) return null;
+const needsAttention = (group: GroupProgress): boolean =>
+  group.halts.length + group.crashes.length > 0 ||
+  isRollingOut(group) ||
+  group.members.some(({ state }) => state === 'unhealthy');
+
+export function Rollouts({ state, reports, rollback }: Props): JSX.Element {
+  const { prefix } = state;
+  const { groups, rows } = reports;
+  const [control, setControl] = useState<Control>();
+  const pause = usePause(prefix);
+  const shown = groups.filter(needsAttention);
+  // A pause that holds back a change is shown with the group.
+  const isIdlePause = pause && !groups.some(({ halts }) => halts.some((halt) => halt.pause?.prefix === pause.prefix));
+  const obeysPause = ({ records }: GroupProgress): boolean =>
+    state.kind !== 'unreleased' ||
+    records.some(({ stamps }) => Object.keys(stamps).some((range) => fromText(range) === prefix));
+  const isPausable = (group: GroupProgress): boolean =>
+    isRollingOut(group) && group.halts.length === 0 && obeysPause(group);
+  const renderButton = (kind: Control, label: string) =>
+    mayControl(prefix) ? (
+      <div class="acts">
+        <button type="button" class="btn" onClick={() => setControl(kind)}>
+          {label}
+        </button>
+      </div>
+    ) : null;
   return (
-    <section class="rollouts" aria-label={t('Rollouts')}>
-      {shown.map((group) => (
-        <Rollout key={`${group.prefix} ${group.group}`} group={group} />
-      ))}
-    </section>
+    <>
+      {shown.length > 0 || isIdlePause || groups.flatMap(listOlderMembers).length > 0 ? (
+        <section class="rollouts" aria-label={t('Rollouts')}>
+          {isIdlePause ? (
+            <div>
+              <h2 class="warn">{t('Rollouts are paused')}</h2>
+              <p>{describePause(pause)}</p>
+              <p>{t('Instances that take turns apply no changes until you resume or roll back.')}</p>
+              {renderButton('resume', t('Resume…'))}
+            </div>
+          ) : null}
+          {shown.map((group) => (
+            <Rollout
+              key={`${group.prefix} ${group.group}`}
+              group={group}
+              rows={rows.filter((row) => row.group === group)}
+              controls={{ state, rollback, ask: setControl }}
+            />
+          ))}
+          {pause === undefined && shown.some(isPausable) ? renderButton('pause', t('Pause…')) : null}
+          <OlderMembers groups={groups} />
+        </section>
+      ) : null}
+      {control === undefined ? null : (
+        <ControlDialog prefix={prefix} control={control} reports={reports} onClose={() => setControl(undefined)} />
+      )}
+    </>
   );
 }
 
-const readsPrefix = (stamps: object, prefix: Bytes): boolean =>
-  Object.keys(stamps).some((range) => fromText(range).startsWith(prefix));
+/** Under a shared prefix, members report a halt without its causes, which the user may be able to read elsewhere. */
+function withHaltRecords(group: GroupProgress): GroupProgress {
+  const whole = rollouts.value.find((each) => each.prefix === group.prefix && each.group === group.group);
+  const halts = group.halts.map((halt) =>
+    halt.record === undefined ? (whole?.halts.find(({ revision }) => revision === halt.revision) ?? halt) : halt,
+  );
+  return { ...group, halts };
+}
 
-function Rollout({ group }: { group: GroupProgress }): JSX.Element {
-  const { halts, members } = group;
-  const isHalted = halts.length > 0;
-  const values = { name: escapeInvisible(group.group), n: countUpdatedMembers(group), all: members.length };
-  const text = isRollingOut(group)
-    ? t('Rolling out {name}: {n} of {all} instances updated', values)
-    : t('{name}: {n} of {all} instances healthy', values);
-  const [restarting, unhealthy] = [listMembersInState(group, 'restarting'), listMembersInState(group, 'unhealthy')];
+function Rollout({
+  group,
+  rows,
+  controls,
+}: {
+  group: GroupProgress;
+  rows: readonly Row[];
+  controls: Controls;
+}): JSX.Element {
+  const stops = explainStops(withHaltRecords(group));
+  const values = { name: escapeInvisible(group.group), n: countUpdated(rows), all: rows.length };
+  const isBehind = group.records.some(({ runs, release }) => runs === undefined || runs !== release);
+  const progress = values.all === 0 ? null : <progress value={values.n} max={values.all} aria-label={values.name} />;
+  if (stops.length === 0) {
+    const healthy = rows.filter(({ member }) => member?.state === 'current').length;
+    return (
+      <div>
+        <h2>
+          {isRollingOut(group)
+            ? t('Rolling out {name}: {n} of {all} instances updated', values)
+            : t('{name}: {n} of {all} instances healthy', { ...values, n: healthy })}
+        </h2>
+        {progress}
+      </div>
+    );
+  }
   return (
-    <div class={isHalted ? 'halted' : ''}>
-      <h2>{isHalted ? <PhraseText phrase={describeHaltedRollout(group)} /> : text}</h2>
-      {values.all === 0 ? null : <progress value={values.n} max={values.all} aria-label={values.name} />}
-      {halts.map((halt) => (
-        <p key={halt.revision}>{describeHalt(halt)}</p>
+    <>
+      {stops.map((stop, index) => (
+        <div key={index} class="halted">
+          <h2>
+            <PhraseText phrase={stop.headline} />{' '}
+            {index === 0 && values.all > 0 ? <small>{t('{n} of {all} instances updated', values)}</small> : null}
+          </h2>
+          {index === 0 ? progress : null}
+          {stop.details.map((text) => (
+            <p key={text}>{text}</p>
+          ))}
+          <StopActions stop={stop} isBehind={isBehind} controls={controls} />
+        </div>
       ))}
-      {restarting.length === 0 ? null : <p>{t('Restarting: {names}', { names: formatNames(restarting) })}</p>}
-      {unhealthy.length === 0 ? null : <p>{t('Unhealthy: {names}', { names: formatNames(unhealthy) })}</p>}
-      {isHalted ? (
-        <p>
-          {t('Fix the change or roll it back. To continue despite the failure, run:')}
-          <code>{buildResumeCommands(fromText(group.prefix)).rosterctl}</code>
-        </p>
-      ) : null}
-    </div>
+    </>
   );
 }

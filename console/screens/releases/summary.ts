@@ -1,7 +1,9 @@
-/** Groups a configuration's subscribers by release and summarizes them in a headline. */
+/** Groups a configuration's rows by release and summarizes them in a headline. */
 import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
 import { findCanaryFailure, type Subscriber } from '../../../model/releases/subscribers.ts';
+import type { Row } from '../../../model/rollout-status/rows.ts';
 import { buildPhrase, type Phrase } from '../../fleet/phrase.ts';
+import { escapeInvisible } from '../../store/bytes.ts';
 import { formatDayAndTime } from '../../text/relative-time.ts';
 import { formatList, t } from '../../text/text.ts';
 
@@ -10,28 +12,40 @@ const KINDS = ['canary', 'stable', 'outdated', 'rejected'] as const;
 
 export interface Group {
   readonly kind: (typeof KINDS)[number];
-  /** The release that the subscribers run or, for `rejected`, the release that they rejected. */
+  /** The release that the instances run or, for `rejected`, the release that they rejected. */
   readonly release: number;
-  readonly subscribers: readonly Subscriber[];
+  readonly rows: readonly Row[];
 }
 
-export function groupSubscribers(state: ReleasedState, subscribers: readonly Subscriber[]): readonly Group[] {
-  const groups = new Map<string, Group & { subscribers: Subscriber[] }>();
-  for (const subscriber of subscribers) {
-    const kind = classifySubscriber(state, subscriber);
-    const release = subscriber.rejection?.release ?? subscriber.runs;
-    const group = groups.get(`${kind} ${release}`) ?? { kind, release, subscribers: [] };
-    group.subscribers.push(subscriber);
+const getDueRelease = (state: ReleasedState, { subscriber }: Row): number => subscriber?.due ?? state.record.release;
+
+/** Undefined if the instance reports the release that it is due, but is not updated. */
+export function getRunningRelease(state: ReleasedState, row: Row): number | undefined {
+  const due = getDueRelease(state, row);
+  if (row.state === 'updated') return due;
+  return row.subscriber?.runs === due ? undefined : row.subscriber?.runs;
+}
+
+export function groupRows(state: ReleasedState, rows: readonly Row[]): readonly Group[] {
+  const groups = new Map<string, Group & { rows: Row[] }>();
+  for (const row of rows) {
+    const rejection = row.subscriber?.rejection;
+    const release = rejection?.release ?? getRunningRelease(state, row);
+    if (release === undefined) continue;
+    const kind = rejection === undefined ? classifyRelease(state, release) : 'rejected';
+    const group = groups.get(`${kind} ${release}`) ?? { kind, release, rows: [] };
+    group.rows.push(row);
     groups.set(`${kind} ${release}`, group);
   }
   return [...groups.values()].sort((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind) || b.release - a.release);
 }
 
-function classifySubscriber(state: ReleasedState, { runs, rejection }: Subscriber): Group['kind'] {
-  if (rejection !== undefined) return 'rejected';
-  if (runs === getCanaryRelease(state)) return 'canary';
-  return runs === state.record.release ? 'stable' : 'outdated';
+function classifyRelease(state: ReleasedState, release: number): Group['kind'] {
+  if (release === getCanaryRelease(state)) return 'canary';
+  return release === state.record.release ? 'stable' : 'outdated';
 }
+
+export const countUpdated = (rows: readonly Row[]): number => rows.filter(({ state }) => state === 'updated').length;
 
 export function isCanaryRejected(state: ReleasedState, subscribers: readonly Subscriber[]): boolean {
   return state.kind === 'canary' && findCanaryFailure(state, subscribers)?.kind === 'rejected';
@@ -39,28 +53,24 @@ export function isCanaryRejected(state: ReleasedState, subscribers: readonly Sub
 
 const NAMES_MAX = 4;
 
-export function formatNames(subscribers: readonly Pick<Subscriber, 'name'>[]): string {
-  const names = subscribers.slice(0, NAMES_MAX).map(({ name }) => name);
-  const more = subscribers.length - names.length;
+export function formatNames(instances: readonly Pick<Row, 'name'>[]): string {
+  const names = instances.slice(0, NAMES_MAX).map(({ name }) => escapeInvisible(name));
+  const more = instances.length - names.length;
   return formatList(more === 0 ? names : [...names, t('{n} more', { n: more })]);
 }
 
 /** `canarySince` is the canary's start time, or undefined until its release has been loaded. */
-export function summarize(
-  state: ReleasedState,
-  subscribers: readonly Subscriber[],
-  canarySince: number | undefined,
-): Phrase {
+export function summarize(state: ReleasedState, rows: readonly Row[], canarySince: number | undefined): Phrase {
   const canary = getCanaryRelease(state);
   const time = canarySince === undefined ? undefined : formatDayAndTime(canarySince);
   // During a canary, only rejections of the canary release affect the next step.
-  const rejected = groupSubscribers(state, subscribers).find(
+  const rejected = groupRows(state, rows).find(
     ({ kind, release }) => kind === 'rejected' && release === (canary ?? release),
   );
   if (rejected !== undefined) return summarizeRejection(rejected, time);
   const release = canary ?? state.record.release;
-  const due = subscribers.filter((subscriber) => subscriber.due === release);
-  const values = { release, n: due.filter(({ runs }) => runs === release).length, all: due.length };
+  const due = rows.filter((row) => getDueRelease(state, row) === release);
+  const values = { release, n: countUpdated(due), all: due.length };
   if (canary !== undefined) {
     return time === undefined || due.length === 0
       ? buildPhrase(t('Release {release} is in canary.'), values)
@@ -74,9 +84,9 @@ export function summarize(
     : buildPhrase(t('Release {release} is stable, running on {n}/{all} instances.'), values);
 }
 
-function summarizeRejection({ release, subscribers }: Group, time: string | undefined): Phrase {
-  const n = subscribers.length;
-  const who = n === 1 ? formatNames(subscribers) : t('{n} instances', { n });
+function summarizeRejection({ release, rows }: Group, time: string | undefined): Phrase {
+  const n = rows.length;
+  const who = n === 1 ? formatNames(rows) : t('{n} instances', { n });
   return time === undefined
     ? buildPhrase(t('*{who} rejected release {release}.*'), { who, release })
     : buildPhrase(t('*{who} rejected release {release}*, in canary since {time}.'), { who, release, time });

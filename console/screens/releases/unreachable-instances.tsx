@@ -1,29 +1,18 @@
 /** Lists the instances that read a configuration but have lost the store, and are therefore missing from its counts. */
 import type { JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
-import type { Subscriber } from '../../../model/releases/subscribers.ts';
-import type { Row } from '../../../model/rollout-status/rows.ts';
+import type { Reports } from '../../../model/rollout-status/rows.ts';
 import { findReadingServices, isHeld, isLost, listUnreported } from '../../../model/rollout-status/unreported.ts';
 import { keysRead } from '../../fleet/keys-read.ts';
-import { rollouts } from '../../fleet/rollouts.ts';
 import { nodes, services, watchServices } from '../../fleet/services.ts';
-import { type Bytes, escapeInvisible, fromText } from '../../store/bytes.ts';
+import type { Bytes } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
 import { formatNames } from './summary.ts';
 import { explainGaps } from './unreachable-gaps.ts';
 
-interface Props {
-  readonly prefix: Bytes;
-  readonly subscribers: readonly Subscriber[];
-}
-
-const formatIds = (rows: readonly Row[]): string =>
-  formatNames(rows.map(({ name }) => ({ name: escapeInvisible(name) })));
-
-export function UnreachableInstances({ prefix, subscribers }: Props): JSX.Element | null {
+export function UnreachableInstances({ prefix, reports }: { prefix: Bytes; reports: Reports }): JSX.Element | null {
   useEffect(watchServices, []);
-  const groups = rollouts.value.filter((group) => fromText(group.prefix).startsWith(prefix));
-  const readership = { prefixes: [prefix], subscribers, groups };
+  const readership = { ...reports, prefixes: [prefix] };
   const processes = nodes.value.flatMap((node) => node.processes);
   const names = findReadingServices(readership, processes, keysRead.value);
   const rows = listUnreported(readership, {
@@ -41,14 +30,14 @@ export function UnreachableInstances({ prefix, subscribers }: Props): JSX.Elemen
         {held.length === 0 ? null : (
           <p>
             {t('These instances may be held and get traffic, but cannot receive changes: {names}', {
-              names: formatIds(held),
+              names: formatNames(held),
             })}
           </p>
         )}
         {lost.length === 0 ? null : (
           <p>
             {t('These instances are not reporting, and may run the previous values: {names}', {
-              names: formatIds(lost),
+              names: formatNames(lost),
             })}
           </p>
         )}

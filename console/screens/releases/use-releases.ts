@@ -1,11 +1,13 @@
 /** Loads a configuration's data for the releases screen and reloads it when the configuration's records change. */
 import { useEffect, useMemo, useState } from 'preact/hooks';
+import { readFailedReleases } from '../../../model/releases/failures.ts';
 import { formatCanaryKey, formatConfigurationKey } from '../../../model/releases/key-layout.ts';
 import type { Configuration, ReleaseStatus } from '../../../model/releases/reader.ts';
 import { configurationsMirror, orphanedPrefixes } from '../../releases/configurations.ts';
 import { listReadableConfigurations, type PastRelease, pagePastReleases, reader } from '../../releases/reader.ts';
 import type { Bytes } from '../../store/bytes.ts';
 import { Mirror } from '../../store/mirror.ts';
+import { ConsoleStore } from '../../store/model-store.ts';
 
 /** Keys per request. */
 const PAGE_SIZE = 500;
@@ -15,21 +17,28 @@ export interface LoadedReleases {
   readonly status: ReleaseStatus | undefined;
   /** Newest first. */
   readonly releases: readonly PastRelease[];
+  /** Omits the stable release. */
+  readonly failed: readonly number[];
   readonly error: unknown;
 }
 
 export function useReleases(prefix: Bytes): LoadedReleases {
   const [status, setStatus] = useState<ReleaseStatus>();
   const [releases, setReleases] = useState<readonly PastRelease[]>([]);
+  const [failed, setFailed] = useState<readonly number[]>([]);
   const [error, setError] = useState<unknown>();
   const { value: pairs } = configurationsMirror.pairs;
   const revisions = [formatConfigurationKey(prefix), formatCanaryKey(prefix)].map((key) => pairs.get(key)?.modRevision);
   useEffect(() => {
     let isObsolete = false;
     const load = async () => {
-      const current = await reader.readStatus(prefix);
+      const [current, failures] = await Promise.all([
+        reader.readStatus(prefix),
+        readFailedReleases(new ConsoleStore(), prefix),
+      ]);
       if (isObsolete) return;
       setStatus(current);
+      setFailed(failures);
       const loaded: PastRelease[] = [];
       for await (const page of pagePastReleases(prefix)) {
         if (isObsolete) return;
@@ -48,7 +57,7 @@ export function useReleases(prefix: Bytes): LoadedReleases {
       isObsolete = true;
     };
   }, [prefix, ...revisions]);
-  return { status, releases, error };
+  return { status, releases, failed, error };
 }
 
 /**

@@ -3,16 +3,58 @@ export const releases: Readonly<Record<string, string>> = {
   Rollouts: '滚动重启',
   'Rolling out {name}: {n} of {all} instances updated': '正在滚动重启 {name}：{all} 个实例中已更新 {n} 个',
   '{name}: {n} of {all} instances healthy': '{name}：{all} 个实例中有 {n} 个健康',
-  'Restarting: {names}': '正在重启：{names}',
   'Unreachable instances': '不可达的实例',
   'These instances may be held and get traffic, but cannot receive changes: {names}':
     '这些实例可能被保留并仍在接收流量，但无法收到变更：{names}',
   'These instances are not reporting, and may run the previous values: {names}':
     '这些实例未上报状态，可能仍在使用旧值：{names}',
   'Some may not be listed. {reason}': '列表可能不完整。{reason}',
-  'Unhealthy: {names}': '不健康：{names}',
-  'Fix the change or roll it back. To continue despite the failure, run:':
-    '请修正或回滚此变更。如需忽略失败并继续，请运行：',
+  '{n} of {all} instances updated': '{all} 个实例中已更新 {n} 个',
+  'Rollouts are paused': '滚动重启已暂停',
+  'Instances that take turns apply no changes until you resume or roll back.':
+    '在恢复或回滚之前，轮流重启的实例不会应用变更。',
+  'These instances are older than version 0.5.0, and ignore --min-available and pauses: {names}':
+    '这些实例的版本低于 0.5.0，会忽略 --min-available 和暂停：{names}',
+  'These instances take no turns, and still get every change at once: {names}':
+    '这些实例不参与轮流重启，仍会立即收到所有变更：{names}',
+  'No earlier release is known to be good. Choose a release from the list, or publish a fix.':
+    '没有已知可用的历史版本。请从列表中选择一个版本，或发布修复。',
+  'Roll back in {prefix}': '前往 {prefix} 回滚',
+  'Resume in {prefix}': '前往 {prefix} 恢复',
+  'Override in {prefix}': '前往 {prefix} 强制继续',
+  'Pause…': '暂停…',
+  'Override…': '强制继续…',
+  'Restart anyway': '仍然重启',
+  'Pause the rollouts of {prefix}?': '暂停 {prefix} 的滚动重启？',
+  'Resume the rollouts of {prefix}?': '恢复 {prefix} 的滚动重启？',
+  'Restart although too few instances are serving?': '正在提供服务的实例太少，仍要重启？',
+  'Restarts in progress finish. No other instance restarts for a change until you resume or roll back.':
+    '进行中的重启会继续完成。在恢复或回滚之前，其他实例不会因变更而重启。',
+  'The remaining instances restart with the current values. An instance that failed retries last.':
+    '其余实例将使用当前值重启。失败的实例最后重试。',
+  'This can cause an outage or a loss of quorum: instances restart even if no other instance is serving.':
+    '这可能导致服务中断或失去法定人数：即使没有其他实例提供服务，实例也会重启。',
+  'The override applies to the current change of every blocked group of {prefix}. It also ends any pause or halt of that prefix.':
+    '此操作适用于 {prefix} 下所有受阻分组的当前变更，同时会解除该前缀的暂停或中止状态。',
+  'Show all instances ({n})': '显示全部实例（{n}）',
+  'Show fewer': '收起',
+  Updated: '已更新',
+  Unconfirmed: '未确认',
+  Updating: '正在更新',
+  Restarting: '正在重启',
+  Failed: '失败',
+  Instance: '实例',
+  State: '状态',
+  Cause: '原因',
+  'Reload sent, not confirmed': '已发送重载，尚未确认',
+  'Has not applied the current values': '尚未应用当前值',
+  'Too few other instances are serving': '正在提供服务的其他实例太少',
+  'Halted the rollout': '导致滚动重启中止',
+  'Rejected the values': '已拒绝这些值',
+  'Keeps crashing': '反复崩溃',
+  'Reports only releases, and the keys have drifted': '仅上报发布版本，而键存在配置漂移',
+  'Not reporting': '未上报状态',
+  '{check} is not passing': '{check} 未通过',
   Releases: '配置发布',
   'No.': '编号',
   Published: '发布时间',
