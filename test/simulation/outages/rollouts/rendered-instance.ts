@@ -45,16 +45,21 @@ export class RenderedInstance extends Instance {
   async #runChild(program: SimulatedProgram): Promise<void> {
     const run = new AbortController();
     program.onExit = () => {
-      if (this.value !== undefined && !this.#isStopping) this.observer.onRestart(this, readText(this.#dest)!);
+      if (this.value !== undefined && !this.#isStopping) this.observer.onRestart(this, this.#readValue());
       run.abort();
       this.value = this.servingSinceMs = undefined;
     };
-    const ended = this.runApplication(readText(this.#dest)!, this.#isFirst, run.signal, () => {});
+    const ended = this.runApplication(this.#readValue(), this.#isFirst, run.signal, () => {});
     this.#isFirst = false;
     await ended;
     if (run.signal.aborted) return;
     this.value = undefined;
     program.exit(false);
+  }
+
+  /** The rollback of a new host's first file removes it. */
+  #readValue(): string {
+    return readText(this.#dest) ?? 'crash-without-file';
   }
 
   #writeResource(): void {
