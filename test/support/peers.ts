@@ -19,6 +19,7 @@ const DEBIAN_PACKAGES = {
   busybox: 'busybox-static',
   python3: 'python3',
   gunicorn: 'gunicorn',
+  'php-fpm': 'php-fpm',
   zsh: 'zsh',
   'consul.py': 'python3-consul',
   prometheus: 'prometheus',
@@ -72,6 +73,8 @@ const PROGRAM_NAMES: Partial<Record<Peer, readonly string[]>> = {
   chromium: ['chromium-headless-shell', 'chromium'],
   etcd: ['etcd-newest'],
   'etcd-oldest': ['etcd'],
+  // Debian 12 and 13 add the PHP version to the name.
+  'php-fpm': ['php-fpm8.2', 'php-fpm8.4', 'php-fpm'],
 };
 
 function locatePeer(peer: Peer): string | undefined {

@@ -39,6 +39,8 @@ export interface InstanceOptions {
   readonly fields?: string;
   /** Path to the compiled `roster` of another version, which is started without rollout flags. */
   readonly main?: string;
+  /** Set if `main` is 0.4.0 or later, to start it with the rollout flags after all. */
+  readonly hasRollouts?: boolean;
 }
 
 export interface Instance {
@@ -52,8 +54,8 @@ interface Store {
   stop(): Promise<void>;
 }
 
-export const waitUntil = (check: () => unknown): Promise<unknown> =>
-  vi.waitFor(check, { timeout: byTier({ ci: 60_000, soak: 600_000 }), interval: 100 });
+export const waitUntil = (check: () => unknown, interval = 100): Promise<unknown> =>
+  vi.waitFor(check, { timeout: byTier({ ci: 60_000, soak: 600_000 }), interval });
 
 export class Fleet {
   readonly directory = mkdtempSync(join(tmpdir(), 'roster-rollouts-'));
@@ -158,6 +160,14 @@ export class Fleet {
     await waitUntil(async () => expect(await this.status()).toContain(`running on ${length} of ${length} instances`));
   }
 
+  /** Waits until one status contains all `texts`. Polls slowly, because the wait takes seconds and a status is costly. */
+  async waitForStatus(...texts: string[]): Promise<void> {
+    await waitUntil(async () => {
+      const status = await this.status();
+      for (const text of texts) expect(status).toContain(text);
+    }, 1_000);
+  }
+
   spawn(file: string, args: readonly string[]): TestProcess {
     const child = new TestProcess(file, args);
     this.#processes.push(child);
@@ -182,12 +192,13 @@ export class Fleet {
 
   #listExecArgs(kind: SupervisorKind, { name, port, program }: InstanceSpec, options: InstanceOptions): string[] {
     const { minHealthy = '200ms', deadline, prefixes = [PREFIX], user, flags = [], main } = options;
+    const hasRollouts = options.hasRollouts ?? main === undefined;
     const service = `--name web --ip 127.0.0.1 --hostname ${name} --tags blue --attr zone=a`;
     return [
       ...(kind === 'roster exec' ? ['exec'] : ['registrator', 'exec', ...service.split(' ')]),
       ...`--endpoints ${this.endpoint} --instance ${name} --config ${prefixes.join(' ')}`.split(' '),
-      ...(main === undefined ? ['--port', `${port}`] : []),
-      ...(main === undefined && minHealthy !== null ? ['--min-healthy', minHealthy] : []),
+      ...(hasRollouts ? ['--port', `${port}`] : []),
+      ...(hasRollouts && minHealthy !== null ? ['--min-healthy', minHealthy] : []),
       ...(deadline === undefined ? [] : ['--healthy-deadline', deadline]),
       ...(user === undefined ? [] : ['--user', `${user}:pw`]),
       ...flags,
