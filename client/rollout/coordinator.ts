@@ -89,6 +89,7 @@ export class Coordinator {
       const hasChanged =
         (await this.#restoreHalt(group, options)) ||
         (await this.sweep(group, this.#instance.getState().wanted.change, RECONNECT_GRACE_MS, options)) ||
+        (await this.#restampHalt(group, options)) ||
         (await this.#recordFailure(group, options)) ||
         (await this.#recordPause(group, options)) ||
         (await this.#answerCall(group, options)) ||
@@ -196,6 +197,17 @@ export class Coordinator {
     if (this.#blockingHalt === undefined || change === undefined) return false;
     if (!(await this.#needsHalt(change, group, options))) return false;
     await this.#store.putHalt({ ...this.#blockingHalt.halt, change }, group, options);
+    return true;
+  }
+
+  /** After the same values are rewritten, only the history shows that a halt still applies, and it can be compacted. */
+  async #restampHalt(group: GroupSnapshot, options: CallOptions): Promise<boolean> {
+    const { change } = this.#instance.getState().wanted;
+    const halt = group.halts.find((each) => each.change.track === change?.track && each.change.local === change.local);
+    if (change === undefined || halt === undefined || change.revision <= halt.change.revision) return false;
+    if (matchesStamps(change.stamps, halt.change.stamps) || (await isSuperseded(this.#client, change, options)))
+      return false;
+    await this.#store.putHalt({ ...halt, change }, group, options);
     return true;
   }
 
@@ -309,7 +321,7 @@ export class Coordinator {
     if (step.kind === 'blocked') {
       // A shortage is ordinary while another instance has a turn.
       const turn = { id: '', instance: this.#instance.name, change };
-      return { ranges, blockage: group.turnCount === 0 ? { shortage: step.shortage, turn } : undefined };
+      return { ranges, blockage: list?.hasTurns === false ? { shortage: step.shortage, turn } : undefined };
     }
     const untilMs = findYieldDeadline(state, group, hasDrainedPeerBehind(peers, change), performance.now());
     if (untilMs !== undefined) return { ranges, untilMs };

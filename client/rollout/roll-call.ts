@@ -15,6 +15,8 @@ const BATCH_CALLS_MAX = 100;
 
 export interface PeerList {
   readonly peers: readonly Peer[];
+  /** Whether any member held a turn when the list was read. */
+  readonly hasTurns: boolean;
   /** The ranges in which a change can affect the list. */
   readonly ranges: readonly KeyRange[];
 }
@@ -35,8 +37,9 @@ export class RollCall {
     const [members, calls] = [this.#keys.section('members'), this.#keys.section('calls')];
     let evidence: { readonly found: Evidence; readonly ranges: readonly KeyRange[] } | undefined;
     for (let limit = required + PAGE_SIZE; ; limit *= 4) {
-      const { responses } = await this.#client.txn({ success: [get(members, { limit }), get(calls)] }, options);
-      const [page, stored] = responses.map(({ response_range }) => response_range!);
+      const success = [get(members, { limit }), get(calls), get(this.#keys.section('held'), { count_only: true })];
+      const { responses } = await this.#client.txn({ success }, options);
+      const [page, stored, held] = responses.map(({ response_range }) => response_range!);
       const ownCalls = this.#matchCalls(stored!.kvs, lease);
       const peers: Peer[] = [];
       for (const [keyName, text] of indexByName(page!.kvs)) {
@@ -47,7 +50,7 @@ export class RollCall {
         peers.push({ keyName, member, availability, call: ownCalls.get(keyName) });
       }
       if (!page!.more || hasEnoughPeers(peers, required, performance.now()))
-        return { peers, ranges: [members, calls, ...(evidence?.ranges ?? [])] };
+        return { peers, hasTurns: held!.count > 0, ranges: [members, calls, ...(evidence?.ranges ?? [])] };
     }
   }
 

@@ -83,7 +83,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
       },
     ],
     faults: ['publish'],
-    checker: 'parallelism',
+    checker: 'first',
   },
   {
     name: 'rewrite-clears-halt',
@@ -124,7 +124,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
       },
     ],
     faults: ['canary', 'promote', 'abort'],
-    checker: 'containment',
+    checker: 'first',
   },
   {
     name: 'wait-trusts-old-reports',
@@ -169,10 +169,10 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
     checker: 'availability',
   },
   {
-    name: 'renderer-answers-unprobed',
+    name: 'renderer-skips-probe',
     patches: [{ file: 'confd/render/pacing', find: '() => this.#isHealthCurrent()', replace: '() => true' }],
     faults: ['renderer', 'publish', 'breakHost'],
-    checker: 'availability',
+    checker: 'convergence',
   },
   {
     name: 'waiver-never-ends',
@@ -188,7 +188,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
   },
   {
     name: 'hides-shortage',
-    patches: [{ file: COORDINATOR_MODULE, find: 'blockage: group.turnCount === 0', replace: 'blockage: false' }],
+    patches: [{ file: COORDINATOR_MODULE, find: 'blockage: list?.hasTurns === false', replace: 'blockage: false' }],
     faults: ['publish'],
     checker: 'convergence',
   },

@@ -27,7 +27,10 @@ export class Checker implements Observer {
   readonly #policy: RolloutPolicy;
   readonly #capacity: CapacityChecker;
   /** Instances that were serving when their restart began. Entries are removed once the instance is stable again. */
-  readonly #turns = new Map<Instance, { readonly value: string; readonly isUndo: boolean; isProtected: boolean }>();
+  readonly #turns = new Map<
+    Instance,
+    { readonly value: string; restoredValue: string | undefined; isProtected: boolean }
+  >();
   /** The current values with which an instance has been healthy for a full turn. */
   readonly #confirmedValues = new Set<string>();
   /** For each bad value, how many more serving instances may be restarted with it. */
@@ -57,8 +60,11 @@ export class Checker implements Observer {
     const others = [...this.#turns].flatMap(([other, turn]) => (other !== instance && turn.isProtected ? other : []));
     const isProtected = nowMs() - (this.#cutOffMs.get(instance) ?? -RECOVERY_MS) >= RECOVERY_MS;
     this.#capacity.onRestart(instance, value, isProtected ? others : []);
+    const isUndo = this.#triedValues.get(instance)!.has(value);
+    if (this.#turns.has(instance))
+      Object.assign(this.#turns.get(instance)!, { restoredValue: isUndo ? value : undefined });
     if (nowMs() - (instance.servingSinceMs ?? Number.POSITIVE_INFINITY) < instance.healthLagMs) return;
-    this.#turns.set(instance, { value, isUndo: this.#triedValues.get(instance)!.has(value), isProtected });
+    this.#turns.set(instance, { value, restoredValue: isUndo ? value : undefined, isProtected });
     const names = [...this.#turns].filter(([, turn]) => turn.isProtected).map(([{ name }]) => name);
     // A restore brings back records from earlier processes, which count until their leases expire.
     const size = Math.max(
@@ -148,7 +154,8 @@ export class Checker implements Observer {
       if (turn !== undefined && (isCutOff || isBroken)) turn.isProtected = false;
       // A restore brings back the record that its values were confirmed.
       const isQuick =
-        turn?.isUndo && (this.#wasRestored || this.#confirmedValues.has(turn.value) || !values.includes(turn.value));
+        turn?.restoredValue &&
+        (this.#wasRestored || this.#confirmedValues.has(turn.restoredValue) || !values.includes(turn.restoredValue));
       const isStable =
         now - servingSinceMs >= (isQuick ? QUICK_HEALTHY_MS : this.#policy.minHealthyMs) &&
         instance.value !== undefined;

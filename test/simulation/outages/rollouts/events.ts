@@ -83,7 +83,6 @@ export class RolloutContext {
       if (!isChanged) return;
       checker.noteChange();
       this.note(text);
-      await checker.checkRows();
     });
     await this.runIfUnlocked(isChanged ? operator : undefined, async () => {
       const startMs = nowMs();
