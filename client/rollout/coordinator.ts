@@ -300,7 +300,7 @@ export class Coordinator {
   async #queueForTurn(change: Change, group: GroupSnapshot, options: CallOptions): Promise<WakeCondition | undefined> {
     const [state, { policy }, { keys }] = [this.#instance.getState(), this.#instance, this.#store];
     const isHealthCurrent = state.health.kind !== 'healthy' || this.#instance.confirmHealth();
-    const queue = isIdle(state, policy) ? 'drainedQueue' : 'queue';
+    const queue = isIdle(state, policy) || state.health.kind === 'unhealthy' ? 'priorityQueue' : 'queue';
     const lease = await this.#lease.acquire(options);
     if (group.ticket?.lease !== lease.id || !this.#store.isInQueue(group.ticket, queue)) {
       await this.#store.enqueue(this.#createTurn(change), queue, lease.id, options);

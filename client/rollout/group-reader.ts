@@ -72,7 +72,7 @@ export class GroupReader {
     const success = [
       ...(['members', 'unhealthy', 'held', 'alive'] as const).map((section) => get(keys.section(section), COUNT_ONLY)),
       ...(['members', 'unhealthy'] as const).map((section) => get(keys.record(section, keyName), COUNT_ONLY)),
-      ...(['queue', 'drainedQueue', 'held', 'alive'] as const).map((section) => get(keys.record(section, id))),
+      ...(['queue', 'priorityQueue', 'held', 'alive'] as const).map((section) => get(keys.record(section, id))),
       get(keys.record('calls', keyName)),
       get(keys.section('halts')),
       get(keys.section('baselines')),
@@ -86,7 +86,7 @@ export class GroupReader {
     const [members = 0, unhealthy = 0, held = 0, alive = 0, ownMember = 0, ownUnhealthy = 0] = ranges.map(
       ({ count }) => count,
     );
-    const [ticket = [], drainedTicket = [], ownHeld = [], ownAlive = [], calls = [], halts = [], baselines = []] =
+    const [ticket = [], priorityTicket = [], ownHeld = [], ownAlive = [], calls = [], halts = [], baselines = []] =
       ranges.slice(6).map(({ kvs }) => kvs);
     const byControl = new Map(controls.map((range, at) => [range, ranges.at(at - controls.length)!.kvs]));
     const resumption = byControl.get(resumeKey)?.map(({ value }) => parseResumption(decodeText(value)));
@@ -111,7 +111,7 @@ export class GroupReader {
       waivers: (resumption?.[0]?.waivers ?? []).flatMap((each) => (each.group === keys.name.group ? each.change : [])),
       isDrainedByName: overrideName !== undefined && isDrainedByName(overrideName, ownOverrides),
       keyName,
-      ticket: ticket[0] ?? drainedTicket[0],
+      ticket: ticket[0] ?? priorityTicket[0],
       isTurnStored: ownHeld.length > 0,
       turnLease: ownAlive[0]?.lease,
       unansweredCall: calls.find(({ value }) => !parseCall(decodeText(value)).isAnswered),

@@ -10,7 +10,7 @@ import { encodeRecord, type GroupKeys, parseRecordName } from './group-keys.ts';
 import type { GroupSnapshot } from './group-reader.ts';
 import { isSuperseded } from './stamps.ts';
 
-const QUEUES = ['queue', 'drainedQueue'] as const;
+const QUEUES = ['queue', 'priorityQueue'] as const;
 export type Queue = (typeof QUEUES)[number];
 
 export interface AbandonedTurn {

@@ -1,6 +1,6 @@
 /** Derives what an instance reports to its group from its state. */
 import { toAvailability } from '../../model/rollouts/availability.ts';
-import { findHalt, type Group, toMemberState } from '../../model/rollouts/decisions.ts';
+import { findHalt, type Group, type StoredHalt, toMemberState } from '../../model/rollouts/decisions.ts';
 import { holdsTurn, type InstanceState, isStable, type Values } from '../../model/rollouts/instance.ts';
 import type { RolloutPolicy } from '../../model/rollouts/policy.ts';
 import type { Member, Shortage, Turn } from '../../model/rollouts/records.ts';
@@ -8,7 +8,8 @@ import type { Member, Shortage, Turn } from '../../model/rollouts/records.ts';
 type Releases = Readonly<Record<string, number>>;
 
 export interface MemberStatus
-  extends Pick<Member, 'state' | 'stamps' | 'reason' | 'halt' | 'availability' | 'check' | 'shortage'> {
+  extends Pick<Member, 'state' | 'stamps' | 'reason' | 'availability' | 'check' | 'shortage'> {
+  readonly halt: StoredHalt | undefined;
   /** The releases of the wanted values, and of the values that the application is running with. */
   readonly releases: Releases;
   readonly runningReleases: Releases;
@@ -38,14 +39,8 @@ export function toMemberStatus(
     stamps: wanted.change?.stamps ?? {},
     releases: wanted.change?.releases ?? {},
     runningReleases: target.change?.releases ?? {},
-    reason: state === 'unhealthy' ? failure?.reason : undefined,
-    halt: halt && {
-      instance: halt.instance,
-      reason: halt.reason,
-      revision: halt.revision,
-      log: halt.log,
-      pause: halt.pause,
-    },
+    reason: state === 'unhealthy' || failure?.halt === 'none' ? failure?.reason : undefined,
+    halt,
     availability: toAvailability(instance),
     check: health.kind === 'healthy' ? undefined : policy.healthCheck,
     shortage,

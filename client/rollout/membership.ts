@@ -2,8 +2,15 @@
  * Maintains an instance's member record in its group, plus a copy under each of its other prefixes so that their
  * publishers can see it.
  */
-import type { Stamps } from '../../model/rollouts/change.ts';
-import { formatGroupPrefix, formatRecord, type GroupName, SECTIONS } from '../../model/rollouts/records.ts';
+import { hasCauseOutside, type Stamps } from '../../model/rollouts/change.ts';
+import type { StoredHalt } from '../../model/rollouts/decisions.ts';
+import {
+  formatGroupPrefix,
+  formatRecord,
+  type GroupName,
+  type HaltSummary,
+  SECTIONS,
+} from '../../model/rollouts/records.ts';
 import { SubscriberKey } from '../config/subscriber-key.ts';
 import type { EtcdClient } from '../kv/api.ts';
 import type { DesiredKeys } from '../presence/lease-writer.ts';
@@ -60,12 +67,13 @@ export class Membership {
     return this.#memberKey.name;
   }
 
-  update({ releases, runningReleases, isUnhealthy, blockedTurn, stamps, ...status }: MemberStatus): void {
+  update({ releases, runningReleases, isUnhealthy, blockedTurn, stamps, halt, ...status }: MemberStatus): void {
     for (const [prefix, key] of this.#keys) {
       const rollout = {
         ...this.#name,
         instance: this.#instance,
         ...status,
+        halt: halt && summarizeHalt(halt, prefix),
         stamps: selectStamps(stamps, prefix),
         release: selectRelease(releases, prefix),
         runs: selectRelease(runningReleases, prefix),
@@ -81,6 +89,12 @@ export class Membership {
   async close(): Promise<void> {
     await Promise.all(Array.from(this.#keys.values(), (key) => key.close()));
   }
+}
+
+/** Omits the changes, which describe the instance's other prefixes. */
+function summarizeHalt(halt: StoredHalt, prefix: string): HaltSummary {
+  const { instance, reason, revision, log, pause } = halt;
+  return { instance, reason, revision, log, pause, hasOtherCause: hasCauseOutside(halt, prefix) };
 }
 
 const selectRelease = (releases: MemberStatus['releases'], prefix: string): number | undefined =>

@@ -211,9 +211,10 @@ export class Rollout<T> {
     this.#dispatch({ kind: 'drain', isDrained });
   }
 
-  noteHealth(isHealthy: boolean): void {
+  /** `healthyMs` is the time of the last successful check, if the checks are not continuous. */
+  noteHealth(isHealthy: boolean, healthyMs?: number): void {
     const previous = this.state;
-    this.#dispatch({ kind: 'health', isHealthy });
+    this.#dispatch({ kind: 'health', isHealthy, healthyMs });
     if (this.#awaitsHealth) this.#wakeController.abort();
     if (isHealthy || this.state === previous || previous.phase.kind !== 'probation') return;
     void this.#isRollingOut().then((isRollingOut) => this.#dispatch({ kind: 'degraded', isRollingOut }));

@@ -78,6 +78,7 @@ export class Pacing {
   #probeLoop: Promise<void> | undefined;
   /** Whether the running probe loop has a result, and its last one was a success. */
   #isProbePassing = false;
+  #probePassedMs = Number.NEGATIVE_INFINITY;
   /** When the rollout last asked whether the service is healthy. */
   #calledMs = Number.NEGATIVE_INFINITY;
 
@@ -295,12 +296,13 @@ export class Pacing {
       const { ok } = await runCommand(probeCommand!, probeTimeoutMs, signal);
       if (signal.aborted || this.#rollout.state.startedMs !== startedMs) continue;
       this.#isProbePassing = ok;
+      if (ok) this.#probePassedMs = probedMs;
       // Another resource's reload can explain the failure.
       if (!ok && this.#host.hasReloadedSince(probedMs)) continue;
       failures = ok ? 0 : failures + 1;
       if (!ok && failures < PROBE_FAILURE_THRESHOLD) continue;
       if (!ok && !this.isHolding) this.#failureCause = { stage: 'reload', message: 'probe_cmd failed' };
-      this.#rollout.noteHealth(ok);
+      this.#rollout.noteHealth(ok, this.#probePassedMs);
     }
   }
 }

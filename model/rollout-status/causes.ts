@@ -28,11 +28,15 @@ export function listCauses({ change, previous }: Pick<Turn, 'change' | 'previous
   const canaryKeys = Object.keys(change.releases).map(formatCanaryKey);
   const causes = [
     ...canaries,
-    ...changed.flatMap(([range]) => (canaryKeys.includes(range) ? [] : explainRange(range, change, previous))),
+    ...changed
+      .flatMap(([range]) => (canaryKeys.includes(range) ? [] : explainRange(range, change, previous)))
+      .filter((cause) => !canaries.some((canary) => getPrefix(canary) === getPrefix(cause))),
     ...(previous !== undefined && change.local !== previous.local ? [{ kind: 'templates' } as const] : []),
   ];
   return [...new Map(causes.map((cause) => [JSON.stringify(cause), cause])).values()];
 }
+
+const getPrefix = (cause: Cause): string | undefined => ('prefix' in cause ? cause.prefix : undefined);
 
 function explainRange(range: string, change: Change, previous: Change | undefined): Cause {
   const [prefix = range, release = 0] =

@@ -1,33 +1,42 @@
 /** Decides whether the stable release has failed, and records that when the release is replaced. */
 import { decodeUtf8 } from '../byte-text.ts';
-import { buildFailureWrite, readFailedReleases } from '../releases/failures.ts';
+import { type BadOutcome, buildOutcomeWrite, readOutcomes } from '../releases/outcomes.ts';
 import type { Publication } from '../releases/publication.ts';
 import type { Configuration } from '../releases/reader.ts';
 import { getStableRelease } from '../releases/state.ts';
-import { isCanaryTrack } from '../rollouts/change.ts';
+import { hasCauseOutside, isCanaryTrack } from '../rollouts/change.ts';
 import { type HaltSource, readRollouts } from '../rollouts/ended-halts.ts';
-import type { GroupProgress, ReportedHalt } from '../rollouts/progress.ts';
+import { findBlockedMember, type GroupProgress, type ReportedHalt } from '../rollouts/progress.ts';
 import { readIfPermitted, type Store } from '../store.ts';
 import { hasUnreleasedValues } from './rows.ts';
 
-/** A release has failed if a failure has halted it, and no group has completed it. `groups` must have no ended halts. */
-export function hasStableReleaseFailed(configuration: Configuration, groups: readonly GroupProgress[]): boolean {
+/** Returns undefined unless a rollout of the stable release has stopped, and no group has completed it. */
+export function judgeStableRelease(
+  configuration: Configuration,
+  groups: readonly GroupProgress[],
+): BadOutcome | undefined {
   const [prefix, release] = [decodeUtf8(configuration.prefix) ?? '', getStableRelease(configuration)];
-  const isCause = (group: GroupProgress, { record, pause }: ReportedHalt): boolean => {
-    if (pause !== undefined) return false;
-    // Another prefix's group may have halted because of its own keys.
-    if (record === undefined) return group.records.some(({ runs = release }) => runs !== release);
-    if (isCanaryTrack(record.change.track)) return false;
-    const previous = record.previous?.releases[prefix];
-    return previous === undefined ? !hasUnreleasedValues(configuration) : previous !== release;
-  };
-  const isHalted = (group: GroupProgress): boolean => group.halts.some((halt) => isCause(group, halt));
   const isComplete = ({ records }: GroupProgress): boolean =>
-    records.length > 0 && records.every((each) => each.state === 'current' && each.release === release);
-  return release > 0 && groups.some(isHalted) && !groups.some((group) => !isHalted(group) && isComplete(group));
+    records.length > 0 &&
+    records.every(
+      ({ state, runs, release: read }) =>
+        state !== 'restarting' && (runs ?? (state === 'current' ? read : 0) ?? 0) >= release,
+    );
+  const isStop = ({ record }: ReportedHalt): boolean => {
+    if (record === undefined) return true;
+    const previous = record.previous?.releases[prefix];
+    const isNew = previous === undefined ? !hasUnreleasedValues(configuration) : previous !== release;
+    return isNew && !isCanaryTrack(record.change.track);
+  };
+  const isFailure = ({ record, pause, hasOtherCause }: ReportedHalt): boolean =>
+    pause === undefined && (record === undefined ? hasOtherCause === false : !hasCauseOutside(record, prefix));
+  if (release === 0 || groups.some(isComplete)) return undefined;
+  const halts = groups.flatMap((group) => group.halts.filter(isStop));
+  if (halts.some(isFailure)) return 'failed';
+  return halts.length > 0 || groups.some(findBlockedMember) ? 'incomplete' : undefined;
 }
 
-/** A halt ends with the next change, so the publication that replaces a failed release must record the failure. */
+/** A halt ends with the next change, so the publication that replaces the release must record its outcome. */
 export async function withFailedRelease(
   store: Store,
   source: HaltSource,
@@ -37,7 +46,8 @@ export async function withFailedRelease(
   const { prefix } = configuration;
   if (configuration.kind === 'unreleased') return publication;
   const groups = (await readIfPermitted(store, readRollouts(store, source, prefix))) ?? [];
-  if (!hasStableReleaseFailed(configuration, groups)) return publication;
-  const write = buildFailureWrite(prefix, await readFailedReleases(store, prefix), configuration.record.release);
+  const outcome = judgeStableRelease(configuration, groups);
+  if (outcome === undefined) return publication;
+  const write = buildOutcomeWrite(prefix, await readOutcomes(store, prefix), configuration.record.release, outcome);
   return { ...publication, writes: [...publication.writes, write] };
 }

@@ -27,14 +27,16 @@ export function toAvailability(state: InstanceState<Values>): Availability {
 export const isIdle = ({ isDrained }: InstanceState<Values>, { minAvailable }: RolloutPolicy): boolean =>
   isDrained && minAvailable !== 0;
 
+export const isWaived = (state: InstanceState<Values>, waivers: readonly Change[]): boolean =>
+  waivers.some((change) => isSameChange(change, state.wanted.change));
+
 /** How many other instances must be serving before this one takes a turn. */
 export function countRequired(
   state: InstanceState<Values>,
   group: { readonly members: number; readonly waivers: readonly Change[] },
   { minAvailable = Math.min(group.members, 1) }: RolloutPolicy,
 ): number {
-  const isWaived = group.waivers.some((change) => isSameChange(change, state.wanted.change));
-  return isWaived || state.isDrained || state.health.kind !== 'healthy' ? 0 : minAvailable;
+  return isWaived(state, group.waivers) || state.isDrained || state.health.kind !== 'healthy' ? 0 : minAvailable;
 }
 
 /**

@@ -52,6 +52,16 @@ export function isStoppedBy(change: Change, failed: Change): boolean {
   return change.track === failed.track || !Object.entries(change.stamps).some(isLater);
 }
 
+/** Whether anything other than the keys under `prefix` is known to differ between the two. */
+export function hasCauseOutside(
+  { change, previous }: { change: Change; previous?: Change | undefined },
+  prefix: string,
+): boolean {
+  if (previous === undefined) return false;
+  const others = Object.entries(change.stamps).filter(([range]) => !`${range}/`.startsWith(prefix));
+  return change.local !== previous.local || !matchesStamps(Object.fromEntries(others), previous.stamps);
+}
+
 const isCount = (value: unknown): boolean => isIntegerUpTo(value, Number.MAX_SAFE_INTEGER);
 const isStamp = (value: unknown): boolean => Array.isArray(value) && value.length === 2 && value.every(isCount);
 

@@ -3,11 +3,11 @@
  * records.
  */
 import { formatCanaryKey } from '../releases/key-layout.ts';
-import { isIdle } from './availability.ts';
+import { isIdle, isWaived } from './availability.ts';
 import { type Change, isCanaryTrack, isSameChange, isStoppedBy, matchesStamps } from './change.ts';
 import type { Pause } from './controls.ts';
 import { holdsTurn, type InstanceState, isStable, type Values } from './instance.ts';
-import { countAllowedTurns, type RolloutPolicy, YIELD_MS } from './policy.ts';
+import { countAllowedTurns, type RolloutPolicy, SUSTAINED_MS, YIELD_MS } from './policy.ts';
 import type { Baseline, Halt, MemberState } from './records.ts';
 
 export interface StoredHalt extends Halt {
@@ -117,6 +117,12 @@ export function decideAction(state: InstanceState<Values>, group: Group, nowMs: 
   if (health.kind === 'healthy') return { kind: 'queue' };
   // A restart with these values has already failed to cure the instance.
   if (failure !== undefined) return STAY;
+  const { trouble } = state;
+  if (trouble !== undefined && phase.kind !== 'curing') {
+    if (nowMs < trouble.sinceMs + SUSTAINED_MS) return { kind: 'stay', untilMs: trouble.sinceMs + SUSTAINED_MS };
+    // The failure of a shared dependency must not release an untested change to the instances that were waiting.
+    if (trouble.healthyMs > wantedSinceMs && !isChangeTested(state, group)) return { kind: 'queue' };
+  }
   if (group.members === 0)
     return health.kind === 'unknown' && phase.kind !== 'curing' ? { kind: 'queue' } : { kind: 'cure' };
   if (health.kind === 'unhealthy' || phase.kind === 'curing') return { kind: 'cure' };
@@ -139,6 +145,7 @@ export function findYieldDeadline(
   isDrainedPeerBehind: boolean,
   nowMs: number,
 ): number | undefined {
+  if (isWaived(state, group.waivers)) return undefined;
   const untilMs = state.wantedSinceMs + YIELD_MS;
   return (group.unhealthy > 0 || isDrainedPeerBehind) && nowMs < untilMs ? untilMs : undefined;
 }

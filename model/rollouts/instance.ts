@@ -18,7 +18,7 @@
  * 2. A failure that halts the rollout stays `pending` until the halt is stored, and the turn is kept until then.
  * 3. An instance does not retry values that failed until their halt is gone.
  * 4. `previous` always refers to values that the instance ran before the rollout, never those of an unfinished turn.
- * 5. An instance that was unhealthy before its restart never halts the rollout.
+ * 5. An instance that was unhealthy before the change never halts the rollout.
  * 6. A turn or cure that begins during a halt moves to `fallback`, never to the halted values.
  */
 import type { Change } from './change.ts';
@@ -83,6 +83,8 @@ export interface InstanceState<V> {
   /** When the application was started with `target`; undefined until then. */
   readonly startedMs: number | undefined;
   readonly health: Health;
+  /** The first failed check since the application was last stable, and when it was last known to be healthy before that. */
+  readonly trouble: { readonly sinceMs: number; readonly healthyMs: number } | undefined;
   /** Whether the application gets no requests even if it is healthy. */
   readonly isDrained: boolean;
   readonly failure: Failure<V> | undefined;
@@ -113,7 +115,8 @@ export type InstanceEvent<V> =
   | { readonly kind: 'quicken' }
   | { readonly kind: 'started' }
   | { readonly kind: 'drain'; readonly isDrained: boolean }
-  | { readonly kind: 'health'; readonly isHealthy: boolean }
+  /** `healthyMs` is the time of the last successful check, if the checks are not continuous. */
+  | { readonly kind: 'health'; readonly isHealthy: boolean; readonly healthyMs?: number | undefined }
   /** Follows a transition to unhealthy, once it is known whether the rollout is still in progress. */
   | ({ readonly kind: 'degraded' } & Pick<Exit, 'isRollingOut'>)
   | ({ readonly kind: 'exited' } & Exit)
@@ -137,6 +140,7 @@ export function createInstance<V extends Values>(wanted: V, target: V, nowMs: nu
     fallback: undefined,
     startedMs: undefined,
     health: { kind: 'unknown' },
+    trouble: undefined,
     isDrained: false,
     failure: undefined,
     hasPassed: false,
@@ -181,7 +185,11 @@ export function transition<V extends Values>(
       if (state.startedMs === undefined || event.isHealthy === (health.kind === 'healthy')) return state;
       if (event.isHealthy) return { ...state, health: { kind: 'healthy', sinceMs: nowMs, isStable: false } };
       if (phase.kind === 'restarting') return fail(state, phase.previous, `became unhealthy${nameCheck(policy)}`);
-      return { ...state, health: { kind: 'unhealthy' } };
+      return {
+        ...state,
+        health: { kind: 'unhealthy' },
+        trouble: state.trouble ?? { sinceMs: nowMs, healthyMs: event.healthyMs ?? nowMs },
+      };
     case 'degraded': {
       if (phase.kind !== 'probation' || failure !== undefined || !isCausedByChange(state, event, nowMs)) return state;
       if (phase.previous.id === state.target.id || state.wanted.id !== state.target.id) return state;
@@ -258,6 +266,7 @@ function moveToTarget<V extends Values>(state: InstanceState<V>, target: V, phas
     fallback: undefined,
     startedMs: undefined,
     health: { kind: 'unknown' },
+    trouble: undefined,
     failure,
     hasPassed: false,
   };
@@ -330,7 +339,7 @@ function tick<V extends Values>(state: InstanceState<V>, policy: RolloutPolicy, 
       state.hasPassed || ((phase.kind === 'restarting' || phase.kind === 'curing') && wanted.id === target.id);
     const next: Phase<V> =
       phase.kind === 'restarting' || phase.kind === 'probation' ? { ...phase, kind: 'probation' } : { kind: 'running' };
-    return { ...state, phase: next, health: { ...health, isStable: true }, hasPassed };
+    return { ...state, phase: next, health: { ...health, isStable: true }, trouble: undefined, hasPassed };
   }
   if (phase.kind === 'restarting')
     return fail(state, phase.previous, `did not become healthy in time${nameCheck(policy)}`);

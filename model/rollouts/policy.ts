@@ -26,6 +26,8 @@ export const DEFAULT_POLICY: RolloutPolicy = {
 export const PROBATION_MS = 30_000;
 /** Replaces `minHealthyMs` in a quick turn. The built-in proxy templates use an instance again within this time. */
 export const QUICK_HEALTHY_MS = 3_000;
+/** A shorter failure of the health check may be a blip, and is no reason to restart. */
+export const SUSTAINED_MS = 10_000;
 /** Maximum time that serving instances yield to the others. */
 export const YIELD_MS = 30_000;
 /**

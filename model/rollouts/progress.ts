@@ -8,7 +8,7 @@ import {
   type Crash,
   formatGroupPrefix,
   type GroupName,
-  type Halt,
+  type HaltSummary,
   type Member,
   parseCrash,
   parseHalt,
@@ -19,8 +19,7 @@ import {
   type Turn,
 } from './records.ts';
 
-export interface ReportedHalt extends Pick<Halt, 'instance' | 'reason' | 'log' | 'pause'> {
-  readonly revision: number;
+export interface ReportedHalt extends HaltSummary {
   /** Undefined if the group belongs to another prefix, whose publishers can resume it. */
   readonly record: Turn | undefined;
 }

@@ -27,8 +27,8 @@ export const SECTIONS = {
   unhealthy: 'unhealthy/',
   /** Leased: a {@link Turn} for each waiting instance, in creation order. */
   queue: 'queue/',
-  /** Leased: the same for drained instances, which must not wait behind one that lacks replacements. */
-  drainedQueue: 'drained-queue/',
+  /** Leased: the same for instances that are not serving, which must not wait behind a blocked one. */
+  priorityQueue: 'priority-queue/',
   /** Leased: a {@link Call} for each member that the head of the queue has asked whether it is serving. */
   calls: 'calls/',
   /** Leased: a {@link Turn} for each member that has a {@link Shortage}. */
@@ -121,6 +121,13 @@ export interface Shortage {
 
 export const UNAVAILABLE_LISTED_MAX = 10;
 
+export interface HaltSummary extends Pick<Halt, 'instance' | 'reason' | 'log' | 'pause'> {
+  /** The revision of the halt record. */
+  readonly revision: number;
+  /** In a member's record: whether something other than the record's prefix has changed too. */
+  readonly hasOtherCause?: boolean | undefined;
+}
+
 /** The optional fields after `halt` are absent before version 0.5.0. */
 export interface Member extends GroupName {
   readonly instance: string;
@@ -129,10 +136,10 @@ export interface Member extends GroupName {
   readonly stamps: Stamps;
   /** The release that this state belongs to. */
   readonly release?: number | undefined;
-  /** Why the instance is `unhealthy`. */
+  /** Why the instance is `unhealthy`, or has failed with values that were meant to cure it. */
   readonly reason?: string | undefined;
-  /** The halt that blocks the instance if it is `halted`. `revision` is the revision of the halt record. */
-  readonly halt?: (Pick<Halt, 'instance' | 'reason' | 'log' | 'pause'> & { readonly revision: number }) | undefined;
+  /** The halt that blocks the instance if it is `halted`. */
+  readonly halt?: HaltSummary | undefined;
   /** Only a member that reports this obeys `minAvailable` and pauses, and answers calls. */
   readonly availability?: Availability | undefined;
   /** The release of this prefix that the application is running, if known. */

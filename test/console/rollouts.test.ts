@@ -253,7 +253,7 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
     await page.keyboard.type('0');
     await page.getByLabel('Reason').fill('change 3');
     await button('Publish').click();
-    await expect.poll(() => readControl('failed')).toBe('{"releases":[2]}');
+    await expect.poll(() => readControl('failed')).toBe('{"2":"failed"}');
 
     await halt(second, await readChange(API.prefix, 3));
     await page.goto(url(`releases/${API.prefix}`));
@@ -262,7 +262,7 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
     await confirm('Roll back');
     await waitForTitle(/^Release 4 is stable/);
     await page.getByRole('row', { name: 'change 3 Failed' }).waitFor();
-    expect(await readControl('failed')).toBe('{"releases":[2,3]}');
+    expect(await readControl('failed')).toBe('{"2":"failed","3":"failed"}');
   });
 
   it('links to the shared prefix that has caused a halt or is paused', async () => {

@@ -1,5 +1,6 @@
 /** Lists the retained releases, with a rollback button for each. */
 import type { JSX } from 'preact';
+import type { Outcomes } from '../../../model/releases/outcomes.ts';
 import { wasEverStable } from '../../../model/releases/release.ts';
 import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
 import type { Row } from '../../../model/rollout-status/rows.ts';
@@ -15,13 +16,13 @@ import { getRunningRelease } from './summary.ts';
 export interface ReleaseListProps {
   readonly state: ReleasedState;
   readonly releases: readonly PastRelease[];
-  readonly failed: readonly number[];
+  readonly outcomes: Outcomes;
   readonly rows: readonly Row[];
   readonly selected: number;
   readonly ask: (question: ReleaseActionRequest) => void;
 }
 
-export function ReleaseList({ state, releases, failed, rows, selected, ask }: ReleaseListProps): JSX.Element {
+export function ReleaseList({ state, releases, outcomes, rows, selected, ask }: ReleaseListProps): JSX.Element {
   const { prefix, record } = state;
   const running = new Map<number, number>();
   for (const runs of rows.flatMap((row) => getRunningRelease(state, row) ?? []))
@@ -59,7 +60,8 @@ export function ReleaseList({ state, releases, failed, rows, selected, ask }: Re
                 {formatReleaseTitle(release, releases)}
               </a>{' '}
               <span class="soft">{describeRelease(release, releases, state)}</span>{' '}
-              {failed.includes(release.number) ? <span class="bad">{t('Failed')}</span> : null}
+              {outcomes.get(release.number) === 'failed' ? <span class="bad">{t('Failed')}</span> : null}
+              {outcomes.get(release.number) === 'incomplete' ? <span class="warn">{t('Incomplete')}</span> : null}
               <small class="editors">{formatEditors(release.editors)}</small>
             </td>
             <td class="by">{formatAuthor(release.author)}</td>

@@ -1,11 +1,11 @@
 /** The releases screen for a configuration: which instances run each release, diffs, and release actions. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { isRollbackTarget } from '../../../model/releases/failures.ts';
+import { isRollbackTarget } from '../../../model/releases/outcomes.ts';
 import { findDrift } from '../../../model/releases/plan.ts';
 import { CONFIGURATIONS_PREFIX } from '../../../model/releases/prefixes.ts';
 import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
-import { hasStableReleaseFailed } from '../../../model/rollout-status/failed-release.ts';
+import { judgeStableRelease } from '../../../model/rollout-status/failed-release.ts';
 import { ErrorMessage } from '../../components/error-message.tsx';
 import { Menu } from '../../components/menu.tsx';
 import { PhraseText } from '../../fleet/problem-banner.tsx';
@@ -150,7 +150,7 @@ function PrefixMenu({ name, onNew }: { name: string; onNew: () => void }): JSX.E
 
 function Configuration({
   state,
-  loaded: { status, releases, failed, error },
+  loaded: { status, releases, outcomes, error },
 }: {
   state: ReleasedState;
   loaded: LoadedReleases;
@@ -165,8 +165,11 @@ function Configuration({
   const drift = useMemo(() => (entries === undefined ? [] : findDrift({ prefix, stable, entries })), [stable, entries]);
   const reports = useRows(state, drift.length > 0, entries);
   const { subscribers, groups, rows } = reports;
-  const hasFailed = status && entries && hasStableReleaseFailed({ ...status, ...state, stable, entries }, groups);
-  const targets = releases.filter((each) => isRollbackTarget(each, record.release, failed)).map(({ number }) => number);
+  const hasFailed =
+    status && entries && judgeStableRelease({ ...status, ...state, stable, entries }, groups) === 'failed';
+  const targets = releases
+    .filter((each) => isRollbackTarget(each, record.release, outcomes))
+    .map(({ number }) => number);
   const isDamaged = status?.isDamaged === true;
   const chosen = Number(route.value.query.get('release') ?? canary ?? record.release);
   return (
@@ -214,7 +217,7 @@ function Configuration({
           <ReleaseList
             state={state}
             releases={releases}
-            failed={hasFailed ? [...failed, record.release] : failed}
+            outcomes={hasFailed ? new Map([...outcomes, [record.release, 'failed']]) : outcomes}
             rows={rows}
             selected={chosen}
             ask={setRequest}

@@ -98,7 +98,8 @@ function Rollout({
 }): JSX.Element {
   const stops = explainStops(withHaltRecords(group));
   const values = { name: escapeInvisible(group.group), n: countUpdated(rows), all: rows.length };
-  const isBehind = group.records.some(({ runs, release }) => runs === undefined || runs !== release);
+  const hasOtherCause = group.halts.some((halt) => halt.hasOtherCause);
+  const isBehind = !hasOtherCause && group.records.some(({ runs, release }) => runs === undefined || runs !== release);
   const progress = values.all === 0 ? null : <progress value={values.n} max={values.all} aria-label={values.name} />;
   if (stops.length === 0) {
     const healthy = rows.filter(({ member }) => member?.state === 'current').length;

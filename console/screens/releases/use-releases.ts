@@ -1,7 +1,7 @@
 /** Loads a configuration's data for the releases screen and reloads it when the configuration's records change. */
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { readFailedReleases } from '../../../model/releases/failures.ts';
 import { formatCanaryKey, formatConfigurationKey } from '../../../model/releases/key-layout.ts';
+import { type Outcomes, readOutcomes } from '../../../model/releases/outcomes.ts';
 import type { Configuration, ReleaseStatus } from '../../../model/releases/reader.ts';
 import { configurationsMirror, orphanedPrefixes } from '../../releases/configurations.ts';
 import { listReadableConfigurations, type PastRelease, pagePastReleases, reader } from '../../releases/reader.ts';
@@ -18,27 +18,27 @@ export interface LoadedReleases {
   /** Newest first. */
   readonly releases: readonly PastRelease[];
   /** Omits the stable release. */
-  readonly failed: readonly number[];
+  readonly outcomes: Outcomes;
   readonly error: unknown;
 }
 
 export function useReleases(prefix: Bytes): LoadedReleases {
   const [status, setStatus] = useState<ReleaseStatus>();
   const [releases, setReleases] = useState<readonly PastRelease[]>([]);
-  const [failed, setFailed] = useState<readonly number[]>([]);
+  const [outcomes, setOutcomes] = useState<Outcomes>(new Map());
   const [error, setError] = useState<unknown>();
   const { value: pairs } = configurationsMirror.pairs;
   const revisions = [formatConfigurationKey(prefix), formatCanaryKey(prefix)].map((key) => pairs.get(key)?.modRevision);
   useEffect(() => {
     let isObsolete = false;
     const load = async () => {
-      const [current, failures] = await Promise.all([
+      const [current, recorded] = await Promise.all([
         reader.readStatus(prefix),
-        readFailedReleases(new ConsoleStore(), prefix),
+        readOutcomes(new ConsoleStore(), prefix),
       ]);
       if (isObsolete) return;
       setStatus(current);
-      setFailed(failures);
+      setOutcomes(recorded);
       const loaded: PastRelease[] = [];
       for await (const page of pagePastReleases(prefix)) {
         if (isObsolete) return;
@@ -57,7 +57,7 @@ export function useReleases(prefix: Bytes): LoadedReleases {
       isObsolete = true;
     };
   }, [prefix, ...revisions]);
-  return { status, releases, failed, error };
+  return { status, releases, outcomes, error };
 }
 
 /**

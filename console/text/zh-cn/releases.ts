@@ -1,5 +1,6 @@
 /** The screen Releases, and what is published from other screens. */
 export const releases: Readonly<Record<string, string>> = {
+  Incomplete: '未完成',
   Rollouts: '滚动重启',
   'Rolling out {name}: {n} of {all} instances updated': '正在滚动重启 {name}：{all} 个实例中已更新 {n} 个',
   '{name}: {n} of {all} instances healthy': '{name}：{all} 个实例中有 {n} 个健康',

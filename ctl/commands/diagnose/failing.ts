@@ -241,7 +241,7 @@ function describeSubject({ kind, name, id, host, address, prefix, service }: Iss
   if (kind === 'include') return `include files for ${name} on ${host}`;
   if (kind === 'configuration') return `configuration ${name} on ${host}`;
   if (kind === 'node') return `node ${name}`;
-  if (kind === 'rollout') return `rollout of ${name} (${prefix}) on ${host}`;
+  if (kind === 'rollout') return `rollout of ${name}${name === prefix ? '' : ` (${prefix})`} on ${host}`;
   return `${id === undefined ? name : `${name}/${id}`}${address === undefined ? '' : ` at ${address}`} on ${host}`;
 }
 

@@ -10,11 +10,11 @@ import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import { listEditors } from '../../../model/releases/editors.ts';
-import { readFailedReleases } from '../../../model/releases/failures.ts';
+import { type BadOutcome, type Outcomes, readOutcomes } from '../../../model/releases/outcomes.ts';
 import { findDrift } from '../../../model/releases/plan.ts';
 import type { Configuration, ReleaseReader, StoredRelease } from '../../../model/releases/reader.ts';
 import { getCanaryRelease, getStableRelease } from '../../../model/releases/state.ts';
-import { hasStableReleaseFailed } from '../../../model/rollout-status/failed-release.ts';
+import { judgeStableRelease } from '../../../model/rollout-status/failed-release.ts';
 import { formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
 import { getTerminalWidth } from '../../changes/plan.ts';
 import type { Context } from '../../context/context.ts';
@@ -35,7 +35,7 @@ interface ReleaseRow {
   /** Description of the release that this one republishes, or empty if it is not a republication. */
   readonly source: string;
   readonly current: boolean;
-  readonly failed: boolean;
+  readonly outcome: BadOutcome | undefined;
   /** The canary selector that the release targets or targeted. Empty means all instances. */
   readonly only: string;
 }
@@ -56,7 +56,7 @@ export async function printReleases(context: Context, prefix: ByteString): Promi
     context.call,
   );
   const editors = await Promise.all(found.map((release, i) => findEditors(context, reader, release, authors[i]!)));
-  const failures = await listFailedReleases(context, configuration);
+  const outcomes = await listOutcomes(context, configuration);
   const records = new Map(found.map(({ number, record }) => [number, record]));
   const rows = found.map(({ number: release, record }, i): ReleaseRow => {
     const { message, by, at, again, canary = '', ended } = record;
@@ -75,7 +75,7 @@ export async function printReleases(context: Context, prefix: ByteString): Promi
       again,
       source,
       current,
-      failed: failures.includes(release),
+      outcome: outcomes.get(release),
       only,
     };
   });
@@ -85,11 +85,13 @@ export async function printReleases(context: Context, prefix: ByteString): Promi
   return true;
 }
 
-async function listFailedReleases(context: Context, configuration: Configuration): Promise<number[]> {
+async function listOutcomes(context: Context, configuration: Configuration): Promise<Outcomes> {
   const { prefix } = configuration;
-  const recorded = await readFailedReleases(openStore(context), prefix);
+  const recorded = await readOutcomes(openStore(context), prefix);
   const groups = (await new ProgressReader(context.client, context.call).read(prefix).catch(ignoreDenial)) ?? [];
-  return hasStableReleaseFailed(configuration, groups) ? [...recorded, getStableRelease(configuration)] : recorded;
+  return judgeStableRelease(configuration, groups) === 'failed'
+    ? new Map([...recorded, [getStableRelease(configuration), 'failed']])
+    : recorded;
 }
 
 const UNKNOWN_WRITER: Author = { time: undefined, name: 'unknown users', kind: 'unknown', reason: undefined };
@@ -116,11 +118,11 @@ function printTable(
   drifted: readonly ByteString[],
 ): void {
   const now = new Date();
-  const cells = rows.map(({ release, author, current, failed, only }) => [
+  const cells = rows.map(({ release, author, current, outcome, only }) => [
     `${current ? '* ' : ''}${release}`,
     formatShortTime(author.time!, now),
     formatAuthor(author),
-    `${sanitizeForTerminal(only) || 'all'}${failed ? ', failed' : ''}`,
+    `${sanitizeForTerminal(only) || 'all'}${outcome ? `, ${outcome}` : ''}`,
   ]);
   const head = ['RELEASE', 'TIME', 'AUTHOR', 'TARGET'];
   const widths = head.map((title, i) => Math.max(title.length, ...cells.map((row) => row[i]!.length)));
@@ -155,10 +157,10 @@ function printJson(
 ): void {
   const name = (key: ByteString) => encodeJsonKey(byteStringToText(key));
   const releases = rows.map(
-    ({ release, author: { time, name: by, kind, token }, editors, message, again, current, failed, only }) => {
+    ({ release, author: { time, name: by, kind, token }, editors, message, again, current, outcome, only }) => {
       const more = {
         ...(again !== undefined && { again }),
-        ...(failed && { failed }),
+        ...(outcome && { outcome }),
         ...(only !== '' && { only }),
         ...(editors.length > 0 && { editors: editors.map((editor) => editor.name) }),
       };

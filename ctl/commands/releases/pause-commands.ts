@@ -7,6 +7,7 @@ import { pauseRollouts, readPause, resumeRollouts } from '../../../model/rollout
 import {
   findBlockedMember,
   type GroupProgress,
+  isRollingOut,
   listUnpacedSubscribers,
   type ReportedHalt,
 } from '../../../model/rollouts/progress.ts';
@@ -52,6 +53,7 @@ async function parsePrefix(context: Context, command: string, args: readonly str
 }
 
 const toJsonKey = (prefix: ByteString) => encodeJsonKey(byteStringToText(prefix));
+const hasPendingChange = (group: GroupProgress): boolean => group.halts.length > 0 || isRollingOut(group);
 const formatNames = (names: readonly string[]): string => sanitizeForTerminal(formatNameList([...new Set(names)]));
 
 async function pause(context: Context, args: readonly string[]): Promise<void> {
@@ -75,7 +77,7 @@ async function pause(context: Context, args: readonly string[]): Promise<void> {
     context.print(`Paused ${name}: no further instance restarts for a change.`);
     const details = [
       ...formatDetail('Finishing', restarting.length > 0 ? [formatNames(restarting)] : []),
-      ...formatDetail('To undo', suggestUndo(state, [])),
+      ...formatDetail('To undo', groups?.some(hasPendingChange) ? suggestUndo(state, []) : []),
       ...formatDetail('To continue', [formatConfigCommand('resume', byteStringToUtf8(prefix))]),
     ];
     for (const line of details) context.print(`  ${line}`);

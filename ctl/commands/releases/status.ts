@@ -65,7 +65,8 @@ export async function showStatus(context: Context, args: readonly string[], all:
   const stamps = await progress.readStamps(allGroups);
   const isUnder = (prefix: ByteString, group: GroupProgress): boolean =>
     utf8ToByteString(group.prefix).startsWith(prefix);
-  if (allGroups.some((group) => group.halts.length > 0 || isRollingOut(group))) context.exitCode = EXIT_OUT_OF_SYNC;
+  if (allGroups.some((group) => group.halts.length + group.crashes.length > 0 || isRollingOut(group)))
+    context.exitCode = EXIT_OUT_OF_SYNC;
   for (const prefix of prefixes) {
     const readers = isOverview ? selectReaders(allGroups, byteStringToUtf8(prefix)) : allGroups;
     // The overview describes each group once, under its own prefix.

@@ -3,7 +3,7 @@
  * regardless of the current state.
  */
 import type { Command } from 'commander';
-import { isRollbackTarget, readFailedReleases } from '../../../model/releases/failures.ts';
+import { isRollbackTarget, readOutcomes } from '../../../model/releases/outcomes.ts';
 import { assertNoCanary } from '../../../model/releases/publication.ts';
 import type { Configuration } from '../../../model/releases/reader.ts';
 import { wasEverStable } from '../../../model/releases/release.ts';
@@ -17,7 +17,6 @@ import { createIntegerParser } from '../../input/numbers.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
-import { formatNameList } from '../services/format.ts';
 import { rethrowForUser } from './errors.ts';
 import { type Outcome, toOwnChange } from './outcome.ts';
 import { rejectMistypedPrefix } from './prefix-typos.ts';
@@ -67,7 +66,7 @@ export function addTransitionCommands(config: Command, context: Context): void {
   addWriteFlags(
     rollback.option(
       '--to <n>',
-      'release number (default: the newest earlier release that did not fail)',
+      'release number (default: the newest earlier release that is not failed or incomplete)',
       createIntegerParser('to'),
     ),
   );
@@ -145,18 +144,21 @@ async function rollBack(context: Context, state: ReleasedState, flags: RollbackF
 }
 
 async function findRollbackTarget(context: Context, { prefix, record }: ReleasedState): Promise<number> {
-  const failed = await readFailedReleases(openStore(context), prefix);
-  if (!failed.includes(record.previous)) return record.previous;
+  const outcomes = await readOutcomes(openStore(context), prefix);
+  if (!outcomes.has(record.previous)) return record.previous;
   for await (const page of openReader(context).readHistoryPages(prefix)) {
-    const found = page.find((release) => isRollbackTarget(release, record.previous, failed));
+    const found = page.find((release) => isRollbackTarget(release, record.previous, outcomes));
     if (found === undefined) continue;
-    const skipped = failed.filter((release) => release > found.number && release < record.release);
-    const subject = `${skipped.length === 1 ? 'release' : 'releases'} ${formatNameList(skipped.map(String))}`;
-    context.warn(`Skipping ${subject}, which failed.`);
+    for (const [release, outcome] of outcomes) {
+      if (release > found.number && release < record.release)
+        context.warn(
+          `Skipping release ${release}, which ${outcome === 'failed' ? 'failed' : 'was not rolled out completely'}.`,
+        );
+    }
     return found.number;
   }
   const failure = new CommandError(
-    `every earlier release of ${formatDisplayKey(prefix)} has failed`,
+    `every earlier release of ${formatDisplayKey(prefix)} has failed or is incomplete`,
     Exit.INVALID_INPUT,
   );
   failure.hint = `choose one with --to N; see rosterctl history ${shellQuoteKey(prefix)}`;

@@ -48,13 +48,16 @@ export function describeGroup(group: GroupProgress, allRows: readonly Row[], sta
   const rows = allRows.filter((row) => row.group === group);
   const listMembers = (...states: MemberState[]): Member[] =>
     rows.flatMap(({ member, crash }) => (member && !crash && states.includes(member.state) ? member : []));
-  const [shortage, crashing] = [explainShortage(group), crashes.map(explainCrash)];
+  const [shortage, crashing] = [explainShortage(group, state), crashes.map(explainCrash)];
   const problems = [
     ...limitLines(listMembers('restarting', 'unhealthy').map(describeMember)),
     // Instances usually crash with the same change, so its details appear once.
     ...limitLines(crashing.map(({ summary }) => `${summary}.`)),
     ...(crashing[0]?.details ?? []),
-    ...halts.flatMap((halt) => formatExplanation(explainHalt(group, halt, state))),
+    // A pause halts the canaries and the other instances separately.
+    ...halts
+      .filter((halt) => !halt.pause || halt === halts.find(({ pause }) => pause))
+      .flatMap((halt) => formatExplanation(explainHalt(group, halt, state))),
     ...(shortage === undefined ? [] : formatExplanation(shortage)),
   ].map((line) => `  ${line}`);
   const count = formatCount(rows);

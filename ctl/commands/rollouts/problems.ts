@@ -36,9 +36,8 @@ const formatLog = (log: string | undefined): string[] => formatDetail('Output', 
 export function explainHalt(group: GroupProgress, halt: ReportedHalt, state?: ReleaseState): Explanation {
   const { instance, reason, log, pause, record } = halt;
   const causes = record === undefined ? [] : listCauses(record);
-  // A group of another prefix reports only whether it is behind on this one.
-  const isBehind = group.records.some(({ runs, release }) => runs === undefined || runs !== release);
-  const isForeign = record === undefined && !isBehind;
+  // A group of another prefix does not report what else has changed.
+  const isForeign = record === undefined && halt.hasOtherCause;
   return {
     instance,
     summary: pause === undefined ? sanitizeForTerminal(`${instance} ${reason}`) : describePause(pause),
@@ -67,12 +66,14 @@ export function explainCrash({ instance, reason, log, change }: Crash): Explanat
 }
 
 /** Returns undefined unless the group is waiting for more instances to serve. */
-export function explainShortage(group: GroupProgress): Explanation | undefined {
+export function explainShortage(group: GroupProgress, state?: ReleaseState): Explanation | undefined {
   const member = findBlockedMember(group);
   if (member === undefined) return undefined;
   const { instance, shortage } = member;
   const { required, serving, unavailable } = shortage;
   const absent = required - (group.members.length - 1);
+  const failed = group.members.find(({ reason }) => reason !== undefined);
+  const causes = group.blocked.slice(0, 1).flatMap((change) => listCauses({ change }));
   const awaited = [
     ...unavailable.map((each) => `${each.instance} (${each.cause})`),
     ...(absent > 0 ? [`${pluralize(absent, 'more instance')} to join or return`] : []),
@@ -84,6 +85,12 @@ export function explainShortage(group: GroupProgress): Explanation | undefined {
     ),
     details: [
       ...formatDetail('Waiting for', awaited),
+      ...(failed === undefined
+        ? []
+        : [
+            ...formatDetail('Warning', [`with this change, ${failed.instance} ${failed.reason}`]),
+            ...formatDetail('To undo', suggestUndo(state, causes)),
+          ]),
       ...formatDetail('To override', [`${suggestResume(group)} --force`]),
     ],
   };

@@ -19,21 +19,22 @@ export function describeCause(cause: Cause): string {
 
 /** `state` is that of the configuration that the user has asked about. It is blamed if no cause is known. */
 export function suggestUndo(state: ReleaseState | undefined, causes: readonly Cause[]): string[] {
-  if (causes.length > 0) return [...new Set(causes.map((cause) => suggestStep(state, cause)))];
+  if (causes.length > 0) return [...new Set(causes.flatMap((cause) => suggestSteps(state, cause)))];
   if (state === undefined || state.kind === 'unreleased' || (state.kind === 'stable' && state.record.previous === 0))
     return [];
   return [formatConfigCommand(state.kind === 'canary' ? 'abort' : 'rollback', byteStringToUtf8(state.prefix))];
 }
 
-function suggestStep(state: ReleaseState | undefined, cause: Cause): string {
-  if (cause.kind === 'templates') return 'restore the previous templates';
+function suggestSteps(state: ReleaseState | undefined, cause: Cause): string[] {
+  if (cause.kind === 'templates') return ['restore the previous templates'];
   const { prefix } = cause;
-  if (cause.kind === 'keys') return `restore the previous values of ${displayPrefix(prefix)}`;
+  if (cause.kind === 'keys') return [`restore the previous values of ${displayPrefix(prefix)}`];
+  const [abort, rollback] = [formatConfigCommand('abort', prefix), formatConfigCommand('rollback', prefix)];
+  if (cause.kind === 'canary') return [abort];
   const own = state !== undefined && byteStringToUtf8(state.prefix) === prefix ? state : undefined;
-  // A canary rules out a rollback.
-  if (cause.kind === 'canary' || own?.kind === 'canary') return formatConfigCommand('abort', prefix);
-  const rollback = formatConfigCommand('rollback', prefix);
-  if (cause.kind !== 'release') return `${rollback} --to ${cause.release} --force`;
+  // A rollback is rejected during a canary.
+  const first = own?.kind === 'canary' ? [abort] : [];
+  if (cause.kind !== 'release') return [...first, `${rollback} --to ${cause.release} --force`];
   const isDefault = cause.good === undefined || (own?.kind === 'stable' && own.record.previous === cause.good);
-  return isDefault ? rollback : `${rollback} --to ${cause.good}`;
+  return [...first, isDefault ? rollback : `${rollback} --to ${cause.good}`];
 }

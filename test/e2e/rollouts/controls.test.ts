@@ -46,9 +46,8 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
     await waitUntil(async () => expect(await fleet.status()).toContain(`rollback ${PREFIX} --to 6 --force`));
     expect((await fleet.ctl(`config rollback ${PREFIX} --to 1`)).stderr).toContain('--to 6 --force');
     const { releases } = JSON.parse(await fleet.ctlOk(`history ${PREFIX} -w json`));
-    expect(
-      releases.flatMap(({ release, failed }: { release: number; failed?: true }) => (failed ? release : [])),
-    ).toEqual([5, 4]);
+    const outcomes = releases.map(({ outcome }: { outcome?: string }) => outcome);
+    expect(outcomes).toEqual([undefined, 'failed', 'failed', undefined, 'incomplete', undefined]);
   });
 
   it('reports a blocked rollout everywhere, and overrides it for one change', async (context) => {
@@ -94,6 +93,7 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
     ];
     for (const text of [await fleet.status(), (await fleet.ctl('failing')).stdout])
       for (const line of lines) expect(text).toContain(line);
+    expect((await fleet.ctl(`config status ${PREFIX}`)).code).toBe(2);
     await fleet.ctlOk(`config rollback ${PREFIX}`);
     expect([(await fleet.ctl('failing')).code, await readMetric(fleet, 'crashing')]).toEqual([0, 0]);
   });

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { formatTrack } from '../../../model/rollouts/change.ts';
-import { canQuicken, decideBaseline, findPause, type Group } from '../../../model/rollouts/decisions.ts';
+import { canQuicken, decideAction, decideBaseline, findPause, type Group } from '../../../model/rollouts/decisions.ts';
 import { createInstance, type InstanceEvent, transition, type Values } from '../../../model/rollouts/instance.ts';
 import { DEFAULT_POLICY } from '../../../model/rollouts/policy.ts';
 
@@ -63,6 +63,22 @@ it.each([
 ])('judges an instance that exits %s', (_name, waitMs, isClean, halt) => {
   const exit = { kind: 'exited', reason: 'exited', isClean, isRollingOut: true, isHalted: false } as const;
   expect(run(a1, ...takeTurn(b2), waitMs, exit).failure?.halt).toBe(halt);
+});
+
+it.each([
+  ['for a moment before the change', 'before', 9_000, false, 'stay'],
+  ['for a moment after the change', 'after', 9_000, true, 'stay'],
+  ['since before the change', 'before', 10_000, false, 'cure'],
+  ['since after an untested change', 'after', 10_000, false, 'queue'],
+  ['since after a tested change', 'after', 10_000, true, 'cure'],
+])('decides how to restart an instance that is unhealthy %s', (_name, order, unhealthyMs, isTested, expected) => {
+  const [offer, failure] = [
+    { kind: 'offer', values: b2 },
+    { kind: 'health', isHealthy: false },
+  ] as const;
+  const state = run(a1, ...(order === 'before' ? [failure, 1, offer] : [offer, 1, failure]));
+  const group = { ...GROUP, baselines: new Map([[b2.change!.track, { change: b2.change!, isTested }]]) };
+  expect(decideAction(state, group, POLICY.minHealthyMs + 1 + unhealthyMs).kind).toBe(expected);
 });
 
 it('names the check that has failed', () => {

@@ -199,6 +199,12 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
     checker: 'first',
   },
   {
+    name: 'blip-cures',
+    patches: [{ file: DECISIONS_MODULE, find: 'nowMs < trouble.sinceMs + SUSTAINED_MS', replace: 'false' }],
+    faults: ['publish', 'flap'],
+    checker: 'blip',
+  },
+  {
     name: 'ignores-pause',
     patches: [{ file: DECISIONS_MODULE, find: 'group.pauses.find(', replace: '[].find(' }],
     faults: ['publish', 'pause'],

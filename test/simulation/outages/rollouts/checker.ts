@@ -2,7 +2,12 @@
  * Checks the guarantees in docs/rollouts.md against the applications' actual behavior. Rollout records are read only to
  * determine whether an instance is reporting and whether a halt is stored.
  */
-import { countAllowedTurns, QUICK_HEALTHY_MS, type RolloutPolicy } from '../../../../model/rollouts/policy.ts';
+import {
+  countAllowedTurns,
+  QUICK_HEALTHY_MS,
+  type RolloutPolicy,
+  SUSTAINED_MS,
+} from '../../../../model/rollouts/policy.ts';
 import { formatGroupPrefix, SECTIONS } from '../../../../model/rollouts/records.ts';
 import { canReach } from '../platform/network.ts';
 import { nowMs } from '../platform/scheduler.ts';
@@ -17,7 +22,7 @@ const GROUP_PREFIX = formatGroupPrefix({ prefix: PREFIX, group: GROUP });
 const RECOVERY_MS = 25_000;
 /** Covers the wait for unhealthy instances, and the expiry of a predecessor in the queue. */
 const ABORT_TIMEOUT_MS = 50_000;
-const UNHEALTHY_RESTART_TIMEOUT_MS = 5_000;
+const UNHEALTHY_RESTART_TIMEOUT_MS = SUSTAINED_MS + 5_000;
 
 export class Checker implements Observer {
   instances: readonly Instance[] = [];
@@ -40,6 +45,12 @@ export class Checker implements Observer {
   /** Per instance: the values it has been started with since boot, and how long it has been waiting for a fix. */
   readonly #triedValues = new Map<Instance, Set<string>>();
   readonly #awaitingFixSinceMs = new Map<Instance, number>();
+  readonly #servedMs = new Map<Instance, number>();
+  /** When each instance was last healthy for a full turn. */
+  readonly #stableMs = new Map<Instance, number>();
+  /** The stable value, and when it was first seen. */
+  #wanted: string | undefined;
+  #wantedMs = 0;
   #lastStoreFaultMs = 0;
   #changedMs = 0;
   #lastTurnMs = 0;
@@ -60,6 +71,17 @@ export class Checker implements Observer {
     const others = [...this.#turns].flatMap(([other, turn]) => (other !== instance && turn.isProtected ? other : []));
     const isProtected = nowMs() - (this.#cutOffMs.get(instance) ?? -RECOVERY_MS) >= RECOVERY_MS;
     this.#capacity.onRestart(instance, value, isProtected ? others : []);
+    const blipMs =
+      instance.servingSinceMs === undefined && instance.isBroken
+        ? nowMs() - (this.#stableMs.get(instance) ?? 0)
+        : SUSTAINED_MS;
+    const isBlip = blipMs < SUSTAINED_MS - 2_000;
+    checkLater(
+      !isBlip || this.#turns.has(instance),
+      'blip',
+      () => `${instance.name} restarts after failing for only ${blipMs} ms`,
+    );
+    this.#stableMs.delete(instance);
     const isUndo = this.#triedValues.get(instance)!.has(value);
     if (this.#turns.has(instance))
       Object.assign(this.#turns.get(instance)!, { restoredValue: isUndo ? value : undefined });
@@ -141,6 +163,8 @@ export class Checker implements Observer {
     if (!this.#store.isServing || this.isFull) this.#lastStoreFaultMs = now;
     this.#capacity.observe(this.instances);
     const { values } = this.#operator;
+    if (values[0] !== this.#wanted) [this.#wanted, this.#wantedMs] = [values[0], now];
+    for (const instance of this.instances) if (instance.servingSinceMs !== undefined) this.#servedMs.set(instance, now);
     for (const value of this.#confirmedValues) if (!values.includes(value)) this.#confirmedValues.delete(value);
     for (const { value, servingSinceMs = now } of this.instances)
       if (value !== undefined && now - servingSinceMs >= this.#policy.minHealthyMs) this.#confirmedValues.add(value);
@@ -149,6 +173,8 @@ export class Checker implements Observer {
       const isCutOff = isFrozen || !canReach(instance.ip, STORE_HOST);
       if (isCutOff) this.#cutOffMs.set(instance, now);
       if (isCutOff || isBroken) this.#lastFaultMs.set(instance, now);
+      if (!isFrozen && now - servingSinceMs > this.#policy.minHealthyMs + instance.healthLagMs)
+        this.#stableMs.set(instance, now);
       const turn = this.#turns.get(instance);
       // An unreachable instance's turn expires, and a broken instance's turn ends at its deadline.
       if (turn !== undefined && (isCutOff || isBroken)) turn.isProtected = false;
@@ -182,6 +208,8 @@ export class Checker implements Observer {
         due === this.#operator.values[0];
       const isExcused =
         isHalted ||
+        // It takes a turn instead.
+        (this.#servedMs.get(instance) ?? 0) + 1_000 >= this.#wantedMs ||
         nowMs() - Math.max(this.#lastStoreFaultMs, this.#cutOffMs.get(instance) ?? 0) < RECOVERY_MS ||
         // Before its deadline, an instance may simply be slow to start.
         nowMs() - bootedMs < 2 * this.#policy.healthyDeadlineMs ||

@@ -13,7 +13,7 @@ import type { Task } from '../task.ts';
 import { Checker } from './checker.ts';
 import { CHANGES, FAULTS, HOST_FAULTS, RolloutContext, type RolloutEvent } from './events.ts';
 import { ExecInstance } from './exec-instance.ts';
-import { GROUP, PREFIX } from './instance.ts';
+import { GROUP, isGood, PREFIX } from './instance.ts';
 import { formatOverrideKey, Operator } from './operator.ts';
 import { connectRenderers, RenderedInstance } from './rendered-instance.ts';
 
@@ -122,6 +122,7 @@ async function checkFinalState(context: RolloutContext, minAvailable: number | u
   checker.noteChange();
   await sleep(2 * DEADLINE_MS + QUIET_MS);
   const faulty = listEnabled()[0]!;
+  const previous = faulty.value ?? '';
   if (fault === 'broken') faulty.setBroken(true);
   if (fault === 'drained') await operator.client.put(formatOverrideKey(faulty.name), '{"state":"draining"}');
   await sleep(1_000);
@@ -134,6 +135,13 @@ async function checkFinalState(context: RolloutContext, minAvailable: number | u
   await operator.client.delete(formatOverrideKey(faulty.name));
   context.note(`repair ${faulty.name}`);
   await converge(async () => isUpdated(), 'enough instances are serving');
+  if (isGood(previous) && context.pick([true, false])) {
+    await sleep(QUIET_MS);
+    await operator.publish(previous);
+    checker.noteChange();
+    context.note(`return to ${previous}`);
+    await converge(async () => isUpdated(), 'the previous value has not returned');
+  }
   await sleep(QUIET_MS);
   const error = await operator.wait(SETTLE_MS);
   check(error === undefined, 'convergence', () => `--wait fails at the end: ${error}`);
