@@ -2,7 +2,6 @@
  * Reconciles one instance with its group's records. Each pass reads the group and makes at most one change, so lost
  * responses, restores and partitions need no special handling.
  */
-import { randomUUID } from 'node:crypto';
 import { hasCode } from '../../core/errors.ts';
 import {
   countRequired,
@@ -13,43 +12,25 @@ import {
 } from '../../model/rollouts/availability.ts';
 import { type Change, matchesStamps } from '../../model/rollouts/change.ts';
 import {
-  type BlockingHalt,
   canQuicken,
   decideAction,
   decideBaseline,
   findHalt,
-  findPause,
   findYieldDeadline,
   hasFreeTurn,
-  type StoredHalt,
-  trackBlockingHalt,
 } from '../../model/rollouts/decisions.ts';
-import { holdsTurn, type InstanceEvent, type InstanceState, type Values } from '../../model/rollouts/instance.ts';
-import { RECONNECT_GRACE_MS, type RolloutPolicy } from '../../model/rollouts/policy.ts';
-import { ABANDONED_REASON, PAUSED_REASON, type Turn } from '../../model/rollouts/records.ts';
+import { holdsTurn, type InstanceState, type Values } from '../../model/rollouts/instance.ts';
+import type { Turn } from '../../model/rollouts/records.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import type { KeyRange } from '../kv/key.ts';
+import { type CoordinatedInstance, createTurn } from './coordinated-instance.ts';
 import type { GroupSnapshot } from './group-reader.ts';
 import type { GroupStore } from './group-store.ts';
+import type { HaltKeeper } from './halt-keeper.ts';
 import type { Blockage } from './member-status.ts';
 import { RollCall } from './roll-call.ts';
-import { isSuperseded, readStamps } from './stamps.ts';
+import { readStamps } from './stamps.ts';
 import { TurnLease } from './turn-lease.ts';
-
-export interface CoordinatedInstance {
-  readonly name: string;
-  readonly policy: RolloutPolicy;
-  /** See {@link Halt.log}. */
-  readonly logName: string | undefined;
-  getState(): InstanceState<Values>;
-  /** See {@link RolloutOptions.confirmHealth}. */
-  confirmHealth(): boolean;
-  /** Reads the group without the instance's own records. */
-  readGroup(options: CallOptions): Promise<GroupSnapshot>;
-  dispatch(event: Exclude<InstanceEvent<Values>, { kind: 'offer' | 'fallback' }>): void;
-  /** Requests another pass. */
-  wake(): void;
-}
 
 /** Triggers for the next pass, in addition to the ranges that every instance watches. */
 export interface WakeCondition {
@@ -62,22 +43,17 @@ export class Coordinator {
   readonly #client: EtcdClient;
   readonly #store: GroupStore;
   readonly #instance: CoordinatedInstance;
+  readonly #halts: HaltKeeper;
   readonly #lease: TurnLease;
   readonly #rollCall: RollCall;
   #turn: Turn | undefined;
   /** The desired values, if the store is known to have newer ones. */
   #outdatedValues: Values | undefined;
-  /** This instance's local inputs at the time it learned of each halt, by halt ID. */
-  #localInputs = new Map<string, string | undefined>();
-  /** The last halt cleared by an edit on this host. Hosts that have not received the edit yet will record it again. */
-  #locallyClearedHaltId: string | undefined;
-  #blockingHalt: BlockingHalt | undefined;
-  /** The abandoned turn that the last pass found, identified by its revision, and when it was first seen. */
-  #abandoned: { readonly revision: number; readonly sinceMs: number } | undefined;
 
-  constructor(client: EtcdClient, store: GroupStore, instance: CoordinatedInstance) {
+  constructor(client: EtcdClient, store: GroupStore, halts: HaltKeeper, instance: CoordinatedInstance) {
     this.#client = client;
     this.#store = store;
+    this.#halts = halts;
     this.#instance = instance;
     this.#lease = new TurnLease(client, () => instance.wake());
     this.#rollCall = new RollCall(client, store.keys);
@@ -87,59 +63,20 @@ export class Coordinator {
   async reconcile(group: GroupSnapshot, options: CallOptions): Promise<WakeCondition | undefined> {
     try {
       const hasChanged =
-        (await this.#restoreHalt(group, options)) ||
-        (await this.sweep(group, this.#instance.getState().wanted.change, RECONNECT_GRACE_MS, options)) ||
-        (await this.#restampHalt(group, options)) ||
-        (await this.#recordFailure(group, options)) ||
-        (await this.#recordPause(group, options)) ||
+        (await this.#halts.reconcile(group, options)) ||
         (await this.#answerCall(group, options)) ||
-        (await this.#recordBaseline(this.#withoutLocallyClearedHalt(group), options)) ||
+        (await this.#recordBaseline(this.#halts.withoutLocallyClearedHalt(group), options)) ||
         (await this.#recordTurn(group, options));
-      const wake = hasChanged ? undefined : await this.#runNextAction(this.#withoutLocallyClearedHalt(group), options);
-      if (wake === undefined || this.#abandoned === undefined) return wake;
-      const haltMs = this.#abandoned.sinceMs + RECONNECT_GRACE_MS;
+      const wake = hasChanged
+        ? undefined
+        : await this.#runNextAction(this.#halts.withoutLocallyClearedHalt(group), options);
+      const haltMs = this.#halts.dueMs;
+      if (wake === undefined || haltMs === undefined) return wake;
       return { ...wake, untilMs: Math.min(wake.untilMs ?? haltMs, haltMs) };
     } catch (error) {
       if (hasCode(error, 'LeaseNotFound')) this.#lease.abandon();
       throw error;
     }
-  }
-
-  /**
-   * Removes an obsolete halt, or converts a turn into a halt once it has been seen abandoned for `graceMs`. Resolves
-   * with false if there is nothing to do.
-   */
-  async sweep(
-    group: GroupSnapshot,
-    wanted: Change | undefined,
-    graceMs: number,
-    options: CallOptions,
-  ): Promise<boolean> {
-    const known = this.#localInputs;
-    this.#localInputs = new Map(group.halts.map(({ id }) => [id, known.get(id) ?? wanted?.local]));
-    for (const halt of group.halts) {
-      if (!(await this.#isHaltObsolete(halt, group, wanted, options))) continue;
-      await this.#store.deleteHalt(halt, options);
-      return true;
-    }
-    const [abandoned] = group.hasAbandonedTurns ? await this.#store.listAbandonedTurns(options) : [];
-    if (abandoned === undefined) {
-      this.#abandoned = undefined;
-      return false;
-    }
-    const { turn, stored } = abandoned;
-    if (this.#abandoned?.revision !== stored.mod_revision)
-      this.#abandoned = { revision: stored.mod_revision, sinceMs: performance.now() };
-    const isOverdue = performance.now() >= this.#abandoned.sinceMs + graceMs;
-    if (
-      turn !== undefined &&
-      !group.resumedHaltIds?.includes(turn.id) &&
-      (await this.#needsHalt(turn.change, group, options))
-    ) {
-      if (!isOverdue) return false;
-      await this.#store.putHalt({ ...turn, reason: ABANDONED_REASON }, group, options);
-    } else await this.#store.dropTurn(abandoned, options);
-    return true;
   }
 
   /**
@@ -149,7 +86,7 @@ export class Coordinator {
   async leave(options: CallOptions): Promise<void> {
     try {
       while (this.#instance.getState().failure?.halt === 'pending') {
-        await this.#recordFailure(await this.#instance.readGroup(options), options);
+        await this.#halts.recordFailure(await this.#instance.readGroup(options), options);
       }
       if (this.#lease.exists || this.#turn !== undefined) await this.#releaseTurn(options);
     } finally {
@@ -157,103 +94,10 @@ export class Coordinator {
     }
   }
 
-  async #isHaltObsolete(
-    halt: StoredHalt,
-    group: GroupSnapshot,
-    wanted: Change | undefined,
-    options: CallOptions,
-  ): Promise<boolean> {
-    if (halt.pause !== undefined && group.unpaused.includes(halt.pause.prefix)) return true;
-    // Hosts may have different templates, so a template counts as a newer change only if it is known to have changed.
-    const previous = halt.instance === this.#instance.name ? halt.change.local : this.#localInputs.get(halt.id);
-    if (
-      wanted !== undefined &&
-      ![halt.change.local, previous].includes(wanted.local) &&
-      this.#locallyClearedHaltId !== halt.id
-    ) {
-      this.#locallyClearedHaltId = halt.id;
-      return true;
-    }
-    return group.resumedHaltIds?.includes(halt.id) || isSuperseded(this.#client, halt.change, options);
-  }
-
-  /** A host that has received a template fix need not wait for the other hosts to receive it. */
-  #withoutLocallyClearedHalt(group: GroupSnapshot): GroupSnapshot {
-    const local = this.#instance.getState().wanted.change?.local;
-    return {
-      ...group,
-      halts: group.halts.filter(({ id, change }) => id !== this.#locallyClearedHaltId || change.local === local),
-    };
-  }
-
-  /**
-   * Re-records a halt that was cleared even though the values are unchanged, for example after a secret is
-   * re-encrypted.
-   */
-  async #restoreHalt(group: GroupSnapshot, options: CallOptions): Promise<boolean> {
-    const state = this.#instance.getState();
-    const { change } = state.wanted;
-    this.#blockingHalt = trackBlockingHalt(this.#blockingHalt, state, group, group.resumedHaltIds);
-    if (this.#blockingHalt === undefined || change === undefined) return false;
-    if (!(await this.#needsHalt(change, group, options))) return false;
-    await this.#store.putHalt({ ...this.#blockingHalt.halt, change }, group, options);
-    return true;
-  }
-
-  /** After the same values are rewritten, only the history shows that a halt still applies, and it can be compacted. */
-  async #restampHalt(group: GroupSnapshot, options: CallOptions): Promise<boolean> {
-    const { change } = this.#instance.getState().wanted;
-    const halt = group.halts.find((each) => each.change.track === change?.track && each.change.local === change.local);
-    if (change === undefined || halt === undefined || change.revision <= halt.change.revision) return false;
-    if (matchesStamps(change.stamps, halt.change.stamps) || (await isSuperseded(this.#client, change, options)))
-      return false;
-    await this.#store.putHalt({ ...halt, change }, group, options);
-    return true;
-  }
-
-  /** A pause takes effect as a halt, which keeps starting instances from the change and appears in every view. */
-  async #recordPause(group: GroupSnapshot, options: CallOptions): Promise<boolean> {
-    const state = this.#instance.getState();
-    const [pause, { change }] = [findPause(state, group), state.wanted];
-    if (pause === undefined || change === undefined || findHalt(group, change)) return false;
-    if (!(await this.#needsHalt(change, group, options))) return false;
-    await this.#store.putHalt({ ...this.#createTurn(change), reason: PAUSED_REASON, pause }, group, options);
-    return true;
-  }
-
   async #answerCall({ unansweredCall }: GroupSnapshot, options: CallOptions): Promise<boolean> {
     if (unansweredCall === undefined || toAvailability(this.#instance.getState()) !== 'serving') return false;
     if (!this.#instance.confirmHealth()) return false;
     await this.#rollCall.answer(unansweredCall, options);
-    return true;
-  }
-
-  /** A failure replaces the halt of a pause. */
-  async #needsHalt(change: Change, group: GroupSnapshot, options: CallOptions): Promise<boolean> {
-    if (group.halts.some((halt) => halt.change.track === change.track && halt.pause === undefined)) return false;
-    return !(await isSuperseded(this.#client, change, options));
-  }
-
-  async #recordFailure(group: GroupSnapshot, options: CallOptions): Promise<boolean> {
-    const { failure, wanted } = this.#instance.getState();
-    if (failure === undefined || failure.halt === 'none') return false;
-    const { change } = failure.values;
-    if (failure.halt === 'recorded') {
-      if (findHalt(group, change) === undefined && this.#blockingHalt === undefined)
-        this.#instance.dispatch({ kind: 'halt-lifted' });
-      return false;
-    }
-    if (
-      change !== undefined &&
-      change.local === (wanted.change ?? change).local &&
-      (await this.#needsHalt(change, group, options))
-    ) {
-      const { previous, reason } = failure;
-      const { name: instance, logName: log } = this.#instance;
-      const halt = { id: randomUUID(), instance, change, previous: previous.change, reason, log };
-      if (!(await this.#store.putHalt(halt, group, options))) return true;
-    }
-    if (this.#instance.getState().failure === failure) this.#instance.dispatch({ kind: 'halt-recorded' });
     return true;
   }
 
@@ -276,7 +120,7 @@ export class Coordinator {
       return true;
     }
     const change = state.failure?.values.change ?? state.target.change;
-    this.#turn ??= change && this.#createTurn(change);
+    this.#turn ??= change && createTurn(this.#instance, change);
     if (this.#turn === undefined) return false;
     const lease = await this.#lease.acquire(options);
     if (group.isTurnStored && group.turnLease === lease.id) return false;
@@ -303,7 +147,7 @@ export class Coordinator {
     const queue = isIdle(state, policy) || state.health.kind === 'unhealthy' ? 'priorityQueue' : 'queue';
     const lease = await this.#lease.acquire(options);
     if (group.ticket?.lease !== lease.id || !this.#store.isInQueue(group.ticket, queue)) {
-      await this.#store.enqueue(this.#createTurn(change), queue, lease.id, options);
+      await this.#store.enqueue(createTurn(this.#instance, change), queue, lease.id, options);
       return undefined;
     }
     // Only the head of the queue watches the turns, so a finished turn wakes just one instance.
@@ -345,7 +189,7 @@ export class Coordinator {
       this.#outdatedValues = wanted;
       return;
     }
-    const turn = this.#createTurn(change);
+    const turn = createTurn(this.#instance, change);
     const lease = kind === 'cure' ? undefined : await this.#lease.acquire(options);
     if (lease !== undefined && !(await this.#store.takeTurn(turn, lease.id, group, options))) return;
     const state = this.#instance.getState();
@@ -359,12 +203,6 @@ export class Coordinator {
     this.#instance.dispatch(
       kind === 'cure' ? { kind, isHalted } : { kind: 'turn', isAlone: group.members === 0, isHalted },
     );
-  }
-
-  #createTurn(change: Change): Turn {
-    const { phase, target } = this.#instance.getState();
-    const previous = (phase.kind === 'restarting' ? phase.previous : target).change;
-    return { id: randomUUID(), instance: this.#instance.name, change, previous };
   }
 
   async #releaseTurn(options: CallOptions): Promise<void> {

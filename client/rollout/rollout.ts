@@ -29,11 +29,13 @@ import { ignoreDenial, isDenial } from '../kv/denial.ts';
 import { FreshnessTracker } from '../mirror/freshness.ts';
 import { RETRY_MAX_MS, RETRY_MIN_MS, waitForChange } from '../mirror/mirror.ts';
 import { type BaselineValues, loadBaseline } from './baseline.ts';
+import type { CoordinatedInstance } from './coordinated-instance.ts';
 import { Coordinator, type WakeCondition } from './coordinator.ts';
 import { recordCrash } from './crash-record.ts';
 import { GroupKeys, toSingleKeyRange } from './group-keys.ts';
 import { GroupReader, type GroupSnapshot } from './group-reader.ts';
 import { GroupStore } from './group-store.ts';
+import { HaltKeeper } from './halt-keeper.ts';
 import { type Blockage, toMemberStatus } from './member-status.ts';
 import { Membership } from './membership.ts';
 import { type Offer, type RolloutValues, readChange, toValues } from './offer.ts';
@@ -96,6 +98,7 @@ export class Rollout<T> {
   readonly #ranges: readonly string[];
   readonly #reader: GroupReader;
   readonly #store: GroupStore;
+  readonly #haltKeeper: HaltKeeper;
   readonly #coordinator: Coordinator;
   readonly #membership: Membership;
   readonly #tracker = new FreshnessTracker();
@@ -130,7 +133,7 @@ export class Rollout<T> {
     this.#reader = new GroupReader(client, keys, { id, prefixes, overrideName: reportsDrains ? undefined : instance });
     this.#store = new GroupStore(client, keys, id);
     this.#membership = new Membership(client, this.#name, prefixes, instance);
-    this.#coordinator = new Coordinator(client, this.#store, {
+    const self: CoordinatedInstance = {
       name: instance,
       policy,
       logName,
@@ -143,7 +146,9 @@ export class Rollout<T> {
       readGroup: (call) => this.#reader.read(undefined, undefined, call),
       dispatch: (event) => this.#dispatch(event),
       wake: () => this.#wakeController.abort(),
-    });
+    };
+    this.#haltKeeper = new HaltKeeper(client, this.#store, self);
+    this.#coordinator = new Coordinator(client, this.#store, this.#haltKeeper, self);
   }
 
   /** Defined once {@link start} has resolved. */
@@ -263,7 +268,7 @@ export class Rollout<T> {
     let group = await this.#reader.read(undefined, change, call);
     // An abandoned turn gets no grace period here: it may be this instance's own, from before a crash. A full store
     // rejects the halt, but the baseline is still readable.
-    while (await this.#coordinator.sweep(group, change, 0, call).catch(() => false))
+    while (await this.#haltKeeper.sweep(group, change, 0, call).catch(() => false))
       group = await this.#reader.read(undefined, change, call);
     const track = formatTrack(this.#ranges, false);
     const start = decideStart(change, track, group);

@@ -4,6 +4,7 @@ import type { Bug } from '../task.ts';
 const DECISIONS_MODULE = 'model/rollouts/decisions';
 const INSTANCE_MODULE = 'model/rollouts/instance';
 const AVAILABILITY_MODULE = 'model/rollouts/availability';
+const HALTS_MODULE = 'client/rollout/halt-keeper';
 const COORDINATOR_MODULE = 'client/rollout/coordinator';
 
 const BUGS: readonly Omit<Bug, 'scenario'>[] = [
@@ -57,7 +58,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
   },
   {
     name: 'forgives-disappearance',
-    patches: [{ file: COORDINATOR_MODULE, find: '!group.resumedHaltIds?.includes(turn.id)', replace: 'false' }],
+    patches: [{ file: HALTS_MODULE, find: '!group.resumedHaltIds?.includes(turn.id)', replace: 'false' }],
     faults: ['put', 'kill'],
     checker: 'containment',
   },
@@ -69,7 +70,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
   },
   {
     name: 'keeps-halt',
-    patches: [{ file: COORDINATOR_MODULE, find: 'isSuperseded(this.#client, halt.change, options)', replace: 'false' }],
+    patches: [{ file: HALTS_MODULE, find: 'isSuperseded(this.#client, halt.change, options)', replace: 'false' }],
     faults: ['publish'],
     checker: 'convergence',
   },
@@ -96,9 +97,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
   },
   {
     name: 'unhealthy-waits',
-    patches: [
-      { file: DECISIONS_MODULE, find: "if (health.kind === 'healthy')\n", replace: "if (health.kind !== 'unknown')\n" },
-    ],
+    patches: [{ file: DECISIONS_MODULE, find: 'trouble.healthyMs > wantedSinceMs', replace: 'true' }],
     faults: ['publish', 'breakHost'],
     checker: 'cure',
   },

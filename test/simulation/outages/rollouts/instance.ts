@@ -59,14 +59,15 @@ export abstract class Instance {
     const process = new Process(this.ip);
     this.#process = process;
     this.onStopSignal = () => this.kill();
-    process.schedule(delayMs, async () => {
+    const supervise = async () => {
       this.bootedMs = nowMs();
       const wasStopped = await this.runWrapper();
       if (this.#process !== process) return;
       this.journal.note(this.name, 'wrapper exits');
       this.kill();
       if (!wasStopped) this.boot(2_000);
-    });
+    };
+    process.schedule(delayMs, () => void supervise());
   }
 
   kill(): void {
