@@ -133,8 +133,10 @@ it('keeps a lease stream whose renewal was acknowledged during a stall', async (
 
 it('batches nearly due lease renewals with one that is due', async () => {
   const { keeper, state } = await startKeeper();
-  keeper.keepAlive(1n, 15);
-  await expect.poll(() => state.renewed).toHaveLength(1);
+  const lease = keeper.keepAlive(1n, 15, -1) as unknown as { lostAt: number };
+  const { lostAt } = lease;
+  // If the clock advanced before the first response, the stream would look dead.
+  await expect.poll(() => lease.lostAt).toBeGreaterThan(lostAt);
   state.nowMs = 3_000;
   keeper.keepAlive(2n, 15);
   keeper.keepAlive(3n, 15, 2_000);

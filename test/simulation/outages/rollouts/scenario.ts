@@ -93,6 +93,8 @@ async function checkFinalState(context: RolloutContext, minAvailable: number | u
   // Scale-downs can leave too few instances for any rollout.
   for (const instance of instances)
     if (!instance.isEnabled && listEnabled().length <= (minAvailable ?? 0)) instance.boot();
+  // The store may have just been restarted.
+  await sleep(1_000);
   await operator.client.delete(formatOverrideKey(''), { prefix: true });
   const converge = async (isDone: () => Promise<boolean>, state: string): Promise<void> => {
     await sleep(QUIET_MS);
