@@ -12,12 +12,12 @@ import {
 } from '../../model/rollouts/availability.ts';
 import { type Change, matchesStamps } from '../../model/rollouts/change.ts';
 import {
-  canQuicken,
   decideAction,
   decideBaseline,
   findHalt,
   findYieldDeadline,
   hasFreeTurn,
+  isNewlyConfirmed,
 } from '../../model/rollouts/decisions.ts';
 import { holdsTurn, type InstanceState, type Values } from '../../model/rollouts/instance.ts';
 import type { Turn } from '../../model/rollouts/records.ts';
@@ -132,7 +132,7 @@ export class Coordinator {
     const state = this.#instance.getState();
     const { change } = state.wanted;
     const move = decideAction(state, group, performance.now());
-    if (canQuicken(state, group)) this.#instance.dispatch({ kind: 'quicken' });
+    if (isNewlyConfirmed(state, group)) this.#instance.dispatch({ kind: 'confirmed' });
     if (change !== undefined && state.wanted !== this.#outdatedValues) {
       if (move.kind === 'queue') return this.#queueForTurn(change, group, options);
       if (move.kind !== 'stay') return this.#restart(move.kind, state, group, options);

@@ -115,13 +115,14 @@ export function decideAction(state: InstanceState<Values>, group: Group, nowMs: 
       : STAY;
   }
   if (health.kind === 'healthy') return { kind: 'queue' };
-  // A restart with these values has already failed to cure the instance.
-  if (failure !== undefined) return STAY;
+  // These values have failed to cure the instance. It retries once, after the previous values have had their chance.
+  if (failure !== undefined && (!failure.isInconclusive || (phase.kind === 'curing' && !isChangeTested(state, group))))
+    return STAY;
   const { trouble } = state;
   if (trouble !== undefined && phase.kind !== 'curing') {
     if (nowMs < trouble.sinceMs + SUSTAINED_MS) return { kind: 'stay', untilMs: trouble.sinceMs + SUSTAINED_MS };
     // The failure of a shared dependency must not release an untested change to the instances that were waiting.
-    if (trouble.healthyMs > wantedSinceMs && !isChangeTested(state, group)) return { kind: 'queue' };
+    if (trouble.healthyMs > state.behindSinceMs && !isChangeTested(state, group)) return { kind: 'queue' };
   }
   if (group.members === 0)
     return health.kind === 'unknown' && phase.kind !== 'curing' ? { kind: 'queue' } : { kind: 'cure' };
@@ -145,15 +146,20 @@ export function findYieldDeadline(
   isDrainedPeerBehind: boolean,
   nowMs: number,
 ): number | undefined {
-  if (isWaived(state, group.waivers)) return undefined;
+  if (state.health.kind === 'unhealthy' || isWaived(state, group.waivers)) return undefined;
   const untilMs = state.wantedSinceMs + YIELD_MS;
   return (group.unhealthy > 0 || isDrainedPeerBehind) && nowMs < untilMs ? untilMs : undefined;
 }
 
-/** The previous values may no longer work, so an undo is quick only if another instance is healthy with them. */
-export function canQuicken({ phase, target }: InstanceState<Values>, { baselines }: Group): boolean {
-  if (phase.kind !== 'restarting' || !phase.isUndo || phase.isQuick || target.change === undefined) return false;
-  return isSameChange(baselines.get(target.change.track)?.change, target.change);
+/**
+ * Whether an undo or a cure has just learned that its values work for another instance. Even previous values may no
+ * longer work, so an undo is not quick before then.
+ */
+export function isNewlyConfirmed({ phase, target }: InstanceState<Values>, { baselines }: Group): boolean {
+  const baseline = target.change && baselines.get(target.change.track);
+  const isOpen =
+    phase.kind === 'curing' ? !phase.isFinal : phase.kind === 'restarting' && phase.isUndo && !phase.isQuick;
+  return isOpen && isSameChange(baseline?.change, target.change);
 }
 
 function isChangeTested({ wanted, target }: InstanceState<Values>, { baselines }: Group): boolean {

@@ -19,6 +19,7 @@
  * 3. An instance does not retry values that failed until their halt is gone.
  * 4. `previous` always refers to values that the instance ran before the rollout, never those of an unfinished turn.
  * 5. An instance that was unhealthy before the change never halts the rollout.
+ *    It returns to its previous values if an untested change does not cure it, and ends on the new ones if neither do.
  * 6. A turn or cure that begins during a halt moves to `fallback`, never to the halted values.
  */
 import type { Change } from './change.ts';
@@ -51,8 +52,8 @@ export type Phase<V> =
   | ({ readonly kind: 'probation' } & TurnDetails<V>)
   /** Holds a turn while reverting to the previous values. */
   | { readonly kind: 'recovering' }
-  /** Was unhealthy, and is moving to new values without a turn. */
-  | { readonly kind: 'curing'; readonly previous: V };
+  /** Was unhealthy, and is moving to new values without a turn. With `isFinal`, it keeps them if it stays unhealthy. */
+  | { readonly kind: 'curing'; readonly previous: V; readonly isFinal?: boolean };
 
 export interface Failure<V> {
   readonly values: V;
@@ -60,6 +61,8 @@ export interface Failure<V> {
   /** A phrase that follows the instance name in a message. */
   readonly reason: string;
   readonly halt: 'pending' | 'recorded' | 'none';
+  /** Set if the values have merely failed to cure the instance, which may have another cause. */
+  readonly isInconclusive?: boolean;
 }
 
 export type Health =
@@ -74,6 +77,8 @@ export interface InstanceState<V> {
   readonly wanted: V;
   /** The time from which the instance tries to move to `wanted`. */
   readonly wantedSinceMs: number;
+  /** Like `wantedSinceMs`, but a change that replaces a pending one does not reset it. */
+  readonly behindSinceMs: number;
   /** Whether `wanted` is unchanged since the instance started. */
   readonly isFirstWanted: boolean;
   /** The values that the application is running with, or must be started with. */
@@ -112,7 +117,8 @@ export type InstanceEvent<V> =
   | { readonly kind: 'cure'; readonly isHalted: boolean }
   | { readonly kind: 'bypass' }
   | { readonly kind: 'fallback'; readonly values: V }
-  | { readonly kind: 'quicken' }
+  /** Another instance is healthy with `target`. */
+  | { readonly kind: 'confirmed' }
   | { readonly kind: 'started' }
   | { readonly kind: 'drain'; readonly isDrained: boolean }
   /** `healthyMs` is the time of the last successful check, if the checks are not continuous. */
@@ -135,6 +141,7 @@ export function createInstance<V extends Values>(wanted: V, target: V, nowMs: nu
     phase: { kind: 'starting', isFallback: target.id !== wanted.id },
     wanted,
     wantedSinceMs: nowMs,
+    behindSinceMs: nowMs,
     isFirstWanted: true,
     target,
     fallback: undefined,
@@ -164,12 +171,14 @@ export function transition<V extends Values>(
       const previous = findPreviousValues(state);
       return moveToTarget(state, values, { kind: 'restarting', previous, isAlone: event.isAlone, isUndo });
     }
-    case 'quicken':
+    case 'confirmed':
+      if (phase.kind === 'curing') return { ...state, phase: { ...phase, isFinal: true } };
       return phase.kind === 'restarting' ? { ...state, phase: { ...phase, isQuick: true } } : state;
     case 'cure':
       return moveToTarget(state, selectNextValues(state, event), {
         kind: 'curing',
         previous: findPreviousValues(state),
+        isFinal: failure?.isInconclusive === true,
       });
     case 'bypass':
       return moveToTarget(state, state.wanted, { kind: 'running' });
@@ -209,7 +218,7 @@ export function transition<V extends Values>(
         failure: failure?.values.id === state.wanted.id ? { ...failure, halt: 'recorded' } : undefined,
       };
     case 'halt-lifted':
-      return { ...state, failure: undefined, wantedSinceMs: nowMs + RETRY_DELAY_MS };
+      return { ...state, failure: undefined, wantedSinceMs: nowMs + RETRY_DELAY_MS, behindSinceMs: nowMs };
     case 'pass-recorded':
       return { ...state, hasPassed: false };
   }
@@ -240,6 +249,7 @@ function offerValues<V extends Values>(state: InstanceState<V>, values: V, nowMs
     ...state,
     wanted: values,
     wantedSinceMs: nowMs,
+    behindSinceMs: state.wanted.id === state.target.id ? nowMs : state.behindSinceMs,
     isFirstWanted: false,
     target,
     fallback: undefined,
@@ -288,6 +298,18 @@ function fail<V extends Values>(state: InstanceState<V>, previous: V, cause: str
   return { ...moveToTarget(state, previous, { kind: 'recovering' }), failure };
 }
 
+function revertCure<V extends Values>(
+  state: InstanceState<V>,
+  previous: V,
+  cause: string,
+  isInconclusive: boolean,
+): InstanceState<V> {
+  const { target: values, wanted } = state;
+  const failure: Failure<V> = { values, previous, reason: `${cause} ${REVERTED_SUFFIX}`, halt: 'none', isInconclusive };
+  const reverted = moveToTarget(state, previous, { kind: 'curing', previous });
+  return { ...reverted, failure: reverted.failure ?? (values.id === wanted.id ? failure : undefined) };
+}
+
 function isCausedByChange(
   state: InstanceState<Values>,
   event: { readonly isRollingOut: boolean },
@@ -305,13 +327,7 @@ function attributeExit<V extends Values>(
   const { phase, target } = state;
   if (!('previous' in phase) || phase.previous.id === target.id) return undefined;
   const { previous } = phase;
-  if (phase.kind === 'curing') {
-    const failure: Failure<V> = { values: target, previous, reason: `${exit.reason} ${REVERTED_SUFFIX}`, halt: 'none' };
-    const reverted = moveToTarget(state, previous, phase);
-    return exit.isClean
-      ? undefined
-      : { ...reverted, failure: reverted.failure ?? (target.id === state.wanted.id ? failure : undefined) };
-  }
+  if (phase.kind === 'curing') return exit.isClean ? undefined : revertCure(state, previous, exit.reason, false);
   // Workers exit by design. With no group to protect, a job may also finish within its turn.
   if (exit.isClean && (phase.kind === 'probation' || phase.isAlone)) return undefined;
   return phase.kind === 'restarting' || isCausedByChange(state, exit, nowMs)
@@ -343,6 +359,8 @@ function tick<V extends Values>(state: InstanceState<V>, policy: RolloutPolicy, 
   }
   if (phase.kind === 'restarting')
     return fail(state, phase.previous, `did not become healthy in time${nameCheck(policy)}`);
+  if (phase.kind === 'curing' && !phase.isFinal && phase.previous.id !== target.id)
+    return revertCure(state, phase.previous, `stayed unhealthy${nameCheck(policy)}`, true);
   if (phase.kind === 'starting' && phase.isFallback && wanted.id !== target.id)
     return moveToTarget(state, wanted, { kind: 'starting', isFallback: false });
   return giveUp(state);

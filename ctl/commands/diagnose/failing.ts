@@ -205,7 +205,7 @@ function findRolloutIssues(group: GroupProgress, failures: readonly Issue[]): Is
     ...(shortage === undefined ? [] : [toIssue('blocked: ', shortage)]),
     ...rows.flatMap(({ name: instance, cause, member, crash }) => {
       if (crash !== undefined) return toIssue('', explainCrash(crash));
-      return member && cause === 'unhealthy' && !reported.has(instance)
+      return member && (cause === 'unhealthy' || member.reason !== undefined) && !reported.has(instance)
         ? createIssue(instance, describeMember(member))
         : [];
     }),

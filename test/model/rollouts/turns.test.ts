@@ -1,6 +1,12 @@
 import { expect, it } from 'vitest';
 import { formatTrack } from '../../../model/rollouts/change.ts';
-import { canQuicken, decideAction, decideBaseline, findPause, type Group } from '../../../model/rollouts/decisions.ts';
+import {
+  decideAction,
+  decideBaseline,
+  findPause,
+  type Group,
+  isNewlyConfirmed,
+} from '../../../model/rollouts/decisions.ts';
 import { createInstance, type InstanceEvent, transition, type Values } from '../../../model/rollouts/instance.ts';
 import { DEFAULT_POLICY } from '../../../model/rollouts/policy.ts';
 
@@ -46,14 +52,16 @@ const [a1, b2, a3, b4] = [createValues('a', 1), createValues('b', 2), createValu
 
 it('shortens an undo only once another instance is healthy with its values', () => {
   const undo = [...completeTurn(b2), ...takeTurn(a3)];
-  expect([b2, a3].map((values) => canQuicken(run(a1, ...undo), withBaseline(values)))).toEqual([false, true]);
+  expect([b2, a3].map((values) => isNewlyConfirmed(run(a1, ...undo), withBaseline(values)))).toEqual([false, true]);
   expect(run(a1, ...undo, 3_000).phase.kind).toBe('restarting');
-  expect(run(a1, ...undo, { kind: 'quicken' }, 3_000).phase.kind).toBe('probation');
+  expect(run(a1, ...undo, { kind: 'confirmed' }, 3_000).phase.kind).toBe('probation');
 });
 
 it('shortens neither an ordinary change nor the undo of an undo', () => {
-  expect(canQuicken(run(a1, ...takeTurn(b2)), withBaseline(b2))).toBe(false);
-  expect(canQuicken(run(a1, ...completeTurn(b2), ...completeTurn(a3), ...takeTurn(b4)), withBaseline(b4))).toBe(false);
+  expect(isNewlyConfirmed(run(a1, ...takeTurn(b2)), withBaseline(b2))).toBe(false);
+  expect(isNewlyConfirmed(run(a1, ...completeTurn(b2), ...completeTurn(a3), ...takeTurn(b4)), withBaseline(b4))).toBe(
+    false,
+  );
 });
 
 it.each([
@@ -79,6 +87,28 @@ it.each([
   const state = run(a1, ...(order === 'before' ? [failure, 1, offer] : [offer, 1, failure]));
   const group = { ...GROUP, baselines: new Map([[b2.change!.track, { change: b2.change!, isTested }]]) };
   expect(decideAction(state, group, POLICY.minHealthyMs + 1 + unhealthyMs).kind).toBe(expected);
+});
+
+it('still takes a turn if another change replaces the pending one during an outage', () => {
+  const offers = [b2, createValues('c', 3)].map((values) => ({ kind: 'offer', values }) as const);
+  const state = run(a1, offers[0]!, 1, { kind: 'health', isHealthy: false }, 1, offers[1]!);
+  expect(decideAction(state, GROUP, 60_000).kind).toBe('queue');
+});
+
+it('returns to the previous values if an untested change cures nothing, and ends on the new ones if neither do', () => {
+  const cure = [{ kind: 'cure', isHalted: false }, { kind: 'started' }] as const;
+  const first = [{ kind: 'health', isHealthy: false }, { kind: 'offer', values: b2 }, ...cure] as const;
+  const deadline = POLICY.healthyDeadlineMs;
+  const reverted = [...first, deadline, { kind: 'started' }] as const;
+  const decide = (...steps: Parameters<typeof run>[1][]) => {
+    const state = run(a1, ...steps);
+    return [state.target.id, decideAction(state, GROUP, 10 * deadline).kind];
+  };
+  expect(decide(...first, { kind: 'confirmed' }, deadline)).toEqual(['b', 'stay']);
+  expect(decide(...reverted)).toEqual(['a', 'stay']);
+  expect(decide(...reverted, { kind: 'health', isHealthy: true })).toEqual(['a', 'queue']);
+  expect(decide(...reverted, deadline)).toEqual(['a', 'cure']);
+  expect(decide(...reverted, deadline, ...cure, deadline)).toEqual(['b', 'stay']);
 });
 
 it('names the check that has failed', () => {

@@ -97,7 +97,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
   },
   {
     name: 'unhealthy-waits',
-    patches: [{ file: DECISIONS_MODULE, find: 'trouble.healthyMs > wantedSinceMs', replace: 'true' }],
+    patches: [{ file: DECISIONS_MODULE, find: 'trouble.healthyMs > state.behindSinceMs', replace: 'true' }],
     faults: ['publish', 'breakHost'],
     checker: 'cure',
   },
@@ -214,8 +214,8 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
     patches: [
       {
         file: DECISIONS_MODULE,
-        find: 'return isSameChange(baselines.get(',
-        replace: 'return true || isSameChange(baselines.get(',
+        find: 'return isOpen &&',
+        replace: 'return isOpen; return',
       },
     ],
     faults: ['publish', 'rollback'],

@@ -48,9 +48,8 @@ export class Checker implements Observer {
   readonly #servedMs = new Map<Instance, number>();
   /** When each instance was last healthy for a full turn. */
   readonly #stableMs = new Map<Instance, number>();
-  /** The stable value, and when it was first seen. */
-  #wanted: string | undefined;
-  #wantedMs = 0;
+  /** When each instance last had no change pending. */
+  readonly #currentMs = new Map<Instance, number>();
   #lastStoreFaultMs = 0;
   #changedMs = 0;
   #lastTurnMs = 0;
@@ -163,7 +162,10 @@ export class Checker implements Observer {
     if (!this.#store.isServing || this.isFull) this.#lastStoreFaultMs = now;
     this.#capacity.observe(this.instances);
     const { values } = this.#operator;
-    if (values[0] !== this.#wanted) [this.#wanted, this.#wantedMs] = [values[0], now];
+    for (const instance of this.instances) {
+      const isCurrent = instance.value === this.#operator.findExpectedValue(instance.name);
+      if (isCurrent && this.#store.count(GROUP_PREFIX + SECTIONS.queue) === 0) this.#currentMs.set(instance, now);
+    }
     for (const instance of this.instances) if (instance.servingSinceMs !== undefined) this.#servedMs.set(instance, now);
     for (const value of this.#confirmedValues) if (!values.includes(value)) this.#confirmedValues.delete(value);
     for (const { value, servingSinceMs = now } of this.instances)
@@ -209,7 +211,7 @@ export class Checker implements Observer {
       const isExcused =
         isHalted ||
         // It takes a turn instead.
-        (this.#servedMs.get(instance) ?? 0) + 1_000 >= this.#wantedMs ||
+        (this.#servedMs.get(instance) ?? 0) + 1_000 >= (this.#currentMs.get(instance) ?? 0) ||
         nowMs() - Math.max(this.#lastStoreFaultMs, this.#cutOffMs.get(instance) ?? 0) < RECOVERY_MS ||
         // Before its deadline, an instance may simply be slow to start.
         nowMs() - bootedMs < 2 * this.#policy.healthyDeadlineMs ||
