@@ -414,8 +414,10 @@ export class Rollout<T> {
       if (pause === undefined) log.error({ ...this.#name, instance, reason }, 'the rollout is halted');
       else log.warn({ ...this.#name, paused: pause.prefix, by: pause.by }, 'the rollout is paused');
     }
-    if (halts.length === 0 && this.#halts.length > 0) log.info(this.#name, 'the rollout is no longer halted');
+    const hasEnded = halts.length < this.#halts.length;
+    if (hasEnded && halts.length === 0) log.info(this.#name, 'the rollout is no longer halted');
     this.#halts = halts;
+    if (hasEnded) this.#dispatch({ kind: 'unhalted' }, false);
     this.#publish();
   }
 

@@ -77,7 +77,7 @@ export interface InstanceState<V> {
   readonly wanted: V;
   /** The time from which the instance tries to move to `wanted`. */
   readonly wantedSinceMs: number;
-  /** Like `wantedSinceMs`, but a change that replaces a pending one does not reset it. */
+  /** Like `wantedSinceMs`, but a change that replaces a pending one resets it only if it ends a halt. */
   readonly behindSinceMs: number;
   /** Whether `wanted` is unchanged since the instance started. */
   readonly isFirstWanted: boolean;
@@ -130,6 +130,8 @@ export type InstanceEvent<V> =
   | { readonly kind: 'halt-recorded' }
   /** The halt was resumed, or a newer change has replaced it. */
   | { readonly kind: 'halt-lifted' }
+  /** Any halt of the group has ended. What follows is a new attempt, which a host that has failed meanwhile must not halt. */
+  | { readonly kind: 'unhalted' }
   | { readonly kind: 'pass-recorded' };
 
 const REVERTED_SUFFIX = 'and returned to its previous values';
@@ -218,7 +220,9 @@ export function transition<V extends Values>(
         failure: failure?.values.id === state.wanted.id ? { ...failure, halt: 'recorded' } : undefined,
       };
     case 'halt-lifted':
-      return { ...state, failure: undefined, wantedSinceMs: nowMs + RETRY_DELAY_MS, behindSinceMs: nowMs };
+      return { ...state, failure: undefined, wantedSinceMs: nowMs + RETRY_DELAY_MS };
+    case 'unhalted':
+      return { ...state, behindSinceMs: nowMs };
     case 'pass-recorded':
       return { ...state, hasPassed: false };
   }
