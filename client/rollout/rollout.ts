@@ -226,7 +226,7 @@ export class Rollout<T> {
   }
 
   /** Records that the application exited on its own. Resolves with true if it should be started with {@link target}. */
-  async noteExit(exit: Pick<Exit, 'reason' | 'isClean'>): Promise<boolean> {
+  async noteExit(exit: Pick<Exit, 'reason' | 'isClean' | 'isInconclusive'>): Promise<boolean> {
     const exitedId = this.state.target.id;
     const ranMs = performance.now() - (this.state.startedMs ?? performance.now());
     const isRollingOut = await this.#isRollingOut();
@@ -245,7 +245,7 @@ export class Rollout<T> {
         { ...this.#name, reason: exit.reason },
         'the previous values have failed; starting again with the newest',
       );
-    if (startedMs !== undefined && !exit.isClean) await this.#recordCrash(exit.reason, ranMs);
+    if (startedMs !== undefined && !exit.isClean && !exit.isInconclusive) await this.#recordCrash(exit.reason, ranMs);
     return this.state.startedMs === undefined;
   }
 

@@ -74,6 +74,10 @@ export class Pacing {
   #admittedId: string | undefined;
   /** Why the latest values failed. The message can quote them, so rollout records include only the stage. */
   #failureCause: Failure | undefined;
+  /** Whether the admitted target stays even if its reload fails, so that the reload state machine keeps retrying it. */
+  #isFinalCure = false;
+  /** Whether the service has loaded the admitted files. */
+  #isLoaded = false;
   #unjudgedFailures = 0;
   #probeLoop: Promise<void> | undefined;
   /** Whether the running probe loop has a result, and its last one was a success. */
@@ -134,9 +138,11 @@ export class Pacing {
     return this.#unjudgedFailures > 0;
   }
 
-  /** Whether the service is returning to its previous files. */
-  get isRecovering(): boolean {
-    return this.#isStarted && this.#rollout.state.phase.kind === 'recovering';
+  /** Whether the target has no alternative left: the service is returning to its previous files, or they did not work either. */
+  get isTargetFinal(): boolean {
+    if (!this.#isStarted) return false;
+    const { phase } = this.#rollout.state;
+    return phase.kind === 'recovering' || (phase.kind === 'curing' && this.#isFinalCure);
   }
 
   /** Whether the service is still being verified against the files on disk. */
@@ -196,8 +202,11 @@ export class Pacing {
   /** Returns the files that may be written now, if any. */
   admit(): Files | undefined {
     if (!this.#isStarted) return undefined;
-    const { target } = this.#rollout.state;
-    if (this.isTargetDue) this.#admittedId = target.id;
+    const { target, phase } = this.#rollout.state;
+    if (this.isTargetDue && this.#admittedId !== target.id) {
+      this.#admittedId = target.id;
+      this.#isFinalCure = phase.kind === 'curing' && phase.isFinal === true;
+    }
     // Outside a turn, only manually modified files are repaired.
     const isRepair = !this.isHolding && this.#units.every(({ output }) => output !== undefined);
     return this.isTargetDue || isRepair ? target.payload.files : undefined;
@@ -207,22 +216,28 @@ export class Pacing {
   handleProgress(status: SetStatus | undefined, isCrashing: boolean): void {
     if (!this.#isStarted) return;
     const { isTargetDue } = this;
+    this.#isLoaded = status === undefined;
     const hasFailed = status?.kind === 'failed' || (status?.kind === 'rolling-back' && status.isSoleSuspect);
     if (isTargetDue) {
       if (this.#admittedId !== this.#rollout.state.target.id || (status !== undefined && !hasFailed)) return;
       this.#admittedId = undefined;
       this.#rollout.noteStarted();
-      if (hasFailed)
-        this.recordFailure(STAGE_REASONS[status.failure.stage] ?? 'could not write its files', status.failure);
+      const isReload = hasFailed && status.failure.stage === 'reload';
+      if (hasFailed && !(isReload && this.#isFinalCure))
+        this.recordFailure(
+          STAGE_REASONS[status.failure.stage] ?? 'could not write its files',
+          status.failure,
+          isReload,
+        );
     }
     if (status === undefined && !isCrashing) this.#confirmHealth(isTargetDue);
   }
 
-  recordFailure(reason: string, cause: Failure): void {
+  recordFailure(reason: string, cause: Failure, isInconclusive = false): void {
     if (!this.#isStarted || this.#rollout.state.startedMs === undefined) return;
     if (!this.isHolding) this.#failureCause = cause;
     this.#unjudgedFailures++;
-    void this.#rollout.noteExit({ reason, isClean: false }).finally(() => this.#unjudgedFailures--);
+    void this.#rollout.noteExit({ reason, isClean: false, isInconclusive }).finally(() => this.#unjudgedFailures--);
   }
 
   async close(): Promise<void> {
@@ -295,6 +310,8 @@ export class Pacing {
       const probedMs = performance.now();
       const { ok } = await runCommand(probeCommand!, probeTimeoutMs, signal);
       if (signal.aborted || this.#rollout.state.startedMs !== startedMs) continue;
+      // The service may be healthy with its previous files, and the next retry reloads it.
+      if (ok && this.#isFinalCure && !this.#isLoaded) continue;
       this.#isProbePassing = ok;
       if (ok) this.#probePassedMs = probedMs;
       // Another resource's reload can explain the failure.

@@ -323,7 +323,7 @@ export class ResourceSet {
     const { reload, checkCommand } = this.resource;
     const options = {
       // During a turn, a rollback also shows whether another resource's files have caused the failure.
-      rollback: !this.pacing?.isRecovering && (reload.rollback || this.pacing?.isVerifying === true),
+      rollback: !this.pacing?.isTargetFinal && (reload.rollback || this.pacing?.isVerifying === true),
       checksInPlace: checkCommand !== undefined,
       minReloadIntervalMs: this.#settings.isOneTime ? 0 : reload.minIntervalMs,
     };

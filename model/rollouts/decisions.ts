@@ -116,8 +116,8 @@ export function decideAction(state: InstanceState<Values>, group: Group, nowMs: 
   }
   if (health.kind === 'healthy') return { kind: 'queue' };
   // These values have failed to cure the instance. It retries once, after the previous values have had their chance.
-  if (failure !== undefined && (!failure.isInconclusive || (phase.kind === 'curing' && !isChangeTested(state, group))))
-    return STAY;
+  const mayRetry = state.startedMs !== undefined && (phase.kind !== 'curing' || isChangeTested(state, group));
+  if (failure !== undefined && (!failure.isInconclusive || !mayRetry)) return STAY;
   const { trouble } = state;
   if (trouble !== undefined && phase.kind !== 'curing') {
     if (nowMs < trouble.sinceMs + SUSTAINED_MS) return { kind: 'stay', untilMs: trouble.sinceMs + SUSTAINED_MS };

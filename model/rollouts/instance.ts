@@ -101,6 +101,8 @@ export interface Exit {
   /** A phrase that follows the instance name in a message. */
   readonly reason: string;
   readonly isClean: boolean;
+  /** Set for a failed reload, which shows only that the application is not healthy. */
+  readonly isInconclusive?: boolean;
   /** Whether other instances are still moving to the same change, or have failed with it. */
   readonly isRollingOut: boolean;
   /** Whether a halt blocks the wanted values. */
@@ -331,7 +333,8 @@ function attributeExit<V extends Values>(
   const { phase, target } = state;
   if (!('previous' in phase) || phase.previous.id === target.id) return undefined;
   const { previous } = phase;
-  if (phase.kind === 'curing') return exit.isClean ? undefined : revertCure(state, previous, exit.reason, false);
+  if (phase.kind === 'curing')
+    return exit.isClean ? undefined : revertCure(state, previous, exit.reason, exit.isInconclusive === true);
   // Workers exit by design. With no group to protect, a job may also finish within its turn.
   if (exit.isClean && (phase.kind === 'probation' || phase.isAlone)) return undefined;
   return phase.kind === 'restarting' || isCausedByChange(state, exit, nowMs)

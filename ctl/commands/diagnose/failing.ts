@@ -22,7 +22,7 @@ import { unsupportedFormatError } from '../../output/print.ts';
 import { warnPartialResult } from '../../queries/own-permissions.ts';
 import { readRecords } from '../../queries/read-records.ts';
 import { describeMember } from '../rollouts/format.ts';
-import { type Explanation, explainCrash, explainHalt, explainShortage } from '../rollouts/problems.ts';
+import { type Explanation, explainCrash, explainHalt, explainOutage, explainShortage } from '../rollouts/problems.ts';
 import { formatNameList, quote } from '../services/format.ts';
 import {
   type FleetView,
@@ -206,7 +206,7 @@ function findRolloutIssues(group: GroupProgress, failures: readonly Issue[]): Is
     ...rows.flatMap(({ name: instance, cause, member, crash }) => {
       if (crash !== undefined) return toIssue('', explainCrash(crash));
       return member && (cause === 'unhealthy' || member.reason !== undefined) && !reported.has(instance)
-        ? createIssue(instance, describeMember(member))
+        ? createIssue(instance, describeMember(member), ...explainOutage(group))
         : [];
     }),
   ];

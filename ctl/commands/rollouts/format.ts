@@ -13,7 +13,7 @@ import { pluralize } from '../../changes/plan.ts';
 import type { Context } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { formatNameList } from '../services/format.ts';
-import { explainCrash, explainHalt, explainShortage, formatExplanation } from './problems.ts';
+import { explainCrash, explainHalt, explainOutage, explainShortage, formatExplanation } from './problems.ts';
 
 const LISTED_MEMBERS_MAX = 10;
 
@@ -53,7 +53,7 @@ export function describeGroup(group: GroupProgress, allRows: readonly Row[], sta
     ...limitLines(listMembers('restarting', 'unhealthy').map(describeMember)),
     // Instances usually crash with the same change, so its details appear once.
     ...limitLines(crashing.map(({ summary }) => `${summary}.`)),
-    ...(crashing[0]?.details ?? []),
+    ...(crashing[0]?.details ?? explainOutage(group)),
     // A pause halts the canaries and the other instances separately.
     ...halts
       .filter((halt) => !halt.pause || halt === halts.find(({ pause }) => pause))

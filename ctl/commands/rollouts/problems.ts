@@ -65,6 +65,17 @@ export function explainCrash({ instance, reason, log, change }: Crash): Explanat
   };
 }
 
+/** Returns no lines unless every member is unhealthy, in which case the last release is a suspect. */
+export function explainOutage({ prefix, members }: GroupProgress): string[] {
+  const release = members[0]?.release ?? 0;
+  if (release < 2 || members.some(({ state }) => state !== 'unhealthy')) return [];
+  const cause = { kind: 'release', prefix, release, good: undefined } as const;
+  return [
+    ...formatDetail('Last change', [describeCause(cause)]),
+    ...formatDetail('To undo', suggestUndo(undefined, [cause])),
+  ];
+}
+
 /** Returns undefined unless the group is waiting for more instances to serve. */
 export function explainShortage(group: GroupProgress, state?: ReleaseState): Explanation | undefined {
   const member = findBlockedMember(group);

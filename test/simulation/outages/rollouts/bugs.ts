@@ -204,6 +204,12 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
     checker: 'blip',
   },
   {
+    name: 'never-retries-cure',
+    patches: [{ file: DECISIONS_MODULE, find: '!failure.isInconclusive', replace: 'true' }],
+    faults: ['renderer', 'publish'],
+    checker: 'convergence',
+  },
+  {
     name: 'ignores-pause',
     patches: [{ file: DECISIONS_MODULE, find: 'group.pauses.find(', replace: '[].find(' }],
     faults: ['publish', 'pause'],

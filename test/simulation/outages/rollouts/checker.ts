@@ -74,7 +74,8 @@ export class Checker implements Observer {
       instance.servingSinceMs === undefined && instance.isBroken
         ? nowMs() - (this.#stableMs.get(instance) ?? 0)
         : SUSTAINED_MS;
-    const isBlip = blipMs < SUSTAINED_MS - 2_000;
+    // An ordinary turn can begin before the failure is noticed.
+    const isBlip = blipMs > instance.healthLagMs + 600 && blipMs < SUSTAINED_MS - 2_000;
     checkLater(
       !isBlip || this.#turns.has(instance),
       'blip',

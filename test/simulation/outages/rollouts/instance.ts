@@ -39,6 +39,7 @@ export abstract class Instance {
   protected onStopSignal = (): void => {};
   readonly #startupMs: number;
   #process: Process | undefined;
+  #requiredValue: string | undefined;
   #check = (): void => {};
 
   constructor(number: number, policy: RolloutPolicy, startupMs: number, observer: Observer, journal: Journal) {
@@ -89,7 +90,14 @@ export abstract class Instance {
     else this.#process?.resume();
   }
 
+  /** Makes the host healthy, but only while it runs `value`. */
+  repairWith(value: string): void {
+    this.setBroken(false);
+    this.#requiredValue = value;
+  }
+
   setBroken(isBroken: boolean): void {
+    this.#requiredValue = undefined;
     this.isBroken = isBroken;
     this.#process?.schedule(0, () => this.#check());
   }
@@ -110,7 +118,7 @@ export abstract class Instance {
     await sleep(this.#startupMs, signal);
     if (!value.startsWith('crash') && !signal.aborted) {
       this.#check = () => {
-        const isHealthy = !this.isBroken && !value.startsWith('hang');
+        const isHealthy = !this.isBroken && value === (this.#requiredValue ?? value) && !value.startsWith('hang');
         if (signal.aborted || isHealthy === (this.servingSinceMs !== undefined)) return;
         this.servingSinceMs = isHealthy ? nowMs() : undefined;
         onHealth(isHealthy);

@@ -137,7 +137,18 @@ async function checkFinalState(context: RolloutContext, minAvailable: number | u
   await operator.client.delete(formatOverrideKey(faulty.name));
   context.note(`repair ${faulty.name}`);
   await converge(async () => isUpdated(), 'enough instances are serving');
-  if (isGood(previous) && context.pick([true, false])) {
+  if (context.pick([true, false, false])) {
+    // A dependency fails for longer than every deadline, and then accepts only a value that was published meanwhile.
+    for (const instance of listEnabled()) instance.setBroken(true);
+    await sleep(QUIET_MS);
+    await operator.publish(context.createValue('good'));
+    checker.noteChange();
+    context.note('publish a value during an outage');
+    await sleep(context.pick([1, 6]) * DEADLINE_MS);
+    for (const instance of listEnabled()) instance.repairWith(operator.values[0]!);
+    await converge(async () => isUpdated(), 'the cure has not arrived');
+    for (const instance of instances) instance.setBroken(false);
+  } else if (isGood(previous) && context.pick([true, false])) {
     await sleep(QUIET_MS);
     await operator.publish(previous);
     checker.noteChange();
