@@ -141,8 +141,9 @@ export class Pacing {
   /** Whether the target has no alternative left: the service is returning to its previous files, or they did not work either. */
   get isTargetFinal(): boolean {
     if (!this.#isStarted) return false;
-    const { phase } = this.#rollout.state;
-    return phase.kind === 'recovering' || (phase.kind === 'curing' && this.#isFinalCure);
+    const { phase, target } = this.#rollout.state;
+    if (phase.kind === 'curing') return this.#isFinalCure || phase.previous.id === target.id;
+    return phase.kind === 'recovering';
   }
 
   /** Whether the service is still being verified against the files on disk. */

@@ -199,14 +199,16 @@ function findRolloutIssues(group: GroupProgress, failures: readonly Issue[]): Is
     createIssue(instance, `${label}${summary}`, ...details);
   const reported = new Set(failures.flatMap((each) => (each.name === name ? [each.host, each.id] : [])));
   const rows = listRows({ stamps: undefined, hasDrift: false }, { subscribers: [], groups: [group] });
-  const shortage = explainShortage(group);
+  const [shortage, outage] = [explainShortage(group), explainOutage(group)];
   return [
     ...halts.map((halt) => toIssue('halted: ', explainHalt(group, halt))),
     ...(shortage === undefined ? [] : [toIssue('blocked: ', shortage)]),
     ...rows.flatMap(({ name: instance, cause, member, crash }) => {
       if (crash !== undefined) return toIssue('', explainCrash(crash));
-      return member && (cause === 'unhealthy' || member.reason !== undefined) && !reported.has(instance)
-        ? createIssue(instance, describeMember(member), ...explainOutage(group))
+      return member &&
+        (cause === 'unhealthy' || member.reason !== undefined || outage.length > 0) &&
+        !reported.has(instance)
+        ? createIssue(instance, describeMember(member), ...outage)
         : [];
     }),
   ];

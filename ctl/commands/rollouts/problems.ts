@@ -3,7 +3,7 @@ import type { ReleaseState } from '../../../model/releases/state.ts';
 import { listCauses } from '../../../model/rollout-status/causes.ts';
 import type { Pause } from '../../../model/rollouts/controls.ts';
 import { findBlockedMember, type GroupProgress, type ReportedHalt } from '../../../model/rollouts/progress.ts';
-import type { Crash } from '../../../model/rollouts/records.ts';
+import type { Crash, Member } from '../../../model/rollouts/records.ts';
 import { pluralize } from '../../changes/plan.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { describeCause, displayPrefix, formatConfigCommand, suggestUndo } from './undo.ts';
@@ -66,9 +66,11 @@ export function explainCrash({ instance, reason, log, change }: Crash): Explanat
 }
 
 /** Returns no lines unless every member is unhealthy, in which case the last release is a suspect. */
-export function explainOutage({ prefix, members }: GroupProgress): string[] {
+export function explainOutage({ prefix, members, turns }: GroupProgress): string[] {
   const release = members[0]?.release ?? 0;
-  if (release < 2 || members.some(({ state }) => state !== 'unhealthy')) return [];
+  const isDown = ({ state, check, runs }: Member): boolean =>
+    state === 'unhealthy' || (state === 'restarting' && check !== undefined && runs === release);
+  if (release < 2 || turns > 0 || !members.every(isDown)) return [];
   const cause = { kind: 'release', prefix, release, good: undefined } as const;
   return [
     ...formatDetail('Last change', [describeCause(cause)]),

@@ -111,6 +111,22 @@ it('lists unhealthy members of the groups that the user can read, and reports wh
   expect((await site.ctl('doctor', {}, 'guest:pw')).stdout).toContain('Note: cannot check all rollouts');
 });
 
+it('suspects the last release if no member of a group is healthy', async () => {
+  const { site, write } = await setUp();
+  const down = { check: 'probe_cmd', release: 2, runs: 2 };
+  await write({
+    ...buildMemberKeys(WEB, 'web-1', { state: 'restarting', ...down }),
+    ...buildMemberKeys(WEB, 'web-2', { state: 'unhealthy', ...down }),
+  });
+  for (const command of ['failing', `config status ${WEB.prefix}`]) {
+    const { stdout } = await site.ctl(command);
+    expect(stdout).toContain('web-1 is restarting: probe_cmd is not passing');
+    expect(stdout).toContain(`release 2 of ${WEB.prefix}\n  To undo:      rosterctl config rollback ${WEB.prefix}\n`);
+  }
+  await write(buildMemberKeys(WEB, 'web-2', { state: 'current' }));
+  expect((await site.ctl('failing')).code).toBe(0);
+});
+
 it('keeps a renderer ready while it waits for its turn, and shows its halt', async () => {
   const { store, site, change, countHalted } = await setUp();
   const start = async (node: string) => {

@@ -139,6 +139,7 @@ async function checkFinalState(context: RolloutContext, minAvailable: number | u
   await converge(async () => isUpdated(), 'enough instances are serving');
   if (context.pick([true, false, false])) {
     // A dependency fails for longer than every deadline, and then accepts only a value that was published meanwhile.
+    await sleep(QUIET_MS);
     for (const instance of listEnabled()) instance.setBroken(true);
     await sleep(QUIET_MS);
     await operator.publish(context.createValue('good'));
