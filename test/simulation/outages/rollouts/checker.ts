@@ -2,6 +2,7 @@
  * Checks the guarantees in docs/rollouts.md against the applications' actual behavior. Rollout records are read only to
  * determine whether an instance is reporting and whether a halt is stored.
  */
+import { formatTrack } from '../../../../model/rollouts/change.ts';
 import {
   countAllowedTurns,
   QUICK_HEALTHY_MS,
@@ -18,6 +19,7 @@ import { GROUP, type Instance, isGood, type Observer, PREFIX } from './instance.
 import type { Operator } from './operator.ts';
 
 const GROUP_PREFIX = formatGroupPrefix({ prefix: PREFIX, group: GROUP });
+const BASELINE_KEY = GROUP_PREFIX + SECTIONS.baselines + formatTrack([PREFIX], false);
 /** Fault-free time after which an instance must have reconnected and repaired its records. */
 const RECOVERY_MS = 25_000;
 /** Covers the wait for unhealthy instances, and the expiry of a predecessor in the queue. */
@@ -195,6 +197,9 @@ export class Checker implements Observer {
       (instance) => this.#isFaultFree(instance) && now - (instance.servingSinceMs ?? now) >= RECOVERY_MS,
     );
     if (!this.#isHalted && anchors.some(({ value }) => value === this.#operator.values[0])) this.#hasBaseline = true;
+    // If the return from a canary halts, the stable values are the suspect, and nothing precedes them.
+    if (this.#isHalted && this.#operator.abortedMs.size > 0 && this.#store.get(BASELINE_KEY) === undefined)
+      this.#hasBaseline = false;
     if (!this.instances.some((instance) => this.#isReporting(instance))) this.#hasBaseline = false;
   }
 
@@ -268,9 +273,12 @@ export class Checker implements Observer {
     if (views === undefined) return;
     const [status, wait] = [views.status, views.wait].map((rows) => JSON.stringify(rows));
     checkLater(status === wait, 'rows', () => `config status has ${status}, but --wait has ${wait}`);
+    // A lost instance's record can still say that it is next.
+    const blocked = views.status.filter(({ cause }) => cause === 'blocked');
+    const isBlockListed = blocked.length === 0 || blocked.some(({ name }) => views.failing.includes(name));
+    checkLater(isBlockListed, 'rows', () => 'the rollout is blocked, but failing omits it');
     for (const { name, state, cause } of views.status) {
-      const isListed =
-        (state !== 'failed' && cause !== 'blocked') || cause === 'rejected' || views.failing.includes(name);
+      const isListed = state !== 'failed' || cause === 'rejected' || views.failing.includes(name);
       checkLater(isListed, 'rows', () => `${name} is ${cause}, but failing omits it`);
       const instance = this.instances.find((each) => each.name === name)!;
       const { value, bootedMs = nowMs() } = instance;
