@@ -131,7 +131,7 @@ export class Coordinator {
   async #runNextAction(group: GroupSnapshot, options: CallOptions): Promise<WakeCondition | undefined> {
     const state = this.#instance.getState();
     const { change } = state.wanted;
-    const move = decideAction(state, group, performance.now());
+    const move = decideAction(state, group, this.#instance.policy, performance.now());
     if (isNewlyConfirmed(state, group)) this.#instance.dispatch({ kind: 'confirmed' });
     if (change !== undefined && state.wanted !== this.#outdatedValues) {
       if (move.kind === 'queue') return this.#queueForTurn(change, group, options);
@@ -196,7 +196,8 @@ export class Coordinator {
     const nowMs = performance.now();
     const isUnchanged =
       state.wanted.id === wanted.id && state.isDrained === isDrained && state.health.kind === health.kind;
-    const isValid = isUnchanged && nowMs < untilMs && decideAction(state, group, nowMs).kind === kind;
+    const isValid =
+      isUnchanged && nowMs < untilMs && decideAction(state, group, this.#instance.policy, nowMs).kind === kind;
     if (!isValid || lease?.lost.aborted) return;
     if (lease !== undefined) this.#turn = turn;
     const isHalted = findHalt(group, state.wanted.change) !== undefined;

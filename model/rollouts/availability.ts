@@ -8,7 +8,7 @@ import { InvalidRecord } from '../invalid-record.ts';
 import { parseOverride } from '../services/override.ts';
 import { type Change, isSameChange, matchesStamps } from './change.ts';
 import { holdsTurn, type InstanceState, isStable, type Values } from './instance.ts';
-import type { RolloutPolicy } from './policy.ts';
+import { guardsAvailability, type RolloutPolicy } from './policy.ts';
 import { type Availability, type Member, type Shortage, UNAVAILABLE_LISTED_MAX } from './records.ts';
 
 /** How long an answer is valid, and how long a member may take to give it before it is reported as unresponsive. */
@@ -24,8 +24,8 @@ export function toAvailability(state: InstanceState<Values>): Availability {
 }
 
 /** Whether the instance can restart at no cost, and proves nothing by doing so. */
-export const isIdle = ({ isDrained }: InstanceState<Values>, { minAvailable }: RolloutPolicy): boolean =>
-  isDrained && minAvailable !== 0;
+export const isIdle = ({ isDrained }: InstanceState<Values>, policy: RolloutPolicy): boolean =>
+  isDrained && guardsAvailability(policy);
 
 export const isWaived = (state: InstanceState<Values>, waivers: readonly Change[]): boolean =>
   waivers.some((change) => isSameChange(change, state.wanted.change));

@@ -6,8 +6,8 @@ import { formatCanaryKey } from '../releases/key-layout.ts';
 import { isIdle, isWaived } from './availability.ts';
 import { type Change, isCanaryTrack, isSameChange, isStoppedBy, matchesStamps } from './change.ts';
 import type { Pause } from './controls.ts';
-import { holdsTurn, type InstanceState, isStable, type Values } from './instance.ts';
-import { countAllowedTurns, type RolloutPolicy, SUSTAINED_MS, YIELD_MS } from './policy.ts';
+import { type Failure, holdsTurn, type InstanceState, isStable, type Values } from './instance.ts';
+import { countAllowedTurns, guardsAvailability, type RolloutPolicy, SUSTAINED_MS, YIELD_MS } from './policy.ts';
 import type { Baseline, Halt, MemberState } from './records.ts';
 
 export interface StoredHalt extends Halt {
@@ -99,13 +99,21 @@ export function needsFallback({ wanted, target }: InstanceState<Values>, group: 
   return hasEndedCanary && findHalt(group, to) !== undefined;
 }
 
-export function decideAction(state: InstanceState<Values>, group: Group, nowMs: number): RolloutAction {
-  const { phase, wanted, target, health, wantedSinceMs } = state;
+/** During a halt, the instance would move to its fallback, about which a failure of the wanted values says nothing. */
+const findOwnFailure = ({ wanted, failure }: InstanceState<Values>, group: Group): Failure<Values> | undefined =>
+  findHalt(group, wanted.change) && failure?.halt !== 'pending' ? undefined : failure;
+
+export function decideAction(
+  state: InstanceState<Values>,
+  group: Group,
+  policy: RolloutPolicy,
+  nowMs: number,
+): RolloutAction {
+  const { wanted, target, health, wantedSinceMs } = state;
   if (wanted.id === target.id || wanted.change === undefined) return STAY;
   if (findHalt(group, wanted.change) && state.fallback === undefined) return STAY;
   if (findPause(state, group)) return STAY;
-  // A failure of the wanted values says nothing about the fallback.
-  const failure = findHalt(group, wanted.change) && state.failure?.halt !== 'pending' ? undefined : state.failure;
+  const failure = findOwnFailure(state, group);
   if (failure !== undefined && failure.halt !== 'none') return STAY;
   if (nowMs < wantedSinceMs) return { kind: 'stay', untilMs: wantedSinceMs };
   if (holdsTurn(state)) {
@@ -114,12 +122,17 @@ export function decideAction(state: InstanceState<Values>, group: Group, nowMs: 
       ? { kind: 'continue' }
       : STAY;
   }
-  if (health.kind === 'healthy') return { kind: 'queue' };
+  return health.kind === 'healthy' ? { kind: 'queue' } : decideCure(state, group, policy, nowMs);
+}
+
+/** Decides whether an instance that is behind and not healthy restarts without a turn. */
+function decideCure(state: InstanceState<Values>, group: Group, policy: RolloutPolicy, nowMs: number): RolloutAction {
+  const { phase, health, trouble } = state;
+  const failure = findOwnFailure(state, group);
   // These values have failed to cure the instance. It retries once, after the previous values have had their chance.
   const mayRetry = state.startedMs !== undefined && (phase.kind !== 'curing' || isChangeTested(state, group));
   if (failure !== undefined && (!failure.isInconclusive || !mayRetry)) return STAY;
-  const { trouble } = state;
-  if (trouble !== undefined && phase.kind !== 'curing') {
+  if (trouble !== undefined && phase.kind !== 'curing' && guardsAvailability(policy)) {
     if (nowMs < trouble.sinceMs + SUSTAINED_MS) return { kind: 'stay', untilMs: trouble.sinceMs + SUSTAINED_MS };
     // The failure of a shared dependency must not release an untested change to the instances that were waiting.
     if (trouble.healthyMs > state.behindSinceMs && !isChangeTested(state, group)) return { kind: 'queue' };

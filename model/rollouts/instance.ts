@@ -23,7 +23,7 @@
  * 6. A turn or cure that begins during a halt moves to `fallback`, never to the halted values.
  */
 import type { Change } from './change.ts';
-import { PROBATION_MS, QUICK_HEALTHY_MS, RETRY_DELAY_MS, type RolloutPolicy } from './policy.ts';
+import { guardsAvailability, PROBATION_MS, QUICK_HEALTHY_MS, RETRY_DELAY_MS, type RolloutPolicy } from './policy.ts';
 
 /** The values that an application runs with. */
 export interface Values {
@@ -366,7 +366,7 @@ function tick<V extends Values>(state: InstanceState<V>, policy: RolloutPolicy, 
   }
   if (phase.kind === 'restarting')
     return fail(state, phase.previous, `did not become healthy in time${nameCheck(policy)}`);
-  if (phase.kind === 'curing' && !phase.isFinal && phase.previous.id !== target.id)
+  if (phase.kind === 'curing' && !phase.isFinal && phase.previous.id !== target.id && guardsAvailability(policy))
     return revertCure(state, phase.previous, `stayed unhealthy${nameCheck(policy)}`, true);
   if (phase.kind === 'starting' && phase.isFallback && wanted.id !== target.id)
     return moveToTarget(state, wanted, { kind: 'starting', isFallback: false });

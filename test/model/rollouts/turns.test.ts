@@ -86,13 +86,13 @@ it.each([
   ] as const;
   const state = run(a1, ...(order === 'before' ? [failure, 1, offer] : [offer, 1, failure]));
   const group = { ...GROUP, baselines: new Map([[b2.change!.track, { change: b2.change!, isTested }]]) };
-  expect(decideAction(state, group, POLICY.minHealthyMs + 1 + unhealthyMs).kind).toBe(expected);
+  expect(decideAction(state, group, POLICY, POLICY.minHealthyMs + 1 + unhealthyMs).kind).toBe(expected);
 });
 
 it('still takes a turn if another change replaces the pending one during an outage', () => {
   const offers = [b2, createValues('c', 3)].map((values) => ({ kind: 'offer', values }) as const);
   const state = run(a1, offers[0]!, 1, { kind: 'health', isHealthy: false }, 1, offers[1]!);
-  expect(decideAction(state, GROUP, 60_000).kind).toBe('queue');
+  expect(decideAction(state, GROUP, POLICY, 60_000).kind).toBe('queue');
 });
 
 it('returns to the previous values if an untested change cures nothing, and ends on the new ones if neither do', () => {
@@ -102,13 +102,22 @@ it('returns to the previous values if an untested change cures nothing, and ends
   const reverted = [...first, deadline, { kind: 'started' }] as const;
   const decide = (...steps: Parameters<typeof run>[1][]) => {
     const state = run(a1, ...steps);
-    return [state.target.id, decideAction(state, GROUP, 10 * deadline).kind];
+    return [state.target.id, decideAction(state, GROUP, POLICY, 10 * deadline).kind];
   };
   expect(decide(...first, { kind: 'confirmed' }, deadline)).toEqual(['b', 'stay']);
   expect(decide(...reverted)).toEqual(['a', 'stay']);
   expect(decide(...reverted, { kind: 'health', isHealthy: true })).toEqual(['a', 'queue']);
   expect(decide(...reverted, deadline)).toEqual(['a', 'cure']);
   expect(decide(...reverted, deadline, ...cure, deadline)).toEqual(['b', 'stay']);
+});
+
+it('restarts an unhealthy instance at once and for good with a minimum of 0', () => {
+  const policy = { ...POLICY, minAvailable: 0 };
+  const failing = run(a1, { kind: 'offer', values: b2 }, 1, { kind: 'health', isHealthy: false });
+  expect(decideAction(failing, GROUP, policy, POLICY.minHealthyMs + 1).kind).toBe('cure');
+  const events = [{ kind: 'cure', isHalted: false }, { kind: 'started' }] as const;
+  const curing = events.reduce((state, event) => transition(state, event, policy, 0), failing);
+  expect(transition(curing, { kind: 'tick' }, policy, POLICY.healthyDeadlineMs).target.id).toBe('b');
 });
 
 it('names the check that has failed', () => {
