@@ -18,6 +18,8 @@ export interface GroupSnapshot extends Group {
   readonly resumedHaltIds: readonly string[] | undefined;
   /** The prefixes that are known not to be paused. */
   readonly unpaused: readonly string[];
+  /** The prefixes whose pauses the instance cannot see. */
+  readonly unpausable: readonly string[];
   /** Whether an override matches this instance by name. */
   readonly isDrainedByName: boolean;
   /** This instance's own records, as currently stored. */
@@ -61,7 +63,8 @@ export class GroupReader {
     const { id, prefixes, overrideName } = this.#reader;
     const keyName = member ?? id;
     // A release's prefix can contain the prefix that the instance reads.
-    const pausable = [...new Set([...Object.keys(change?.releases ?? {}), ...prefixes.toReversed()])]
+    const allPrefixes = [...new Set([...Object.keys(change?.releases ?? {}), ...prefixes.toReversed()])];
+    const pausable = allPrefixes
       .slice(0, PAUSABLE_PREFIXES_MAX)
       .map((prefix) => ({ prefix, ...toSingleKeyRange(formatPauseKey(prefix)) }));
     const resumeKey = toSingleKeyRange(formatResumeKey(keys.name.prefix));
@@ -107,6 +110,9 @@ export class GroupReader {
         (range) => byControl.get(range)?.map(({ value }) => parsePause(range.prefix, decodeText(value))) ?? [],
       ),
       unpaused: pausable.filter((range) => byControl.get(range)?.length === 0).map(({ prefix }) => prefix),
+      unpausable: allPrefixes.filter(
+        (prefix) => !pausable.some((range) => range.prefix === prefix && byControl.has(range)),
+      ),
       resumedHaltIds: resumption?.flatMap((each) => each.halts),
       waivers: (resumption?.[0]?.waivers ?? []).flatMap((each) => (each.group === keys.name.group ? each.change : [])),
       isDrainedByName: overrideName !== undefined && isDrainedByName(overrideName, ownOverrides),

@@ -67,7 +67,8 @@ export class Membership {
     return this.#memberKey.name;
   }
 
-  update({ releases, runningReleases, isUnhealthy, blockedTurn, stamps, halt, ...status }: MemberStatus): void {
+  update(member: MemberStatus, unpausable: readonly string[]): void {
+    const { releases, runningReleases, isUnhealthy, blockedTurn, stamps, halt, ...status } = member;
     for (const [prefix, key] of this.#keys) {
       const rollout = {
         ...this.#name,
@@ -77,6 +78,7 @@ export class Membership {
         stamps: selectStamps(stamps, prefix),
         release: selectRelease(releases, prefix),
         runs: selectRelease(runningReleases, prefix),
+        ...(unpausable.includes(prefix) && { ignoresPause: true }),
       };
       key.update({ runs: 0, labels: {}, node: '', rollout });
     }

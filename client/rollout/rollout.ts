@@ -106,6 +106,7 @@ export class Rollout<T> {
   #wakeController = new AbortController();
   #state: State<T> | undefined;
   #halts: readonly StoredHalt[] = [];
+  #unpausable: readonly string[] = [];
   /** The latest offer, until its stamps are read. */
   #unstampedOffer: Offer<T> | undefined;
   #offeredMs = Number.NEGATIVE_INFINITY;
@@ -316,6 +317,7 @@ export class Rollout<T> {
     const group = await this.#reader.read(this.#membership.keyName, this.state.wanted.change, call);
     if (!this.#options.reportsDrains) this.#dispatch({ kind: 'drain', isDrained: group.isDrainedByName }, false);
     this.#awaitsHealth = false;
+    this.#unpausable = group.unpausable;
     this.#recordHalts(group.halts);
     const wait = await this.#coordinator.reconcile(group, call);
     this.#busyPasses = wait === undefined && group.turnCount === this.#turnCount ? this.#busyPasses + 1 : 0;
@@ -444,7 +446,10 @@ export class Rollout<T> {
 
   #publish(): void {
     const { policy, onChange } = this.#options;
-    this.#membership.update(toMemberStatus(this.state, { halts: this.#halts }, policy, this.#blockage));
+    this.#membership.update(
+      toMemberStatus(this.state, { halts: this.#halts }, policy, this.#blockage),
+      this.#unpausable,
+    );
     onChange?.();
   }
 

@@ -4,7 +4,7 @@
  */
 import type { ByteText } from '../byte-text.ts';
 import { isOneOf, parseObjectOrEmpty } from '../json.ts';
-import { readIfPermitted, type Store, type Write } from '../store.ts';
+import type { Store, Write } from '../store.ts';
 import { RELEASES_PREFIX } from './prefixes.ts';
 import { RETAINED_RELEASES_MAX } from './publication.ts';
 import { type Release, wasEverStable } from './release.ts';
@@ -19,7 +19,7 @@ const formatOutcomesKey = (prefix: ByteText): ByteText => `${RELEASES_PREFIX}${p
 
 /** Omits the stable release, whose outcome is recorded only when it is replaced. */
 export async function readOutcomes(store: Store, prefix: ByteText): Promise<Outcomes> {
-  const [entry] = (await readIfPermitted(store, store.get([formatOutcomesKey(prefix)])))?.entries ?? [];
+  const [entry] = (await store.get([formatOutcomesKey(prefix)])).entries;
   const fields = Object.entries(parseObjectOrEmpty(entry?.value ?? ''));
   return new Map(
     fields.flatMap(([release, outcome]) => (isOneOf(outcome, BAD_OUTCOMES) ? [[Number(release), outcome]] : [])),

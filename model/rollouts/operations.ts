@@ -3,7 +3,7 @@ import { type ByteText, decodeUtf8, encodeUtf8 } from '../byte-text.ts';
 import { groupBy } from '../grouping.ts';
 import { formatPauseKey } from '../releases/key-layout.ts';
 import { SUBSCRIBERS_PREFIX } from '../releases/prefixes.ts';
-import { listEntries, readIfPermitted, type Store, type Write } from '../store.ts';
+import { listEntries, type Store, type Write } from '../store.ts';
 import { formatPause, formatResumeKey, formatResumption, type Pause, parsePause, parseResumption } from './controls.ts';
 import { type GroupProgress, summarizeRollouts } from './progress.ts';
 
@@ -12,9 +12,8 @@ const WAIVERS_MAX = 16;
 
 const toText = (bytes: ByteText | undefined): string => decodeUtf8(bytes ?? '') ?? '';
 
-/** Resolves with undefined if the prefix is not paused, or the user may not read its releases. */
 export async function readPause(store: Store, prefix: ByteText): Promise<Pause | undefined> {
-  const [entry] = (await readIfPermitted(store, store.get([formatPauseKey(prefix)])))?.entries ?? [];
+  const [entry] = (await store.get([formatPauseKey(prefix)])).entries;
   return entry && parsePause(toText(prefix), toText(entry.value));
 }
 

@@ -167,6 +167,11 @@ export const findBlockedMember = ({ members }: GroupProgress): (Member & { reado
 export const listOlderMembers = ({ members }: GroupProgress): Member[] =>
   members.filter(({ availability }) => availability === undefined);
 
+/** Names the members that cannot see a pause of the prefix that the groups were read for. */
+export const listUnpausableNames = (groups: readonly GroupProgress[]): string[] => [
+  ...new Set(groups.flatMap(({ records }) => records.flatMap((each) => (each.ignoresPause ? each.instance : [])))),
+];
+
 export const countUpdatedMembers = ({ members }: GroupProgress): number =>
   members.filter(({ state }) => state === 'current').length;
 

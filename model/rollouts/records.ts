@@ -147,6 +147,8 @@ export interface Member extends GroupName {
   /** The health check that the application is not passing. */
   readonly check?: string | undefined;
   readonly shortage?: Shortage | undefined;
+  /** Set if the instance cannot see a pause of this prefix, usually for lack of permission. */
+  readonly ignoresPause?: boolean | undefined;
 }
 
 export const ABANDONED_REASON = 'disappeared during its restart';

@@ -4,7 +4,7 @@ import { formatPauseKey } from '../../../model/releases/key-layout.ts';
 import type { Reports } from '../../../model/rollout-status/rows.ts';
 import { formatResumeKey } from '../../../model/rollouts/controls.ts';
 import { pauseRollouts, resumeRollouts } from '../../../model/rollouts/operations.ts';
-import { listOlderMembers, listUnpacedSubscribers } from '../../../model/rollouts/progress.ts';
+import { listOlderMembers, listUnpacedSubscribers, listUnpausableNames } from '../../../model/rollouts/progress.ts';
 import { FormDialog } from '../../components/form-dialog.tsx';
 import { recheckHalts } from '../../fleet/rollouts.ts';
 import { buildPauseCommands, buildResumeCommands, ROSTERCTL_ONLY } from '../../releases/commands.ts';
@@ -75,6 +75,7 @@ export function ControlDialog({ prefix, control, reports, onClose }: Props): JSX
       ) : null}
       <p>{effect}</p>
       {control === 'pause' ? <OlderMembers groups={reports.groups} /> : null}
+      {control === 'pause' ? <UnpausableMembers groups={reports.groups} /> : null}
       {unpaced.length === 0 ? null : (
         <p class="warn">
           {t('These instances take no turns, and still get every change at once: {names}', {
@@ -93,6 +94,15 @@ export function OlderMembers({ groups }: Pick<Reports, 'groups'>): JSX.Element |
       {t('These instances are older than version 0.5.0, and ignore --min-available and pauses: {names}', {
         names: formatNames(older),
       })}
+    </p>
+  );
+}
+
+export function UnpausableMembers({ groups }: Pick<Reports, 'groups'>): JSX.Element | null {
+  const members = listUnpausableNames(groups).map((name) => ({ name }));
+  return members.length === 0 ? null : (
+    <p class="warn">
+      {t('These instances may not read the releases, and so ignore a pause: {names}', { names: formatNames(members) })}
     </p>
   );
 }

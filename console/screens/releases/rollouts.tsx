@@ -9,7 +9,7 @@ import { describePause, explainStops } from '../../fleet/rollout-text.ts';
 import { rollouts } from '../../fleet/rollouts.ts';
 import { escapeInvisible, fromText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
-import { type Control, ControlDialog, mayControl, OlderMembers } from './control-dialog.tsx';
+import { type Control, ControlDialog, mayControl, OlderMembers, UnpausableMembers } from './control-dialog.tsx';
 import { type Controls, type Rollback, StopActions } from './stop-actions.tsx';
 import { countUpdated } from './summary.ts';
 import { usePause } from './use-pause.ts';
@@ -69,6 +69,7 @@ export function Rollouts({ state, reports, rollback }: Props): JSX.Element {
           ))}
           {pause === undefined && shown.some(isPausable) ? renderButton('pause', t('Pause…')) : null}
           <OlderMembers groups={groups} />
+          {pause === undefined ? null : <UnpausableMembers groups={groups} />}
         </section>
       ) : null}
       {control === undefined ? null : (

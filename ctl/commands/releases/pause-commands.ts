@@ -18,7 +18,7 @@ import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
 import { encodeJsonKey } from '../../output/text.ts';
-import { warnOlderMembers } from '../rollouts/format.ts';
+import { warnOlderMembers, warnUnpausableMembers } from '../rollouts/format.ts';
 import { formatDetail, suggestResume } from '../rollouts/problems.ts';
 import { formatConfigCommand, suggestUndo } from '../rollouts/undo.ts';
 import { formatNameList } from '../services/format.ts';
@@ -70,11 +70,11 @@ async function pause(context: Context, args: readonly string[]): Promise<void> {
   const groups = await readGroups();
   const members = groups?.flatMap((group) => group.members) ?? [];
   const restarting = members.flatMap(({ instance, state }) => (state === 'restarting' ? instance : []));
-  const paused = groups?.flatMap((group) => (group.members.length > 0 ? group.group : [])) ?? [];
+  const paused = groups?.flatMap((group) => (group.members.length > 0 ? group.group : []));
   if (context.globals.format === 'json')
-    context.print(JSON.stringify({ prefix: toJsonKey(prefix), paused, restarting }));
+    context.print(JSON.stringify({ prefix: toJsonKey(prefix), paused, restarting: groups && restarting }));
   else {
-    context.print(`Paused ${name}: no further instance restarts for a change.`);
+    context.print(`Paused the rollouts of ${name}.`);
     const details = [
       ...formatDetail('Finishing', restarting.length > 0 ? [formatNames(restarting)] : []),
       ...formatDetail('To undo', groups?.some(hasPendingChange) ? suggestUndo(state, []) : []),
@@ -82,8 +82,12 @@ async function pause(context: Context, args: readonly string[]): Promise<void> {
     ];
     for (const line of details) context.print(`  ${line}`);
   }
-  if (groups === undefined) return;
+  if (groups === undefined) {
+    context.warn("Warning: you may not read the instances' reports, so it is unknown which of them obey the pause");
+    return;
+  }
   warnOlderMembers(context, groups);
+  warnUnpausableMembers(context, groups);
   const unpaced = listUnpacedSubscribers((await readIfPermitted(store, reader.readSubscribers(state))) ?? [], groups);
   if (unpaced.length > 0)
     context.warn(

@@ -25,7 +25,7 @@ import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
 import { warnPartialResult } from '../../queries/own-permissions.ts';
-import { describeGroup, describeMember, warnOlderMembers } from '../rollouts/format.ts';
+import { describeGroup, describeMember, warnOlderMembers, warnUnpausableMembers } from '../rollouts/format.ts';
 import { describePause } from '../rollouts/problems.ts';
 import { formatConfigCommand } from '../rollouts/undo.ts';
 import { formatNameList } from '../services/format.ts';
@@ -95,6 +95,7 @@ export async function showStatus(context: Context, args: readonly string[], all:
       const lines = [...(isReleased ? formatLines(configuration, rows, all) : []), ...groupLines];
       for (const line of lines) context.print(isOverview ? `  ${line}` : line);
     }
+    if (pause !== undefined) warnUnpausableMembers(context, readers);
     const uncoordinated = listUncoordinatedSubscribers(subscribers, allGroups).map(({ name }) => name);
     if (uncoordinated.length > 0)
       context.warn(

@@ -7,6 +7,7 @@ import {
   type GroupProgress,
   isRollingOut,
   listOlderMembers,
+  listUnpausableNames,
 } from '../../../model/rollouts/progress.ts';
 import type { Member, MemberState } from '../../../model/rollouts/records.ts';
 import { pluralize } from '../../changes/plan.ts';
@@ -34,6 +35,13 @@ export function warnOlderMembers(context: Context, groups: readonly GroupProgres
   if (names.length === 0) return;
   const list = sanitizeForTerminal(formatNameList(names));
   context.warnOnce(`Warning: these instances run 0.4.0, and ignore --min-available and pauses:\n  ${list}`);
+}
+
+export function warnUnpausableMembers(context: Context, groups: readonly GroupProgress[]): void {
+  const names = listUnpausableNames(groups);
+  if (names.length === 0) return;
+  const list = sanitizeForTerminal(formatNameList(names));
+  context.warnOnce(`Warning: these instances may not read the releases, and so ignore the pause:\n  ${list}`);
 }
 
 const limitLines = (lines: readonly string[]): readonly string[] =>

@@ -92,6 +92,21 @@ describe.skipIf(!hasCommit(VERSION_0_3))('with 0.3.0', CONCURRENT_TEST_OPTIONS, 
     expect((await fleet.ctl(`put ${record} x`, 'pay')).stderr).toContain('permission denied');
   });
 
+  it('names the instances that cannot see a pause', async (context) => {
+    const fleet = await Fleet.start(context);
+    await addUsers(fleet, {
+      publisher: ['publisher', [PREFIX]],
+      application: ['application', [PREFIX]],
+      blind: ['application', [PREFIX], '/_roster/releases/'],
+    });
+    await fleet.publishOk('10');
+    await fleet.add('roster exec', 1, { user: 'application' });
+    await fleet.add('roster exec', 1, { user: 'blind' });
+    const warning = `and so ignore the pause:\n  ${fleet.instances[1]!.name}\n`;
+    await waitUntil(async () => expect((await fleet.ctl(`config pause ${PREFIX}`)).stderr).toContain(warning));
+    expect((await fleet.ctl(`config status ${PREFIX}`)).stderr).toContain(warning);
+  });
+
   it('an instance without permission warns once and restarts immediately', async (context) => {
     const fleet = await Fleet.start(context);
     await addUsers(fleet, {
