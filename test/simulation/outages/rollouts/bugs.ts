@@ -97,7 +97,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
   },
   {
     name: 'unhealthy-waits',
-    patches: [{ file: DECISIONS_MODULE, find: 'trouble.healthyMs > state.behindSinceMs', replace: 'true' }],
+    patches: [{ file: DECISIONS_MODULE, find: 'const { phase, health, trouble } = state;', replace: 'return STAY;' }],
     faults: ['publish', 'breakHost'],
     checker: 'cure',
   },
