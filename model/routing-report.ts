@@ -20,6 +20,13 @@ export interface UnservedHost {
   readonly reason?: string | undefined;
 }
 
+/** A route that answers 503, because the renderer cannot apply its options. */
+export interface RefusedRoute {
+  /** The host and path. Omitted if there are too many to list, in which case any other route may be affected. */
+  readonly route?: string | undefined;
+  readonly reason: string;
+}
+
 export interface RoutingReport {
   readonly policy: RoutePolicy;
   /** Routes that answer 503 because their last instance has left. `route` is in the form of `formatRoute`. */
@@ -28,6 +35,8 @@ export interface RoutingReport {
   readonly held: readonly { readonly route: string; readonly service: string; readonly count: number }[];
   /** Omitted if the renderer does not probe. */
   readonly unserved?: readonly UnservedHost[] | undefined;
+  /** Omitted before version 0.5.0, which skips every route with an option other than `strip`. */
+  readonly refused?: readonly RefusedRoute[] | undefined;
   /** One sentence for each certificate that cannot be used. */
   readonly certificateProblems: readonly string[];
   /** One sentence for each include file that is not in use as it is. Omitted if there is none. */
@@ -38,7 +47,8 @@ export interface RoutingReport {
 
 export function isRoutingReport(value: unknown): value is RoutingReport {
   if (!isObject(value)) return false;
-  const { policy, retained, held, unserved = [], certificateProblems, includeProblems = [], outdatedTemplate } = value;
+  const { policy, retained, held, unserved = [], refused = [] } = value;
+  const { certificateProblems, includeProblems = [], outdatedTemplate } = value;
   const isDeclaration = (item: unknown): item is Record<string, unknown> =>
     isObject(item) && isString(item.route) && isString(item.service);
   return (
@@ -51,6 +61,8 @@ export function isRoutingReport(value: unknown): value is RoutingReport {
     held.every((item) => isDeclaration(item) && Number.isSafeInteger(item.count)) &&
     Array.isArray(unserved) &&
     unserved.every((item) => isObject(item) && [item.host, item.reason].every(isOptionalString)) &&
+    Array.isArray(refused) &&
+    refused.every((item) => isObject(item) && isOptionalString(item.route) && isString(item.reason)) &&
     isStringList(certificateProblems) &&
     isStringList(includeProblems) &&
     (outdatedTemplate === undefined ||

@@ -7,7 +7,7 @@ import { basename } from 'node:path';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { isStringList } from '../../model/json.ts';
 import { declareRoutes } from '../../model/routes/declaration.ts';
-import { parseDeclaredRoutes } from '../../model/routes/route.ts';
+import { describeInvalidRoute, parseDeclaredRoutes } from '../../model/routes/route.ts';
 import {
   formatDefaultId,
   formatEndpoint,
@@ -46,8 +46,8 @@ export interface InstanceDetails {
   /** The relative share of requests that `pick` sends to this instance. Default 1; 0 sends none. */
   weight?: number;
   /**
-   * HTTP routes to this instance: `HOST`, `HOST/PATH` or `/PATH`, with `:strip` appended to remove the path. An invalid
-   * route is skipped with a process warning.
+   * HTTP routes to this instance: `HOST`, `HOST/PATH` or `/PATH`, followed by options such as `:strip` or
+   * `:sticky`. An invalid route is not served, and causes a process warning.
    */
   routes?: readonly string[];
 }
@@ -236,8 +236,8 @@ export class Registration extends ManagedKeys {
   #warnAboutRoutes(previous: readonly string[]): void {
     const warn = (text: string): void => process.emitWarning(`${this.title}: ${text}`, 'RosterWarning');
     const { routes, invalid } = parseDeclaredRoutes(this.#details.routes);
-    for (const { text, reason } of invalid) {
-      if (!previous.includes(text)) warn(`route ${JSON.stringify(text)} is skipped: ${reason}`);
+    for (const route of invalid) {
+      if (!previous.includes(route.text)) warn(`route ${JSON.stringify(route.text)} ${describeInvalidRoute(route)}`);
     }
     const isPublished = this.#layouts.some(([layout, prefix]) => layout === 'json' && prefix === DEFAULT_PREFIXES.json);
     if (routes.length > 0 && previous.length === 0 && !isPublished)

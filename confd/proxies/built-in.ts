@@ -6,6 +6,7 @@ import { NameCache } from '../templates/name-lookups.ts';
 import { compileTemplate } from '../templates/template-engine.ts';
 import { TEMPLATE_NAME, type TemplateOptions } from './common/setup.ts';
 import type { Includes } from './includes/include-files.ts';
+import { acceptAll } from './options/apply-options.ts';
 import { PROXIES } from './proxies.ts';
 import { buildTemplateData, type DataSources } from './template-data.ts';
 
@@ -18,11 +19,13 @@ export function renderBuiltIn(
 ): string {
   const routes: RouteSource = {
     sites: () => sites,
+    sitesWithOptions: () => sites,
     certificates: () => undefined,
     certificateChoices: () => new Map(),
   };
   const template = compileTemplate(TEMPLATE_NAME, Buffer.from(PROXIES[options.name].formatTemplate(options)), 'go');
-  const proxy = buildTemplateData({ name: options.name, routes, includes, standalone, saveTable: undefined });
+  const sources = { settings: options, routes, includes, judge: acceptAll, standalone, saveTable: undefined };
+  const proxy = buildTemplateData(sources).data;
   const inputs = { names: new NameCache(), now: new Date(), routes, proxy };
   return template.render(new Reader(new KeyTree(), '', []), inputs).toString();
 }

@@ -1,4 +1,5 @@
 /** The routing flags that `roster confd` and `roster init renderer` share. */
+import { resolve } from 'node:path';
 import { UsageError } from '../../core/util/usage-error.ts';
 import type { FlagTable, FlagValues } from '../../lib/flags/table.ts';
 import { choice, duration, flag, integer, list, literal } from '../../lib/flags/values.ts';
@@ -11,7 +12,11 @@ import {
   PROXY_NAMES,
   type ProxyName,
   type ProxySettings,
+  UNVERIFIED_CA,
+  UPSTREAM_CA,
+  UPSTREAM_CA_SYNTAX,
 } from './common/settings.ts';
+import { parseTrustedProxies } from './common/trusted-proxies.ts';
 
 /** These become part of the generated template. */
 export function defineProxyFlags(help: string) {
@@ -31,6 +36,25 @@ export function defineProxyFlags(help: string) {
       'how long WebSockets and other open connections of --proxy may outlive a reload (default 24h)',
     ),
     'no-access-log': flag(false, 'do not log the requests that --proxy serves'),
+    'trusted-proxies': {
+      ...list(''),
+      takes: 'CIDR[,...]',
+      help: "take the client's address and scheme from X-Forwarded-For and -Proto if a request comes from these peers",
+      repeatable: true,
+    },
+    'https-redirect': flag(false, 'redirect plain HTTP to HTTPS once a host has a certificate'),
+    'proxy-upstream-ca': {
+      ...literal(
+        '',
+        `CA certificates (PEM) that verify the instances of :https routes; ${UNVERIFIED_CA} skips verification`,
+      ),
+      takes: `FILE|${UNVERIFIED_CA}`,
+    },
+    'proxy-max-timeout': duration(
+      DEFAULT_PROXY_SETTINGS.maxTimeoutMs,
+      1_000,
+      "limit on a route's :timeout (default 24h)",
+    ),
   } as const satisfies FlagTable;
 }
 
@@ -49,7 +73,25 @@ export function readProxySettings(
   if (httpPort === httpsPort) throw new UsageError('--proxy-http-port and --proxy-https-port must differ');
   const hasAccessLog = !(read('no-access-log') ?? !base.hasAccessLog);
   const oldWorkerTimeoutMs = read('proxy-old-worker-timeout') ?? base.oldWorkerTimeoutMs;
-  return { name, httpPort, httpsPort, hasAccessLog, oldWorkerTimeoutMs };
+  const trustedProxies = parseTrustedProxies((read('trusted-proxies') ?? base.trustedProxies).join());
+  if (trustedProxies instanceof InvalidRecord) throw new UsageError(`--trusted-proxies: ${trustedProxies.reason}`);
+  return {
+    name,
+    httpPort,
+    httpsPort,
+    hasAccessLog,
+    oldWorkerTimeoutMs,
+    trustedProxies,
+    redirectsToHttps: read('https-redirect') ?? base.redirectsToHttps,
+    upstreamCa: resolveUpstreamCa(read('proxy-upstream-ca') ?? base.upstreamCa),
+    maxTimeoutMs: read('proxy-max-timeout') ?? base.maxTimeoutMs,
+  };
+}
+
+function resolveUpstreamCa(value: string): string {
+  const resolved = value === '' || value === UNVERIFIED_CA ? value : resolve(value);
+  if (UPSTREAM_CA.test(resolved)) return resolved;
+  throw new UsageError(`--proxy-upstream-ca ${UPSTREAM_CA_SYNTAX}`);
 }
 
 /** These affect the `routes` and `certificates` functions in any template. */

@@ -1,5 +1,6 @@
 /** The supported proxies, for `roster init renderer --proxy` and `roster confd --proxy`. */
 import { networkInterfaces } from 'node:os';
+import { UsageError } from '../../core/util/usage-error.ts';
 import { caddy } from './caddy/caddy.ts';
 import { detectBuild } from './common/build.ts';
 import type { ProxyName, ProxyOptions } from './common/settings.ts';
@@ -14,5 +15,10 @@ export const PROXIES: Readonly<Record<ProxyName, ProxyDefinition>> = { nginx, ha
 /** Adds what the template needs to know about this host. Rejects with a UsageError if the proxy is too old. */
 export async function inspectHost(options: ProxyOptions): Promise<TemplateOptions> {
   const hasIpv6 = Object.values(networkInterfaces()).some((all) => all?.some(({ family }) => family === 'IPv6'));
-  return { ...options, hasIpv6, build: await detectBuild(options.name, PROXIES[options.name]) };
+  const proxy = PROXIES[options.name];
+  const build = await detectBuild(options.name, proxy);
+  const requirement = options.trustedProxies.length > 0 && build.details !== '' && proxy.findTrustRequirement?.(build);
+  if (requirement)
+    throw new UsageError(`--trusted-proxies requires ${requirement}; this is ${proxy.label} ${build.version}`);
+  return { ...options, hasIpv6, build };
 }

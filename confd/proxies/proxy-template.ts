@@ -6,6 +6,7 @@ import { readFileOrEmpty } from '../../lib/host/read-file.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { REPORTED_ITEMS_MAX, type RoutingReport, type UnservedHost } from '../../model/routing-report.ts';
 import { ProblemLog } from '../routes/problem-log.ts';
+import type { Refusals } from '../routes/refusals.ts';
 import type { EngineSetting } from '../templates/engine-choice.ts';
 import type { TemplateCache } from '../templates/template-cache.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
@@ -24,8 +25,10 @@ import {
   resolveInclude,
 } from './includes/include-files.ts';
 import { IncludeStore, REMOVAL_WAIT_MS } from './includes/include-store.ts';
+import { acceptAll } from './options/apply-options.ts';
+import { CombinationChecker } from './options/combination-checker.ts';
 import { inspectHost, PROXIES } from './proxies.ts';
-import { checkIncludes } from './sample-check.ts';
+import { checkCombinations, checkIncludes } from './sample-check.ts';
 import { isOutdated, recognizeCopy, UNMARKED_VERSION } from './template-copy.ts';
 import { buildTemplateData } from './template-data.ts';
 
@@ -46,7 +49,11 @@ export interface ProxyTemplateSettings {
   readonly syncOnly: boolean;
   /** Set if the output is printed, so that it cannot refer to other generated files. */
   readonly onOutput?: unknown;
+  readonly catalog?: { readonly routes: { notifyChange(): void } } | undefined;
 }
+
+/** A user's template gets the routes with options only if it reads these fields. */
+const OPTION_FIELDS = ['Options', 'Guards'];
 
 export const isProxyTarget = ({ src, proxy }: ProxyTarget): boolean =>
   proxy !== undefined || basename(src) === TEMPLATE_NAME;
@@ -62,6 +69,9 @@ export class ProxyTemplate {
   /** Valid until the proxy's program changes. */
   #host: { readonly stamp: string; readonly options: TemplateOptions } | undefined;
   #loaded: { base: CompiledTemplate; includes: Includes; template: CompiledTemplate } | undefined;
+  /** Undefined if no checks may run. */
+  #checker: CombinationChecker | undefined;
+  #refusals: Refusals | undefined;
   #hasOwnTemplate = false;
   #appliesIncludes = true;
   #outdatedVersion: string | undefined;
@@ -85,6 +95,20 @@ export class ProxyTemplate {
   /** One sentence for each include file that cannot be used. */
   get includeProblems(): string[] {
     return this.#store.problems;
+  }
+
+  /** Those of the last render. Undefined unless the template applies options. */
+  get refusals(): Refusals | undefined {
+    return this.#refusals;
+  }
+
+  /** Whether the last render has to be repeated after {@link checkOptions}. */
+  get lacksChecks(): boolean {
+    return this.#checker?.isIncomplete ?? false;
+  }
+
+  async checkOptions(): Promise<void> {
+    await this.#checker?.settle();
   }
 
   /** Explains why the include files have no effect, if there are any. */
@@ -120,8 +144,11 @@ export class ProxyTemplate {
     const builtIn = this.#hasOwnTemplate ? undefined : PROXIES[proxy.name].formatTemplate(options);
     const base = await this.#cache.load(src, engine, builtIn);
     this.#appliesIncludes = !this.#hasOwnTemplate || base.outline().fields.has('Includes');
-    if (base !== this.#loaded?.base || includes !== this.#loaded.includes)
+    if (base !== this.#loaded?.base || includes !== this.#loaded.includes) {
+      this.#checker = this.#createChecker(includes);
       this.#loaded = { base, includes, template: this.#bind(base, includes, proxy) };
+    }
+    this.#checker?.recheck(isFailing);
     this.#logProblems();
     return this.#loaded.template;
   }
@@ -197,18 +224,31 @@ export class ProxyTemplate {
     return this.#host!.options;
   }
 
-  #bind(base: CompiledTemplate, includes: Includes, { name, standalone }: ProxyOptions): CompiledTemplate {
+  #createChecker({ texts }: Includes): CombinationChecker | undefined {
+    const { noop, syncOnly, catalog } = this.#settings;
+    if (noop || syncOnly) return undefined;
+    return new CombinationChecker({
+      check: (combinations) => checkCombinations(combinations, texts, this.#host!.options, this.#target.dest),
+      onChange: () => catalog?.routes.notifyChange(),
+    });
+  }
+
+  #bind(base: CompiledTemplate, includes: Includes, settings: ProxyOptions): CompiledTemplate {
     const { dest } = this.#target;
     const { noop, onOutput } = this.#settings;
     const save = noop ? resolveLookupFile : writeLookupFile;
     const saveTable = onOutput ? undefined : (text: string, extension: string) => save(dest, text, extension);
+    const appliesOptions = !this.#hasOwnTemplate || OPTION_FIELDS.every((name) => base.outline().fields.has(name));
+    const judge = appliesOptions ? (this.#checker?.judge ?? acceptAll) : undefined;
+    const sources = { settings, includes, judge, standalone: settings.standalone, saveTable };
     return {
       ...base,
       render: (keys, inputs) => {
         const { routes } = inputs;
         this.#hosts = routes?.sites().map(({ host }) => host) ?? [];
-        const proxy = routes && buildTemplateData({ name, routes, includes, standalone, saveTable });
-        return base.render(keys, { ...inputs, proxy });
+        const { data, refusals } = routes ? buildTemplateData({ ...sources, routes }) : {};
+        this.#refusals = judge && refusals;
+        return base.render(keys, { ...inputs, proxy: data });
       },
     };
   }

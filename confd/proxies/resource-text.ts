@@ -1,6 +1,6 @@
 /** Formats a proxy's resource file. */
 import { formatDuration } from '../../lib/flags/duration.ts';
-import type { ProxySettings } from './common/settings.ts';
+import { DEFAULT_PROXY_SETTINGS, type ProxySettings } from './common/settings.ts';
 import { type ProxyResource, type ResourceFields, TEMPLATE_NAME } from './common/setup.ts';
 
 /** Field names are case-insensitive, and may be quoted. */
@@ -23,6 +23,14 @@ export function formatResource({ dest, fields, shared = {} }: ProxyResource, set
   );
 }
 
+/** These are written only if they differ from their defaults. */
+const toOptionalFields = (settings: Omit<ProxySettings, 'name'>): ResourceFields => ({
+  proxy_trusted_proxies: settings.trustedProxies.join(),
+  proxy_https_redirect: settings.redirectsToHttps,
+  proxy_upstream_ca: settings.upstreamCa,
+  proxy_max_timeout: formatDuration(settings.maxTimeoutMs),
+});
+
 /**
  * Keeps comments and all other lines of a resource file, which the user may have edited. Returns the text unchanged if
  * the template's `src` has no line of its own.
@@ -34,7 +42,9 @@ export function replaceSettings(text: string, settings: ProxySettings): string {
     proxy_https_port: settings.httpsPort,
     proxy_access_log: settings.hasAccessLog,
     proxy_old_worker_timeout: formatDuration(settings.oldWorkerTimeoutMs),
+    ...toOptionalFields(settings),
   });
+  const defaults = toOptionalFields(DEFAULT_PROXY_SETTINGS);
   const tables = text.split(TABLE_START);
   const index = tables.findIndex((table) => SRC_LINE.test(table));
   if (index === -1) return text;
@@ -43,7 +53,7 @@ export function replaceSettings(text: string, settings: ProxySettings): string {
   for (const [name, value] of fields) {
     const assignment = new RegExp(`^([ \\t]*["']?${name}["']?[ \\t]*=[ \\t]*)(?:"[^"]*"|'[^']*'|[^\\s#]+)`, 'im');
     if (assignment.test(table)) table = table.replace(assignment, (_, start) => start + JSON.stringify(value));
-    else added += `${newline}${name} = ${JSON.stringify(value)}`;
+    else if (value !== defaults[name]) added += `${newline}${name} = ${JSON.stringify(value)}`;
   }
   tables[index] = table.replace(SRC_LINE, (line) => line + added);
   return tables.join('');

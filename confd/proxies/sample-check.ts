@@ -1,33 +1,64 @@
-/** Checks include files with the proxy, in a small configuration that has a route for each of their hosts. */
+/** Checks include files, snippets and options with the proxy, in a small configuration that uses each of them. */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import type { RoutedSite } from '../../lib/go-template/routes.ts';
+import { basename, join } from 'node:path';
+import type { RoutedSite, SiteRoute } from '../../lib/go-template/routes.ts';
 import { describeCommandFailure, runCommand } from '../../lib/process/command.ts';
+import { groupBy } from '../../model/grouping.ts';
+import { NO_OPTIONS } from '../../model/routes/options.ts';
+import { formatRouteKey, isWildcard } from '../../model/routes/route.ts';
+import { formatUpstreamName } from '../../model/routes/upstream.ts';
 import { renderBuiltIn } from './built-in.ts';
 import type { TemplateOptions } from './common/setup.ts';
-import { type IncludeTexts, resolveInclude } from './includes/include-files.ts';
+import { listIncludeNames } from './common/sites.ts';
+import {
+  ALL_HOSTS,
+  GLOBAL,
+  type IncludeTexts,
+  isSnippetKey,
+  resolveInclude,
+  toSnippetKey,
+} from './includes/include-files.ts';
+import type { Combination } from './options/apply-options.ts';
 import { PROXIES } from './proxies.ts';
 
 const CHECK_TIMEOUT_MS = 60_000;
 const COMPLAINT_CHARS_MAX = 500;
 
-/** Two sites, so that a directive that cannot be repeated fails here too. The second matches every host. */
-const SAMPLE_SITES = ['sample.invalid', ''].map((host): RoutedSite => {
+const SAMPLE_HOST = 'sample.invalid';
+
+/** The site has a root route, and another one for each item of `options`. */
+function createSite(host: string, options: readonly SiteRoute['options'][]): RoutedSite {
   const server = { name: 'sample', endpoint: '127.0.0.1:9', ip: '127.0.0.1', port: 9, weight: 1 };
-  const routes = ['/sample', ''].map((path) => ({
-    path: path || '/',
-    pattern: path,
-    strip: false,
-    service: 'sample',
-    upstream: `sample${host}${path.replace('/', '_')}`,
-    inherited: false,
-    servers: [server],
-    weightedEndpoints: server.endpoint,
-    name: 'sample',
-  }));
-  return { host, pattern: host || '.*', exact: host !== '', certificate: '', digest: '0', routesDigest: '0', routes };
-});
+  const routes = [...options, false as const].map((each, at): SiteRoute => {
+    const route = { host, path: at < options.length ? `/sample${at}` : '', strip: false };
+    return {
+      path: route.path || '/',
+      pattern: route.path,
+      strip: false,
+      service: 'sample',
+      upstream: formatUpstreamName(route),
+      inherited: false,
+      servers: [server],
+      weightedEndpoints: server.endpoint,
+      name: formatRouteKey(route),
+      options: each,
+    };
+  });
+  const [pattern, exact] = [host.replace('*', '[^.]+') || '.*', host !== '' && !isWildcard(host)];
+  return { host, pattern, exact, certificate: '', digest: '0', routesDigest: '0', routes };
+}
+
+function checkSites(
+  sites: readonly RoutedSite[],
+  texts: IncludeTexts,
+  options: TemplateOptions,
+  dest: string,
+): Promise<string | undefined> {
+  const render = (runDir: string): string =>
+    renderBuiltIn(options, sites, { texts, blocked: new Set() }, options.standalone && { runDir });
+  return checkSample(render, options, dest, texts);
+}
 
 /** Resolves with the proxy's complaint, if it has one. Rejects if the proxy reaches no verdict. */
 export async function checkIncludes(
@@ -35,9 +66,39 @@ export async function checkIncludes(
   options: TemplateOptions,
   dest: string,
 ): Promise<string | undefined> {
-  const render = (runDir: string): string =>
-    renderBuiltIn(options, SAMPLE_SITES, { texts, blocked: new Set() }, options.standalone && { runDir });
-  return PROXIES[options.name].findIncludeFault?.(texts) ?? checkSample(render, options, dest, texts);
+  const snippets = [...texts.keys()].filter(isSnippetKey).map((key) => ({ ...NO_OPTIONS, snippets: [basename(key)] }));
+  // Each file is used twice, so that a directive that cannot be repeated fails here too. The last site matches every host.
+  const sites = [
+    ...['a', 'b'].map((label) => createSite(`${label}.${SAMPLE_HOST}`, [false, ...snippets])),
+    createSite('', [false]),
+  ];
+  return PROXIES[options.name].findIncludeFault?.(texts) ?? checkSites(sites, texts, options, dest);
+}
+
+/** Like {@link checkIncludes}, for routes with these combinations. `texts` have passed that check. */
+export async function checkCombinations(
+  combinations: readonly Combination[],
+  texts: IncludeTexts,
+  options: TemplateOptions,
+  dest: string,
+): Promise<string | undefined> {
+  const proxy = PROXIES[options.name];
+  for (const { host = '', options: each } of combinations) {
+    const snippets = each.snippets.map(toSnippetKey);
+    const names = [GLOBAL, ALL_HOSTS, ...listIncludeNames(host), ...snippets].filter((name) => texts.has(name));
+    const own = new Map(names.map((name) => [name, texts.get(name)!]));
+    const fault = proxy.findOptionFault?.({ texts: own, snippets, grpc: each.grpc });
+    if (fault !== undefined) return fault;
+  }
+  const byHost = groupBy(combinations, ({ host = SAMPLE_HOST }) => host);
+  const sites = [...byHost].map(([host, own]) =>
+    createSite(
+      host,
+      own.map((each) => each.options),
+    ),
+  );
+  const complaint = await checkSites(sites, texts, options, dest);
+  return complaint && `${proxy.label} rejects its options: ${complaint}`;
 }
 
 /** Like {@link checkIncludes}, for the configuration that `render` returns for a private directory. */

@@ -1,31 +1,57 @@
 /** Builds the dot of a proxy's template. Each field is computed only if the template reads it. */
 import type { RouteSource } from '../../lib/go-template/routes.ts';
 import type { TemplateData } from '../../lib/go-template/template-data.ts';
+import type { Refusals } from '../routes/refusals.ts';
 import { groupSites } from './common/host-groups.ts';
-import type { ProxyName, Standalone } from './common/settings.ts';
+import type { ProxySettings, Standalone } from './common/settings.ts';
+import { toSeconds } from './common/setup.ts';
 import { applyIncludes, type ProxySite } from './common/sites.ts';
 import { formatCertificateList, formatRouteMap } from './haproxy/lookup-files.ts';
 import { GLOBAL, type Includes } from './includes/include-files.ts';
+import { addLocations } from './nginx/route-locations.ts';
 import { parseDirectives } from './nginx/syntax.ts';
 import { listUpstreams, renameUpstreams } from './nginx/upstreams.ts';
+import { acceptAll, applyOptions, type Judge } from './options/apply-options.ts';
+
+const DEFAULT_TIMEOUT_MS = 60_000;
 
 export interface DataSources {
-  readonly name: ProxyName;
+  readonly settings: ProxySettings;
   readonly routes: RouteSource;
   readonly includes: Includes;
+  /** Undefined if the template does not apply options. */
+  readonly judge: Judge | undefined;
   readonly standalone: Pick<Standalone, 'runDir' | 'dataDir'> | undefined;
   /** Returns the path of a file with the text. Undefined if the configuration has to be self-contained. */
   readonly saveTable: ((text: string, extension: string) => string) | undefined;
 }
 
-export function buildTemplateData({ name, routes, includes, standalone, saveTable }: DataSources): TemplateData {
-  const applied = applyIncludes(routes.sites(), includes);
-  const sites = name === 'nginx' ? renameUpstreams(applied) : applied;
+export function buildTemplateData(sources: DataSources): { data: TemplateData; refusals: Refusals } {
+  const { settings, routes, includes, judge } = sources;
+  const included = applyIncludes(judge ? routes.sitesWithOptions() : routes.sites(), includes);
+  const { sites, refusals } = applyOptions(included, { includes, settings, judge: judge ?? acceptAll });
+  const global = includes.texts.get(GLOBAL) ?? '';
+  const adapted = settings.name === 'nginx' ? addLocations(renameUpstreams(sites), global) : sites;
+  return { data: describe(adapted, global, sources), refusals };
+}
+
+function describe(sites: readonly ProxySite[], global: string, sources: DataSources): TemplateData {
+  const { routes, standalone, saveTable } = sources;
   return {
     runDir: standalone?.runDir ?? '',
     dataDir: standalone?.dataDir ?? '',
-    globalInclude: includes.texts.get(GLOBAL) ?? '',
+    globalInclude: global,
     sites,
+    get hasGuards() {
+      return sites.some(({ guards }) => guards.length > 0);
+    },
+    get longestGrpcTimeout() {
+      const all = sites.flatMap((site) =>
+        site.routes.map(({ options }) => (options !== false && options.grpc ? options.timeoutMs : 0)),
+      );
+      const longestMs = all.reduce((longest, each) => Math.max(longest, each), 0);
+      return longestMs > DEFAULT_TIMEOUT_MS ? toSeconds(longestMs) : '';
+    },
     get groups() {
       return groupSites(sites).map(({ pattern, sites }) => ({ pattern, sites, ...describeInclude(sites[0]!) }));
     },

@@ -170,7 +170,7 @@ export class ResourceSet {
   }
 
   get lacksNames(): boolean {
-    return this.#units.some((unit) => unit.run.lacksNames);
+    return this.#units.some((unit) => unit.run.lacksNames) || this.#targets.some(({ lacksChecks }) => lacksChecks);
   }
 
   get lacksServices(): boolean {
@@ -273,6 +273,7 @@ export class ResourceSet {
 
   async resolveNames(): Promise<void> {
     await Promise.all(this.#units.map((unit) => unit.run.resolveNames('unresolved')));
+    for (const targets of this.#targets) await targets.checkOptions();
   }
 
   render(tree: KeyTree, revision: number, index: KeyIndex): void {

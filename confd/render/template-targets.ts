@@ -9,6 +9,9 @@ import type { KeyTree } from '../keys/key-tree.ts';
 import { Reader, type Reads } from '../keys/reader.ts';
 import { isProxyTarget, ProxyTemplate } from '../proxies/proxy-template.ts';
 import { expandDest, listReadableScopes, type TemplateResource } from '../resources/template-resource.ts';
+import { ProblemLog } from '../routes/problem-log.ts';
+import { type Refusals, toRefusedRoutes } from '../routes/refusals.ts';
+import type { RouteCatalog } from '../routes/route-catalog.ts';
 import { FILES_MAX, readFileList, writeFileList } from '../targets/file-list.ts';
 import { enforceMinKeys, enforceRemovalLimit, GuardError } from '../targets/guards.ts';
 import type { TemplateCache } from '../templates/template-cache.ts';
@@ -31,6 +34,7 @@ export class TemplateTargets implements KeyReader {
   readonly #settings: UnitSettings;
   readonly #cache: TemplateCache;
   readonly #proxyTemplate: ProxyTemplate | undefined;
+  #refusalLog: ProblemLog<{ route: string; reason: string }> | undefined;
   /** Keyed by name, or by '' without `for_each`. */
   readonly #units = new Map<string, RenderUnit>();
   /** A failure that affects the entire `for_each`. */
@@ -132,9 +136,29 @@ export class TemplateTargets implements KeyReader {
   }
 
   describeRouting(): PublishedTemplate['routing'] {
-    const usesRoutes = [...this.#units.values()].some(({ run }) => run.usesRoutes);
-    const report = usesRoutes && !this.#settings.noop ? this.#settings.catalog?.routes.report : undefined;
+    const routes = this.#settings.noop ? undefined : this.#routes;
+    const report = routes && { ...routes.report, refused: toRefusedRoutes(this.#refusals) };
     return report && (this.#proxyTemplate?.extendReport(report) ?? report);
+  }
+
+  /** Undefined unless the template uses routes. */
+  get #routes(): RouteCatalog | undefined {
+    return [...this.#units.values()].some(({ run }) => run.usesRoutes) ? this.#settings.catalog?.routes : undefined;
+  }
+
+  get #refusals(): Refusals {
+    return this.#proxyTemplate?.refusals ?? this.#routes?.refusals ?? new Map();
+  }
+
+  /** Whether the last render has to be repeated after {@link checkOptions}. */
+  get lacksChecks(): boolean {
+    return this.#proxyTemplate?.lacksChecks ?? false;
+  }
+
+  async checkOptions(): Promise<void> {
+    if (!this.lacksChecks) return;
+    await this.#proxyTemplate?.checkOptions();
+    this.force();
   }
 
   get trouble(): string | undefined {
@@ -227,7 +251,16 @@ export class TemplateTargets implements KeyReader {
       if (run.reads !== undefined) index.set(unit, run.reads);
       this.#warnOutOfScopeReads(run.outside);
       this.#warnEncrypted(run.sealedKey);
+      if (run.usesRoutes && !this.lacksChecks) this.#logRefusals();
     }
+  }
+
+  #logRefusals(): void {
+    this.#refusalLog ??= new ProblemLog(
+      this.#settings.log,
+      'a route answers 503, because its options cannot be applied',
+    );
+    this.#refusalLog.update([...this.#refusals].map(([route, reason]) => ({ route, reason })));
   }
 
   /** Enforces key limits. Runs after the render, which records the keys whose changes could clear a violation. */

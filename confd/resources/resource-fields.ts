@@ -4,8 +4,10 @@ import { z } from 'zod';
 import { parseDuration } from '../../lib/flags/duration.ts';
 import type { Command } from '../../lib/process/command.ts';
 import { SIGNAL_SCOPES } from '../../lib/process/signal-routing.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
 import { MIN_AVAILABLE_MAX, PARALLELISM_SYNTAX, parseParallelism } from '../../model/rollouts/policy.ts';
-import { DEFAULT_PROXY_SETTINGS, PROXY_NAMES } from '../proxies/common/settings.ts';
+import { DEFAULT_PROXY_SETTINGS, PROXY_NAMES, UPSTREAM_CA, UPSTREAM_CA_SYNTAX } from '../proxies/common/settings.ts';
+import { parseTrustedProxies } from '../proxies/common/trusted-proxies.ts';
 import { lookupGid, lookupUid } from './owner.ts';
 
 /** Maximum number of backups. */
@@ -31,6 +33,12 @@ const duration = z.union([z.string(), z.number()]).transform((value, context) =>
   const ms = parseDuration(value, 's');
   if (ms !== undefined && ms > 0) return ms;
   context.addIssue({ code: 'custom', message: 'must be a duration such as "30s" or a number of seconds' });
+  return z.NEVER;
+});
+const trustedProxies = z.string().transform((value, context) => {
+  const ranges = parseTrustedProxies(value);
+  if (!(ranges instanceof InvalidRecord)) return ranges;
+  context.addIssue({ code: 'custom', message: ranges.reason });
   return z.NEVER;
 });
 const mode = z.union([
@@ -123,6 +131,10 @@ export const Template = z.object({
   proxy_https_port: port.default(DEFAULT_PROXY_SETTINGS.httpsPort),
   proxy_access_log: z.boolean().default(DEFAULT_PROXY_SETTINGS.hasAccessLog),
   proxy_old_worker_timeout: duration.default(DEFAULT_PROXY_SETTINGS.oldWorkerTimeoutMs),
+  proxy_trusted_proxies: trustedProxies.default([]),
+  proxy_https_redirect: z.boolean().default(DEFAULT_PROXY_SETTINGS.redirectsToHttps),
+  proxy_upstream_ca: z.string().regex(UPSTREAM_CA, UPSTREAM_CA_SYNTAX).default(DEFAULT_PROXY_SETTINGS.upstreamCa),
+  proxy_max_timeout: duration.default(DEFAULT_PROXY_SETTINGS.maxTimeoutMs),
   ...reloadFields,
 });
 

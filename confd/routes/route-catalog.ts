@@ -18,6 +18,7 @@ import { buildRouteTable, type RouteTable } from '../../model/routes/table.ts';
 import { REPORTED_ITEMS_MAX, type RoutePolicy, type RoutingReport } from '../../model/routing-report.ts';
 import { CertificateStore } from './certificates/certificate-store.ts';
 import { ProblemLog } from './problem-log.ts';
+import { type Refusals, refuseOptions } from './refusals.ts';
 import { RouteMemory } from './route-memory.ts';
 import { RouteProbe } from './route-probe.ts';
 import { toSiteView } from './site-view.ts';
@@ -49,7 +50,9 @@ export interface RouteListener {
 }
 
 export interface ServedRoutes {
+  /** For a template that does not apply options. */
   readonly sites: readonly RoutedSite[];
+  readonly sitesWithOptions: readonly RoutedSite[];
   /** The services that declare routes, each with the IDs of the held instances that receive traffic. */
   readonly services: ReadonlyMap<string, readonly string[]>;
 }
@@ -60,10 +63,13 @@ export class RouteCatalog {
   readonly #memory: RouteMemory;
   readonly #certificates: CertificateStore | undefined;
   readonly #probe: RouteProbe | undefined;
+  /** Renders every template that uses routes again. */
+  readonly notifyChange: () => void;
   readonly #problemLog: ProblemLog<RouteProblem>;
   /** Cached per service until it changes. */
   readonly #claims = new Map<string, ServiceClaims>();
   #summary: Pick<RoutingReport, 'retained' | 'held'> = { retained: [], held: [] };
+  #refusals: Refusals = new Map();
   #status: 'unused' | 'requested' | 'loaded' = 'unused';
   #loading: Promise<void> | undefined;
 
@@ -71,6 +77,7 @@ export class RouteCatalog {
     const { policy = DEFAULT_POLICY, stateDir, certificateDir, probePort, isPreview = false } = options;
     this.#source = source;
     this.#policy = policy;
+    this.notifyChange = onChange;
     this.#memory = new RouteMemory(stateDir && !isPreview ? join(stateDir, 'routes.json') : undefined, log, onChange);
     this.#problemLog = new ProblemLog(log, 'a declared route is not served');
     this.#probe = probePort === undefined ? undefined : new RouteProbe(probePort, log, onProbe);
@@ -82,6 +89,11 @@ export class RouteCatalog {
   get report(): RoutingReport {
     const certificateProblems = this.#certificates?.problems.slice(0, REPORTED_ITEMS_MAX) ?? [];
     return { policy: this.#policy, ...this.#summary, unserved: this.#probe?.unserved, certificateProblems };
+  }
+
+  /** What a template that does not apply options refuses. */
+  get refusals(): Refusals {
+    return this.#refusals;
   }
 
   get certificates(): CertificateSet | undefined {
@@ -124,7 +136,9 @@ export class RouteCatalog {
     const views = sites.map((site) => toSiteView(site, (host) => this.#certificates?.find(host)));
     const declared = views.filter(({ routes }) => routes.some(({ inherited }) => !inherited));
     this.#probe?.update(new Map(declared.map(({ host, digest, routesDigest }) => [host, [digest, routesDigest]])));
-    return { sites: views, services };
+    const plain = refuseOptions(views);
+    this.#refusals = plain.refusals;
+    return { sites: plain.sites, sitesWithOptions: views, services };
   }
 
   async close(): Promise<void> {

@@ -3,10 +3,9 @@ import { readFile } from 'node:fs/promises';
 import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 import { replaceStateFile } from '../../lib/host/replace-file.ts';
 import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
-import { InvalidRecord } from '../../model/invalid-record.ts';
 import { isObject, isString, parseObjectOrEmpty } from '../../model/json.ts';
 import type { Claim } from '../../model/routes/claims.ts';
-import { formatRoute, formatRouteKey, parseRoute } from '../../model/routes/route.ts';
+import { formatRoute, formatRouteKey, parseRouteOrPlaceholder } from '../../model/routes/route.ts';
 import type { RetainedRoute } from '../../model/routes/table.ts';
 
 export const RETENTION_MS = 3_600_000;
@@ -37,8 +36,8 @@ export class RouteMemory {
     this.#savedText = this.#path === undefined ? '' : await readFile(this.#path, 'utf8').catch(() => '');
     const { routes } = parseObjectOrEmpty(this.#savedText);
     for (const { route: text, service, leftMs } of Array.isArray(routes) ? routes.filter(isObject) : []) {
-      const route = parseRoute(isString(text) ? text : '');
-      if (route instanceof InvalidRecord || !isString(service)) continue;
+      const route = parseRouteOrPlaceholder(isString(text) ? text : '');
+      if (route === undefined || !isString(service)) continue;
       // The clock may have been set back.
       const clamped = typeof leftMs === 'number' ? Math.min(leftMs, Date.now()) : undefined;
       this.#routes.set(formatRouteKey(route), { route, service, leftMs: clamped });

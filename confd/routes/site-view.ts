@@ -36,6 +36,7 @@ function toRouteView(claim: Claim): SiteRoute {
     servers,
     weightedEndpoints: repeatByWeight(servers).join(' '),
     name: formatRouteKey(route),
+    options: route.options ?? (false as const),
   };
   routeViews.set(claim, view);
   return view;
@@ -63,7 +64,10 @@ function buildSiteView(site: Site, host: string, certificate: string): RoutedSit
     ...site.own.map(toRouteView),
     ...site.inherited.map((claim) => ({ ...toRouteView(claim), inherited: true })),
   ];
-  const routesDigest = hash([host, routes.map(({ upstream, strip }) => [upstream, strip])]);
+  const routesDigest = hash([
+    host,
+    routes.map(({ upstream, strip, options }) => [upstream, strip, ...(options ? [options] : [])]),
+  ]);
   return {
     host,
     pattern: formatHostPattern(site),

@@ -12,6 +12,7 @@ import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 import type { Instance } from '../../model/services/instance.ts';
 import type { Reader } from '../keys/reader.ts';
+import type { ServedRoutes } from '../routes/route-catalog.ts';
 import { collectTags } from './list-index.ts';
 import { NodeReader } from './node-reader.ts';
 import type { ServiceCatalog } from './service-catalog.ts';
@@ -47,7 +48,7 @@ export class ServiceReader implements ServiceSource, RouteSource {
   readonly #mayLoad: boolean;
   #isIncomplete = false;
   #usesRoutes = false;
-  #sites: readonly RoutedSite[] | undefined;
+  #routes: ServedRoutes | undefined;
 
   /** `keys` records the dependencies. If `mayLoad` is false, the render sees only services that are already loaded. */
   constructor(catalog: ServiceCatalog | undefined, keys: Reader, includeHeld: boolean, mayLoad = true) {
@@ -135,15 +136,23 @@ export class ServiceReader implements ServiceSource, RouteSource {
   }
 
   sites(): readonly RoutedSite[] {
+    return this.#readRoutes()?.sites ?? [];
+  }
+
+  sitesWithOptions(): readonly RoutedSite[] {
+    return this.#readRoutes()?.sitesWithOptions ?? [];
+  }
+
+  #readRoutes(): ServedRoutes | undefined {
     const catalog = this.#openRoutes();
-    if (catalog === undefined || this.#sites !== undefined) return this.#sites ?? [];
-    const { sites, services } = catalog.routes.read(this.#includeHeld);
-    for (const [name, heldIds] of services) {
+    if (catalog === undefined || this.#routes !== undefined) return this.#routes;
+    const routes = catalog.routes.read(this.#includeHeld);
+    for (const [name, heldIds] of routes.services) {
       this.#open(name);
       for (const id of heldIds) addId(this.held, name, id);
     }
-    this.#sites = sites;
-    return sites;
+    this.#routes = routes;
+    return routes;
   }
 
   certificates(): CertificateSet | undefined {

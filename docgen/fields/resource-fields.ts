@@ -172,6 +172,21 @@ const template: Fields<typeof shape> = {
     default: '24h',
     description: 'How long the built-in template lets connections outlive a reload, up to 24 days.',
   },
+  proxy_trusted_proxies: {
+    type: 'string',
+    description:
+      'The addresses and CIDR ranges whose forwarded headers the built-in template believes, separated by commas.',
+  },
+  proxy_https_redirect: {
+    type: 'boolean',
+    default: false,
+    description: 'Whether the built-in template redirects plain HTTP once a host has a certificate.',
+  },
+  proxy_upstream_ca: {
+    type: 'string',
+    description: 'The absolute path of the CA certificates that verify the instances of `:https` routes, or `none`.',
+  },
+  proxy_max_timeout: { type: 'duration', default: '24h', description: "The limit on a route's `:timeout`." },
   create_dest_dirs: { type: 'boolean', default: true, description: 'Creates missing destination directories.' },
   backup: {
     type: 'boolean or integer',

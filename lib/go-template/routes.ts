@@ -8,6 +8,15 @@ export type RouteServer = {
   readonly weight: number;
 };
 
+export type SiteRouteOptions = {
+  readonly grpc: boolean;
+  readonly https: boolean;
+  readonly sticky: boolean;
+  readonly timeoutMs: number;
+  readonly snippets: readonly string[];
+  readonly isInvalid: boolean;
+};
+
 export type SiteRoute = {
   readonly path: string;
   readonly pattern: string;
@@ -18,6 +27,7 @@ export type SiteRoute = {
   readonly servers: readonly RouteServer[];
   readonly weightedEndpoints: string;
   readonly name: string;
+  readonly options: SiteRouteOptions | false;
 };
 
 export type RoutedSite = {
@@ -36,8 +46,9 @@ export type CertificateSet = {
 };
 
 export interface RouteSource {
-  /** In matching order. */
+  /** In matching order. A route that depends on options has no servers here, because a template may ignore them. */
   sites(): readonly RoutedSite[];
+  sitesWithOptions(): readonly RoutedSite[];
   /** Undefined if there is no usable certificate. */
   certificates(): CertificateSet | undefined;
   /** The certificate file for each DNS name. A host that is better served by its wildcard is omitted. */

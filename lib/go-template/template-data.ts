@@ -15,10 +15,13 @@ const ITEM_TYPES: Readonly<Record<string, string>> = {
   servers: 'Server',
 };
 
+const INITIALISMS = new Set(['ip', 'grpc', 'https']);
+
 /** Keyed by struct type. All structs of a type have the same fields. */
 const fieldReaders = new Map<string, { readers: FieldReaders<TemplateData>; names: readonly string[] }>();
 
-export const toGoFieldName = (name: string): string => (name === 'ip' ? 'IP' : name[0]!.toUpperCase() + name.slice(1));
+export const toGoFieldName = (name: string): string =>
+  INITIALISMS.has(name) ? name.toUpperCase() : name[0]!.toUpperCase() + name.slice(1);
 
 /** `type` names the struct in error messages. */
 export function toGoValue(data: Data, type: string): GoValue {

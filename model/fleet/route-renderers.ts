@@ -1,6 +1,7 @@
 /** The renderers that serve routes, and whether their reports confirm what the store's instances call for. */
 import { groupBy } from '../grouping.ts';
 import { isReloadConfirmed, type PublishedTemplate } from '../renderer-report.ts';
+import { formatRouteKey, type Route } from '../routes/route.ts';
 import type { RoutingReport } from '../routing-report.ts';
 import type { InstanceRecord } from '../services/layout.ts';
 import type { NodeStatus } from './node-status.ts';
@@ -28,7 +29,7 @@ export interface RouteRenderer {
 
 /** Returns a doubt if the proxy of the renderer `name` has not answered for the route's host. */
 export function findProbeDoubt(name: string, routing: RoutingReport, route: string): RouteDoubt | undefined {
-  const routeHost = route.replace(/\/.*/s, '');
+  const routeHost = route.replace(/[/:].*/s, '');
   const unserved = routing.unserved?.find(({ host = routeHost }) => host === routeHost);
   if (unserved === undefined) return undefined;
   if (unserved.reason === undefined)
@@ -36,11 +37,26 @@ export function findProbeDoubt(name: string, routing: RoutingReport, route: stri
   return { state: 'unserved', reason: `on ${name}, ${unserved.reason}` };
 }
 
+/** Returns undefined if the renderer has applied the route's options. */
+export function findOptionProblem(
+  { refused }: RoutingReport,
+  route: Route,
+): { state: 'refused' | 'unsupported' | 'unknown'; reason: string } | undefined {
+  if (refused === undefined) {
+    const reason = 'Roster 0.4.0 skips the route, so its requests can reach a shorter route; upgrade the renderer';
+    return route.options && { state: 'unsupported', reason };
+  }
+  const key = formatRouteKey(route);
+  const entry = refused.find((each) => (each.route ?? key) === key);
+  return entry && { state: entry.route === undefined ? 'unknown' : 'refused', reason: entry.reason };
+}
+
 /** Assumed without a report, so that every possible conflict is shown. */
 export const PERMISSIVE_ROUTING: RoutingReport = {
   policy: { domains: {}, allowHostless: true, allowLoopback: true },
   retained: [],
   held: [],
+  refused: [],
   certificateProblems: [],
 };
 

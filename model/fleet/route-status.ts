@@ -2,15 +2,16 @@
 import { append, compareCodeUnits, compareNames, groupBy } from '../grouping.ts';
 import { InvalidRecord } from '../invalid-record.ts';
 import { collectClaims, declaresRoutes, type RoutedInstance, type RouteProblem } from '../routes/claims.ts';
-import { formatRoute, parseRoute } from '../routes/route.ts';
+import { formatRoute, formatVariant, parseRoute, parseRouteOrPlaceholder } from '../routes/route.ts';
 import { arrangeSites } from '../routes/sites.ts';
-import { buildRouteTable } from '../routes/table.ts';
+import { buildRouteTable, isPlaceholder } from '../routes/table.ts';
 import type { RoutingReport } from '../routing-report.ts';
 import type { ServiceState } from '../services/instance.ts';
 import type { InstanceRecord } from '../services/layout.ts';
 import type { Fleet } from './fleet.ts';
 import type { InstanceState } from './instance-status.ts';
 import {
+  findOptionProblem,
   findProbeDoubt,
   listRouteRenderers,
   PERMISSIVE_ROUTING,
@@ -22,7 +23,7 @@ import type { ServiceStatus } from './service-status.ts';
 
 const SERVED_STATES = ['active', 'unavailable', 'retained'] as const;
 /** `partial` accompanies another state when only some instances are rejected. */
-const PROBLEM_STATES = ['conflict', 'rejected', 'partial', 'invalid', 'limit'] as const;
+const PROBLEM_STATES = ['conflict', 'rejected', 'partial', 'invalid', 'limit', 'refused', 'unsupported'] as const;
 
 export type RouteState = (typeof SERVED_STATES | typeof PROBLEM_STATES)[number] | RouteDoubt['state'];
 
@@ -40,6 +41,8 @@ export const ROUTE_STATE_LABELS: Readonly<Record<RouteState, string>> = {
   pending: 'pending',
   unconfirmed: 'reload not confirmed',
   unserved: 'not served',
+  refused: 'refused (503)',
+  unsupported: 'options not supported',
   unknown: 'unknown',
 };
 
@@ -83,7 +86,11 @@ type Declaration = Pick<RouteStatus, 'route' | 'service'>;
 type Finding = Declaration & { readonly state: RouteState; readonly reason?: string; readonly outage?: string };
 type RendererFinding = Finding & { readonly renderer: string };
 
-const formatId = ({ route, service }: Declaration): string => JSON.stringify([service, route]);
+/** Instances share a route although they differ in some options. */
+function formatId({ route: text, service }: Declaration): string {
+  const route = text.includes(':') ? parseRoute(text) : undefined;
+  return JSON.stringify([service, route === undefined || route instanceof InvalidRecord ? text : formatVariant(route)]);
+}
 
 const UNREAD_SERVICES: RouteDoubt = {
   state: 'unknown',
@@ -175,8 +182,8 @@ function groupDeclarers(services: readonly ServiceStatus[]): Map<string, Instanc
   for (const { name, instance, state } of services.flatMap(({ instances }) => instances)) {
     if (instance?.routes === undefined) continue;
     const { claims, problems } = collectClaims(name, [{ ...instance, created: 0 }], PERMISSIVE_ROUTING.policy);
-    const routes = new Set([...claims.map(({ route }) => formatRoute(route)), ...problems.map(({ route }) => route)]);
-    for (const route of routes) append(states, formatId({ route, service: name }), state);
+    const routes = [...claims.map(({ route }) => formatRoute(route)), ...problems.map(({ route }) => route)];
+    for (const id of new Set(routes.map((route) => formatId({ route, service: name })))) append(states, id, state);
   }
   return states;
 }
@@ -192,18 +199,21 @@ function evaluateRouting(
     return collectClaims(name, [...(registered.get(name) ?? []), ...standIns], policy);
   });
   const retained = routing.retained.flatMap(({ route: text, service }) => {
-    const route = parseRoute(text);
-    return route instanceof InvalidRecord ? [] : { route, service };
+    const route = parseRouteOrPlaceholder(text);
+    return route === undefined ? [] : { route, service };
   });
   const table = buildRouteTable(claims, policy, retained);
   const problems = [...table.problems, ...arrangeSites(table, policy).problems];
-  const served = table.routes.map(({ route, service, instances, usable }): Finding => {
+  // A placeholder is reported as an invalid route for as long as it has instances.
+  const listed = table.routes.filter((claim) => !isPlaceholder(claim) || claim.instances.length === 0);
+  const served = listed.map(({ route, service, instances, usable }): Finding => {
     const state = usable.length > 0 ? 'active' : instances.length > 0 ? 'unavailable' : 'retained';
     return {
       route: formatRoute(route),
       service,
       state,
       ...(state === 'unavailable' && { outage: describeOutage(instances) }),
+      ...((state === 'active' || routing.refused === undefined) && findOptionProblem(routing, route)),
     };
   });
   const servedIds = new Set(served.map(formatId));

@@ -1,12 +1,14 @@
 /** Collects what one service's instances declare. The result does not depend on other services. */
-import { compareCodeUnits } from '../grouping.ts';
+import { compareCodeUnits, groupBy } from '../grouping.ts';
 import type { RoutePolicy } from '../routing-report.ts';
 import { isUsable } from '../services/catalog.ts';
 import type { Instance } from '../services/instance.ts';
+import { mergeOptions, NO_OPTIONS } from './options.ts';
 import { findAddressRejection, findRouteRejection } from './policy.ts';
-import { formatRoute, parseDeclaredRoutes, type Route } from './route.ts';
+import { formatRoute, formatRouteKey, formatVariant, parseDeclaredRoutes, type Route } from './route.ts';
 
 const QUOTED_ROUTE_CHARS_MAX = 100;
+const PLACEHOLDER_EFFECT = 'without a valid declaration, the route answers 503';
 
 export interface RoutedInstance
   extends Pick<Instance, 'id' | 'ip' | 'port' | 'protocol' | 'state' | 'weight' | 'routes'> {
@@ -44,30 +46,52 @@ export function declaresRoutes({ routes = [], consul }: Pick<Instance, 'routes' 
   return routes.length > 0 && !consul?.isUnresolved;
 }
 
+interface Declaration {
+  readonly route: Route;
+  readonly instance: RoutedInstance;
+}
+
 export function collectClaims(
   service: string,
   instances: Iterable<RoutedInstance>,
   policy: RoutePolicy,
 ): ServiceClaims {
-  const declared = new Map<string, { route: Route; instances: Set<RoutedInstance> }>();
+  const declarations: Declaration[] = [];
   const problems = new Map<string, RouteProblem>();
   const report = (route: string, kind: RouteProblem['kind'], reason: string): void =>
     void problems.set(`${reason}\n${route}`, { route, service, kind, reason });
   for (const instance of instances) {
     const { routes, invalid } = parseDeclaredRoutes(instance.routes);
-    for (const { text, reason } of invalid) report(excerpt(text), 'invalid', reason);
-    for (const route of routes) {
-      const text = formatRoute(route);
+    for (const { text, reason, placeholder } of invalid)
+      report(excerpt(text), 'invalid', placeholder ? `${reason}; ${PLACEHOLDER_EFFECT}` : reason);
+    for (const route of [...routes, ...invalid.flatMap(({ placeholder }) => placeholder ?? [])]) {
       const rejection = findRouteRejection(policy, service, route) ?? findInstanceRejection(policy, instance);
-      if (rejection !== undefined) report(text, 'rejected', rejection);
-      else declared.set(text, { route, instances: (declared.get(text)?.instances ?? new Set()).add(instance) });
+      if (rejection === undefined) declarations.push({ route, instance });
+      else if (!route.options?.isInvalid) report(formatRoute(route), 'rejected', rejection);
     }
   }
-  const claims = [...declared.values()].map(({ route, instances: declaring }): Claim => {
-    const sorted = [...declaring].sort((a, b) => compareCodeUnits(a.id, b.id));
-    return { route, service, instances: sorted, usable: sorted.filter((each) => isUsable(each) && each.weight > 0) };
+  const byKey = groupBy(declarations, ({ route }) => formatRouteKey(route));
+  return { claims: [...byKey.values()].flatMap((own) => toClaims(service, own)), problems: [...problems.values()] };
+}
+
+const isInUse = (instance: RoutedInstance): boolean => isUsable(instance) && instance.weight > 0;
+
+/** Returns one claim for each variant of a host and path. They all get the snippets that any of them asks for. */
+function toClaims(service: string, all: readonly Declaration[]): Claim[] {
+  const invalidIds = new Set(all.flatMap(({ route, instance }) => (route.options?.isInvalid ? instance.id : [])));
+  const declarations = all.filter(({ route, instance }) => route.options?.isInvalid || !invalidIds.has(instance.id));
+  const valid = declarations.filter(({ route }) => !route.options?.isInvalid);
+  const inUse = valid.filter(({ instance }) => isInUse(instance));
+  const shared = mergeOptions((inUse.length > 0 ? inUse : valid).flatMap(({ route }) => route.options ?? []));
+  return [...groupBy(declarations, ({ route }) => formatVariant(route)).values()].flatMap((alike): Claim | [] => {
+    const route = alike[0]?.route;
+    if (route === undefined) return [];
+    const instances = [...new Set(alike.map(({ instance }) => instance))].sort((a, b) => compareCodeUnits(a.id, b.id));
+    const { grpc, https, isInvalid } = route.options ?? NO_OPTIONS;
+    if (isInvalid) return { route, service, instances, usable: [] };
+    const options = mergeOptions([{ ...(shared ?? NO_OPTIONS), grpc, https }]);
+    return { route: { ...route, options }, service, instances, usable: instances.filter(isInUse) };
   });
-  return { claims, problems: [...problems.values()] };
 }
 
 function findInstanceRejection(policy: RoutePolicy, { ip, port, protocol }: RoutedInstance): string | undefined {

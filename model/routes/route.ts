@@ -1,14 +1,17 @@
 /**
- * The route grammar: `HOST`, `HOST/PATH` or `/PATH`, optionally followed by `:strip`. A valid route contains no
- * character that is special in a proxy's configuration, so templates can print it unquoted.
+ * The route grammar: `HOST`, `HOST/PATH` or `/PATH`, optionally followed by options such as `:strip`. A valid route
+ * contains no character that is special in a proxy's configuration, so templates can print it unquoted.
  */
 import { InvalidRecord } from '../invalid-record.ts';
+import { formatOptions, NO_OPTIONS, parseOptions, type RouteOptions } from './options.ts';
 
 export const INSTANCE_ROUTES_MAX = 64;
 export const HOST_CHARS_MAX = 253;
 export const PATH_CHARS_MAX = 128;
+/** Includes the options. Sources truncate a longer text. */
+export const ROUTE_CHARS_MAX = 400;
 
-const STRIP_OPTION = ':strip';
+const STRIP_OPTION = 'strip';
 const HOST_LABEL = /^[a-z\d](?:[a-z\d-]{0,61}[a-z\d])?$/i;
 /** RFC 3986's unreserved characters, which never need percent-encoding. */
 const PATH_SEGMENT = /^[\w.~-]+$/;
@@ -20,31 +23,56 @@ export interface Route {
   readonly path: string;
   /** Whether the path is removed before the request is forwarded. */
   readonly strip: boolean;
+  readonly options?: RouteOptions | undefined;
 }
 
 export interface InvalidRoute {
   /** As declared, so it may contain any character. */
   readonly text: string;
   readonly reason: string;
+  /** Set if only the options are invalid. This route answers 503. */
+  readonly placeholder?: Route;
 }
 
 export function parseRoute(text: string): Route | InvalidRecord {
-  const strip = text.endsWith(STRIP_OPTION);
-  const target = strip ? text.slice(0, -STRIP_OPTION.length) : text;
-  if (target === '') return new InvalidRecord('expected HOST, HOST/PATH or /PATH');
-  if (/^["'`]|["'`]$/.test(target)) return new InvalidRecord('remove the quotes');
-  if (/[ \t;]/.test(target))
+  const [targetText = '', ...words] = text.split(':');
+  if (/^["'`]|["'`]$/.test(text)) return new InvalidRecord('remove the quotes');
+  if (/[ \t;]/.test(text))
     return new InvalidRecord('a route cannot contain spaces or semicolons; separate routes with commas');
-  if (/^\w+:\/\//.test(target)) return new InvalidRecord('remove the scheme; a route matches both HTTP and HTTPS');
-  if (/^\[?[\da-f]*:[\da-f]*:/i.test(target))
+  const target = findUrlSyntax(text) ?? parseTarget(targetText);
+  if (target instanceof InvalidRecord) return target;
+  if (text.length > ROUTE_CHARS_MAX) return new InvalidRecord(`the route is longer than ${ROUTE_CHARS_MAX} characters`);
+  const options = parseOptions(words.filter((word) => word !== STRIP_OPTION));
+  if (options instanceof InvalidRecord) return options;
+  return { ...target, strip: words.includes(STRIP_OPTION) && target.path !== '', ...(options && { options }) };
+}
+
+/** Like {@link parseRoute}, but a valid host and path suffice for an {@link InvalidRoute.placeholder}. */
+export function parseRouteOrPlaceholder(text: string): Route | undefined {
+  const route = parseRoute(text);
+  if (!(route instanceof InvalidRecord)) return route;
+  const targetText = /^[^:]*(?=:)/.exec(text)?.[0].trimEnd();
+  const target = findUrlSyntax(text) ?? parseTarget(targetText ?? '');
+  if (target instanceof InvalidRecord) return undefined;
+  return { ...target, strip: false, options: { ...NO_OPTIONS, isInvalid: true } };
+}
+
+/** Recognizes the colons that start no option. */
+function findUrlSyntax(text: string): InvalidRecord | undefined {
+  if (/^\w+:\/\//.test(text)) return new InvalidRecord('remove the scheme; a route matches both HTTP and HTTPS');
+  if (/^\[?[\da-f]*:[\da-f]*:/i.test(text))
     return new InvalidRecord('a route cannot match an IPv6 address; use a hostname');
-  if (/^[^/]*:\d+(?:\/|$)/.test(target)) return new InvalidRecord('remove the port; a route matches every port');
-  if (target.includes(':')) return new InvalidRecord(`unknown option; the only option is ${STRIP_OPTION}`);
-  const [, hostText = '', pathText = ''] = /^([^/]*)(.*)$/s.exec(target) ?? [];
+  if (/^[^/:]*:\d+(?:[/:]|$)/.test(text)) return new InvalidRecord('remove the port; a route matches every port');
+  return undefined;
+}
+
+function parseTarget(text: string): Pick<Route, 'host' | 'path'> | InvalidRecord {
+  if (text === '') return new InvalidRecord('expected HOST, HOST/PATH or /PATH');
+  const [, hostText = '', pathText = ''] = /^([^/]*)(.*)$/s.exec(text) ?? [];
   const host = hostText === '' ? '' : parseHost(hostText);
   if (host instanceof InvalidRecord) return host;
   const path = parsePath(pathText);
-  return path instanceof InvalidRecord ? path : { host, path, strip: strip && path !== '' };
+  return path instanceof InvalidRecord ? path : { host, path };
 }
 
 /** Accepts a wildcard. */
@@ -77,7 +105,15 @@ export function formatRouteKey({ host, path }: Pick<Route, 'host' | 'path'>): st
 
 /** The inverse of {@link parseRoute}. */
 export function formatRoute(route: Route): string {
-  return `${formatRouteKey(route)}${route.strip ? STRIP_OPTION : ''}`;
+  return `${formatRouteKey(route)}${route.strip ? `:${STRIP_OPTION}` : ''}${formatOptions(route.options)}`;
+}
+
+/** Omits the options that instances need not agree on in order to share the route. */
+export function formatVariant(route: Route): string {
+  const { options } = route;
+  return formatRoute(
+    options ? { ...route, options: { ...options, sticky: false, timeoutMs: 0, snippets: [] } } : route,
+  );
 }
 
 /** Splits a comma-separated label, variable, flag or metadata value. */
@@ -94,8 +130,10 @@ export function parseDeclaredRoutes(texts: readonly string[] = []): { routes: Ro
   const invalid: InvalidRoute[] = [];
   for (const text of texts.slice(0, INSTANCE_ROUTES_MAX)) {
     const route = parseRoute(text);
-    if (route instanceof InvalidRecord) invalid.push({ text, reason: route.reason });
-    else routes.push(route);
+    if (route instanceof InvalidRecord) {
+      const placeholder = parseRouteOrPlaceholder(text);
+      invalid.push({ text, reason: route.reason, ...(placeholder && { placeholder }) });
+    } else routes.push(route);
   }
   const excess = texts[INSTANCE_ROUTES_MAX];
   if (excess !== undefined) {
@@ -104,6 +142,10 @@ export function parseDeclaredRoutes(texts: readonly string[] = []): { routes: Ro
   }
   return { routes, invalid };
 }
+
+/** Completes a sentence that starts with the route. */
+export const describeInvalidRoute = ({ reason, placeholder }: InvalidRoute): string =>
+  `${placeholder === undefined ? 'is skipped' : 'is not served'}: ${reason}`;
 
 export const isWildcard = (host: string): boolean => host.startsWith('*.');
 

@@ -3,9 +3,10 @@ import { compareCodeUnits } from '../grouping.ts';
 import type { RoutePolicy } from '../routing-report.ts';
 import type { Claim, RouteProblem, ServiceClaims } from './claims.ts';
 import { admitFairly, type Demand } from './fair-share.ts';
+import { isProtected } from './options.ts';
 import { findAssignedDomain, findRouteRejection } from './policy.ts';
 import { formatRoute, formatRouteKey, type Route } from './route.ts';
-import { estimateShares } from './upstream.ts';
+import { estimateShares, sumWeights } from './upstream.ts';
 
 /**
  * Keeps a render within its step limit, whatever the instances declare. A route costs {@link ROUTE_COST}, plus about one for
@@ -13,6 +14,8 @@ import { estimateShares } from './upstream.ts';
  */
 export const TABLE_COST_MAX = 60_000;
 export const ROUTE_COST = 10;
+/** Options need more text. */
+const OPTIONS_COST = 30;
 
 /** A route whose last instance has left. It answers 503, so that its requests do not reach a shorter route. */
 export interface RetainedRoute {
@@ -39,7 +42,7 @@ export function buildRouteTable(
     const key = formatRouteKey(claim.route);
     const winner = winners.get(key);
     if (winner === undefined) winners.set(key, claim);
-    else problems.push(describeProblem(claim, 'conflict', describeConflict(winner, claim)));
+    else if (!isPlaceholder(claim)) problems.push(describeProblem(claim, 'conflict', describeConflict(winner, claim)));
   }
   for (const { route, service } of retained) {
     const key = formatRouteKey(route);
@@ -48,7 +51,7 @@ export function buildRouteTable(
   }
   const admitted = admitFairly([...winners.values()], TABLE_COST_MAX, (claim) => toDemand(claim, policy));
   for (const claim of winners.values()) {
-    if (admitted.has(claim) || claim.instances.length === 0) continue;
+    if (admitted.has(claim) || claim.instances.length === 0 || isPlaceholder(claim)) continue;
     problems.push(describeProblem(claim, 'limit', 'there are too many routes and instances for one renderer'));
   }
   const routes = [...admitted].sort(
@@ -57,17 +60,19 @@ export function buildRouteTable(
   return { routes, problems };
 }
 
-/** Claims with usable instances come first, and among them the one with the oldest registration. */
+/** Whether the claim only keeps the requests for an invalid declaration away from other routes. */
+export const isPlaceholder = ({ route }: Pick<Claim, 'route'>): boolean => route.options?.isInvalid === true;
+
+/** Claims with usable instances come first and placeholders last. Among equals, the oldest registration wins. */
 function rankClaims(claims: readonly Claim[]): Claim[] {
   const ranked = claims.map((claim) => {
     const isUsable = claim.usable.length > 0;
     const revisions = (isUsable ? claim.usable : claim.instances).map(({ created }) => created);
     const created = revisions.reduce((oldest, each) => Math.min(oldest, each));
-    return { claim, isUsable, created, name: `${claim.service}/${formatRoute(claim.route)}` };
+    const rank = isUsable ? 0 : isPlaceholder(claim) ? 2 : 1;
+    return { claim, rank, created, name: `${claim.service}/${formatRoute(claim.route)}` };
   });
-  ranked.sort(
-    (a, b) => Number(b.isUsable) - Number(a.isUsable) || a.created - b.created || compareCodeUnits(a.name, b.name),
-  );
+  ranked.sort((a, b) => a.rank - b.rank || a.created - b.created || compareCodeUnits(a.name, b.name));
   return ranked.map(({ claim }) => claim);
 }
 
@@ -79,7 +84,14 @@ function describeConflict(winner: Claim, loser: Claim): string {
 
 export function toDemand({ route, service, usable }: Claim, policy: RoutePolicy): Demand {
   const isPreferred = findAssignedDomain(policy, route.host) !== undefined;
-  return { service, cost: ROUTE_COST + estimateShares(usable), isPreferred };
+  // nginx's hash ring for sticky routes grows with the weights.
+  const shares = estimateShares(usable) + (route.options?.sticky ? sumWeights(usable) : 0);
+  return {
+    service,
+    cost: ROUTE_COST + (route.options ? OPTIONS_COST : 0) + shares,
+    isPreferred,
+    isEssential: isProtected(route.options),
+  };
 }
 
 export function describeProblem({ route, service }: Claim, kind: RouteProblem['kind'], reason: string): RouteProblem {

@@ -56,5 +56,8 @@ export function estimateShares(instances: readonly RoutedInstance[]): number {
   return instances.length + (instances.some(({ weight }) => weight !== instances[0]?.weight) ? SHARES : 0);
 }
 
+export const sumWeights = (instances: readonly RoutedInstance[]): number =>
+  listServers(instances).reduce((sum, { weight }) => sum + weight, 0);
+
 const round = (weight: number): number => Math.max(1, Math.round(weight));
 const findCommonDivisor = (a: number, b: number): number => (b === 0 ? a : findCommonDivisor(b, a % b));

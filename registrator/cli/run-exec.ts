@@ -59,7 +59,7 @@ export function addExecFlags(command: Command): Command {
     .option('--attr <key=value>', 'service attribute; repeatable', collectAttribute, {})
     .option(
       '--route <route>',
-      'HTTP route to the service: HOST, HOST/PATH or /PATH, with :strip appended to remove the path; repeatable',
+      'HTTP route to the service: HOST, HOST/PATH or /PATH, followed by options such as :strip or :sticky; repeatable',
       toRepeatableParser(String),
     )
     .option(

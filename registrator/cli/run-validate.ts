@@ -8,6 +8,7 @@ import { UsageError } from '../../core/util/usage-error.ts';
 import type { CliContext } from '../../lib/cli/context.ts';
 import { toErrorMessage } from '../../lib/host/log.ts';
 import { declareRoutes } from '../../model/routes/declaration.ts';
+import { formatRoute, parseDeclaredRoutes } from '../../model/routes/route.ts';
 import {
   type ConsulFile,
   type FileProblem,
@@ -25,19 +26,24 @@ import { FILES_MAX, readDefinitionText, resolveDefinitions } from '../sources/fi
 interface ValidationResult {
   readonly errors: FileProblem[];
   readonly warnings: FileProblem[];
+  /** The routes with options, as they were understood. */
+  readonly routes: readonly FileProblem[];
   readonly services: number;
 }
 
 /** Resolves to 1 if any definition or route would be rejected. */
 export async function runValidate(path: string, dialect: Dialect | undefined, context: CliContext): Promise<number> {
   const files = await listFiles(path);
-  const { errors, warnings, services } = await validateFiles(files, dialect ?? inferDefaultDialect(dirname(files[0]!)));
+  const { errors, warnings, routes, services } = await validateFiles(
+    files,
+    dialect ?? inferDefaultDialect(dirname(files[0]!)),
+  );
   const lines = files.flatMap((file) => {
     const describe = (level: string, problems: readonly FileProblem[]): string[] =>
       problems
         .filter((problem) => problem.file === file)
         .map(({ reason }) => `  ${level}: ${sanitizeText(reason).replaceAll('\n', '\n    ')}`);
-    const found = [...describe('error', errors), ...describe('warning', warnings)];
+    const found = [...describe('error', errors), ...describe('warning', warnings), ...describe('route', routes)];
     return found.length === 0 ? [] : [sanitizeText(file), ...found];
   });
   const counts = { file: files.length, 'valid service': services, error: errors.length, warning: warnings.length };
@@ -63,6 +69,7 @@ async function listFiles(path: string): Promise<string[]> {
 async function validateFiles(files: readonly string[], dialect: Dialect): Promise<ValidationResult> {
   const errors = files.slice(FILES_MAX).map((file) => ({ file, reason: `only the first ${FILES_MAX} files are read` }));
   const warnings: FileProblem[] = [];
+  const routes: FileProblem[] = [];
   const consulFiles = new Map<string, ConsulFile>();
   let services = 0;
   for (const file of files.slice(0, FILES_MAX)) {
@@ -73,6 +80,7 @@ async function validateFiles(files: readonly string[], dialect: Dialect): Promis
       services += resolveDefinitions(found.services, file, PLACEHOLDER_CONTEXT).length;
       errors.push(...found.errors.map((reason) => ({ file, reason })));
       errors.push(...found.services.flatMap(({ name, routes }) => findRouteErrors(file, name, routes)));
+      routes.push(...found.services.flatMap((service) => listOptions(file, service.name, service.routes)));
       warnings.push(...found.warnings.map((reason) => ({ file, reason })));
       if (found.consul !== undefined) consulFiles.set(file, found.consul);
       else if (found.isAmbiguous) {
@@ -85,6 +93,7 @@ async function validateFiles(files: readonly string[], dialect: Dialect): Promis
   const merged = mergeFiles(consulFiles);
   for (const [id, { definition, file }] of merged.services) {
     errors.push(...findRouteErrors(file, id, [definition.meta?.[ROUTE_META_KEY] ?? '']));
+    routes.push(...listOptions(file, id, [definition.meta?.[ROUTE_META_KEY] ?? '']));
     warnings.push(
       ...listUnsupportedFields(definition).map((text) => ({ file, reason: `service ${JSON.stringify(id)}: ${text}` })),
     );
@@ -95,6 +104,7 @@ async function validateFiles(files: readonly string[], dialect: Dialect): Promis
   return {
     errors: [...errors, ...merged.errors],
     warnings: [...warnings, ...merged.warnings],
+    routes,
     services: services + merged.services.size,
   };
 }
@@ -102,4 +112,10 @@ async function validateFiles(files: readonly string[], dialect: Dialect): Promis
 function findRouteErrors(file: string, service: string, declared: readonly string[] | undefined): FileProblem[] {
   const reasons = describeInvalidRoutes(declareRoutes(declared).routes);
   return reasons.map((reason) => ({ file, reason: `service ${JSON.stringify(service)}: ${reason}` }));
+}
+
+function listOptions(file: string, service: string, declared: readonly string[] | undefined): FileProblem[] {
+  return parseDeclaredRoutes(declareRoutes(declared).routes).routes.flatMap((route) =>
+    route.options ? { file, reason: `${formatRoute(route)} to service ${JSON.stringify(service)}` } : [],
+  );
 }

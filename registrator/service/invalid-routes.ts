@@ -1,6 +1,6 @@
 /** Explains the declared routes that readers skip. */
 import type { Logger } from '../../lib/host/log.ts';
-import { parseDeclaredRoutes } from '../../model/routes/route.ts';
+import { describeInvalidRoute, parseDeclaredRoutes } from '../../model/routes/route.ts';
 import { sanitizeText } from './sanitize-text.ts';
 import type { Service } from './service.ts';
 
@@ -11,9 +11,10 @@ const QUOTED_CHARS_MAX = 100;
 
 /** Returns one line per invalid route. The lines are safe to print in a terminal. */
 export function describeInvalidRoutes(routes: Service['routes']): string[] {
-  return parseDeclaredRoutes(routes).invalid.map(({ text, reason }) => {
+  return parseDeclaredRoutes(routes).invalid.map((invalid) => {
+    const { text } = invalid;
     const excerpt = text.length > QUOTED_CHARS_MAX ? `${text.slice(0, QUOTED_CHARS_MAX)}...` : text;
-    return sanitizeText(`route ${JSON.stringify(excerpt)} is skipped: ${reason}`);
+    return sanitizeText(`route ${JSON.stringify(excerpt)} ${describeInvalidRoute(invalid)}`);
   });
 }
 

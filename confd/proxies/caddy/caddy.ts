@@ -1,5 +1,6 @@
 import { dirname, join } from 'node:path';
 import { shell } from '../../../core/util/shell-words.ts';
+import { isAtLeast } from '../common/build.ts';
 import { type ProxyDefinition, type ResourceFields, resolvePidFile } from '../common/setup.ts';
 import { GLOBAL } from '../includes/include-files.ts';
 import { formatCaddyTemplate } from './template.ts';
@@ -28,6 +29,8 @@ export const caddy: ProxyDefinition = {
     /^\s*admin\s/m.test(texts.get(GLOBAL) ?? '')
       ? '"admin" cannot be changed, because reloads depend on it'
       : undefined,
+  // Earlier versions believe the first address in the header, which the client chooses.
+  findTrustRequirement: (build) => (isAtLeast(build, '2.8') ? undefined : 'Caddy 2.8 or later'),
   removeListeners: (config) => config.slice(0, config.indexOf('\nhttp://')),
 
   describePackaged: () => ({ dest: '/etc/caddy/Caddyfile', fields: describeFields('caddy') }),

@@ -1,8 +1,11 @@
 /** The built-in template for Caddy, which is its whole Caddyfile. */
 import { PROBE_HEADER } from '../../routes/route-probe.ts';
 import { isAtLeast } from '../common/build.ts';
+import { UNREADABLE_PATH } from '../common/guards.ts';
 import {
+  ACME_PATH,
   DOT_SEGMENT,
+  formatHttpsPort,
   HEADER,
   LOOP,
   REMOVED_HEADERS,
@@ -14,10 +17,69 @@ import {
 /** Before 2.11.2, a failed connection attempt closes the request's body, unless this has read it into memory. */
 const READ_SMALL_BODY = '\t\t\t\tvars @small_body body {http.request.body}\n';
 
+/** Whether Caddy is told to obtain a certificate for the site, provided that it has a route of its own. */
+const IS_ELIGIBLE = 'or .Exact (regexMatch "[.](localhost|local|home[.]arpa)$" .Host)';
+
+/** Caddy applies only one `servers` block to each port, so the trusted proxies are added to the user's blocks too. */
+function formatGlobalOptions({ build, trustedProxies }: TemplateOptions): string {
+  const trust =
+    trustedProxies.length === 0
+      ? ''
+      : `\n\t\ttrusted_proxies static ${trustedProxies.join(' ')}\n\t\ttrusted_proxies_strict`;
+  const settings = `${isAtLeast(build, '2.7') ? '\n\t\tenable_full_duplex' : ''}${trust}`;
+  const include = trust
+    ? `regexReplaceAll "(?m)^[ \\t]*servers\\\\b[^#\\n]*[{]" . ${JSON.stringify(`$0${trust}\n`)}`
+    : '.';
+  return `${settings && `{{if not (regexMatch "(?m)^[ \\t]*servers[ \\t]*[{]" (or .GlobalInclude ""))}}\n\tservers {${settings}\n\t}{{end}}`}
+{{- with .GlobalInclude}}
+{{${include}}}
+{{- end}}`;
+}
+
+/** Caddy passes on a trusted proxy's headers, also to an authentication service, so they are replaced first. */
+function formatForwarding({ trustedProxies }: TemplateOptions): string {
+  if (trustedProxies.length === 0) return '';
+  const schemes = ['http', 'https'].map(
+    (scheme) => `
+		@forwarded_${scheme} {
+			remote_ip ${trustedProxies.join(' ')}
+			header_regexp X-Forwarded-Proto (?i)(^|,)[[:space:]]*${scheme}$
+		}
+		vars @forwarded_${scheme} scheme ${scheme}`,
+  );
+  return `
+		vars scheme {scheme}${schemes.join('')}
+		request_header X-Forwarded-Proto {http.vars.scheme}
+		request_header X-Forwarded-For {client_ip}
+		request_header -X-Forwarded-Host`;
+}
+
+function formatRedirect({ redirectsToHttps, trustedProxies, httpPort, httpsPort }: TemplateOptions): string {
+  if (!redirectsToHttps) return '';
+  return `
+			@plain {
+				${trustedProxies.length === 0 ? 'protocol http' : 'vars_regexp {http.vars.scheme} ^http$'}
+				not path ${ACME_PATH}*
+			}
+			route @plain {
+				route @visitor {
+					@own_port header_regexp Host :${httpPort}$
+					vars origin https://{host}
+					vars @own_port origin https://{host}${formatHttpsPort(httpsPort)}
+{{- range $site, $_ := $sites}}{{if ${IS_ELIGIBLE}}}{{$host := .Host}}{{range .Routes}}{{if not .Inherited}}
+					@certified{{$site}} host {{$host}} {{$host}}.
+					redir @certified{{$site}} {http.vars.origin}{uri} 308
+{{- break}}{{end}}{{end}}{{end}}{{end}}
+				}
+			}`;
+}
+
 export function formatCaddyTemplate(options: TemplateOptions): string {
   const { httpPort, httpsPort, hasAccessLog, oldWorkerTimeoutMs, build } = options;
   const since = (version: string, text: string): string => (isAtLeast(build, version) ? text : '');
   const logsFields = hasAccessLog && isAtLeast(build, '2.8');
+  const isTrusting = options.trustedProxies.length > 0;
+  const trustPool = isAtLeast(build, '2.8') ? 'tls_trust_pool file' : 'tls_trusted_ca_certs';
   const skipProbes = `${logsFields ? 'log_skip' : 'skip_log'} @probe`;
   return `${HEADER}
 {
@@ -30,10 +92,7 @@ export function formatCaddyTemplate(options: TemplateOptions): string {
 	http_port ${httpPort}
 	https_port ${httpsPort}
 	auto_https disable_redirects
-	skip_install_trust${since('2.7', `{{if not (contains (or .GlobalInclude "") "servers")}}\n\tservers {\n\t\tenable_full_duplex\n\t}{{end}}`)}
-{{- with .GlobalInclude}}
-{{.}}
-{{- end}}
+	skip_install_trust${formatGlobalOptions(options)}
 }
 
 {{/*
@@ -41,7 +100,7 @@ Caddy obtains a certificate for each host in this list. A public wildcard would 
 later would rely on it for the hosts under it.
 */ -}}
 http://
-{{- range routes}}{{$host := .Host}}{{if or .Exact (regexMatch "[.](localhost|local|home[.]arpa)$" $host)}}
+{{- range routes}}{{$host := .Host}}{{if ${IS_ELIGIBLE}}}
 {{- range .Routes}}{{if not .Inherited}},
 https://{{$host}}{{break}}{{end}}{{end}}{{end}}{{end}} {${hasAccessLog ? '\n\tlog' : ''}
 	@dot_segment vars_regexp {http.request.uri} (?i)^[^?]*${DOT_SEGMENT}(/|%2f|[?]|$)
@@ -66,12 +125,12 @@ https://{{$host}}{{break}}{{end}}{{end}}{{end}}{{end}} {${hasAccessLog ? '\n\tlo
 {{- /* The connection would become a tunnel past the routes. */}}
 		request_header @h2c -Upgrade
 		request_header -*_*
-${['X-Forwarded-Prefix', ...REMOVED_HEADERS].map((name) => `\t\trequest_header -${name}`).join('\n')}
+${['X-Forwarded-Prefix', ...REMOVED_HEADERS].map((name) => `\t\trequest_header -${name}`).join('\n')}${formatForwarding(options)}
 {{- range $group, $_ := or .Groups routes}}
 {{- $sites := list .}}{{if $}}{{$sites = .Sites}}{{end}}
 
 		@group{{$group}} header_regexp Host (?i)^{{.Pattern}}[.]?(:[0-9]*)?$
-		route @group{{$group}} {
+		route @group{{$group}} {${formatRedirect(options)}
 {{- if $}}{{range .Includes}}
 			route @visitor {
 {{.}}
@@ -82,7 +141,17 @@ ${['X-Forwarded-Prefix', ...REMOVED_HEADERS].map((name) => `\t\trequest_header -
 			route @site{{$site}} {
 {{- /* Lets the renderer confirm the routes. Add your own rules, such as redirects, after this one. */}}
 				respond @probe "{{.Digest}}" 200
-{{- range $route, $_ := .Routes}}
+{{- if $}}{{with .Guards}}
+				@unreadable vars_regexp {http.request.uri} (?i)^[^?]*${UNREADABLE_PATH}
+				respond @unreadable "Bad Request" 400
+{{- range $guard, $_ := .}}{{if .Path}}
+				@guard{{$guard}} {
+					path_regexp (?i)^{{.LoosePattern}}
+					not vars_regexp {http.request.uri} ^{{.Pattern}}(/|[?]|$)
+				}
+				respond @guard{{$guard}} "Bad Request" 400
+{{- end}}{{end}}{{end}}{{end}}
+{{- range $route, $_ := .Routes}}{{$options := and $ .Options}}
 {{- if .Pattern}}
 				@path{{$route}} path_regexp ^{{.Pattern}}(/|$)
 				route @path{{$route}} {
@@ -90,13 +159,26 @@ ${['X-Forwarded-Prefix', ...REMOVED_HEADERS].map((name) => `\t\trequest_header -
 				@ambiguous not vars_regexp {http.request.uri} ^{{.Pattern}}(/|[?]|$)
 				respond @ambiguous "Bad Request" 400
 {{- end}}${logsFields ? '\n\t\t\t\tvars route {{if $}}{{.Name}}{{else}}{{$host}}{{.Path}}{{end}}' : ''}
+{{- with $options}}{{range .Includes}}
+				route {
+{{.}}
+				}
+{{- end}}{{end}}
 {{- if .Strip}}
 				uri path_regexp ^{{.Pattern}}/? /
 {{- end}}
 {{- if .Servers}}
 ${isAtLeast(build, '2.11.2') ? '' : READ_SMALL_BODY}				reverse_proxy {{.WeightedEndpoints}} {
 					header_up CDN-Loop "roster, {header.CDN-Loop}"
-					header_up X-Real-IP {remote_host}
+					header_up X-Real-IP ${isTrusting ? '{client_ip}\n\t\t\t\t\theader_up X-Forwarded-For {client_ip}\n\t\t\t\t\theader_up X-Forwarded-Proto {http.vars.scheme}' : '{remote_host}'}
+{{- with $options}}{{if .HTTPS}}
+					header_up Host {hostport}
+{{- end}}
+{{- with .Cookie}}
+					lb_policy cookie {{.}}
+{{- /* Without the cookie, the attempt after a failed connection chooses another instance. */}}
+					header_up Cookie "^{{.}}=[^;]*(; *|$)|; *{{.}}=[^;]*" ""
+{{- end}}{{end}}
 {{- if .Strip}}
 					header_up X-Forwarded-Prefix {{.Path}}
 {{- end}}
@@ -111,7 +193,13 @@ health checks, because errors on one URL would count against every instance.
 					lb_try_interval 10ms${since('2.7', `\n\t\t\t\t\tstream_close_delay ${toSeconds(oldWorkerTimeoutMs)}`)}
 					transport http {
 						dial_timeout 500ms
-						response_header_timeout 60s
+						response_header_timeout {{or (and $options $options.Timeout) "60s"}}
+{{- with $options}}{{if .HTTPS}}
+						tls_server_name {host}
+						{{with .CaFile}}${trustPool} "{{.}}"{{else}}tls_insecure_skip_verify{{end}}
+{{- end}}
+						versions {{if not .GRPC}}1.1{{else if .HTTPS}}2{{else}}h2c 2{{end}}
+{{- end}}
 {{- /* A reused connection that the instance has just closed cannot be told from a crash, so none is reused. */}}
 						keepalive off
 					}

@@ -10,6 +10,13 @@ export interface ProxySettings {
   readonly hasAccessLog: boolean;
   /** How long connections may keep using the configuration from before a reload. */
   readonly oldWorkerTimeoutMs: number;
+  /** The addresses and ranges whose forwarded headers are believed. */
+  readonly trustedProxies: readonly string[];
+  readonly redirectsToHttps: boolean;
+  /** Verifies the instances of `https` routes: an absolute path, {@link UNVERIFIED_CA}, or empty if undecided. */
+  readonly upstreamCa: string;
+  /** Limit on a route's `timeout`. */
+  readonly maxTimeoutMs: number;
 }
 
 export const DEFAULT_PROXY_SETTINGS: Omit<ProxySettings, 'name'> = {
@@ -17,7 +24,16 @@ export const DEFAULT_PROXY_SETTINGS: Omit<ProxySettings, 'name'> = {
   httpsPort: 443,
   hasAccessLog: true,
   oldWorkerTimeoutMs: 24 * 3_600_000,
+  trustedProxies: [],
+  redirectsToHttps: false,
+  upstreamCa: '',
+  maxTimeoutMs: 24 * 3_600_000,
 };
+
+export const UNVERIFIED_CA = 'none';
+/** Each proxy would quote other characters differently. */
+export const UPSTREAM_CA = new RegExp(`^(?:${UNVERIFIED_CA}|/[\\w./@+=,~ -]+|)$`);
+export const UPSTREAM_CA_SYNTAX = `must be "${UNVERIFIED_CA}", or an absolute path with only letters, digits, spaces and _./@+=,~-`;
 
 export const OLD_WORKER_TIMEOUT_MS_MIN = 1_000;
 

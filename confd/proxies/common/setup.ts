@@ -40,6 +40,15 @@ export interface SampleCheck {
   readonly files?: Readonly<Record<string, string>>;
 }
 
+/** The files that apply to a route with options. */
+export interface OptionFiles {
+  /** In the order in which they apply. */
+  readonly texts: IncludeTexts;
+  /** The keys of the snippets in `texts`. */
+  readonly snippets: readonly string[];
+  readonly grpc: boolean;
+}
+
 export interface ProxyDefinition {
   readonly label: string;
   readonly versions: {
@@ -60,6 +69,10 @@ export interface ProxyDefinition {
   describeStandalone(standalone: Standalone, build: ProxyBuild): StandaloneResource;
   /** Explains why include files cannot work as intended, although they may pass the proxy's check. */
   findIncludeFault?(texts: IncludeTexts): string | undefined;
+  /** Explains why a route's files would weaken each other, although they may pass the proxy's check. */
+  findOptionFault?(files: OptionFiles): string | undefined;
+  /** Names what this build lacks for `--trusted-proxies`. */
+  findTrustRequirement?(build: ProxyBuild): string | undefined;
   /** Checks `sample`, a file in a private directory, as if it were the resource's destination `dest`. */
   describeCheck(sample: string, dest: string, options: TemplateOptions): SampleCheck;
 }
@@ -94,10 +107,15 @@ export const LOOP = '(roster.*){5}';
 /** Applications trust these headers. The templates overwrite the other forwarded headers, and remove these. */
 export const REMOVED_HEADERS = ['Forwarded', 'X-Forwarded-Port', 'X-Forwarded-Scheme', 'X-Forwarded-Ssl'] as const;
 
+/** Plain HTTP is never redirected here, so that a CA can validate a host whose certificate has expired. */
+export const ACME_PATH = '/.well-known/acme-challenge/';
+
 /** Limit on the connection attempts for one request. */
 export const ATTEMPTS_MAX = 6;
 
 /** HAProxy's timers overflow after 24.8 days. */
 const TIMEOUT_MS_MAX = 24 * 24 * 3_600_000;
+
+export const formatHttpsPort = (port: number): string => (port === 443 ? '' : `:${port}`);
 
 export const toSeconds = (ms: number): string => `${Math.ceil(Math.min(ms, TIMEOUT_MS_MAX) / 1_000)}s`;

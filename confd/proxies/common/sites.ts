@@ -1,10 +1,28 @@
 /** Applies the include files to the routed sites. */
-import type { RoutedSite, SiteRoute } from '../../../lib/go-template/routes.ts';
+import type { RoutedSite, SiteRoute, SiteRouteOptions } from '../../../lib/go-template/routes.ts';
 import { isWildcard, isWithinPath, toWildcard } from '../../../model/routes/route.ts';
+import { withoutServers } from '../../routes/refusals.ts';
 import { escapeDots } from '../../routes/site-view.ts';
-import { ALL_HOSTS, GLOBAL, type Includes } from '../includes/include-files.ts';
+import { ALL_HOSTS, GLOBAL, type Includes, isSnippetKey } from '../includes/include-files.ts';
+import { type Guard, listGuards } from './guards.ts';
 
-export type ProxySite = RoutedSite & {
+/** A route's options as the templates use them. A text is empty if its option is not set. */
+export type AppliedOptions = SiteRouteOptions & {
+  readonly cookie: string;
+  readonly timeout: string;
+  /** Also empty if the instances are not verified. */
+  readonly caFile: string;
+  /** The text of the snippets. */
+  readonly includes: readonly string[];
+  /** Only for nginx. */
+  readonly locations: string;
+};
+
+export type ProxyRoute = Omit<SiteRoute, 'options'> & { readonly options: AppliedOptions | false };
+
+export type ProxySite<Route extends SiteRoute = SiteRoute> = Omit<RoutedSite, 'routes'> & {
+  readonly routes: readonly Route[];
+  readonly guards: readonly Guard[];
   /** Unique. The host, if the site has one. */
   readonly key: string;
   /** The text of the include files that apply to the site, from the general to the specific. */
@@ -16,7 +34,9 @@ export const listIncludeNames = (host: string): string[] => (host === '' ? [] : 
 
 /** Returns the sites in matching order. Hosts with their own include file get their own site. */
 export function applyIncludes(sites: readonly RoutedSite[], { texts, blocked }: Includes): ProxySite[] {
-  const named = [...texts.keys(), ...blocked].filter((name) => name !== GLOBAL && name !== ALL_HOSTS);
+  const named = [...texts.keys(), ...blocked].filter(
+    (name) => name !== GLOBAL && name !== ALL_HOSTS && !isSnippetKey(name),
+  );
   return addSites(sites, named).map((site, index) => {
     const own = named.length === 0 ? [] : listIncludeNames(site.host);
     const isBlocked = [GLOBAL, ALL_HOSTS, ...own].some((name) => blocked.has(name));
@@ -25,12 +45,13 @@ export function applyIncludes(sites: readonly RoutedSite[], { texts, blocked }: 
       // HAProxy applies include files in backends, so this site cannot share another site's.
       const isCopied = route.inherited && hasOwnInclude;
       const copy = isCopied ? { ...route, inherited: false, upstream: formatCopyName(route, site) } : route;
-      return isBlocked ? { ...copy, servers: [], weightedEndpoints: '' } : copy;
+      return isBlocked ? withoutServers(copy) : copy;
     });
     const includes = [ALL_HOSTS, ...own].flatMap((name) => texts.get(name) ?? []);
     // Spreading the site would take several times as long.
     const { host, pattern, exact, certificate, digest, routesDigest } = site;
-    return { host, pattern, exact, certificate, digest, routesDigest, routes, key: host || `:${index}`, includes };
+    const [key, guards] = [host || `:${index}`, listGuards({ routes })];
+    return { host, pattern, exact, certificate, digest, routesDigest, routes, key, includes, guards };
   });
 }
 

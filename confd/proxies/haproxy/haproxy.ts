@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type ProxyDefinition, type ResourceFields, resolvePidFile, resolveSocket } from '../common/setup.ts';
+import { findOptionFault } from './option-faults.ts';
 import { DEBIAN_SOCKET, formatHaproxyTemplate } from './template.ts';
 
 /** Other distributions do not create Debian's directory, and HAProxy does not start without its socket. */
@@ -21,6 +22,7 @@ export const haproxy: ProxyDefinition = {
   versions: { flag: '-v', pattern: /Proxy version (\d+\.\d+(?:\.\d+)?)/, minimum: '2.2', assumed: '2.6.12' },
   stopSignal: 'SIGUSR1',
   formatTemplate: formatHaproxyTemplate,
+  findOptionFault,
   removeListeners: (config) => config.slice(0, config.indexOf('\ndefaults\n')),
 
   describePackaged() {

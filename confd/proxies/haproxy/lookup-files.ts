@@ -12,14 +12,37 @@ const RECENT_FILES_KEPT = 10;
 /** HAProxy limits the words and the length of a line. */
 const NAMES_PER_LINE = 50;
 
-/** Maps each site's key to its digest, and `/KEY/PATH/` to the backend. HAProxy selects the longest matching path. */
+/**
+ * Maps each site's key to its digest, and `/KEY/PATH/` to the backend. HAProxy selects the longest matching path. `+KEY`
+ * marks a site that has a certificate.
+ */
 export function formatRouteMap(sites: readonly ProxySite[]): string {
   let text = '';
-  for (const { key, routesDigest, routes } of sites) {
-    text += `${key} ${routesDigest}\n`;
+  for (const site of sites) {
+    const { key, routesDigest, routes, certificate } = site;
+    text += `${key} ${routesDigest}\n${certificate && `+${key} 1\n`}${formatGuards(site)}`;
     for (const { path, upstream } of routes) text += `/${key}${path === '/' ? '' : path}/ ${upstream}\n`;
   }
   return text;
+}
+
+/**
+ * `~KEY/PATH/` is looked up with the normalized path, and `=KEY/PATH/` with the raw one. A request passes if both give the
+ * same result. No request can pass two guards that spell a segment differently.
+ */
+function formatGuards({ key, guards }: ProxySite): string {
+  if (guards.length === 0) return '';
+  const paths = [...new Set(['', ...guards.map(({ path }) => path)])];
+  const spellings = groupBy(paths, (path) => path.toLowerCase());
+  const isSatisfiable = (path: string): boolean =>
+    [...`${path}/`.matchAll(/\//g)].every(({ index }) => {
+      const prefix = path.slice(0, index);
+      return spellings.get(prefix.toLowerCase())?.every((each) => each === prefix) ?? true;
+    });
+  const loose = [...spellings].map(
+    ([lower, [path = '']]) => `~${key}${lower}/ ${isSatisfiable(path) ? `${path}/` : '-'}\n`,
+  );
+  return [...loose, ...paths.map((path) => `=${key}${path}/ ${path}/\n`)].join('');
 }
 
 /** Limits each certificate to the names for which it was chosen. `choices` maps names to files in `crt-base`. */

@@ -1,9 +1,12 @@
 /** The built-in template for HAProxy, which is its whole configuration. */
 import { PROBE_HEADER } from '../../routes/route-probe.ts';
 import { isAtLeast } from '../common/build.ts';
+import { UNREADABLE_PATH } from '../common/guards.ts';
 import {
+  ACME_PATH,
   ATTEMPTS_MAX,
   DOT_SEGMENT,
+  formatHttpsPort,
   HEADER,
   LOOP,
   REMOVED_HEADERS,
@@ -13,6 +16,66 @@ import {
 } from '../common/setup.ts';
 
 export const DEBIAN_SOCKET = '/run/haproxy/admin.sock';
+
+/** The client's address is looked for among this many entries at the end of X-Forwarded-For. */
+const HOPS_MAX = 5;
+/** HAProxy limits the words and the length of a line. */
+const RANGES_PER_LINE = 40;
+
+/** Sets the client's address and scheme. Before version 2.5, the address outlives the request, so it is reset first. */
+function formatForwarding({ trustedProxies }: TemplateOptions): string {
+  const scheme = `
+  http-request set-var(txn.scheme) str(http)
+  http-request set-var(txn.scheme) str(https) if { ssl_fc }`;
+  if (trustedProxies.length === 0) return scheme;
+  const hops = [
+    'var(sess.peer) -m ip',
+    ...Array.from({ length: HOPS_MAX }, (_, at) => `req.hdr_ip(x-forwarded-for,-${at + 1})`),
+  ];
+  const lines = ['tcp-request session set-var(sess.peer) src', 'http-request set-src var(sess.peer)'];
+  let trustedHops = '';
+  for (const [hop, source] of hops.slice(0, -1).entries()) {
+    for (let at = 0; at < trustedProxies.length; at += RANGES_PER_LINE)
+      lines.push(`acl trusted${hop} ${source} ${trustedProxies.slice(at, at + RANGES_PER_LINE).join(' ')}`);
+    trustedHops += ` trusted${hop}`;
+    lines.push(`http-request set-src ${hops[hop + 1]} if${trustedHops}`);
+  }
+  const proto = 'req.hdr(x-forwarded-proto,-1),lower';
+  lines.push(`http-request set-var(txn.scheme) ${proto} if trusted0 { ${proto} -m str http https }`);
+  return [scheme, ...lines].join('\n  ');
+}
+
+function formatRedirect({ redirectsToHttps, httpPort, httpsPort }: TemplateOptions): string {
+  if (!redirectsToHttps) return '';
+  const redirect = (port: string): string =>
+    `http-request redirect code 308 prefix https://%[var(txn.host)]${port} if certified { var(txn.scheme) -m str http } !{ path_beg ${ACME_PATH} }`;
+  return `
+  acl certified always_false
+{{- with .RouteMap}}
+  acl certified 'str(+),concat(,txn.site),map_str("{{.}}")' -m found
+{{- else}}{{range $sites}}{{if .Certificate}}
+  acl certified var(txn.host) {{if .Exact}}-m str {{.Host}}{{else}}-m reg ^{{.Pattern}}\${{end}}
+{{- end}}{{end}}{{end}}
+  ${redirect(formatHttpsPort(httpsPort))} { req.fhdr(host) -m end :${httpPort} }
+  ${redirect('')}`;
+}
+
+/** See common/guards.ts, and lookup-files.ts for the entries in the map. */
+const GUARDS = String.raw`
+{{- if .HasGuards}}{{with .RouteMap}}
+  acl guarded 'str(=),concat(,txn.site,/),map_str("{{.}}")' -m found
+  http-request deny deny_status 400 if guarded { path -m reg -i '${UNREADABLE_PATH}' }
+  http-request set-var(txn.loose) 'var(txn.path),lower,regsub(\x5c,/,g),regsub(";[^/]*","",g),regsub(/+,/,g)' if guarded
+  http-request set-var(txn.raw) path,concat(/) if guarded
+  http-request set-var(txn.guard) 'str(~),concat(,txn.site),concat(,txn.loose),map_beg("{{.}}")' if guarded
+  http-request deny deny_status 400 if guarded !{ 'str(=),concat(,txn.site),concat(,txn.raw),map_beg("{{.}}"),strcmp(txn.guard)' -m int eq 0 }
+{{- else}}{{range $site := $sites}}
+  http-request set-var(txn.site) str({{.Key}}) if !{ var(txn.site) -m found } {{template "host" .}}
+{{- with .Guards}}
+  http-request deny deny_status 400 if { var(txn.site) -m str {{$site.Key}} } { path -m reg -i '${UNREADABLE_PATH}' }
+{{- range .}}{{if .Path}}
+  http-request deny deny_status 400 if { var(txn.site) -m str {{$site.Key}} } { var(txn.path) -m reg -i '^{{.LoosePattern}}' } !{ path,concat(/) -m beg {{.Path}}/ }
+{{- end}}{{end}}{{end}}{{end}}{{end}}{{end}}`;
 
 export function formatHaproxyTemplate(options: TemplateOptions): string {
   const { httpPort, httpsPort, hasIpv6, hasAccessLog, oldWorkerTimeoutMs, build, socket = DEBIAN_SOCKET } = options;
@@ -77,6 +140,10 @@ frontend routes
   ${bind(httpsPort)} ssl strict-sni alpn h2,http/1.1 {{with $.CertificateList}}crt-list {{haproxyQuote .}}{{else}}crt {{haproxyQuote .Directory}}{{end}}
   description certificates {{.Digest}}
 {{- end}}${hasAccessLog ? '' : '\n  no log'}
+{{- /* This timeout also ends a silent streaming call, and cannot be set per route. */}}
+{{- with .LongestGrpcTimeout}}
+  timeout client {{.}}
+{{- end}}${formatForwarding(options)}
   acl probe var(txn.probe) -m found
   http-request set-var(txn.probe) int(1) if METH_OPTIONS { src 127.0.0.1 } { req.fhdr(${PROBE_HEADER}) -m found }
   http-request set-log-level silent if probe
@@ -96,15 +163,14 @@ frontend routes
   http-request set-var(txn.path) path,url_dec,regsub(/+,/,g),concat(/)
   http-request deny deny_status 400 unless { var(txn.path) -m beg / }
   http-request deny deny_status 400 if { path -m reg -i ${DOT_SEGMENT}(/|%2f|$) }
-  http-request return status 508 if { req.fhdr(cdn-loop) -m reg ${LOOP} }
+  http-request return status 508 if { req.fhdr(cdn-loop) -m reg ${LOOP} }${formatRedirect(options)}${GUARDS}
   http-request del-header _ -m sub
 {{- /* The connection would become a tunnel past the routes. */}}
   http-request del-header Upgrade if { req.hdr(upgrade) -m beg -i h2 }
   http-request set-header CDN-Loop "roster, %[req.fhdr(cdn-loop)]"
   http-request set-header X-Real-IP %[src,regsub(^::ffff:,)]
   http-request set-header X-Forwarded-For %[req.hdr(x-real-ip)]
-  http-request set-header X-Forwarded-Proto http
-  http-request set-header X-Forwarded-Proto https if { ssl_fc }
+  http-request set-header X-Forwarded-Proto %[var(txn.scheme)]
   http-request set-header X-Forwarded-Host %[req.fhdr(host)]
 ${['X-Forwarded-Prefix', ...REMOVED_HEADERS].map((name) => `  http-request del-header ${name}`).join('\n')}
   use_backend probe if probe
@@ -135,13 +201,30 @@ backend {{.Upstream}}
 {{- if $}}{{range $site.Includes}}
 {{.}}
 {{- end}}{{end}}
+{{- $options := and $ .Options}}
+{{- with $options}}{{range .Includes}}
+{{.}}
+{{- end}}
+{{- with .Timeout}}
+  timeout server {{.}}
+  timeout tunnel {{.}}
+{{- end}}
+{{- with .Cookie}}
+  cookie {{.}} insert indirect nocache httponly
+{{- end}}{{end}}
 {{- if .Strip}}
   http-request replace-path ^{{.Pattern}}/?(.*) /\\1
   http-request set-header X-Forwarded-Prefix {{.Path}}
 {{- end}}
-{{- range .Servers}}
+{{- if $options}}{{range .Servers}}
   server {{.Name}} {{.Endpoint}} weight {{.Weight}} check
-{{- end}}
+{{- if $options.Sticky}} cookie {{slice (sha256sum .Name) 0 16}}{{end}}
+{{- /* With a port, the check only connects. A handshake without a server name could fail. */}}
+{{- if $options.HTTPS}} port {{.Port}} ssl sni var(txn.host) verify {{with $options.CaFile}}required ca-file {{haproxyQuote .}}{{else}}none{{end}}{{end}}
+{{- if $options.GRPC}} {{if $options.HTTPS}}alpn{{else}}proto{{end}} h2{{end}}
+{{- end}}{{else}}{{range .Servers}}
+  server {{.Name}} {{.Endpoint}} weight {{.Weight}} check
+{{- end}}{{end}}
 {{end}}{{end}}{{end -}}
 `;
 }

@@ -1,19 +1,26 @@
 /** Reads the files in which users add their own directives to the generated configuration. */
 import { existsSync, readdirSync } from 'node:fs';
 import { lstat, readdir, readFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { decodeText } from '../../../core/util/decode-text.ts';
 import { toErrorMessage } from '../../../lib/host/log.ts';
 import { waitUntilSettled } from '../../../lib/host/settled.ts';
+import { SNIPPET_NAME, SNIPPET_NAME_SYNTAX } from '../../../model/routes/options.ts';
 import { parseHost } from '../../../model/routes/route.ts';
 
-/** An include is named after its file, without the extension. All other names are hosts or wildcards. */
+/** An include is named after its file, without the extension. All other names are hosts, wildcards or snippets. */
 export const GLOBAL = 'global';
 export const ALL_HOSTS = 'all-hosts';
+
+const SNIPPET_DIR_NAME = 'snippets';
+
+export const toSnippetKey = (snippet: string): string => `${SNIPPET_DIR_NAME}/${snippet}`;
+export const isSnippetKey = (name: string): boolean => name.startsWith(toSnippetKey(''));
 
 export const INCLUDE_FILES_MAX = 1_000;
 export const INCLUDE_BYTES_MAX = 64 * 1024;
 
+const EMPTY_SNIPPET = 'the file is empty; a snippet that does nothing needs a comment';
 const EXTENSION = /\.conf$/i;
 /** Hidden files, and what editors and package managers leave behind. */
 const IGNORED_FILE = /^[.#]|(?:~|\.(?:bak|orig|swp|tmp|dpkg-\w+|rpm\w+))$/;
@@ -61,28 +68,46 @@ export async function isAbsent(path: string, wasUsed: boolean): Promise<boolean>
 
 /** Rejects unless the directory can be listed in full, or {@link isAbsent}. */
 export async function readIncludeFiles(directory: string, wasUsed: boolean): Promise<IncludeFiles> {
-  const all = await readdir(directory).catch(async (error: unknown) => {
-    if (await isAbsent(directory, wasUsed)) return [];
-    throw new Error(`cannot read the include files: ${toErrorMessage(error)}`, { cause: error });
-  });
-  const files = all.filter((file) => !IGNORED_FILE.test(file)).sort();
+  const top = await listFiles(directory, wasUsed);
+  const snippets = top.includes(SNIPPET_DIR_NAME) ? await listFiles(join(directory, SNIPPET_DIR_NAME), wasUsed) : [];
+  const files = [...top.filter((file) => file !== SNIPPET_DIR_NAME), ...snippets.map(toSnippetKey)];
   if (files.length > INCLUDE_FILES_MAX) throw new Error(`${directory} is limited to ${INCLUDE_FILES_MAX} files`);
   const [texts, errors, skipped] = [new Map<string, string>(), new Map<string, string>(), [] as string[]];
   for (const file of files) {
-    const name = EXTENSION.test(file) ? parseHost(file.replace(EXTENSION, '')) : undefined;
+    const name = parseName(file);
     const path = join(directory, file);
-    if (typeof name !== 'string')
-      skipped.push(`${path} is ignored; name it ${GLOBAL}.conf, ${ALL_HOSTS}.conf or HOST.conf`);
-    else if (texts.delete(name) || errors.has(name)) errors.set(name, `${file} and another file name the same host`);
+    if (name === undefined) skipped.push(`${path} is ignored; name it ${describeNames(file)}`);
+    else if (texts.delete(name) || errors.has(name))
+      errors.set(name, `${file} and another file name the same ${isSnippetKey(name) ? 'snippet' : 'host'}`);
     else {
       await readInclude(path).then(
-        (text) => texts.set(name, text),
+        // An editor or a full disk may have truncated the file.
+        (text) => (text === '' && isSnippetKey(name) ? errors.set(name, EMPTY_SNIPPET) : texts.set(name, text)),
         (error: unknown) => errors.set(name, toErrorMessage(error)),
       );
     }
   }
   return { texts, errors, skipped };
 }
+
+async function listFiles(directory: string, wasUsed: boolean): Promise<string[]> {
+  const all = await readdir(directory).catch(async (error: unknown) => {
+    if (await isAbsent(directory, wasUsed)) return [];
+    throw new Error(`cannot read the include files: ${toErrorMessage(error)}`, { cause: error });
+  });
+  return all.filter((file) => !IGNORED_FILE.test(file)).sort();
+}
+
+function parseName(file: string): string | undefined {
+  if (!EXTENSION.test(file)) return undefined;
+  const stem = file.replace(EXTENSION, '');
+  if (isSnippetKey(stem)) return SNIPPET_NAME.test(basename(stem)) ? stem : undefined;
+  const host = parseHost(stem);
+  return typeof host === 'string' ? host : undefined;
+}
+
+const describeNames = (file: string): string =>
+  isSnippetKey(file) ? `NAME.conf, with ${SNIPPET_NAME_SYNTAX}` : `${GLOBAL}.conf, ${ALL_HOSTS}.conf or HOST.conf`;
 
 async function readInclude(path: string): Promise<string> {
   const stats = await waitUntilSettled(path);

@@ -14,6 +14,7 @@ import {
   type IncludeFiles,
   type Includes,
   type IncludeTexts,
+  isSnippetKey,
   NO_INCLUDES,
   readIncludeFiles,
   resolveInclude,
@@ -50,7 +51,10 @@ export class IncludeStore {
   /** One sentence for each file that is not in use as it is. */
   get problems(): string[] {
     const rejected = [...this.#rejections].map(([name, reason]) => {
-      const effect = this.#includes.blocked.has(name) ? 'its hosts answer 503' : 'still using its last good version';
+      const affected = isSnippetKey(name) ? 'routes' : 'hosts';
+      const effect = this.#includes.blocked.has(name)
+        ? `its ${affected} answer 503`
+        : 'still using its last good version';
       return `${resolveInclude(this.#directory, name)}: ${reason}; ${effect}`;
     });
     return [...rejected, ...(this.#files?.skipped ?? [])];

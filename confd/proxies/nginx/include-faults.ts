@@ -1,68 +1,109 @@
-/** Finds mistakes in include files that `nginx -t` accepts, or crashes on. */
-import { existsSync } from 'node:fs';
-import { dirname, resolve } from 'node:path';
-import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
+/** Finds mistakes in include files and snippets that `nginx -t` accepts, or crashes on. */
+import type { OptionFiles } from '../common/setup.ts';
 import { listIncludeNames } from '../common/sites.ts';
-import { ALL_HOSTS, GLOBAL, type IncludeTexts } from '../includes/include-files.ts';
-import { listMatches, MAIN_FILE } from './main-file.ts';
-import { type Directive, parseDirectives } from './syntax.ts';
+import { ALL_HOSTS, GLOBAL, type IncludeTexts, isSnippetKey } from '../includes/include-files.ts';
+import { listStatements, type Statement, UnsupportedInclude } from './included-files.ts';
+import { endsWithDirective } from './syntax.ts';
 
 /** These would affect other hosts, or fail only once nginx reloads. */
 const RESERVED_DIRECTIVES = ['listen', 'server_name'];
-const ACCESS_DIRECTIVES = ['allow', 'deny'];
+const ADDRESS_DIRECTIVES = ['allow', 'deny'];
+/** A location's own replaces that of the server. */
+const AUTH_DIRECTIVES = ['auth_basic', 'auth_basic_user_file', 'auth_request'];
+/** In a route's location, nginx would ignore the first, and the second would replace Roster's access log. */
+const HOST_DIRECTIVES = ['client_max_body_size', 'access_log'];
 
-const NESTING_MAX = 8;
-const WILDCARD = /[*?[]/;
-/** What {@link listMatches} expands as nginx does. The base of a relative path depends on how nginx is started. */
-const SUPPORTED_PATTERN = /^\/[^*?[\\]*\*[^*?[\\/]*$/;
+type Files = ReadonlyMap<string, readonly Statement[]>;
 
-/** An `include` that cannot be followed may hide access rules. */
-class UnsupportedInclude extends Error {}
-
-/** nginx reports the files that cannot be read. */
-function listIncludedFiles(pattern: string): string[] {
-  if (!WILDCARD.test(pattern)) return [resolve(dirname(MAIN_FILE), pattern)];
-  if (!SUPPORTED_PATTERN.test(pattern))
-    throw new UnsupportedInclude(
-      `include ${pattern}: a pattern must be an absolute path with one "*" in the file name`,
-    );
-  return existsSync(dirname(pattern)) ? listMatches(resolve(pattern)) : [];
-}
-
-/** Follows `include`. Returns only the names outside blocks. */
-function listNames(directives: readonly Directive[], depth: number): string[] {
-  return directives.flatMap(({ words: [name = '', pattern = ''], children }) => {
-    if (children !== undefined) listNames(children, depth);
-    if (name !== 'include') return name;
-    if (depth === NESTING_MAX)
-      throw new UnsupportedInclude(`include ${pattern}: includes form a cycle, or nest more than ${NESTING_MAX} deep`);
-    const included = listIncludedFiles(pattern).map((file) => parseDirectives(readFileOrEmpty(file)));
-    return [...new Set(included.flatMap((each) => listNames(each, depth + 1)))];
-  });
-}
-
-export function findIncludeFault(texts: IncludeTexts): string | undefined {
+function inspect(texts: IncludeTexts, findFault: (files: Files) => string | undefined): string | undefined {
   try {
-    return findConflict(new Map([...texts].map(([name, text]) => [name, listNames(parseDirectives(text), 0)])));
+    return findFault(new Map([...texts].map(([name, text]) => [name, listStatements(text)])));
   } catch (error) {
     if (error instanceof UnsupportedInclude) return error.message;
     throw error;
   }
 }
 
-function findConflict(directives: ReadonlyMap<string, readonly string[]>): string | undefined {
-  const has = (name: string, directive: string): boolean => directives.get(name)?.includes(directive) ?? false;
-  const inherited = ACCESS_DIRECTIVES.find((directive) => has(GLOBAL, directive));
-  if (inherited !== undefined)
-    return `move "${inherited}" to ${ALL_HOSTS}.conf, because a host's own rules would replace those in ${GLOBAL}.conf`;
-  for (const name of directives.keys()) {
-    if (name === GLOBAL) continue;
-    const reserved = RESERVED_DIRECTIVES.find((directive) => has(name, directive));
-    if (reserved !== undefined) return `"${reserved}" is set by Roster; define your own servers in ${GLOBAL}.conf`;
-    const earlier = name === ALL_HOSTS ? [] : [ALL_HOSTS, ...listIncludeNames(name).slice(0, -1)];
-    const allowing = has(name, 'deny') ? earlier.find((each) => has(each, 'allow')) : undefined;
-    if (allowing !== undefined)
-      return `"allow" in ${allowing}.conf would override "deny" in ${name}.conf, because nginx stops at the first matching rule`;
+const has = (files: Files, file: string, directive: string): boolean =>
+  files.get(file)?.some(({ name }) => name === directive) ?? false;
+
+export function findIncludeFault(texts: IncludeTexts): string | undefined {
+  return inspect(texts, (files) => {
+    const inherited = ADDRESS_DIRECTIVES.find((directive) => has(files, GLOBAL, directive));
+    if (inherited !== undefined)
+      return `move "${inherited}" to ${ALL_HOSTS}.conf, because a host's own rules would replace those in ${GLOBAL}.conf`;
+    const faults = [...files].map(([name, statements]) =>
+      isSnippetKey(name) ? findSnippetFault(texts.get(name)!, statements) : findHostFault(files, name),
+    );
+    return faults.find((fault) => fault !== undefined);
+  });
+}
+
+function findHostFault(files: Files, name: string): string | undefined {
+  if (name === GLOBAL) return undefined;
+  const reserved = RESERVED_DIRECTIVES.find((directive) => has(files, name, directive));
+  if (reserved !== undefined) return `"${reserved}" is set by Roster; define your own servers in ${GLOBAL}.conf`;
+  return findOverriddenDenial(
+    files,
+    name,
+    name === ALL_HOSTS ? [] : [ALL_HOSTS, ...listIncludeNames(name).slice(0, -1)],
+  );
+}
+
+function findOverriddenDenial(files: Files, name: string, earlier: readonly string[]): string | undefined {
+  const allowing = has(files, name, 'deny') ? earlier.find((each) => has(files, each, 'allow')) : undefined;
+  return (
+    allowing &&
+    `"allow" in ${allowing}.conf would override "deny" in ${name}.conf, because nginx stops at the first matching rule`
+  );
+}
+
+function findSnippetFault(text: string, statements: readonly Statement[]): string | undefined {
+  if (!endsWithDirective(text)) return 'a ";" or a brace is missing';
+  const misplaced = statements.find(({ name }) => HOST_DIRECTIVES.includes(name));
+  if (misplaced !== undefined) return `"${misplaced.name}" does not work in a snippet; move it to the host's file`;
+  const isPrivate = ({ values: [first = ''], children }: Statement): boolean =>
+    first.startsWith('@') || (first.startsWith('=') && children.some(({ name }) => name === 'internal'));
+  return statements.some((statement) => statement.name === 'location' && !isPrivate(statement))
+    ? `a location would take requests away from the host's routes; use "location @NAME", or "location = PATH" with "internal"`
+    : undefined;
+}
+
+/** Finds a file that would weaken another one in a route's location. */
+export function findOptionFault({ texts, snippets, grpc }: OptionFiles): string | undefined {
+  return inspect(texts, (files) => {
+    const names = [...files.keys()];
+    const faults = snippets.flatMap((snippet, at) => {
+      const earlier = names.slice(0, names.indexOf(snippet));
+      const isFollowed = grpc || at < snippets.length - 1;
+      return [
+        findOverriddenDenial(files, snippet, earlier),
+        findReplacedAuth(files, snippet, earlier),
+        isFollowed && files.get(snippet)!.some(breaks) && `"break" in ${snippet}.conf would skip later directives`,
+      ];
+    });
+    return [...faults, snippets.length > 0 && findOptionalRule(files)].find((fault) => typeof fault === 'string');
+  });
+}
+
+const breaks = ({ name, values, children }: Statement): boolean =>
+  name === 'break' || (name === 'rewrite' && values[2] === 'break') || (name === 'if' && children.some(breaks));
+
+function findReplacedAuth(files: Files, snippet: string, earlier: readonly string[]): string | undefined {
+  for (const directive of AUTH_DIRECTIVES.filter((each) => has(files, snippet, each))) {
+    const other = earlier.find((each) => has(files, each, directive));
+    if (other !== undefined)
+      return `"${directive}" is in both ${other}.conf and ${snippet}.conf, and nginx applies only one`;
   }
   return undefined;
+}
+
+function findOptionalRule(files: Files): string | undefined {
+  const names = [...files.keys()];
+  const isLenient = ({ name, values }: Statement): boolean => name === 'satisfy' && values[0] === 'any';
+  const lenient = names.find((name) => files.get(name)!.some(isLenient));
+  const restricts = (name: string): boolean =>
+    [...ADDRESS_DIRECTIVES, ...AUTH_DIRECTIVES].some((directive) => has(files, name, directive));
+  const other = names.find((name) => name !== lenient && [name, lenient ?? ''].some(isSnippetKey) && restricts(name));
+  return lenient && other && `"satisfy any" in ${lenient}.conf would make the rules in ${other}.conf optional`;
 }

@@ -2,7 +2,7 @@ import { dirname, join } from 'node:path';
 import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
 import { isAtLeast } from '../common/build.ts';
 import { type ProxyBuild, type ProxyDefinition, resolvePidFile } from '../common/setup.ts';
-import { findIncludeFault } from './include-faults.ts';
+import { findIncludeFault, findOptionFault } from './include-faults.ts';
 import { chooseDest, MAIN_FILE, substituteSample } from './main-file.ts';
 import { formatNginxTemplate } from './template.ts';
 
@@ -17,6 +17,11 @@ export const nginx: ProxyDefinition = {
   stopSignal: 'SIGQUIT',
   formatTemplate: formatNginxTemplate,
   findIncludeFault,
+  findOptionFault,
+  findTrustRequirement: ({ details }) =>
+    details.includes('--with-http_realip_module') && !details.includes('--without-http_geo_module')
+      ? undefined
+      : 'an nginx with the realip and geo modules',
   removeListeners: (config) => `${config.slice(0, config.indexOf('\nlog_format '))}}\n`,
 
   describePackaged: () => ({

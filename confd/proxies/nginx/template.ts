@@ -3,17 +3,20 @@ import { dirname, join } from 'node:path';
 import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
 import { PROBE_HEADER } from '../../routes/route-probe.ts';
 import { isAtLeast } from '../common/build.ts';
+import { UNREADABLE_PATH } from '../common/guards.ts';
 import {
+  ACME_PATH,
   ATTEMPTS_MAX,
   DOT_SEGMENT,
+  formatHttpsPort,
   HEADER,
   LOOP,
   type ProxyBuild,
-  REMOVED_HEADERS,
   type TemplateOptions,
   toSeconds,
   VALID_HOST,
 } from '../common/setup.ts';
+import { formatBuffering, REQUEST_HEADERS, RETRY_CONDITION } from './directives.ts';
 
 const CONNECTIONS_PER_WORKER = 8_192;
 
@@ -88,12 +91,41 @@ function formatHandshakeRejection(build: ProxyBuild): string {
   return 'ssl_certificate data:$roster_none; ssl_certificate_key data:$roster_none; set $roster_none "";';
 }
 
+function formatTrustedPeers({ trustedProxies }: TemplateOptions): string {
+  if (trustedProxies.length === 0) return '';
+  return `\ngeo $realip_remote_addr $roster_trusted { ${trustedProxies.map((range) => `${range} 1;`).join(' ')} }`;
+}
+
+/** The client is the last address in the header that is not a trusted proxy. */
+function formatForwarding({ trustedProxies }: TemplateOptions): string {
+  if (trustedProxies.length === 0) return '';
+  return `
+  ${trustedProxies.map((range) => `set_real_ip_from ${range};`).join(' ')}
+  real_ip_header X-Forwarded-For;
+  real_ip_recursive on;
+  set $roster_key $roster_trusted,$http_x_forwarded_proto;
+${['http', 'https'].map((scheme) => `  if ($roster_key ~* "^1(?:,.*)?, *${scheme}$") { set $roster_scheme ${scheme}; }`).join('\n')}`;
+}
+
+function formatRedirect({ redirectsToHttps, httpPort, httpsPort }: TemplateOptions): string {
+  if (!redirectsToHttps) return '';
+  const condition = `http(?!\\Q${ACME_PATH}\\E)/`;
+  return `
+{{- if $first.Certificate}}
+  set $roster_key "$roster_port $roster_scheme$uri";
+  if ($roster_key ~ "^:${httpPort} ${condition}") { return 308 https://$host${formatHttpsPort(httpsPort)}$request_uri; }
+  if ($roster_key ~ "^\\S* ${condition}") { return 308 https://$host$request_uri; }
+{{- end}}`;
+}
+
 export function formatNginxTemplate(options: TemplateOptions): string {
   const { build, hasAccessLog, httpPort } = options;
   const http2Defaults = listHttp2Defaults(build);
   const defaults = [...DEFAULTS, ...http2Defaults].map(
     (line) => `{{- if not (in $overridden "${line.split(' ')[0]}")}}\n  ${line};{{end}}`,
   );
+  const headers = Object.entries(REQUEST_HEADERS).map(([name, value]) => `  proxy_set_header ${name} ${value};`);
+  const noKeepAlive = isAtLeast(build, '1.29.7') ? '\n  keepalive 0;' : '';
   // An empty path selects stderr. /dev/stdout cannot be opened if it is a socket, as it is under systemd.
   const accessLog = `{{if .RunDir}}""{{else}}${findAccessLog(build)}{{end}} roster if=$roster_logged`;
   return `${HEADER}
@@ -109,6 +141,7 @@ ${formatMainStart(options)}
   if ($roster_location) { set $roster_internal 1; break; }
   set $roster_location @404;
   set $roster_logged 1;
+  set $roster_scheme $scheme;${formatForwarding(options)}
   set $roster_key "$request_method $remote_addr $http_${PROBE_HEADER.toLowerCase().replaceAll('-', '_')}";
   if ($roster_key = "OPTIONS 127.0.0.1 1") { set $roster_logged 0; set $roster_probe @$roster_site; }
   if ($host !~ "${VALID_HOST}") { return 400; }
@@ -116,8 +149,7 @@ ${formatMainStart(options)}
   if ($request_uri ~* "^[^?]*${DOT_SEGMENT}(/|%2f|[?#]|$)") { return 400; }
 {{- end}}
 
-{{- /* nginx's own retries would repeat a request that an instance has received. @retry never does. */}}
-{{- $buffered := "proxy_next_upstream off; proxy_request_buffering on; client_max_body_size 1m; client_body_buffer_size 1m; recursive_error_pages on; error_page 502 504 = @retry;"}}
+{{- $buffered := "${formatBuffering('@retry')}"}}
 
 {{- define "upstream"}}
 {{- range .Servers}}
@@ -126,7 +158,7 @@ ${formatMainStart(options)}
 {{- /* Errors on one URL count against an instance too. If they rule out every instance, the backups keep serving. */}}
 {{- if gt (len .Servers) 1}}{{range .Servers}}
   server {{.Endpoint}} weight={{.Weight}} max_fails=0 backup;
-{{- end}}{{end}}${isAtLeast(build, '1.29.7') ? '\n  keepalive 0;' : ''}
+{{- end}}{{end}}${noKeepAlive}
 {{- end}}
 
 {{- with certificates}}
@@ -134,14 +166,24 @@ ${formatMainStart(options)}
 {{- end}}
 
 log_format roster '$remote_addr - $remote_user [$time_local] "$request" $status $body_bytes_sent "$http_referer" "$http_user_agent" '
-                  'host="$host" route="$roster_route" instance="$upstream_addr" duration=$request_time';
+                  'host="$host" route="$roster_route" instance="$upstream_addr" duration=$request_time';${formatTrustedPeers(options)}
 {{with .GlobalInclude}}
 {{.}}
 {{end}}
-{{- if $}}{{range .Upstreams}}
+{{- if $}}{{range .Upstreams}}{{if .Sticky}}
+{{- /* Only a failed connection moves a client: to the next instance on the ring, where it would be after a removal. */}}
+upstream {{.Name}} {
+  hash $roster_session consistent;{{range .Servers}}
+  server {{.Endpoint}} weight={{.Weight}} max_fails=0;{{end}}${noKeepAlive}
+}
+upstream {{.Name}}.retry {
+  hash $roster_session consistent;{{range .Servers}}
+  server {{.Endpoint}} weight={{.Weight}} max_fails=1 fail_timeout=2s;{{end}}${noKeepAlive}
+}
+{{- else}}
 upstream {{.Name}} { {{- template "upstream" .}}
 }
-{{- end}}{{else}}{{range routes}}{{range .Routes}}{{if and .Servers (not .Inherited)}}
+{{- end}}{{end}}{{else}}{{range routes}}{{range .Routes}}{{if and .Servers (not .Inherited)}}
 upstream {{sha256sum .Upstream}} { {{- template "upstream" .}}
 }
 {{- end}}{{end}}{{end}}{{end}}
@@ -157,6 +199,7 @@ server {
   ${[DEFAULTS[0], ...http2Defaults].join('; ')};
   set $roster_site "";
   set $roster_route "";
+  ${['own', 'cookie', 'session', 'new_cookie'].map((name) => `set $roster_${name} "";`).join(' ')}
 {{- template "guards" $}}
   return 404;
 }
@@ -187,21 +230,20 @@ server {
 {{- /* A reused connection that the instance has just closed cannot be told from a crash, so none is reused. */}}
   set $roster_connection close;
   if ($http_upgrade ~* ^websocket$) { set $roster_connection upgrade; set $roster_upgrade websocket; }
-  if ($http_host ~ "(?<roster_suffix>:[0-9]+)$") { set $roster_port $roster_suffix; }
+  if ($http_host ~ "(?<roster_suffix>:[0-9]+)$") { set $roster_port $roster_suffix; }${formatRedirect(options)}
   set $roster_prefix "";
   set $roster_path "";
   set $roster_upstream "";
 ${defaults.join('\n')}
-  proxy_set_header Host $host$roster_port;
-  proxy_set_header Upgrade $roster_upgrade;
-  proxy_set_header Connection $roster_connection;
-  proxy_set_header X-Real-IP $remote_addr;
-  proxy_set_header X-Forwarded-For $remote_addr;
-  proxy_set_header X-Forwarded-Proto $scheme;
-  proxy_set_header X-Forwarded-Host $host$roster_port;
-  proxy_set_header X-Forwarded-Prefix $roster_prefix;
-${REMOVED_HEADERS.map((name) => `  proxy_set_header ${name} "";`).join('\n')}
-  proxy_set_header CDN-Loop "roster, $http_cdn_loop";
+${headers.join('\n')}
+{{- if $}}{{range $site := $sites}}{{with .Guards}}
+  set $roster_key "$roster_site $request_uri";
+  if ($roster_key ~* "^\\Q{{$site.Host}}\\E [^?]*${UNREADABLE_PATH}") { return 400; }
+  set $roster_key $roster_site$uri;
+{{- range .}}{{if .Path}}
+  if ($roster_key ~* "^\\Q{{$site.Host}}\\E{{.LoosePattern}}") { set $roster_guard "{{.Path}} $request_uri"; }
+  if ($roster_guard ~ "^(\\S+) (?!\\1(?:[/?]|$))") { return 400; }
+{{- end}}{{end}}{{end}}{{end}}{{end}}
 
   set $roster_key $roster_site$uri;
 {{- range $site := $sites}}{{range .Routes}}
@@ -213,6 +255,9 @@ ${REMOVED_HEADERS.map((name) => `  proxy_set_header ${name} "";`).join('\n')}
 {{- if or .Pattern (not $)}} set $roster_key ""; set $roster_site -;{{end}}
 {{- if .Strip}} set $roster_prefix {{.Path}};{{end}}
 {{- if not .Servers}} set $roster_location @503; }
+{{- else if and $ .Options}} set $roster_upstream {{$name}}; set $roster_location @{{$name}}; set $roster_own {{$name}}:;
+{{- with .Options.Cookie}} set $roster_cookie {{.}}; set $roster_session $cookie_{{.}};{{end}} }
+{{- .Options.Locations}}
 {{- else}} set $roster_upstream {{$name}}; set $roster_location @{{$name}}; }
   location @{{$name}} { {{$settings}} proxy_pass http://{{$name}}{{if .Strip}}$roster_uri{{end}}; }
   location @{{$name}}:stream { proxy_pass http://{{$name}}{{if .Strip}}$roster_uri{{end}}; }
@@ -231,10 +276,12 @@ ${REMOVED_HEADERS.map((name) => `  proxy_set_header ${name} "";`).join('\n')}
     if ($roster_key !~ "^(\\S*) \\1(?:/|(?=[?])|$)(?<roster_rest>.*)") { set $roster_location @400; set $roster_upstream ""; }
     set $roster_uri "";
     if ($roster_prefix) { set $roster_uri /$roster_rest; }
+    set $roster_key "$roster_cookie $roster_session";
+    if ($roster_key ~ "^\\S+ $") { set $roster_session $request_id; set $roster_new_cookie "$roster_cookie=$roster_session; Path=/; HttpOnly"; }
 {{- /* Once it has connected, nginx repeats neither a POST or PATCH nor a body that exceeds its buffer, so these can stream. */}}
     set $roster_key "$roster_upstream $request_method $content_length$http_transfer_encoding $server_protocol";
     if ($roster_key ~ "^\\S+ (?:POST |PATCH |\\S+ 0*[1-9][0-9]{6})") { set $roster_location $roster_location:stream; set $roster_key ""; }
-    if ($roster_key ~* "^\\S+ (?:\\S+ chunked|PUT  HTTP/[23])") { set $roster_location @once; }
+    if ($roster_key ~* "^\\S+ (?:\\S+ chunked|PUT  HTTP/[23])") { set $roster_location "@\${roster_own}once"; }
 {{- /* Jumps to a named location, which keeps the method and the raw path. */}}
     recursive_error_pages on;
     error_page 598 = $roster_location;
@@ -242,8 +289,7 @@ ${REMOVED_HEADERS.map((name) => `  proxy_set_header ${name} "";`).join('\n')}
   }
   location @once { proxy_next_upstream off; proxy_pass http://$roster_upstream$roster_uri; }
   location @retry {
-    if ($upstream_status ~ "(?<roster_status>50[24])$") { set $roster_location @$roster_status; }
-    if ($upstream_bytes_sent !~ "^0(?: : 0){0,${ATTEMPTS_MAX - 2}}$") { error_page 598 = $roster_location; return 598; }
+    ${RETRY_CONDITION}
     {{$settings}}
     proxy_pass http://$roster_upstream$roster_uri;
   }

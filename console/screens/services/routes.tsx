@@ -33,6 +33,8 @@ const ROUTE_BADGES: Readonly<Record<RouteState, readonly [Shape, string, string]
   failed: ['fail', 'Update failed', 'bad'],
   pending: ['wait', 'Pending', ''],
   unserved: ['fail', 'Not served', 'bad'],
+  refused: ['fail', 'Refused (503)', 'bad'],
+  unsupported: ['fail', 'Options not supported', 'bad'],
   unconfirmed: ['wait', 'Reload not confirmed', ''],
   unknown: ['wait', 'Status unknown', 'warn'],
 };

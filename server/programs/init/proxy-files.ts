@@ -6,6 +6,7 @@ import {
   DEFAULT_PROXY_SETTINGS,
   PROXY_NAMES,
   type ProxyName,
+  type ProxyOptions,
   type ProxySettings,
 } from '../../../confd/proxies/common/settings.ts';
 import { GENERATED_MARK, RESOURCE_NAME, TEMPLATE_NAME } from '../../../confd/proxies/common/setup.ts';
@@ -138,7 +139,11 @@ function parseSetup(resourceText = '', templateText = '', probePort?: number): S
     const kind = reload.confirmation?.kind;
     const owner = PROXY_NAMES.find((each) => dest.startsWith(`/etc/${each}/`));
     const name = proxy?.name ?? owner ?? (kind === 'status' ? 'caddy' : kind);
-    const { httpPort, httpsPort, hasAccessLog, oldWorkerTimeoutMs } = proxy ?? {
+    const {
+      socket: _socket,
+      standalone: _standalone,
+      ...settings
+    }: Omit<ProxyOptions, 'name'> = proxy ?? {
       ...DEFAULT_PROXY_SETTINGS,
       // An edited template may not reveal its HTTP port, which is also the default probe port.
       httpPort: probePort ?? DEFAULT_PROXY_SETTINGS.httpPort,
@@ -146,7 +151,7 @@ function parseSetup(resourceText = '', templateText = '', probePort?: number): S
     };
     return (
       name && {
-        settings: { name, httpPort, httpsPort, hasAccessLog, oldWorkerTimeoutMs },
+        settings: { ...settings, name },
         dest,
         socket: reload.haproxySocket,
         hasSettings: proxy !== undefined,

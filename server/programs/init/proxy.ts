@@ -1,6 +1,7 @@
 /** `roster init renderer --proxy`: writes the settings with which the renderer serves the routes. */
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { UNVERIFIED_CA } from '../../../confd/proxies/common/settings.ts';
 import { checkProxyFlags, defineProxyFlags, parseRoutePolicy, ROUTE_FLAGS } from '../../../confd/proxies/flags.ts';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { toEnvVarName } from '../../../lib/flags/environment.ts';
@@ -34,6 +35,8 @@ export async function planRouting(file: SettingsFile, flags: Flags): Promise<Pro
   const certificates = values['certificate-dir'] && resolve(values['certificate-dir']);
   if (certificates !== '' && !existsSync(certificates)) throw setupError(`${certificates} does not exist`);
   if (certificates !== '' && values.output === '') grantFileOwnership(SERVICES.renderer, [certificates]);
+  const ca = values['proxy-upstream-ca'];
+  if (![UNVERIFIED_CA, ''].includes(ca) && !existsSync(ca)) throw setupError(`${resolve(ca)} does not exist`);
   const resolved = { ...values, confdir: resolve(values.confdir), 'certificate-dir': certificates };
   const names = (['confdir', ...Object.keys(ROUTE_FLAGS)] as (keyof typeof resolved)[]).filter((name) =>
     given.has(name),

@@ -1,9 +1,10 @@
 import { parse } from 'smol-toml';
 import { describe, expect, it } from 'vitest';
-import type { ProxySettings } from '../../../confd/proxies/common/settings.ts';
+import { DEFAULT_PROXY_SETTINGS, type ProxySettings } from '../../../confd/proxies/common/settings.ts';
 import { formatResource, replaceSettings } from '../../../confd/proxies/resource-text.ts';
 
 const SETTINGS: ProxySettings = {
+  ...DEFAULT_PROXY_SETTINGS,
   name: 'nginx',
   httpPort: 8080,
   httpsPort: 8443,

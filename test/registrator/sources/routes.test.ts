@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { boundRouteList, DECLARED_ROUTE_CHARS_MAX, declareRoutes } from '../../../model/routes/declaration.ts';
-import { INSTANCE_ROUTES_MAX, parseDeclaredRoutes, splitRoutes } from '../../../model/routes/route.ts';
+import { boundRouteList, declareRoutes } from '../../../model/routes/declaration.ts';
+import { INSTANCE_ROUTES_MAX, parseDeclaredRoutes, ROUTE_CHARS_MAX, splitRoutes } from '../../../model/routes/route.ts';
 import { type Instance, parseInstanceDocument } from '../../../model/services/instance.ts';
 import { serializeInstance } from '../../../model/services/layout.ts';
 import { PLACEHOLDER_CONTEXT } from '../../../registrator/definitions/consul/config-file.ts';
@@ -97,7 +97,7 @@ describe('every source', () => {
   });
 
   it('never changes which routes are valid by bounding them', () => {
-    expect(LONGEST_ROUTE.length).toBeLessThan(DECLARED_ROUTE_CHARS_MAX);
+    expect(LONGEST_ROUTE.length).toBeLessThan(ROUTE_CHARS_MAX);
     const property = fc.property(hostileRoutes, (texts) => {
       const { routes } = declareRoutes(texts);
       const [bounded, whole] = [parseDeclaredRoutes(routes), parseDeclaredRoutes(texts.flatMap(splitRoutes))];

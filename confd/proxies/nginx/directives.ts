@@ -1,0 +1,25 @@
+/** The directives that the template shares with the locations of routes that have options. */
+import { ATTEMPTS_MAX, REMOVED_HEADERS } from '../common/setup.ts';
+
+/** By name. An empty value removes the header. */
+export const REQUEST_HEADERS: Readonly<Record<string, string>> = {
+  Host: '$host$roster_port',
+  Upgrade: '$roster_upgrade',
+  Connection: '$roster_connection',
+  'X-Real-IP': '$remote_addr',
+  'X-Forwarded-For': '$remote_addr',
+  'X-Forwarded-Proto': '$roster_scheme',
+  'X-Forwarded-Host': '$host$roster_port',
+  'X-Forwarded-Prefix': '$roster_prefix',
+  ...Object.fromEntries(REMOVED_HEADERS.map((name) => [name, '""'])),
+  'CDN-Loop': '"roster, $http_cdn_loop"',
+};
+
+/** nginx's own retries would repeat a request that an instance has received. The location `retry` never does. */
+export const formatBuffering = (retry: string): string =>
+  'proxy_next_upstream off; proxy_request_buffering on; client_max_body_size 1m; client_body_buffer_size 1m; ' +
+  `recursive_error_pages on; error_page 502 504 = ${retry};`;
+
+/** Starts a retry location. It answers with the error once an instance may have received the request. */
+export const RETRY_CONDITION = `if ($upstream_status ~ "(?<roster_status>50[24])$") { set $roster_location @$roster_status; }
+    if ($upstream_bytes_sent !~ "^0(?: : 0){0,${ATTEMPTS_MAX - 2}}$") { error_page 598 = $roster_location; return 598; }`;

@@ -1,0 +1,142 @@
+/**
+ * Writes the locations of a route with options. Unlike other routes, it shares none, because every attempt to reach an
+ * instance must pass its snippets.
+ */
+import { hasOptions } from '../../routes/refusals.ts';
+import { ATTEMPTS_MAX } from '../common/setup.ts';
+import type { AppliedOptions, ProxyRoute, ProxySite } from '../common/sites.ts';
+import { formatBuffering, REQUEST_HEADERS, RETRY_CONDITION } from './directives.ts';
+import { listStatements, type Statement } from './included-files.ts';
+import { parseDirectives } from './syntax.ts';
+
+/** A location inherits each of these lists only if it adds nothing to it, so it has to repeat the inherited part. */
+const LISTS = [
+  'allow deny',
+  'add_header',
+  'add_trailer',
+  'auth_request_set',
+  'grpc_hide_header',
+  'limit_conn',
+  'limit_req',
+  'mirror',
+  'proxy_cookie_domain',
+  'proxy_cookie_flags',
+  'proxy_cookie_path',
+  'proxy_hide_header',
+  'proxy_pass_header',
+  'proxy_redirect',
+  'sub_filter',
+].map((names) => names.split(' '));
+/** HTTP/2 forbids these. */
+const HOP_HEADERS = ['upgrade', 'connection'];
+
+type Parse = (text: string) => readonly Statement[];
+
+/** The directives around a location. */
+interface Context {
+  readonly global: readonly Statement[];
+  readonly host: readonly Statement[];
+}
+
+/** `sites` have their final upstream names. The snippets' own locations join the site's include files. */
+export function addLocations(sites: readonly ProxySite<ProxyRoute>[], globalInclude: string): ProxySite<ProxyRoute>[] {
+  const parsed = new Map<string, readonly Statement[]>();
+  const parse: Parse = (text) => parsed.get(text) ?? parsed.set(text, listStatements(text)).get(text)!;
+  return sites.map((site) => {
+    if (!hasOptions(site)) return site;
+    const context = { global: parse(globalInclude), host: site.includes.flatMap(parse) };
+    const snippets = new Set(site.routes.flatMap(({ options }) => (options ? options.includes : [])));
+    const routes = site.routes.map((route) => {
+      const { options } = route;
+      return options
+        ? { ...route, options: { ...options, locations: formatLocations(route, options, context, parse) } }
+        : route;
+    });
+    return { ...site, routes, includes: [...site.includes, ...[...snippets].flatMap((text) => split(text).locations)] };
+  });
+}
+
+/** nginx allows no location within a named one. */
+function split(snippet: string): { rest: string; locations: string[] } {
+  const blocks = parseDirectives(snippet).filter(({ words }) => words[0] === 'location');
+  return {
+    rest: blocks.reduceRight((text, { start, end }) => text.slice(0, start) + text.slice(end), snippet),
+    locations: blocks.map(({ start, end }) => snippet.slice(start, end)),
+  };
+}
+
+function formatLocations(route: ProxyRoute, options: AppliedOptions, context: Context, parse: Parse): string {
+  const { upstream, strip, pattern } = route;
+  const added = [...options.includes.map((text) => split(text).rest), formatSettings(options)].join('\n');
+  const own = parse(added);
+  const body = [...repeatLists(own, context, options.grpc), ...listHeaders(own, context, options.grpc), added];
+  const errorPages = select(context.host, 'error_page');
+  const formatLocation = (suffix: string, before: string, pass: string): string => {
+    const hasErrorPages = before.includes('error_page') || own.some(({ name }) => name === 'error_page');
+    const lines = [before, ...body, ...(hasErrorPages ? errorPages : []), pass].filter((line) => line !== '');
+    return `\n  location @${upstream}${suffix} {\n${lines.join('\n')}\n  }`;
+  };
+  const tls = options.https ? 's' : '';
+  if (options.grpc) {
+    const pass = `${strip ? `rewrite ^${pattern}/?(.*) /$1 break; ` : ''}grpc_pass grpc${tls}://${upstream};`;
+    const once = ['', ':once'].map((suffix) => formatLocation(suffix, 'grpc_next_upstream off;', pass));
+    return [...once, formatLocation(':stream', '', pass)].join('');
+  }
+  const pass = (name: string): string => `proxy_pass http${tls}://${name}${strip ? '$roster_uri' : ''};`;
+  const buffering = formatBuffering(`@${upstream}:retry`);
+  return [
+    formatLocation('', buffering, pass(upstream)),
+    formatLocation(':stream', '', pass(upstream)),
+    formatLocation(':once', 'proxy_next_upstream off;', pass(upstream)),
+    formatLocation(':retry', `${RETRY_CONDITION}\n${buffering}`, pass(options.sticky ? `${upstream}.retry` : upstream)),
+  ].join('');
+}
+
+function formatSettings({ grpc, https, sticky, timeout, caFile }: AppliedOptions): string {
+  const verification = ['ssl_verify on', 'ssl_verify_depth 5', `ssl_trusted_certificate "${caFile}"`];
+  const settings = [
+    ...(grpc ? ['connect_timeout 1s', `next_upstream_tries ${ATTEMPTS_MAX}`, 'buffer_size 16k'] : []),
+    ...(timeout ? [`read_timeout ${timeout}`, `send_timeout ${timeout}`] : []),
+    ...(https ? ['ssl_server_name on', 'ssl_name $host', 'ssl_protocols TLSv1.2 TLSv1.3'] : []),
+    ...(caFile ? verification : []),
+  ];
+  return [
+    ...settings.map((setting) => `${grpc ? 'grpc' : 'proxy'}_${setting};`),
+    // A streaming call's request is a body that never ends.
+    ...(grpc && timeout ? [`client_body_timeout ${timeout};`] : []),
+    ...(sticky ? ['add_header Set-Cookie $roster_new_cookie always;'] : []),
+  ].join(' ');
+}
+
+const select = (statements: readonly Statement[], ...names: string[]): string[] =>
+  statements.flatMap(({ name, text }) => (names.includes(name) ? text : []));
+
+/** Omits the error pages, which have to follow those of the location. */
+function repeatLists(own: readonly Statement[], { global, host }: Context, grpc: boolean): string[] {
+  const hidden = grpc ? select([...host, ...own], 'proxy_hide_header').map(toGrpc) : [];
+  const isExtended = (names: readonly string[]): boolean =>
+    select(own, ...names).length > 0 || (hidden.length > 0 && names.includes('grpc_hide_header'));
+  const inherited = LISTS.filter(isExtended).flatMap((names) =>
+    select(select(host, ...names).length > 0 ? host : global, ...names),
+  );
+  return [...inherited, ...hidden];
+}
+
+const toGrpc = (text: string): string => text.replace(/^proxy_/, 'grpc_');
+
+/** A more specific file replaces a header. gRPC has its own directive, but gets the headers that are set for HTTP too. */
+function listHeaders(own: readonly Statement[], { host }: Context, grpc: boolean): string[] {
+  const directive = grpc ? 'grpc_set_header' : 'proxy_set_header';
+  if (!grpc && select(own, directive).length === 0) return [];
+  const headers = new Map(
+    Object.entries(REQUEST_HEADERS).map(([name, value]) => [name.toLowerCase(), `proxy_set_header ${name} ${value};`]),
+  );
+  for (const statement of [...host, ...own]) {
+    const { name, values, text } = statement;
+    const header = values[0]?.toLowerCase() ?? '';
+    if (name === directive && own.includes(statement)) headers.delete(header);
+    else if (name === directive || name === 'proxy_set_header') headers.set(header, text);
+  }
+  if (!grpc) return [...headers.values()];
+  return [...headers].flatMap(([name, text]) => (HOP_HEADERS.includes(name) ? [] : toGrpc(text)));
+}

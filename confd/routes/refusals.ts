@@ -1,0 +1,42 @@
+/** A route is never served without its options. It answers 503 instead, and the report says why. */
+import type { RoutedSite, SiteRoute } from '../../lib/go-template/routes.ts';
+import { isProtected } from '../../model/routes/options.ts';
+import { REPORTED_ITEMS_MAX, type RefusedRoute } from '../../model/routing-report.ts';
+
+/** The reason for each route's name. */
+export type Refusals = ReadonlyMap<string, string>;
+
+const TEMPLATE_REASON = 'the template does not apply route options; use the built-in template';
+
+export const withoutServers = (route: SiteRoute): SiteRoute => ({ ...route, servers: [], weightedEndpoints: '' });
+
+export const hasOptions = ({ routes }: RoutedSite): boolean => routes.some(({ options }) => options);
+
+export function toRefusedRoutes(refusals: Refusals): RefusedRoute[] {
+  const all = [...refusals].map(([route, reason]) => ({ route, reason }));
+  if (all.length <= REPORTED_ITEMS_MAX) return all;
+  const reason = `${all.length} routes are refused, and this may be one of them; see the renderer's log`;
+  return [...all.slice(0, REPORTED_ITEMS_MAX - 1), { reason }];
+}
+
+/**
+ * Returns the sites for a template that knows nothing of options. It would let `/ADMIN` reach a service through a route
+ * next to its protected `/admin`, so such routes are refused too.
+ */
+export function refuseOptions(sites: readonly RoutedSite[]): { sites: readonly RoutedSite[]; refusals: Refusals } {
+  const refusals = new Map<string, string>();
+  for (const { routes } of sites.filter(hasOptions)) {
+    const guarded = new Map(
+      routes.flatMap(({ options, service, name }) => (isProtected(options) ? [[service, name]] : [])),
+    );
+    for (const { options, service, name } of routes) {
+      if (options) refusals.set(name, TEMPLATE_REASON);
+      else if (guarded.has(service))
+        refusals.set(name, `it would expose ${guarded.get(service)}, because ${TEMPLATE_REASON}`);
+    }
+  }
+  if (refusals.size === 0) return { sites, refusals };
+  const strip = (route: SiteRoute): SiteRoute =>
+    refusals.has(route.name) ? withoutServers({ ...route, options: false }) : route;
+  return { sites: sites.map((site) => ({ ...site, routes: site.routes.map(strip) })), refusals };
+}
