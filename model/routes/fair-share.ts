@@ -5,8 +5,6 @@ export interface Demand {
   readonly cost: number;
   /** Admitted before all other demands. */
   readonly isPreferred: boolean;
-  /** If this demand is rejected, so are all others of its service. */
-  readonly isEssential?: boolean;
 }
 
 /**
@@ -16,10 +14,10 @@ export interface Demand {
 export function admitFairly<T>(items: readonly T[], limit: number, describe: (item: T) => Demand): Set<T> {
   const totals = new Map<string, number>();
   const queue = items.map((item) => {
-    const { service, cost, isPreferred, isEssential } = describe(item);
+    const { service, cost, isPreferred } = describe(item);
     const total = (totals.get(service) ?? 0) + cost;
     totals.set(service, total);
-    return { item, service, cost, total, isPreferred, isEssential };
+    return { item, cost, total, isPreferred };
   });
   queue.sort((a, b) => Number(b.isPreferred) - Number(a.isPreferred) || a.total - b.total);
   const admitted = new Set<T>();
@@ -29,9 +27,5 @@ export function admitFairly<T>(items: readonly T[], limit: number, describe: (it
     remaining -= cost;
     admitted.add(item);
   }
-  const incomplete = new Set(
-    queue.flatMap((each) => (each.isEssential && !admitted.has(each.item) ? each.service : [])),
-  );
-  for (const { item, service } of queue) if (incomplete.has(service)) admitted.delete(item);
   return admitted;
 }
