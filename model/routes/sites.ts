@@ -5,10 +5,9 @@
 import { compareCodeUnits, groupBy } from '../grouping.ts';
 import type { RoutePolicy } from '../routing-report.ts';
 import type { Claim, RouteProblem } from './claims.ts';
-import { admitFairly } from './fair-share.ts';
 import { ANY_DOMAIN, findOwners } from './policy.ts';
 import { isWildcard, isWithinPath, parseHost, toWildcard } from './route.ts';
-import { describeProblem, type RouteTable, toDemand } from './table.ts';
+import { admitClaims, describeProblem, type RouteTable, toDemand } from './table.ts';
 
 /** Like the table's own limit, for the repeated routes. */
 export const INHERITED_COST_MAX = 30_000;
@@ -50,7 +49,7 @@ export function arrangeSites(
   const copies = new Map<Claim, number>();
   for (const site of sites)
     for (const claim of listInheritable(site, byHost, policy)) copies.set(claim, (copies.get(claim) ?? 0) + 1);
-  const admitted = admitFairly([...copies.keys()], INHERITED_COST_MAX, (claim) => {
+  const admitted = admitClaims([...copies.keys()], INHERITED_COST_MAX, (claim) => {
     const demand = toDemand(claim, policy);
     return { ...demand, cost: demand.cost * (copies.get(claim) ?? 0) };
   });

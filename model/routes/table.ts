@@ -5,7 +5,7 @@ import type { Claim, RouteProblem, ServiceClaims } from './claims.ts';
 import { admitFairly, type Demand } from './fair-share.ts';
 import { isProtected } from './options.ts';
 import { findAssignedDomain, findRouteRejection } from './policy.ts';
-import { formatRoute, formatRouteKey, type Route } from './route.ts';
+import { formatRoute, formatRouteKey, type Route, toWildcard } from './route.ts';
 import { estimateShares, sumWeights } from './upstream.ts';
 
 /**
@@ -49,7 +49,7 @@ export function buildRouteTable(
     if (winners.has(key) || findRouteRejection(policy, service, route) !== undefined) continue;
     winners.set(key, { route, service, instances: [], usable: [] });
   }
-  const admitted = admitFairly([...winners.values()], TABLE_COST_MAX, (claim) => toDemand(claim, policy));
+  const admitted = admitClaims([...winners.values()], TABLE_COST_MAX, (claim) => toDemand(claim, policy));
   for (const claim of winners.values()) {
     if (admitted.has(claim) || claim.instances.length === 0 || isPlaceholder(claim)) continue;
     problems.push(describeProblem(claim, 'limit', 'there are too many routes and instances for one renderer'));
@@ -82,6 +82,18 @@ function describeConflict(winner: Claim, loser: Claim): string {
     : `the route is served by ${winner.service}`;
 }
 
+/** The requests for a protected route that is over the limit must not reach its service through a broader route. */
+export function admitClaims(claims: readonly Claim[], limit: number, describe: (claim: Claim) => Demand): Set<Claim> {
+  const admitted = admitFairly(claims, limit, describe);
+  const exposed = new Set(
+    claims
+      .filter((claim) => !admitted.has(claim) && isProtected(claim.route.options))
+      .flatMap(({ service, route: { host } }) => [host, toWildcard(host), ''].map((each) => `${each}/${service}`)),
+  );
+  if (exposed.size === 0) return admitted;
+  return new Set([...admitted].filter(({ service, route }) => !exposed.has(`${route.host}/${service}`)));
+}
+
 export function toDemand({ route, service, usable }: Claim, policy: RoutePolicy): Demand {
   const isPreferred = findAssignedDomain(policy, route.host) !== undefined;
   // nginx's hash ring for sticky routes grows with the weights.
@@ -90,7 +102,6 @@ export function toDemand({ route, service, usable }: Claim, policy: RoutePolicy)
     service,
     cost: ROUTE_COST + (route.options ? OPTIONS_COST : 0) + shares,
     isPreferred,
-    isEssential: isProtected(route.options),
   };
 }
 

@@ -478,6 +478,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   ],
   'confd/targets': ['confd/resources', 'confd/reload', 'confd/keys', 'model', 'lib/formats', 'lib/host', 'lib/process'],
   'confd/render': [
+    'confd/routes',
     'confd/events.ts',
     'confd/targets',
     'confd/resources',

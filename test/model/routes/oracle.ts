@@ -7,6 +7,8 @@ export interface Declaration {
   readonly path: string;
   readonly strip: boolean;
   readonly isHealthy: boolean;
+  /** Each starts with a colon. */
+  readonly options?: readonly string[];
 }
 
 export type Domains = Readonly<Record<string, readonly string[]>>;
@@ -18,8 +20,11 @@ export interface Outcome {
   readonly url?: string;
 }
 
-export const formatDeclaration = ({ host, path, strip }: Declaration): string =>
-  `${`${host}${path}` || '/'}${strip ? ':strip' : ''}`;
+export const formatDeclaration = ({ host, path, strip, options = [] }: Declaration): string =>
+  `${`${host}${path}` || '/'}${strip ? ':strip' : ''}${options.join('')}`;
+
+export const MISSPELLED_OPTION = ':ues=a';
+export const isMisspelled = ({ options = [] }: Declaration): boolean => options.includes(MISSPELLED_OPTION);
 
 function mayServe(domains: Domains, service: string, host: string): boolean {
   const [domain] = Object.keys(domains)
@@ -35,24 +40,33 @@ function rankHost(pattern: string, host: string): number {
   return pattern === '' ? 1 : 0;
 }
 
-/** `declarations` are in the order of registration. Hostless routes are allowed. */
+/**
+ * Returns the routes that match a host, in matching order. `declarations` are in the order of registration. Hostless routes
+ * are allowed.
+ */
+export function listRoutes(declarations: readonly Declaration[], domains: Domains, hostHeader: string): Declaration[] {
+  const host = hostHeader.toLowerCase().replace(/:\d+$/, '').replace(/\.$/, '');
+  const allowed = declarations.filter((each) => mayServe(domains, each.service, each.host));
+  const winners = allowed.filter((each) => {
+    const rivals = allowed.filter((other) => other.host === each.host && other.path === each.path);
+    const valid = rivals.filter((rival) => !isMisspelled(rival));
+    return each === (valid.find(({ isHealthy }) => isHealthy) ?? valid[0] ?? rivals[0]);
+  });
+  return winners
+    .filter((each) => rankHost(each.host, host) > 0 && mayServe(domains, each.service, host))
+    .sort((a, b) => rankHost(b.host, host) - rankHost(a.host, host) || b.path.length - a.path.length);
+}
+
+export const isUnder = (prefix: string, path: string): boolean => path === prefix || path.startsWith(`${prefix}/`);
+
 export function predict(
   declarations: readonly Declaration[],
   domains: Domains,
   hostHeader: string,
   url: string,
 ): Outcome {
-  const host = hostHeader.toLowerCase().replace(/:\d+$/, '').replace(/\.$/, '');
-  const allowed = declarations.filter((each) => mayServe(domains, each.service, each.host));
-  const winners = allowed.filter((each) => {
-    const rivals = allowed.filter((other) => other.host === each.host && other.path === each.path);
-    return each === (rivals.find(({ isHealthy }) => isHealthy) ?? rivals[0]);
-  });
-  const select = (path: string) =>
-    winners
-      .filter((each) => rankHost(each.host, host) > 0 && mayServe(domains, each.service, host))
-      .filter((each) => path === each.path || path.startsWith(`${each.path}/`))
-      .sort((a, b) => rankHost(b.host, host) - rankHost(a.host, host) || b.path.length - a.path.length)[0];
+  const routes = listRoutes(declarations, domains, hostHeader);
+  const select = (path: string) => routes.find((each) => isUnder(each.path, path));
   const raw = url.split('?')[0]!;
   const decoded = decodeURIComponent(raw);
   if (decoded.split('/').some((segment) => segment === '.' || segment === '..')) return { status: 400 };
@@ -60,7 +74,7 @@ export function predict(
   const variants = [decoded, raw.replace(/\/+/g, '/'), decoded.replace(/\/+/g, '/')];
   if (variants.some((path) => select(path) !== route)) return { status: 400 };
   if (route === undefined) return { status: 404 };
-  if (!route.isHealthy) return { status: 503 };
+  if (!route.isHealthy || isMisspelled(route)) return { status: 503 };
   const rest = route.strip ? url.slice(route.path.length) : url;
   return { status: 200, service: route.service, url: rest.startsWith('/') ? rest : `/${rest}` };
 }
@@ -88,7 +102,7 @@ export const domains: fc.Arbitrary<Domains> = fc.dictionary(
   { maxKeys: 3 },
 );
 
-const hostHeader = fc
+export const hostHeader = fc
   .tuple(
     fc.constantFrom(...NAMES, 'c.a.localhost', 'c.b.localhost', 'c.c.b.localhost', 'c.a.b.localhost', 'axb.localhost'),
     fc.constantFrom('', '', '', '.', ':80', '.:8080'),

@@ -3,10 +3,12 @@ import { describe, expect, it } from 'vitest';
 import { isForbiddenAddress } from '../../../lib/host/forbidden-address.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { canonicalizeAddress, classifyAddress } from '../../../model/routes/address-class.ts';
+import { declareRoutes } from '../../../model/routes/declaration.ts';
 import { parseDomains } from '../../../model/routes/policy.ts';
 import {
   formatRoute,
   formatRouteKey,
+  type InvalidRoute,
   parseDeclaredRoutes,
   parseRoute,
   type Route,
@@ -25,6 +27,11 @@ describe('the grammar', () => {
     ['*.example.com/Api/v1.0/:strip', '*.example.com/Api/v1.0:strip'],
     ['/.well-known', '/.well-known'],
     ['/', '/'],
+    [
+      'a.com/x:use=b:timeout=1h30m:sticky:strip:use=a:https:grpc:use=b',
+      'a.com/x:strip:grpc:https:sticky:timeout=90m:use=a:use=b',
+    ],
+    ['db:timeout=90s:timeout=1m', 'db:timeout=90s'],
   ])('reads %s as %s', (text, canonical) => {
     expect(formatRoute(parse(text))).toBe(canonical);
   });
@@ -34,6 +41,13 @@ describe('the grammar', () => {
     ['https://a.com', 'remove the scheme'],
     ['a.com:8080/x', 'remove the port'],
     ['a.com/x:trim', 'unknown option'],
+    ['a.com:Sticky', 'unknown option'],
+    ['a.com:', 'unknown option'],
+    ['a.com:use', 'name of one snippet'],
+    ['a.com:use=../global', 'name of one snippet'],
+    ['a.com:timeout=600', 'takes a duration'],
+    ['a.com:timeout=0s', 'takes a duration'],
+    [`a.com${':use=a'.repeat(70)}`, 'longer than 400'],
     ['"a.com"', 'remove the quotes'],
     ["'a.com/x:strip'", 'remove the quotes'],
     ['a.com b.com', 'separate routes with commas'],
@@ -67,6 +81,24 @@ describe('the grammar', () => {
       }),
       { numRuns: scaleRuns(5_000) },
     );
+  });
+
+  it.each([
+    ['a.com/x:ues=sso', 'a.com/x:invalid'],
+    ['a.com/x : use = sso', 'a.com/x:invalid'],
+    ['a.com/x:use=sso"', 'a.com/x:invalid'],
+    [`a.com/x${':use=a'.repeat(70)}`, 'a.com/x:invalid'],
+    ['a.com:8080/x:use=sso', undefined],
+    ['https://a.com/x:use=sso', undefined],
+    ['a.com/x y', undefined],
+  ])('keeps the requests for %j away from other routes as %j', (text, expected) => {
+    const [{ placeholder }] = parseDeclaredRoutes(declareRoutes([text]).routes).invalid as [InvalidRoute];
+    expect(placeholder && formatRoute(placeholder)).toBe(expected);
+  });
+
+  it('skips open routes rather than protected ones', () => {
+    const texts = [...Array.from({ length: 70 }, (_, index) => `/${index}`), '/admin:use=sso'];
+    expect(parseDeclaredRoutes(declareRoutes(texts).routes).routes.map(formatRoute)).toContain('/admin:use=sso');
   });
 
   it('skips the routes beyond the limit with one explanation', () => {

@@ -109,6 +109,39 @@ it.each([
   expect(problems).toMatchObject([{ kind: 'rejected', reason: expect.stringContaining(reason) }]);
 });
 
+it.each<[string, Partial<Registration>[], string[]]>([
+  [
+    'snippets, stickiness and the longest timeout apply to all',
+    [{ routes: ['a:use=b:timeout=2m'] }, { routes: ['a:sticky:use=a:timeout=1m'] }, {}],
+    ['a:sticky:timeout=2m:use=a:use=b web 3'],
+  ],
+  ['an instance that is not in use has no say', [{ routes: ['a:use=a'], state: 'draining' }, {}], ['a web 1']],
+  [
+    'the oldest healthy one decides the protocol',
+    [{ state: 'failing' }, { routes: ['a:grpc'] }, { routes: ['a:use=a'] }],
+    ['a:grpc:use=a web 1'],
+  ],
+  ['one with an invalid option gets no requests', [{ routes: ['a', 'a:ues=a'] }, {}], ['a web 1']],
+  [
+    "an invalid option yields to another service's unhealthy route",
+    [{ routes: ['a:ues=a'] }, { service: 'other', state: 'failing' }],
+    ['a other 0'],
+  ],
+  ['an invalid option otherwise keeps the route', [{ routes: ['a:ues=a'] }], ['a:invalid web 0']],
+])('among instances that disagree, %s', (_name, registrations, expected) => {
+  expect(build(registrations.map((fields) => ({ service: 'web', routes: ['a'], ...fields }))).routes).toEqual(expected);
+});
+
+it("does not let a service's broader routes expose its protected route that is over the limit", () => {
+  const instances = Array.from({ length: 300 }, (_, port) => ({ port: port + 1, weight: 256 }));
+  const routes = ['a.com', '*.com', 'c.com', 'a.com/admin:sticky:use=sso'];
+  const registrations = [
+    ...instances.map((fields) => ({ service: 'web', routes, ...fields })),
+    { service: 'other', routes: ['b.com'] },
+  ];
+  expect(build(registrations).routes).toEqual(['b.com other 1', 'c.com web 300']);
+});
+
 it('retains a route unless it is declared again or the policy now rejects it', () => {
   const retained = ['a.com/x', 'a.com/y', 'b.com/x'].map((text) => ({
     route: parseRoute(text) as Route,
