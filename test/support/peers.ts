@@ -19,6 +19,7 @@ const DEBIAN_PACKAGES = {
   busybox: 'busybox-static',
   python3: 'python3',
   gunicorn: 'gunicorn',
+  'django-admin': 'python3-django',
   'php-fpm': 'php-fpm',
   zsh: 'zsh',
   'consul.py': 'python3-consul',

@@ -19,6 +19,8 @@ const hostileFragment = fc.constantFrom(
   '\x1b[2J',
   '\x7f',
   ':strip',
+  ':use=',
+  ':timeout=',
   ':80',
   'http://',
   '*.',
@@ -62,7 +64,10 @@ export const validRoute: fc.Arbitrary<string> = fc.oneof(
   {
     weight: 20,
     arbitrary: fc
-      .tuple(fc.oneof(host, path, joinParts(host, path)), fc.constantFrom('', '', ':strip'))
+      .tuple(
+        fc.oneof(host, path, joinParts(host, path)),
+        fc.constantFrom('', '', '', ':strip', ':strip', ':sticky:timeout=90s'),
+      )
       .map((parts) => parts.join('')),
   },
   { weight: 1, arbitrary: fc.constantFrom('/', LONGEST_ROUTE) },

@@ -1,12 +1,12 @@
 /** A store, a renderer that runs a real proxy, and services that describe the requests they receive. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdir, mkdtemp, readFile, rm, symlink } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { createServer, request as httpRequest, type IncomingHttpHeaders, type Server } from 'node:http';
 import { request as httpsRequest, type RequestOptions } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
-import { delimiter, join } from 'node:path';
+import { delimiter, dirname, join } from 'node:path';
 import { expect } from 'vitest';
 import { WebSocketServer } from 'ws';
 import { Client } from '../../../client/etcd/client.ts';
@@ -41,6 +41,7 @@ export class Balancer {
   /** Additional environment variables for the next renderer. */
   environment: NodeJS.ProcessEnv = {};
   readonly #program: string | undefined;
+  readonly #name: string;
   #renderer: ChildProcess | undefined;
   readonly #servers: Server[] = [];
   readonly #portsByService = new Map<string, number>();
@@ -48,7 +49,8 @@ export class Balancer {
   #ownsStore = false;
 
   /** `program` is the path to an executable that replaces the proxy in PATH. */
-  constructor(proxy: ProxyName, program?: string) {
+  constructor(proxy: ProxyName, program?: string, name: string = proxy) {
+    this.#name = name;
     this.proxy = proxy;
     this.#program = program;
   }
@@ -59,6 +61,18 @@ export class Balancer {
 
   get certificateDir(): string {
     return join(this.directory, 'certificates');
+  }
+
+  /** Takes effect only as `--confdir`. */
+  get confDir(): string {
+    return join(this.directory, 'confd');
+  }
+
+  /** `name` is a path in `routes.d`, without the extension. */
+  async writeInclude(name: string, text: string): Promise<void> {
+    const path = join(this.confDir, 'templates/routes.d', `${name}.conf`);
+    await mkdir(dirname(path), { recursive: true });
+    await writeFile(path, text);
   }
 
   /** Several balancers can share a store, which the caller then stops. */
@@ -90,7 +104,7 @@ export class Balancer {
     const settings = {
       proxy: this.proxy,
       node: this.store.endpoint,
-      'node-name': this.proxy,
+      'node-name': this.#name,
       'state-dir': join(this.directory, 'state'),
       'proxy-http-port': this.httpPort,
       'proxy-https-port': this.httpsPort,
@@ -155,7 +169,7 @@ export class Balancer {
   /** Waits until the renderer confirms that the proxy serves everything that was written before. */
   async applied(): Promise<void> {
     // A truncated report lists the services that changed last, or that were listed last.
-    const name = `zz-${this.proxy}-${++this.#generation}`;
+    const name = `zz-${this.#name}-${++this.#generation}`;
     await this.client.put(`/catalog/${name}/1`, JSON.stringify({ ip: '10.0.0.1', port: 80 }));
     const describeState = async (): Promise<unknown> => {
       const { state, error, services, reloadConfirmed } = (await this.readReport()) ?? {};
@@ -168,7 +182,7 @@ export class Balancer {
   }
 
   async readReport(): Promise<PublishedTemplate | undefined> {
-    const { kvs } = await this.client.getPrefix(`${PUBLISHED_PREFIX}${this.proxy}/`);
+    const { kvs } = await this.client.getPrefix(`${PUBLISHED_PREFIX}${this.#name}/`);
     return kvs[0] && parsePublishedTemplate(Buffer.from(kvs[0].value).toString());
   }
 

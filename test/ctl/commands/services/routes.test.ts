@@ -51,6 +51,22 @@ async function listStatuses(...args: string[]): Promise<string[]> {
 }
 
 describe('route list', () => {
+  it('shows the options, and the renderers that do not apply them', async () => {
+    await register('chat', ['chat.example.com:sticky']);
+    await register('chat', ['chat.example.com:use=sso', 'chat.example.com/x:ues=sso'], {}, 'app-2');
+    await report('lb-1', { refused: [] });
+    await report('lb-2', { refused: [{ route: 'chat.example.com', reason: 'no snippet' }] });
+    await report('lb-3');
+    await report('lb-4', { refused: [{ reason: 'too many' }] });
+    expect(await listStatuses()).toEqual([
+      'chat.example.com/x:ues=sso chat: invalid',
+      'chat.example.com:sticky:use=sso chat: active on lb-1; refused (503) on lb-2; options not supported on lb-3; unknown on lb-4',
+    ]);
+    expect((await run('route', 'list')).stdout).toMatch(/sticky:use=sso +chat +2\/2 /);
+    const { stdout, code } = await run('failing');
+    expect([code, stdout]).toEqual([1, expect.stringMatching(/on lb-2.*no snippet.*on lb-3.*upgrade the renderer/s)]);
+  });
+
   it('shows every declaration with its status and reason', async () => {
     await register('shop', ['Shop.example.com']);
     await register('shop', ['shop.example.com'], { ip: '127.0.0.1' }, 'app-2');

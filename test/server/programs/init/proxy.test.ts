@@ -80,6 +80,24 @@ describe.skipIf(changesHost).each(PROXY_NAMES)('roster init renderer --proxy %s'
     await check();
   });
 
+  it('keeps the settings for route options until they are removed', async () => {
+    const { init, readFields } = createFixture();
+    await init(`${command} --https-redirect --proxy-upstream-ca none --proxy-max-timeout 1h --force`);
+    await init(`${command} --no-access-log`);
+    expect(readFields()).toMatchObject({
+      proxy_https_redirect: true,
+      proxy_upstream_ca: 'none',
+      proxy_max_timeout: '1h',
+    });
+    await init(`${command} --https-redirect=false`);
+    expect(readFields()).toMatchObject({ proxy_https_redirect: false, proxy_upstream_ca: 'none' });
+    if (proxy !== 'haproxy') return;
+    await init(`${command} --trusted-proxies 10.0.0.0/8 --trusted-proxies ::1`);
+    expect(readFields()).toMatchObject({ proxy_trusted_proxies: '10.0.0.0/8,::1' });
+    await init(`${command} --trusted-proxies=`);
+    expect(readFields()).toMatchObject({ proxy_trusted_proxies: '' });
+  });
+
   it('keeps earlier settings and edits of the resource, and changes only what is given', async () => {
     const { init, read, write, readFiles, readFields } = createFixture();
     await init(`${command} ${PORT_FLAGS} --no-access-log --proxy-old-worker-timeout 90s --force`);

@@ -1,0 +1,150 @@
+/** No request reaches a protected route without its snippets, in any of the proxies. */
+import { rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import fc from 'fast-check';
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import type { ProxyName } from '../../../confd/proxies/proxies.ts';
+import { MARKERS_PREFIX, serializeMarker } from '../../../model/services/hold-marker.ts';
+import { readReleasedTemplate } from '../../confd/proxies/released-files.ts';
+import { rosterctl } from '../../ctl/run-ctl.ts';
+import { type Declaration, formatDeclaration } from '../../model/routes/oracle.ts';
+import { requirePeers } from '../../support/peers.ts';
+import { byTier, readEnvInteger } from '../../support/tier.ts';
+import { Balancer, eventually } from './balancer.ts';
+import { DEBIAN_BUILDS, selectBuilds } from './builds.ts';
+import * as oracle from './protection-oracle.ts';
+
+/** `clash` makes two snippets fail together. Any two Caddy snippets work together, so those share a broken part. */
+const SYNTAX = {
+  nginx: { mark: 'proxy_set_header X-Snippet-NAME applied;', clash: 'gzip off;', deny: 'deny all;' },
+  haproxy: {
+    mark: 'http-request set-header X-Snippet-NAME applied',
+    clash: 'acl ok always_true',
+    deny: 'http-request deny',
+  },
+  caddy: { mark: 'request_header X-Snippet-NAME applied', clash: undefined, deny: 'respond 403' },
+};
+
+/** Adds what the renderer needs to run the proxy itself. It would ignore a copy that it recognizes. */
+function adaptReleasedTemplate({ proxy, httpPort, httpsPort }: Balancer): string {
+  const text = `{{/* .GlobalInclude */}}${readReleasedTemplate(proxy, httpPort, httpsPort)}`;
+  const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
+  const user = process.geteuid?.() === 0 ? 'user nobody nogroup;' : '';
+  const adapted: Record<ProxyName, string> = {
+    nginx: `daemon off; ${user} error_log stderr; events {} http { access_log off; ${paths.join(' ')}\n${text}\n}`,
+    haproxy: text.replace(/ {2}log \/dev.*"\/run\/haproxy/s, '  stats socket "{{.RunDir}}'),
+    caddy: text.replace('\thttp_port', '\tadmin "unix/{{.RunDir}}/admin.sock"\n\thttp_port'),
+  };
+  return adapted[proxy];
+}
+
+/** Caddy decodes and encodes a path with a backslash before it routes and forwards it. */
+const reencode = (url: string): string =>
+  url.replace(/^[^?]*\\[^?]*/, (path) => decodeURIComponent(path).replaceAll('\\', '%5C'));
+
+describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
+  const balancer = new Balancer(proxy, program);
+  const { mark, clash, deny } = SYNTAX[proxy];
+  const listFlags = () => ['--confdir', balancer.confDir, '--allow-hostless-routes'];
+  const ctl = async (...args: string[]) => (await rosterctl(['--endpoints', balancer.store.endpoint, ...args])).stdout;
+  beforeAll(() => balancer.open());
+  afterAll(() => balancer.close());
+  beforeEach(async (context) => {
+    requirePeers(context, peer);
+    await balancer.clear();
+    await rm(balancer.confDir, { recursive: true, force: true });
+    for (const name of ['a', 'b', 'clash1', 'clash2'])
+      await balancer.writeInclude(
+        `snippets/${name}`,
+        `${mark.replace('NAME', name)}\n${name.length > 1 ? (clash ?? '') : ''}`,
+      );
+    await balancer.writeInclude('snippets/broken', 'misspelled directive;');
+  });
+
+  /** Returns the lease of the service that is to be held. */
+  async function register(declarations: readonly Declaration[]): Promise<bigint> {
+    const { ID: lease } = await balancer.client.leaseGrant(600);
+    const marker = serializeMarker({ leases: { '/catalog/': lease.toString(16) }, writer: 'a', writtenMs: 1 });
+    for (const [id, each] of declarations.entries()) {
+      const record = await balancer.describe(each.service, [formatDeclaration(each)], {
+        state: each.isHealthy ? 'up' : 'failing',
+      });
+      const isHeld = each.service === oracle.HELD_SERVICE;
+      if (isHeld) await balancer.client.put(`${MARKERS_PREFIX}${each.service}/${id}`, marker);
+      await balancer.client.put(`/catalog/${each.service}/${id}`, record, isHeld ? { lease } : {});
+    }
+    return lease;
+  }
+
+  it('agrees with the rules for random options, also with held instances, in an outage and with an old template', async () => {
+    const firstSeed = readEnvInteger('FC_SEED', 1);
+    const rules = new Set<string>();
+    for (let seed = firstSeed; seed < firstSeed + byTier({ ci: 1, soak: 30 }); seed++) {
+      const declarations = fc.sample(oracle.declarations, { seed, numRuns: 1 })[0]!.map((each) => ({
+        ...each,
+        options: each.options!.map((option) => (clash ? option : option.replace('clash2', 'broken'))),
+      }));
+      const check = async (phase: string, count: number, appliesOptions = true): Promise<void> => {
+        for (const request of fc.sample(oracle.request, { seed, numRuns: count })) {
+          const reply = await balancer.fetch(request.host, request.url);
+          const url = proxy === 'caddy' ? reencode(request.url) : request.url;
+          const verdict = oracle.judge(declarations, { ...request, url }, reply, appliesOptions);
+          expect(verdict, `seed ${seed}, ${phase}: ${request.host} ${request.url}`).not.toHaveProperty('fault');
+          if ('rule' in verdict) rules.add(verdict.rule);
+        }
+      };
+      const template = join(balancer.confDir, 'templates/routes.tmpl');
+      await balancer.clear();
+      await balancer.client.delete(MARKERS_PREFIX, { prefix: true });
+      await rm(template, { force: true });
+      const lease = await register(declarations);
+      await balancer.start(listFlags());
+      await check('registered', 400);
+
+      await balancer.client.leaseRevoke(lease);
+      await eventually(async () => (await balancer.readReport())!.routing!.held.length).toBeGreaterThan(0);
+      await balancer.applied();
+      await check('held', 100);
+
+      await balancer.stopRenderer();
+      await balancer.store.kill();
+      balancer.launch(listFlags());
+      await eventually(() => balancer.fetch('a.localhost')).toBeDefined();
+      await check('outage', 100);
+
+      await balancer.stopRenderer();
+      await balancer.store.start();
+      await balancer.clear();
+      await register(declarations);
+      await writeFile(template, adaptReleasedTemplate(balancer));
+      await balancer.start(listFlags());
+      await check('template of 0.4.0', 200, false);
+      expect(await ctl('route', 'list')).toContain('the template does not apply route options');
+    }
+    expect([...rules]).toEqual(expect.arrayContaining(['open', 'protected', 'disguised', 'refused', 'hidden', '503']));
+  });
+
+  it('follows new labels and edited snippets, and says why a route answers 503', async () => {
+    const askAll = (...hosts: string[]) => Promise.all(hosts.map((host) => balancer.ask(`${host}.localhost`)));
+    await balancer.register('web/1', ['live.localhost', 'late.localhost:use=late', 'tls.localhost:https']);
+    await balancer.register('web/2', ['long.localhost:timeout=2h', 'typo.localhost:stickey', '*.localhost']);
+    await balancer.start([...listFlags(), '--proxy-max-timeout', '1h']);
+    expect(await askAll('live', 'late', 'tls', 'long', 'typo')).toEqual(['web', 503, 503, 503, 503]);
+    await eventually(async () => (await ctl('failing')).replace(/\s+/g, ' ')).toSatisfy((text: string) =>
+      ['snippets/late.conf does not exist', '--proxy-upstream-ca', '--proxy-max-timeout (1h)', 'unknown option'].every(
+        (part) => text.includes(part),
+      ),
+    );
+
+    await balancer.register('web/3', ['live.localhost:use=a']);
+    await eventually(() => balancer.fetch('live.localhost')).toMatchObject({ headers: { 'x-snippet-a': 'applied' } });
+    await balancer.writeInclude('snippets/late', deny);
+    await eventually(() => askAll('late')).toEqual([403]);
+    await balancer.writeInclude('snippets/late', '');
+    await eventually(() => ctl('failing')).toMatch(/late\.conf: the file is empty.*last good version/s);
+    await balancer.start(listFlags(), true);
+    expect(await askAll('late', 'long')).toEqual([403, 'web']);
+    await rm(join(balancer.confDir, 'templates/routes.d/snippets/late.conf'));
+    await eventually(() => askAll('late', 'live')).toEqual([503, 'web']);
+  });
+});
