@@ -1,0 +1,38 @@
+/** The badge for a route's status. */
+import type { JSX } from 'preact';
+import type { RouteOutcome, RouteState } from '../../../model/fleet/route-status.ts';
+import { Icon, type Shape } from '../../components/icon.tsx';
+import { escapeInvisible } from '../../store/bytes.ts';
+import { formatList, t } from '../../text/text.ts';
+
+/** These labels are passed to `t`, which looks up translations by value. */
+export const ROUTE_BADGES: Readonly<Record<RouteState, readonly [Shape, string, string]>> = {
+  active: ['check', 'Active', 'good'],
+  unavailable: ['fail', 'No healthy instances (503)', 'bad'],
+  retained: ['behind', 'Retained (503)', 'warn'],
+  conflict: ['fail', 'Route conflict', 'bad'],
+  rejected: ['fail', 'Route rejected', 'bad'],
+  partial: ['fail', 'Instances rejected', 'warn'],
+  invalid: ['fail', 'Invalid', 'bad'],
+  limit: ['fail', 'Over the limit', 'bad'],
+  unreported: ['wait', 'No renderer', ''],
+  failed: ['fail', 'Update failed', 'bad'],
+  pending: ['wait', 'Pending', ''],
+  unserved: ['fail', 'Not served', 'bad'],
+  refused: ['fail', 'Refused (503)', 'bad'],
+  unsupported: ['fail', 'Options not supported', 'bad'],
+  unconfirmed: ['wait', 'Reload not confirmed', ''],
+  unknown: ['wait', 'Status unknown', 'warn'],
+};
+
+export function OutcomeBadge({ outcome: { state, renderers } }: { outcome: RouteOutcome }): JSX.Element {
+  const [shape, label, color] = ROUTE_BADGES[state];
+  return (
+    <span class={`state ${color}`}>
+      <Icon shape={shape} />
+      {renderers.length === 0
+        ? t(label)
+        : t('{status} on {hosts}', { status: t(label), hosts: escapeInvisible(formatList(renderers)) })}
+    </span>
+  );
+}

@@ -1,0 +1,50 @@
+/** The status of every route, computed from the console's mirrors as `rosterctl route list` computes it. */
+import { computed } from '@preact/signals';
+import { DEFAULT_ROOTS } from '../../../model/fleet/records.ts';
+import {
+  buildRouteStatuses,
+  mayHaveRoutes,
+  type RouteSources,
+  type RouteStatus,
+} from '../../../model/fleet/route-status.ts';
+import { InvalidRecord } from '../../../model/invalid-record.ts';
+import { isFleetLoading, mirror, nodes, parseRecord, roots, type Service, services } from '../../fleet/services.ts';
+import type { Mirror } from '../../store/mirror.ts';
+import { mirror as reports, templates } from '../../store/templates.ts';
+
+const isComplete = ({ state, isPartial }: Mirror): boolean => state.value === 'ready' && !isPartial;
+
+/** The default prefixes that the user has removed from the console's service prefixes. */
+export const omittedRoots = computed(() => DEFAULT_ROOTS.filter((root) => !roots.value.includes(root)));
+
+const hasAllServices = computed(() => isComplete(mirror) && omittedRoots.value.length === 0);
+/** Retained and held routes exist only in the renderers' reports. */
+export const hasAllRoutes = computed(() => hasAllServices.value && isComplete(reports));
+
+const files = computed(() => templates.value.map(({ node, report }) => ({ node, record: report })));
+
+function collectSources(): RouteSources {
+  const records = [...mirror.pairs.value.values()].flatMap((pair) => {
+    const part = parseRecord(pair);
+    if (part?.kind !== 'instance' || part.record instanceof InvalidRecord) return [];
+    return { ...part.record, created: pair.createRevision };
+  });
+  return {
+    services: services.value,
+    nodes: nodes.value,
+    records,
+    files: files.value,
+    hasAllServices: hasAllServices.value,
+    hasAllFiles: isComplete(reports),
+  };
+}
+
+/** Undefined while loading. */
+export const allRoutes = computed((): RouteStatus[] | undefined =>
+  isFleetLoading.value || reports.state.value === 'reading' ? undefined : buildRouteStatuses(collectSources()),
+);
+
+export function listServiceRoutes(name: string, service: Service | undefined): RouteStatus[] {
+  if (reports.state.value === 'reading' || !mayHaveRoutes(service ?? { name, instances: [] }, files.value)) return [];
+  return buildRouteStatuses(collectSources(), name);
+}
