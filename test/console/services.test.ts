@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { formatPublishedKey } from '../../model/renderer-report.ts';
 import { TestProcess } from '../e2e/discovery/harness.ts';
 import { FakeEngine } from '../registrator/sources/docker/fake-engine.ts';
 import { type EmbeddedStore, startEmbedded } from '../support/embedded.ts';
@@ -27,6 +28,8 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
   const dialogButton = (name: string) => page.getByRole('dialog').getByRole('button', { name, exact: true });
   const region = (name: string) => page.getByRole('region', { name, exact: true });
   const get = async (key: string) => (await fetch(`http://${store.endpoint}/kv/${encodeURIComponent(key)}`)).text();
+  const put = (key: string, record: object) =>
+    fetch(`http://${store.endpoint}/kv/${encodeURIComponent(key)}`, { method: 'PUT', body: JSON.stringify(record) });
 
   const register = async (host: string, services: readonly object[]) => {
     await mkdir(join(directory, host));
@@ -91,7 +94,7 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
     await open('services');
     await page.getByLabel('Search services').fill('host-8');
     await region('Services').getByText('10.0.0.7:80').waitFor();
-    expect(await region('Services').getByRole('link').allTextContents()).toEqual(['shop']);
+    expect(await region('Services').getByRole('listitem').getByRole('link').allTextContents()).toEqual(['shop']);
     await page.getByLabel('Search services').fill('');
   });
 
@@ -236,14 +239,84 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
     expect(tab.errors).toEqual([]);
   });
 
+  it('explains how to declare the first route, but calls routes unknown if they cannot be read', async () => {
+    await open('services');
+    await page.getByRole('link', { name: 'Routes', exact: true }).click();
+    await page.getByText('roster.route=shop.example.com').waitFor();
+    await page.route('**/kv/range', (route) => route.abort());
+    await page.reload();
+    await page.getByText(/^Routes are unknown\. Failed to read /).waitFor();
+    await page.unroute('**/kv/range');
+    await page.reload();
+    await page.getByText('No routes yet.').waitFor();
+  });
+
   it("shows a service's routes as text, and does not call them active without a renderer", async () => {
     const routes = ['docs.example.com/v1', '<img src=x>\u202e'];
-    const key = `http://${store.endpoint}/kv/${encodeURIComponent('/catalog/docs/a')}`;
-    await fetch(key, { method: 'PUT', body: JSON.stringify({ ip: '10.0.0.9', port: 80, routes }) });
+    await put('/catalog/docs/a', { ip: '10.0.0.9', port: 80, routes });
     await open('services/docs');
     const rows = region('Routes').getByRole('listitem');
     await rows.filter({ hasText: 'docs.example.com/v1' }).getByText('No renderer', { exact: true }).waitFor();
     await rows.filter({ hasText: '<img src=x>\\u{202e}' }).getByText('Invalid', { exact: true }).waitFor();
+  });
+
+  it('lists all routes with problems first, and finds them by host, URL, option, service or status', async () => {
+    const routes = ['admin.example.com/x:strip:sticky:use=sso', '*.corp.test/api', 'old.example.com'];
+    await put('/catalog/portal/a', { ip: '10.0.0.9', port: 80, routes });
+    const refused = [{ route: 'admin.example.com/x', reason: 'the snippet sso does not exist' }];
+    const policy = { domains: {}, allowHostless: true, allowLoopback: true };
+    const routing = { policy, retained: [], held: [], refused, certificateProblems: [] };
+    const report = { state: 'ok', reads: [], prefixes: [], reloads: 0, otherServices: {}, routing };
+    await put(formatPublishedKey('lb-1', 'routes.toml'), report);
+    await open('services?view=routes');
+    const search = page.getByLabel('Search routes');
+    const listRoutes = () => page.getByRole('table').locator('code').allTextContents();
+    const invalid = '"<img src=x>\\u{202e}"';
+    const admin = page.getByRole('row', { name: 'admin.example.com/x' });
+    await admin.getByText('Refused (503)').waitFor();
+    await admin.getByText('the snippet sso does not exist').waitFor();
+    await admin.getByRole('cell', { name: '1/1' }).waitFor();
+    expect(await admin.getByRole('listitem').allTextContents()).toEqual(['strip', 'sticky', 'use=sso']);
+    await page.getByText('5 routes, 2 need attention').waitFor();
+    expect((await listRoutes()).slice(0, 3)).toEqual([invalid, 'admin.example.com/x', '*.corp.test/api']);
+
+    const searches = {
+      'use=sso': ['admin.example.com/x'],
+      'a.corp.test': ['*.corp.test/api'],
+      'docs active': ['docs.example.com/v1'],
+      invalid: [invalid],
+      'a.b.corp.test': [],
+      'https://A.corp.test:8443/api/users?id=1#top': ['*.corp.test/api'],
+    };
+    for (const [query, expected] of Object.entries(searches)) {
+      await search.fill(query);
+      await page.waitForURL(({ hash }) => new URLSearchParams(hash).get('find') === query);
+      await expect.poll(listRoutes).toEqual(expected);
+    }
+    await page.reload();
+    await page.getByText('5 routes, 2 need attention, 1 match').waitFor();
+    expect(await search.inputValue()).toBe(Object.keys(searches).at(-1));
+    await page.getByRole('link', { name: 'portal' }).click();
+    await region('portal').getByText('Refused (503)').waitFor();
+  });
+
+  it('finds a service by the host of its route', async () => {
+    await open('services');
+    await page.getByLabel('Search services').fill('a.corp.test');
+    await region('Services').getByRole('listitem').filter({ hasText: 'portal' }).getByText('*.corp.test/api').waitFor();
+    await page.getByLabel('Search services').fill('');
+  });
+
+  it('shows at most 100 routes, but searches all of them', async () => {
+    for (const id of ['a', 'b', 'c', 'd']) {
+      const routes = Array.from({ length: 60 }, (_, i) => `${id}${i}.bulk.test`);
+      await put(`/catalog/bulk/${id}`, { ip: '10.0.0.9', port: 80, routes });
+    }
+    await open('services?view=routes');
+    await page.getByText(/^245 routes.*Showing the first 100 routes/).waitFor();
+    expect(await page.locator('tbody tr').count()).toBe(100);
+    await page.getByLabel('Search routes').fill('d59.bulk');
+    await page.getByText('d59.bulk.test').waitFor();
   });
 
   it("ends a container's drain when it is replaced, even after a weight change", async () => {

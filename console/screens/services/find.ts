@@ -1,28 +1,43 @@
-/** Searches services by name, tag, node, zone, address, or ID. Every word must match, in any order. */
+/** Searches services by name, tag, node, zone, address, ID or route. Every word must match, in any order. */
+import { parseRouteOrPlaceholder, type Route } from '../../../model/routes/route.ts';
 import type { Instance, Service } from '../../fleet/services.ts';
+import { matchesRoute, parseSearchTerms, type SearchTerm } from './search-terms.ts';
 
 export interface ServiceMatch {
   readonly service: Service;
   /** The matching instances. Empty if the service itself matched. */
   readonly instances: readonly Instance[];
+  /** The routes, as declared, without which those instances would not match. */
+  readonly routes: readonly string[];
 }
 
 interface SearchText {
   readonly service: string;
   readonly instances: readonly string[];
+  /** The routes of all instances, by their declared text. */
+  readonly routes: ReadonlyMap<string, Route | undefined>;
 }
 
 /** Keyed by identity: any change to a service produces a new object. */
 const searchTextCache = new WeakMap<Service, SearchText>();
 
+const listDeclaredRoutes = ({ instance }: Instance): readonly string[] => instance?.routes ?? [];
+
 export function searchServices(services: readonly Service[], query: string): ServiceMatch[] {
-  const words = query.toLowerCase().split(/\s+/).filter(Boolean);
-  const hasAll = (text: string) => words.every((word) => text.includes(word));
+  const terms = parseSearchTerms(query);
   return services.flatMap((service): ServiceMatch[] => {
     const texts = getSearchText(service);
-    if (hasAll(texts.service)) return [{ service, instances: [] }];
-    const instances = service.instances.filter((_, i) => hasAll(texts.instances[i]!));
-    return instances.length === 0 ? [] : [{ service, instances }];
+    if (terms.every(({ word }) => texts.service.includes(word))) return [{ service, instances: [], routes: [] }];
+    const findRoutes = (instance: Instance, term: SearchTerm): string[] =>
+      listDeclaredRoutes(instance).filter((text) => matchesRoute(term, text.toLowerCase(), texts.routes.get(text)));
+    const matches = service.instances.flatMap((instance, i) => {
+      const remaining = terms.filter(({ word }) => !texts.instances[i]!.includes(word));
+      const routes = remaining.map((term) => findRoutes(instance, term));
+      return routes.every(({ length }) => length > 0) ? { instance, routes: routes.flat() } : [];
+    });
+    if (matches.length === 0) return [];
+    const routes = [...new Set(matches.flatMap((match) => match.routes))];
+    return [{ service, instances: matches.map(({ instance }) => instance), routes }];
   });
 }
 
@@ -31,9 +46,11 @@ function getSearchText(service: Service): SearchText {
   if (texts === undefined) {
     const { name, instances } = service;
     const common = name.toLowerCase();
+    const declared = [...new Set(instances.flatMap(listDeclaredRoutes))];
     texts = {
       service: common,
       instances: instances.map((instance) => `${common}\n${buildInstanceSearchText(instance)}`),
+      routes: new Map(declared.map((text) => [text, parseRouteOrPlaceholder(text)])),
     };
     searchTextCache.set(service, texts);
   }

@@ -8,11 +8,12 @@ import { Ticks } from '../../components/ticks.tsx';
 import { PhraseText } from '../../fleet/problem-banner.tsx';
 import { countTicks, type Service, services } from '../../fleet/services.ts';
 import { buildHref, route } from '../../routing/route.ts';
-import { fromText } from '../../store/bytes.ts';
+import { escapeInvisible, fromText } from '../../store/bytes.ts';
 import { overrideAuthors } from '../../store/override-authors.ts';
 import { formatNumber, pluralize, t } from '../../text/text.ts';
 import { type ServiceMatch, searchServices } from './find.ts';
 import { classifiedServices, describeOutlier, isHealthy, listCommonTraits, type Outlier } from './outliers.ts';
+import { ViewSwitch } from './view-switch.tsx';
 
 const searchQuery = signal('');
 /** Number of rows, and of names in the compact columns, rendered per batch. */
@@ -28,12 +29,12 @@ export function ServiceList({ chosen: selected }: { chosen: string | undefined }
   return (
     <>
       <div class="top">
-        <h1 class="title">{t('Services')}</h1>
+        <ViewSwitch current="services" />
         <input
           class="field"
           type="search"
           value={searchQuery.value}
-          placeholder={t('Name, node, address or tag')}
+          placeholder={t('Name, node, address, tag or route')}
           aria-label={t('Search services')}
           onInput={(event) => {
             searchQuery.value = event.currentTarget.value;
@@ -189,8 +190,17 @@ function Results({ all, selected, wanted: text }: ListProps & { wanted: string }
   );
 }
 
-/** Shows the matching instances, or the instance count if the service itself matched. */
-function MatchSummary({ match: { service, instances } }: { match: ServiceMatch }): JSX.Element {
+/** Shows the matching routes or instances, or the instance count if the service itself matched. */
+function MatchSummary({ match: { service, instances, routes } }: { match: ServiceMatch }): JSX.Element {
+  const [firstRoute] = routes;
+  if (firstRoute !== undefined) {
+    return (
+      <>
+        <span class="mono">{escapeInvisible(firstRoute)}</span>
+        {routes.length === 1 ? null : ` ${t('and {n} more', { n: routes.length - 1 })}`}
+      </>
+    );
+  }
   const [first] = instances;
   if (first === undefined) return <>{pluralize(service.instances.length, '{n} instance', '{n} instances')}</>;
   return (

@@ -1,4 +1,4 @@
-/** The services screen: the service list on one side and the selected service's details on the other. */
+/** The services screen: the service list next to the selected service's details, or the list of all routes. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { ErrorMessage } from '../../components/error-message.tsx';
@@ -12,15 +12,22 @@ import { watchOverrideAuthors } from '../../store/override-authors.ts';
 import { watchDrainRecords } from '../../store/override-steps.ts';
 import { t } from '../../text/text.ts';
 import { classifiedServices } from './outliers.ts';
+import { RouteList } from './route-list.tsx';
 import { ServiceList } from './service-list.tsx';
 import { ServicePane } from './service-pane.tsx';
+import { ViewSwitch } from './view-switch.tsx';
 import '../../components/opened.css';
 import './services.css';
+import './route-list.css';
 
 export function Screen(): JSX.Element {
   useEffect(watchOverrideAuthors, []);
   useEffect(watchDrainRecords, []);
   useEffect(watchFleet, []);
+  return route.value.query.get('view') === 'routes' ? <RouteList /> : <ServicePanes />;
+}
+
+function ServicePanes(): JSX.Element {
   const { selected } = route.value;
   const main = usePanes(selected);
   const first = useDefaultService();
@@ -67,7 +74,7 @@ function EmptyState(): JSX.Element | null {
   const unknown = explainUnknownServices();
   return (
     <>
-      <h1 class="title">{t('Services')}</h1>
+      <ViewSwitch current="services" />
       {unknown !== undefined ? (
         <p class="part soft">{unknown}</p>
       ) : (

@@ -1,0 +1,50 @@
+/** Prepares routes for the list of all routes: sorted with problems first, and searchable. */
+import { computed } from '@preact/signals';
+import { ROUTE_STATE_LABELS, type RouteState, type RouteStatus } from '../../../model/fleet/route-status.ts';
+import { parseRouteOrPlaceholder, type Route } from '../../../model/routes/route.ts';
+import { t } from '../../text/text.ts';
+import { ROUTE_BADGES } from './route-badge.tsx';
+import { allRoutes } from './route-statuses.ts';
+import { matchesRoute, parseSearchTerms } from './search-terms.ts';
+
+/** In list order. All but `unknown` are badge colors. */
+const SEVERITIES = ['bad', 'warn', 'unknown', '', 'good'] as const;
+
+export interface RouteEntry {
+  readonly status: RouteStatus;
+  readonly parsed: Route | undefined;
+  /** That of the worst outcome. */
+  readonly severity: (typeof SEVERITIES)[number];
+  readonly searchText: string;
+}
+
+/** Undefined while loading. */
+export const routeEntries = computed((): RouteEntry[] | undefined =>
+  allRoutes.value?.map(createEntry).sort((a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity)),
+);
+
+export const needsAttention = ({ severity }: RouteEntry): boolean => severity === 'bad' || severity === 'warn';
+
+const getSeverity = (state: RouteState): string => (state === 'unknown' ? state : ROUTE_BADGES[state][2]);
+
+function createEntry(status: RouteStatus): RouteEntry {
+  const { route, service, held, outcomes } = status;
+  const labels = outcomes.flatMap(({ state, renderers }) => [
+    t(ROUTE_BADGES[state][1]),
+    ROUTE_STATE_LABELS[state],
+    ...renderers,
+  ]);
+  if (held > 0) labels.push(t('{n} held', { n: held }));
+  return {
+    status,
+    parsed: parseRouteOrPlaceholder(route),
+    severity: SEVERITIES.find((each) => outcomes.some(({ state }) => getSeverity(state) === each)) ?? '',
+    searchText: [route, service, ...labels].join('\n').toLowerCase(),
+  };
+}
+
+/** Every word must match, in any order. */
+export function searchRoutes(entries: readonly RouteEntry[], query: string): RouteEntry[] {
+  const terms = parseSearchTerms(query);
+  return entries.filter(({ searchText, parsed }) => terms.every((term) => matchesRoute(term, searchText, parsed)));
+}
