@@ -1,6 +1,6 @@
 /** The service instance type and its encoding in the `address` and `json` layouts. */
 import { InvalidRecord, invalidField, parseObject } from '../invalid-record.ts';
-import { isIntegerUpTo, isObject, isOneOf, isString, isStringList } from '../json.ts';
+import { isIntegerUpTo, isObject, isOneOf, isString, isStringList, parseObjectOrEmpty } from '../json.ts';
 import { type CheckResult, parseCheckResults } from './check-result.ts';
 import { type ConsulDetails, parseConsulDetails } from './consul-details.ts';
 import { isInstanceAddress } from './ip-address.ts';
@@ -171,9 +171,21 @@ export function formatDefaultId(hostname: string, unit: string, port: number, pr
   return `${hostname}:${unit}:${port}${protocol === 'tcp' ? '' : `:${protocol}`}`;
 }
 
-/** Returns undefined unless `id` has the form of {@link formatDefaultId}, which may be followed by `@<address>`. */
+/** The form of {@link formatDefaultId}, which may be followed by `@<address>`. */
+const DEFAULT_ID = /^([^:]+):([^:]+):\d+(?::(?:udp|sctp))?(?:@.+)?$/;
+
+/** Returns undefined unless `id` is a default ID. */
 export function readNodeFromId(id: string): string | undefined {
-  return /^([^:]+):[^:]+:\d+(?::(?:udp|sctp))?(?:@.+)?$/.exec(id)?.[1];
+  return DEFAULT_ID.exec(id)?.[1];
+}
+
+/**
+ * `records` are the instance's values in all layouts. Only a document has an `origin`, so the default ID stands in for
+ * it in the `address` layout, and after the container has stopped.
+ */
+export function readContainerName(id: string, records: readonly string[]): string | undefined {
+  const origin = records.map((text) => parseObjectOrEmpty(text).origin).find(isString);
+  return origin === undefined ? DEFAULT_ID.exec(id)?.[2] : /^docker:(.+)$/.exec(origin)?.[1];
 }
 
 /** The weight that an instance has while it is `up`. */

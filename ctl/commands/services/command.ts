@@ -41,7 +41,9 @@ type Flags = SelectFlags & ChangeFlags;
 
 const UNKNOWN_SERVICE_HELP = 'Exits with code 1 if the service is unknown, and 0 whatever its health.';
 const CONTAINER_DRAIN_HELP =
-  'A drain by ID also ends when a new container takes that ID, but not when the\nsame container restarts. Drains with --keep, --node or --all outlast containers.';
+  'A drain by ID also ends when a new container takes the instance ID, but not when\nthe same container restarts. Drains with --keep, with --all, or with --node and\nno ID outlast containers.';
+const ID_HELP =
+  'An ID is an instance ID, or a container name or ID as "docker ps" prints it.\nIf several nodes have a container of that name, add --node.';
 const TAG_HELP = 'include only the instances with this tag';
 const formatExample = (line: string): string => `\n\nExample:\n  $ rosterctl service ${line}`;
 
@@ -67,19 +69,20 @@ export function addServiceCommand(program: Command, context: Context): void {
   addChangeCommands(service, context);
   addSubcommand(
     service,
-    'wait <name>',
-    'Waits until a service is healthy',
-    `Exits with code 1 on timeout.\n${RENDERED_HELP}${formatExample('wait web --healthy 3 --rendered --timeout 2m')}`,
+    'wait <name> [id...]',
+    'Waits until a service and any given instances are healthy',
+    `${ID_HELP}\nExits with code 1 on timeout.\n${RENDERED_HELP}${formatExample('wait web --healthy 3 --rendered --timeout 2m')}`,
   )
     .option('--healthy <count>', 'minimum number of healthy instances', parseCount, 1)
+    .option('--node <node>', 'consider only the instances of this node or Kubernetes cluster')
     .option('--rendered', 'also wait until every renderer has applied the current instances')
     .addOption(createTimeoutOption())
-    .action((name: string, flags: WaitFlags) => waitForService(context, name, flags));
+    .action((name: string, ids: string[], flags: WaitFlags) => waitForService(context, name, ids, flags));
   addSubcommand(
     service,
     'explain <name> [id]',
     'Explains why instances are or are not in use: checks, overrides, holds and files',
-    UNKNOWN_SERVICE_HELP,
+    `The ID is an instance ID, or a container name or ID.\n${UNKNOWN_SERVICE_HELP}`,
   ).action((name: string, id: string | undefined, flags: PrefixFlags) => explainService(context, name, id, flags));
   service
     .command('forget <name> [id]')
@@ -93,7 +96,7 @@ export function addServiceCommand(program: Command, context: Context): void {
 
 function addChangeCommands(service: Command, context: Context): void {
   const add = (usage: string, description: string, help: string): Command =>
-    addSubcommand(service, usage, description, `${UNCONFIRMED_HELP}${help}`)
+    addSubcommand(service, usage, description, `${ID_HELP}\n${UNCONFIRMED_HELP}${help}`)
       .option('--node <node>', 'select the instances of this node or Kubernetes cluster')
       .option('--all', 'select all instances');
   const run = (change: OverrideChange) => async (name: string, ids: string[], flags: Flags) => {

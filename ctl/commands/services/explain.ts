@@ -7,9 +7,10 @@ import type { Context } from '../../context/context.ts';
 import { printText } from '../../output/columns.ts';
 import { formatNameList, isJson } from './format.ts';
 import { addHistory } from './history.ts';
+import { matchInstances } from './match.ts';
 import { findService, type PrefixFlags, readFleet, warnIfFilesUnreadable, wasRead } from './read-fleet.ts';
 import { describeFile, listRenderedFiles, type RenderedFile, summarizeFiles } from './rendered-files.ts';
-import { findInstance } from './select.ts';
+import { createNoInstanceError } from './select.ts';
 import {
   buildServiceScope,
   describeLostInstances,
@@ -27,7 +28,8 @@ export async function explainService(
   const json = isJson(context);
   const view = await readFleet(context, buildServiceScope(name, flags));
   const service = await findService(context, view, name, flags);
-  const selected = id === undefined ? service.instances : [findInstance(service, id)];
+  const selected = id === undefined ? service.instances : matchInstances(view, service.instances, id);
+  if (id !== undefined && selected.length === 0) throw createNoInstanceError(service, id);
   const unreachable = new Set(view.nodes.flatMap((node) => (node.state === 'unreachable' ? node.name : [])));
   const explained = (await addHistory(context, view, selected)).map((instance) => ({
     instance,

@@ -1,11 +1,13 @@
-/** Selects a command's target instances by ID, `--node` or `--all`. */
+/** Selects a command's target instances by ID, container, `--node` or `--all`. */
 import { shell } from '../../../core/util/shell-words.ts';
 import type { InstanceStatus } from '../../../model/fleet/instance-status.ts';
 import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
+import { parseObjectOrEmpty } from '../../../model/json.ts';
 import { DRAINS_PREFIX, ENDED_DRAIN_RECORD } from '../../../model/services/drain-record.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { readRecords } from '../../queries/read-records.ts';
 import { checkNames, createNotFoundError, formatNameList, quote } from './format.ts';
+import { isContainerId, matchOnOneNode } from './match.ts';
 import { type FleetView, findService, type PrefixFlags, readFleet } from './read-fleet.ts';
 
 export interface SelectFlags extends PrefixFlags {
@@ -29,7 +31,7 @@ export async function selectInstances(
 
 /**
  * Like {@link selectInstances}, but also accepts the `endedIds`, whose drains have ended and which no instance has.
- * There is no `selection` if those are the only IDs.
+ * There is no `selection` if those are the only IDs. A stopped container's ID is looked up in the drain records.
  */
 export async function selectForResume(
   context: Context,
@@ -38,13 +40,21 @@ export async function selectForResume(
   flags: SelectFlags,
 ): Promise<{ selection?: Selection; endedIds: readonly string[] }> {
   const view = await readCandidates(context, name, ids, flags);
-  const known = new Set(view.services.flatMap(({ instances }) => instances.map(({ id }) => id)));
+  const instances = view.services.flatMap((service) => service.instances);
+  const known = new Set(instances.map(({ id }) => id));
   const missing = new Set(ids.filter((id) => !known.has(id)));
   const prefix = `${DRAINS_PREFIX}${name}/`;
-  const toEndedId = (key: string, text: string): string[] =>
-    text === ENDED_DRAIN_RECORD && missing.has(key.slice(prefix.length)) ? [key.slice(prefix.length)] : [];
-  const endedIds = missing.size === 0 ? [] : (await readRecords(context, prefix, toEndedId)).flat();
-  const others = ids.filter((id) => !endedIds.includes(id));
+  const toDrain = (key: string, text: string) => ({ id: key.slice(prefix.length), text });
+  const drains = missing.size === 0 ? [] : await readRecords(context, prefix, toDrain);
+  const endedIds = drains.filter(({ id, text }) => text === ENDED_DRAIN_RECORD && missing.has(id)).map(({ id }) => id);
+  const resolveContainerId = (word: string): string[] => {
+    const drained = drains.filter(
+      ({ id, text }) => known.has(id) && isContainerId(word, parseObjectOrEmpty(text).container),
+    );
+    const isRegistered = instances.some(({ instance }) => isContainerId(word, instance?.container));
+    return known.has(word) || isRegistered || drained.length === 0 ? [word] : drained.map(({ id }) => id);
+  };
+  const others = ids.filter((id) => !endedIds.includes(id)).flatMap(resolveContainerId);
   if (endedIds.length > 0 && others.length === 0) return { endedIds };
   return { selection: await selectInView(context, view, name, others, flags), endedIds };
 }
@@ -56,8 +66,11 @@ async function readCandidates(
   { node, all, prefix }: SelectFlags,
 ): Promise<FleetView> {
   checkNames(name, ...ids);
-  if ([ids.length > 0, node !== undefined, all].filter(Boolean).length !== 1) {
-    throw new CommandError('select instances with exactly one of: IDs, --node or --all', Exit.BAD_ARGUMENTS);
+  if ((ids.length > 0 || node !== undefined) === Boolean(all)) {
+    throw new CommandError(
+      'select instances with exactly one of: IDs or container names, --node or --all',
+      Exit.BAD_ARGUMENTS,
+    );
   }
   return readFleet(context, {
     prefix,
@@ -76,8 +89,13 @@ async function selectInView(
 ): Promise<Selection> {
   const { node } = flags;
   const service = await findService(context, view, name, flags);
-  if (ids.length > 0) return { service, targets: [...new Set(ids)].map((id) => findInstance(service, id)) };
   const selected = node === undefined ? service.instances : selectOnNode(service.instances, node);
+  const findTargets = (word: string): InstanceStatus[] => {
+    const matches = matchOnOneNode(view, selected, word);
+    if (matches.length === 0) throw createNoInstanceError({ name, instances: selected }, word, node);
+    return matches;
+  };
+  if (ids.length > 0) return { service, targets: [...new Set(ids.flatMap(findTargets))] };
   if (selected.length > 0) return { service, targets: selected };
   if (node === undefined) throw new CommandError(`service ${quote(name)} has no instances`);
   const nodes = service.instances.flatMap((instance) => instance.node ?? []);
@@ -103,14 +121,16 @@ export function selectOnNode(instances: readonly InstanceStatus[], name: string)
   );
 }
 
-export function findInstance({ name, instances }: ServiceStatus, id: string): InstanceStatus {
-  const found = instances.find((instance) => instance.id === id);
-  if (found !== undefined) return found;
-  const ids = instances.map((instance) => instance.id);
-  throw createNotFoundError(
-    `service ${quote(name)} has no instance ${quote(id)}`,
-    id,
-    ids,
+/** `word` is an instance ID, or a container's name or ID. */
+export function createNoInstanceError(
+  { name, instances }: Pick<ServiceStatus, 'name' | 'instances'>,
+  word: string,
+  node?: string,
+): CommandError {
+  return createNotFoundError(
+    `service ${quote(name)} has no instance ${quote(word)}${node === undefined ? '' : ` on node ${quote(node)}`}`,
+    word,
+    instances.map(({ id }) => id),
     shell`service get ${[name]}`,
   );
 }

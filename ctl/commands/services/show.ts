@@ -117,6 +117,7 @@ export function instanceToJson(status: InstanceStatus): object {
   return {
     id,
     node,
+    container: status.instance?.container,
     address,
     zone,
     weight,

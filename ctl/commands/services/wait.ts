@@ -1,21 +1,33 @@
 /** The `service wait` command: blocks a deploy script until a service is healthy and, optionally, rendered. */
+import { type InstanceStatus, STATE_LABELS } from '../../../model/fleet/instance-status.ts';
 import { hasOnlyZeroWeights } from '../../../model/fleet/service-status.ts';
 import type { Context } from '../../context/context.ts';
 import { printText } from '../../output/columns.ts';
 import { checkNames, formatQuantity, isJson } from './format.ts';
-import type { FleetReadScope, PrefixFlags } from './read-fleet.ts';
+import { matchOnOneNode } from './match.ts';
+import type { FleetReadScope, FleetView, PrefixFlags } from './read-fleet.ts';
 import { describeAppliedFiles, evaluateFiles, filesToJson, listRenderedFiles } from './rendered-files.ts';
+import { selectOnNode } from './select.ts';
 import { WAIT_TIMEOUT_MS, waitUntil } from './wait-until.ts';
 
 export interface WaitFlags extends PrefixFlags {
   readonly healthy: number;
+  readonly node?: string;
   readonly rendered?: boolean;
   readonly timeout?: number;
 }
 
-export async function waitForService(context: Context, name: string, flags: WaitFlags): Promise<void> {
+const isHealthy = ({ state, isOverridePending }: InstanceStatus): boolean => state === 'up' && !isOverridePending;
+
+export async function waitForService(
+  context: Context,
+  name: string,
+  ids: readonly string[],
+  flags: WaitFlags,
+): Promise<void> {
   const json = isJson(context);
-  checkNames(name);
+  checkNames(name, ...ids);
+  const { node } = flags;
   const scope: FleetReadScope = {
     prefix: flags.prefix,
     services: [name],
@@ -23,16 +35,29 @@ export async function waitForService(context: Context, name: string, flags: Wait
     optional: ['failures', 'overrides'],
   };
   let healthy = 0;
-  const describe = (): string => `${name} has ${formatQuantity(healthy, 'healthy instance')}`;
+  const describe = (): string =>
+    `${name} has ${formatQuantity(healthy, 'healthy instance')}${node === undefined ? '' : ` on ${node}`}`;
   const files = await waitUntil(context, scope, flags.timeout ?? WAIT_TIMEOUT_MS, (view) => {
-    const { instances = [] } = view.services[0] ?? {};
-    healthy = instances.filter(({ state, isOverridePending }) => state === 'up' && !isOverridePending).length;
+    const all = view.services[0]?.instances ?? [];
+    const instances = node === undefined ? all : selectOnNode(all, node);
+    healthy = instances.filter(isHealthy).length;
     let pending: string | undefined;
     if (healthy < flags.healthy) pending = `${describe()}, expected at least ${flags.healthy}`;
     else if (flags.healthy > 0 && hasOnlyZeroWeights(instances)) pending = `${describe()}, but all weights are 0`;
+    pending = ids.map((word) => explainNotReady(view, instances, word)).find(Boolean) ?? pending;
     if (flags.rendered) return evaluateFiles(listRenderedFiles(view, name), [name], pending);
     return pending === undefined ? { state: 'done', result: [] } : { state: 'pending', reason: pending };
   });
   if (json) context.print(JSON.stringify({ service: name, healthy, files: filesToJson(files) }));
   else printText(context, [`${describe()}.`, ...describeAppliedFiles('Applied to', files)].join(' '));
+}
+
+/** Returns undefined once every instance that `word` refers to can receive traffic. */
+function explainNotReady(view: FleetView, instances: readonly InstanceStatus[], word: string): string | undefined {
+  const matches = matchOnOneNode(view, instances, word);
+  if (matches.length === 0) return `${word} is not registered`;
+  const waiting = matches.find((instance) => !isHealthy(instance) || instance.weight === 0);
+  if (waiting === undefined) return undefined;
+  const { id, state, detail } = waiting;
+  return isHealthy(waiting) ? `${id} has weight 0` : `${id} is ${STATE_LABELS[state]}${detail && ` (${detail})`}`;
 }
