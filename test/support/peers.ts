@@ -15,6 +15,7 @@ const DEBIAN_PACKAGES = {
   'redis-server': 'redis-server',
   dockerd: 'docker.io',
   docker: 'docker.io',
+  jq: 'jq',
   podman: 'podman',
   busybox: 'busybox-static',
   python3: 'python3',

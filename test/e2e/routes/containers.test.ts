@@ -1,20 +1,25 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { get } from 'node:http';
-import { expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, type TestContext } from 'vitest';
 import { PROXY_NAMES } from '../../../confd/proxies/proxies.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
-import { buildHttpServerCommand, findDockerSkipReason, startDocker } from '../../support/docker.ts';
-import { requirePeers } from '../../support/peers.ts';
-import { rosterMain, startRoster } from '../../support/roster.ts';
+import { buildHttpServerCommand, findDockerSkipReason, type RunningDocker, startDocker } from '../../support/docker.ts';
+import { findPeer, requirePeers } from '../../support/peers.ts';
+import { type RunningRoster, rosterMain, startRoster } from '../../support/roster.ts';
+import { SOAK_ONLY } from '../../support/tier.ts';
 import { Balancer } from './balancer.ts';
+import { ComposeProject } from './compose-project.ts';
 
 const HOSTS = ['host1', 'host2'];
+const TIMEOUT_MS = 240_000;
+const [dockerd, busybox] = [findPeer('dockerd'), findPeer('busybox')];
+const canRun = [dockerd, busybox, ...PROXY_NAMES.map((proxy) => findPeer(proxy))].every((found) => found !== undefined);
 
 /** Resolves with the body, or with the failure. */
-function request(port: number): Promise<string> {
+function request(port: number, host = 'shop.localhost'): Promise<string> {
   return new Promise((resolve) => {
-    const call = get({ host: '127.0.0.1', port, agent: false, headers: { host: 'shop.localhost' } }, (response) => {
+    const call = get({ host: '127.0.0.1', port, agent: false, headers: { host } }, (response) => {
       const describe = (chunks: Buffer[]) =>
         response.statusCode === 200 ? chunks.join('').trim() : `status ${response.statusCode}`;
       response.toArray().then(describe, String).then(resolve, resolve);
@@ -23,45 +28,52 @@ function request(port: number): Promise<string> {
   });
 }
 
-it.skipIf(findDockerSkipReason())(
-  'replaces every container on two hosts under load, and no request reaches a stopped one',
-  { timeout: 240_000 },
-  async (context) => {
-    const { dockerd, busybox } = requirePeers(context, 'dockerd', 'busybox', ...PROXY_NAMES);
-    const store = await startRoster();
-    onTestFinished(() => store.stop());
-    const ctl = async (command: string) => {
-      const { code, stderr } = await rosterctl([
-        '--endpoints',
-        store.endpoint,
-        '--command-timeout=30s',
-        ...command.split(' '),
-      ]);
-      expect(code, `${command}: ${stderr}`).toBe(0);
-    };
-    const engines = [];
+describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('on two hosts', { timeout: TIMEOUT_MS }, () => {
+  let store: RunningRoster;
+  const engines = new Map<string, RunningDocker>();
+  const agents: ChildProcess[] = [];
+  const balancers = PROXY_NAMES.map((proxy) => new Balancer(proxy));
+  const ctl = async (command: string): Promise<string> => {
+    const { code, stdout, stderr } = await rosterctl([
+      '--endpoints',
+      store.endpoint,
+      '--command-timeout=30s',
+      ...command.split(' '),
+    ]);
+    expect(code, `${command}: ${stderr}`).toBe(0);
+    return stdout;
+  };
+  const run = (host: string, name: string, { service = 'shop', hasHealthCheck = true } = {}) =>
+    engines.get(host)!.start(name, {
+      command: buildHttpServerCommand(8080, `${host}/${name}`),
+      publishedPorts: ['8080/tcp'],
+      labels: { 'roster.name': service, 'roster.route': `${service}.localhost` },
+      ...(hasHealthCheck && { health: '/bin/busybox wget -q -O - 127.0.0.1:8080' }),
+    });
+
+  beforeAll(async () => {
+    store = await startRoster();
     for (const host of HOSTS) {
       const engine = await startDocker(dockerd, busybox);
-      onTestFinished(() => engine.stop());
+      engines.set(host, engine);
       const flags = ['--endpoints', store.endpoint, '--docker', engine.host, '--hostname', host, '--allow-loopback'];
-      const agent: ChildProcess = spawn(process.execPath, [rosterMain, 'registrator', ...flags], { stdio: 'ignore' });
-      onTestFinished(async () => void (agent.kill() && (await once(agent, 'exit'))));
-      const run = (name: string) =>
-        engine.start(name, {
-          command: buildHttpServerCommand(8080, `${host}/${name}`),
-          publishedPorts: ['8080/tcp'],
-          labels: { 'roster.name': 'shop', 'roster.route': 'shop.localhost' },
-          health: '/bin/busybox wget -q -O - 127.0.0.1:8080',
-        });
-      await run('old');
-      engines.push({ host, run, api: engine.api });
+      agents.push(spawn(process.execPath, [rosterMain, 'registrator', ...flags], { stdio: 'ignore' }));
     }
-    const balancers = PROXY_NAMES.map((proxy) => new Balancer(proxy));
-    for (const balancer of balancers) {
-      onTestFinished(() => balancer.close());
-      await balancer.open(store);
-      await balancer.start();
-    }
+    for (const balancer of balancers) await balancer.open(store);
+  }, TIMEOUT_MS);
+  // Starting a balancer uses expect.poll(), which beforeAll() does not allow.
+  beforeEach(async () => {
+    for (const balancer of balancers) if (balancer.renderer === undefined) await balancer.start();
+  }, TIMEOUT_MS);
+  afterAll(async () => {
+    for (const balancer of balancers) if (balancer.directory !== undefined) await balancer.close();
+    for (const agent of agents) if (agent.kill()) await once(agent, 'exit');
+    for (const engine of engines.values()) await engine.stop();
+    await store?.stop();
+  }, TIMEOUT_MS);
+
+  it('replaces every container under load, and no request reaches a stopped one', async () => {
+    for (const host of HOSTS) await run(host, 'old');
     await ctl('service wait shop --healthy 2 --rendered --timeout 1m');
 
     let isDone = false;
@@ -76,8 +88,8 @@ it.skipIf(findDockerSkipReason())(
       return [...answers].filter((answer) => proxy !== 'caddy' || !/ECONNRESET|hang up/.test(answer)).sort();
     });
     try {
-      for (const { host, run, api } of engines) {
-        await run('new');
+      for (const [host, { api }] of engines) {
+        await run(host, 'new');
         await ctl('service wait shop --healthy 3 --rendered --timeout 1m');
         await ctl(`service drain shop ${host}:old:8080 --wait`);
         await api('DELETE', '/containers/old?force=1');
@@ -89,5 +101,71 @@ it.skipIf(findDockerSkipReason())(
       expect(answers, PROXY_NAMES[index]).toEqual(['host1/new', 'host1/old', 'host2/new', 'host2/old']);
     const { stdout } = await rosterctl(['--endpoints', store.endpoint, 'route', 'list']);
     expect(stdout).toMatch(/^shop\.localhost +shop +2\/[23] /m);
-  },
-);
+    // Their health checks would slow down the remaining tests.
+    for (const { api } of engines.values()) await api('DELETE', '/containers/new?force=1');
+  });
+
+  describe('examples/routes/deploy.sh', () => {
+    const createProject = (context: TestContext, service: string): Promise<ComposeProject> => {
+      const { 'docker-compose': plugin } = requirePeers(context, 'docker', 'docker-compose', 'jq');
+      return ComposeProject.create({ service, plugin, engine: engines.get('host1')!, endpoint: store.endpoint });
+    };
+    const listDrains = (service: string): Promise<string> =>
+      ctl(`get --prefix --keys-only /_roster/overrides/${service}/`);
+
+    /** Sends requests through HAProxy during `action`, and then until `last` has answered. Resolves with the distinct answers. */
+    async function collectAnswers(service: string, last: string, action: () => Promise<void>): Promise<string[]> {
+      const { httpPort } = balancers.find(({ proxy }) => proxy === 'haproxy')!;
+      const answers = new Set<string>();
+      let isDone = false;
+      const send = async (): Promise<void> => {
+        for (let extra = 0; !isDone || (!answers.has(last) && extra++ < 100); )
+          answers.add(await request(httpPort, `${service}.localhost`));
+      };
+      const load = send();
+      try {
+        await action();
+      } finally {
+        isDone = true;
+        await load;
+      }
+      return [...answers].sort();
+    }
+
+    it('deploys without a failed request, and rolls back containers that never become healthy', async (context) => {
+      const project = await createProject(context, 'web');
+      // The other host has healthy containers with the names of an old and a new container.
+      await Promise.all(
+        ['dep-web-1', 'dep-web-3'].map((name) => run('host2', name, { service: 'web', hasHealthCheck: false })),
+      );
+      await project.deploy('v1');
+      await ctl('service wait web --healthy 4 --rendered --timeout 1m');
+
+      const answers = await collectAnswers('web', 'v2', async () => {
+        const old = await project.listContainers();
+        await expect(project.deploy('broken', { TIMEOUT: '2s' })).rejects.toThrow(/timed out after 2s.*Deploy failed/s);
+        expect(await project.listContainers()).toEqual(old);
+        expect(await listDrains('web')).toBe('');
+        await project.deploy('v2');
+      });
+      expect(answers).toEqual(['host2/dep-web-1', 'host2/dep-web-3', 'v1', 'v2']);
+      expect(await project.listVersions()).toEqual(['v2 running', 'v2 running']);
+      expect(await listDrains('web')).toBe('');
+    });
+
+    it('can be interrupted at each step and run again', { ...SOAK_ONLY, timeout: 3 * TIMEOUT_MS }, async (context) => {
+      const project = await createProject(context, 'api');
+      await project.deploy('v1');
+      const answers = await collectAnswers('api', 'v2', async () => {
+        await expect(project.deploy('v2', { SIGNAL: 'TERM', SIGNAL_AFTER: 'wait' })).rejects.toThrow('Deploy failed');
+        expect(await project.listVersions()).toEqual(['v1 running', 'v1 running']);
+        for (const step of [{ SIGNAL_AFTER: 'wait' }, { SIGNAL_AFTER: 'drain' }, { SIGNAL_BEFORE: 'resume' }])
+          await expect(project.deploy('v2', { SIGNAL: 'KILL', ...step })).rejects.toMatchObject({ signal: 'SIGKILL' });
+        await project.deploy('v2');
+      });
+      expect(answers).toEqual(['v1', 'v2']);
+      expect(await project.listVersions()).toEqual(['v2 running', 'v2 running']);
+      expect(await listDrains('api')).toBe('');
+    });
+  });
+});

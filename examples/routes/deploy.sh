@@ -1,0 +1,64 @@
+#!/usr/bin/env bash
+# Replaces the containers of one Compose service on this host without failing a request.
+# Run it in the project directory, or set COMPOSE_FILE. Requires jq, and Roster 0.5.0 or later for rosterctl and the agent.
+#   TIMEOUT    how long the new containers may take to become healthy (default: 2m)
+#   REPLICAS   how many containers to start (default: the number in the Compose file)
+set -euf -o pipefail
+
+service=${1:?usage: deploy.sh COMPOSE_SERVICE [ROSTER_SERVICE]}
+name=${2:-$service}
+
+list_containers() { docker compose ps --quiet "$@" "$service" | sort; }
+list_new() { list_containers --all | comm -13 <(echo "$existing") -; }
+
+# Containers are matched by ID, because Compose uses the same names on every host.
+list_instances() {
+  rosterctl service get "$name" -w json |
+    jq -r --arg ids "$1" '.instances[] | select(.container // "none" | inside($ids)) | .id'
+}
+
+# Resumes before it removes, so that the next run can still find a drain that an interruption leaves behind.
+remove() {
+  local containers=$1 drained=$2
+  docker stop $containers >/dev/null
+  [[ -z $drained ]] || rosterctl service resume "$name" $drained
+  docker rm $containers >/dev/null
+}
+
+roll_back() {
+  echo "Deploy failed; removing the new containers." >&2
+  new=$(list_new)
+  [[ -n $new ]] || return 0
+  # Some of them may already receive requests.
+  instances=$(list_instances "$new") || true
+  [[ -z $instances ]] || rosterctl service drain "$name" $instances --wait -m "failed deploy" || true
+  # Removes them even if the cluster is unreachable.
+  remove "$new" "$instances" || true
+}
+
+replicas=${REPLICAS:-$(docker compose config --format json "$service" |
+  jq --arg service "$service" '.services[$service] | .scale // .deploy.replicas // 1')}
+[[ $replicas =~ ^[1-9][0-9]*$ ]] || { echo "Invalid number of replicas: $replicas" >&2; exit 2; }
+
+# Compose would start stopped containers again. Only those of an interrupted run have a drain to resume.
+for id in $(list_containers --status exited); do rosterctl service resume "$name" "$id" 2>/dev/null || true; done
+docker compose rm --force "$service" >/dev/null
+existing=$(list_containers --all)
+old=$(list_containers)
+
+trap 'exit 1' HUP INT TERM
+trap roll_back EXIT
+docker compose up --detach --no-deps --no-recreate --scale "$service=$(($(wc -w <<<"$old") + replicas))" "$service"
+new=$(list_new)
+(($(wc -w <<<"$new") == replicas)) || { echo "Compose did not create $replicas containers." >&2; exit 1; }
+rosterctl service wait "$name" $new --rendered --timeout "${TIMEOUT:-2m}"
+
+trap 'echo "Deploy incomplete; the new containers were kept. Run it again." >&2' EXIT
+if [[ -n $old ]]; then
+  instances=$(list_instances "$old")
+  [[ -z $instances ]] || rosterctl service drain "$name" $instances --wait --min-remaining "$replicas" -m deploy
+  remove "$old" "$instances"
+  rosterctl service wait "$name" $new --rendered --timeout "${TIMEOUT:-2m}"
+fi
+trap - EXIT
+echo "Deployed $service."
