@@ -17,6 +17,12 @@ list_instances() {
     jq -r --arg ids "$1" '.instances[] | select(.container // "none" | inside($ids)) | .id'
 }
 
+list_broken_routes() {
+  rosterctl route list "$name" -w json | jq -r '.[] | .route as $route | .outcomes[] |
+    select(.state | IN("invalid", "rejected", "partial", "limit", "refused", "unsupported")) |
+    "\($route): \(.reasons[])"' | sort -u
+}
+
 # Resumes before it removes, so that the next run can still find a drain that an interruption leaves behind.
 remove() {
   local containers=$1 drained=$2
@@ -45,6 +51,7 @@ for id in $(list_containers --status exited); do rosterctl service resume "$name
 docker compose rm --force "$service" >/dev/null
 existing=$(list_containers --all)
 old=$(list_containers)
+known=$([[ -z $old ]] || list_broken_routes)
 
 trap 'exit 1' HUP INT TERM
 trap roll_back EXIT
@@ -52,6 +59,8 @@ docker compose up --detach --no-deps --no-recreate --scale "$service=$(($(wc -w 
 new=$(list_new)
 (($(wc -w <<<"$new") == replicas)) || { echo "Compose did not create $replicas containers." >&2; exit 1; }
 rosterctl service wait "$name" $new --rendered --timeout "${TIMEOUT:-2m}"
+broken=$(list_broken_routes | comm -13 <(echo "$known") -)
+[[ -z $broken ]] || { printf 'The new containers have routes that are not served:\n%s\n' "$broken" >&2; exit 1; }
 
 trap 'echo "Deploy incomplete; the new containers were kept. Run it again." >&2' EXIT
 if [[ -n $old ]]; then

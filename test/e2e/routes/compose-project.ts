@@ -43,7 +43,7 @@ export class ComposeProject {
     return new ComposeProject(options, directory);
   }
 
-  /** The containers answer with `version`. Those of the version `broken` answer too, but never become healthy. */
+  /** The containers answer with `version`. Those of `broken` never become healthy, and `misspelled` has an invalid route. */
   async deploy(version: string, variables: NodeJS.ProcessEnv = {}): Promise<void> {
     const { service, engine } = this.#options;
     const check = version === 'broken' ? 'exit 1' : '/bin/busybox wget -q -O - 127.0.0.1:8080';
@@ -52,7 +52,11 @@ export class ComposeProject {
       command: buildHttpServerCommand(8080, version),
       network_mode: 'roster',
       ports: ['127.0.0.1::8080'],
-      labels: { 'roster.name': service, 'roster.route': `${service}.localhost`, version },
+      labels: {
+        'roster.name': service,
+        'roster.route': `${service}.localhost${version === 'misspelled' ? ':stickey' : ''}`,
+        version,
+      },
       healthcheck: { test: check, interval: '1s', timeout: '1m' },
       deploy: { replicas: 2 },
     };

@@ -132,7 +132,7 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('on two hosts',
       return [...answers].sort();
     }
 
-    it('deploys without a failed request, and rolls back containers that never become healthy', async (context) => {
+    it('deploys without a failed request, and rolls back containers that are unhealthy or have a broken route', async (context) => {
       const project = await createProject(context, 'web');
       // The other host has healthy containers with the names of an old and a new container.
       await Promise.all(
@@ -144,6 +144,7 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('on two hosts',
       const answers = await collectAnswers('web', 'v2', async () => {
         const old = await project.listContainers();
         await expect(project.deploy('broken', { TIMEOUT: '2s' })).rejects.toThrow(/timed out after 2s.*Deploy failed/s);
+        await expect(project.deploy('misspelled', { REPLICAS: '1' })).rejects.toThrow(/unknown option.*Deploy failed/s);
         expect(await project.listContainers()).toEqual(old);
         expect(await listDrains('web')).toBe('');
         await project.deploy('v2');
