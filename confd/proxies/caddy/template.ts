@@ -14,8 +14,11 @@ import {
   VALID_HOST,
 } from '../common/setup.ts';
 
-/** Before 2.11.2, a failed connection attempt closes the request's body, unless this has read it into memory. */
-const READ_SMALL_BODY = '\t\t\t\tvars @small_body body {http.request.body}\n';
+/**
+ * Before 2.11.2, a failed connection attempt closes the request's body, unless this has read it into memory. That has to
+ * precede the snippets, because `forward_auth` copies the request.
+ */
+const READ_SMALL_BODY = '{{if .Servers}}\n\t\t\t\tvars @small_body body {http.request.body}{{end}}';
 
 /** Whether Caddy is told to obtain a certificate for the site, provided that it has a route of its own. */
 const IS_ELIGIBLE = 'or .Exact (regexMatch "[.](localhost|local|home[.]arpa)$" .Host)';
@@ -158,7 +161,7 @@ ${['X-Forwarded-Prefix', ...REMOVED_HEADERS].map((name) => `\t\trequest_header -
 {{- /* The route matched the decoded path with its slashes merged. The raw path must match too. */}}
 				@ambiguous not vars_regexp {http.request.uri} ^{{.Pattern}}(/|[?]|$)
 				respond @ambiguous "Bad Request" 400
-{{- end}}${logsFields ? '\n\t\t\t\tvars route {{if $}}{{.Name}}{{else}}{{$host}}{{.Path}}{{end}}' : ''}
+{{- end}}${logsFields ? '\n\t\t\t\tvars route {{if $}}{{.Name}}{{else}}{{$host}}{{.Path}}{{end}}' : ''}${isAtLeast(build, '2.11.2') ? '' : READ_SMALL_BODY}
 {{- with $options}}{{range .Includes}}
 				route {
 {{.}}
@@ -168,7 +171,7 @@ ${['X-Forwarded-Prefix', ...REMOVED_HEADERS].map((name) => `\t\trequest_header -
 				uri path_regexp ^{{.Pattern}}/? /
 {{- end}}
 {{- if .Servers}}
-${isAtLeast(build, '2.11.2') ? '' : READ_SMALL_BODY}				reverse_proxy {{.WeightedEndpoints}} {
+				reverse_proxy {{.WeightedEndpoints}} {
 					header_up CDN-Loop "roster, {header.CDN-Loop}"
 					header_up X-Real-IP ${isTrusting ? '{client_ip}\n\t\t\t\t\theader_up X-Forwarded-For {client_ip}\n\t\t\t\t\theader_up X-Forwarded-Proto {http.vars.scheme}' : '{remote_host}'}
 {{- with $options}}{{if .HTTPS}}

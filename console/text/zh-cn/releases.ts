@@ -15,7 +15,7 @@ export const releases: Readonly<Record<string, string>> = {
   'Instances that take turns apply no changes until you resume or roll back.':
     '在恢复或回滚之前，轮流重启的实例不会应用变更。',
   'These instances may not read the releases, and so ignore a pause: {names}':
-    '以下实例无权读取版本记录，因此会忽略暂停：{names}',
+    '这些实例无权读取配置发布，因此会忽略暂停：{names}',
   'These instances are older than version 0.5.0, and ignore --min-available and pauses: {names}':
     '这些实例的版本低于 0.5.0，会忽略 --min-available 和暂停：{names}',
   'These instances take no turns, and still get every change at once: {names}':

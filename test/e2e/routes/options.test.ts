@@ -24,7 +24,7 @@ const BEYOND_DEFAULT_TIMEOUT_MS = 65_000;
 /** Describes the request. `/wait` answers late, `/hang` never, and `/drop` closes the connection. */
 const describeRequest: RequestListener = async (request, response) => {
   const { url, headers, socket } = request;
-  const bytes = Buffer.concat(await request.toArray()).length;
+  const bytes = Buffer.concat(await request.toArray().catch(() => [])).length;
   if (url === '/hang') return;
   if (url === '/drop') return void socket.destroy();
   if (url === '/wait') await sleep(BEYOND_DEFAULT_TIMEOUT_MS);
@@ -88,15 +88,18 @@ describe.each(selectBuilds(['nginx', 'haproxy', 'caddy-newest']))('%s', (peer, b
   /** Follows the instructions in each example's comments. Returns the names. */
   async function installSnippets(balancer: Balancer, authPort: number): Promise<string[]> {
     const directory = join(import.meta.dirname, '../../../examples/routes/snippets', proxy);
+    // conda-forge's nginx lacks the system's password hashes, and Debian 11's lacks rate limits.
+    const method = peer === 'nginx-resolve' ? '-apr1' : '-6';
     const hash =
       proxy === 'caddy'
         ? bcrypt.hashSync('secret', 4)
-        : execFileSync('openssl', ['passwd', '-6', 'secret']).toString().trim();
+        : execFileSync('openssl', ['passwd', method, 'secret']).toString().trim();
     const htpasswd = join(balancer.directory, 'htpasswd');
     await writeFile(htpasswd, `alice:${hash}\n`);
     // nginx's workers drop their privileges.
     await chmod(balancer.directory, 0o711);
-    const names = (await readdir(directory)).map((file) => file.replace('.conf', ''));
+    const files = (await readdir(directory)).filter((file) => peer !== 'nginx-oldest' || file !== 'limit.conf');
+    const names = files.map((file) => file.replace('.conf', ''));
     const global: string[] = [];
     for (const name of names) {
       const text = (await readFile(join(directory, `${name}.conf`), 'utf8'))
@@ -385,7 +388,8 @@ describe.each(selectBuilds(['nginx', 'haproxy', 'caddy-newest']))('%s', (peer, b
       expect(await listStatuses('sso', { path: '/private', headers: forged })).toEqual([401]);
       const replies = await sendAllKinds('sso', { path: '/private', headers: { ...forged, cookie: 'user=alice' } });
       const headers = { 'remote-user': 'alice', 'x-forwarded-for': '127.0.0.1', host: `sso.${DOMAIN}` };
-      for (const { seen } of replies) expect(seen).toMatchObject({ url: '/private', headers });
+      for (const { seen } of replies)
+        expect(seen, replies.map(({ status }) => status).join()).toMatchObject({ url: '/private', headers });
       expect(replies[3]!.seen.bytes).toBe(1);
     },
     async headers() {

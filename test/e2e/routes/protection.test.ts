@@ -32,7 +32,10 @@ function adaptReleasedTemplate({ proxy, httpPort, httpsPort }: Balancer): string
   const user = process.geteuid?.() === 0 ? 'user nobody nogroup;' : '';
   const adapted: Record<ProxyName, string> = {
     nginx: `daemon off; ${user} error_log stderr; events {} http { access_log off; ${paths.join(' ')}\n${text}\n}`,
-    haproxy: text.replace(/ {2}log \/dev.*"\/run\/haproxy/s, '  stats socket "{{.RunDir}}'),
+    // HAProxy 2.2 lacks the two lines that are removed.
+    haproxy: text
+      .replace(/ {2}log \/dev.*"\/run\/haproxy/s, '  stats socket "{{.RunDir}}')
+      .replace(/.*(?:idle-close-on-response|iif\().*\n/g, ''),
     caddy: text.replace('\thttp_port', '\tadmin "unix/{{.RunDir}}/admin.sock"\n\thttp_port'),
   };
   return adapted[proxy];
