@@ -22,7 +22,7 @@ const [CDN, OFFICE, STRANGER] = ['127.0.0.2', '127.0.0.3', '127.0.0.4'];
 const BEYOND_DEFAULT_TIMEOUT_MS = 65_000;
 
 /** Describes the request. `/wait` answers late, `/hang` never, and `/drop` closes the connection. */
-const describeRequest: RequestListener = async (request, response) => {
+async function answer(...[request, response]: Parameters<RequestListener>): Promise<void> {
   const { url, headers, socket } = request;
   const bytes = Buffer.concat(await request.toArray().catch(() => [])).length;
   if (url === '/hang') return;
@@ -30,7 +30,8 @@ const describeRequest: RequestListener = async (request, response) => {
   if (url === '/wait') await sleep(BEYOND_DEFAULT_TIMEOUT_MS);
   response.setHeader('content-type', 'application/json');
   response.end(JSON.stringify({ url, headers, bytes, port: socket.localPort, padding: ' '.repeat(2_000) }));
-};
+}
+const describeRequest: RequestListener = (request, response) => void answer(request, response);
 
 /** Admits the cookie `user`, and only for the original host and path. */
 const authenticate: RequestListener = ({ headers }, response) => {
