@@ -39,9 +39,17 @@ function formatGlobalOptions({ build, trustedProxies }: TemplateOptions): string
 {{- end}}`;
 }
 
-/** Caddy passes on a trusted proxy's headers, also to an authentication service, so they are replaced first. */
+const OCTET = '(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])';
+const PLAIN_ADDRESS = `(${OCTET}[.]${OCTET}[.]${OCTET}[.]${OCTET}|[0-9a-fA-F]*:[0-9a-fA-F]*:[0-9a-fA-F:.]*)`;
+
+/**
+ * Caddy passes on a trusted proxy's headers, also to an authentication service, so they are replaced first. It also skips an
+ * entry that it cannot parse, and would then believe the client's own entry before it.
+ */
 function formatForwarding({ trustedProxies }: TemplateOptions): string {
   if (trustedProxies.length === 0) return '';
+  const matches = (pattern: string): string => `{header.X-Forwarded-For}.matches(${pattern})`;
+  const rest = `( *, *${PLAIN_ADDRESS})* *$`;
   const schemes = ['http', 'https'].map(
     (scheme) => `
 		@forwarded_${scheme} {
@@ -51,6 +59,8 @@ function formatForwarding({ trustedProxies }: TemplateOptions): string {
 		vars @forwarded_${scheme} scheme ${scheme}`,
   );
   return `
+		@malformed expression \`{http.vars.client_ip} != {remote_host} && !${matches(`'(?i)(^|[, ])' + {http.vars.client_ip} + '(:[0-9]+)?${rest}'`)} && !${matches(`'^ *${PLAIN_ADDRESS}${rest}'`)}\`
+		vars @malformed client_ip {remote_host}
 		vars scheme {scheme}${schemes.join('')}
 		request_header X-Forwarded-Proto {http.vars.scheme}
 		request_header X-Forwarded-For {client_ip}

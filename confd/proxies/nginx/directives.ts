@@ -20,6 +20,10 @@ export const formatBuffering = (retry: string): string =>
   'proxy_next_upstream off; proxy_request_buffering on; client_max_body_size 1m; client_body_buffer_size 1m; ' +
   `recursive_error_pages on; error_page 502 504 = ${retry};`;
 
-/** Starts a retry location. It answers with the error once an instance may have received the request. */
-export const RETRY_CONDITION = `if ($upstream_status ~ "(?<roster_status>50[24])$") { set $roster_location @$roster_status; }
+/**
+ * Starts a retry location. Once an instance may have received the request, it continues in the location that is named
+ * `prefix` and the status.
+ */
+export const formatRetryCondition = (prefix: string): string =>
+  `if ($upstream_status ~ "(?<roster_status>50[24])$") { set $roster_location ${prefix}$roster_status; }
     if ($upstream_bytes_sent !~ "^0(?: : 0){0,${ATTEMPTS_MAX - 2}}$") { error_page 598 = $roster_location; return 598; }`;

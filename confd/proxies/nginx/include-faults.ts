@@ -62,6 +62,8 @@ function findSnippetFault(text: string, statements: readonly Statement[]): strin
   if (!endsWithDirective(text)) return 'a ";" or a brace is missing';
   const misplaced = statements.find(({ name }) => HOST_DIRECTIVES.includes(name));
   if (misplaced !== undefined) return `"${misplaced.name}" does not work in a snippet; move it to the host's file`;
+  if (statements.some(({ name }) => name === 'limit_except'))
+    return '"limit_except" would skip the rules of other files; use: if ($request_method !~ ^(GET|HEAD)$) { return 405; }';
   const isPrivate = ({ values: [first = ''], children }: Statement): boolean =>
     first.startsWith('@') || (first.startsWith('=') && children.some(({ name }) => name === 'internal'));
   return statements.some((statement) => statement.name === 'location' && !isPrivate(statement))

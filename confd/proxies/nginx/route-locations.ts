@@ -5,7 +5,7 @@
 import { hasOptions } from '../../routes/refusals.ts';
 import { ATTEMPTS_MAX } from '../common/setup.ts';
 import type { AppliedOptions, ProxyRoute, ProxySite } from '../common/sites.ts';
-import { formatBuffering, REQUEST_HEADERS, RETRY_CONDITION } from './directives.ts';
+import { formatBuffering, formatRetryCondition, REQUEST_HEADERS } from './directives.ts';
 import { listStatements, type Statement } from './included-files.ts';
 import { parseDirectives } from './syntax.ts';
 
@@ -67,9 +67,14 @@ function split(snippet: string): { rest: string; locations: string[] } {
 
 function formatLocations(route: ProxyRoute, options: AppliedOptions, context: Context, parse: Parse): string {
   const { upstream, strip, pattern } = route;
-  const added = [...options.includes.map((text) => split(text).rest), formatSettings(options)].join('\n');
-  const own = parse(added);
-  const body = [...repeatLists(own, context, options.grpc), ...listHeaders(own, context, options.grpc), added];
+  const parts = [...options.includes.map((text) => split(text).rest), formatSettings(options)];
+  const own = parts.flatMap(parse);
+  const inheritedHeaders = inherit(context, ['add_header']);
+  const added = parts.map((part) => {
+    const others = parts.flatMap((other) => (other === part ? [] : select(parse(other), 'add_header')));
+    return repeatInConditions(part, [...inheritedHeaders, ...others]);
+  });
+  const body = [...repeatLists(own, context, options.grpc), ...listHeaders(own, context, options.grpc), ...added];
   const errorPages = select(context.host, 'error_page');
   const formatLocation = (suffix: string, before: string, pass: string): string => {
     const hasErrorPages = before.includes('error_page') || own.some(({ name }) => name === 'error_page');
@@ -83,13 +88,32 @@ function formatLocations(route: ProxyRoute, options: AppliedOptions, context: Co
     return [...once, formatLocation(':stream', '', pass)].join('');
   }
   const pass = (name: string): string => `proxy_pass http${tls}://${name}${strip ? '$roster_uri' : ''};`;
+  const response = [...inheritedHeaders, ...select(own, 'add_header', 'error_page'), ...errorPages];
   const buffering = formatBuffering(`@${upstream}:retry`);
   return [
     formatLocation('', buffering, pass(upstream)),
     formatLocation(':stream', '', pass(upstream)),
     formatLocation(':once', 'proxy_next_upstream off;', pass(upstream)),
-    formatLocation(':retry', `${RETRY_CONDITION}\n${buffering}`, pass(options.sticky ? `${upstream}.retry` : upstream)),
+    formatLocation(
+      ':retry',
+      `${formatRetryCondition(`@${upstream}:`)}\n${buffering}`,
+      pass(options.sticky ? `${upstream}.retry` : upstream),
+    ),
+    ...[502, 504].map(
+      (status) => `\n  location @${upstream}:${status} { ${[...response, `return ${status};`].join(' ')} }`,
+    ),
   ].join('');
+}
+
+/** An `if` block with its own `add_header` hides all others. Those of its own snippet are left to the author. */
+function repeatInConditions(snippet: string, headers: readonly string[]): string {
+  const firsts = parseDirectives(snippet).flatMap(({ words, children = [] }) =>
+    words[0] === 'if' ? (children.find((child) => child.words[0] === 'add_header') ?? []) : [],
+  );
+  return firsts.reduceRight(
+    (text, { start }) => `${text.slice(0, start)}${headers.join(' ')} ${text.slice(start)}`,
+    snippet,
+  );
 }
 
 function formatSettings({ grpc, https, sticky, timeout, caFile }: AppliedOptions): string {
@@ -111,15 +135,15 @@ function formatSettings({ grpc, https, sticky, timeout, caFile }: AppliedOptions
 const select = (statements: readonly Statement[], ...names: string[]): string[] =>
   statements.flatMap(({ name, text }) => (names.includes(name) ? text : []));
 
+const inherit = ({ global, host }: Context, names: readonly string[]): string[] =>
+  select(select(host, ...names).length > 0 ? host : global, ...names);
+
 /** Omits the error pages, which have to follow those of the location. */
-function repeatLists(own: readonly Statement[], { global, host }: Context, grpc: boolean): string[] {
-  const hidden = grpc ? select([...host, ...own], 'proxy_hide_header').map(toGrpc) : [];
+function repeatLists(own: readonly Statement[], context: Context, grpc: boolean): string[] {
+  const hidden = grpc ? select([...context.host, ...own], 'proxy_hide_header').map(toGrpc) : [];
   const isExtended = (names: readonly string[]): boolean =>
     select(own, ...names).length > 0 || (hidden.length > 0 && names.includes('grpc_hide_header'));
-  const inherited = LISTS.filter(isExtended).flatMap((names) =>
-    select(select(host, ...names).length > 0 ? host : global, ...names),
-  );
-  return [...inherited, ...hidden];
+  return [...LISTS.filter(isExtended).flatMap((names) => inherit(context, names)), ...hidden];
 }
 
 const toGrpc = (text: string): string => text.replace(/^proxy_/, 'grpc_');

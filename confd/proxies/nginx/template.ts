@@ -16,7 +16,7 @@ import {
   toSeconds,
   VALID_HOST,
 } from '../common/setup.ts';
-import { formatBuffering, REQUEST_HEADERS, RETRY_CONDITION } from './directives.ts';
+import { formatBuffering, formatRetryCondition, REQUEST_HEADERS } from './directives.ts';
 
 const CONNECTIONS_PER_WORKER = 8_192;
 
@@ -289,7 +289,7 @@ ${headers.join('\n')}
   }
   location @once { proxy_next_upstream off; proxy_pass http://$roster_upstream$roster_uri; }
   location @retry {
-    ${RETRY_CONDITION}
+    ${formatRetryCondition('@')}
     {{$settings}}
     proxy_pass http://$roster_upstream$roster_uri;
   }

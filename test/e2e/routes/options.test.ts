@@ -337,6 +337,16 @@ describe.each(selectBuilds(['nginx', 'haproxy', 'caddy-newest']))('%s', (peer, b
       expect(await ask(CDN, [OFFICE, STRANGER])).toEqual([STRANGER, 403]);
       expect(await ask(CDN, `${STRANGER}, ${OFFICE}, 10.1.1.1, fd00::1`)).toEqual([OFFICE, 200]);
       expect(await ask(CDN, '2001:db8::1')).toEqual(['2001:db8::1', 403]);
+      for (const last of [
+        'unknown',
+        '[2001:db8::1]',
+        '[2001:db8::1]:44',
+        '192.0.2.1:44',
+        '999.0.0.1',
+        'junk, 10.1.1.1',
+      ])
+        expect(await ask(CDN, `${OFFICE}, ${last}`), last).toEqual([expect.not.stringContaining(OFFICE), 403]);
+      expect(await ask(CDN, `unknown, ${OFFICE}`)).toEqual([OFFICE, 200]);
       expect(await ask(CDN, '')).toEqual([CDN, 403]);
       expect(await ask(CDN, OFFICE, 'http')).toEqual([308, 308]);
       expect(await ask(CDN, OFFICE, 'https, http')).toEqual([308, 308]);

@@ -81,6 +81,7 @@ it.each(PROXY_NAMES)('renders the largest table of routes with options within th
 it.each<[Record<string, string>, string]>([
   [{ 'snippets/a': 'allow 192.0.2.1; gzip_types text/plain' }, 'is missing'],
   [{ 'snippets/a': 'deny all; } location /x {' }, 'is missing'],
+  [{ 'snippets/a': 'limit_except GET { allow all; }' }, 'would skip the rules of other files'],
   [{ 'snippets/a': 'client_max_body_size 1m;' }, "move it to the host's file"],
   [{ 'snippets/a': 'location /login { return 200; }' }, 'take requests away'],
   [{ 'snippets/a': 'location = /login { return 200; }' }, 'take requests away'],
@@ -98,6 +99,20 @@ it.each<['nginx' | 'haproxy', Record<string, string>, string | undefined]>([
   ['nginx', { 'a.com': OFFICE, 'snippets/a': 'auth_basic a;', 'snippets/b': 'rewrite ^ /a break;' }, undefined],
   ['nginx', { 'snippets/a': `satisfy any; ${OFFICE} auth_basic a;`, 'snippets/b': 'gzip on;' }, undefined],
   ['haproxy', { 'all-hosts': ' http-request allow if LOCALHOST', 'snippets/a': '#' }, 'would skip later rules'],
+  [
+    'haproxy',
+    { 'a.com': 'tcp-request content accept if HTTP', 'snippets/a': 'tcp-request  content reject' },
+    'a.com.conf would skip',
+  ],
+  ['haproxy', { 'snippets/a': 'http-response allow', 'snippets/b': 'http-response deny' }, 'a.conf would skip'],
+  [
+    'haproxy',
+    {
+      'snippets/a': 'tcp-request content accept if LOCALHOST\ntcp-request content reject',
+      'snippets/b': 'http-request deny',
+    },
+    undefined,
+  ],
   ['haproxy', { 'a.com': 'acl ok src 10.0.0.1', 'snippets/a': 'acl ok src 10.0.0.2' }, '"acl ok" is in both'],
   ['haproxy', { 'snippets/a': 'http-request track-sc0 src', 'snippets/b': 'http-request track-sc0 path' }, 'track-sc0'],
   ['haproxy', { 'snippets/a': 'acl ok src 10.0.0.1\nacl ok src 10.0.0.2\n# http-request allow' }, undefined],
@@ -123,7 +138,7 @@ it.each([
   });
   const locations = parseDirectives(text)
     .at(-1)!
-    .children!.filter(({ words }) => words[1]?.includes('host.a.com'));
+    .children!.filter(({ words }) => /host[.]a[.]com(?::[a-z]+)?$/.test(words[1] ?? ''));
   expect(locations).toHaveLength(count);
   for (const { children } of locations) {
     const select = (pattern: RegExp) =>
@@ -136,4 +151,8 @@ it.each([
       ['X-Host 1', 'X-Real-IP $remote_addr', 'host own'].map((header) => `${module}_set_header ${header}`),
     );
   }
+});
+
+it.each(PROXY_NAMES)('shortens a timeout to the limit, for %s', (name) => {
+  expect(render(name, ['a.com:timeout=48h'], {})).toMatch(/(?:read_timeout|timeout server|header_timeout) 86400s/);
 });
