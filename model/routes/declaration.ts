@@ -20,7 +20,7 @@ export function declareRoutes(texts: readonly string[] = []): Pick<Instance, 'ro
 /** The requests for a skipped route would reach a shorter one, without the snippets. */
 function putProtectedFirst(texts: readonly string[]): string[] {
   const first = new Set(
-    texts.filter((text) => text.includes(':') && isProtected(parseRouteOrPlaceholder(text)?.options)),
+    texts.filter((text) => /[:,]/.test(text) && isProtected(parseRouteOrPlaceholder(text)?.options)),
   );
   return [...first, ...texts.filter((text) => !first.has(text))];
 }

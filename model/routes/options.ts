@@ -56,7 +56,7 @@ function parseOption(word: string): Partial<RouteOptions> | InvalidRecord {
   const timeoutMs = Number(hours) * UNIT_MS.h + Number(minutes) * UNIT_MS.m + Number(seconds) * UNIT_MS.s;
   return timeoutMs > 0 && timeoutMs <= TIMEOUT_MS_MAX
     ? { timeoutMs }
-    : new InvalidRecord('timeout= takes a duration such as 90s, 10m or 1h30m');
+    : new InvalidRecord('timeout= takes 1s to 277h in whole hours, minutes and seconds, such as 90s or 1h30m');
 }
 
 /** The result has whatever any of the options asks for, and the longest timeout. It is undefined if that is nothing. */

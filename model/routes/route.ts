@@ -3,7 +3,7 @@
  * contains no character that is special in a proxy's configuration, so templates can print it unquoted.
  */
 import { InvalidRecord } from '../invalid-record.ts';
-import { formatOptions, NO_OPTIONS, parseOptions, type RouteOptions } from './options.ts';
+import { formatOptions, NO_OPTIONS, parseOptions, type RouteOptions, SNIPPET_NAME } from './options.ts';
 
 export const INSTANCE_ROUTES_MAX = 64;
 export const HOST_CHARS_MAX = 253;
@@ -36,6 +36,7 @@ export interface InvalidRoute {
 
 export function parseRoute(text: string): Route | InvalidRecord {
   const [targetText = '', ...words] = text.split(':');
+  if (/use=[^:]*,|,use=/.test(text)) return new InvalidRecord('separate snippets with colons, as in HOST:use=a:use=b');
   if (/^["'`]|["'`]$/.test(text)) return new InvalidRecord('remove the quotes');
   if (/[ \t;]/.test(text))
     return new InvalidRecord('a route cannot contain spaces or semicolons; separate routes with commas');
@@ -51,7 +52,8 @@ export function parseRoute(text: string): Route | InvalidRecord {
 export function parseRouteOrPlaceholder(text: string): Route | undefined {
   const route = parseRoute(text);
   if (!(route instanceof InvalidRecord)) return route;
-  const targetText = /^[^:]*(?=:)/.exec(text)?.[0].trimEnd();
+  // A path already matches everything under it.
+  const targetText = /^[^:,]*?(?=\s*:|,use=|\/\*:.*use=)/.exec(text)?.[0];
   const target = findUrlSyntax(text) ?? parseTarget(targetText ?? '');
   if (target instanceof InvalidRecord) return undefined;
   return { ...target, strip: false, options: { ...NO_OPTIONS, isInvalid: true } };
@@ -116,12 +118,19 @@ export function formatVariant(route: Route): string {
   );
 }
 
-/** Splits a comma-separated label, variable, flag or metadata value. */
+/**
+ * Splits a comma-separated label, variable, flag or metadata value. What looks like another snippet, as in `:use=a,b`, stays
+ * with its route and makes it invalid, because the route would otherwise be served without that snippet.
+ */
 export function splitRoutes(text: string): string[] {
-  return text
-    .split(',')
-    .map((item) => item.trim())
-    .filter((item) => item !== '');
+  const routes: string[][] = [];
+  for (const item of text.split(',').map((each) => each.trim())) {
+    const previous = routes.at(-1);
+    const isSnippet = /:use=[^:]*$/.test(previous?.[0] ?? '') && SNIPPET_NAME.test(item) && item !== 'localhost';
+    if (previous !== undefined && (isSnippet || item.startsWith('use='))) previous.push(item);
+    else if (item !== '') routes.push([item]);
+  }
+  return routes.map((items) => items.join());
 }
 
 /** Parses the routes that one instance declares. */
