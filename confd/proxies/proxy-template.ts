@@ -29,7 +29,7 @@ import { acceptAll } from './options/apply-options.ts';
 import { CombinationChecker } from './options/combination-checker.ts';
 import { inspectHost, PROXIES } from './proxies.ts';
 import { checkCombinations, checkIncludes } from './sample-check.ts';
-import { isOutdated, recognizeCopy, UNMARKED_VERSION } from './template-copy.ts';
+import { hasOtherSettings, isOutdated, recognizeCopy, UNMARKED_VERSION } from './template-copy.ts';
 import { buildTemplateData } from './template-data.ts';
 
 export interface ProxyTarget {
@@ -74,6 +74,7 @@ export class ProxyTemplate {
   #refusals: Refusals | undefined;
   #hasOwnTemplate = false;
   #appliesIncludes = true;
+  #hasStaleSettings = false;
   #outdatedVersion: string | undefined;
   /** The hosts of the last render. */
   #hosts: readonly string[] = [];
@@ -92,9 +93,10 @@ export class ProxyTemplate {
     });
   }
 
-  /** One sentence for each include file that cannot be used. */
+  /** One sentence for each include file or setting that cannot be used. */
   get includeProblems(): string[] {
-    return this.#store.problems;
+    const stale = `${this.#target.src} was copied with other values of --trusted-proxies or --https-redirect, which still apply; write it again, or delete it`;
+    return [...(this.#hasStaleSettings ? [stale] : []), ...this.#store.problems];
   }
 
   /** Those of the last render. Undefined unless the template applies options. */
@@ -139,6 +141,7 @@ export class ProxyTemplate {
     }
     // `roster confd --proxy` has always ignored such a copy, which does not configure the proxy's process.
     this.#hasOwnTemplate = hasCopy && !(proxy.standalone && this.#outdatedVersion === UNMARKED_VERSION);
+    this.#hasStaleSettings = this.#hasOwnTemplate && hasOtherSettings(text, proxy);
     const options = await this.#inspectHost(proxy);
     const includes = hasFiles ? await this.#store.refresh(isFailing) : NO_INCLUDES;
     const builtIn = this.#hasOwnTemplate ? undefined : PROXIES[proxy.name].formatTemplate(options);
@@ -241,15 +244,17 @@ export class ProxyTemplate {
     const appliesOptions = !this.#hasOwnTemplate || OPTION_FIELDS.every((name) => base.outline().fields.has(name));
     const judge = appliesOptions ? (this.#checker?.judge ?? acceptAll) : undefined;
     const sources = { settings, includes, judge, standalone: settings.standalone, saveTable };
-    return {
+    const template: CompiledTemplate = {
       ...base,
       render: (keys, inputs) => {
         const { routes } = inputs;
         this.#hosts = routes?.sites().map(({ host }) => host) ?? [];
         const { data, refusals } = routes ? buildTemplateData({ ...sources, routes }) : {};
-        this.#refusals = judge && refusals;
+        // An earlier version is rendered too, as the fallback.
+        if (template === this.#loaded?.template) this.#refusals = judge && refusals;
         return base.render(keys, { ...inputs, proxy: data });
       },
     };
+    return template;
   }
 }

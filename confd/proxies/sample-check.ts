@@ -25,6 +25,8 @@ import { PROXIES } from './proxies.ts';
 const CHECK_TIMEOUT_MS = 60_000;
 const COMPLAINT_CHARS_MAX = 500;
 
+/** Names every nested handler before the cause. */
+const CADDY_MODULE_CHAIN = /^loading .*position \d+: loading module '[^']*': provision [\w.]+: /;
 const SAMPLE_HOST = 'sample.invalid';
 
 /** The site has a root route, and another one for each item of `options`. */
@@ -132,6 +134,7 @@ function findComplaint(output: string): string {
   const line = lines.find((each) => /\[(?:emerg|ALERT)\]|^Error: /.test(each)) ?? lines.at(-1)!;
   return line
     .replace(/^.*\[emerg\] (?:\d+#\d+: )?|^\[ALERT\].*?\) : (?:config : )?|^Error: /, '')
+    .replace(CADDY_MODULE_CHAIN, '')
     .slice(0, COMPLAINT_CHARS_MAX);
 }
 

@@ -35,17 +35,32 @@ export interface TemplateCopy {
 
 const computeChecksum = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 16);
 
+type TrustSettings = Pick<ProxySettings, 'trustedProxies' | 'redirectsToHttps'>;
+
+const digestSettings = ({ trustedProxies, redirectsToHttps }: TrustSettings): string =>
+  computeChecksum(JSON.stringify([trustedProxies.toSorted(), redirectsToHttps]));
+
+/** A copy has these settings in its text, so a proxy that is no longer trusted would still be believed. */
+export function hasOtherSettings(text: string, settings: TrustSettings): boolean {
+  const digest = / Settings (\w+)\./.exec(MARK.exec(text)?.[0] ?? '')?.[1];
+  return digest !== undefined && digest !== digestSettings(settings);
+}
+
 /**
  * The copy also works with the previous version of Roster, which passes no dot. That version cannot apply the files in
  * `includeDir`, which may protect hosts, so the copy then fails instead of omitting them.
  */
-export function formatCopy(template: string, includeDir: string): string {
+export function formatCopy(
+  template: string,
+  includeDir: string,
+  settings: TrustSettings = DEFAULT_PROXY_SETTINGS,
+): string {
   const problem = JSON.stringify(
     `${includeDir} requires Roster ${TEMPLATE_VERSION}; move its directives into this template`,
   );
   const guard = `{{if and (not $) (fileExists ${JSON.stringify(includeDir)})}}{{parseBool ${problem}}}{{end -}}\n`;
   const origin = `Copied from the built-in template of Roster ${TEMPLATE_VERSION}, checksum ${computeChecksum(guard + template)}.`;
-  return `{{/* ${origin} Upgrades do not change this copy. */ -}}\n${guard}${template}`;
+  return `{{/* ${origin} Settings ${digestSettings(settings)}. Upgrades do not change this copy. */ -}}\n${guard}${template}`;
 }
 
 /** Returns undefined for a template that the user wrote, or whose mark the user deleted. */

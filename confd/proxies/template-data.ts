@@ -3,7 +3,7 @@ import type { RouteSource } from '../../lib/go-template/routes.ts';
 import type { TemplateData } from '../../lib/go-template/template-data.ts';
 import type { Refusals } from '../routes/refusals.ts';
 import { groupSites } from './common/host-groups.ts';
-import type { ProxySettings, Standalone } from './common/settings.ts';
+import type { ProxyOptions, Standalone } from './common/settings.ts';
 import { toSeconds } from './common/setup.ts';
 import { applyIncludes, type ProxySite } from './common/sites.ts';
 import { formatCertificateList, formatRouteMap } from './haproxy/lookup-files.ts';
@@ -16,7 +16,7 @@ import { acceptAll, applyOptions, type Judge } from './options/apply-options.ts'
 const DEFAULT_TIMEOUT_MS = 60_000;
 
 export interface DataSources {
-  readonly settings: ProxySettings;
+  readonly settings: ProxyOptions;
   readonly routes: RouteSource;
   readonly includes: Includes;
   /** Undefined if the template does not apply options. */

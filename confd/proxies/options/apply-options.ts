@@ -1,12 +1,11 @@
 /** Decides which routes get their options, and which answer 503 instead. */
 import { createHash } from 'node:crypto';
-import { formatDuration } from '../../../lib/flags/duration.ts';
 import type { SiteRoute, SiteRouteOptions } from '../../../lib/go-template/routes.ts';
 import { groupBy } from '../../../model/grouping.ts';
 import { admitFairly } from '../../../model/routes/fair-share.ts';
 import { formatOptions } from '../../../model/routes/options.ts';
 import { hasOptions, type Refusals, withoutServers } from '../../routes/refusals.ts';
-import { type ProxySettings, UNVERIFIED_CA } from '../common/settings.ts';
+import { type ProxyOptions, UNVERIFIED_CA } from '../common/settings.ts';
 import { toSeconds } from '../common/setup.ts';
 import { type AppliedOptions, listIncludeNames, type ProxyRoute, type ProxySite } from '../common/sites.ts';
 import { type Includes, toSnippetKey } from '../includes/include-files.ts';
@@ -31,7 +30,7 @@ export const acceptAll: Judge = () => new Map();
 
 export interface OptionSources {
   readonly includes: Includes;
-  readonly settings: Pick<ProxySettings, 'upstreamCa' | 'maxTimeoutMs'>;
+  readonly settings: Pick<ProxyOptions, 'upstreamCa' | 'maxTimeoutMs' | 'standalone'>;
   readonly judge: Judge;
 }
 
@@ -76,15 +75,15 @@ export function applyOptions(
 }
 
 function findMissingPart(
-  { isInvalid, https, timeoutMs, snippets }: SiteRouteOptions,
+  { isInvalid, https, snippets }: SiteRouteOptions,
   { texts, blocked }: Includes,
-  { upstreamCa, maxTimeoutMs }: OptionSources['settings'],
+  { upstreamCa, standalone }: OptionSources['settings'],
 ): string | undefined {
   if (isInvalid) return 'an option is invalid';
   if (https && upstreamCa === '') return `https requires --proxy-upstream-ca, with a CA file or "${UNVERIFIED_CA}"`;
-  if (timeoutMs > maxTimeoutMs) return `the timeout exceeds --proxy-max-timeout (${formatDuration(maxTimeoutMs)})`;
   const missing = snippets.map(toSnippetKey).find((key) => !texts.has(key));
   if (missing === undefined) return undefined;
+  if (standalone?.hasConfDir === false) return 'snippets require --confdir';
   return `routes.d/${missing}.conf ${blocked.has(missing) ? 'is unusable; see rosterctl failing' : 'does not exist'}`;
 }
 
@@ -130,13 +129,15 @@ function toAppliedOptions(
   name: string,
   options: SiteRouteOptions,
   { texts }: Includes,
-  { upstreamCa }: OptionSources['settings'],
+  { upstreamCa, maxTimeoutMs }: OptionSources['settings'],
 ): AppliedOptions {
+  const timeoutMs = Math.min(options.timeoutMs, maxTimeoutMs);
   return {
     ...options,
+    timeoutMs,
     // Routes on one host must not overwrite each other's cookies.
     cookie: options.sticky ? `roster_${createHash('sha256').update(name).digest('hex').slice(0, 12)}` : '',
-    timeout: options.timeoutMs > 0 ? toSeconds(options.timeoutMs) : '',
+    timeout: timeoutMs > 0 ? toSeconds(timeoutMs) : '',
     caFile: options.https && upstreamCa !== UNVERIFIED_CA ? upstreamCa : '',
     includes: options.snippets.map((snippet) => texts.get(toSnippetKey(snippet))!),
     locations: '',

@@ -74,7 +74,7 @@ export async function planProxyFiles(
     throw setupError(`/etc/${name} does not exist; install ${name} first`);
   const options = { ...(await inspectHost({ ...settings, socket })), isCopy: true };
   const includeDir = resolveIncludeDir(templatePath);
-  const template = writesTemplate ? formatCopy(PROXIES[name].formatTemplate(options), includeDir) : undefined;
+  const template = writesTemplate ? formatCopy(PROXIES[name].formatTemplate(options), includeDir, settings) : undefined;
 
   const isEdited = oldTemplate !== undefined && (recognizeCopy(oldTemplate)?.isEdited ?? true);
   // Settings are part of a template's text, so new ones would not reach an edited template.

@@ -3,6 +3,7 @@ import { DEFAULT_PROXY_SETTINGS } from '../../../confd/proxies/common/settings.t
 import { PROXIES, PROXY_NAMES, type ProxyName } from '../../../confd/proxies/proxies.ts';
 import {
   formatCopy,
+  hasOtherSettings,
   isOutdated,
   readPorts,
   recognizeCopy,
@@ -79,4 +80,11 @@ it.each([
 
 it('omits the ports that a template does not reveal', () => {
   expect(readPorts('listen 8443 ssl; listen unix:/run/web.sock;')).toEqual({ httpsPort: 8443 });
+});
+
+it('notices that a copy has other trusted proxies or another redirect', () => {
+  const settings = { trustedProxies: ['10.0.0.1', '::1'], redirectsToHttps: true };
+  const copy = `${formatCopy('text', '/routes.d', settings)} # edited`;
+  const changes = [{ trustedProxies: ['::1', '10.0.0.1'] }, { trustedProxies: ['::1'] }, { redirectsToHttps: false }];
+  expect(changes.map((change) => hasOtherSettings(copy, { ...settings, ...change }))).toEqual([false, true, true]);
 });

@@ -130,12 +130,14 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
   it('follows new labels and edited snippets, and says why a route answers 503', async () => {
     const askAll = (...hosts: string[]) => Promise.all(hosts.map((host) => balancer.ask(`${host}.localhost`)));
     await balancer.register('web/1', ['live.localhost', 'late.localhost:use=late', 'tls.localhost:https']);
-    await balancer.register('web/2', ['long.localhost:timeout=2h', 'typo.localhost:stickey', '*.localhost']);
-    await balancer.start([...listFlags(), '--proxy-max-timeout', '1h']);
-    expect(await askAll('live', 'late', 'tls', 'long', 'typo')).toEqual(['web', 503, 503, 503, 503]);
+    await balancer.register('web/2', ['typo.localhost:stickey', '*.localhost']);
+    // No periodic render may correct a stale report.
+    const flags = [...listFlags(), '--interval', '3600'];
+    await balancer.start(flags);
+    expect(await askAll('live', 'late', 'tls', 'typo')).toEqual(['web', 503, 503, 503]);
     await eventually(async () => (await ctl('failing')).replace(/\s+/g, ' ')).toSatisfy((text: string) =>
-      ['snippets/late.conf does not exist', '--proxy-upstream-ca', '--proxy-max-timeout (1h)', 'unknown option'].every(
-        (part) => text.includes(part),
+      ['snippets/late.conf does not exist', '--proxy-upstream-ca', 'unknown option'].every((part) =>
+        text.includes(part),
       ),
     );
 
@@ -145,9 +147,32 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
     await eventually(() => askAll('late')).toEqual([403]);
     await balancer.writeInclude('snippets/late', '');
     await eventually(() => ctl('failing')).toMatch(/late\.conf: the file is empty.*last good version/s);
-    await balancer.start(listFlags(), true);
-    expect(await askAll('late', 'long')).toEqual([403, 'web']);
+    await eventually(() => ctl('route', 'list')).toMatch(/use=late +web +1\/1 +active/);
+    await balancer.start(flags, true);
+    expect(await askAll('late')).toEqual([403]);
     await rm(join(balancer.confDir, 'templates/routes.d/snippets/late.conf'));
     await eventually(() => askAll('late', 'live')).toEqual([503, 'web']);
+    await eventually(() => ctl('route', 'list')).toMatch(/use=late +web +1\/1 +refused/);
   });
+});
+
+it("keeps nginx's other headers in a snippet's condition, and uses its error page after a retry", async (context) => {
+  requirePeers(context, 'nginx');
+  const balancer = new Balancer('nginx');
+  context.onTestFinished(() => balancer.close());
+  await balancer.open();
+  await balancer.writeInclude('all-hosts', 'add_header X-All 1 always;');
+  await balancer.writeInclude('snippets/cors', 'if ($request_method = GET) { add_header X-Cors 1; }');
+  await balancer.writeInclude('snippets/other', 'add_header X-Other 1;');
+  await balancer.writeInclude(
+    'snippets/page',
+    'error_page 502 =418 /down; location = /down { internal; return 200 down; }',
+  );
+  await balancer.register('web/1', ['localhost/up:sticky:use=cors:use=other']);
+  await balancer.register('dead/1', ['localhost/dead:use=page'], { port: 1 });
+  await balancer.start(['--confdir', balancer.confDir]);
+  const { headers } = await fetch(`http://localhost:${balancer.httpPort}/up`);
+  expect([...headers.keys()]).toEqual(expect.arrayContaining(['x-all', 'x-cors', 'x-other']));
+  expect(headers.get('set-cookie')).toContain('roster_');
+  for (const method of ['GET', 'POST']) expect(await balancer.ask('localhost', '/dead', { method })).toBe(418);
 });
